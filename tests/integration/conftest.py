@@ -9,6 +9,8 @@ import pytest
 
 sys.path.insert(0, str(pathlib.Path(__file__).parent))
 
+import namespaces  # noqa: E402
+from cluster import Cluster  # noqa: E402
 from gateway import Gateway  # noqa: E402
 from net import Net  # noqa: E402
 from node import binary  # noqa: E402
@@ -50,6 +52,24 @@ def net(program, tmp_path, rng):
     for node in made.nodes:
         print(f"--- last of the log of {node.name}\n{node.log(whole=True)[-2500:]}")
     made.end()
+
+
+@pytest.fixture
+def make_cluster(net):
+    """Returns a function that makes a Cluster. The test fails if one of the nodes ends by itself."""
+    made = []
+
+    def make(*arguments, **options):
+        if options.get("namespaces") and not namespaces.available():
+            pytest.skip("network namespaces need root and iproute2")
+        made.append(Cluster(net, *arguments, **options))
+        return made[-1]
+
+    yield make
+    crashed = [node.name for cluster in made for node in cluster.running() if not node.running()]
+    for cluster in made:
+        cluster.end()
+    assert not crashed
 
 
 @pytest.fixture

@@ -1,4 +1,5 @@
 """One posthouse process under test: its directory, configuration, start and end, and its state as seen from outside."""
+import http.client
 import json
 import os
 import pathlib
@@ -33,6 +34,17 @@ def bytes_below(folder):
             continue
         total += state.st_size if stat.S_ISREG(state.st_mode) else 0
     return total
+
+
+class UnixConnection(http.client.HTTPConnection):
+    def __init__(self, path, timeout=None):
+        super().__init__("localhost", timeout=timeout)
+        self.path = str(path)
+
+    def connect(self):
+        self.sock = socket.socket(socket.AF_UNIX)
+        self.sock.connect(self.path)
+        self.sock.settimeout(self.timeout)
 
 
 class Ports:

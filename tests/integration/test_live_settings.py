@@ -7,7 +7,6 @@ import json
 import re
 import shutil
 import signal
-import socket
 import subprocess
 import tomllib
 
@@ -15,6 +14,7 @@ import mqtt
 import pytest
 import toml_text
 from crowd import Crowd
+from node import UnixConnection
 from test_tls import Authority
 from waiting import patience, wait_until
 
@@ -207,16 +207,6 @@ def change(tables, key, value):
         row = row[0] if isinstance(row, list) else row
     row.update(value if isinstance(value, dict) and name in value else {name: value})
     return out, row[name]
-
-
-class UnixConnection(http.client.HTTPConnection):
-    def __init__(self, path):
-        super().__init__("localhost")
-        self.path = str(path)
-
-    def connect(self):
-        self.sock = socket.socket(socket.AF_UNIX)
-        self.sock.connect(self.path)
 
 
 class Api:
