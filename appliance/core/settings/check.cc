@@ -46,6 +46,7 @@ class Check {  // Large class: one function per table
     agent();
     receiver();
     listeners();
+    cluster();
     upstreams();
     for (size_t i = 0; i < s_.routes.size(); ++i) route(i);
     default_route();
@@ -232,6 +233,37 @@ class Check {  // Large class: one function per table
         out_.error(at.place("certificate_as"), "`certificate_as` needs `tls = true`",
                    "clients present certificates only over TLS");
     }
+  }
+  void cluster() {
+    const Cluster& c = s_.cluster;
+    const At at = root_.inner("cluster");
+    name(c.name, at.place("name"), "cluster.name");
+    if (!c.enabled()) return;
+    if (!s_.tls)
+      out_.error(at.place("peers"), "a cluster needs a [tls] table with ca, cert and key",
+                 "nodes prove their names with certificates; `posthouse pki` creates them");
+    if (s_.broker.workers > kClusterWorkersMax)
+      out_.error(root_.inner("broker").place("workers"),
+                 "a node of a cluster has at most " + std::to_string(kClusterWorkersMax) + " workers");
+    const bool binds = endpoint(c.bind, at.place("bind"), "cluster.bind", true).has_value();
+    if (const std::string address = c.messages_address(); !address.empty())
+      endpoint(address, at.place("messages_bind"), "cluster.messages_bind", true);
+    else if (binds)
+      out_.error(at.place("bind"), "the port of `cluster.bind` plus 1000 is above 65535", "set `messages_bind`");
+    std::map<std::string, Place> names, addresses;
+    for (size_t i = 0; i < c.peers.size(); ++i) {
+      const Place place = at.item("peers", i);
+      const auto parsed = parse_cluster_peer(c.peers[i]);
+      if (!parsed) {
+        out_.error(place, "`cluster.peers`: " + parsed.error());
+        continue;
+      }
+      name(parsed->name, place, "NAME in cluster.peers");
+      unique(names, parsed->name, place, "peer");
+      unique(addresses, parsed->address.host + ":" + std::to_string(parsed->address.port), place, "peer at");
+    }
+    if (names.size() - names.count(s_.node.name) > kClusterPeersMax)
+      out_.error(at.place("peers"), "a cluster has at most " + std::to_string(kClusterPeersMax + 1) + " nodes");
   }
   /// Rejects templates in which two clients could get the same mountpoint, or one that is a prefix of another: these
   /// clients would share topics.

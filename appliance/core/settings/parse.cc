@@ -92,6 +92,8 @@ std::vector<NamedPlace> named_places(const Value& root) {
   add(receiver, "receiver", "dir", Kind::folder);
   add(receiver, "receiver", "link", Kind::address);
   add(receiver, "receiver", "lsd", Kind::address);
+  if (table_at(root, "cluster.peers"))
+    for (const char* key : {"bind", "messages_bind"}) add(table_at(root, "cluster"), "cluster", key, Kind::address);
   if (const Value* listeners = table_at(root, "listener"))
     for (const Value& row : listeners->items) add(&row, "listener", "bind", Kind::address);
   return out;

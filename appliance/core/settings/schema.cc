@@ -1,6 +1,6 @@
 // The schema of all sections, in the order of config/posthouse.toml, and the key tables of most. Those of [broker],
-// [[upstream]] and [system] are in broker.cc, access.cc, upstream.cc and system.cc. A new key needs a row in the table
-// of its section and a member in the struct.
+// [[upstream]], [cluster] and [system] are in broker.cc, access.cc, upstream.cc, cluster.cc and system.cc. A new key
+// needs a row in the table of its section and a member in the struct.
 #include "core/settings/schema.h"
 
 #include <algorithm>
@@ -505,6 +505,7 @@ void read_routes(const Value& root, Settings& into, Diagnostics& out) {
 void keep_fixed(const Settings& running, Settings& fresh) {
   node_table().keep(fresh.node, running.node);
   keep_fixed_broker(running.broker, fresh.broker);
+  cluster_table().keep(fresh.cluster, running.cluster);
 }
 
 std::string write_settings(const Settings& from) {
@@ -526,6 +527,7 @@ std::string write_settings(const Settings& from) {
   log_table().write(from.log, out);
   write_broker(from.broker, out);
   write_access(from.broker.access, out);
+  cluster_table().write(from.cluster, out);
   if (from.system) write_system(*from.system, out);
   return out;
 }
@@ -545,6 +547,7 @@ const std::vector<TableInfo>& schema() {
       out.push_back(std::move(t));
     for (TableInfo& t : broker_tables()) out.push_back(std::move(t));
     for (TableInfo& t : access_tables()) out.push_back(std::move(t));
+    out.push_back(cluster_table().info());
     for (TableInfo& t : system_tables()) out.push_back(std::move(t));
     return out;
   }();
@@ -577,6 +580,7 @@ void read_settings(const Value& root, Settings& into, Diagnostics& out) {
     read_broker(*t, into.broker, out);
     read_access(*t, into.broker.access, out);
   }
+  if (const Value* t = table_at(root, "cluster", "cluster", out)) cluster_table().read(*t, into.cluster, out);
   if (const Value* t = table_at(root, "system", "system", out)) read_system(*t, into.system.emplace(), out);
 }
 

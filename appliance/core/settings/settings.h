@@ -14,6 +14,7 @@
 #include "core/session/limits.h"
 #include "core/settings/access.h"
 #include "core/settings/broker.h"
+#include "core/settings/cluster.h"
 #include "core/settings/system.h"
 #include "core/settings/upstream.h"
 
@@ -197,6 +198,7 @@ struct Settings {
   Api api;
   Log log;
   Broker broker;
+  Cluster cluster;
   std::optional<System> system;
 };
 
