@@ -32,13 +32,14 @@
 #include <algorithm>
 
 #include "base/coding.h"
+#include "base/frame_head.h"
 #include "base/limits.h"
 
 namespace ph::link {
 namespace {
 
 constexpr uint8_t kVersion = 1;
-constexpr size_t kHeader = 12;
+constexpr size_t kHeader = frame_head::kSize;
 constexpr size_t kReasonMax = 1024;
 constexpr size_t kTextMax = UINT16_MAX;
 constexpr char kWantsFar = 1;
@@ -465,15 +466,8 @@ Encoded encode(const Frame& frame) {
   if (const auto* events = std::get_if<Events>(&frame)) out.body = events->packed;
   size_t length = out.size() - kHeader;
   PH_ASSERT(length <= limits::kFrameMax, "whoever makes a frame keeps it below kFrameMax");
-  char* p = out.head.data();
-  auto length32 = static_cast<uint32_t>(length);
-  std::memcpy(p, &length32, 4);
-  p[4] = static_cast<char>(kVersion);
-  p[5] = static_cast<char>(type);
-  p[6] = p[7] = 0;
-  ByteView head = out.head;
-  uint32_t crc = crc32c(out.body.view(), crc32c(head.substr(kHeader), crc32c(head.substr(4, 4))));
-  std::memcpy(p + 8, &crc, 4);
+  frame_head::write(out.head.data(), kVersion, static_cast<uint8_t>(type), ByteView(out.head).substr(kHeader),
+                    out.body.view());
   return out;
 }
 
@@ -483,23 +477,22 @@ Result<Decoded> decode(ByteView bytes) {
     out.wanted = kHeader;
     return out;
   }
-  size_t length = load_fixed<uint32_t>(bytes.data());
+  size_t length = frame_head::length(bytes);
   if (length > limits::kFrameMax) return fail(errors::frame_too_long, std::to_string(length) + " bytes");
   out.wanted = kHeader + (bytes.size() < 6 ? 0 : length);
   if (bytes.size() < 6) return out;
-  out.events = static_cast<Type>(bytes[5]) == Type::events;
-  auto version = static_cast<uint8_t>(bytes[4]);
-  auto type = static_cast<uint8_t>(bytes[5]);
+  out.events = static_cast<Type>(frame_head::type(bytes)) == Type::events;
+  auto version = frame_head::version(bytes);
+  auto type = frame_head::type(bytes);
   if (version > kVersion) return fail(errors::newer_format, type_name(type) + " in format " + std::to_string(version));
   if (version == 0) return fail(errors::malformed, type_name(type) + " in format 0");
   if (bytes.size() < out.wanted) return out;
-  ByteView body = bytes.substr(kHeader, length);
-  if (crc32c(body, crc32c(bytes.substr(4, 4))) != load_fixed<uint32_t>(bytes.data() + 8))
-    return fail(errors::bad_crc, type_name(type));
+  const auto body = frame_head::checked_body(bytes);
+  if (!body) return fail(errors::bad_crc, type_name(type));
   out.consumed = out.wanted;
   out.wanted = 0;
   if (!is_known(type)) return out;
-  PH_ASSIGN(Frame frame, parse_any(static_cast<Type>(type), body));
+  PH_ASSIGN(Frame frame, parse_any(static_cast<Type>(type), *body));
   out.frame = std::move(frame);
   return out;
 }
