@@ -8,19 +8,11 @@
 #include <memory>
 #include <string>
 
+#include "core/cluster/detector.h"
 #include "port/loop.h"
 #include "service/cluster/options.h"
 
 namespace ph::cluster {
-
-enum class Channel : uint8_t { metadata, messages };
-
-enum class PeerState : uint8_t {
-  unknown,  // the first 2 s after the start, unless the peer connects or refuses earlier
-  up,       // connected, and both directions work
-  suspect,  // silent for 2 s, or disconnected a moment ago
-  down,
-};
 
 struct PeerIdentity {
   NodeId id;
@@ -58,7 +50,7 @@ class Transport {
 
   /// Listens and begins to connect. Call before the loop runs. Errors: net.*
   virtual Result<> start() = 0;
-  /// Closes all connections and listeners.
+  /// Closes all connections and listeners. The handler is not called any more.
   virtual void stop() = 0;
   /// Sends a packet; does nothing if the peer is not connected. The caller limits its unacknowledged bytes.
   virtual void send(uint32_t node, Channel channel, std::string packet) = 0;
