@@ -164,6 +164,7 @@ class Everything:
             **{f"tls.{key}": str(self.copies[path]) for key, path in tls.items()},
             "api.socket": str(self.node.folder / "api2.sock"),
             "api.bind": f"127.0.0.1:{self.port()}",
+            "cluster.bind": address,
             "broker.rewrite.from": "other/+",
             "broker.authn.password_file": str(folder / "users2"),
             "broker.psk.file": str(folder / "psk2"),
@@ -273,7 +274,7 @@ SECTIONS = [
     "broker.auto_subscribe.qos", "broker.authn.order", "broker.psk.file", "broker.psk_identity.key",
     "broker.jwt.secret_file", "broker.http.url", "broker.http_authz.url", "broker.user.username",
     "broker.authz.no_match", "broker.acl.username", "broker.flapping_detect.enable",
-    "broker.overload_protection.memory_max"]
+    "broker.overload_protection.memory_max", "cluster.ack_policy"]
 
 
 def test_each_section_under_load(everything, full):
