@@ -32,6 +32,10 @@ std::vector<Opening> openings(const settings::Settings& settings) {
     open_port("link", settings.receiver->link, out);
     open_port("LSD", settings.receiver->lsd, out);
   }
+  if (settings.cluster.enabled()) {
+    open_port("cluster metadata", settings.cluster.bind, out);
+    open_port("cluster messages", settings.cluster.messages_address(), out);
+  }
   open_port("API", settings.api.bind, out);
   return out;
 }

@@ -46,6 +46,12 @@ name = "named"
 bind = "gw.example.net:8883"
 )";
 
+TEST(Firewall, opens_both_ports_of_a_cluster) {
+  EXPECT_THAT(ruleset_of("[tls]\nca = '/ca'\ncert = '/crt'\nkey = '/key'\n[cluster]\npeers = ['b']\n"),
+              HasSubstr("    tcp dport 4370 accept comment \"cluster metadata\"\n"
+                        "    tcp dport 5370 accept comment \"cluster messages\"\n"));
+}
+
 TEST(Firewall, opens_the_ports_of_the_listeners_that_other_machines_use) {
   EXPECT_EQ(ruleset_of(kOpenConfiguration), R"(table inet posthouse
 delete table inet posthouse
