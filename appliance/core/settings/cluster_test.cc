@@ -11,7 +11,8 @@ namespace ph::settings {
 namespace {
 
 Outcome parse_cluster(const std::string& keys) {
-  return parse("[tls]\nca = '/ca'\ncert = '/crt'\nkey = '/key'\n[cluster]\n" + keys, "a");
+  return parse(
+      "[[listener]]\nbind = '127.0.0.1:1883'\n[tls]\nca = '/ca'\ncert = '/crt'\nkey = '/key'\n[cluster]\n" + keys, "a");
 }
 
 TEST(ClusterSettings, names_and_ports_have_defaults) {

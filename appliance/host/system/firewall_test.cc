@@ -47,7 +47,8 @@ bind = "gw.example.net:8883"
 )";
 
 TEST(Firewall, opens_both_ports_of_a_cluster) {
-  EXPECT_THAT(ruleset_of("[tls]\nca = '/ca'\ncert = '/crt'\nkey = '/key'\n[cluster]\npeers = ['b']\n"),
+  EXPECT_THAT(ruleset_of("[[listener]]\nbind = '127.0.0.1:1883'\n[tls]\nca = '/ca'\ncert = '/crt'\nkey = "
+                         "'/key'\n[cluster]\npeers = ['b']\n"),
               HasSubstr("    tcp dport 4370 accept comment \"cluster metadata\"\n"
                         "    tcp dport 5370 accept comment \"cluster messages\"\n"));
 }
