@@ -115,6 +115,8 @@ set(PH_USES_io Boost::headers leveldb::leveldb ${MBEDTLS_LIBRARY} ${MBEDX509_LIB
 set(PH_USES_store_spool ph_store_commit)
 set(PH_USES_service_admin Boost::headers ph_service_http)
 set(PH_USES_service_broker ph_service_http)
+set(PH_USES_service_cluster ph_service_broker)
+set(PH_USES_core_cluster ph_core_mqtt_topics)
 set(PH_USES_service_relay ph_service_http)
 set(PH_USES_node Boost::headers)
 # commit: the room that other store rooms may use

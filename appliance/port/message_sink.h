@@ -29,6 +29,7 @@ struct Message {
   StreamId stream{};
   uint64_t position = 0;
   uint64_t part = 0;
+  uint64_t identity = 0;  // to a sink: hash of the event's identity, the same on each node that has the event; 0: none
 };
 
 namespace errors {

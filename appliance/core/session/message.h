@@ -49,8 +49,9 @@ struct MessageView {
 struct Origin {
   uint64_t stream = 0;  // 0: not an event
   uint64_t position = 0;
-  uint64_t part = 0;   // of several messages at one position
-  bool again = false;  // may have been published before a restart
+  uint64_t part = 0;      // of several messages at one position
+  bool again = false;     // may have been published before a restart
+  uint64_t identity = 0;  // port::Message::identity
 };
 
 /// The same with its own bytes. Immutable, and shared by all sessions that store it.

@@ -39,6 +39,7 @@
 //                            the cursor of the event's source past it: empty
 //   m/f/ uid packet id(u16)  remote nodes for which the message that m/i/ names waits, in the tap's own format
 //   m/r/ topic               retained: varint version, message
+//   m/p/, m/z/               records of a node in a cluster: service/cluster/records.h
 //
 // A value with extra or missing bytes cannot be decoded. The reader counts and ignores the record.
 #pragma once
@@ -73,6 +74,7 @@ inline constexpr ByteView kHas = "m/h/";
 inline constexpr ByteView kGot = "m/k/";
 inline constexpr ByteView kFar = "m/f/";
 inline constexpr ByteView kRetained = "m/r/";
+inline constexpr ByteView kDelivery = "m/p/";
 
 /// prefix + number, for any of the above.
 std::string of(ByteView prefix, uint64_t number);

@@ -172,6 +172,10 @@ class Session {  // Large class: one protocol state machine
   ReasonCode on_pubrel(uint16_t packet_id);
   /// Returns the number of QoS 2 messages that await PUBREL.
   size_t awaiting_release() const { return awaiting_release_; }
+  /// Returns their packet ids.
+  std::vector<uint16_t> received_ids() const;
+  /// Returns whether a message with at least this QoS is between taking() and taken().
+  bool is_taking(uint8_t qos) const;
 
   // --- the end, and statistics
   /// Removes and returns, in order, the messages that other members of shared groups get after the end of this session:
@@ -194,6 +198,7 @@ class Session {  // Large class: one protocol state machine
   void set_reserve(bool on) { reserve_ = on; }
   /// Returns the number of queued messages that are in memory.
   size_t resident() const { return mqueue_.size(); }
+  std::vector<KeptEntry> resident_entries() const;
   size_t in_flight() const { return inflight_.size(); }
 
  private:

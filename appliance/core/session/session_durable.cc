@@ -120,6 +120,23 @@ void Session::spill() {
   stored_.unsent = 0;
 }
 
+std::vector<KeptEntry> Session::resident_entries() const {
+  std::vector<KeptEntry> out;
+  for (size_t i = 0; i < mqueue_.size(); ++i) out.push_back(mqueue_[i]);
+  return out;
+}
+
+std::vector<uint16_t> Session::received_ids() const {
+  std::vector<uint16_t> out;
+  for (const Inbound& i : inbound_)
+    if (!i.taking) out.push_back(i.packet_id);
+  return out;
+}
+
+bool Session::is_taking(uint8_t qos) const {
+  return std::ranges::any_of(inbound_, [&](const Inbound& i) { return i.taking && i.qos >= qos; });
+}
+
 bool Session::vacant() const {
   if (output_ || !inflight_.empty() || queued() > 0 || !inbound_.empty()) return false;
   return !stored_.unsure || keeper().load(uid_, 0, 1, 1).entries.empty();

@@ -49,7 +49,7 @@ std::string BrokerOptions::quota_name(const session::Owner& owner, ByteView clie
 }
 
 Broker::Broker(BrokerOptions options, const std::vector<WorkerPlace>& places, port::MessageTap* tap,
-               port::Loop* event_loop, Journal* journal)
+               port::Loop* event_loop, Journal* journal, bool clustered)
     : options_(std::move(options)),
       sessions_(options_.sessions),
       budgets_(options_.memory_max),
@@ -62,7 +62,9 @@ Broker::Broker(BrokerOptions options, const std::vector<WorkerPlace>& places, po
   PH_ASSERT(!places.empty() && places.size() <= 64, "1 to 64 workers");
   name_listeners(options_.listeners);
   for (ListenerOptions& listener : options_.listeners) listener.rates = std::make_shared<ListenerRates>();
-  const BrokerParts parts{options_, sessions_, logins_, budgets_, tap, journal};
+  PH_ASSERT(!clustered || (journal && places.size() < 64), "the hub needs the journal and a mailbox");
+  if (clustered) cluster_ = std::make_unique<ClusterState>();
+  const BrokerParts parts{options_, sessions_, logins_, budgets_, tap, journal, cluster_.get()};
   std::vector<Worker*> all;
   for (uint32_t i = 0; i < places.size(); ++i) {
     workers_.push_back(std::make_unique<Worker>(i, parts, *places[i].loop, *places[i].network));
@@ -77,6 +79,21 @@ Broker::Broker(BrokerOptions options, const std::vector<WorkerPlace>& places, po
 
 Broker::~Broker() = default;
 
+void Broker::attach(HubPort& hub) {
+  hub_ = &hub;
+  std::vector<WorkerMail*> mail;
+  std::vector<JournalMember*> members;
+  for (auto& w : workers_) {
+    mail.push_back(&w->context().mail);
+    members.push_back(w.get());
+  }
+  for (WorkerMail* worker : mail) worker->connect(mail, &hub.mail());
+  hub.mail().connect(mail, &hub.mail());
+  members.push_back(&hub);
+  journal_->set_members(std::move(members));
+  hub.set_options(options_);
+}
+
 Result<> Broker::start() {
   PH_TRY(recover());
   if (journal_) await_far();
@@ -85,6 +102,7 @@ Result<> Broker::start() {
   for (auto& w : workers_) {
     PH_ASSIGN(endpoints_, w->listen(endpoints_, w != workers_.front()));
   }
+  if (hub_) PH_TRY(hub_->start());
   for (auto& w : workers_) w->start();
   return {};
 }
@@ -123,6 +141,7 @@ Result<port::Task> Broker::prepare(BrokerOptions fresh, port::Network& network) 
     endpoints_ = at;
     options_ = std::move(fresh);
     const auto shared = std::make_shared<const BrokerOptions>(options_);
+    if (hub_) hub_->journal_loop().post([this, shared] { hub_->set_options(*shared); });
     // The last worker that listens ends the reservation.
     for (auto& w : workers_)
       w->context().loop.post([worker = w.get(), shared, at, reserved] { worker->set_options(*shared, at); });
@@ -135,10 +154,16 @@ void Broker::stop() {
       worker->stop();
       stopped_.fetch_add(1, std::memory_order_release);
     });
+  if (!hub_) return;
+  hub_->journal_loop().post([this] {
+    hub_->stop();
+    stopped_.fetch_add(1, std::memory_order_release);
+  });
 }
 
 bool Broker::drained() const {
-  return stopped_.load(std::memory_order_acquire) == workers_.size() && (!journal_ || journal_->idle());
+  return stopped_.load(std::memory_order_acquire) == workers_.size() + (hub_ ? 1 : 0) &&
+         (!journal_ || journal_->idle());
 }
 
 void Broker::set_policy(const security::PolicyPtr& policy) {
@@ -146,11 +171,12 @@ void Broker::set_policy(const security::PolicyPtr& policy) {
 }
 
 void Broker::filters(size_t max, std::function<void(std::vector<std::string> filters, bool rest)> got) {
-  // Each worker has the filters of all workers.
+  // Each worker has the filters of all workers, and the hub those of all nodes.
   Worker& worker = *workers_.front();
-  worker.context().loop.post([&worker, max, loop = event_loop_, got = std::move(got)]() mutable {
+  port::Loop& owner = hub_ ? hub_->journal_loop() : worker.context().loop;
+  owner.post([&worker, hub = hub_, max, loop = event_loop_, got = std::move(got)]() mutable {
     bool rest = false;
-    std::vector<std::string> filters = worker.routes().filters(max, rest);
+    std::vector<std::string> filters = hub ? hub->filters(max, rest) : worker.routes().filters(max, rest);
     loop->post([got = std::move(got), filters = std::move(filters), rest]() mutable { got(std::move(filters), rest); });
   });
 }
@@ -178,7 +204,9 @@ void Broker::publish(port::Message message, std::move_only_function<void(Result<
     return answer(fail(errors::bad_topic, message.topic));
   Worker& worker = *workers_[std::hash<std::string>{}(message.topic) % workers_.size()];
   if (worker.context().mail.overloaded()) return answer(fail(errors::busy, "worker mailbox over its bound"));
-  session::Origin origin{message.stream.value, message.position, message.part, false};
+  if (cluster_ && message.qos > 0 && cluster_->refuses(message.topic))
+    return answer(fail(errors::busy, "the spool for another node is full"));
+  session::Origin origin{message.stream.value, message.position, message.part, false, message.identity};
   if (const auto before = published_.find(origin.stream); before != published_.end())
     origin.again = origin.position <= before->second;
   auto m = message_of(std::move(message));

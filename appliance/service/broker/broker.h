@@ -25,6 +25,8 @@
 
 namespace ph::broker {
 
+class ClusterState;
+class HubPort;
 class Journal;
 struct Receivers;
 class Worker;
@@ -38,10 +40,15 @@ struct WorkerPlace {
 class Broker final : public port::MessageSink {
  public:
   /// At most 64 workers. `tap` may be null. `event_loop`: loop of the event plane, on which the callbacks of publish()
-  /// run. `journal`: stores durable sessions; null: sessions end with the process.
+  /// run. `journal`: stores durable sessions; null: sessions end with the process. `clustered`: attach() follows.
   Broker(BrokerOptions options, const std::vector<WorkerPlace>& places, port::MessageTap* tap, port::Loop* event_loop,
-         Journal* journal = nullptr);
+         Journal* journal = nullptr, bool clustered = false);
   ~Broker() override;
+
+  /// Connects the workers with the hub of a cluster, before recover(). The broker starts and stops the hub.
+  void attach(HubPort& hub);
+  ClusterState& cluster_state() { return *cluster_; }
+  uint32_t workers() const { return static_cast<uint32_t>(workers_.size()); }
 
   /// Restores the sessions and messages of the journal, before the loops run. Errors: of the store, if it cannot be
   /// read; then nothing was changed, and a new broker may try again.
@@ -102,13 +109,13 @@ class Broker final : public port::MessageSink {
   void await_far();
   Result<Receivers> receivers_of(uint64_t number);
   Result<> redo_cut_short();
-  template <class T>
-  Result<> pass_damage(ByteView records, const Result<T>& read);
 
   BrokerOptions options_;
   SessionQuota sessions_;
   UserBudgets budgets_;
   LoginGuard logins_;
+  std::unique_ptr<ClusterState> cluster_;  // both null: the node is in no cluster
+  HubPort* hub_ = nullptr;
   std::vector<std::unique_ptr<Worker>> workers_;
   port::Loop* event_loop_;
   SessionQuery session_query_;
@@ -134,7 +141,7 @@ class Broker final : public port::MessageSink {
   std::vector<AwaitsFar> await_far_;
   std::unordered_map<uint64_t, uint64_t>
       published_;                   // by stream: the last position that was published before the start
-  std::atomic<size_t> stopped_{0};  // workers
+  std::atomic<size_t> stopped_{0};  // workers and hub
   std::vector<port::Endpoint> endpoints_;
 };
 

@@ -18,8 +18,6 @@ namespace keys = session::keys;
 
 namespace {
 
-constexpr ErrorCode kDamaged{"store.damaged"};  // the checksums of a store do not match its data
-
 struct Restored {
   Worker* worker = nullptr;
   Client* client = nullptr;
@@ -42,20 +40,11 @@ Result<> Broker::recover() {
   PH_TRY(recover_delayed());
   PH_TRY(recover_events());
   for (auto& w : workers_) w->context().mail.exchange_now();
+  if (hub_) PH_TRY(hub_->recover());
   for (const Ending& e : ending) home_of(e.record.key()).sessions().restore_ending(e.uid, e.record);
   for (auto& w : workers_) w->context().mail.exchange_now();
   PH_TRY(redo_cut_short());
   recovered_ = true;
-  return {};
-}
-
-/// Counts damage that was met among these records and goes on; passes on every other error.
-template <class T>
-Result<> Broker::pass_damage(ByteView records, const Result<T>& read) {
-  if (read) return {};
-  if (read.error().code != kDamaged) return std::unexpected(read.error());
-  journal_->count_damaged();
-  log_error("broker_state_damaged", {{"records", std::string(records)}, {"error", read.error().to_string()}});
   return {};
 }
 
@@ -68,7 +57,7 @@ Result<> Broker::recover_sessions(std::vector<Ending>& ending) {
   std::unordered_map<uint64_t, Restored> sessions;
   port::KeyedStore& store = journal_->store();
   auto scan = [&](ByteView prefix, auto&& visit) -> Result<> {
-    return pass_damage(prefix, store.scan(prefix, [&](ByteView key, ByteView value) {
+    return journal_->pass_damage(prefix, store.scan(prefix, [&](ByteView key, ByteView value) {
       const auto uid = keys::number_in(key, prefix);
       if (!uid || !visit(*uid, key.substr(prefix.size() + 8), value)) journal_->count_damaged();
       return true;
@@ -119,7 +108,7 @@ Result<> Broker::recover_sessions(std::vector<Ending>& ending) {
     Restored& s = it->second;
     const CutShort message{s.worker, s.client->session->key(), uid, packet_id, *number};
     auto far = store.get(keys::far(uid, packet_id));
-    if (far_read) far_read = pass_damage(keys::kFar, far);
+    if (far_read) far_read = journal_->pass_damage(keys::kFar, far);
     if (far && *far) {
       s.client->session->taking(packet_id, 2);
       await_far_.push_back({message, std::move(**far)});
@@ -172,8 +161,8 @@ Result<> Broker::recover_delayed() {
     const auto record = session::decode_delayed(value, clock);
     auto stored = journal_->store().get(keys::of(keys::kMessage, *number));
     const auto has = receivers_of(*number);
-    read = pass_damage(keys::kMessage, stored);
-    if (read) read = pass_damage(keys::kHas, has);
+    read = journal_->pass_damage(keys::kMessage, stored);
+    if (read) read = journal_->pass_damage(keys::kHas, has);
     if (!read) return false;
     if (!stored || !has) return true;  // damaged: the records stay, so that the store can be repaired
     auto message = *stored ? session::decode_message(**stored, clock) : nullptr;
@@ -192,7 +181,7 @@ Result<> Broker::recover_delayed() {
     return true;
   });
   PH_TRY(read);
-  PH_TRY(pass_damage(keys::kDelayed, scanned));
+  PH_TRY(journal_->pass_damage(keys::kDelayed, scanned));
   if (count) log_info("delayed_recovered", {{"messages", count}});
   return {};
 }
@@ -214,7 +203,7 @@ Result<> Broker::recover_events() {
       more = true;
       return false;
     });
-    if (!scanned) return pass_damage(prefix, scanned);
+    if (!scanned) return journal_->pass_damage(prefix, scanned);
   }
   return {};
 }
@@ -236,8 +225,8 @@ Result<> Broker::redo_cut_short() {
   for (const CutShort& c : cut_short_) {
     const auto has = receivers_of(c.number);
     auto value = journal_->store().get(keys::of(keys::kMessage, c.number));
-    PH_TRY(pass_damage(keys::kMessage, value));
-    PH_TRY(pass_damage(keys::kHas, has));
+    PH_TRY(journal_->pass_damage(keys::kMessage, value));
+    PH_TRY(journal_->pass_damage(keys::kHas, has));
     if (!value || !has) {
       unread.insert(c.number);
       continue;
@@ -249,7 +238,10 @@ Result<> Broker::redo_cut_short() {
     }
     message->number = c.number;
     message->redo = true;
-    for (auto& w : workers_) w->router().redo(message, w->context().find_client(c.publisher), *has);
+    if (hub_ && !node_local(message->topic))
+      hub_->redo(message, c.uid, has->direct.contains(kHubUid));
+    else
+      for (auto& w : workers_) w->router().redo(message, w->context().find_client(c.publisher), *has);
   }
   for (auto& w : workers_) w->context().durable->flush();
   for (const CutShort& c : cut_short_) {
@@ -276,10 +268,11 @@ Result<> Broker::recover_retained() {
     if (session::expired(record->message->view(), clock.now)) return true;
     record->message->number = journal_->take_numbers(1);
     for (auto& w : workers_) w->retained().restore(record->message, record->version);
+    if (hub_) hub_->restore_retained(record->message, record->version);
     ++count;
     return true;
   });
-  PH_TRY(pass_damage(keys::kRetained, scanned));
+  PH_TRY(journal_->pass_damage(keys::kRetained, scanned));
   if (count) log_info("retained_recovered", {{"messages", count}});
   journal_->count_recovered(journal_->stats().recovered_sessions, count);
   return {};

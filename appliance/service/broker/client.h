@@ -37,6 +37,8 @@ struct ParkedMessage {
   std::vector<uint32_t> subscription_ids;
   session::SharedKey shared;
   PublishCompletionPtr completion;
+  uint64_t record = 0;  // Delivery::record
+  Instant since{};
 };
 struct ParkedMessages {
   std::deque<ParkedMessage> messages;

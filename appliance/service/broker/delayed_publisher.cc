@@ -114,7 +114,7 @@ void DelayedPublisher::tap(DelayedStore::Entry entry) {
 }
 
 bool DelayedPublisher::route(const DelayedStore::Entry& entry) {
-  const bool redo = context_.durable && context_.durable->waits() && context_.mail.workers() > 1;
+  const bool redo = context_.durable && context_.durable->waits() && context_.mail.mailboxes() > 1;
   auto due = std::make_shared<session::Message>(*entry.message);
   due->redo = redo;
   retained_.restrict(*due);

@@ -10,6 +10,12 @@ void DurableAcks::set_workers(size_t workers) {
 }
 
 void DurableAcks::when_durable(const DurabilityQuorum& quorum, port::Task then) {
+  if (quorum.request != 0) {  // outside of pending_, where a slow node would delay all other publishers
+    if (quorum.workers == 0) return context_.hub->after(quorum.request, std::move(then));
+    return context_.hub->after(quorum.request, [this, quorum, then = std::move(then)]() mutable {
+      when_durable({quorum.sequence, quorum.workers}, std::move(then));
+    });
+  }
   if (!context_.durable || !context_.durable->waits() || (quorum.workers == 0 && pending_.empty())) return then();
   pending_.push_back({quorum, std::move(then)});
   run_reached();  // the reports may have come already, if the caller was waiting for other workers

@@ -23,6 +23,7 @@ namespace ph::broker {
 struct DurabilityQuorum {
   uint64_t sequence = 0;  // this worker's number of the message
   uint64_t workers = 0;   // mask
+  uint64_t request = 0;   // to the hub, which has to answer it, too; 0: none
 };
 
 class DurableAcks {

@@ -4,6 +4,8 @@
 
 #include "base/coding.h"
 #include "base/log.h"
+#include "codec/mqtt/properties.h"
+#include "codec/mqtt/text.h"
 
 namespace ph::broker {
 
@@ -49,14 +51,33 @@ void DurableSessions::add(uint64_t uid, uint64_t sequence, const session::Messag
   put(keys::of(keys::kEntry, uid, sequence),
       session::encode_entry(qos, retain, false, 0, message->number, subscription_ids,
                             shared ? ByteView(*shared) : ByteView()));
-  batch_.references.push_back({message->number, message});
-  if (message->origin.stream != 0 && waits()) put(got_key(message->origin, uid, shared), {});
-  if (message->redo) batch_.receivers.push_back({message->number, uid, shared});
+  refer_to(message);
+  note_receiver(uid, *message, shared);
+}
+
+void DurableSessions::note_receiver(uint64_t uid, const session::Message& message, const session::SharedKey& shared) {
+  if (message.origin.stream != 0 && waits()) put(got_key(message.origin, uid, shared), {});
+  if (message.redo) batch_.receivers.push_back({message.number, uid, shared});
+}
+
+void DurableSessions::delivered(uint64_t record, const session::Message& message) {
+  if (record == 0) return;
+  erase(keys::of(keys::kDelivery, record));
+  batch_.references.push_back({message.number, nullptr});
+}
+
+session::MessagePtr DurableSessions::adopt(ByteView encoded) {
+  std::shared_ptr<session::Message> message = session::decode_message(encoded, clock());
+  if (!message || !mqtt::topic_valid(message->topic) || !mqtt::utf8_valid(message->topic) ||
+      !mqtt::forwardable(message->properties))
+    return nullptr;
+  message->number = next();
+  return message;
 }
 
 void DurableSessions::record(uint64_t uid, uint16_t packet_id, const session::MessagePtr& message) {
   put(keys::inbound(uid, packet_id), session::encode_number(message->number));
-  batch_.references.push_back({message->number, message});
+  refer_to(message);
 }
 
 port::WriteBatch DurableSessions::recording(uint64_t uid, uint16_t packet_id, const session::Message& message) const {
@@ -74,7 +95,7 @@ void DurableSessions::routed(uint64_t uid, uint16_t packet_id, uint64_t number) 
 
 void DurableSessions::put_off(const session::MessagePtr& message, const session::DelayedRecord& record) {
   put(keys::of(keys::kDelayed, message->number), session::encode(record, clock()));
-  batch_.references.push_back({message->number, message});
+  refer_to(message);
 }
 
 port::WriteBatch DurableSessions::tapping(uint64_t number, const session::DelayedRecord& record) const {

@@ -39,6 +39,19 @@ class DurableSessions final : public session::Keeper, public session::MessageNum
   uint64_t next() override;
 
   // --- other records
+  session::Clock clock() const { return {loop_.now(), loop_.wall_now()}; }
+  void put(std::string key, std::string value);
+  void erase(std::string key);
+  /// Stores the message for a record of this turn that names it.
+  void refer_to(const session::MessagePtr& message) { batch_.references.push_back({message->number, message}); }
+  /// Records that a session has a message, if it could be routed again after a crash.
+  void note_receiver(uint64_t uid, const session::Message& message, const session::SharedKey& shared);
+  /// Ends the record of a Delivery, unless `record` is 0.
+  void delivered(uint64_t record, const session::Message& message);
+  /// Decodes a message of another node and gives it a number. Returns null if it is not valid.
+  session::MessagePtr adopt(ByteView encoded);
+  /// Returns the number of records that the journal could not read.
+  uint64_t damaged() const { return journal_.stats().damaged_records; }
   void subscribed(uint64_t uid, const std::string& filter, const session::Subscription& subscription);
   void unsubscribed(uint64_t uid, const std::string& filter);
   void will(uint64_t uid, const std::optional<session::SessionWill>& will);
@@ -91,15 +104,13 @@ class DurableSessions final : public session::Keeper, public session::MessageNum
     if (!std::exchange(dirty_, true)) schedule_();
   }
 
+  /// Writes the next batch at once, even with durability = "lazy".
+  void hurry() { urgent_ = true; }
   /// Ends the turn: submits its batch.
   void flush();
   void on_durable(uint64_t turn);
 
  private:
-  session::Clock clock() const { return {loop_.now(), loop_.wall_now()}; }
-  void put(std::string key, std::string value);
-  void erase(std::string key);
-
   const uint32_t worker_;
   Journal& journal_;
   port::Loop& loop_;

@@ -7,6 +7,15 @@
 #include "service/broker/client_connection.h"
 
 namespace ph::broker {
+namespace {
+
+constexpr Duration kCrowdedLagMax = 10s;
+
+uint64_t parked_size(const session::Message& message) {
+  return sizeof(ParkedMessage) + sizeof(message) + message.bytes();
+}
+
+}  // namespace
 
 bool EventDelivery::delivered_before(const session::Message& message, uint64_t uid,
                                      const session::SharedKey& group) const {
@@ -14,12 +23,12 @@ bool EventDelivery::delivered_before(const session::Message& message, uint64_t u
 }
 
 void EventDelivery::deliver(Client& client, session::Outgoing& message, const session::Copy& copy,
-                            const PublishCompletionPtr& completion) {
+                            const PublishCompletionPtr& completion, uint64_t record) {
   if (delivered_before(*message.share(), client.uid, copy.shared ? *copy.shared : nullptr)) return;
   const Instant now = context_.loop.now();
   const bool crowded = client.session->attached() && client.session->over_half_full();
   if (!crowded) client.stalled = false;
-  if (!client.parked && (!crowded || client.stalled)) return client.session->deliver(message, copy, now, true);
+  if (!client.parked && (!crowded || client.stalled)) return enqueue(client, message, copy, record);
   if (!client.parked) {
     client.parked = std::make_unique<ParkedMessages>();
     client.parked->moved = now;
@@ -32,7 +41,15 @@ void EventDelivery::deliver(Client& client, session::Outgoing& message, const se
                                      copy.retain,
                                      {copy.subscription_ids.begin(), copy.subscription_ids.end()},
                                      copy.shared ? *copy.shared : nullptr,
-                                     completion});
+                                     completion,
+                                     record,
+                                     now});
+  if (context_.hub) context_.hub->state.parked_bytes += parked_size(*message.share());
+}
+
+void EventDelivery::enqueue(Client& client, session::Outgoing& message, const session::Copy& copy, uint64_t record) {
+  client.session->deliver(message, copy, context_.loop.now(), true);
+  if (record != 0) context_.durable->delivered(record, *message.share());
 }
 
 void EventDelivery::unpark(Client& client, bool all) {
@@ -48,8 +65,9 @@ void EventDelivery::unpark(Client& client, bool all) {
     copy.retain = m.retain;
     copy.subscription_ids = m.subscription_ids;
     copy.shared = &m.shared;
+    if (context_.hub) context_.hub->state.parked_bytes -= parked_size(*m.message);
     outgoing_.reset(std::move(m.message));
-    client.session->deliver(outgoing_, copy, now, true);
+    enqueue(client, outgoing_, copy, m.record);
     context_.when_stored(client, [completion = std::move(m.completion)] { completion->release(); });
   }
   if (!messages.empty()) return;
@@ -64,7 +82,9 @@ void EventDelivery::check(Instant now) {
     const uint64_t acked = client->connection->bytes_acked();
     if (acked != parked.acked) parked.moved = now;
     parked.acked = acked;
-    if (now - parked.moved >= context_.options.stall_timeout) stalled.push_back(client);
+    const bool obstructs =
+        context_.hub && context_.hub->state.crowded() && now - parked.messages.front().since >= kCrowdedLagMax;
+    if (obstructs || now - parked.moved >= context_.options.stall_timeout) stalled.push_back(client);
   }
   for (Client* client : stalled) {
     log_warn("subscriber_stalled", {{"client_id", client->session->client_id()}});

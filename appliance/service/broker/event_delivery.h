@@ -6,6 +6,9 @@
 // queue when there is room. If the connection ends, or the client makes no progress for the stall timeout, they enter
 // it in any case; then the queue's own bounds apply, and drops are counted. For a durable session the completion is
 // released when the entry is on disk.
+//
+// Messages of other nodes are parked in the same way, so that a spool does not drain into the drop policy of a queue.
+// If too many are parked, the hub accepts no more; a client that is 10 s behind then counts as stalled.
 #pragma once
 
 #include <set>
@@ -18,8 +21,9 @@ class EventDelivery {
  public:
   explicit EventDelivery(WorkerContext& context) : context_(context) {}
 
+  /// `record`: Delivery::record, which ends when the message enters the queue.
   void deliver(Client& client, session::Outgoing& message, const session::Copy& copy,
-               const PublishCompletionPtr& completion);
+               const PublishCompletionPtr& completion, uint64_t record = 0);
   /// Returns whether the session, or with uid 0 any member of the group, got this event before a restart.
   bool delivered_before(const session::Message& message, uint64_t uid, const session::SharedKey& group) const;
   /// Call after anything that may have made room in the client's queue. With `all`, room does not matter.
@@ -28,6 +32,8 @@ class EventDelivery {
   void check(Instant now);
 
  private:
+  void enqueue(Client& client, session::Outgoing& message, const session::Copy& copy, uint64_t record);
+
   WorkerContext& context_;
   std::set<Client*> clients_;  // with parked messages
   session::Outgoing outgoing_;

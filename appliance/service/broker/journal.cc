@@ -83,6 +83,13 @@ JournalStats Journal::stats() const {
   return s;
 }
 
+Result<> Journal::pass_damage(ByteView records, const Error& error) {
+  if (error.code != ErrorCode("store.damaged")) return std::unexpected(error);
+  count_damaged();
+  log_error("broker_state_damaged", {{"records", std::string(records)}, {"error", error.to_string()}});
+  return {};
+}
+
 void Journal::accept(JournalBatch batch) {
   if (durability() == Durability::fsync) return write(std::move(batch));
   const bool now = batch.urgent || held_.size() >= kLazyBatches || held_bytes_ >= kLazyBytes;

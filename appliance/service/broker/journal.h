@@ -154,6 +154,12 @@ class Journal {
 
   /// Call when a record could not be read.
   void count_damaged(uint64_t records = 1) { damaged_.fetch_add(records, std::memory_order_relaxed); }
+  /// Counts and ignores damage that a read has met among these records. Returns each other error.
+  template <class T>
+  Result<> pass_damage(ByteView records, const Result<T>& read) {
+    return read ? Result<>() : pass_damage(records, read.error());
+  }
+  Result<> pass_damage(ByteView records, const Error& error);
   void count_recovered(uint64_t sessions, uint64_t retained) {
     recovered_sessions_ = sessions;
     recovered_retained_ = retained;

@@ -55,7 +55,7 @@ std::optional<ReasonCode> PublishHandler::on_publish(ClientConnection& connectio
   }
   Fanout fanout = router_.route(outgoing_, connection.client);
   if (fanout.slow_worker) pauses_.hold_back(connection);
-  if (fanout.quorum.workers != 0 && context_.durable->waits())
+  if ((fanout.quorum.workers != 0 || fanout.hub_stores) && context_.durable->waits())
     acks_.when_durable(fanout.quorum,
                        [charge = pauses_.charge_journal(connection, view.topic.size() + view.payload.size())] {});
   if (publish.qos == 0 || !waits_for_disk(connection, publish, fanout)) return answer_now(connection, fanout);
@@ -130,9 +130,10 @@ std::optional<ReasonCode> PublishHandler::check_limits(ClientConnection& connect
   return std::nullopt;
 }
 
-/// Returns whether the message would have to be stored while the disk has no room. The publisher then keeps it, and the
-/// reserve of the disk is not used up.
+/// Returns whether the message would have to be stored while the disk, or the spool for another node, has no room. The
+/// publisher then keeps it, and the reserve of the disk is not used up.
 bool PublishHandler::lacks_disk(const session::MessageView& view, const Client* publisher) {
+  if (context_.hub && view.qos > 0 && context_.hub->state.refuses(view.topic)) return true;
   if (!context_.durable || context_.budgets.disk().free() > 0) return false;
   if (view.retain && !view.payload.empty()) return true;
   return view.qos > 0 && router_.reaches_durable(view.topic, publisher);
@@ -229,6 +230,7 @@ bool PublishHandler::stores_first(ClientConnection& connection, const session::M
   const Client& client = *connection.client;
   if (view.qos != 2 || !context_.durable || !context_.durable->waits() || !client.durable) return false;
   if (client.recording > 0) return true;  // keeps the order of the client's messages
+  if (context_.hub) return true;
   if (context_.mail.workers() == 1) return false;
   if (view.retain && context_.mail.home_of(view.topic) != context_.index) return true;
   return router_.reaches_remote_durable(view.topic, &client);
@@ -265,7 +267,7 @@ bool PublishHandler::waits_for_disk(ClientConnection& connection, const mqtt::Pu
     fanout.quorum.workers |= uint64_t{1} << context_.index;
     acks_.request(context_.index, fanout.quorum.sequence);
   }
-  return fanout.quorum.workers != 0 && context_.durable->waits();
+  return fanout.quorum.request != 0 || (fanout.quorum.workers != 0 && context_.durable->waits());
 }
 
 }  // namespace ph::broker

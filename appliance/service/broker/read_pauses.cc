@@ -50,7 +50,8 @@ void ReadPauses::hold_back(ClientConnection& connection) {
 
 void ReadPauses::release_held_back() {
   bool full = context_.durable && context_.durable->behind();
-  for (uint32_t w = 0; w < context_.mail.workers(); ++w) full = full || (w != context_.index && context_.mail.full(w));
+  for (uint32_t w = 0; w < context_.mail.mailboxes(); ++w)
+    full = full || (w != context_.index && context_.mail.full(w));
   for (size_t left = full ? 0 : std::min(held_back_.size(), kReleasedAtOnce); left > 0; --left) {
     const uint64_t id = held_back_.front();
     held_back_.pop_front();

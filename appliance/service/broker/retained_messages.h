@@ -27,7 +27,9 @@ class RetainedMessages {
   /// Clears `retain` if these limits are reached. For messages whose publisher cannot get a reason code.
   void restrict(session::Message& message);
 
-  uint64_t next_version() { return ++version_; }
+  uint64_t next_version() {
+    return context_.hub ? context_.hub->state.clock.next(context_.loop.wall_now()) : ++version_;
+  }
   /// Sets the retained message of the topic unless there is a newer one.
   void keep(session::Outgoing& message, RetainedVersion version);
   /// Sets a message of the journal, at start.

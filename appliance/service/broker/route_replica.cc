@@ -27,6 +27,8 @@ void RouteReplica::add(Client& client, const std::string& filter, session::Subsc
   if (place.value.local.size() == 1) context_.mail.announce(FilterAnnounced{std::string(topics), true});
   if (client.durable && ++place.value.durable == 1)
     context_.mail.announce(DurableFilterAnnounced{std::string(topics), true});
+  if (context_.hub && !client.durable && place.value.local.size() == place.value.durable + 1)
+    context_.hub->send(FilterAnnounced{std::string(topics), true});
   note_change();
 }
 
@@ -42,6 +44,8 @@ void RouteReplica::remove(Client& client, session::Subscription& subscription) {
   local[subscription.slot].subscription->slot = subscription.slot;
   local.pop_back();
   context_.counters.subscriptions.subtract();
+  if (context_.hub && !client.durable && local.size() == at.durable)
+    context_.hub->send(FilterAnnounced{index_.filter(node), false});
   if (local.empty()) context_.mail.send_to_others(FilterAnnounced{index_.filter(node), false});
   index_.release(node);
   note_change();
@@ -162,14 +166,7 @@ void RouteReplica::on(uint32_t, const MemberLeft& m) {
 
 std::vector<std::string> RouteReplica::filters(size_t max, bool& rest) {
   change_noted_ = false;
-  std::vector<std::string> out;
-  index_.for_each_filter([&](std::string filter) {
-    if (filter.starts_with("$SYS/")) return true;  // these topics belong to this node
-    rest = out.size() == max;
-    if (!rest) out.push_back(std::move(filter));
-    return !rest;
-  });
-  return out;
+  return exported_filters(index_, max, rest);
 }
 
 port::TopicList RouteReplica::list(const std::string& filter, const port::ListPage& page) {

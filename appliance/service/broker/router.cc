@@ -32,7 +32,10 @@ Fanout Router::route(session::Outgoing& message, const Client* publisher, const 
   const bool pausable = view.qos > 0 && publisher && publisher->connection;
   const Backpressure::Scope scope(backpressure_, {context_.index, pausable ? publisher->connection->id() : 0});
   const uint64_t added = durable ? durable->added() : 0;
-  const Matches found = match(view.topic, publisher, true);
+  // Other nodes may publish the same event, so only the hub delivers it.
+  const bool event = completion && context_.hub_routes(view.topic);
+  if (event) groups_.clear();
+  const Matches found = event ? Matches{} : match(view.topic, publisher, true);
   Fanout out;
   out.quorum = {++sequence_, view.qos > 0 ? found.remote_durable : 0};
   out.any_receiver = found.receivers > 0 || found.remote != 0;
@@ -55,7 +58,31 @@ Fanout Router::route(session::Outgoing& message, const Client* publisher, const 
       RoutedMessage* sent = send(w, message, version, out);
       if (sent) sent->completion = completion;
     }
+  if (context_.hub_routes(view.topic)) [[unlikely]]
+    send_to_hub(
+        message,
+        {nullptr, 0, version, publisher ? publisher->uid : 0, pausable ? publisher->connection->id() : 0, completion},
+        out);
   return out;
+}
+
+void Router::send_to_hub(session::Outgoing& message, ClusterPublish publish, Fanout& fanout) {
+  HubLink& hub = *context_.hub;
+  const session::MessageView& view = message.view();
+  const cluster::FilterSummary::Found found = hub.state.filters.find(view.topic);
+  const bool required = view.retain || publish.completion;
+  if (!found.any && !required) return;
+  if (hub.full()) {
+    if (view.qos == 0 && !required) return context_.counters.dropped_mailbox_full.add();
+    fanout.slow_worker = true;
+  }
+  fanout.any_receiver |= found.any;
+  fanout.hub_stores = found.durable && view.qos > 0;
+  if (view.qos > 0) fanout.quorum.request = publish.request = hub.request();
+  if (publish.completion) publish.completion->hold();
+  publish.message = message.share();
+  const size_t bytes = publish.message->bytes();
+  hub.send(std::move(publish), bytes);
 }
 
 /// Returns the message for the worker, valid until the next one is sent; null if it was dropped.
@@ -83,12 +110,14 @@ Router::Matches Router::match(ByteView topic, const Client* publisher, bool grou
   ++last_fanout_;
   groups_.clear();
   Matches out;
+  const bool memory_only = context_.hub_routes(topic);
   routes_.match(topic, [&](RouteReplica::Node& node) {
     out.remote |= node.remote;
     out.remote_durable |= node.remote_durable;
-    if (node.groups && groups)
+    if (node.groups && groups && !memory_only)
       for (const auto& group : *node.groups) groups_.push_back(group.get());
     for (const RouteReplica::Subscriber& s : node.local) {
+      if (memory_only && s.client->durable) continue;
       const session::Subscription& subscription = *s.subscription;
       if (subscription.no_local && s.client == publisher) continue;  // [MQTT-3.8.3-3]
       if (s.client->fanout != last_fanout_ ||
@@ -108,6 +137,7 @@ Router::Matches Router::match(ByteView topic, const Client* publisher, bool grou
       if (subscription.id) r.ids.push_back(subscription.id);
     }
   });
+  if (memory_only) out.remote_durable = 0;
   return out;
 }
 
@@ -137,6 +167,7 @@ void Router::deliver(session::Outgoing& message, size_t receivers, uint32_t sour
 }
 
 bool Router::reaches_durable(ByteView topic, const Client* publisher) {
+  if (context_.hub_routes(topic)) return context_.hub->state.filters.find(topic).durable;
   const Matches found = match(topic, publisher, true);
   return found.remote_durable != 0 || !groups_.empty() ||
          std::any_of(receivers_.begin(), receivers_.begin() + static_cast<std::ptrdiff_t>(found.receivers),
@@ -160,6 +191,7 @@ void Router::on(uint32_t from, RoutedMessage& m) {
   handled_[from] = m.sequence;
   if (m.retained_version) retained_.keep(outgoing_, {m.retained_version, from});
   if (m.durable_ack) acks_.request(from, m.sequence);
+  if (m.completion && context_.hub_routes(outgoing_.view().topic)) return;  // the hub delivers the event
   const Matches found = match(outgoing_.view().topic, nullptr, false);
   deliver(outgoing_, found.receivers, from, m.sequence, m.completion);
 }
@@ -177,6 +209,41 @@ void Router::deliver_handover(Client& client, const std::vector<uint64_t>& seen)
     m.copy.subscription_ids = m.subscription_ids;
     client.session->deliver(outgoing_, m.copy, context_.loop.now());
   }
+}
+
+// --- messages of the hub
+
+void Router::on(const HubMessage& m) {
+  const uint32_t hub = context_.mail.workers();
+  outgoing_.reset(m.message);
+  if (m.retained_version) retained_.keep(outgoing_, {m.retained_version, hub});
+  if (m.live) {
+    const bool paced = !m.completion && m.message->qos > 0;
+    deliver(outgoing_, match(m.message->topic, nullptr, false).receivers, hub, 0,
+            paced ? context_.hub->paced : m.completion);
+  }
+  if (m.completion) m.completion->release();
+}
+
+void Router::on(DeliveryPtr delivery) {
+  const peer::Recipient& to = delivery->to;
+  const PublishCompletionPtr completion = std::move(delivery->completion);
+  if (Client* const client = context_.find_client(to.key)) {
+    const session::SharedKey group = to.group.empty() ? nullptr : std::make_shared<const std::string>(to.group);
+    const session::Copy copy{to.qos, to.retain, false, 0, to.subscription_ids, &group};
+    outgoing_.reset(delivery->message);
+    const Backpressure::Scope scope(backpressure_, {delivery->worker, delivery->connection});
+    if (completion || (to.qos > 0 && (client->parked || delivery->connection == 0))) {
+      events_.deliver(*client, outgoing_, copy, completion ? completion : context_.hub->paced, delivery->record);
+    } else {
+      client->session->deliver(outgoing_, copy, context_.loop.now());
+      context_.durable->delivered(delivery->record, *delivery->message);
+    }
+    if (to.qos > 0) backpressure_.delivered(*client);
+  } else {
+    context_.hub->send(std::move(delivery));
+  }
+  if (completion) completion->release();
 }
 
 // --- shared groups
@@ -274,6 +341,11 @@ void Router::redistribute(session::Session& ended) {
   std::vector<session::SharedMessage> messages = ended.take_shared();
   const bool durable = ended.durable();
   if (durable) context_.durable->forget(ended);  // take_shared() may have asked the journal to wake the session
+  if (context_.hub && !messages.empty()) {
+    for (session::SharedMessage& m : messages) context_.hub->send(Redistribute{std::move(m), ended.uid()});
+    if (durable) context_.hub->when_known([this, uid = ended.uid()] { context_.durable->ended(uid); });
+    return;
+  }
   for (session::SharedMessage& m : messages) {
     topics::SharedGroup* const group = routes_.find_group(*m.shared);
     outgoing_.reset(session::without_records(m.message));

@@ -5,6 +5,9 @@
 //                      matching subscriptions
 //   on(RoutedMessage)  such a message from another worker: delivers to the sessions here only
 //
+// In a cluster, both deliver to memory sessions only. route() also passes the message to the hub, which routes it to
+// durable sessions, shared groups and other nodes (service/cluster/docs/routing.md).
+//
 // Messages of one worker are numbered. Each other worker receives them in this order, and remembers the last number
 // that it has handled; moves of sessions and acknowledgements rely on both.
 //
@@ -32,6 +35,7 @@ struct Fanout {
   DurabilityQuorum quorum;
   bool any_receiver = false;  // some session may get it
   bool slow_worker = false;   // a worker that gets it has a full mailbox: pause the publisher
+  bool hub_stores = false;    // the hub may write it to disk
 };
 
 class Router {
@@ -45,6 +49,8 @@ class Router {
   Fanout route(const session::MessagePtr& message, const Client* publisher,
                const PublishCompletionPtr& completion = nullptr);
   void on(uint32_t from, RoutedMessage& m);
+  void on(const HubMessage& m);
+  void on(DeliveryPtr delivery);
 
   /// Returns whether a durable session would store a message of this topic with QoS 1 or 2.
   bool reaches_durable(ByteView topic, const Client* publisher);
@@ -89,6 +95,7 @@ class Router {
                const PublishCompletionPtr& completion);
   RoutedMessage* send(uint32_t worker, session::Outgoing& message, uint64_t retained_version, Fanout& fanout);
 
+  void send_to_hub(session::Outgoing& message, ClusterPublish publish, Fanout& fanout);
   bool deliver_to_group(session::Outgoing& message, topics::SharedGroup& group, GroupDelivery& delivery,
                         Fanout& fanout);
   bool deliver_to_member(session::Outgoing& message, const session::SharedKey& group, uint64_t uid,

@@ -36,9 +36,19 @@ SessionClaims::SessionClaims(WorkerContext& context, Connections& connections, S
 
 void SessionClaims::connect(uint64_t ticket, PendingConnect pending) {
   pending.key = session::session_key(pending.owner.mountpoint, pending.client_id);
-  const std::string key = pending.key;
-  connects_.emplace(ticket, std::move(pending));
-  context_.mail.send_or_handle(context_.mail.home_of(key), ClaimSession{key, ticket});
+  const PendingConnect& c = connects_.emplace(ticket, std::move(pending)).first->second;
+  if (context_.hub)
+    return context_.hub->send(LockSession{c.key, owner_text(c.owner), ticket, c.clean_start, c.removal != nullptr});
+  context_.mail.send_or_handle(context_.mail.home_of(c.key), ClaimSession{c.key, ticket});
+}
+
+void SessionClaims::on(uint32_t, const SessionLocked& m) {
+  if (is_error(m.reason)) {
+    refuse_client(m.ticket, m.reason);
+    return;
+  }
+  const std::string& key = connects_.at(m.ticket).key;
+  context_.mail.send_or_handle(context_.mail.home_of(key), ClaimSession{key, m.ticket});
 }
 
 void SessionClaims::connection_closed(uint64_t ticket) {
@@ -54,6 +64,7 @@ void SessionClaims::on(uint32_t from, const ClaimSession& m) {
 /// Ends the claim: the session is open, has moved, or does not exist (kNoWorker).
 void SessionClaims::settle(const std::string& key, uint32_t holder) {
   context_.mail.send_or_handle(context_.mail.home_of(key), ClaimSettled{key, holder});
+  if (context_.hub) context_.hub->send(UnlockSession{key});
 }
 
 void SessionClaims::on(uint32_t, const ClaimSettled& m) {
@@ -81,15 +92,21 @@ void SessionClaims::on(uint32_t, const SessionAbsent& m) {
 
 /// Refuses a client because the session of its client id, on worker `holder`, belongs to another owner.
 void SessionClaims::refuse(uint64_t ticket, uint32_t holder) {
+  settle(refuse_client(ticket, mqtt::ReasonCode::not_authorized), holder);
+}
+
+/// Answers a CONNECT with an error. Returns the key of its session.
+std::string SessionClaims::refuse_client(uint64_t ticket, mqtt::ReasonCode reason) {
   const PendingConnect pending = std::move(connects_.extract(ticket).mapped());
-  context_.counters.sessions_denied.add();
-  log_info("session_denied", {{"client_id", pending.client_id},
-                              {"username", pending.owner.username},
-                              {"mountpoint", pending.owner.mountpoint},
-                              {"address", pending.address}});
-  if (ClientConnection* const connection = find_connecting(ticket))
-    connection->channel().refuse(mqtt::ReasonCode::not_authorized);
-  settle(pending.key, holder);
+  if (reason == mqtt::ReasonCode::not_authorized) {
+    context_.counters.sessions_denied.add();
+    log_info("session_denied", {{"client_id", pending.client_id},
+                                {"username", pending.owner.username},
+                                {"mountpoint", pending.owner.mountpoint},
+                                {"address", pending.address}});
+  }
+  if (ClientConnection* const connection = find_connecting(ticket)) connection->channel().refuse(reason);
+  return pending.key;
 }
 
 /// Returns null if the connection has ended meanwhile, or if there never was one.
@@ -163,7 +180,8 @@ void SessionClaims::attach_when_stored(Connects::node_type node, Client& client,
   connects_.insert(std::move(node));  // for connection_closed()
   DurableSessions& durable = *context_.durable;
   durable.mark_dirty();
-  durable.after(durable.turn(), [this, ticket] {
+  if (context_.hub) context_.hub->report(client);
+  auto finish = [this, ticket] {
     PendingConnect pending = std::move(connects_.extract(ticket).mapped());
     Client& stored = *context_.find_client(pending.key);
     if (ClientConnection* const connection = find_connecting(ticket))
@@ -171,7 +189,9 @@ void SessionClaims::attach_when_stored(Connects::node_type node, Client& client,
     stored.session->detach(context_.loop.now());
     settle(pending.key, context_.index);
     sessions_.schedule(stored);
-  });
+  };
+  // The next CONNECT of the client may come to another node, which has to find the session.
+  durable.after(durable.turn(), [this, finish] { context_.when_cluster_informed(finish); });
 }
 
 /// The last step of CONNECT. `present`: the session existed before.
@@ -190,6 +210,7 @@ void SessionClaims::attach(PendingConnect pending, ClientConnection& connection,
   connection.client = &client;
   context_.counters.clients.add();
   routes_.announce_online(client);
+  if (context_.hub) context_.hub->report(client);
   settle(pending.key, context_.index);
   if (connection.access) subscriptions_.drop_denied(connection);
   std::vector<std::string> retained = subscriptions_.auto_subscribe(connection);
@@ -280,6 +301,7 @@ void SessionClaims::on(uint32_t, SessionMoved& m) {
   else
     client = &sessions_.add(std::move(m.session), m.uid);
   client->quota = std::move(m.slot);
+  if (context_.hub) context_.hub->report(*client);
   SubscribeHandler::charge_filters(*client);
   wills_.count(*client);
   if (const auto& will = client->session->will())
@@ -346,6 +368,7 @@ Client* SessionClaims::restore(uint64_t uid, const session::SessionRecord& recor
   directory_.restore(key, context_.index);
   Client& client = sessions_.add(std::move(session), uid);
   client.quota = quota_.restore(context_.options.quota_name(record.owner, record.client_id), record.address);
+  if (context_.hub) context_.hub->report(client);
   return &client;
 }
 

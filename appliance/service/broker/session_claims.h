@@ -5,6 +5,8 @@
 //     -> it is on another worker: RequestSession, SessionComing, FetchSession, SessionMoved -> open()
 //   -> CONNACK -> ClaimSettled
 //
+// In a cluster, LockSession comes first: the hub brings the session to this node.
+//
 // No two connections therefore open, move or end a session at the same time. See docs/sessions_move.md.
 #pragma once
 
@@ -54,6 +56,7 @@ class SessionClaims {
   /// At start: adds the session of a record. Returns null if there is one with its key already.
   Client* restore(uint64_t uid, const session::SessionRecord& record);
 
+  void on(uint32_t from, const SessionLocked& m);
   void on(uint32_t from, const ClaimSession& m);
   void on(uint32_t from, const ClaimGranted& m);
   void on(uint32_t from, const ClaimSettled& m);
@@ -70,6 +73,7 @@ class SessionClaims {
   using Connects = std::unordered_map<uint64_t, PendingConnect>;
   void settle(const std::string& key, uint32_t holder);
   void refuse(uint64_t ticket, uint32_t holder);
+  std::string refuse_client(uint64_t ticket, mqtt::ReasonCode reason);
   void open(uint64_t ticket, bool ended_durable = false);
   void open_new(Connects::node_type node, bool ended_durable);
   void attach_when_stored(Connects::node_type node, Client& client, bool keep);

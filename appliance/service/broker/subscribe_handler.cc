@@ -96,13 +96,15 @@ void SubscribeHandler::subscribe_all(PendingSubscribe& pending) {
       retained.push_back(std::move(row.filter));
   }
   for (const auto& [filter, place] : granted) store(client, *place);
-  auto acknowledge = [this, id = pending.connection, packet_id = pending.packet_id, reasons = std::move(reasons),
-                      retained = std::move(retained)]() mutable {
+  port::Task acknowledge = [this, id = pending.connection, packet_id = pending.packet_id, reasons = std::move(reasons),
+                            retained = std::move(retained)]() mutable {
     ClientConnection* const subscriber = connections_.find(id);
     if (!subscriber || !subscriber->client) return;
     subscriber->channel().suback(packet_id, std::move(reasons));
     offers_.add(*subscriber->client, std::move(retained));
   };
+  if (context_.hub)
+    acknowledge = [this, then = std::move(acknowledge)]() mutable { context_.hub->when_known(std::move(then)); };
   if (!client.session->durable()) return context_.mail.when_routes_known(std::move(acknowledge));
   context_.mail.when_routes_known(
       [this, turn = context_.durable->turn(), acknowledge = std::move(acknowledge)]() mutable {
@@ -176,6 +178,7 @@ SubscribeHandler::Subscribed SubscribeHandler::subscribe(Client& client, const m
 
 void SubscribeHandler::store(const Client& client, const SubscriptionMap::value_type& subscription) {
   if (client.session->durable()) context_.durable->subscribed(client.uid, subscription.first, subscription.second);
+  if (context_.hub) context_.hub->report(client, subscription.first, &subscription.second);
 }
 
 // --- the end of subscriptions
@@ -192,10 +195,13 @@ void SubscribeHandler::on_unsubscribe(ClientConnection& connection, const mqtt::
     unsubscribe(*connection.client, it);
     reasons.push_back(ReasonCode::success);
   }
-  context_.when_stored(*connection.client, [this, id = connection.id(), packet_id = packet.packet_id,
-                                            reasons = std::move(reasons)]() mutable {
+  auto acknowledge = [this, id = connection.id(), packet_id = packet.packet_id,
+                      reasons = std::move(reasons)]() mutable {
     ClientConnection* const client = connections_.find(id);
     if (client) client->channel().unsuback(packet_id, std::move(reasons));
+  };
+  context_.when_stored(*connection.client, [this, then = std::move(acknowledge)]() mutable {
+    context_.when_cluster_informed(std::move(then));
   });
 }
 
@@ -203,6 +209,7 @@ SubscriptionMap::iterator SubscribeHandler::unsubscribe(Client& client, Subscrip
   client.filters.set(client.filters.bytes() - filter_cost(it->first));
   routes_.remove(client, it->second);
   if (client.session->durable()) context_.durable->unsubscribed(client.uid, it->first);
+  if (context_.hub) context_.hub->report(client, it->first, nullptr);
   return client.session->subscriptions().erase(it);
 }
 
@@ -230,6 +237,7 @@ void SubscribeHandler::charge_filters(Client& client) {
 void SubscribeHandler::restore(Client& client, const std::string& filter, const session::Subscription& subscription) {
   const auto [it, fresh] = client.session->subscriptions().emplace(filter, subscription);
   if (fresh) routes_.add(client, it->first, it->second);
+  if (context_.hub) context_.hub->report(client, filter, &subscription);
 }
 
 }  // namespace ph::broker

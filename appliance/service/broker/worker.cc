@@ -5,14 +5,6 @@
 #include "base/log.h"
 
 namespace ph::broker {
-namespace {
-
-template <class... Handlers>
-struct Overloaded : Handlers... {
-  using Handlers::operator()...;
-};
-
-}  // namespace
 
 Worker::Worker(uint32_t index, const BrokerParts& broker, port::Loop& loop, port::Network& network)
     : context_(index, broker.options, loop, broker.tap, broker.journal, broker.budgets, *this),
@@ -36,12 +28,15 @@ Worker::Worker(uint32_t index, const BrokerParts& broker, port::Loop& loop, port
       sessions_(context_, connections_, routes_, router_, acks_, events_, offers_, backpressure_, wills_),
       claims_(context_, connections_, sessions_, subscriptions_, routes_, router_, acks_, results_, wills_,
               broker.quota),
+      transfers_(context_, sessions_, claims_, subscriptions_, wills_),
       logins_(context_, connections_, authenticator_, access_, wills_, claims_),
       policy_(context_, connections_, authenticator_, access_, subscriptions_, wills_),
       sys_(context_, router_),
       listeners_(*this, network),
       overload_(context_),
-      ticker_(loop.make_timer()) {}
+      ticker_(loop.make_timer()) {
+  if (broker.cluster) context_.hub = std::make_unique<HubLink>(context_.mail, *broker.cluster);
+}
 
 Worker::~Worker() {
   for (const auto& [key, client] : context_.clients) client->offer.reset();  // searches use the retained messages
@@ -123,7 +118,8 @@ void Worker::schedule_tick() {
 void Worker::tick() {
   const Instant now = context_.loop.now();
   connections_.tick(now);
-  sessions_.tick(now);
+  // After a start, wills wait for the tables of the other nodes: their clients may be connected there by now.
+  if (!context_.hub || context_.hub->state.ready) sessions_.tick(now);
   events_.check(now);
   backpressure_.tick();
   delayed_.publish_due(now);
@@ -150,6 +146,12 @@ void Worker::on_message(uint32_t from, WorkerMessage& message) {
                  [&](ExclusiveReply& m) { routes_.exclusive().on(from, m); },
                  [&](ExclusiveReleased& m) { routes_.exclusive().on(from, m); },
                  [&](ConnectionEnded& m) { logins_.on(from, m); },
+                 [&](HubReply& m) { context_.hub->on(m); },
+                 [&](HubMessage& m) { router_.on(m); },
+                 [&](DeliveryPtr& m) { router_.on(std::move(m)); },
+                 [&](ExportSession& m) { transfers_.on(m); },
+                 [&](ImportSession& m) { transfers_.on(m); },
+                 [](ToHub&) { PH_ASSERT(false, "only the hub gets these messages"); },
                  [&](auto& session_message) { claims_.on(from, session_message); },
              },
              message);

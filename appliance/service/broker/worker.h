@@ -8,7 +8,7 @@
 //   routing     RouteReplica, RetainedMessages, DurableAcks, EventDelivery, Router
 //   PUBLISH     ClientAccess, PublishResults, DelayedPublisher, PublishHandler
 //   SUBSCRIBE   RetainedOffers, SubscribeHandler
-//   CONNECT     Wills, Sessions, SessionClaims, Logins
+//   CONNECT     Wills, Sessions, SessionClaims, SessionTransfers, Logins
 //   others      PolicyReview, SysPublisher, Listeners
 #pragma once
 
@@ -27,6 +27,7 @@
 #include "service/broker/read_pauses.h"
 #include "service/broker/router.h"
 #include "service/broker/session_claims.h"
+#include "service/broker/session_transfers.h"
 #include "service/broker/subscribe_handler.h"
 #include "service/broker/sys_publisher.h"
 #include "service/broker/worker_context.h"
@@ -41,6 +42,7 @@ struct BrokerParts {
   UserBudgets& budgets;
   port::MessageTap* tap = nullptr;  // null: no message becomes an event
   Journal* journal = nullptr;       // null: sessions end with the process
+  ClusterState* cluster = nullptr;  // null: the node is in no cluster
 };
 
 // Large class: its members are the parts of a worker.
@@ -121,6 +123,7 @@ class Worker final : public JournalMember, private WorkerMail::Owner {
   Wills wills_;
   Sessions sessions_;
   SessionClaims claims_;
+  SessionTransfers transfers_;
   Logins logins_;
   PolicyReview policy_;
   SysPublisher sys_;

@@ -15,6 +15,7 @@
 #include "port/message_sink.h"
 #include "service/broker/client.h"
 #include "service/broker/durable_sessions.h"
+#include "service/broker/hub_link.h"
 #include "service/broker/options.h"
 #include "service/broker/topic_names.h"
 #include "service/broker/user_budgets.h"
@@ -58,6 +59,10 @@ struct WorkerContext {
     if (!client.session->durable()) return then();
     durable->after(durable->turn(), std::move(then));
   }
+  /// Runs `then` when the other nodes have the reports of this worker; at once without a cluster.
+  void when_cluster_informed(port::Task then) const { hub ? hub->when_known(std::move(then)) : then(); }
+  /// Returns whether the hub routes the topic to durable sessions and shared groups, also to those of this node.
+  bool hub_routes(ByteView topic) const { return hub && !node_local(topic); }
   /// Returns how many records of durable sessions this worker has changed.
   uint64_t durable_changes() const { return durable ? durable->changes() : 0; }
   /// Returns the sum of a counter over all workers.
@@ -81,6 +86,7 @@ struct WorkerContext {
   WorkerMail mail;
   TopicNames names;
   std::unique_ptr<DurableSessions> durable;  // null: sessions end with the process
+  std::unique_ptr<HubLink> hub;              // null: the node is in no cluster
   session::SessionContext sessions;
   session::Counters& counters = sessions.counters;
   std::vector<const session::Counters*> counters_of_all;             // by worker

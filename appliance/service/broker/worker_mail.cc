@@ -2,9 +2,11 @@
 
 namespace ph::broker {
 
-void WorkerMail::connect(std::vector<WorkerMail*> workers) {
-  workers_ = std::move(workers);
-  outboxes_.resize(workers_.size());
+void WorkerMail::connect(std::vector<WorkerMail*> workers, WorkerMail* hub) {
+  workers_ = static_cast<uint32_t>(workers.size());
+  all_ = std::move(workers);
+  if (hub) all_.push_back(hub);
+  outboxes_.resize(all_.size());
 }
 
 Batch& WorkerMail::outbox(uint32_t worker) {
@@ -17,10 +19,10 @@ Batch& WorkerMail::outbox(uint32_t worker) {
   return *batch;
 }
 
-void WorkerMail::send(uint32_t worker, WorkerMessage message) {
+void WorkerMail::send(uint32_t worker, WorkerMessage message, size_t bytes) {
   Batch& batch = outbox(worker);
   batch.messages.push_back(std::move(message));
-  batch.weight += sizeof(WorkerMessage);
+  batch.weight += sizeof(WorkerMessage) + bytes;
 }
 
 void WorkerMail::send_or_handle(uint32_t worker, WorkerMessage message) {
@@ -46,7 +48,7 @@ RoutedMessage& WorkerMail::send_routed(uint32_t worker, session::Outgoing& messa
 
 bool WorkerMail::full(uint32_t worker) const {
   const auto& batch = outboxes_[worker];
-  return workers_[worker]->mailbox_.weight() + (batch ? batch->weight : 0) > bytes_max_;
+  return all_[worker]->mailbox_.weight() + (batch ? batch->weight : 0) > bytes_max_;
 }
 
 // --- turns
@@ -60,16 +62,17 @@ void WorkerMail::end_turn() {
   push_scheduled_ = false;
   if (!waiting_.empty()) {
     const uint64_t round = ++last_round_;
-    rounds_[round] = {workers_.size() - 1, announced_, std::exchange(waiting_, {})};
+    rounds_[round] = {workers_ - 1, announced_, std::exchange(waiting_, {})};
     send_to_others(SyncRequest{round});
   }
   push();
 }
 
+/// Pushes to the hub last, so its reaction to a message never overtakes the messages to workers of the same turn.
 void WorkerMail::push() {
   owner_.before_push();
   for (uint32_t w = 0; w < outboxes_.size(); ++w)
-    if (outboxes_[w]) workers_[w]->deliver(std::move(outboxes_[w]));
+    if (outboxes_[w]) all_[w]->deliver(std::move(outboxes_[w]));
 }
 
 void WorkerMail::deliver(std::unique_ptr<Batch> batch) {
@@ -88,14 +91,14 @@ void WorkerMail::read() {
 
 void WorkerMail::exchange_now() {
   for (uint32_t w = 0; w < outboxes_.size(); ++w)
-    if (outboxes_[w]) workers_[w]->mailbox_.push(std::move(outboxes_[w]));
-  for (WorkerMail* w : workers_) w->read();
+    if (outboxes_[w]) all_[w]->mailbox_.push(std::move(outboxes_[w]));
+  for (WorkerMail* w : all_) w->read();
 }
 
 // --- barriers
 
 void WorkerMail::when_handled(port::Task then) {
-  if (workers_.size() == 1) return then();
+  if (workers_ == 1) return then();
   waiting_.push_back(std::move(then));
   schedule_push();
 }

@@ -34,21 +34,23 @@ class WorkerMail {
   WorkerMail(uint32_t index, size_t bytes_max, port::Loop& loop, Owner& owner)
       : index_(index), bytes_max_(bytes_max), loop_(loop), owner_(owner) {}
 
-  /// Call before the loops run, with the mail of all workers in their order.
-  void connect(std::vector<WorkerMail*> workers);
-  uint32_t workers() const { return static_cast<uint32_t>(workers_.size()); }
+  /// Call before the loops run, with the mail of all workers in their order. `hub` is null without a cluster.
+  void connect(std::vector<WorkerMail*> workers, WorkerMail* hub = nullptr);
+  uint32_t workers() const { return workers_; }
+  /// Returns the number of mailboxes. The hub has the one after those of the workers.
+  uint32_t mailboxes() const { return static_cast<uint32_t>(all_.size()); }
   /// Returns the worker that decides about a name: a session key, a client id, a filter or a retained topic.
-  uint32_t home_of(ByteView name) const { return static_cast<uint32_t>(std::hash<ByteView>{}(name) % workers_.size()); }
+  uint32_t home_of(ByteView name) const { return static_cast<uint32_t>(std::hash<ByteView>{}(name) % workers_); }
 
   // --- sending
-  /// Puts the message into the mailbox of the worker, which may be this one.
-  void send(uint32_t worker, WorkerMessage message);
+  /// Puts the message into the mailbox of the worker, which may be this one. `bytes`: memory that it refers to.
+  void send(uint32_t worker, WorkerMessage message, size_t bytes = 0);
   /// Handles the message at once if `worker` is this one.
   void send_or_handle(uint32_t worker, WorkerMessage message);
   /// Sends a copy to each other worker.
   template <class M>
   void send_to_others(const M& message) {
-    for (uint32_t w = 0; w < workers_.size(); ++w)
+    for (uint32_t w = 0; w < workers_; ++w)
       if (w != index_) send(w, message);
   }
   /// Sends an announcement that when_routes_known() waits for.
@@ -93,7 +95,8 @@ class WorkerMail {
   const size_t bytes_max_;
   port::Loop& loop_;
   Owner& owner_;
-  std::vector<WorkerMail*> workers_;
+  std::vector<WorkerMail*> all_;
+  uint32_t workers_ = 0;
   Mailbox mailbox_;
   std::vector<std::unique_ptr<Batch>> outboxes_;
   bool push_scheduled_ = false;

@@ -1,10 +1,8 @@
 // Messages between the workers of a broker. WorkerMessage is one of the structs below; WorkerMail::send() puts it
 // into the mailbox of another worker, which passes it to the overload of on() for its type.
 //
-// A message owns its strings and numbers. It never refers to memory of the sending worker, so a transport between nodes
-// can carry the same messages. Three members are handles of this process, which such a transport has to replace:
-// RoutedMessage::completion (hold it until the other node acknowledges the message), SessionMoved::session (encode the
-// session) and SessionMoved::slot (count the session again).
+// A message owns its strings and numbers, and never refers to memory of the sending worker. hub_messages.h has the
+// messages that lead to other nodes.
 //
 // The sender's index comes with the batch (mailbox.h). Messages of one sender arrive in the order in which they were
 // sent; several steps of docs/sessions_move.md and docs/routes.md rely on that.
@@ -20,6 +18,7 @@
 #include "core/session/message.h"
 #include "core/session/owner.h"
 #include "core/session/session.h"
+#include "service/broker/hub_messages.h"
 #include "service/broker/publish_completion.h"
 #include "service/broker/session_quota.h"
 
@@ -202,11 +201,21 @@ struct ConnectionEnded {
   std::string address;  // network of the client
 };
 
+using ToHub = std::variant<ClusterPublish, Redistribute, ClusterSync, DeliveryPtr, FilterAnnounced, SessionReported,
+                           SessionGone, SubscriptionReported, LockSession, UnlockSession, SessionExported>;
+
 using WorkerMessage =
     std::variant<RoutedMessage, ForwardDurable, PublishResultMoved, PausePublisher, SubscriberLeftBehind, SyncRequest,
                  SyncReply, ClaimSession, ClaimGranted, ClaimSettled, SessionEnded, RequestSession, SessionDenied,
                  SessionAbsent, SessionComing, FetchSession, SessionMoved, EvictSession, FilterAnnounced,
                  DurableFilterAnnounced, MemberAnnounced, MemberLeft, ExclusiveRequest, ExclusiveReply,
-                 ExclusiveReleased, ConnectionEnded>;
+                 ExclusiveReleased, ConnectionEnded, ToHub, HubReply, HubMessage, DeliveryPtr, SessionLocked,
+                 ExportSession, ImportSession>;
+
+/// Combines lambdas for std::visit().
+template <class... Handlers>
+struct Overloaded : Handlers... {
+  using Handlers::operator()...;
+};
 
 }  // namespace ph::broker

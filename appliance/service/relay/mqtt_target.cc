@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/hash.h"
 #include "base/log.h"
 #include "codec/mqtt/properties.h"
 #include "codec/mqtt/text.h"
@@ -13,6 +14,11 @@ namespace {
 
 void append_value(std::string& out, std::string_view value) {
   for (char c : value) out += (c == '+' || c == '#' || c == '\0') ? '_' : c;
+}
+
+uint64_t identity_hash(const event::EventId& id) {
+  if (id.origin.is_zero()) return 0;
+  return mix_bits(mix_bits(fnv1a(id.origin.bytes()) + id.stream.value) + id.first);
 }
 
 }  // namespace
@@ -166,7 +172,8 @@ void MqttTarget::take_from(Piece& piece) {
                         {},
                         batch_->stream,
                         piece.first,
-                        0});
+                        0,
+                        identity_hash(block.id)});
     } else {
       batch_->events -= block.events;
       source_.expired(batch_->stream, piece.first, piece.last);
@@ -193,7 +200,8 @@ void MqttTarget::take_from(Piece& piece) {
                       {},
                       batch_->stream,
                       position,
-                      part});
+                      part,
+                      identity_hash(id)});
     piece.offset = end + 1;
   }
   pieces_.pop_front();

@@ -1,0 +1,121 @@
+// Encoding of the structs in packets.h. PH_FIELDS lists the members of a struct in the order of their encoding:
+//
+//   number, bool   varint
+//   string         varint size, bytes
+//   vector         varint count, the elements
+//   struct         its members; inside another struct as a string
+//   variant        varint index of the alternative, its members
+//
+// A reader ignores bytes after the last member of a struct, so a later version can append members.
+#pragma once
+
+#include <limits>
+#include <optional>
+#include <string>
+#include <tuple>
+#include <variant>
+#include <vector>
+
+#include "base/coding.h"
+
+#define PH_FIELDS(...)            \
+  auto fields() {                 \
+    return std::tie(__VA_ARGS__); \
+  }                               \
+  auto fields() const {           \
+    return std::tie(__VA_ARGS__); \
+  }
+
+namespace ph::peer {
+
+inline constexpr uint64_t kElementsMax = uint64_t{1} << 22;  // of one vector
+
+template <class T>
+std::string pack(const T& value);
+/// Returns nullopt if the bytes are too short, or if a number or alternative is out of range.
+template <class T>
+std::optional<T> unpack(ByteView bytes);
+
+namespace fields_detail {
+
+template <class T>
+concept Struct = requires(T value) { value.fields(); };
+
+template <class T>
+void put(std::string& out, const T& value) {
+  if constexpr (std::is_integral_v<T>) {
+    put_varint(out, value);
+  } else if constexpr (std::is_same_v<T, std::string>) {
+    put_sized(out, value);
+  } else if constexpr (Struct<T>) {
+    put_sized(out, pack(value));
+  } else {
+    put_varint(out, value.size());
+    for (const auto& element : value) put(out, element);
+  }
+}
+
+template <class T>
+bool get_members(Reader& in, T& value);
+
+template <class T>
+bool get(Reader& in, T& value) {
+  if constexpr (std::is_integral_v<T>) {
+    const uint64_t number = in.varint();
+    value = static_cast<T>(number);
+    if (number > uint64_t{std::numeric_limits<T>::max()}) return false;
+  } else if constexpr (std::is_same_v<T, std::string>) {
+    value = in.sized();
+  } else if constexpr (Struct<T>) {
+    Reader inner(in.sized());
+    if (!get_members(inner, value)) return false;
+  } else {
+    const uint64_t count = in.varint();
+    if (count > kElementsMax) return false;
+    while (value.size() < count)
+      if (!get(in, value.emplace_back())) return false;
+  }
+  return in.ok();
+}
+
+template <class T>
+bool get_members(Reader& in, T& value) {
+  return std::apply([&](auto&... member) { return (get(in, member) && ...); }, value.fields());
+}
+
+template <class... T>
+bool get_alternative(Reader& in, std::variant<T...>& value) {
+  uint64_t index = in.varint();
+  return ((index-- == 0 && get_members(in, value.template emplace<T>())) || ...);
+}
+
+}  // namespace fields_detail
+
+template <class T>
+std::string pack(const T& value) {
+  std::string out;
+  const auto put_members = [&](const auto& whole) {
+    std::apply([&](const auto&... member) { (fields_detail::put(out, member), ...); }, whole.fields());
+  };
+  if constexpr (fields_detail::Struct<T>) {
+    put_members(value);
+  } else {
+    put_varint(out, value.index());
+    std::visit(put_members, value);
+  }
+  return out;
+}
+
+template <class T>
+std::optional<T> unpack(ByteView bytes) {
+  Reader in(bytes);
+  std::optional<T> out(std::in_place);
+  if constexpr (fields_detail::Struct<T>) {
+    if (!fields_detail::get_members(in, *out)) out.reset();
+  } else {
+    if (!fields_detail::get_alternative(in, *out)) out.reset();
+  }
+  return out;
+}
+
+}  // namespace ph::peer

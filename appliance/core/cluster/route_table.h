@@ -1,0 +1,185 @@
+// RouteTable: the sessions and subscriptions of all nodes. Each node writes its own rows and has a copy of the others'.
+// Node 0 is this one. Pure; owned by the hub (service/cluster/docs/routing.md).
+//
+//   key                     value
+//   "f" filter              empty: memory sessions of the node subscribe to the filter
+//   "s" uid (8 bytes)       peer::SessionValue: a session, or the forwarding record of one that has left the node
+//   "s" uid filter          peer::SubscriptionValue: subscription of a durable session, or shared subscription
+//
+// Rows of other kinds are kept and ignored. Rows may arrive in any order.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+#include <unordered_map>
+#include <vector>
+
+#include "codec/peer/packets.h"
+#include "core/cluster/filter_summary.h"
+#include "core/mqtt_topics/filter_index.h"
+#include "core/mqtt_topics/shared_group.h"
+
+namespace ph::cluster {
+
+inline constexpr uint32_t kSelf = 0;
+inline constexpr uint32_t kNoNode = UINT32_MAX;
+
+std::string filter_row_key(ByteView filter);
+std::string session_row_key(uint64_t uid, ByteView filter = {});
+
+inline bool same_owner(ByteView a, ByteView b) {
+  return a == b || a.empty() || b.empty();
+}
+
+struct ClientRows;
+
+struct SessionRow : peer::SessionValue {
+  uint32_t node = kSelf;
+  uint32_t to_node = kNoNode;  // of `to`
+  uint64_t uid = 0;
+  bool durable = false;
+  uint32_t worker = 0;  // that has the session, if it is on this node
+
+  bool moved() const { return !to.empty(); }
+
+ private:
+  friend class RouteTable;
+  uint64_t handle_ = 0;           // unique over all nodes
+  ClientRows* client_ = nullptr;  // null: only subscriptions have arrived
+  std::vector<topics::SharedGroup*> groups_;
+  uint32_t subscriptions_ = 0;
+  uint32_t slot_ = 0;  // place among the recipients of the search `search_`
+  uint64_t search_ = 0;
+};
+
+/// The place of a session, or the next node on the way there.
+struct Location {
+  SessionRow* row = nullptr;  // null: there is no session
+  uint32_t node = kNoNode;
+  uint64_t stamp = 0;
+};
+
+/// The rows with one session key.
+struct ClientRows {
+  std::vector<SessionRow*> rows;
+  // The node to which this node has last sent a message for the key, and the stamp of the session then.
+  uint32_t last_node = kNoNode;
+  uint64_t last_stamp = 0;
+};
+
+/// The rows of one node.
+struct NodeRows {
+  struct Value {
+    std::string bytes;
+    uint32_t copy = 0;  // `copy` of the node when the row was last written
+    bool durable = false;
+  };
+  std::string name;
+  std::map<std::string, Value, std::less<>> rows;
+  std::map<uint64_t, SessionRow> sessions;  // by uid
+  uint64_t version = 0;
+  uint64_t digest = 0;
+  uint32_t copy = 0;  // increases when a complete copy begins; rows with another value are removed at its end
+  bool reachable = false;
+  uint64_t routes = 0;
+  uint64_t present = 0;  // sessions without forwarding records,
+  uint64_t online = 0;   // and those with a connection
+};
+
+class RouteTable {
+ public:
+  struct Search {
+    ByteView topic;
+    uint8_t qos = 0;
+    bool retain = false;
+    const SessionRow* publisher = nullptr;
+    bool copy_per_filter = false;  // for overlapping subscriptions of one session
+    topics::SharedStrategy strategy{};
+    uint64_t event = 0;  // if not 0, selects the members of groups, so that all nodes select the same ones
+  };
+  struct Matches {
+    uint64_t nodes = 0;                       // mask of the nodes with memory sessions
+    std::vector<peer::Recipient> recipients;  // durable sessions, and one member of each group
+  };
+
+  RouteTable(const std::vector<std::string>& names, FilterSummary& summary);
+
+  uint32_t size() const { return static_cast<uint32_t>(nodes_.size()); }
+  NodeRows& node(uint32_t number) { return nodes_[number]; }
+  /// Returns kNoNode for an unknown name.
+  uint32_t number_of(ByteView name) const;
+
+  static bool valid(const peer::Row& row);
+  /// Writes or removes a valid row. Returns whether the table has changed.
+  bool apply(uint32_t node, const peer::Row& row);
+  void set_reachable(uint32_t node, bool reachable);
+  /// Adds or removes a worker with memory sessions for the filter. Returns whether any worker has some.
+  bool set_worker(ByteView filter, uint32_t worker, bool present);
+  /// Returns the keys of sessions with changed rows since the last call.
+  std::vector<std::string> take_changed() { return std::exchange(changed_, {}); }
+
+  SessionRow* find_session(uint32_t node, uint64_t uid);
+  /// Returns the session that the key of a valid row belongs to; null: none.
+  SessionRow* session_of(uint32_t node, ByteView row_key);
+  ClientRows* find_client(const std::string& key);
+  /// Returns the session of the key on this node; null: none.
+  SessionRow* local(const std::string& key);
+  /// Returns whether the row is a forwarding record that the rows of the session's next node have replaced.
+  bool superseded(const SessionRow& row) const;
+  /// Returns the node that gets messages for the session. While it moves, that is the node which it has left.
+  Location next_hop(const ClientRows* client, ByteView owner) const { return latest(client, owner, false); }
+  /// Returns the node that has the session, or that it moves to.
+  Location holder(const ClientRows* client, ByteView owner) const { return latest(client, owner, true); }
+
+  Matches match(const Search& search, Random& random);
+  /// Selects a member of one shared group; nullopt: it has none.
+  std::optional<peer::Recipient> choose(ByteView group, const Search& search, Random& random);
+  /// Returns the mask of this node's workers with memory sessions for the topic.
+  uint64_t workers(ByteView topic);
+  /// Calls `visit` for the filters of all nodes, without their groups, until it returns false.
+  void for_each_filter(const std::function<bool(std::string)>& visit) const { index_.for_each_filter(visit); }
+  /// Calls `visit` for the filters of the durable sessions of one node.
+  void for_each_durable_filter(uint32_t node, const std::function<void(ByteView)>& visit) const;
+
+ private:
+  struct Subscriber {
+    SessionRow* row = nullptr;
+    peer::SubscriptionValue options;
+  };
+  struct Group {
+    topics::SharedGroup selection;
+    std::map<uint64_t, Subscriber> members;  // by handle
+  };
+  struct BySession {
+    std::vector<Subscriber> subscribers;  // sorted by handle
+    std::vector<std::unique_ptr<Group>> groups;
+  };
+  /// The routes of one filter.
+  struct Routes {
+    uint64_t nodes = 0;
+    uint64_t workers = 0;
+    std::unique_ptr<BySession> sessions;
+    bool empty() const { return nodes == 0 && workers == 0 && !sessions; }
+  };
+
+  void index_filter(uint32_t node, ByteView filter, bool add);
+  void index_subscription(SessionRow& session, ByteView filter, const NodeRows::Value& value, bool add);
+  void index_member(BySession& routes, ByteView group, const Subscriber& member, bool add);
+  void index_session(SessionRow& session, const peer::Row& row);
+  void update_groups(const SessionRow& session);
+  Location latest(const ClientRows* client, ByteView owner, bool follow) const;
+  SessionRow* successor(const SessionRow& row) const;
+  std::optional<peer::Recipient> choose(Group& group, const Search& search, Random& random);
+
+  FilterSummary& summary_;
+  std::vector<NodeRows> nodes_;
+  std::unordered_map<std::string, ClientRows> clients_;  // by key
+  topics::FilterIndex<Routes> index_;
+  std::vector<std::string> changed_;
+  uint64_t last_handle_ = 0;
+  uint64_t last_search_ = 0;
+};
+
+}  // namespace ph::cluster

@@ -1,0 +1,157 @@
+#include "service/broker/session_transfers.h"
+
+#include "codec/mqtt/text.h"
+
+namespace ph::broker {
+namespace {
+
+constexpr Duration kExportRetry = 5ms;
+constexpr Duration kExportTimeout = 3s;  // longer than an acknowledgement waits for other nodes
+
+}  // namespace
+
+// --- to another node
+
+void SessionTransfers::on(const ExportSession& m) {
+  Client* const client = sessions_.take_over(m.key);
+  if (client && m.ends)
+    sessions_.end(*client);
+  else if (client)
+    sessions_.unschedule(*client);  // its next node decides about will and expiry
+  export_when_idle(m.key, context_.loop.now() + kExportTimeout);
+}
+
+/// Waits for the results of the client's own messages, so that its next ones, from another node, come after them. A
+/// session never moves without the result of a QoS 2 message, because the client could then publish it twice.
+void SessionTransfers::export_when_idle(const std::string& key, Instant deadline) {
+  const Client* const client = context_.find_client(key);
+  if (!client) return unlock(key);
+  const bool late = context_.loop.now() >= deadline;
+  if (!client->offer && !client->session->is_taking(late ? 2 : 1)) {
+    return context_.durable->once_durable(context_.durable->turn(), [this, key] {
+      Client* const stored = context_.find_client(key);
+      stored ? export_now(*stored) : unlock(key);
+    });
+  }
+  if (late) return unlock(key);
+  busy_.emplace(key, deadline);
+  if (timer_->pending()) return;
+  timer_->start(kExportRetry, [this] {
+    for (const auto& [waiting, until] : std::exchange(busy_, {})) export_when_idle(waiting, until);
+  });
+}
+
+void SessionTransfers::export_now(Client& client) {
+  DurableSessions& durable = *context_.durable;
+  session::Session& session = *client.session;
+  const std::string key = session.key();
+  const uint64_t damaged = durable.damaged();
+  session::KeptPage queue = durable.load(client.uid, 0, SIZE_MAX, SIZE_MAX);
+  if (durable.damaged() != damaged) return unlock(key);  // the disk may have the missing entries at the next attempt
+
+  const session::Clock clock = durable.clock();
+  const session::SessionRecord record = session.record();
+  SessionExported out{client.uid, std::make_unique<peer::MovedSession>(), session.resident_entries()};
+  peer::MovedSession& moved = *out.session;
+  moved.record = session::encode(record, clock);
+  if (session.will()) moved.will = session::encode(*session.will(), clock);
+  moved.awaiting_release = session.received_ids();
+  for (const auto& [filter, s] : session.subscriptions()) moved.subscriptions.push_back({filter, session::encode(s)});
+  for (session::KeptEntry& e : queue.entries) {
+    if (!e.released && moved.inflight.size() >= record.maybe_sent) {
+      out.mqueue.push_back(std::move(e));
+      continue;
+    }
+    const ByteView group = e.shared ? ByteView(*e.shared) : ByteView();
+    moved.inflight.push_back(
+        {e.sequence, session::encode_entry(e.qos, e.retain, e.released, e.packet_id, 0, e.subscription_ids, group),
+         e.message ? session::encode(*e.message, clock) : std::string()});
+  }
+  sessions_.extract(client, kNoWorker);
+  context_.mail.send_or_handle(context_.mail.home_of(key), SessionEnded{key});
+  context_.hub->send(std::move(out));
+}
+
+void SessionTransfers::unlock(const std::string& key) {
+  Client* const client = context_.find_client(key);
+  if (client && !client->connection) sessions_.schedule(*client);
+  context_.hub->send(UnlockSession{key});
+}
+
+// --- from another node
+
+void SessionTransfers::on(ImportSession& m) {
+  DurableSessions& durable = *context_.durable;
+  const peer::MovedSession& moved = *m.session;
+  const std::string key = moved.row.key;
+  Client* client = context_.find_client(key);
+  const uint32_t home = context_.mail.home_of(key);
+  if (!client && home != context_.index) return context_.mail.send(home, std::move(m));
+
+  const std::vector<session::KeptEntry> inflight = inflight_of(moved);
+  if (client)
+    merge(*client, inflight);
+  else  // the hub has checked the record
+    client = &install(moved, *session::decode_session(moved.record, durable.clock()), inflight);
+  for (const peer::MovedSubscription& s : moved.subscriptions) {
+    const auto options = session::decode_subscription(s.record);
+    if (!options || !mqtt::filter_valid(s.filter) || client->session->subscriptions().contains(s.filter)) continue;
+    subscriptions_.restore(*client, s.filter, *options);
+    if (client->durable) durable.subscribed(client->uid, s.filter, *options);
+  }
+  SubscribeHandler::charge_filters(*client);
+  if (client->connection && client->connection->access) subscriptions_.drop_denied(*client->connection);
+  durable.erase(std::move(m.record_key));
+  durable.once_durable(durable.turn(), [this, key] { unlock(key); });  // the session reads its queue from the store
+}
+
+/// Decodes the messages in flight. Counts and omits damaged ones.
+std::vector<session::KeptEntry> SessionTransfers::inflight_of(const peer::MovedSession& moved) {
+  std::vector<session::KeptEntry> out;
+  for (const peer::MovedEntry& e : moved.inflight) {
+    auto r = session::decode_entry(e.record);
+    session::MessagePtr message = context_.durable->adopt(e.message);
+    if (!r || r->qos == 0 || e.sequence == 0 || r->released == (message != nullptr)) {
+      context_.counters.dropped_session_ended.add();
+      continue;
+    }
+    out.push_back({e.sequence, std::move(message), std::move(r->subscription_ids), r->qos, r->retain, r->released,
+                   r->packet_id, r->shared.empty() ? nullptr : std::make_shared<const std::string>(r->shared)});
+  }
+  return out;
+}
+
+/// Adds the session as a restart would find it. The entries keep their sequences, and therefore their packet ids.
+Client& SessionTransfers::install(const peer::MovedSession& moved, session::SessionRecord record,
+                                  const std::vector<session::KeptEntry>& inflight) {
+  DurableSessions& durable = *context_.durable;
+  record.queued = record.maybe_sent = inflight.size();
+  record.queued_bytes = 0;
+  Client& client = *claims_.restore(sessions_.new_uid(), record);
+  durable.touch(*client.session);
+  for (const session::KeptEntry& e : inflight) {
+    if (e.message) durable.refer_to(e.message);
+    durable.change(client.uid, e, 0);
+  }
+  for (const uint16_t packet_id : moved.awaiting_release) {
+    client.session->received(packet_id);
+    durable.inbound(client.uid, packet_id, true);
+  }
+  if (auto will = session::decode_will(moved.will, durable.clock())) {
+    wills_.restore(client, std::move(*will), false);
+    wills_.changed(client);
+  }
+  return client;
+}
+
+/// Queues the unacknowledged messages of an older session as new ones: the client has discarded their packet ids.
+void SessionTransfers::merge(Client& client, const std::vector<session::KeptEntry>& inflight) {
+  session::Outgoing outgoing;
+  for (const session::KeptEntry& e : inflight) {
+    if (e.released) continue;
+    outgoing.reset(e.message);
+    client.session->deliver(outgoing, {e.qos, e.retain, false, 0, e.subscription_ids, &e.shared}, context_.loop.now());
+  }
+}
+
+}  // namespace ph::broker

@@ -1,0 +1,44 @@
+// SessionTransfers: a worker's part of session moves between nodes. It turns a session into a peer::MovedSession and
+// back. The hub holds the lock of the session key meanwhile (service/cluster/docs/moves.md).
+#pragma once
+
+#include <map>
+#include <string>
+
+#include "service/broker/session_claims.h"
+
+namespace ph::broker {
+
+class SessionTransfers {
+ public:
+  SessionTransfers(WorkerContext& context, Sessions& sessions, SessionClaims& claims, SubscribeHandler& subscriptions,
+                   Wills& wills)
+      : context_(context),
+        sessions_(sessions),
+        claims_(claims),
+        subscriptions_(subscriptions),
+        wills_(wills),
+        timer_(context.loop.make_timer()) {}
+
+  void on(const ExportSession& m);
+  void on(ImportSession& m);
+
+ private:
+  void export_when_idle(const std::string& key, Instant deadline);
+  void export_now(Client& client);
+  void unlock(const std::string& key);
+  Client& install(const peer::MovedSession& moved, session::SessionRecord record,
+                  const std::vector<session::KeptEntry>& inflight);
+  void merge(Client& client, const std::vector<session::KeptEntry>& inflight);
+  std::vector<session::KeptEntry> inflight_of(const peer::MovedSession& moved);
+
+  WorkerContext& context_;
+  Sessions& sessions_;
+  SessionClaims& claims_;
+  SubscribeHandler& subscriptions_;
+  Wills& wills_;
+  std::map<std::string, Instant> busy_;  // keys of sessions that cannot be exported yet, with their deadlines
+  std::unique_ptr<port::Timer> timer_;
+};
+
+}  // namespace ph::broker

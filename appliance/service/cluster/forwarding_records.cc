@@ -1,0 +1,85 @@
+#include "service/cluster/forwarding_records.h"
+
+namespace ph::cluster {
+
+ForwardingRecords::ForwardingRecords(Context& context, TableSync& rows, PeerQueues& queues)
+    : context_(context),
+      rows_(rows),
+      queues_(queues),
+      peers_(context.peers.size(), {.versions = std::vector<uint64_t>(context.peers.size())}) {}
+
+void ForwardingRecords::recover() {
+  for (const auto& [uid, row] : context_.table.node(kSelf).sessions) {
+    if (!row.moved()) continue;
+    OfPeer& to = peers_[row.to_node];
+    row.settled == 0 ? to.on_way.emplace(row.position, uid) : to.settled.emplace(row.settled, uid);
+  }
+}
+
+void ForwardingRecords::add(uint64_t uid, const peer::SessionValue& value) {
+  rows_.write_session(uid, value, true);
+  peers_[context_.table.number_of(value.to)].on_way.emplace(value.position, uid);
+  // The new record replaces older ones, or a client that keeps moving would add records while any node is away.
+  for (const SessionRow* row : std::vector(context_.table.find_client(value.key)->rows)) {
+    if (row->node != kSelf || row->owner != value.owner || !context_.table.superseded(*row)) continue;
+    peers_[row->to_node].settled.erase({row->settled, row->uid});
+    rows_.remove_session(row->uid);
+  }
+}
+
+size_t ForwardingRecords::size() const {
+  size_t out = 0;
+  for (const OfPeer& peer : peers_) out += peer.on_way.size() + peer.settled.size();
+  return out;
+}
+
+void ForwardingRecords::on_connected(uint32_t node) {
+  peers_[node].reported = 0;
+  // If the peer has lost its disk, it needs any record to learn the position of the queue.
+  if (!peers_[node].on_way.empty()) queues_[node].push(peer::Fence{}, false);
+}
+
+void ForwardingRecords::on(uint32_t node, const peer::Progress& progress) {
+  OfPeer& from = peers_[node];
+  std::ranges::fill(from.versions, UINT64_MAX);  // the peer needs no routes to a node that is not among its own peers
+  for (const peer::TableVersion& table : progress.tables)
+    if (const uint32_t of = context_.table.number_of(table.node); of != kNoNode) from.versions[of] = table.version;
+  const uint64_t version = from.versions[node];
+  if (version == 0 || version == UINT64_MAX) return context_.transport->reset(node, "progress without its own table");
+  while (!from.on_way.empty() && from.on_way.begin()->first <= progress.installed)
+    settle(node, from.on_way.extract(from.on_way.begin()).value().second, version);
+  // The versions of a peer that has lost its disk begin again.
+  while (!from.settled.empty() && from.settled.rbegin()->first > version)
+    settle(node, from.settled.extract(std::prev(from.settled.end())).value().second, version);
+}
+
+void ForwardingRecords::settle(uint32_t node, uint64_t uid, uint64_t version) {
+  peer::SessionValue value = *context_.table.find_session(kSelf, uid);
+  value.settled = version;
+  rows_.write_session(uid, value, true);
+  peers_[node].settled.emplace(version, uid);
+}
+
+void ForwardingRecords::report(uint32_t node, uint64_t installed) {
+  RouteTable& table = context_.table;
+  uint64_t sum = installed;
+  for (uint32_t of = 0; of < table.size(); ++of) sum += table.node(of).version;
+  // While the disk hangs, further reports would only accumulate.
+  if (context_.peers[node].delayed.size() > kDelayedMax || std::exchange(peers_[node].reported, sum) == sum) return;
+  peer::Progress progress{installed};
+  for (uint32_t of = 0; of < table.size(); ++of)
+    progress.tables.push_back({table.node(of).name, table.node(of).version});
+  context_.send_when_durable(node, rows_.written_turn(), std::move(progress));
+}
+
+void ForwardingRecords::tick() {
+  for (uint32_t to = 1; to < peers_.size(); ++to) {
+    auto& settled = peers_[to].settled;
+    uint64_t everywhere = context_.table.node(to).version;
+    for (uint32_t node = 1; node < peers_.size(); ++node) everywhere = std::min(everywhere, peers_[node].versions[to]);
+    while (!settled.empty() && settled.begin()->first <= everywhere)
+      rows_.remove_session(settled.extract(settled.begin()).value().second);
+  }
+}
+
+}  // namespace ph::cluster

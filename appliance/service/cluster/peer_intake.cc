@@ -1,0 +1,92 @@
+#include "service/cluster/peer_intake.h"
+
+#include "base/log.h"
+
+namespace ph::cluster {
+namespace {
+
+constexpr Duration kDiskRetry = 500ms;
+
+}  // namespace
+
+void PeerIntake::on_packet(uint32_t node, ByteView packet) {
+  std::string& waiting = streams_[node].waiting;
+  if (waiting.size() > PeerQueue::kWindowBytes) return context_.transport->reset(node, "records exceed the window");
+  if (waiting.empty()) packet.remove_prefix(accept_all(node, packet));
+  waiting.append(packet);
+}
+
+void PeerIntake::pump() {
+  ++first_;
+  for (size_t i = 1; i < streams_.size(); ++i) {
+    const auto node = static_cast<uint32_t>(1 + (first_ + i) % (streams_.size() - 1));
+    Stream& stream = streams_[node];
+    if (!stream.waiting.empty()) {
+      stream.waiting.erase(0, accept_all(node, stream.waiting));
+      if (stream.waiting.empty()) stream.waiting.shrink_to_fit();
+    }
+    const uint64_t position = stream.accepted.get(context_.durable);
+    if (std::exchange(stream.acknowledged, position) != position) context_.send(node, peer::Ack{position});
+  }
+}
+
+bool PeerIntake::congested() const {
+  for (uint32_t worker = 0; worker < context_.mail.workers(); ++worker)
+    if (context_.mail.full(worker)) return true;
+  return context_.journal.behind() || context_.shared.crowded();
+}
+
+/// Returns the number of bytes that it has consumed.
+size_t PeerIntake::accept_all(uint32_t node, ByteView records) {
+  Stream& stream = streams_[node];
+  Peer& peer = context_.peers[node];
+  if (congested() || context_.loop.now() < stream.disk_again) return 0;
+  for (Reader in(records); !in.at_end();) {
+    const size_t consumed = records.size() - in.rest().size();
+    const uint64_t position = in.varint();
+    const ByteView bytes = in.sized();
+    if (!in.ok()) {
+      context_.transport->reset(node, "truncated record");
+      break;
+    }
+    if (position > peer.record.received) {
+      const Outcome outcome = accept(node, position, bytes);
+      if (outcome == Outcome::no_room) {
+        stream.disk_again = context_.loop.now() + kDiskRetry;
+        return consumed;
+      }
+      if (outcome == Outcome::invalid) {  // the peer would send it again for ever
+        context_.journal.count_damaged();
+        log_error("cluster_record_invalid", {{"peer", context_.name(node)}, {"position", position}});
+      } else if (outcome == Outcome::stored) {
+        context_.change_record(node);
+        stream.turn = context_.durable.turn();
+      }
+      peer.record.received = position;
+      ++peer.counters.received;
+    }
+    stream.accepted.add(stream.turn, position);
+  }
+  return records.size();
+}
+
+PeerIntake::Outcome PeerIntake::accept(uint32_t node, uint64_t position, ByteView bytes) {
+  auto record = peer::unpack<peer::Record>(bytes);
+  if (!record) return Outcome::invalid;
+  if (auto* const fence = std::get_if<peer::Fence>(&*record)) {
+    forwarder_.on(std::move(*fence));
+    return Outcome::in_memory;
+  }
+  if (auto* const session = std::get_if<peer::MovedSession>(&*record))
+    return moves_.arrived(node, position, std::move(*session)) ? Outcome::stored : Outcome::invalid;
+
+  auto& publish = std::get<peer::Publish>(*record);
+  const session::MessagePtr message = context_.durable.adopt(publish.message);
+  if (!message) return Outcome::invalid;
+  if (context_.disk.free() == 0 && is_durable(publish, 0)) return Outcome::no_room;
+  const Outcome outcome = is_durable(publish, message->qos) ? Outcome::stored : Outcome::in_memory;
+  publisher_.on(message, publish);
+  return outcome;
+}
+
+}  // namespace ph::cluster

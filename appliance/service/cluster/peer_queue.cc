@@ -1,0 +1,139 @@
+#include "service/cluster/peer_queue.h"
+
+#include "base/log.h"
+
+namespace ph::cluster {
+namespace {
+
+constexpr size_t kRecordsPacketBytes = 60 * 1024;
+constexpr size_t kSpoolPageBytes = 256 * 1024;
+constexpr Duration kSpoolReadRetry = 1s;
+
+}  // namespace
+
+PeerQueue::PeerQueue(Context& context, uint32_t node)
+    : context_(context),
+      node_(node),
+      peer_(context.peers[node]),
+      prefix_(keys::of_node(keys::kSpool, context.name(node))),
+      last_(context.durable.next()) {
+  waiting_.push_back({.run_end = last_, .durable = true});  // the spool of earlier incarnations
+  on_disk_.add(0, last_);
+}
+
+uint64_t PeerQueue::push(const peer::Record& record, bool durable, uint32_t copies) {
+  last_ = context_.durable.next();
+  Entry entry{last_, 0, pack(record), copies, durable};
+  context_.mail.schedule_push();
+  if (durable) {
+    PeerRecord& totals = context_.change_record(node_);
+    ++totals.spool_records;
+    totals.spool_bytes += entry.bytes.size();
+    context_.durable.put(session::keys::of(prefix_, last_), entry.bytes);
+    on_disk_.add(context_.durable.turn(), last_);
+    if (memory_ > kResidentBytes || !peer_.connected) {
+      if (waiting_.empty() || waiting_.back().run_end == 0) waiting_.push_back({.position = last_, .durable = true});
+      return waiting_.back().run_end = last_;
+    }
+  }
+  memory_ += entry.weight();
+  waiting_.push_back(std::move(entry));
+  return last_;
+}
+
+void PeerQueue::await(const broker::PublishCompletionPtr& ack) {
+  if (!ack || !peer_.up() || !context_.options.policy.waits_for_peers) return;
+  ack->hold();
+  waiters_.push_back({last_, context_.loop.now() + kAckTimeout, ack});
+}
+
+void PeerQueue::pump() {
+  const uint64_t on_disk = on_disk_.get(context_.durable);
+  std::string packet;
+  while (peer_.connected && !waiting_.empty() && window_bytes_ < kWindowBytes) {
+    Entry& next = waiting_.front();
+    if (next.durable && next.position > on_disk) break;
+    if (next.run_end != 0) {
+      if (!load_page(std::min(next.run_end, on_disk))) break;
+      continue;
+    }
+    put_varint(packet, next.position);
+    put_sized(packet, next.bytes);
+    next.sent = true;
+    window_bytes_ += next.weight();
+    window_.push_back(std::move(next));
+    waiting_.pop_front();
+    if (packet.size() >= kRecordsPacketBytes)
+      context_.transport->send(node_, Channel::messages, std::exchange(packet, {}));
+  }
+  if (!packet.empty()) context_.transport->send(node_, Channel::messages, std::move(packet));
+}
+
+/// Replaces the beginning of the first entry, a run, by its records. Returns false if the disk fails.
+bool PeerQueue::load_page(uint64_t upto) {
+  if (context_.loop.now() < read_again_) return false;
+  Entry& run = waiting_.front();
+  std::vector<Entry> page;
+  size_t bytes = 0;
+  const auto read = [&](ByteView key, ByteView value) {
+    const uint64_t position = session::keys::number_in(key, prefix_).value_or(UINT64_MAX);
+    if (position > upto) return false;
+    bytes += page.emplace_back(Entry{position, 0, std::string(value), 0, true}).weight();
+    return bytes < kSpoolPageBytes;
+  };
+  const auto scanned = context_.journal.pass_damage(
+      keys::kSpool, context_.journal.store().scan_from(prefix_, session::keys::of(prefix_, run.position), read));
+  if (!scanned) {
+    log_error("cluster_spool_unreadable", {{"peer", context_.name(node_)}, {"error", scanned.error().to_string()}});
+    read_again_ = context_.loop.now() + kSpoolReadRetry;
+    return false;
+  }
+  run.position = (bytes < kSpoolPageBytes ? upto : page.back().position) + 1;
+  if (run.position > run.run_end) waiting_.pop_front();
+  for (auto it = page.rbegin(); it != page.rend(); ++it) waiting_.push_front(std::move(*it));
+  memory_ += bytes;
+  return true;
+}
+
+void PeerQueue::on(const peer::Ack& ack) {
+  for (; !window_.empty() && window_.front().position <= ack.position; window_.pop_front()) {
+    const Entry& entry = window_.front();
+    acknowledged_ = entry.position;
+    window_bytes_ -= entry.weight();
+    memory_ -= entry.weight();
+    ++peer_.counters.sent;
+    if (!entry.durable) continue;
+    PeerRecord& totals = context_.change_record(node_);
+    totals.spool_records -= std::min<uint64_t>(totals.spool_records, 1);
+    totals.spool_bytes -= std::min<uint64_t>(totals.spool_bytes, entry.bytes.size());
+    context_.durable.erase(session::keys::of(prefix_, entry.position));
+  }
+  if (empty()) peer_.record.spool_records = peer_.record.spool_bytes = 0;  // without damaged records
+  for (; !waiters_.empty() && waiters_.front().position <= acknowledged_; waiters_.pop_front())
+    waiters_.front().ack->release();
+}
+
+void PeerQueue::on_connected(bool restarted) {
+  for (; !window_.empty(); window_.pop_back()) waiting_.push_front(std::move(window_.back()));
+  window_bytes_ = 0;
+  if (restarted) drop(true);
+}
+
+void PeerQueue::drop(bool also_sent) {
+  std::erase_if(waiting_, [&](const Entry& entry) {
+    if (entry.durable || entry.copies == 0 || (entry.sent && !also_sent)) return false;
+    peer_.counters.dropped_unreachable += entry.copies;
+    memory_ -= entry.weight();
+    return true;
+  });
+}
+
+void PeerQueue::tick() {
+  const Instant now = context_.loop.now();
+  for (; !waiters_.empty() && (!peer_.up() || waiters_.front().deadline <= now); waiters_.pop_front()) {
+    ++peer_.counters.ack_timeouts;
+    waiters_.front().ack->release();
+  }
+}
+
+}  // namespace ph::cluster

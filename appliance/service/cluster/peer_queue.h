@@ -1,0 +1,80 @@
+// PeerQueue: the records for one peer, in order, until the peer acknowledges them (docs/routing.md).
+//
+// A durable record is in the spool from the turn that queues it, and is sent only when that turn is on disk. Positions
+// increase over restarts, and the peer ignores those that it has, so each record takes effect once. Other records are
+// in memory only. Both kinds share one order: where durable records have left memory, one entry stands for a run of
+// them.
+#pragma once
+
+#include <deque>
+
+#include "service/cluster/context.h"
+
+namespace ph::cluster {
+
+class PeerQueue {
+ public:
+  static constexpr size_t kWindowBytes = size_t{4} << 20;    // sent and not acknowledged; one record may exceed it
+  static constexpr size_t kResidentBytes = size_t{8} << 20;  // above: QoS 0 is dropped, durable records leave memory
+  static constexpr size_t kMemoryMax = size_t{64} << 20;     // above: all records that are not durable are dropped
+  static constexpr Duration kAckTimeout = 2s;
+
+  PeerQueue(Context& context, uint32_t node);
+
+  /// Appends a record and returns its position. `copies`: messages that count as dropped if the record is.
+  uint64_t push(const peer::Record& record, bool durable, uint32_t copies = 0);
+  /// Holds `ack` until the peer has acknowledged all records so far, at most for kAckTimeout and while the peer is up.
+  void await(const broker::PublishCompletionPtr& ack);
+
+  /// Sends records while the window has room. Call at the end of each turn.
+  void pump();
+  void on(const peer::Ack& ack);
+  /// Call when the peer has connected. `restarted`: the memory sessions of its last connection are gone.
+  void on_connected(bool restarted);
+  /// Call regularly, and when the state of the peer changes.
+  void tick();
+  /// Drops the messages in memory that were never sent. Call when the peer is down.
+  void drop_unsent() { drop(false); }
+
+  size_t memory() const { return memory_; }
+  uint64_t acknowledged() const { return acknowledged_; }
+  bool empty() const { return window_.empty() && waiting_.empty(); }
+
+ private:
+  struct Entry {
+    uint64_t position = 0;
+    uint64_t run_end = 0;  // if not 0, the entry stands for the spool's records from `position` up to this one
+    std::string bytes;
+    uint32_t copies = 0;
+    bool durable = false;
+    bool sent = false;
+    size_t weight() const { return sizeof(Entry) + bytes.size(); }
+  };
+  struct Waiter {
+    uint64_t position = 0;
+    Instant deadline;
+    broker::PublishCompletionPtr ack;
+  };
+
+  bool load_page(uint64_t upto);
+  void drop(bool also_sent);
+
+  Context& context_;
+  const uint32_t node_;
+  Peer& peer_;
+  const std::string prefix_;
+  std::deque<Entry> window_;
+  std::deque<Entry> waiting_;
+  std::deque<Waiter> waiters_;
+  DurablePosition on_disk_;
+  size_t window_bytes_ = 0;
+  size_t memory_ = 0;  // of all entries that are no runs
+  uint64_t last_ = 0;
+  uint64_t acknowledged_ = 0;
+  Instant read_again_{};  // after an error of the disk
+};
+
+/// The queues by node number; the first is not used.
+using PeerQueues = std::deque<PeerQueue>;
+
+}  // namespace ph::cluster

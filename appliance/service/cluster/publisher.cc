@@ -1,0 +1,105 @@
+#include "service/cluster/publisher.h"
+
+#include "base/log.h"
+
+namespace ph::cluster {
+namespace {
+
+constexpr Duration kRefusedRefresh = 5s;
+
+}  // namespace
+
+void Publisher::on(uint32_t worker, const broker::ClusterPublish& m) {
+  broker::DurableSessions& durable = context_.durable;
+  const session::Message& message = *m.message;
+  const uint64_t changes = durable.changes();
+  Forwarder::Fanout fanout{
+      {session::without_records(m.message), {}, name_of(message), 0, worker, m.connection, m.completion}};
+  if (m.request != 0)
+    fanout.ack = std::make_shared<broker::PublishCompletion>(
+        [this, worker, request = m.request] { context_.mail.send(worker, broker::HubReply{request}); });
+  if (m.retained_version != 0 && retained_.set(fanout.common.message, m.retained_version))
+    fanout.retained_version = m.retained_version;
+  if (m.completion) send_to_workers({fanout.common.message, 0, true, m.completion}, fanout.common.event);
+
+  const broker::BrokerOptions& options = context_.broker_options;
+  RouteTable::Matches found =
+      context_.table.match({message.topic, message.qos, message.retain, context_.table.find_session(kSelf, m.publisher),
+                            options.overlapping_subscriptions == settings::Overlapping::each, options.shared_strategy,
+                            fanout.common.event.hash},
+                           context_.loop.random());
+  if (message.origin.again && durable.got(message.origin, broker::kHubUid, nullptr)) {
+    // A crash has kept the cursor of the event's source from advancing, but the durable copies exist.
+    std::erase_if(found.recipients, [](const peer::Recipient& r) { return r.durable || !r.group.empty(); });
+    if (message.qos == 2) found = {};
+  }
+  fanout.nodes = found.nodes;
+  fanout.recipients = std::move(found.recipients);
+  const uint64_t dropped = forwarder_.dispatch(fanout);
+  for (uint32_t node = 1; fanout.retained_version != 0 && node < context_.peers.size(); ++node)
+    if (dropped >> node & 1) retained_.missed(node);
+
+  if (m.completion) m.completion->release();
+  const bool stored = durable.changes() != changes;
+  if (stored && message.qos > 0) durable.note_receiver(broker::kHubUid, message, nullptr);
+  if (fanout.ack) durable.after(stored ? durable.turn() : 0, [ack = std::move(fanout.ack)] { ack->release(); });
+}
+
+/// The content is part of the name, so two different messages never count as one.
+peer::EventName Publisher::name_of(const session::Message& message) {
+  if (message.origin.identity == 0) return {};
+  return {mix_bits(fnv1a(message.topic, message.origin.identity) + crc32c(message.payload.view())),
+          fnv1a(context_.name(kSelf))};
+}
+
+/// Passes a message to the workers that need it.
+void Publisher::send_to_workers(broker::HubMessage m, const peer::EventName& event) {
+  uint64_t live = m.live ? context_.table.workers(m.message->topic) : 0;
+  if (live != 0 && forwarder_.seen_events().repeats(event, {}, {})) {
+    ++context_.counters.duplicate_events;
+    live = 0;
+  }
+  for (uint32_t worker = 0; worker < context_.mail.workers(); ++worker) {
+    m.live = (live >> worker & 1) != 0;
+    if (!m.live && m.retained_version == 0) continue;
+    if (m.completion) m.completion->hold();
+    context_.mail.send(worker, m, m.message->bytes());
+  }
+}
+
+void Publisher::on(const broker::Redistribute& m) {
+  const session::MessagePtr message = session::without_records(m.entry.message);
+  if (auto member = forwarder_.choose(*m.entry.shared, *message))
+    forwarder_.dispatch({message, std::move(*member)});
+  else
+    ++context_.counters.dropped_session_ended;
+  if (m.entry.sequence != 0) context_.durable.remove(m.uid, m.entry.sequence, message->number);
+}
+
+void Publisher::on(const session::MessagePtr& message, peer::Publish& record) {
+  const bool retains = record.retained_version != 0 && retained_.accept(message, record.retained_version);
+  send_to_workers({message, retains ? record.retained_version : 0, record.by_filter}, record.event);
+  if (record.recipients.empty()) return;
+  Forwarder::Fanout fanout{{message, {}, record.event}, std::move(record.recipients)};
+  forwarder_.dispatch(fanout);
+}
+
+void Publisher::check_spools() {
+  // A spool leaves as much of the disk free as it uses, so that the node can still accept the spools of its peers.
+  const uint64_t bytes_max = std::min(context_.options.policy.spool_bytes_max, context_.disk.free());
+  uint64_t full = 0;
+  for (uint32_t node = 1; node < context_.peers.size(); ++node) {
+    const uint64_t bytes = context_.peers[node].record.spool_bytes;
+    if (bytes <= (spool_full(node) ? bytes_max / 10 * 9 : bytes_max)) continue;
+    if (!spool_full(node)) log_warn("cluster_spool_filled", {{"peer", context_.name(node)}, {"bytes", bytes}});
+    full |= uint64_t{1} << node;
+  }
+  if (std::exchange(full_, full) == full && (full == 0 || context_.loop.now() < refresh_)) return;
+  refresh_ = context_.loop.now() + kRefusedRefresh;
+  topics::FilterIndex<broker::ClusterState::Refused> filters;
+  for (uint32_t node = 1; node < context_.peers.size(); ++node)
+    if (spool_full(node)) context_.table.for_each_durable_filter(node, [&](ByteView f) { filters.insert(f); });
+  context_.shared.set_refused(std::move(filters));
+}
+
+}  // namespace ph::cluster

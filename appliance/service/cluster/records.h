@@ -1,0 +1,59 @@
+// Records of the hub in the broker's journal. Values are encoded as codec/peer/fields.h describes.
+//
+//   m/p/ number              DeliveryRecord: a copy of a message that is in no session and in no spool at the moment
+//   m/z/v                    HubRecord. A node does not start with a greater format than its own
+//   m/z/n/ peer              PeerRecord
+//   m/z/t/ peer NUL key      value of a durable row of the routing table; the name of this node is empty
+//   m/z/q/ peer NUL position peer::Record in the spool for the peer
+//   m/z/s/ number            peer::MovedSession that has arrived, and that no worker has stored yet
+//   m/z/r/ topic             tombstone of a retained message: varint version
+//
+// Records of a peer that is not configured any more stay untouched, so a typing error in its name loses nothing.
+#pragma once
+
+#include "codec/peer/packets.h"
+
+namespace ph::cluster {
+
+inline constexpr uint32_t kFormat = 1;
+
+namespace keys {
+inline constexpr ByteView kHub = "m/z/v";
+inline constexpr ByteView kPeer = "m/z/n/";
+inline constexpr ByteView kRow = "m/z/t/";
+inline constexpr ByteView kSpool = "m/z/q/";
+inline constexpr ByteView kArrived = "m/z/s/";
+inline constexpr ByteView kTombstone = "m/z/r/";
+
+/// Returns the prefix of the rows or the spool of one node.
+inline std::string of_node(ByteView prefix, ByteView name) {
+  return std::string(prefix).append(name).append(1, '\0');
+}
+}  // namespace keys
+
+struct HubRecord {
+  uint32_t format = kFormat;
+  uint64_t clock = 0;
+  uint64_t horizon = 0;  // tombstones below this stamp are forgotten
+  PH_FIELDS(format, clock, horizon)
+};
+
+struct PeerRecord {
+  std::string node_id;
+  uint64_t incarnation = 0;
+  uint64_t received = 0;  // last position of the peer's queue that this node has accepted
+  uint64_t table_version = 0;
+  uint64_t retained_upto = 0;  // the peer has had all retained topics that this node had at this stamp
+  uint64_t spool_records = 0;
+  uint64_t spool_bytes = 0;
+  PH_FIELDS(node_id, incarnation, received, table_version, retained_upto, spool_records, spool_bytes)
+};
+
+struct DeliveryRecord {
+  uint64_t message = 0;  // its number (m/m/)
+  peer::Recipient to;
+  peer::EventName event;
+  PH_FIELDS(message, to, event)
+};
+
+}  // namespace ph::cluster

@@ -1,0 +1,277 @@
+#include "service/cluster/session_moves.h"
+
+#include <algorithm>
+
+#include "base/log.h"
+
+namespace ph::cluster {
+namespace {
+
+using mqtt::ReasonCode;
+
+constexpr Duration kMoveTimeout = 6s;      // of a CONNECT that needs its session
+constexpr Duration kTakeoverTimeout = 2s;  // of a CONNECT that only ends the session on another node
+constexpr Duration kStaleRowTime = 250ms;  // a row may belong to a session that has just ended
+constexpr Duration kMoveRetry = 500ms;
+
+}  // namespace
+
+// --- rows
+
+void SessionMoves::on(uint32_t worker, const broker::SessionReported& m) {
+  const SessionRow* const known = context_.table.find_session(kSelf, m.uid);
+  const auto it = keys_.find(m.key);
+  const auto* const running = it == keys_.end() ? nullptr : &it->second.running;
+  const Import* const import = std::get_if<Import>(running);
+  const Connect* const connect = std::get_if<Connect>(running);
+
+  peer::SessionValue value{m.key, m.owner, 0, 0, m.expiry, m.online};
+  if (known) {
+    value.stamp = m.online ? next_stamp(m.key) : known->stamp;
+    value.clean_stamp = known->clean_stamp;
+  } else if (import) {
+    value.stamp = import->task.session->row.next_stamp;
+    value.clean_stamp = import->task.session->row.clean_stamp;
+  } else {
+    value.stamp = next_stamp(m.key);
+    value.clean_stamp = connect && connect->request.clean_start ? value.stamp : 0;
+  }
+  rows_.write_session(m.uid, value, m.durable);
+  context_.table.find_session(kSelf, m.uid)->worker = worker;
+}
+
+/// Returns a stamp after all that the key has, even if the clock of another node is far ahead.
+uint64_t SessionMoves::next_stamp(const std::string& key) {
+  uint64_t latest = 0;
+  if (const ClientRows* const client = context_.table.find_client(key))
+    for (const SessionRow* row : client->rows) latest = std::max({latest, row->stamp, row->next_stamp});
+  return std::max(context_.stamp(), context_.shared.clock.after(latest));
+}
+
+// --- the order of operations
+
+void SessionMoves::advance(const std::string& key) {
+  auto it = keys_.find(key);
+  if (it == keys_.end()) {
+    const ClientRows* const client = context_.table.find_client(key);
+    if (!client || client->rows.size() < 2) return;
+    it = keys_.try_emplace(key).first;
+  }
+  Operations& operations = it->second;
+  if (operations.running.index() != 0) return;
+  if (!operations.imports.empty()) return begin_import(key, operations);
+
+  const std::optional<Export> due = due_export(key, operations);
+  // Messages of this node that follow the session have to reach it before it moves again.
+  if (due && !forwarder_.fenced(key) && context_.loop.now() >= operations.export_again) {
+    const SessionRow& local = *context_.table.local(key);
+    operations.running = *due;
+    operations.claimed.reset();
+    forwarder_.set_locked(key, true);
+    return context_.mail.send(local.worker, broker::ExportSession{key, due->claim.clean_start || !local.durable});
+  }
+  begin_connect(key, operations);
+  if (!due && operations.running.index() == 0 && operations.connects.empty()) keys_.erase(it);
+}
+
+void SessionMoves::tick() {
+  for (auto it = keys_.begin(); it != keys_.end();) advance(std::string(it++->first));
+}
+
+void SessionMoves::on(uint32_t, const broker::UnlockSession& m) {
+  Operations& operations = keys_.at(m.key);
+  if (std::holds_alternative<Export>(operations.running) && context_.table.local(m.key))
+    operations.export_again = context_.loop.now() + kMoveRetry;
+  finish(m.key);
+}
+
+void SessionMoves::finish(const std::string& key) {
+  Operations& operations = keys_.at(key);
+  const auto ended = std::exchange(operations.running, {});
+  if (operations.imports.empty()) forwarder_.set_locked(key, false);
+  if (const Import* const import = std::get_if<Import>(&ended)) {
+    importing_.erase(import->source);
+    forwarder_.fence_if_moved(key, import->task.session->row.owner);
+  }
+  advance(key);
+}
+
+// --- connects
+
+void SessionMoves::on(uint32_t worker, broker::LockSession& m) {
+  const std::string key = m.key;
+  keys_[key].connects.push_back({std::move(m), worker, context_.loop.now()});
+  advance(key);
+}
+
+void SessionMoves::begin_connect(const std::string& key, Operations& operations) {
+  for (auto it = operations.connects.begin(); it != operations.connects.end(); it = operations.connects.erase(it)) {
+    const std::optional<ReasonCode> reason = decide(*it);
+    if (!reason) return;
+    const broker::SessionLocked answer{it->request.ticket, *reason};
+    if (is_error(*reason)) {
+      context_.mail.send(it->worker, answer);
+      continue;
+    }
+    // Earlier deliveries have to be in the mailbox of the session's worker before another worker can request it.
+    context_.loop.post([this, worker = it->worker, answer, turn = context_.turns] {
+      if (context_.turns == turn) context_.mail.push();
+      context_.mail.send(worker, answer);
+    });
+    operations.running = std::move(*it);
+    operations.connects.erase(it);
+    return forwarder_.set_locked(key, true);
+  }
+}
+
+/// Returns the answer to a CONNECT; nullopt: it has to wait. Claims the session if a peer has it.
+std::optional<ReasonCode> SessionMoves::decide(Connect& connect) {
+  const broker::LockSession& request = connect.request;
+  const Instant now = context_.loop.now();
+  const Duration waited = now - connect.since;
+  const auto after = [&](Duration time, ReasonCode reason) {
+    return waited >= time ? std::optional(reason) : std::nullopt;
+  };
+  if (request.local_only) return ReasonCode::success;
+  if (!context_.shared.ready) return after(kMoveTimeout, ReasonCode::server_unavailable);
+  const SessionRow* const local = context_.table.local(request.key);
+  if (local && !same_owner(local->owner, request.owner)) return ReasonCode::success;  // the worker decides
+  const Location at = context_.table.holder(context_.table.find_client(request.key), request.owner);
+  if (!at.row && belongs_to_another(request)) return after(kStaleRowTime, ReasonCode::not_authorized);
+  // A peer that has just connected may have a later session than the table shows.
+  const auto behind = [](const Peer& peer) { return peer.up() && !peer.table_current; };
+  if (waited < kStaleRowTime && std::ranges::any_of(context_.peers, behind)) return std::nullopt;
+  if (!at.row || at.row == local) return ReasonCode::success;
+
+  // A session on its way needs both of its nodes.
+  bool up = true, down = false;
+  for (const uint32_t node : {at.node, at.row->settled == 0 ? at.row->node : kSelf}) {
+    up &= node == kSelf || context_.peers[node].up();
+    down |= node != kSelf && context_.peers[node].state == PeerState::down;
+  }
+  // An older session of this node leaves first, so that the client continues with the packet ids of the latest one.
+  if (up && !local && !at.row->moved() &&
+      (connect.claimed_stamp != at.stamp || now - connect.claimed_at >= kMoveRetry)) {
+    connect.claimed_stamp = at.stamp;
+    connect.claimed_at = now;
+    context_.send(at.node, peer::Claim{request.key, at.stamp, next_stamp(request.key), request.clean_start});
+  }
+  if (request.clean_start || !at.row->durable) return after(up ? kTakeoverTimeout : 0s, ReasonCode::success);
+  if (!down && waited < kMoveTimeout) return std::nullopt;
+  ++(up ? context_.counters.move_timeouts : context_.counters.sessions_absent);
+  log_debug(up ? "session_move_timed_out" : "session_absent",
+            {{"session", request.key}, {"node", context_.name(at.node)}});
+  if (up) return ReasonCode::server_busy;
+  return context_.options.policy.refuses_absent ? ReasonCode::server_unavailable : ReasonCode::success;
+}
+
+/// Returns whether a peer has a session with the key, given that the client's owner has none.
+bool SessionMoves::belongs_to_another(const broker::LockSession& request) {
+  const Location any = context_.table.holder(context_.table.find_client(request.key), {});
+  return any.row && (any.row->durable || context_.peers[any.node].up());
+}
+
+// --- exports
+
+void SessionMoves::on(uint32_t node, const peer::Claim& claim) {
+  const SessionRow* const local = context_.table.local(claim.key);
+  if (!local || local->stamp != claim.stamp || claim.next_stamp <= claim.stamp) return;
+  keys_[claim.key].claimed = {node, claim};
+  advance(claim.key);
+}
+
+std::optional<SessionMoves::Export> SessionMoves::due_export(const std::string& key, Operations& operations) {
+  const SessionRow* const local = context_.table.local(key);
+  if (!local) return std::nullopt;
+  const Location latest = context_.table.holder(context_.table.find_client(key), local->owner);
+  if (latest.node != kSelf && !latest.row->moved() && context_.table.node(latest.node).reachable)
+    return Export{latest.node, {key, local->stamp, latest.stamp, latest.row->clean_stamp > local->stamp}};
+  const std::optional<Export>& claimed = operations.claimed;
+  return claimed && claimed->claim.stamp == local->stamp && context_.peers[claimed->to].up() ? claimed : std::nullopt;
+}
+
+/// Ends the session's records, queues the session for its next node and writes the forwarding record, in one batch.
+void SessionMoves::on(uint32_t, broker::SessionExported& m) {
+  peer::SessionValue row = *context_.table.find_session(kSelf, m.uid);
+  const Export& move = std::get<Export>(keys_.at(row.key).running);
+  PeerQueue& queue = queues_[move.to];
+  context_.durable.erase(session::keys::of(session::keys::kSession, m.uid));
+  context_.durable.ended(m.uid);
+
+  row.to = context_.name(move.to);
+  row.next_stamp = move.claim.next_stamp;
+  m.session->row = row;
+  row.position = queue.push(std::move(*m.session), true);
+  for (session::KeptEntry& e : m.mqueue) {
+    peer::Publish record{.message = session::encode(*e.message, context_.durable.clock())};
+    record.recipients.push_back({row.key, row.owner, row.next_stamp, 1, e.qos > 0, e.qos, e.retain,
+                                 std::move(e.subscription_ids), e.shared ? *e.shared : std::string()});
+    queue.push(std::move(record), true);
+  }
+  records_.add(m.uid, row);
+  ClientRows& client = *context_.table.find_client(row.key);
+  client.last_node = move.to;
+  client.last_stamp = row.next_stamp;
+  ++context_.counters.sessions_moved_out;
+  finish(row.key);
+}
+
+// --- imports
+
+Result<> SessionMoves::recover() {
+  return context_.scan(keys::kArrived, [&](ByteView key, ByteView value) {
+    auto session = peer::unpack<peer::MovedSession>(value);
+    return session && queue_import({{std::make_shared<peer::MovedSession>(std::move(*session)),
+                                     std::string(keys::kArrived).append(key)},
+                                    {kSelf, context_.durable.next()}});
+  });
+}
+
+bool SessionMoves::arrived(uint32_t node, uint64_t position, peer::MovedSession session) {
+  broker::DurableSessions& durable = context_.durable;
+  const broker::ImportSession task{std::make_shared<peer::MovedSession>(std::move(session)),
+                                   session::keys::of(keys::kArrived, durable.next())};
+  if (!queue_import({task, {node, position}})) return false;
+  durable.put(task.record_key, pack(*task.session));
+  advance(task.session->row.key);
+  return true;
+}
+
+bool SessionMoves::queue_import(Import import) {
+  const peer::MovedSession& session = *import.task.session;
+  const auto record = session::decode_session(session.record, context_.durable.clock());
+  if (!record || record->key() != session.row.key) return false;
+  importing_.insert(import.source);
+  forwarder_.set_locked(session.row.key, true);
+  keys_[session.row.key].imports.push_back(std::move(import));
+  return true;
+}
+
+void SessionMoves::begin_import(const std::string& key, Operations& operations) {
+  const broker::ImportSession task = operations.imports.front().task;
+  operations.running = std::move(operations.imports.front());
+  operations.imports.pop_front();
+  const peer::SessionValue& row = task.session->row;
+  const SessionRow* const local = context_.table.local(key);
+  const SessionRow* const latest = context_.table.holder(context_.table.find_client(key), row.owner).row;
+  if ((local && !same_owner(local->owner, row.owner)) || (latest && latest->clean_stamp > row.next_stamp)) {
+    context_.counters.dropped_session_ended += task.session->inflight.size();
+    context_.durable.erase(task.record_key);
+    return finish(key);
+  }
+  if (local && local->stamp < row.next_stamp) {  // the session has to be later than its forwarding record
+    peer::SessionValue later = *local;
+    later.stamp = row.next_stamp;
+    rows_.write_session(local->uid, later, local->durable);
+  }
+  ++(local ? context_.counters.sessions_merged : context_.counters.sessions_moved_in);
+  context_.mail.send(local ? local->worker : context_.mail.home_of(key), task);
+}
+
+uint64_t SessionMoves::installed(uint32_t node) const {
+  if (!importing_.empty() && importing_.begin()->first == kSelf) return 0;
+  const auto first = importing_.lower_bound({node, 0});
+  return first != importing_.end() && first->first == node ? first->second - 1 : context_.peers[node].record.received;
+}
+
+}  // namespace ph::cluster

@@ -1,0 +1,89 @@
+// SessionMoves: orders the operations on each session key of this node, and writes the rows of its sessions
+// (docs/moves.md). At most one operation of a key is with a worker. The next one is, in this order:
+//
+//   import    a session has arrived from a peer
+//   export    a peer has claimed the session, or has a later one of the same client
+//   connect   a client's session is on this node, exists nowhere, or is given up because its node is away
+//
+// advance() derives the next step from the routing table alone. No step waits for the answer to a packet, so lost
+// packets, restarts and concurrent claims need no states of their own.
+#pragma once
+
+#include <list>
+#include <map>
+#include <set>
+
+#include "service/cluster/forwarder.h"
+#include "service/cluster/forwarding_records.h"
+
+namespace ph::cluster {
+
+class SessionMoves {
+ public:
+  SessionMoves(Context& context, TableSync& rows, PeerQueues& queues, Forwarder& forwarder, ForwardingRecords& records)
+      : context_(context), rows_(rows), queues_(queues), forwarder_(forwarder), records_(records) {}
+
+  /// Continues with the sessions that had arrived before the start. Errors: of the store.
+  Result<> recover();
+
+  // --- from workers
+  void on(uint32_t worker, const broker::SessionReported& m);
+  void on(uint32_t worker, broker::LockSession& m);
+  void on(uint32_t worker, const broker::UnlockSession& m);
+  void on(uint32_t worker, broker::SessionExported& m);
+
+  // --- from peers
+  void on(uint32_t node, const peer::Claim& claim);
+  /// Stores and imports a session. Returns false if it is not valid.
+  bool arrived(uint32_t node, uint64_t position, peer::MovedSession session);
+  /// Returns the position of the peer's queue up to which all sessions are imported.
+  uint64_t installed(uint32_t node) const;
+
+  /// Begins the next operation on the key if there is one.
+  void advance(const std::string& key);
+  /// Does the same for all keys that wait.
+  void tick();
+
+ private:
+  struct Connect {
+    broker::LockSession request;
+    uint32_t worker = 0;
+    Instant since;
+    uint64_t claimed_stamp = 0;  // of the last Claim,
+    Instant claimed_at{};        // and its time
+  };
+  struct Import {
+    broker::ImportSession task;
+    std::pair<uint32_t, uint64_t> source;  // node and position; kSelf: unknown, because it is from before the start
+  };
+  struct Export {
+    uint32_t to = 0;
+    peer::Claim claim;
+  };
+  struct Operations {
+    std::variant<std::monostate, Connect, Import, Export> running;
+    std::list<Import> imports;
+    std::optional<Export> claimed;
+    std::list<Connect> connects;
+    Instant export_again{};  // after a failed export
+  };
+
+  bool queue_import(Import import);
+  void begin_import(const std::string& key, Operations& operations);
+  std::optional<Export> due_export(const std::string& key, Operations& operations);
+  void begin_connect(const std::string& key, Operations& operations);
+  std::optional<mqtt::ReasonCode> decide(Connect& connect);
+  bool belongs_to_another(const broker::LockSession& request);
+  uint64_t next_stamp(const std::string& key);
+  void finish(const std::string& key);
+
+  Context& context_;
+  TableSync& rows_;
+  PeerQueues& queues_;
+  Forwarder& forwarder_;
+  ForwardingRecords& records_;
+  std::map<std::string, Operations> keys_;
+  std::set<std::pair<uint32_t, uint64_t>> importing_;  // Import::source
+};
+
+}  // namespace ph::cluster

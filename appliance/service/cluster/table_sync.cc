@@ -1,0 +1,247 @@
+#include "service/cluster/table_sync.h"
+
+#include <algorithm>
+
+#include "base/log.h"
+
+namespace ph::cluster {
+namespace {
+
+constexpr size_t kLogBytesMax = size_t{16} << 20;
+constexpr size_t kRowsPacketBytes = 64 * 1024;
+constexpr size_t kRowsPacketsMax = 8;  // not acknowledged; heartbeats use the same connection
+constexpr Duration kBarrierTimeout = 250ms;
+constexpr Duration kAbsenceMax = 15min;  // then the sessions of a peer count as offline, and begin to expire
+constexpr Duration kExpiryInterval = 1min;
+
+size_t row_weight(const peer::Row& row) {
+  return sizeof(row) + row.key.size() + row.value.size();
+}
+
+}  // namespace
+
+TableSync::TableSync(Context& context)
+    : context_(context),
+      own_(context.table.node(kSelf)),
+      log_begin_(own_.version = context.durable.next()),
+      outbound_(context.peers.size()),
+      inbound_(context.peers.size(), {.last_up = context.loop.now()}),
+      barrier_timer_(context.loop.make_timer()) {}
+
+std::string TableSync::prefix_of(uint32_t node) {
+  return keys::of_node(keys::kRow, node == kSelf ? ByteView() : context_.name(node));
+}
+
+Result<> TableSync::load() {
+  RouteTable& table = context_.table;
+  for (uint32_t node = 0; node < table.size(); ++node) {
+    if (node != kSelf) table.node(node).version = context_.peers[node].record.table_version;
+    PH_TRY(context_.scan(prefix_of(node), [&](ByteView key, ByteView value) {
+      const peer::Row row{std::string(key), std::string(value), true};
+      return RouteTable::valid(row) && table.apply(node, row);
+    }));
+  }
+  ++own_.copy;
+  return {};
+}
+
+void TableSync::recovered() {
+  sweep(kSelf, [&](ByteView key, const NodeRows::Value& value) {
+    const SessionRow* const session = context_.table.session_of(kSelf, key);
+    return value.copy != own_.copy && (!session || session->to_node == kNoNode);
+  });
+}
+
+/// Changes the table and the disk. Returns whether there was a change.
+bool TableSync::apply(uint32_t node, const peer::Row& row) {
+  if (!context_.table.apply(node, row)) return false;
+  if (row.durable) {
+    std::string key = prefix_of(node) + row.key;
+    row.removed ? context_.durable.erase(std::move(key)) : context_.durable.put(std::move(key), row.value);
+    written_turn_ = context_.durable.turn();
+  }
+  if (context_.broker_options.on_filters && !std::exchange(change_noted_, true)) context_.broker_options.on_filters();
+  return true;
+}
+
+void TableSync::sweep(uint32_t node, const std::function<bool(ByteView, const NodeRows::Value&)>& removes) {
+  const auto& rows = context_.table.node(node).rows;
+  for (auto it = rows.begin(); it != rows.end();) {
+    const auto& [key, value] = *it++;
+    if (removes(key, value)) apply(node, {key, {}, value.durable, true});
+  }
+}
+
+std::vector<std::string> TableSync::filters(size_t max, bool& rest) {
+  change_noted_ = false;
+  return broker::exported_filters(context_.table, max, rest);
+}
+
+// --- rows of this node
+
+void TableSync::write(peer::Row row) {
+  if (!apply(kSelf, row)) return;
+  own_.version = context_.durable.next();
+  log_bytes_ += row_weight(row);
+  log_.push_back({own_.version, std::move(row)});
+  for (; log_bytes_ > kLogBytesMax; log_.pop_front()) {
+    log_bytes_ -= row_weight(log_.front().row);
+    log_begin_ = log_.front().version;
+  }
+  context_.mail.schedule_push();
+}
+
+void TableSync::write_session(uint64_t uid, const peer::SessionValue& value, bool durable) {
+  write({session_row_key(uid), pack(value), durable});
+}
+
+void TableSync::remove_session(uint64_t uid) {
+  const std::string prefix = session_row_key(uid);
+  for (auto it = own_.rows.lower_bound(prefix); it != own_.rows.end() && it->first.starts_with(prefix);) {
+    const auto& [key, value] = *it++;
+    write({key, {}, value.durable, true});
+  }
+}
+
+void TableSync::on(uint32_t node, const peer::Sync& sync) {
+  Outbound& out = outbound_[node];
+  out = {.requested = true, .sent = sync.version <= own_.version ? sync.version : 0, .packets = out.packets};
+}
+
+void TableSync::pump() {
+  for (uint32_t node = 1; node < outbound_.size(); ++node) {
+    const Outbound& out = outbound_[node];
+    while (context_.peers[node].connected && out.requested && out.packets < kRowsPacketsMax &&
+           (out.first || out.copy_after || out.sent != own_.version))
+      send_rows(node);
+  }
+  pass_barriers();
+}
+
+/// Sends the next changes. The rows of a copy are the present ones, so they follow only after the latest change.
+void TableSync::send_rows(uint32_t node) {
+  Outbound& out = outbound_[node];
+  peer::Rows packet;
+  if (out.sent < log_begin_) {
+    packet.begins_copy = true;
+    out.copy_after.emplace();
+    out.sent = own_.version;
+  }
+  size_t bytes = 0;
+  auto change = std::ranges::upper_bound(log_, out.sent, {}, &Change::version);
+  for (; change != log_.end() && bytes < kRowsPacketBytes; ++change) {
+    bytes += row_weight(packet.rows.emplace_back(change->row));
+    out.sent = change->version;
+  }
+  if (out.copy_after && change == log_.end()) {
+    auto row = own_.rows.upper_bound(*out.copy_after);
+    for (; row != own_.rows.end() && bytes < kRowsPacketBytes; ++row) {
+      bytes += row_weight(packet.rows.emplace_back(peer::Row{row->first, row->second.bytes, row->second.durable}));
+      out.copy_after = row->first;
+    }
+    if (row == own_.rows.end()) out.copy_after.reset();
+  }
+  packet.version = out.copy_after ? 0 : out.sent;
+  packet.current = packet.version == own_.version;
+  packet.digest = own_.digest;
+  out.first = false;
+  ++out.packets;
+  const bool durable = out.copy_after || packet.begins_copy || std::ranges::any_of(packet.rows, &peer::Row::durable);
+  context_.send_when_durable(node, durable ? written_turn_ : 0, std::move(packet));
+}
+
+void TableSync::on(uint32_t node, const peer::RowsAck& ack) {
+  Outbound& out = outbound_[node];
+  out.packets -= std::min<size_t>(out.packets, 1);
+  out.acknowledged = ack.version;
+}
+
+void TableSync::when_known(port::Task then) {
+  barriers_.push_back({own_.version, context_.loop.now() + kBarrierTimeout, std::move(then)});
+}
+
+void TableSync::pass_barriers() {
+  if (barriers_.empty()) return;
+  uint64_t known = UINT64_MAX;
+  for (uint32_t node = 1; node < outbound_.size(); ++node)
+    if (context_.peers[node].up()) known = std::min(known, outbound_[node].acknowledged);
+  const Instant now = context_.loop.now();
+  for (; !barriers_.empty(); barriers_.pop_front()) {
+    Barrier& first = barriers_.front();
+    if (first.version > known && first.deadline > now) {
+      if (!barrier_timer_->pending()) barrier_timer_->start(first.deadline - now, [this] { pass_barriers(); });
+      return;
+    }
+    first.then();
+  }
+}
+
+// --- rows of other nodes
+
+void TableSync::on_connected(uint32_t node, bool restarted) {
+  outbound_[node] = {};
+  Inbound& in = inbound_[node];
+  in.complete &= !restarted;
+  context_.send(node, peer::Sync{in.complete ? context_.table.node(node).version : 0});
+}
+
+void TableSync::on(uint32_t node, const peer::Rows& rows) {
+  if (!std::ranges::all_of(rows.rows, RouteTable::valid)) return context_.transport->reset(node, "invalid table row");
+  Inbound& in = inbound_[node];
+  NodeRows& copy = context_.table.node(node);
+  Peer& peer = context_.peers[node];
+  const uint64_t changes = context_.durable.changes();
+  if (rows.begins_copy) {
+    in.copying = true;
+    in.complete = peer.table_current = false;
+    ++copy.copy;
+  }
+  for (const peer::Row& row : rows.rows) {
+    if (!row.removed || !in.copying)
+      apply(node, row);
+    else if (const auto it = copy.rows.find(row.key); it != copy.rows.end())
+      it->second.copy = 0;  // the row that replaces it may still be missing
+  }
+  if (rows.version != 0) {
+    copy.version = peer.record.table_version = rows.version;
+    if (std::exchange(in.copying, false)) {
+      sweep(node, [&](ByteView, const NodeRows::Value& value) { return value.copy != copy.copy; });
+      in.complete = true;
+      ++peer.counters.table_copies;
+    }
+  }
+  const bool wrote = context_.durable.changes() != changes;
+  if (wrote) context_.change_record(node);
+  if (rows.current && rows.digest != copy.digest) {
+    in.complete = false;
+    return context_.transport->reset(node, "the copy of its table has a wrong digest");
+  }
+  peer.table_current |= rows.current;
+  context_.send_when_durable(node, wrote ? written_turn_ : 0, peer::RowsAck{rows.version});
+}
+
+void TableSync::tick() {
+  const Instant now = context_.loop.now();
+  const bool due = now >= next_expiry_;
+  if (due) next_expiry_ = now + kExpiryInterval;
+  for (uint32_t node = 1; node < inbound_.size(); ++node) {
+    Instant& last_up = inbound_[node].last_up;
+    if (context_.peers[node].connected) last_up = now;
+    if (due && now - last_up > kAbsenceMax) expire(node, now - last_up - kAbsenceMax);
+  }
+}
+
+/// Removes the sessions of an absent peer that end if their clients are offline for this long.
+void TableSync::expire(uint32_t node, Duration away) {
+  const size_t before = context_.table.node(node).rows.size();
+  sweep(node, [&](ByteView key, const NodeRows::Value&) {
+    const SessionRow* const session = context_.table.session_of(node, key);
+    return !session || std::chrono::seconds(session->expiry) < away;
+  });
+  const size_t removed = before - context_.table.node(node).rows.size();
+  if (removed == 0) return;
+  inbound_[node].complete = false;
+  log_warn("cluster_routes_expired", {{"peer", context_.name(node)}, {"rows", removed}});
+}
+
+}  // namespace ph::cluster
