@@ -11,6 +11,7 @@
 #include "cli_alarms.h"
 #include "cli_backup.h"
 #include "cli_clients.h"
+#include "cli_cluster.h"
 #include "cli_config.h"
 #include "cli_helper.h"
 #include "cli_image.h"
@@ -60,6 +61,7 @@ int main(int argc, char** argv) {
   cli::add_migrate_verbs(app, code);
   cli::add_upstream_verbs(app, code);
   cli::add_alarm_verbs(app, code);
+  cli::add_cluster_verbs(app, code);
   cli::add_probe_verbs(app, code);
   cli::add_journal_verb(app, code);
   cli::add_helper_verb(app, code);

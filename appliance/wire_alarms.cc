@@ -128,6 +128,7 @@ void Node::update_alarms() {
   add_link_alarms(wrong);
   add_route_alarms(wrong);
   add_broker_alarms(wrong);
+  if (const auto view = assembly_->cluster()) cluster_alarms_.add(*view, loop_.now(), wrong);
   add_descriptor_alarm(wrong);
   add_encryption_alarm(wrong, *settings_);
   add_machine_alarms(wrong);

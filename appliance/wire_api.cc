@@ -69,8 +69,12 @@ Result<> Node::open_api() {
 void Node::add_network_routes() {
   using http::ExchangePtr;
   assembly_->access().api_login().add_routes(api_routes_);
-  admin::add_health_routes(api_routes_,
-                           {[this] { return settings_->node.name; }, [this] { return !stopping_ && !failed_; }});
+  const auto phase = [this] {
+    if (stopping_ || failed_) return admin::Phase::stopping;
+    const auto view = assembly_->cluster();
+    return view && !view->ready ? admin::Phase::starting : admin::Phase::ready;
+  };
+  admin::add_health_routes(api_routes_, {[this] { return settings_->node.name; }, phase});
   api_routes_.get(std::string(admin::kApiDocumentPath),
                   [this](const ExchangePtr& e) { e->respond(200, admin::api_document(api_routes_, PH_VERSION)); },
                   {.summary = "Returns this document (OpenAPI).", .response = {{"*", "", ""}}});
@@ -99,7 +103,8 @@ void Node::add_node_api() {
   node_api_ = std::make_unique<admin::NodeApi>(admin::NodeApi::Parts{
       settings_->node.name, settings_->node.site, PH_VERSION, [this] { return status(); },
       [this] { return assembly_->broker() ? assembly_->broker()->broker().stats() : session::Counters{}; }, listeners,
-      machine, [this] { return static_cast<uint64_t>((loop_.now() - started_) / 1s); }});
+      machine, [this] { return static_cast<uint64_t>((loop_.now() - started_) / 1s); },
+      [this] { return assembly_->cluster(); }});
   node_api_->add_routes(api_routes_);
 }
 

@@ -102,10 +102,14 @@ Result<> Node::open_ports() {
 void Node::open_broker_ports() {
   const unsigned workers =
       settings_->broker.workers ? settings_->broker.workers : std::max(1u, std::thread::hardware_concurrency());
-  for (unsigned i = 0; i < std::min(workers, 64u); ++i) {
+  const auto add_loop = [this] {
     auto& loop = worker_loops_.emplace_back(std::make_unique<io::IoLoop>());
-    ports_->broker.workers.push_back({loop.get(), loop.get()});
-  }
+    return broker::WorkerPlace{loop.get(), loop.get()};
+  };
+  const bool clustered = settings_->cluster.enabled();
+  for (unsigned i = 0; i < std::min(workers, clustered ? settings::kClusterWorkersMax : 64u); ++i)
+    ports_->broker.workers.push_back(add_loop());
+  if (clustered) ports_->broker.hub = add_loop();
   jobs_ = std::make_unique<io::IoJobPool>(kHashThreads, kHashesWaitingMax);
   compaction_ = std::make_unique<StoreCompaction>(*store_, loop_);
   ports_->broker.jobs = jobs_.get();

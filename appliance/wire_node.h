@@ -2,7 +2,7 @@
 // node (appliance/node) from them.
 //
 // Threads: the caller's thread runs the event plane's loop (agent, links, queues, status); one thread waits for the
-// disk; the broker has a loop and a thread for each worker.
+// disk; the broker has a loop and a thread for each worker, and in a cluster for the hub.
 #pragma once
 
 #include <map>
@@ -162,6 +162,7 @@ class Node {
   admin::Reloads reloads_;
   std::string failed_update_;  // version; empty: there is none
   admin::Alarms alarms_;
+  admin::ClusterAlarms cluster_alarms_;
   std::unique_ptr<admin::AlarmHistory> alarm_history_;
   LoopLag worker_lag_;
   std::unique_ptr<port::Timer> alarm_timer_;
@@ -174,8 +175,8 @@ class Node {
   uint64_t accept_pauses_seen_ = 0;
   Instant accept_paused_at_{};
   TlsContexts tls_;
-  std::vector<std::unique_ptr<io::IoLoop>> worker_loops_;
-  std::unique_ptr<io::IoJobPool> jobs_;  // answers to the loops: it ends before they do
+  std::vector<std::unique_ptr<io::IoLoop>> worker_loops_;  // in a cluster, the last one is that of the hub
+  std::unique_ptr<io::IoJobPool> jobs_;                    // answers to the loops: it ends before they do
   std::unique_ptr<StoreCompaction> compaction_;
   std::unique_ptr<node::Assembly> assembly_;
   std::vector<std::thread> worker_threads_;

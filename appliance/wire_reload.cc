@@ -83,7 +83,7 @@ Result<node::Material> Node::read_material(const settings::Settings& from, const
     if (use.by == TlsUse::By::upstream) out.event_tls.upstreams[use.upstream] = of_upstream;
   out.broker_tls = {[context](const settings::Listener& listener) { return context(TlsUse::of(listener)); },
                     context({.by = TlsUse::By::authentication_server}),
-                    context({.by = TlsUse::By::authorization_server})};
+                    context({.by = TlsUse::By::authorization_server}), context({})};
   return out;
 }
 

@@ -54,6 +54,7 @@ admin::Status Node::status() {
   s.reloads = reloads_;
   update_alarms();
   s.alarms = alarms_.list();
+  s.cluster = assembly_->cluster();
   fill_routes(s);
   fill_upstreams(s);
   fill_spools(s);
@@ -196,7 +197,12 @@ void Node::fill_services(admin::Status& s) const {
   if (const node::BrokerPlane* plane = assembly_->broker()) {
     admin::append(s.mqtt.emplace(), plane->broker().stats());
     io::LoopCounters loops;
-    for (const auto& loop : worker_loops_) add_metrics(loops, loop->counters());
+    for (size_t i = 0; i < ports_->broker.workers.size(); ++i) add_metrics(loops, worker_loops_[i]->counters());
+    if (plane->hub()) {
+      std::vector<MetricValue> of_hub = values_of(worker_loops_.back()->counters());
+      for (MetricValue& value : of_hub) value.key = {};  // only metrics: the event plane's loop has these keys
+      admin::append(s.network, of_hub, {{"plane", "cluster"}});
+    }
     admin::append(*s.mqtt, loops, {{"plane", "mqtt"}});
     admin::append(*s.mqtt, plane->journal().stats());
     if (const relay::LocalInterest* local = assembly_->events().interest().local())

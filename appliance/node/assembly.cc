@@ -2,6 +2,9 @@
 
 #include <vector>
 
+#include "node/cluster_options.h"
+#include "service/cluster/hub.h"
+
 namespace ph::node {
 namespace {
 
@@ -68,6 +71,11 @@ BrokerSide Assembly::broker_side(const BrokerPlane* broker) const {
     broker_->broker().filters(max, std::move(got));
   };
   return {broker ? &broker->sink() : nullptr, collect};
+}
+
+std::optional<admin::ClusterView> Assembly::cluster() const {
+  if (!broker_ || !broker_->hub()) return std::nullopt;
+  return cluster_view(*settings_, broker_->hub()->status());
 }
 
 Assembly::~Assembly() {

@@ -10,6 +10,7 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "node/access.h"
@@ -18,6 +19,7 @@
 #include "node/event_plane.h"
 #include "node/ports.h"
 #include "node/storage.h"
+#include "service/admin/cluster_view.h"
 
 namespace ph::node {
 
@@ -50,6 +52,8 @@ class Assembly {
   EventPlane& events() const { return *events_; }
   Access& access() const { return *access_; }
   BrokerPlane* broker() const { return broker_.get(); }  // null: the node needs none
+  /// Returns nullopt if the node is in no cluster.
+  std::optional<admin::ClusterView> cluster() const;
 
  private:
   Assembly(SettingsPtr settings, const Ports& ports)

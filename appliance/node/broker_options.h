@@ -14,6 +14,7 @@ struct BrokerTls {
   std::function<std::shared_ptr<port::TlsContext>(const settings::Listener&)> listener;
   std::shared_ptr<port::TlsContext> authentication_server;
   std::shared_ptr<port::TlsContext> authorization_server;
+  std::shared_ptr<port::TlsContext> cluster;
 };
 
 /// Returns the options that follow from the settings alone.

@@ -3,6 +3,8 @@
 #include <algorithm>
 
 #include "base/log.h"
+#include "node/cluster_options.h"
+#include "service/cluster/hub.h"
 
 namespace ph::node {
 namespace {
@@ -41,7 +43,8 @@ std::function<void(const std::string&, const std::string&)> ban_flapping(port::L
 
 bool needs_broker(const settings::Settings& settings) {
   const auto receives = [](const settings::Upstream& u) { return !u.mqtt.subscriptions.empty(); };
-  return !settings.listeners.empty() || std::ranges::any_of(settings.upstreams, receives) ||
+  return !settings.listeners.empty() || settings.cluster.enabled() ||
+         std::ranges::any_of(settings.upstreams, receives) ||
          std::ranges::any_of(settings.routes, [](const settings::Route& r) {
            return std::ranges::any_of(r.to, [](const auto& t) { return t.kind == settings::Target::Kind::mqtt; });
          });
@@ -53,6 +56,8 @@ BrokerPlane::BrokerPlane(const Ports& ports, Access& access, EventPlane& events)
       events_(events),
       secret_(kept_secret(ports.store, ports.crypto)),
       memory_timer_(ports.loop.make_timer()) {}
+
+BrokerPlane::~BrokerPlane() = default;
 
 Result<broker::BrokerOptions> BrokerPlane::options_of(const settings::Settings& settings, const BrokerTls& tls) const {
   PH_ASSIGN(broker::BrokerOptions options, broker_options(settings, tls));
@@ -79,7 +84,14 @@ Result<std::unique_ptr<BrokerPlane>> BrokerPlane::open(const settings::Settings&
   PH_ASSIGN(out->journal_,
             broker::Journal::open(settings.broker.durability, ports.loop, ports.store, storage.committer()));
   out->broker_ = std::make_unique<broker::Broker>(std::move(options), ports.broker.workers, events.tap(), &ports.loop,
-                                                  out->journal_.get());
+                                                  out->journal_.get(), settings.cluster.enabled());
+  if (settings.cluster.enabled()) {
+    PH_ASSIGN(cluster::Options of_hub, cluster_options(settings));
+    of_hub.version = ports.broker.version;
+    of_hub.node_id = storage.id();
+    of_hub.tls = tls.cluster;
+    PH_ASSIGN(out->hub_, cluster::Hub::open(std::move(of_hub), *out->broker_, *out->journal_, ports.broker.hub));
+  }
   out->watch_memory(settings.broker.access.overload);
   out->storage_watch_ = std::make_unique<StorageWatch>(ports.loop, storage.data_reserve(),
                                                        out->broker_->budgets().disk(), ports.broker.compact_store);
@@ -91,11 +103,12 @@ Result<std::unique_ptr<BrokerPlane>> BrokerPlane::open(const settings::Settings&
 Result<Commit> BrokerPlane::prepare(const settings::Settings& fresh, const BrokerTls& tls) {
   PH_ASSIGN(broker::BrokerOptions options, options_of(fresh, tls));
   PH_ASSIGN(port::Task change, broker_->prepare(std::move(options), ports_.network));
-  return Commit([this, change = std::move(change), durability = fresh.broker.durability,
-                 overload = fresh.broker.access.overload]() mutable {
+  return Commit([this, change = std::move(change), policy = cluster_policy(fresh.cluster),
+                 durability = fresh.broker.durability, overload = fresh.broker.access.overload]() mutable {
     journal_->set_durability(durability);
     watch_memory(overload);
     change();
+    if (hub_) hub_->set_policy(policy);
   });
 }
 

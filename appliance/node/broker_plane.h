@@ -21,9 +21,13 @@
 #include "service/broker/broker.h"
 #include "service/broker/journal.h"
 
+namespace ph::cluster {
+class Hub;
+}
+
 namespace ph::node {
 
-/// Returns whether the node needs a broker: for clients, or for routes that publish to its subscribers.
+/// Returns whether the node needs a broker: for clients, for a cluster, or for routes that publish to its subscribers.
 bool needs_broker(const settings::Settings& settings);
 
 class BrokerPlane {
@@ -32,6 +36,7 @@ class BrokerPlane {
   static Result<std::unique_ptr<BrokerPlane>> open(const settings::Settings& settings, const Ports& ports,
                                                    Storage& storage, Access& access, EventPlane& events,
                                                    const BrokerTls& tls);
+  ~BrokerPlane();
 
   /// Changes the settings of the running broker (commit.h). Errors: net.* with the name of the listener.
   Result<Commit> prepare(const settings::Settings& fresh, const BrokerTls& tls);
@@ -41,6 +46,7 @@ class BrokerPlane {
   broker::Broker& broker() { return *broker_; }
   const broker::Broker& broker() const { return *broker_; }
   const broker::Journal& journal() const { return *journal_; }
+  cluster::Hub* hub() const { return hub_.get(); }  // null: the node is in no cluster
   admin::ClientsApi& clients() { return *clients_; }
   admin::MessagesApi& messages() { return *messages_; }
 
@@ -58,6 +64,7 @@ class BrokerPlane {
   std::unique_ptr<port::Timer> memory_timer_;
   std::unique_ptr<broker::Journal> journal_;
   std::unique_ptr<broker::Broker> broker_;
+  std::unique_ptr<cluster::Hub> hub_;
   std::unique_ptr<StorageWatch> storage_watch_;
   std::unique_ptr<admin::ClientsApi> clients_;
   std::unique_ptr<admin::MessagesApi> messages_;

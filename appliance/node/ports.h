@@ -29,6 +29,7 @@ struct Machine {
 /// The ports of the broker.
 struct BrokerPorts {
   std::vector<broker::WorkerPlace> workers;  // 1 to 64, each with a thread of its own
+  broker::WorkerPlace hub;                   // a further thread; only in a cluster
   port::JobPool* jobs = nullptr;             // for hashes of passwords; it ends before the loops
   uint64_t memory_bytes = 0;                 // physical memory of the machine; 0: unknown
   std::string version;                       // of the program

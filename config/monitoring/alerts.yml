@@ -52,6 +52,29 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: MQTT messages are dropped ({{ $labels.reason }})"
+      - alert: PosthouseClusterPeerDown
+        expr: posthouse_cluster_peer_up == 0
+        for: 1m
+        labels: {severity: error}
+        annotations:
+          summary: "{{ $labels.instance }} does not reach node {{ $labels.peer }}"
+          description: "posthouse cluster status shows the cause."
+      - alert: PosthouseClusterNotInSync
+        expr: posthouse_cluster_peer_in_sync == 0 and posthouse_cluster_peer_up == 1
+        for: 5m
+        labels: {severity: error}
+        annotations:
+          summary: "{{ $labels.instance }} and node {{ $labels.peer }} have different routes or retained messages"
+      - alert: PosthouseClusterSpoolFull
+        expr: posthouse_cluster_peer_spool_full == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} refuses messages for durable sessions on node {{ $labels.peer }}"
+      - alert: PosthouseClusterMessagesDropped
+        expr: increase(posthouse_cluster_peer_dropped_total[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} dropped messages for node {{ $labels.peer }} ({{ $labels.reason }})"
       - alert: PosthouseConfigurationRefused
         expr: posthouse_configuration_reload_failed == 1
         labels: {severity: warning}

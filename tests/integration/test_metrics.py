@@ -87,8 +87,9 @@ def test_metrics_pass_the_check_of_prometheus_and_agree_with_the_status(busy, ov
     assert 'posthouse_receiver_events_total{result="accepted"} 3\n' in get(over_tcp(far), "/metrics")
 
 
-def test_rules_and_dashboard_use_existing_metrics(busy, over_tcp):
-    names = set(re.findall(r"^# TYPE (\w+)", "".join(get(over_tcp(one), "/metrics") for one in busy), re.MULTILINE))
+def test_rules_and_dashboard_use_existing_metrics(busy, over_tcp, make_cluster):
+    nodes = [*busy, make_cluster("ab").nodes[0].start()]
+    names = set(re.findall(r"^# TYPE (\w+)", "".join(get(over_tcp(one), "/metrics") for one in nodes), re.MULTILINE))
     for file in MONITORING.iterdir():
         used = set(re.findall(r"\bposthouse_\w+", file.read_text()))
         assert used and used <= names, (file.name, used - names)

@@ -7,16 +7,20 @@
 namespace ph::admin {
 namespace {
 
-TEST(HealthApi, answers_with_503_while_the_node_stops) {
-  bool ready = true;
+TEST(HealthApi, answers_with_503_while_the_node_starts_or_stops) {
+  Phase phase = Phase::ready;
   http::Router router;
-  add_health_routes(router, {[] { return std::string("gw"); }, [&] { return ready; }});
+  add_health_routes(router, {[] { return std::string("gw"); }, [&] { return phase; }});
   EXPECT_EQ(ask(router, "GET", "/livez", ""), R"(200 {"status":"alive"})");
   EXPECT_EQ(ask(router, "GET", "/readyz", ""), R"(200 {"status":"ready"})");
   EXPECT_EQ(ask(router, "GET", "/status", ""), "200 Node gw is started\n");
   EXPECT_EQ(ask(router, "GET", "/status?format=json", ""),
             R"(200 {"node_name":"gw","broker_status":"started","app_status":"running"})");
-  ready = false;
+  EXPECT_EQ(ask(router, "GET", "/api/v5/load_rebalance/availability_check", "").substr(0, 3), "200");
+  phase = Phase::starting;
+  EXPECT_EQ(ask(router, "GET", "/api/v5/load_rebalance/availability_check", "").substr(0, 3), "503");
+  EXPECT_EQ(ask(router, "GET", "/status", ""), "503 Node gw starts\n");
+  phase = Phase::stopping;
   EXPECT_EQ(ask(router, "GET", "/livez", "").substr(0, 3), "200");
   EXPECT_EQ(ask(router, "GET", "/readyz", "").substr(0, 3), "503");
   EXPECT_EQ(ask(router, "GET", "/status", ""), "503 Node gw stops\n");

@@ -94,6 +94,19 @@ std::string size_text(uint64_t bytes) {
   return fmt::format("{:.2f}{}", value, kUnits[unit]);
 }
 
+/// Returns the members of /nodes that this node has for another one.
+std::string peer_json(const PeerView& from) {
+  json::object out{{"node", from.name}, {"node_status", from.up() ? "running" : "stopped"}, {"role", "core"}};
+  if (from.up())
+    out.insert({{"version", from.version},
+                {"edition", "posthouse"},
+                {"connections", from.rows.sessions},
+                {"live_connections", from.rows.connections}});
+  else
+    out["cause"] = from.cause;
+  return json_text(out);
+}
+
 /// A part of the status document, whose members depend on the configuration.
 std::vector<Property> open_members(std::vector<Property> known = {}) {
   known.push_back({"*", "", "Numbers and states."});
@@ -123,40 +136,60 @@ void NodeApi::add_of_node(http::Router& router, const std::string& path, http::R
       "/api/v5/nodes/{node}" + path,
       [this, make = std::move(make)](const ExchangePtr& e) {
         if (e->parameter("node") != parts_.node)
-          return e->respond(404, error_json("NOT_FOUND", "no node has this name"));
+          return e->respond(404, error_json("NOT_FOUND", "only the node with this name has these numbers"));
         e->respond(200, make(e));
       },
       std::move(help));
 }
 
 void NodeApi::add_node_routes(http::Router& router) {
-  const std::vector<Property> members = {{"node", "string", "Name of the node."},
-                                         {"node_status", "string", "\"running\"."},
-                                         {"role", "string", "\"core\"."},
-                                         {"version", "string", ""},
-                                         {"edition", "string", ""},
-                                         {"uptime", "integer", "Milliseconds."},
-                                         {"connections", "integer", "Sessions, online and offline."},
-                                         {"live_connections", "integer", "Connected clients."},
-                                         {"memory_total", "string", "Memory of the machine."},
-                                         {"memory_used", "string", "Memory of the process."},
-                                         {"load1", "number", "Load of the machine."},
-                                         {"load5", "number", ""},
-                                         {"load15", "number", ""},
-                                         {"max_fds", "integer", "Maximum number of open files and sockets."}};
-  router.get("/api/v5/nodes", [this](const ExchangePtr& e) { e->respond(200, "[" + node_json() + "]"); },
-             {.summary = "Returns this node in an array.", .response = members, .shape = http::Shape::array});
-  add_of_node(router, "", {.summary = "Returns this node.", .response = members},
-              [this](const ExchangePtr&) { return node_json(); });
+  const std::vector<Property> members = {
+      {"node", "string", "Name of the node."},
+      {"node_status", "string", "\"running\", or \"stopped\" if this node does not reach it."},
+      {"cause", "string", "Reason why another node is not reached."},
+      {"role", "string", "\"core\"."},
+      {"version", "string", ""},
+      {"edition", "string", ""},
+      {"uptime", "integer", "Milliseconds."},
+      {"connections", "integer", "Sessions, online and offline."},
+      {"live_connections", "integer", "Connected clients."},
+      {"memory_total", "string", "Memory of the machine."},
+      {"memory_used", "string", "Memory of the process."},
+      {"load1", "number", "Load of the machine."},
+      {"load5", "number", ""},
+      {"load15", "number", ""},
+      {"max_fds", "integer", "Maximum number of open files and sockets."}};
+  router.get("/api/v5/nodes",
+             [this](const ExchangePtr& e) {
+               std::string rows = node_json();
+               for (const ClusterView view = cluster(); const PeerView& p : view.peers) rows += "," + peer_json(p);
+               e->respond(200, "[" + rows + "]");
+             },
+             {.summary = "Lists this node, then its peers without the numbers of their machines.",
+              .response = members,
+              .shape = http::Shape::array});
+  router.get("/api/v5/nodes/{node}",
+             [this](const ExchangePtr& e) {
+               if (e->parameter("node") == parts_.node) return e->respond(200, node_json());
+               for (const ClusterView view = cluster(); const PeerView& p : view.peers)
+                 if (e->parameter("node") == p.name) return e->respond(200, peer_json(p));
+               e->respond(404, error_json("NOT_FOUND", "no node has this name"));
+             },
+             {.summary = "Returns one node.", .response = members});
   router.get("/api/v5/cluster",
              [this](const ExchangePtr& e) {
-               e->respond(200, json_text(json::object{{"name", parts_.site},
-                                                      {"nodes", json::array{json::value(parts_.node)}},
-                                                      {"self", parts_.node}}));
+               const ClusterView view = cluster();
+               json::array running, stopped;
+               running.emplace_back(parts_.node);
+               for (const PeerView& p : view.peers) (p.up() ? running : stopped).emplace_back(p.name);
+               json::object out{{"name", view.name}, {"nodes", running}, {"self", parts_.node}};
+               if (!view.peers.empty()) out["stopped_nodes"] = stopped;
+               e->respond(200, json_text(out));
              },
-             {.summary = "Returns the names of the site and its nodes.",
-              .response = {{"name", "string", "Name of the site."},
-                           {"nodes", "array", "Names of the nodes."},
+             {.summary = "Returns the names of the cluster and its nodes.",
+              .response = {{"name", "string", "Name of the cluster; without a cluster, of the site."},
+                           {"nodes", "array", "Names of the nodes that are up."},
+                           {"stopped_nodes", "array", "Names of the other nodes of a cluster."},
                            {"self", "string", "Name of this node."}}});
 }
 

@@ -44,6 +44,7 @@ class NodeApi {
     std::function<std::vector<ListenerRow>()> listeners;
     std::function<MachineFacts()> machine;
     std::function<uint64_t()> uptime_seconds;
+    std::function<std::optional<ClusterView>()> cluster = [] { return std::nullopt; };
   };
   explicit NodeApi(Parts parts) : parts_(std::move(parts)) {}
 
@@ -60,6 +61,8 @@ class NodeApi {
   void add_status_routes(http::Router& router);
   /// Adds a route below /nodes/<node>, with 404 for other nodes.
   void add_of_node(http::Router& router, const std::string& path, http::RouteHelp help, Maker make);
+  /// Returns the cluster. A single node is a cluster with the name of its site.
+  ClusterView cluster() const { return parts_.cluster().value_or(ClusterView{.name = parts_.site}); }
   std::string node_json() const;
   std::string stats_json();
   std::string metrics_json() const;

@@ -126,6 +126,43 @@ void add_upstreams(const Status& s, Families& to) {
   }
 }
 
+void add_cluster(const std::optional<ClusterView>& view, Families& to) {
+  using cluster::PeerState;
+  using Seconds = std::chrono::duration<double>;
+  static constexpr MetricFamily kNodes{"cluster_nodes", "Nodes of the cluster by their state, including this one."};
+  static constexpr MetricFamily kReady{"cluster_ready",
+                                       "1 if the node has the routes of its peers and accepts clients."};
+  static constexpr MetricFamily kRoutes{"cluster_routes", "Rows of a node in the routing table."};
+  static constexpr MetricFamily kUp{"cluster_peer_up", "1 if the connections to the peer work in both directions."};
+  static constexpr MetricFamily kInSync{"cluster_peer_in_sync",
+                                        "1 if the peer is up with the same routes and retained messages."};
+  static constexpr MetricFamily kFull{"cluster_peer_spool_full",
+                                      "1 if messages for the peer's durable sessions are refused."};
+  static constexpr MetricFamily kRoundTrip{"cluster_peer_round_trip_seconds", "Round trip of the last heartbeat."};
+  static constexpr MetricFamily kOffset{"cluster_peer_clock_offset_seconds",
+                                        "Clock of the peer minus that of this node."};
+  if (!view) return;
+  for (const PeerState state : {PeerState::up, PeerState::suspect, PeerState::down, PeerState::unknown})
+    to.add(kNodes, {{"state", std::string(cluster::state_name(state))}},
+           std::ranges::count(view->peers, state, &PeerView::state) + (state == PeerState::up ? 1 : 0));
+  to.add(kReady, {}, view->ready ? 1 : 0);
+  to.add(kRoutes, {{"node", view->node}}, view->rows.routes);
+  Numbers counters;
+  append(counters, view->numbers);
+  for (const PeerView& p : view->peers) {
+    const Labels labels = {{"peer", p.name}};
+    append(counters, p.numbers, labels);
+    to.add(kRoutes, {{"node", p.name}}, p.rows.routes);
+    to.add(kUp, labels, p.up() ? 1 : 0);
+    to.add(kInSync, labels, p.in_sync ? 1 : 0);
+    to.add(kFull, labels, p.spool_full ? 1 : 0);
+    if (!p.up()) continue;
+    to.add(kRoundTrip, labels, Seconds(p.round_trip).count());
+    to.add(kOffset, labels, Seconds(p.clock_offset).count());
+  }
+  to.add(counters);
+}
+
 }  // namespace
 
 std::string to_prometheus(const Status& s) {
@@ -141,6 +178,7 @@ std::string to_prometheus(const Status& s) {
     out.add(kAlarms, {{"code", code}, {"severity", std::string(name(severity_of(code)))}}, count);
   add_routes(s, out);
   add_upstreams(s, out);
+  add_cluster(s.cluster, out);
   for (const SpoolRow& row : s.spool) out.add(row.numbers, {{"route", row.route}});
   for (const DeadLetterRow& row : s.dead_letters) {
     out.add(row.numbers, {{"route", row.route}});

@@ -220,6 +220,7 @@ json::object status_object(const Status& s) {
   if (s.receiver) root["gaps"] = gaps(s);
   if (s.files) root["files"] = numbers(*s.files);
   if (s.mqtt) root["mqtt"] = numbers(*s.mqtt);
+  if (s.cluster) root["cluster"] = cluster_object(*s.cluster);
   root["network"] = numbers(s.network);
   root["alarms"] = std::move(alarms);
   return root;
@@ -235,6 +236,10 @@ Result<std::string> to_text(std::string_view document, bool zeros) {
                                 human_seconds(static_cast<double>(number_field(root, "uptime_seconds"))),
                                 text_field(root, "version"), number_field(root, "pid"));
   print_alarms(root, out);
+  if (const json::value* view = root.if_contains("cluster"); view && view->is_object()) {
+    out += "\n";
+    print_cluster(view->get_object(), out);
+  }
   print_routes(root, out);
   print_upstreams(root, out);
   print_spool(root, out);

@@ -14,6 +14,7 @@
 #include "base/result.h"
 #include "port/event_source.h"
 #include "service/admin/alarms.h"
+#include "service/admin/cluster_view.h"
 
 namespace ph::admin {
 
@@ -138,6 +139,7 @@ struct Status {
   std::vector<GapRow> gaps;  // the latest ones since the start
   std::optional<Numbers> files;
   std::optional<Numbers> mqtt;
+  std::optional<ClusterView> cluster;
   std::map<std::string, uint64_t> disk_free_bytes;      // by directory
   std::map<std::string, WallTime> certificates_expire;  // by file
   Numbers network;                                      // of the event plane's loop

@@ -10,6 +10,9 @@
 namespace ph::admin {
 
 boost::json::object status_object(const Status& status);
+boost::json::object cluster_object(const ClusterView& view);
+/// Appends the result of cluster_object() as a table of the nodes.
+void print_cluster(const boost::json::object& view, std::string& out);
 
 /// Returns the events of a route's dead letters that were sent again. `in` counts them twice, and `dead_lettered` still
 /// has them. Tables for people subtract them from both, so that each event counts once, with its last outcome.

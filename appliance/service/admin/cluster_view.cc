@@ -1,0 +1,130 @@
+#include "service/admin/cluster_view.h"
+
+#include <fmt/core.h>
+
+#include <boost/json.hpp>
+
+#include "service/admin/json_text.h"
+#include "service/admin/status_json.h"
+#include "service/admin/text_table.h"
+
+namespace ph::admin {
+namespace {
+
+namespace json = boost::json;
+
+json::object with_counts(json::object to, const NodeRows& rows, const std::vector<MetricValue>& values) {
+  to["sessions"] = rows.sessions;
+  to["connections"] = rows.connections;
+  to["routes"] = rows.routes;
+  for (const MetricValue& value : values) to[value.key] = value.value;
+  return to;
+}
+
+Result<json::object> parse_answer(std::string_view document) {
+  boost::system::error_code failed;
+  json::value parsed = json::parse(document, failed);
+  if (failed || !parsed.is_object()) return fail(errors::malformed, "the answer of the node is no JSON object");
+  return std::move(parsed.get_object());
+}
+
+}  // namespace
+
+void ClusterAlarms::add(const ClusterView& view, Instant now, std::vector<Alarm>& to) {
+  std::string apart;
+  for (const PeerView& p : view.peers) {
+    const std::string about = "peer " + p.name;
+    if (p.state == cluster::PeerState::down) {
+      to.push_back({"cluster_peer_down", about, p.address + ": " + p.cause});
+      partition_at_ = now;
+    }
+    if (p.spool_full)
+      to.push_back({"cluster_spool_full", about,
+                    "messages for its durable sessions are refused until it takes those that wait; bring it back, or "
+                    "raise cluster.spool_max"});
+    if (p.up() && std::chrono::abs(p.clock_offset) > kClockOffsetMax)
+      to.push_back({"cluster_clock_offset", about,
+                    fmt::format("its clock is {:.0f} s {} that of this node, so an older retained message can replace "
+                                "a newer one; check the time servers of both",
+                                std::chrono::abs(p.clock_offset) / 1.0s, p.clock_offset > 0s ? "ahead of" : "behind")});
+    if (!p.in_sync)
+      apart += fmt::format("{}{} ({})", apart.empty() ? "" : ", ", p.name,
+                           p.up() ? "up, not yet in sync" : cluster::state_name(p.state));
+  }
+  if (apart.empty()) return partition_at_.reset();
+  if (!partition_at_) partition_at_ = now + kSyncTimeout;
+  if (now >= *partition_at_)
+    to.push_back({"cluster_partition", "cluster " + view.name,
+                  "routes and retained messages may differ from those of " + apart});
+}
+
+json::object cluster_object(const ClusterView& view) {
+  using Seconds = std::chrono::duration<double>;
+  json::array peers;
+  for (const PeerView& p : view.peers)
+    peers.push_back(with_counts({{"name", p.name},
+                                 {"address", p.address},
+                                 {"state", cluster::state_name(p.state)},
+                                 {"state_seconds", p.since / 1s},
+                                 {"cause", p.cause},
+                                 {"version", p.version},
+                                 {"round_trip_seconds", Seconds(p.round_trip).count()},
+                                 {"clock_offset_seconds", Seconds(p.clock_offset).count()},
+                                 {"in_sync", p.in_sync},
+                                 {"spool_full", p.spool_full}},
+                                p.rows, p.numbers));
+  json::object out = with_counts({{"name", view.name},
+                                  {"node", view.node},
+                                  {"ready", view.ready},
+                                  {"routes_digest", fmt::format("{:016x}", view.routes_digest)},
+                                  {"retained_digest", fmt::format("{:016x}", view.retained_digest)}},
+                                 view.rows, view.numbers);
+  out["peers"] = std::move(peers);
+  return out;
+}
+
+void print_cluster(const json::object& view, std::string& out) {
+  const auto is = [](const json::object& from, std::string_view key) {
+    const json::value* value = from.if_contains(key);
+    return value && *value == true;
+  };
+  const auto n = [](const json::object& from, std::string_view key) { return std::to_string(number_field(from, key)); };
+  TextTable table({"node", "address", "state", "in sync", "connections", "sessions", "routes", "spool", "dropped"});
+  table.add({text_field(view, "node"), "(this node)", is(view, "ready") ? "up" : "starting", "-",
+             n(view, "connections"), n(view, "sessions"), n(view, "routes"), "-", "-"});
+  size_t nodes = 1, up = 1;
+  std::string causes;
+  for_each_object(view, "peers", [&](const json::object& p) {
+    const std::string name = text_field(p, "name"), state = text_field(p, "state");
+    table.add({name, text_field(p, "address"), state, is(p, "in_sync") ? "yes" : "no", n(p, "connections"),
+               n(p, "sessions"), n(p, "routes"),
+               human_bytes(number_field(p, "spool_bytes")) + (is(p, "spool_full") ? " (full)" : ""),
+               std::to_string(number_field(p, "dropped_unreachable") + number_field(p, "dropped_queue_full"))});
+    ++nodes;
+    if (state == "up")
+      ++up;
+    else
+      causes += fmt::format("  {} is {} for {} s: {}\n", printable(name), printable(state), n(p, "state_seconds"),
+                            printable(text_field(p, "cause")));
+  });
+  out += fmt::format("cluster {}: {} of {} nodes up\n", printable(text_field(view, "name")), up, nodes);
+  table.print(out, 4);
+  out += causes;
+}
+
+Result<std::string> cluster_of_status(std::string_view status) {
+  PH_ASSIGN(const json::object root, parse_answer(status));
+  const json::value* view = root.if_contains("cluster");
+  if (!view) return fail("admin.no_cluster", "the node is in no cluster: cluster.peers was empty at its start");
+  return json_text(*view);
+}
+
+Result<std::string> cluster_text(std::string_view document) {
+  PH_ASSIGN(const json::object view, parse_answer(document));
+  std::string out;
+  print_cluster(view, out);
+  return out + fmt::format("digests: routes {}, retained messages {}\n", printable(text_field(view, "routes_digest")),
+                           printable(text_field(view, "retained_digest")));
+}
+
+}  // namespace ph::admin

@@ -1,0 +1,70 @@
+// ClusterView: the cluster as this node sees it, for status, API, metrics and alarms. No other node is asked, so each
+// answer is immediate in any partition. The numbers of a peer that is not up are the last ones that it has reported.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/metric_values.h"
+#include "base/result.h"
+#include "base/time.h"
+#include "core/cluster/detector.h"
+#include "service/admin/alarms.h"
+
+namespace ph::admin {
+
+/// The rows of one node in the routing table.
+struct NodeRows {
+  uint64_t sessions = 0;
+  uint64_t connections = 0;
+  uint64_t routes = 0;
+};
+
+struct PeerView {
+  std::string name;
+  std::string address;
+  cluster::PeerState state = cluster::PeerState::unknown;
+  Duration since{};  // time in this state
+  std::string cause;
+  std::string version;
+  Duration round_trip{};
+  Duration clock_offset{};  // its clock minus that of this node
+  bool in_sync = false;     // it is up, and both nodes have the same routes and retained messages
+  bool spool_full = false;
+  NodeRows rows;
+  std::vector<MetricValue> numbers;
+
+  bool up() const { return state == cluster::PeerState::up; }
+};
+
+struct ClusterView {
+  std::string name;
+  std::string node;
+  bool ready = false;
+  uint64_t routes_digest = 0;
+  uint64_t retained_digest = 0;
+  NodeRows rows;
+  std::vector<MetricValue> numbers;
+  std::vector<PeerView> peers;
+};
+
+/// Finds the alarms of a cluster in a series of views.
+class ClusterAlarms {
+ public:
+  static constexpr Duration kSyncTimeout = 30s;  // for peers that are not in sync, but never down
+  static constexpr Duration kClockOffsetMax = 10s;
+
+  /// Appends the present conditions.
+  void add(const ClusterView& view, Instant now, std::vector<Alarm>& to);
+
+ private:
+  std::optional<Instant> partition_at_;  // nullopt: all peers are in sync
+};
+
+/// Returns the member "cluster" of a status document. Errors: admin.malformed, admin.no_cluster.
+Result<std::string> cluster_of_status(std::string_view status);
+/// Returns the result of cluster_of_status() as text for a terminal. Errors: admin.malformed.
+Result<std::string> cluster_text(std::string_view document);
+
+}  // namespace ph::admin

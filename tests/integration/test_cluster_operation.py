@@ -1,0 +1,162 @@
+"""A cluster as its operator sees it: command line, API, metrics, alarms, reloads, and nodes that are refused."""
+import contextlib
+import json
+import re
+import socket
+import ssl
+import subprocess
+import time
+
+import pytest
+
+import mqtt
+import test_clock
+from test_api import Api, add_key, check
+from test_live_settings import Api as LocalApi
+from test_live_settings import reload
+from waiting import patience, wait_until
+
+HEALTH = ("/status", "/readyz", "/api/v5/load_rebalance/availability_check")
+PLAIN_API = {"tls": False}
+
+
+def ask(node, *words):
+    return node.command(*words, "-c", str(node.config_path))
+
+
+def eventually(read, accept):
+    """Returns the first accepted value. On a busy machine, a peer can be a suspect at any moment."""
+    seen = []
+    wait_until(lambda: seen.append(read()) or accept(seen[-1]), 60, lambda: str(seen[-1]))
+    return seen[-1]
+
+
+def wait_alarms(node, *codes):
+    """Waits until the node has exactly these alarms of its cluster, and returns their texts."""
+    return eventually(lambda: {a["code"].removeprefix("cluster_"): a["text"] for a in node.status()["alarms"]
+                               if a["code"].startswith("cluster_")}, lambda found: set(found) == set(codes))
+
+
+def wait_cause(node, other, pattern):
+    eventually(lambda: node.peer(other), lambda row: re.search(pattern, row["cause"]))
+
+
+def apply(node, table, **keys):
+    node.tables[table].update(keys)
+    assert not reload(node, node.tables, LocalApi(node))[0]
+
+
+def test_each_view_shows_an_absent_node_until_it_is_back(make_cluster):
+    a, b, c = cluster = make_cluster("abc", api=PLAIN_API, cluster={"name": "plant"}).start()
+    api = Api(a.ports["api"], add_key(a, "ops", "viewer"))
+    c.kill()
+    for words in (["cluster", "status"], ["status"]):
+        eventually(lambda words=words: ask(a, *words).stdout, lambda text: "cluster plant: 2 of 3 nodes up" in text and re.search(
+            r"c is down for \d+ s: connection refused; other nodes do not reach it either", text))
+    view = json.loads(ask(a, "cluster", "status", "--json").stdout)
+    assert view.keys() == a.view().keys() | {"schema"}
+    assert [view["peers"][1][key] for key in ("name", "state", "in_sync")] == ["c", "down", False]
+    assert "c (down)" in wait_alarms(a, "peer_down", "partition")["partition"]
+
+    eventually(lambda: api.get("/api/v5/cluster"),
+               lambda got: got == {"name": "plant", "nodes": ["a", "b"], "stopped_nodes": ["c"], "self": "a"})
+    eventually(lambda: {row["node"]: row["node_status"] for row in api.get("/api/v5/nodes")},
+               lambda got: got == {"a": "running", "b": "running", "c": "stopped"})
+    assert api.get("/api/v5/nodes/c")["cause"]
+    assert api.ask("GET", "/api/v5/nodes/d")[0] == 404
+    paths = api.get("/api-docs")["paths"]
+    for path in ("/api/v5/cluster", "/api/v5/nodes", "/api/v5/nodes/{node}"):
+        check(paths[path]["get"]["responses"]["2XX"]["content"]["application/json"]["schema"], api.get(path.format(node="c")), path)
+    assert [Api(a.ports["api"]).ask("GET", path)[0] for path in HEALTH] == [200] * 3, "a partition stops no node"
+
+    samples = ('nodes{state="up"} 2', 'nodes{state="down"} 1', 'peer_up{peer="b"} 1', 'peer_up{peer="c"} 0',
+               'peer_in_sync{peer="c"} 0', 'peer_spool_bytes{peer="c"} 0')
+    text = eventually(lambda: api.get("/metrics"), lambda got: all(f"posthouse_cluster_{one}\n" in got for one in samples))
+    assert 'plane="cluster"' in text
+    subprocess.run(["promtool", "check", "metrics"], input=text, text=True, check=True, timeout=patience(30))
+
+    cluster.start()
+    wait_alarms(a)
+    with contextlib.closing(mqtt.Client(b.mqtt_port, "meter")):
+        eventually(lambda: api.get("/api/v5/nodes/b"), lambda row: row.get("live_connections") == 1)
+
+
+def test_a_single_node_has_no_cluster(net):
+    node = net.node("gw", listener=True).start()
+    assert "cluster" not in node.status()
+    done = ask(node, "cluster", "status")
+    assert done.returncode == 1 and "the node is in no cluster" in done.stderr, done
+    assert json.loads(ask(node, "cluster", "status", "--json").stdout)["code"] == "admin.no_cluster"
+
+
+def test_a_node_is_unavailable_while_it_waits_for_a_peer(make_cluster):
+    a, b = make_cluster("ab", api=PLAIN_API)
+    with socket.create_server((b.host, b.ports["metadata"])):  # never answers
+        for _ in range(10):  # the wait is short, and a busy machine can miss it
+            began = time.monotonic()
+            a.start()
+            answers = [Api(a.ports["api"]).ask("GET", path) for path in HEALTH]
+            if not a.view()["ready"]:
+                break
+            assert time.monotonic() - began > 1, "the node has not waited"
+            a.stop()
+        else:
+            pytest.skip("the machine is too busy")
+        assert [status for status, _ in answers] == [503] * 3 and answers[2][1]["code"] == "STARTING"
+        eventually(lambda: [Api(a.ports["api"]).ask("GET", path)[0] for path in HEALTH], lambda got: got == [200] * 3)
+
+
+def test_a_full_spool_is_an_alarm_until_a_reload_raises_the_limit(make_cluster):
+    a, b = cluster = make_cluster("ab", cluster={"spool_max": "64KiB"}).start()
+    with contextlib.closing(mqtt.Client(b.mqtt_port, "durable", version=5, expiry=3600)) as subscriber:
+        subscriber.subscribe("t", 1)
+    cluster.wait_agreed(routes=1)
+    b.stop()
+    with contextlib.closing(mqtt.Client(a.mqtt_port, "publisher", version=5)) as publisher:
+        for _ in range(10):
+            publisher.publish("t", bytes(10_000), 1)
+        wait_alarms(a, "peer_down", "partition", "spool_full")
+        apply(a, "cluster", spool_max="1MiB")
+        wait_alarms(a, "peer_down", "partition")
+        publisher.publish("t", bytes(100_000), 1)
+    eventually(lambda: a.peer(b), lambda row: row["spool_bytes"] > 150_000)
+
+
+@test_clock.pytestmark
+def test_both_nodes_report_a_wrong_clock(make_cluster):
+    a, b = cluster = make_cluster("ab")
+    b.launch(LD_PRELOAD=test_clock.LIBRARY[0], FAKETIME="+5m", FAKETIME_DONT_FAKE_MONOTONIC="1").wait_ready(60)
+    cluster.start()
+    assert " s ahead of " in wait_alarms(a, "clock_offset")["clock_offset"]
+    assert " s behind " in wait_alarms(b, "clock_offset")["clock_offset"]
+
+
+def test_a_node_that_is_not_listed_is_refused(make_cluster):
+    a, b = make_cluster("ab")
+    a.tables["cluster"]["peers"].pop()
+    a.write_config()
+    a.start(), b.start()
+    wait_cause(b, a, "refused by the peer: node b is not in cluster.peers of node a")
+    a.wait_log("cluster_peer_refused .*node b is not in cluster.peers")
+
+
+def test_only_the_node_certificate_of_a_peer_is_accepted_and_a_reload_replaces_it(make_cluster):
+    a, b = cluster = make_cluster("ab")
+    own = dict(b.tables["tls"])
+    b.tables["tls"].update(cluster.certificate("other", "--dns", "b"))
+    b.write_config()
+    a.start(), b.start()
+    for pair in ((a, b), (b, a)):
+        wait_cause(*pair, "node b uses the certificate 'other'")
+    apply(b, "tls", **cluster.certificate("device", "--role", "client"))
+    wait_cause(b, a, "the certificate 'device' does not have the role node")
+
+    context = ssl.create_default_context(cafile=own["ca"])
+    for kind in ("metadata", "messages"):
+        with socket.create_connection((a.host, a.ports[kind]), patience(60)) as plain, contextlib.suppress(ssl.SSLError, ConnectionError):
+            anonymous = context.wrap_socket(plain, server_hostname="a")
+            anonymous.sendall(bytes(12))
+            assert anonymous.recv(1) == b"", "a client without a certificate gets no frame"
+    assert "state=up" not in a.log()
+    apply(b, "tls", **own)
+    cluster.wait_agreed()
