@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cmath>
 
+#include "base/hash.h"
 #include "codec/event/block.h"
 #include "core/link/packed.h"
 
@@ -18,9 +19,7 @@ uint64_t mix(uint64_t x) {
   return x ^ (x >> 33);
 }
 uint64_t hash_of(ByteView bytes) {
-  uint64_t hash = 0xCBF29CE484222325;
-  for (unsigned char c : bytes) hash = (hash ^ c) * 0x100000001B3;
-  return mix(hash);
+  return mix(fnv1a(bytes));
 }
 
 /// Weighted rendezvous hashing: -weight / ln(u), with u in (0, 1) from seed and partition.

@@ -4,6 +4,7 @@
 #include <map>
 
 #include "base/coding.h"
+#include "base/hash.h"
 #include "base/limits.h"
 
 namespace ph::link {
@@ -353,9 +354,7 @@ class Streams : public ReceiverStreams {
 }  // namespace
 
 uint64_t target_hash(std::string_view target) {
-  uint64_t hash = 0xCBF29CE484222325;  // FNV-1a: stored in keys, so it must never change
-  for (unsigned char c : target) hash = (hash ^ c) * 0x100000001B3;
-  return hash;
+  return fnv1a(target);
 }
 
 std::string store_key(const StreamKey& key) {

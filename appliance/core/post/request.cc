@@ -6,6 +6,7 @@
 #include <map>
 
 #include "base/coding.h"
+#include "base/hash.h"
 #include "base/result.h"
 
 namespace ph::post {
@@ -14,9 +15,7 @@ namespace {
 constexpr int64_t kMillisecond = 1'000'000;
 
 std::string hash_of(ByteView text) {
-  uint64_t hash = 0xCBF29CE484222325;  // FNV-1a
-  for (const unsigned char c : text) hash = (hash ^ c) * 0x100000001B3;
-  return fmt::format("{:016x}", hash);
+  return fmt::format("{:016x}", fnv1a(text));
 }
 
 void append(Request& to, const Piece& piece) {

@@ -7,6 +7,7 @@
 #include <charconv>
 
 #include "base/coding.h"
+#include "base/hash.h"
 #include "base/limits.h"
 #include "base/log.h"
 #include "codec/event/block.h"
@@ -75,9 +76,7 @@ Result<std::vector<std::string>> routes_of(port::Files& files, const std::string
 }  // namespace
 
 std::string retry_log_name(std::string_view route, std::string_view target) {
-  uint64_t hash = 0xCBF29CE484222325;
-  for (unsigned char c : target) hash = (hash ^ c) * 0x100000001B3;
-  return fmt::format("{}~{:016x}", route, hash);
+  return fmt::format("{}~{:016x}", route, fnv1a(target));
 }
 
 /// One operation: batches of letters until there are no more.

@@ -6,6 +6,7 @@
 #include <tuple>
 
 #include "base/coding.h"
+#include "base/hash.h"
 #include "base/limits.h"
 #include "base/log.h"
 #include "codec/event/block.h"
@@ -232,8 +233,7 @@ std::string letter_id(const port::DeadLetter& l) {
   std::string key;
   for (ByteView part : {ByteView(l.route), ByteView(l.target)}) put_sized(key, part);
   for (uint64_t n : {l.stream.value, l.first, l.last}) put_key(key, n);
-  uint64_t hash = 0xCBF29CE484222325;
-  for (unsigned char c : key) hash = (hash ^ c) * 0x100000001B3;
+  const uint64_t hash = fnv1a(key);
   static constexpr char kDigits[] = "0123456789abcdef";
   std::string out;
   for (int shift = 60; shift >= 0; shift -= 4) out += kDigits[hash >> shift & 15];
