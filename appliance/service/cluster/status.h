@@ -56,7 +56,8 @@ struct HubCounters {
   static constexpr Metric<Self> kMetrics[] = {
       PH_METRIC(sessions_moved_in, kMoved, "in"),
       PH_METRIC(sessions_moved_out, kMoved, "out"),
-      PH_METRIC(sessions_merged, {"cluster_sessions_merged_total", "Sessions merged into a newer one of their client."}),
+      PH_METRIC(sessions_merged,
+                {"cluster_sessions_merged_total", "Sessions merged into a newer one of their client."}),
       PH_METRIC(sessions_absent, {"cluster_sessions_absent_total", "CONNECTs for a session on an unreachable node."}),
       PH_METRIC(move_timeouts, {"cluster_move_timeouts_total", "CONNECTs refused because a session move was slow."}),
       PH_METRIC(forwarding_records, {"cluster_forwarding_records", "Session moves that some node has not seen yet."}),
