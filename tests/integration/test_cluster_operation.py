@@ -89,6 +89,13 @@ def test_a_single_node_has_no_cluster(net):
     assert json.loads(ask(node, "cluster", "status", "--json").stdout)["code"] == "admin.no_cluster"
 
 
+def test_a_node_ends_if_a_port_of_the_cluster_is_in_use(make_cluster):
+    a, _ = make_cluster("ab")
+    with socket.create_server((a.host, a.ports["messages"])):
+        done = ask(a, "run")
+    assert done.returncode == 1 and f"{a.host}:{a.ports['messages']}" in done.stderr, done
+
+
 def test_a_node_is_unavailable_while_it_waits_for_a_peer(make_cluster):
     a, b = make_cluster("ab", api=PLAIN_API)
     with socket.create_server((b.host, b.ports["metadata"])):  # never answers

@@ -47,6 +47,8 @@ void Detector::on_failure(std::string cause, bool certain, Instant now) {
 
 void Detector::on_bytes(Channel channel, Instant now) {
   heard_[static_cast<size_t>(channel)] = running(now);
+  // A slow handshake must not let a starting node serve clients without the table of a reachable peer.
+  if (state_ == PeerState::unknown) entered_ = std::min(running(now), kCloseAfter);
   if (state_ != PeerState::up) decide(now);
 }
 

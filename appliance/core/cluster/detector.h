@@ -18,7 +18,7 @@ namespace ph::cluster {
 enum class Channel : uint8_t { metadata, messages };
 
 enum class PeerState : uint8_t {
-  unknown,  // the first 2 s after the start, unless the peer connects or refuses earlier
+  unknown,  // after the start, until the peer connects, refuses, or is silent for 2 s; at most 6 s
   up,       // connected, and both directions work
   suspect,  // silent for 2 s, or disconnected a moment ago
   down,

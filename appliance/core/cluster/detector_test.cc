@@ -34,6 +34,11 @@ TEST_F(DetectorTest, a_peer_that_never_answers_is_unknown_then_suspect_then_down
   EXPECT_EQ(pass(250ms), PeerState::down);
 }
 
+TEST_F(DetectorTest, a_peer_stays_unknown_during_a_slow_handshake_but_not_for_ever) {
+  EXPECT_EQ(pass(5750ms, {Channel::metadata}), PeerState::unknown);
+  EXPECT_EQ(pass(250ms, {Channel::metadata}), PeerState::suspect);
+}
+
 TEST_F(DetectorTest, a_lost_connection_makes_a_suspect_and_a_refusal_ends_the_doubt) {
   detector.on_connected(now);
   detector.on_failure("reset", false, now);

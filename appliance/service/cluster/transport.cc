@@ -187,6 +187,7 @@ void SocketTransport::on_open(FrameConnection& from) {
   Remote& r = remote(from.node());
   if (const std::string fault = certificate_fault(options_, from.socket().peer(), r.options.name); !fault.empty())
     return on_fault(from, fault);
+  if (from.socket().peer().encrypted) r.detector.on_bytes(from.channel(), loop_.now());  // those of TLS
   if (r.step == Step::dialing) r.step = Step::asking;
   send_hello(r, from);
 }
@@ -249,6 +250,7 @@ void SocketTransport::accept_metadata(Remote& r, FrameConnection& from, const pe
   r.metadata = &from;
   r.hello = hello;
   r.step = Step::awaiting;
+  r.detector.on_bytes(Channel::metadata, loop_.now());
   send_hello(r, from);
   report(r);
 }
