@@ -21,7 +21,7 @@ install(FILES dbus/org.posthouse.Gateway1.conf DESTINATION share/dbus-1/system.d
 
 install(FILES ../config/default.toml DESTINATION share/posthouse RENAME posthouse.toml)
 install(FILES ../config/posthouse.toml ../config/edge.toml ../config/relay.toml ../config/datacenter.toml
-        DESTINATION share/doc/posthouse/examples)
+        ../config/haproxy.cfg DESTINATION share/doc/posthouse/examples)
 
 # The program writes its manual page and completion. A build for another architecture is for an image, which has neither.
 if(TARGET posthouse AND NOT CMAKE_CROSSCOMPILING)

@@ -22,7 +22,7 @@ test=(fdisk python3 python3-pytest python3-paho-mqtt mosquitto mosquitto-clients
   procps strace openssl haproxy iproute2 "${servers[@]}")
 interop=()
 command -v npm >/dev/null || interop=(nodejs npm)  # keep a Node.js from another source
-demo=(python3 mosquitto-clients procps)
+demo=(python3 mosquitto-clients procps iproute2)
 lint=(python3 clang-format-19 clang-tidy-19 universal-ctags)
 fuzz=(clang-19 libclang-rt-19-dev llvm-19)
 chroot=(mmdebstrap debian-archive-keyring)

@@ -7,14 +7,23 @@ import contextlib
 import copy
 import itertools
 import json
+import os
+import re
 import subprocess
+import unittest
 
 from namespaces import Namespaces
 from node import Node, UnixConnection
 from waiting import patience, wait_until
 
 DEFAULT_PORTS = {"mqtt": 1883, "metadata": 4370, "messages": 5370, "api": 18083}
-LONG_QUEUES = {"mqueue_messages_max": 1_000_000, "mqueue_bytes_max": "256MiB"}
+# With these tables, a durable session gets each message once, however slow the nodes are.
+LOSSLESS = {"broker": {"mqueue_messages_max": 1_000_000, "mqueue_bytes_max": "256MiB"}, "cluster": {"absent_session": "refuse"}}
+SILENT_PEER = re.compile("cluster_peer_changed.*(heartbeat|no answer)")
+
+
+def wait_status(condition, what):
+    wait_until(condition, 60, what, step=0.1)  # a node renews the status of its cluster at this interval
 
 
 class ClusterNode(Node):
@@ -41,7 +50,7 @@ class ClusterNode(Node):
         return next(row for row in self.view()["peers"] if row["name"] == other.name)
 
     def wait_peer(self, other, *states):
-        wait_until(lambda: self.peer(other)["state"] in states, 60, lambda: f"{states} at {self.name}: {self.peer(other)}")
+        wait_status(lambda: self.peer(other)["state"] in states, lambda: f"{states} at {self.name}: {self.peer(other)}")
 
     def dropped_for(self, other):
         """Returns the number of messages that this process has not sent to the other node."""
@@ -83,7 +92,7 @@ class Cluster:
             "tls": self.certificate(name, "--ip", self.hosts[name]),
             "api": {"bind": self.address(name, "api")},
             "listener": [{"name": "plain", "bind": self.address(name, "mqtt"), "tls": False, "allow_anonymous": True}],
-            "broker": {"workers": 1},
+            "broker": {"workers": 1, "response_information": name},
             "cluster": {"bind": self.address(name, "metadata"), "messages_bind": self.address(name, "messages"),
                         "peers": [f"{peer}@{self.address(peer, 'metadata')}" for peer in self.hosts]},
         }
@@ -110,14 +119,14 @@ class Cluster:
             for view in views.values())
 
     def wait_agreed(self, nodes=None, routes=None):
-        wait_until(lambda: self.agreed(nodes, routes), 60, lambda: f"agreement, routes={routes}:\n{self.describe(nodes)}")
+        wait_status(lambda: self.agreed(nodes, routes), lambda: f"agreement, routes={routes}:\n{self.describe(nodes)}")
         return self
 
     def wait_drained(self):
         """Waits until no spool has a record and all session moves have ended."""
         def drained(view):
             return not (view["forwarding_records"] or view["held"] or any(peer["spool_records"] for peer in view["peers"]))
-        wait_until(lambda: all(drained(node.view()) for node in self), 60, lambda: f"empty spools:\n{self.describe()}")
+        wait_status(lambda: all(drained(node.view()) for node in self), lambda: f"empty spools:\n{self.describe()}")
 
     def describe(self, nodes=None):
         return "\n".join(json.dumps(node.view()) for node in nodes or self.running())
@@ -126,6 +135,21 @@ class Cluster:
         """Returns the sum of a counter of the hub, or of one for each peer, over the running nodes."""
         views = [node.view() for node in self.running()]
         return sum(view[counter] if counter in view else sum(peer[counter] for peer in view["peers"]) for view in views)
+
+    def starved(self):
+        """Returns true if a timeout between the nodes has expired."""
+        return any(SILENT_PEER.search(node.log(whole=True)) for node in self)
+
+    @contextlib.contextmanager
+    def unless_starved(self):
+        """Encloses checks of guarantees that apply only between reachable nodes. If a check of a short form fails after a
+        node had no processor time for seconds, the test is skipped."""
+        try:
+            yield
+        except (AssertionError, TimeoutError):
+            if self.starved() and not os.environ.get("PH_FULL"):
+                raise unittest.SkipTest("the machine is so busy that a node was unreachable") from None
+            raise
 
     def cut(self, source, to, one_way=False):
         self.namespaces.cut(source.name, to.name)

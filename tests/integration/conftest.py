@@ -11,6 +11,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).parent))
 
 import namespaces  # noqa: E402
 from cluster import Cluster  # noqa: E402
+from devices import Device  # noqa: E402
 from gateway import Gateway  # noqa: E402
 from net import Net  # noqa: E402
 from node import binary  # noqa: E402
@@ -70,6 +71,21 @@ def make_cluster(net):
     for cluster in made:
         cluster.end()
     assert not crashed
+
+
+@pytest.fixture
+def device():
+    """Returns a function that makes a Device, connected and subscribed."""
+    made = []
+
+    def make(*arguments, **options):
+        made.append(Device(*arguments, **options))
+        return made[-1].wait_idle()
+
+    yield make
+    for one in made:
+        one.stopping = True
+    assert not [one.error for one in made if one.error]
 
 
 @pytest.fixture

@@ -12,7 +12,7 @@ def patience(seconds):
     return seconds * max(1.0, os.getloadavg()[0] / (os.cpu_count() or 1))
 
 
-def wait_until(condition, seconds=20, what=None):
+def wait_until(condition, seconds=20, what=None, step=STEP):
     """The first true value of condition(), asked again and again; fails with `what` (text or a function that makes it)."""
     begun = time.monotonic()
     while True:
@@ -23,7 +23,7 @@ def wait_until(condition, seconds=20, what=None):
         if late:  # asked once more after the time was over
             text = what() if callable(what) else what
             raise AssertionError(f"not within {patience(max(seconds, LEAST)):.0f} s: {text or condition}")
-        time.sleep(STEP)
+        time.sleep(step)
 
 
 def holds_for(condition, seconds, what=None):

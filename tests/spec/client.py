@@ -21,9 +21,9 @@ class Closed(Exception):
 class Client:
     """One connection. A packet out of order is an error: each packet is expected by name."""
 
-    def __init__(self, port, v):
+    def __init__(self, port, v, host="127.0.0.1"):
         self.v = v
-        self.socket = socket.create_connection(("127.0.0.1", port), patience(PATIENCE))
+        self.socket = socket.create_connection((host, port), patience(PATIENCE))
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.buffer = b""
         self.connack = None
@@ -66,6 +66,12 @@ class Client:
         p = wire.parse(self.v, first, body)
         p.size = used + length
         return p
+
+    def receive_all(self):
+        """Yields the next packet, and those that have arrived with it."""
+        yield self.receive()
+        while self.buffer:
+            yield self.receive()
 
     def expect(self, kind, **fields):
         try:
