@@ -20,6 +20,7 @@
 //   rate=0     instead of a window: that many messages per second in all, evenly spread, whatever the broker does.
 //              Latency then counts from when a message was due, so that a stalled broker is not flattered.
 //   pid=0      the broker's: its CPU time over the measured part, and its resident memory at the end of it
+//   subscribers_port=0 subscribers_pid=0  of another node of a cluster, for the subscribers; its CPU time is added
 #include <algorithm>
 #include <cstdio>
 #include <cstdlib>
@@ -40,10 +41,10 @@ using namespace ph;
 
 struct Options {
   std::string scenario;
-  std::map<std::string, size_t> numbers = {{"publishers", 4}, {"subscribers", 4}, {"qos", 0},        {"payload", 64},
-                                           {"window", 16},    {"rate", 0},        {"topics", 20000}, {"filters", 50},
-                                           {"seconds", 5},    {"warmup", 500},    {"version", 4},    {"pid", 0},
-                                           {"persistent", 0}};
+  std::map<std::string, size_t> numbers = {
+      {"publishers", 4}, {"subscribers", 4}, {"qos", 0},        {"payload", 64},         {"window", 16},
+      {"rate", 0},       {"topics", 20000},  {"filters", 50},   {"seconds", 5},          {"warmup", 500},
+      {"version", 4},    {"pid", 0},         {"persistent", 0}, {"subscribers_port", 0}, {"subscribers_pid", 0}};
   size_t operator[](const char* name) const { return numbers.at(name); }
 };
 
@@ -73,7 +74,10 @@ class Client final : public port::ConnectionHandler {
  public:
   Client(Load& load, std::string id) : load_(load), id_(std::move(id)) {
     payload_.assign(std::max<size_t>(load.options["payload"], sizeof(int64_t)), 'x');
-    socket_ = load.loop.connect(load.broker, {}, *this);
+    port::Endpoint node = load.broker;
+    if (const size_t other = load.options["subscribers_port"]; other && id_.starts_with("sub"))
+      node.port = static_cast<uint16_t>(other);
+    socket_ = load.loop.connect(node, {}, *this);
   }
   void subscribe_to(std::string filter) { filters_.push_back(std::move(filter)); }
   void publish_to(std::string topic) { topics_.push_back(std::move(topic)); }
@@ -330,7 +334,7 @@ class Run {
       return 1;
     }
     const double taken = static_cast<double>(subscribers * filters);
-    const Usage after = usage(options_["pid"]);
+    const Usage after = broker_usage();
     std::printf("filters_per_s %.0f filters_per_cpu_second %.0f bytes_per_filter %.0f ", taken / seconds_since(begin_),
                 taken / std::max(after.cpu_seconds - before_.cpu_seconds, 1e-9),
                 (after.rss_mib - before_.rss_mib) * 1048576 / taken);
@@ -369,18 +373,23 @@ class Run {
     return 0;
   }
 
+  Usage broker_usage() const {
+    Usage sum = usage(options_["pid"]);
+    sum.cpu_seconds += usage(options_["subscribers_pid"]).cpu_seconds;
+    return sum;
+  }
   void begin() {
     load_.measuring = true;
     load_.sent = load_.delivered = 0;
     load_.latencies_us.clear();
-    before_ = usage(options_["pid"]);
+    before_ = broker_usage();
     begin_ = load_.loop.now();
   }
   double seconds_since(Instant begin) const { return static_cast<double>((load_.loop.now() - begin).count()) / 1e9; }
 
   void report() {
     const double seconds = seconds_since(begin_);
-    const Usage after = usage(options_["pid"]);
+    const Usage after = broker_usage();
     auto& l = load_.latencies_us;
     std::ranges::sort(l);
     auto percentile = [&](double part) {
