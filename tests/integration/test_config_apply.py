@@ -1,10 +1,13 @@
 """`posthouse config`: revisions, confirmation and reversal, with a real node as the service."""
+import fcntl
 import json
+import pathlib
+import signal
 import subprocess
 import time
 
 import mqtt
-from waiting import wait_until
+from waiting import patience, wait_until
 
 KILLS = 100
 
@@ -29,6 +32,63 @@ def test_apply_confirm_and_rollback(gateway):
     rows = gateway.revisions()
     assert [row["state"] for row in rows.values()] == ["applied"] * 3 and rows[3]["current"]
     assert rows[3]["origin"] == "rollback to 1"
+
+
+def line_up(gateway, texts, then=lambda applies: None):
+    """Starts an apply for each text while the lock is held, so that all of them wait, in a known order."""
+    def waits(process):
+        assert process.poll() is None, process.communicate()
+        try:
+            return any("OFDLCK" in path.read_text() for path in pathlib.Path(f"/proc/{process.pid}/fdinfo").iterdir())
+        except FileNotFoundError:
+            return False
+
+    applies = []
+    (gateway.directory / "revisions").mkdir(exist_ok=True)
+    with open(gateway.directory / "revisions/lock", "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        for number, text in enumerate(texts):
+            path = gateway.directory.parent / f"{number}.toml"
+            path.write_text(text)
+            applies.append(subprocess.Popen(gateway.command("apply", str(path)), stdout=subprocess.PIPE, text=True,
+                                            env=gateway.environment))
+            wait_until(lambda: waits(applies[-1]), 60)
+        then(applies)
+    return applies
+
+
+def result_of(apply):
+    output = apply.communicate(timeout=patience(240))[0]
+    return apply.returncode, json.loads(output)
+
+
+def test_twenty_applies_take_turns_and_each_gets_its_own_result(gateway):
+    gateway.start()
+    texts = [gateway.listener() for _ in range(20)]  # the port is the marker
+    texts[5] += "[nodes]\n"
+    texts[11] = gateway.text(node={"name": "gw", "data_dir": "/proc/no-such-directory"})
+    results = [result_of(apply) for apply in line_up(gateway, texts)]
+    assert [code for code, _ in results] == [{5: 2, 11: 3}.get(number, 0) for number in range(20)], results
+    previous = 1
+    for text, (code, done) in zip(texts, results):
+        if code == 0:
+            assert done["previous"] == previous, results
+            previous = done["revision"]
+            assert (gateway.directory / f"revisions/{previous}.toml").read_text() == text
+    assert gateway.file.read_text() == texts[-1] and gateway.answers(texts[-1])
+    assert gateway.systemd.timers() == []
+
+
+def test_a_killed_or_stopped_apply_does_not_block_later_ones(gateway):
+    gateway.start()
+    texts = [gateway.listener() for _ in range(3)]
+    killed, stopped, last = line_up(gateway, texts, lambda applies: (applies[0].kill(), applies[1].send_signal(signal.SIGSTOP)))
+    try:
+        assert result_of(last)[0] == 0 and gateway.answers(texts[2])
+    finally:
+        for apply in (killed, stopped):
+            apply.kill()
+            apply.communicate()
 
 
 def test_live_change_keeps_connections(gateway):

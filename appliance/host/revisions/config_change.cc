@@ -29,7 +29,8 @@ namespace {
 namespace json = boost::json;
 
 constexpr int kFailed = 1, kInvalid = 2, kNotStarted = 3, kStaleBase = 4, kOtherPending = 5, kWouldLose = 6;
-constexpr Duration kLockWait = 2s;
+constexpr Duration kLockWait = 2s;           // short: a confirmation must not apply to a change that ends long after it
+constexpr Duration kChangeLockWait = 4min;   // simultaneous changes take turns
 constexpr Duration kRevertLockWait = 20min;  // a restart under way may take as long as a recovery does
 constexpr Duration kReloadMax = 30s;
 constexpr ErrorCode kReloadRefused{"config.reload_refused"};
@@ -177,13 +178,13 @@ HelperAnswer ConfigChange::diff(const std::string& text) {
 
 HelperAnswer ConfigChange::apply(const std::string& text, const ChangeOptions& options) {
   if (text.find_first_not_of(" \t\r\n") == std::string::npos) return refusal(kInvalid, "the configuration is empty");
-  auto log = open(kLockWait);
+  auto log = open(kChangeLockWait);
   if (!log) return failure(log.error());
   return change(*log, text, options, "apply");
 }
 
 HelperAnswer ConfigChange::rollback(std::optional<uint64_t> revision, const ChangeOptions& options) {
-  auto log = open(kLockWait);
+  auto log = open(kChangeLockWait);
   if (!log) return failure(log.error());
   if (!revision) {
     const std::string file = read_current();

@@ -25,6 +25,7 @@ namespace json = boost::json;
 
 constexpr size_t kStateMax = 4UL * 1024 * 1024;
 constexpr Duration kLockPoll = 50ms;
+constexpr Duration kTurnMax = 10s;  // a process that does not take the free lock, such as a stopped one, is passed
 constexpr std::array<std::string_view, 5> kStateNames = {"pending", "applied", "reverted", "failed", "unused"};
 
 std::optional<RevisionState> state_named(std::string_view name) {
@@ -48,17 +49,37 @@ std::vector<QueueMove> moves_in(const json::value& value) {
   return out;
 }
 
+struct flock byte_range(short type, off_t start, off_t length) {
+  struct flock range{};
+  range.l_type = type;
+  range.l_whence = SEEK_SET;
+  range.l_start = start;
+  range.l_len = length;
+  return range;
+}
+
+/// Takes the lock after the processes that came earlier. Each one marks its place by a lock of the byte whose offset is
+/// its time of arrival, which the kernel removes with the process. These marks decide only the order.
 Result<Descriptor> take_lock(const std::string& path, Duration wait) {
   Descriptor lock(::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600));
   if (!lock.open()) return fail_errno(port::file_errors::failed, path, errno);
-  const Instant deadline = io::steady_now() + wait;
-  while (::flock(lock.get(), LOCK_EX | LOCK_NB) != 0) {
-    if (errno != EWOULDBLOCK && errno != EINTR) return fail_errno(port::file_errors::failed, path, errno);
-    if (io::steady_now() >= deadline)
-      return fail(revision_errors::locked, "another process changes the configuration now");
-    std::this_thread::sleep_for(kLockPoll);
+  const Instant arrival = io::steady_now();
+  auto place = byte_range(F_RDLCK, arrival.time_since_epoch().count(), 1);
+  const bool marked = ::fcntl(lock.get(), F_OFD_SETLK, &place) == 0;
+  for (Instant held_at = arrival;; std::this_thread::sleep_for(kLockPoll)) {
+    const Instant now = io::steady_now();
+    const bool late = now - arrival >= wait;
+    if (::flock(lock.get(), LOCK_EX | LOCK_NB) != 0) {
+      if (errno != EWOULDBLOCK && errno != EINTR) return fail_errno(port::file_errors::failed, path, errno);
+      if (late) return fail(revision_errors::locked, "another process changes the configuration now");
+      held_at = now;
+      continue;
+    }
+    auto earlier = byte_range(F_WRLCK, 0, place.l_start);
+    const bool first = !marked || ::fcntl(lock.get(), F_OFD_GETLK, &earlier) != 0 || earlier.l_type == F_UNLCK;
+    if (first || late || now - held_at >= kTurnMax) return lock;
+    ::flock(lock.get(), LOCK_UN);
   }
-  return lock;
 }
 
 }  // namespace

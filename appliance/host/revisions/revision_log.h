@@ -57,7 +57,7 @@ struct PendingChange {
 class RevisionLog {
  public:
   /// Takes the lock of the directory, which is made if it is missing, and loads the state. Waits for the lock up to
-  /// `wait`. Errors: revisions.locked, file.*
+  /// `wait`; processes get it in the order of their calls. Errors: revisions.locked, file.*
   static Result<RevisionLog> open(std::string directory, Duration wait);
   /// Loads the state without the lock; for reading only. A missing directory is an empty log.
   static RevisionLog read(std::string directory);
