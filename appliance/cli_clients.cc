@@ -158,7 +158,9 @@ void add_clients_verbs(CLI::App& app, int& code) {
       clients->add_subcommand("kick", "disconnect a client; its session stays, and it may connect again");
   CLI::App* removal = clients->add_subcommand("remove", "delete sessions, and disconnect their clients");
   removal->alias("rm")->alias("del");
-  listing->add_option("--limit", o->limit, "maximum number of rows")->check(CLI::PositiveNumber)->capture_default_str();
+  listing->add_option("--limit", o->limit, "maximum number of rows")
+      ->check(CLI::Range(1, 100'000'000))
+      ->capture_default_str();
   removal->footer(
       "Subscriptions and waiting messages of the sessions are lost. `posthouse ban` keeps clients out.\n"
       "Exit: 0 removed; 1 no session fits, or the node is not reachable; 2 invalid arguments or configuration.");

@@ -38,6 +38,7 @@ constexpr std::pair<std::string_view, std::string_view> kFieldNames[] = {
     {"subscriptions_cnt", "subscriptions"},
     {"mqueue_len", "queued"},
     {"inflight_cnt", "in_flight"},
+    {"awaiting_rel_cnt", "awaiting_release"},
     {"expiry_interval", "expiry_seconds"},
     {"keepalive", "keep_alive_seconds"},
     {"proto_ver", "protocol_version"},
@@ -73,6 +74,10 @@ json::value renamed(const json::value& from) {
   for (const auto& [key, value] : fields) {
     if (const auto time = name_of_time(key, value)) {
       out.emplace(*time, admin::rfc3339(from_unix_ms(value.get_int64())));
+      continue;
+    }
+    if (key == "as" && value.is_string()) {  // the kind of a ban is the name of a field
+      out.emplace(key, field_name(value.get_string()));
       continue;
     }
     const std::string_view name = field_name(key);

@@ -91,7 +91,9 @@ CLI::App* topic_verb(CLI::App& group, const SharedTopicOptions& o, const char* n
 CLI::App* listing_verb(CLI::App& group, const SharedTopicOptions& o, const char* help, int& code,
                        int (*act)(const TopicOptions&)) {
   CLI::App* verb = topic_verb(group, o, "list", help, code, act);
-  verb->add_option("--limit", o->limit, "maximum number of rows")->check(CLI::PositiveNumber)->capture_default_str();
+  verb->add_option("--limit", o->limit, "maximum number of rows")
+      ->check(CLI::Range(1, 100'000'000))
+      ->capture_default_str();
   return verb;
 }
 

@@ -12,6 +12,7 @@ from mqtt_wire import CONNACK, connect_packet, open_tcp, packet, read, read_all,
 from waiting import patience, wait_until
 
 SECONDS = 20
+USERS = "/api/v5/authentication/password_based:built_in_database/users"
 TYPES = {"string": str, "integer": int, "number": (int, float), "boolean": bool, "array": list, "object": dict,
          "null": type(None)}
 
@@ -187,6 +188,35 @@ def test_a_script_for_emqx_lists_kicks_and_bans(served):
         of.close()
 
 
+def test_a_mistake_in_a_request_does_not_widen_a_rule_or_a_ban(served):
+    rules = "/api/v5/authorization/sources/built_in_database/rules"
+    for condition in ({"topic": "a/b"}, {"username": 17}, {"clientid": None}, {"user": "ann"}, {"action": ["publish"]}):
+        assert served.api.ask("POST", rules, {"permission": "allow", **condition})[0] == 400, condition
+    assert {row["origin"] for row in served.api.get(rules)["data"]} == {"default"}
+    ban = {"as": "clientid", "who": "a"}
+    assert served.api.ask("POST", "/api/v5/banned", {**ban, "until": [600]})[0] == 400
+    assert served.api.ask("POST", "/api/v5/banned", {**ban, "until": 4102444800.5})[1]["until"] == "2100-01-01T00:00:00Z"
+
+
+def test_queries_and_errors_as_scripts_expect_them(served):
+    api = served.api
+    with connect(served, "c1"):
+        page = api.get("/api/v5/clients?fields=clientid,connected")
+    assert page["data"] == [{"clientid": "c1", "connected": True}] and page["meta"]["page"] == 1
+    assert "like_clientid" in api.ask("GET", "/api/v5/clients?like=c")[1]["message"]
+    assert api.ask("GET", "/api/v5/clients?username=a&username=b")[0] == 400
+    for address in ("10.0.0.1", "10.0.0.2"):
+        assert api.ask("POST", "/api/v5/banned", {"as": "peerhost", "who": address})[0] == 200
+    assert [row["who"] for row in api.get("/api/v5/banned?peerhost=10.0.0.2")["data"]] == ["10.0.0.2"]
+    assert api.get("/api/v5/banned?page=2")["data"] == [], "a loop over pages ends"
+    listed = served.command("ban", "list", "--json", "-c", str(served.config_path))
+    assert json.loads(listed.stdout)["data"][0]["as"] == "address"
+    user = {"user_id": "alice", "password": "secret"}
+    assert api.ask("GET", USERS + "/alice")[0] == 404
+    assert api.ask("POST", USERS, user) == (201, api.get(USERS + "/alice"))
+    assert api.ask("POST", USERS, user) == (409, {"code": "ALREADY_EXISTS", "message": "user alice already exists"})
+
+
 def test_messages_reach_subscribers_retained_ones_and_events(served):
     curl = Curl(served)
     assert curl.ask("POST", "/publish", {"topic": "t", "payload": "x"}) == (202, {
@@ -237,6 +267,7 @@ def test_the_api_document_describes_what_the_handlers_do(served):
     assert read(of, 5)[0] == 0x90
     assert served.api.ask("POST", "/api/v5/publish", {"topic": "t", "payload": "x", "retain": True})[0] == 200
     assert served.api.ask("POST", "/api/v5/banned", {"as": "clientid", "who": "other"})[0] == 200
+    assert served.api.ask("POST", USERS, {"user_id": "ops", "password": "secret"})[0] == 201
     document = served.api.get("/api-docs")
     assert document["openapi"].startswith("3.1")
     variables = {"clientid": "c1", "name": "ops", "node": "gw", "topic": "t", "id": "tcp:plain"}

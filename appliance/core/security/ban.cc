@@ -25,7 +25,7 @@ std::optional<BanBy> ban_by(std::string_view name) {
 }
 
 std::string check_ban(Ban& ban) {
-  if (ban.who.empty()) return "nobody is named";
+  if (ban.who.empty()) return "must not be empty";
   if (ban.who.size() > kWhoMax) return "the name is too long";
   if (ban.by == BanBy::address) {
     const auto address = parse_address(ban.who);

@@ -5,10 +5,7 @@
 #include <tuple>
 
 namespace ph::security {
-namespace {
 
-/// Returns the rules behind all others. Administrators debug with `mosquitto_sub -t '#'` on the machine itself, so
-/// local clients may subscribe to everything.
 const std::vector<Rule>& default_rules(bool local) {
   static const auto deny = [](Action action, std::vector<TopicRule> topics) {
     return Rule{Permission::deny, action, {}, {}, {}, std::move(topics)};
@@ -20,8 +17,6 @@ const std::vector<Rule>& default_rules(bool local) {
   static const std::vector<Rule> local_rules = {deny(Action::publish, {{"$SYS/#", false, false}})};
   return local ? local_rules : remote_rules;
 }
-
-}  // namespace
 
 Policy::Policy(PolicyData data) : data_(std::move(data)), bans_(data_.bans) {
   for (const auto& [name, user] : data_.users) ++costs_[{user.hash.scheme, user.hash.iterations}];

@@ -41,6 +41,10 @@ struct PolicyData {
   std::vector<Ban> bans;
 };
 
+/// Returns the rules behind all others. Administrators debug with `mosquitto_sub -t '#'` on the machine itself, so
+/// local clients may subscribe to everything.
+const std::vector<Rule>& default_rules(bool local);
+
 class Policy {
  public:
   explicit Policy(PolicyData data);

@@ -88,6 +88,15 @@ json::object shown(const Rule& rule) {
 }
 
 std::expected<Rule, std::string> read_rule(const json::object& from) {
+  // A condition that is ignored would make the rule apply to all clients or all topics.
+  constexpr std::string_view kTexts[] = {"permission", "action", "username", "clientid", "ipaddress", "origin"};
+  for (const auto& member : from) {
+    const std::string key(member.key());
+    if (key == "topics" || key == "id") continue;
+    if (std::ranges::find(kTexts, key) == std::end(kTexts))
+      return std::unexpected("a rule has permission, action, username, clientid, ipaddress and topics, but no " + key);
+    if (!member.value().is_string()) return std::unexpected(key + " must be a text");
+  }
   Rule out;
   const std::string permission = text_or(from, "permission");
   if (permission != "allow" && permission != "deny") return std::unexpected("permission must be allow or deny");
@@ -108,7 +117,7 @@ std::expected<Rule, std::string> read_rule(const json::object& from) {
     return std::unexpected("topics must be a list of at most " + std::to_string(security::kRuleTopicsMax) + " filters");
   for (const json::value& t : topics->get_array()) {
     auto topic = t.is_string() ? security::parse_topic_rule(std::string_view(t.get_string())) : std::nullopt;
-    if (!topic) return std::unexpected("topics has what is no filter");
+    if (!topic) return std::unexpected("topics contains an invalid filter");
     out.topics.push_back(std::move(*topic));
   }
   return out;
@@ -141,7 +150,9 @@ std::expected<Ban, std::string> read_ban(const json::object& from, WallTime now)
   const std::string until = text_or(from, "until", "infinity");
   if (number && number->is_int64())
     out.until = from_unix_ms(std::clamp<int64_t>(number->get_int64(), 0, kUnixSecondsMax) * 1000);
-  else if (until == "infinity")
+  else if (number && number->is_double())
+    out.until = from_unix_ms(static_cast<int64_t>(std::clamp<double>(number->get_double(), 0, kUnixSecondsMax)) * 1000);
+  else if (until == "infinity" && (!number || number->is_string() || number->is_null()))
     return out;
   else
     out.until = parse_rfc3339(until);
@@ -176,6 +187,8 @@ void AccessApi::add_user_routes(http::Router& router) {
               .query = rows_query(),
               .response = row,
               .shape = http::Shape::page});
+  router.get(users + "/{name}", [this](const ExchangePtr& e) { show_user(e); },
+             {.summary = "Returns one user.", .response = row});
   router.add(
       {"PUT",
        users + "/{name}",
@@ -213,7 +226,8 @@ void AccessApi::add_rule_routes(http::Router& router) {
                                             {"topics", "array", "Topic filters; none: all topics."}};
   std::vector<http::Property> row = body;
   row.push_back({"id", "integer", "Of a rule that was added by the API."});
-  row.push_back({"origin", "string", "\"config\" or \"api\"."});
+  row.push_back({"origin", "string",
+                 "\"config\", \"api\" or \"default\". Default rules do not limit subscriptions of local clients."});
   router.get(rules, [this](const ExchangePtr& e) { list_rules(e); },
              {.summary = "Lists the access rules in their order.",
               .query = rows_query(),
@@ -244,7 +258,12 @@ void AccessApi::add_ban_routes(http::Router& router) {
   std::vector<http::Property> row = body;
   row.push_back({"from", "string", "Network to which the ban is limited."});
   router.get(bans, [this](const ExchangePtr& e) { list_bans(e); },
-             {.summary = "Lists bans.", .query = rows_query(), .response = row, .shape = http::Shape::page});
+             {.summary = "Lists bans.",
+              .query = rows_query({{"clientid", "string", "Only the ban of this client id."},
+                                   {"username", "string", "Only the ban of this user."},
+                                   {"peerhost", "string", "Only the ban of this address."}}),
+              .response = row,
+              .shape = http::Shape::page});
   router.add({"POST",
               bans,
               Role::administrator,
@@ -263,6 +282,15 @@ void AccessApi::list_users(const http::ExchangePtr& exchange) {
   for (const auto& [id, user] : store_.configured().users)
     if (!store_.users().contains(id)) data.push_back(shown(id, user, "config"));
   respond_rows(exchange, std::move(data));
+}
+
+void AccessApi::show_user(const http::ExchangePtr& exchange) {
+  const std::string& name = exchange->parameter("name");
+  const bool added = store_.users().contains(name);
+  const security::Users& users = added ? store_.users() : store_.configured().users;
+  const auto found = users.find(name);
+  if (found == users.end()) return exchange->respond(404, error_json("NOT_FOUND", "user " + name + " does not exist"));
+  exchange->respond(200, json_text(shown(name, found->second, added ? "api" : "config")));
 }
 
 void AccessApi::read_user_of(const http::ExchangePtr& exchange, std::function<void(std::string name, User user)> then) {
@@ -327,6 +355,9 @@ void AccessApi::list_rules(const http::ExchangePtr& exchange) {
     row["origin"] = "api";
     data.push_back(std::move(row));
   }
+  if (store_.configured().default_rules)
+    for (const Rule& rule : security::default_rules(false))
+      data.emplace_back(shown(rule)).as_object()["origin"] = "default";
   respond_rows(exchange, std::move(data));
 }
 
@@ -350,9 +381,14 @@ void AccessApi::remove_rule(const http::ExchangePtr& exchange) {
 }
 
 void AccessApi::list_bans(const http::ExchangePtr& exchange) {
+  const auto requested = [&](const Ban& ban) {
+    for (const auto& [kind, who] : exchange->query())
+      if (!is_page_parameter(kind) && (kind != security::name(ban.by) || who != ban.who)) return false;
+    return true;
+  };
   json::array data;
   for (const auto& [key, ban] : store_.bans())
-    if (!ban.until || now_() < *ban.until) data.push_back(shown(ban));
+    if ((!ban.until || now_() < *ban.until) && requested(ban)) data.push_back(shown(ban));
   respond_rows(exchange, std::move(data));
 }
 

@@ -49,6 +49,7 @@ class AccessApi {
   /// Continues with the user in a request, or refuses the request.
   void read_user_of(const http::ExchangePtr& exchange, std::function<void(std::string name, security::User user)> then);
   void list_users(const http::ExchangePtr& exchange);
+  void show_user(const http::ExchangePtr& exchange);
   void add_user(const http::ExchangePtr& exchange);
   void change_user(const http::ExchangePtr& exchange);
   void import_users(const http::ExchangePtr& exchange);

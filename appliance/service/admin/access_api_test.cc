@@ -124,7 +124,7 @@ TEST_F(AccessApiTest, rules_and_bans_are_shown_as_they_were_sent) {
       "200");
   EXPECT_NE(ask("GET", banned()).find("2098-12-31T23:00:00Z"), std::string::npos);
   EXPECT_EQ(ask("DELETE", banned("/peerhost/10.0.0.1")), "204 ");
-  EXPECT_EQ(banned_text(ask("GET", banned()).substr(4)).value(), "nobody is banned\n");
+  EXPECT_EQ(banned_text(ask("GET", banned()).substr(4)).value(), "no bans\n");
 }
 
 TEST(Rfc3339, reads_what_it_writes_and_refuses_what_is_no_time) {

@@ -127,7 +127,7 @@ Result<std::string> banned_text(std::string_view document) {
                     {"by", "by"},
                     {"at", "at"},
                     {"reason", "reason"}},
-                   "nobody is banned");
+                   "no bans");
 }
 
 std::string rfc3339(WallTime t) {

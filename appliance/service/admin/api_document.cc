@@ -39,6 +39,7 @@ json::object object_schema(const std::vector<http::Property>& fields) {
 json::object page_schema(json::object row) {
   const json::object meta = object_schema({{"limit", "integer", "Maximum number of rows."},
                                            {"count", "integer", "Number of rows on all pages."},
+                                           {"page", "integer", "Number of the page, from 1."},
                                            {"hasnext", "boolean", "Whether there is a next page."},
                                            {"cursor", "string", "Leads to the next page."}});
   return {{"type", "object"},

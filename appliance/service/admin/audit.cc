@@ -91,7 +91,7 @@ std::string to_json(const Audit& audit) {
                                 {"unread_bytes", r.unread_bytes},
                                 {"difference", r.difference},
                                 {"fault", r.fault}});
-  return json_text(json::object{{"sound", audit.sound()}, {"rows", std::move(rows)}});
+  return json_text(json::object{{"sound", audit.sound()}, {"data", std::move(rows)}});
 }
 
 }  // namespace ph::admin

@@ -42,7 +42,7 @@ TEST(Audit, a_difference_is_named_with_its_route_and_target) {
   EXPECT_NE(to_text(*more).find("2 events too many"), std::string::npos);
   auto root = boost::json::parse(to_json(*more)).as_object();
   EXPECT_FALSE(root["sound"].as_bool());
-  EXPECT_EQ(root["rows"].as_array()[0].as_object()["difference"].to_number<int64_t>(), -2);
+  EXPECT_EQ(root["data"].as_array()[0].as_object()["difference"].to_number<int64_t>(), -2);
 }
 
 TEST(Audit, counts_a_retried_dead_letter_once) {

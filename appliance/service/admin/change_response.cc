@@ -18,16 +18,21 @@ std::pair<int, std::string_view> status_of(const Error& error) {
   return {500, "INTERNAL_ERROR"};
 }
 
+std::string refusal_text(const Error& error) {
+  if (error.code == access::errors::exists) return error.detail + " already exists";
+  if (error.code == access::errors::not_found) return error.detail + " does not exist";
+  if (error.code == access::errors::configured) return error.detail + " is in the configuration; change it there";
+  return error.detail;
+}
+
 }  // namespace
 
 access::AccessStore::Done respond_to_change(const http::ExchangePtr& exchange, int status, std::string body) {
   return [exchange, status, body = std::move(body)](const Result<>& outcome) mutable {
     if (outcome) return exchange->respond(status, std::move(body));
     const auto [code, name] = status_of(outcome.error());
-    std::string message = outcome.error().to_string();
-    if (outcome.error().code == access::errors::configured)
-      message += ": stands in the configuration and is changed there";
-    exchange->respond(code, error_json(name, message));
+    exchange->respond(code,
+                      error_json(name, code == 500 ? outcome.error().to_string() : refusal_text(outcome.error())));
   };
 }
 

@@ -88,11 +88,22 @@ constexpr Column<SubscriptionRow> kSubscriptionColumns[] = {
      [](const SubscriptionRow& r) { return json::value(r.retain_as_published ? 1 : 0); }},
 };
 
+/// Returns the members of a session that the parameter `fields` does not name.
+std::vector<std::string_view> omitted_fields(const std::string& fields) {
+  if (fields == "all") return {};
+  std::vector<std::string_view> out{"node"};
+  for (const auto& column : kSessionColumns) out.push_back(column.name);
+  std::erase_if(
+      out, [list = "," + fields + ","](std::string_view name) { return list.contains("," + std::string(name) + ","); });
+  return out;
+}
+
 /// Sets one part of a choice; returns its fault, or an empty text.
 std::string_view choose(SessionChoice& choice, std::string_view key, std::string value) {
   if (key == "clientid") {
     choice.client_ids.push_back(std::move(value));
   } else if (key == "username") {
+    if (choice.username) return "username may be given only once";
     choice.username = std::move(value);
   } else if (key == "ip_address") {
     if (!security::parse_network(value)) return "ip_address is no address or network";
@@ -125,7 +136,7 @@ template <class Choice>
 std::expected<Choice, std::string_view> read_choice(const http::Query& query) {
   Choice out;
   for (const auto& [key, value] : query) {
-    if (is_page_parameter(key) || key == "node") continue;
+    if (is_page_parameter(key) || key == "node" || key == "fields") continue;
     if (const auto wrong = choose(out, key, value); !wrong.empty()) return std::unexpected(wrong);
   }
   return out;
@@ -162,17 +173,19 @@ void ClientsApi::add_routes(http::Router& router) {
   std::vector<http::Property> session = fields_of(kSessionColumns), subscription = fields_of(kSubscriptionColumns);
   session.push_back(node);
   subscription.push_back(node);
-  router.get(path, [this](const http::ExchangePtr& e) { list(e); },
-             {.summary = "Lists sessions, online and offline, by client id.",
-              .query = page_query({node,
-                                   {"clientid", "string", "Client id. May be given several times."},
-                                   {"username", "string", "Verified user name."},
-                                   {"ip_address", "string", "Address or network of the last connection."},
-                                   {"conn_state", "string", "\"connected\" or \"disconnected\"."},
-                                   {"like_clientid", "string", "Part of the client id."},
-                                   {"like_username", "string", "Part of the user name."}}),
-              .response = session,
-              .shape = http::Shape::page});
+  router.get(
+      path, [this](const http::ExchangePtr& e) { list(e); },
+      {.summary = "Lists sessions, online and offline, by client id.",
+       .query = page_query({node,
+                            {"clientid", "string", "Client id. May be given several times."},
+                            {"username", "string", "Verified user name."},
+                            {"ip_address", "string", "Address or network of the last connection."},
+                            {"conn_state", "string", "\"connected\" or \"disconnected\"."},
+                            {"like_clientid", "string", "Part of the client id."},
+                            {"like_username", "string", "Part of the user name."},
+                            {"fields", "string", "Members of each row, separated by commas; default: \"all\"."}}),
+       .response = session,
+       .shape = http::Shape::page});
   router.get(path + "/{clientid}", [this](const http::ExchangePtr& e) { show(e); },
              {.summary = "Returns one session.", .response = session});
   router.get(
@@ -242,7 +255,14 @@ void ClientsApi::list(const http::ExchangePtr& exchange) {
   const auto read = [&](const port::ListPage& page, std::function<void(const port::SessionList&)> answer) {
     sessions_.sessions(*choice, page, std::move(answer));
   };
-  respond_list<SessionRow>(exchange, filtered, read, row_writer(kSessionColumns, node_));
+  const std::string* const fields = exchange->query().find("fields");
+  respond_list<SessionRow>(exchange, filtered, read,
+                           [write = row_writer(kSessionColumns, node_),
+                            omitted = omitted_fields(fields ? *fields : "all")](const SessionRow& row) {
+                             json::object out = write(row);
+                             for (const std::string_view name : omitted) out.erase(name);
+                             return out;
+                           });
 }
 
 void ClientsApi::show(const http::ExchangePtr& exchange) {

@@ -72,7 +72,7 @@ TEST(ClientsApi, lists_what_the_command_line_asks_for) {
   EXPECT_EQ(a.asked[0].username, "u %+");
   EXPECT_EQ(a.asked[0].address, "10.0.0.0/8");
   EXPECT_EQ(a.page.rows_max, 7U);
-  EXPECT_THAT(a.body, HasSubstr(R"("meta":{"limit":7,"hasnext":true,"count":3,"cursor":")"));
+  EXPECT_THAT(a.body, HasSubstr(R"("meta":{"limit":7,"hasnext":true,"page":1,"count":3,"cursor":")"));
   EXPECT_THAT(a.body, HasSubstr(R"("mountpoint":null)"));
   const auto text = clients_text(a.body);
   ASSERT_TRUE(text);
@@ -161,7 +161,7 @@ TEST(ClientsApi, shows_the_connection_of_a_client) {
   EXPECT_EQ(a.asked.back().username_part, "u");
   a.asked.clear();
   a.ask("GET", "/api/v5/clients?node=other");
-  EXPECT_EQ(a.body, R"({"data":[],"meta":{"limit":100,"hasnext":false}})");
+  EXPECT_EQ(a.body, R"({"data":[],"meta":{"limit":100,"hasnext":false,"page":1}})");
   EXPECT_TRUE(a.asked.empty());
 }
 

@@ -377,7 +377,7 @@ std::string letters_json(const std::vector<dead_letter::Found>& letters, bool mo
   const size_t count = data.size();
   return json_text(
       json::object{{"data", std::move(data)},
-                   {"meta", json::object{{"count", count}, {"more", more}, {"stray_bytes", stray_bytes}}}});
+                   {"meta", json::object{{"count", count}, {"hasnext", more}, {"stray_bytes", stray_bytes}}}});
 }
 
 Result<std::string> letters_text(std::string_view document) {
@@ -405,7 +405,7 @@ Result<std::string> letters_text(std::string_view document) {
   table.print(out, 5);
   const json::value* meta = parsed.get_object().if_contains("meta");
   if (!meta || !meta->is_object()) return out;
-  if (text(meta->get_object(), "more") == "true") out += "there are more: --limit N, or --route\n";
+  if (text(meta->get_object(), "hasnext") == "true") out += "there are more: --limit N, or --route\n";
   if (const std::string stray = text(meta->get_object(), "stray_bytes"); stray != "0" && !stray.empty())
     out += stray + " damaged bytes were skipped\n";
   return out;

@@ -163,7 +163,7 @@ TEST_F(DeadLetterServiceTest, more_than_a_batch_is_done_in_one_call_and_lists_ar
   EXPECT_EQ(listed(), 100u);
   auto page = boost::json::parse(ask("GET", "?route=r&limit=5").second).as_object();
   EXPECT_EQ(page["data"].as_array().size(), 5u);
-  EXPECT_TRUE(page["meta"].as_object()["more"].as_bool());
+  EXPECT_TRUE(page["meta"].as_object()["hasnext"].as_bool());
   EXPECT_EQ(done("retry", R"({"all":true})").letters, many.size());
   EXPECT_EQ(again().size(), many.size());
   EXPECT_EQ(listed(), 0u);

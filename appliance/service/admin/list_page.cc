@@ -66,12 +66,12 @@ std::string list_name(const http::Query& query) {
   return out;
 }
 
+}  // namespace
+
 size_t page_number(const http::Query& query) {
   const std::string* const page = query.find("page");
   return page ? number_above_0(*page).value_or(1) : 1;
 }
-
-}  // namespace
 
 void PageEnds::recall(const http::Query& query, port::ListPage& page) const {
   if (page.skip == 0) return;
@@ -93,7 +93,7 @@ bool names_other_node(const http::Query& query, const std::string& node) {
 }
 
 std::vector<http::Property> rows_query(std::vector<http::Property> others) {
-  others.push_back({"limit", "integer", "Maximum number of rows; default: all."});
+  others.push_back({"limit", "integer", "Maximum number of rows; default: all, with `page` 100."});
   others.push_back({"page", "integer", "Number of the page, from 1."});
   return others;
 }
@@ -101,13 +101,14 @@ std::vector<http::Property> rows_query(std::vector<http::Property> others) {
 void respond_rows(const http::ExchangePtr& exchange, boost::json::array rows) {
   const size_t count = rows.size();
   boost::json::object meta{{"count", count}, {"hasnext", false}};
-  if (exchange->query().find("limit")) {
+  if (exchange->query().find("limit") || exchange->query().find("page")) {
     const auto page = read_page(exchange->query());
     if (!page) return exchange->respond(400, error_json("BAD_REQUEST", page.error()));
     const size_t begin = std::min(page->skip, count), end = std::min(begin + page->rows_max, count);
     rows.erase(rows.begin() + end, rows.end());
     rows.erase(rows.begin(), rows.begin() + begin);
     meta["limit"] = page->rows_max;
+    meta["page"] = page_number(exchange->query());
     meta["hasnext"] = end < count;
   }
   exchange->respond(200, json_text(boost::json::object{{"data", std::move(rows)}, {"meta", std::move(meta)}}));

@@ -28,6 +28,8 @@ bool is_page_parameter(std::string_view name);
 /// Returns the page that a query requests, or the reason why the query is invalid. A higher limit than kRowsMax is
 /// reduced.
 std::expected<port::ListPage, std::string_view> read_page(const http::Query& query);
+/// Returns the parameter `page`; 1 if it is missing.
+size_t page_number(const http::Query& query);
 
 std::string cursor_text(const port::ListPosition& position);
 /// Returns nullopt for a text that is no cursor.
@@ -47,6 +49,7 @@ void respond_page(const http::ExchangePtr& exchange, PageEnds& ends, Ask ask, To
     data.reserve(list.rows.size());
     for (const Row& each : list.rows) data.push_back(row(each));
     boost::json::object meta{{"limit", limit}, {"hasnext", list.more}};
+    if (!exchange->query().find("cursor")) meta["page"] = page_number(exchange->query());
     if (list.count) meta["count"] = *list.count;
     if (list.more && !list.rows.empty()) {
       meta["cursor"] = cursor_text(list.rows.back().position());
@@ -58,7 +61,7 @@ void respond_page(const http::ExchangePtr& exchange, PageEnds& ends, Ask ask, To
 
 /// The parameters `limit` and `page`, for lists that are in memory.
 std::vector<http::Property> rows_query(std::vector<http::Property> others = {});
-/// Responds with such a list: the whole one, or with `limit` a page of it.
+/// Responds with such a list: the whole one, or with `limit` or `page` a page of it.
 void respond_rows(const http::ExchangePtr& exchange, boost::json::array rows);
 
 }  // namespace ph::admin

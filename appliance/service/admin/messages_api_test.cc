@@ -51,7 +51,8 @@ struct MessagesApiTest : testing::Test {
 };
 
 TEST_F(MessagesApiTest, lists_topics_and_retained_messages) {
-  EXPECT_EQ(ask("GET", "topics"), R"(200 {"data":[{"topic":"a/+","node":"gw"}],"meta":{"limit":100,"hasnext":false}})");
+  EXPECT_EQ(ask("GET", "topics"),
+            R"(200 {"data":[{"topic":"a/+","node":"gw"}],"meta":{"limit":100,"hasnext":false,"page":1}})");
   EXPECT_EQ(ask("GET", "topics/a%2F%2B"), R"(200 {"topic":"a/+","node":"gw"})");
   EXPECT_THAT(ask("GET", "topics/a%2Fb"), StartsWith("404"));
   EXPECT_THAT(ask("GET", "mqtt/retainer/messages"), HasSubstr(R"({"topic":"a/b","qos":1,"publish_at":"1970-01-01T)"));

@@ -282,7 +282,7 @@ void NodeApi::add_status_routes(http::Router& router) {
              },
              {.summary = "Checks that each event is counted once.",
               .response = {{"sound", "boolean", "Whether all sums are equal."},
-                           {"rows", "array", "Sums of each route and target."}}});
+                           {"data", "array", "Sums of each route and target."}}});
 }
 
 }  // namespace ph::admin

@@ -48,7 +48,7 @@ TEST_F(NodeApiTest, has_the_names_that_programs_for_emqx_read) {
 TEST_F(NodeApiTest, serves_the_parts_of_the_status_document) {
   EXPECT_THAT(ask("status"), StartsWith(R"(200 {"node":"gw")"));
   EXPECT_THAT(ask("routes"), StartsWith(R"(200 {"data":[{"route":"all","target":"dc","in":3,"delivered":2)"));
-  EXPECT_EQ(ask("upstreams?limit=10"), R"(200 {"data":[],"meta":{"count":0,"hasnext":false,"limit":10}})");
+  EXPECT_EQ(ask("upstreams?limit=10"), R"(200 {"data":[],"meta":{"count":0,"hasnext":false,"limit":10,"page":1}})");
   EXPECT_EQ(ask("receiver"), "200 {}");
   EXPECT_THAT(ask("audit"), StartsWith(R"(200 {"sound":true)"));
   status.routes[0].counters.in = 4;
@@ -59,7 +59,7 @@ TEST_F(NodeApiTest, cuts_lists_in_memory_into_pages) {
   for (const char* name : {"b", "c"}) status.routes.push_back({name, "dc", {}, {}});
   const std::string page = ask("routes?limit=2&page=2");
   EXPECT_THAT(page, StartsWith(R"(200 {"data":[{"route":"c")"));
-  EXPECT_THAT(page, HasSubstr(R"("meta":{"count":3,"hasnext":false,"limit":2})"));
+  EXPECT_THAT(page, HasSubstr(R"("meta":{"count":3,"hasnext":false,"limit":2,"page":2})"));
   EXPECT_THAT(ask("routes?limit=2"), HasSubstr(R"("hasnext":true)"));
   EXPECT_THAT(ask("routes?limit=2&page=9"), HasSubstr(R"("data":[])"));
 }

@@ -71,9 +71,14 @@ void Router::get(std::string path, Handler handler, RouteHelp help) {
 }
 
 std::optional<Response> Route::refuse_query(const Query& query) const {
-  for (const auto& [name, value] : query)
-    if (std::ranges::find(help.query, name, &Property::name) == help.query.end())
-      return error_response(400, "BAD_REQUEST", "the query has a parameter that this path does not have");
+  for (const auto& [name, value] : query) {
+    if (std::ranges::find(help.query, name, &Property::name) != help.query.end()) continue;
+    std::string known;
+    for (const Property& parameter : help.query) known += " " + parameter.name;
+    return error_response(
+        400, "BAD_REQUEST",
+        "the query has an unknown parameter; this path has" + (known.empty() ? " none" : ":" + known));
+  }
   return std::nullopt;
 }
 

@@ -115,20 +115,22 @@ void AccessStore::add_user(std::string name, security::User user, Done done) {
   if (const auto prepared = security::saslprep(name); !prepared || *prepared != name)
     return done(fail(errors::invalid, "the user name is not in the form of RFC 4013: " +
                                           (prepared ? "write \"" + *prepared + "\"" : prepared.error().detail)));
-  if (users_.contains(name)) return done(fail(errors::exists, name));
+  if (users_.contains(name)) return done(fail(errors::exists, "user " + name));
   if (users_.size() >= security::kUsersMax) return done(fail(errors::full, "too many users"));
   put_user(std::move(name), std::move(user), std::move(done));
 }
 
 void AccessStore::change_user(std::string name, security::User user, Done done) {
   if (!users_.contains(name))
-    return done(configured_.users.contains(name) ? fail(errors::configured, name) : fail(errors::not_found, name));
+    return done(configured_.users.contains(name) ? fail(errors::configured, "user " + name)
+                                                 : fail(errors::not_found, "user " + name));
   put_user(std::move(name), std::move(user), std::move(done));
 }
 
 void AccessStore::remove_user(const std::string& name, Done done) {
   if (!users_.contains(name))
-    return done(configured_.users.contains(name) ? fail(errors::configured, name) : fail(errors::not_found, name));
+    return done(configured_.users.contains(name) ? fail(errors::configured, "user " + name)
+                                                 : fail(errors::not_found, "user " + name));
   port::WriteBatch batch;
   batch.remove(security::user_key(name));
   commit(std::move(batch), [this, name] { users_.erase(name); }, std::move(done));
@@ -191,7 +193,7 @@ void AccessStore::add_ban(security::Ban ban, Done done) {
 void AccessStore::remove_ban(security::BanBy by, const std::string& who, Done done) {
   security::Ban ban{by, who, {}, {}, {}, {}};
   (void)check_ban(ban);  // brings an address into its form
-  if (!bans_.contains({by, ban.who})) return done(fail(errors::not_found, who));
+  if (!bans_.contains({by, ban.who})) return done(fail(errors::not_found, "ban of " + who));
   port::WriteBatch batch;
   batch.remove(security::ban_key(by, ban.who));
   commit(std::move(batch), [this, by, who = ban.who] { bans_.erase({by, who}); }, std::move(done));

@@ -34,7 +34,7 @@ void ApiKeys::add(std::string name, security::ApiKey key, Done done) {
   if (!security::username_valid(name)) return done(fail(errors::invalid, "no valid name of a key"));
   if (key.description.size() > security::kApiKeyTextMax)
     return done(fail(errors::invalid, "the description is too long"));
-  if (keys_.contains(name) || adding_.contains(name)) return done(fail(errors::exists, name));
+  if (keys_.contains(name) || adding_.contains(name)) return done(fail(errors::exists, "API key " + name));
   if (keys_.size() + adding_.size() >= security::kApiKeysMax) return done(fail(errors::full, "too many API keys"));
   port::WriteBatch batch;
   batch.put(security::api_key_key(name), encode(key));
@@ -48,7 +48,7 @@ void ApiKeys::add(std::string name, security::ApiKey key, Done done) {
 }
 
 void ApiKeys::remove(const std::string& name, Done done) {
-  if (!keys_.contains(name)) return done(fail(errors::not_found, name));
+  if (!keys_.contains(name)) return done(fail(errors::not_found, "API key " + name));
   port::WriteBatch batch;
   batch.remove(security::api_key_key(name));
   commit(std::move(batch), [this, name] { keys_.erase(name); }, std::move(done));
