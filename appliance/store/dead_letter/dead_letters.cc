@@ -4,6 +4,7 @@
 #include <charconv>
 #include <set>
 #include <tuple>
+#include <utility>
 
 #include "base/coding.h"
 #include "base/limits.h"
@@ -123,7 +124,7 @@ Result<> DeadLetterFiles::append(const std::vector<port::DeadLetter>& letters) {
     std::set<LetterKey> fresh;
     auto write_out = [&]() -> Result<> {
       if (frames.empty()) return {};
-      PH_TRY(write(name, *route, frames));
+      PH_TRY(write(name, *route, frames, keys.size()));
       for (LetterKey& k : keys) route->remember(std::move(k));
       frames.clear();
       keys.clear();
@@ -163,7 +164,7 @@ Result<DeadLetterFiles::Route*> DeadLetterFiles::open(const std::string& name) {
   return &route;
 }
 
-Result<> DeadLetterFiles::write(const std::string& name, Route& route, ByteView frames) {
+Result<> DeadLetterFiles::write(const std::string& name, Route& route, ByteView frames, uint64_t letters) {
   if (admit_) {
     auto admitted = admit_(frames.size());
     waiting_ = !admitted;
@@ -182,6 +183,7 @@ Result<> DeadLetterFiles::write(const std::string& name, Route& route, ByteView 
     return written;
   }
   route.size += frames.size();
+  count_added(name + ".log", letters);
   log_warn("dead_letters_written", {{"route", name}, {"bytes", frames.size()}});
   return {};
 }
@@ -218,6 +220,7 @@ Result<> DeadLetterFiles::forget_in(const std::string& name, const std::set<std:
   kept.append(bytes.view().substr(at));
   if (kept.empty()) {
     PH_TRY(files_.unlink(path));
+    count_file(name);
     return files_.sync_directory(directory_);
   }
   PH_ASSIGN(auto to, files_.open(fresh, port::OpenMode::write_create));
@@ -225,6 +228,7 @@ Result<> DeadLetterFiles::forget_in(const std::string& name, const std::set<std:
   PH_TRY(to->write_at(0, kept));
   PH_TRY(to->sync());
   PH_TRY(files_.rename(fresh, path));
+  count_file(name);
   return files_.sync_directory(directory_);
 }
 
@@ -240,14 +244,55 @@ std::string letter_id(const port::DeadLetter& l) {
   return out;
 }
 
-/// Returns at least 1, also if the file cannot be read.
+/// Returns 0 if the file cannot be read.
 uint64_t DeadLetterFiles::letters_in(const std::string& path) {
   uint64_t letters = 0;
   const auto file = files_.open(path, port::OpenMode::read);
   const auto stat = file ? (*file)->stat() : std::unexpected(file.error());
   const auto bytes = stat ? read_from(**file, 0, stat->size) : std::unexpected(stat.error());
   if (bytes) scan_frames(*bytes, [&](uint64_t, const Slice&) { return ++letters > 0; });
-  return std::max<uint64_t>(letters, 1);
+  return letters;
+}
+
+/// Counts the letters of a file that was replaced, deleted, or not counted before.
+void DeadLetterFiles::count_file(const std::string& name) {
+  const std::string file = directory_ + "/" + name;
+  set_count(name, letters_in(file));
+  if (const auto there = files_.stat(file); there && !*there) counts_.erase(name);
+}
+
+void DeadLetterFiles::count_added(const std::string& name, uint64_t letters) {
+  if (!counts_.contains(name)) return count_file(name);
+  set_count(name, counts_[name] + letters);
+}
+
+void DeadLetterFiles::set_count(const std::string& name, uint64_t letters) {
+  const auto [at, fresh] = totals_.try_emplace(name.substr(0, name.rfind(".log")));
+  Total& total = at->second;
+  total.letters += letters - std::exchange(counts_[name], letters);
+  if (!fresh) return;
+  total.route = at->first;
+  total.older = newest_total_;
+  newest_total_ = &total;
+}
+
+bool DeadLetterFiles::count_next_file() {
+  const auto entries = files_.list(directory_);
+  if (!entries) return false;
+  const auto next = std::ranges::find_if(*entries, [this](const auto& e) {
+    const size_t suffix = e.name.rfind(".log");  // only the number of an old file may follow
+    return e.kind == port::FileKind::regular && suffix != std::string::npos &&
+           e.name.find_first_not_of(".0123456789", suffix + 4) == std::string::npos && !counts_.contains(e.name);
+  });
+  if (next == entries->end()) return false;
+  count_file(next->name);
+  return true;
+}
+
+std::map<std::string, uint64_t> DeadLetterFiles::letters() const {
+  std::map<std::string, uint64_t> out;
+  for (const Total* total = newest_total_; total; total = total->older) out[total->route] = total->letters;
+  return out;
 }
 
 Result<> DeadLetterFiles::rotate(const std::string& name, Route& route) {
@@ -257,12 +302,15 @@ Result<> DeadLetterFiles::rotate(const std::string& name, Route& route) {
   PH_ASSIGN(auto there, files_.stat(path(name)));
   if (there && there->size > 0) {
     PH_TRY(files_.rename_new(path(name), path(name) + "." + std::to_string(number)));
+    count_file(name + ".log");
+    count_file(name + ".log." + std::to_string(number));
     for (size_t i = 0; i + kFilesKept <= old.size(); ++i) {
       const std::string oldest = directory_ + "/" + old[i].name;
-      const uint64_t letters = letters_in(oldest);
+      const uint64_t letters = std::max<uint64_t>(letters_in(oldest), 1);
       log_error("dead_letters_deleted", {{"route", name}, {"file", old[i].name}, {"letters", letters}});
       deleted_.fetch_add(letters, std::memory_order_relaxed);
       tolerate(files_.unlink(oldest));
+      count_file(old[i].name);
     }
   }
   PH_TRY(files_.sync_directory(directory_));

@@ -38,8 +38,8 @@ class DeadLetterFiles final : public port::DeadLetters {
   /// Returns an error if the disk has no space for so many bytes of dead letters.
   using Admit = std::function<Result<>(uint64_t growth)>;
 
-  /// `directory`: <data_dir>/dead-letters, created with the first letter. Use all members except for waiting() and
-  /// deleted() only on the disk thread. Without `admit` only the disk itself limits the letters.
+  /// `directory`: <data_dir>/dead-letters, created with the first letter. Use all members without the note "Any thread"
+  /// only on the disk thread. Without `admit` only the disk itself limits the letters.
   DeadLetterFiles(std::string directory, port::Files& files, uint64_t file_bytes = kFileBytes, Admit admit = {});
   ~DeadLetterFiles() override;
 
@@ -52,14 +52,28 @@ class DeadLetterFiles final : public port::DeadLetters {
   bool waiting() const { return waiting_.load(std::memory_order_relaxed); }
   /// Any thread. Returns the number of letters that were deleted with the oldest files since the start.
   uint64_t deleted() const { return deleted_.load(std::memory_order_relaxed); }
+  /// Counts the letters of one file from an earlier run. Returns false if all files are counted. A route can have a
+  /// gigabyte of them, so other work of the disk thread should run between the calls.
+  bool count_next_file();
+  /// Any thread. Returns the number of letters in the counted files, by route.
+  std::map<std::string, uint64_t> letters() const;
 
  private:
   struct Route;
+  /// The letters of a route, in a list that other threads can read while it grows.
+  struct Total {
+    std::string route;
+    const Total* older = nullptr;
+    std::atomic<uint64_t> letters = 0;
+  };
   Result<Route*> open(const std::string& route);
-  Result<> write(const std::string& name, Route& route, ByteView frames);
+  Result<> write(const std::string& name, Route& route, ByteView frames, uint64_t letters);
   Result<> forget_in(const std::string& name, const std::set<std::string>& ids);
   Result<> rotate(const std::string& name, Route& route);
   uint64_t letters_in(const std::string& path);
+  void count_file(const std::string& name);
+  void set_count(const std::string& name, uint64_t letters);
+  void count_added(const std::string& name, uint64_t letters);
   std::string path(const std::string& route) const { return directory_ + "/" + route + ".log"; }
 
   std::string directory_;
@@ -69,6 +83,9 @@ class DeadLetterFiles final : public port::DeadLetters {
   std::atomic<bool> waiting_ = false;
   std::atomic<uint64_t> deleted_ = 0;
   std::map<std::string, Route> routes_;
+  std::map<std::string, Total> totals_;  // by route; never removed
+  std::atomic<const Total*> newest_total_ = nullptr;
+  std::map<std::string, uint64_t> counts_;  // letters by the name of their file
 };
 
 /// Returns the id of a letter: 16 hex digits, a hash of its route, target, stream and positions.

@@ -129,6 +129,19 @@ TEST_F(DeadLetterTest, a_failed_write_or_sync_moves_on_to_a_new_file_and_loses_n
   EXPECT_EQ(firsts(), (std::vector<uint64_t>{1, 2, 3}));
 }
 
+TEST_F(DeadLetterTest, their_number_follows_rotation_removal_and_restarts) {
+  for (uint64_t n = 0; n < 4 * kFilesKept; ++n) {
+    if (n % 50 == 0) open(100);
+    ASSERT_TRUE(letters->append({letter(2 * n), letter(2 * n + 1)}));
+    if (n % 7 == 3) {
+      ASSERT_TRUE(letters->forget("r", {letter_id(letter(2 * n)), letter_id(letter(2 * n - 3))}));
+    }
+    for (bool more = n % 50 == 0; more;) more = letters->count_next_file();
+    ASSERT_EQ(letters->letters()["r"], firsts().size()) << n;
+  }
+  EXPECT_GT(letters->deleted(), 0U);
+}
+
 TEST_F(DeadLetterTest, old_files_are_bounded) {
   open(200);
   for (uint64_t n = 1; n <= 800; ++n) ASSERT_TRUE(letters->append({letter(n)}));
