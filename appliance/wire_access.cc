@@ -1,6 +1,4 @@
 // Reads the files with users and keys that the configuration names.
-#include <unistd.h>
-
 #include <algorithm>
 #include <cerrno>
 #include <fstream>
@@ -65,18 +63,6 @@ Result<std::string> read_secret(const std::string& path) {
   PH_ASSIGN(std::string secret, read_whole(path));
   while (secret.ends_with('\n') || secret.ends_with('\r')) secret.pop_back();
   return secret;
-}
-
-uint64_t resident_bytes() {
-  std::ifstream in("/proc/self/statm");
-  uint64_t all = 0, resident = 0;
-  in >> all >> resident;
-  return in ? resident * static_cast<uint64_t>(::sysconf(_SC_PAGESIZE)) : 0;
-}
-
-uint64_t memory_size() {
-  return static_cast<uint64_t>(std::max(::sysconf(_SC_PHYS_PAGES), 0L)) *
-         static_cast<uint64_t>(::sysconf(_SC_PAGESIZE));
 }
 
 /// A user that stands in the file itself counts before one of the password file.

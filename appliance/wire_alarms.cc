@@ -220,6 +220,11 @@ void Node::add_broker_alarms(std::vector<admin::Alarm>& to) const {
   if (!broker) return;
   if (const uint64_t records = broker->journal().stats().damaged_records)
     add(to, "mqtt_records_damaged", "broker", counted(records, "record") + " of sessions could not be read");
+  if (const auto& limit = broker->overload(); limit.resident_max != 0 && limit.resident_bytes() > limit.short_above())
+    add(to, "memory_short", "mqtt",
+        "the process uses more than 3/4 of " + std::to_string(limit.resident_max >> 20) +
+            " MiB, so clients and messages are refused; raise broker.overload_protection.memory_max, or remove "
+            "sessions or retained messages");
   if (assembly_->broker()->broker().budgets().disk().free() == 0)
     add(to, "disk_full", "mqtt",
         "messages that sessions would store are refused until more than twice node.disk_reserve is free; posthouse "

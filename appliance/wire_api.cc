@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "core/settings/schema.h"
 #include "io/descriptor_limit.h"
+#include "io/process_memory.h"
 #include "service/admin/alarms_api.h"
 #include "service/admin/api_document.h"
 #include "service/admin/forget_receiver_api.h"
@@ -92,7 +93,7 @@ void Node::add_node_api() {
     return out;
   };
   const auto machine = [] {
-    admin::MachineFacts out{memory_size(), resident_bytes(), {}, io::descriptor_limit()};
+    admin::MachineFacts out{io::memory_size(), io::resident_bytes(), {}, io::descriptor_limit()};
     ::getloadavg(out.load.data(), static_cast<int>(out.load.size()));
     return out;
   };

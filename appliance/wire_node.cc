@@ -12,6 +12,7 @@
 #include "io/config_file.h"
 #include "io/descriptor_limit.h"
 #include "io/inotify.h"
+#include "io/process_memory.h"
 
 namespace ph {
 namespace {
@@ -33,6 +34,15 @@ std::string boot_id(port::Files& files) {
 void trust_owner(const http::Request& request, const port::Peer& peer, const std::function<void(http::Caller)>& done) {
   if (!peer.user || (*peer.user != 0 && *peer.user != ::geteuid())) return http::trust_local_user(request, peer, done);
   done({http::Role::owner, peer.address});
+}
+
+/// Counts the dead letters of earlier runs, one file in each job, so that commits run between them.
+void count_dead_letters(port::DiskQueue& disk, dead_letter::DeadLetterFiles& letters) {
+  const auto more = std::make_shared<bool>(false);
+  disk.run([&letters, more] { *more = letters.count_next_file(); },
+           [&disk, &letters, more] {
+             if (*more) count_dead_letters(disk, letters);
+           });
 }
 
 }  // namespace
@@ -109,13 +119,14 @@ void Node::open_broker_ports() {
   jobs_ = std::make_unique<io::IoJobPool>(kHashThreads, kHashesWaitingMax);
   compaction_ = std::make_unique<StoreCompaction>(*store_, loop_);
   ports_->broker.jobs = jobs_.get();
-  ports_->broker.memory_bytes = memory_size();
+  ports_->broker.memory_bytes = io::memory_size();
   ports_->broker.version = PH_VERSION;
   ports_->broker.run_workers = [this] {
     run_workers();
     watch_loops();
   };
-  ports_->broker.resident_bytes = resident_bytes;
+  ports_->broker.resident_bytes = io::resident_bytes;
+  ports_->broker.release_memory = io::release_memory;
   ports_->broker.compact_store = [this](ByteView prefix, port::Task done) {
     compaction_->run(prefix, std::move(done));
   };
@@ -186,6 +197,7 @@ void Node::run() {
   watch_alarms();
   route_timer_ = loop_.make_timer();
   watch_routes();
+  count_dead_letters(*disk_, assembly_->storage().dead_letters());
   if (!failed_)
     log_info(
         "posthouse_ready",

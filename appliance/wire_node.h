@@ -67,10 +67,6 @@ Result<std::string> read_secret(const std::string& path);
 /// Returns null if no listener uses pre-shared keys.
 Result<std::shared_ptr<const security::PskKeys>> read_psk(const settings::Settings& from);
 
-/// Returns the bytes of physical memory; 0 if unknown.
-uint64_t memory_size();
-/// Returns the resident memory of this process; 0 if unknown.
-uint64_t resident_bytes();
 /// Returns how many connections all listeners and the receiver may have at once.
 uint64_t connections_max(const settings::Settings& settings);
 

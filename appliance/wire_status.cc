@@ -148,9 +148,11 @@ void Node::fill_spools(admin::Status& s) const {
     if (row.counters.dead_lettered > 0) refused[row.route] += row.counters.dead_lettered;
   auto done = assembly_->events().dead_letters().counters();
   for (const auto& [route, events] : refused) done.try_emplace(route);
+  auto letters = assembly_->storage().dead_letters().letters();
+  for (const auto& [route, count] : letters) done.try_emplace(route);
   for (const auto& [route, c] : done) {
     const uint64_t waiting = refused[route] - std::min(refused[route], c.retried_events + c.dropped_events);
-    s.dead_letters.push_back({route, waiting, {}});
+    s.dead_letters.push_back({route, waiting, {}, letters[route]});
     admin::append(s.dead_letters.back().numbers, c);
   }
   if (assembly_->events().receiver() && assembly_->events().receiver()->intake())

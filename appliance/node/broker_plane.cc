@@ -7,8 +7,17 @@
 namespace ph::node {
 namespace {
 
-constexpr uint64_t kBrokerMemoryMin = 64ull << 20;
-constexpr Duration kMemoryStep = 500ms;
+/// Divides the memory limit of the process (service/broker/docs/memory.md).
+void limit_memory(const settings::OverloadProtection& from, const BrokerPorts& ports, broker::BrokerOptions& out) {
+  const uint64_t limit = from.memory_max ? from.memory_max->value : ports.memory_bytes / 2;
+  if (limit == 0) return;
+  out.memory_max = limit / 2;
+  out.mailbox_bytes_max = std::min<uint64_t>(out.mailbox_bytes_max, limit / 8 / ports.workers.size());
+  if (!from.enable) return;
+  out.overload.resident_max = limit;
+  out.overload.resident_bytes = ports.resident_bytes;
+  out.overload.release_memory = ports.release_memory;
+}
 
 /// Returns random bytes that are the same at each start. If the salt of SCRAM changed with a restart, it would reveal
 /// that a user does not exist. If the store fails, the bytes are generated anew.
@@ -48,16 +57,12 @@ bool needs_broker(const settings::Settings& settings) {
 }
 
 BrokerPlane::BrokerPlane(const Ports& ports, Access& access, EventPlane& events)
-    : ports_(ports),
-      access_(access),
-      events_(events),
-      secret_(kept_secret(ports.store, ports.crypto)),
-      memory_timer_(ports.loop.make_timer()) {}
+    : ports_(ports), access_(access), events_(events), secret_(kept_secret(ports.store, ports.crypto)) {}
 
 Result<broker::BrokerOptions> BrokerPlane::options_of(const settings::Settings& settings, const BrokerTls& tls) const {
   PH_ASSIGN(broker::BrokerOptions options, broker_options(settings, tls));
   options.version = ports_.broker.version;
-  options.memory_max = std::max(kBrokerMemoryMin, ports_.broker.memory_bytes / 4);
+  limit_memory(settings.broker.access.overload, ports_.broker, options);
   options.security.policy = access_.policy();
   options.security.tokens = access_.tokens();
   options.security.crypto = &ports_.crypto;
@@ -67,7 +72,6 @@ Result<broker::BrokerOptions> BrokerPlane::options_of(const settings::Settings& 
   options.on_filters = [&loop = ports_.loop, &events = events_] {
     loop.post([&events] { events.interest().filters_changed(); });
   };
-  if (settings.broker.access.overload.enable) options.overload.memory_short = memory_short_;
   return options;
 }
 
@@ -76,11 +80,11 @@ Result<std::unique_ptr<BrokerPlane>> BrokerPlane::open(const settings::Settings&
                                                        const BrokerTls& tls) {
   std::unique_ptr<BrokerPlane> out(new BrokerPlane(ports, access, events));
   PH_ASSIGN(broker::BrokerOptions options, out->options_of(settings, tls));
+  out->overload_ = options.overload;
   PH_ASSIGN(out->journal_,
             broker::Journal::open(settings.broker.durability, ports.loop, ports.store, storage.committer()));
   out->broker_ = std::make_unique<broker::Broker>(std::move(options), ports.broker.workers, events.tap(), &ports.loop,
                                                   out->journal_.get());
-  out->watch_memory(settings.broker.access.overload);
   out->storage_watch_ = std::make_unique<StorageWatch>(ports.loop, storage.data_reserve(),
                                                        out->broker_->budgets().disk(), ports.broker.compact_store);
   out->clients_ = std::make_unique<admin::ClientsApi>(out->broker_->session_query(), settings.node.name);
@@ -90,24 +94,14 @@ Result<std::unique_ptr<BrokerPlane>> BrokerPlane::open(const settings::Settings&
 
 Result<Commit> BrokerPlane::prepare(const settings::Settings& fresh, const BrokerTls& tls) {
   PH_ASSIGN(broker::BrokerOptions options, options_of(fresh, tls));
-  PH_ASSIGN(port::Task change, broker_->prepare(std::move(options), ports_.network));
-  return Commit([this, change = std::move(change), durability = fresh.broker.durability,
-                 overload = fresh.broker.access.overload]() mutable {
+  PH_ASSIGN(port::Task change, broker_->prepare(options, ports_.network));
+  return Commit([this, change = std::move(change), durability = fresh.broker.durability, overload = options.overload,
+                 memory = options.memory_max]() mutable {
     journal_->set_durability(durability);
-    watch_memory(overload);
+    overload_ = std::move(overload);
+    broker_->budgets().memory().set_size(memory);
     change();
   });
-}
-
-void BrokerPlane::watch_memory(const settings::OverloadProtection& from) {
-  memory_timer_->cancel();
-  memory_short_->store(false, std::memory_order_relaxed);
-  if (from.enable) look_at_memory(from.memory_max ? from.memory_max->value : ports_.broker.memory_bytes / 2);
-}
-
-void BrokerPlane::look_at_memory(uint64_t bytes_max) {
-  memory_short_->store(bytes_max != 0 && ports_.broker.resident_bytes() > bytes_max, std::memory_order_relaxed);
-  memory_timer_->start(kMemoryStep, [this, bytes_max] { look_at_memory(bytes_max); });
 }
 
 }  // namespace ph::node

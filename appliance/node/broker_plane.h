@@ -1,10 +1,9 @@
 // BrokerPlane: the MQTT broker of a node with everything that it needs from the node: the journal of its sessions, the
-// tap of the event plane, users and rules, and watches over memory and disk.
+// tap of the event plane, users and rules, and limits of memory and disk.
 //
 // The broker's workers run on threads of their own; all members here are for the event plane's loop.
 #pragma once
 
-#include <atomic>
 #include <memory>
 #include <string>
 
@@ -41,21 +40,19 @@ class BrokerPlane {
   broker::Broker& broker() { return *broker_; }
   const broker::Broker& broker() const { return *broker_; }
   const broker::Journal& journal() const { return *journal_; }
+  const broker::OverloadOptions& overload() const { return overload_; }
   admin::ClientsApi& clients() { return *clients_; }
   admin::MessagesApi& messages() { return *messages_; }
 
  private:
   BrokerPlane(const Ports& ports, Access& access, EventPlane& events);
   Result<broker::BrokerOptions> options_of(const settings::Settings& settings, const BrokerTls& tls) const;
-  void watch_memory(const settings::OverloadProtection& from);
-  void look_at_memory(uint64_t bytes_max);
 
   const Ports& ports_;
   Access& access_;
   EventPlane& events_;
   const std::string secret_;
-  std::shared_ptr<std::atomic<bool>> memory_short_ = std::make_shared<std::atomic<bool>>(false);
-  std::unique_ptr<port::Timer> memory_timer_;
+  broker::OverloadOptions overload_;
   std::unique_ptr<broker::Journal> journal_;
   std::unique_ptr<broker::Broker> broker_;
   std::unique_ptr<StorageWatch> storage_watch_;

@@ -113,6 +113,7 @@ chunk::FilesSinkOptions files_sink_options(const settings::Settings& settings, c
   options.state_directory = settings.node.data_dir + "/files";
   options.categories_max = from.categories_max;
   options.open_files_max = std::min(options.open_files_max, machine.descriptor_share);
+  options.utc = from.timezone == settings::Timezone::utc;
   if (from.retain_size) options.max = from.retain_size->value;
   if (from.quota) options.quota = from.quota->value;
   options.over_quota = from.on_quota == settings::OnQuota::block ? chunk::OverQuota::block : chunk::OverQuota::refuse;

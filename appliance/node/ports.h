@@ -30,12 +30,14 @@ struct Machine {
 struct BrokerPorts {
   std::vector<broker::WorkerPlace> workers;  // 1 to 64, each with a thread of its own
   port::JobPool* jobs = nullptr;             // for hashes of passwords; it ends before the loops
-  uint64_t memory_bytes = 0;                 // physical memory of the machine; 0: unknown
+  uint64_t memory_bytes = 0;                 // of the machine or control group; 0: unknown
   std::string version;                       // of the program
   /// Begins to run the loops of the workers, if they do not run.
   std::function<void()> run_workers = [] {};
   /// Returns the resident memory of this process; 0: unknown.
   std::function<uint64_t()> resident_bytes = [] { return uint64_t{0}; };
+  /// Returns free memory to the system. The workers call both functions on their threads.
+  std::function<void()> release_memory = [] {};
   /// Gives the space of deleted records with this prefix back to the file system, then runs `done` on the event
   /// plane's loop.
   std::function<void(ByteView prefix, port::Task done)> compact_store = [](ByteView, port::Task) {};

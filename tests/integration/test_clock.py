@@ -61,3 +61,12 @@ def test_sessions_and_events_survive_a_jump_of_the_clock(net, clock):
     edge.balanced()
     assert not far.status()["alarms"] and not edge.status()["alarms"], (far.status()["alarms"], edge.status()["alarms"])
     net.stop()
+
+
+@pytest.mark.parametrize("timezone, date", [("local", "2030-06-02"), ("utc", "2030-06-01")])
+def test_the_date_of_a_chunk_follows_the_time_zone(net, clock, timezone, date):
+    clock.set("@2030-06-02 03:00:00")  # local time, 12 hours before UTC has it
+    far = net.receiver("far", timezone=timezone).launch(TZ="EAST-12", **clock.environment).wait_ready()
+    edge = net.edge("edge", [far]).start()
+    writers.append_lines(edge.source_dir / "clicks/1.log", "s", 0, 1)
+    assert date in wait_until(lambda: readers.chunks(far.events_dir, "clicks"), 30)[0].name

@@ -44,6 +44,13 @@ def test_fail2ban_finds_the_addresses_of_refused_and_banned_clients(node):
     node.stop()
 
 
+def test_connections_are_logged_at_level_debug(net):
+    node = net.node("gw", listener=True, log={"level": "debug"}).start()
+    assert publish(node, "-i", "meter") == 0
+    node.wait_log(r"debug client_connected client_id=meter address=127.0.0.1:\d+")
+    node.wait_log(r"debug client_disconnected client_id=meter address=\S+ reason=success")
+
+
 def test_journald_gets_a_priority_for_each_line(node):
     node.log_path.touch()
     log = node.log_path.stat()

@@ -87,6 +87,25 @@ def test_metrics_pass_the_check_of_prometheus_and_agree_with_the_status(busy, ov
     assert 'posthouse_receiver_events_total{result="accepted"} 3\n' in get(over_tcp(far), "/metrics")
 
 
+def test_dead_letters_are_counted_as_letters_and_as_events(net, over_tcp):
+    far = net.receiver("far", categories_max=1)
+    edge = net.edge("edge", [far])
+    for category in ("a", "b", "c"):  # the receiver accepts one of them
+        append(edge.source_dir / category / "1.log", b"one\ntwo\nthree\n")
+    net.start()
+    address = over_tcp(edge)
+
+    def wait_numbers(letters, events):
+        lines = {f'posthouse_dead_letters{{route="all"}} {letters}', f'posthouse_dead_letter_events{{route="all"}} {events}'}
+        wait_until(lambda: lines <= set(get(address, "/metrics").split("\n")), 30, edge.status)
+
+    wait_numbers(2, 6)
+    edge.restart()
+    wait_numbers(2, 6)
+    wait_until(lambda: edge.command("dead-letter", "remove", "--all", "-c", str(edge.config_path)).returncode == 0, 30)
+    wait_numbers(0, 0)
+
+
 def test_rules_and_dashboard_use_existing_metrics(busy, over_tcp):
     names = set(re.findall(r"^# TYPE (\w+)", "".join(get(over_tcp(one), "/metrics") for one in busy), re.MULTILINE))
     for file in MONITORING.iterdir():

@@ -265,7 +265,7 @@ def test_dead_letters_are_retried_on_a_running_node_exactly_once(net):
     assert listed(edge) == []
     row = edge.route("all")
     assert (row["in"], row["delivered"], row["dead_lettered"]) == (16, 13, 3), row
-    assert edge.status()["dead_letters"] == [{"route": "all", "waiting_events": 0, "retried": 3, "retried_events": 3, "dropped": 0, "dropped_events": 0}]
+    assert edge.status()["dead_letters"] == [{"route": "all", "letters": 0, "waiting_events": 0, "retried": 3, "retried_events": 3, "dropped": 0, "dropped_events": 0}]
     assert edge.command("audit", "-c", str(edge.config_path)).returncode == 0
     net.stop()
 

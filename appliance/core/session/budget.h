@@ -27,6 +27,8 @@ class BudgetPool {
     const uint64_t size = size_.load(std::memory_order_relaxed);
     return size - std::min(size, used());
   }
+  /// Sets the size. Existing charges stay, also above it.
+  void set_size(uint64_t bytes) { size_.store(bytes, std::memory_order_relaxed); }
   /// Sets the free size; later charges reduce it.
   void set_free(uint64_t bytes) { size_.store(used() + bytes, std::memory_order_relaxed); }
   /// Bytes that have been given back since the start.

@@ -25,7 +25,7 @@ struct Counters {  // Large class: one member per metric
   Counter connections_in, packets_in, packets_out, messages_in, messages_out, bytes_in, bytes_out;
   Counter messages_in_qos0, messages_in_qos1, messages_in_qos2;     // sum: messages_in
   Counter messages_out_qos0, messages_out_qos1, messages_out_qos2;  // sum: messages_out
-  Counter malformed, refused, takeovers, keep_alive_timeouts, slow_consumers, moves;
+  Counter malformed, refused, takeovers, keep_alive_timeouts, slow_consumers, closed_for_memory, moves;
   Counter logins_failed, logins_expired, connects_shed, banned, sessions_evicted, sessions_denied;
   Counter refused_login, refused_banned, refused_quota, refused_busy, refused_invalid;  // sum: refused
   Counter publish_denied, subscribe_denied, http_unreachable, abandoned;
@@ -54,6 +54,7 @@ struct Counters {  // Large class: one member per metric
   Counter limit_login_failures;     // CONNECT after too many failures of the user from the address
   Counter limit_user_budget;        // messages and subscriptions
   Counter limit_disk_full;          // PUBLISH that a session would have to store
+  Counter limit_memory;             // PUBLISH with QoS 1 or 2
 
   Counter& messages_in_of(uint8_t qos) {
     return qos == 0 ? messages_in_qos0 : qos == 1 ? messages_in_qos1 : messages_in_qos2;
@@ -95,6 +96,7 @@ struct Counters {  // Large class: one member per metric
       PH_METRIC(takeovers, {"mqtt_takeovers_total", "Connections replaced by a newer one with the same client id."}),
       PH_METRIC(keep_alive_timeouts, kDisconnects, "keep_alive_timeout"),
       PH_METRIC(slow_consumers, kDisconnects, "slow_consumer"),
+      PH_METRIC(closed_for_memory, kDisconnects, "memory"),
       PH_METRIC(moves, {"mqtt_session_moves_total", "Sessions moved from one worker to another."}),
       PH_METRIC(logins_failed, {"mqtt_logins_failed_total", "CONNECT packets with wrong or missing credentials."}),
       PH_METRIC(logins_expired, kDisconnects, "login_expired"),
@@ -142,6 +144,7 @@ struct Counters {  // Large class: one member per metric
       PH_METRIC(limit_login_failures, kLimitReached, "login_failures"),
       PH_METRIC(limit_user_budget, kLimitReached, "user_budget"),
       PH_METRIC(limit_disk_full, kLimitReached, "disk_full"),
+      PH_METRIC(limit_memory, kLimitReached, "memory"),
 
   };
 };

@@ -182,6 +182,8 @@ class Session {  // Large class: one protocol state machine
   void end();
   size_t queued() const { return mqueue_.size() + stored_.count; }
   size_t queued_bytes() const { return mqueue_bytes_ + stored_.bytes; }
+  /// Returns the size of the messages that are in memory while the client is connected.
+  size_t memory_bytes() const { return mqueue_bytes_ + flight_bytes_; }
   /// Returns whether the session can end without loss: it is offline and holds no message or state of one. May read the
   /// store.
   bool vacant() const;

@@ -353,7 +353,9 @@ const Table<OverloadProtection>& overload_table() {
           flag("enable", &OverloadProtection::enable, "Enable overload protection."),
           duration("lag_max", &OverloadProtection::lag_max, 100ms, 60s, "Maximum delay of a worker's event loop."),
           size("memory_max", &OverloadProtection::memory_max, 64_MiB, {1ULL << 44},
-               "Maximum resident memory of the process. Default: half of the machine's memory.")
+               "Maximum resident memory of the process. Stored messages may use half of it. Above 3/4 the broker is "
+               "overloaded and closes its largest connections; above 7/8 it refuses all messages. Default: half of the "
+               "memory of the machine or container.")
               .like("\"4GiB\""),
       });
   return table;

@@ -205,6 +205,9 @@ const Table<Receiver>& receiver_table() {
               "wait at their senders until there is space. dead_letter: they go to the dead letters of "
               "their senders.")
               .formerly("over_quota"),
+          choice<Receiver, Timezone, Timezone>("timezone", &Receiver::timezone,
+                                               {{"local", Timezone::local}, {"utc", Timezone::utc}},
+                                               "Time zone of the dates in the names of chunks."),
       },
       {"category", "peer"});
   return table;

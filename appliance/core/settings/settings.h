@@ -80,6 +80,7 @@ struct Peer {
   bool operator==(const Peer&) const = default;
 };
 enum class OnQuota : uint8_t { block, dead_letter };
+enum class Timezone : uint8_t { local, utc };
 struct Receiver {
   std::string link;         // address; empty: no link listener, the files are only for routes of this node
   std::string lsd;          // address; empty: off
@@ -96,6 +97,7 @@ struct Receiver {
   std::optional<Bytes> retain_size;
   std::optional<Bytes> quota;
   OnQuota on_quota = OnQuota::block;
+  Timezone timezone = Timezone::local;
   std::vector<Category> categories;  // the first match applies; without a match: Category{}
   std::vector<Peer> peers;           // the first match applies; without a match: Peer{}
   bool operator==(const Receiver&) const = default;

@@ -12,8 +12,8 @@
 namespace ph::admin {
 namespace {
 
-constexpr std::string_view kCritical[] = {"disk_full", "store_write_failed", "group_commit_failed", "files_not_written",
-                                          "node_id_twice"};
+constexpr std::string_view kCritical[] = {"disk_full",         "store_write_failed", "group_commit_failed",
+                                          "files_not_written", "node_id_twice",      "memory_short"};
 constexpr std::string_view kWarnings[] = {"streams_held",         "requests_held",        "stream_renewed",
                                           "seen_forgotten_early", "certificate_expires",  "descriptors_exhausted",
                                           "receiver_unreachable", "dead_letters_deleted", "store_keys_restored",

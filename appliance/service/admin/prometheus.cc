@@ -24,7 +24,8 @@ constexpr MetricFamily kReceiverPaused{"upstream_paused", "1 if the receiver acc
 constexpr MetricFamily kFilters{"upstream_wanted_filters", "Topic filters that the remote site subscribes to."};
 constexpr MetricFamily kClock{"clock_synchronized", "1 if the clock is synchronized with a time server."};
 constexpr MetricFamily kWorkerLag{"worker_lag_seconds", "Time until a broker worker begins a new task."};
-constexpr MetricFamily kDeadLetters{"dead_letter_events", "Events in dead letters that wait for an operator."};
+constexpr MetricFamily kDeadLetters{"dead_letters", "Dead letters that wait for an operator."};
+constexpr MetricFamily kDeadLetterEvents{"dead_letter_events", "Events in dead letters that wait for an operator."};
 constexpr MetricFamily kDeadLettersDeleted{"dead_letters_deleted_total",
                                            "Dead letters deleted because their route had too many."};
 
@@ -134,7 +135,8 @@ std::string to_prometheus(const Status& s) {
   out.add(kStartTime, {}, to_unix_ms(s.now) / 1000 - static_cast<int64_t>(s.uptime_seconds));
   out.add(kReloads, {}, s.reloads.reloads);
   out.add(kReloadFailed, {}, s.reloads.error.empty() ? 0 : 1);
-  for (const MetricFamily& family : {kAlarms, kDrain, kDeadLetters, kCertificate}) out.declare(family);
+  for (const MetricFamily& family : {kAlarms, kDrain, kDeadLetters, kDeadLetterEvents, kCertificate})
+    out.declare(family);
   std::map<std::string, uint64_t> alarms;
   for (const Alarm& alarm : s.alarms) ++alarms[alarm.code];
   for (const auto& [code, count] : alarms)
@@ -144,7 +146,8 @@ std::string to_prometheus(const Status& s) {
   for (const SpoolRow& row : s.spool) out.add(row.numbers, {{"route", row.route}});
   for (const DeadLetterRow& row : s.dead_letters) {
     out.add(row.numbers, {{"route", row.route}});
-    out.add(kDeadLetters, {{"route", row.route}}, row.waiting_events);
+    out.add(kDeadLetters, {{"route", row.route}}, row.letters);
+    out.add(kDeadLetterEvents, {{"route", row.route}}, row.waiting_events);
   }
   out.add(kDeadLettersDeleted, {}, s.dead_letters_deleted);
   for (const auto* section : {&s.agent, &s.receiver, &s.files, &s.mqtt})

@@ -211,7 +211,8 @@ json::object status_object(const Status& s) {
   root["spool"] = std::move(spool);
   json::array dead_letters;
   for (const DeadLetterRow& r : s.dead_letters)
-    dead_letters.push_back(numbers(r.numbers, json::object{{"route", r.route}, {"waiting_events", r.waiting_events}}));
+    dead_letters.push_back(numbers(
+        r.numbers, json::object{{"route", r.route}, {"letters", r.letters}, {"waiting_events", r.waiting_events}}));
   root["dead_letters"] = std::move(dead_letters);
   root["dead_letters_deleted"] = s.dead_letters_deleted;
   if (s.agent) root["agent"] = numbers(*s.agent);

@@ -100,6 +100,7 @@ struct DeadLetterRow {
   std::string route;
   uint64_t waiting_events = 0;  // neither sent again nor dropped
   Numbers numbers;
+  uint64_t letters = 0;  // that wait
 };
 
 struct GapRow {  // a range that a sender will never send

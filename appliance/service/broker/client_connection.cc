@@ -1,5 +1,6 @@
 #include "service/broker/client_connection.h"
 
+#include "base/log.h"
 #include "service/broker/scram_exchange.h"
 #include "service/broker/worker.h"
 
@@ -33,6 +34,7 @@ port::Consumed ClientConnection::on_data(port::Connection&, ByteView bytes) {
     if (client && client->pressure) worker_.backpressure().moved(*client);
     return consumed.bytes;
   });
+  input_bytes_ = static_cast<uint32_t>(bytes.size() - consumed.bytes);
   return {consumed.bytes, consumed.wanted};
 }
 
@@ -65,6 +67,15 @@ void ClientConnection::on_drained(port::Connection&) {
 
 void ClientConnection::close() {
   if (!std::exchange(lingers, false)) socket_->close();
+}
+
+size_t ClientConnection::memory_bytes() const {
+  return input_bytes_ + unsent_bytes() + (client ? client->session->memory_bytes() : 0);
+}
+
+void ClientConnection::abort() {
+  socket_->close(Duration::zero());
+  channel_.kick(mqtt::ReasonCode::quota_exceeded);
 }
 
 void ClientConnection::on_close(port::Connection&, const Error& why) {
@@ -156,6 +167,10 @@ bool ClientConnection::delays_pubcomp(uint16_t packet_id, mqtt::ReasonCode reaso
 }
 
 void ClientConnection::on_end(const session::ChannelEnd& end) {
+  if (client)
+    log_debug(
+        "client_disconnected",
+        {{"client_id", client->session->client_id()}, {"address", peer().address}, {"reason", mqtt::name(end.reason)}});
   worker_.sessions().on_disconnect(*this, end);
 }
 

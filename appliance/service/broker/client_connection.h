@@ -93,6 +93,10 @@ class ClientConnection final : public port::ConnectionHandler, public session::C
   void resume_slice();
   /// Ends Channel::slow_down().
   void speed_up();
+  /// Returns the size of its unprocessed input, its unsent output, and the messages of its session in memory.
+  size_t memory_bytes() const;
+  /// Closes the connection and discards its unsent output.
+  void abort();
 
  private:
   template <class Take>
@@ -105,6 +109,7 @@ class ClientConnection final : public port::ConnectionHandler, public session::C
   session::Channel channel_;
   Instant turn_began_{};
   uint32_t turn_packets_ = 0;
+  uint32_t input_bytes_ = 0;  // that the socket keeps for the next on_data()
 };
 
 }  // namespace ph::broker

@@ -56,9 +56,13 @@ struct ListenerOptions : settings::Listener {
 
 /// An overloaded worker refuses CONNECT as busy and drops QoS 0 messages, so that its other clients are served in time.
 struct OverloadOptions {
-  Duration lag_max = Duration::zero();  // of a worker's loop; zero: not measured
-  /// True while memory is short. Null: memory is not measured.
-  std::shared_ptr<const std::atomic<bool>> memory_short;
+  Duration lag_max = Duration::zero();           // of a worker's loop; zero: not measured
+  uint64_t resident_max = 0;                     // of the process (docs/memory.md); zero: not measured
+  std::function<uint64_t()> resident_bytes;      // any thread; required with resident_max
+  std::function<void()> release_memory = [] {};  // any thread; returns free memory to the system
+
+  uint64_t short_above() const { return resident_max / 4 * 3; }
+  uint64_t full_above() const { return resident_max / 8 * 7; }
 };
 
 /// Accepted signatures and claims of tokens that clients send as passwords.

@@ -1,9 +1,11 @@
-// OverloadMonitor: sets WorkerContext::overloaded while the worker's loop is late or memory is short.
+// OverloadMonitor: sets WorkerContext::overloaded while the worker's loop is late or memory is short, and keeps the
+// process below its memory limit (docs/memory.md). Each worker measures for itself, because it can allocate memory
+// while other threads do not run.
 #pragma once
 
 #include <memory>
 
-#include "base/log.h"
+#include "service/broker/connections.h"
 #include "service/broker/throttle.h"
 #include "service/broker/worker_context.h"
 
@@ -11,30 +13,23 @@ namespace ph::broker {
 
 class OverloadMonitor {
  public:
-  explicit OverloadMonitor(WorkerContext& context) : context_(context), timer_(context.loop.make_timer()) {}
+  OverloadMonitor(WorkerContext& context, Connections& connections)
+      : context_(context), connections_(connections), timer_(context.loop.make_timer()) {}
 
-  void start() {
-    const OverloadOptions& options = context_.options.overload;
-    if (!options.memory_short && options.lag_max == Duration::zero()) return;
-    const bool memory_short = options.memory_short && options.memory_short->load(std::memory_order_relaxed);
-    if (probe_.look(context_.loop.now(), options.lag_max, memory_short)) {
-      context_.counters.overloads.add();
-      log_warn("broker_overloaded", {{"worker", context_.index}, {"memory_short", memory_short}});
-    }
-    context_.overloaded = probe_.overloaded();
-    timer_->start(LoadProbe::kStep, [this] { start(); });
-  }
+  void start();
   void stop() { timer_->cancel(); }
   /// Call when the options have changed.
-  void restart() {
-    stop();
-    context_.overloaded = false;
-    start();
-  }
+  void restart();
 
  private:
+  uint64_t measure_memory();
+  void close_largest(uint64_t bytes);
+  Duration next_step(uint64_t resident) const;
+
   WorkerContext& context_;
+  Connections& connections_;
   LoadProbe probe_;
+  Instant release_at_{};  // free memory is not returned to the system again before
   std::unique_ptr<port::Timer> timer_;
 };
 

@@ -12,6 +12,7 @@
 #include "core/security/address.h"
 #include "core/session/packet_observer.h"
 #include "port/loop.h"
+#include "port/network.h"
 #include "port/packet_tracer.h"
 
 namespace ph::broker {

@@ -24,9 +24,9 @@ PublishHandler::PublishHandler(WorkerContext& context, ClientAccess& access, Ret
 }
 
 std::optional<ReasonCode> PublishHandler::on_publish(ClientConnection& connection, const mqtt::Publish& publish) {
-  if (publish.qos == 0 && context_.overloaded) {
-    context_.counters.dropped_overload.add();
-    return ReasonCode::success;
+  if (context_.overloaded && (publish.qos == 0 || context_.memory_full)) {
+    (publish.qos == 0 ? context_.counters.dropped_overload : context_.counters.limit_memory).add();
+    return publish.qos == 0 ? ReasonCode::success : ReasonCode::quota_exceeded;
   }
   session::MessageView view;
   view.topic = publish.topic;

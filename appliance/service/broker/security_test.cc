@@ -239,20 +239,26 @@ TEST_F(Door, a_client_over_its_rate_is_not_read_from_and_loses_nothing) {
 }
 
 TEST_F(Door, overload_sheds_connects_and_qos_0_first) {
-  auto memory_short = std::make_shared<std::atomic<bool>>(false);
-  options.overload.memory_short = memory_short;
+  auto resident = std::make_shared<uint64_t>(0);
+  options.overload.resident_max = 1000;
+  options.overload.resident_bytes = [resident] { return *resident; };
   open();
   MqttClient& s = in("v=5 id=s");
   say(s, "subscribe id=1 filter=t:1");
   MqttClient& p = in("v=5 id=p");
-  *memory_short = true;
+  *resident = 800;
   rig->advance(200ms);
   EXPECT_THAT(login("v=5 id=x"), HasSubstr("server_busy"));
   EXPECT_THAT(say(p, "publish topic=t payload=lost"), IsEmpty());
   EXPECT_THAT(say(p, "publish topic=t qos=1 id=1 payload=kept"), ElementsAre("puback id=1"));
   EXPECT_THAT(s.take(), ElementsAre("publish topic=t qos=1 id=1 payload=kept"));
   EXPECT_EQ(stats().dropped_overload, 1U);
-  *memory_short = false;
+  *resident = 900;
+  rig->advance(200ms);
+  EXPECT_THAT(say(p, "publish topic=t qos=1 id=2 payload=refused"), ElementsAre(HasSubstr("quota_exceeded")));
+  EXPECT_THAT(s.take(), IsEmpty());
+  EXPECT_EQ(stats().limit_memory, 1U);
+  *resident = 700;
   rig->advance(2s);
   EXPECT_THAT(login("v=5 id=x"), HasSubstr("reason=success"));
   EXPECT_EQ(stats().overloads, 2U) << "once a worker";

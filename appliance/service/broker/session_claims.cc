@@ -203,6 +203,7 @@ void SessionClaims::attach(PendingConnect pending, ClientConnection& connection,
   acceptance.response_information = response;
   acceptance.mountpoint = connection.mountpoint;
   connections_.schedule_check(connection, context_.loop.now());  // keep-alive may be due before the timeout of CONNECT
+  log_debug("client_connected", {{"client_id", client.session->client_id()}, {"address", connection.peer().address}});
   // accept() has to be last: it handles the packets that followed CONNECT, which may end the session again.
   connection.channel().accept(*client.session, acceptance, context_.loop.now());
   subscriptions_.offer_retained(connection.id(), std::move(retained));

@@ -40,7 +40,7 @@ Worker::Worker(uint32_t index, const BrokerParts& broker, port::Loop& loop, port
       policy_(context_, connections_, authenticator_, access_, subscriptions_, wills_),
       sys_(context_, router_),
       listeners_(*this, network),
-      overload_(context_),
+      overload_(context_, connections_),
       ticker_(loop.make_timer()) {}
 
 Worker::~Worker() {

@@ -87,6 +87,7 @@ struct WorkerContext {
   std::unordered_map<std::string, std::unique_ptr<Client>> clients;  // by key of the session
   std::set<const Client*, ClientOrder> sorted_clients;               // the same, for lists in pages
   bool overloaded = false;                                           // CONNECT is refused and QoS 0 is dropped
+  bool memory_full = false;                                          // in addition, QoS 1 and 2 are refused
   bool stopping = false;
 };
 

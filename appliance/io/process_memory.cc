@@ -1,0 +1,43 @@
+#include "io/process_memory.h"
+
+#include <fcntl.h>
+#include <malloc.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <charconv>
+#include <fstream>
+#include <string>
+
+namespace ph::io {
+
+uint64_t memory_size() {
+  uint64_t size =
+      static_cast<uint64_t>(std::max(::sysconf(_SC_PHYS_PAGES), 0L)) * static_cast<uint64_t>(::sysconf(_SC_PAGESIZE));
+  std::ifstream groups("/proc/self/cgroup");
+  for (std::string line; std::getline(groups, line);) {
+    if (!line.starts_with("0::/")) continue;
+    for (std::string group = line.substr(3);; group.resize(group.rfind('/'))) {  // limits of its parents apply, too
+      std::ifstream file("/sys/fs/cgroup" + group + "/memory.max");
+      if (uint64_t limit = 0; file >> limit) size = std::min(size, limit);  // without a limit: "max"
+      if (group.empty()) break;
+    }
+  }
+  return size;
+}
+
+uint64_t resident_bytes() {
+  static const int kFile = ::open("/proc/self/statm", O_RDONLY | O_CLOEXEC);
+  char text[64];  // pages in all, resident pages, ...
+  char* const end = text + std::max<ssize_t>(::pread(kFile, text, sizeof text, 0), 0);
+  const char* const space = std::find(text, end, ' ');
+  uint64_t pages = 0;
+  if (space != end) std::from_chars(space + 1, end, pages);
+  return pages * static_cast<uint64_t>(::sysconf(_SC_PAGESIZE));
+}
+
+void release_memory() {
+  ::malloc_trim(0);
+}
+
+}  // namespace ph::io

@@ -1,0 +1,18 @@
+// The memory of this process as the kernel counts it, for the limit of the broker (service/broker/docs/memory.md) and
+// for the API.
+// Threads: any.
+#pragma once
+
+#include <cstdint>
+
+namespace ph::io {
+
+/// Returns the physical memory of the machine, or the limit of the process's control group (version 2) if that is
+/// lower, as in a container or with MemoryMax= of systemd. 0: unknown.
+uint64_t memory_size();
+/// Returns the resident memory of this process; 0: unknown. Only the first call needs a free descriptor.
+uint64_t resident_bytes();
+/// Returns free pages of the heap to the system.
+void release_memory();
+
+}  // namespace ph::io
