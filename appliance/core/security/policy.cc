@@ -96,7 +96,7 @@ void Access::compile() {
     }
   }
   lines_.shrink_to_fit();
-  publish_always_ = superuser_ ? std::optional(true) : constant(Action::publish);
+  publish_ordinary_ = ordinary_publish_answer();
 }
 
 void Access::add_lines(const Rule& rule) {
@@ -119,10 +119,11 @@ void Access::add_lines(const Rule& rule) {
   }
 }
 
-/// The answer when no topic can change it.
-std::optional<bool> Access::constant(Action action) const {
+/// Returns the answer of may_publish() if it is the same for all topics that do not begin with '$'.
+std::optional<bool> Access::ordinary_publish_answer() const {
   for (const Line& line : lines_) {
-    if (line.action != action && line.action != Action::all) continue;
+    if (line.action != Action::publish && line.action != Action::all) continue;
+    if (!line.every && line.filter.starts_with('$')) continue;
     if (!line.every) return std::nullopt;
     return line.permission == Permission::allow;
   }
@@ -155,7 +156,8 @@ Ruling Access::ruling(ByteView topic, Action action) const {
 }
 
 bool Access::may_publish(ByteView topic) {
-  if (publish_always_) return *publish_always_;
+  if (superuser_) return true;
+  if (publish_ordinary_ && !topic.starts_with('$')) return *publish_ordinary_;
   topic = subject_of(topic);
   if (const auto it = answers_.find(topic); it != answers_.end()) return it->second;
   const bool answer = decide(topic, Action::publish);

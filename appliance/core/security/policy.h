@@ -115,7 +115,7 @@ class Access {
   void add_lines(const Rule& rule);
   bool decide(ByteView topic, Action action) const;
   std::optional<bool> first_fit(ByteView topic, Action action, size_t lines) const;
-  std::optional<bool> constant(Action action) const;
+  std::optional<bool> ordinary_publish_answer() const;
 
   PolicyPtr policy_;
   Identity who_;
@@ -124,7 +124,7 @@ class Access {
   std::vector<Line> lines_;
   size_t own_lines_ = 0;  // of lines_, those that stand before the default ones
   std::deque<std::string> expanded_;
-  std::optional<bool> publish_always_;                                        // the same answer for every topic
+  std::optional<bool> publish_ordinary_;                                      // of ordinary_publish_answer()
   std::unordered_map<std::string, bool, TextHash, std::equal_to<>> answers_;  // of may_publish
 };
 

@@ -189,6 +189,20 @@ TEST(Access, the_first_rule_that_fits_decides) {
   EXPECT_TRUE(a->may_publish("$delayed/5/a/y"));
 }
 
+TEST(Access, rules_for_dollar_topics_apply_although_all_other_topics_have_one_answer) {
+  for (const bool allowed : {false, true}) {
+    PolicyData data;
+    data.no_match = allowed ? kAllow : kDeny;
+    data.rules = {rule(allowed ? kDeny : kAllow, Action::publish, {"$own/#"})};
+    auto a = access(data);
+    EXPECT_EQ(a->may_publish("own/x"), allowed);
+    EXPECT_EQ(a->may_publish("$delayed/5/own/x"), allowed);
+    EXPECT_EQ(a->may_publish("$own/x"), !allowed);
+    EXPECT_EQ(a->may_publish("$delayed/5/$own/x"), !allowed);
+    EXPECT_FALSE(a->may_publish("$SYS/x"));
+  }
+}
+
 TEST(Access, rules_of_a_user_a_client_and_an_address_stand_in_their_order) {
   PolicyData data;
   for (const char* topic : {"1", "2", "3", "4"}) data.rules.push_back(rule(kDeny, Action::all, {topic}));
