@@ -31,7 +31,7 @@ void OutputQueue::push_copy(ByteView bytes) {
     entries_.push_back({Slice(), bytes.size()});
 }
 
-void OutputQueue::push_answer(ByteView bytes) {
+[[gnu::flatten]] void OutputQueue::push_answer(ByteView bytes) {
   push_copy(bytes);
   mark_answer(bytes.size());
 }

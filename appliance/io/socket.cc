@@ -103,7 +103,7 @@ void Socket::send(Slice bytes) {
   if (phase_ == Phase::open) mark_dirty();
 }
 
-void Socket::send_copy(ByteView bytes) {
+[[gnu::flatten]] void Socket::send_copy(ByteView bytes) {
   if (!can_send() || bytes.empty()) return;
   user_output().push_copy(bytes);
   if (phase_ == Phase::open) mark_dirty();

@@ -216,9 +216,34 @@ std::expected<Reasoned, ReasonCode> decode_reasoned(const Frame& frame, Version 
   return out;
 }
 
+std::expected<void, ReasonCode> read_publish(const Frame& frame, Version version, Publish& out) {
+  if (version == Version::v5 && !frame.shortest) return kMalformed;
+  Cursor cursor(frame.body);
+  out.qos = frame.flags >> 1 & 3;
+  out.retain = frame.flags & 1;
+  out.dup = frame.flags & 8;
+  if (out.qos == 3) return kMalformed;                                        // [MQTT-3.3.1-4]
+  if (out.dup && out.qos == 0 && version != Version::v31) return kMalformed;  // [MQTT-3.3.1-2]
+  out.topic = cursor.string();
+  if (out.qos > 0) out.packet_id = cursor.u16();
+  if (!cursor.ok()) return kMalformed;
+  if (out.qos > 0 && out.packet_id == 0) return kProtocolError;  // [MQTT-2.2.1-3]
+  if (version == Version::v5 && cursor.rest().starts_with('\0'))
+    cursor.u8();  // no properties
+  else
+    PH_PROPERTIES(cursor, PacketType::publish, version, out.properties);
+  if (out.topic.empty()) {
+    if (!out.properties.topic_alias) return kProtocolError;
+  } else if (!topic_valid(out.topic)) {
+    return std::unexpected(ReasonCode::topic_name_invalid);
+  }
+  out.payload = cursor.rest();
+  return {};
+}
+
 }  // namespace
 
-std::expected<Framed, ReasonCode> next_frame(ByteView bytes, size_t packet_max) {
+[[gnu::flatten]] std::expected<Framed, ReasonCode> next_frame(ByteView bytes, size_t packet_max) {
   Framed out;
   if (bytes.size() < 2) {
     if (!bytes.empty() && static_cast<unsigned char>(bytes[0]) < 0x10) return kMalformed;
@@ -258,47 +283,36 @@ std::optional<uint8_t> claimed_level(const Frame& connect) {
   return p.level;
 }
 
-std::expected<Publish, ReasonCode> decode_publish(const Frame& frame, Version version) {
-  if (version == Version::v5 && !frame.shortest) return kMalformed;
-  Cursor cursor(frame.body);
-  std::expected<Publish, ReasonCode> result;  // constructed in place, because it has several hundred bytes
-  Publish& out = *result;
-  out.qos = frame.flags >> 1 & 3;
-  out.retain = frame.flags & 1;
-  out.dup = frame.flags & 8;
-  if (out.qos == 3) return kMalformed;                                        // [MQTT-3.3.1-4]
-  if (out.dup && out.qos == 0 && version != Version::v31) return kMalformed;  // [MQTT-3.3.1-2]
-  out.topic = cursor.string();
-  if (out.qos > 0) out.packet_id = cursor.u16();
-  if (!cursor.ok()) return kMalformed;
-  if (out.qos > 0 && out.packet_id == 0) return kProtocolError;  // [MQTT-2.2.1-3]
-  PH_PROPERTIES(cursor, PacketType::publish, version, out.properties);
-  if (out.topic.empty()) {
-    if (!out.properties.topic_alias) return kProtocolError;
-  } else if (!topic_valid(out.topic)) {
-    return std::unexpected(ReasonCode::topic_name_invalid);
-  }
-  out.payload = cursor.rest();
+[[gnu::flatten]] std::expected<Publish, ReasonCode> decode_publish(const Frame& frame, Version version) {
+  // The result has several hundred bytes. With a second return statement the compiler would copy it.
+  std::expected<Publish, ReasonCode> result;
+  if (const auto read = read_publish(frame, version, *result); !read) result = std::unexpected(read.error());
   return result;
+}
+
+std::optional<uint16_t> decode_short_ack(const Frame& frame) {
+  if (frame.body.size() != 2 || !frame.shortest || !flags_valid(frame, Version::v5)) return std::nullopt;
+  const auto id = static_cast<uint16_t>(static_cast<uint8_t>(frame.body[0]) << 8 | static_cast<uint8_t>(frame.body[1]));
+  if (id == 0) return std::nullopt;
+  return id;
 }
 
 std::expected<Ack, ReasonCode> decode_ack(const Frame& frame, Version version) {
   if (!flags_valid(frame, version) || (version == Version::v5 && !frame.shortest)) return kMalformed;
   Cursor cursor(frame.body);
-  std::expected<Ack, ReasonCode> result;  // as for PUBLISH
-  Ack& out = *result;
+  Ack out;
   out.type = frame.type;
   out.packet_id = cursor.u16();
   if (!cursor.ok()) return kMalformed;
   if (out.packet_id == 0) return kProtocolError;
-  if (cursor.at_end()) return result;
+  if (cursor.at_end()) return out;
   if (version != Version::v5) return kMalformed;
   out.reason = static_cast<ReasonCode>(cursor.u8());
   if (!reason_allowed(frame.type, out.reason)) return kMalformed;
-  if (cursor.at_end()) return result;
+  if (cursor.at_end()) return out;
   PH_PROPERTIES(cursor, frame.type, version, out.properties);
   if (!cursor.at_end()) return kMalformed;
-  return result;
+  return out;
 }
 
 std::expected<Packet, ReasonCode> decode(const Frame& frame, Version version) {

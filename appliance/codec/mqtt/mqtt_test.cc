@@ -130,6 +130,25 @@ TEST(MqttCodec, packet_id_zero_is_a_protocol_error) {
   EXPECT_EQ(error_of("82 06 00 00 00 01 61 00", Version::v311), ReasonCode::protocol_error);
 }
 
+TEST(MqttCodec, short_acks_are_decoded_like_other_acks_in_all_versions) {
+  int accepted = 0;
+  for (int first = 0x40; first < 0x80; ++first)
+    for (ByteView rest : {"02 81 fe", "02 00 00", "82 00 81 fe", "01 81", "03 81 fe 80"}) {
+      const std::string bytes = static_cast<char>(first) + from_hex(rest);
+      const Frame frame = *next_frame(bytes, 100)->frame;
+      const auto packet_id = decode_short_ack(frame);
+      if (!packet_id) continue;
+      ++accepted;
+      for (Version version : {Version::v31, Version::v311, Version::v5}) {
+        const auto ack = decode_ack(frame, version);
+        ASSERT_TRUE(ack) << to_hex(bytes);
+        EXPECT_EQ(ack->packet_id, *packet_id);
+        EXPECT_EQ(ack->reason, ReasonCode::success);
+      }
+    }
+  EXPECT_EQ(accepted, 4) << "one form of each packet type";
+}
+
 TEST(MqttCodec, publish_flags_are_checked) {
   EXPECT_EQ(error_of("36 05 00 01 61 00 01", Version::v311), ReasonCode::malformed_packet) << "QoS 3 [MQTT-3.3.1-4]";
   EXPECT_EQ(error_of("38 03 00 01 61", Version::v311), ReasonCode::malformed_packet) << "DUP, QoS 0 [MQTT-3.3.1-2]";

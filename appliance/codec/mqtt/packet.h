@@ -142,6 +142,8 @@ std::expected<Packet, ReasonCode> decode(const Frame& frame, Version version);
 /// Like decode(), without the variant, for the most frequent packets. frame.type must fit.
 std::expected<Publish, ReasonCode> decode_publish(const Frame& frame, Version version);
 std::expected<Ack, ReasonCode> decode_ack(const Frame& frame, Version version);
+/// Returns the packet id of an acknowledgement in the form of short_ack(). Other forms need decode_ack().
+std::optional<uint16_t> decode_short_ack(const Frame& frame);
 
 /// Returns the protocol level of a CONNECT, also an unsupported one; nullopt if the packet cannot be read.
 std::optional<uint8_t> claimed_level(const Frame& connect);

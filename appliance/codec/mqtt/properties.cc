@@ -225,7 +225,7 @@ bool next_property(ByteView& block, RawProperty& property) {
 namespace {
 
 /// Reads properties without their length.
-std::expected<Properties, ReasonCode> decode_block(ByteView block, PacketType packet) {
+[[gnu::noinline]] std::expected<Properties, ReasonCode> decode_block(ByteView block, PacketType packet) {
   Properties out;
   out.raw = block;
   bool subscription_id_seen = false;
@@ -317,6 +317,7 @@ bool forwardable(ByteView block) {
 }
 
 ByteView forwarded(const Properties& properties, std::string& scratch) {
+  if (properties.raw.empty()) return {};
   auto stays = [](PropertyId id) {
     return id != PropertyId::topic_alias && id != PropertyId::message_expiry && id != PropertyId::subscription_id &&
            id != PropertyId::will_delay;

@@ -98,7 +98,7 @@ class FilterIndex {
 
   /// Depth is bounded by the deepest filter that was inserted.
   template <class Visit>
-  void walk(NodeIndex node, ByteView rest, bool reserved, Visit& visit) {
+  [[gnu::flatten]] void walk(NodeIndex node, ByteView rest, bool reserved, Visit& visit) {
     for (;;) {
       if (tree_.first_child(node) == kNone) return;
       if (!reserved) visit_node(tree_.hash_sign(node), visit);

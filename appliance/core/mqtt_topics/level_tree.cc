@@ -33,7 +33,10 @@ NodeIndex* LevelTree::wildcard_child(NodeIndex parent, ByteView level) {
 }
 
 NodeIndex LevelTree::child(NodeIndex parent, ByteView level) const {
-  if (nodes_[parent].first_child == kNone) return kNone;
+  const NodeIndex first = nodes_[parent].first_child;
+  if (first == kNone) return kNone;
+  // Most levels of a topic are fixed words, so most nodes have one child, which needs no hash.
+  if (nodes_[first].next == kNone) return nodes_[first].level == level ? first : kNone;
   const uint32_t h = hash(parent, level);
   const size_t mask = table_.size() - 1;
   for (size_t i = h & mask; table_[i] != kNone; i = (i + 1) & mask) {

@@ -105,11 +105,14 @@ void Channel::on_frame(const mqtt::Frame& frame, Instant now) {
     case PacketType::puback:
     case PacketType::pubrec:
     case PacketType::pubrel:
-    case PacketType::pubcomp: {
-      auto ack = mqtt::decode_ack(frame, version_);
-      reason = ack ? on_ack(*ack, now) : ack.error();
+    case PacketType::pubcomp:
+      if (const auto packet_id = mqtt::decode_short_ack(frame)) {
+        reason = on_ack(frame.type, *packet_id, ReasonCode::success, now);
+      } else {
+        const auto ack = mqtt::decode_ack(frame, version_);
+        reason = ack ? on_ack(ack->type, ack->packet_id, ack->reason, now) : ack.error();
+      }
       break;
-    }
     default:
       reason = on_other(frame);
       break;
@@ -437,6 +440,8 @@ void Channel::send_ack(PacketType type, uint16_t packet_id, ReasonCode reason) {
 
 void Channel::push_ack(PendingAck ack) {
   if (ack.ready && is_error(ack.reason) && version_ != Version::v5) return kick(ack.reason);
+  if (ack.ready && acks_.empty())
+    return send_ack(ack.qos == 1 ? PacketType::puback : PacketType::pubrec, ack.packet_id, ack.reason);
   acks_.push_back(ack);
   if (ack.counted()) ++acks_counted_;
   if (acks_.size() == 1 || ack.ready) flush_acks();
@@ -454,19 +459,19 @@ void Channel::flush_acks() {
   if (acks_.size() < limits_.awaiting_rel_max) set_pause(kPauseAcks, false);
 }
 
-ReasonCode Channel::on_ack(const mqtt::Ack& ack, Instant now) {
-  switch (ack.type) {
+ReasonCode Channel::on_ack(PacketType type, uint16_t packet_id, ReasonCode reason, Instant now) {
+  switch (type) {
     case PacketType::puback:
-      return session_->on_puback(ack.packet_id, now);
+      return session_->on_puback(packet_id, now);
     case PacketType::pubrec:
-      return session_->on_pubrec(ack.packet_id, ack.reason, now);
+      return session_->on_pubrec(packet_id, reason, now);
     case PacketType::pubcomp:
-      return session_->on_pubcomp(ack.packet_id, now);
+      return session_->on_pubcomp(packet_id, now);
     default:
       break;
   }
-  const ReasonCode reason = session_->on_pubrel(ack.packet_id);
-  if (!host_.delays_pubcomp(ack.packet_id, reason)) pubcomp(ack.packet_id, reason);
+  const ReasonCode released = session_->on_pubrel(packet_id);
+  if (!host_.delays_pubcomp(packet_id, released)) pubcomp(packet_id, released);
   return ReasonCode::success;
 }
 

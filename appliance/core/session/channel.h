@@ -165,7 +165,7 @@ class Channel {  // Large class: one protocol state machine
   ReasonCode resolve_alias(mqtt::Publish& publish);
   Counter& refused_for(ReasonCode reason) const;
   bool format_broken(const mqtt::Properties& properties, ByteView payload) const;
-  ReasonCode on_ack(const mqtt::Ack& ack, Instant now);
+  ReasonCode on_ack(mqtt::PacketType type, uint16_t packet_id, ReasonCode reason, Instant now);
   ReasonCode on_other(const mqtt::Frame& frame);
   void on_authenticating(const mqtt::Frame& frame);
   ReasonCode on_auth(const mqtt::Auth& auth);

@@ -23,7 +23,7 @@ void Outgoing::reset(const MessageView& view, Slice payload) {
   plain_valid_[0] = plain_valid_[1] = false;
 }
 
-void Outgoing::reset(MessagePtr message) {
+[[gnu::flatten]] void Outgoing::reset(MessagePtr message) {
   reset(message->view(), message->payload);
   shared_ = std::move(message);
 }
@@ -36,19 +36,19 @@ const Slice& Outgoing::payload() {
   return payload_;
 }
 
-const MessagePtr& Outgoing::share() {
-  if (!shared_)
-    shared_ = std::make_shared<Message>(Message{std::string(view_.topic),
-                                                payload(),
-                                                std::string(view_.properties),
-                                                view_.qos,
-                                                view_.retain,
-                                                view_.expiry,
-                                                view_.received,
-                                                numbers_ ? numbers_->next() : 0,
-                                                false,
-                                                {},
-                                                view_.quota ? *view_.quota : nullptr});
+[[gnu::flatten]] const MessagePtr& Outgoing::share() {
+  if (shared_) return shared_;
+  auto message = std::make_shared<Message>();
+  message->topic = std::string(view_.topic);
+  message->payload = payload();
+  if (!view_.properties.empty()) message->properties = std::string(view_.properties);
+  message->qos = view_.qos;
+  message->retain = view_.retain;
+  message->expiry = view_.expiry;
+  message->received = view_.received;
+  if (numbers_) message->number = numbers_->next();
+  if (view_.quota) message->quota = *view_.quota;
+  shared_ = std::move(message);
   return shared_;
 }
 
@@ -84,15 +84,21 @@ size_t Outgoing::size(mqtt::Version version, const Copy& copy, Instant now) cons
   return mqtt::publish_size(head(copy, now), version);
 }
 
+/// Replaces `bytes` by the packet, without its payload if that is large.
+[[gnu::flatten, gnu::noinline]] void Outgoing::encode(mqtt::Version version, const Copy& copy, Instant now,
+                                                      std::string& bytes) const {
+  bytes.clear();
+  mqtt::encode_publish_head(head(copy, now), version, bytes);
+  if (view_.payload.size() <= kInlinePayload) bytes.append(view_.payload);
+}
+
 void Outgoing::write(Output& output, mqtt::Version version, const Copy& copy, Instant now) {
   const bool small = view_.payload.size() <= kInlinePayload;
   const bool plain = copy.plain();
   const size_t form = version == mqtt::Version::v5 ? 1 : 0;
   std::string& bytes = plain ? plain_[form] : scratch_;
   if (!plain || !plain_valid_[form]) {
-    bytes.clear();
-    mqtt::encode_publish_head(head(copy, now), version, bytes);
-    if (small) bytes.append(view_.payload);
+    encode(version, copy, now, bytes);
     if (plain) plain_valid_[form] = true;
   }
   output.send_copy(bytes);

@@ -136,6 +136,7 @@ class Outgoing {
 
  private:
   mqtt::PublishHead head(const Copy& copy, Instant now) const;
+  void encode(mqtt::Version version, const Copy& copy, Instant now, std::string& bytes) const;
 
   MessageView view_;
   MessagePtr shared_;

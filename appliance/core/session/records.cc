@@ -35,13 +35,13 @@ void split_owner(ByteView text, std::string& username, std::string& mountpoint) 
 
 namespace keys {
 
-std::string of(ByteView prefix, uint64_t number) {
+[[gnu::flatten]] std::string of(ByteView prefix, uint64_t number) {
   std::string out(prefix);
   put_key(out, number);
   return out;
 }
 
-std::string of(ByteView prefix, uint64_t number, uint64_t second) {
+[[gnu::flatten]] std::string of(ByteView prefix, uint64_t number, uint64_t second) {
   std::string out = of(prefix, number);
   put_key(out, second);
   return out;

@@ -20,13 +20,13 @@ class Ring {
   T& front() { return (*this)[0]; }
   T& back() { return (*this)[size_ - 1]; }
 
-  void push_back(T value) {
+  [[gnu::flatten]] void push_back(T value) {
     if (size_ == capacity_) grow();
     ++size_;
     back() = std::move(value);
   }
 
-  void pop_front() {
+  [[gnu::flatten]] void pop_front() {
     PH_ASSERT(size_ > 0, "pop of an empty ring");
     front() = T();
     head_ = (head_ + 1) & (capacity_ - 1);
@@ -63,7 +63,7 @@ class Ring {
     std::swap(head_, other.head_);
     std::swap(size_, other.size_);
   }
-  void grow() {
+  [[gnu::noinline]] void grow() {
     const size_t capacity = capacity_ ? capacity_ * 2 : 4;
     auto slots = std::make_unique<T[]>(capacity);
     for (size_t i = 0; i < size_; ++i) slots[i] = std::move((*this)[i]);

@@ -73,6 +73,7 @@ bool Session::congested() {
 
 bool Session::fits(const Outgoing& message, const Copy& copy, Instant now) {
   // The size of a packet is only computed where it can matter.
+  if (attachment_.packet_max == 0xFFFFFFFF) return true;
   const MessageView& m = message.view();
   constexpr size_t kHeadMax = 64;
   const size_t most =
@@ -156,7 +157,8 @@ void Session::deliver(Outgoing& message, Copy copy, Instant now, bool hold) {
 Session::Entry Session::make_entry(Outgoing& message, const Copy& copy) {
   Entry entry;
   entry.message = message.share();
-  entry.subscription_ids = {copy.subscription_ids.begin(), copy.subscription_ids.end()};
+  if (!copy.subscription_ids.empty())
+    entry.subscription_ids.assign(copy.subscription_ids.begin(), copy.subscription_ids.end());
   entry.qos = copy.qos;
   entry.retain = copy.retain;
   if (copy.shared) entry.shared = *copy.shared;
@@ -359,6 +361,10 @@ void Session::erase_inflight(size_t index, Instant now) {
 }
 
 void Session::send_pubrel(uint16_t packet_id, ReasonCode reason) {
+  if (reason == ReasonCode::success) {
+    const auto ack = mqtt::short_ack(mqtt::PacketType::pubrel, packet_id);
+    return output_->send_copy({ack.data(), ack.size()});
+  }
   std::string bytes;
   mqtt::encode(mqtt::Ack{mqtt::PacketType::pubrel, packet_id, reason, {}}, attachment_.version, bytes);
   output_->send_copy(bytes);
