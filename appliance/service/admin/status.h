@@ -119,7 +119,7 @@ struct Reloads {
   std::string error;  // of the latest one; empty: it succeeded
 };
 
-struct Status {
+struct Status {  // Large class: one member per part of the status document
   std::string node;
   std::string site;
   std::string node_id;
