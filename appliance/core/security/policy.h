@@ -41,6 +41,10 @@ struct PolicyData {
   std::vector<Ban> bans;
 };
 
+/// Returns the rules behind all others. Administrators debug with `mosquitto_sub -t '#'` on the machine itself, so
+/// local clients may subscribe to everything.
+const std::vector<Rule>& default_rules(bool local);
+
 class Policy {
  public:
   explicit Policy(PolicyData data);
@@ -111,7 +115,7 @@ class Access {
   void add_lines(const Rule& rule);
   bool decide(ByteView topic, Action action) const;
   std::optional<bool> first_fit(ByteView topic, Action action, size_t lines) const;
-  std::optional<bool> constant(Action action) const;
+  std::optional<bool> ordinary_publish_answer() const;
 
   PolicyPtr policy_;
   Identity who_;
@@ -120,7 +124,7 @@ class Access {
   std::vector<Line> lines_;
   size_t own_lines_ = 0;  // of lines_, those that stand before the default ones
   std::deque<std::string> expanded_;
-  std::optional<bool> publish_always_;                                        // the same answer for every topic
+  std::optional<bool> publish_ordinary_;                                      // of ordinary_publish_answer()
   std::unordered_map<std::string, bool, TextHash, std::equal_to<>> answers_;  // of may_publish
 };
 

@@ -101,6 +101,7 @@ struct DeadLetterRow {
   std::string route;
   uint64_t waiting_events = 0;  // neither sent again nor dropped
   Numbers numbers;
+  uint64_t letters = 0;  // that wait
 };
 
 struct GapRow {  // a range that a sender will never send
@@ -119,7 +120,7 @@ struct Reloads {
   std::string error;  // of the latest one; empty: it succeeded
 };
 
-struct Status {
+struct Status {  // Large class: one member per part of the status document
   std::string node;
   std::string site;
   std::string node_id;
