@@ -17,7 +17,7 @@ Result<cluster::Options> cluster_options(const settings::Settings& settings) {
 
 cluster::Policy cluster_policy(const settings::Cluster& from) {
   return {.waits_for_peers = from.ack_policy == settings::AckPolicy::peer,
-          .refuses_absent = from.absent_session == settings::AbsentSession::refuse,
+          .absent_session = from.absent_session,
           .spool_bytes_max = from.spool_max.value};
 }
 

@@ -28,7 +28,9 @@ struct SessionValue {
   uint64_t next_stamp = 0;  // of the session there
   uint64_t position = 0;    // of the session in the queue for that node
   uint64_t settled = 0;     // version of that node's table that includes the move; 0: the session is on its way
-  PH_FIELDS(key, owner, stamp, clean_stamp, expiry, online, to, next_stamp, position, settled)
+
+  bool uses_qos2 = false;  // the session has subscribed or published with QoS 2
+  PH_FIELDS(key, owner, stamp, clean_stamp, expiry, online, to, next_stamp, position, settled, uses_qos2)
 };
 
 struct SubscriptionValue {

@@ -51,10 +51,12 @@ const Table<Cluster>& cluster_table() {
               "are up have the message, after 2 s at most. local: when this node has it."),
           choice<Cluster, AbsentSession, AbsentSession>(
               "absent_session", &Cluster::absent_session,
-              {{"new", AbsentSession::start_new}, {"refuse", AbsentSession::refuse}},
+              {{"auto", AbsentSession::automatic},
+               {"new", AbsentSession::start_new},
+               {"refuse", AbsentSession::refuse}},
               "Handling of a client whose durable session is on an unreachable node. new: start a new session, and "
               "merge the old one into it later; messages that were in flight can repeat. refuse: refuse the client "
-              "until the node is back."),
+              "until the node is back. auto: refuse for five minutes if the session uses QoS 2, otherwise new."),
           size("spool_max", &Cluster::spool_max, 64_KiB, kTiB,
                "Disk space for messages that wait for one other node. When it is used up, further messages for "
                "durable sessions on that node are refused."),

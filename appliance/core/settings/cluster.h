@@ -15,7 +15,7 @@ inline constexpr uint32_t kClusterPeersMax = 63;    // besides this node: a set 
 inline constexpr uint32_t kClusterWorkersMax = 63;  // the hub takes the place of one worker
 
 enum class AckPolicy : uint8_t { peer, local };
-enum class AbsentSession : uint8_t { start_new, refuse };
+enum class AbsentSession : uint8_t { automatic, start_new, refuse };
 
 struct Cluster {
   std::string name = "posthouse";
@@ -23,7 +23,7 @@ struct Cluster {
   std::string messages_bind;       // empty: see messages_address()
   std::vector<std::string> peers;  // see parse_cluster_peer(); may include this node
   AckPolicy ack_policy = AckPolicy::peer;
-  AbsentSession absent_session = AbsentSession::start_new;
+  AbsentSession absent_session = AbsentSession::automatic;
   Bytes spool_max = 1_GiB;
 
   bool enabled() const { return !peers.empty(); }

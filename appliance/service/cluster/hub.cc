@@ -130,7 +130,10 @@ void HubImpl::on_message(uint32_t from, broker::WorkerMessage& message) {
   context_.mail.schedule_push();
   std::visit(
       Overloaded{
-          [&](ClusterPublish& m) { publisher_.on(from, m); },
+          [&](ClusterPublish& m) {
+            if (m.message->qos == 2) rows_.note_qos2(m.publisher);
+            publisher_.on(from, m);
+          },
           [&](Redistribute& m) { publisher_.on(m); },
           [&](DeliveryPtr& m) { forwarder_.dispatch(std::move(*m)); },
           [&](ClusterSync& m) { rows_.when_known([this, from, m] { context_.mail.send(from, HubReply{m.request}); }); },
@@ -139,6 +142,7 @@ void HubImpl::on_message(uint32_t from, broker::WorkerMessage& message) {
             rows_.write({filter_row_key(m.filter), {}, false, !present});
           },
           [&](SubscriptionReported& m) {
+            if (m.options && m.options->qos == 2) rows_.note_qos2(m.uid);
             const bool durable = context_.table.find_session(kSelf, m.uid)->durable;
             rows_.write({session_row_key(m.uid, m.filter), m.options ? pack(*m.options) : "", durable, !m.options});
           },

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "base/ids.h"
+#include "core/settings/cluster.h"
 #include "port/network.h"
 
 namespace ph::cluster {
@@ -17,7 +18,7 @@ struct PeerOptions {
 
 struct Policy {
   bool waits_for_peers = true;  // PUBACK and PUBREC wait for the nodes of the subscribers
-  bool refuses_absent = false;  // refuse a client if its session is on an unreachable node, instead of starting another
+  settings::AbsentSession absent_session{};
   uint64_t spool_bytes_max = uint64_t{1} << 30;  // for each peer
 };
 

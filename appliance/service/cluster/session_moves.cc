@@ -9,9 +9,10 @@ namespace {
 
 using mqtt::ReasonCode;
 
-constexpr Duration kMoveTimeout = 6s;      // of a CONNECT that needs its session
-constexpr Duration kTakeoverTimeout = 2s;  // of a CONNECT that only ends the session on another node
-constexpr Duration kStaleRowTime = 250ms;  // a row may belong to a session that has just ended
+constexpr Duration kMoveTimeout = 6s;       // of a CONNECT that needs its session
+constexpr Duration kTakeoverTimeout = 2s;   // of a CONNECT that only ends the session on another node
+constexpr Duration kStaleRowTime = 250ms;   // a row may belong to a session that has just ended
+constexpr Duration kQos2AbsenceMax = 5min;  // with absent_session = "auto"; enough for a reboot
 constexpr Duration kMoveRetry = 500ms;
 
 }  // namespace
@@ -29,9 +30,11 @@ void SessionMoves::on(uint32_t worker, const broker::SessionReported& m) {
   if (known) {
     value.stamp = m.online ? next_stamp(m.key) : known->stamp;
     value.clean_stamp = known->clean_stamp;
+    value.uses_qos2 = known->uses_qos2;
   } else if (import) {
     value.stamp = import->task.session->row.next_stamp;
     value.clean_stamp = import->task.session->row.clean_stamp;
+    value.uses_qos2 = import->task.session->row.uses_qos2;
   } else {
     value.stamp = next_stamp(m.key);
     value.clean_stamp = connect && connect->request.clean_start ? value.stamp : 0;
@@ -145,9 +148,12 @@ std::optional<ReasonCode> SessionMoves::decide(Connect& connect) {
 
   // A session on its way needs both of its nodes.
   bool up = true, down = false;
+  Duration away{};
   for (const uint32_t node : {at.node, at.row->settled == 0 ? at.row->node : kSelf}) {
-    up &= node == kSelf || context_.peers[node].up();
-    down |= node != kSelf && context_.peers[node].state == PeerState::down;
+    if (node == kSelf || context_.peers[node].up()) continue;
+    up = false;
+    down |= context_.peers[node].state == PeerState::down;
+    away = std::max(away, context_.transport->status(node).since);
   }
   // An older session of this node leaves first, so that the client continues with the packet ids of the latest one.
   if (up && !local && !at.row->moved() &&
@@ -162,7 +168,10 @@ std::optional<ReasonCode> SessionMoves::decide(Connect& connect) {
   log_debug(up ? "session_move_timed_out" : "session_absent",
             {{"session", request.key}, {"node", context_.name(at.node)}});
   if (up) return ReasonCode::server_busy;
-  return context_.options.policy.refuses_absent ? ReasonCode::server_unavailable : ReasonCode::success;
+  using enum settings::AbsentSession;
+  const settings::AbsentSession policy = context_.options.policy.absent_session;
+  const bool refuses = policy == refuse || (policy == automatic && at.row->uses_qos2 && away < kQos2AbsenceMax);
+  return refuses ? ReasonCode::server_unavailable : ReasonCode::success;
 }
 
 /// Returns whether a peer has a session with the key, given that the client's owner has none.

@@ -95,6 +95,14 @@ void TableSync::write_session(uint64_t uid, const peer::SessionValue& value, boo
   write({session_row_key(uid), pack(value), durable});
 }
 
+void TableSync::note_qos2(uint64_t uid) {
+  const SessionRow* const row = context_.table.find_session(kSelf, uid);
+  if (!row || !row->durable || row->uses_qos2) return;
+  peer::SessionValue value = *row;
+  value.uses_qos2 = true;
+  write_session(uid, value, true);
+}
+
 void TableSync::remove_session(uint64_t uid) {
   const std::string prefix = session_row_key(uid);
   for (auto it = own_.rows.lower_bound(prefix); it != own_.rows.end() && it->first.starts_with(prefix);) {

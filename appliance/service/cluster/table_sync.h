@@ -24,6 +24,8 @@ class TableSync {
   // --- rows of this node
   void write(peer::Row row);
   void write_session(uint64_t uid, const peer::SessionValue& value, bool durable);
+  /// Sets SessionValue::uses_qos2 if there is such a durable session.
+  void note_qos2(uint64_t uid);
   /// Removes a session with its subscriptions.
   void remove_session(uint64_t uid);
   /// Runs `then` when all peers that are up have the changes so far, or after a timeout.
