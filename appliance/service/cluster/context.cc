@@ -52,7 +52,6 @@ void Context::end_turn() {
       durable.put(std::string(keys::kPeer) + name(node), peer::pack(peer.record));
   }
   if (durable.changes() != submitted_changes_) {
-    record.clock = shared.clock.last();
     durable.put(std::string(keys::kHub), peer::pack(record));
     durable.hurry();  // other nodes wait for the batch, even if clients do not
     submitted_changes_ = durable.changes();
@@ -68,14 +67,18 @@ Result<> Context::load() {
   }));
   if (record.format > kFormat)
     return fail(broker::errors::state_newer, "the state of the cluster was written by a newer posthouse");
-  shared.clock.advance(record.clock);
+  const uint64_t now = HybridClock::at(loop.wall_now());
+  record.offset += now - std::min(now, number());
+  record.horizon = std::min(record.horizon, now);  // the clock may have been wrong
   return scan(keys::kPeer, [&](ByteView peer_name, ByteView value) {
     const auto stored = peer::unpack<PeerRecord>(value);
     const uint32_t node = table.number_of(peer_name);
-    if (stored && node != kNoNode)
+    if (stored && node != kNoNode) {
       peers[node].record = *stored;
-    else if (stored && stored->spool_records > 0)
+    } else if (stored && stored->spool_records > 0) {
+      counters.orphaned_records += stored->spool_records;
       log_warn("cluster_spool_without_peer", {{"peer", peer_name}, {"records", stored->spool_records}});
+    }
     return stored.has_value();
   });
 }

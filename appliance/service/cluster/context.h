@@ -54,6 +54,9 @@ struct Context {
           broker::WorkerMail::Owner& owner);
 
   const std::string& name(uint32_t node) { return table.node(node).name; }
+  /// Returns the next position or version. It increases over restarts, and begins at the wall clock or above, so that
+  /// a node with a restored disk does not use a number again.
+  uint64_t number() { return record.offset + durable.next(); }
   uint64_t stamp() { return shared.clock.next(loop.wall_now()); }
 
   void send(uint32_t node, const peer::Metadata& packet) { transport->send(node, Channel::metadata, pack(packet)); }

@@ -22,11 +22,11 @@ class HubImpl final : public Hub, public broker::HubPort, broker::WorkerMail::Ow
  public:
   HubImpl(Options options, broker::Broker& broker, broker::Journal& journal, broker::WorkerPlace place)
       : context_(std::move(options), broker, journal, *place.loop, *this), ticker_(place.loop->make_timer()) {
-    context_.transport = Transport::make(context_.options, context_.durable.next(), *place.loop, *place.network, *this);
+    context_.transport = Transport::make(context_.options, context_.number(), *place.loop, *place.network, *this);
     for (uint32_t node = 0; node < context_.peers.size(); ++node) queues_.emplace_back(context_, node);
   }
   Result<> load() {
-    PH_TRY(context_.load());
+    PH_TRY(loaded_);
     update_status();
     return rows_.load();
   }
@@ -74,6 +74,7 @@ class HubImpl final : public Hub, public broker::HubPort, broker::WorkerMail::Ow
   void update_status();
 
   Context context_;
+  const Result<> loaded_ = context_.load();  // the other objects take numbers
   PeerQueues queues_;
   TableSync rows_{context_};
   RetainedSync retained_{context_};
@@ -214,7 +215,9 @@ void HubImpl::on_connected(uint32_t node, const PeerIdentity& identity) {
   PeerRecord& record = context_.change_record(node);
   const bool replaced = record.node_id != identity.id.bytes();
   const bool restarted = replaced || record.incarnation != identity.incarnation;
-  if (replaced || identity.incarnation < record.incarnation) {  // its positions and versions begin again
+  if (replaced ||
+      (restarted && identity.incarnation <=
+                        std::max(record.incarnation, record.received))) {  // its positions and versions begin again
     if (!record.node_id.empty()) log_warn("cluster_peer_replaced", {{"peer", context_.name(node)}});
     record.received = record.retained_upto = record.table_version = context_.table.node(node).version = 0;
   }

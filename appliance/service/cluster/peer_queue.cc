@@ -16,13 +16,13 @@ PeerQueue::PeerQueue(Context& context, uint32_t node)
       node_(node),
       peer_(context.peers[node]),
       prefix_(keys::of_node(keys::kSpool, context.name(node))),
-      last_(context.durable.next()) {
+      last_(context.number()) {
   waiting_.push_back({.run_end = last_, .durable = true});  // the spool of earlier incarnations
   on_disk_.add(0, last_);
 }
 
 uint64_t PeerQueue::push(const peer::Record& record, bool durable, uint32_t copies) {
-  last_ = context_.durable.next();
+  last_ = context_.number();
   Entry entry{last_, 0, pack(record), copies, durable};
   context_.mail.schedule_push();
   if (durable) {

@@ -33,9 +33,9 @@ inline std::string of_node(ByteView prefix, ByteView name) {
 
 struct HubRecord {
   uint32_t format = kFormat;
-  uint64_t clock = 0;
+  uint64_t offset = 0;   // of Context::number() from the numbers of the journal
   uint64_t horizon = 0;  // tombstones below this stamp are forgotten
-  PH_FIELDS(format, clock, horizon)
+  PH_FIELDS(format, offset, horizon)
 };
 
 struct PeerRecord {

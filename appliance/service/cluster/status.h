@@ -50,6 +50,7 @@ struct HubCounters {
   uint64_t duplicate_events = 0;
   uint64_t retained_repaired = 0;
   uint64_t retained_rejected = 0;
+  uint64_t orphaned_records = 0;
 
   using Self = HubCounters;
   static constexpr MetricFamily kMoved{"cluster_sessions_moved_total", "Session moves between nodes.", "direction"};
@@ -68,6 +69,7 @@ struct HubCounters {
       PH_METRIC(duplicate_events, {"cluster_duplicate_events_total", "Events that another node had published."}),
       PH_METRIC(retained_repaired, {"cluster_retained_repaired_total", "Retained messages corrected by digests."}),
       PH_METRIC(retained_rejected, {"cluster_retained_rejected_total", "Retained messages with a time in the future."}),
+      PH_METRIC(orphaned_records, {"cluster_orphaned_records", "Records in spools for nodes that are no peers."}),
   };
 };
 static_assert(all_declared<HubCounters>());

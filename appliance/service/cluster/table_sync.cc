@@ -23,7 +23,7 @@ size_t row_weight(const peer::Row& row) {
 TableSync::TableSync(Context& context)
     : context_(context),
       own_(context.table.node(kSelf)),
-      log_begin_(own_.version = context.durable.next()),
+      log_begin_(own_.version = context.number()),
       outbound_(context.peers.size()),
       inbound_(context.peers.size(), {.last_up = context.loop.now()}),
       barrier_timer_(context.loop.make_timer()) {}
@@ -81,7 +81,7 @@ std::vector<std::string> TableSync::filters(size_t max, bool& rest) {
 
 void TableSync::write(peer::Row row) {
   if (!apply(kSelf, row)) return;
-  own_.version = context_.durable.next();
+  own_.version = context_.number();
   log_bytes_ += row_weight(row);
   log_.push_back({own_.version, std::move(row)});
   for (; log_bytes_ > kLogBytesMax; log_.pop_front()) {
