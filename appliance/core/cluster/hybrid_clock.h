@@ -35,16 +35,13 @@ class HybridClock {
     } while (!last_.compare_exchange_weak(seen, stamp, std::memory_order_relaxed));
     return stamp;
   }
-  /// Advances the clock to a stamp of another node. Returns false, and ignores the stamp, if it is too far ahead.
+  /// Advances the clock to a stamp of another node or of the disk. Returns false, and ignores the stamp, if it is too
+  /// far ahead.
   bool observe(uint64_t stamp, WallTime now) {
     if (stamp > std::max({at(now + kAheadMax), last(), 2 * kFirst})) return false;
-    advance(stamp);
-    return true;
-  }
-  /// Advances the clock to a stamp from this node's disk.
-  void advance(uint64_t stamp) {
     for (uint64_t seen = last(); seen < stamp && !last_.compare_exchange_weak(seen, stamp);) {
     }
+    return true;
   }
   uint64_t last() const { return last_.load(std::memory_order_relaxed); }
 

@@ -75,6 +75,7 @@ inline constexpr ByteView kGot = "m/k/";
 inline constexpr ByteView kFar = "m/f/";
 inline constexpr ByteView kRetained = "m/r/";
 inline constexpr ByteView kDelivery = "m/p/";
+inline constexpr ByteView kCluster = "m/z/";
 
 /// prefix + number, for any of the above.
 std::string of(ByteView prefix, uint64_t number);

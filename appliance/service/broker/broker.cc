@@ -152,13 +152,9 @@ void Broker::stop() {
   for (auto& w : workers_)
     w->context().loop.post([this, worker = w.get()] {
       worker->stop();
-      stopped_.fetch_add(1, std::memory_order_release);
+      if (++stopped_ != workers_.size() || !hub_) return;
+      hub_->journal_loop().post([this] { hub_->stop([this] { ++stopped_; }); });
     });
-  if (!hub_) return;
-  hub_->journal_loop().post([this] {
-    hub_->stop();
-    stopped_.fetch_add(1, std::memory_order_release);
-  });
 }
 
 bool Broker::drained() const {
@@ -204,6 +200,7 @@ void Broker::publish(port::Message message, std::move_only_function<void(Result<
     return answer(fail(errors::bad_topic, message.topic));
   Worker& worker = *workers_[std::hash<std::string>{}(message.topic) % workers_.size()];
   if (worker.context().mail.overloaded()) return answer(fail(errors::busy, "worker mailbox over its bound"));
+  if (cluster_ && !cluster_->ready) return answer(fail(errors::busy, "the routes of other nodes are missing"));
   if (cluster_ && message.qos > 0 && cluster_->refuses(message.topic))
     return answer(fail(errors::busy, "the spool for another node is full"));
   session::Origin origin{message.stream.value, message.position, message.part, false, message.identity};

@@ -105,6 +105,7 @@ class Broker final : public port::MessageSink {
   Result<> recover_sessions(std::vector<Ending>& ending);
   Result<> recover_retained();
   Result<> recover_delayed();
+  Result<> recover_without_cluster();
   Result<> recover_events();
   void await_far();
   Result<Receivers> receivers_of(uint64_t number);

@@ -40,7 +40,7 @@ Result<> Broker::recover() {
   PH_TRY(recover_delayed());
   PH_TRY(recover_events());
   for (auto& w : workers_) w->context().mail.exchange_now();
-  if (hub_) PH_TRY(hub_->recover());
+  PH_TRY(hub_ ? hub_->recover() : recover_without_cluster());
   for (const Ending& e : ending) home_of(e.record.key()).sessions().restore_ending(e.uid, e.record);
   for (auto& w : workers_) w->context().mail.exchange_now();
   PH_TRY(redo_cut_short());
@@ -256,6 +256,17 @@ Result<> Broker::redo_cut_short() {
   return {};
 }
 
+/// If the node was in a cluster, lets new retained messages replace the values and tombstones there when it returns.
+Result<> Broker::recover_without_cluster() {
+  const auto found = [&](ByteView, ByteView) {
+    log_warn("cluster_state_unused",
+             {{"effect", "messages for or from other nodes stay on disk until [cluster] is set"}});
+    for (auto& w : workers_) w->retained().set_version_min(cluster::HybridClock::at(event_loop_->wall_now()));
+    return false;
+  };
+  return journal_->pass_damage(keys::kCluster, journal_->store().scan(keys::kCluster, found));
+}
+
 Result<> Broker::recover_retained() {
   const session::Clock clock{event_loop_->now(), event_loop_->wall_now()};
   uint64_t count = 0;
@@ -267,8 +278,8 @@ Result<> Broker::recover_retained() {
     }
     if (session::expired(record->message->view(), clock.now)) return true;
     record->message->number = journal_->take_numbers(1);
+    if (hub_) record->version = hub_->restore_retained(record->message, record->version);
     for (auto& w : workers_) w->retained().restore(record->message, record->version);
-    if (hub_) hub_->restore_retained(record->message, record->version);
     ++count;
     return true;
   });

@@ -76,7 +76,8 @@ class HubPort : public JournalMember {
   virtual WorkerMail& mail() = 0;
 
   // --- before the loops run, in this order
-  virtual void restore_retained(const session::MessagePtr& message, uint64_t version) = 0;
+  /// Returns the version for the workers.
+  virtual uint64_t restore_retained(const session::MessagePtr& message, uint64_t version) = 0;
   /// Continues the stored work of the hub. The workers have reported their sessions.
   virtual Result<> recover() = 0;
   /// Completes a message whose routing a crash has interrupted. `routed`: the hub has stored its copies.
@@ -87,7 +88,8 @@ class HubPort : public JournalMember {
   virtual void set_options(const BrokerOptions& options) = 0;
   /// As RouteReplica::filters(), for all nodes.
   virtual std::vector<std::string> filters(size_t max, bool& rest) = 0;
-  virtual void stop() = 0;
+  /// Runs `done` when the peers that are up have the queued messages, or after a timeout.
+  virtual void stop(port::Task done) = 0;
 };
 
 class HubLink {

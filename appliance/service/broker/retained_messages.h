@@ -30,6 +30,7 @@ class RetainedMessages {
   uint64_t next_version() {
     return context_.hub ? context_.hub->state.clock.next(context_.loop.wall_now()) : ++version_;
   }
+  void set_version_min(uint64_t version) { version_ = std::max(version_, version); }
   /// Sets the retained message of the topic unless there is a newer one.
   void keep(session::Outgoing& message, RetainedVersion version);
   /// Sets a message of the journal, at start.

@@ -110,8 +110,10 @@ void Sessions::on_disconnect(ClientConnection& connection, const session::Channe
     session.set_will(std::nullopt);
     wills_.changed(client);
   }
-  if (context_.stopping && !session.durable()) session.set_will(std::nullopt);
-  if (session.will() && !context_.stopping) {
+  // When a node of a cluster stops, subscribers remain on the others. A stored will is published after the next start.
+  const bool silent = context_.stopping && (!context_.hub || session.durable());
+  if (silent && !session.durable()) session.set_will(std::nullopt);
+  if (session.will() && !silent) {
     client.will.access = connection.access;
     client.will.local_user = connection.local_user;
     const uint32_t delay = session.will()->delay;

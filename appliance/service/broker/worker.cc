@@ -118,11 +118,12 @@ void Worker::schedule_tick() {
 void Worker::tick() {
   const Instant now = context_.loop.now();
   connections_.tick(now);
-  // After a start, wills wait for the tables of the other nodes: their clients may be connected there by now.
-  if (!context_.hub || context_.hub->state.ready) sessions_.tick(now);
+  // After a start, wills and delayed messages wait for the sessions and routes of the other nodes.
+  const bool ready = !context_.hub || context_.hub->state.ready;
+  if (ready) sessions_.tick(now);
   events_.check(now);
   backpressure_.tick();
-  delayed_.publish_due(now);
+  if (ready) delayed_.publish_due(now);
   retained_.sweep(now);
   logins_.tick(now);
 }

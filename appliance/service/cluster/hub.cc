@@ -12,6 +12,8 @@ namespace ph::cluster {
 namespace {
 
 constexpr Duration kHubTick = 100ms;
+constexpr Duration kStopTimeout = 1s;
+constexpr Duration kStopCheck = 5ms;
 constexpr Duration kReadyTimeout = 30s;  // for the tables of peers that are up at the start
 
 TableStatus status_of(const NodeRows& rows) {
@@ -49,15 +51,15 @@ class HubImpl final : public Hub, public broker::HubPort, broker::WorkerMail::Ow
   }
   void on_durable_ack(uint32_t, uint64_t) override {}  // the hub waits for no worker's disk
   broker::WorkerMail& mail() override { return context_.mail; }
-  void restore_retained(const session::MessagePtr& message, uint64_t version) override {
-    retained_.restore(message, version);
+  uint64_t restore_retained(const session::MessagePtr& message, uint64_t version) override {
+    return retained_.restore(message, version);
   }
   Result<> recover() override;
   void redo(const session::MessagePtr& message, uint64_t publisher, bool routed) override;
   Result<> start() override;
   void set_options(const broker::BrokerOptions& options) override { context_.broker_options = options; }
   std::vector<std::string> filters(size_t max, bool& rest) override { return rows_.filters(max, rest); }
-  void stop() override;
+  void stop(port::Task done) override { drain(context_.loop.now() + kStopTimeout, std::move(done)); }
 
   // broker::WorkerMail::Owner
   void on_message(uint32_t from, broker::WorkerMessage& message) override;
@@ -70,6 +72,7 @@ class HubImpl final : public Hub, public broker::HubPort, broker::WorkerMail::Ow
   void on_packet(uint32_t node, Channel channel, ByteView packet) override;
 
   void tick();
+  void drain(Instant deadline, port::Task done);
   bool has_tables() const;
   void update_status();
 
@@ -118,10 +121,15 @@ Result<> HubImpl::start() {
   return {};
 }
 
-void HubImpl::stop() {
+void HubImpl::drain(Instant deadline, port::Task done) {
   context_.mail.push();
+  for (uint32_t node = 1; node < queues_.size() && context_.loop.now() < deadline; ++node)
+    if (context_.peers[node].up() && !queues_[node].empty())
+      return ticker_->start(kStopCheck,
+                            [this, deadline, done = std::move(done)]() mutable { drain(deadline, std::move(done)); });
   ticker_->cancel();
   context_.transport->stop();
+  done();
 }
 
 // --- turns

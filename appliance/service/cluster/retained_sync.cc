@@ -7,12 +7,14 @@
 namespace ph::cluster {
 namespace {
 
+constexpr auto kStoredAheadMax = 1h;
 constexpr auto kTombstoneAge = 24h;
 constexpr size_t kTombstoneBytesMax = size_t{32} << 20;  // above, the oldest ones are forgotten early
 constexpr size_t kTombstoneOverhead = 200;
 constexpr size_t kRepairBytes = 256 * 1024;  // in one packet
 constexpr Duration kCompareInterval = 30s;
 constexpr Duration kCompareAgain = 1s;
+constexpr uint32_t kQuickRepeatsMax = 5;  // differences remain if a node has no room for a value
 
 session::MessagePtr deletion_of(ByteView topic) {
   return std::make_shared<session::Message>(session::Message{.topic = std::string(topic), .retain = true});
@@ -22,16 +24,27 @@ session::MessagePtr deletion_of(ByteView topic) {
 
 // --- values
 
-void RetainedSync::restore(const session::MessagePtr& message, uint64_t version) {
-  version = context_.shared.clock.adopt(version);
-  context_.shared.clock.advance(version);
+/// Returns the stamp of a version on disk. One from the future is replaced, or peers would reject all later values.
+uint64_t RetainedSync::stored_version(uint64_t version) {
+  HybridClock& clock = context_.shared.clock;
+  version = clock.adopt(version);
+  return clock.observe(version, context_.loop.wall_now() + kStoredAheadMax) ? version : context_.stamp();
+}
+
+uint64_t RetainedSync::restore(const session::MessagePtr& message, uint64_t stored) {
+  const uint64_t version = stored_version(stored);
+  if (version < stored) context_.durable.retained(message->topic, version, message);
   replace(message->topic, Entry{version, version, message});
+  return version;
 }
 
 /// A tombstone and the worker's record of its topic change in different batches, so a crash can leave both.
 Result<> RetainedSync::load() {
   PH_TRY(context_.scan(keys::kTombstone, [&](ByteView topic, ByteView value) {
-    const auto version = session::decode_number(value);
+    const auto stored = session::decode_number(value);
+    const auto version = stored.transform([&](uint64_t v) { return stored_version(v); });
+    if (version < stored)
+      context_.durable.put(std::string(keys::kTombstone).append(topic), session::encode_number(*version));
     const size_t before = messages_;
     if (!version || !set(deletion_of(topic), *version))
       context_.durable.erase(std::string(keys::kTombstone).append(topic));
@@ -50,6 +63,7 @@ bool RetainedSync::set(const session::MessagePtr& message, uint64_t version) {
   const bool deletes = message->payload.empty();
   const bool fits = (before || messages_ < context_.broker_options.retained_max) &&
                     bytes_ - session::bytes_of(before) + message->bytes() <= context_.broker_options.retained_bytes_max;
+  context_.counters.retained_rejected += !deletes && !fits;
   if (!deletes && !fits && !before) return false;
   replace(message->topic, Entry{version, context_.stamp(), deletes || !fits ? nullptr : message});
   return true;
@@ -125,7 +139,8 @@ void RetainedSync::tick() {
   for (uint32_t node = 1; node < rounds_.size(); ++node) {
     const Round& round = rounds_[node];
     if (round.running || !round.ended || !context_.peers[node].up()) continue;
-    if (context_.loop.now() - *round.ended >= (round.differs || round.missed ? kCompareAgain : kCompareInterval))
+    if (context_.loop.now() - *round.ended >=
+        ((round.differs && round.repeats < kQuickRepeatsMax) || round.missed ? kCompareAgain : kCompareInterval))
       begin_round(node);
   }
 }
@@ -134,7 +149,11 @@ void RetainedSync::tick() {
 
 void RetainedSync::begin_round(uint32_t node) {
   Round& round = rounds_[node];
-  round = {.running = true, .ended = round.ended, .began = context_.stamp(), .connected = round.connected};
+  round = {.running = true,
+           .ended = round.ended,
+           .began = context_.stamp(),
+           .connected = round.connected,
+           .repeats = round.differs ? round.repeats + 1 : 0};
   context_.send(node, peer::RetainedQuery{{}, kBuckets});
 }
 

@@ -16,7 +16,8 @@ class RetainedSync {
  public:
   explicit RetainedSync(Context& context) : context_(context), rounds_(context.peers.size()) {}
 
-  void restore(const session::MessagePtr& message, uint64_t version);
+  /// Adds a stored message. Returns its version, which changes if the clock was wrong when it was stored.
+  uint64_t restore(const session::MessagePtr& message, uint64_t version);
   /// Reads the tombstones. Call after restore(). Errors: of the store.
   Result<> load();
 
@@ -55,10 +56,12 @@ class RetainedSync {
     uint64_t connected = 0;         // stamp; later values may differ because they are on their way
     std::vector<uint32_t> buckets;  // that differ; the last one is being compared,
     std::string after;              // and its topics up to this one are done
+    uint32_t repeats = 0;           // rounds in a row that have found differences
     bool differs = false;
     bool lacks = false;  // the peer has no entry for some topic
   };
 
+  uint64_t stored_version(uint64_t version);
   void replace(std::string topic, std::optional<Entry> entry);
   void begin_round(uint32_t node);
   bool compare(uint32_t node, const peer::RetainedAnswer& answer, std::vector<peer::RetainedValue>& newer);

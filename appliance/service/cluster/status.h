@@ -68,7 +68,8 @@ struct HubCounters {
       PH_METRIC(dropped_session_ended, {"cluster_dropped_total", "Messages that arrived after their session's end."}),
       PH_METRIC(duplicate_events, {"cluster_duplicate_events_total", "Events that another node had published."}),
       PH_METRIC(retained_repaired, {"cluster_retained_repaired_total", "Retained messages corrected by digests."}),
-      PH_METRIC(retained_rejected, {"cluster_retained_rejected_total", "Retained messages with a time in the future."}),
+      PH_METRIC(retained_rejected,
+                {"cluster_retained_rejected_total", "Retained messages from the future, or without room."}),
       PH_METRIC(orphaned_records, {"cluster_orphaned_records", "Records in spools for nodes that are no peers."}),
   };
 };
