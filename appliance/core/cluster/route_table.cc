@@ -269,13 +269,18 @@ RouteTable::Matches RouteTable::match(const Search& search, Random& random) {
   return out;
 }
 
-std::optional<peer::Recipient> RouteTable::choose(ByteView group, const Search& search, Random& random) {
+RouteTable::Group* RouteTable::find_group(ByteView group) {
   const auto parts = mqtt::shared_filter(group);
   const Routes* const routes = parts ? index_.find(parts->filter) : nullptr;
   if (routes && routes->sessions)
     for (const auto& g : routes->sessions->groups)
-      if (*g->selection.key() == group) return choose(*g, search, random);
-  return std::nullopt;
+      if (*g->selection.key() == group) return g.get();
+  return nullptr;
+}
+
+std::optional<peer::Recipient> RouteTable::choose(ByteView group, const Search& search, Random& random) {
+  Group* const found = find_group(group);
+  return found ? choose(*found, search, random) : std::nullopt;
 }
 
 std::optional<peer::Recipient> RouteTable::choose(Group& group, const Search& search, Random& random) {
@@ -315,13 +320,20 @@ uint64_t RouteTable::workers(ByteView topic) {
   return out;
 }
 
-void RouteTable::for_each_durable_filter(uint32_t node, const std::function<void(ByteView)>& visit) const {
+void RouteTable::for_each_durable_filter(uint32_t node, const std::function<void(ByteView)>& visit) {
   const NodeRows& at = nodes_[node];
   for (const auto& [key, value] : at.rows) {
     if (!value.durable || !key.starts_with('s') || key.size() == kSessionKeySize) continue;
     const SessionRow* const last = successor(at.sessions.at(load_key(key.data() + 1)));
     if (!last || last->node != node) continue;
-    visit(ByteView(key).substr(kSessionKeySize + peer::unpack<peer::SubscriptionValue>(value.bytes)->prefix));
+    const ByteView filter = ByteView(key).substr(kSessionKeySize);
+    const auto options = *peer::unpack<peer::SubscriptionValue>(value.bytes);
+    const Group* const group = at.reachable ? nullptr : find_group(filter);
+    const auto takes_over = [&](const auto& m) {
+      return nodes_[m.second.row->node].reachable && !m.second.row->moved();
+    };
+    if (options.qos > 0 && !(group && std::ranges::any_of(group->members, takes_over)))
+      visit(filter.substr(options.prefix));
   }
 }
 

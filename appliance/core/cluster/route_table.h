@@ -140,8 +140,8 @@ class RouteTable {
   uint64_t workers(ByteView topic);
   /// Calls `visit` for the filters of all nodes, without their groups, until it returns false.
   void for_each_filter(const std::function<bool(std::string)>& visit) const { index_.for_each_filter(visit); }
-  /// Calls `visit` for the filters of the durable sessions of one node.
-  void for_each_durable_filter(uint32_t node, const std::function<void(ByteView)>& visit) const;
+  /// Calls `visit` for the filters whose messages have to be stored for one node.
+  void for_each_durable_filter(uint32_t node, const std::function<void(ByteView)>& visit);
 
  private:
   struct Subscriber {
@@ -168,6 +168,7 @@ class RouteTable {
   void index_subscription(SessionRow& session, ByteView filter, const NodeRows::Value& value, bool add);
   void index_member(BySession& routes, ByteView group, const Subscriber& member, bool add);
   void index_session(SessionRow& session, const peer::Row& row);
+  Group* find_group(ByteView group);
   void update_groups(const SessionRow& session);
   Location latest(const ClientRows* client, ByteView owner, bool follow) const;
   SessionRow* successor(const SessionRow& row) const;

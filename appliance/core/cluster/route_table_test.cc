@@ -77,6 +77,19 @@ TEST_F(RouteTableTest, group_prefers_members_on_reachable_nodes) {
   for (int i = 0; i < 10; ++i) EXPECT_EQ(recipients("t").at(0).key, "1");
 }
 
+TEST_F(RouteTableTest, spool_needs_no_room_for_qos_0_or_for_groups_with_another_member) {
+  for (const uint32_t node : {0, 1}) {
+    session(node, {.key = std::to_string(node), .stamp = 1});
+    subscribe(node, "$share/g/both", {.prefix = 9, .qos = 1, .shared = true});
+  }
+  subscribe(1, "$share/g/alone", {.prefix = 9, .qos = 1, .shared = true});
+  subscribe(1, "#", {.qos = 0});
+  subscribe(1, "t");
+  std::set<ByteView> filters;
+  table.for_each_durable_filter(1, [&](ByteView filter) { filters.insert(filter); });
+  EXPECT_EQ(filters, (std::set<ByteView>{"alone", "t"}));
+}
+
 TEST_F(RouteTableTest, agrees_with_a_list_of_rows_in_any_order_of_changes) {
   const std::map<std::string, bool> matches{{"#", true},       {"a/#", true},       {"+/b/c/d", true},
                                             {"a/b/+/d", true}, {"a/b/c/d/#", true}, {"a/b/c/d", true},

@@ -39,11 +39,13 @@ struct ParkedMessage {
   PublishCompletionPtr completion;
   uint64_t record = 0;  // Delivery::record
   Instant since{};
+  size_t weight = 0;  // as counted in ClusterState::parked_bytes
 };
 struct ParkedMessages {
   std::deque<ParkedMessage> messages;
   Instant moved{};     // time of the client's last progress,
   uint64_t acked = 0;  // and the bytes that its socket had acknowledged then
+  size_t taken = 0;    // bytes that have entered the queue since the last check
 };
 
 /// The will of a session, beside the message itself.

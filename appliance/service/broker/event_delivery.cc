@@ -10,10 +10,8 @@ namespace ph::broker {
 namespace {
 
 constexpr Duration kCrowdedLagMax = 10s;
-
-uint64_t parked_size(const session::Message& message) {
-  return sizeof(ParkedMessage) + sizeof(message) + message.bytes();
-}
+constexpr Duration kCrowdedSlowLagMax = 1s;  // of a client that takes less than kSlowBytes between two checks
+constexpr size_t kSlowBytes = 64 * 1024;
 
 }  // namespace
 
@@ -36,6 +34,9 @@ void EventDelivery::deliver(Client& client, session::Outgoing& message, const se
     clients_.insert(&client);
   }
   completion->hold();
+  const session::Message& shared = *message.share();
+  const bool first = std::exchange(last_parked_, shared.number) != shared.number;  // its receivers share the payload
+  const size_t weight = sizeof(ParkedMessage) + (first ? sizeof(shared) + shared.bytes() : 0);
   client.parked->messages.push_back({message.share(),
                                      copy.qos,
                                      copy.retain,
@@ -43,8 +44,9 @@ void EventDelivery::deliver(Client& client, session::Outgoing& message, const se
                                      copy.shared ? *copy.shared : nullptr,
                                      completion,
                                      record,
-                                     now});
-  if (context_.hub) context_.hub->state.parked_bytes += parked_size(*message.share());
+                                     now,
+                                     weight});
+  if (context_.hub) context_.hub->state.parked_bytes += weight;
 }
 
 void EventDelivery::enqueue(Client& client, session::Outgoing& message, const session::Copy& copy, uint64_t record) {
@@ -65,7 +67,8 @@ void EventDelivery::unpark(Client& client, bool all) {
     copy.retain = m.retain;
     copy.subscription_ids = m.subscription_ids;
     copy.shared = &m.shared;
-    if (context_.hub) context_.hub->state.parked_bytes -= parked_size(*m.message);
+    if (context_.hub) context_.hub->state.parked_bytes -= m.weight;
+    client.parked->taken += sizeof(m) + m.message->bytes();
     outgoing_.reset(std::move(m.message));
     enqueue(client, outgoing_, copy, m.record);
     context_.when_stored(client, [completion = std::move(m.completion)] { completion->release(); });
@@ -82,8 +85,9 @@ void EventDelivery::check(Instant now) {
     const uint64_t acked = client->connection->bytes_acked();
     if (acked != parked.acked) parked.moved = now;
     parked.acked = acked;
+    const Duration lag_max = std::exchange(parked.taken, 0) < kSlowBytes ? kCrowdedSlowLagMax : kCrowdedLagMax;
     const bool obstructs =
-        context_.hub && context_.hub->state.crowded() && now - parked.messages.front().since >= kCrowdedLagMax;
+        context_.hub && context_.hub->state.crowded() && now - parked.messages.front().since >= lag_max;
     if (obstructs || now - parked.moved >= context_.options.stall_timeout) stalled.push_back(client);
   }
   for (Client* client : stalled) {

@@ -8,7 +8,7 @@
 // released when the entry is on disk.
 //
 // Messages of other nodes are parked in the same way, so that a spool does not drain into the drop policy of a queue.
-// If too many are parked, the hub accepts no more; a client that is 10 s behind then counts as stalled.
+// If too many are parked, the hub accepts no more; slow clients, and those that are 10 s behind, then count as stalled.
 #pragma once
 
 #include <set>
@@ -36,6 +36,7 @@ class EventDelivery {
 
   WorkerContext& context_;
   std::set<Client*> clients_;  // with parked messages
+  uint64_t last_parked_ = 0;   // number of the message
   session::Outgoing outgoing_;
 };
 

@@ -90,6 +90,7 @@ struct LockSession {
   std::string key;
   std::string owner;
   uint64_t ticket = 0;
+  bool has_room = false;  // the quota permits a session from another node
   bool clean_start = false;
   bool local_only = false;  // sessions of other nodes are ignored
 };

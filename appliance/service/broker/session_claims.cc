@@ -38,12 +38,15 @@ void SessionClaims::connect(uint64_t ticket, PendingConnect pending) {
   pending.key = session::session_key(pending.owner.mountpoint, pending.client_id);
   const PendingConnect& c = connects_.emplace(ticket, std::move(pending)).first->second;
   if (context_.hub)
-    return context_.hub->send(LockSession{c.key, owner_text(c.owner), ticket, c.clean_start, c.removal != nullptr});
+    return context_.hub->send(LockSession{c.key, owner_text(c.owner), ticket,
+                                          quota_.has_room(context_.options.quota_name(c.owner, c.client_id)),
+                                          c.clean_start, c.removal != nullptr});
   context_.mail.send_or_handle(context_.mail.home_of(c.key), ClaimSession{c.key, ticket});
 }
 
 void SessionClaims::on(uint32_t, const SessionLocked& m) {
   if (is_error(m.reason)) {
+    if (m.reason == mqtt::ReasonCode::quota_exceeded) context_.counters.limit_sessions.add();
     refuse_client(m.ticket, m.reason);
     return;
   }

@@ -44,6 +44,12 @@ void SessionQuota::set_limits(Limits limits) {
   limits_ = limits;
 }
 
+bool SessionQuota::has_room(const std::string& owner) const {
+  const std::lock_guard lock(mutex_);
+  const auto group = owners_.find(owner);
+  return sessions_ < limits_.total && (group == owners_.end() || group->second.sessions < limits_.per_owner);
+}
+
 size_t SessionQuota::sessions() const {
   const std::lock_guard lock(mutex_);
   return sessions_;

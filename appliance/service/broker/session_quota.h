@@ -87,6 +87,8 @@ class SessionQuota {
   Answer request(const std::string& owner, const std::string& address);
   /// Counts a session that exists already, even above the limits.
   Slot restore(const std::string& owner, const std::string& address);
+  /// Returns whether a further session is within the limits of its owner and of the node.
+  bool has_room(const std::string& owner) const;
   size_t sessions() const;
   /// Existing sessions stay, also above the limits.
   void set_limits(Limits limits);

@@ -5,6 +5,7 @@
 namespace ph::broker {
 namespace {
 
+constexpr size_t kMovedInflightMax = size_t{768} << 20;  // the messages in flight are part of one packet
 constexpr Duration kExportRetry = 5ms;
 constexpr Duration kExportTimeout = 3s;  // longer than an acknowledgement waits for other nodes
 
@@ -57,11 +58,14 @@ void SessionTransfers::export_now(Client& client) {
   if (session.will()) moved.will = session::encode(*session.will(), clock);
   moved.awaiting_release = session.received_ids();
   for (const auto& [filter, s] : session.subscriptions()) moved.subscriptions.push_back({filter, session::encode(s)});
+  size_t bytes = 0;
   for (session::KeptEntry& e : queue.entries) {
     if (!e.released && moved.inflight.size() >= record.maybe_sent) {
       out.mqueue.push_back(std::move(e));
       continue;
     }
+    bytes += session::bytes_of(e.message);
+    if (bytes > kMovedInflightMax) return unlock(key);
     const ByteView group = e.shared ? ByteView(*e.shared) : ByteView();
     moved.inflight.push_back(
         {e.sequence, session::encode_entry(e.qos, e.retain, e.released, e.packet_id, 0, e.subscription_ids, group),

@@ -21,10 +21,26 @@ void ForwardingRecords::add(uint64_t uid, const peer::SessionValue& value) {
   peers_[context_.table.number_of(value.to)].on_way.emplace(value.position, uid);
   // The new record replaces older ones, or a client that keeps moving would add records while any node is away.
   for (const SessionRow* row : std::vector(context_.table.find_client(value.key)->rows)) {
-    if (row->node != kSelf || row->owner != value.owner || !context_.table.superseded(*row)) continue;
-    peers_[row->to_node].settled.erase({row->settled, row->uid});
-    rows_.remove_session(row->uid);
+    if (row->node == kSelf && row->owner == value.owner && context_.table.superseded(*row)) remove(*row);
   }
+}
+
+void ForwardingRecords::remove(const SessionRow& row) {
+  peers_[row.to_node].settled.erase({row.settled, row.uid});
+  rows_.remove_session(row.uid);
+}
+
+/// Removes some records of sessions that have ended, so that the quota of sessions also limits the records.
+void ForwardingRecords::remove_ended() {
+  RouteTable& table = context_.table;
+  const auto& sessions = table.node(kSelf).sessions;
+  auto it = sessions.upper_bound(examined_);
+  for (size_t left = kExaminedAtOnce; left > 0 && it != sessions.end(); --left) {
+    const SessionRow& row = it++->second;
+    examined_ = row.uid;
+    if (table.superseded(row) && !table.holder(table.find_client(row.key), row.owner).row) remove(row);
+  }
+  if (it == sessions.end()) examined_ = 0;
 }
 
 size_t ForwardingRecords::size() const {
@@ -73,6 +89,7 @@ void ForwardingRecords::report(uint32_t node, uint64_t installed) {
 }
 
 void ForwardingRecords::tick() {
+  if (size() > 0) remove_ended();
   for (uint32_t to = 1; to < peers_.size(); ++to) {
     auto& settled = peers_[to].settled;
     uint64_t everywhere = context_.table.node(to).version;

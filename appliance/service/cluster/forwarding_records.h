@@ -31,6 +31,7 @@ class ForwardingRecords {
 
  private:
   static constexpr size_t kDelayedMax = 32;
+  static constexpr size_t kExaminedAtOnce = 1024;
 
   struct OfPeer {
     std::set<std::pair<uint64_t, uint64_t>> on_way;   // position in the queue, and uid
@@ -39,12 +40,15 @@ class ForwardingRecords {
     uint64_t reported = 0;                            // sum of the numbers in the last report to it
   };
 
+  void remove(const SessionRow& row);
+  void remove_ended();
   void settle(uint32_t node, uint64_t uid, uint64_t version);
 
   Context& context_;
   TableSync& rows_;
   PeerQueues& queues_;
   std::vector<OfPeer> peers_;  // by node
+  uint64_t examined_ = 0;      // uid of the last row that remove_ended() has examined
 };
 
 }  // namespace ph::cluster

@@ -145,6 +145,8 @@ std::optional<ReasonCode> SessionMoves::decide(Connect& connect) {
   const auto behind = [](const Peer& peer) { return peer.up() && !peer.table_current; };
   if (waited < kStaleRowTime && std::ranges::any_of(context_.peers, behind)) return std::nullopt;
   if (!at.row || at.row == local) return ReasonCode::success;
+  if (!request.has_room && !local && !request.clean_start && at.row->durable && at.node != kSelf)
+    return ReasonCode::quota_exceeded;
 
   // A session on its way needs both of its nodes.
   bool up = true, down = false;

@@ -11,7 +11,7 @@ constexpr size_t kLogBytesMax = size_t{16} << 20;
 constexpr size_t kRowsPacketBytes = 64 * 1024;
 constexpr size_t kRowsPacketsMax = 8;  // not acknowledged; heartbeats use the same connection
 constexpr Duration kBarrierTimeout = 250ms;
-constexpr Duration kAbsenceMax = 15min;  // then the sessions of a peer count as offline, and begin to expire
+constexpr Duration kAbsenceMax = 15min;  // then the rows of a peer begin to expire
 constexpr Duration kExpiryInterval = 1min;
 
 size_t row_weight(const peer::Row& row) {
@@ -239,12 +239,12 @@ void TableSync::tick() {
   }
 }
 
-/// Removes the sessions of an absent peer that end if their clients are offline for this long.
+/// Removes the memory sessions of an absent peer, and its offline sessions that expire within this time.
 void TableSync::expire(uint32_t node, Duration away) {
   const size_t before = context_.table.node(node).rows.size();
   sweep(node, [&](ByteView key, const NodeRows::Value&) {
     const SessionRow* const session = context_.table.session_of(node, key);
-    return !session || std::chrono::seconds(session->expiry) < away;
+    return !session || !session->durable || (!session->online && std::chrono::seconds(session->expiry) < away);
   });
   const size_t removed = before - context_.table.node(node).rows.size();
   if (removed == 0) return;
