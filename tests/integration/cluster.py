@@ -62,7 +62,7 @@ class Cluster:
     def __init__(self, net, names="abc", *, namespaces=False, default_ports=False, **tables):
         """`tables` are added to the configuration of each node. cut() needs `namespaces`. Without them, the nodes have free
         ports of 127.0.0.1, or with `default_ports` the addresses from 127.0.0.11 on."""
-        self.net, self.pki = net, net.folder / "pki"
+        self.net, self.pki, self.early_timeouts = net, net.folder / "pki", 0
         self.namespaces = Namespaces(names) if namespaces else None
         self.hosts = self.namespaces.addresses if namespaces else {
             name: f"127.0.0.{number if default_ports else 1}" for number, name in enumerate(names, 11)}
@@ -104,7 +104,9 @@ class Cluster:
         """Starts the nodes that do not run, and waits until all nodes agree."""
         for node in [node.launch() for node in self if node.process is None]:
             node.wait_ready(60)
-        return self.wait_agreed()
+        self.wait_agreed()
+        self.early_timeouts = self.timeouts()
+        return self
 
     def running(self):
         return [node for node in self if node.process is not None]
@@ -136,9 +138,12 @@ class Cluster:
         views = [node.view() for node in self.running()]
         return sum(view[counter] if counter in view else sum(peer[counter] for peer in view["peers"]) for view in views)
 
+    def timeouts(self):
+        return sum(len(SILENT_PEER.findall(node.log(whole=True))) for node in self)
+
     def starved(self):
-        """Returns true if a timeout between the nodes has expired."""
-        return any(SILENT_PEER.search(node.log(whole=True)) for node in self)
+        """Returns true if a timeout between the nodes has expired since start()."""
+        return self.timeouts() > self.early_timeouts
 
     @contextlib.contextmanager
     def unless_starved(self):

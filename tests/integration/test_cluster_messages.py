@@ -1,4 +1,5 @@
 """Messages between the nodes of a cluster: order, acknowledgements, spools, and the nodes that may take part."""
+import select
 import time
 
 import mqtt
@@ -46,6 +47,7 @@ def test_a_subscription_works_on_other_nodes_when_its_suback_arrives(make_cluste
                 print(f"SUBACK {number} was late")
                 cluster.wait_agreed(routes=number + 1)
             publisher.publish(f"t/{number}", "x", 1)
+            assert select.select([subscriber.socket], [], [], 5)[0] or not cluster.starved()
             subscriber.message(f"t/{number}")
 
 

@@ -1,9 +1,8 @@
 """Sessions in a cluster: takeover, session moves, wills and shared groups."""
-import itertools
-
 import pytest
 from cluster import LOSSLESS
 from devices import NOT_AUTHORIZED, TAKEN_OVER, UNAVAILABLE, connect, try_connect, wire
+from test_access import hash_of
 from test_cluster_messages import leave_session
 from waiting import wait_until
 
@@ -124,10 +123,9 @@ def test_a_will_reaches_other_nodes_once_unless_its_client_returns_in_time(make_
 
 
 @pytest.mark.parametrize("policy", ["new", "refuse"])
-def test_another_user_gets_nothing_of_a_session_through_another_node(make_cluster, policy):
-    a, b = cluster = make_cluster("ab", cluster={"absent_session": policy}).start()
-    for node, user in itertools.product(cluster, ("alice", "mallory")):
-        assert node.command("users", "add", user, "-p", "p", "--iterations", "1000", "-c", node.config_path).returncode == 0
+def test_another_user_gets_nothing_of_a_session_through_another_node(make_cluster, tmp_path, policy):
+    users = [{"username": name, "password_hash": hash_of(tmp_path, name, "p")} for name in ("alice", "mallory")]
+    a, b = cluster = make_cluster("ab", cluster={"absent_session": policy}, broker={"user": users}).start()
     alice = connect(a, "meter", user="alice", password="p")
     alice.subscribe("t", 1)
     cluster.wait_agreed(routes=1)
