@@ -25,7 +25,7 @@ from node import binary  # noqa: E402
 
 FOLDER = pathlib.Path(os.environ.get("PH_CLUSTER_DIR") or TREE / "build/cluster").resolve()
 CONTROL = FOLDER / "control"
-POLICIES = ("new", "refuse")
+POLICIES = ("auto", "new", "refuse")
 
 
 @contextlib.contextmanager

@@ -31,6 +31,11 @@ Result<json::object> parse_answer(std::string_view document) {
 }  // namespace
 
 void ClusterAlarms::add(const ClusterView& view, Instant now, std::vector<Alarm>& to) {
+  for (const MetricValue& number : view.numbers)
+    if (number.key == "orphaned_records" && number.value > 0)
+      to.push_back({"cluster_spool_orphaned", "cluster",
+                    "messages wait for a node that is not in cluster.peers; the log line cluster_spool_without_peer "
+                    "has its name"});
   std::string apart;
   for (const PeerView& p : view.peers) {
     const std::string about = "peer " + p.name;
