@@ -70,7 +70,7 @@ void Router::send_to_hub(session::Outgoing& message, ClusterPublish publish, Fan
   HubLink& hub = *context_.hub;
   const session::MessageView& view = message.view();
   const cluster::FilterSummary::Found found = hub.state.filters.find(view.topic);
-  const bool required = view.retain || publish.completion;
+  const bool required = view.retain || publish.completion || view.qos == 2;  // the hub notes sessions that use QoS 2
   if (!found.any && !required) return;
   if (hub.full()) {
     if (view.qos == 0 && !required) return context_.counters.dropped_mailbox_full.add();
