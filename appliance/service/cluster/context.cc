@@ -69,7 +69,8 @@ Result<> Context::load() {
     return fail(broker::errors::state_newer, "the state of the cluster was written by a newer posthouse");
   const uint64_t now = HybridClock::at(loop.wall_now());
   record.offset += now - std::min(now, number());
-  record.horizon = std::min(record.horizon, now);  // the clock may have been wrong
+  record.offset += loop.random().below(UINT32_MAX);  // two starts from one snapshot differ with any clock
+  record.horizon = std::min(record.horizon, now);    // the clock may have been wrong
   return scan(keys::kPeer, [&](ByteView peer_name, ByteView value) {
     const auto stored = peer::unpack<PeerRecord>(value);
     const uint32_t node = table.number_of(peer_name);
