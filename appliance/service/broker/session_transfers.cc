@@ -6,7 +6,17 @@ namespace ph::broker {
 namespace {
 
 constexpr Duration kExportRetry = 5ms;
-constexpr Duration kExportTimeout = 3s;  // longer than an acknowledgement waits for other nodes
+constexpr Duration kExportTimeout = 3s;               // longer than an acknowledgement waits for other nodes
+constexpr size_t kUnsentBytesMax = size_t{16} << 20;  // of QoS 1 messages inside a MovedSession
+
+/// Returns how many entries of a queue have to keep their packet ids. After a crash, the client can have QoS 2 messages
+/// that the stored session counts as unsent. At most one window of completed ones is still stored before them.
+size_t entries_with_ids(const std::vector<session::KeptEntry>& entries, size_t maybe_sent, size_t window) {
+  size_t count = maybe_sent;
+  for (size_t i = 0, qos2 = 0; i < entries.size(); ++i)
+    if (entries[i].released || (entries[i].qos == 2 && ++qos2 <= 2 * window)) count = std::max(count, i + 1);
+  return count;
+}
 
 }  // namespace
 
@@ -57,8 +67,11 @@ void SessionTransfers::export_now(Client& client) {
   if (session.will()) moved.will = session::encode(*session.will(), clock);
   moved.awaiting_release = session.received_ids();
   for (const auto& [filter, s] : session.subscriptions()) moved.subscriptions.push_back({filter, session::encode(s)});
-  for (session::KeptEntry& e : queue.entries) {
-    if (!e.released && moved.inflight.size() >= record.maybe_sent) {
+  const size_t with_ids = entries_with_ids(queue.entries, record.maybe_sent, context_.sessions.limits.inflight_max);
+  for (size_t i = 0, unsent_bytes = 0; i < queue.entries.size(); ++i) {
+    session::KeptEntry& e = queue.entries[i];
+    if (i >= record.maybe_sent && e.qos == 1) unsent_bytes += session::bytes_of(e.message);
+    if (i >= with_ids || (e.qos == 1 && unsent_bytes > kUnsentBytesMax)) {
       out.mqueue.push_back(std::move(e));
       continue;
     }
@@ -125,8 +138,10 @@ std::vector<session::KeptEntry> SessionTransfers::inflight_of(const peer::MovedS
 Client& SessionTransfers::install(const peer::MovedSession& moved, session::SessionRecord record,
                                   const std::vector<session::KeptEntry>& inflight) {
   DurableSessions& durable = *context_.durable;
-  record.queued = record.maybe_sent = inflight.size();
+  record.queued = inflight.size();
   record.queued_bytes = 0;
+  for (size_t i = record.maybe_sent; i < inflight.size(); ++i)
+    record.queued_bytes += session::bytes_of(inflight[i].message);
   Client& client = *claims_.restore(sessions_.new_uid(), record);
   durable.touch(*client.session);
   for (const session::KeptEntry& e : inflight) {
