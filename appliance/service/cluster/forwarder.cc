@@ -100,10 +100,10 @@ void Forwarder::place(broker::Delivery delivery, const broker::PublishCompletion
     held_bytes_ += held_weight(delivery);
     ++context_.counters.held;
     // The move of a locked session waits for the acknowledgements of its own messages, so they must not wait for it.
-    const bool waits = ack && !step.hold->locked && context_.peers[step.hold->fence->node].up() &&
+    const bool waits = ack && context_.options.policy.waits_for_peers && !step.hold->locked &&
+                       context_.peers[step.hold->fence->node].up() &&
                        context_.loop.now() - step.hold->fence->began < PeerQueue::kAckTimeout;
-    if (waits) ack->hold();
-    return step.hold->items.push_back({std::move(delivery), waits ? ack : nullptr});
+    return step.hold->items.push_back({std::move(delivery), waits ? hold_with_timeout(ack) : nullptr});
   }
   if (!step.to.row) {
     ++context_.counters.dropped_session_ended;
@@ -121,6 +121,17 @@ void Forwarder::place(broker::Delivery delivery, const broker::PublishCompletion
     return context_.mail.send(step.to.row->worker, std::make_unique<broker::Delivery>(std::move(delivery)), bytes);
   }
   context_.durable.delivered(delivery.record, *delivery.message);
+}
+
+/// Holds `ack` until the result is released, at most for kAckTimeout: the waits for fences and for a peer do not add
+/// up.
+broker::PublishCompletionPtr Forwarder::hold_with_timeout(const broker::PublishCompletionPtr& ack) {
+  ack->hold();
+  const auto release_once = [held = std::make_shared<broker::PublishCompletionPtr>(ack)] {
+    if (*held) std::exchange(*held, nullptr)->release();
+  };
+  ack_timeouts_.emplace_back(context_.loop.now() + PeerQueue::kAckTimeout, release_once);
+  return std::make_shared<broker::PublishCompletion>(release_once);
 }
 
 void Forwarder::store(broker::Delivery& delivery) {
@@ -261,6 +272,8 @@ void Forwarder::end_fence(const std::string& key, uint32_t node, uint64_t stamp)
 
 void Forwarder::tick() {
   const Instant now = context_.loop.now();
+  for (; !ack_timeouts_.empty() && ack_timeouts_.front().first <= now; ack_timeouts_.pop_front())
+    ack_timeouts_.front().second();
   std::vector<std::string> late;
   for (auto& [key, hold] : holds_) {
     if (!hold.fence) continue;

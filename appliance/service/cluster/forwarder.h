@@ -92,6 +92,7 @@ class Forwarder {
 
   Step next_step(peer::Recipient& recipient);
   void place(broker::Delivery delivery, const broker::PublishCompletionPtr& ack);
+  broker::PublishCompletionPtr hold_with_timeout(const broker::PublishCompletionPtr& ack);
   void store(broker::Delivery& delivery);
   bool send(uint32_t node, peer::Publish record, const Fanout& fanout);
   void release(const std::string& key);
@@ -101,6 +102,7 @@ class Forwarder {
   PeerQueues& queues_;
   std::vector<std::vector<peer::Recipient>> remote_;  // of the present message, by node
   std::map<std::string, Hold> holds_;                 // by session key
+  std::deque<std::pair<Instant, port::Task>> ack_timeouts_;
   size_t held_bytes_ = 0;
   uint64_t counted_ = 0;  // number of the last message that was sent to a worker
   SeenEvents seen_;
