@@ -94,6 +94,12 @@ struct LockSession {
   bool local_only = false;  // sessions of other nodes are ignored
 };
 
+/// To the hub: the connection of a LockSession has ended. If the request still waits, it is answered with an error.
+struct CancelLock {
+  std::string key;
+  uint64_t ticket = 0;
+};
+
 struct SessionLocked {
   uint64_t ticket = 0;
   mqtt::ReasonCode reason{};  // an error: the client is refused, and there is no lock

@@ -53,7 +53,9 @@ void SessionClaims::on(uint32_t, const SessionLocked& m) {
 
 void SessionClaims::connection_closed(uint64_t ticket) {
   const auto it = connects_.find(ticket);
-  if (it != connects_.end()) it->second.will.reset();  // it may be large, and is not needed any more
+  if (it == connects_.end()) return;
+  it->second.will.reset();  // it may be large, and is not needed any more
+  if (context_.hub) context_.hub->send(CancelLock{it->second.key, ticket});
 }
 
 void SessionClaims::on(uint32_t from, const ClaimSession& m) {

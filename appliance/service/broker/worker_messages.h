@@ -202,7 +202,7 @@ struct ConnectionEnded {
 };
 
 using ToHub = std::variant<ClusterPublish, Redistribute, ClusterSync, DeliveryPtr, FilterAnnounced, SessionReported,
-                           SessionGone, SubscriptionReported, LockSession, UnlockSession, SessionExported>;
+                           SessionGone, SubscriptionReported, LockSession, CancelLock, UnlockSession, SessionExported>;
 
 using WorkerMessage =
     std::variant<RoutedMessage, ForwardDurable, PublishResultMoved, PausePublisher, SubscriberLeftBehind, SyncRequest,

@@ -104,6 +104,15 @@ void SessionMoves::on(uint32_t worker, broker::LockSession& m) {
   advance(key);
 }
 
+/// Removes a waiting CONNECT. It would otherwise take over or end the session of its client's next connection.
+void SessionMoves::on(uint32_t worker, const broker::CancelLock& m) {
+  const auto it = keys_.find(m.key);
+  const auto cancelled = [&](const Connect& c) { return c.worker == worker && c.request.ticket == m.ticket; };
+  if (it == keys_.end() || it->second.connects.remove_if(cancelled) == 0) return;
+  context_.mail.send(worker, broker::SessionLocked{m.ticket, ReasonCode::server_unavailable});
+  advance(m.key);
+}
+
 void SessionMoves::begin_connect(const std::string& key, Operations& operations) {
   for (auto it = operations.connects.begin(); it != operations.connects.end(); it = operations.connects.erase(it)) {
     const std::optional<ReasonCode> reason = decide(*it);
@@ -255,7 +264,7 @@ void SessionMoves::begin_import(const std::string& key, Operations& operations) 
   const SessionRow* const local = context_.table.local(key);
   const SessionRow* const latest = context_.table.holder(context_.table.find_client(key), row.owner).row;
   if ((local && !same_owner(local->owner, row.owner)) || (latest && latest->clean_stamp > row.next_stamp)) {
-    context_.counters.dropped_session_ended += task.session->inflight.size();
+    end_inflight(*task.session);
     context_.durable.erase(task.record_key);
     return finish(key);
   }
@@ -266,6 +275,22 @@ void SessionMoves::begin_import(const std::string& key, Operations& operations) 
   }
   ++(local ? context_.counters.sessions_merged : context_.counters.sessions_moved_in);
   context_.mail.send(local ? local->worker : context_.mail.home_of(key), task);
+}
+
+/// Drops the messages of a session that has ended on its way. Those of shared groups go to other members, except for
+/// sent QoS 2 messages [MQTT-4.8.2-5].
+void SessionMoves::end_inflight(const peer::MovedSession& ended) {
+  const uint64_t maybe_sent = session::decode_session(ended.record, context_.durable.clock())->maybe_sent;
+  for (size_t i = 0; i < ended.inflight.size(); ++i) {
+    const auto entry = session::decode_entry(ended.inflight[i].record);
+    if (entry && entry->released) continue;
+    const bool shared = entry && !entry->shared.empty() && (entry->qos == 1 || i >= maybe_sent);
+    const session::MessagePtr message = shared ? context_.durable.adopt(ended.inflight[i].message) : nullptr;
+    if (auto member = message ? forwarder_.choose(entry->shared, *message) : std::nullopt)
+      forwarder_.dispatch({message, std::move(*member)});
+    else
+      ++context_.counters.dropped_session_ended;
+  }
 }
 
 uint64_t SessionMoves::installed(uint32_t node) const {

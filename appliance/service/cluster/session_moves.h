@@ -29,6 +29,7 @@ class SessionMoves {
   // --- from workers
   void on(uint32_t worker, const broker::SessionReported& m);
   void on(uint32_t worker, broker::LockSession& m);
+  void on(uint32_t worker, const broker::CancelLock& m);
   void on(uint32_t worker, const broker::UnlockSession& m);
   void on(uint32_t worker, broker::SessionExported& m);
 
@@ -70,6 +71,7 @@ class SessionMoves {
 
   bool queue_import(Import import);
   void begin_import(const std::string& key, Operations& operations);
+  void end_inflight(const peer::MovedSession& ended);
   std::optional<Export> due_export(const std::string& key, Operations& operations);
   void begin_connect(const std::string& key, Operations& operations);
   std::optional<mqtt::ReasonCode> decide(Connect& connect);
