@@ -158,7 +158,7 @@ def chaos(options):
     print(f"seed {options.seed}, logs in {FOLDER}", flush=True)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     runs = [multiprocessing.Process(target=run_chaos, args=(policy, options), daemon=True)
-            for policy in POLICIES if options.absent_session in (None, policy)]
+            for policy in set(options.absent_session)]
     for run in runs:
         run.start()
     for run in runs:
@@ -182,10 +182,10 @@ def parse_arguments():
                        "kill": "end a node with SIGKILL", "start": "start a killed node with its data"}.items():
         add(name, help=text).add_argument("node")
     add("down", help="end all nodes")
-    verb = add("chaos", help="check the guarantees under random faults, in separate clusters behind HAProxy")
+    verb = add("chaos", help="check the guarantees under random faults, in a separate cluster behind HAProxy")
     verb.add_argument("--seconds", type=int, default=1800)
     verb.add_argument("--seed", type=int, default=random.randrange(1 << 32))
-    verb.add_argument("--absent-session", choices=POLICIES, help="default: one cluster for each, side by side")
+    verb.add_argument("--absent-session", nargs="+", choices=POLICIES, default=["auto"], help="one cluster for each value")
     return parser.parse_args()
 
 

@@ -7,7 +7,7 @@ faults, which overlap; then all of them end. The seed decides the faults, but no
 - The digests are equal within 10 s after the faults have ended.
 - Each durable subscriber has each acknowledged message, those with QoS 2 once. With absent_session = "new", a client can
   have a second session until the round ends; a message may repeat if it is in flight when such a client connects. With
-  "refuse", no client gets a second session.
+  "auto" and "refuse", no client gets a second session, because all of them use QoS 2.
 - Messages to a memory session = delivered + counted as dropped. A killed node loses its counters and memory sessions, so
   the sum is checked for each pair of nodes that have both survived the round.
 - A connection ends only if its node is killed, or with the reason "session taken over" for a device that has changed its node.
@@ -207,5 +207,5 @@ class Chaos:
             for old, new in itertools.pairwise(device.connections if device.durable else []):
                 self.figures["changes of the node"] += old.node != new.node
                 self.figures["new sessions"] += not new.present
-                if not new.present and self.policy == "refuse":
+                if not new.present and self.policy != "new":
                     self.violation(f"{device.name} lost its session: {old}, {new}")
