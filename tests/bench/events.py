@@ -5,7 +5,6 @@ processes together per line, peak resident memory, and latency at a steady rate;
 same minute with plain write + fdatasync. All files are below build/bench and are deleted at the end.
 """
 import argparse
-import os
 import pathlib
 import random
 import shutil
@@ -17,13 +16,13 @@ import time
 TREE = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(TREE / "tests/integration"))
 
+import beside  # noqa: E402
 import events_peer  # noqa: E402
 import lsd_daemon  # noqa: E402
 from net import Net  # noqa: E402
 from waiting import wait_until  # noqa: E402
 
 MIB = 1024 * 1024
-TICKS = os.sysconf("SC_CLK_TCK")
 
 
 def load(program, *arguments):
@@ -35,11 +34,14 @@ def load(program, *arguments):
 
 
 def cpu_seconds(node):
-    fields = pathlib.Path(f"/proc/{node.pid}/stat").read_text().rsplit(")", 1)[1].split()
-    return (int(fields[11]) + int(fields[12])) / TICKS
+    """Returns the scheduler's time for all threads. The ticks of /proc/PID/stat are too coarse for a run of a second."""
+    threads = pathlib.Path(f"/proc/{node.pid}/task").iterdir()
+    return sum(int((thread / "schedstat").read_text().split()[0]) for thread in threads) / 1e9
 
 
 def one_run(asked, program, loads, folder, seed):
+    shutil.rmtree(folder, ignore_errors=True)
+    folder.mkdir(parents=True)
     net = Net(program, folder, random.Random(seed))
     far = net.receiver("far")
     edge = net.edge("edge", [far])
@@ -71,6 +73,11 @@ def one_run(asked, program, loads, folder, seed):
         net.stop()
     finally:
         net.end()
+    return out
+
+
+def disk_speed(asked, loads, folder):
+    out = {}
     raw = load(loads, "raw", folder / "raw", min(asked.lines * 300, 256 * MIB), 4 * MIB)
     out["raw MB/s"] = raw["bytes"] / raw["seconds"] / 1e6
     sync = load(loads, "sync", folder / "sync", 300, 500)
@@ -88,6 +95,7 @@ def main():
     options.add_argument("--peer", metavar="LSD", type=lsd_daemon.named, help="beside this LSD binary (tests/integration/lsd_daemon.py): what both do "
                          "with one category, with eight, at a steady rate, and idle")
     options.add_argument("--idle", type=int, default=2000, help="categories of the idle row of --peer")
+    beside.add_option(options)
     asked = options.parse_args()
     program = TREE / f"build/{asked.preset}/posthouse"
     loads = TREE / f"build/{asked.preset}/tests/event_load"
@@ -95,11 +103,15 @@ def main():
     if asked.peer:
         events_peer.compare(asked, program, loads, folder)
         return
+    if asked.beside:
+        asked.seconds = 0
+        beside.compare({"lines, edge and receiver": lambda build: one_run(asked, build, loads, folder, 0)["CPU us/line"]},
+                       program, asked.beside, asked.runs)
+        shutil.rmtree(folder, ignore_errors=True)
+        return
     rows = []
     for n in range(asked.runs):
-        shutil.rmtree(folder, ignore_errors=True)
-        folder.mkdir(parents=True)
-        rows.append(one_run(asked, program, loads, folder, n))
+        rows.append(one_run(asked, program, loads, folder, n) | disk_speed(asked, loads, folder))
         if n == 0:
             print("run  " + "  ".join(rows[0]))
         print(f"{n + 1:<3}  " + "  ".join(f"{value:{len(name)}.{0 if name == 'lines/s' else 2}f}"

@@ -9,6 +9,7 @@ or of BENCH_MOSQUITTO_NEW, BENCH_FLASHMQ and BENCH_NANOMQ in the environment; an
 {port}'. Missing ones are reported and skipped. All run with one thread for clients if they can be configured so.
 """
 import argparse
+import functools
 import os
 import pathlib
 import resource
@@ -23,6 +24,7 @@ import time
 TREE = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(TREE / "tests/integration"))
 
+import beside  # noqa: E402
 from toml_text import document  # noqa: E402
 
 
@@ -158,7 +160,8 @@ class Bench:
         it."""
         program = "crowd_load" if row.kind == "crowd" else "mqtt_load"
         scenario = [] if row.kind == "crowd" else [row.scenario]
-        timed = [] if row.kind == "crowd" else [f"seconds={self.asked.seconds}"]
+        ms = round(self.asked.seconds * 1000)
+        timed = [] if row.kind == "crowd" else ["seconds=0", f"ms={ms}", f"warmup={min(ms // 2, 500)}"]
         try:
             broker = Broker(name, self.brokers[name], self.folder / name, row.keep)
         except RuntimeError as failed:
@@ -178,6 +181,13 @@ class Bench:
             return None
         fields = done.stdout.split()
         return {key: float(value) for key, value in zip(fields[::2], fields[1::2])}
+
+    def cost(self, row, name):
+        """Returns the CPU microseconds per message or connection of one run."""
+        figures = self.load(name, row, "hold=0" if row.kind == "crowd" else "")  # the hold is only for the memory
+        if not figures or not figures["per_cpu_second"]:
+            sys.exit(f"{row.title}: no result of {name}")
+        return 1e6 / figures["per_cpu_second"]
 
     def run(self, row):
         """name -> figures, of one run each: a broker for itself, then latency at one rate for all."""
@@ -255,6 +265,8 @@ def table(results, first):
 def find_brokers(asked):
     path = os.environ.get("PATH", "") + ":/usr/sbin:/usr/local/sbin"
     brokers = {"posthouse": ours(TREE / f"build/{asked.preset}/posthouse", asked.workers)}
+    if asked.beside:
+        return {**brokers, "other": ours(asked.beside, asked.workers)}
     if asked.alone:
         return brokers
     for name, make, program, how in (
@@ -288,7 +300,7 @@ def fitted(row):
 
 def main():
     options = argparse.ArgumentParser(prog="tools/dev bench mqtt")
-    options.add_argument("--seconds", type=int, default=3, help="measured time of each run")
+    options.add_argument("--seconds", type=float, default=3, help="measured time of each run")
     options.add_argument("--runs", type=int, default=3, help="medians are over these; brokers take turns")
     options.add_argument("--workers", type=int, default=1)
     options.add_argument("--only", action="append", default=[], help="rows whose name has this in it; may be repeated")
@@ -300,15 +312,20 @@ def main():
     options.add_argument("--alone", action="store_true", help="ours only")
     options.add_argument("--no-latency", action="store_true")
     options.add_argument("--preset", default="release")
+    beside.add_option(options)
     asked = options.parse_args()
     bench = Bench(asked, find_brokers(asked))
     print(f"{' '.join(bench.brokers)}; load average {os.getloadavg()[0]:.1f}, {os.cpu_count()} cores, {asked.runs} runs of "
           f"{asked.seconds} s; medians")
+    rows = [fitted(row) for row in ROWS if not asked.only or any(text in row.title for text in asked.only)]
+    if not rows:
+        options.error("--only matches no row")
+    if asked.beside:
+        beside.compare({row.title: functools.partial(bench.cost, row) for row in rows}, "posthouse", "other", asked.runs)
+        shutil.rmtree(bench.folder, ignore_errors=True)
+        return
     results = []
-    for row in ROWS:
-        if asked.only and not any(text in row.title for text in asked.only):
-            continue
-        row = fitted(row)
+    for row in rows:
         runs = [bench.run(row) for _ in range(asked.runs)]
         medians = {}
         for name in bench.brokers:

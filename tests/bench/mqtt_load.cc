@@ -13,7 +13,7 @@
 //             (publishers=4 subscribers=1000 filters=100)
 //   retained  `topics` retained messages are set, then each subscriber subscribes to all (topics=20000 subscribers=1)
 //
-//   qos=0|1|2  payload=64 bytes  version=4|5  warmup=500 ms  seconds=5
+//   qos=0|1|2  payload=64 bytes  version=4|5  warmup=500 ms  seconds=5  ms=0 more
 //   persistent=0  1: the subscribers' sessions outlive their connections
 //   window=16  unacknowledged messages per publisher: as fast as the broker takes them. At QoS 0 one in `window` is
 //              sent at QoS 1, so that no broker is measured by how much it drops.
@@ -43,7 +43,7 @@ struct Options {
   std::map<std::string, size_t> numbers = {{"publishers", 4}, {"subscribers", 4}, {"qos", 0},        {"payload", 64},
                                            {"window", 16},    {"rate", 0},        {"topics", 20000}, {"filters", 50},
                                            {"seconds", 5},    {"warmup", 500},    {"version", 4},    {"pid", 0},
-                                           {"persistent", 0}};
+                                           {"persistent", 0}, {"ms", 0}};
   size_t operator[](const char* name) const { return numbers.at(name); }
 };
 
@@ -308,7 +308,7 @@ class Run {
       for (Client* c : publishing) c->open_window();
     run_for(std::chrono::milliseconds(options_["warmup"]));
     begin();
-    run_for(std::chrono::seconds(options_["seconds"]));
+    run_for(std::chrono::seconds(options_["seconds"]) + std::chrono::milliseconds(options_["ms"]));
     report();
     return 0;
   }
