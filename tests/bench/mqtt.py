@@ -72,7 +72,8 @@ def ours(program, workers):
         config = folder / "posthouse.toml"
         config.write_text(document({"node": {"name": "bench", "site": "bench", "data_dir": folder / "data"},
                                     "api": {"socket": folder / "api.sock"},
-                                    "broker": {"workers": workers, "durability": keep or "fsync"},
+                                    # One user may set only 80 % of retained_max.
+                                    "broker": {"workers": workers, "durability": keep or "fsync", "retained_max": 200_000},
                                     "listener": [{"name": "plain", "bind": f"127.0.0.1:{port}",
                                                   "connections_max": 60000}]}))
         return [str(program), "run", "-c", str(config)]
