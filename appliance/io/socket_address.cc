@@ -8,6 +8,7 @@
 #include <cerrno>
 #include <cstring>
 
+#include "core/security/address.h"
 #include "io/net_error.h"
 
 namespace ph::io {
@@ -48,10 +49,11 @@ Result<> remove_stale(const std::string& path) {
 }  // namespace
 
 std::string address_text(const boost::asio::ip::tcp::endpoint& at) {
-  boost::asio::ip::address address = at.address();
-  if (address.is_v6() && address.to_v6().is_v4_mapped())
-    address = boost::asio::ip::make_address_v4(boost::asio::ip::v4_mapped, address.to_v6());
-  return port::Endpoint{address.to_string(), at.port()}.to_string();
+  const asio::ip::address address = at.address();
+  const auto v6 = address.is_v6() ? address.to_v6() : asio::ip::make_address_v6(asio::ip::v4_mapped, address.to_v4());
+  // Asio formats with sprintf(), which is a noticeable part of accepting a connection.
+  return port::Endpoint{v6.is_v4_mapped() ? security::Address{v6.to_bytes()}.to_string() : v6.to_string(), at.port()}
+      .to_string();
 }
 
 std::optional<boost::asio::ip::tcp::endpoint> end_of(int descriptor, int (*which)(int, sockaddr*, socklen_t*)) {

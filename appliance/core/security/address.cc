@@ -1,6 +1,7 @@
 #include "core/security/address.h"
 
 #include <algorithm>
+#include <charconv>
 
 namespace ph::security {
 namespace {
@@ -18,15 +19,20 @@ std::optional<unsigned> parse_decimal(ByteView text, unsigned max) {
 }
 
 bool parse_v4(ByteView text, uint8_t* out) {
-  for (int i = 0; i < 4; ++i) {
-    const size_t dot = i < 3 ? text.find('.') : text.size();
-    if (dot == text.npos) return false;
-    const auto part = parse_decimal(text.substr(0, dot), 255);
-    if (!part) return false;
-    out[i] = static_cast<uint8_t>(*part);
-    text.remove_prefix(i < 3 ? dot + 1 : dot);
+  size_t part = 0;
+  unsigned value = 0, digits = 0;
+  for (const char c : text) {
+    if (c == '.') {
+      if (digits == 0 || ++part == 4) return false;
+      value = digits = 0;
+      continue;
+    }
+    if (c < '0' || c > '9' || (digits++ > 0 && value == 0)) return false;
+    value = value * 10 + static_cast<unsigned>(c - '0');
+    if (value > 255) return false;
+    out[part] = static_cast<uint8_t>(value);
   }
-  return true;
+  return part == 3 && digits > 0;
 }
 
 /// Groups of a part of an IPv6 address without "::", an IPv4 address as last one. Appends at most 16 bytes.
@@ -71,8 +77,13 @@ bool Address::is_loopback() const {
 std::string Address::to_string() const {
   std::string out;
   if (is_v4()) {
-    for (size_t i = 12; i < 16; ++i) out += (i > 12 ? "." : "") + std::to_string(bytes[i]);
-    return out;
+    char text[16];
+    char* end = text;
+    for (size_t i = 12; i < 16; ++i) {
+      end = std::to_chars(end, end + 3, bytes[i]).ptr;
+      *end++ = '.';
+    }
+    return {text, end - 1};
   }
   static constexpr char kDigits[] = "0123456789abcdef";
   for (size_t i = 0; i < 16; i += 2) {

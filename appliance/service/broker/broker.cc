@@ -43,6 +43,7 @@ std::string BrokerOptions::quota_name(const session::Owner& owner, ByteView clie
   using Kind = session::Owner::Kind;
   if (owner.kind == Kind::user) return "user " + owner.username;
   if (owner.kind == Kind::certificate) return std::string("certificate ").append(client_id);
+  if (owner.mountpoint.empty()) return "anonymous ";
   for (const ListenerOptions& l : listeners)
     if (topics::fill_client(l.mountpoint, client_id, {}) == owner.mountpoint) return "anonymous " + l.mountpoint;
   return "anonymous " + owner.mountpoint;  // of a listener that is not configured any more

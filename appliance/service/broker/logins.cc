@@ -94,7 +94,7 @@ void Logins::tick(Instant now) {
   flapping_.sweep(context_.options.security.flapping, now);
 }
 
-void Logins::authenticate(ClientConnection& connection, const mqtt::Connect& connect, PendingConnect pending) {
+void Logins::authenticate(ClientConnection& connection, const mqtt::Connect& connect, PendingConnect&& pending) {
   Login login;
   login.client_id = pending.client_id;
   if (connect.username) login.username = *connect.username;
@@ -118,7 +118,7 @@ void Logins::authenticate(ClientConnection& connection, const mqtt::Connect& con
       });
 }
 
-void Logins::admit(uint64_t ticket, PendingConnect pending, Login login, Verdict verdict) {
+void Logins::admit(uint64_t ticket, PendingConnect&& pending, Login&& login, Verdict&& verdict) {
   ClientConnection* const connection = connections_.find(ticket);
   if (!connection || !connection->channel().opening()) return;  // the client left while its password was checked
   auto refuse = [connection](ReasonCode reason) { connection->channel().refuse(reason); };
@@ -138,12 +138,11 @@ void Logins::admit(uint64_t ticket, PendingConnect pending, Login login, Verdict
   connection->local_user = verdict.local_user;
   pending.owner = owner_of(verdict, *connection->listener);
   pending.address = security::network_of_peer(login.peer);
-  const std::string state = bridge_state_topic(pending.client_id);
   // Version 5 has no bridge bit; a will that is the client's own bridge state identifies a bridge.
   const bool v5 = connection->version() == mqtt::Version::v5;
-  if (pending.bridge || (v5 && pending.will && pending.will->message->topic == state)) {
-    connection->bridge_state = state;
-    verdict.claims.push_back(bridge_state_rule(state));
+  if (pending.bridge || (v5 && pending.will && pending.will->message->topic == bridge_state_topic(pending.client_id))) {
+    connection->bridge_state = bridge_state_topic(pending.client_id);
+    verdict.claims.push_back(bridge_state_rule(connection->bridge_state));
   }
   context_.names.mount(*connection, pending.client_id);
   pending.owner.mountpoint = connection->mountpoint;
@@ -157,7 +156,8 @@ void Logins::admit(uint64_t ticket, PendingConnect pending, Login login, Verdict
 }
 
 /// Applies the rules to the client and its will. As for a PUBLISH, the rules see the topic after rewriting.
-void Logins::check_access(ClientConnection& connection, PendingConnect pending, const Login& login, Verdict verdict) {
+void Logins::check_access(ClientConnection& connection, PendingConnect&& pending, const Login& login,
+                          Verdict&& verdict) {
   const uint64_t ticket = connection.id();
   if (!access_.policy()) {
     if (!rename_will(connection, pending)) return connection.channel().refuse(ReasonCode::not_authorized);

@@ -39,9 +39,9 @@ class Logins {
   void tick(Instant now);
 
  private:
-  void authenticate(ClientConnection& connection, const mqtt::Connect& connect, PendingConnect pending);
-  void admit(uint64_t ticket, PendingConnect pending, Login login, Verdict verdict);
-  void check_access(ClientConnection& connection, PendingConnect pending, const Login& login, Verdict verdict);
+  void authenticate(ClientConnection& connection, const mqtt::Connect& connect, PendingConnect&& pending);
+  void admit(uint64_t ticket, PendingConnect&& pending, Login&& login, Verdict&& verdict);
+  void check_access(ClientConnection& connection, PendingConnect&& pending, const Login& login, Verdict&& verdict);
   bool rename_will(ClientConnection& connection, PendingConnect& pending) const;
   void refuse_will(ClientConnection& connection);
   void refuse_banned(ClientConnection& connection, const Login& login);

@@ -34,7 +34,7 @@ SessionClaims::SessionClaims(WorkerContext& context, Connections& connections, S
 
 // --- claims
 
-void SessionClaims::connect(uint64_t ticket, PendingConnect pending) {
+void SessionClaims::connect(uint64_t ticket, PendingConnect&& pending) {
   pending.key = session::session_key(pending.owner.mountpoint, pending.client_id);
   const PendingConnect& c = connects_.emplace(ticket, std::move(pending)).first->second;
   if (context_.hub)
@@ -200,13 +200,13 @@ void SessionClaims::attach_when_stored(Connects::node_type node, Client& client,
 }
 
 /// The last step of CONNECT. `present`: the session existed before.
-void SessionClaims::attach(PendingConnect pending, ClientConnection& connection, Client& client, bool present) {
+void SessionClaims::attach(PendingConnect&& pending, ClientConnection& connection, Client& client, bool present) {
   sessions_.unschedule(client);
   client.quota.set_address(pending.address);
   client.will.due.reset();
   client.will.access.reset();
   client.session->set_owner(std::move(pending.owner), std::move(pending.address));
-  sessions_.set_budget(client);
+  if (present) sessions_.set_budget(client);  // its owner may have been unknown
   client.session->set_expiry(pending.expiry);
   client.session->set_will(
       std::move(pending.will));  // the delayed will of the last connection is not sent [MQTT-3.1.3-9]

@@ -47,7 +47,7 @@ class SessionClaims {
                 SessionQuota& quota);
 
   /// `ticket`: id of the connection.
-  void connect(uint64_t ticket, PendingConnect pending);
+  void connect(uint64_t ticket, PendingConnect&& pending);
   /// The claim continues without the connection.
   void connection_closed(uint64_t ticket);
   /// Ends the chosen sessions and disconnects their clients. Returns their number. `done` is released when all of them
@@ -77,7 +77,7 @@ class SessionClaims {
   void open(uint64_t ticket, bool ended_durable = false);
   void open_new(Connects::node_type node, bool ended_durable);
   void attach_when_stored(Connects::node_type node, Client& client, bool keep);
-  void attach(PendingConnect pending, ClientConnection& connection, Client& client, bool present);
+  void attach(PendingConnect&& pending, ClientConnection& connection, Client& client, bool present);
   void move_in(Client& client, SessionMoved& moved);
   ClientConnection* find_connecting(uint64_t ticket) const;
   std::unique_ptr<session::Session> make_session(const PendingConnect& pending);
