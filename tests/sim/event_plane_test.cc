@@ -46,6 +46,62 @@ TEST(EventPlaneSim, without_faults_everything_arrives_once_and_in_order) {
   }
 }
 
+/// The receiver has room for a few seconds of lines, and only retention makes more room. A consumer reads the chunks.
+TEST(EventPlaneSim, quota_and_retention_pass_each_line_once) {
+  quiet();
+  for (running_seed = 1; running_seed <= 5; ++running_seed) {
+    SCOPED_TRACE(running_seed);
+    World world(running_seed);
+    Fabric fabric(world);
+    const auto soon = [&] { return std::optional(world.between(50ms, 500ms)); };
+    Node edge(world, fabric,
+              {.name = "e",
+               .config = R"(
+      node = { name = "e", data_dir = "/data" }
+      agent = { dir = "/in", mode = "spool" }
+      upstream = [{ name = "next", addresses = ["d:3706"], insecure_plain = true }]
+      route = [{ name = "all", to = ["next"] }])",
+               .restart_after = soon});
+    Node far(world, fabric,
+             {.name = "d",
+              .config = R"(
+      node = { name = "d", site = "far", data_dir = "/data" }
+      route = [{ name = "all", to = ["files"] }]
+      [receiver]
+      link = "0.0.0.0:3706"
+      insecure_plain = true
+      dir = "/events"
+      category = [{ match = ["*"], chunk_max = "4KiB", chunk_interval = "1s", quota = "16KiB", retain_age = "30s" }])",
+              .restart_after = soon});
+    Producer producer(world, edge, "clicks", 0.03);
+    edge.start();
+    far.start();
+    producer.start(20s);
+
+    std::map<std::string, std::string> chunks;  // as they were last seen
+    size_t present = 0;
+    const auto consume = [&] {
+      present = 0;
+      for (const std::string& path : far.files().paths())
+        if (path.starts_with("/events/clicks/") && far.files().inode(path)->kind == port::FileKind::regular)
+          present += (chunks[path] = far.files().content(path)).size();
+    };
+    world.run_for(25s);
+    EXPECT_FALSE(edge.idle()) << "the quota holds lines back";
+    for (int crashes = 0; crashes < 10; ++crashes) {
+      consume();
+      world.random().chance(0.5) ? edge.crash(Crash::kill) : far.crash(Crash::power_cut);
+      world.run_for(world.between(1s, 10s));
+    }
+    ASSERT_TRUE(world.run_until([&] { return consume(), present == 0 && edge.idle(); }, 1h, 1s))
+        << edge.describe() << far.describe();
+    std::string all;
+    for (const auto& [path, bytes] : chunks) all += bytes;
+    EXPECT_EQ(count_newlines(all), producer.lines().size());
+    for (const std::string& line : producer.lines()) ASSERT_TRUE(all.contains(line)) << line;
+  }
+}
+
 TEST(EventPlaneSim, reloads_lose_nothing_and_repeat_nothing) {
   quiet();
   for (uint64_t seed = 1; seed <= 10; ++seed) {
