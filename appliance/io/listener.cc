@@ -1,11 +1,15 @@
 #include "io/listener.h"
 
+#include <fcntl.h>
 #include <netinet/in.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
+#include <charconv>
+#include <cstdlib>
+#include <map>
 #include <optional>
 #include <thread>
 
@@ -174,8 +178,50 @@ std::expected<int, int> bind_patiently(const tcp::endpoint& at, Binding how, Ran
   }
 }
 
+/// Returns the number in an environment variable, or 0.
+int number_in(const char* variable) {
+  const char* value = ::secure_getenv(variable);
+  const std::string_view text = value ? value : "";
+  int number = 0;
+  return std::from_chars(text.begin(), text.end(), number).ptr == text.end() ? number : 0;
+}
+
+int socket_option(int descriptor, int name) {
+  int value = 0;
+  socklen_t size = sizeof value;
+  return ::getsockopt(descriptor, SOL_SOCKET, name, &value, &size) == 0 ? value : 0;
+}
+
+/// Returns the listening TCP sockets of socket activation (sd_listen_fds(3)) by address. They are never closed: each
+/// listener uses a duplicate, so that all workers, and listeners after a reload, can use the same socket.
+std::map<tcp::endpoint, int> adopt_inherited_sockets() {
+  constexpr int kFirst = 3;
+  std::map<tcp::endpoint, int> sockets;
+  const int count = number_in("LISTEN_PID") == ::getpid() ? number_in("LISTEN_FDS") : 0;
+  for (int descriptor = kFirst; descriptor - kFirst < count; ++descriptor) {
+    if (::fcntl(descriptor, F_SETFD, FD_CLOEXEC) != 0) break;
+    const bool listens =
+        socket_option(descriptor, SO_PROTOCOL) == IPPROTO_TCP && socket_option(descriptor, SO_ACCEPTCONN) != 0;
+    const auto at = listens ? end_of(descriptor, ::getsockname) : std::nullopt;
+    if (!at || ::fcntl(descriptor, F_SETFL, O_NONBLOCK) != 0) {
+      log_warn("inherited_socket_ignored", {{"descriptor", descriptor}, {"reason", "not a listening TCP socket"}});
+      continue;
+    }
+    set_stream_options(descriptor);
+    sockets.emplace(*at, descriptor);
+    log_info("socket_inherited", {{"address", address_text(*at)}});
+  }
+  return sockets;
+}
+
 /// Returns a bound descriptor, or errno.
 std::expected<int, int> bind_listen(const tcp::endpoint& at, Binding how) {
+  static const auto kInherited = adopt_inherited_sockets();
+  if (const auto found = kInherited.find(at); found != kInherited.end()) {
+    const int duplicate = ::fcntl(found->second, F_DUPFD_CLOEXEC, 0);
+    if (duplicate < 0) return std::unexpected(errno);
+    return duplicate;
+  }
   int descriptor = ::socket(at.protocol().family(), SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
   if (descriptor < 0) return std::unexpected(errno);
   int on = 1;
