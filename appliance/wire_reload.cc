@@ -20,7 +20,11 @@ io::PeerCertificate peer_certificate(settings::ClientCertificate from) {
 }
 
 io::TlsOptions tls_options(const settings::Tls& from) {
-  return {.ca_file = from.ca, .certificate_file = from.cert, .key_file = from.key, .crl_file = from.crl};
+  return {.ca_file = from.ca,
+          .certificate_file = from.cert,
+          .key_file = from.key,
+          .crl_file = from.crl,
+          .clock_floor = from.clock == settings::TlsClock::floor};
 }
 
 Result<> add_server(const std::optional<settings::HttpServer>& server, TlsUse::By by, TlsContexts& to) {

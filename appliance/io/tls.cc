@@ -8,6 +8,8 @@
 #include <cerrno>
 #include <chrono>
 #include <cstring>
+#include <span>
+#include <tuple>
 
 #include "base/log.h"
 #include "io/tls_session.h"
@@ -127,6 +129,7 @@ Result<> TlsMaterial::read_files(const TlsOptions& options) {
     if (mbed::check_pair(own_.get(), key_.get(), generator_) != 0)
       return fail(tls_errors::mismatch, options.key_file + " is not the key of " + options.certificate_file);
     has_certificate_ = true;
+    has_clock_floor_ = options.clock_floor;
     expires_ = to_wall(own_->valid_to);
   }
   mbed::warm_up(has_certificate_ ? key_.get() : nullptr, has_ca_ ? authorities_.get() : nullptr, generator_);
@@ -165,6 +168,19 @@ Result<> TlsMaterial::configure(mbedtls_ssl_config* config, const TlsOptions& op
   return {};
 }
 
+void TlsMaterial::apply_clock_floor(const mbedtls_x509_crt& certificate, uint32_t& flags) const {
+  if (!has_clock_floor_ || !mbedtls_x509_time_is_future(&own_.get()->valid_from)) return;
+  // Dates are compared by their fields, because the year 9999 is outside the range of WallTime.
+  const auto fields = [](const mbedtls_x509_time& t) { return std::tuple(t.year, t.mon, t.day, t.hour, t.min, t.sec); };
+  const auto issuer = [](const auto& of) { return std::span(of.issuer_raw.p, of.issuer_raw.len); };
+  const auto floor = fields(own_.get()->valid_from);
+  flags &= ~uint32_t{MBEDTLS_X509_BADCERT_FUTURE | MBEDTLS_X509_BADCRL_FUTURE};
+  if (fields(certificate.valid_to) < floor) flags |= MBEDTLS_X509_BADCERT_EXPIRED;
+  for (const mbedtls_x509_crl* list = revoked_.get(); list && list->raw.p; list = list->next)
+    if (std::ranges::equal(issuer(*list), issuer(certificate)) && fields(list->next_update) < floor)
+      flags |= MBEDTLS_X509_BADCRL_EXPIRED;
+}
+
 // --- TlsSession
 
 TlsSession::TlsSession(std::shared_ptr<const TlsMaterial> material, int descriptor)
@@ -182,6 +198,7 @@ Result<std::unique_ptr<TlsSession>> TlsSession::make(std::shared_ptr<const TlsMa
   if (code != 0) return fail(port::net_errors::tls, mbed::reason(code));
   mbed::set_owner(ssl, session.get());
   mbedtls_ssl_set_bio(ssl, session.get(), &TlsSession::send, &TlsSession::receive, nullptr);
+  mbedtls_ssl_set_verify(ssl, &TlsSession::check_certificate, session.get());
   if (!server) PH_TRY(session->expect_server(server_name));
   return session;
 }
@@ -196,10 +213,7 @@ Result<> TlsSession::expect_server(const std::string& server_name) {
   // names.
   int code = mbedtls_ssl_set_hostname(ssl_.get(), size > 0 ? nullptr : server_name.c_str());
   if (code != 0) return fail(port::net_errors::tls, "\"" + server_name + "\": " + mbed::reason(code));
-  if (size > 0) {
-    expected_address_.assign(address, size);
-    mbedtls_ssl_set_verify(ssl_.get(), &TlsSession::check_address, this);
-  }
+  if (size > 0) expected_address_.assign(address, size);
   return {};
 }
 
@@ -215,9 +229,10 @@ int TlsSession::find_psk(void* material, mbedtls_ssl_context* ssl, const unsigne
                                 found->second.size());
 }
 
-int TlsSession::check_address(void* session, mbedtls_x509_crt* certificate, int depth, uint32_t* flags) {
+int TlsSession::check_certificate(void* session, mbedtls_x509_crt* certificate, int depth, uint32_t* flags) {
   const auto& self = *static_cast<TlsSession*>(session);
-  if (depth == 0 && !mbed::names_address(certificate, self.expected_address_))
+  self.material_->apply_clock_floor(*certificate, *flags);
+  if (depth == 0 && !self.expected_address_.empty() && !mbed::names_address(certificate, self.expected_address_))
     *flags |= MBEDTLS_X509_BADCERT_CN_MISMATCH;
   return 0;
 }

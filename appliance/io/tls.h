@@ -43,6 +43,7 @@ struct TlsOptions {
   std::shared_ptr<const security::PskKeys> psk;  // of a server: clients may show one of these keys; null: none
   bool tls13_only = false;
   bool ca_may_have_others = false;  // certificates in ca_file that cannot be read are passed over: a system's bundle
+  bool clock_floor = false;         // see TlsMaterial::apply_clock_floor()
 };
 
 class TlsMaterial;

@@ -26,6 +26,9 @@ class TlsMaterial {
   bool has_certificate() const { return has_certificate_; }
   const security::PskKeys* psk() const { return psk_.get(); }
   std::optional<WallTime> expires() const { return expires_; }
+  /// Corrects the verification `flags` of a peer's certificate if the clock is before the floor, which is the start
+  /// date of the own certificate. The true time is then the floor or any later one, so only end dates can be checked.
+  void apply_clock_floor(const mbedtls_x509_crt& certificate, uint32_t& flags) const;
   /// The common name of the own certificate; empty without one.
   std::string common_name() const {
     return has_certificate_ ? mbed::subject_part(own_.get(), mbed::kCommonName) : std::string();
@@ -47,6 +50,7 @@ class TlsMaterial {
   std::vector<int> suites_;  // looked at by server_
   bool has_ca_ = false;
   bool has_certificate_ = false;
+  bool has_clock_floor_ = false;
   std::optional<WallTime> expires_;
 };
 
@@ -101,7 +105,7 @@ class TlsSession {
   static int send(void* session, const unsigned char* bytes, size_t size);
   static int receive(void* session, unsigned char* into, size_t size);
   static int find_psk(void* material, mbedtls_ssl_context* ssl, const unsigned char* identity, size_t size);
-  static int check_address(void* session, mbedtls_x509_crt* certificate, int depth, uint32_t* flags);
+  static int check_certificate(void* session, mbedtls_x509_crt* certificate, int depth, uint32_t* flags);
   Result<> expect_server(const std::string& server_name);
   Outcome outcome(int code);
   std::string describe(int code) const;

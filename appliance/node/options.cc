@@ -71,6 +71,7 @@ agent::AgentOptions agent_options(const settings::Settings& settings, const Mach
   options.rotate_bytes = from.rotate_size.value;
   options.rotate_age = from.rotate_age;
   options.grace = from.delete_grace;
+  options.sync = from.sync;
   options.rescan = from.rescan_interval;
   options.owner_categories_max = from.owner_categories_max;
   options.descriptors_max = std::min(options.descriptors_max, machine.descriptor_share);

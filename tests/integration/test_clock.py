@@ -1,12 +1,16 @@
 """A clock that begins in 1970 and jumps by more than 55 years when a time server answers, and one that is set back: no
 session expires, and every event arrives once."""
 import glob
+import os
+import shutil
 import struct
+import subprocess
 
 import packets
 import pytest
 import readers
 import writers
+from test_tls import Authority
 from waiting import wait_until
 
 LIBRARY = glob.glob("/usr/lib/*/faketime/libfaketime.so.1")
@@ -70,3 +74,45 @@ def test_the_date_of_a_chunk_follows_the_time_zone(net, clock, timezone, date):
     edge = net.edge("edge", [far]).start()
     writers.append_lines(edge.source_dir / "clicks/1.log", "s", 0, 1)
     assert date in wait_until(lambda: readers.chunks(far.events_dir, "clicks"), 30)[0].name
+
+
+@pytest.mark.skipif(not shutil.which("openssl"), reason="openssl is not installed")
+@pytest.mark.parametrize("role", ["client", "server"])
+@pytest.mark.parametrize("case, refusal", [
+    ("valid", None), ("strict", "is not valid yet"), ("clock_after_floor", "is not valid yet"), ("expired", "certificate has expired"),
+    ("revoked", "is revoked"), ("old_list", "CA has expired"), ("foreign", "different CA")])
+def test_a_node_in_1970_verifies_its_peer(net, clock, program, tmp_path, role, case, refusal):
+    """The node's certificate begins in 100 days, and the peer's in 200, unless the peer's has expired before."""
+    def in_days(days):
+        return {"LD_PRELOAD": LIBRARY[0], "FAKETIME": f"+{days}d", "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
+
+    def issue(by, name, day):
+        subprocess.run([program, "pki", "issue", by.folder, name, "--ip", "127.0.0.1"], check=True,
+                       env={**os.environ, **in_days(day)})
+        return {"ca": authority.ca, "cert": by.folder / f"{name}.crt", "key": by.folder / f"{name}.key"}
+
+    authority = Authority(program, tmp_path / "pki")
+    issuer = Authority(program, tmp_path / "other") if case == "foreign" else authority
+    tls = {"node": {**issue(authority, "node", 100), "crl": authority.crl, "clock": "strict" if case == "strict" else "floor"},
+           "peer": {**issue(issuer, "peer", 200), "clock": "floor"}}
+    if case == "expired":
+        request = subprocess.check_output(["openssl", "req", "-new", "-key", tls["peer"]["key"], "-subj", "/O=posthouse/OU=node/CN=peer",
+                                           "-addext", "subjectAltName=IP:127.0.0.1"])
+        subprocess.run(["openssl", "x509", "-req", "-copy_extensions", "copy", "-days", "10", "-CA", authority.ca,
+                        "-CAkey", authority.folder / "ca.key", "-out", tls["peer"]["cert"]], input=request, check=True)
+    if case == "revoked":
+        authority.revoke("peer")
+    authority.write_crl("-crldays", "10" if case == "old_list" else "300")
+    server, client = ("node", "peer") if role == "server" else ("peer", "node")
+    far = net.node(server, receiver={}, routes=[{"name": "all", "to": ["files"]}], tls=tls[server])
+    edge = net.edge(client, [far], tls=tls[client])
+    node = far if role == "server" else edge
+    clock.set("+150d" if case == "clock_after_floor" else "@1970-01-01 00:05:00")
+    for one in (far, edge):
+        one.launch(**clock.environment).wait_ready(60)
+    writers.append_lines(edge.source_dir / "clicks/a.log", "s", 0, 10)
+    if refusal:
+        node.wait_log(refusal, 60)
+        assert far.total("in") == 0
+    else:
+        wait_until(lambda: far.total("delivered") == 10, 60, node.log)

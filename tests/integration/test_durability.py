@@ -8,6 +8,7 @@ import subprocess
 
 import link
 import pytest
+import writers
 from waiting import patience, wait_until
 
 CALL = re.compile(r"^(?P<pid>\d+) (?P<text>.*)$")
@@ -136,3 +137,12 @@ def test_puback_follows_the_spools_sync(net):
     far.start()
     net.wait_drained()
     net.stop()
+
+
+def test_a_source_file_is_synced_whenever_it_has_grown(net):
+    edge = net.edge("edge", [net.receiver()], agent={"rotate_age": "1h"}).start()  # the receiver stays away
+    with Trace(edge) as trace:
+        for number in range(2):
+            writers.append_lines(edge.source_dir / "clicks/a.log", "s", number, 1)
+            wait_until(lambda number=number: edge.status()["agent"]["syncs"] > number, 60, edge.status)
+    assert sum(call.startswith("fdatasync") and "clicks/a.log" in unhex(call) for call in trace.calls) == 2

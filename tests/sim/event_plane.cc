@@ -168,6 +168,7 @@ std::string EventPlane::edge_config(size_t i) const {
   std::string text = "[node]\nname = \"" + name +
                      "\"\ndata_dir = \"/data\"\n[agent]\ndir = \"/in\"\nmode = \"spool\"\nrotate_age = \"2s\"\n" +
                      "rotate_size = \"64KiB\"\ndelete_grace = \"1s\"\nrescan_interval = \"2s\"\n" +
+                     "sync = \"0s\"\n" +  // a power cut can take every line that its producer has not synced
                      "[[upstream]]\nname = \"next\"\naddresses = [" + to +
                      "]\ninsecure_plain = true\nwindow = \"256KiB\"\n";
   text += link_settings(shape_);

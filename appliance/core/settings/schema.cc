@@ -67,6 +67,9 @@ const Table<Agent>& agent_table() {
                   "further categories are not read, and an alarm is raised."),
           duration("delete_grace", &Agent::delete_grace, 1s, kDay,
                    "Time between rotation and the first attempt to delete."),
+          duration("sync", &Agent::sync, 0s, kDay,
+                   "Interval at which source files that have grown are synced, so that their lines survive a power "
+                   "cut. 0s: never."),
           choice<Agent, AgentMode, AgentMode>(
               "mode", &Agent::mode, {{"spool", AgentMode::spool}, {"tail", AgentMode::tail}},
               "spool: the agent rotates and deletes the files. tail: another program rotates them, by "
@@ -458,6 +461,11 @@ const Table<Tls>& tls_table() {
                "certificates of its authority are refused. SIGHUP reads this file and the three above "
                "again without dropping connections.")
               .like("\"/etc/posthouse/tls/ca.crl\""),
+          choice<Tls, TlsClock, TlsClock>(
+              "clock", &Tls::clock, {{"strict", TlsClock::strict}, {"floor", TlsClock::floor}},
+              "Time for checking the certificates of peers. strict: the clock. floor: while the clock is before the "
+              "start date of `cert`, as after a start in 1970, end dates are compared with that date, and start dates "
+              "are not checked."),
       });
   return table;
 }

@@ -47,6 +47,7 @@ struct Agent {
   Duration rotate_age = 60s;
   Duration rescan_interval = 30s;
   Duration delete_grace = 1s;
+  Duration sync = 1s;  // 0: never
   AgentMode mode = AgentMode::spool;
   bool mode_set = false;             // the configuration contains agent.mode
   std::vector<std::string> include;  // empty: all
@@ -162,11 +163,13 @@ struct Listener {
   std::string mountpoint;
 };
 
+enum class TlsClock : uint8_t { strict, floor };
 struct Tls {
   std::string ca;
   std::string cert;
   std::string key;
   std::string crl;  // empty: none
+  TlsClock clock = TlsClock::strict;
 };
 /// API socket of the service that systemd starts.
 inline constexpr std::string_view kServiceSocket = "/run/posthouse/api.sock";

@@ -11,6 +11,7 @@
 #include "service/agent/retirement.h"
 #include "service/agent/scan.h"
 #include "service/agent/source_reader.h"
+#include "service/agent/source_sync.h"
 
 namespace ph::agent {
 namespace {
@@ -30,6 +31,7 @@ class AgentImpl : public Agent {
         ledger_(parts_),
         reader_(parts_),
         retirement_(parts_),
+        sync_(parts_),
         scanner_(parts_, std::move(watcher)) {
     parts_.table = &table_;
     parts_.ledger = &ledger_;
@@ -59,6 +61,7 @@ class AgentImpl : public Agent {
   Ledger ledger_;
   SourceReader reader_;
   Retirement retirement_;
+  SourceSync sync_;
   Scanner scanner_;
   std::vector<std::unique_ptr<AgentSource>> sources_;
   bool stopped_ = false;
@@ -194,6 +197,7 @@ void AgentImpl::start() {
     if (stopped_) return;
     parts_.running = true;
     retirement_.start();
+    sync_.schedule();
     scanner_.start();
     for (auto& s : sources_) s->wake();
   });

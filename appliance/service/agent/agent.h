@@ -6,9 +6,10 @@
 //   reader        bytes of a generation as blocks, verified       source_reader.h
 //   tree          secure access to the files                      source_tree.h
 //   ledger        generations, cursors and counters on disk       ledger.h
+//   sync          makes the lines of producers durable            source_sync.h
 //   retirement    rotation, proof that no writer is left, deletion   retirement.h
 //
-// Cursors of different targets are independent. Owned by the event plane's loop; only store writes, directory syncs and
+// Cursors of different targets are independent. Owned by the event plane's loop; only store writes, syncs and
 // dead letters run on the disk thread. Limits: open descriptors, memory for one block while reading, and the counters
 // of AgentStats.
 #pragma once
@@ -63,6 +64,7 @@ struct AgentOptions {
   Duration rescan = std::chrono::seconds(30);       // interval of full scans, which find missed changes
   Duration poll = std::chrono::seconds(1);          // for directories that cannot be watched
   Duration flush = std::chrono::milliseconds(500);  // cursors are on disk this long after they moved, at the latest
+  Duration sync{};                                  // between rounds of syncs of source files; 0: none
   size_t descriptors_max = 64;
   size_t owner_categories_max = 2000;  // of one user within a day; files of further ones stay
   size_t files_max = 200'000;          // tracked at once; of one user at most three quarters
@@ -109,7 +111,7 @@ struct AgentStats {  // Large class: one member per metric
   uint64_t newline_added = 0, joined_events = 0, locked_waits = 0, locked_too_long = 0;
   uint64_t oversize_lines = 0, oversize_bytes = 0, hole_bytes = 0, dropped_bytes = 0;
   uint64_t read_failures = 0, store_failures = 0, dead_letter_failures = 0, records_damaged = 0;
-  uint64_t scans = 0, overflows = 0;
+  uint64_t scans = 0, overflows = 0, syncs = 0, sync_failures = 0, syncs_postponed = 0;
   /// At most kStayingMax: bad category, no route, unreadable (as of the latest scan); no proof, held (as last tried).
   std::vector<StayingFile> staying;
 
@@ -164,6 +166,10 @@ struct AgentStats {  // Large class: one member per metric
       PH_METRIC(dead_letter_failures,
                 {"agent_dead_letter_failures_total", "Failed writes of dead letters; they are repeated."}),
       PH_METRIC(records_damaged, {"agent_records_damaged_total", "Unreadable records of source files and cursors."}),
+      PH_METRIC(syncs, {"agent_syncs_total", "Syncs of source files that had grown."}),
+      PH_METRIC(sync_failures, {"agent_sync_failures_total", "Failed syncs of source files."}),
+      PH_METRIC(syncs_postponed,
+                {"agent_syncs_postponed_total", "Source files that a full round of syncs left for the next one."}),
       PH_METRIC(scans, {"agent_scans_total", "Scans of all directories."}),
       PH_METRIC(overflows,
                 {"agent_notifications_lost_total", "Overflows of the kernel's queue of file changes; a scan follows."}),

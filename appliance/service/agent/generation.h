@@ -121,6 +121,7 @@ struct Generation {  // Large class: the record of a file
   std::optional<uint32_t> owner;  // user id of the file's owner, once it was seen
   uint64_t size = 0;              // greatest seen
   uint64_t proven = 0;            // size of the file when its fingerprint last matched
+  uint64_t synced = 0;            // size when its last sync began
   int64_t modified_ns = 0;
   bool verified = false;    // looked at since the process started
   bool truncated = false;   // ended because its file was truncated in its place
@@ -137,7 +138,7 @@ struct Generation {  // Large class: the record of a file
   uint32_t absences = 0;
   Instant absent_since{};
 
-  std::unique_ptr<port::File> file;  // our only descriptor, when open
+  std::shared_ptr<port::File> file;  // the reader's descriptor, when open; a running sync shares it
   std::list<Generation*>::iterator place{};
   bool pinned = false;  // the descriptor is the only way to the bytes
   bool big = false;     // named x_big: its writers lock the file while they append

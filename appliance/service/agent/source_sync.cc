@@ -1,0 +1,65 @@
+#include "service/agent/source_sync.h"
+
+#include "base/log.h"
+
+namespace ph::agent {
+namespace {
+
+constexpr size_t kRoundFilesMax = 64;
+
+bool needs_sync(const Generation& g) {
+  const bool has_name = g.state == GenerationState::live || g.state == GenerationState::retiring;
+  return has_name && g.verified && !g.unreadable && !g.cursors.empty() && g.size != g.synced;
+}
+
+}  // namespace
+
+void SourceSync::schedule() {
+  if (parts_.options.sync > Duration::zero()) timer_->start(parts_.options.sync, [this] { begin_round(); });
+}
+
+void SourceSync::begin_round() {
+  if (waiting_.empty())
+    parts_.table->each([this](const Generation& g) {
+      if (needs_sync(g)) waiting_.push_back(g.id);
+    });
+  left_in_round_ = kRoundFilesMax;
+  sync_next();
+}
+
+/// Returns the reader's descriptor if it is open, because a second one prevents a lease. Otherwise opens one that
+/// displaces none of the reader's. Returns null if the file is not at its place; the scan follows it.
+std::shared_ptr<port::File> SourceSync::descriptor_of(const Generation& g) const {
+  if (g.file) return g.file;
+  auto opened = parts_.tree.open_file(g.directory, g.name);
+  if (!opened) return nullptr;
+  const auto stat = (*opened)->stat();
+  if (!stat || stat->device != g.identity.device || stat->inode != g.identity.inode) return nullptr;
+  return std::move(*opened);
+}
+
+void SourceSync::sync_next() {
+  if (!parts_.running) return;
+  while (left_in_round_ > 0 && !waiting_.empty()) {
+    Generation* g = parts_.table->find(waiting_.back());
+    waiting_.pop_back();
+    if (!g || !needs_sync(*g)) continue;
+    --left_in_round_;
+    auto file = descriptor_of(*g);
+    if (!file) continue;
+    g->synced = g->size;  // also if the sync fails: the kernel does not write these pages again
+    auto outcome = std::make_shared<Result<>>();
+    parts_.disk.run([outcome, file = std::move(file)] { *outcome = file->sync(); },
+                    [this, alive = parts_.alive, outcome] {
+                      if (!*alive) return;
+                      ++(*outcome ? parts_.stats.syncs : parts_.stats.sync_failures);
+                      if (!*outcome) log_warn("source_file_not_synced", {{"error", outcome->error().to_string()}});
+                      sync_next();
+                    });
+    return;
+  }
+  parts_.stats.syncs_postponed += waiting_.size();
+  schedule();
+}
+
+}  // namespace ph::agent

@@ -1,0 +1,30 @@
+// SourceSync: syncs source files that have grown, because producers seldom do (docs/power_cuts.md). The disk thread has
+// at most one of these syncs in its queue. A round has a limit; the remaining files are first in the next round.
+#pragma once
+
+#include <memory>
+#include <vector>
+
+#include "service/agent/generation_table.h"
+
+namespace ph::agent {
+
+class SourceSync {
+ public:
+  explicit SourceSync(Parts& parts) : parts_(parts), timer_(parts.loop.make_timer()) {}
+
+  /// Schedules the next round, unless syncs are turned off. Rounds end when the agent stops.
+  void schedule();
+
+ private:
+  void begin_round();
+  void sync_next();
+  std::shared_ptr<port::File> descriptor_of(const Generation& g) const;
+
+  Parts& parts_;
+  std::unique_ptr<port::Timer> timer_;
+  std::vector<StreamId> waiting_;  // each generation at most once
+  size_t left_in_round_ = 0;
+};
+
+}  // namespace ph::agent
