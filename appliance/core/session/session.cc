@@ -428,6 +428,19 @@ ReasonCode Session::on_pubcomp(uint16_t packet_id, Instant now) {
   return ReasonCode::success;
 }
 
+void Session::release_foreign(const KeptEntry& foreign, Instant now) {
+  Entry entry;
+  entry.sequence = next_sequence_++;
+  entry.qos = 2;
+  entry.released = true;
+  entry.packet_id = foreign.packet_id ? foreign.packet_id : packet_id_of(foreign.sequence);
+  keeper().change(uid_, entry, 0);
+  keeper().touch(*this);
+  entry.turn = keeper().turn();
+  store_only(std::move(entry));
+  pump(now);
+}
+
 std::vector<Session::Inbound>::iterator Session::find_inbound(uint16_t packet_id, uint8_t qos) {
   return std::ranges::find_if(inbound_, [&](const Inbound& i) { return i.packet_id == packet_id && i.qos == qos; });
 }

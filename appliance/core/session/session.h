@@ -110,7 +110,7 @@ class Session {  // Large class: one protocol state machine
 
   // --- durability
   /// Makes the session durable: it reports its changes to the context's Keeper under this uid.
-  void keep(uint64_t uid);
+  void keep(uint64_t uid, uint16_t first_packet_id = 1);
   bool durable() const { return uid_ != 0; }
   uint64_t uid() const { return uid_; }
   SessionRecord record() const;
@@ -153,6 +153,8 @@ class Session {  // Large class: one protocol state machine
   ReasonCode on_puback(uint16_t packet_id, Instant now);
   ReasonCode on_pubrec(uint16_t packet_id, ReasonCode reason, Instant now);
   ReasonCode on_pubcomp(uint16_t packet_id, Instant now);
+  /// Queues a PUBREL for a QoS 2 entry of another session of the same client. Requires durable().
+  void release_foreign(const KeptEntry& foreign, Instant now);
 
   // --- from the client
   enum class Arrival {

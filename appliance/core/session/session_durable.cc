@@ -15,9 +15,10 @@ constexpr uint64_t kSequenceSkip = 16'384;
 
 }  // namespace
 
-void Session::keep(uint64_t uid) {
+void Session::keep(uint64_t uid, uint16_t first_packet_id) {
   PH_ASSERT(uid != 0 && queued() == 0 && in_flight() == 0, "a session is durable from its beginning");
   uid_ = uid;
+  next_sequence_ = first_packet_id;
   keeper().touch(*this);
 }
 

@@ -179,7 +179,9 @@ void SessionClaims::attach_when_stored(Connects::node_type node, Client& client,
   client.session->set_expiry(node.mapped().expiry);
   client.durable = keep;
   if (keep) {
-    client.session->keep(client.uid);
+    // In a partition, a client can alternate between two sessions. Equal packet ids would look like repetitions to it.
+    client.session->keep(client.uid,
+                         static_cast<uint16_t>(1 + (context_.hub ? context_.loop.random().below(65535) : 0)));
     client.session->detach(context_.loop.now());  // its expiry begins now if the process restarts before attach()
   }
   connects_.insert(std::move(node));  // for connection_closed()

@@ -106,10 +106,11 @@ void SessionTransfers::on(ImportSession& m) {
   if (!client && home != context_.index) return context_.mail.send(home, std::move(m));
 
   const std::vector<session::KeptEntry> inflight = inflight_of(moved);
+  const auto record = session::decode_session(moved.record, durable.clock());  // the hub has checked it
   if (client)
-    merge(*client, inflight);
-  else  // the hub has checked the record
-    client = &install(moved, *session::decode_session(moved.record, durable.clock()), inflight);
+    merge(*client, record->maybe_sent, inflight);
+  else
+    client = &install(moved, *record, inflight);
   for (const peer::MovedSubscription& s : moved.subscriptions) {
     const auto options = session::decode_subscription(s.record);
     if (!options || !mqtt::filter_valid(s.filter) || client->session->subscriptions().contains(s.filter)) continue;
@@ -163,8 +164,11 @@ Client& SessionTransfers::install(const peer::MovedSession& moved, session::Sess
   return client;
 }
 
-/// Queues the unacknowledged messages of an older session as new ones: the client has discarded their packet ids.
-void SessionTransfers::merge(Client& client, const std::vector<session::KeptEntry>& inflight) {
+/// Queues the unacknowledged messages of an older session as new ones. Releases their packet ids first: if the client
+/// still has one, it would discard the next QoS 2 message with this id.
+void SessionTransfers::merge(Client& client, size_t maybe_sent, const std::vector<session::KeptEntry>& inflight) {
+  for (size_t i = 0; client.durable && i < std::min(maybe_sent, inflight.size()); ++i)
+    if (inflight[i].qos == 2) client.session->release_foreign(inflight[i], context_.loop.now());
   session::Outgoing outgoing;
   for (const session::KeptEntry& e : inflight) {
     if (e.released) continue;

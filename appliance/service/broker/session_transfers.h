@@ -29,7 +29,7 @@ class SessionTransfers {
   void unlock(const std::string& key);
   Client& install(const peer::MovedSession& moved, session::SessionRecord record,
                   const std::vector<session::KeptEntry>& inflight);
-  void merge(Client& client, const std::vector<session::KeptEntry>& inflight);
+  void merge(Client& client, size_t maybe_sent, const std::vector<session::KeptEntry>& inflight);
   std::vector<session::KeptEntry> inflight_of(const peer::MovedSession& moved);
 
   WorkerContext& context_;
