@@ -1,6 +1,6 @@
 # Tests that use several rooms. Each folder has one kind of tests, and all can include every room.
 #   property/ golden/   *_test.cc: GoogleTest programs, label unit
-#   sim/                one GoogleTest program, sim_test, label sim. PH_SIM_SEEDS=N runs N seeds, PH_SIM_SEED=N one
+#   sim/                sim_test and cluster_sim_test, label sim. PH_SIM_SEEDS=N runs N seeds, PH_SIM_SEED=N one
 #   fuzz/               <name>_fuzz.cc: libFuzzer programs under the preset `fuzz`; otherwise they replay corpus/<name>/,
 #                       label fuzz
 #   integration/        test_*.py: pytest with real processes; *_test.cc: GoogleTest programs with real files and sockets;
@@ -55,13 +55,21 @@ if(PH_TESTS)
     endforeach()
   endforeach()
 
+  set(sim_parts ${here}/sim/mqtt_client.cc ${here}/sim/network.cc ${here}/sim/node.cc ${here}/sim/world.cc)
+  add_library(sim_parts STATIC ${sim_parts})
+  target_include_directories(sim_parts PRIVATE ${CMAKE_SOURCE_DIR}/appliance ${here})
+  target_link_libraries(sim_parts PRIVATE ${PH_ALL_ROOMS})
+  function(ph_simulator test program)
+    ph_test_program(${program} ${ARGN})
+    target_link_libraries(${program} PRIVATE sim_parts GTest::gtest GTest::gmock GTest::gtest_main)
+    add_test(NAME ${test} COMMAND ${program} --gtest_brief=1 WORKING_DIRECTORY ${CMAKE_BINARY_DIR})
+    ph_computing_test(${test} sim 600)
+  endfunction()
   file(GLOB sim CONFIGURE_DEPENDS ${here}/sim/*.cc)
-  if(sim)
-    ph_test_program(sim_test ${sim})
-    target_link_libraries(sim_test PRIVATE GTest::gtest GTest::gmock GTest::gtest_main)
-    add_test(NAME sim.seeds COMMAND sim_test --gtest_brief=1 WORKING_DIRECTORY ${CMAKE_BINARY_DIR})
-    ph_computing_test(sim.seeds sim 600)
-  endif()
+  file(GLOB cluster_sim CONFIGURE_DEPENDS ${here}/sim/cluster_*.cc)
+  list(REMOVE_ITEM sim ${sim_parts} ${cluster_sim})
+  ph_simulator(sim.seeds sim_test ${sim})
+  ph_simulator(sim.cluster cluster_sim_test ${cluster_sim})
 
   file(GLOB tests CONFIGURE_DEPENDS ${here}/integration/*_test.cc)
   foreach(source IN LISTS tests)

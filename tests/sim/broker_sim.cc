@@ -10,6 +10,26 @@ std::string padded(uint64_t n) {
   return std::string(6 - std::min<size_t>(text.size(), 6), '0') + text;
 }
 
+/// Returns the time since which the broker owes the client each message of its filter.
+Instant subscribed(const MqttClient& client) {
+  Instant first = kNever;
+  for (const Visit& visit : client.history().visits) first = std::min(first, visit.subscribed);
+  return first;
+}
+
+std::multiset<std::string> received(const MqttClient& client) {
+  std::multiset<std::string> tokens;
+  for (const Receipt& receipt : client.history().received) tokens.insert(receipt.token);
+  return tokens;
+}
+
+bool lost_session(const MqttClient& client) {
+  size_t accepted = 0;
+  for (const Visit& visit : client.history().visits)
+    if (visit.accepted != kNever && ++accepted > 1 && !visit.session_present) return true;
+  return false;
+}
+
 }  // namespace
 
 std::string BrokerShape::to_string() const {
@@ -81,7 +101,8 @@ Node& BrokerSim::add_node(const std::string& name, const std::string& config) {
 }
 
 void BrokerSim::add_client(const std::string& name, const std::string& node, const std::string& filter) {
-  auto client = std::make_unique<MqttClient>(world_, fabric_, name, port::Endpoint{node, 1883}, filter);
+  const ClientOptions options{.name = name, .filter = filter, .keep_alive = 10, .repeats_refused = true};
+  auto client = std::make_unique<MqttClient>(world_, fabric_, options, [node] { return node; });
   (filter.empty() ? publishers_ : subscribers_).push_back(std::move(client));
   ways_.emplace_back(name, node);
 }
@@ -90,8 +111,8 @@ void BrokerSim::publish() {
   if (!loading_) return;
   Random& random = world_.random();
   MqttClient& client = *publishers_[random.below(publishers_.size())];
-  const std::string filler(random.chance(0.02) ? random.below(6000) : random.below(100), 'x');
-  client.publish("m/" + std::to_string(random.below(5)), "<" + client.name() + "." + padded(next_token_++), filler);
+  const size_t filler = random.chance(0.02) ? random.below(6000) : random.below(100);
+  client.publish({"m/" + std::to_string(random.below(5)), "<" + client.name() + "." + padded(next_token_++), filler});
   world_.after(world_.between(1ms, 60ms), nullptr, [this] { publish(); });
 }
 
@@ -108,7 +129,8 @@ void BrokerSim::fault() {
     fault_of_way();
   } else {
     auto& clients = random.chance(0.5) ? publishers_ : subscribers_;
-    clients[random.below(clients.size())]->drop(random.chance(0.2) ? world_.between(1s, 8s) : world_.between(0s, 1s));
+    clients[random.below(clients.size())]->leave(Ending::dropped,
+                                                 random.chance(0.2) ? world_.between(1s, 8s) : world_.between(0s, 1s));
   }
   world_.after(world_.between(50ms, 1500ms), nullptr, [this] { fault(); });
 }
@@ -191,8 +213,10 @@ std::vector<std::string> BrokerSim::run() {
     complain(world_.spins() ? "spins" : "does not come to rest within 5 minutes");
   world_.run_for(3s);
   for (const auto* clients : {&subscribers_, &publishers_})
-    for (const auto& c : *clients)
-      for (const std::string& what : c->complaints()) complain(what);
+    for (const auto& c : *clients) {
+      for (const std::string& what : c->history().protocol_errors) complain(what);
+      if (lost_session(*c)) complain(c->name() + ": its session is lost");
+    }
   check_subscribers();
   check_files();
   if (complaints_.empty()) check_accounts();
@@ -206,10 +230,12 @@ bool BrokerSim::at_rest() const {
 }
 
 bool BrokerSim::everything_arrived() const {
-  for (const auto& s : subscribers_)
+  for (const auto& s : subscribers_) {
+    const auto tokens = received(*s);
     for (const auto& p : publishers_)
-      for (const auto& [token, message] : p->published())
-        if (s->subscribed() && message.first_sent > *s->subscribed() && !s->received().contains(token)) return false;
+      for (const Publication& message : p->history().published)
+        if (message.first_sent > subscribed(*s) && !tokens.contains(message.token)) return false;
+  }
   return true;
 }
 
@@ -217,14 +243,14 @@ bool BrokerSim::everything_arrived() const {
 
 void BrokerSim::check_subscribers() {
   for (const auto& s : subscribers_) {
-    if (!s->subscribed()) complain(s->name() + " could not subscribe");
+    if (subscribed(*s) == kNever) complain(s->name() + " could not subscribe");
+    const auto tokens = received(*s);
     for (const auto& p : publishers_)
-      for (const auto& [token, message] : p->published())
-        if (message.acknowledged && s->subscribed() && message.first_sent > *s->subscribed()) {
-          const auto it = s->received().find(token);
-          const uint64_t times = it == s->received().end() ? 0 : it->second;
-          if (times == 0) complain("acknowledged message did not reach " + s->name() + ": " + token);
-          if (times > 1 && !shape_.faults) complain(s->name() + " got " + token + " more than once");
+      for (const Publication& message : p->history().published)
+        if (message.acknowledged != kNever && message.first_sent > subscribed(*s)) {
+          const size_t times = tokens.count(message.token);
+          if (times == 0) complain("acknowledged message did not reach " + s->name() + ": " + message.token);
+          if (times > 1 && !shape_.faults) complain(s->name() + " got " + message.token + " more than once");
         }
   }
 }
@@ -245,10 +271,10 @@ void BrokerSim::check_files() {
   const auto lines = lines_in_files();
   std::map<std::string, uint64_t> sent;
   for (const auto& p : publishers_)
-    for (const auto& [token, message] : p->published()) {
-      sent[token] = message.sent;
-      if (message.acknowledged && !lines.contains(token))
-        complain("acknowledged message is not in the files: " + token);
+    for (const Publication& message : p->history().published) {
+      sent[message.token] = message.sent;
+      if (message.acknowledged != kNever && !lines.contains(message.token))
+        complain("acknowledged message is not in the files: " + message.token);
     }
   for (const auto& [token, times] : lines)
     if (times > sent[token])

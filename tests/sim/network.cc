@@ -237,7 +237,7 @@ void End::read() {
   if (finishing) arrived.clear();
   if (!transit.empty()) accept();
   if (broken) return close_program(*broken);
-  if (fin && transit.empty() && !paused && (arrived.empty() || arrived.size() < wanted))
+  if (fin && transit.empty() && (arrived.empty() || (!paused && arrived.size() < wanted)))
     close_program({port::net_errors::closed, "closed by peer", 0});
 }
 

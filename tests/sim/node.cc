@@ -4,6 +4,7 @@
 #include <optional>
 
 #include "node/assembly.h"
+#include "service/cluster/hub.h"
 #include "support/plain_crypto.h"
 
 namespace ph::sim {
@@ -113,6 +114,7 @@ void Node::start() {
   r.process->died = [this] { died(armed_); };
   r.loop = std::make_unique<Loop>(world_, r.process, world_.random().next(), wall_offset_);
   r.disk = std::make_unique<Disk>(*r.loop);
+  r.disk->stall_chance = options_.disk_stall_chance;
   r.network = std::make_unique<Network>(fabric_, name(), *r.loop);
   r.crypto = std::make_unique<Crypto>(r.loop->random().next());
   Result<> opened;
@@ -179,6 +181,11 @@ void Node::arm(Crash kind, uint64_t in_calls) {
     store_calls_left_ = in_calls / 4;
   else
     files_.crash_at(in_calls + 1);
+}
+
+void Node::arm_store(Crash kind, uint64_t in_writes) {
+  armed_ = kind;
+  store_calls_left_ = in_writes;
 }
 
 void Node::disarm() {
@@ -259,11 +266,13 @@ Result<> Node::open(Running& r) {
   const node::Machine machine{.boot_id = "boot-" + std::to_string(boot_), .segment_bytes = options_.segment_bytes};
   node::BrokerPorts broker;
   if (node::needs_broker(settings_)) {
-    for (uint32_t i = 0; i < std::max(1u, settings_.broker.workers); ++i) {
+    const auto add_thread = [&] {
       r.worker_loops.push_back(std::make_unique<Loop>(world_, r.process, r.loop->random().next(), wall_offset_));
       r.worker_networks.push_back(std::make_unique<Network>(fabric_, name(), *r.worker_loops.back()));
-      broker.workers.push_back({r.worker_loops.back().get(), r.worker_networks.back().get()});
-    }
+      return broker::WorkerPlace{r.worker_loops.back().get(), r.worker_networks.back().get()};
+    };
+    for (uint32_t i = 0; i < std::max(1u, settings_.broker.workers); ++i) broker.workers.push_back(add_thread());
+    if (!settings_.cluster.peers.empty()) broker.hub = add_thread();
     r.jobs = std::make_unique<Jobs>(*r.loop);
     broker.jobs = r.jobs.get();
   }
@@ -308,6 +317,11 @@ agent::AgentStats Node::agent() const {
 session::Counters Node::mqtt() const {
   const node::BrokerPlane* broker = running_ ? running_->assembly->broker() : nullptr;
   return broker ? broker->broker().stats() : session::Counters{};
+}
+
+cluster::Status Node::cluster() const {
+  node::BrokerPlane* broker = running_ ? running_->assembly->broker() : nullptr;
+  return broker && broker->hub() ? broker->hub()->status() : cluster::Status{};
 }
 
 bool Node::idle() const {

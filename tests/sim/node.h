@@ -17,6 +17,7 @@
 #include "core/settings/parse.h"
 #include "service/agent/agent.h"
 #include "service/broker/broker.h"
+#include "service/cluster/status.h"
 #include "service/relay/intake.h"
 #include "sim/network.h"
 #include "sim/world.h"
@@ -41,6 +42,7 @@ struct NodeOptions {
   /// Sets values that the configuration refuses because they are too small for real use.
   std::function<void(settings::Settings&)> adjust;
   uint64_t segment_bytes = 64 * 1024;
+  double disk_stall_chance = 0.01;  // see Disk
   /// How long a dead process stays dead; nullopt: until start().
   std::function<std::optional<Duration>()> restart_after;
   std::function<void(Crash)> on_crash;
@@ -55,6 +57,8 @@ class Node {
   void crash(Crash kind);
   /// Strikes at the n-th changing call to files or store from now, in the middle of it.
   void arm(Crash kind, uint64_t in_calls);
+  /// Strikes at the n-th write to the store from now.
+  void arm_store(Crash kind, uint64_t in_writes);
   void disarm();
   void fail_disk(DiskFault fault);
   /// The disk thread's calls return only after that time.
@@ -91,6 +95,7 @@ class Node {
   uint64_t maybe_duplicates() const;  // over all rows
   relay::IntakeCounters intake() const;
   session::Counters mqtt() const;
+  cluster::Status cluster() const;
   std::map<std::string, relay::IntakeCounters> direct() const;
   agent::AgentStats agent() const;
   bool has_agent() const { return settings_.agent.has_value(); }

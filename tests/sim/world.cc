@@ -103,7 +103,8 @@ void Loop::post_ready(port::Task task) {
 void Loop::wake() {
   if (scheduled_) return;
   scheduled_ = true;
-  world_.after(world_.between(1us, 50us), process_, [this] { turn(); });
+  const bool preempted = world_.preemption_chance > 0 && world_.random().chance(world_.preemption_chance);
+  world_.after(world_.between(1us, preempted ? 10ms : 50us), process_, [this] { turn(); });
 }
 
 void Loop::turn() {

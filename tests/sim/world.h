@@ -53,6 +53,9 @@ class World {
   /// Runs until `done` holds, looking every `every`. False if it does not within `bound`.
   bool run_until(const std::function<bool()>& done, Duration bound, Duration every = 100ms);
 
+  /// How often a loop that has work waits some milliseconds for a processor.
+  double preemption_chance = 0;
+
   uint64_t steps() const { return steps_; }
   /// More happened within one simulated second than any honest program makes happen: something spins. Nothing runs any
   /// more then.

@@ -1,0 +1,195 @@
+#include "sim/cluster_seed.h"
+
+#include "sim/cluster_sim.h"
+
+namespace ph::sim {
+namespace {
+
+ClusterShape random_shape(Random random) {
+  static constexpr size_t kNodes[] = {2, 2, 3, 3, 3, 3, 4, 5};
+  static constexpr const char* kPolicies[] = {"auto", "new", "refuse"};
+  ClusterShape shape;
+  shape.nodes = kNodes[random.below(std::size(kNodes))];
+  shape.workers = 1 + random.below(3);
+  shape.absent_session = kPolicies[random.below(std::size(kPolicies))];
+  shape.waits_for_peers = random.chance(0.85);
+  shape.exact_counts = random.chance(0.25);
+  shape.events = random.chance(0.1);
+  if (random.chance(0.3)) shape.inflight_max = 2;
+  if (random.chance(0.1)) shape.spool_bytes_max = 2000;
+  if (random.chance(0.4)) shape.latency_max = 10ms;
+  if (random.chance(0.25)) shape.clock_offset_max = random.chance(0.5) ? 1s : 120s;
+  return shape;
+}
+
+class RandomRun {
+ public:
+  explicit RandomRun(uint64_t seed)
+      : shape_(random_shape(Random(seed ^ 0xC1A57E2))),
+        sim_(seed, shape_),
+        world_(sim_.world()),
+        random_(world_.random()) {}
+
+  SeedResult run() {
+    add_clients();
+    select_faults();
+    sim_.heal();
+    if (random_.chance(0.5)) world_.preemption_chance = 0.05;
+    if (fault_chance_ > 0 && random_.chance(0.25)) split();
+    for (uint64_t bursts = 8 + random_.below(24); bursts > 0; --bursts) burst(true);
+    sim_.heal();
+    burst(false);  // the healed cluster has to keep all promises again
+    return {sim_.finish(), world_.trace()};
+  }
+
+ private:
+  struct Publisher {
+    MqttClient* client;
+    std::string topic;
+    uint8_t qos_min = 0;
+  };
+  struct Mover {
+    MqttClient* client;
+    bool ends_sessions = false;
+  };
+
+  template <class T>
+  const T& any(const std::vector<T>& list) {
+    return list[random_.below(list.size())];
+  }
+  size_t any_node() { return random_.below(shape_.nodes); }
+
+  MqttClient* add_mover(ClientOptions options, bool ends_sessions = false) {
+    options.timeout = 3s;
+    movers_.push_back({&sim_.add_client(std::move(options)), ends_sessions});
+    return movers_.back().client;
+  }
+
+  MqttClient* add_resident(ClientOptions options, size_t node) {
+    options.timeout = 1h;
+    return &sim_.add_client(std::move(options), node);
+  }
+
+  void add_clients() {
+    const uint8_t qos_min = shape_.exact_counts ? 1 : 0;
+    const bool memory = shape_.exact_counts || random_.chance(0.2);
+    std::vector<MqttClient*> senders;
+    for (size_t i = 0; i < shape_.nodes; ++i) {
+      const std::string node = std::to_string(i);
+      senders.push_back(add_resident({.name = "sender" + node}, i));
+      publishers_.push_back({senders.back(), "m/fixed", qos_min});
+      if (!memory) continue;
+      add_resident({.name = "memory" + node, .filter = "+/fixed", .qos = 2, .durable = false}, i);
+      publishers_.push_back({senders.back(), "memory/fixed"});
+    }
+    add_mover({.name = "mover", .filter = "m/#", .qos = 2, .will_topic = "m/will", .will_delay = 3600});
+    if (random_.chance(0.5)) add_resident({.name = "resident", .filter = "m/#", .qos = 2}, any_node());
+    if (random_.chance(0.4)) {
+      senders.push_back(add_mover({.name = "echo", .filter = "m/echo", .qos = 2}));
+      publishers_.insert(publishers_.end(), 2, {senders.back(), "m/echo", qos_min});
+    }
+    if (random_.chance(0.3))
+      publishers_.push_back({add_resident({.name = "local", .filter = "local", .qos = 2}, any_node()), "local", 1});
+    if (random_.chance(0.25)) add_mover({.name = "roamer", .filter = "m/#", .qos = 1});
+    if (random_.chance(0.25)) add_mover({.name = "cleaner", .filter = "m/+", .qos = 2}, true);
+    if (random_.chance(0.25)) add_mover({.name = "testator", .durable = random_.chance(0.5), .will_topic = "m/will"});
+    if (!shape_.exact_counts && random_.chance(0.2)) add_mover({.name = "visitor", .filter = "m/#", .durable = false});
+    if (random_.chance(0.3)) {
+      add_mover({.name = "member", .filter = "$share/group/shared", .qos = 2});
+      for (const char* name : {"second", "third"}) {
+        // A QoS 2 message that is in flight ends with its member's session [MQTT-4.8.2-5].
+        const bool ends = random_.chance(0.6);
+        add_mover({.name = name, .filter = "$share/group/shared", .qos = static_cast<uint8_t>(ends ? 1 : 2)}, ends);
+      }
+      for (MqttClient* sender : senders) publishers_.push_back({sender, "shared", 1});
+    }
+    if (random_.chance(0.3))
+      for (MqttClient* sender : senders) publishers_.push_back({sender, "retained/", 1});
+    if (shape_.events) publishers_.push_back({any(senders), "m/tapped", 1});
+  }
+
+  void select_faults() {
+    if (random_.chance(0.1)) return;
+    while (node_faults_.empty() && way_faults_.empty()) {
+      for (int i = 0; i <= static_cast<int>(NodeFault::isolation); ++i)
+        if (random_.chance(0.25)) node_faults_.push_back(static_cast<NodeFault>(i));
+      for (int i = 0; i <= static_cast<int>(WayFault::stalled_connection); ++i)
+        if (random_.chance(0.25)) way_faults_.push_back(static_cast<WayFault>(i));
+    }
+    if (random_.chance(0.3)) victim_ = any_node();
+    fault_chance_ = random_.chance(0.5) ? 0.2 : 0.6;
+  }
+
+  /// Separates a node from one or all others for so long that most bursts find it down.
+  void split() {
+    const size_t node = victim_ ? *victim_ : any_node();
+    const Duration length = world_.between(9s, 20s);
+    if (random_.chance(0.5))
+      sim_.inject(NodeFault::isolation, node, length);
+    else
+      sim_.inject(WayFault::cut, node, (node + 1) % shape_.nodes, length);
+    world_.run_for(6s);
+  }
+
+  void burst(bool with_faults) {
+    const Duration length = 20ms + 5 * shape_.latency_max;
+    const auto schedule = [&](uint64_t times, auto action) {
+      for (; times > 0; --times) world_.after(world_.between(0s, length), nullptr, action);
+    };
+    schedule(4 + random_.below(10), [this] { publish(); });
+    schedule(random_.below(2 + movers_.size() / 2), [this] { move(); });
+    schedule(random_.below(3), [this] { sim_.delay(any_node()); });
+    schedule(shape_.events, [this] { sim_.publish_event(); });
+    schedule(with_faults && random_.chance(fault_chance_), [this] { inject(); });
+    world_.run_for(length + (random_.chance(0.5) ? 0s : world_.between(0s, 1500ms)));
+  }
+
+  void publish() {
+    const Publisher& publisher = any(publishers_);
+    Publication message{.topic = publisher.topic, .filler = random_.below(random_.chance(0.02) ? 20'000 : 50)};
+    message.qos = random_.chance(0.15) ? publisher.qos_min : static_cast<uint8_t>(1 + random_.below(2));
+    message.retain = message.topic == "retained/";
+    if (message.retain) message.topic += std::to_string(random_.below(8));
+    if (message.retain && random_.chance(0.4))
+      publisher.client->publish(std::move(message));  // without a payload, it deletes the retained message
+    else
+      sim_.publish(*publisher.client, std::move(message));
+  }
+
+  void move() {
+    const Mover& mover = any(movers_);
+    Ending how = any<Ending>({Ending::dropped, Ending::abandoned, Ending::disconnected});
+    if (mover.ends_sessions && random_.chance(0.3)) how = Ending::session_ended;
+    if (mover.ends_sessions && random_.chance(0.3)) mover.client->start_clean();
+    mover.client->leave(how, random_.chance(0.8) ? 0s : world_.between(0s, 2s));
+  }
+
+  void inject() {
+    const size_t node = victim_ ? *victim_ : any_node();
+    const Duration length = world_.between(10ms, any<Duration>({200ms, 2s, 5s, 12s}));
+    const size_t kind = random_.below(node_faults_.size() + way_faults_.size());
+    if (kind < node_faults_.size()) return sim_.inject(node_faults_[kind], node, length);
+    size_t from = node, to = (node + 1 + random_.below(shape_.nodes - 1)) % shape_.nodes;
+    if (random_.chance(0.5)) std::swap(from, to);
+    sim_.inject(way_faults_[kind - node_faults_.size()], from, to, length);
+  }
+
+  const ClusterShape shape_;
+  ClusterSim sim_;
+  World& world_;
+  Random& random_;
+  std::vector<Publisher> publishers_;
+  std::vector<Mover> movers_;
+  std::vector<NodeFault> node_faults_;
+  std::vector<WayFault> way_faults_;
+  std::optional<size_t> victim_;  // all faults concern this node
+  double fault_chance_ = 0;       // in each burst
+};
+
+}  // namespace
+
+SeedResult run_cluster_seed(uint64_t seed) {
+  return RandomRun(seed).run();
+}
+
+}  // namespace ph::sim

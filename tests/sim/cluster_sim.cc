@@ -1,0 +1,370 @@
+#include "sim/cluster_sim.h"
+
+#include <algorithm>
+#include <cstdlib>
+
+#include <fmt/core.h>
+
+#include "sim/node.h"
+
+namespace ph::sim {
+namespace {
+
+/// Prefixes of the broker's records that remain without sessions.
+constexpr ByteView kLastingRecords[] = {"m/v", "m/n", "m/r/", "m/z/v", "m/z/n/", "m/z/r/"};
+
+template <class Struct>
+std::string nonzero(const Struct& counters) {
+  std::string text;
+  for (const auto& metric : Struct::kMetrics)
+    if (const uint64_t value = counters.*metric.member) text += fmt::format(" {}={}", metric.key, value);
+  return text;
+}
+
+}  // namespace
+
+ClusterSim::ClusterSim(uint64_t seed, const ClusterShape& shape)
+    : shape_(shape),
+      world_(seed),
+      fabric_(world_),
+      downtimes_(shape.nodes),
+      history_{shape.absent_session, shape.waits_for_peers, shape.exact_counts, shape.clock_offset_max,
+               shape.spool_bytes_max < ClusterShape().spool_bytes_max} {
+  for (size_t a = 0; a < shape_.nodes; ++a) {
+    add_node(a);
+    for (size_t b = 0; b < shape_.nodes; ++b)
+      fabric_.way(host(a), host(b)) = {world_.between(50us, shape_.latency_max), shape_.latency_max / 4};
+  }
+  if (shape_.events) add_edge();
+  heal();
+}
+
+ClusterSim::~ClusterSim() = default;
+
+std::string ClusterSim::config(size_t node) const {
+  const std::string text = fmt::format(R"(
+    node = {{ name = '{}', site = 'cluster', data_dir = '/data' }}
+    broker = {{ workers = {}, inflight_max = {}, mqueue_messages_max = 100000, mqueue_bytes_max = '1GiB' }}
+    listener = [{{ bind = '0.0.0.0:1883', allow_anonymous = true }}]
+    cluster = {{ ack_policy = '{}', absent_session = '{}' }})",
+                                       host(node), shape_.workers, shape_.inflight_max,
+                                       shape_.waits_for_peers ? "peer" : "local", shape_.absent_session);
+  return !shape_.events ? text : text + R"(
+    receiver = { link = '0.0.0.0:3706', insecure_plain = true, dir = '/events' }
+    route = [{ name = 'tapped', topics = ['m/tapped'], to = ['files'] },
+             { name = 'events', to = [{ mqtt = 'm/event' }] }])";
+}
+
+void ClusterSim::add_node(size_t node) {
+  NodeOptions options{.name = host(node), .config = config(node), .disk_stall_chance = 0};
+  options.adjust = [this](settings::Settings& settings) {
+    settings.node.disk_reserve.value = 0;
+    for (size_t i = 0; i < shape_.nodes; ++i) settings.cluster.peers.push_back(host(i));  // without [tls]
+    settings.cluster.spool_max.value = shape_.spool_bytes_max;
+  };
+  options.on_crash = [this, node](Crash) {
+    history_.faults.push_back({.node = host(node), .crash = true, .from = world_.now()});
+    log_.emplace(world_.now(), "fault: " + host(node) + " is dead");
+    world_.after(downtimes_[node], nullptr, [this, node] {
+      if (!nodes_[node]->up()) log_.emplace(world_.now(), "fault: " + host(node) + " starts");
+      nodes_[node]->start();
+    });
+  };
+  nodes_.push_back(std::make_unique<Node>(world_, fabric_, std::move(options)));
+  nodes_.back()->set_wall_offset(world_.between(-shape_.clock_offset_max, shape_.clock_offset_max));
+}
+
+void ClusterSim::add_edge() {
+  std::string upstreams, names;
+  for (size_t i = 0; i < shape_.nodes; ++i) {
+    upstreams += fmt::format("{{ name = '{0}', addresses = ['{0}:3706'], insecure_plain = true }},", host(i));
+    names += "'" + host(i) + "',";
+  }
+  NodeOptions options{.name = "edge", .disk_stall_chance = 0};
+  options.config = fmt::format(R"(
+    node = {{ name = 'edge', site = 'edge', data_dir = '/data' }}
+    listener = [{{ bind = '0.0.0.0:1883', allow_anonymous = true }}]
+    upstream = [{}]
+    route = [{{ name = 'events', topics = ['event'], to = [{}] }}])",
+                               upstreams, names);
+  options.adjust = [](settings::Settings& settings) { settings.node.disk_reserve.value = 0; };
+  edge_ = std::make_unique<Node>(world_, fabric_, std::move(options));
+  edge_->start();
+  for (size_t i = 0; i < shape_.nodes; ++i) history_.events.visits.push_back({.host = host(i)});
+}
+
+cluster::Status ClusterSim::status(size_t node) const {
+  return nodes_[node]->cluster();
+}
+
+// --- clients
+
+MqttClient& ClusterSim::add_client(ClientOptions options, std::optional<size_t> node) {
+  clients_.push_back(std::make_unique<MqttClient>(world_, fabric_, std::move(options), [this, node] {
+    return host(node ? *node : world_.random().below(shape_.nodes));
+  }));
+  history_.clients.push_back(&clients_.back()->history());
+  clients_.back()->start();
+  return *clients_.back();
+}
+
+void ClusterSim::publish(MqttClient& client, Publication message) {
+  message.token = client.name() + "." + std::to_string(client.history().published.size());
+  client.publish(std::move(message));
+}
+
+void ClusterSim::publish_event() {
+  auto& events = history_.events.published;
+  const size_t index = events.size();
+  events.push_back({.topic = "m/event",
+                    .token = "event." + std::to_string(index),
+                    .sent = 1,
+                    .last_visit = shape_.nodes - 1,
+                    .first_sent = world_.now()});
+  log_.emplace(world_.now(), "edge sends " + events.back().token);
+  edge_->publish("event", events.back().token + "|", [this, index](const Result<>& stored) {
+    if (stored) history_.events.published[index].acknowledged = world_.now();
+  });
+}
+
+// --- faults
+
+void ClusterSim::inject(NodeFault fault, size_t node, Duration length) {
+  static constexpr const char* kNames[] = {"kill",   "power cut",    "armed kill",   "armed power cut", "stop",
+                                           "freeze", "hanging disk", "failing disk", "isolation"};
+  Node& target = *nodes_[node];
+  const Instant end = world_.now() + length;
+  log_.emplace(world_.now(),
+               fmt::format("fault: {} of {} until {}", kNames[static_cast<int>(fault)], host(node), seconds_text(end)));
+  if (fault != NodeFault::isolation)
+    history_.faults.push_back({.node = host(node), .crash = fault == NodeFault::stop, .from = world_.now()});
+  downtimes_[node] = length;
+  switch (fault) {
+    case NodeFault::kill:
+      return target.crash(Crash::kill);
+    case NodeFault::power_cut:
+      return target.crash(Crash::power_cut);
+    case NodeFault::armed_kill:
+      return target.arm_store(Crash::kill, world_.random().below(8));
+    case NodeFault::armed_power_cut:
+      return target.arm_store(Crash::power_cut, world_.random().below(8));
+    case NodeFault::stop:
+      return target.stop();
+    case NodeFault::freeze:
+      pauses_end_ = std::max(pauses_end_, end);
+      return target.freeze(length);
+    case NodeFault::hanging_disk:
+      pauses_end_ = std::max(pauses_end_, end);
+      return target.hang_disk(length);
+    case NodeFault::failing_disk:
+      target.store().fail_writes = true;
+      return until_healed(length, [&target] { target.fail_disk(DiskFault::none); });
+    case NodeFault::isolation:
+      for (size_t other = 0; other < shape_.nodes; ++other)
+        if (other != node) inject(WayFault::cut, node, other, length);
+  }
+}
+
+void ClusterSim::inject(WayFault fault, size_t from, size_t to, Duration length) {
+  static constexpr const char* kNames[] = {"cut", "one-way cut", "reset", "stalled connection"};
+  const std::string a = host(from), b = host(to);
+  const Instant end = world_.now() + length;
+  log_.emplace(world_.now(), fmt::format("fault: {} from {} to {} until {}", kNames[static_cast<int>(fault)], a, b,
+                                         seconds_text(end)));
+  history_.faults.push_back({.node = a, .other = b, .from = world_.now()});
+  switch (fault) {
+    case WayFault::cut:
+      fabric_.cut(b, a);
+      until_healed(length, [this, a, b] { fabric_.heal(b, a); });
+      [[fallthrough]];
+    case WayFault::one_way_cut:
+      fabric_.cut(a, b);
+      return until_healed(length, [this, a, b] { fabric_.heal(a, b); });
+    case WayFault::reset:
+      return fabric_.reset_one(a, b);
+    case WayFault::stalled_connection:
+      pauses_end_ = std::max(pauses_end_, end);
+      return fabric_.stall_one(a, b, length);
+  }
+}
+
+void ClusterSim::until_healed(Duration length, port::Task end) {
+  world_.after(length, nullptr, [this, healings = healings_, end = std::move(end)]() mutable {
+    if (healings == healings_) end();
+  });
+}
+
+void ClusterSim::delay(size_t node) {
+  const size_t other = world_.random().below(shape_.nodes);
+  const Duration length = world_.between(5ms, 80ms);
+  if (other == node)
+    nodes_[node]->hang_disk(length);
+  else
+    fabric_.stall_one(host(node), host(other), length);
+}
+
+void ClusterSim::heal() {
+  if (!failed_.empty()) return;
+  world_.run_for(std::max(pauses_end_ - world_.now(), Duration{}));
+  ++healings_;
+  log_.emplace(world_.now(), "faults end");
+  fabric_.heal_all();
+  std::ranges::fill(downtimes_, 10ms);
+  for (auto& node : nodes_) {
+    node->disarm();
+    node->fail_disk(DiskFault::none);
+    node->start();
+  }
+  if (!world_.run_until([this] { return in_sync(); }, 10s)) failed_.emplace_back("digests: not equal within 10 s");
+  await_rest();
+  for (ClusterHistory::Fault& fault : history_.faults) fault.until = std::min(fault.until, world_.now());
+}
+
+// --- checks
+
+bool ClusterSim::in_sync() const {
+  const cluster::Status first = status(0);
+  return std::ranges::all_of(nodes_, [&](const auto& node) {
+    const cluster::Status s = node->cluster();
+    return s.ready && s.routes_digest == first.routes_digest && s.retained_digest == first.retained_digest &&
+           std::ranges::all_of(s.peers, [](auto& p) { return p.link.state == cluster::PeerState::up && p.in_sync; });
+  });
+}
+
+bool ClusterSim::at_rest() const {
+  if (!ending_ && !std::ranges::all_of(clients_, &MqttClient::at_rest)) return false;
+  return (!edge_ || edge_->idle()) && in_sync() && std::ranges::all_of(nodes_, [](const auto& node) {
+           const cluster::Status s = node->cluster();
+           return node->idle() && s.counters.held == 0 && s.counters.forwarding_records == 0 &&
+                  std::ranges::all_of(s.peers,
+                                      [](auto& p) { return p.counters.spool_records + p.counters.spool_bytes == 0; });
+         });
+}
+
+/// Waits until the cluster has been at rest for longer than the age of a status. After a fault it also waits until TCP
+/// has repeated the lost packets, and each client has sent a ping.
+void ClusterSim::await_rest() {
+  if (history_.disturbed(world_.now(), world_.now())) world_.run_for(2500ms);
+  int times = 0;
+  if (!world_.run_until([&] { return (times = at_rest() ? times + 1 : 0) == 3; }, 60s))
+    failed_.emplace_back(world_.spins() ? "spins" : "no rest: within 60 s");
+  log_.emplace(world_.now(), "at rest");
+}
+
+std::string ClusterSim::finish() {
+  heal();
+  if (failed_.empty()) read_retained();
+  if (failed_.empty()) {
+    read_counters();
+    for (std::string& failure : history_.check()) failed_.push_back(std::move(failure));
+    check_sessions(clients_.size());
+    check_taps();
+  }
+  if (failed_.empty()) {
+    ending_ = true;
+    for (auto& client : clients_) client->leave(Ending::session_ended, kNever - world_.now());
+    await_rest();
+    check_sessions(0);
+    check_stores();
+  }
+  return failed_.empty() ? "" : describe();
+}
+
+void ClusterSim::read_retained() {
+  const auto retains = [](const ClientHistory* c) { return std::ranges::any_of(c->published, &Publication::retain); };
+  if (std::ranges::none_of(history_.clients, retains)) return;
+  const size_t first = clients_.size();
+  for (size_t i = 0; i < shape_.nodes; ++i)
+    add_client({.name = "reader-" + host(i), .filter = "retained/#", .durable = false}, i);
+  await_rest();
+  for (size_t i = 0; i < shape_.nodes; ++i) {
+    auto& tokens = history_.retained[host(i)];
+    for (const Receipt& receipt : clients_[first + i]->history().received) tokens[receipt.topic] = receipt.token;
+  }
+}
+
+void ClusterSim::read_counters() {
+  for (const auto& node : nodes_) {
+    const cluster::Status s = node->cluster();
+    history_.fence_timeouts += s.counters.fence_timeouts;
+    for (const cluster::PeerStatus& peer : s.peers)
+      history_.dropped[{node->name(), peer.name}] =
+          peer.counters.dropped_unreachable + peer.counters.dropped_queue_full + node->mqtt().dropped_overload;
+  }
+  if (history_.faults.empty() && history_.fence_timeouts > 0) failed_.emplace_back("fence timeout: without a fault");
+}
+
+void ClusterSim::check_sessions(size_t expected) {
+  uint64_t sessions = 0, connections = 0, rows = 0;
+  for (const auto& node : nodes_) {
+    sessions += node->mqtt().sessions;
+    connections += node->mqtt().clients;
+    rows += node->cluster().table.sessions;
+  }
+  if (sessions != expected || connections != expected || rows != expected)
+    failed_.push_back(fmt::format("owners: {} clients have {} sessions, {} connections and {} rows", expected, sessions,
+                                  connections, rows));
+}
+
+/// Checks that only the node of its publisher has tapped a message.
+void ClusterSim::check_taps() {
+  if (!shape_.events) return;
+  uint64_t tapped = 0, sent = 0, acknowledged = 0;
+  for (const auto& node : nodes_)
+    for (const Node::Row& row : node->rows())
+      if (row.route == "tapped") tapped += row.counters.in;
+  for (const ClientHistory* client : history_.clients)
+    for (const Publication& message : client->published) {
+      if (message.topic != "m/tapped") continue;
+      sent += message.sent;
+      acknowledged += message.acknowledged != kNever;
+    }
+  if (tapped < acknowledged || tapped > sent)
+    failed_.push_back(
+        fmt::format("taps: {} events of {} sent and {} acknowledged messages", tapped, sent, acknowledged));
+}
+
+void ClusterSim::check_stores() {
+  std::map<std::string, size_t> leaked;
+  const auto clean = [&] {
+    leaked.clear();
+    for (const auto& node : nodes_)
+      node->store()
+          .scan_from(
+              "m/", "m/",
+              [&](ByteView key, ByteView) {
+                if (std::ranges::none_of(kLastingRecords, [&](ByteView prefix) { return key.starts_with(prefix); }))
+                  ++leaked[node->name() + " " + std::string(key.substr(0, key.starts_with("m/z/") ? 6 : 4))];
+                return true;
+              })
+          .value();
+    return leaked.empty();
+  };
+  world_.run_until(clean, 30s);
+  for (const auto& [records, count] : leaked)
+    failed_.push_back(fmt::format("leaked: {} records of {}", count, records));
+}
+
+std::string ClusterSim::describe() const {
+  std::string text;
+  for (size_t i = 0; i < std::min<size_t>(failed_.size(), 8); ++i) text += failed_[i] + "\n";
+  text += fmt::format("{} nodes, {} workers, absent_session {}, ack_policy {}, clock offsets up to {} s\n",
+                      shape_.nodes, shape_.workers, shape_.absent_session, shape_.waits_for_peers ? "peer" : "local",
+                      shape_.clock_offset_max / 1s);
+  for (const auto& node : nodes_) {
+    const cluster::Status s = node->cluster();
+    text += fmt::format("{}: ready={} routes={:x} retained={:x} sessions={}{} {}\n", node->name(), s.ready,
+                        s.routes_digest, s.retained_digest, s.table.sessions, nonzero(s.counters), node->last_failure);
+    for (const cluster::PeerStatus& p : s.peers)
+      text += fmt::format("  {}: in_sync={}{} {}\n", p.name, p.in_sync, nonzero(p.counters), p.link.cause);
+  }
+  for (const auto& client : clients_)
+    if (!ending_ && !client->at_rest()) text += client->describe();
+  if (edge_ && !edge_->idle()) text += edge_->describe();
+  auto lines = log_;
+  if (std::getenv("PH_SIM_SEED")) lines.merge(history_.timeline());
+  for (const auto& [time, line] : lines) text += seconds_text(time) + " " + line + "\n";
+  return text;
+}
+
+}  // namespace ph::sim

@@ -1,0 +1,111 @@
+// ClusterSim: the nodes n0, n1, ... of one cluster, MQTT clients, and faults. A directed test (cluster_test.cc) or a
+// seed (cluster_seed.h) adds the clients and decides their actions and the faults. finish() then heals the cluster and
+// checks the promises to clients (cluster_history.h) and the state of the nodes:
+//   - the digests of all nodes are equal within 10 s of healing;
+//   - each client has one session and one connection;
+//   - no spool, held message or forwarding record remains, and no stored record after all sessions have ended.
+//
+// With ClusterShape::events, a node outside the cluster sends each of its events to all nodes, which publish them to
+// "m/event", and all nodes tap "m/tapped".
+#pragma once
+
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "service/cluster/status.h"
+#include "sim/cluster_history.h"
+#include "sim/mqtt_client.h"
+#include "sim/network.h"
+#include "sim/world.h"
+
+namespace ph::sim {
+
+class Node;
+
+struct ClusterShape {
+  size_t nodes = 3;
+  size_t workers = 2;
+  std::string absent_session = "auto";
+  bool waits_for_peers = true;
+  bool exact_counts = false;  // see ClusterHistory
+  bool events = false;
+  size_t inflight_max = 32;
+  uint64_t spool_bytes_max = uint64_t{1} << 30;
+  Duration latency_max = 2ms;  // between nodes
+  Duration clock_offset_max{};
+};
+
+enum class NodeFault : uint8_t {
+  kill,
+  power_cut,
+  armed_kill,  // during one of the next writes
+  armed_power_cut,
+  stop,
+  freeze,
+  hanging_disk,
+  failing_disk,
+  isolation,  // from the other nodes, but not from clients
+};
+enum class WayFault : uint8_t { cut, one_way_cut, reset, stalled_connection };
+
+class ClusterSim {
+ public:
+  /// Starts the nodes, and waits until they are connected.
+  ClusterSim(uint64_t seed, const ClusterShape& shape);
+  ~ClusterSim();
+
+  static std::string host(size_t node) { return "n" + std::to_string(node); }
+  /// Adds a client that connects to `node`; without one, to a random node each time.
+  MqttClient& add_client(ClientOptions options, std::optional<size_t> node = {});
+  /// Publishes the message with a new token.
+  void publish(MqttClient& client, Publication message);
+  void publish_event();
+
+  /// Begins a fault, which ends after `length` or at heal().
+  void inject(NodeFault fault, size_t node, Duration length);
+  void inject(WayFault fault, size_t from, size_t to, Duration length);
+  /// Delays the disk of a node, or one of its connections, so briefly that all promises remain.
+  void delay(size_t node);
+  /// Ends all faults, and waits until clients and nodes are at rest.
+  void heal();
+  /// Heals the cluster and ends all sessions. Returns the failed checks with a description of the run; empty: success.
+  std::string finish();
+
+  World& world() { return world_; }
+  Fabric& fabric() { return fabric_; }
+  cluster::Status status(size_t node) const;
+
+ private:
+  std::string config(size_t node) const;
+  void add_node(size_t node);
+  void add_edge();
+  void until_healed(Duration length, port::Task end);
+  bool in_sync() const;
+  bool at_rest() const;
+  void await_rest();
+  void read_retained();
+  void read_counters();
+  void check_sessions(size_t expected);
+  void check_taps();
+  void check_stores();
+  std::string describe() const;
+
+  const ClusterShape shape_;
+  World world_;
+  Fabric fabric_;
+  std::vector<std::unique_ptr<Node>> nodes_;
+  std::vector<Duration> downtimes_;  // by node: after its next crash
+  std::unique_ptr<Node> edge_;
+  std::vector<std::unique_ptr<MqttClient>> clients_;
+  ClusterHistory history_;
+  Instant pauses_end_{};  // of freezes and stalls, which heal() cannot end
+  uint64_t healings_ = 0;
+  bool ending_ = false;  // the clients have ended their sessions
+  std::multimap<Instant, std::string> log_;
+  std::vector<std::string> failed_;
+};
+
+}  // namespace ph::sim

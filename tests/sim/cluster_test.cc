@@ -1,0 +1,282 @@
+// The cluster over simulated time, disks and networks: random seeds, and a directed test for each of the rules that
+// cluster_mutants.toml removes. The environment is that of event_plane_test.cc. With PH_SIM_SEED, a failure also prints
+// each action of the clients.
+#include <algorithm>
+#include <ctime>
+
+#include <gtest/gtest.h>
+
+#include <unistd.h>
+
+#include "sim/cluster_seed.h"
+#include "sim/cluster_sim.h"
+#include "sim/seeds.h"
+
+namespace ph::sim {
+namespace {
+
+TEST(ClusterSeeds, keep_all_promises) {
+  quiet();
+  const uint64_t one = number_from("PH_SIM_SEED", 0);
+  const uint64_t first = one ? one : number_from("PH_SIM_FIRST", 1), seeds = one ? 1 : number_from("PH_SIM_SEEDS", 100);
+  std::vector<double> seconds;
+  for (uint64_t seed = first; seed < first + seeds && (!HasFailure() || std::getenv("PH_SIM_GO_ON")); ++seed) {
+    running_seed = seed;
+    alarm(300);
+    const std::clock_t start = std::clock();
+    const std::string failures = run_cluster_seed(seed).failures;
+    seconds.push_back(static_cast<double>(std::clock() - start) / CLOCKS_PER_SEC);
+    EXPECT_TRUE(failures.empty()) << "PH_SIM_SEED=" << seed << " " << failures;
+  }
+  alarm(0);
+  ASSERT_FALSE(seconds.empty());
+  std::ranges::sort(seconds);
+  std::printf("%zu seeds; CPU time of one: median %.3f s, maximum %.3f s\n", seconds.size(),
+              seconds[seconds.size() / 2], seconds.back());
+}
+
+TEST(ClusterSeeds, the_same_seed_is_the_same_run) {
+  quiet();
+  for (running_seed = 1; running_seed <= number_from("PH_SIM_SEEDS", 100) / 20; ++running_seed)
+    EXPECT_EQ(run_cluster_seed(running_seed).trace, run_cluster_seed(running_seed).trace) << running_seed;
+}
+
+class ClusterScenario : public testing::Test {
+ protected:
+  void begin(const ClusterShape& shape = {}) {
+    quiet();
+    sim_.emplace(1, shape);
+  }
+  void TearDown() override {
+    const std::string failures = sim_->finish();
+    EXPECT_TRUE(failures.empty()) << failures;
+  }
+
+  /// Adds a client with a QoS 2 subscription, and waits until all nodes have it.
+  MqttClient& add(const std::string& name, size_t node, const std::string& filter = {}, bool durable = true) {
+    MqttClient& client =
+        sim_->add_client({.name = name, .filter = filter, .qos = 2, .durable = durable, .timeout = 1h}, node);
+    sim_->heal();
+    return client;
+  }
+  void publish(MqttClient& client, size_t count, const Publication& message, Duration interval = 1ms) {
+    for (; count > 0; --count) {
+      sim_->publish(client, message);
+      wait(interval);
+    }
+  }
+  void wait(Duration time) { sim_->world().run_for(time); }
+  static size_t received(const MqttClient& client) { return client.history().received.size(); }
+  static size_t acknowledged(const MqttClient& client) {
+    return std::ranges::count_if(client.history().published, [](const auto& m) { return m.acknowledged != kNever; });
+  }
+
+  std::optional<ClusterSim> sim_;
+};
+
+TEST_F(ClusterScenario, frozen_peer_delays_only_its_own_publishers) {
+  begin({.workers = 1});
+  MqttClient &frozen = add("frozen", 1, "a"), &awake = add("awake", 2, "b");
+  MqttClient &affected = add("affected", 0), &other = add("other", 0), &local = add("local", 0, "c");
+  sim_->inject(NodeFault::freeze, 1, 20s);
+  publish(affected, 5, {"a"});
+  publish(other, 20, {"b"});
+  publish(local, 20, {"c"});
+  wait(200ms);
+  EXPECT_EQ(acknowledged(affected), 0u);
+  EXPECT_EQ(acknowledged(other), 20u);
+  EXPECT_EQ(acknowledged(local), 20u);
+  EXPECT_EQ(received(awake), 20u);
+  wait(2200ms);
+  EXPECT_EQ(acknowledged(affected), 5u);
+  sim_->heal();
+  EXPECT_EQ(received(frozen), 5u);
+}
+
+TEST_F(ClusterScenario, session_move_overtakes_no_message) {
+  begin({.waits_for_peers = false});
+  MqttClient &mover = add("mover", 0, "a"), &sender = add("sender", 2);
+  sim_->fabric().way("n2", "n0").latency = 150ms;
+  publish(sender, 20, {.topic = "a", .qos = 2}, 5ms);
+  mover.leave(Ending::abandoned, 0s, "n1");
+  publish(sender, 80, {.topic = "a", .qos = 2}, 5ms);
+  sim_->heal();
+  EXPECT_GT(sim_->status(0).counters.forwarded, 0u);
+  EXPECT_EQ(received(mover), 100u);
+}
+
+TEST_F(ClusterScenario, spool_of_an_isolated_node_follows_the_session) {
+  begin();
+  MqttClient &mover = add("mover", 0, "a"), &sender = add("sender", 2);
+  sim_->inject(NodeFault::isolation, 2, 1h);
+  publish(sender, 50, {.topic = "a", .qos = 2}, 100ms);
+  mover.leave(Ending::dropped, 0s, "n1");
+  wait(30s);
+  sim_->inject(NodeFault::power_cut, 0, 1s);
+  wait(5s);
+  EXPECT_EQ(acknowledged(sender), 50u);
+  EXPECT_EQ(sim_->status(0).counters.forwarding_records, 1u);
+  sim_->heal();
+  EXPECT_EQ(received(mover), 50u);
+}
+
+TEST_F(ClusterScenario, subscriber_of_its_own_topic_moves_with_incomplete_qos2) {
+  begin({.absent_session = "refuse"});
+  MqttClient &echo = add("echo", 0, "a"), &other = add("other", 2, "a");
+  for (size_t move = 1; move <= 30; ++move) {
+    publish(echo, 4, {.topic = "a", .qos = 2}, move * 100us);
+    sim_->delay((move - 1) % 3);
+    echo.leave(Ending::abandoned, 0s, ClusterSim::host(move % 3));
+    wait(500ms);
+    ASSERT_EQ(acknowledged(echo), 4 * move);
+  }
+  EXPECT_EQ(received(echo), 120u);
+  EXPECT_EQ(received(other), 120u);
+}
+
+TEST_F(ClusterScenario, new_messages_follow_window_and_spool) {
+  begin({.nodes = 2});
+  MqttClient &subscriber = add("subscriber", 1, "a"), &sender = add("sender", 0);
+  const Publication message{.topic = "a", .filler = 1000, .qos = 2};
+  publish(sender, 20, message);
+  sim_->inject(NodeFault::power_cut, 1, 60s);
+  publish(sender, 580, message, 100ms);
+  EXPECT_GE(sim_->status(0).peers[0].counters.spool_records, 570u);
+  sim_->fabric().way("n0", "n1").bytes_per_second = 200e3;
+  publish(sender, 100, message, 40ms);
+  sim_->inject(NodeFault::kill, 1, 100ms);
+  publish(sender, 100, message, 40ms);
+  sim_->heal();
+  EXPECT_EQ(received(subscriber), 800u);
+}
+
+TEST_F(ClusterScenario, messages_after_a_restart_are_not_duplicates) {
+  begin({.nodes = 2});
+  MqttClient &durable = add("durable", 1, "a"), &memory = add("memory", 1, "b", false), &sender = add("sender", 0);
+  for (size_t restarts = 1; restarts <= 6; ++restarts) {
+    publish(sender, 10, {.topic = "a", .qos = 2}, restarts * 500us);
+    sim_->inject(NodeFault::power_cut, 0, 100ms);
+    sim_->heal();
+    publish(sender, 10, {"b"});
+    wait(500ms);
+    EXPECT_EQ(received(durable), 10 * restarts);
+    EXPECT_EQ(received(memory), 10 * restarts);
+  }
+}
+
+TEST_F(ClusterScenario, shared_messages_of_an_ended_session_reach_another_node_once) {
+  begin({.nodes = 2});
+  MqttClient &ending = add("ending", 0, "$share/group/a"), &staying = add("staying", 1, "$share/group/a");
+  MqttClient& sender = add("sender", 0);
+  for (size_t round = 1; round <= 12; ++round) {
+    ending.leave(Ending::disconnected, 1s);
+    ending.start_clean();
+    staying.leave(Ending::disconnected, 800ms);
+    wait(300ms);
+    publish(sender, 10, {.topic = "a", .qos = 2}, 10ms);
+    wait(600ms);
+    EXPECT_LT(received(staying) + received(ending), 10 * round);
+    wait(3ms + round * 1ms);
+    sim_->inject(NodeFault::power_cut, round % 2, 100ms);
+    sim_->heal();
+    ASSERT_EQ(received(staying) + received(ending), 10 * round);
+  }
+  sim_->inject(NodeFault::kill, 1, 1h);
+  ending.leave(Ending::disconnected, 12s);
+  ending.start_clean();
+  wait(10s);
+  publish(sender, 10, {"a"});
+  wait(3s);
+  sim_->inject(NodeFault::power_cut, 0, 100ms);
+  sim_->heal();
+  EXPECT_EQ(received(staying) + received(ending), 130u);
+}
+
+TEST_F(ClusterScenario, message_is_tapped_once_and_event_is_published_once) {
+  begin({.events = true});
+  MqttClient &durable = add("durable", 1, "m/#"), &memory = add("memory", 2, "m/#", false), &sender = add("sender", 0);
+  for (size_t i = 0; i < 20; ++i) {
+    sim_->publish_event();
+    publish(sender, 1, {"m/tapped"}, 10ms);
+  }
+  sim_->heal();
+  EXPECT_EQ(received(durable), 40u);
+  EXPECT_EQ(received(memory), 40u);
+}
+
+TEST_F(ClusterScenario, retained_messages_converge_and_stay_deleted) {
+  begin({.nodes = 2});
+  MqttClient &left = add("left", 0), &right = add("right", 1);
+  publish(left, 1, {.topic = "retained/deleted", .retain = true}, 1s);
+  sim_->inject(WayFault::cut, 0, 1, 1h);
+  wait(15s);
+  left.publish({.topic = "retained/deleted", .retain = true});
+  for (size_t i = 0; i < 10; ++i) {  // both nodes write in the same millisecond
+    publish(left, 1, {.topic = "retained/" + std::to_string(i), .retain = true}, 0s);
+    publish(right, 1, {.topic = "retained/" + std::to_string(i), .retain = true}, 10s);
+  }
+  sim_->inject(NodeFault::power_cut, 0, 1s);
+  sim_->inject(NodeFault::power_cut, 1, 1s);
+  sim_->heal();
+  EXPECT_EQ(received(add("late", 1, "retained/#", false)), 10u);
+}
+
+TEST_F(ClusterScenario, nodes_with_full_spools_for_each_other_drain) {
+  begin({.nodes = 2, .spool_bytes_max = 1 << 20});
+  MqttClient &left = add("left", 0, "left"), &right = add("right", 1, "right");
+  sim_->inject(WayFault::cut, 0, 1, 1h);
+  publish(left, 40, {.topic = "right", .filler = 50'000}, 200ms);
+  publish(right, 40, {.topic = "left", .filler = 50'000}, 200ms);
+  for (const size_t node : {0, 1}) EXPECT_TRUE(sim_->status(node).peers[0].spool_full);
+  EXPECT_TRUE(left.history().published.back().refused);
+  sim_->heal();
+  publish(left, 1, {"right"}, 1s);
+  EXPECT_FALSE(left.history().published.back().refused);
+  EXPECT_EQ(received(right), acknowledged(left));
+  EXPECT_EQ(received(left), acknowledged(right));
+}
+
+TEST_F(ClusterScenario, qos2_keeps_its_packet_id_over_a_power_cut_and_a_move) {
+  begin({.nodes = 2, .workers = 1, .absent_session = "refuse", .inflight_max = 2});
+  MqttClient &mover = add("mover", 0, "a"), &sender = add("sender", 1);
+  mover.leave(Ending::disconnected, 1s);
+  wait(100ms);
+  publish(sender, 5, {"a"});
+  publish(sender, 1, {.topic = "a", .qos = 2}, 500ms);
+  sim_->inject(NodeFault::hanging_disk, 0, 2s);
+  wait(1s);
+  EXPECT_EQ(received(mover), 6u);
+  sim_->inject(NodeFault::power_cut, 0, 100ms);
+  mover.leave(Ending::dropped, 5s, "n1");
+  sim_->heal();
+  EXPECT_EQ(std::ranges::count(mover.history().received, 2, &Receipt::qos), 1);
+}
+
+TEST_F(ClusterScenario, connect_that_its_client_has_given_up_takes_no_session) {
+  begin({.nodes = 2});
+  MqttClient& client = add("client", 0, "a");
+  sim_->inject(WayFault::cut, 0, 1, 1500ms);
+  client.leave(Ending::dropped, 0s, "n1");
+  wait(100ms);
+  client.leave(Ending::dropped, 0s, "n0");
+  sim_->heal();
+  EXPECT_EQ(client.history().visits.size(), 3u);
+  EXPECT_EQ(sim_->status(0).counters.sessions_moved_out, 0u);
+}
+
+TEST_F(ClusterScenario, client_returns_to_its_older_session_with_an_unreleased_packet_id) {
+  begin({.nodes = 2, .absent_session = "new"});
+  MqttClient &mover = add("mover", 0, "a"), &left = add("left", 0), &right = add("right", 1);
+  sim_->inject(WayFault::cut, 0, 1, 1h);
+  mover.leave(Ending::dropped, 10s, "n1");
+  wait(11s);
+  publish(right, 1, {.topic = "a", .qos = 2});
+  ASSERT_TRUE(sim_->world().run_until([&] { return received(mover) == 1; }, 1s, 100us));
+  mover.leave(Ending::dropped, 0s, "n0");
+  wait(1s);
+  publish(left, 5, {.topic = "a", .qos = 2}, 100ms);
+  EXPECT_EQ(received(mover), 6u);
+}
+
+}  // namespace
+}  // namespace ph::sim

@@ -1,0 +1,17 @@
+"""The mutants of the cluster simulator still fit the sources."""
+import pathlib
+import sys
+
+import pytest
+
+TREE = pathlib.Path(__file__).resolve().parents[2]
+sys.path.insert(0, str(TREE / "tools"))
+
+import mutants  # noqa: E402
+
+
+@pytest.mark.parametrize("name", mutants.load())
+def test_mutant_changes_its_file_and_has_a_directed_test(name):
+    mutant = mutants.load()[name]
+    assert mutants.mutate(mutant) != (TREE / "appliance" / mutant["file"]).read_text()
+    assert f"TEST_F(ClusterScenario, {mutant['test']})" in (TREE / "tests/sim/cluster_test.cc").read_text()
