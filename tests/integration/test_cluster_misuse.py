@@ -117,3 +117,13 @@ def test_the_forwarding_record_of_an_ended_session_does_not_wait_for_an_absent_n
     wait_status(lambda: a.view()["forwarding_records"] == 1, a.view)
     client.send(wire.disconnect(5, 0, {"session_expiry": 0}))
     wait_status(lambda: a.view()["forwarding_records"] == a.view()["routes"] == 0, a.view)
+
+
+def test_many_routes_of_a_killed_node_end_when_it_returns(make_cluster):
+    a, b = cluster = make_cluster("ab", broker={"subscriptions_max": 10_000}).start()
+    client = connect(a, "many", False)
+    client.send(wire.subscribe(5, [(f"t/{number}", 0) for number in range(10_000)])).expect("suback")
+    cluster.wait_agreed(routes=10_000)
+    a.kill()
+    cluster.start()
+    assert b.peer(a)["routes"] == 0

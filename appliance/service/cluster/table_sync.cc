@@ -10,6 +10,7 @@ namespace {
 constexpr size_t kLogBytesMax = size_t{16} << 20;
 constexpr size_t kRowsPacketBytes = 64 * 1024;
 constexpr size_t kRowsPacketsMax = 8;  // not acknowledged; heartbeats use the same connection
+constexpr size_t kSweepRows = 4096;    // in one turn
 constexpr Duration kBarrierTimeout = 250ms;
 constexpr Duration kAbsenceMax = 15min;  // then the rows of a peer begin to expire
 constexpr Duration kExpiryInterval = 1min;
@@ -118,6 +119,10 @@ void TableSync::on(uint32_t node, const peer::Sync& sync) {
 
 void TableSync::pump() {
   for (uint32_t node = 1; node < outbound_.size(); ++node) {
+    if (inbound_[node].sweep_from && context_.peers[node].connected) {
+      sweep_some(node);
+      check_digest(node);
+    }
     const Outbound& out = outbound_[node];
     while (context_.peers[node].connected && out.requested && out.packets < kRowsPacketsMax &&
            (out.first || out.copy_after || out.sent != own_.version))
@@ -190,6 +195,7 @@ void TableSync::on_connected(uint32_t node, bool restarted) {
   outbound_[node] = {};
   Inbound& in = inbound_[node];
   in.complete &= !restarted;
+  in.sweep_from.reset();
   context_.send(node, peer::Sync{in.complete ? context_.table.node(node).version : 0});
 }
 
@@ -201,6 +207,7 @@ void TableSync::on(uint32_t node, const peer::Rows& rows) {
   const uint64_t changes = context_.durable.changes();
   if (rows.begins_copy) {
     in.copying = true;
+    in.sweep_from.reset();
     in.complete = peer.table_current = false;
     ++copy.copy;
   }
@@ -213,19 +220,37 @@ void TableSync::on(uint32_t node, const peer::Rows& rows) {
   if (rows.version != 0) {
     copy.version = peer.record.table_version = rows.version;
     if (std::exchange(in.copying, false)) {
-      sweep(node, [&](ByteView, const NodeRows::Value& value) { return value.copy != copy.copy; });
-      in.complete = true;
-      ++peer.counters.table_copies;
+      in.sweep_from.emplace();
+      sweep_some(node);
     }
   }
   const bool wrote = context_.durable.changes() != changes;
   if (wrote) context_.change_record(node);
-  if (rows.current && rows.digest != copy.digest) {
-    in.complete = false;
-    return context_.transport->reset(node, "the copy of its table has a wrong digest");
-  }
-  peer.table_current |= rows.current;
+  in.digest = rows.current ? std::optional(rows.digest) : std::nullopt;
+  check_digest(node);
   context_.send_when_durable(node, wrote ? written_turn_ : 0, peer::RowsAck{rows.version});
+}
+
+/// Removes some of the rows that the last copy did not contain. A million at once would delay messages and heartbeats.
+void TableSync::sweep_some(uint32_t node) {
+  Inbound& in = inbound_[node];
+  const NodeRows& copy = context_.table.node(node);
+  auto it = copy.rows.lower_bound(*in.sweep_from);
+  for (size_t left = kSweepRows; left > 0 && it != copy.rows.end(); --left) {
+    const auto& [key, value] = *it++;
+    if (value.copy != copy.copy) apply(node, {key, {}, value.durable, true});
+  }
+  context_.mail.schedule_push();
+  in.complete = it == copy.rows.end();
+  in.sweep_from = in.complete ? std::nullopt : std::optional(it->first);
+  context_.peers[node].counters.table_copies += in.complete;
+}
+
+void TableSync::check_digest(uint32_t node) {
+  Inbound& in = inbound_[node];
+  if (!in.digest || in.sweep_from) return;
+  in.complete = context_.peers[node].table_current = *in.digest == context_.table.node(node).digest;
+  if (!in.complete) context_.transport->reset(node, "the copy of its table has a wrong digest");
 }
 
 void TableSync::tick() {

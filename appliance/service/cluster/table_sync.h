@@ -62,6 +62,8 @@ class TableSync {
     bool complete = false;  // the table has all rows of its version, so changes are enough
     bool copying = false;
     Instant last_up;
+    std::optional<std::string> sweep_from;  // after a copy: old rows from this key on are not removed yet
+    std::optional<uint64_t> digest;         // that the table must have, if the peer has no later change
   };
   struct Barrier {
     uint64_t version = 0;
@@ -71,6 +73,8 @@ class TableSync {
 
   bool apply(uint32_t node, const peer::Row& row);
   void sweep(uint32_t node, const std::function<bool(ByteView key, const NodeRows::Value&)>& removes);
+  void sweep_some(uint32_t node);
+  void check_digest(uint32_t node);
   void expire(uint32_t node, Duration away);
   void send_rows(uint32_t node);
   void pass_barriers();
