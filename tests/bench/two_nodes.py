@@ -24,6 +24,7 @@ from waiting import wait_until  # noqa: E402
 BROKER = {**LOSSLESS["broker"], "workers": 1, "subscriptions_max": 1_000_000}
 KINDS = {"memory": False, "durable": True}
 CLIENTS = 100
+BATCH = 10  # SUBSCRIBE packets in one write; with fewer, this script limits the rate
 
 
 @contextlib.contextmanager
@@ -48,7 +49,8 @@ def run_load(options, source, to, words):
 
 def messages(options):
     print(f"QoS 1, 64 bytes, median of {options.runs} runs (target for memory sessions: 6 us on both nodes together)")
-    for kind, words in {"memory": "publishers=4 window=16", "durable": "publishers=100 window=8 persistent=1"}.items():
+    for kind, publishers in (("memory", 4), ("memory", 50), ("durable", 50)):
+        words = f"publishers={publishers} window=16 persistent={KINDS[kind]:d}"
         rows = {"one node": [], "two nodes": []}
         for _ in range(options.runs):
             with nodes(options) as (cluster, single):
@@ -56,7 +58,7 @@ def messages(options):
                 rows["two nodes"].append(run_load(options, *cluster, words))
         for name, runs in rows.items():
             median = {key: statistics.median(run[key] for run in runs) for key in runs[0]}
-            print(f"  {kind:8} {name:10} {1e6 / median['per_cpu_second']:6.2f} us of CPU per message, "
+            print(f"  {kind:8} {name:10} {publishers:2} pairs {1e6 / median['per_cpu_second']:6.2f} us of CPU per message, "
                   f"{median['delivered_per_s']:8,.0f} messages/s, p99 {median['p99_us'] / 1000:.1f} ms")
 
 
@@ -65,24 +67,24 @@ def subscribe_at_rate(options, source, to, durable):
     SUBACK, publishes to that filter through `source` at once."""
     publisher = connect(source, "publisher", durable=False)
     clients = [connect(to, f"subscriber-{n}", durable) for n in range(CLIENTS)]
-    places = {client.socket.fileno(): place for place, client in enumerate(clients)}
-    count, sent, published, arrived, latencies = options.rate * options.seconds, 0, 0, 0, []
-    packets = [wire.subscribe(5, f"t/{n}/+", n // CLIENTS + 1) for n in range(count)]
+    by_descriptor = {client.socket.fileno(): client for client in clients}
+    count, sent, published, arrived, latencies = min(options.rate * options.seconds, 65_000), 0, 0, 0, []
+    packets = [wire.subscribe(5, f"t/{n}/+", n + 1) for n in range(count)]
     with select.epoll() as poll:
-        for descriptor in places:
+        for descriptor in by_descriptor:
             poll.register(descriptor, select.EPOLLIN)
         begun = time.monotonic()
         while (len(latencies) < count or arrived < published) and time.monotonic() < begun + options.seconds + 10:
             while sent < min(count, (time.monotonic() - begun) * options.rate):
-                clients[sent % CLIENTS].send(packets[sent])
-                sent += 1
+                clients[sent // BATCH % CLIENTS].send(*packets[sent:sent + BATCH])
+                sent += BATCH
             for descriptor, _ in poll.poll(0.001):
-                for packet in clients[places[descriptor]].receive_all():
+                for packet in by_descriptor[descriptor].receive_all():
                     if packet.type == "publish":
                         arrived += 1
                         continue
-                    number = (packet.id - 1) * CLIENTS + places[descriptor]
-                    latencies.append(time.monotonic() - begun - number / options.rate)
+                    number = packet.id - 1
+                    latencies.append(time.monotonic() - begun - number // BATCH * BATCH / options.rate)
                     if number % 10 == 0:
                         publisher.send(wire.publish(5, f"t/{number}/x"))
                         published += 1
@@ -99,14 +101,14 @@ def subscriptions(options):
             print(f"  {kind:8} two nodes  {subscribe_at_rate(options, *cluster, durable)}")
 
 
-def pauses(client, action):
+def pauses(client, topic, action):
     """Publishes each millisecond while the action runs. The longest wait for a PUBACK limits the worker's longest pause."""
     waits, begun = [], time.monotonic()
     with concurrent.futures.ThreadPoolExecutor() as pool:
         done = pool.submit(action)
         while not waits or not done.done():
             sent = time.monotonic()
-            client.send(wire.publish(5, "probe", "x", 1)).expect("puback")
+            client.send(wire.publish(5, topic, "x", 1)).expect("puback")
             waits.append(time.monotonic() - sent)
             time.sleep(0.001)
         done.result()
@@ -120,11 +122,12 @@ def anonymous_memory(node):
 
 def filters(options):
     print(f"a node returns with {options.filters:,} filters (targets at the other node: pauses of 10 ms, 500 bytes per filter)")
+    topic = f"load/c{options.filters // 2000 - 1}/x/none" if options.through_hub else "probe"
     for kind, durable in KINDS.items():
         with nodes(options) as (cluster, _):
             a, b = cluster
             probe, before = connect(a, "probe", durable=False), anonymous_memory(a)
-            print(f"  {kind:8} at rest        {pauses(probe, lambda: time.sleep(2))}")
+            print(f"  {kind:8} at rest        {pauses(probe, topic, lambda: time.sleep(2))}")
             a.freeze()
             b.wait_peer(a, "down")
             clients = [connect(b, f"subscriber-{n}", durable) for n in range(options.filters // 2000)]
@@ -133,16 +136,17 @@ def filters(options):
             count = 2000 * len(clients)
             wait_until(lambda: b.view()["routes"] == count, 60, step=0.2)
             a.thaw()
-            print(f"  {kind:8} first copy     {pauses(probe, lambda: cluster.wait_agreed(routes=count))}")
+            print(f"  {kind:8} first copy     {pauses(probe, topic, lambda: cluster.wait_agreed(routes=count))}")
             print(f"  {kind:8} memory         {(anonymous_memory(a) - before) / count:.0f} bytes per remote filter")
             b.kill()
-            print(f"  {kind:8} after kill -9  {pauses(probe, lambda: cluster.start().wait_agreed(routes=count * durable))}")
+            print(f"  {kind:8} after kill -9  {pauses(probe, topic, lambda: cluster.start().wait_agreed(routes=count * durable))}")
 
 
 def main():
     parts = {part.__name__: part for part in (messages, subscriptions, filters)}
     parser = argparse.ArgumentParser(prog="tools/dev bench cluster", description=__doc__)
     parser.add_argument("--only", choices=parts)
+    parser.add_argument("--through-hub", action="store_true", help="measure pauses with a topic that needs the routing table")
     parser.add_argument("--program", default=TREE / "build/release/posthouse")
     parser.add_argument("--load", default=TREE / "build/release/tests/mqtt_load")
     for name, default in {"seconds": 2, "runs": 3, "rate": 10_000, "filters": 1_000_000}.items():
