@@ -53,26 +53,19 @@ TEST(EventPlaneSim, quota_and_retention_pass_each_line_once) {
     SCOPED_TRACE(running_seed);
     World world(running_seed);
     Fabric fabric(world);
-    const auto soon = [&] { return std::optional(world.between(50ms, 500ms)); };
-    Node edge(world, fabric,
-              {.name = "e",
-               .config = R"(
+    Node edge(world, fabric, {.name = "e", .config = R"(
       node = { name = "e", data_dir = "/data" }
       agent = { dir = "/in", mode = "spool" }
       upstream = [{ name = "next", addresses = ["d:3706"], insecure_plain = true }]
-      route = [{ name = "all", to = ["next"] }])",
-               .restart_after = soon});
-    Node far(world, fabric,
-             {.name = "d",
-              .config = R"(
+      route = [{ name = "all", to = ["next"] }])"});
+    Node far(world, fabric, {.name = "d", .config = R"(
       node = { name = "d", site = "far", data_dir = "/data" }
       route = [{ name = "all", to = ["files"] }]
       [receiver]
       link = "0.0.0.0:3706"
       insecure_plain = true
       dir = "/events"
-      category = [{ match = ["*"], chunk_max = "4KiB", chunk_interval = "1s", quota = "16KiB", retain_age = "30s" }])",
-              .restart_after = soon});
+      category = [{ match = ["*"], chunk_max = "4KiB", chunk_interval = "1s", quota = "16KiB", retain_age = "30s" }])"});
     Producer producer(world, edge, "clicks", 0.03);
     edge.start();
     far.start();
@@ -91,6 +84,9 @@ TEST(EventPlaneSim, quota_and_retention_pass_each_line_once) {
     for (int crashes = 0; crashes < 10; ++crashes) {
       consume();
       world.random().chance(0.5) ? edge.crash(Crash::kill) : far.crash(Crash::power_cut);
+      world.run_for(world.between(50ms, 500ms));
+      edge.start();
+      far.start();
       world.run_for(world.between(1s, 10s));
     }
     ASSERT_TRUE(world.run_until([&] { return consume(), present == 0 && edge.idle(); }, 1h, 1s))
