@@ -66,6 +66,7 @@ class Machine:
         self.shell, self.secure, self.tpm, self.arguments = shell, secure, tpm, list(arguments)
         self.accelerate, self.memory = accelerate, memory
         self.process = self.connection = None
+        self.reserved = None  # connection to the shell's port that no command has used yet
         self.starts, self.commands, self.started_at = 0, 0, 0.0
         if shell:
             self.credentials["systemd.extra-unit.test-shell.service"] = SHELL_UNIT
@@ -121,6 +122,10 @@ class Machine:
             self.start_tpm()
         self.process = subprocess.Popen(self.command(), stdin=subprocess.DEVNULL)
         self.started_at = time.monotonic()
+        if self.shell:
+            # Without a connection the shell restarts twice a second, which delays the start of an emulated machine.
+            self.reserved = socket.socket(socket.AF_UNIX)
+            self.wait(lambda: self.reserved.connect_ex(f"{self.folder}/shell") == 0, "the port of the shell", 120)
         return self
 
     def start_tpm(self):
@@ -138,6 +143,10 @@ class Machine:
             self.process.kill()
         if self.process:
             self.process.wait(20)
+
+    def data_bytes(self):
+        """Returns the size of the file system on the data partition."""
+        return int(self.run("df --block-size=1 --output=size /var").split()[1])
 
     def boot_id(self):
         """Identifies the current start of the system; empty while the machine has no shell."""
@@ -171,18 +180,19 @@ class Machine:
             time.sleep(0.2)
         raise AssertionError(f"{what}: not within {limit} s after power-on\n{self.serial()[-3000:]}")
 
-    def connack(self):
+    def connack(self, timeout=5):
         """The broker's answer to a CONNECT, or nothing."""
         try:
-            with socket.create_connection(("127.0.0.1", self.ports[1883]), timeout=5) as client:
+            with socket.create_connection(("127.0.0.1", self.ports[1883]), timeout=timeout) as client:
                 client.sendall(CONNECT)
                 return client.recv(4)
         except OSError:
             return b""
 
-    def wait_for_mqtt(self, limit=240):
-        """Returns the seconds from power-on to the first CONNACK."""
-        self.wait(lambda: self.connack()[:1] == b"\x20", "a CONNACK", limit)
+    def wait_for_mqtt(self, limit=240, attempt=5):
+        """Returns the seconds from power-on to the first CONNACK. QEMU accepts connections before the machine has a network, and
+        each of them takes `attempt` seconds. The result can be too high by this time."""
+        self.wait(lambda: self.connack(attempt)[:1] == b"\x20", "a CONNACK", limit)
         return self.seconds()
 
     def run(self, command, limit=60, check=True):
@@ -215,8 +225,10 @@ class Machine:
         an answer has to come first."""
         end = time.monotonic() + limit
         while True:
-            self.connection = socket.socket(socket.AF_UNIX)
-            self.connection.connect(f"{self.folder}/shell")
+            self.connection, self.reserved = self.reserved, None
+            if not self.connection:
+                self.connection = socket.socket(socket.AF_UNIX)
+                self.connection.connect(f"{self.folder}/shell")
             self.connection.settimeout(min(5, limit))
             self.connection.sendall(b"echo ready\n")
             with contextlib.suppress(TimeoutError):
@@ -228,6 +240,6 @@ class Machine:
             time.sleep(0.2)
 
     def disconnect(self):
-        if self.connection:
-            self.connection.close()
-            self.connection = None
+        for connection in filter(None, (self.connection, self.reserved)):
+            connection.close()
+        self.connection = self.reserved = None
