@@ -2,6 +2,7 @@
 import json
 import os
 import pathlib
+import statistics
 import subprocess
 
 import pytest
@@ -9,6 +10,7 @@ import settings_partition
 from administrator import Administrator
 
 TREE = pathlib.Path(__file__).resolve().parents[2]
+STARTS = 5 if os.environ.get("PH_FULL") else 1
 
 
 @pytest.fixture(scope="module", params=["x86-64", "arm64"])
@@ -58,7 +60,7 @@ def test_data_partition_fills_the_disk(machine):
     parts = {part["partlabel"]: part for part in disk["children"]}
     assert sum(part["size"] for part in disk["children"]) > disk["size"] - (8 << 20)
     assert "/var" in parts["posthouse-data"]["mountpoints"]
-    assert int(machine.run("stat --file-system --format '%b %S' /var").split()[0]) * 4096 > 0.9 * parts["posthouse-data"]["size"]
+    assert machine.data_bytes() > 0.9 * parts["posthouse-data"]["size"]
     assert [part["partlabel"] for part in disk["children"]].count("_empty") == 2, "the second pair of root and hashes"
 
 
@@ -67,15 +69,30 @@ def test_daemon_is_confined(machine):
     assert float(shown.split(":")[1].split()[0]) <= 2.0, shown
 
 
+def start_again(machine, more_bytes=0):
+    """Starts the machine after a power cut, and returns the seconds until its first CONNACK. No unit may fail."""
+    machine.run("sync")
+    machine.power_cut()
+    os.truncate(machine.disk, machine.disk.stat().st_size + more_bytes)
+    seconds = machine.start().wait_for_mqtt(attempt=1)
+    machine.run("systemctl is-system-running --wait", limit=180, check=False)
+    assert machine.run("systemctl --failed --no-legend --plain") == ""
+    return seconds
+
+
 def test_second_start_is_fast_and_keeps_the_machine_id(machine):
     before = machine.run("cat /etc/machine-id")
     assert len(before) == 32
-    machine.run("sync")
-    machine.power_cut()
-    machine.start()
-    seconds = machine.wait_for_mqtt()
+    times = [round(start_again(machine), 1) for _ in range(STARTS)]
     assert machine.run("cat /etc/machine-id") == before
-    machine.run("systemctl is-system-running --wait", limit=180, check=False)
-    print(f"\nsecond start: CONNACK after {seconds:.1f} s")
+    print(f"\nsecond start: CONNACK after {statistics.median(times)} s, the median of {times}")
     print(machine.run("systemd-analyze; systemd-analyze critical-chain posthouse.service; systemd-analyze blame | head -n 25"))
-    assert machine.run("systemctl --failed --no-legend --plain") == ""
+
+
+def test_data_partition_grows_with_the_disk(machine):
+    kept = "cat /etc/machine-id; lsblk --output PARTLABEL,PARTUUID,PARTTYPE,START /dev/vda"
+    before, size = machine.run(kept), machine.data_bytes()
+    start_again(machine, more_bytes=1 << 30)
+    assert machine.data_bytes() - size > 0.9 * (1 << 30), machine.run("dmesg | grep -i -A5 -e 'data partition' -e resiz")
+    assert machine.run(kept) == before
+    assert "No errors detected" in machine.run("sfdisk --verify /dev/vda")

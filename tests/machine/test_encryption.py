@@ -2,6 +2,7 @@
 import functools
 import http.server
 import json
+import os
 import shutil
 import socket
 import threading
@@ -81,6 +82,15 @@ def test_the_console_shows_the_recovery_key_until_it_is_noted(encrypted):
     encrypted.run("posthouse system recovery-key --noted")
     assert "noted" in encrypted.run("! posthouse system recovery-key")
     start_again(encrypted)
+
+
+def test_the_encrypted_partition_grows_with_the_disk(encrypted):
+    size = encrypted.data_bytes()
+    encrypted.power_cut()
+    # The new size is no multiple of the sectors of dm-crypt.
+    os.truncate(encrypted.disk, encrypted.disk.stat().st_size + (1 << 30) + 512)
+    start_again(encrypted)
+    assert encrypted.data_bytes() - size > 0.9 * (1 << 30)
 
 
 def test_the_recovery_key_replaces_a_lost_tpm(encrypted):
