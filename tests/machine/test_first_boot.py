@@ -63,7 +63,8 @@ def test_a_new_machine_has_a_broker_and_no_failed_unit(new_container):
     assert "dynamic" in machine.run("ip -4 address show eth0")
     assert "Read-only file system" in machine.run("touch /usr/file", check=False)
     warnings = machine.run("journalctl --boot --priority=warning --output=cat --no-pager")
-    assert not warnings, warnings
+    # A new machine has no certificate, so the warning about its listener is intended.
+    assert len(warnings.splitlines()) == 1 and "from other machines without TLS" in warnings, warnings
 
 
 @pytest.mark.parametrize("wrong, error", [
