@@ -67,6 +67,11 @@ TEST(EventPlaneSim, quota_and_retention_pass_each_line_once) {
       dir = "/events"
       category = [{ match = ["*"], chunk_max = "4KiB", chunk_interval = "1s", quota = "16KiB", retain_age = "30s" }])"});
     Producer producer(world, edge, "clicks", 0.03);
+    const std::function<void()> date_files = [&] {  // retention reads the modification times
+      far.files().clock_ns = Duration(world.wall().time_since_epoch()).count();
+      world.after(500ms, nullptr, date_files);
+    };
+    date_files();
     edge.start();
     far.start();
     producer.start(20s);
