@@ -14,6 +14,7 @@ namespace {
 constexpr Duration kDelayMax = 1s;       // of any action, without a fault
 constexpr Duration kPeerAckWait = 2s;    // of a PUBACK for a peer
 constexpr Duration kRoutesWait = 250ms;  // of a SUBACK for a peer
+constexpr Duration kMoveMax = 1500ms;    // with repeated claims
 constexpr ByteView kGroup = "$share/group/";
 
 bool is_member(const ClientHistory& client) {
@@ -130,6 +131,8 @@ class Checks {
   bool owed(const ClientHistory& publisher, const Publication& m, const ClientHistory& subscriber) const {
     const Visit* subscription = last_subscription(subscriber);
     if (!subscription || m.sent == 0 || (m.qos > 0 && m.acknowledged == kNever)) return false;
+    const bool kicked = subscription->reason == mqtt::ReasonCode::session_taken_over;
+    if (kicked && late_connect(subscriber, *subscription, true)) return false;
     // In a partition, the clocks decide whether a clean start came before a session or has ended it.
     if (run_.clock_offset_max > 0s && subscriber.options.durable && ends_sessions(subscriber) &&
         split(subscriber, subscriber.visits.size() - 1))
@@ -139,9 +142,13 @@ class Checks {
                                [&](const Visit& v) { return in_effect(*subscription, v.host, m.first_sent); });
   }
 
-  /// A connection ends only with its node, or by another CONNECT of its client. A CONNECT fails only during a fault.
+  /// A connection ends only with its node, or by another CONNECT of its client. A CONNECT fails or is slow only during
+  /// a fault.
   void check_connections(const ClientHistory& client) {
     for (const Visit& v : client.visits) {
+      const Instant answered = std::min(v.accepted, v.ended);
+      if (client.options.durable && !v.clean && answered - v.began > kMoveMax && !run_.disturbed(v.began, answered))
+        fail("slow move: {} at {}", client.options.name, seconds_text(v.began));
       if (v.ending != Ending::closed && v.ending != Ending::timeout) continue;
       if (run_.crashed(v.host, v.began, v.ended) || v.reason == mqtt::ReasonCode::server_shutting_down) continue;
       if (v.ending == Ending::timeout && run_.disturbed(v.host, v.host, v.began, v.ended)) continue;
@@ -293,7 +300,12 @@ class Checks {
     // The first copy of a repeated message may have had no subscriber yet, or may have been dropped.
     if (earlier.sent > 1 && (!subscriber.options.durable || ends_sessions(subscriber))) return true;
     if (earlier.qos == 0 && earlier.first_visit != later.first_visit) return true;
-    return moved && disturbed && (run_.fence_timeouts > 0 || run_.crashed("") || split(subscriber, of_earlier.visit));
+    if (!moved || !disturbed) return false;
+    if (run_.fence_timeouts > 0 || run_.crashed("") || split(subscriber, of_earlier.visit)) return true;
+    // The publisher's node may have missed moves, or may have sent no fence, while it could not reach the session.
+    return std::ranges::any_of(visits(subscriber, 0, of_earlier.visit), [&](const Visit& v) {
+      return run_.disturbed(publisher.visits[earlier.last_visit].host, v.host, earlier.first_sent, of_earlier.at);
+    });
   }
 
   /// Each message for the shared group reaches a member. With QoS 2 it reaches only one.

@@ -137,12 +137,12 @@ TEST_F(ClusterScenario, subscriber_of_its_own_topic_moves_with_incomplete_qos2) 
 TEST_F(ClusterScenario, new_messages_follow_window_and_spool) {
   begin({.nodes = 2});
   MqttClient &subscriber = add("subscriber", 1, "a"), &sender = add("sender", 0);
-  const Publication message{.topic = "a", .filler = 1000, .qos = 2};
+  const Publication message{.topic = "a", .filler = 12'000, .qos = 2};  // the spool exceeds the window
   publish(sender, 20, message);
   sim_->inject(NodeFault::power_cut, 1, 60s);
   publish(sender, 580, message, 100ms);
   EXPECT_GE(sim_->status(0).peers[0].counters.spool_records, 570u);
-  sim_->fabric().way("n0", "n1").bytes_per_second = 200e3;
+  sim_->fabric().way("n0", "n1").bytes_per_second = 2e6;
   publish(sender, 100, message, 40ms);
   sim_->inject(NodeFault::kill, 1, 100ms);
   publish(sender, 100, message, 40ms);
