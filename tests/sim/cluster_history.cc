@@ -322,7 +322,9 @@ class Checks {
         count += distinct(*member, got);
       }
       if (is_owed && !arrived) fail("lost: {} for the group", m.token);
-      if (count > copies(publisher, m)) fail("duplicate: {} in the group", m.token);
+      // QoS 1 is sent before its member has it on disk, so a restart can select another member.
+      const bool may_repeat = m.qos == 1 && run_.crashed("", m.first_sent);
+      if (count > copies(publisher, m) && !may_repeat) fail("duplicate: {} in the group", m.token);
     }
   }
 
