@@ -221,6 +221,22 @@ TEST_F(ClusterScenario, retained_messages_converge_and_stay_deleted) {
   EXPECT_EQ(received(add("late", 1, "retained/#", false)), 10u);
 }
 
+TEST_F(ClusterScenario, retained_qos2_message_does_not_return_after_a_crash) {
+  begin({.nodes = 2});
+  MqttClient &left = add("left", 0), &right = add("right", 1);
+  publish(left, 1, {.topic = "retained/a", .qos = 2, .retain = true});
+  sim_->fabric().way("n1", "n0").latency = 200ms;
+  wait(100ms);
+  sim_->inject(NodeFault::hanging_disk, 0, 1s);
+  wait(500ms);
+  EXPECT_EQ(acknowledged(left), 1u);
+  sim_->fabric().way("n1", "n0").latency = 1ms;
+  sim_->inject(NodeFault::power_cut, 0, 5s);
+  publish(right, 1, {.topic = "retained/a", .retain = true}, 4s);
+  sim_->heal();
+  EXPECT_EQ(add("late", 0, "retained/#", false).history().received.at(0).token, "right.0");
+}
+
 TEST_F(ClusterScenario, nodes_with_full_spools_for_each_other_drain) {
   begin({.nodes = 2, .spool_bytes_max = 1 << 20});
   MqttClient &left = add("left", 0, "left"), &right = add("right", 1, "right");

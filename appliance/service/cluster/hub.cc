@@ -103,7 +103,8 @@ Result<> HubImpl::recover() {
 }
 
 void HubImpl::redo(const session::MessagePtr& message, uint64_t publisher, bool routed) {
-  if (message->retain) {
+  // With a new version, a stored value would replace those that other nodes have accepted since the crash.
+  if (message->retain && !retained_.has(*message)) {
     const session::MessagePtr value = session::without_records(message);
     const uint64_t version = context_.stamp();
     if (retained_.set(value, version)) retained_.send_to_workers(value, version);

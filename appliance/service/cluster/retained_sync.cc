@@ -110,6 +110,14 @@ void RetainedSync::send_to_workers(const session::MessagePtr& message, uint64_t 
   context_.mail.send_to_others(broker::HubMessage{message, version});
 }
 
+bool RetainedSync::has(const session::Message& message) const {
+  const Bucket& bucket = buckets_[mix_bits(fnv1a(message.topic)) % kBuckets];
+  const auto it = bucket.find(message.topic);
+  const WallTime received = context_.durable.clock().wall_of(message.received) - 1ms;  // stored times are rounded
+  if (it == bucket.end() || it->second.version < HybridClock::at(received)) return false;
+  return message.payload.view() == (it->second.message ? it->second.message->payload.view() : ByteView());
+}
+
 uint64_t RetainedSync::digest() const {
   return std::accumulate(digests_.begin(), digests_.end(), uint64_t{0});
 }

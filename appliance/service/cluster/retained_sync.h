@@ -27,6 +27,8 @@ class RetainedSync {
   bool accept(const session::MessagePtr& message, uint64_t version);
   /// Sets the value on all workers, without delivering it.
   void send_to_workers(const session::MessagePtr& message, uint64_t version);
+  /// Returns whether the topic was set to the payload of the message since the message was received.
+  bool has(const session::Message& message) const;
   uint64_t digest() const;
 
   void on_connected(uint32_t node) { rounds_[node] = {}, begin_round(node); }
