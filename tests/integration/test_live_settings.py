@@ -165,6 +165,7 @@ class Everything:
             "api.socket": str(self.node.folder / "api2.sock"),
             "api.bind": f"127.0.0.1:{self.port()}",
             "cluster.bind": address,
+            **{f"cluster.store.{key}": {name: str(tls[name]) for name in ("ca", "cert", "key")} for key in ("ca", "cert", "key")},
             "broker.rewrite.from": "other/+",
             "broker.authn.password_file": str(folder / "users2"),
             "broker.psk.file": str(folder / "psk2"),
@@ -280,7 +281,7 @@ SECTIONS = [
 def test_each_section_under_load(everything, full):
     node, clients = everything.node, 1000
     keys = reference(node.command("config", "reference").stdout)
-    assert {key.rsplit(".", 1)[0] for key in keys} - {"node", "api", "system", "system.interface"} \
+    assert {key.rsplit(".", 1)[0] for key in keys} - {"node", "api", "cluster.store", "system", "system.interface"} \
         == {key.rsplit(".", 1)[0] for key in SECTIONS}
     node.start()
     known = everything.changes()

@@ -13,6 +13,7 @@
 #include "core/settings/at.h"
 #include "core/settings/key.h"
 #include "core/settings/paths.h"
+#include "core/settings/server_url.h"
 #include "core/settings/suggest.h"
 #include "core/settings/topic_template.h"
 
@@ -250,20 +251,49 @@ class Check {  // Large class: one function per table
       endpoint(address, at.place("messages_bind"), "cluster.messages_bind", true);
     else if (binds)
       out_.error(at.place("bind"), "the port of `cluster.bind` plus 1000 is above 65535", "set `messages_bind`");
+    cluster_nodes(c.peers, at, "peers");
+    cluster_nodes(c.seeds, at, "seeds");
+    if (const auto dns = parse_cluster_dns(c.dns); !c.dns.empty() && !dns)
+      out_.error(at.place("dns"), "`cluster.dns`: " + dns.error());
+    if (!c.dns_server.empty()) endpoint(c.dns_server, at.place("dns_server"), "cluster.dns_server", false);
+    if (!c.advertise.empty() && !parse_host_port(c.advertise + ":1", false))
+      out_.error(at.place("advertise"), "`cluster.advertise` must be a host without a port; IPv6 needs brackets");
+    cluster_store(c, at.inner("store"), binds);
+  }
+  void cluster_store(const Cluster& c, const At& at, bool binds) {
+    if (c.runs_etcd() && (c.role || c.discovers() || !c.store.bind.empty())) {
+      if (const std::string address = c.store_address(); !address.empty())
+        endpoint(address, at.place("bind"), "cluster.store.bind", true);
+      else if (binds)
+        out_.error(at.place("bind"), "the port of `cluster.bind` plus 2000 is above 65535", "set `cluster.store.bind`");
+    }
+    if (c.store.election_timeout < 5 * c.store.heartbeat_interval)
+      out_.error(at.place("election_timeout"), "`election_timeout` must be at least five times `heartbeat_interval`");
+    if (c.store.cert.empty() != c.store.key.empty())
+      out_.error(at.place("cert"), "`cluster.store.cert` and `cluster.store.key` need each other");
+    for (size_t i = 0; i < c.store.endpoints.size(); ++i)
+      if (const auto url = parse_server_url(c.store.endpoints[i], {"http", "https"}); !url)
+        out_.error(at.item("endpoints", i), "`cluster.store.endpoints`: " + url.error());
+      else if (url->tls() != c.store.endpoints.front().starts_with("https"))
+        out_.error(at.item("endpoints", i), "`cluster.store.endpoints` has both http and https");
+  }
+  void cluster_nodes(const std::vector<std::string>& nodes, const At& at, const std::string& key) {
     std::map<std::string, Place> names, addresses;
-    for (size_t i = 0; i < c.peers.size(); ++i) {
-      const Place place = at.item("peers", i);
-      const auto parsed = parse_cluster_peer(c.peers[i]);
+    for (size_t i = 0; i < nodes.size(); ++i) {
+      const Place place = at.item(key, i);
+      const auto parsed = parse_cluster_peer(nodes[i]);
       if (!parsed) {
-        out_.error(place, "`cluster.peers`: " + parsed.error());
+        out_.error(place, "`cluster." + key + "`: " + parsed.error());
         continue;
       }
-      name(parsed->name, place, "NAME in cluster.peers");
+      name(parsed->name, place, "NAME in cluster." + key);
+      if (parsed->name == s_.node.name && s_.cluster.role == ClusterRole::replicant)
+        out_.error(place, "`cluster." + key + "` lists cores, but this node is a replicant");
       unique(names, parsed->name, place, "peer");
       unique(addresses, parsed->address.host + ":" + std::to_string(parsed->address.port), place, "peer at");
     }
     if (names.size() - names.count(s_.node.name) > kClusterPeersMax)
-      out_.error(at.place("peers"), "a cluster has at most " + std::to_string(kClusterPeersMax + 1) + " nodes");
+      out_.error(at.place(key), "a cluster has at most " + std::to_string(kClusterPeersMax + 1) + " nodes");
   }
   /// Rejects templates in which two clients could get the same mountpoint, or one that is a prefix of another: these
   /// clients would share topics.

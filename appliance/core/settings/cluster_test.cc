@@ -21,6 +21,9 @@ TEST(ClusterSettings, names_and_ports_have_defaults) {
   EXPECT_EQ(parse_cluster_peer("b@10.0.0.2:7")->address, (HostPort{"10.0.0.2", 7}));
   EXPECT_EQ(Cluster{}.messages_address(), "0.0.0.0:5370");
   EXPECT_EQ(Cluster{.bind = "[::]:0"}.messages_address(), "[::]:0");
+  EXPECT_EQ(Cluster{}.store_address(), "0.0.0.0:6370");
+  EXPECT_EQ(parse_cluster_dns("cores.example.org")->port, 4370);
+  EXPECT_EQ(parse_cluster_dns("_posthouse._tcp.example.org")->certificate, "example.org");
 }
 
 TEST(ClusterSettings, errors_name_the_mistake) {
@@ -37,6 +40,12 @@ TEST(ClusterSettings, errors_name_the_mistake) {
       {"peers = ['b']\nbind = ':65000'", "set `messages_bind`"},
       {"peers = ['b']\n[[listener]]\nbind = '127.0.0.1:5370'", "cannot listen beside"},
       {"peers = ['b']\n[broker]\nworkers = 64", "at most 63 workers"},
+      {"seeds = ['a']\nrole = 'replicant'", "this node is a replicant"},
+      {"dns = '10.0.0.1'", "neither HOST[:PORT] nor"},
+      {"role = 'core'\nadvertise = 'a:1'", "without a port"},
+      {"role = 'core'\nbind = ':64000'", "set `cluster.store.bind`"},
+      {"role = 'core'\nstore.heartbeat_interval = '1s'", "at least five times"},
+      {"role = 'core'\nstore.endpoints = ['https://x', 'http://y']", "both http and https"},
   };
   for (const auto& [keys, error] : cases) {
     const Outcome outcome = parse_cluster(keys);

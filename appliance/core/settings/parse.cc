@@ -73,6 +73,8 @@ std::vector<NamedFile> named_files(const Value& root) {
             {{"secret_file", Kind::jwt_secret}, {"public_key_file", Kind::jwt_key}, {"jwks_file", Kind::jwks}}, out);
   add_files(root, "broker.http", {{"ca", Kind::authorities}}, out);
   add_files(root, "broker.http_authz", {{"ca", Kind::authorities}}, out);
+  add_files(root, "cluster.store",
+            {{"ca", Kind::authorities}, {"cert", Kind::server_certificate}, {"key", Kind::server_key}}, out);
   add_server_files(root, out);
   return out;
 }
@@ -92,7 +94,8 @@ std::vector<NamedPlace> named_places(const Value& root) {
   add(receiver, "receiver", "dir", Kind::folder);
   add(receiver, "receiver", "link", Kind::address);
   add(receiver, "receiver", "lsd", Kind::address);
-  if (table_at(root, "cluster.peers"))
+  if (table_at(root, "cluster.peers") || table_at(root, "cluster.seeds") || table_at(root, "cluster.dns") ||
+      table_at(root, "cluster.role"))
     for (const char* key : {"bind", "messages_bind"}) add(table_at(root, "cluster"), "cluster", key, Kind::address);
   if (const Value* listeners = table_at(root, "listener"))
     for (const Value& row : listeners->items) add(&row, "listener", "bind", Kind::address);

@@ -517,6 +517,7 @@ void keep_fixed(const Settings& running, Settings& fresh) {
   node_table().keep(fresh.node, running.node);
   keep_fixed_broker(running.broker, fresh.broker);
   cluster_table().keep(fresh.cluster, running.cluster);
+  cluster_store_table().keep(fresh.cluster.store, running.cluster.store);
 }
 
 std::string write_settings(const Settings& from) {
@@ -539,6 +540,7 @@ std::string write_settings(const Settings& from) {
   write_broker(from.broker, out);
   write_access(from.broker.access, out);
   cluster_table().write(from.cluster, out);
+  cluster_store_table().write(from.cluster.store, out);
   if (from.system) write_system(*from.system, out);
   return out;
 }
@@ -559,6 +561,7 @@ const std::vector<TableInfo>& schema() {
     for (TableInfo& t : broker_tables()) out.push_back(std::move(t));
     for (TableInfo& t : access_tables()) out.push_back(std::move(t));
     out.push_back(cluster_table().info());
+    out.push_back(cluster_store_table().info());
     for (TableInfo& t : system_tables()) out.push_back(std::move(t));
     return out;
   }();
@@ -591,7 +594,11 @@ void read_settings(const Value& root, Settings& into, Diagnostics& out) {
     read_broker(*t, into.broker, out);
     read_access(*t, into.broker.access, out);
   }
-  if (const Value* t = table_at(root, "cluster", "cluster", out)) cluster_table().read(*t, into.cluster, out);
+  if (const Value* t = table_at(root, "cluster", "cluster", out)) {
+    cluster_table().read(*t, into.cluster, out);
+    if (const Value* store = table_at(*t, "store", "cluster.store", out))
+      cluster_store_table().read(*store, into.cluster.store, out);
+  }
   if (const Value* t = table_at(root, "system", "system", out)) read_system(*t, into.system.emplace(), out);
 }
 
