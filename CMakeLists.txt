@@ -112,6 +112,8 @@ set(PH_USES_core_post Boost::headers ph_core_security)  # which has Boost.JSON c
 set(PH_USES_codec_lsd PkgConfig::ZLIB)
 set(PH_USES_io Boost::headers leveldb::leveldb ${MBEDTLS_LIBRARY} ${MBEDX509_LIBRARY} ${MBEDCRYPTO_LIBRARY}
                PkgConfig::ZSTD PkgConfig::ZLIB)
+set(PH_USES_store_access ph_store_table)
+set(PH_USES_service_tables Boost::headers ph_service_http)
 set(PH_USES_store_spool ph_store_commit)
 set(PH_USES_service_admin Boost::headers ph_service_http)
 set(PH_USES_service_broker ph_service_http)

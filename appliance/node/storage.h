@@ -1,5 +1,5 @@
-// Storage: the parts that all others need first: the node id, the group commit, the reserve of each file system, and
-// the files of dead letters. It is destroyed last. Event plane's loop.
+// Storage: the parts that all others need first: the node id, the group commit, the reserve of each file system, the
+// regular tables, and the files of dead letters. It is destroyed last. Event plane's loop.
 //
 // Store key n/id: the 16 bytes of the node id.
 #pragma once
@@ -14,6 +14,7 @@
 #include "store/commit/committer.h"
 #include "store/commit/disk_reserve.h"
 #include "store/dead_letter/dead_letters.h"
+#include "store/table/table_store.h"
 
 namespace ph::node {
 
@@ -27,6 +28,7 @@ class Storage {
   const NodeId& id() const { return id_; }
   commit::Committer& committer() const { return *committer_; }
   dead_letter::DeadLetterFiles& dead_letters() const { return *dead_letters_; }
+  table::TableStore& tables() const { return *tables_; }
   /// Returns the reserve of the file system with the data directory.
   commit::DiskReserve& data_reserve() const { return *data_reserve_; }
   /// Returns the reserve of the file system with `directory`. Directories of one file system share it.
@@ -49,6 +51,7 @@ class Storage {
   commit::DiskReserve* data_reserve_ = nullptr;
   std::unique_ptr<commit::Committer> committer_;
   std::unique_ptr<dead_letter::DeadLetterFiles> dead_letters_;
+  std::unique_ptr<table::TableStore> tables_;
 };
 
 }  // namespace ph::node
