@@ -203,6 +203,8 @@ class Session {  // Large class: one protocol state machine
   /// Returns the number of queued messages that are in memory.
   size_t resident() const { return mqueue_.size(); }
   std::vector<KeptEntry> resident_entries() const;
+  /// Returns the first `max` entries in flight, or of the queue, for operators. May read one page of the store.
+  std::vector<KeptEntry> first_entries(bool in_flight, size_t max) const;
   size_t in_flight() const { return inflight_.size(); }
 
  private:

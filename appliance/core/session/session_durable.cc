@@ -127,6 +127,16 @@ std::vector<KeptEntry> Session::resident_entries() const {
   return out;
 }
 
+std::vector<KeptEntry> Session::first_entries(bool in_flight, size_t max) const {
+  const Ring<Entry>& from = in_flight ? inflight_ : mqueue_;
+  std::vector<KeptEntry> out;
+  for (size_t i = 0; i < std::min(from.size(), max); ++i) out.push_back(from[i]);
+  if (in_flight || stored_.empty() || out.size() == max || !keeper().durable(stored_.quiet)) return out;
+  KeptPage page = keeper().load(uid_, stored_.first, max - out.size(), kPageBytes);
+  for (KeptEntry& entry : page.entries) out.push_back(std::move(entry));
+  return out;
+}
+
 std::vector<uint16_t> Session::received_ids() const {
   std::vector<uint16_t> out;
   for (const Inbound& i : inbound_)

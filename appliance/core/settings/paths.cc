@@ -54,4 +54,9 @@ std::string mqtt_socket(std::string_view api_socket) {
   return out.size() <= kLengthMax ? out : std::string();
 }
 
+std::string websocket_socket(std::string_view api_socket) {
+  std::string out = mqtt_socket(api_socket);
+  return out.empty() ? out : out.replace(out.rfind("mqtt"), 4, "ws");
+}
+
 }  // namespace ph::settings

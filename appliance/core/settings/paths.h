@@ -22,5 +22,7 @@ std::string_view system_directory(std::string_view directory);
 /// Returns the path of the Unix socket at which operators of this machine reach the MQTT broker: mqtt.sock beside
 /// api.sock. Empty if there is no API socket, or if the path is too long for a socket.
 std::string mqtt_socket(std::string_view api_socket);
+/// Returns the socket to which the API passes the WebSockets of the dashboard; empty if the path would be too long.
+std::string websocket_socket(std::string_view api_socket);
 
 }  // namespace ph::settings

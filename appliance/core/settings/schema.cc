@@ -479,11 +479,15 @@ const Table<Api>& api_table() {
                "\"/run/posthouse/api.sock\"; else `api.sock` in node.data_dir.")
               .like("\"/run/posthouse/api.sock\""),
           text("bind", &Api::bind,
-               "Address at which the API listens in addition. Callers need an API key: "
+               "Address of the dashboard and the API. Programs need an API key: "
                "`posthouse api-keys add`.")
               .like("\"127.0.0.1:18083\""),
           flag("tls", &Api::tls, "Use TLS for `bind`. Default: true if there is a [tls] table.").like("true"),
           flag("insecure_plain", &Api::insecure_plain, "Allow listening without TLS on addresses other than loopback."),
+          texts("hosts", &Api::hosts,
+                "Further names that the Host header of a request may have; * matches any text. IP addresses, "
+                "localhost, and the names of node, machine and certificate are always accepted.")
+              .like("[\"mqtt.example\"]"),
       });
   return table;
 }

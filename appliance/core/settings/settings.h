@@ -178,6 +178,7 @@ struct Api {
   std::string bind;    // empty: only the Unix socket
   std::optional<bool> tls;
   bool insecure_plain = false;
+  std::vector<std::string> hosts;  // masks
 };
 struct Log {
   LogLevel level = LogLevel::info;
