@@ -32,20 +32,17 @@ admin::AccessApi::MakeUser user_maker(const Ports& ports) {
 
 }  // namespace
 
-Result<std::unique_ptr<Access>> Access::open(AccessMaterial material, const Ports& ports) {
+std::unique_ptr<Access> Access::open(AccessMaterial material, const Ports& ports, table::TableStore& tables) {
   std::unique_ptr<Access> out(new Access);
   out->tokens_ = std::move(material.tokens);
   const auto changed = [access = out.get()](const security::PolicyPtr& policy) {
     access->policy_ = policy;
     if (access->broker_) access->broker_->set_policy(policy);
   };
-  out->store_ =
-      std::make_unique<access::AccessStore>(ports.loop, ports.disk, ports.store, std::move(material.policy), changed);
+  out->store_ = std::make_unique<access::AccessStore>(ports.loop, tables, std::move(material.policy), changed);
   out->api_ = std::make_unique<admin::AccessApi>(
       *out->store_, [&loop = ports.loop] { return loop.wall_now(); }, user_maker(ports));
-  PH_TRY(out->store_->load());
-  out->api_keys_ = std::make_unique<access::ApiKeys>(ports.loop, ports.disk, ports.store);
-  PH_TRY(out->api_keys_->load());
+  out->api_keys_ = std::make_unique<access::ApiKeys>(ports.loop, tables);
   out->api_login_ = std::make_unique<admin::ApiLogin>(ports.loop, ports.crypto, *out->api_keys_);
   return out;
 }

@@ -28,8 +28,7 @@ AccessMaterial access_material(const settings::Access& from);
 
 class Access {
  public:
-  /// Errors: of the store.
-  static Result<std::unique_ptr<Access>> open(AccessMaterial material, const Ports& ports);
+  static std::unique_ptr<Access> open(AccessMaterial material, const Ports& ports, table::TableStore& tables);
 
   /// Changes users, rules and keys (commit.h). Clients that may no longer connect are disconnected.
   Commit prepare(AccessMaterial material);

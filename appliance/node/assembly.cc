@@ -18,7 +18,7 @@ Result<std::unique_ptr<Assembly>> Assembly::open(SettingsPtr settings, const Por
   std::unique_ptr<Assembly> out(new Assembly(settings, ports));
   PH_ASSIGN(out->storage_, Storage::open(settings->node, ports));
   PH_ASSIGN(out->events_, EventPlane::open(settings, ports, *out->storage_, material.queue_decisions));
-  PH_ASSIGN(out->access_, Access::open(std::move(material.access), ports));
+  out->access_ = Access::open(std::move(material.access), ports, out->storage_->tables());
   if (needs_broker(*settings)) {
     PH_ASSIGN(out->broker_, out->open_broker(*settings, material.broker_tls));
     out->access_->attach(out->broker_->broker());

@@ -43,7 +43,10 @@ std::function<void(const std::string&, const std::string&)> ban_flapping(port::L
       access.store().add_ban(
           {security::BanBy::client_id, client_id, "connected and disconnected too often", "flapping", now,
            now + std::chrono::duration_cast<std::chrono::milliseconds>(ban_time), security::parse_network(address)},
-          [](const Result<>&) {});  // the store logs a failure
+          [client_id](const Result<>& added) {
+            if (!added)
+              log_warn("flapping_ban_failed", {{"client_id", client_id}, {"error", added.error().to_string()}});
+          });
     });
   };
 }

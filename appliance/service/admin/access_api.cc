@@ -313,17 +313,17 @@ void AccessApi::read_user_of(const http::ExchangePtr& exchange, std::function<vo
 }
 
 void AccessApi::add_user(const http::ExchangePtr& exchange) {
-  read_user_of(exchange, [this, exchange](const std::string& name, User user) {
+  read_user_of(exchange, [this, exchange](const std::string& name, const User& user) {
     std::string made = json_text(shown(name, user, "api"));
-    store_.add_user(name, std::move(user), respond_to_change(exchange, 201, std::move(made)));
+    store_.add_user(name, user, respond_to_change(exchange, 201, std::move(made)));
   });
 }
 
 void AccessApi::change_user(const http::ExchangePtr& exchange) {
-  read_user_of(exchange, [this, exchange](const std::string&, User user) {
+  read_user_of(exchange, [this, exchange](const std::string&, const User& user) {
     const std::string& name = exchange->parameter("name");
     std::string changed = json_text(shown(name, user, "api"));
-    store_.change_user(name, std::move(user), respond_to_change(exchange, 200, std::move(changed)));
+    store_.change_user(name, user, respond_to_change(exchange, 200, std::move(changed)));
   });
 }
 
@@ -367,7 +367,7 @@ void AccessApi::add_rule(const http::ExchangePtr& exchange) {
   auto rule = read_rule(*object);
   if (!rule) return bad(exchange, rule.error());
   json::object row = shown(*rule);
-  store_.add_rule(std::move(*rule), [exchange, row = std::move(row)](Result<uint64_t> number) mutable {
+  store_.add_rule(*rule, [exchange, row = std::move(row)](Result<uint64_t> number) mutable {
     if (!number) return respond_to_change(exchange, 201, "")(std::unexpected(number.error()));
     row["id"] = *number;
     exchange->respond(201, json_text(row));

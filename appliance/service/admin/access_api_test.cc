@@ -15,10 +15,7 @@ constexpr std::string_view kHash =
 
 class AccessApiTest : public testing::Test {
  protected:
-  AccessApiTest() {
-    EXPECT_TRUE(store_.load());
-    api_.add_routes(router_);
-  }
+  AccessApiTest() { api_.add_routes(router_); }
   std::string ask(const std::string& method, std::string_view target, const std::string& body = {}) {
     return admin::ask(router_, method, target, body, [this] { loop_.run_posted(); });
   }
@@ -32,7 +29,8 @@ class AccessApiTest : public testing::Test {
   test::ManualLoop loop_;
   test::ManualDisk disk_{loop_};
   test::MemoryStore memory_;
-  access::AccessStore store_{loop_, disk_, memory_, {}, [](const security::PolicyPtr&) {}};
+  table::TableStore tables_{loop_, disk_, memory_};
+  access::AccessStore store_{loop_, tables_, {}, [](const security::PolicyPtr&) {}};
   std::string password_;  // that was hashed last
   bool busy_ = false;
   AccessApi api_{store_, [this] { return loop_.wall_now(); },

@@ -51,7 +51,8 @@ class ApiLoginTest : public testing::Test {
   test::ManualDisk disk_{loop_};
   test::MemoryStore memory_;
   CountingCrypto crypto_;
-  access::ApiKeys keys_{loop_, disk_, memory_};
+  table::TableStore tables_{loop_, disk_, memory_};
+  access::ApiKeys keys_{loop_, tables_};
   ApiLogin login_{loop_, crypto_, keys_};
   http::Router router_;
 };
@@ -70,8 +71,9 @@ TEST_F(ApiLoginTest, a_key_has_its_role_until_it_is_removed_or_ends) {
   EXPECT_THAT(list, HasSubstr(R"("name":"grafana","role":"viewer","desc":"graphs")"));
   EXPECT_EQ(list.find(reader), list.npos);
   EXPECT_THAT(ask("POST", kApiKeysPath, R"({"name":"ops"})"), StartsWith("409"));
-  access::ApiKeys after_restart(loop_, disk_, memory_);
-  ASSERT_TRUE(after_restart.load());
+  table::TableStore stored(loop_, disk_, memory_);
+  ASSERT_TRUE(stored.load());
+  const access::ApiKeys after_restart(loop_, stored);
   EXPECT_EQ(after_restart.all(), keys_.all());
   EXPECT_EQ(ask("DELETE", "/api/v5/api_key/ops"), "204 ");
   EXPECT_THAT(ask("DELETE", "/api/v5/api_key/ops"), StartsWith("404"));

@@ -15,6 +15,10 @@ std::pair<int, std::string_view> status_of(const Error& error) {
   if (error.code == access::errors::configured) return {409, "CONFIGURED"};
   if (error.code == access::errors::full) return {409, "TOO_MANY"};
   if (error.code == access::errors::invalid) return {400, "BAD_REQUEST"};
+  if (error.code == table::errors::too_large) return {409, "TOO_MANY"};
+  if (error.code == table::errors::conflict) return {409, "CONFLICT"};
+  if (error.code == table::errors::no_quorum) return {503, "NO_QUORUM"};
+  if (error.code == table::errors::busy) return {503, "SERVICE_UNAVAILABLE"};
   return {500, "INTERNAL_ERROR"};
 }
 
@@ -30,6 +34,11 @@ std::string refusal_text(const Error& error) {
 access::AccessStore::Done respond_to_change(const http::ExchangePtr& exchange, int status, std::string body) {
   return [exchange, status, body = std::move(body)](const Result<>& outcome) mutable {
     if (outcome) return exchange->respond(status, std::move(body));
+    if (outcome.error().code == table::errors::not_visible)  // the body may have a secret that is shown only once
+      return exchange->respond(http::Response{
+          .status = status,
+          .body = std::move(body),
+          .fields = {{"Content-Type", "application/json"}, {"Posthouse-Notice", outcome.error().detail}}});
     const auto [code, name] = status_of(outcome.error());
     exchange->respond(code,
                       error_json(name, code == 500 ? outcome.error().to_string() : refusal_text(outcome.error())));

@@ -1,5 +1,7 @@
 #include "store/access/access_store.h"
 
+#include <algorithm>
+
 #include "base/log.h"
 #include "core/security/records.h"
 #include "core/security/saslprep.h"
@@ -7,52 +9,60 @@
 namespace ph::access {
 namespace {
 
+using table::Transaction;
+
 constexpr Duration kSweep = std::chrono::minutes(1);
+// Flapping clients cause bans. They must not delay the other writes of a cluster.
+constexpr size_t kBanWritesMax = 16;
 
 }  // namespace
 
-AccessStore::AccessStore(port::Loop& loop, port::DiskQueue& disk, port::KeyedStore& store,
-                         security::PolicyData configured, std::function<void(const security::PolicyPtr&)> changed)
+AccessStore::AccessStore(port::Loop& loop, table::TableStore& tables, security::PolicyData configured,
+                         std::function<void(const security::PolicyPtr&)> changed)
     : loop_(loop),
-      disk_(disk),
-      store_(store),
+      tables_(tables),
       configured_(std::move(configured)),
       changed_(std::move(changed)),
-      sweeper_(loop.make_timer()) {}
-
-AccessStore::~AccessStore() {
-  *alive_ = false;
+      sweeper_(loop.make_timer()) {
+  for (const auto& [key, row] : tables_.scan(table::kRecordPrefix)) read(key);
+  watch_ = tables_.watch(std::string(table::kRecordPrefix), [this](const table::Keys& keys) {
+    bool any = false;
+    for (const std::string& key : keys) any |= read(key);
+    if (any) publish();
+  });
+  publish();
+  remove_expired_bans();
 }
 
-Result<> AccessStore::load() {
-  auto unreadable = [this](std::string_view what, const Error& why) {
+/// Reads a row anew. Returns false if it is not a user, rule or ban.
+bool AccessStore::read(const std::string& key) {
+  const table::Row* const row = tables_.find(key);
+  const auto unreadable = [this](std::string_view kind, const Error& why) {
     ++unreadable_;
-    log_error("access_record_unreadable", {{"kind", what}, {"error", why.to_string()}});
+    log_error("access_record_unreadable", {{"kind", kind}, {"error", why.to_string()}});
     return true;
   };
-  PH_TRY(store_.scan(security::kUserPrefix, [&](ByteView key, ByteView value) {
-    auto user = security::decode_user(value);
-    if (!user) return unreadable("user", user.error());
-    users_.emplace(std::string(key.substr(security::kUserPrefix.size())), std::move(*user));
+  const auto replace = [&](std::string_view kind, auto& records, const auto& id, const auto& decode) {
+    records.erase(id);
+    if (!row) return true;
+    auto record = decode(row->value);
+    if (!record) return unreadable(kind, record.error());
+    records.emplace(id, std::move(*record));
     return true;
-  }));
-  PH_TRY(store_.scan(security::kRulePrefix, [&](ByteView key, ByteView value) {
+  };
+  if (key.starts_with(security::kUserPrefix))
+    return replace("user", users_, key.substr(security::kUserPrefix.size()), &security::decode_user);
+  if (key.starts_with(security::kRulePrefix)) {
     const auto id = security::rule_id(key);
-    if (id) last_rule_ = std::max(last_rule_, *id);
-    auto rule = security::decode_rule(value);
-    if (!rule || !id) return unreadable("rule", rule ? Error{security::errors::malformed, "", 0} : rule.error());
-    rules_.emplace(*id, std::move(*rule));
-    return true;
-  }));
-  PH_TRY(store_.scan(security::kBanPrefix, [&](ByteView key, ByteView value) {
-    auto ban = security::decode_ban(key, value);
-    if (!ban) return unreadable("ban", ban.error());
-    bans_.insert_or_assign({ban->by, ban->who}, std::move(*ban));
-    return true;
-  }));
-  publish();
-  forget_over();
-  return {};
+    if (!id) return unreadable("rule", {security::errors::malformed});
+    last_rule_ = std::max(last_rule_, *id);
+    return replace("rule", rules_, *id, &security::decode_rule);
+  }
+  if (!key.starts_with(security::kBanPrefix)) return false;
+  const std::string name = key.substr(security::kBanPrefix.size());
+  if (name.empty()) return unreadable("ban", {security::errors::malformed});
+  return replace("ban", bans_, Bans::key_type(static_cast<security::BanBy>(name[0]), name.substr(1)),
+                 [&](ByteView value) { return security::decode_ban(key, value); });
 }
 
 void AccessStore::configure(security::PolicyData configured) {
@@ -68,135 +78,146 @@ void AccessStore::publish() {
   changed_(std::make_shared<security::Policy>(std::move(data)));
 }
 
-void AccessStore::commit(port::WriteBatch batch, port::Task apply, Done done) {
-  auto outcome = std::make_shared<Result<>>();
-  disk_.run([this, batch = std::move(batch), outcome] { *outcome = store_.write(batch, true); },
-            [this, alive = alive_, outcome, apply = std::move(apply), done = std::move(done)]() mutable {
-              if (!*alive) return;
-              if (!*outcome) {
-                log_error("access_change_failed", {{"error", outcome->error().to_string()}});
-                return done(std::move(*outcome));
-              }
-              apply();
-              publish();
-              done({});
-            });
-}
-
-/// Removes expired bans. They have no effect already, so the policy does not change.
-void AccessStore::forget_over() {
-  port::WriteBatch batch;
-  const WallTime now = loop_.wall_now();
-  for (auto it = bans_.begin(); it != bans_.end();) {
-    if (!it->second.until || now < *it->second.until) {
-      ++it;
-      continue;
-    }
-    batch.remove(security::ban_key(it->first.first, it->first.second));
-    it = bans_.erase(it);
-  }
-  if (!batch.empty()) commit(std::move(batch), [] {}, [](Result<>) {});
-  sweeper_->start(kSweep, [this] { forget_over(); });
+size_t AccessStore::changes_max() const {
+  return tables_.shared() ? table::kChangesMax : SIZE_MAX;
 }
 
 // --- users
 
-void AccessStore::put_user(std::string name, security::User user, Done done) {
-  port::WriteBatch batch;
-  batch.put(security::user_key(name), encode(user));
-  commit(
-      std::move(batch), [this, name = std::move(name), user = std::move(user)] { users_.insert_or_assign(name, user); },
-      std::move(done));
-}
-
-void AccessStore::add_user(std::string name, security::User user, Done done) {
+void AccessStore::add_user(std::string name, const security::User& user, Done done) {
   if (!security::username_valid(name)) return done(fail(errors::invalid, "no valid user name"));
   // Two names that look alike must not be two users, and SCRAM would find one of them only.
   if (const auto prepared = security::saslprep(name); !prepared || *prepared != name)
     return done(fail(errors::invalid, "the user name is not in the form of RFC 4013: " +
                                           (prepared ? "write \"" + *prepared + "\"" : prepared.error().detail)));
-  if (users_.contains(name)) return done(fail(errors::exists, "user " + name));
-  if (users_.size() >= security::kUsersMax) return done(fail(errors::full, "too many users"));
-  put_user(std::move(name), std::move(user), std::move(done));
+  auto plan = [this, name = std::move(name), record = encode(user)]() -> Result<Transaction> {
+    if (users_.contains(name)) return fail(errors::exists, "user " + name);
+    if (users_.size() >= security::kUsersMax) return fail(errors::full, "too many users");
+    return replace_row(tables_, security::user_key(name), record);
+  };
+  tables_.update(std::move(plan), std::move(done));
 }
 
-void AccessStore::change_user(std::string name, security::User user, Done done) {
-  if (!users_.contains(name))
-    return done(configured_.users.contains(name) ? fail(errors::configured, "user " + name)
-                                                 : fail(errors::not_found, "user " + name));
-  put_user(std::move(name), std::move(user), std::move(done));
+void AccessStore::replace_user(const std::string& name, const std::optional<std::string>& record, Done done) {
+  auto plan = [this, name, record]() -> Result<Transaction> {
+    if (users_.contains(name)) return replace_row(tables_, security::user_key(name), record);
+    return fail(configured_.users.contains(name) ? errors::configured : errors::not_found, "user " + name);
+  };
+  tables_.update(std::move(plan), std::move(done));
+}
+
+void AccessStore::change_user(const std::string& name, const security::User& user, Done done) {
+  replace_user(name, encode(user), std::move(done));
 }
 
 void AccessStore::remove_user(const std::string& name, Done done) {
-  if (!users_.contains(name))
-    return done(configured_.users.contains(name) ? fail(errors::configured, "user " + name)
-                                                 : fail(errors::not_found, "user " + name));
-  port::WriteBatch batch;
-  batch.remove(security::user_key(name));
-  commit(std::move(batch), [this, name] { users_.erase(name); }, std::move(done));
+  replace_user(name, std::nullopt, std::move(done));
 }
 
 void AccessStore::import_users(security::Users users, Done done) {
-  if (users_.size() + users.size() > security::kUsersMax) return done(fail(errors::full, "too many users"));
-  port::WriteBatch batch;
+  size_t total = users_.size();
   for (const auto& [name, user] : users) {
     if (!security::username_valid(name)) return done(fail(errors::invalid, "no valid user name"));
-    batch.put(security::user_key(name), encode(user));
+    if (!users_.contains(name)) ++total;
   }
-  commit(
-      std::move(batch),
-      [this, users = std::move(users)] {
-        for (const auto& [name, user] : users) users_.insert_or_assign(name, user);
-      },
-      std::move(done));
+  if (total > security::kUsersMax) return done(fail(errors::full, "too many users"));
+  import_rest(std::move(users), 0, std::move(done));
+}
+
+void AccessStore::import_rest(security::Users users, size_t imported, Done done) {
+  Transaction part;
+  for (; !users.empty() && part.changes.size() < changes_max(); users.erase(users.begin()))
+    part.put(security::user_key(users.begin()->first), encode(users.begin()->second));
+  const size_t count = part.changes.size();
+  auto plan = [this, puts = std::move(part)]() -> Result<Transaction> {
+    Transaction out = puts;
+    for (const auto& change : puts.changes) out.expect(change.key, tables_.revision_of(change.key));
+    return out;
+  };
+  tables_.update(std::move(plan),
+                 [this, imported, count, rest = std::move(users), then = std::move(done)](Result<> outcome) mutable {
+                   const bool committed = outcome || outcome.error().code == table::errors::not_visible;
+                   if (committed && !rest.empty())
+                     return import_rest(std::move(rest), imported + count, std::move(then));
+                   if (!committed && imported > 0)
+                     outcome.error().detail = "repeat the import, which ended after " + std::to_string(imported) +
+                                              " users; next part: " + outcome.error().detail;
+                   then(std::move(outcome));
+                 });
 }
 
 // --- rules
 
-void AccessStore::add_rule(security::Rule rule, std::move_only_function<void(Result<uint64_t>)> done) {
-  if (rules_.size() >= security::kRulesMax) return done(fail(errors::full, "too many rules"));
-  const uint64_t id = ++last_rule_;
-  port::WriteBatch batch;
-  batch.put(security::rule_key(id), encode(rule));
-  commit(
-      std::move(batch), [this, id, rule = std::move(rule)] { rules_.emplace(id, rule); },
-      [id, done = std::move(done)](Result<> outcome) mutable {
-        if (!outcome) return done(std::unexpected(std::move(outcome.error())));
-        done(id);
-      });
+void AccessStore::add_rule(const security::Rule& rule, std::move_only_function<void(Result<uint64_t>)> done) {
+  const auto id = std::make_shared<uint64_t>();
+  auto plan = [this, id, rule]() -> Result<Transaction> {
+    // An operator repeats the request after an unknown outcome. It then finds the first rule, or competes for its id.
+    const bool repeated = tables_.shared() && !rules_.empty() && rules_.rbegin()->second == rule;
+    if (!repeated && rules_.size() >= security::kRulesMax) return fail(errors::full, "too many rules");
+    *id = repeated ? rules_.rbegin()->first : last_rule_ + 1;
+    return replace_row(tables_, security::rule_key(*id), encode(rule));
+  };
+  tables_.update(std::move(plan), [id, then = std::move(done)](Result<> outcome) mutable {
+    if (!outcome && outcome.error().code != table::errors::not_visible)
+      return then(std::unexpected(std::move(outcome.error())));
+    then(*id);
+  });
 }
 
 void AccessStore::remove_rule(uint64_t id, Done done) {
-  if (!rules_.contains(id)) return done(fail(errors::not_found, "rule " + std::to_string(id)));
-  port::WriteBatch batch;
-  batch.remove(security::rule_key(id));
-  commit(std::move(batch), [this, id] { rules_.erase(id); }, std::move(done));
+  auto plan = [this, id]() -> Result<Transaction> {
+    if (!rules_.contains(id)) return fail(errors::not_found, "rule " + std::to_string(id));
+    return replace_row(tables_, security::rule_key(id), std::nullopt);
+  };
+  tables_.update(plan, std::move(done));
 }
 
 // --- bans
 
 void AccessStore::add_ban(security::Ban ban, Done done) {
   if (const std::string wrong = check_ban(ban); !wrong.empty()) return done(fail(errors::invalid, wrong));
-  if (bans_.size() >= security::kBansMax) return done(fail(errors::full, "too many bans"));
-  if (ban.by >= security::BanBy::network) {
-    size_t same = 0;
-    for (const auto& [key, other] : bans_) same += other.by == ban.by;
-    if (same >= security::kBanPatternsMax) return done(fail(errors::full, "too many bans of this kind"));
-  }
-  port::WriteBatch batch;
-  batch.put(security::ban_key(ban.by, ban.who), encode(ban));
-  commit(
-      std::move(batch), [this, ban = std::move(ban)] { bans_.insert_or_assign({ban.by, ban.who}, ban); },
-      std::move(done));
+  if (tables_.shared() && ban_writes_ >= kBanWritesMax) return done(fail(table::errors::busy, "too many bans at once"));
+  auto plan = [this, ban]() -> Result<Transaction> {
+    if (bans_.size() >= security::kBansMax) return fail(errors::full, "too many bans");
+    if (ban.by >= security::BanBy::network) {
+      size_t same = 0;
+      for (const auto& [key, other] : bans_) same += other.by == ban.by;
+      if (same >= security::kBanPatternsMax) return fail(errors::full, "too many bans of this kind");
+    }
+    return replace_row(tables_, security::ban_key(ban.by, ban.who), encode(ban));
+  };
+  ++ban_writes_;
+  tables_.update(std::move(plan), [this, then = std::move(done)](Result<> outcome) mutable {
+    --ban_writes_;
+    then(std::move(outcome));
+  });
 }
 
 void AccessStore::remove_ban(security::BanBy by, const std::string& who, Done done) {
   security::Ban ban{by, who, {}, {}, {}, {}};
   (void)check_ban(ban);  // brings an address into its form
-  if (!bans_.contains({by, ban.who})) return done(fail(errors::not_found, "ban of " + who));
-  port::WriteBatch batch;
-  batch.remove(security::ban_key(by, ban.who));
-  commit(std::move(batch), [this, by, who = ban.who] { bans_.erase({by, who}); }, std::move(done));
+  auto plan = [this, ban, who]() -> Result<Transaction> {
+    if (!bans_.contains({ban.by, ban.who})) return fail(errors::not_found, "ban of " + who);
+    return replace_row(tables_, security::ban_key(ban.by, ban.who), std::nullopt);
+  };
+  tables_.update(std::move(plan), std::move(done));
+}
+
+/// Expired bans have no effect, so a failed removal can wait for the next sweep.
+void AccessStore::remove_expired_bans() {
+  sweeper_->start(kSweep, [this] { remove_expired_bans(); });
+  Transaction expired;
+  const WallTime now = loop_.wall_now();
+  for (const auto& [id, ban] : bans_) {
+    if (!ban.until || now < *ban.until) continue;
+    const std::string key = security::ban_key(id.first, id.second);
+    expired.expect(key, tables_.revision_of(key)).remove(key);
+    if (expired.changes.size() == changes_max()) break;
+  }
+  if (expired.changes.empty() || !tables_.current()) return;
+  tables_.write(std::move(expired), [this](const Result<>& removed) {
+    if (removed) remove_expired_bans();
+  });
 }
 
 }  // namespace ph::access

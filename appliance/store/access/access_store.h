@@ -1,23 +1,25 @@
-// AccessStore: users, rules and bans that were added while the node runs. Owned by the node's event loop. A change
-// takes effect after it is on disk: one synced batch on the disk thread, then a new policy made of the configuration's
-// part and this one, then the response. Changes are applied in the order of the requests.
+// AccessStore: users, rules and bans that were added while the node runs. They are regular tables (store/table), so all
+// nodes of a cluster have the same. Each change of these tables, from any node, causes a new policy made of the
+// configuration's part and this one; the response follows it. Owned by the node's event loop. Do not destroy it while a
+// change is unfinished, unless the loop has ended.
 //
 // Limits: security::kUsersMax, kRulesMax, kBansMax in total; further entries are refused ("access.full"). Expired bans
-// are removed with the next change, and once a minute. A new policy is a copy of all entries, which takes some
-// milliseconds for 100,000 users; an import is therefore one change.
+// are removed once a minute. A new policy is a copy of all entries, which takes some milliseconds for 100,000 users; an
+// import therefore uses as few changes as possible.
 #pragma once
 
 #include <cstdint>
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "core/security/policy.h"
-#include "port/keyed_store.h"
 #include "port/loop.h"
+#include "store/table/table_store.h"
 
 namespace ph::access {
 
@@ -34,26 +36,24 @@ class AccessStore {
   using Done = std::move_only_function<void(Result<>)>;
   using Bans = std::map<std::pair<security::BanBy, std::string>, security::Ban>;
 
-  /// `configured` is the access control of the configuration. `changed` gets each new policy, including that of load().
-  AccessStore(port::Loop& loop, port::DiskQueue& disk, port::KeyedStore& store, security::PolicyData configured,
+  /// `configured` is the access control of the configuration. `changed` gets each new policy, the first one at once.
+  /// Unreadable records stay in the tables and are counted.
+  AccessStore(port::Loop& loop, table::TableStore& tables, security::PolicyData configured,
               std::function<void(const security::PolicyPtr&)> changed);
-  ~AccessStore();
   AccessStore(const AccessStore&) = delete;
   AccessStore& operator=(const AccessStore&) = delete;
 
   /// Replaces the users and rules of the configuration and calls `changed`.
   void configure(security::PolicyData configured);
-  /// Reads the store. Unreadable records stay in the store and are counted.
-  Result<> load();
 
-  /// All changes can fail with the errors above and those of the store.
-  void add_user(std::string name, security::User user, Done done);
-  void change_user(std::string name, security::User user, Done done);
+  /// All changes can fail with the errors above and those of the tables.
+  void add_user(std::string name, const security::User& user, Done done);
+  void change_user(const std::string& name, const security::User& user, Done done);
   void remove_user(const std::string& name, Done done);
-  /// Applies all or none; replaces existing users.
+  /// Replaces existing users. A single node applies all or none; a cluster applies parts of table::kChangesMax.
   void import_users(security::Users users, Done done);
-  /// Returns the id of the rule.
-  void add_rule(security::Rule rule, std::move_only_function<void(Result<uint64_t>)> done);
+  /// Returns the id of the rule. In a cluster, a rule that equals the last one is not added again.
+  void add_rule(const security::Rule& rule, std::move_only_function<void(Result<uint64_t>)> done);
   void remove_rule(uint64_t id, Done done);
   /// Replaces a ban of the same kind and name.
   void add_ban(security::Ban ban, Done done);
@@ -66,15 +66,15 @@ class AccessStore {
   uint64_t unreadable() const { return unreadable_; }
 
  private:
-  /// Writes the batch, then applies the change, then calls `done`.
-  void commit(port::WriteBatch batch, port::Task apply, Done done);
+  bool read(const std::string& key);
   void publish();
-  void forget_over();
-  void put_user(std::string name, security::User user, Done done);
+  size_t changes_max() const;
+  void replace_user(const std::string& name, const std::optional<std::string>& record, Done done);
+  void import_rest(security::Users users, size_t imported, Done done);
+  void remove_expired_bans();
 
   port::Loop& loop_;
-  port::DiskQueue& disk_;
-  port::KeyedStore& store_;
+  table::TableStore& tables_;
   security::PolicyData configured_;
   std::function<void(const security::PolicyPtr&)> changed_;
   security::Users users_;
@@ -83,7 +83,8 @@ class AccessStore {
   uint64_t last_rule_ = 0;
   uint64_t unreadable_ = 0;
   std::unique_ptr<port::Timer> sweeper_;
-  std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);  // posted callbacks may run after the destructor
+  size_t ban_writes_ = 0;
+  std::shared_ptr<void> watch_;
 };
 
 }  // namespace ph::access

@@ -21,9 +21,10 @@ class AccessStoreTest : public testing::Test {
  protected:
   void open() {
     store_.reset();
-    store_ = std::make_unique<AccessStore>(loop_, disk_, memory_, configured_,
+    tables_ = std::make_unique<table::TableStore>(loop_, disk_, memory_);
+    ASSERT_TRUE(tables_->load());
+    store_ = std::make_unique<AccessStore>(loop_, *tables_, configured_,
                                            [this](const security::PolicyPtr& p) { policy_ = p; });
-    ASSERT_TRUE(store_->load());
     loop_.run_posted();
   }
   AccessStore::Done into(std::string& code) {
@@ -42,6 +43,7 @@ class AccessStoreTest : public testing::Test {
   test::MemoryStore memory_;
   security::PolicyData configured_;
   security::PolicyPtr policy_;
+  std::unique_ptr<table::TableStore> tables_;
   std::unique_ptr<AccessStore> store_;
 };
 

@@ -7,22 +7,22 @@
 
 namespace ph::access {
 
-ApiKeys::ApiKeys(port::Loop& loop, port::DiskQueue& disk, port::KeyedStore& store)
-    : loop_(loop), disk_(disk), store_(store) {}
-
-ApiKeys::~ApiKeys() {
-  *alive_ = false;
+ApiKeys::ApiKeys(port::Loop& loop, table::TableStore& tables) : loop_(loop), tables_(tables) {
+  for (const auto& [key, row] : tables_.scan(security::kApiKeyPrefix)) read(key);
+  watch_ = tables_.watch(std::string(security::kApiKeyPrefix), [this](const table::Keys& keys) {
+    for (const std::string& key : keys) read(key);
+  });
 }
 
-Result<> ApiKeys::load() {
-  return store_.scan(security::kApiKeyPrefix, [&](ByteView key, ByteView value) {
-    auto found = security::decode_api_key(value);
-    if (found)
-      keys_.emplace(std::string(key.substr(security::kApiKeyPrefix.size())), std::move(*found));
-    else
-      log_error("access_record_unreadable", {{"kind", "api key"}, {"error", found.error().to_string()}});
-    return true;
-  });
+void ApiKeys::read(const std::string& key) {
+  const std::string name = key.substr(security::kApiKeyPrefix.size());
+  keys_.erase(name);
+  const table::Row* const row = tables_.find(key);
+  if (!row) return;
+  if (auto found = security::decode_api_key(row->value))
+    keys_.emplace(name, std::move(*found));
+  else
+    log_error("access_record_unreadable", {{"kind", "api key"}, {"error", found.error().to_string()}});
 }
 
 const security::ApiKey* ApiKeys::find(ByteView name) const {
@@ -34,37 +34,20 @@ void ApiKeys::add(std::string name, security::ApiKey key, Done done) {
   if (!security::username_valid(name)) return done(fail(errors::invalid, "no valid name of a key"));
   if (key.description.size() > security::kApiKeyTextMax)
     return done(fail(errors::invalid, "the description is too long"));
-  if (keys_.contains(name) || adding_.contains(name)) return done(fail(errors::exists, "API key " + name));
-  if (keys_.size() + adding_.size() >= security::kApiKeysMax) return done(fail(errors::full, "too many API keys"));
-  port::WriteBatch batch;
-  batch.put(security::api_key_key(name), encode(key));
-  adding_.insert(name);
-  commit(
-      std::move(batch), [this, name, key = std::move(key)]() mutable { keys_.insert_or_assign(name, std::move(key)); },
-      [this, name, done = std::move(done)](Result<> outcome) mutable {
-        adding_.erase(name);
-        done(std::move(outcome));
-      });
+  auto plan = [this, name = std::move(name), key = std::move(key)]() -> Result<table::Transaction> {
+    if (keys_.contains(name)) return fail(errors::exists, "API key " + name);
+    if (keys_.size() >= security::kApiKeysMax) return fail(errors::full, "too many API keys");
+    return replace_row(tables_, security::api_key_key(name), encode(key));
+  };
+  tables_.update(std::move(plan), std::move(done));
 }
 
 void ApiKeys::remove(const std::string& name, Done done) {
-  if (!keys_.contains(name)) return done(fail(errors::not_found, "API key " + name));
-  port::WriteBatch batch;
-  batch.remove(security::api_key_key(name));
-  commit(std::move(batch), [this, name] { keys_.erase(name); }, std::move(done));
-}
-
-void ApiKeys::commit(port::WriteBatch batch, port::Task apply, Done done) {
-  auto outcome = std::make_shared<Result<>>();
-  disk_.run([this, batch = std::move(batch), outcome] { *outcome = store_.write(batch, true); },
-            [alive = alive_, outcome, apply = std::move(apply), done = std::move(done)]() mutable {
-              if (!*alive) return;
-              if (*outcome)
-                apply();
-              else
-                log_error("access_change_failed", {{"error", outcome->error().to_string()}});
-              done(std::move(*outcome));
-            });
+  auto plan = [this, name]() -> Result<table::Transaction> {
+    if (!keys_.contains(name)) return fail(errors::not_found, "API key " + name);
+    return replace_row(tables_, security::api_key_key(name), std::nullopt);
+  };
+  tables_.update(std::move(plan), std::move(done));
 }
 
 }  // namespace ph::access

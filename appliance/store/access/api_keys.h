@@ -1,16 +1,15 @@
-// ApiKeys: the API keys of a node, by name. Owned by the node's event loop. A change takes effect after it is on disk.
-// Limit: security::kApiKeysMax.
+// ApiKeys: the API keys by name, a regular table (store/table). Owned by the node's event loop, like the AccessStore.
+// Unreadable records stay in the table and are logged. Limit: security::kApiKeysMax.
 #pragma once
 
 #include <functional>
 #include <map>
 #include <memory>
-#include <set>
 #include <string>
 
 #include "core/security/api_key.h"
-#include "port/keyed_store.h"
 #include "port/loop.h"
+#include "store/table/table_store.h"
 
 namespace ph::access {
 
@@ -19,13 +18,10 @@ class ApiKeys {
   using Done = std::move_only_function<void(Result<>)>;
   using Keys = std::map<std::string, security::ApiKey, std::less<>>;
 
-  ApiKeys(port::Loop& loop, port::DiskQueue& disk, port::KeyedStore& store);
-  ~ApiKeys();
+  ApiKeys(port::Loop& loop, table::TableStore& tables);
   ApiKeys(const ApiKeys&) = delete;
   ApiKeys& operator=(const ApiKeys&) = delete;
 
-  /// Reads the store. Unreadable records stay in the store and are logged.
-  Result<> load();
   /// Errors: access.exists, access.full, access.invalid, and those of the store.
   void add(std::string name, security::ApiKey key, Done done);
   /// Errors: access.not_found, and those of the store.
@@ -36,14 +32,12 @@ class ApiKeys {
   const security::ApiKey* find(ByteView name) const;
 
  private:
-  void commit(port::WriteBatch batch, port::Task apply, Done done);
+  void read(const std::string& key);
 
   port::Loop& loop_;
-  port::DiskQueue& disk_;
-  port::KeyedStore& store_;
+  table::TableStore& tables_;
   Keys keys_;
-  std::set<std::string> adding_;                                // names that are being written
-  std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);  // posted callbacks may run after the destructor
+  std::shared_ptr<void> watch_;
 };
 
 }  // namespace ph::access

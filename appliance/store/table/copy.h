@@ -16,6 +16,12 @@
 
 namespace ph::table {
 
+/// Returns the key of the row that exists only in this history. A condition on it keeps a delayed transaction out of a
+/// later history, whose revisions may have the same numbers.
+inline std::string fence_key(ByteView history) {
+  return "!fence/" + std::string(history);
+}
+
 class Copy {
  public:
   Copy(port::Loop& loop, port::DiskQueue& disk, port::KeyedStore& store, Counters& counters)

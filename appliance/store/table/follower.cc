@@ -201,7 +201,12 @@ void Follower::upload(const std::string& from) {
 }
 
 void Follower::write_history() {
-  commit_then(Transaction().put(std::string(port::kHistoryKey), loop_.random().node_id().hex()), [this] {
+  const std::string history = loop_.random().node_id().hex();
+  Transaction begin;
+  begin.put(std::string(port::kHistoryKey), history).put(fence_key(history), {});
+  if (const auto old = snapshot_.find(port::kHistoryKey); old != snapshot_.end())
+    begin.remove(fence_key(old->second.value));
+  commit_then(begin, [this] {
     mode_ = Attach::adopt;
     read_snapshot({}, 0);
   });

@@ -105,4 +105,9 @@ class TableStore {
   std::shared_ptr<void> alive_ = std::make_shared<bool>();
 };
 
+/// Returns a transaction that puts or deletes a row, on the condition that the row is still as in the copy.
+inline Transaction replace_row(const TableStore& tables, const std::string& key, std::optional<std::string> value) {
+  return {{{key, tables.revision_of(key)}}, {{key, std::move(value)}}};
+}
+
 }  // namespace ph::table

@@ -88,7 +88,7 @@ Result<> Writer::prepare(Write& write) {
   PH_TRY(check_limits(attempt.transaction, copy_.bytes()));
   attempt.request_key = std::string(kRequestPrefix) + loop_.random().node_id().hex();
   attempt.history = copy_.history();
-  attempt.transaction.expect(std::string(port::kHistoryKey), copy_.revision_of(port::kHistoryKey));
+  attempt.transaction.expect(fence_key(attempt.history), copy_.revision_of(port::kHistoryKey));
   attempt.transaction.expect(attempt.request_key, 0).put(attempt.request_key, {});
   write.attempt = std::move(attempt);
   return {};

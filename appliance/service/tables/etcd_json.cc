@@ -1,0 +1,170 @@
+#include "service/tables/etcd_json.h"
+
+#include <fmt/format.h>
+
+#include <boost/json.hpp>
+#include <charconv>
+
+#include "core/security/base64.h"
+
+namespace ph::tables {
+namespace {
+
+namespace json = boost::json;
+
+constexpr size_t kMessageMax = 200;
+
+// The gateway omits members with a default value, and writes 64-bit numbers as strings.
+
+const json::value& member(const json::value& from, std::string_view name) {
+  static const json::value kAbsent;
+  const json::value* const found = from.is_object() ? from.get_object().if_contains(name) : nullptr;
+  return found ? *found : kAbsent;
+}
+
+const json::array& elements(const json::value& from) {
+  static const json::array kNone;
+  return from.is_array() ? from.get_array() : kNone;
+}
+
+ByteView text(const json::value& from) {
+  return from.is_string() ? ByteView(from.get_string()) : ByteView("");
+}
+
+bool flag(const json::value& from) {
+  return from.is_bool() && from.get_bool();
+}
+
+uint64_t number(const json::value& from) {
+  const ByteView digits = text(from);
+  uint64_t out = 0;
+  std::from_chars(digits.data(), digits.data() + digits.size(), out);
+  return out;
+}
+
+uint64_t header_revision(const json::value& response) {
+  return number(member(member(response, "header"), "revision"));
+}
+
+std::unexpected<Error> etcd_error(ByteView message) {
+  if (message.contains("has been compacted"))
+    return fail(port::table_errors::compacted, "etcd has compacted the revision");
+  return fail(port::table_errors::unavailable,
+              message.empty() ? "malformed response of etcd" : std::string(message.substr(0, kMessageMax)));
+}
+
+/// Returns null if the text is not JSON.
+json::value parse_or_null(ByteView bytes) {
+  boost::system::error_code ignored;
+  return json::parse(bytes, ignored);
+}
+
+Result<json::value> parse_response(ByteView bytes) {
+  json::value response = parse_or_null(bytes);
+  if (header_revision(response) == 0) return etcd_error(response.is_null() ? bytes : text(member(response, "message")));
+  return response;
+}
+
+Result<std::pair<std::string, port::TableRow>> read_row(const json::value& from, ByteView prefix) {
+  const auto key = security::base64_decode(text(member(from, "key")));
+  auto value = security::base64_decode(text(member(from, "value")));
+  const uint64_t revision = number(member(from, "mod_revision"));
+  if (!key || !key->starts_with(prefix) || !value || revision == 0) return etcd_error({});
+  return std::pair(key->substr(prefix.size()), port::TableRow{std::move(*value), revision});
+}
+
+}  // namespace
+
+// --- requests. Base64 and numbers need no escaping.
+
+std::string EtcdJson::key(ByteView row) const {
+  return security::base64_encode(prefix_ + std::string(row));
+}
+
+std::string EtcdJson::range_end() const {
+  std::string end = prefix_;
+  ++end.back();
+  return security::base64_encode(end);
+}
+
+std::string EtcdJson::head_request() const {
+  return fmt::format(R"({{"success":[{{"request_range":{{"key":"{}"}}}},{{"request_range":{{"key":"{}"}}}}]}})",
+                     key({}), key(port::kHistoryKey));
+}
+
+std::string EtcdJson::commit_request(const port::TableTransaction& transaction) const {
+  std::string compare, success;
+  for (const auto& [row, revision] : transaction.conditions)
+    compare += fmt::format(R"({}{{"key":"{}","target":"MOD","mod_revision":"{}"}})", compare.empty() ? "" : ",",
+                           key(row), revision);
+  for (const auto& [row, value] : transaction.changes)
+    success += value ? fmt::format(R"({{"request_put":{{"key":"{}","value":"{}"}}}},)", key(row),
+                                   security::base64_encode(*value))
+                     : fmt::format(R"({{"request_delete_range":{{"key":"{}"}}}},)", key(row));
+  return fmt::format(R"({{"compare":[{0}],"success":[{1}{{"request_put":{{"key":"{2}"}}}}],)"
+                     R"("failure":[{{"request_range":{{"key":"{2}"}}}}]}})",
+                     compare, success, key({}));
+}
+
+std::string EtcdJson::page_request(const std::string& from, uint64_t revision, size_t rows_max) const {
+  return fmt::format(R"({{"key":"{}","range_end":"{}","revision":"{}","limit":"{}"}})",
+                     key(from.empty() ? std::string(1, '\0') : from), range_end(), revision, rows_max);
+}
+
+/// Begins at `after` itself: a watch that begins exactly at a compacted revision can miss the deletes of this revision.
+std::string EtcdJson::watch_request(uint64_t after) const {
+  return fmt::format(R"({{"create_request":{{"key":"{}","range_end":"{}","start_revision":"{}"}}}})", key({}),
+                     range_end(), after);
+}
+
+// --- responses
+
+Result<port::TableHead> EtcdJson::head(ByteView response) const {
+  PH_ASSIGN(const json::value document, parse_response(response));
+  port::TableHead out{.revision = header_revision(document)};
+  for (const json::value& part : elements(member(document, "responses")))
+    for (const json::value& found : elements(member(member(part, "response_range"), "kvs"))) {
+      PH_ASSIGN(const auto row, read_row(found, prefix_));
+      if (row.first.empty()) out.changed = row.second.revision;
+      if (row.first == port::kHistoryKey) out.history = row.second.value;
+    }
+  return out;
+}
+
+Result<port::TableOutcome> EtcdJson::outcome(ByteView response) const {
+  PH_ASSIGN(const json::value document, parse_response(response));
+  if (flag(member(document, "succeeded"))) return port::TableOutcome{true, header_revision(document)};
+  PH_ASSIGN(const port::TableHead read, head(response));
+  return port::TableOutcome{false, read.changed};
+}
+
+Result<port::TablePage> EtcdJson::page(ByteView response, uint64_t revision) const {
+  PH_ASSIGN(const json::value document, parse_response(response));
+  port::TablePage out{.revision = revision ? revision : header_revision(document),
+                      .more = flag(member(document, "more"))};
+  for (const json::value& found : elements(member(document, "kvs"))) {
+    PH_ASSIGN(out.rows.emplace_back(), read_row(found, prefix_));
+  }
+  if (out.more && out.rows.empty()) return etcd_error({});
+  return out;
+}
+
+Result<std::vector<port::TableRevision>> EtcdJson::revisions(ByteView line) const {
+  const json::value document = parse_or_null(line);
+  const json::value& result = member(document, "result");
+  if (!result.is_object()) return etcd_error(text(member(member(document, "error"), "message")));
+  if (number(member(result, "compact_revision")) != 0)
+    return fail(port::table_errors::compacted, "etcd has compacted the revision");
+  if (flag(member(result, "canceled"))) return etcd_error("etcd has cancelled the watch");
+  std::vector<port::TableRevision> out;
+  for (const json::value& event : elements(member(result, "events"))) {
+    PH_ASSIGN(auto row, read_row(member(event, "kv"), prefix_));
+    if (out.empty() || out.back().number != row.second.revision) out.push_back({row.second.revision, {}});
+    if (row.first.empty()) continue;
+    out.back().changes.push_back({std::move(row.first), std::move(row.second.value)});
+    if (text(member(event, "type")) == "DELETE") out.back().changes.back().value.reset();
+  }
+  return out;
+}
+
+}  // namespace ph::tables
