@@ -1,0 +1,106 @@
+import type { ComponentChildren, ComponentProps } from "preact";
+import { useId, useState } from "preact/hooks";
+import { messageOf } from "../api/request";
+import { formatDuration } from "../format";
+import { t } from "../texts";
+import { Notice } from "./layout";
+
+/** Returns the value of the field with this name; "" for a checkbox that is not checked. */
+export type FormValues = (name: string) => string;
+
+/** Pairs of value and title. */
+export type Choices = [string, string][];
+
+interface FormProps {
+  label: string;
+  kind?: "primary" | "danger" | "plain";
+  disabled?: boolean;
+  submit: (value: FormValues) => unknown;
+  cancel?: () => void;
+  children?: ComponentChildren;
+}
+
+/** If `submit` fails, the form shows the error and keeps its input. */
+export function Form({ label, kind = "primary", disabled, submit, cancel, children }: FormProps) {
+  const [busy, setBusy] = useState(false);
+  const [error, setError] = useState("");
+
+  async function onSubmit(event: SubmitEvent) {
+    event.preventDefault();
+    if (busy) return;
+    const fields = new FormData(event.target as HTMLFormElement);
+    setBusy(true);
+    setError("");
+    try {
+      await submit((name) => String(fields.get(name) ?? ""));
+    } catch (failure) {
+      setError(messageOf(failure));
+    }
+    setBusy(false);
+  }
+
+  return (
+    <form onSubmit={onSubmit}>
+      {children}
+      {error && <Notice tone="bad">{error}</Notice>}
+      <div class="controls">
+        {cancel && (
+          <button type="button" onClick={cancel}>
+            {t.cancel}
+          </button>
+        )}
+        <button class={kind} disabled={disabled} aria-disabled={busy || disabled}>
+          {label}
+        </button>
+      </div>
+    </form>
+  );
+}
+
+export function Field({ label, hint, ...input }: { label: string; hint?: string } & ComponentProps<"input">) {
+  const id = useId();
+  return (
+    <div class="field">
+      <label for={id}>{label}</label>
+      <input
+        id={id}
+        aria-describedby={hint && `${id}-hint`}
+        autocomplete="off"
+        autocapitalize="off"
+        spellcheck={false}
+        {...input}
+      />
+      {hint && <small id={`${id}-hint`}>{hint}</small>}
+    </div>
+  );
+}
+
+export const optionsOf = (choices: Choices) =>
+  choices.map(([value, title]) => (
+    <option key={value} value={value}>
+      {title}
+    </option>
+  ));
+
+export function Select({ label, name, choices }: { label: string; name: string; choices: Choices }) {
+  const id = useId();
+  return (
+    <div class="field">
+      <label for={id}>{label}</label>
+      <select id={id} name={name}>
+        {optionsOf(choices)}
+      </select>
+    </div>
+  );
+}
+
+export function Checkbox({ label, ...input }: { label: string } & ComponentProps<"input">) {
+  return (
+    <label class="checkbox">
+      <input type="checkbox" {...input} />
+      {label}
+    </label>
+  );
+}
+
+export const durationChoices = (...seconds: number[]): Choices => seconds.map((one) => [`${one}`, formatDuration(one)]);

@@ -1,0 +1,98 @@
+import type { ComponentChildren } from "preact";
+import { useLayoutEffect, useRef } from "preact/hooks";
+import type { Resource } from "../api/resource";
+import { linkTo, useAddress } from "../state/address";
+import { t } from "../texts";
+import { Icon } from "./icon";
+import type { Tone } from "./values";
+
+interface SectionProps {
+  title: string;
+  hint?: string;
+  actions?: ComponentChildren;
+  children: ComponentChildren;
+}
+
+/** The content of one address. Its heading takes the focus, so that a screen reader announces the change. */
+export function Page({ title, hint, actions, children }: SectionProps) {
+  const heading = useRef<HTMLHeadingElement>(null);
+  useLayoutEffect(() => {
+    document.title = `${title} · posthouse`;
+    heading.current?.focus({ preventScroll: true });
+    scrollTo(0, 0);
+  }, [title]);
+  return (
+    <>
+      <header class="heading">
+        <div>
+          <h1 ref={heading} tabIndex={-1}>
+            {title}
+          </h1>
+          {hint && <p class="hint">{hint}</p>}
+        </div>
+        {actions && <div class="controls">{actions}</div>}
+      </header>
+      {children}
+    </>
+  );
+}
+
+export function Card({ title, hint, actions, children }: SectionProps) {
+  return (
+    <section class="card" aria-label={title}>
+      <header class="heading">
+        <div>
+          <h2>{title}</h2>
+          {hint && <p class="hint">{hint}</p>}
+        </div>
+        {actions && <div class="controls">{actions}</div>}
+      </header>
+      {children}
+    </section>
+  );
+}
+
+/** Shows the view that the parameter "tab" of the address selects, or else the first one. */
+export function Tabs({ tabs }: { tabs: { id: string; title: string; view: ComponentChildren }[] }) {
+  const { page, query } = useAddress();
+  const current = tabs.find(({ id }) => id === query.tab) ?? tabs[0];
+  return (
+    <>
+      <nav class="tabs" aria-label={t.sections}>
+        {tabs.map((tab) => (
+          <a key={tab.id} href={linkTo(page, { tab: tab.id })} aria-current={tab === current}>
+            {tab.title}
+          </a>
+        ))}
+      </nav>
+      {current?.view}
+    </>
+  );
+}
+
+export const Empty = ({ text }: { text: string }) => <p class="empty">{text}</p>;
+
+export function Notice({ tone, children }: { tone: Tone; children: ComponentChildren }) {
+  return (
+    <div class={`notice ${tone}`} role={tone === "bad" ? "alert" : "status"}>
+      <Icon name={tone === "good" ? "check" : "warning"} />
+      <div>{children}</div>
+    </div>
+  );
+}
+
+/** Shows the data of a resource. After a failed refresh, the error appears above the last data. */
+export function Loaded<T>({ from, children }: { from: Resource<T>; children: (data: T) => ComponentChildren }) {
+  return (
+    <>
+      {from.error && <Notice tone="bad">{from.error}</Notice>}
+      {from.data !== undefined ? children(from.data) : !from.error && <Loading />}
+    </>
+  );
+}
+
+export const Loading = () => (
+  <p class="empty" aria-busy="true">
+    {t.loading}
+  </p>
+);

@@ -1,0 +1,71 @@
+import { change, escaped } from "../../api/request";
+import { Action, showDialog } from "../../components/dialog";
+import { Field, type FormValues } from "../../components/form";
+import { Card, Notice } from "../../components/layout";
+import { List } from "../../components/list";
+import { Remove } from "../../components/remove";
+import { dateColumn, expiryColumn, nameColumn, proseColumn } from "../../components/table";
+import type { Role } from "../../state/session";
+import { t } from "../../texts";
+import { ExpiryField, expiryOf, ROLE_COLUMN, RoleField } from "./fields";
+
+interface ApiKey {
+  name: string;
+  role: Role;
+  desc: string;
+  created_at: string;
+  expired_at: string;
+}
+
+interface NewKey {
+  api_key: string;
+  api_secret: string;
+}
+
+function showSecret({ api_key, api_secret }: NewKey) {
+  showDialog(
+    t.keyCreated,
+    <>
+      <Notice tone="warn">{t.secretOnce}</Notice>
+      <Field label={t.name} value={api_key} readOnly />
+      <Field label={t.secret} value={api_secret} readOnly onFocus={(event) => event.currentTarget.select()} />
+    </>,
+  );
+}
+
+export function ApiKeys() {
+  const run = (value: FormValues) =>
+    change<NewKey>("POST", "/api_key", {
+      name: value("name"),
+      role: value("role"),
+      desc: value("description"),
+      expired_at: expiryOf(value),
+    });
+  const add = (
+    <Action label={t.addKey} kind="primary" run={run} done={showSecret}>
+      <Field label={t.name} name="name" required />
+      <Field label={t.description} name="description" />
+      <div class="columns">
+        <RoleField />
+        <ExpiryField seconds={[365 * 86400, 30 * 86400]} />
+      </div>
+    </Action>
+  );
+  return (
+    <Card title={t.apiKeys} hint={t.apiKeysHint} actions={add}>
+      <List<ApiKey>
+        path="/api_key"
+        identify={(row) => row.name}
+        empty={t.noKeys}
+        columns={[
+          nameColumn(t.name, (row) => row.name),
+          ROLE_COLUMN,
+          dateColumn(t.created, (row) => row.created_at),
+          expiryColumn((row) => (row.expired_at === "infinity" ? null : row.expired_at)),
+          proseColumn(t.description, (row) => row.desc),
+        ]}
+        actions={(row) => <Remove subject={row.name} effect={t.removeKeyEffect} path={escaped`/api_key/${row.name}`} />}
+      />
+    </Card>
+  );
+}

@@ -1,0 +1,21 @@
+import { timeAfter } from "../../api/stream";
+import { durationChoices, Select, type FormValues } from "../../components/form";
+import type { Column } from "../../components/table";
+import { ROLE_TITLES, type Role } from "../../state/session";
+import { t } from "../../texts";
+
+/** The API can change only the users and rules that it has added. */
+export type Origin = "api" | "config" | "default";
+
+const ORIGINS = { api: t.originApi, config: t.configuration, default: t.default };
+
+export const ORIGIN_COLUMN: Column<{ origin: Origin }> = { title: t.origin, cell: (row) => ORIGINS[row.origin] };
+export const ROLE_COLUMN: Column<{ role: Role }> = { title: t.role, cell: (row) => ROLE_TITLES[row.role] };
+
+export const RoleField = () => <Select label={t.role} name="role" choices={Object.entries(ROLE_TITLES)} />;
+
+export function ExpiryField({ seconds }: { seconds: number[] }) {
+  return <Select label={t.expiresAfter} name="expiry" choices={[...durationChoices(...seconds), ["", t.never]]} />;
+}
+
+export const expiryOf = (value: FormValues) => (value("expiry") ? timeAfter(Number(value("expiry"))) : undefined);

@@ -1,0 +1,75 @@
+import { change, escaped } from "../../api/request";
+import { Action } from "../../components/dialog";
+import { Checkbox, Field } from "../../components/form";
+import { Card } from "../../components/layout";
+import { List } from "../../components/list";
+import { Remove } from "../../components/remove";
+import { nameColumn } from "../../components/table";
+import { t } from "../../texts";
+import { ORIGIN_COLUMN, type Origin } from "./fields";
+
+const PATH = "/authentication/password_based:built_in_database/users";
+
+interface User {
+  user_id: string;
+  is_superuser: boolean;
+  origin: Origin;
+}
+
+const Password = () => (
+  <Field label={t.password} name="password" type="password" autocomplete="new-password" required />
+);
+
+export function Users() {
+  const add = (
+    <Action
+      label={t.addUser}
+      kind="primary"
+      done={t.saved}
+      run={(value) =>
+        change("POST", PATH, {
+          user_id: value("name"),
+          password: value("password"),
+          is_superuser: !!value("superuser"),
+        })
+      }
+    >
+      <Field label={t.username} name="name" required />
+      <Password />
+      <Checkbox label={t.superuserHint} name="superuser" />
+    </Action>
+  );
+  return (
+    <Card title={t.mqttUsers} hint={t.usersHint} actions={add}>
+      <List<User>
+        path={PATH}
+        identify={(row) => row.user_id}
+        empty={t.noUsers}
+        actions={(row) => row.origin === "api" && <UserActions {...row} />}
+        columns={[
+          nameColumn(t.username, (row) => row.user_id),
+          { title: t.superuser, cell: (row) => (row.is_superuser ? t.yes : t.no) },
+          ORIGIN_COLUMN,
+        ]}
+      />
+    </Card>
+  );
+}
+
+function UserActions({ user_id, is_superuser }: User) {
+  const path = PATH + escaped`/${user_id}`;
+  return (
+    <>
+      <Action
+        label={t.setPassword}
+        subject={user_id}
+        effect={t.userEffect}
+        run={(value) => change("PUT", path, { password: value("password"), is_superuser })}
+        done={t.saved}
+      >
+        <Password />
+      </Action>
+      <Remove subject={user_id} effect={t.userEffect} path={path} />
+    </>
+  );
+}

@@ -1,0 +1,64 @@
+import { change, request } from "../../api/request";
+import { confirmAction, showDialog } from "../../components/dialog";
+import { durationChoices, Select, type FormValues } from "../../components/form";
+import { Notice } from "../../components/layout";
+import { printable } from "../../format";
+import { t } from "../../texts";
+import { Difference } from "./difference";
+import type { Draft, Verdict } from "./editor";
+
+interface Review extends Verdict {
+  /** The draft in the same form as the present text. */
+  text: string;
+  nodes?: { node: string; state: "accepted" | "refused" | "unreachable"; error: string }[];
+}
+
+export function Diagnostics({ diagnostics }: Verdict) {
+  return (
+    <>
+      {diagnostics.map(({ severity, line, message, hint }) => (
+        <Notice tone={severity === "error" ? "bad" : "warn"}>
+          {line > 0 && <strong>{t.lineNumber(`${line}`)} </strong>}
+          {message}
+          {hint && <p>{hint}</p>}
+        </Notice>
+      ))}
+    </>
+  );
+}
+
+export function TrialField() {
+  return <Select label={t.trial} name="trial" choices={[...durationChoices(300, 60, 1800), ["", t.noTrial]]} />;
+}
+
+export const trialOf = (value: FormValues) => ({ confirm_seconds: Number(value("trial")) || undefined });
+
+/** Lets all nodes check the draft. Shows their objections, or the difference with a button to apply it. */
+export async function reviewDraft({ text, base }: Draft, applied: () => void) {
+  const review = await request<Review>("POST", "/configs/diff", { body: { text } });
+  const objections = (
+    <>
+      <Diagnostics {...review} />
+      {review.nodes
+        ?.filter(({ state }) => state !== "accepted")
+        .map(({ node, state, error }) => (
+          <Notice tone={state === "refused" ? "bad" : "warn"}>
+            {node}: {printable(error || t.unreachable)}
+          </Notice>
+        ))}
+    </>
+  );
+  if (!review.valid) return showDialog(t.cannotApply, objections);
+  confirmAction({
+    label: t.apply,
+    children: (
+      <>
+        <Difference before={base.text} after={review.text} />
+        {objections}
+        <TrialField />
+      </>
+    ),
+    run: (value) => change("POST", "/configs/apply", { text, base: base.revision, ...trialOf(value) }).then(applied),
+    done: t.applied,
+  });
+}

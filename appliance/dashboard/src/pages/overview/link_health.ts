@@ -1,0 +1,48 @@
+// The words for the state of a link. The headline, the map and the table use the same ones.
+import type { Link } from "../../api/overview";
+import type { Tone } from "../../components/values";
+import { formatDuration, NONE } from "../../format";
+import { t } from "../../texts";
+
+/** A link with less lag is keeping up: senders report every 5 s. */
+export const BEHIND_SECONDS = 10;
+
+const FAULTS: Record<Exclude<Link["state"], "ready">, Health> = {
+  connecting: { tone: "warn", title: t.connecting },
+  paused: { tone: "warn", title: t.paused },
+  unreachable: { tone: "bad", title: t.unreachable },
+  down: { tone: "bad", title: t.down },
+  unknown: { tone: "warn", title: t.noReport },
+};
+
+interface Health {
+  tone: Tone;
+  title: string;
+}
+
+export function healthOf(link: Link): Health {
+  if (link.state !== "ready") return FAULTS[link.state] ?? FAULTS.unknown;
+  return (link.lag_seconds ?? 0) >= BEHIND_SECONDS
+    ? { tone: "warn", title: t.behind }
+    : { tone: "good", title: t.keepingUp };
+}
+
+export const isHealthy = (link: Link) => healthOf(link).tone === "good";
+export const receiversOf = (link: Link) => link.to.map(({ node }) => node).join(", ") || link.upstream;
+export const lagOf = (link: Link) => (link.lag_seconds === null ? t.unknown : formatDuration(link.lag_seconds));
+
+export function drainOf(link: Link): string {
+  return link.stale ? t.unknown : formatDrain(link.drain_seconds, link.waiting_bytes > 0 && !isHealthy(link));
+}
+
+export function formatDrain(seconds: number | null, behind: boolean): string {
+  if (!behind) return NONE;
+  return seconds === null ? t.notDraining : formatDuration(seconds);
+}
+
+/** Returns the age of the last report, with the lag at that time if there was one. */
+export function lastReportOf(link: Link): string {
+  const age = t.lastReport(formatDuration(link.age_seconds));
+  const lag = link.last_report?.lag_seconds ?? 0;
+  return lag >= 1 ? `${age} · ${t.lagThen(formatDuration(lag))}` : age;
+}

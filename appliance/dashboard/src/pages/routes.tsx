@@ -1,0 +1,136 @@
+import { change } from "../api/request";
+import { Action } from "../components/dialog";
+import { Checkbox, type FormValues } from "../components/form";
+import { Card, Page } from "../components/layout";
+import { ListOfNodes } from "../components/list";
+import { NodeFilter, type AtNode } from "../components/nodes";
+import { dateColumn, nameColumn, numberColumn, proseColumn } from "../components/table";
+import { Badge } from "../components/values";
+import { formatBytes, formatDuration } from "../format";
+import { queryText } from "../state/address";
+import { t } from "../texts";
+import { BEHIND_SECONDS, formatDrain } from "./overview/link_health";
+
+interface Route {
+  route: string;
+  target: string;
+  waiting_bytes: number;
+  oldest_unacked_seconds: number;
+  drain_seconds: number | null;
+  delivered: number;
+  dropped: number;
+  dead_lettered: number;
+  retried: number;
+}
+
+interface DeadLetter {
+  id: string;
+  at_ms: number;
+  route: string;
+  category: string;
+  reason: string;
+  events: number;
+}
+
+interface Outcome {
+  letters: number;
+  fresh: number;
+  no_target: number;
+  failed: number;
+}
+
+const LETTERS_MAX = 50;
+const isBehind = (row: Route) => row.oldest_unacked_seconds >= BEHIND_SECONDS;
+
+export function RoutesPage() {
+  return (
+    <Page title={t.routes} hint={t.routesHint} actions={<NodeFilter all />}>
+      <Routes />
+      <DeadLetters />
+    </Page>
+  );
+}
+
+function Routes() {
+  return (
+    <Card title={t.targets} hint={t.lagHint}>
+      <ListOfNodes<Route>
+        path="/routes"
+        limit={1000}
+        identify={(row) => [row.node, row.route, row.target]}
+        empty={t.noRoutes}
+        columns={[
+          nameColumn(t.route, (row) => row.route),
+          nameColumn(t.target, (row) => row.target),
+          nameColumn(t.node, (row) => row.node),
+          {
+            title: t.state,
+            cell: (row) => (
+              <Badge tone={isBehind(row) ? "warn" : "good"}>{isBehind(row) ? t.behind : t.keepingUp}</Badge>
+            ),
+          },
+          numberColumn(t.waiting, (row) => row.waiting_bytes, formatBytes),
+          numberColumn(t.lag, (row) => row.oldest_unacked_seconds, formatDuration),
+          { title: t.timeToDrain, kind: "number", cell: (row) => formatDrain(row.drain_seconds, isBehind(row)) },
+          numberColumn(t.delivered, (row) => row.delivered),
+          numberColumn(t.dropped, (row) => row.dropped),
+          numberColumn(t.rejected, (row) => row.dead_lettered - row.retried),
+        ]}
+      />
+    </Card>
+  );
+}
+
+/** Retries or drops the letter, or all letters of its route. Throws if the node has left a letter. */
+async function settle(verb: "retry" | "drop", { id, route, node }: DeadLetter & AtNode, value: FormValues) {
+  const selection = value("all") ? { route, all: true } : { route, ids: [id] };
+  const outcome = await change<Outcome>("POST", `/spool/dead-letters/${verb}${queryText({ node })}`, selection);
+  if (outcome.failed > 0) throw new Error(t.lettersFailed);
+  if (outcome.no_target > 0) throw new Error(t.lettersWithoutTarget);
+  if (outcome.fresh > 0) throw new Error(t.lettersTooNew);
+}
+
+function DeadLetters() {
+  const all = <Checkbox name="all" label={t.allLetters} />;
+  return (
+    <Card title={t.deadLetters} hint={t.deadLettersHint}>
+      <ListOfNodes<DeadLetter>
+        path="/spool/dead-letters"
+        limit={LETTERS_MAX}
+        identify={(row) => row}
+        empty={t.noDeadLetters}
+        columns={[
+          nameColumn(t.route, (row) => row.route),
+          nameColumn(t.node, (row) => row.node),
+          nameColumn(t.category, (row) => row.category),
+          numberColumn(t.events, (row) => row.events),
+          proseColumn(t.reason, (row) => row.reason),
+          dateColumn(t.time, (row) => row.at_ms),
+        ]}
+        actions={(row) => (
+          <>
+            <Action
+              label={t.retry}
+              subject={row.id}
+              effect={t.retryEffect}
+              run={(value) => settle("retry", row, value)}
+              done={t.requeued}
+            >
+              {all}
+            </Action>
+            <Action
+              label={t.remove}
+              subject={row.id}
+              kind="danger"
+              effect={t.dropEffect}
+              run={(value) => settle("drop", row, value)}
+              done={t.removed}
+            >
+              {all}
+            </Action>
+          </>
+        )}
+      />
+    </Card>
+  );
+}
