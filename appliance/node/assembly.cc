@@ -73,6 +73,10 @@ BrokerSide Assembly::broker_side(const BrokerPlane* broker) const {
   return {broker ? &broker->sink() : nullptr, collect};
 }
 
+port::Peers* Assembly::peers() const {
+  return broker_ && broker_->hub() ? &broker_->hub()->peers() : nullptr;
+}
+
 std::optional<admin::ClusterView> Assembly::cluster() const {
   if (!broker_ || !broker_->hub()) return std::nullopt;
   return cluster_view(*settings_, broker_->hub()->status());

@@ -19,6 +19,7 @@
 #include "node/event_plane.h"
 #include "node/ports.h"
 #include "node/storage.h"
+#include "port/peers.h"
 #include "service/admin/cluster_view.h"
 
 namespace ph::node {
@@ -52,6 +53,7 @@ class Assembly {
   EventPlane& events() const { return *events_; }
   Access& access() const { return *access_; }
   BrokerPlane* broker() const { return broker_.get(); }  // null: the node needs none
+  port::Peers* peers() const;                            // null: the node is in no cluster
   /// Returns nullopt if the node is in no cluster.
   std::optional<admin::ClusterView> cluster() const;
 

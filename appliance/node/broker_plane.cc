@@ -98,7 +98,8 @@ Result<std::unique_ptr<BrokerPlane>> BrokerPlane::open(const settings::Settings&
     of_hub.version = ports.broker.version;
     of_hub.node_id = storage.id();
     of_hub.tls = tls.cluster;
-    PH_ASSIGN(out->hub_, cluster::Hub::open(std::move(of_hub), *out->broker_, *out->journal_, ports.broker.hub));
+    PH_ASSIGN(out->hub_, cluster::Hub::open(std::move(of_hub), {settings.node.name}, *out->broker_, *out->journal_,
+                                            ports.broker.hub, ports.loop));
   }
   out->storage_watch_ = std::make_unique<StorageWatch>(ports.loop, storage.data_reserve(),
                                                        out->broker_->budgets().disk(), ports.broker.compact_store);

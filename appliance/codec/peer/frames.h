@@ -30,13 +30,14 @@ inline constexpr uint16_t kProtocolVersion = 1;
 inline constexpr size_t kFrameBodyMax = 64 * 1024 - frame_head::kSize;
 inline constexpr size_t kFrameTextMax = 512;  // longer texts are cut when written, and refused when read
 inline constexpr uint8_t kRoleCore = 0;
+inline constexpr uint64_t kFeatureShards = 1;  // node_packets.h
 
 inline constexpr ErrorCode kBadFrame{"peer.bad_frame"};
 
 struct Hello {
   uint16_t protocol_min = kProtocolVersion;
   uint16_t protocol_max = kProtocolVersion;
-  uint64_t features = 0;  // no bit is defined; readers ignore unknown ones
+  uint64_t features = 0;  // readers ignore unknown bits
   uint8_t role = kRoleCore;
   uint8_t channel = 0;  // 0: metadata, 1: messages
   std::string cluster;

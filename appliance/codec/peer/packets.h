@@ -133,7 +133,21 @@ struct RetainedAnswer {
   PH_FIELDS(clock, horizon, digests, versions)
 };
 
-using Metadata = std::variant<Sync, Rows, RowsAck, Progress, Claim, Ack, FenceDone, RetainedQuery, RetainedAnswer>;
+/// The sender's shard is empty, and is about to end. Needs kFeatureShards. Is repeated until Released arrives.
+struct Drained {
+  uint64_t id = 0;
+  uint64_t version = 0;  // of the sender's table
+  PH_FIELDS(id, version)
+};
+
+/// The sender has this table, and its spool for the receiver is empty.
+struct Released {
+  uint64_t id = 0;
+  PH_FIELDS(id)
+};
+
+using Metadata = std::variant<Sync, Rows, RowsAck, Progress, Claim, Ack, FenceDone, RetainedQuery, RetainedAnswer,
+                              Drained, Released>;
 
 // --- message channel
 

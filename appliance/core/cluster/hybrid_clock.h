@@ -18,7 +18,6 @@ class HybridClock {
  public:
   static constexpr auto kAheadMax = std::chrono::minutes(10);
 
-  /// Call before the first stamp.
   void set_rank(uint32_t rank) { rank_ = rank; }
 
   /// Returns the lowest stamp of a time.
@@ -51,7 +50,7 @@ class HybridClock {
   static constexpr uint64_t kFirst = 2 * kAdopted;  // also if the wall clock begins at 1970
 
   std::atomic<uint64_t> last_{kFirst};
-  uint32_t rank_ = 0;
+  std::atomic<uint32_t> rank_{0};
 };
 
 }  // namespace ph::cluster

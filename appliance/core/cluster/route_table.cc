@@ -47,10 +47,20 @@ RouteTable::RouteTable(const std::vector<std::string>& names, FilterSummary& sum
 
 uint32_t RouteTable::number_of(ByteView name) const {
   const auto it = std::ranges::find(nodes_, name, &NodeRows::name);
-  return it == nodes_.end() ? kNoNode : static_cast<uint32_t>(it - nodes_.begin());
+  return it == nodes_.end() || name.empty() ? kNoNode : static_cast<uint32_t>(it - nodes_.begin());
 }
 
 // --- changes
+
+void RouteTable::set_name(uint32_t number, std::string name) {
+  if (number == size()) nodes_.emplace_back();
+  nodes_[number].name = std::move(name);
+  for (auto& [key, client] : clients_) {
+    if (client.last_node == number) client.last_node = kNoNode;
+    for (SessionRow* row : client.rows)
+      if (row->moved()) row->to_node = number_of(row->to);
+  }
+}
 
 bool RouteTable::valid(const peer::Row& row) {
   const ByteView key = row.key;
@@ -164,6 +174,7 @@ void RouteTable::index_session(SessionRow& session, const peer::Row& row) {
   const std::string old_key = session.key;
   if (before) {
     at.present -= !session.moved();
+    at.durable -= session.durable;
     at.online -= session.online;
     std::erase(before->rows, &session);
   }
@@ -174,6 +185,7 @@ void RouteTable::index_session(SessionRow& session, const peer::Row& row) {
     session.client_ = &clients_[session.key];
     session.client_->rows.push_back(&session);
     at.present += !session.moved();
+    at.durable += session.durable;
     at.online += session.online;
   }
   if (before && before->rows.empty()) clients_.erase(old_key);

@@ -9,6 +9,7 @@
 // Rows of other kinds are kept and ignored. Rows may arrive in any order.
 #pragma once
 
+#include <deque>
 #include <functional>
 #include <map>
 #include <memory>
@@ -84,6 +85,7 @@ struct NodeRows {
   uint32_t copy = 0;  // increases when a complete copy begins; rows with another value are removed at its end
   bool reachable = false;
   uint64_t routes = 0;
+  uint64_t durable = 0;  // rows of durable sessions and forwarding records
   uint64_t present = 0;  // sessions without forwarding records,
   uint64_t online = 0;   // and those with a connection
 };
@@ -110,6 +112,8 @@ class RouteTable {
   NodeRows& node(uint32_t number) { return nodes_[number]; }
   /// Returns kNoNode for an unknown name.
   uint32_t number_of(ByteView name) const;
+  /// Changes the name of a node, or adds the node size(). An empty name leaves the number unused.
+  void set_name(uint32_t number, std::string name);
 
   static bool valid(const peer::Row& row);
   /// Writes or removes a valid row. Returns whether the table has changed.
@@ -175,7 +179,7 @@ class RouteTable {
   std::optional<peer::Recipient> choose(Group& group, const Search& search, Random& random);
 
   FilterSummary& summary_;
-  std::vector<NodeRows> nodes_;
+  std::deque<NodeRows> nodes_;
   std::unordered_map<std::string, ClientRows> clients_;  // by key
   topics::FilterIndex<Routes> index_;
   std::vector<std::string> changed_;

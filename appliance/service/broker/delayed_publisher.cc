@@ -78,6 +78,10 @@ void DelayedPublisher::publish_due(Instant now) {
   });
 }
 
+void DelayedPublisher::discard() {
+  while (const auto entry = store_.take_due(Instant::max())) finish(*entry, false);
+}
+
 /// Returns false if a worker that gets the message has a full mailbox.
 bool DelayedPublisher::publish(DelayedStore::Entry entry, Instant now) {
   const session::Message& message = *entry.message;

@@ -31,6 +31,8 @@ class DelayedPublisher {
   void set_limits() { store_.set_limits(context_.options.delayed_max, context_.options.delayed_bytes_max); }
   /// Publishes the messages that are due. Call regularly.
   void publish_due(Instant now);
+  /// Drops all messages that wait.
+  void discard();
 
   // --- at start
   void restore(const std::shared_ptr<session::Message>& message, const session::DelayedRecord& record);

@@ -59,11 +59,16 @@ class ClusterState {
   bool refuses(ByteView topic);
   /// Returns whether so many messages wait for slow clients that the hub stops accepting those of other nodes.
   bool crowded() const { return parked_bytes.load(std::memory_order_relaxed) > kParkedBytesMax; }
+  /// Returns false if the durable sessions of this node may belong to another one by now.
+  bool owns_sessions(Instant now) const { return now < owned_until.load(std::memory_order_relaxed); }
 
   cluster::FilterSummary filters;
   cluster::HybridClock clock;
   std::atomic<bool> ready{false};  // the hub has the tables of the reachable nodes
   std::atomic<uint64_t> parked_bytes{0};
+  std::atomic<Instant> owned_until{Instant::min()};
+  std::atomic<bool> discarding{false};  // another node has the durable sessions, so they end here without their wills
+  bool stand_in = false;                // the broker only passes the sessions of a failed node to other nodes
 
  private:
   std::atomic<bool> any_refused_{false};

@@ -93,6 +93,7 @@ struct LockSession {
   bool has_room = false;  // the quota permits a session from another node
   bool clean_start = false;
   bool local_only = false;  // sessions of other nodes are ignored
+  bool durable = false;     // the client requests a durable session
 };
 
 /// To the hub: the connection of a LockSession has ended. If the request still waits, it is answered with an error.
@@ -130,5 +131,15 @@ struct ImportSession {
   std::shared_ptr<const peer::MovedSession> session;
   std::string record_key;  // is erased in the batch that stores the session
 };
+
+// --- after a failover of this node
+
+/// To a worker: drops its delayed messages, and closes the connections that depend on the journal. With `flush` it
+/// only writes its changes. Is answered with DiscardDone.
+struct DiscardJournal {
+  bool flush = false;
+};
+
+struct DiscardDone {};
 
 }  // namespace ph::broker

@@ -10,6 +10,8 @@ namespace ph::broker {
 
 namespace keys = session::keys;
 
+constexpr uint32_t kNoWriter = UINT32_MAX;  // the worker of batches that the journal itself makes
+
 Result<std::unique_ptr<Journal>> Journal::open(Durability durability, port::Loop& loop, port::KeyedStore& store,
                                                commit::Committer& committer) {
   std::unique_ptr<Journal> out(new Journal(durability, loop, store, committer));
@@ -105,6 +107,11 @@ void Journal::set_durability(Durability durability) {
   if (durability == Durability::fsync) write_held();
 }
 
+void Journal::set_stalled(bool stalled) {
+  stalled_.store(stalled, std::memory_order_relaxed);
+  if (stalled) write_held();
+}
+
 void Journal::write_held() {
   timer_->cancel();
   held_bytes_ = 0;
@@ -112,7 +119,7 @@ void Journal::write_held() {
 }
 
 void Journal::write(JournalBatch batch) {
-  const uint64_t group = ++last_group_;
+  ++last_group_;
   port::WriteBatch entries = std::move(batch.entries);
   for (const auto& reference : batch.references) apply(reference, entries);
   batch.references.clear();
@@ -121,15 +128,29 @@ void Journal::write(JournalBatch batch) {
     receivers_.emplace(receiver.number, receiver.key());
   }
   for (uint64_t number : batch.routed) forget_receivers(number, entries);
-  committer_.request_alone(std::move(entries), [this, alive = alive_, group, batch = std::move(batch)] {
-    if (*alive) on_written(batch, group);
-  });
+  const uint32_t worker = batch.worker;
+  commit_batch(worker, std::move(entries), [this, written = std::move(batch)] { on_written(written); });
   if (counts_.size() > kCountsMax) shrink_counts();
 }
 
-void Journal::on_written(const JournalBatch& batch, uint64_t group) {
-  written_group_ = group;
-  waiting_.fetch_sub(1, std::memory_order_relaxed);
+/// Writes a batch that waiting_ counts. All changes of sessions take this path.
+void Journal::commit_batch(uint32_t worker, port::WriteBatch entries, port::Task done) {
+  auto written = [this, alive = alive_, group = last_group_] {
+    if (!*alive) return;
+    written_group_ = group;
+    waiting_.fetch_sub(1, std::memory_order_relaxed);
+  };
+  auto finished = [alive = alive_, then = std::move(done)]() mutable {
+    if (*alive) then();
+  };
+  if (writer_) return writer_({worker, std::move(entries), std::move(written), std::move(finished)});
+  committer_.request_alone(std::move(entries), [first = std::move(written), second = std::move(finished)]() mutable {
+    first();
+    second();
+  });
+}
+
+void Journal::on_written(const JournalBatch& batch) {
   waiting_bytes_.fetch_sub(batch.bytes, std::memory_order_relaxed);
   batches_.fetch_add(1, std::memory_order_relaxed);
   JournalMember* owner = members_[batch.worker];
@@ -223,8 +244,8 @@ void Journal::extend_numbers() {
   std::string value;
   put_fixed(value, end);
   entries.put(std::string(keys::kNumbers), std::move(value));
-  committer_.request_alone(std::move(entries), [this, alive = alive_, end] {
-    if (!*alive) return;
+  waiting_.fetch_add(1, std::memory_order_relaxed);
+  commit_batch(kNoWriter, std::move(entries), [this, end] {
     numbers_end_ = end;
     extending_ = false;
   });
@@ -294,12 +315,7 @@ void Journal::erase_some() {
     erasing_.pop_front();
   }
   waiting_.fetch_add(1, std::memory_order_relaxed);
-  committer_.request_alone(std::move(entries), [this, alive = alive_, group = last_group_] {
-    if (!*alive) return;
-    written_group_ = group;
-    waiting_.fetch_sub(1, std::memory_order_relaxed);
-    erase_some();
-  });
+  commit_batch(kNoWriter, std::move(entries), [this] { erase_some(); });
 }
 
 }  // namespace ph::broker

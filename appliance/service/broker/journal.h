@@ -13,6 +13,7 @@
 #include <atomic>
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <map>
 #include <memory>
 #include <set>
@@ -66,6 +67,15 @@ struct JournalBatch {
 
   size_t bytes = 0;  // set by submit(): estimated memory until the batch is on disk
 };
+
+/// Entries on their way to the store, and to its replicas.
+struct JournalWrite {
+  uint32_t worker = 0;
+  port::WriteBatch entries;
+  port::Task written;  // they are on this node's disk
+  port::Task done;     // they are on all disks; in the order of the worker's batches
+};
+using JournalWriter = std::function<void(JournalWrite)>;
 
 /// The sessions that got a message before a crash interrupted its routing.
 struct Receivers {
@@ -130,8 +140,14 @@ class Journal {
   ~Journal();
 
   void set_members(std::vector<JournalMember*> members) { members_ = std::move(members); }
+  /// Passes the batches to `writer` instead of the committer. Call before the first batch.
+  void set_writer(JournalWriter writer) { writer_ = std::move(writer); }
+  /// While the replicas do not answer, clients wait even with durability = "lazy": the batches may be discarded.
+  void set_stalled(bool stalled);
   /// Any thread.
-  Durability durability() const { return durability_.load(std::memory_order_relaxed); }
+  Durability durability() const {
+    return stalled_.load(std::memory_order_relaxed) ? Durability::fsync : durability_.load(std::memory_order_relaxed);
+  }
   void set_durability(Durability durability);
   port::KeyedStore& store() { return store_; }
 
@@ -146,6 +162,8 @@ class Journal {
   bool far_behind() const { return waiting_bytes_.load(std::memory_order_relaxed) > 2 * limits::kJournalBytesMax; }
   /// Returns whether no batch waits for the disk.
   bool idle() const { return waiting_.load(std::memory_order_relaxed) == 0; }
+  /// Returns whether no batch waits for the disk or for a replica.
+  bool complete() const { return waiting_bytes_.load(std::memory_order_relaxed) == 0; }
   JournalStats stats() const;
 
   /// Event loop: commits the cursor of an event source. The same batch erases the records about the stream's events
@@ -179,7 +197,8 @@ class Journal {
   void accept(JournalBatch batch);
   void write_held();
   void write(JournalBatch batch);
-  void on_written(const JournalBatch& batch, uint64_t group);
+  void commit_batch(uint32_t worker, port::WriteBatch entries, port::Task done);
+  void on_written(const JournalBatch& batch);
   void apply(const JournalBatch::Reference& reference, port::WriteBatch& entries);
   Count& count_of(uint64_t number);
   void shrink_counts();
@@ -193,6 +212,8 @@ class Journal {
   port::Loop& loop_;
   port::KeyedStore& store_;
   commit::Committer& committer_;
+  JournalWriter writer_;
+  std::atomic<bool> stalled_{false};
   std::vector<JournalMember*> members_;
   std::unique_ptr<port::Timer> timer_;
   std::vector<JournalBatch> held_;  // with durability = "lazy": not passed to the committer yet

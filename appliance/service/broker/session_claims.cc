@@ -40,7 +40,7 @@ void SessionClaims::connect(uint64_t ticket, PendingConnect&& pending) {
   if (context_.hub)
     return context_.hub->send(LockSession{c.key, owner_text(c.owner), ticket,
                                           quota_.has_room(context_.options.quota_name(c.owner, c.client_id)),
-                                          c.clean_start, c.removal != nullptr});
+                                          c.clean_start, c.removal != nullptr, c.expiry > 0});
   context_.mail.send_or_handle(context_.mail.home_of(c.key), ClaimSession{c.key, ticket});
 }
 

@@ -117,7 +117,7 @@ void Sessions::on_disconnect(ClientConnection& connection, const session::Channe
     client.will.access = connection.access;
     client.will.local_user = connection.local_user;
     const uint32_t delay = session.will()->delay;
-    if (delay == 0 || session.expiry() == 0)
+    if (session.expiry() == 0 || (delay == 0 && context_.owns_sessions()))
       wills_.publish(client);
     else
       client.will.due = context_.loop.now() + std::chrono::seconds(delay);

@@ -44,6 +44,7 @@ void Wills::publish(Client& client) {
   auto will = client.session->take_will();
   if (!will) return;
   changed(client);
+  if (client.durable && context_.hub && context_.hub->state.discarding) return;
   if (!access_.may_publish_will(client, *will->message)) {
     context_.counters.publish_denied.add();
     return log_info("will_denied", {{"client_id", client.session->client_id()}, {"topic", will->message->topic}});

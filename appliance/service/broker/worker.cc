@@ -119,8 +119,8 @@ void Worker::tick() {
   const Instant now = context_.loop.now();
   connections_.tick(now);
   // After a start, wills and delayed messages wait for the sessions and routes of the other nodes.
-  const bool ready = !context_.hub || context_.hub->state.ready;
-  if (ready) sessions_.tick(now);
+  const bool ready = context_.owns_sessions();
+  if (ready && !(context_.hub && context_.hub->state.stand_in)) sessions_.tick(now);  // a stand-in has no tap for wills
   events_.check(now);
   backpressure_.tick();
   if (ready) delayed_.publish_due(now);
@@ -152,10 +152,23 @@ void Worker::on_message(uint32_t from, WorkerMessage& message) {
                  [&](DeliveryPtr& m) { router_.on(std::move(m)); },
                  [&](ExportSession& m) { transfers_.on(m); },
                  [&](ImportSession& m) { transfers_.on(m); },
+                 [&](DiscardJournal& m) { on(m); },
                  [](ToHub&) { PH_ASSERT(false, "only the hub gets these messages"); },
                  [&](auto& session_message) { claims_.on(from, session_message); },
              },
              message);
+}
+
+void Worker::on(const DiscardJournal& m) {
+  const auto answer = [this] { context_.hub->send(DiscardDone{}); };
+  if (m.flush) return context_.durable->once_durable(context_.durable->turn(), answer);
+  delayed_.discard();
+  for (const auto& [id, connection] : connections_.all()) {
+    const Client* const client = connection->client;
+    if (!client || client->durable || client->session->is_taking(1))
+      connection->channel().kick(mqtt::ReasonCode::server_busy);
+  }
+  answer();
 }
 
 /// The journal gets this turn's changes before other workers can build on them.

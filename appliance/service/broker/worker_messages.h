@@ -201,8 +201,9 @@ struct ConnectionEnded {
   std::string address;  // network of the client
 };
 
-using ToHub = std::variant<ClusterPublish, Redistribute, ClusterSync, DeliveryPtr, FilterAnnounced, SessionReported,
-                           SessionGone, SubscriptionReported, LockSession, CancelLock, UnlockSession, SessionExported>;
+using ToHub =
+    std::variant<ClusterPublish, Redistribute, ClusterSync, DeliveryPtr, FilterAnnounced, SessionReported, SessionGone,
+                 SubscriptionReported, LockSession, CancelLock, UnlockSession, SessionExported, DiscardDone>;
 
 using WorkerMessage =
     std::variant<RoutedMessage, ForwardDurable, PublishResultMoved, PausePublisher, SubscriberLeftBehind, SyncRequest,
@@ -210,7 +211,7 @@ using WorkerMessage =
                  SessionAbsent, SessionComing, FetchSession, SessionMoved, EvictSession, FilterAnnounced,
                  DurableFilterAnnounced, MemberAnnounced, MemberLeft, ExclusiveRequest, ExclusiveReply,
                  ExclusiveReleased, ConnectionEnded, ToHub, HubReply, HubMessage, DeliveryPtr, SessionLocked,
-                 ExportSession, ImportSession>;
+                 ExportSession, ImportSession, DiscardJournal>;
 
 /// Combines lambdas for std::visit().
 template <class... Handlers>

@@ -2,33 +2,21 @@
 
 #include <algorithm>
 
-#include "base/log.h"
-
 namespace ph::cluster {
-namespace {
 
-std::vector<std::string> node_names(const Options& options) {
-  std::vector<std::string> out{options.node_name};
-  for (const PeerOptions& peer : options.peers) out.push_back(peer.name);
-  return out;
-}
-
-}  // namespace
-
-Context::Context(Options cluster, broker::Broker& broker, broker::Journal& node_journal, port::Loop& hub_loop,
-                 broker::WorkerMail::Owner& owner)
-    : options(std::move(cluster)),
+Context::Context(ShardOptions shard, broker::Broker& broker, broker::Journal& node_journal, port::Loop& hub_loop,
+                 broker::WorkerMail::Owner& owner, Hosts& hosts, Transport::Handler& handler)
+    : options(std::move(shard)),
+      workers(broker),
       loop(hub_loop),
       journal(node_journal),
       shared(broker.cluster_state()),
       disk(broker.budgets().disk()),
       mail(broker.workers(), limits::kMailboxBytesMax, loop, owner),
       durable(broker.workers(), journal, loop, [this] { mail.schedule_push(); }),
-      table(node_names(options), shared.filters),
-      peers(table.size()) {
-  const auto before = [&](const PeerOptions& peer) { return peer.name < options.node_name; };
-  shared.clock.set_rank(static_cast<uint32_t>(std::ranges::count_if(options.peers, before)));
-}
+      table({options.name}, shared.filters),
+      peers(1),
+      links(hosts, loop, handler) {}
 
 void Context::send_when_durable(uint32_t node, uint64_t turn, const peer::Metadata& packet) {
   if (!peers[node].connected) return;
@@ -47,7 +35,7 @@ void Context::end_turn() {
   for (uint32_t node = 1; node < peers.size(); ++node) {
     Peer& peer = peers[node];
     for (; !peer.delayed.empty() && durable.durable(peer.delayed.front().first); peer.delayed.pop_front())
-      transport->send(node, Channel::metadata, std::move(peer.delayed.front().second));
+      links.send(node, Channel::metadata, std::move(peer.delayed.front().second));
     if (std::exchange(peer.record_changed, false))
       durable.put(std::string(keys::kPeer) + name(node), peer::pack(peer.record));
   }
@@ -73,13 +61,7 @@ Result<> Context::load() {
   record.horizon = std::min(record.horizon, now);    // the clock may have been wrong
   return scan(keys::kPeer, [&](ByteView peer_name, ByteView value) {
     const auto stored = peer::unpack<PeerRecord>(value);
-    const uint32_t node = table.number_of(peer_name);
-    if (stored && node != kNoNode) {
-      peers[node].record = *stored;
-    } else if (stored && stored->spool_records > 0) {
-      counters.orphaned_records += stored->spool_records;
-      log_warn("cluster_spool_without_peer", {{"peer", peer_name}, {"records", stored->spool_records}});
-    }
+    if (stored) unused_records.emplace(peer_name, *stored);
     return stored.has_value();
   });
 }
@@ -89,6 +71,11 @@ Result<> Context::scan(ByteView prefix, const std::function<bool(ByteView, ByteV
     if (!visit(key.substr(prefix.size()), value)) journal.count_damaged();
     return true;
   }));
+}
+
+bool Context::has_records(ByteView prefix) {
+  bool found = false;
+  return !journal.store().scan(prefix, [&](ByteView, ByteView) { return !(found = true); }) || found;
 }
 
 }  // namespace ph::cluster

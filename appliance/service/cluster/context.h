@@ -1,4 +1,4 @@
-// Context: the state that the objects of the hub share. Owned by the Hub and used on its loop.
+// Context: the state that the objects of a shard share. Used on the hub's loop.
 //
 // All changes of one turn are one batch of the journal, and the journal gets that batch before any worker gets a
 // message of the turn. A worker's change that builds on such a message is therefore never on disk without it.
@@ -6,6 +6,7 @@
 
 #include <deque>
 #include <functional>
+#include <map>
 #include <vector>
 
 #include "core/cluster/route_table.h"
@@ -13,6 +14,7 @@
 #include "service/broker/durable_sessions.h"
 #include "service/broker/hub_link.h"
 #include "service/cluster/records.h"
+#include "service/cluster/shard_links.h"
 #include "service/cluster/status.h"
 
 namespace ph::cluster {
@@ -36,8 +38,24 @@ class DurablePosition {
   uint64_t position_ = 0;
 };
 
+/// Returns the element for a node number in its initial state. The list grows if necessary.
+template <class List>
+auto& reset_at(List& list, uint32_t node) {
+  if (list.size() <= node) list.resize(node + 1);
+  return list[node] = {};
+}
+
+struct ShardOptions {
+  std::string name;  // at the start
+  NodeId node_id;
+  bool replicated = false;  // both as in ShardStart
+  bool managed = false;
+  Policy policy;
+};
+
 struct Peer {
-  PeerState state = PeerState::unknown;
+  ShardPlace place;
+  PeerState state = PeerState::down;
   bool connected = false;
   bool table_current = false;   // since it has connected, this node has had its whole table,
   bool retained_equal = false;  // and the same retained messages
@@ -46,12 +64,15 @@ struct Peer {
   PeerCounters counters;
   std::deque<std::pair<uint64_t, std::string>> delayed;  // packets of send_when_durable(), with their turns
 
+  bool exists() const { return !place.name.empty(); }
   bool up() const { return connected && state == PeerState::up; }
 };
 
 struct Context {
-  Context(Options cluster, broker::Broker& broker, broker::Journal& node_journal, port::Loop& hub_loop,
-          broker::WorkerMail::Owner& owner);
+  static constexpr size_t kDelayedMax = 32;  // above, periodic packets would only accumulate while the disk hangs
+
+  Context(ShardOptions shard, broker::Broker& broker, broker::Journal& node_journal, port::Loop& hub_loop,
+          broker::WorkerMail::Owner& owner, Hosts& hosts, Transport::Handler& handler);
 
   const std::string& name(uint32_t node) { return table.node(node).name; }
   /// Returns the next position or version. It increases over restarts, and begins at the wall clock or above, so that
@@ -59,7 +80,10 @@ struct Context {
   uint64_t number() { return record.offset + durable.next(); }
   uint64_t stamp() { return shared.clock.next(loop.wall_now()); }
 
-  void send(uint32_t node, const peer::Metadata& packet) { transport->send(node, Channel::metadata, pack(packet)); }
+  /// Returns whether both shards have all retained messages.
+  bool shares_retained(uint32_t node) const { return !shared.stand_in && !peers[node].place.stand_in; }
+
+  void send(uint32_t node, const peer::Metadata& packet) { links.send(node, Channel::metadata, pack(packet)); }
   /// Sends the packet when the turn is on disk, after earlier packets of this function, if the connection still exists.
   void send_when_durable(uint32_t node, uint64_t turn, const peer::Metadata& packet);
   /// Returns the record of a peer for a change that is part of this turn.
@@ -71,8 +95,11 @@ struct Context {
   Result<> load();
   /// Visits records, without the prefix of their keys. If `visit` returns false, the record counts as damaged.
   Result<> scan(ByteView prefix, const std::function<bool(ByteView key, ByteView value)>& visit);
+  /// Returns true if there are any, or if the store fails.
+  bool has_records(ByteView prefix);
 
-  Options options;
+  ShardOptions options;
+  const broker::Broker& workers;
   broker::BrokerOptions broker_options;
   port::Loop& loop;
   broker::Journal& journal;
@@ -81,11 +108,14 @@ struct Context {
   broker::WorkerMail mail;
   broker::DurableSessions durable;
   RouteTable table;
-  std::vector<Peer> peers;  // by node number; the first is not used
+  std::deque<Peer> peers;                            // by node number; the first is not used
+  std::map<std::string, PeerRecord> unused_records;  // of shards without a node number
   HubRecord record;
   HubCounters counters;
-  uint64_t turns = 0;  // number of calls of end_turn()
-  std::unique_ptr<Transport> transport;
+  uint64_t turns = 0;     // number of calls of end_turn()
+  uint64_t arrivals = 0;  // sessions and durable deliveries from peers
+  bool draining = false;
+  ShardLinks links;
 
  private:
   uint64_t submitted_changes_ = 0;

@@ -65,6 +65,7 @@ void Forwarder::dispatch(broker::Delivery delivery, broker::PublishCompletionPtr
 }
 
 uint64_t Forwarder::dispatch(Fanout& fanout) {
+  remote_.resize(context_.peers.size());
   for (peer::Recipient& recipient : fanout.recipients) {
     broker::Delivery delivery = fanout.common;
     delivery.to = std::move(recipient);
@@ -73,7 +74,8 @@ uint64_t Forwarder::dispatch(Fanout& fanout) {
   uint64_t dropped = 0;
   for (uint32_t node = 1; node < remote_.size(); ++node) {
     std::vector<peer::Recipient>& rest = remote_[node];
-    peer::Publish record{(fanout.nodes >> node & 1) != 0, fanout.retained_version};
+    const bool retains = !context_.peers[node].place.stand_in;
+    peer::Publish record{(fanout.nodes >> node & 1) != 0, retains ? fanout.retained_version : 0};
     while (record.by_filter || record.retained_version != 0 || !rest.empty()) {
       for (; !rest.empty() && record.recipients.size() < kRecipientsMax; rest.pop_back())
         record.recipients.push_back(std::move(rest.back()));
@@ -85,6 +87,7 @@ uint64_t Forwarder::dispatch(Fanout& fanout) {
 
 void Forwarder::place(broker::Delivery delivery, const broker::PublishCompletionPtr& ack) {
   peer::Recipient& to = delivery.to;
+  if (discarding_ && to.durable) return context_.durable.delivered(delivery.record, *delivery.message);
   Step step = next_step(to);
   if (!step.hold && !step.to.row && !to.group.empty()) {
     if (auto member = choose(to.group, *delivery.message)) {
@@ -280,7 +283,7 @@ void Forwarder::tick() {
     OpenFence& fence = *hold.fence;
     const uint64_t acknowledged = std::min(queues_[fence.node].acknowledged(), fence.position);
     if (std::exchange(fence.acknowledged, acknowledged) != acknowledged) fence.deadline = now + kFenceTimeout;
-    if (now >= fence.deadline || held_bytes_ > kHeldBytesMax) late.push_back(key);
+    if (now >= fence.deadline || held_bytes_ > kHeldBytesMax || discarding_) late.push_back(key);
     if (now - fence.began >= PeerQueue::kAckTimeout) hold.release_acks();
   }
   context_.counters.fence_timeouts += late.size();

@@ -40,7 +40,7 @@ class Forwarder {
     broker::PublishCompletionPtr ack;  // is held until the peers have the message; may be null
   };
 
-  Forwarder(Context& context, PeerQueues& queues) : context_(context), queues_(queues), remote_(context.peers.size()) {}
+  Forwarder(Context& context, PeerQueues& queues) : context_(context), queues_(queues) {}
 
   /// Continues with the stored deliveries. Errors: of the store.
   Result<> recover();
@@ -60,6 +60,8 @@ class Forwarder {
   void on(peer::Fence fence);
   void on(uint32_t node, const peer::FenceDone& done);
   void tick();
+  /// Begins or ends to drop durable deliveries, without counting them: another node has their shard.
+  void set_discarding(bool discarding) { discarding_ = discarding; }
 
  private:
   struct Held {
@@ -106,6 +108,7 @@ class Forwarder {
   size_t held_bytes_ = 0;
   uint64_t counted_ = 0;  // number of the last message that was sent to a worker
   SeenEvents seen_;
+  bool discarding_ = false;
 };
 
 }  // namespace ph::cluster

@@ -2,11 +2,15 @@
 
 namespace ph::cluster {
 
-ForwardingRecords::ForwardingRecords(Context& context, TableSync& rows, PeerQueues& queues)
-    : context_(context),
-      rows_(rows),
-      queues_(queues),
-      peers_(context.peers.size(), {.versions = std::vector<uint64_t>(context.peers.size())}) {}
+void ForwardingRecords::add_peer(uint32_t node) {
+  reset_at(peers_, node);
+  for (OfPeer& peer : peers_) read_versions(peer);
+}
+
+void ForwardingRecords::remove_all(uint32_t node) {
+  for (auto* records : {&peers_[node].on_way, &peers_[node].settled})
+    for (const auto& [number, uid] : std::exchange(*records, {})) rows_.remove_session(uid);
+}
 
 void ForwardingRecords::recover() {
   for (const auto& [uid, row] : context_.table.node(kSelf).sessions) {
@@ -55,13 +59,19 @@ void ForwardingRecords::on_connected(uint32_t node) {
   if (!peers_[node].on_way.empty()) queues_[node].push(peer::Fence{}, false);
 }
 
+/// A peer needs no routes to a node that its configuration omits. With a membership table it will get this node later.
+void ForwardingRecords::read_versions(OfPeer& peer) {
+  peer.versions.assign(peers_.size(), context_.options.managed || peer.progress.tables.empty() ? 0 : UINT64_MAX);
+  for (const peer::TableVersion& table : peer.progress.tables)
+    if (const uint32_t of = context_.table.number_of(table.node); of != kNoNode) peer.versions[of] = table.version;
+}
+
 void ForwardingRecords::on(uint32_t node, const peer::Progress& progress) {
   OfPeer& from = peers_[node];
-  std::ranges::fill(from.versions, UINT64_MAX);  // the peer needs no routes to a node that is not among its own peers
-  for (const peer::TableVersion& table : progress.tables)
-    if (const uint32_t of = context_.table.number_of(table.node); of != kNoNode) from.versions[of] = table.version;
+  from.progress = progress;
+  read_versions(from);
   const uint64_t version = from.versions[node];
-  if (version == 0 || version == UINT64_MAX) return context_.transport->reset(node, "progress without its own table");
+  if (version == 0 || version == UINT64_MAX) return context_.links.reset(node, "progress without its own table");
   while (!from.on_way.empty() && from.on_way.begin()->first <= progress.installed)
     settle(node, from.on_way.extract(from.on_way.begin()).value().second, version);
   // The versions of a peer that has lost its disk begin again.
@@ -80,8 +90,8 @@ void ForwardingRecords::report(uint32_t node, uint64_t installed) {
   RouteTable& table = context_.table;
   uint64_t sum = installed;
   for (uint32_t of = 0; of < table.size(); ++of) sum += table.node(of).version;
-  // While the disk hangs, further reports would only accumulate.
-  if (context_.peers[node].delayed.size() > kDelayedMax || std::exchange(peers_[node].reported, sum) == sum) return;
+  if (context_.peers[node].delayed.size() > Context::kDelayedMax || std::exchange(peers_[node].reported, sum) == sum)
+    return;
   peer::Progress progress{installed};
   for (uint32_t of = 0; of < table.size(); ++of)
     progress.tables.push_back({table.node(of).name, table.node(of).version});
@@ -93,7 +103,8 @@ void ForwardingRecords::tick() {
   for (uint32_t to = 1; to < peers_.size(); ++to) {
     auto& settled = peers_[to].settled;
     uint64_t everywhere = context_.table.node(to).version;
-    for (uint32_t node = 1; node < peers_.size(); ++node) everywhere = std::min(everywhere, peers_[node].versions[to]);
+    for (uint32_t node = 1; node < peers_.size(); ++node)
+      if (context_.peers[node].exists()) everywhere = std::min(everywhere, peers_[node].versions[to]);
     while (!settled.empty() && settled.begin()->first <= everywhere)
       rows_.remove_session(settled.extract(settled.begin()).value().second);
   }

@@ -15,8 +15,12 @@ namespace ph::cluster {
 
 class ForwardingRecords {
  public:
-  ForwardingRecords(Context& context, TableSync& rows, PeerQueues& queues);
+  ForwardingRecords(Context& context, TableSync& rows, PeerQueues& queues)
+      : context_(context), rows_(rows), queues_(queues) {}
 
+  void add_peer(uint32_t node);
+  /// Removes the records of the sessions that have moved to a node.
+  void remove_all(uint32_t node);
   void recover();
   /// Replaces the row of a session by a forwarding record.
   void add(uint64_t uid, const peer::SessionValue& value);
@@ -30,18 +34,19 @@ class ForwardingRecords {
   void tick();
 
  private:
-  static constexpr size_t kDelayedMax = 32;
   static constexpr size_t kExaminedAtOnce = 1024;
 
   struct OfPeer {
     std::set<std::pair<uint64_t, uint64_t>> on_way;   // position in the queue, and uid
     std::set<std::pair<uint64_t, uint64_t>> settled;  // version of the peer's table, and uid
+    peer::Progress progress;                          // the last one from it
     std::vector<uint64_t> versions;                   // of the tables that the peer has, by node
     uint64_t reported = 0;                            // sum of the numbers in the last report to it
   };
 
   void remove(const SessionRow& row);
   void remove_ended();
+  void read_versions(OfPeer& peer);
   void settle(uint32_t node, uint64_t uid, uint64_t version);
 
   Context& context_;

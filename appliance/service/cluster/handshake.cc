@@ -8,7 +8,7 @@ namespace ph::cluster {
 
 uint32_t peer_number(const Options& options, std::string_view name) {
   const auto found = std::ranges::find(options.peers, name, &PeerOptions::name);
-  return found == options.peers.end() ? 0 : static_cast<uint32_t>(found - options.peers.begin()) + 1;
+  return found == options.peers.end() || name.empty() ? 0 : static_cast<uint32_t>(found - options.peers.begin()) + 1;
 }
 
 std::string certificate_fault(const Options& options, const port::Peer& other, const std::string& name) {

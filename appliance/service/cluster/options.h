@@ -14,6 +14,7 @@ namespace ph::cluster {
 struct PeerOptions {
   std::string name;         // in its certificate
   port::Endpoint metadata;  // its HELLO contains the port for messages
+  bool core = true;
 };
 
 struct Policy {
@@ -32,6 +33,27 @@ struct Options {
   std::vector<PeerOptions> peers;         // at most 63, without this node; peers[i] has the node number i + 1
   std::shared_ptr<port::TlsContext> tls;  // null only in tests
   Policy policy;
+};
+
+/// A shard, and the node that runs it.
+struct ShardPlace {
+  std::string name;     // empty: `node` has no shard
+  std::string node;     // that has created the shard
+  std::string host;     // empty: none at the moment
+  std::string node_id;  // of `node` at that time; empty: any
+  bool stand_in = false;
+  bool replicated = false;
+
+  bool admits(ByteView id) const { return node_id.empty() || node_id == id; }
+  bool operator==(const ShardPlace&) const = default;
+};
+
+/// The stored state of the shards at the start of a node.
+struct ShardStart {
+  std::string name;                // of the node's own shard
+  bool replicated = false;         // another node may have it by now, so it waits for Hub::confirm()
+  bool managed = false;            // the members come from Hub::set_members()
+  std::vector<ShardPlace> listed;  // see Hub::set_shards()
 };
 
 }  // namespace ph::cluster

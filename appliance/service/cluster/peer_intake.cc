@@ -11,7 +11,7 @@ constexpr Duration kDiskRetry = 500ms;
 
 void PeerIntake::on_packet(uint32_t node, ByteView packet) {
   std::string& waiting = streams_[node].waiting;
-  if (waiting.size() > PeerQueue::kWindowBytes) return context_.transport->reset(node, "records exceed the window");
+  if (waiting.size() > PeerQueue::kWindowBytes) return context_.links.reset(node, "records exceed the window");
   if (waiting.empty()) packet.remove_prefix(accept_all(node, packet));
   waiting.append(packet);
 }
@@ -46,7 +46,7 @@ size_t PeerIntake::accept_all(uint32_t node, ByteView records) {
     const uint64_t position = in.varint();
     const ByteView bytes = in.sized();
     if (!in.ok()) {
-      context_.transport->reset(node, "truncated record");
+      context_.links.reset(node, "truncated record");
       break;
     }
     if (position > peer.record.received) {
@@ -70,6 +70,10 @@ size_t PeerIntake::accept_all(uint32_t node, ByteView records) {
   return records.size();
 }
 
+void PeerIntake::take_back(ByteView bytes) {
+  if (accept(kSelf, context_.durable.next(), bytes) == Outcome::invalid) context_.journal.count_damaged();
+}
+
 PeerIntake::Outcome PeerIntake::accept(uint32_t node, uint64_t position, ByteView bytes) {
   auto record = peer::unpack<peer::Record>(bytes);
   if (!record) return Outcome::invalid;
@@ -77,13 +81,21 @@ PeerIntake::Outcome PeerIntake::accept(uint32_t node, uint64_t position, ByteVie
     forwarder_.on(std::move(*fence));
     return Outcome::in_memory;
   }
-  if (auto* const session = std::get_if<peer::MovedSession>(&*record))
+  if (auto* const session = std::get_if<peer::MovedSession>(&*record)) {
+    ++context_.arrivals;
     return moves_.arrived(node, position, std::move(*session)) ? Outcome::stored : Outcome::invalid;
+  }
 
   auto& publish = std::get<peer::Publish>(*record);
   const session::MessagePtr message = context_.durable.adopt(publish.message);
   if (!message) return Outcome::invalid;
-  if (context_.disk.free() == 0 && is_durable(publish, 0)) return Outcome::no_room;
+  if (node == kSelf) {  // the memory sessions and retained messages of this node have had the message
+    publish.by_filter = false;
+    publish.retained_version = 0;
+  } else if (is_durable(publish, 0)) {
+    if (context_.disk.free() == 0) return Outcome::no_room;
+    ++context_.arrivals;
+  }
   const Outcome outcome = is_durable(publish, message->qos) ? Outcome::stored : Outcome::in_memory;
   publisher_.on(message, publish);
   return outcome;

@@ -13,16 +13,16 @@ namespace ph::cluster {
 class PeerIntake {
  public:
   PeerIntake(Context& context, Publisher& publisher, Forwarder& forwarder, SessionMoves& moves)
-      : context_(context),
-        publisher_(publisher),
-        forwarder_(forwarder),
-        moves_(moves),
-        streams_(context.peers.size()) {}
+      : context_(context), publisher_(publisher), forwarder_(forwarder), moves_(moves) {}
 
+  void add_peer(uint32_t node) { reset_at(streams_, node); }
   void on_packet(uint32_t node, ByteView packet);
   void on_disconnected(uint32_t node) { streams_[node] = {.turn = streams_[node].turn}; }
   /// Continues with records that had to wait, and sends ACKs. Call at the end of each turn.
   void pump();
+  bool congested() const;
+  /// Continues with a record of this node's spool for a shard that exists no more.
+  void take_back(ByteView bytes);
 
  private:
   struct Stream {
@@ -34,7 +34,6 @@ class PeerIntake {
   };
   enum class Outcome : uint8_t { in_memory, stored, no_room, invalid };
 
-  bool congested() const;
   size_t accept_all(uint32_t node, ByteView records);
   Outcome accept(uint32_t node, uint64_t position, ByteView bytes);
 

@@ -11,12 +11,9 @@ constexpr Duration kSpoolReadRetry = 1s;
 
 }  // namespace
 
-PeerQueue::PeerQueue(Context& context, uint32_t node)
-    : context_(context),
-      node_(node),
-      peer_(context.peers[node]),
-      prefix_(keys::of_node(keys::kSpool, context.name(node))),
-      last_(context.number()) {
+void PeerQueue::open() {
+  prefix_ = keys::of_node(keys::kSpool, context_.name(node_));
+  last_ = context_.number();
   waiting_.push_back({.run_end = last_, .durable = true});  // the spool of earlier incarnations
   on_disk_.add(0, last_);
 }
@@ -63,10 +60,9 @@ void PeerQueue::pump() {
     window_bytes_ += next.weight();
     window_.push_back(std::move(next));
     waiting_.pop_front();
-    if (packet.size() >= kRecordsPacketBytes)
-      context_.transport->send(node_, Channel::messages, std::exchange(packet, {}));
+    if (packet.size() >= kRecordsPacketBytes) context_.links.send(node_, Channel::messages, std::exchange(packet, {}));
   }
-  if (!packet.empty()) context_.transport->send(node_, Channel::messages, std::move(packet));
+  if (!packet.empty()) context_.links.send(node_, Channel::messages, std::move(packet));
 }
 
 /// Replaces the beginning of the first entry, a run, by its records. Returns false if the disk fails.
@@ -100,17 +96,35 @@ void PeerQueue::on(const peer::Ack& ack) {
     const Entry& entry = window_.front();
     acknowledged_ = entry.position;
     window_bytes_ -= entry.weight();
-    memory_ -= entry.weight();
     ++peer_.counters.sent;
-    if (!entry.durable) continue;
-    PeerRecord& totals = context_.change_record(node_);
-    totals.spool_records -= std::min<uint64_t>(totals.spool_records, 1);
-    totals.spool_bytes -= std::min<uint64_t>(totals.spool_bytes, entry.bytes.size());
-    context_.durable.erase(session::keys::of(prefix_, entry.position));
+    erase(entry);
   }
   if (empty()) peer_.record.spool_records = peer_.record.spool_bytes = 0;  // without damaged records
   for (; !waiters_.empty() && waiters_.front().position <= acknowledged_; waiters_.pop_front())
     waiters_.front().ack->release();
+}
+
+void PeerQueue::erase(const Entry& entry) {
+  memory_ -= entry.weight();
+  if (!entry.durable) return;
+  PeerRecord& totals = context_.change_record(node_);
+  totals.spool_records -= std::min<uint64_t>(totals.spool_records, 1);
+  totals.spool_bytes -= std::min<uint64_t>(totals.spool_bytes, entry.bytes.size());
+  context_.durable.erase(session::keys::of(prefix_, entry.position));
+}
+
+std::vector<std::string> PeerQueue::take_page() {
+  on_connected(true);
+  const uint64_t on_disk = on_disk_.get(context_.durable);
+  if (!waiting_.empty() && waiting_.front().run_end != 0 && waiting_.front().position <= on_disk)
+    load_page(std::min(waiting_.front().run_end, on_disk));
+  std::vector<std::string> out;
+  for (; !waiting_.empty() && waiting_.front().run_end == 0; waiting_.pop_front()) {
+    erase(waiting_.front());
+    if (waiting_.front().durable) out.push_back(std::move(waiting_.front().bytes));
+  }
+  if (empty()) peer_.record.spool_records = peer_.record.spool_bytes = 0;
+  return out;
 }
 
 void PeerQueue::on_connected(bool restarted) {

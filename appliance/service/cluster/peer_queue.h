@@ -19,7 +19,9 @@ class PeerQueue {
   static constexpr size_t kMemoryMax = size_t{64} << 20;     // above: all records that are not durable are dropped
   static constexpr Duration kAckTimeout = 2s;
 
-  PeerQueue(Context& context, uint32_t node);
+  PeerQueue(Context& context, uint32_t node) : context_(context), node_(node), peer_(context.peers[node]) {}
+  /// Begins with the spool of the shard that has the node number now. The queue must be empty.
+  void open();
 
   /// Appends a record and returns its position. `copies`: messages that count as dropped if the record is.
   uint64_t push(const peer::Record& record, bool durable, uint32_t copies = 0);
@@ -35,6 +37,8 @@ class PeerQueue {
   void tick();
   /// Drops the messages in memory that were never sent. Call when the peer is down.
   void drop_unsent() { drop(false); }
+  /// Removes the first records and returns the durable ones. The peer must not be connected.
+  std::vector<std::string> take_page();
 
   size_t memory() const { return memory_; }
   uint64_t acknowledged() const { return acknowledged_; }
@@ -57,12 +61,13 @@ class PeerQueue {
   };
 
   bool load_page(uint64_t upto);
+  void erase(const Entry& entry);
   void drop(bool also_sent);
 
   Context& context_;
   const uint32_t node_;
   Peer& peer_;
-  const std::string prefix_;
+  std::string prefix_;
   std::deque<Entry> window_;
   std::deque<Entry> waiting_;
   std::deque<Waiter> waiters_;

@@ -10,11 +10,34 @@ constexpr Duration kRefusedRefresh = 5s;
 }  // namespace
 
 void Publisher::on(uint32_t worker, const broker::ClusterPublish& m) {
+  if ((held_workers_ >> worker & 1) == 0 || m.message->qos == 0) return route(worker, m, nullptr);
+  if (!m.message->redo) return held_->push_back({worker, m});
+  // The message was stored in the discarded journal: the stand-in routes it, or its publisher repeats it.
+  context_.mail.send(worker, broker::HubReply{m.request});
+}
+
+void Publisher::begin_hold() {
+  if (held_) return;
+  held_.emplace();
+  context_.shared.filters.add("#", true);
+}
+
+void Publisher::end_hold() {
+  if (!held_) return;
+  std::vector<Held> messages = *std::exchange(held_, std::nullopt);
+  held_workers_ = 0;
+  context_.shared.filters.remove("#", true);
+  std::ranges::stable_partition(messages, [](const Held& h) { return h.ack != nullptr; });  // these are older
+  for (const Held& h : messages) route(h.worker, h.publish, h.ack);
+}
+
+void Publisher::route(uint32_t worker, const broker::ClusterPublish& m, broker::PublishCompletionPtr again) {
   broker::DurableSessions& durable = context_.durable;
   const session::Message& message = *m.message;
   const uint64_t changes = durable.changes();
   Forwarder::Fanout fanout{
       {session::without_records(m.message), {}, name_of(message), 0, worker, m.connection, m.completion}};
+  fanout.ack = again;
   if (m.request != 0)
     fanout.ack = std::make_shared<broker::PublishCompletion>(
         [this, worker, request = m.request] { context_.mail.send(worker, broker::HubReply{request}); });
@@ -33,7 +56,8 @@ void Publisher::on(uint32_t worker, const broker::ClusterPublish& m) {
     std::erase_if(found.recipients, [](const peer::Recipient& r) { return r.durable || !r.group.empty(); });
     if (message.qos == 2) found = {};
   }
-  fanout.nodes = found.nodes;
+  if (again) std::erase_if(found.recipients, [](const peer::Recipient& r) { return !r.durable && r.group.empty(); });
+  fanout.nodes = again ? 0 : found.nodes;
   fanout.recipients = std::move(found.recipients);
   const uint64_t dropped = forwarder_.dispatch(fanout);
   for (uint32_t node = 1; fanout.retained_version != 0 && node < context_.peers.size(); ++node)
@@ -42,7 +66,14 @@ void Publisher::on(uint32_t worker, const broker::ClusterPublish& m) {
   if (m.completion) m.completion->release();
   const bool stored = durable.changes() != changes;
   if (stored && message.qos > 0) durable.note_receiver(broker::kHubUid, message, nullptr);
-  if (fanout.ack) durable.after(stored ? durable.turn() : 0, [ack = std::move(fanout.ack)] { ack->release(); });
+  if (!fanout.ack) return;
+  // If the journal is discarded meanwhile, a client is disconnected and repeats its message. Events and messages of the
+  // API are routed again.
+  const bool repeats = m.publisher == 0 && !message.redo && (stored || context_.shared.discarding);
+  durable.after(stored ? durable.turn() : 0,
+                [this, worker, ack = std::move(fanout.ack), repeated = repeats ? m.message : nullptr] {
+                  repeated&& held_ ? held_->push_back({worker, {repeated}, ack}) : ack->release();
+                });
 }
 
 /// The content is part of the name, so two different messages never count as one.

@@ -16,19 +16,34 @@ class Publisher {
   void on(const broker::Redistribute& m);
   void on(const session::MessagePtr& message, peer::Publish& record);
 
+  /// While the node replaces its shard, it has no routes to its former sessions. From begin_hold() on, the workers pass
+  /// all messages to the hub. Those with QoS 1 and 2 wait from hold() for their worker until end_hold().
+  void begin_hold();
+  void hold(uint32_t worker) { held_workers_ |= uint64_t{1} << worker; }
+  void end_hold();
+
   /// Lets the workers refuse messages for durable sessions on peers with a full spool. Call at the end of each turn.
   void check_spools();
   bool spool_full(uint32_t node) const { return (full_ >> node & 1) != 0; }
 
  private:
+  struct Held {
+    uint32_t worker = 0;
+    broker::ClusterPublish publish;
+    broker::PublishCompletionPtr ack;  // if set, only the durable copies of the message are missing
+  };
+
+  void route(uint32_t worker, const broker::ClusterPublish& m, broker::PublishCompletionPtr again);
   peer::EventName name_of(const session::Message& message);
   void send_to_workers(broker::HubMessage m, const peer::EventName& event);
 
   Context& context_;
   Forwarder& forwarder_;
   RetainedSync& retained_;
-  uint64_t full_ = 0;  // mask of peers
-  Instant refresh_{};  // of the filters that are refused
+  uint64_t full_ = 0;                      // mask of peers
+  Instant refresh_{};                      // of the filters that are refused
+  std::optional<std::vector<Held>> held_;  // the windows of the publishers limit it
+  uint64_t held_workers_ = 0;              // mask
 };
 
 }  // namespace ph::cluster

@@ -146,7 +146,7 @@ void RetainedSync::tick() {
   raise_horizon(HybridClock::at(context_.loop.wall_now() - kTombstoneAge));
   for (uint32_t node = 1; node < rounds_.size(); ++node) {
     const Round& round = rounds_[node];
-    if (round.running || !round.ended || !context_.peers[node].up()) continue;
+    if (round.running || !round.ended || !context_.peers[node].up() || !context_.shares_retained(node)) continue;
     if (context_.loop.now() - *round.ended >=
         ((round.differs && round.repeats < kQuickRepeatsMax) || round.missed ? kCompareAgain : kCompareInterval))
       begin_round(node);
@@ -168,8 +168,7 @@ void RetainedSync::begin_round(uint32_t node) {
 void RetainedSync::on(uint32_t node, const peer::RetainedQuery& query) {
   for (const peer::RetainedValue& value : query.values) {
     const auto message = value.message.empty() ? deletion_of(value.topic) : context_.durable.adopt(value.message);
-    if (!message || !mqtt::topic_valid(message->topic))
-      return context_.transport->reset(node, "invalid retained message");
+    if (!message || !mqtt::topic_valid(message->topic)) return context_.links.reset(node, "invalid retained message");
     if (!accept(message, value.version)) continue;
     send_to_workers(message, value.version);
     ++context_.counters.retained_repaired;
@@ -186,7 +185,7 @@ void RetainedSync::on(uint32_t node, const peer::RetainedQuery& query) {
 void RetainedSync::on(uint32_t node, const peer::RetainedAnswer& answer) {
   Round& round = rounds_[node];
   if (!round.running || answer.digests.size() != (round.buckets.empty() ? kBuckets : 0))
-    return context_.transport->reset(node, "unexpected list of retained messages");
+    return context_.links.reset(node, "unexpected list of retained messages");
   if (context_.shared.clock.observe(answer.clock, context_.loop.wall_now()))
     raise_horizon(std::min(answer.horizon, answer.clock));
   if (round.connected == 0) round.connected = context_.stamp();

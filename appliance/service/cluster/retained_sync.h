@@ -14,7 +14,7 @@ namespace ph::cluster {
 
 class RetainedSync {
  public:
-  explicit RetainedSync(Context& context) : context_(context), rounds_(context.peers.size()) {}
+  explicit RetainedSync(Context& context) : context_(context) {}
 
   /// Adds a stored message. Returns its version, which changes if the clock was wrong when it was stored.
   uint64_t restore(const session::MessagePtr& message, uint64_t version);
@@ -31,6 +31,7 @@ class RetainedSync {
   bool has(const session::Message& message) const;
   uint64_t digest() const;
 
+  void add_peer(uint32_t node) { reset_at(rounds_, node); }
   void on_connected(uint32_t node) { rounds_[node] = {}, begin_round(node); }
   /// Compares soon with a peer that has not got a new value.
   void missed(uint32_t node) { rounds_[node].missed = true; }

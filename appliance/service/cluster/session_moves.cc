@@ -9,11 +9,12 @@ namespace {
 
 using mqtt::ReasonCode;
 
-constexpr Duration kMoveTimeout = 6s;       // of a CONNECT that needs its session
-constexpr Duration kTakeoverTimeout = 2s;   // of a CONNECT that only ends the session on another node
-constexpr Duration kStaleRowTime = 250ms;   // a row may belong to a session that has just ended
-constexpr Duration kQos2AbsenceMax = 5min;  // with absent_session = "auto"; enough for a reboot
+constexpr Duration kMoveTimeout = 6s;          // of a CONNECT that needs its session
+constexpr Duration kTakeoverTimeout = 2s;      // of a CONNECT that only ends the session on another node
+constexpr Duration kStaleRowTime = 250ms;      // a row may belong to a session that has just ended
+constexpr Duration kSessionAbsenceMax = 5min;  // enough for a reboot or a failover
 constexpr Duration kMoveRetry = 500ms;
+constexpr size_t kIdleExaminedMax = 16 * 1024;  // rows in one turn
 
 }  // namespace
 
@@ -65,6 +66,7 @@ void SessionMoves::advance(const std::string& key) {
   if (!operations.imports.empty()) return begin_import(key, operations);
 
   const std::optional<Export> due = due_export(key, operations);
+  if (!due) operations.claimed.reset();
   // Messages of this node that follow the session have to reach it before it moves again.
   if (due && !forwarder_.fenced(key) && context_.loop.now() >= operations.export_again) {
     const SessionRow& local = *context_.table.local(key);
@@ -145,10 +147,13 @@ std::optional<ReasonCode> SessionMoves::decide(Connect& connect) {
     return waited >= time ? std::optional(reason) : std::nullopt;
   };
   if (request.local_only) return ReasonCode::success;
+  if (context_.draining) return ReasonCode::server_unavailable;
   if (!context_.shared.ready) return after(kMoveTimeout, ReasonCode::server_unavailable);
   const SessionRow* const local = context_.table.local(request.key);
-  if (local && !same_owner(local->owner, request.owner)) return ReasonCode::success;  // the worker decides
   const Location at = context_.table.holder(context_.table.find_client(request.key), request.owner);
+  const bool durable = request.durable || (local && local->durable) || (at.row && at.row->durable);
+  if (durable && !context_.shared.owns_sessions(now)) return after(kMoveTimeout, ReasonCode::server_unavailable);
+  if (local && !same_owner(local->owner, request.owner)) return ReasonCode::success;  // the worker decides
   if (!at.row && belongs_to_another(request)) return after(kStaleRowTime, ReasonCode::not_authorized);
   // A peer that has just connected may have a later session than the table shows.
   const auto behind = [](const Peer& peer) { return peer.up() && !peer.table_current; };
@@ -158,13 +163,14 @@ std::optional<ReasonCode> SessionMoves::decide(Connect& connect) {
     return ReasonCode::quota_exceeded;
 
   // A session on its way needs both of its nodes.
-  bool up = true, down = false;
+  bool up = true, down = false, replicated = false;
   Duration away{};
   for (const uint32_t node : {at.node, at.row->settled == 0 ? at.row->node : kSelf}) {
     if (node == kSelf || context_.peers[node].up()) continue;
     up = false;
     down |= context_.peers[node].state == PeerState::down;
-    away = std::max(away, context_.transport->status(node).since);
+    replicated |= context_.peers[node].place.replicated;
+    away = std::max(away, context_.links.time_in_state(node));
   }
   // An older session of this node leaves first, so that the client continues with the packet ids of the latest one.
   if (up && !local && !at.row->moved() &&
@@ -174,14 +180,15 @@ std::optional<ReasonCode> SessionMoves::decide(Connect& connect) {
     context_.send(at.node, peer::Claim{request.key, at.stamp, next_stamp(request.key), request.clean_start});
   }
   if (request.clean_start || !at.row->durable) return after(up ? kTakeoverTimeout : 0s, ReasonCode::success);
-  if (!down && waited < kMoveTimeout) return std::nullopt;
+  if ((!down || replicated) && waited < kMoveTimeout) return std::nullopt;
   ++(up ? context_.counters.move_timeouts : context_.counters.sessions_absent);
   log_debug(up ? "session_move_timed_out" : "session_absent",
             {{"session", request.key}, {"node", context_.name(at.node)}});
   if (up) return ReasonCode::server_busy;
   using enum settings::AbsentSession;
   const settings::AbsentSession policy = context_.options.policy.absent_session;
-  const bool refuses = policy == refuse || (policy == automatic && at.row->uses_qos2 && away < kQos2AbsenceMax);
+  const bool worth_waiting = replicated || (policy == automatic && at.row->uses_qos2);
+  const bool refuses = policy == refuse || (worth_waiting && away < kSessionAbsenceMax);
   return refuses ? ReasonCode::server_unavailable : ReasonCode::success;
 }
 
@@ -207,7 +214,57 @@ std::optional<SessionMoves::Export> SessionMoves::due_export(const std::string& 
   if (latest.node != kSelf && !latest.row->moved() && context_.table.node(latest.node).reachable)
     return Export{latest.node, {key, local->stamp, latest.stamp, latest.row->clean_stamp > local->stamp}};
   const std::optional<Export>& claimed = operations.claimed;
-  return claimed && claimed->claim.stamp == local->stamp && context_.peers[claimed->to].up() ? claimed : std::nullopt;
+  const bool valid = claimed && claimed->claim.stamp == local->stamp;
+  return valid && (claimed->to == kSelf || context_.peers[claimed->to].up()) ? claimed : std::nullopt;
+}
+
+/// Returns durable sessions without an operation. Continues after those of the last call.
+std::vector<const SessionRow*> SessionMoves::idle_sessions(size_t count, bool also_online) {
+  std::vector<const SessionRow*> out;
+  const auto& sessions = context_.table.node(kSelf).sessions;
+  auto it = sessions.upper_bound(examined_);
+  for (size_t left = std::min(kIdleExaminedMax, sessions.size()); left > 0 && out.size() < count; --left) {
+    if (it == sessions.end()) it = sessions.begin();
+    const SessionRow& row = it++->second;
+    examined_ = row.uid;
+    const auto open = keys_.find(row.key);
+    const bool idle = open == keys_.end() || (open->second.running.index() == 0 && !open->second.claimed);
+    if (idle && row.durable && !row.moved() && (also_online || !row.online)) out.push_back(&row);
+  }
+  return out;
+}
+
+void SessionMoves::push(size_t count, const std::vector<std::string>& nodes, bool also_online) {
+  std::vector<uint32_t> targets;
+  for (uint32_t node = 1; node < context_.peers.size(); ++node) {
+    const Peer& peer = context_.peers[node];
+    const bool chosen = nodes.empty() || std::ranges::count(nodes, peer.place.node) > 0;
+    if (chosen && context_.table.node(node).reachable && !peer.place.stand_in &&
+        peer.record.spool_bytes < PeerQueue::kResidentBytes)
+      targets.push_back(node);
+  }
+  if (targets.empty() || context_.journal.behind()) return;
+  for (const SessionRow* row : idle_sessions(count, also_online))
+    on(targets[pushed_++ % targets.size()], peer::Claim{row->key, row->stamp, context_.shared.clock.after(row->stamp)});
+}
+
+void SessionMoves::end_sessions(size_t count) {
+  for (const SessionRow* row : idle_sessions(count, true))
+    on(kSelf, peer::Claim{row->key, row->stamp, UINT64_MAX, true});
+}
+
+size_t SessionMoves::transfers() const {
+  return std::ranges::count_if(keys_, [](const auto& key) {
+    const Operations& o = key.second;
+    return !o.imports.empty() || std::holds_alternative<Import>(o.running) || std::holds_alternative<Export>(o.running);
+  });
+}
+
+bool SessionMoves::exports_to(uint32_t node) const {
+  return std::ranges::any_of(keys_, [&](const auto& key) {
+    const Export* const running = std::get_if<Export>(&key.second.running);
+    return running && running->to == node;
+  });
 }
 
 /// Ends the session's records, queues the session for its next node and writes the forwarding record, in one batch.

@@ -40,6 +40,14 @@ class SessionMoves {
   /// Returns the position of the peer's queue up to which all sessions are imported.
   uint64_t installed(uint32_t node) const;
 
+  /// Begins to move at most `count` durable sessions to the shards of these nodes, in turn; empty: of all nodes.
+  void push(size_t count, const std::vector<std::string>& nodes, bool also_online);
+  /// Begins to end at most `count` durable sessions.
+  void end_sessions(size_t count);
+  /// Returns the number of keys with an import or export.
+  size_t transfers() const;
+  bool exports_to(uint32_t node) const;
+
   /// Begins the next operation on the key if there is one.
   void advance(const std::string& key);
   /// Does the same for all keys that wait.
@@ -58,7 +66,7 @@ class SessionMoves {
     std::pair<uint32_t, uint64_t> source;  // node and position; kSelf: unknown, because it is from before the start
   };
   struct Export {
-    uint32_t to = 0;
+    uint32_t to = kSelf;  // kSelf: the session ends
     peer::Claim claim;
   };
   struct Operations {
@@ -69,6 +77,7 @@ class SessionMoves {
     Instant export_again{};  // after a failed export
   };
 
+  std::vector<const SessionRow*> idle_sessions(size_t count, bool also_online);
   bool queue_import(Import import);
   void begin_import(const std::string& key, Operations& operations);
   void end_inflight(const peer::MovedSession& ended);
@@ -86,6 +95,8 @@ class SessionMoves {
   ForwardingRecords& records_;
   std::map<std::string, Operations> keys_;
   std::set<std::pair<uint32_t, uint64_t>> importing_;  // Import::source
+  uint64_t examined_ = 0;                              // uid of the last row that idle_sessions() has examined
+  size_t pushed_ = 0;
 };
 
 }  // namespace ph::cluster

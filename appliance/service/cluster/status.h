@@ -95,6 +95,7 @@ struct PeerStatus {
 
 struct Status {
   bool ready = false;  // clients are accepted: the node has the table of each peer that was reachable at the start
+  bool owns_sessions = false;  // clients with durable sessions are accepted, too
   TableStatus table;
   uint64_t routes_digest = 0;  // both are equal on all nodes of a healed cluster at rest
   uint64_t retained_digest = 0;

@@ -25,25 +25,28 @@ TableSync::TableSync(Context& context)
     : context_(context),
       own_(context.table.node(kSelf)),
       log_begin_(own_.version = context.number()),
-      outbound_(context.peers.size()),
-      inbound_(context.peers.size(), {.last_up = context.loop.now()}),
       barrier_timer_(context.loop.make_timer()) {}
 
 std::string TableSync::prefix_of(uint32_t node) {
   return keys::of_node(keys::kRow, node == kSelf ? ByteView() : context_.name(node));
 }
 
-Result<> TableSync::load() {
+Result<> TableSync::load(uint32_t node) {
   RouteTable& table = context_.table;
-  for (uint32_t node = 0; node < table.size(); ++node) {
-    if (node != kSelf) table.node(node).version = context_.peers[node].record.table_version;
-    PH_TRY(context_.scan(prefix_of(node), [&](ByteView key, ByteView value) {
-      const peer::Row row{std::string(key), std::string(value), true};
-      return RouteTable::valid(row) && table.apply(node, row);
-    }));
-  }
-  ++own_.copy;
+  reset_at(outbound_, node);
+  reset_at(inbound_, node).last_up = context_.loop.now();
+  if (node != kSelf) table.node(node).version = context_.peers[node].record.table_version;
+  PH_TRY(context_.scan(prefix_of(node), [&](ByteView key, ByteView value) {
+    const peer::Row row{std::string(key), std::string(value), true};
+    return RouteTable::valid(row) && table.apply(node, row);
+  }));
+  ++table.node(node).copy;
   return {};
+}
+
+void TableSync::remove_rows(uint32_t node) {
+  inbound_[node].complete = false;
+  sweep(node, [](ByteView, const NodeRows::Value&) { return true; });
 }
 
 void TableSync::recovered() {
@@ -200,7 +203,7 @@ void TableSync::on_connected(uint32_t node, bool restarted) {
 }
 
 void TableSync::on(uint32_t node, const peer::Rows& rows) {
-  if (!std::ranges::all_of(rows.rows, RouteTable::valid)) return context_.transport->reset(node, "invalid table row");
+  if (!std::ranges::all_of(rows.rows, RouteTable::valid)) return context_.links.reset(node, "invalid table row");
   Inbound& in = inbound_[node];
   NodeRows& copy = context_.table.node(node);
   Peer& peer = context_.peers[node];
@@ -218,6 +221,7 @@ void TableSync::on(uint32_t node, const peer::Rows& rows) {
       it->second.copy = 0;  // the row that replaces it may still be missing
   }
   if (rows.version != 0) {
+    if (peer.record.table_version == 0) context_.change_record(node);
     copy.version = peer.record.table_version = rows.version;
     if (std::exchange(in.copying, false)) {
       in.sweep_from.emplace();
@@ -250,7 +254,7 @@ void TableSync::check_digest(uint32_t node) {
   Inbound& in = inbound_[node];
   if (!in.digest || in.sweep_from) return;
   in.complete = context_.peers[node].table_current = *in.digest == context_.table.node(node).digest;
-  if (!in.complete) context_.transport->reset(node, "the copy of its table has a wrong digest");
+  if (!in.complete) context_.links.reset(node, "the copy of its table has a wrong digest");
 }
 
 void TableSync::tick() {

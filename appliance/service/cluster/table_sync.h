@@ -16,8 +16,9 @@ class TableSync {
  public:
   explicit TableSync(Context& context);
 
-  /// Reads the stored rows. Errors: of the store.
-  Result<> load();
+  /// Reads the stored rows of a node that has got its number. Errors: of the store.
+  Result<> load(uint32_t node);
+  void remove_rows(uint32_t node);
   /// Removes the stored rows of this node's sessions that no worker has reported since load().
   void recovered();
 

@@ -30,6 +30,7 @@ class SocketTransport final : public Transport, private FrameConnection::Owner {
   void stop() override;
   void send(uint32_t node, Channel channel, std::string packet) override;
   void reset(uint32_t node, std::string reason) override;
+  void update_peer(uint32_t node) override;
   LinkStatus status(uint32_t node) const override;
 
  private:
@@ -52,7 +53,7 @@ class SocketTransport final : public Transport, private FrameConnection::Owner {
 
   struct Remote {
     uint32_t node;
-    const PeerOptions& options;
+    PeerOptions options;
     Detector detector;
     Step step = Step::idle;
     FrameConnection* metadata = nullptr;  // both are elements of connections_
@@ -60,7 +61,8 @@ class SocketTransport final : public Transport, private FrameConnection::Owner {
     peer::Hello hello{};  // the last one that was accepted
     uint64_t number = 0;  // of this node's last HELLO
     Instant dial_at{};
-    std::string refusal{};  // the last one in the log
+    std::string refusal{};     // the last one in the log
+    bool port_closed = false;  // at the last attempt
     // As reported to the handler:
     bool reported_connected = false;
     PeerState reported_state = PeerState::unknown;
@@ -100,8 +102,9 @@ class SocketTransport final : public Transport, private FrameConnection::Owner {
   std::vector<std::unique_ptr<port::Listener>> listeners_;     // by channel
   std::unique_ptr<port::Timer> tick_timer_ = loop_.make_timer();
   std::unique_ptr<port::Timer> report_timer_ = loop_.make_timer();
-  Duration ticked_{};    // number of ticks times their interval
-  std::string refusal_;  // the last one in the log for a connection without a peer
+  Duration ticked_{};         // number of ticks times their interval
+  std::string refusal_;       // the last one in the log for a connection without a peer
+  uint64_t last_number_ = 0;  // of a HELLO
   bool stopped_ = false;
 };
 
@@ -142,6 +145,15 @@ void SocketTransport::reset(uint32_t node, std::string reason) {
   });
 }
 
+void SocketTransport::update_peer(uint32_t node) {
+  Remote fresh{node, options_.peers[node - 1], Detector(loop_.now())};
+  if (node > remotes_.size()) return remotes_.push_back(std::move(fresh));
+  Remote& r = remote(node);
+  if (std::exchange(r.options, fresh.options).name == fresh.options.name) return;
+  disconnect(r, "removed");
+  r = std::move(fresh);
+}
+
 LinkStatus SocketTransport::status(uint32_t node) const {
   const Remote& r = remotes_[node - 1];
   return {.state = r.detector.state(),
@@ -149,7 +161,8 @@ LinkStatus SocketTransport::status(uint32_t node) const {
           .cause = r.detector.cause(loop_.now()),
           .version = printable(r.hello.version),
           .round_trip = r.detector.round_trip(),
-          .clock_offset = r.detector.clock_offset()};
+          .clock_offset = r.detector.clock_offset(),
+          .exited = r.port_closed && !r.hello.name.empty()};
 }
 
 // --- handshake
@@ -193,8 +206,9 @@ void SocketTransport::on_open(FrameConnection& from) {
 }
 
 void SocketTransport::send_hello(Remote& to, FrameConnection& on) {
-  if (on.channel() == Channel::metadata) ++to.number;
-  on.send_frame(peer::Hello{.channel = static_cast<uint8_t>(on.channel()),
+  if (on.channel() == Channel::metadata) to.number = ++last_number_;
+  on.send_frame(peer::Hello{.features = peer::kFeatureShards,
+                            .channel = static_cast<uint8_t>(on.channel()),
                             .cluster = options_.cluster_name,
                             .name = options_.node_name,
                             .to = to.options.name,
@@ -337,6 +351,7 @@ void SocketTransport::on_close(FrameConnection& from, const Error& why) {
   if (why.code == port::net_errors::tls && r.step != Step::connected)
     r.dial_at = loop_.now() + kDialIntervalAfterRefusal;
   disconnect(r, std::move(cause), why.code == port::net_errors::refused);
+  r.port_closed = why.code == port::net_errors::refused;
   report(r);
 }
 
@@ -346,6 +361,7 @@ void SocketTransport::disconnect(Remote& r, std::string cause, bool certain) {
     if (connection) connection->close();
   r.metadata = r.messages = nullptr;
   r.step = Step::idle;
+  r.port_closed = false;
   r.detector.on_failure(std::move(cause), certain, loop_.now());
 }
 
@@ -354,7 +370,7 @@ void SocketTransport::report(Remote& r) {
   while (!stopped_ && r.reported_connected != (r.step == Step::connected)) {
     r.reported_connected = !r.reported_connected;
     if (r.reported_connected)
-      handler_.on_connected(r.node, {r.hello.node, r.hello.incarnation});
+      handler_.on_connected(r.node, {r.hello.node, r.hello.incarnation, r.hello.features});
     else
       handler_.on_disconnected(r.node);
   }
@@ -374,6 +390,7 @@ void SocketTransport::tick() {
   expire_handshakes();
   const Instant now = loop_.now();
   for (Remote& r : remotes_) {
+    if (r.options.name.empty()) continue;
     r.detector.tick(now);
     if (auto reason = r.detector.timed_out(now)) disconnect(r, std::move(*reason));
     report(r);

@@ -17,6 +17,7 @@ namespace ph::cluster {
 struct PeerIdentity {
   NodeId id;
   uint64_t incarnation = 0;
+  uint64_t features = 0;
 };
 
 /// The state of the connections to one peer, for operators.
@@ -27,6 +28,7 @@ struct LinkStatus {
   std::string version;  // of its program; empty: it was never connected
   Duration round_trip{};
   Duration clock_offset{};  // its wall clock minus that of this node
+  bool exited = false;      // it was connected, and its host refuses connections now
 };
 
 class Transport {
@@ -56,6 +58,9 @@ class Transport {
   virtual void send(uint32_t node, Channel channel, std::string packet) = 0;
   /// Closes the connections to a peer that has broken the protocol. No further packet of them is delivered.
   virtual void reset(uint32_t node, std::string reason) = 0;
+  /// Call when Options::peers[node - 1] has changed or was appended. An empty name leaves the number unused. If the
+  /// name has changed, the connections close without a call of the handler.
+  virtual void update_peer(uint32_t node) = 0;
   virtual LinkStatus status(uint32_t node) const = 0;
 };
 

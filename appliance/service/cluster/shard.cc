@@ -1,0 +1,279 @@
+#include "service/cluster/shard.h"
+
+#include "base/log.h"
+
+namespace ph::cluster {
+namespace {
+
+constexpr Duration kHubTick = 100ms;
+constexpr Duration kStopTimeout = 1s;
+constexpr Duration kStopCheck = 5ms;
+constexpr Duration kReadyTimeout = 30s;  // for the tables of peers that are up at the start
+
+TableStatus status_of(const NodeRows& rows) {
+  return {rows.present, rows.online, rows.routes, rows.digest};
+}
+
+}  // namespace
+
+Shard::Shard(ShardOptions options, broker::Broker& broker, broker::Journal& journal, port::Loop& loop, Hosts& hosts)
+    : context_(std::move(options), broker, journal, loop, *this, hosts, *this), ticker_(loop.make_timer()) {}
+
+// --- start and stop
+
+Result<> Shard::load(const std::vector<ShardPlace>& places) {
+  PH_TRY(loaded_);
+  return peers_.load(places);
+}
+
+Result<> Shard::recover() {
+  rows_.recovered();
+  records_.recover();
+  PH_TRY(retained_.load());
+  PH_TRY(moves_.recover());
+  return forwarder_.recover();
+}
+
+void Shard::redo(const session::MessagePtr& message, uint64_t publisher, bool routed) {
+  // With a new version, a stored value would replace those that other nodes have accepted since the crash.
+  // A replicated shard may have been replaced, and a stand-in has no values to compare: both use the message's time.
+  if (message->retain && !retained_.has(*message)) {
+    const session::MessagePtr value = session::without_records(message);
+    const uint64_t received = HybridClock::at(context_.durable.clock().wall_of(message->received));
+    const uint64_t version = context_.options.replicated ? context_.shared.clock.after(received) : context_.stamp();
+    if (retained_.set(value, version)) retained_.send_to_workers(value, version);
+    Forwarder::Fanout to_peers{.common = {value}, .retained_version = version};
+    if (context_.shared.stand_in) forwarder_.dispatch(to_peers);
+  }
+  if (!routed) publisher_.on(0, broker::ClusterPublish{.message = message, .publisher = publisher});
+  // The broker ends the message's record next, so the journal needs the changes of hub and workers now.
+  context_.end_turn();
+  context_.mail.exchange_now();
+}
+
+Result<> Shard::start() {
+  started_ = context_.loop.now();
+  if (!context_.options.replicated) {
+    confirmed_until_ = Instant::max();
+    enable_links();
+  }
+  ticker_->start({}, [this] { tick(); });
+  return {};
+}
+
+void Shard::stop(port::Task done) {
+  drain(context_.loop.now() + kStopTimeout, std::move(done));
+}
+
+void Shard::drain(Instant deadline, port::Task done) {
+  context_.mail.push();
+  bool busy = !context_.journal.complete();
+  for (uint32_t node = 1; node < queues_.size(); ++node) busy |= context_.peers[node].up() && !queues_[node].empty();
+  if (busy && context_.loop.now() < deadline)
+    return ticker_->start(kStopCheck,
+                          [this, deadline, then = std::move(done)]() mutable { drain(deadline, std::move(then)); });
+  ticker_->cancel();
+  done();
+}
+
+// --- ownership
+
+void Shard::confirm(Instant until) {
+  if (!std::exchange(confirmed_until_, until)) {
+    // The replicas need the numbers of this incarnation before any peer: the clock of a successor may be behind.
+    context_.durable.put(std::string(keys::kHub), peer::pack(context_.record));
+    context_.durable.once_durable(context_.durable.turn(), [this] { enable_links(); });
+  }
+  update_lease();
+}
+
+void Shard::enable_links() {
+  if (!confirmed_until_ || context_.links.enabled()) return;
+  enabled_at_ = context_.loop.now();
+  context_.links.enable(context_.name(kSelf), {context_.options.node_id, incarnation_});
+}
+
+void Shard::update_lease() {
+  context_.shared.owned_until = has_tables_ ? *confirmed_until_ : Instant::min();
+}
+
+void Shard::withdraw() {
+  confirmed_until_.reset();
+  has_tables_ = false;
+  update_lease();
+  context_.links.disable();
+}
+
+void Shard::discard(port::Task quiet, port::Task done) {
+  withdraw();
+  end_.discard(std::move(quiet), std::move(done));
+}
+
+void Shard::rename(std::string name) {
+  withdraw();
+  context_.table.set_name(kSelf, std::move(name));
+}
+
+// --- turns
+
+void Shard::on_durable(uint64_t turn) {
+  context_.durable.on_durable(turn);
+  context_.mail.schedule_push();
+}
+
+void Shard::on_message(uint32_t from, broker::WorkerMessage& message) {
+  using namespace broker;
+  context_.mail.schedule_push();
+  std::visit(
+      Overloaded{
+          [&](ClusterPublish& m) {
+            if (m.message->qos == 2) rows_.note_qos2(m.publisher);
+            publisher_.on(from, m);
+          },
+          [&](Redistribute& m) { publisher_.on(m); },
+          [&](DeliveryPtr& m) { forwarder_.dispatch(std::move(*m)); },
+          [&](ClusterSync& m) { rows_.when_known([this, from, m] { context_.mail.send(from, HubReply{m.request}); }); },
+          [&](FilterAnnounced& m) {
+            const bool present = context_.table.set_worker(m.filter, from, m.present);
+            rows_.write({filter_row_key(m.filter), {}, false, !present});
+          },
+          [&](SubscriptionReported& m) {
+            if (m.options && m.options->qos == 2) rows_.note_qos2(m.uid);
+            const bool durable = context_.table.find_session(kSelf, m.uid)->durable;
+            rows_.write({session_row_key(m.uid, m.filter), m.options ? pack(*m.options) : "", durable, !m.options});
+          },
+          [&](SessionGone& m) { rows_.remove_session(m.uid); },
+          [&](DiscardDone& m) { end_.on(from, m); },
+          [&](auto& m) { moves_.on(from, m); },
+      },
+      std::get<ToHub>(message));
+}
+
+void Shard::before_push() {
+  intake_.pump();
+  peers_.pump();
+  end_.pump();
+  for (uint32_t node = 1; node < queues_.size(); ++node)
+    context_.table.set_reachable(node, context_.peers[node].up() && context_.peers[node].table_current);
+  for (const std::string& key : context_.table.take_changed()) moves_.advance(key);
+  rows_.pump();
+  for (PeerQueue& queue : queues_) queue.pump();
+  publisher_.check_spools();
+  context_.end_turn();
+}
+
+void Shard::tick() {
+  ticker_->start(kHubTick, [this] { tick(); });
+  context_.links.update();
+  const Instant now = context_.loop.now();
+  if (!has_tables_ && context_.links.enabled() && (has_tables() || now - enabled_at_ >= kReadyTimeout)) {
+    has_tables_ = true;
+    update_lease();
+    publisher_.end_hold();
+  }
+  if (!context_.shared.ready && (has_tables_ || now - started_ >= kReadyTimeout)) {
+    context_.shared.ready = true;
+    log_info("cluster_node_ready", {{"peers_up", std::ranges::count_if(context_.peers, &Peer::up)}});
+  }
+  for (uint32_t node = 1; node < queues_.size(); ++node) {
+    queues_[node].tick();
+    if (context_.peers[node].connected) records_.report(node, moves_.installed(node));
+  }
+  rows_.tick();
+  retained_.tick();
+  forwarder_.tick();
+  records_.tick();
+  moves_.tick();
+  peers_.tick();
+  end_.tick();
+  context_.mail.push();
+}
+
+bool Shard::has_tables() const {
+  for (uint32_t node = 1; node < queues_.size(); ++node) {
+    const Peer& peer = context_.peers[node];
+    const bool complete = peer.table_current && (retained_.compared(node) || !context_.shares_retained(node));
+    // Without a stored table of an absent shard, this node would acknowledge messages that its sessions never get.
+    const bool never_seen = peer.record.table_version == 0 && !peer.place.node_id.empty();
+    if (peer.state == PeerState::unknown || (peer.connected && !complete) || never_seen) return false;
+  }
+  return true;
+}
+
+void Shard::describe(Status& out) {
+  out.ready = context_.shared.ready;
+  out.owns_sessions = context_.shared.owns_sessions(context_.loop.now());
+  out.table = status_of(context_.table.node(kSelf));
+  out.retained_digest = retained_.digest();
+  out.counters = context_.counters;
+  out.counters.forwarding_records = records_.size();
+  for (const auto& [name, record] : context_.unused_records) out.counters.orphaned_records += record.spool_records;
+  for (PeerStatus& member : out.peers) member.counters = peers_.counters_of(member.name);
+  for (uint32_t node = 0; node < queues_.size(); ++node) {
+    out.routes_digest += context_.table.node(node).digest;
+    const Peer& peer = context_.peers[node];
+    const auto member = std::ranges::find(out.peers, peer.place.node, &PeerStatus::name);
+    if (member == out.peers.end() || !peer.exists()) continue;
+    member->spool_full |= publisher_.spool_full(node);
+    if (peer.place.stand_in) continue;
+    member->in_sync = peer.up() && peer.table_current && peer.retained_equal;
+    member->table = status_of(context_.table.node(node));
+  }
+}
+
+// --- peers
+
+void Shard::on_connected(uint32_t node, const PeerIdentity& identity) {
+  PeerRecord& record = context_.change_record(node);
+  const bool replaced = record.node_id != identity.id.bytes();
+  const bool restarted = replaced || record.incarnation != identity.incarnation;
+  if (replaced ||
+      (restarted && identity.incarnation <=
+                        std::max(record.incarnation, record.received))) {  // its positions and versions begin again
+    if (!record.node_id.empty()) log_warn("cluster_peer_replaced", {{"peer", context_.name(node)}});
+    record.received = record.retained_upto = record.table_version = context_.table.node(node).version = 0;
+  }
+  record.node_id = identity.id.bytes();
+  record.incarnation = identity.incarnation;
+  context_.peers[node].connected = true;
+  queues_[node].on_connected(restarted);
+  rows_.on_connected(node, restarted);
+  if (context_.shares_retained(node)) retained_.on_connected(node);
+  records_.on_connected(node);
+}
+
+void Shard::on_disconnected(uint32_t node) {
+  Peer& peer = context_.peers[node];
+  peer.connected = peer.table_current = peer.retained_equal = false;
+  peer.delayed.clear();
+  intake_.on_disconnected(node);
+  context_.mail.schedule_push();
+}
+
+void Shard::on_state(uint32_t node, PeerState state) {
+  context_.peers[node].state = state;
+  if (state == PeerState::down) queues_[node].drop_unsent();
+  queues_[node].tick();
+  context_.mail.schedule_push();
+}
+
+void Shard::on_packet(uint32_t node, Channel channel, ByteView packet) {
+  context_.mail.schedule_push();
+  if (channel == Channel::messages) return intake_.on_packet(node, packet);
+  const auto decoded = peer::unpack<peer::Metadata>(packet);
+  if (!decoded) return context_.links.reset(node, "invalid packet");
+  std::visit(broker::Overloaded{
+                 [&](const peer::Ack& p) { queues_[node].on(p); },
+                 [&](const peer::Progress& p) { records_.on(node, p); },
+                 [&](const peer::Claim& p) { moves_.on(node, p); },
+                 [&](const peer::FenceDone& p) { forwarder_.on(node, p); },
+                 [&](const peer::RetainedQuery& p) { retained_.on(node, p); },
+                 [&](const peer::RetainedAnswer& p) { retained_.on(node, p); },
+                 [&](const peer::Drained& p) { end_.on(node, p); },
+                 [&](const peer::Released& p) { end_.on(node, p); },
+                 [&](const auto& p) { rows_.on(node, p); },
+             },
+             *decoded);
+}
+
+}  // namespace ph::cluster
