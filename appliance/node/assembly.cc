@@ -4,6 +4,7 @@
 
 #include "node/cluster_options.h"
 #include "service/cluster/hub.h"
+#include "service/replica/replication.h"
 
 namespace ph::node {
 namespace {
@@ -79,7 +80,12 @@ port::Peers* Assembly::peers() const {
 
 std::optional<admin::ClusterView> Assembly::cluster() const {
   if (!broker_ || !broker_->hub()) return std::nullopt;
-  return cluster_view(*settings_, broker_->hub()->status());
+  admin::ClusterView out = cluster_view(*settings_, broker_->hub()->status());
+  replica::Status replication = broker_->replication()->status();
+  out.replicas = std::move(replication.replicas);
+  out.replica_trouble = std::move(replication.trouble);
+  std::ranges::move(values_of(replication.counters), std::back_inserter(out.numbers));
+  return out;
 }
 
 Assembly::~Assembly() {
@@ -88,6 +94,7 @@ Assembly::~Assembly() {
 
 void Assembly::stop(std::move_only_function<void(bool clean)> done) {
   events_->finish();
+  if (broker_ && broker_->replication()) broker_->replication()->announce_stop();
   // LSD's protocol has no way to ask which events arrived: an answer now means that they are not sent again after the
   // next start. Our links can ask, but only while the receiver is reachable.
   await([this] { return events_->drained(); }, ports_.loop.now() + kLastAnswers,

@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "node/cluster_options.h"
 #include "service/cluster/hub.h"
+#include "service/replica/replication.h"
 
 namespace ph::node {
 namespace {
@@ -49,6 +50,10 @@ std::function<void(const std::string&, const std::string&)> ban_flapping(port::L
           });
     });
   };
+}
+
+replica::Policy replica_policy(const settings::Cluster& from) {
+  return {from.role == settings::ClusterRole::replicant, from.replicas, from.replicas_required};
 }
 
 }  // namespace
@@ -98,8 +103,14 @@ Result<std::unique_ptr<BrokerPlane>> BrokerPlane::open(const settings::Settings&
     of_hub.version = ports.broker.version;
     of_hub.node_id = storage.id();
     of_hub.tls = tls.cluster;
-    PH_ASSIGN(out->hub_, cluster::Hub::open(std::move(of_hub), {settings.node.name}, *out->broker_, *out->journal_,
+    out->replication_ = std::make_unique<replica::Replication>(
+        replica::Context{settings.node.name, replica_policy(settings.cluster), ports.loop, ports.store,
+                         storage.committer(), storage.tables()},
+        *out->journal_, storage.id(), out->broker_->budgets().disk());
+    PH_ASSIGN(cluster::ShardStart start, out->replication_->load());
+    PH_ASSIGN(out->hub_, cluster::Hub::open(std::move(of_hub), std::move(start), *out->broker_, *out->journal_,
                                             ports.broker.hub, ports.loop));
+    out->replication_->start(*out->hub_);
   }
   out->storage_watch_ = std::make_unique<StorageWatch>(ports.loop, storage.data_reserve(),
                                                        out->broker_->budgets().disk(), ports.broker.compact_store);
@@ -112,12 +123,14 @@ Result<Commit> BrokerPlane::prepare(const settings::Settings& fresh, const Broke
   PH_ASSIGN(broker::BrokerOptions options, options_of(fresh, tls));
   PH_ASSIGN(port::Task change, broker_->prepare(options, ports_.network));
   return Commit([this, change = std::move(change), durability = fresh.broker.durability, overload = options.overload,
-                 policy = cluster_policy(fresh.cluster), memory = options.memory_max]() mutable {
+                 policy = cluster_policy(fresh.cluster), replicas = replica_policy(fresh.cluster),
+                 memory = options.memory_max]() mutable {
     journal_->set_durability(durability);
     overload_ = std::move(overload);
     broker_->budgets().memory().set_size(memory);
     change();
     if (hub_) hub_->set_policy(policy);
+    if (replication_) replication_->set_policy(replicas);
   });
 }
 

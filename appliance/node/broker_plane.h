@@ -24,6 +24,10 @@ namespace ph::cluster {
 class Hub;
 }
 
+namespace ph::replica {
+class Replication;
+}
+
 namespace ph::node {
 
 /// Returns whether the node needs a broker: for clients, for a cluster, or for routes that publish to its subscribers.
@@ -45,7 +49,8 @@ class BrokerPlane {
   broker::Broker& broker() { return *broker_; }
   const broker::Broker& broker() const { return *broker_; }
   const broker::Journal& journal() const { return *journal_; }
-  cluster::Hub* hub() const { return hub_.get(); }  // null: the node is in no cluster
+  cluster::Hub* hub() const { return hub_.get(); }                          // null: the node is in no cluster
+  replica::Replication* replication() const { return replication_.get(); }  // the same
   const broker::OverloadOptions& overload() const { return overload_; }
   admin::ClientsApi& clients() { return *clients_; }
   admin::MessagesApi& messages() { return *messages_; }
@@ -62,6 +67,7 @@ class BrokerPlane {
   std::unique_ptr<broker::Journal> journal_;
   std::unique_ptr<broker::Broker> broker_;
   std::unique_ptr<cluster::Hub> hub_;
+  std::unique_ptr<replica::Replication> replication_;
   std::unique_ptr<StorageWatch> storage_watch_;
   std::unique_ptr<admin::ClientsApi> clients_;
   std::unique_ptr<admin::MessagesApi> messages_;

@@ -386,6 +386,7 @@ bool ClusterHistory::disturbed(Instant from, Instant to) const {
 }
 
 bool ClusterHistory::disturbed(const std::string& a, const std::string& b, Instant from, Instant to) const {
+  if (replicated) return disturbed(from, to);
   return std::ranges::any_of(faults, [&](const Fault& f) {
     return f.from <= to && f.until >= from && (f.node == a || f.node == b) &&
            (f.other.empty() || f.other == a || f.other == b);
@@ -393,6 +394,7 @@ bool ClusterHistory::disturbed(const std::string& a, const std::string& b, Insta
 }
 
 bool ClusterHistory::crashed(const std::string& node, Instant from, Instant to) const {
+  if ((node.empty() ? !replaced.empty() : replaced.contains(node)) && disturbed(from, to)) return true;
   return std::ranges::any_of(faults, [&](const Fault& f) {
     return f.crash && f.from >= from && f.from <= to && (node.empty() || f.node == node);
   });

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <map>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -26,7 +27,9 @@ struct ClusterHistory {
   /// Only messages for memory sessions that never reconnect can be dropped, so the counters have to be exact.
   bool exact_counts = false;
   Duration clock_offset_max{};
-  bool small_spools = false;  // messages for memory sessions can be dropped without a fault
+  bool small_spools = false;       // messages for memory sessions can be dropped without a fault
+  bool replicated = false;         // each node depends on others, so a fault anywhere can delay it
+  std::set<std::string> replaced;  // nodes that have had a failover, which is like a crash for their clients
   std::vector<Fault> faults;
   std::vector<const ClientHistory*> clients;
   ClientHistory events;                                                // that several nodes publish

@@ -5,7 +5,7 @@
 namespace ph::sim {
 namespace {
 
-ClusterShape random_shape(Random random) {
+ClusterShape random_shape(Random random, bool replicated) {
   static constexpr size_t kNodes[] = {2, 2, 3, 3, 3, 3, 4, 5};
   static constexpr const char* kPolicies[] = {"auto", "new", "refuse"};
   ClusterShape shape;
@@ -19,13 +19,18 @@ ClusterShape random_shape(Random random) {
   if (random.chance(0.1)) shape.spool_bytes_max = 2000;
   if (random.chance(0.4)) shape.latency_max = 10ms;
   if (random.chance(0.25)) shape.clock_offset_max = random.chance(0.5) ? 1s : 120s;
+  if (!replicated) return shape;
+  shape.nodes = std::max<size_t>(shape.nodes, 3);
+  shape.replicants = random.below(shape.nodes - 2);
+  shape.replicas = random.chance(0.25) ? 2 : 1;
+  shape.replicas_required = random.chance(0.2);
   return shape;
 }
 
 class RandomRun {
  public:
-  explicit RandomRun(uint64_t seed)
-      : shape_(random_shape(Random(seed ^ 0xC1A57E2))),
+  RandomRun(uint64_t seed, bool replicated)
+      : shape_(random_shape(Random(seed ^ 0xC1A57E2), replicated)),
         sim_(seed, shape_),
         world_(sim_.world()),
         random_(world_.random()) {}
@@ -111,7 +116,7 @@ class RandomRun {
   void select_faults() {
     if (random_.chance(0.1)) return;
     while (node_faults_.empty() && way_faults_.empty()) {
-      for (int i = 0; i <= static_cast<int>(NodeFault::isolation); ++i)
+      for (int i = 0; i <= static_cast<int>(shape_.replicas > 0 ? NodeFault::lost_disk : NodeFault::isolation); ++i)
         if (random_.chance(0.25)) node_faults_.push_back(static_cast<NodeFault>(i));
       for (int i = 0; i <= static_cast<int>(WayFault::stalled_connection); ++i)
         if (random_.chance(0.25)) way_faults_.push_back(static_cast<WayFault>(i));
@@ -165,8 +170,9 @@ class RandomRun {
   }
 
   void inject() {
+    if (shape_.replicas > 0 && random_.chance(0.2)) sim_.etcd().faults = EtcdModel::Faults::of(random_);
     const size_t node = victim_ ? *victim_ : any_node();
-    const Duration length = world_.between(10ms, any<Duration>({200ms, 2s, 5s, 12s}));
+    const Duration length = world_.between(10ms, any<Duration>({200ms, 2s, 5s, shape_.replicas > 0 ? 25s : 12s}));
     const size_t kind = random_.below(node_faults_.size() + way_faults_.size());
     if (kind < node_faults_.size()) return sim_.inject(node_faults_[kind], node, length);
     size_t from = node, to = (node + 1 + random_.below(shape_.nodes - 1)) % shape_.nodes;
@@ -188,8 +194,8 @@ class RandomRun {
 
 }  // namespace
 
-SeedResult run_cluster_seed(uint64_t seed) {
-  return RandomRun(seed).run();
+SeedResult run_cluster_seed(uint64_t seed, bool replicated) {
+  return RandomRun(seed, replicated).run();
 }
 
 }  // namespace ph::sim

@@ -14,6 +14,6 @@ struct SeedResult {
   uint64_t trace = 0;    // see World::trace()
 };
 
-SeedResult run_cluster_seed(uint64_t seed);
+SeedResult run_cluster_seed(uint64_t seed, bool replicated);
 
 }  // namespace ph::sim

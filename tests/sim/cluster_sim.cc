@@ -5,7 +5,11 @@
 
 #include <fmt/core.h>
 
+#include "node/assembly.h"
+#include "service/cluster/hub.h"
+#include "service/replica/replica_stream.h"
 #include "sim/node.h"
+#include "store/table/table_store.h"
 
 namespace ph::sim {
 namespace {
@@ -35,6 +39,7 @@ ClusterSim::ClusterSim(uint64_t seed, const ClusterShape& shape)
     for (size_t b = 0; b < shape_.nodes; ++b)
       fabric_.way(host(a), host(b)) = {world_.between(50us, shape_.latency_max), shape_.latency_max / 4};
   }
+  history_.replicated = shape.replicas > 0;
   if (shape_.events) add_edge();
   heal();
 }
@@ -57,11 +62,15 @@ std::string ClusterSim::config(size_t node) const {
 
 void ClusterSim::add_node(size_t node) {
   NodeOptions options{.name = host(node), .config = config(node), .disk_stall_chance = 0};
-  options.adjust = [this](settings::Settings& settings) {
+  options.adjust = [this, node](settings::Settings& settings) {
     settings.node.disk_reserve.value = 0;
     for (size_t i = 0; i < shape_.nodes; ++i) settings.cluster.peers.push_back(host(i));  // without [tls]
     settings.cluster.spool_max.value = shape_.spool_bytes_max;
+    settings.cluster.replicas = shape_.replicas;
+    settings.cluster.replicas_required = shape_.replicas_required;
+    if (node >= shape_.nodes - shape_.replicants) settings.cluster.role = settings::ClusterRole::replicant;
   };
+  if (shape_.replicas > 0) options.on_open = std::bind_front(&ClusterSim::join, this, node);
   options.on_crash = [this, node](Crash) {
     history_.faults.push_back({.node = host(node), .crash = true, .from = world_.now()});
     log_.emplace(world_.now(), "fault: " + host(node) + " is dead");
@@ -72,6 +81,43 @@ void ClusterSim::add_node(size_t node) {
   };
   nodes_.push_back(std::make_unique<Node>(world_, fabric_, std::move(options)));
   nodes_.back()->set_wall_offset(world_.between(-shape_.clock_offset_max, shape_.clock_offset_max));
+}
+
+void ClusterSim::join(size_t node, node::Assembly& assembly, Loop& loop) {
+  std::vector<cluster::PeerOptions> members;
+  for (size_t i = 0; i < shape_.nodes; ++i)
+    if (i != node) members.push_back({host(i), {host(i), 4370}, i < shape_.nodes - shape_.replicants});
+  assembly.broker()->hub()->set_members(std::move(members));
+  assembly.storage().tables().attach(etcd_.engine(loop, [this, node] { return has_quorum(node); }),
+                                     table::Attach::upload);
+}
+
+bool ClusterSim::has_quorum(size_t node) {
+  const size_t cores = shape_.nodes - shape_.replicants;
+  size_t reached = 0;
+  for (size_t i = 0; i < cores; ++i)
+    reached += nodes_[i]->up() && !nodes_[i]->frozen() && !fabric_.way(host(node), host(i)).cut &&
+               !fabric_.way(host(i), host(node)).cut;
+  return 2 * reached > cores;
+}
+
+/// A replicant may lose its disk at any time. A core may if the cluster has had all replicas since it was healed.
+bool ClusterSim::may_lose_disk(size_t node) const {
+  if (shape_.replicas == 0 || shape_.events || disk_lost_ == healings_) return false;
+  return node >= shape_.nodes - shape_.replicants || !history_.disturbed(world_.now(), world_.now());
+}
+
+bool ClusterSim::drain(size_t node) {
+  const auto drained = std::make_shared<bool>(false);
+  history_.faults.push_back({.node = host(node), .crash = true, .from = world_.now()});
+  nodes_[node]->assembly().broker()->hub()->leave([drained] { *drained = true; });
+  world_.run_until([&] { return *drained; }, 10s);
+  nodes_[node]->assembly().broker()->hub()->stay();
+  return *drained;
+}
+
+replica::Status ClusterSim::replication(size_t node) const {
+  return nodes_[node]->replication();
 }
 
 void ClusterSim::add_edge() {
@@ -131,7 +177,8 @@ void ClusterSim::publish_event() {
 
 void ClusterSim::inject(NodeFault fault, size_t node, Duration length) {
   static constexpr const char* kNames[] = {"kill",   "power cut",    "armed kill",   "armed power cut", "stop",
-                                           "freeze", "hanging disk", "failing disk", "isolation"};
+                                           "freeze", "hanging disk", "failing disk", "isolation",       "lost disk"};
+  if (fault == NodeFault::lost_disk && !may_lose_disk(node)) fault = NodeFault::power_cut;
   Node& target = *nodes_[node];
   const Instant end = world_.now() + length;
   log_.emplace(world_.now(),
@@ -144,6 +191,10 @@ void ClusterSim::inject(NodeFault fault, size_t node, Duration length) {
       return target.crash(Crash::kill);
     case NodeFault::power_cut:
       return target.crash(Crash::power_cut);
+    case NodeFault::lost_disk:
+      if (node < shape_.nodes - shape_.replicants) disk_lost_ = healings_;
+      target.crash(Crash::power_cut);
+      return target.lose_store();
     case NodeFault::armed_kill:
       return target.arm_store(Crash::kill, world_.random().below(8));
     case NodeFault::armed_power_cut:
@@ -209,13 +260,15 @@ void ClusterSim::heal() {
   ++healings_;
   log_.emplace(world_.now(), "faults end");
   fabric_.heal_all();
+  etcd_.faults = {};
   std::ranges::fill(downtimes_, 10ms);
   for (auto& node : nodes_) {
     node->disarm();
     node->fail_disk(DiskFault::none);
     node->start();
   }
-  if (!world_.run_until([this] { return in_sync(); }, 10s)) failed_.emplace_back("digests: not equal within 10 s");
+  const Duration limit = shape_.replicas > 0 ? 20s : 10s;  // a silent watch of the tables costs 5 s and more
+  if (!world_.run_until([this] { return in_sync(); }, limit)) failed_.emplace_back("digests: not equal in time");
   await_rest();
   for (ClusterHistory::Fault& fault : history_.faults) fault.until = std::min(fault.until, world_.now());
 }
@@ -233,9 +286,12 @@ bool ClusterSim::in_sync() const {
 
 bool ClusterSim::at_rest() const {
   if (!ending_ && !std::ranges::all_of(clients_, &MqttClient::at_rest)) return false;
+  if (shape_.replicas > 0 && replication(0).counters.replicas_wanted == 0) return false;
   return (!edge_ || edge_->idle()) && in_sync() && std::ranges::all_of(nodes_, [](const auto& node) {
            const cluster::Status s = node->cluster();
-           return node->idle() && s.counters.held == 0 && s.counters.forwarding_records == 0 &&
+           const replica::Counters r = node->replication().counters;
+           return s.owns_sessions && r.replicas_missing + r.stand_ins + r.replica_waiting == 0 && node->idle() &&
+                  s.counters.held == 0 && s.counters.forwarding_records == 0 &&
                   std::ranges::all_of(s.peers,
                                       [](auto& p) { return p.counters.spool_records + p.counters.spool_bytes == 0; });
          });
@@ -259,6 +315,7 @@ std::string ClusterSim::finish() {
     for (std::string& failure : history_.check()) failed_.push_back(std::move(failure));
     check_sessions(clients_.size());
     check_taps();
+    check_replicas();
   }
   if (failed_.empty()) {
     ending_ = true;
@@ -284,6 +341,9 @@ void ClusterSim::read_retained() {
 }
 
 void ClusterSim::read_counters() {
+  for (const auto& [key, row] : etcd_.rows())
+    if (const auto shard = peer::unpack<replica::ShardRow>(row.value); key.starts_with(replica::keys::kOwnShard))
+      if (shard->epoch > 0) history_.replaced.insert(shard->node);
   for (const auto& node : nodes_) {
     const cluster::Status s = node->cluster();
     history_.fence_timeouts += s.counters.fence_timeouts;
@@ -324,6 +384,31 @@ void ClusterSim::check_taps() {
         fmt::format("taps: {} events of {} sent and {} acknowledged messages", tapped, sent, acknowledged));
 }
 
+/// Checks that each replica in sync has exactly the records of its shard.
+void ClusterSim::check_replicas() {
+  const auto records = [](Node& node, const std::string& prefix) {
+    std::map<std::string, std::string> out;
+    const auto add = [&](ByteView key, ByteView value) {
+      if (replica::is_replicated(key.substr(prefix.size()))) out.emplace(key.substr(prefix.size()), value);
+      return true;
+    };
+    node.store().scan(prefix, add).value();
+    return out;
+  };
+  const auto has_copy = [&](Node& holder, Node& of) {
+    auto journal = records(of, "");
+    std::erase_if(journal, [](const auto& record) { return !record.first.starts_with("m/"); });
+    return std::ranges::any_of(records(holder, std::string(replica::keys::kCopy)), [&](const auto& copy) {
+      return records(holder, std::string(replica::keys::kCopied) + copy.first) == journal;
+    });
+  };
+  for (const auto& node : nodes_)
+    for (const auto& holder : nodes_)
+      if (replica::contains(node->replication().replicas, holder->name()) &&
+          !world_.run_until([&] { return has_copy(*holder, *node); }, 1s))
+        failed_.push_back(fmt::format("replica: of {} on {} differs", node->name(), holder->name()));
+}
+
 void ClusterSim::check_stores() {
   std::map<std::string, size_t> leaked;
   const auto clean = [&] {
@@ -355,6 +440,8 @@ std::string ClusterSim::describe() const {
     const cluster::Status s = node->cluster();
     text += fmt::format("{}: ready={} routes={:x} retained={:x} sessions={}{} {}\n", node->name(), s.ready,
                         s.routes_digest, s.retained_digest, s.table.sessions, nonzero(s.counters), node->last_failure);
+    const replica::Status r = node->replication();
+    text += fmt::format("  shard {}: owned={}{} {}\n", r.shard, s.owns_sessions, nonzero(r.counters), r.trouble);
     for (const cluster::PeerStatus& p : s.peers)
       text += fmt::format("  {}: in_sync={}{} {}\n", p.name, p.in_sync, nonzero(p.counters), p.link.cause);
   }

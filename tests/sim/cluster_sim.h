@@ -16,10 +16,16 @@
 #include <vector>
 
 #include "service/cluster/status.h"
+#include "service/replica/status.h"
 #include "sim/cluster_history.h"
+#include "sim/etcd_model.h"
 #include "sim/mqtt_client.h"
 #include "sim/network.h"
 #include "sim/world.h"
+
+namespace ph::node {
+class Assembly;
+}
 
 namespace ph::sim {
 
@@ -36,6 +42,9 @@ struct ClusterShape {
   uint64_t spool_bytes_max = uint64_t{1} << 30;
   Duration latency_max = 2ms;  // between nodes
   Duration clock_offset_max{};
+  uint32_t replicas = 0;  // if not 0, the nodes have their tables in a model of etcd
+  bool replicas_required = false;
+  size_t replicants = 0;  // the last nodes
 };
 
 enum class NodeFault : uint8_t {
@@ -48,6 +57,7 @@ enum class NodeFault : uint8_t {
   hanging_disk,
   failing_disk,
   isolation,  // from the other nodes, but not from clients
+  lost_disk,  // with a power cut; only that if the node has the only copy of some data
 };
 enum class WayFault : uint8_t { cut, one_way_cut, reset, stalled_connection };
 
@@ -77,11 +87,18 @@ class ClusterSim {
   World& world() { return world_; }
   Fabric& fabric() { return fabric_; }
   cluster::Status status(size_t node) const;
+  replica::Status replication(size_t node) const;
+  EtcdModel& etcd() { return etcd_; }
+  /// Drains the shard of a node as before it leaves, and lets it stay. Returns false after a timeout.
+  bool drain(size_t node);
 
  private:
   std::string config(size_t node) const;
   void add_node(size_t node);
   void add_edge();
+  void join(size_t node, node::Assembly& assembly, Loop& loop);
+  bool has_quorum(size_t node);
+  bool may_lose_disk(size_t node) const;
   void until_healed(Duration length, port::Task end);
   bool in_sync() const;
   bool at_rest() const;
@@ -90,12 +107,14 @@ class ClusterSim {
   void read_counters();
   void check_sessions(size_t expected);
   void check_taps();
+  void check_replicas();
   void check_stores();
   std::string describe() const;
 
   const ClusterShape shape_;
   World world_;
   Fabric fabric_;
+  EtcdModel etcd_{world_};
   std::vector<std::unique_ptr<Node>> nodes_;
   std::vector<Duration> downtimes_;  // by node: after its next crash
   std::unique_ptr<Node> edge_;
@@ -103,7 +122,8 @@ class ClusterSim {
   ClusterHistory history_;
   Instant pauses_end_{};  // of freezes and stalls, which heal() cannot end
   uint64_t healings_ = 0;
-  bool ending_ = false;  // the clients have ended their sessions
+  std::optional<uint64_t> disk_lost_;  // `healings_` at the last loss
+  bool ending_ = false;                // the clients have ended their sessions
   std::multimap<Instant, std::string> log_;
   std::vector<std::string> failed_;
 };

@@ -15,16 +15,17 @@
 namespace ph::sim {
 namespace {
 
-TEST(ClusterSeeds, keep_all_promises) {
+void run_seeds(bool replicated, uint64_t count) {
   quiet();
   const uint64_t one = number_from("PH_SIM_SEED", 0);
-  const uint64_t first = one ? one : number_from("PH_SIM_FIRST", 1), seeds = one ? 1 : number_from("PH_SIM_SEEDS", 100);
+  const uint64_t first = one ? one : number_from("PH_SIM_FIRST", 1), seeds = one ? 1 : count;
   std::vector<double> seconds;
-  for (uint64_t seed = first; seed < first + seeds && (!HasFailure() || std::getenv("PH_SIM_GO_ON")); ++seed) {
+  for (uint64_t seed = first; seed < first + seeds && (!testing::Test::HasFailure() || std::getenv("PH_SIM_GO_ON"));
+       ++seed) {
     running_seed = seed;
     alarm(300);
     const std::clock_t start = std::clock();
-    const std::string failures = run_cluster_seed(seed).failures;
+    const std::string failures = run_cluster_seed(seed, replicated).failures;
     seconds.push_back(static_cast<double>(std::clock() - start) / CLOCKS_PER_SEC);
     EXPECT_TRUE(failures.empty()) << "PH_SIM_SEED=" << seed << " " << failures;
   }
@@ -35,10 +36,20 @@ TEST(ClusterSeeds, keep_all_promises) {
               seconds[seconds.size() / 2], seconds.back());
 }
 
+TEST(ClusterSeeds, keep_all_promises) {
+  run_seeds(false, number_from("PH_SIM_SEEDS", 100));
+}
+
+TEST(ClusterSeeds, keep_all_promises_with_replicas) {
+  run_seeds(true, number_from("PH_SIM_SEEDS", 100));
+}
+
 TEST(ClusterSeeds, the_same_seed_is_the_same_run) {
   quiet();
   for (running_seed = 1; running_seed <= number_from("PH_SIM_SEEDS", 100) / 20; ++running_seed)
-    EXPECT_EQ(run_cluster_seed(running_seed).trace, run_cluster_seed(running_seed).trace) << running_seed;
+    EXPECT_EQ(run_cluster_seed(running_seed, running_seed % 2).trace,
+              run_cluster_seed(running_seed, running_seed % 2).trace)
+        << running_seed;
 }
 
 class ClusterScenario : public testing::Test {
@@ -292,6 +303,128 @@ TEST_F(ClusterScenario, client_returns_to_its_older_session_with_an_unreleased_p
   wait(1s);
   publish(left, 5, {.topic = "a", .qos = 2}, 100ms);
   EXPECT_EQ(received(mover), 6u);
+}
+
+// --- replicas. That of n0 is on n1, that of n1 on n2, and that of n2 on n0.
+
+class FailoverScenario : public ClusterScenario {
+ protected:
+  /// Adds a subscriber on n0 and a publisher on n2.
+  void begin(const ClusterShape& shape = {.replicas = 1}) {
+    ClusterScenario::begin(shape);
+    subscriber_ = &add("subscriber", 0, "a");
+    publisher_ = &add("publisher", 2);
+  }
+  void send(size_t count, Duration interval = 1ms) { publish(*publisher_, count, {.topic = "a", .qos = 2}, interval); }
+  uint64_t failovers(size_t node) { return sim_->replication(node).counters.failovers; }
+
+  MqttClient* subscriber_ = nullptr;
+  MqttClient* publisher_ = nullptr;
+};
+
+TEST_F(FailoverScenario, messages_in_transit_reach_the_session_once) {
+  begin();
+  send(100);
+  sim_->inject(NodeFault::kill, 0, 1h);
+  subscriber_->leave(Ending::dropped, 0s, "n1");
+  send(400, 10ms);
+  wait(5s);
+  EXPECT_EQ(received(*subscriber_), 500u);
+  EXPECT_EQ(sim_->replication(1).counters.stand_ins, 0u);
+}
+
+TEST_F(FailoverScenario, batch_waits_for_its_replica) {
+  begin();
+  subscriber_->leave(Ending::disconnected, 20s, "n1");
+  wait(1s);
+  sim_->fabric().cut("n0", "n1");
+  send(5, 100ms);
+  sim_->inject(NodeFault::lost_disk, 0, 1h);
+  wait(25s);
+  EXPECT_EQ(received(*subscriber_), 5u);
+}
+
+TEST_F(FailoverScenario, thawed_node_keeps_its_memory_sessions_and_publishes_no_will_again) {
+  begin();
+  MqttClient &memory = add("memory", 0, "a", false), &heir = add("heir", 2, "will");
+  MqttClient& testator = sim_->add_client({.name = "testator", .will_topic = "will"}, 0);
+  sim_->heal();
+  sim_->inject(NodeFault::freeze, 0, 30s);
+  testator.leave(Ending::dropped, 40s);
+  subscriber_->leave(Ending::abandoned, 8s, "n2");
+  send(200, 100ms);
+  wait(1s);
+  EXPECT_EQ(received(*subscriber_), 200u);
+  EXPECT_EQ(received(heir), 1u);
+  sim_->heal();
+  EXPECT_EQ(received(heir), 1u);
+  EXPECT_EQ(memory.history().visits.size(), 1u);
+  EXPECT_EQ(sim_->replication(0).shard, "n0#1");
+}
+
+TEST_F(FailoverScenario, removed_replica_does_not_take_over) {
+  begin();
+  subscriber_->leave(Ending::disconnected, 30s);
+  sim_->inject(WayFault::cut, 0, 1, 1h);
+  send(50, 100ms);
+  sim_->inject(NodeFault::kill, 0, 1h);
+  wait(20s);
+  EXPECT_EQ(failovers(1), 0u);
+}
+
+TEST_F(FailoverScenario, outage_of_the_whole_network_replaces_no_node) {
+  begin();
+  for (size_t node = 0; node < 2; ++node) sim_->inject(NodeFault::isolation, node, 1h);
+  send(10, 1min);
+  sim_->fabric().heal("n1", "n2");
+  sim_->fabric().heal("n2", "n1");
+  wait(5s);
+  sim_->heal();
+  EXPECT_EQ(failovers(0) + failovers(1) + failovers(2), 0u);
+  EXPECT_EQ(subscriber_->history().visits.size(), 1u);
+}
+
+TEST_F(FailoverScenario, another_core_replaces_a_missing_replica_after_a_minute) {
+  begin();
+  sim_->inject(WayFault::cut, 0, 1, 1h);
+  wait(55s);
+  EXPECT_EQ(sim_->replication(0).counters.replicas_missing, 1u);
+  wait(10s);
+  EXPECT_EQ(sim_->replication(0).replicas, std::vector<std::string>{"n2"});
+}
+
+TEST_F(FailoverScenario, stand_in_fails_over_too) {
+  begin({.nodes = 5, .replicas = 2});
+  subscriber_->leave(Ending::disconnected, 10s, "n3");
+  send(100, 10ms);
+  sim_->inject(NodeFault::kill, 0, 1h);
+  ASSERT_TRUE(sim_->world().run_until([&] { return failovers(1) == 1; }, 5s, 1ms));
+  sim_->inject(NodeFault::kill, 1, 1h);
+  wait(20s);
+  EXPECT_EQ(received(*subscriber_), 100u);
+}
+
+TEST_F(FailoverScenario, announced_restart_needs_no_failover) {
+  begin();
+  sim_->inject(NodeFault::stop, 0, 20s);
+  send(25, 1s);
+  EXPECT_EQ(failovers(1), 0u);
+}
+
+TEST_F(FailoverScenario, node_with_an_empty_disk_does_not_overwrite_its_replica) {
+  begin();
+  subscriber_->leave(Ending::disconnected, 10s);
+  send(100, 10ms);
+  sim_->inject(NodeFault::lost_disk, 0, 10ms);
+  wait(20s);
+  EXPECT_EQ(received(*subscriber_), 100u);
+}
+
+TEST_F(FailoverScenario, leaving_node_passes_its_sessions_on) {
+  begin();
+  send(100);
+  EXPECT_TRUE(sim_->drain(0));
+  EXPECT_EQ(sim_->status(0).counters.sessions_moved_out, 1u);
 }
 
 }  // namespace

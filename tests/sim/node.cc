@@ -5,6 +5,7 @@
 
 #include "node/assembly.h"
 #include "service/cluster/hub.h"
+#include "service/replica/replication.h"
 #include "support/plain_crypto.h"
 
 namespace ph::sim {
@@ -280,6 +281,7 @@ Result<> Node::open(Running& r) {
   PH_ASSIGN(r.assembly, node::Assembly::open(std::make_shared<const settings::Settings>(settings_), *r.ports,
                                              {.access = node::access_material(settings_.broker.access)}));
   id_ = r.assembly->storage().id();
+  if (options_.on_open) options_.on_open(*r.assembly, *r.loop);
   if (r.assembly->broker()) PH_TRY(r.assembly->broker()->broker().start());
   return r.events().start();
 }
@@ -322,6 +324,22 @@ session::Counters Node::mqtt() const {
 cluster::Status Node::cluster() const {
   node::BrokerPlane* broker = running_ ? running_->assembly->broker() : nullptr;
   return broker && broker->hub() ? broker->hub()->status() : cluster::Status{};
+}
+
+replica::Status Node::replication() const {
+  return running_ ? assembly().broker()->replication()->status() : replica::Status{};
+}
+
+node::Assembly& Node::assembly() const {
+  return *running_->assembly;
+}
+
+void Node::lose_store() {
+  fail_disk(DiskFault::none);
+  disarm();
+  port::WriteBatch all;
+  store_.scan({}, [&](ByteView key, ByteView) { return all.remove(std::string(key)), true; }).value();
+  store_.write(all, true).value();
 }
 
 bool Node::idle() const {

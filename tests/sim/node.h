@@ -19,10 +19,15 @@
 #include "service/broker/broker.h"
 #include "service/cluster/status.h"
 #include "service/relay/intake.h"
+#include "service/replica/status.h"
 #include "sim/network.h"
 #include "sim/world.h"
 #include "support/memory_files.h"
 #include "support/memory_store.h"
+
+namespace ph::node {
+class Assembly;
+}
 
 namespace ph::sim {
 
@@ -46,6 +51,8 @@ struct NodeOptions {
   /// How long a dead process stays dead; nullopt: until start().
   std::function<std::optional<Duration>()> restart_after;
   std::function<void(Crash)> on_crash;
+  /// Runs at each start, before the broker starts.
+  std::function<void(node::Assembly&, Loop&)> on_open;
 };
 
 class Node {
@@ -72,6 +79,8 @@ class Node {
   void reload();
   /// An orderly end, then the process is gone.
   void stop();
+  /// Replaces the store of a dead node by an empty one.
+  void lose_store();
   bool up() const { return running_ != nullptr; }
 
   const std::string& name() const { return options_.name; }
@@ -96,6 +105,9 @@ class Node {
   relay::IntakeCounters intake() const;
   session::Counters mqtt() const;
   cluster::Status cluster() const;
+  replica::Status replication() const;
+  /// Requires up().
+  node::Assembly& assembly() const;
   std::map<std::string, relay::IntakeCounters> direct() const;
   agent::AgentStats agent() const;
   bool has_agent() const { return settings_.agent.has_value(); }

@@ -36,6 +36,9 @@ void ClusterAlarms::add(const ClusterView& view, Instant now, std::vector<Alarm>
       to.push_back({"cluster_spool_orphaned", "cluster",
                     "messages wait for a node that is not in cluster.peers; the log line cluster_spool_without_peer "
                     "has its name"});
+  if (!view.replica_trouble.empty())
+    to.push_back(
+        {"replicas_missing", "cluster", "the sessions of this node have too few replicas: " + view.replica_trouble});
   std::string apart;
   for (const PeerView& p : view.peers) {
     const std::string about = "peer " + p.name;
@@ -84,6 +87,8 @@ json::object cluster_object(const ClusterView& view) {
                                   {"routes_digest", fmt::format("{:016x}", view.routes_digest)},
                                   {"retained_digest", fmt::format("{:016x}", view.retained_digest)}},
                                  view.rows, view.numbers);
+  out["owns_sessions"] = view.owns_sessions;
+  out["replicas"] = json::value_from(view.replicas);
   out["peers"] = std::move(peers);
   return out;
 }
@@ -115,6 +120,10 @@ void print_cluster(const json::object& view, std::string& out) {
   out += fmt::format("cluster {}: {} of {} nodes up\n", printable(text_field(view, "name")), up, nodes);
   table.print(out, 4);
   out += causes;
+  if (number_field(view, "replicas_wanted") == 0) return;
+  out += "replicas of this node's sessions:";
+  for (const json::value& node : view.at("replicas").as_array()) out += " " + printable(node.as_string());
+  out += fmt::format(" ({} missing)\n", n(view, "replicas_missing"));
 }
 
 Result<std::string> cluster_of_status(std::string_view status) {

@@ -47,6 +47,9 @@ struct ClusterView {
   NodeRows rows;
   std::vector<MetricValue> numbers;
   std::vector<PeerView> peers;
+  bool owns_sessions = true;          // clients with durable sessions are accepted
+  std::vector<std::string> replicas;  // nodes that have this node's sessions
+  std::string replica_trouble;        // empty: no replica is missing
 };
 
 /// Finds the alarms of a cluster in a series of views.

@@ -15,7 +15,7 @@ void PeerCalls::call(const std::string& node, std::string service, std::string r
   const Target target{node, service};
   if (!reachable || unanswered_[target] > kUnansweredBytesMax) {
     const ErrorCode code = reachable ? port::peer_errors::limit : port::peer_errors::unreachable;
-    return loop_.post([done = std::move(done), code, node]() mutable { done(fail(code, "node " + node)); });
+    return loop_.post([refuse = std::move(done), code, node]() mutable { refuse(fail(code, "node " + node)); });
   }
   const uint64_t id = ++last_id_;
   const OpenCall& added = open_[id] = {target, kCallWeight + request.size(), std::move(done), loop_.make_timer()};

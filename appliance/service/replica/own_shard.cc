@@ -1,0 +1,110 @@
+#include "service/replica/own_shard.h"
+
+#include "base/log.h"
+
+namespace ph::replica {
+namespace {
+
+constexpr Duration kStalledAfter = 1s;
+
+}  // namespace
+
+OwnShard::OwnShard(Context& context, broker::Journal& journal, NodeId id)
+    : context_(context), journal_(journal), id_(id) {
+  journal.set_writer([this](broker::JournalWrite batch) { log_.write(std::move(batch)); });
+}
+
+Result<> OwnShard::load() {
+  PH_ASSIGN(const auto value, context_.store.get(keys::kOwn));
+  const auto stored = value ? peer::unpack<OwnRecord>(*value) : OwnRecord{};
+  if (!stored) return fail(broker::errors::state_damaged, "the record of the node's shard cannot be read");
+  if (stored->format > kFormat) return fail(broker::errors::state_newer, "replicas were written by a newer posthouse");
+  record_ = *stored;
+  if (!needs_confirmation()) log_.require(Names{});
+  return {};
+}
+
+bool OwnShard::needs_confirmation() const {
+  return record_.replicated || context_.replicas_required();
+}
+
+void OwnShard::step(cluster::Hub& hub) {
+  journal_.set_stalled(log_.confirmed() < context_.loop.now() - kStalledAfter);
+  if (busy_) return;
+  const Listed* const row = context_.own_row(context_.name);
+  if (!context_.tables.shared())  // the node has not joined yet, or has left
+    return record_.replicated || record_.epoch != 0 ? replace(hub, 0, false) : run(hub, nullptr);
+  if (row && is_own(*row)) return run(hub, row);
+  if (row && row->vacant() && row->epoch > record_.epoch) return replace(hub, row->epoch, record_.replicated);
+  if (row && !row->vacant()) {
+    ShardRow orphan = *row;
+    orphan.host.clear();
+    return context_.detach(*row, orphan);
+  }
+  // The row of a replicant that was away for long is removed after its failover.
+  if (!row && record_.replicated && context_.policy.replicant && context_.tables.current())
+    return replace(hub, record_.epoch + 1, true);
+  if (!row && !record_.replicated) run(hub, nullptr);
+  if (row || record_.replicated || record_.epoch != 0 || context_.replicas_wanted() > 0)
+    context_.write(row ? *row : Listed{{}, std::string(keys::kOwnShard) + context_.name},
+                   {context_.name, record_.epoch, std::string(id_.bytes()), context_.name});
+}
+
+/// Lets batches complete and the hub serve the sessions, as far as the replicas permit. `row` may be null.
+void OwnShard::run(cluster::Hub& hub, const Listed* row) {
+  const bool wanted = context_.replicas_wanted() > 0;
+  std::optional<Instant> until;
+  if (record_.replicated) {
+    if (!replicas_) replicas_.emplace(context_, log_);
+    until = replicas_->step(*row);
+    if (!wanted && replicas_->unreplicated()) store({kFormat, record_.epoch, false});
+  } else if (row && (wanted || !row->in_sync.empty())) {
+    store({kFormat, record_.epoch, true});
+  } else if (!context_.replicas_required()) {
+    log_.require(Names{});
+    until = Instant::max();
+  }
+  if (until && std::exchange(confirmed_, until) != until) hub.confirm(name(), *until);
+}
+
+void OwnShard::replace(cluster::Hub& hub, uint64_t epoch, bool discards) {
+  log_warn("cluster_shard_replaced", {{"shard", name()}, {"epoch", epoch}, {"discarded", discards ? "yes" : "no"}});
+  busy_ = true;
+  confirmed_.reset();
+  replicas_.reset();
+  log_.require(std::nullopt);
+  log_.set_replicas({}, {});
+  const auto rename = [this, &hub, epoch] {
+    log_.require(std::nullopt);
+    store({kFormat, epoch, false}, [this, &hub] { hub.rename(name()); });
+  };
+  if (!discards) return rename();
+  ++context_.counters.shards_discarded;
+  hub.discard([this] { log_.require(Names{}); }, rename);
+}
+
+void OwnShard::store(OwnRecord fresh, port::Task done) {
+  busy_ = true;
+  port::WriteBatch batch;
+  batch.put(std::string(keys::kOwn), peer::pack(fresh));
+  context_.committer.request_alone(std::move(batch), [this, fresh, then = std::move(done)]() mutable {
+    record_ = fresh;
+    busy_ = false;
+    then();
+  });
+}
+
+void OwnShard::describe(Status& out) const {
+  out.shard = name();
+  out.trouble = "the tables have not confirmed that this node owns its sessions";
+  const Listed* const row = context_.own_row(context_.name);
+  if (row && is_own(*row) && replicas_) replicas_->describe(*row, out);
+  Counters& counters = out.counters;
+  counters.replicas_wanted = context_.replicas_wanted();
+  counters.replicas_missing =
+      counters.replicas_wanted - std::min<uint64_t>(counters.replicas_wanted, out.replicas.size());
+  counters.replica_waiting = log_.waiting();
+  if (counters.replicas_missing == 0) out.trouble.clear();
+}
+
+}  // namespace ph::replica

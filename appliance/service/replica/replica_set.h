@@ -1,0 +1,49 @@
+// ReplicaSet: selects the replicas of a shard that runs on this node, and keeps the in-sync set of its row true.
+//
+// Invariant: each node that is in the row, or that a write with an unknown outcome may still put there, has all
+// completed batches. So the log waits for a replica from before the write that adds it until after the write that
+// removes it. The first write begins a term, which voids the open writes of earlier processes.
+#pragma once
+
+#include "service/replica/replicated_log.h"
+
+namespace ph::replica {
+
+class ReplicaSet {
+ public:
+  static constexpr Duration kLease = 5s;  // less than the time after which a silent node is replaced
+
+  ReplicaSet(Context& context, ReplicatedLog& log) : context_(context), log_(log) {}
+
+  /// Takes the next step. Call regularly, and when the row has changed. Returns the time until which no other node can
+  /// have the shard; nullopt: the term has not begun.
+  std::optional<Instant> step(const Listed& row);
+  /// Returns whether the shard has no replica, and cannot get one without a further step.
+  bool unreplicated() const { return begun_ && possible_.empty(); }
+  /// Sets replicas and trouble.
+  void describe(const Listed& row, Status& out) const;
+
+ private:
+  struct Chosen {
+    std::string node;
+    bool was_in_sync = false;
+    std::optional<Instant> silent_since;
+  };
+
+  void choose(size_t wanted);
+  bool gives_up(const Chosen& replica) const;
+  std::optional<std::string> next_candidate();
+  void propose(const Listed& row, Names in_sync);
+
+  Context& context_;
+  ReplicatedLog& log_;
+  const uint64_t run_ = context_.loop.random().next() | 1;
+  bool begun_ = false;
+  std::vector<Chosen> chosen_;
+  std::string last_candidate_;
+  uint64_t revision_ = 0;
+  Names possible_;      // the row's in-sync set, and those of the writes that have its revision as their condition
+  bool wrote_ = false;  // there are such writes
+};
+
+}  // namespace ph::replica

@@ -1,0 +1,88 @@
+#include "service/replica/replicated_log.h"
+
+#include "base/guarded.h"
+#include "service/replica/prefixed_store.h"
+
+namespace ph::replica {
+
+void ReplicatedLog::write(broker::JournalWrite batch) {
+  std::string changes;
+  bool replicated = false;
+  for (const auto& [key, value] : batch.entries.entries()) {
+    if (!is_replicated(key)) continue;
+    replicated = true;
+    if (streams_.empty()) break;
+    put_change(changes, key, value);
+  }
+  tail_.appended += replicated;
+  if (!changes.empty()) {
+    tail_bytes_ += tail_.batches.emplace_back(std::move(changes)).size();
+    if (!std::exchange(pump_posted_, true)) context_.loop.post(guarded(alive_, [this] { pump(); }));
+  }
+  // An empty batch is a barrier for those of other workers. Retained messages alone need no replica.
+  const uint64_t needs = replicated || batch.entries.empty() ? tail_.appended : 0;
+  port::WriteBatch entries = prefix_.empty() ? std::move(batch.entries) : with_prefix(prefix_, batch.entries);
+  auto on_written = [this, position = tail_.appended, needs, tasks = std::move(batch)]() mutable {
+    tail_.written = position;
+    tasks.written();
+    waiting_[tasks.worker].emplace_back(needs, std::move(tasks.done));
+    complete();
+  };
+  context_.committer.request_alone(std::move(entries), guarded(alive_, std::move(on_written)));
+}
+
+void ReplicatedLog::set_replicas(const ShardRow& row, const Names& nodes) {
+  const bool same_term = std::exchange(tail_.term, row.term) == row.term;
+  tail_.shard = row.name();
+  std::erase_if(streams_, [&](const auto& s) { return !same_term || !contains(nodes, s.first); });
+  if (streams_.empty()) {
+    tail_.batches.clear();
+    tail_bytes_ = 0;
+  }
+  for (const std::string& node : nodes) streams_.try_emplace(node, context_, tail_, node, [this] { pump(); });
+}
+
+void ReplicatedLog::require(std::optional<Names> nodes) {
+  required_ = std::move(nodes);
+  complete();
+}
+
+void ReplicatedLog::pump() {
+  pump_posted_ = false;
+  uint64_t sent = tail_.appended;
+  for (auto& [node, to] : streams_) {
+    to.pump();
+    sent = std::min(sent, to.sent());
+  }
+  // The journal limits the batches that are not complete.
+  for (; tail_.forgotten() < sent || (tail_bytes_ > kTailBytesMax && tail_.forgotten() < completed_);
+       tail_.batches.pop_front())
+    tail_bytes_ -= tail_.batches.front().size();
+  complete();
+}
+
+void ReplicatedLog::complete() {
+  if (required_) {
+    uint64_t position = tail_.written;
+    for (const std::string& node : *required_)
+      position = std::min(position, streams_.contains(node) ? stream(node).stored() : 0);
+    completed_ = std::max(completed_, position);
+  }
+  for (auto& [worker, batches] : waiting_)
+    for (; !batches.empty() && batches.front().first <= completed_; batches.pop_front()) batches.front().second();
+}
+
+Instant ReplicatedLog::confirmed() const {
+  if (!required_) return Instant::min();
+  Instant out = Instant::max();
+  for (const std::string& node : *required_) out = std::min(out, stream(node).confirmed());
+  return out;
+}
+
+size_t ReplicatedLog::waiting() const {
+  size_t out = 0;
+  for (const auto& [worker, batches] : waiting_) out += batches.size();
+  return out;
+}
+
+}  // namespace ph::replica

@@ -1,0 +1,142 @@
+#include "service/replica/replication.h"
+
+#include "base/guarded.h"
+#include "base/log.h"
+#include "service/replica/prefixed_store.h"
+
+namespace ph::replica {
+namespace {
+
+constexpr Duration kStepInterval = 100ms;
+constexpr Duration kStandInRetry = 5s;
+
+}  // namespace
+
+/// The shard of a failed node on this one. It has replicas like any other.
+class Replication::TakenShard {
+ public:
+  TakenShard(Context& context, cluster::Hub& hub, Copies& copies, const Listed& row)
+      : context_(context),
+        hub_(hub),
+        prefix_(copies.take(row, guarded(alive_, [this, row] { open(row); }))),
+        store_(std::make_shared<PrefixedStore>(context.store, prefix_)) {}
+
+  void step(const Listed& row) {
+    if (state_ == State::drained) context_.detach(row, std::nullopt);
+    if (state_ != State::running) return;
+    if (const auto until = replicas_.step(row)) hub_.confirm(row.name(), *until);
+  }
+  /// Returns whether the start has failed, and should be repeated now.
+  bool failed() const { return retry_at_ && context_.loop.now() >= *retry_at_; }
+
+ private:
+  enum class State : uint8_t { opening, running, drained };
+
+  void open(const ShardRow& row) {
+    log_warn("cluster_failover", {{"shard", row.name()}, {"node", row.node}});
+    hub_.start_stand_in({row.name(), NodeId::from_bytes(row.node_id).value_or(NodeId{}), store_, &context_.committer,
+                         guarded(alive_, [this](broker::JournalWrite batch) { log_.write(std::move(batch)); }),
+                         guarded(alive_, [this] { state_ = State::drained; })},
+                        guarded(alive_, [this, row](const Result<>& opened) { on_opened(row, opened); }));
+  }
+  void on_opened(const ShardRow& row, const Result<>& opened) {
+    if (opened) {
+      ++context_.counters.failovers;
+      state_ = State::running;
+    } else {
+      log_error("cluster_failover_failed", {{"shard", row.name()}, {"error", opened.error().to_string()}});
+      retry_at_ = context_.loop.now() + kStandInRetry;
+    }
+  }
+
+  Context& context_;
+  cluster::Hub& hub_;
+  const std::shared_ptr<void> alive_ = std::make_shared<bool>();
+  const std::string prefix_;
+  const std::shared_ptr<PrefixedStore> store_;
+  ReplicatedLog log_{context_, *store_, prefix_};
+  ReplicaSet replicas_{context_, log_};
+  State state_ = State::opening;
+  std::optional<Instant> retry_at_;
+};
+
+Replication::Replication(Context context, broker::Journal& journal, NodeId id, const session::BudgetPool& disk)
+    : context_(std::move(context)), own_(context_, journal, id), copies_(context_, disk) {}
+
+Replication::~Replication() = default;
+
+Result<cluster::ShardStart> Replication::load() {
+  PH_TRY(own_.load());
+  PH_TRY(copies_.load());
+  context_.read_rows();
+  places_ = places();
+  return cluster::ShardStart{own_.name(), own_.needs_confirmation(), context_.tables.shared(), places_};
+}
+
+void Replication::start(cluster::Hub& hub) {
+  hub_ = &hub;
+  context_.peers = &hub.peers();
+  context_.peers->serve(kAppendService, std::bind_front(&Copies::on_append, &copies_));
+  failover_.emplace(context_, copies_);
+  watch_ = context_.tables.watch(std::string(keys::kShards), [this](const table::Keys&) { step(); });
+  ticker_->start({}, [this] { step(); });
+}
+
+void Replication::announce_stop() {
+  stopping_ = true;
+  if (!context_.policy.replicant) failover_->announce_restart();  // a replicant may never return
+}
+
+/// The own shard comes first: if it is obsolete, the hub has to hold messages before it removes any routes.
+void Replication::step() {
+  ticker_->start(kStepInterval, [this] { step(); });
+  context_.read_rows();
+  own_.step(*hub_);
+  if (const auto fresh = places(); fresh != places_) hub_->set_shards(places_ = fresh);
+  step_taken();
+  if (!stopping_) failover_->step();
+  copies_.tick();
+}
+
+std::vector<cluster::ShardPlace> Replication::places() const {
+  std::vector<cluster::ShardPlace> out;
+  for (const Listed& row : context_.rows)
+    out.push_back({row.vacant() ? "" : row.name(), row.node, row.host, row.node_id, row.taken(),
+                   row.taken() || !row.in_sync.empty()});
+  return out;
+}
+
+void Replication::step_taken() {
+  std::erase_if(taken_, [&](const auto& shard) {
+    const Listed* const row = context_.find_shard(shard.first);
+    const bool ends = !row || row->host != context_.name || shard.second->failed();
+    if (ends) hub_->stop_stand_in(shard.first);
+    return ends;
+  });
+  for (const Listed& row : context_.rows) {
+    if (!row.taken() || row.host != context_.name) continue;
+    if (const auto it = taken_.find(row.name()); it != taken_.end()) {
+      it->second->step(row);
+    } else if (!copies_.has_complete(row.name())) {  // this node has lost its disk
+      ShardRow orphan = row;
+      orphan.host.clear();
+      context_.write(row, orphan);
+    } else if (context_.tables.current()) {
+      taken_[row.name()] = std::make_unique<TakenShard>(context_, *hub_, copies_, row);
+    }
+  }
+}
+
+Status Replication::status() const {
+  Status out{.counters = context_.counters};
+  own_.describe(out);
+  out.counters.stand_ins = taken_.size();
+  out.counters.replica_copies_held = copies_.size();
+  return out;
+}
+
+bool Replication::failed_over(const std::string& node) const {
+  return std::ranges::none_of(context_.rows, [&](const Listed& row) { return row.host == node; });
+}
+
+}  // namespace ph::replica

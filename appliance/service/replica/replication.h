@@ -1,0 +1,48 @@
+// Replication: keeps copies of the node's journal on other cores, holds theirs, and takes over when they fail
+// (docs/README.md).
+//
+// Life: load() before the journal's first batch, then Hub::open(), then start(). Threads: the event
+// plane's loop.
+#pragma once
+
+#include "service/replica/failover.h"
+#include "service/replica/own_shard.h"
+
+namespace ph::replica {
+
+class Replication {
+ public:
+  Replication(Context context, broker::Journal& journal, NodeId id, const session::BudgetPool& disk);
+  ~Replication();
+
+  /// Reads the stored state, and returns it for Hub::open(). Errors: broker.state_*, and those of the store.
+  Result<cluster::ShardStart> load();
+  void start(cluster::Hub& hub);
+  /// Call before the broker stops.
+  void announce_stop();
+
+  void set_policy(Policy policy) { context_.policy = policy; }
+  Status status() const;
+  /// Returns whether no shard depends on this member: it has had a failover, or has never had a shard.
+  bool failed_over(const std::string& node) const;
+
+ private:
+  class TakenShard;
+
+  std::vector<cluster::ShardPlace> places() const;
+  void step();
+  void step_taken();
+
+  Context context_;
+  OwnShard own_;
+  Copies copies_;
+  std::optional<Failover> failover_;
+  std::map<std::string, std::unique_ptr<TakenShard>> taken_;  // by name
+  cluster::Hub* hub_ = nullptr;
+  std::vector<cluster::ShardPlace> places_;  // as passed to the hub
+  std::shared_ptr<void> watch_;
+  std::unique_ptr<port::Timer> ticker_ = context_.loop.make_timer();
+  bool stopping_ = false;
+};
+
+}  // namespace ph::replica
