@@ -270,7 +270,10 @@ class Checks {
     for (const auto& [nodes, counted] : run_.dropped) {
       if (run_.crashed(nodes.first)) continue;
       const size_t missing = missing_[nodes].size();
-      if (missing > counted || (missing < counted && run_.exact_counts && !run_.crashed(nodes.second)))
+      const bool replaced = run_.replaced.contains(nodes.second);
+      if (replaced && std::ranges::any_of(run_.faults, &ClusterHistory::Fault::crash)) continue;  // with the counters
+      if (missing > counted + (replaced ? run_.dropped_later : 0) ||
+          (missing < counted && run_.exact_counts && !run_.crashed(nodes.second)))
         fail("miscounted: {} has dropped {} for {}, and {} are missing", nodes.first, counted, nodes.second, missing);
     }
   }

@@ -34,6 +34,7 @@ struct ClusterHistory {
   std::vector<const ClientHistory*> clients;
   ClientHistory events;                                                // that several nodes publish
   std::map<std::pair<std::string, std::string>, uint64_t> dropped;     // by node and peer, since the node's last start
+  uint64_t dropped_later = 0;                                          // by stand-ins, or after the end of a session
   uint64_t fence_timeouts = 0;                                         // the same, of all nodes
   std::map<std::string, std::map<std::string, std::string>> retained;  // tokens at the end, by node and topic
 

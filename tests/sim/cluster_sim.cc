@@ -346,6 +346,7 @@ void ClusterSim::read_counters() {
       if (shard->epoch > 0) history_.replaced.insert(shard->node);
   for (const auto& node : nodes_) {
     const cluster::Status s = node->cluster();
+    history_.dropped_later += s.counters.dropped_session_ended;
     history_.fence_timeouts += s.counters.fence_timeouts;
     for (const cluster::PeerStatus& peer : s.peers)
       history_.dropped[{node->name(), peer.name}] =

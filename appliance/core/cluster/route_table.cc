@@ -110,6 +110,11 @@ bool RouteTable::apply(uint32_t node, const peer::Row& row) {
   return true;
 }
 
+void RouteTable::copy_filters(uint32_t from, uint32_t to) {
+  const auto& rows = nodes_[from].rows;
+  for (auto it = rows.lower_bound("f"); it != rows.end() && it->first.starts_with('f'); ++it) apply(to, {it->first});
+}
+
 void RouteTable::index_filter(uint32_t node, ByteView filter, bool add) {
   add ? ++nodes_[node].routes : --nodes_[node].routes;
   if (node == kSelf) return;  // workers route to their memory sessions without the hub

@@ -118,6 +118,8 @@ class RouteTable {
   static bool valid(const peer::Row& row);
   /// Writes or removes a valid row. Returns whether the table has changed.
   bool apply(uint32_t node, const peer::Row& row);
+  /// Adds the filters of the memory sessions of one node to another one.
+  void copy_filters(uint32_t from, uint32_t to);
   void set_reachable(uint32_t node, bool reachable);
   /// Adds or removes a worker with memory sessions for the filter. Returns whether any worker has some.
   bool set_worker(ByteView filter, uint32_t worker, bool present);

@@ -65,6 +65,8 @@ struct Peer {
   std::deque<std::pair<uint64_t, std::string>> delayed;  // packets of send_when_durable(), with their turns
 
   bool exists() const { return !place.name.empty(); }
+  /// Returns whether the shard routes messages, now or when its node returns.
+  bool routes() const { return exists() && !place.vacant(); }
   bool up() const { return connected && state == PeerState::up; }
 };
 

@@ -104,7 +104,7 @@ void ForwardingRecords::tick() {
     auto& settled = peers_[to].settled;
     uint64_t everywhere = context_.table.node(to).version;
     for (uint32_t node = 1; node < peers_.size(); ++node)
-      if (context_.peers[node].exists()) everywhere = std::min(everywhere, peers_[node].versions[to]);
+      if (context_.peers[node].routes()) everywhere = std::min(everywhere, peers_[node].versions[to]);
     while (!settled.empty() && settled.begin()->first <= everywhere)
       rows_.remove_session(settled.extract(settled.begin()).value().second);
   }

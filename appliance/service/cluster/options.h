@@ -37,13 +37,15 @@ struct Options {
 
 /// A shard, and the node that runs it.
 struct ShardPlace {
-  std::string name;     // empty: `node` has no shard
+  std::string name;
   std::string node;     // that has created the shard
   std::string host;     // empty: none at the moment
   std::string node_id;  // of `node` at that time; empty: any
   bool stand_in = false;
   bool replicated = false;
 
+  /// Returns whether `node` has lost its previous shard, and has not created this one yet.
+  bool vacant() const { return host.empty() && !stand_in; }
   bool admits(ByteView id) const { return node_id.empty() || node_id == id; }
   bool operator==(const ShardPlace&) const = default;
 };

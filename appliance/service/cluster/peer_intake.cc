@@ -90,7 +90,7 @@ PeerIntake::Outcome PeerIntake::accept(uint32_t node, uint64_t position, ByteVie
   const session::MessagePtr message = context_.durable.adopt(publish.message);
   if (!message) return Outcome::invalid;
   if (node == kSelf) {  // the memory sessions and retained messages of this node have had the message
-    publish.by_filter = false;
+    context_.counters.dropped_session_ended += std::exchange(publish.by_filter, false);
     publish.retained_version = 0;
   } else if (is_durable(publish, 0)) {
     if (context_.disk.free() == 0) return Outcome::no_room;

@@ -110,6 +110,7 @@ void Publisher::on(const broker::Redistribute& m) {
 void Publisher::on(const session::MessagePtr& message, peer::Publish& record) {
   const bool retains = record.retained_version != 0 && retained_.accept(message, record.retained_version);
   send_to_workers({message, retains ? record.retained_version : 0, record.by_filter}, record.event);
+  context_.counters.dropped_session_ended += record.by_filter && context_.shared.stand_in;
   if (record.recipients.empty()) return;
   Forwarder::Fanout fanout{{message, {}, record.event}, std::move(record.recipients)};
   forwarder_.dispatch(fanout);

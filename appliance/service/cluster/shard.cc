@@ -210,8 +210,8 @@ void Shard::describe(Status& out) {
   for (const auto& [name, record] : context_.unused_records) out.counters.orphaned_records += record.spool_records;
   for (PeerStatus& member : out.peers) member.counters = peers_.counters_of(member.name);
   for (uint32_t node = 0; node < queues_.size(); ++node) {
-    out.routes_digest += context_.table.node(node).digest;
     const Peer& peer = context_.peers[node];
+    if (node == kSelf || peer.routes()) out.routes_digest += context_.table.node(node).digest;
     const auto member = std::ranges::find(out.peers, peer.place.node, &PeerStatus::name);
     if (member == out.peers.end() || !peer.exists()) continue;
     member->spool_full |= publisher_.spool_full(node);

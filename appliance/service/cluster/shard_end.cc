@@ -39,7 +39,7 @@ void ShardEnd::tick() {
   }
   bool all = true;
   for (uint32_t node = 1; node < context_.peers.size(); ++node) {
-    if (!context_.peers[node].exists() || released_.contains(context_.name(node))) continue;
+    if (!context_.peers[node].routes() || released_.contains(context_.name(node))) continue;
     all = false;
     context_.send(node, *question_);
   }

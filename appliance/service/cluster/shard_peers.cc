@@ -16,7 +16,7 @@ Result<> ShardPeers::load(const std::vector<ShardPlace>& places) {
   queues_.emplace_back(context_, kSelf);
   PH_TRY(rows_.load(kSelf));
   for (const ShardPlace& place : places)
-    if (!place.name.empty() && place.name != context_.name(kSelf)) PH_TRY(add(place));
+    if (place.name != context_.name(kSelf)) PH_TRY(add(place));
   for (const auto& [name, record] : std::map(context_.unused_records)) {
     if (context_.options.managed) {
       PH_TRY(add({name}));  // set() removes it
@@ -32,19 +32,19 @@ void ShardPeers::set(std::vector<ShardPlace> places) {
   places_ = std::move(places);
   retry_at_.reset();
   for (const ShardPlace& place : places_) {
-    const uint32_t node = context_.table.number_of(place.name);
-    if (place.name.empty() || node == kSelf) continue;
-    if (node != kNoNode) {
-      context_.peers[node].place = place;
-      context_.links.set_place(node, place);
-    } else if (const auto added = add(place); !added) {
+    if (context_.table.number_of(place.name) != kNoNode) continue;
+    if (const auto added = add(place); !added) {
       log_error("cluster_shard_not_added", {{"shard", place.name}, {"error", added.error().to_string()}});
       retry_at_ = context_.loop.now() + kAddShardRetry;
     }
   }
-  for (uint32_t node = 1; node < context_.peers.size(); ++node)
-    if (context_.peers[node].exists() && std::ranges::count(places_, context_.name(node), &ShardPlace::name) == 0)
+  for (uint32_t node = 1; node < context_.peers.size(); ++node) {
+    const auto place = std::ranges::find(places_, context_.name(node), &ShardPlace::name);
+    if (place != places_.end())
+      context_.links.set_place(node, context_.peers[node].place = *place);
+    else if (context_.peers[node].exists())
       remove(node);
+  }
   std::erase_if(removed_, [&](const auto& r) { return std::ranges::count(places_, r.first, &ShardPlace::node) == 0; });
   update_rank();
   context_.links.update();
@@ -63,6 +63,10 @@ Result<> ShardPeers::add(const ShardPlace& place) {
   retained_.add_peer(node);
   records_.add_peer(node);
   intake_.add_peer(node);
+  // The node may still have its memory sessions after a failover, so messages for them continue to count as dropped.
+  for (uint32_t old = 1; old < context_.peers.size() && !place.stand_in; ++old)
+    if (const Peer& before = context_.peers[old]; before.exists() && before.place.node == place.node)
+      context_.table.copy_filters(old, node);
   peer.place = place;
   context_.links.set_place(node, place);
   return rows_.load(node);

@@ -101,8 +101,7 @@ void Replication::step() {
 std::vector<cluster::ShardPlace> Replication::places() const {
   std::vector<cluster::ShardPlace> out;
   for (const Listed& row : context_.rows)
-    out.push_back({row.vacant() ? "" : row.name(), row.node, row.host, row.node_id, row.taken(),
-                   row.taken() || !row.in_sync.empty()});
+    out.push_back({row.name(), row.node, row.host, row.node_id, row.taken(), row.taken() || !row.in_sync.empty()});
   return out;
 }
 
