@@ -44,7 +44,7 @@ class HubImpl final : public Hub {
         listed_(std::move(start.listed)) {}
 
   Result<> load(broker::Broker& broker) {
-    PH_TRY(own_.load(places()));
+    PH_TRY(own_.load(other_places()));
     hosts_.add(own_.context().links);
     broker.attach(own_);
     update_status();
@@ -82,6 +82,7 @@ class HubImpl final : public Hub {
     return [this, bound = std::move(task)]() mutable { event_loop_.post(std::move(bound)); };
   }
   std::vector<ShardPlace> places() const;
+  std::vector<ShardPlace> other_places() const;
   void update_places();
   void update_status();
 
@@ -124,9 +125,16 @@ std::vector<ShardPlace> HubImpl::places() const {
   return out;
 }
 
+/// Returns the places without that of the node's own shard, whose name may be about to change.
+std::vector<ShardPlace> HubImpl::other_places() const {
+  std::vector<ShardPlace> out = places();
+  std::erase_if(out, [&](const ShardPlace& p) { return p.node == hosts_.options().node_name && !p.stand_in; });
+  return out;
+}
+
 void HubImpl::update_places() {
   if (!has_members_) return;  // an incomplete list would remove shards
-  own_.peers().set(places());
+  own_.peers().set(other_places());
   for (const auto& [name, stand_in] : stand_ins_) stand_in->shard().peers().set(places());
 }
 
