@@ -130,6 +130,12 @@ void Node::update_alarms() {
   add_broker_alarms(wrong);
   if (const auto view = assembly_->cluster()) cluster_alarms_.add(*view, loop_.now(), wrong);
   add_descriptor_alarm(wrong);
+  if (const table::TableStore& store = assembly_->storage().tables();
+      store.shared() && !store.current() && loop_.now() - started_ > table::kCurrentFor)
+    wrong.push_back({"no_quorum", "cluster",
+                     "users, rules and the configuration cannot be changed and may be out of date; a majority of the "
+                     "cores must run and be reachable (" +
+                         store.trouble() + ")"});
   add_encryption_alarm(wrong, *settings_);
   add_machine_alarms(wrong);
   if (const auto links = tls_.find(TlsUse{}); links != tls_.end())

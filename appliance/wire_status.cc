@@ -25,6 +25,16 @@ admin::SpoolRow spool_row(const spool::SegmentLog& log) {
   return row;
 }
 
+std::optional<admin::TablesRow> tables_row(const node::Assembly& assembly) {
+  const table::TableStore& store = assembly.storage().tables();
+  if (!store.shared()) return std::nullopt;
+  admin::TablesRow row{store.engine() ? store.engine()->source() : "", store.digest(), {}};
+  admin::append(row.numbers, store.counters());
+  if (assembly.broker() && assembly.broker()->exclusive())
+    admin::append(row.numbers, assembly.broker()->exclusive()->counters());
+  return row;
+}
+
 std::string_view state_name(const link::ReceiverStatus& receiver) {
   switch (receiver.state) {
     case link::ReceiverState::idle:
@@ -58,6 +68,7 @@ admin::Status Node::status() {
   fill_routes(s);
   fill_upstreams(s);
   fill_spools(s);
+  s.tables = tables_row(*assembly_);
   fill_services(s);
   fill_machine(s);
   return s;

@@ -62,8 +62,9 @@ def main(build_dir, *names):
         with tempfile.TemporaryDirectory() as folder:
             program = Path(folder) / name
             build(mutants[name], build_dir, program)
-            directed = failure(program, "ClusterScenario." + mutants[name]["test"])
-            seed = re.search(r"PH_SIM_SEED=(.*)", failure(program, "ClusterSeeds.keep_all_promises"))
+            suite = mutants[name].get("suite", "Cluster")
+            directed = failure(program, f"{suite}Scenario." + mutants[name]["test"])
+            seed = re.search(r"PH_SIM_SEED=(.*)", failure(program, f"{suite}Seeds.keep_all_promises"))
         print(f"{name}: the directed test {'fails' if directed else 'PASSES'};",
               f"seed {seed[1]}" if seed else f"{SEEDS_MAX} seeds PASS", flush=True)
         if not (directed and seed):

@@ -111,6 +111,10 @@ Result<std::unique_ptr<BrokerPlane>> BrokerPlane::open(const settings::Settings&
     PH_ASSIGN(out->hub_, cluster::Hub::open(std::move(of_hub), std::move(start), *out->broker_, *out->journal_,
                                             ports.broker.hub, ports.loop));
     out->replication_->start(*out->hub_);
+    if (settings.cluster.role != settings::ClusterRole::replicant)
+      out->table_server_ = std::make_unique<tables::TableServer>(ports.loop, out->hub_->peers(), storage.tables());
+    out->exclusive_ = std::make_unique<tables::ExclusiveTable>(ports.loop, out->hub_->peers(), storage.tables());
+    out->broker_->attach(*out->exclusive_);
   }
   out->storage_watch_ = std::make_unique<StorageWatch>(ports.loop, storage.data_reserve(),
                                                        out->broker_->budgets().disk(), ports.broker.compact_store);

@@ -19,6 +19,8 @@
 #include "service/admin/messages_api.h"
 #include "service/broker/broker.h"
 #include "service/broker/journal.h"
+#include "service/tables/exclusive_table.h"
+#include "service/tables/table_server.h"
 
 namespace ph::cluster {
 class Hub;
@@ -52,6 +54,8 @@ class BrokerPlane {
   cluster::Hub* hub() const { return hub_.get(); }                          // null: the node is in no cluster
   replica::Replication* replication() const { return replication_.get(); }  // the same
   const broker::OverloadOptions& overload() const { return overload_; }
+  /// Returns null if the node is in no cluster.
+  const tables::ExclusiveTable* exclusive() const { return exclusive_.get(); }
   admin::ClientsApi& clients() { return *clients_; }
   admin::MessagesApi& messages() { return *messages_; }
 
@@ -69,6 +73,8 @@ class BrokerPlane {
   std::unique_ptr<cluster::Hub> hub_;
   std::unique_ptr<replica::Replication> replication_;
   std::unique_ptr<StorageWatch> storage_watch_;
+  std::unique_ptr<tables::TableServer> table_server_;  // only on cores
+  std::unique_ptr<tables::ExclusiveTable> exclusive_;
   std::unique_ptr<admin::ClientsApi> clients_;
   std::unique_ptr<admin::MessagesApi> messages_;
 };

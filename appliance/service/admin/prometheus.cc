@@ -190,6 +190,7 @@ std::string to_prometheus(const Status& s) {
   out.add(kDeadLettersDeleted, {}, s.dead_letters_deleted);
   for (const auto* section : {&s.agent, &s.receiver, &s.files, &s.mqtt})
     if (*section) out.add(**section);
+  if (s.tables) out.add(s.tables->numbers);
   for (const auto& [path, bytes] : s.disk_free_bytes) out.add(kDiskFree, {{"path", path}}, bytes);
   for (const auto& [path, at] : s.certificates_expire) out.add(kCertificate, {{"path", path}}, to_unix_ms(at) / 1000);
   out.add(s.network);

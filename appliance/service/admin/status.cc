@@ -219,6 +219,9 @@ json::object status_object(const Status& s) {
   if (s.agent) root["kept_files"] = std::move(kept);
   if (s.receiver) root["receiver"] = numbers(*s.receiver);
   if (s.receiver) root["gaps"] = gaps(s);
+  if (s.tables)
+    root["tables"] = numbers(s.tables->numbers, json::object{{"source", s.tables->source},
+                                                             {"digest", fmt::format("{:016x}", s.tables->digest)}});
   if (s.files) root["files"] = numbers(*s.files);
   if (s.mqtt) root["mqtt"] = numbers(*s.mqtt);
   if (s.cluster) root["cluster"] = cluster_object(*s.cluster);
@@ -244,7 +247,8 @@ Result<std::string> to_text(std::string_view document, bool zeros) {
   print_routes(root, out);
   print_upstreams(root, out);
   print_spool(root, out);
-  for (std::string_view key : {"agent", "receiver", "files", "mqtt", "network"}) print_numbers(root, key, zeros, out);
+  for (std::string_view key : {"agent", "receiver", "files", "mqtt", "tables", "network"})
+    print_numbers(root, key, zeros, out);
   print_dead_letters(root, out);
   print_gaps(root, out);
   TextTable kept({"kept file", "why"});

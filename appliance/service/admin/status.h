@@ -120,6 +120,13 @@ struct Reloads {
   std::string error;  // of the latest one; empty: it succeeded
 };
 
+/// The node's copy of the regular tables of its cluster.
+struct TablesRow {
+  std::string source;  // empty: the copy is not current
+  uint64_t digest = 0;
+  Numbers numbers;
+};
+
 struct Status {  // Large class: one member per part of the status document
   std::string node;
   std::string site;
@@ -138,6 +145,7 @@ struct Status {  // Large class: one member per part of the status document
   std::vector<FileRow> kept_files;
   std::optional<Numbers> receiver;
   std::vector<GapRow> gaps;  // the latest ones since the start
+  std::optional<TablesRow> tables;
   std::optional<Numbers> files;
   std::optional<Numbers> mqtt;
   std::optional<ClusterView> cluster;

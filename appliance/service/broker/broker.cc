@@ -80,6 +80,10 @@ Broker::Broker(BrokerOptions options, const std::vector<WorkerPlace>& places, po
 
 Broker::~Broker() = default;
 
+void Broker::attach(port::ExclusiveClaims& claims) {
+  for (const auto& worker : workers_) worker->routes().exclusive().attach(claims);
+}
+
 void Broker::attach(HubPort& hub) {
   hub_ = &hub;
   std::vector<WorkerMail*> mail;

@@ -12,6 +12,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "port/exclusive_claims.h"
 #include "port/loop.h"
 #include "port/message_sink.h"
 #include "port/network.h"
@@ -47,6 +48,8 @@ class Broker final : public port::MessageSink {
 
   /// Connects the workers with the hub of a cluster, before recover(). The broker starts and stops the hub.
   void attach(HubPort& hub);
+  /// Makes exclusive filters exclusive in the whole cluster, before recover().
+  void attach(port::ExclusiveClaims& claims);
   ClusterState& cluster_state() { return *cluster_; }
   uint32_t workers() const { return static_cast<uint32_t>(workers_.size()); }
 

@@ -17,8 +17,7 @@ void RouteReplica::add(Client& client, const std::string& filter, session::Subsc
   const auto exclusive = exclusive_filter(filter);
   const ByteView topics = exclusive.value_or(filter);
   subscription.exclusive = exclusive.has_value();
-  // SUBSCRIBE has asked for the filter already; a session from another worker or from the store has not.
-  if (exclusive && client.uid) exclusive_.request(std::string(topics), client.uid, [](bool) {});
+  if (exclusive && client.uid) exclusive_.hold(std::string(topics), client);
   auto place = index_.insert(topics);
   subscription.place = place.node;
   subscription.slot = static_cast<uint32_t>(place.value.local.size());
@@ -52,8 +51,9 @@ void RouteReplica::remove(Client& client, session::Subscription& subscription) {
 }
 
 void RouteReplica::remove_all(Client& client, uint32_t to) {
+  if (to == kNoWorker) exclusive_.release_all(client, true);
   for (auto& [filter, subscription] : client.session->subscriptions()) {
-    if (to != kNoWorker) subscription.exclusive = false;  // the session keeps the filter
+    subscription.exclusive = false;  // the session keeps the filter
     if (subscription.shared)
       leave(client, subscription, to);
     else if (!mqtt::shared_filter(filter))  // a session that is still moving here has not joined its groups

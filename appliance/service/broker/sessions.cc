@@ -74,6 +74,7 @@ std::unique_ptr<session::Session> Sessions::extract(Client& client, uint32_t to)
 
 void Sessions::end(Client& client) {
   wills_.publish(client);  // a delay ends with the session [MQTT-3.1.2-8]
+  routes_.exclusive().release_all(client, false);
   if (context_.hub) context_.hub->send(SessionGone{client.uid});
   const std::shared_ptr<session::Session> session = extract(client, kNoWorker);
   if (session->durable()) context_.durable->ending(*session);

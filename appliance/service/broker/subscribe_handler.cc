@@ -55,7 +55,7 @@ void SubscribeHandler::on_subscribe(ClientConnection& connection, const mqtt::Su
     const auto exclusive = exclusive_filter(pending->rows[i].filter);
     if (!exclusive || pending->rows[i].refused) continue;
     ++pending->missing;
-    routes_.exclusive().request(std::string(*exclusive), pending->uid, [this, pending, i](bool granted) {
+    routes_.exclusive().request(std::string(*exclusive), *connection.client, [this, pending, i](bool granted) {
       if (!granted) pending->rows[i].refused = ReasonCode::quota_exceeded;
       if (--pending->missing == 0) subscribe_all(*pending);
     });
@@ -224,6 +224,17 @@ void SubscribeHandler::drop_denied(ClientConnection& connection) {
     context_.counters.subscribe_denied.add();
     it = unsubscribe(client, it);
   }
+}
+
+void SubscribeHandler::on(const ExclusiveRevoked& m) {
+  Client* const client = context_.find_client(m.key);
+  if (!client || client->arriving) return;  // the message is repeated
+  auto& subscriptions = client->session->subscriptions();
+  const auto it = subscriptions.find("$exclusive/" + m.filter);
+  if (it == subscriptions.end()) return;
+  log_warn("exclusive_subscription_revoked", {{"client_id", client->session->client_id()}, {"filter", m.filter}});
+  unsubscribe(*client, it);
+  if (client->connection) client->connection->channel().kick(ReasonCode::quota_exceeded);
 }
 
 // --- sessions from another worker or from the store

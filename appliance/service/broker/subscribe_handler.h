@@ -32,6 +32,8 @@ class SubscribeHandler {
   SubscriptionMap::iterator unsubscribe(Client& client, SubscriptionMap::iterator it);
   /// Removes the subscriptions that a connected client may not have any more.
   void drop_denied(ClientConnection& connection);
+  /// Removes the subscription and disconnects the client, because MQTT cannot report the end of one subscription.
+  void on(const ExclusiveRevoked& m);
   /// Charges the user for the subscriptions of a session that came from another worker or from the store.
   static void charge_filters(Client& client);
   void restore(Client& client, const std::string& filter, const session::Subscription& subscription);

@@ -145,6 +145,8 @@ void Worker::on_message(uint32_t from, WorkerMessage& message) {
                  [&](MemberLeft& m) { routes_.on(from, m); },
                  [&](ExclusiveRequest& m) { routes_.exclusive().on(from, m); },
                  [&](ExclusiveReply& m) { routes_.exclusive().on(from, m); },
+                 [&](ExclusiveHeld& m) { routes_.exclusive().on(from, m); },
+                 [&](ExclusiveRevoked& m) { subscriptions_.on(m); },
                  [&](ExclusiveReleased& m) { routes_.exclusive().on(from, m); },
                  [&](ConnectionEnded& m) { logins_.on(from, m); },
                  [&](HubReply& m) { context_.hub->on(m); },

@@ -181,6 +181,7 @@ struct MemberLeft {
 /// To the home worker of the filter: asks for it on behalf of one session. Is answered with ExclusiveReply.
 struct ExclusiveRequest {
   std::string filter;
+  std::string key;  // of the session
   uint64_t uid = 0;
   uint64_t request = 0;  // the sender's number
 };
@@ -188,9 +189,20 @@ struct ExclusiveReply {
   uint64_t request = 0;
   bool granted = false;
 };
+struct ExclusiveHeld {
+  std::string filter;
+  std::string key;
+  uint64_t uid = 0;
+};
 struct ExclusiveReleased {
   std::string filter;
   uint64_t uid = 0;
+  bool moves = false;  // the session keeps the filter on another node
+};
+/// To all workers: another session of the cluster has the filter.
+struct ExclusiveRevoked {
+  std::string filter;
+  std::string key;
 };
 
 // --- security
@@ -209,9 +221,9 @@ using WorkerMessage =
     std::variant<RoutedMessage, ForwardDurable, PublishResultMoved, PausePublisher, SubscriberLeftBehind, SyncRequest,
                  SyncReply, ClaimSession, ClaimGranted, ClaimSettled, SessionEnded, RequestSession, SessionDenied,
                  SessionAbsent, SessionComing, FetchSession, SessionMoved, EvictSession, FilterAnnounced,
-                 DurableFilterAnnounced, MemberAnnounced, MemberLeft, ExclusiveRequest, ExclusiveReply,
-                 ExclusiveReleased, ConnectionEnded, ToHub, HubReply, HubMessage, DeliveryPtr, SessionLocked,
-                 ExportSession, ImportSession, DiscardJournal>;
+                 DurableFilterAnnounced, MemberAnnounced, MemberLeft, ExclusiveRequest, ExclusiveReply, ExclusiveHeld,
+                 ExclusiveReleased, ExclusiveRevoked, ConnectionEnded, ToHub, HubReply, HubMessage, DeliveryPtr,
+                 SessionLocked, ExportSession, ImportSession, DiscardJournal>;
 
 /// Combines lambdas for std::visit().
 template <class... Handlers>
