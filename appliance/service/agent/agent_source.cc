@@ -48,7 +48,11 @@ void AgentSource::remove_stream(Cursor& c) {
 }
 
 void AgentSource::ready(Cursor& c) {
-  if (!c.waiting_since) c.waiting_since = parts_.loop.wall_now();
+  const Generation& g = *c.generation;
+  WallTime written = parts_.loop.wall_now();
+  // Bytes that the agent finds, as after a restart, are at least as old as the last change of their file.
+  if (c.arrivals.empty() && g.modified_ns > 0) written = std::min(written, from_unix_ms(g.modified_ns / 1'000'000));
+  c.arrivals.note(c.settled, c.end.value_or(g.size), written);
   groups_.add(c);
   wake();
 }
@@ -118,8 +122,6 @@ port::Batch AgentSource::hand_out(Cursor& c, SourceReader::Read read) {
   c.read_window = read.window;
   c.in_oversize = read.in_oversize;
   c.handed.push_back({batch.last, read.window, parts_.loop.wall_now(), batch.events});
-  c.waiting_since.reset();
-  if (c.generation->size > c.read) c.waiting_since = parts_.loop.wall_now();
   c.queued_events += batch.events;
   queued_events_ += batch.events;
   // In time, so that the next ones need not wait.
@@ -301,7 +303,6 @@ bool AgentSource::pass_hole(Cursor& c, uint64_t end) {
 void AgentSource::ended(Cursor& c, uint64_t unread) {
   let_go(c);
   groups_.remove(c);
-  c.waiting_since.reset();
   if (unread > 0) count({.dropped_bytes = unread});
 }
 
@@ -345,10 +346,9 @@ port::TargetCounters AgentSource::counters() const {
   streams_.each([&](const Cursor& c) {
     out.queued_bytes += c.read - c.settled;
     if (!c.end && c.generation->size > c.read) out.unread_bytes += c.generation->size - c.read;
-    if (!c.handed.empty())
-      older(c.handed.front().at);
-    else if (c.waiting_since && has_data(c))
-      older(*c.waiting_since);
+    if (c.handed.empty() && !has_data(c)) return;
+    if (const auto written = c.arrivals.find(c.settled)) older(*written);
+    if (!c.handed.empty()) older(c.handed.front().at);
   });
   return out;
 }

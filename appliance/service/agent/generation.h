@@ -17,6 +17,7 @@
 #include "core/agent/source_name.h"
 #include "core/link/range_set.h"
 #include "port/files.h"
+#include "service/agent/arrival_times.h"
 
 namespace ph::agent {
 
@@ -94,11 +95,11 @@ struct Cursor {  // Large class: the record of a target's progress
   uint64_t reserved = 0;  // durable
   uint64_t asked = 0;     // of the record written last; at or behind reserved
   uint64_t read_when_asked = 0;
-  bool reserving = false;                 // a write was asked for
-  std::vector<Past> past;                 // streams before the present one, ascending
-  uint64_t far_own = 0;                   // of the present stream, which begins where the last past one ended
-  std::optional<WallTime> waiting_since;  // unread bytes since
-  uint64_t stored_settled = 0;            // durable
+  bool reserving = false;       // a write was asked for
+  std::vector<Past> past;       // streams before the present one, ascending
+  uint64_t far_own = 0;         // of the present stream, which begins where the last past one ended
+  ArrivalTimes arrivals;        // of the bytes from `settled` on
+  uint64_t stored_settled = 0;  // durable
   uint64_t stored_far = 0;
   CursorFingerprint stored_window;
   bool known = false;  // has a record of an earlier run
