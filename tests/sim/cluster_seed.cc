@@ -40,6 +40,8 @@ class RandomRun {
     select_faults();
     sim_.heal();
     if (random_.chance(0.5)) world_.preemption_chance = 0.05;
+    if (shape_.replicas > 0 && fault_chance_ == 0 && !survives_outage())
+      return {"failover: after an outage of the network"};
     if (fault_chance_ > 0 && random_.chance(0.25)) split();
     for (uint64_t bursts = 8 + random_.below(24); bursts > 0; --bursts) burst(true);
     sim_.heal();
@@ -134,6 +136,18 @@ class RandomRun {
     else
       sim_.inject(WayFault::cut, node, (node + 1) % shape_.nodes, length);
     world_.run_for(6s);
+  }
+
+  /// Separates all nodes, and lets them return within four seconds. Returns whether each one has kept its shard.
+  bool survives_outage() {
+    for (size_t a = 0; a < shape_.nodes; ++a)
+      for (size_t b = 0; b < a; ++b) sim_.inject(WayFault::cut, a, b, a + 1 == shape_.nodes ? 19s : 15s);
+    burst(false);
+    world_.run_for(19s);
+    sim_.heal();
+    for (size_t node = 0; node < shape_.nodes; ++node)
+      if (sim_.replication(node).shard != ClusterSim::host(node)) return false;
+    return true;
   }
 
   void burst(bool with_faults) {

@@ -324,8 +324,11 @@ class FailoverScenario : public ClusterScenario {
 
 TEST_F(FailoverScenario, messages_in_transit_reach_the_session_once) {
   begin();
-  send(100);
+  send(90, 20ms);
+  sim_->fabric().cut("n0", "n2");  // n0 and its replica get ten messages that n2 will send again
+  send(10, 50ms);
   sim_->inject(NodeFault::kill, 0, 1h);
+  sim_->fabric().heal("n0", "n2");
   subscriber_->leave(Ending::dropped, 0s, "n1");
   send(400, 10ms);
   wait(5s);

@@ -177,6 +177,8 @@ void PublishHandler::on_tapped(const std::string& key, const session::MessagePtr
 /// Routes a message that was stored before, and answers the publisher when all receivers have it.
 void PublishHandler::route_and_finish(const std::string& key, const session::MessagePtr& message,
                                       const PublishResult& result) {
+  // If the journal is obsolete, its stand-in routes the message, or the publisher repeats it.
+  if (message->redo && context_.hub && context_.hub->state.discarding) return results_.finish(key, result);
   const Client* publisher = context_.find_client(key);
   if (publisher && publisher->uid != result.uid) publisher = nullptr;
   const Fanout fanout = router_.route(message, publisher);
