@@ -53,7 +53,7 @@ std::function<void(const std::string&, const std::string&)> ban_flapping(port::L
 }
 
 replica::Policy replica_policy(const settings::Cluster& from) {
-  return {from.role == settings::ClusterRole::replicant, from.replicas, from.replicas_required};
+  return {from.role == settings::ClusterRole::replicant, from.replicas, from.replicas_required, from.discovers()};
 }
 
 }  // namespace

@@ -66,6 +66,7 @@ void ClusterSim::add_node(size_t node) {
     settings.node.disk_reserve.value = 0;
     for (size_t i = 0; i < shape_.nodes; ++i) settings.cluster.peers.push_back(host(i));  // without [tls]
     settings.cluster.spool_max.value = shape_.spool_bytes_max;
+    if (shape_.replicas > 0) settings.cluster.seeds = settings.cluster.peers;
     settings.cluster.replicas = shape_.replicas;
     settings.cluster.replicas_required = shape_.replicas_required;
     if (node >= shape_.nodes - shape_.replicants) settings.cluster.role = settings::ClusterRole::replicant;

@@ -40,7 +40,7 @@ TEST(ClusterSeeds, keep_all_promises) {
   run_seeds(false, number_from("PH_SIM_SEEDS", 100));
 }
 
-TEST(ClusterSeeds, keep_all_promises_with_replicas) {
+TEST(FailoverSeeds, keep_all_promises) {
   run_seeds(true, number_from("PH_SIM_SEEDS", 100));
 }
 

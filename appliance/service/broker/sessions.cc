@@ -51,6 +51,9 @@ Client* Sessions::take_over(const std::string& key) {
   }
   if (!client) return nullptr;
   client->quota.withdraw();
+  // In a cluster, a will can be overdue because it has waited for the ownership of its session.
+  if (context_.hub && client->will.due && *client->will.due <= context_.loop.now() && context_.publishes_wills())
+    wills_.publish(*client);
   const auto ends_at = client->session->ends_at();
   if (!ends_at || context_.loop.now() < *ends_at) return client;
   end(*client);

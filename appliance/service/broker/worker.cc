@@ -119,11 +119,10 @@ void Worker::tick() {
   const Instant now = context_.loop.now();
   connections_.tick(now);
   // After a start, wills and delayed messages wait for the sessions and routes of the other nodes.
-  const bool ready = context_.owns_sessions();
-  if (ready && !(context_.hub && context_.hub->state.stand_in)) sessions_.tick(now);  // a stand-in has no tap for wills
+  if (context_.publishes_wills()) sessions_.tick(now);
   events_.check(now);
   backpressure_.tick();
-  if (ready) delayed_.publish_due(now);
+  if (context_.owns_sessions()) delayed_.publish_due(now);
   retained_.sweep(now);
   logins_.tick(now);
 }

@@ -63,6 +63,8 @@ struct WorkerContext {
   void when_cluster_informed(port::Task then) const { hub ? hub->when_known(std::move(then)) : then(); }
   /// Returns whether the worker may act for its durable sessions: not while another node may have them.
   bool owns_sessions() const { return !hub || hub->state.owns_sessions(loop.now()); }
+  /// Returns false for a stand-in, too: it has no tap, so it leaves wills to the next node of their session.
+  bool publishes_wills() const { return owns_sessions() && !(hub && hub->state.stand_in); }
   /// Returns whether the hub routes the topic to durable sessions and shared groups, also to those of this node.
   bool hub_routes(ByteView topic) const { return hub && !node_local(topic); }
   /// Returns how many records of durable sessions this worker has changed.

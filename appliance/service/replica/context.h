@@ -17,6 +17,7 @@ struct Policy {
   bool replicant = false;
   std::optional<uint32_t> replicas;  // nullopt: by the number of cores
   bool required = false;
+  bool joins = false;  // the node searches its cluster without a command
 };
 
 /// A row in this node's copy of the tables.

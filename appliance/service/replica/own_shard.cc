@@ -6,6 +6,7 @@ namespace ph::replica {
 namespace {
 
 constexpr Duration kStalledAfter = 1s;
+constexpr Duration kJoinTimeout = 30s;
 
 }  // namespace
 
@@ -20,12 +21,15 @@ Result<> OwnShard::load() {
   if (!stored) return fail(broker::errors::state_damaged, "the record of the node's shard cannot be read");
   if (stored->format > kFormat) return fail(broker::errors::state_newer, "replicas were written by a newer posthouse");
   record_ = *stored;
+  // A node with an empty disk may have had sessions, and has no routes.
+  if (context_.policy.joins) join_deadline_ = context_.loop.now() + kJoinTimeout;
   if (!needs_confirmation()) log_.require(Names{});
   return {};
 }
 
 bool OwnShard::needs_confirmation() const {
-  return record_.replicated || context_.replicas_required();
+  return record_.replicated || context_.replicas_required() ||
+         (!context_.tables.shared() && context_.loop.now() < join_deadline_);
 }
 
 void OwnShard::step(cluster::Hub& hub) {
@@ -34,6 +38,7 @@ void OwnShard::step(cluster::Hub& hub) {
   const Listed* const row = context_.own_row(context_.name);
   if (!context_.tables.shared())  // the node has not joined yet, or has left
     return record_.replicated || record_.epoch != 0 ? replace(hub, 0, false) : run(hub, nullptr);
+  join_deadline_ = {};
   if (row && is_own(*row)) return run(hub, row);
   if (row && row->vacant() && row->epoch > record_.epoch) return replace(hub, row->epoch, record_.replicated);
   if (row && !row->vacant()) {
@@ -60,7 +65,7 @@ void OwnShard::run(cluster::Hub& hub, const Listed* row) {
     if (!wanted && replicas_->unreplicated()) store({kFormat, record_.epoch, false});
   } else if (row && (wanted || !row->in_sync.empty())) {
     store({kFormat, record_.epoch, true});
-  } else if (!context_.replicas_required()) {
+  } else if (!needs_confirmation()) {
     log_.require(Names{});
     until = Instant::max();
   }

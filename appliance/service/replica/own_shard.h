@@ -38,7 +38,8 @@ class OwnShard {
   ReplicatedLog log_{context_, context_.store, {}};
   std::optional<ReplicaSet> replicas_;
   std::optional<Instant> confirmed_;  // as passed to the hub
-  bool busy_ = false;                 // the record is about to change
+  Instant join_deadline_{};
+  bool busy_ = false;  // the record is about to change
 };
 
 }  // namespace ph::replica
