@@ -130,6 +130,7 @@ void Node::fill_upstreams(admin::Status& s) const {
       const link::ReceiverStatus& r = from.receivers[i];
       row.receivers.push_back({r.address, from.peers[i], std::string(state_name(r)), r.last_error, r.pause_reason, {}});
       admin::append(row.receivers.back().numbers, r);
+      if (i < from.sites.size()) row.receivers.back().site = from.sites[i];
     }
     for (const link::AwayOwner& owner : from.away_owners) {
       row.waits_for.push_back({owner.address, owner.configured, owner.batches, {}});

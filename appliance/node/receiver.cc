@@ -89,7 +89,8 @@ Result<> Receiver::open_link(const ReceiverContext& context) {
                                   .connections_max = from.connections_max,
                                   .memory = from.memory_max.value,
                                   .local_interest = context.interest,
-                                  .peers = peers_.get()};
+                                  .peers = peers_.get(),
+                                  .reports = &context.storage.reports()};
   link_server_ =
       std::make_unique<relay::LinkServer>(std::move(server), ports.loop, ports.network, *intake_, staging_.get());
   return {};

@@ -9,6 +9,7 @@
 #include <string>
 
 #include "base/ids.h"
+#include "core/link/reports.h"
 #include "core/settings/settings.h"
 #include "node/ports.h"
 #include "store/commit/committer.h"
@@ -36,6 +37,8 @@ class Storage {
   const Reserves& reserves() const { return reserves_; }
   /// Changes the size of all reserves.
   void set_disk_reserve(Bytes reserve);
+  /// Returns the reports of links. They are only in memory, but outlive a change of the settings.
+  link::Reports& reports() { return reports_; }
 
  private:
   Storage(const settings::Node& settings, const Ports& ports);
@@ -47,6 +50,7 @@ class Storage {
   const port::Crypto& crypto_;
   uint64_t reserve_bytes_;
   NodeId id_;
+  link::Reports reports_;
   Reserves reserves_;
   commit::DiskReserve* data_reserve_ = nullptr;
   std::unique_ptr<commit::Committer> committer_;

@@ -22,6 +22,10 @@
 //  14 DECIDE   u64 stream, list of u64 publish, list of u64 discard
 //  20 INTEREST_ASK  list of sized category
 //  21 INTEREST  u8 flags (bit 0 reset, bit 1 more), list of sized category, list of entry added, list of entry removed
+//  22 REPORT   16 origin, sized name, sized site, u64 serial, u32 age (ms), u8 hops, u8 flags (bit 0 down), list of
+//  route
+//   route      sized route, sized upstream, list of { sized node, sized site }, u8 state (unknown ones: connecting),
+//              sized cause, waiting bytes, waiting events, events a minute, lag (ms), time to drain (ms + 1; 0: none)
 //   entry      sized filter, list of sized site (at most kHopsMax)
 //   reject     varint first, varint length (> 0), sized reason
 //
@@ -34,6 +38,7 @@
 #include "base/coding.h"
 #include "base/frame_head.h"
 #include "base/limits.h"
+#include "base/utf8.h"
 
 namespace ph::link {
 namespace {
@@ -64,11 +69,12 @@ enum class Type : uint8_t {
   decide,
   need,
   interest_ask = 20,
-  interest
+  interest,
+  report
 };
-constexpr const char* kNames[] = {"",     "HELLO",   "REFUSE", "RESUME", "RESUMED",      "EVENTS",  "ACK",    "CREDIT",
-                                  "HOLD", "RELEASE", "CLOSE",  "PING",   "PONG",         "GOODBYE", "DECIDE", "NEED",
-                                  "",     "",        "",       "",       "INTEREST_ASK", "INTEREST"};
+constexpr const char* kNames[] = {"",     "HELLO",   "REFUSE", "RESUME", "RESUMED",      "EVENTS",   "ACK",    "CREDIT",
+                                  "HOLD", "RELEASE", "CLOSE",  "PING",   "PONG",         "GOODBYE",  "DECIDE", "NEED",
+                                  "",     "",        "",       "",       "INTEREST_ASK", "INTEREST", "REPORT"};
 bool is_known(uint8_t type) {
   return type < std::size(kNames) && *kNames[type];
 }
@@ -231,6 +237,37 @@ Type put(std::string& out, const Interest& f) {
   put_entries(out, f.added);
   put_entries(out, f.removed);
   return Type::interest;
+}
+void put_name(std::string& out, std::string_view name) {
+  put_sized(out, beginning(name, Report::kNameMax));
+}
+void put_route(std::string& out, const RouteReport& route) {
+  put_name(out, route.route);
+  put_name(out, route.upstream);
+  const size_t count = std::min(route.receivers.size(), Report::kReceiversMax);
+  put_varint(out, count);
+  for (size_t i = 0; i < count; ++i) {
+    put_name(out, route.receivers[i].node);
+    put_name(out, route.receivers[i].site);
+  }
+  out.push_back(static_cast<char>(route.state));
+  put_sized(out, beginning(route.cause, Report::kCauseMax));
+  for (const uint64_t number : {route.waiting_bytes, route.waiting_events, route.events_a_minute, route.lag_ms})
+    put_varint(out, number);
+  put_varint(out, route.drain_ms ? *route.drain_ms + 1 : 0);
+}
+Type put(std::string& out, const Report& f) {
+  out.append(f.origin.bytes());
+  put_name(out, f.name);
+  put_name(out, f.site);
+  put_fixed(out, f.serial);
+  put_fixed(out, f.age_ms);
+  put_fixed(out, f.hops);
+  put_fixed<uint8_t>(out, f.down);
+  const size_t count = std::min(f.routes.size(), Report::kRoutesMax);
+  put_varint(out, count);
+  for (size_t i = 0; i < count; ++i) put_route(out, f.routes[i]);
+  return Type::report;
 }
 
 // --- reading: get() fills a frame and clears `good` if a value is out of range. The caller checks r.ok() once at the
@@ -401,6 +438,38 @@ void get(Reader& r, Interest& f, bool& good) {
   get_entries(r, f.added, good);
   get_entries(r, f.removed, good);
 }
+/// Reads the length of a list with at most `most` elements.
+uint64_t get_small_count(Reader& r, size_t most, bool& good) {
+  const uint64_t count = r.varint();
+  if (count > most) good = false;
+  return good ? count : 0;
+}
+void get_route(Reader& r, RouteReport& route, bool& good) {
+  route.route = r.sized(Report::kNameMax);
+  route.upstream = r.sized(Report::kNameMax);
+  route.receivers.resize(get_small_count(r, Report::kReceiversMax, good));
+  for (RouteReport::Receiver& receiver : route.receivers) {
+    receiver.node = r.sized(Report::kNameMax);
+    receiver.site = r.sized(Report::kNameMax);
+  }
+  if (const auto state = static_cast<RouteState>(r.fixed<uint8_t>()); state <= RouteState::unreachable)
+    route.state = state;
+  route.cause = r.sized(Report::kCauseMax);
+  for (uint64_t* number : {&route.waiting_bytes, &route.waiting_events, &route.events_a_minute, &route.lag_ms})
+    *number = r.varint();
+  if (const uint64_t drain = r.varint()) route.drain_ms = drain - 1;
+}
+void get(Reader& r, Report& f, bool& good) {
+  if (auto node = NodeId::from_bytes(r.take(16))) f.origin = *node;
+  f.name = r.sized(Report::kNameMax);
+  f.site = r.sized(Report::kNameMax);
+  f.serial = r.fixed<uint64_t>();
+  f.age_ms = r.fixed<uint32_t>();
+  f.hops = r.fixed<uint8_t>();
+  f.down = r.fixed<uint8_t>() & 1;
+  f.routes.resize(get_small_count(r, Report::kRoutesMax, good));
+  for (RouteReport& route : f.routes) get_route(r, route, good);
+}
 
 template <class F>
 Result<Frame> parse(Type type, ByteView body) {
@@ -448,6 +517,8 @@ Result<Frame> parse_any(Type type, ByteView body) {
       return parse<InterestAsk>(type, body);
     case Type::interest:
       return parse<Interest>(type, body);
+    case Type::report:
+      return parse<Report>(type, body);
   }
   return fail(errors::malformed, "type");
 }

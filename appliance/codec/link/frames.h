@@ -11,9 +11,9 @@
 // ignore additional bytes at the end of a body, so fields can be added there.
 //
 // Order on a connection: both nodes send HELLO at once. If the accepting node refuses a HELLO, it sends REFUSE and
-// closes the connection. The connecting node is the sender: it sends RESUME, then EVENTS, CLOSE and NEED. The receiver
-// sends RESUMED, ACK, CREDIT, HOLD, RELEASE, and INTEREST after INTEREST_ASK. Both may send PING when idle (PONG
-// repeats its token) and GOODBYE before an orderly close.
+// closes the connection. The connecting node is the sender: it sends RESUME, then EVENTS, CLOSE, NEED and REPORT. The
+// receiver sends RESUMED, ACK, CREDIT, HOLD, RELEASE, and INTEREST after INTEREST_ASK. Both may send PING when idle
+// (PONG repeats its token) and GOODBYE before an orderly close.
 //
 // Strict (feature bit 1): a receiver only stages EVENTS with an attempt: they are durable, but in no output file. It
 // reports them in ACK.staged. The sender then records the only owner of these positions and sends DECIDE, which
@@ -30,6 +30,7 @@
 #include "base/ids.h"
 #include "base/result.h"
 #include "base/time.h"
+#include "codec/link/report.h"
 
 namespace ph::link {
 
@@ -51,6 +52,7 @@ inline constexpr uint64_t zstd = 1;           // the node accepts EVENTS with co
 inline constexpr uint64_t strict = 1 << 1;    // EVENTS.attempt, ACK.staged, RESUMED.staged, DECIDE
 inline constexpr uint64_t interest = 1 << 4;  // receivers only: the node responds to INTEREST_ASK
 inline constexpr uint64_t need = 1 << 5;      // receivers only: the node sends credit after NEED
+inline constexpr uint64_t report = 1 << 6;    // receivers only: the node uses REPORT
 }  // namespace features
 
 struct Hello {
@@ -213,7 +215,7 @@ inline constexpr uint8_t zstd = 1;  // see compression.h
 }  // namespace codecs
 
 using Frame = std::variant<Hello, Refuse, Resume, Resumed, Events, Ack, Credit, Hold, Release, CloseStream, Ping, Pong,
-                           Goodbye, Decide, InterestAsk, Interest, Need>;
+                           Goodbye, Decide, InterestAsk, Interest, Need, Report>;
 
 /// A frame to send: small fields first, then for EVENTS the packed blocks, which are shared and not copied.
 struct Encoded {

@@ -67,6 +67,7 @@ struct ReceiverRow {
   std::string last_error;
   std::string pause_reason;  // why it accepts no events of some streams; empty: it accepts all
   Numbers numbers;
+  std::string site = {};  // of `node`
 };
 
 /// "paused: quota exceeded at dc1"

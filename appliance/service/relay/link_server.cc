@@ -37,6 +37,7 @@ class LinkServer::Session : public port::ConnectionHandler,
                      .incarnation = server_.options_.incarnation,
                      .features = link::features::zstd | link::features::need |
                                  (server_.staging_ ? link::features::strict : 0) |
+                                 (server_.options_.reports ? link::features::report : 0) |
                                  (server_.options_.local_interest ? link::features::interest : 0),
                      .wall_time = server_.loop_.wall_now()});
   }
@@ -272,6 +273,8 @@ class LinkServer::Session : public port::ConnectionHandler,
       if (server_.staging_) server_.staging_->decide(key(decide->stream), *decide);
     } else if (auto* ask = std::get_if<link::InterestAsk>(&frame)) {
       on_ask(*ask);
+    } else if (auto* report = std::get_if<link::Report>(&frame)) {
+      on_report(*report);
     } else if (auto* ping = std::get_if<link::Ping>(&frame)) {
       send(link::Pong{ping->token});
     } else if (auto* bye = std::get_if<link::Goodbye>(&frame)) {
@@ -283,6 +286,19 @@ class LinkServer::Session : public port::ConnectionHandler,
     } else if (!std::holds_alternative<link::Pong>(frame)) {
       protocol_error("a frame that only a receiver sends");
     }
+  }
+
+  void on_report(link::Report& report) {
+    const LinkServerOptions& options = server_.options_;
+    const bool own = report.origin == hello_.node;
+    if (own) {  // the name in HELLO is that of the certificate
+      report.name = hello_.name.substr(0, link::Report::kNameMax);
+      report.site = hello_.site.substr(0, link::Report::kNameMax);
+    }
+    report.hops = own ? 0 : std::max<uint8_t>(report.hops, 1);
+    const bool permitted = own || !options.peers || options.peers->may_relay(hello_.node, report.origin);
+    if (!permitted || !options.reports || !options.reports->receive(hello_.node, std::move(report), last_input_))
+      ++server_.stats_.reports_refused;
   }
 
   /// Claims the node id again if further ids of the same certificate have displaced it: the rights and limits of a peer
@@ -542,7 +558,13 @@ void LinkServer::replace(Session& session) {
 
 void LinkServer::ended(Session& session) {
   auto it = channels_.find({session.hello().node, session.hello().channel});
-  if (it != channels_.end() && it->second == &session) channels_.erase(it);
+  if (it != channels_.end() && it->second == &session) {
+    channels_.erase(it);
+    const NodeId& node = session.hello().node;
+    const auto other = channels_.lower_bound({node, 0});
+    if (options_.reports && (other == channels_.end() || other->first.first != node))
+      options_.reports->disconnected(node);
+  }
   forget_later(session.number());
 }
 

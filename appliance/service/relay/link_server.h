@@ -20,6 +20,7 @@
 #include "base/metrics.h"
 #include "codec/link/compression.h"
 #include "core/link/receiver_memory.h"
+#include "core/link/reports.h"
 #include "port/loop.h"
 #include "port/network.h"
 #include "service/relay/duplicate_node_id.h"
@@ -40,6 +41,7 @@ struct LinkServerOptions {
   uint64_t memory = limits::kReceiverMemory;  // for events that are not committed yet, over all connections
   LocalInterest* local_interest = nullptr;    // null: filters are not sent to peers
   Peers* peers = nullptr;                     // null: without TLS the names of peers are not verified
+  link::Reports* reports = nullptr;           // null: senders send none
 };
 
 struct LinkServerStats {
@@ -53,6 +55,7 @@ struct LinkServerStats {
   uint64_t memory_peak = 0;
   uint64_t memory_waits = 0;
   uint64_t over_credit = 0;
+  uint64_t reports_refused = 0;
 
   using Self = LinkServerStats;
   static constexpr Metric<Self> kMetrics[] = {
@@ -69,6 +72,8 @@ struct LinkServerStats {
        {"receiver_memory_peak_bytes", "Maximum of receiver_memory_bytes since the start."}},
       PH_METRIC(memory_waits, {"receiver_memory_waits_total", "Frames that waited for memory."}),
       PH_METRIC(over_credit, {"receiver_over_credit_total", "Frames that exceeded the credit of their sender."}),
+      PH_METRIC(reports_refused, {"receiver_reports_refused_total",
+                                  "Link reports without room, or of an origin that their sender may not relay."}),
   };
 };
 static_assert(all_declared<LinkServerStats>());

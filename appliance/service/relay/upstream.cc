@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <functional>
 
+#include <utility>
 #include "base/limits.h"
 #include "base/log.h"
 #include "service/relay/handshake.h"
@@ -11,6 +12,9 @@
 namespace ph::relay {
 namespace {
 
+// Reports of other nodes in one interval: at most this size, and this part of a link that is limited or full.
+constexpr uint64_t kRelayedReportsMax = 256UL * 1024;
+constexpr uint64_t kRelayedReportsShare = 20;
 constexpr std::string_view kWrongPort = "; is this a posthouse link port, and does it use TLS?";
 
 /// Returns true if the bytes begin with an alert of TLS (RFC 8446 5.1), by which a server refuses input without TLS. No
@@ -34,6 +38,7 @@ class Upstream::Link : public port::ConnectionHandler {
   void open() {
     opened_ = hello_received_ = false;
     goodbye_.clear();
+    acked_at_report_ = 0;
     ++attempt_;
     const auto& address = up_.address(index_);
     handshake_->start(limits::kHandshakeTimeout,
@@ -69,6 +74,15 @@ class Upstream::Link : public port::ConnectionHandler {
     send(link::encode(link::InterestAsk{{asks.begin(), asks.end()}}));
   }
   const std::string& peer_site() const { return peer_site_; }  // from its latest HELLO; empty: never connected
+  /// Returns false if the connection cannot carry reports.
+  bool report(const link::Reports& reports, uint64_t relayed_max) {
+    if (!connection_ || !hello_received_ || !supports_reports_) return false;
+    const uint64_t before = std::exchange(acked_at_report_, connection_->bytes_acked());
+    const uint64_t moved = acked_at_report_ - before;
+    if (connection_->unsent_bytes() > 0) relayed_max = std::min(relayed_max, moved / kRelayedReportsShare);
+    connection_->send_copy(reports.frames(peer_node_, relayed_max, last_reported_, up_.loop_.now()));
+    return true;
+  }
 
   // --- port::ConnectionHandler
   void on_open(port::Connection&) override {
@@ -132,6 +146,8 @@ class Upstream::Link : public port::ConnectionHandler {
       hello_received_ = true;
       peer_name_ = hello->name;
       peer_site_ = hello->site;
+      peer_node_ = hello->node;
+      supports_reports_ = hello->features & link::features::report;
       supports_interest_ = hello->features & link::features::interest;
       if (up_.options_.remote_interest)
         up_.options_.remote_interest->connected(up_.options_.name, address(), peer_site_, supports_interest_);
@@ -184,7 +200,11 @@ class Upstream::Link : public port::ConnectionHandler {
   bool hello_received_ = false;
   std::string peer_name_;
   std::string peer_site_;
+  NodeId peer_node_;
   bool supports_interest_ = false;
+  bool supports_reports_ = false;
+  NodeId last_reported_;  // origin
+  uint64_t acked_at_report_ = 0;
   std::string goodbye_;
   std::string logged_;  // the latest reason in the log
 };
@@ -406,6 +426,16 @@ void Upstream::ask(const std::set<std::string>& categories) {
   }
 }
 
+void Upstream::report(const link::Reports& reports) {
+  uint64_t relayed_max = kRelayedReportsMax;
+  if (const auto rate = options_.rate ? options_.rate(loop_.wall_now()) : std::nullopt)
+    relayed_max = std::min<uint64_t>(
+        relayed_max, *rate / kRelayedReportsShare * (link::kReportInterval / 1s) / options_.addresses.size());
+  for (size_t first = 0; first < links_.size(); first += options_.connections)
+    for (size_t i = first; i < first + options_.connections; ++i)
+      if (links_[i]->report(reports, relayed_max)) break;
+}
+
 void Upstream::choose_asker(size_t place) {
   if (stopped_ || options_.asks.empty()) return;
   size_t& asker = askers_[place];
@@ -437,7 +467,10 @@ UpstreamStatus Upstream::status() const {
   UpstreamStatus s;
   s.name = options_.name;
   s.receivers = sender_->receivers();
-  for (const auto& l : links_) s.peers.push_back(l->peer_name());
+  for (const auto& l : links_) {
+    s.peers.push_back(l->peer_name());
+    s.sites.push_back(l->peer_site());
+  }
   s.unacked_events = sender_->unacked_events();
   s.unacked_bytes = sender_->unacked_bytes();
   s.stranded_batches = sender_->stranded_batches();

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "base/metrics.h"
+#include "core/link/reports.h"
 #include "core/link/sender.h"
 #include "port/event_source.h"
 #include "port/loop.h"
@@ -56,6 +57,7 @@ struct UpstreamStatus {
   std::vector<link::ReceiverStatus> receivers;
   std::vector<std::string> peers;  // node name of each receiver, from its latest HELLO
   std::vector<link::AwayOwner> away_owners;
+  std::vector<std::string> sites;  // as `peers`; empty for other protocols than link
   uint64_t unacked_events = 0;
   uint64_t unacked_bytes = 0;
   uint64_t stranded_batches = 0;  // strict
@@ -96,6 +98,8 @@ class Upstream {
   void give_up(const std::string& receiver, std::move_only_function<void(uint64_t batches)> done);
   /// Requests the filters for these categories as well.
   void ask(const std::set<std::string>& categories);
+  /// Sends reports on one connection to each receiver. Call it each link::kReportInterval.
+  void report(const link::Reports& reports);
 
  private:
   class Link;

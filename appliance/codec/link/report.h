@@ -1,0 +1,54 @@
+// REPORT: the state of the links of one node, for the dashboards of the nodes that receive its events
+// (core/link/docs/reports.md). The bytes are in frames.cc.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/ids.h"
+
+namespace ph::link {
+
+enum class RouteState : uint8_t { ready, connecting, paused, unreachable };
+
+/// One route to one upstream.
+struct RouteReport {
+  struct Receiver {
+    std::string node;  // name, or the address of a receiver that was never reached
+    std::string site;  // empty: unknown
+    bool operator==(const Receiver&) const = default;
+  };
+  std::string route;
+  std::string upstream;
+  std::vector<Receiver> receivers;
+  RouteState state = RouteState::connecting;
+  std::string cause;  // of `paused` and `unreachable`
+  uint64_t waiting_bytes = 0;
+  uint64_t waiting_events = 0;  // without those in unread files
+  uint64_t events_a_minute = 0;
+  uint64_t lag_ms = 0;
+  std::optional<uint64_t> drain_ms;  // nullopt: unknown, or the backlog does not shrink
+  bool operator==(const RouteReport&) const = default;
+};
+
+struct Report {
+  // The encoder cuts longer texts and lists, and the decoder refuses them. So a frame has less than 48 KiB.
+  static constexpr size_t kNameMax = 64;
+  static constexpr size_t kCauseMax = 200;
+  static constexpr size_t kRoutesMax = 32;
+  static constexpr size_t kReceiversMax = 8;
+
+  NodeId origin;
+  std::string name;
+  std::string site;
+  uint64_t serial = 0;  // random; equal in all copies of one report
+  uint32_t age_ms = 0;  // when the frame was encoded; the clocks of nodes are never compared
+  uint8_t hops = 0;     // links that the report has passed
+  bool down = false;    // the first receiver has lost the origin since
+  std::vector<RouteReport> routes;
+  bool operator==(const Report&) const = default;
+};
+
+}  // namespace ph::link

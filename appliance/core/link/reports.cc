@@ -1,0 +1,83 @@
+#include "core/link/reports.h"
+
+#include <algorithm>
+
+#include "base/limits.h"
+#include "codec/link/frames.h"
+
+namespace ph::link {
+namespace {
+
+size_t report_weight(const Report& report) {
+  return 1 + report.routes.size();
+}
+
+}  // namespace
+
+Report Reports::Entry::aged(Instant now) const {
+  Report out = report;
+  out.age_ms = static_cast<uint32_t>(std::clamp<int64_t>((now - made) / 1ms, 0, UINT32_MAX));
+  if (out.hops == 1 && is_overdue(out)) out.down = true;
+  return out;
+}
+
+bool Reports::receive(const NodeId& sender, Report report, Instant now) {
+  const NodeId origin = report.origin;
+  const Instant made = now - std::chrono::milliseconds(report.age_ms);
+  if (origin == own_.report.origin || report.hops >= limits::kHopsMax || now - made > kKeep) return true;
+  ++report.hops;
+  const auto known = entries_.find(origin);
+  if (known != entries_.end() && origin != sender) {
+    Entry& entry = known->second;
+    // An age does not include the time in transit, so a copy that has gone round a circle of relays seems newer.
+    const bool copy = entry.report.serial == report.serial;
+    if (copy && entry.sender == sender) entry.report.down = report.down;
+    if (copy || made <= entry.made) return true;
+  }
+  const size_t weight = report_weight(report);
+  if (known == entries_.end() || weight > report_weight(known->second.report)) {
+    const auto used = weights_.find(sender);
+    if (weight_ + weight + (used == weights_.end() ? 0 : used->second) > kWeightMax) return false;
+  }
+  if (known != entries_.end()) erase(known);
+  weight_ += weight;
+  weights_[sender] += weight;
+  entries_[origin] = {std::move(report), sender, made};
+  return true;
+}
+
+void Reports::disconnected(const NodeId& sender) {
+  if (const auto known = entries_.find(sender); known != entries_.end() && known->second.sender == sender)
+    known->second.report.down = true;
+}
+
+Reports::Entries::iterator Reports::erase(Entries::iterator entry) {
+  const size_t weight = report_weight(entry->second.report);
+  weight_ -= weight;
+  if ((weights_[entry->second.sender] -= weight) == 0) weights_.erase(entry->second.sender);
+  return entries_.erase(entry);
+}
+
+void Reports::expire(Instant now) {
+  const Duration keep = weight_ > kWeightMax / 2 ? kKeepCrowded : kKeep;
+  for (auto it = entries_.begin(); it != entries_.end();) it = now - it->second.made > keep ? erase(it) : std::next(it);
+}
+
+std::vector<Report> Reports::list(Instant now) const {
+  std::vector<Report> out{own_.aged(now)};
+  for (const auto& [origin, entry] : entries_) out.push_back(entry.aged(now));
+  return out;
+}
+
+std::string Reports::frames(const NodeId& receiver, size_t bytes, NodeId& cursor, Instant now) const {
+  std::string others;
+  auto it = entries_.upper_bound(cursor);
+  for (size_t left = entries_.size(); left > 0 && others.size() < bytes; --left, ++it) {
+    if (it == entries_.end()) it = entries_.begin();
+    cursor = it->first;
+    if (it->first != receiver && it->second.sender != receiver) others += encode(it->second.aged(now)).head;
+  }
+  return encode(own_.aged(now)).head + others;
+}
+
+}  // namespace ph::link

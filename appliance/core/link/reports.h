@@ -1,0 +1,58 @@
+// Reports: the newest report of this node, and of each node whose events reach it (docs/reports.md). Pure.
+//
+// Bound: kWeightMax, where a report weighs 1 plus its routes. A sender may occupy as much as is free; further reports
+// are refused. A report is deleted after kKeep, or after kKeepCrowded while more than half of the bound is in use.
+#pragma once
+
+#include <map>
+#include <string>
+#include <vector>
+
+#include "base/time.h"
+#include "codec/link/report.h"
+
+namespace ph::link {
+
+inline constexpr Duration kReportInterval = 5s;
+
+/// Returns true if two newer reports are missing. Each relay may delay a report by one interval.
+inline bool is_overdue(const Report& report) {
+  return std::chrono::milliseconds(report.age_ms) > kReportInterval * (2 + report.hops);
+}
+
+class Reports {
+ public:
+  static constexpr size_t kWeightMax = 32'768;
+  static constexpr Duration kKeep = std::chrono::days(7);
+  static constexpr Duration kKeepCrowded = 1h;
+
+  void set_own(Report report, Instant now) { own_ = {std::move(report), {}, now}; }
+  /// Stores a report unless a newer one of its origin is there. Returns false if there is no room.
+  bool receive(const NodeId& sender, Report report, Instant now);
+  /// Marks the report of a sender whose last connection has ended.
+  void disconnected(const NodeId& sender);
+  void expire(Instant now);
+
+  /// Returns all reports with their present age, that of this node first.
+  std::vector<Report> list(Instant now) const;
+  /// Returns REPORT frames for `receiver`: that of this node, and others until there are `bytes` of them. These begin
+  /// after the origin `cursor`, which is advanced, so that all origins take turns.
+  std::string frames(const NodeId& receiver, size_t bytes, NodeId& cursor, Instant now) const;
+
+ private:
+  struct Entry {
+    Report report;
+    NodeId sender;
+    Instant made{};
+    Report aged(Instant now) const;
+  };
+  using Entries = std::map<NodeId, Entry>;  // by origin
+  Entries::iterator erase(Entries::iterator entry);
+
+  Entry own_;
+  Entries entries_;
+  std::map<NodeId, size_t> weights_;  // by sender
+  size_t weight_ = 0;
+};
+
+}  // namespace ph::link
