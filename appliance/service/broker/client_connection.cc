@@ -53,7 +53,9 @@ void ClientConnection::handle(Take take) {
   turn_packets_ = 0;
   const size_t bytes = take(turn_began_);
   const bool changed = worker_.context().durable_changes() != changes;
-  worker_.pauses().on_received(*this, counters.messages_in.get() - before, bytes, changed);
+  const uint64_t messages = counters.messages_in.get() - before;
+  recent.add(messages, bytes, turn_began_);
+  worker_.pauses().on_received(*this, messages, bytes, changed);
 }
 
 void ClientConnection::on_drained(port::Connection&) {

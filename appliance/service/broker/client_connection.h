@@ -12,6 +12,7 @@
 #include "service/broker/http_authorizer.h"
 #include "service/broker/options.h"
 #include "service/broker/packet_trace.h"
+#include "service/broker/recent_input.h"
 #include "service/broker/throttle.h"
 
 namespace ph::broker {
@@ -51,6 +52,7 @@ class ClientConnection final : public port::ConnectionHandler, public session::C
   Client* client = nullptr;                               // set by the worker between accept and end
   uint32_t check = 0;                                     // serial of the next check of its deadlines (connections.h)
   ClientRates rates;
+  RecentInput recent;
   Unseen unseen;
   Instant expires = Instant::max();          // of its credentials
   bool lingers = false;                      // the first close() is ignored

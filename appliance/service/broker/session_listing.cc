@@ -156,4 +156,40 @@ port::SubscriptionList list_subscriptions(const WorkerContext& context, const po
   return out;
 }
 
+std::vector<port::ClientTraffic> list_top_clients(const Connections& connections, Instant now) {
+  constexpr uint64_t kQuietBytes = 4096;  // CONNECT, SUBSCRIBE and PINGREQ of an ordinary client
+  struct Active : RecentInput::Sum {
+    const Client* client = nullptr;
+  };
+  std::vector<Active> active;
+  for (const auto& [id, connection] : connections.all()) {
+    const RecentInput::Sum sum = connection->recent.sum(now);
+    if (connection->client && (sum.messages > 0 || sum.bytes > kQuietBytes))
+      active.push_back({sum, connection->client});
+  }
+  port::keep_top_clients(active);
+  std::vector<port::ClientTraffic> out;
+  for (const Active& each : active) {
+    const session::Session& s = *each.client->session;
+    const auto address = address_of(*each.client);
+    out.push_back({s.client_id(), s.owner().username, address ? address->to_string() : "", each.messages, each.bytes});
+  }
+  return out;
+}
+
+std::optional<port::QueuedMessages> list_queued(const WorkerContext& context, const std::string& client_id,
+                                                bool in_flight) {
+  using port::QueuedMessages;
+  const std::vector<const Client*> found = find_sessions(context, {.client_ids = {client_id}});
+  if (found.empty()) return std::nullopt;
+  const session::Session& s = *found.front()->session;
+  const session::Clock clock{context.loop.now(), context.loop.wall_now()};
+  QueuedMessages out{.count = in_flight ? s.in_flight() : s.queued()};
+  for (const session::KeptEntry& entry : s.first_entries(in_flight, QueuedMessages::kRowsMax))
+    if (const session::Message* m = entry.message.get())
+      out.rows.push_back({m->topic, std::string(m->payload.view().substr(0, QueuedMessages::kPayloadMax)),
+                          m->payload.size(), entry.qos, entry.retain, entry.packet_id, clock.wall_of(m->received)});
+  return out;
+}
+
 }  // namespace ph::broker

@@ -5,7 +5,9 @@
 
 #include <vector>
 
+#include "port/client_inspector.h"
 #include "port/session_directory.h"
+#include "service/broker/connections.h"
 #include "service/broker/worker_context.h"
 
 namespace ph::broker {
@@ -16,5 +18,10 @@ port::SessionList list_sessions(const WorkerContext& context, const port::Sessio
                                 const port::ListPage& page);
 port::SubscriptionList list_subscriptions(const WorkerContext& context, const port::SubscriptionChoice& choice,
                                           const port::ListPage& page);
+/// Examines all connections, so call it only while an operator watches.
+std::vector<port::ClientTraffic> list_top_clients(const Connections& connections, Instant now);
+/// Returns nullopt if no session of this worker has the client id.
+std::optional<port::QueuedMessages> list_queued(const WorkerContext& context, const std::string& client_id,
+                                                bool in_flight);
 
 }  // namespace ph::broker

@@ -24,28 +24,61 @@ void cut(List& list, const port::ListPage& page) {
 
 }  // namespace
 
-template <class List, class Read>
-void SessionQuery::gather(const port::ListPage& page, Read read, std::function<void(List)> answer) {
+template <class Part, class Read>
+void SessionQuery::read_all(Read read, std::function<void(std::vector<Part>&)> answer) {
   struct Gathered {
-    List sum;
-    size_t missing = 0;
-    std::function<void(List)> answer;
+    std::vector<Part> parts;
+    std::function<void(std::vector<Part>&)> answer;
   };
   auto all = std::make_shared<Gathered>();  // used on the event loop only
-  all->missing = workers_.size();
-  all->sum.count = 0;
   all->answer = std::move(answer);
   for (Worker* worker : workers_)
-    worker->context().loop.post([worker, page, read, all, loop = event_loop_] {
-      loop->post([all, page, part = read(worker->context())]() mutable {
-        std::ranges::move(part.rows, std::back_inserter(all->sum.rows));
-        all->sum.count = all->sum.count && part.count ? std::optional(*all->sum.count + *part.count) : std::nullopt;
-        all->sum.more = all->sum.more || part.more;
-        if (--all->missing > 0) return;
-        cut(all->sum, page);
-        all->answer(std::move(all->sum));
+    worker->context().loop.post([worker, read, all, loop = event_loop_, count = workers_.size()] {
+      loop->post([all, count, part = read(*worker)]() mutable {
+        all->parts.push_back(std::move(part));
+        if (all->parts.size() == count) std::exchange(all->answer, nullptr)(all->parts);
       });
     });
+}
+
+template <class List, class Read>
+void SessionQuery::gather(const port::ListPage& page, Read read, std::function<void(List)> answer) {
+  const auto of_worker = [read](Worker& worker) { return read(worker.context()); };
+  read_all<List>(of_worker, [page, answer = std::move(answer)](std::vector<List>& parts) {
+    List sum;
+    sum.count = 0;
+    for (List& part : parts) {
+      std::ranges::move(part.rows, std::back_inserter(sum.rows));
+      sum.count = sum.count && part.count ? std::optional(*sum.count + *part.count) : std::nullopt;
+      sum.more = sum.more || part.more;
+    }
+    cut(sum, page);
+    answer(std::move(sum));
+  });
+}
+
+void SessionQuery::top_clients(std::function<void(std::vector<port::ClientTraffic>)> answer) {
+  using Rows = std::vector<port::ClientTraffic>;
+  const auto read = [](Worker& worker) { return list_top_clients(worker.connections(), worker.context().loop.now()); };
+  read_all<Rows>(read, [answer = std::move(answer)](std::vector<Rows>& parts) {
+    Rows all;
+    for (Rows& part : parts) std::ranges::move(part, std::back_inserter(all));
+    port::keep_top_clients(all);
+    answer(std::move(all));
+  });
+}
+
+void SessionQuery::messages(const std::string& client_id, bool in_flight,
+                            std::function<void(std::optional<port::QueuedMessages>)> answer) {
+  using Found = std::optional<port::QueuedMessages>;
+  const auto read = [client_id, in_flight](Worker& worker) {
+    return list_queued(worker.context(), client_id, in_flight);
+  };
+  read_all<Found>(read, [answer = std::move(answer)](std::vector<Found>& parts) {
+    for (Found& part : parts)
+      if (part) return answer(std::move(part));
+    answer(std::nullopt);
+  });
 }
 
 void SessionQuery::sessions(const port::SessionChoice& choice, const port::ListPage& page,

@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "port/client_inspector.h"
 #include "port/loop.h"
 #include "port/session_directory.h"
 
@@ -13,7 +14,7 @@ namespace ph::broker {
 
 class Worker;
 
-class SessionQuery final : public port::SessionDirectory {
+class SessionQuery final : public port::SessionDirectory, public port::ClientInspector {
  public:
   explicit SessionQuery(port::Loop* event_loop) : event_loop_(event_loop) {}
   void set_workers(std::vector<Worker*> workers) { workers_ = std::move(workers); }
@@ -24,8 +25,14 @@ class SessionQuery final : public port::SessionDirectory {
                      std::function<void(port::SubscriptionList)> answer) override;
   void remove(const port::SessionChoice& choice, std::function<void(uint64_t removed)> answer) override;
   void disconnect(const std::string& client_id, std::function<void(uint64_t closed)> answer) override;
+  void top_clients(std::function<void(std::vector<port::ClientTraffic>)> answer) override;
+  void messages(const std::string& client_id, bool in_flight,
+                std::function<void(std::optional<port::QueuedMessages>)> answer) override;
 
  private:
+  /// Calls read(worker) on each worker, and answers with all results.
+  template <class Part, class Read>
+  void read_all(Read read, std::function<void(std::vector<Part>&)> answer);
   /// Calls `read` on each worker, and merges the results by the positions of their rows.
   template <class List, class Read>
   void gather(const port::ListPage& page, Read read, std::function<void(List)> answer);
