@@ -9,7 +9,11 @@
 #include <memory>
 #include <mutex>
 
+#include <algorithm>
+#include <deque>
+#include "base/log_history.h"
 #include "base/printable.h"
+#include "base/utf8.h"
 
 namespace ph {
 namespace {
@@ -116,10 +120,32 @@ bool admit(std::string_view event, int& suppressed) {
   return true;
 }
 
+struct History {
+  std::mutex mutex;
+  std::deque<LogLine> lines;
+  uint64_t written = 0;
+};
+
+History& history() {
+  static History instance;
+  return instance;
+}
+
+void remember(std::string_view level, std::string_view event, std::string_view fields) {
+  LogLine line{0, std::chrono::floor<std::chrono::milliseconds>(std::chrono::system_clock::now()), level,
+               std::string(event), std::string(beginning(fields, kLogHistoryFieldsMax))};
+  History& all = history();
+  const std::lock_guard lock(all.mutex);
+  line.sequence = ++all.written;
+  if (all.lines.size() == kLogHistoryLines) all.lines.pop_front();
+  all.lines.push_back(std::move(line));
+}
+
 void write_line(LogLevel level, std::string_view head, std::string_view event, LogFields fields) {
   if (!log_enabled(level)) return;
   int suppressed = 0;
   if (!admit(event, suppressed)) return;
+  const std::string_view level_name = head.substr(kPrioritySize, head.size() - kPrioritySize - 1);
   if (!for_journald.load(std::memory_order_relaxed)) head.remove_prefix(kPrioritySize);
   std::string line(head);
   line += event;
@@ -130,10 +156,17 @@ void write_line(LogLevel level, std::string_view head, std::string_view event, L
     append_value(line, f.value);
   }
   if (suppressed) line += " suppressed=" + std::to_string(suppressed);
+  remember(level_name, event, std::string_view(line).substr(std::min(line.size(), head.size() + event.size() + 1)));
   logger().log(to_spdlog(level), "{}", line);
 }
 
 }  // namespace
+
+std::vector<LogLine> log_history(uint64_t after) {
+  History& all = history();
+  const std::lock_guard lock(all.mutex);
+  return {std::ranges::upper_bound(all.lines, after, {}, &LogLine::sequence), all.lines.end()};
+}
 
 void log_configure(LogLevel level, bool journald) {
   for_journald = journald;
