@@ -62,6 +62,16 @@ broker::ListenerOptions operators_listener(const std::string& socket) {
   return out;
 }
 
+/// Returns the listener behind the path /mqtt of the API. Its clients always need credentials.
+broker::ListenerOptions dashboard_listener(const std::string& socket) {
+  constexpr uint32_t kConnectionsMax = 16;
+  broker::ListenerOptions out({socket, 0}, nullptr, kConnectionsMax, false);
+  out.protocol = settings::ListenerProtocol::ws;
+  out.path = "/mqtt";
+  out.proxy_protocol = true;
+  return out;
+}
+
 }  // namespace
 
 Result<broker::BrokerOptions> broker_options(const settings::Settings& settings, const BrokerTls& tls) {
@@ -74,6 +84,9 @@ Result<broker::BrokerOptions> broker_options(const settings::Settings& settings,
   }
   if (const std::string socket = settings::mqtt_socket(settings.api.socket); !socket.empty())
     out.listeners.push_back(operators_listener(socket));
+  if (const std::string socket = settings::websocket_socket(settings.api.socket);
+      !socket.empty() && !settings.api.bind.empty())
+    out.listeners.push_back(dashboard_listener(socket));
   out.node_name = settings.node.name;
   return out;
 }

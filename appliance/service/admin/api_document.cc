@@ -96,6 +96,7 @@ std::string api_document(const http::Router& router, std::string_view version) {
   json::object paths;
   for (const http::Route& route : router.routes()) {
     if (route.role == http::Role::owner) continue;  // no caller from the network can use it
+    if (!route.help.listed) continue;
     std::string method = route.method;
     for (char& c : method) c = static_cast<char>(c | 0x20);  // letters only
     auto& path = paths[route.path];

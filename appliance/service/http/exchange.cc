@@ -51,6 +51,10 @@ void Exchange::begin(ByteView content_type) {
   writer_->begin({.fields = {{"Content-Type", std::string(content_type)}, {"Cache-Control", "no-store"}}});
 }
 
+void Exchange::tunnel(port::Network& network, const port::Endpoint& server, ByteView first) {
+  if (std::exchange(progress_, Progress::done) == Progress::none) writer_->tunnel(network, server, first);
+}
+
 void Exchange::end() {
   if (progress_ == Progress::begun) writer_->end();
   progress_ = Progress::done;

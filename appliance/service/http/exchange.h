@@ -14,6 +14,7 @@
 #include "codec/http/url.h"
 #include "core/security/api_key.h"
 #include "port/loop.h"
+#include "port/network.h"
 
 namespace ph::http {
 
@@ -39,6 +40,7 @@ class ResponseWriter {
   virtual bool write(ByteView /*bytes*/) { return false; }
   virtual void when_drained(port::Task /*task*/) {}
   virtual void end() {}
+  virtual void tunnel(port::Network& /*network*/, const port::Endpoint& /*server*/, ByteView /*first*/) {}
 };
 
 class Exchange {
@@ -48,6 +50,7 @@ class Exchange {
     Parameters parameters;
     Query query;
     Caller caller;
+    port::Peer peer = {};  // empty: the request comes from this process, or from another node
   };
   Exchange(Parts parts, std::shared_ptr<ResponseWriter> writer)
       : parts_(std::move(parts)), writer_(std::move(writer)) {}
@@ -59,6 +62,7 @@ class Exchange {
   const std::string& body() const { return parts_.request.body; }
   const Query& query() const { return parts_.query; }
   const Caller& caller() const { return parts_.caller; }
+  const port::Peer& peer() const { return parts_.peer; }
   /// Returns the value of a variable segment of the route's path. Requires that the route has it.
   const std::string& parameter(ByteView name) const;
 
@@ -74,6 +78,9 @@ class Exchange {
   void when_drained(port::Task task) { writer_->when_drained(std::move(task)); }
   /// Ends the response. The destructor does, too.
   void end();
+  /// Connects the client with another server instead of a response. The server gets `first`, then all further bytes.
+  /// Requires a peer().
+  void tunnel(port::Network& network, const port::Endpoint& server, ByteView first);
 
  private:
   enum class Progress : uint8_t { none, begun, done };

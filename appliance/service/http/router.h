@@ -40,6 +40,7 @@ struct RouteHelp {
   std::vector<Property> response;    // members of the JSON objects in the response; empty: it has no body, or is text
   Shape shape = Shape::object;       // of the response
   std::string media = "text/plain";  // type of a text
+  bool listed = true;                // false: the route is not for programs, and not in the document
 };
 
 struct Route {

@@ -1,8 +1,8 @@
 // Server: HTTP/1.1 over port::Connection, so over Unix sockets, TCP and TLS. One object for each listener; several may
 // share a Router. Loop only.
 //
-// Order for each request: head, route, caller and role, body, handler. A caller without the role of the route gets 401
-// or 403 before its body is read.
+// Order for each request: head, route, screen, caller and role, body, handler. A caller without the role of the route
+// gets 401 or 403 before its body is read.
 //
 // Limits (ServerOptions): connections, in all and of one peer; requests of a peer (429) and of a connection; head (431)
 // and body (413); time for a request to arrive, for its handler (504), and for the response to be read. A connection
@@ -34,7 +34,10 @@ struct ServerOptions {
   Duration request_timeout = std::chrono::seconds(10);
   Duration handler_timeout = std::chrono::minutes(2);
   uint64_t read_rate_min =
-      16UL * 1024;  // bytes a second at which a client must read its response, after request_timeout
+      16UL * 1024;     // bytes a second at which a client must read its response, after request_timeout
+  Fields fields = {};  // added to each response that does not have them
+  /// Returns the refusal of a request, before its credentials are examined. May be null.
+  std::function<std::optional<Response>(const Request& request, const Route& route)> screen = {};
 };
 
 /// Totals since the start.

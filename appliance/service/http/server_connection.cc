@@ -18,6 +18,7 @@ void ServerConnection::detach() {
   server_ = nullptr;
   drained_ = nullptr;
   timer_.reset();
+  tunnel_.reset();
   connection_.reset();
 }
 
@@ -66,7 +67,8 @@ port::Consumed ServerConnection::on_data(port::Connection&, ByteView bytes) {
     advance();
     if (*n == 0 && progress_ == before) break;
   }
-  if (progress_ == Progress::closed) return {bytes.size(), 0};
+  if (progress_ == Progress::tunnelling && taken < bytes.size()) tunnel_->from_client(bytes.substr(taken));
+  if (progress_ >= Progress::tunnelling) return {bytes.size(), 0};
   // Requests that a client sends during a stream wait behind it.
   if (progress_ == Progress::streaming && bytes.size() - taken > server_->options_.head_max) close(Duration::zero());
   return {taken, 0};
@@ -92,6 +94,10 @@ void ServerConnection::find_route() {
   match_ = server_->router_.find(request.method, path_of(request.target));
   if (!match_.route) return refuse(server_->router_.refusal(match_));
   if (!parser_.limit_body(match_.route->body_max)) return refuse(ParseFault::body_too_long);
+  if (auto refused = server_->options_.screen ? server_->options_.screen(request, *match_.route) : std::nullopt) {
+    ++server_->counters_.refused_callers;
+    return refuse(std::move(*refused));
+  }
   if (match_.route->role == Role::anyone) return admit({Role::anyone, peer_name_});
   progress_ = Progress::authenticating;
   server_->authenticate_(request, connection_->peer(), [self = shared_from_this()](Caller caller) {
@@ -105,8 +111,10 @@ void ServerConnection::admit(Caller caller) {
   if (caller.role < role) ++server_->counters_.refused_callers;
   if (caller.locked_out) return refuse(locked_out_response());
   if (caller.role < role && caller.role == Role::anyone) {
-    Response response = error_response(401, "UNAUTHORIZED", "an API key or a token is needed");
-    response.fields.add("WWW-Authenticate", "Basic realm=posthouse");
+    Response response = error_response(401, "UNAUTHORIZED", "an API key, a token or a session is needed");
+    // With this field, a browser would open its password dialog in front of the dashboard.
+    const ByteView mode = parser_.message().fields.single("Sec-Fetch-Mode");
+    if (mode.empty() || mode == "navigate") response.fields.add("WWW-Authenticate", "Basic realm=posthouse");
     return refuse(std::move(response));
   }
   if (caller.role < role) return refuse(error_response(403, "FORBIDDEN", "the role of this caller does not permit it"));
@@ -132,7 +140,8 @@ void ServerConnection::call_handler() {
   start_timer(server_->options_.handler_timeout, [this] {
     respond(error_response(504, "TIMEOUT", "the request is still at work, and its result will not be sent"));
   });
-  Exchange::Parts parts{std::move(request), std::move(match_.parameters), std::move(*query), std::move(caller_)};
+  Exchange::Parts parts{std::move(request), std::move(match_.parameters), std::move(*query), std::move(caller_),
+                        connection_->peer()};
   match_.route->handler(std::make_shared<Exchange>(std::move(parts), shared_from_this()));
 }
 
@@ -160,12 +169,18 @@ void ServerConnection::respond(Response response) {
   if (progress_ != Progress::handling) return;
   if (response.status >= 500) ++server_->counters_.failed_requests;
   note_duration();
-  response.version = version_;
-  response.keep_alive = keep_alive_;
   const size_t length = response.body.size();
-  connection_->send_copy(head_text(response, length));
+  send_head(response, length);
   if (!head_only_) connection_->send(Slice(std::move(response.body)));
   finish(keep_alive_, length);
+}
+
+void ServerConnection::send_head(Response& response, std::optional<size_t> length) {
+  response.version = version_;
+  response.keep_alive = keep_alive_;
+  for (const Field& field : server_->options_.fields)
+    if (response.fields.count(field.name) == 0) response.fields.add(field.name, field.value);
+  connection_->send_copy(head_text(response, length));
 }
 
 void ServerConnection::note_duration() {
@@ -187,6 +202,8 @@ void ServerConnection::on_drained(port::Connection& connection) {
   const auto self = shared_from_this();
   if (progress_ == Progress::streaming) {
     if (auto task = std::exchange(drained_, nullptr)) task();
+  } else if (progress_ == Progress::tunnelling) {
+    tunnel_->client_drained();
   } else if (progress_ == Progress::writing) {
     await_request();
     connection.pause_reading(false);
@@ -199,9 +216,7 @@ void ServerConnection::begin(Response head) {
   note_duration();
   timer_->cancel();
   if (version_ < 11) keep_alive_ = false;  // the end of the connection is the end of the body
-  head.version = version_;
-  head.keep_alive = keep_alive_;
-  connection_->send_copy(head_text(head, std::nullopt));
+  send_head(head, std::nullopt);
   connection_->pause_reading(false);  // or the end of the client would not be noticed
 }
 
@@ -227,6 +242,14 @@ void ServerConnection::end() {
   if (progress_ != Progress::streaming) return;
   if (version_ == 11 && !head_only_) connection_->send_copy(kLastChunk);
   finish(keep_alive_, connection_->unsent_bytes());
+}
+
+void ServerConnection::tunnel(port::Network& network, const port::Endpoint& server, ByteView first) {
+  if (progress_ != Progress::handling) return;
+  progress_ = Progress::tunnelling;
+  timer_->cancel();
+  tunnel_ = std::make_unique<Tunnel>(*connection_, network, server);
+  tunnel_->from_client(first);
 }
 
 }  // namespace ph::http

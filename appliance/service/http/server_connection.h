@@ -8,6 +8,7 @@
 
 #include "codec/http/parser.h"
 #include "service/http/server.h"
+#include "service/http/tunnel.h"
 
 namespace ph::http {
 
@@ -33,9 +34,10 @@ class ServerConnection final : public port::ConnectionHandler,
   bool write(ByteView bytes) override;
   void when_drained(port::Task task) override;
   void end() override;
+  void tunnel(port::Network& network, const port::Endpoint& server, ByteView first) override;
 
  private:
-  enum class Progress : uint8_t { head, body, authenticating, handling, writing, streaming, closed };
+  enum class Progress : uint8_t { head, body, authenticating, handling, writing, streaming, tunnelling, closed };
 
   void await_request();
   /// Handles the message parts that the parser has returned so far.
@@ -47,12 +49,14 @@ class ServerConnection final : public port::ConnectionHandler,
   void refuse(Response response);
   void finish(bool keep_alive, size_t bytes);
   void note_duration();
+  void send_head(Response& response, std::optional<size_t> length);
   void start_timer(Duration after, port::Task task);
   /// Closes the connection after at most `linger`.
   void close(Duration linger);
 
   Server* server_;  // null: destroyed
   std::unique_ptr<port::Connection> connection_;
+  std::unique_ptr<Tunnel> tunnel_;
   const std::string peer_name_;
   RequestParser parser_;
   Router::Match match_;
