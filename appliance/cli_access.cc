@@ -27,7 +27,10 @@
 #include "service/admin/access_api.h"
 #include "service/admin/api_login.h"
 #include "service/admin/json_field.h"
+#include "service/admin/json_text.h"
+#include "service/admin/list_text.h"
 #include "service/broker/credentials.h"
+#include "service/dashboard/paths.h"
 
 namespace ph::cli {
 namespace {
@@ -87,8 +90,8 @@ std::optional<std::string> ask_password() {
   return typed[0] == typed[1] ? std::optional(typed[0]) : std::nullopt;
 }
 
-/// Returns the user with the given password. If it is invalid, prints the reason and returns nullopt.
-std::optional<security::User> user_of(const AccessOptions& o) {
+/// Returns the given password. If it is invalid, prints the reason and returns nullopt.
+std::optional<std::string> password_of(const AccessOptions& o) {
   std::optional<std::string> password = o.password;
   if (o.password.empty()) {
     const bool terminal = !o.password_from_input && ::isatty(STDIN_FILENO);
@@ -98,6 +101,12 @@ std::optional<security::User> user_of(const AccessOptions& o) {
     report_error(kInvalid, {kBadInput, password ? "a password has 1 to 65535 bytes" : "the two are not the same"});
     return std::nullopt;
   }
+  return password;
+}
+
+std::optional<security::User> user_of(const AccessOptions& o) {
+  const auto password = password_of(o);
+  if (!password) return std::nullopt;
   if (const auto prepared = security::saslprep(*password); !prepared)
     fmt::print(stderr, "note: SCRAM has no form for this password, {}; all other ways to log in take it\n",
                prepared.error().detail);
@@ -387,6 +396,45 @@ void add_api_key_verbs(CLI::App& app, const SharedOptions& o, int& code) {
     sub->add_option("NAME", o->name, "name of the key")->required();
 }
 
+std::string account_target(const AccessOptions& o) {
+  return std::string(dashboard::kAccountsPath) + "/" + http::percent_encode(o.name);
+}
+
+int put_account(const AccessOptions& o, bool fresh) {
+  const auto password = password_of(o);
+  if (!password) return kInvalid;
+  boost::json::object body{{"password", *password}};
+  if (!fresh) return change(o, "PUT", account_target(o), admin::json_text(body), "changed " + o.name);
+  body["username"] = o.name;
+  body["role"] = o.permission;
+  return change(o, "POST", std::string(dashboard::kAccountsPath), admin::json_text(body), "added " + o.name);
+}
+
+Result<std::string> accounts_text(std::string_view document) {
+  return admin::list_text(document, {{"username", "name"}, {"role", "role"}, {"created_at", "created"}}, "no accounts");
+}
+
+void add_account_verbs(CLI::App& app, const SharedOptions& o, int& code) {
+  CLI::App* accounts = app.add_subcommand("accounts", "manage the accounts with which people log in to the dashboard");
+  accounts->require_subcommand(1);
+  verb(*accounts, o, "list", "list all accounts", code,
+       [](const AccessOptions& x) { return list(x, dashboard::kAccountsPath, accounts_text); });
+  auto* add = verb(*accounts, o, "add", "add an account; the first one must be an administrator", code,
+                   [](const AccessOptions& x) { return put_account(x, true); });
+  add->add_option("--role", o->permission, "administrator or viewer")
+      ->required()
+      ->check(CLI::IsMember({"administrator", "viewer"}));
+  auto* passwd = verb(*accounts, o, "passwd", "set a password without the old one; the account's sessions end", code,
+                      [](const AccessOptions& x) { return put_account(x, false); });
+  for (CLI::App* sub : {add, passwd})
+    sub->add_flag("--stdin", o->password_from_input, "read the password from the first line of standard input");
+  const auto remove = [](const AccessOptions& x) {
+    return change(x, "DELETE", account_target(x), {}, "removed " + x.name);
+  };
+  for (CLI::App* sub : {add, passwd, removal_verb(*accounts, o, "remove an account; its sessions end", code, remove)})
+    sub->add_option("NAME", o->name, "name of the account")->required();
+}
+
 }  // namespace
 
 void add_access_verbs(CLI::App& app, int& code) {
@@ -395,6 +443,7 @@ void add_access_verbs(CLI::App& app, int& code) {
   add_acl(app, options, code);
   add_ban_verbs(app, options, code);
   add_api_key_verbs(app, options, code);
+  add_account_verbs(app, options, code);
 }
 
 }  // namespace ph::cli

@@ -170,6 +170,13 @@ std::optional<std::string> ask_node(const NodeOptions& node, http::Request reque
   return std::move(response->body);
 }
 
+std::optional<http::Response> try_node(const NodeOptions& node, http::Request request) {
+  const auto socket = socket_of(node.socket, node.config);
+  if (!socket) return std::nullopt;
+  auto response = io::ask_api(*socket, std::move(request));
+  return response ? std::optional(std::move(*response)) : std::nullopt;
+}
+
 std::string list_target(std::string_view path, const Parameters& parameters, size_t limit) {
   std::string out = fmt::format("{}?limit={}", path, std::min(limit, admin::kRowsMax));
   for (const auto& [name, value] : parameters)

@@ -47,6 +47,9 @@ std::string default_config();
 std::optional<std::string> ask_node(const NodeOptions& node, http::Request request, int& code,
                                     Duration timeout = io::kApiTimeout);
 
+/// Sends a request whose failure is no error of the verb. Returns nullopt if the node does not respond.
+std::optional<http::Response> try_node(const NodeOptions& node, http::Request request);
+
 /// Parameters of a query; those with an empty value are left out.
 using Parameters = std::vector<std::pair<std::string_view, std::string>>;
 /// Returns the target of a list, with the limit of its first page.

@@ -15,6 +15,7 @@
 #include "service/admin/json_field.h"
 #include "service/admin/json_text.h"
 #include "service/admin/status.h"
+#include "service/dashboard/paths.h"
 
 namespace ph::cli {
 namespace {
@@ -33,7 +34,13 @@ std::optional<std::string> ask_status(const StatusOptions& o, int& code) {
 int print_status(const StatusOptions& o, std::string_view document) {
   const ToText with_zeros = [](std::string_view from) { return admin::to_text(from, true); };
   const ToText without = [](std::string_view from) { return admin::to_text(from); };
-  return print_document(o, document, o.all ? with_zeros : without);
+  const int code = print_document(o, document, o.all ? with_zeros : without);
+  // The setup code is a secret. It is not in the document, which goes to monitoring programs and support bundles.
+  const auto response = o.json ? std::nullopt : try_node(o, {.target = std::string(dashboard::kSetupCodePath)});
+  if (const std::string setup = response ? dashboard::setup_code_in(*response) : ""; !setup.empty())
+    fmt::print("\ndashboard setup code: {} (open api.bind in a browser, and create the first administrator)\n",
+               printable(setup));
+  return code;
 }
 
 /// Returns the active alarms and the routes whose lag is higher, one a line.

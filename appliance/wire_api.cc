@@ -1,5 +1,5 @@
-// The routes of the HTTP API, and its listener for callers with an API key (service/admin/api_login.h). The Unix socket
-// has the same routes.
+// The routes of the HTTP API, and its listener for callers with an API key or a session (wire_dashboard.h). The Unix
+// socket has the same routes.
 #include <cstdlib>
 
 #include "base/log.h"
@@ -11,6 +11,7 @@
 #include "service/admin/forget_receiver_api.h"
 #include "service/admin/health_api.h"
 #include "service/admin/prometheus.h"
+#include "service/dashboard/browser.h"
 #include "wire_node.h"
 
 namespace ph {
@@ -54,6 +55,7 @@ Result<> Node::open_api() {
                                  {"done", "boolean", "Whether other receivers get them now."}}}});
   add_node_api();
   serve_clients_api();
+  add_dashboard();
   probes_ = std::make_unique<Probes>(loop_, *assembly_, settings_->log.level,
                                      [this](const std::string& target) { return cause_of_stall(target); });
   probes_->add_routes(api_routes_);
@@ -109,6 +111,16 @@ void Node::add_node_api() {
   node_api_->add_routes(api_routes_);
 }
 
+void Node::add_dashboard() {
+  const auto fill_links = [this](admin::Status& s) {
+    fill_routes(s);
+    fill_upstreams(s);
+  };
+  dashboard_ =
+      std::make_unique<Dashboard>(Dashboard::Parts{*ports_, *assembly_, [this] { return status(); }, fill_links});
+  dashboard_->add_routes(api_routes_);
+}
+
 /// Returns null if the API is not served over the network.
 Result<std::unique_ptr<http::Server>> Node::serve_network_api(const settings::Api& api, const TlsContexts& tls) {
   if (api.bind.empty()) return nullptr;
@@ -116,12 +128,10 @@ Result<std::unique_ptr<http::Server>> Node::serve_network_api(const settings::Ap
   port::ListenOptions options;
   if (api.tls.value_or(false)) options.tls = tls.at({.by = TlsUse::By::api});
   auto out = std::make_unique<http::Server>(
-      loop_, api_routes_,
-      [&login = assembly_->access().api_login()](const http::Request& request, const port::Peer& peer,
-                                                 const std::function<void(http::Caller)>& done) {
-        done(login.identify(request, peer));
-      },
-      http::ServerOptions{.requests_a_second = kNetworkRequestRate});
+      loop_, api_routes_, std::bind_front(&Dashboard::identify, dashboard_.get()),
+      http::ServerOptions{.requests_a_second = kNetworkRequestRate,
+                          .fields = dashboard::security_fields(),
+                          .screen = std::bind_front(&Dashboard::screen, dashboard_.get())});
   PH_TRY(out->listen(loop_, at, std::move(options)));
   log_info("api_listening", {{"address", out->local().to_string()}, {"tls", api.tls.value_or(false)}});
   return out;

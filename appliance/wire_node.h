@@ -32,6 +32,7 @@
 #include "service/admin/status.h"
 #include "service/http/server.h"
 #include "wire_compaction.h"
+#include "wire_dashboard.h"
 #include "wire_lag.h"
 #include "wire_probes.h"
 
@@ -119,6 +120,7 @@ class Node {
   void forget_receiver(const http::ExchangePtr& exchange);
   void add_network_routes();
   void add_node_api();
+  void add_dashboard();
   Result<std::unique_ptr<http::Server>> serve_network_api(const settings::Api& api, const TlsContexts& tls);
   Result<> move_network_api(const settings::Api& from, const settings::Api& to, const TlsContexts& tls);
   void shut_down();
@@ -176,6 +178,7 @@ class Node {
   std::unique_ptr<StoreCompaction> compaction_;
   std::unique_ptr<node::Assembly> assembly_;
   std::vector<std::thread> worker_threads_;
+  std::unique_ptr<Dashboard> dashboard_;
   std::unique_ptr<Probes> probes_;
   std::unique_ptr<host::BackupApi> backup_;
   std::unique_ptr<admin::NodeApi> node_api_;

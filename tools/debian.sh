@@ -54,13 +54,18 @@ if [ "$verb" = try ]; then
     /usr/bin/python3 tests/package/try_package.py "$root" "$(readlink -f "${1:?package}")"
 fi
 
+# The dashboard is the same for each release, so the chroot needs no Node.js.
+tools/install.sh dashboard
+cmake -DFOLDER=build/dashboard -P tools/dashboard.cmake
+
 inside='
 set -e
 export PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root CCACHE_DIR=/ccache CCACHE_BASEDIR=/src LC_ALL=C.UTF-8
 tools/install.sh build test package
 cd /src
 echo "--- Debian $(cat /etc/debian_version): $(g++ --version | head -1), Boost $(dpkg-query -W -f="\${Version}" "libboost1*-dev" 2>/dev/null | head -1), mbedTLS $(dpkg-query -W -f="\${Version}" libmbedtls-dev)"
-cmake --preset "$preset" -B "/build/$preset" >/build/configure.log 2>&1 || { cat /build/configure.log; exit 1; }
+cmake --preset "$preset" -B "/build/$preset" -DPH_DASHBOARD_FILES=/src/build/dashboard/files.cc \
+  >/build/configure.log 2>&1 || { cat /build/configure.log; exit 1; }
 if [ "$verb" = package ]; then
   cmake --build "/build/$preset" -j "$jobs" --target posthouse
   rm -rf /build/package

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs missing Debian packages for building, testing and linting posthouse. Works on Debian 12 and 13, as root or
 # through sudo. It asks dpkg first, so it takes a tenth of a second if no package is missing.
-#   tools/install.sh [build] [test] [interop] [demo] [lint] [fuzz] [chroot] [package] [image]      (default: all)
+#   tools/install.sh [build] [dashboard] [test] [interop] [demo] [lint] [fuzz] [chroot] [package] [image]      (default: all)
 # interop installs MQTT.js, in the versions of tests/interop/package-lock.json, to build/interop.
 set -euo pipefail
 
@@ -22,6 +22,7 @@ test=(fdisk python3 python3-pytest python3-paho-mqtt mosquitto mosquitto-clients
   procps strace openssl haproxy iproute2 "${servers[@]}")
 interop=()
 command -v npm >/dev/null || interop=(nodejs npm)  # keep a Node.js from another source
+dashboard=(cmake ca-certificates "${interop[@]}")
 demo=(python3 mosquitto-clients procps iproute2)
 lint=(python3 clang-format-19 clang-tidy-19 universal-ctags)
 fuzz=(clang-19 libclang-rt-19-dev llvm-19)
@@ -31,12 +32,12 @@ image=(mmdebstrap debian-archive-keyring genisoimage qemu-system-x86 qemu-system
   openssl openssh-client python3 python3-pytest)
 
 sets=("$@")
-[ ${#sets[@]} -gt 0 ] || sets=(build test interop demo lint fuzz chroot package image)
+[ ${#sets[@]} -gt 0 ] || sets=(build dashboard test interop demo lint fuzz chroot package image)
 wanted=()
 for set in "${sets[@]}"; do
   case "$set" in
-    build | test | interop | demo | lint | fuzz | chroot | package | image) declare -n of="$set"; wanted+=("${of[@]}"); unset -n of ;;
-    *) echo "tools/install.sh: no such set: $set (build test interop demo lint fuzz chroot package image)" >&2; exit 2 ;;
+    build | dashboard | test | interop | demo | lint | fuzz | chroot | package | image) declare -n of="$set"; wanted+=("${of[@]}"); unset -n of ;;
+    *) echo "tools/install.sh: no such set: $set (build dashboard test interop demo lint fuzz chroot package image)" >&2; exit 2 ;;
   esac
 done
 

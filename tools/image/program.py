@@ -7,7 +7,7 @@ import subprocess
 import roots
 
 # Sources that the binary depends on, besides the packages in the compiler's folder.
-SOURCES = ["appliance", "CMakeLists.txt", "CMakePresets.json", "tools/image/arm64.cmake"]
+SOURCES = ["appliance", "CMakeLists.txt", "CMakePresets.json", "tools/dashboard.cmake", "tools/image/arm64.cmake"]
 
 
 def digest(architecture, version):
@@ -33,7 +33,10 @@ def build(architecture, version):
         path.mkdir(parents=True, exist_ok=True)
     print(f"posthouse is compiled for Debian 13, {architecture} (some minutes, once for each state of the sources).",
           flush=True)
-    configure = ["cmake", "--preset", "release", "-B", "/build", "-DPH_BENCH=OFF", f"-DPH_VERSION={version}"]
+    # The dashboard is the same for each system, so the compiler's folder needs neither Node.js nor a network.
+    subprocess.run(["cmake", f"-DFOLDER={folder}/dashboard", "-P", roots.TREE / "tools/dashboard.cmake"], check=True)
+    configure = ["cmake", "--preset", "release", "-B", "/build", "-DPH_BENCH=OFF", f"-DPH_VERSION={version}",
+                 "-DPH_DASHBOARD_FILES=/build/dashboard/files.cc"]
     if architecture == "arm64":
         configure.append("-DCMAKE_TOOLCHAIN_FILE=/src/tools/image/arm64.cmake")
     jobs = os.environ.get("PH_JOBS") or str(os.cpu_count())

@@ -19,6 +19,7 @@
 #include "io/api_client.h"
 #include "io/config_file.h"
 #include "io/crypto.h"
+#include "service/dashboard/paths.h"
 
 namespace ph::host {
 namespace {
@@ -112,6 +113,8 @@ PageFacts collect_facts(std::string_view version, const std::string& socket) {
   PageFacts out{std::string(version), io::host_name(), own_addresses(), own_fingerprint(), {}, current_problems()};
   if (auto answer = io::ask_api(socket, {.target = "/api/v5/status"}); answer && answer->status == 200)
     out.status = std::move(answer->body);
+  if (const auto answer = io::ask_api(socket, {.target = std::string(dashboard::kSetupCodePath)}))
+    out.setup_code = dashboard::setup_code_in(*answer);
   out.recovery_key = read_file(std::string(kRecoveryKey), kReportMax).value_or(std::string());
   return out;
 }
@@ -123,6 +126,7 @@ std::string status_page(const PageFacts& facts) {
     out +=
         fmt::format("  {:<12} {}   {}\n", i == 0 ? "address" : "", facts.addresses[i].second, facts.addresses[i].first);
   if (!facts.fingerprint.empty()) out += fmt::format("  {:<12} {}\n", "SSH host key", facts.fingerprint);
+  if (!facts.setup_code.empty()) out += fmt::format("  {:<12} setup code {}\n", "dashboard", shown(facts.setup_code));
   if (const auto unsent = unsent_events(facts.status)) {
     out += fmt::format("  {:<12} running; {} waiting", "node", counted(unsent->events, "event"));
     out += unsent->unread_bytes ? ", " + counted(unsent->unread_bytes, "unread byte") + " in files\n" : "\n";

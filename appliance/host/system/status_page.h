@@ -16,6 +16,7 @@ struct PageFacts {
   std::string status;                                          // document of the node; empty: it does not run
   std::string problems;                                        // of the last import of settings
   std::string recovery_key{};                                  // until an administrator has noted it
+  std::string setup_code{};                                    // until the dashboard has an administrator
 };
 
 /// Reads the facts of this machine. `socket`: of the node's API.

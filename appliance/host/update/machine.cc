@@ -13,6 +13,7 @@
 #include <fstream>
 #include <sstream>
 
+#include <set>
 #include "base/log.h"
 #include "host/helper/command.h"
 #include "host/update/update_file.h"
@@ -113,6 +114,18 @@ std::string Slot::root_hash() const {
   std::string hash = root.uuid + verity.uuid;
   std::erase(hash, '-');
   return hash;
+}
+
+std::string other_version(const Machine& machine, const std::string& root) {
+  const std::string disk = root + "/sys/class/block/" + std::filesystem::path(machine.disk).filename().string();
+  std::set<std::string> labels;
+  std::error_code error;
+  for (std::filesystem::directory_iterator at(disk, error), end; !error && at != end; at.increment(error))
+    labels.insert(value_of(file_text(at->path() / "uevent"), "PARTNAME"));
+  labels.erase(std::string(kLabelPrefix) + machine.version);
+  for (const std::string& label : labels)
+    if (label.starts_with(kLabelPrefix) && labels.contains(label + "_verity")) return label.substr(kLabelPrefix.size());
+  return {};
 }
 
 Result<Slots> find_slots(const PartitionTable& table, const Machine& machine) {

@@ -43,6 +43,10 @@ struct Slot {
   std::string root_hash() const;
 };
 
+/// Returns the version in the slot that is not running; empty if there is none. It reads the labels that the kernel
+/// has read at its start, so it needs no access to the disk, but misses an update since then.
+std::string other_version(const Machine& machine, const std::string& root = "");
+
 struct Slots {
   Slot running, other;
 };

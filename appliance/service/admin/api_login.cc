@@ -27,10 +27,6 @@ constexpr size_t kSecretBytes = 24;
 constexpr uint64_t kLoginBodyMax = 8 * 1024;  // anyone may send it
 constexpr size_t kLoggedNameMax = 128;
 
-std::string_view role_name(Role role) {
-  return role == Role::administrator ? "administrator" : "viewer";
-}
-
 using NamedKey = access::ApiKeys::Keys::value_type;
 constexpr Column<NamedKey> kKeyColumns[] = {
     {"name", "string", "Name of the key: the user name of HTTP Basic authentication.",
@@ -66,14 +62,6 @@ ByteView credentials(const http::Request& request, ByteView scheme) {
   return field.substr(scheme.size() + 1);
 }
 
-/// Returns whether a web page of another origin sends the request.
-bool is_foreign_page(const http::Request& request) {
-  if (request.fields.count("Origin") == 0) return false;
-  const ByteView origin = request.fields.single("Origin");
-  const size_t host = origin.find("://");
-  return host == origin.npos || origin.substr(host + 3) != request.fields.single("Host");
-}
-
 /// Reads a key out of a request; the error is for its sender.
 std::expected<ApiKey, std::string_view> read_key(const json::object& from, WallTime now) {
   ApiKey out;
@@ -94,6 +82,17 @@ std::expected<ApiKey, std::string_view> read_key(const json::object& from, WallT
 }
 
 }  // namespace
+
+std::string_view role_name(Role role) {
+  return role == Role::administrator ? "administrator" : "viewer";
+}
+
+bool is_foreign_page(const http::Request& request) {
+  if (request.fields.count("Origin") == 0) return false;
+  const ByteView origin = request.fields.single("Origin");
+  const size_t host = origin.find("://");
+  return host == origin.npos || origin.substr(host + 3) != request.fields.single("Host");
+}
 
 void ApiLogin::add_routes(http::Router& router) {
   using http::ExchangePtr;

@@ -27,6 +27,11 @@ namespace ph::admin {
 
 inline constexpr std::string_view kApiKeysPath = "/api/v5/api_key";
 
+/// Returns "administrator" or "viewer".
+std::string_view role_name(http::Role role);
+/// Returns whether a web page of another origin sends the request.
+bool is_foreign_page(const http::Request& request);
+
 class ApiLogin {
  public:
   static constexpr Duration kTokenLife = std::chrono::hours(1);

@@ -46,6 +46,7 @@ void Exchange::respond(int status, std::string json) {
 }
 
 void Exchange::begin(ByteView content_type) {
+  if (progress_ == Progress::done) return;  // after the timeout of the handler
   PH_ASSERT(progress_ == Progress::none, "a response begins once");
   progress_ = Progress::begun;
   writer_->begin({.fields = {{"Content-Type", std::string(content_type)}, {"Cache-Control", "no-store"}}});

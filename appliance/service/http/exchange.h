@@ -74,8 +74,10 @@ class Exchange {
   /// Begins a response of unknown length. write() sends the next part and returns false when the client is gone, or is
   /// closed because it leaves kStreamUnsentMax bytes unread; a producer that can wait writes again when_drained().
   void begin(ByteView content_type);
-  bool write(ByteView bytes) { return writer_->write(bytes); }
-  void when_drained(port::Task task) { writer_->when_drained(std::move(task)); }
+  bool write(ByteView bytes) { return progress_ == Progress::begun && writer_->write(bytes); }
+  void when_drained(port::Task task) {
+    if (progress_ == Progress::begun) writer_->when_drained(std::move(task));
+  }
   /// Ends the response. The destructor does, too.
   void end();
   /// Connects the client with another server instead of a response. The server gets `first`, then all further bytes.

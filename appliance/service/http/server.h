@@ -37,7 +37,8 @@ struct ServerOptions {
       16UL * 1024;     // bytes a second at which a client must read its response, after request_timeout
   Fields fields = {};  // added to each response that does not have them
   /// Returns the refusal of a request, before its credentials are examined. May be null.
-  std::function<std::optional<Response>(const Request& request, const Route& route)> screen = {};
+  std::function<std::optional<Response>(const Request& request, const port::Peer& peer, const Route& route)> screen =
+      {};
 };
 
 /// Totals since the start.

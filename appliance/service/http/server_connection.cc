@@ -94,7 +94,8 @@ void ServerConnection::find_route() {
   match_ = server_->router_.find(request.method, path_of(request.target));
   if (!match_.route) return refuse(server_->router_.refusal(match_));
   if (!parser_.limit_body(match_.route->body_max)) return refuse(ParseFault::body_too_long);
-  if (auto refused = server_->options_.screen ? server_->options_.screen(request, *match_.route) : std::nullopt) {
+  const auto& screen = server_->options_.screen;
+  if (auto refused = screen ? screen(request, connection_->peer(), *match_.route) : std::nullopt) {
     ++server_->counters_.refused_callers;
     return refuse(std::move(*refused));
   }
@@ -137,12 +138,15 @@ void ServerConnection::call_handler() {
   if (auto refused = match_.route->refuse_query(*query)) return refuse(std::move(*refused));
   progress_ = Progress::handling;
   connection_->pause_reading(true);
-  start_timer(server_->options_.handler_timeout, [this] {
-    respond(error_response(504, "TIMEOUT", "the request is still at work, and its result will not be sent"));
-  });
   Exchange::Parts parts{std::move(request), std::move(match_.parameters), std::move(*query), std::move(caller_),
                         connection_->peer()};
-  match_.route->handler(std::make_shared<Exchange>(std::move(parts), shared_from_this()));
+  const auto exchange = std::make_shared<Exchange>(std::move(parts), shared_from_this());
+  // The exchange sends the refusal, so that its late result cannot become the response to a further request.
+  start_timer(server_->options_.handler_timeout, [weak = std::weak_ptr(exchange)] {
+    if (const ExchangePtr late = weak.lock())
+      late->respond(error_response(504, "TIMEOUT", "the request is still at work, and its result will not be sent"));
+  });
+  match_.route->handler(exchange);
 }
 
 void ServerConnection::refuse(ParseFault fault) {

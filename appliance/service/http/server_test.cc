@@ -163,6 +163,17 @@ TEST_F(HttpServer, a_request_always_gets_a_response) {
   EXPECT_EQ(waits->count("too late"), 0u);
 }
 
+TEST_F(HttpServer, a_late_result_is_not_the_response_to_the_next_request) {
+  const auto waits = send(get("/late") + get("/late"));
+  loop.advance(3min);
+  ASSERT_EQ(late.size(), 2u);
+  late[0]->respond(200, "first result");
+  late[1]->respond(200, "second result");
+  loop.run_posted();
+  EXPECT_EQ(waits->count("first result"), 0u);
+  EXPECT_EQ(waits->count("second result"), 1u);
+}
+
 TEST_F(HttpServer, closes_clients_that_send_or_read_nothing) {
   const auto silent = connect();
   const auto half = send("GET / HT");

@@ -1,0 +1,35 @@
+// JSON in the requests and responses of this room.
+#pragma once
+
+#include <boost/json.hpp>
+
+#include "service/admin/access_api.h"
+#include "service/admin/error_json.h"
+#include "service/admin/json_field.h"
+#include "service/admin/json_text.h"
+#include "service/http/router.h"
+
+namespace ph::dashboard {
+
+namespace json = boost::json;
+using admin::rfc3339;
+using admin::text_field;
+using http::ExchangePtr;
+using http::Role;
+
+/// Returns an empty object if the text is no JSON object.
+inline json::object parse_object(ByteView text) {
+  boost::system::error_code failed;
+  json::value parsed = json::parse(text, failed);
+  return parsed.is_object() ? std::move(parsed.get_object()) : json::object();
+}
+
+inline void respond(const ExchangePtr& exchange, const json::object& document) {
+  exchange->respond(200, admin::json_text(document));
+}
+
+inline void refuse(const ExchangePtr& exchange, int status, ByteView code, ByteView message) {
+  exchange->respond(status, admin::error_json(code, message));
+}
+
+}  // namespace ph::dashboard
