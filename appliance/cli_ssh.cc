@@ -21,7 +21,8 @@ constexpr ErrorCode kSshFailed{"ssh.failed"};
 /// Verbs that are available over SSH; a new one is not, until it is added here. A verb of a group is "GROUP VERB"; a
 /// group without an entry of this kind has all its verbs. The others of `spool` open the store of a stopped node, which
 /// administrators may not read.
-constexpr std::string_view kVerbs[] = {"acl",
+constexpr std::string_view kVerbs[] = {"accounts",
+                                       "acl",
                                        "alarms",
                                        "audit",
                                        "backup",

@@ -268,9 +268,11 @@ def test_the_api_document_describes_what_the_handlers_do(served):
     assert served.api.ask("POST", "/api/v5/publish", {"topic": "t", "payload": "x", "retain": True})[0] == 200
     assert served.api.ask("POST", "/api/v5/banned", {"as": "clientid", "who": "other"})[0] == 200
     assert served.api.ask("POST", USERS, {"user_id": "ops", "password": "secret"})[0] == 201
+    (served.events_dir / "clicks").mkdir()
+    (served.events_dir / "clicks/clicks-2026-11-30_000001").write_text("line\n")
     document = served.api.get("/api-docs")
     assert document["openapi"].startswith("3.1")
-    variables = {"clientid": "c1", "name": "ops", "node": "gw", "topic": "t", "id": "tcp:plain"}
+    variables = {"clientid": "c1", "name": "ops", "node": "gw", "topic": "t", "id": "tcp:plain", "category": "clicks"}
     stranger = Api(served.api_port)
     checked = 0
     for path, operations in document["paths"].items():

@@ -43,6 +43,20 @@ TEST_F(FindMachine, reads_version_and_disk) {
   EXPECT_EQ(machine->disk, "/dev/vda");
 }
 
+TEST_F(FindMachine, reads_the_other_version_from_complete_labels) {
+  const Machine machine{.version = "0.2.0", .disk = "/dev/vda"};
+  const auto label = [&](const std::string& partition, const std::string& text) {
+    std::filesystem::create_directories(root_ / ("sys/class/block/vda/" + partition));
+    io::write_file(root_ / ("sys/class/block/vda/" + partition + "/uevent"), "MAJOR=254\nPARTNAME=" + text + "\n");
+  };
+  label("vda3", "posthouse_0.2.0");
+  label("vda4", "posthouse_0.2.0_verity");
+  label("vda5", "posthouse_0.3.0");
+  EXPECT_EQ(other_version(machine, root_.path()), "");
+  label("vda6", "posthouse_0.3.0_verity");
+  EXPECT_EQ(other_version(machine, root_.path()), "0.3.0");
+}
+
 TEST_F(FindMachine, refuses_another_system) {
   std::filesystem::remove(root_ / "usr/lib/posthouse/appliance");
   EXPECT_EQ(find_machine(root_.path()).error().code, machine_errors::no_appliance);

@@ -1,0 +1,66 @@
+#include "core/link/reports.h"
+
+#include <gtest/gtest.h>
+
+#include <set>
+
+#include "base/random.h"
+#include "codec/link/frames.h"
+
+namespace ph::link {
+namespace {
+
+class ReportsTest : public testing::Test {
+ protected:
+  Report last(Duration after) const { return reports_.list(now_ + after).back(); }
+
+  Random random_{1};
+  const NodeId edge_ = random_.node_id(), relay_ = random_.node_id(), other_ = random_.node_id();
+  const Instant now_{1h};
+  Reports reports_;
+};
+
+TEST_F(ReportsTest, a_silent_sender_is_down_until_it_reports_again) {
+  reports_.receive(edge_, {.origin = edge_}, now_);
+  EXPECT_FALSE(last(15s).down);
+  EXPECT_TRUE(last(16s).down);
+  EXPECT_EQ(last(16s).age_ms, 16'000u);
+  reports_.receive(edge_, {.origin = edge_}, now_ + 20s);
+  EXPECT_FALSE(last(20s).down);
+  reports_.disconnected(edge_);
+  EXPECT_TRUE(last(20s).down);
+}
+
+TEST_F(ReportsTest, neither_an_older_report_nor_a_delayed_copy_replaces_the_newest) {
+  reports_.receive(relay_, {.origin = edge_, .serial = 2, .hops = 1}, now_);
+  reports_.receive(other_, {.origin = edge_, .serial = 1, .age_ms = 5000, .hops = 1}, now_);
+  reports_.receive(other_, {.origin = edge_, .serial = 2, .hops = 3, .down = true}, now_ + 1s);
+  EXPECT_TRUE(last(1s) == (Report{.origin = edge_, .serial = 2, .age_ms = 1000, .hops = 2}));
+}
+
+TEST_F(ReportsTest, one_sender_leaves_room_for_others_and_old_reports_expire) {
+  const auto flood = [&](const NodeId& sender) {
+    size_t count = 0;
+    for (int i = 0; i < 1000; ++i)
+      count += reports_.receive(sender, {.origin = random_.node_id(), .routes = std::vector<RouteReport>(31)}, now_);
+    return count * 32;
+  };
+  EXPECT_EQ(flood(relay_), Reports::kWeightMax / 2);
+  EXPECT_EQ(flood(other_), Reports::kWeightMax / 4);
+  reports_.expire(now_ + Reports::kKeepCrowded + 1s);
+  EXPECT_EQ(flood(other_), Reports::kWeightMax / 2);
+}
+
+TEST_F(ReportsTest, origins_take_turns_and_do_not_return_to_their_sender) {
+  for (int i = 0; i < 5; ++i) reports_.receive(relay_, {.origin = random_.node_id()}, now_);
+  NodeId cursor;
+  const size_t own = encode(Report{}).size();
+  EXPECT_EQ(reports_.frames(relay_, SIZE_MAX, cursor, now_).size(), own);
+  std::set<std::string> sent;
+  for (int i = 0; i < 12; ++i) sent.insert(reports_.frames(other_, 1, cursor, now_));
+  EXPECT_EQ(sent.size(), 5u);
+  for (const std::string& frames : sent) EXPECT_EQ(frames.size(), 2 * own);
+}
+
+}  // namespace
+}  // namespace ph::link
