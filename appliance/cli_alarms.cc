@@ -30,6 +30,7 @@ void add_alarm_verbs(CLI::App& app, int& code) {
   CLI::App* sub = alarms->add_subcommand("list", "show the active alarms with their causes");
   sub->add_flag("--history", o->history, "include alarms that ended since the start of the node");
   add_node_options(*sub, *o);
+  add_node_choice(*sub, *o);
   sub->callback([o, &code] { code = list_alarms(*o); });
 }
 

@@ -83,9 +83,9 @@ class StoppedBroker {
 std::optional<std::string> ask_broker(const ClientsOptions& o, const http::Request& request, int& code) {
   const auto socket = socket_of(o.socket, o.config);
   if (!socket) return code = kInvalid, std::nullopt;
-  auto answer = io::ask_api(*socket, request);
+  auto answer = ask_cluster(o, *socket, request);
   const bool stopped = answer ? answer->status == 503 : answer.error().code == io::api_errors::unreachable;
-  if (stopped && !o.config.empty()) {
+  if (stopped && !o.config.empty() && o.on_node.empty()) {
     const auto settings = load_settings(o.config);
     if (!settings) return code = kInvalid, std::nullopt;
     answer = StoppedBroker::ask(*settings, request);
@@ -172,7 +172,10 @@ void add_clients_verbs(CLI::App& app, int& code) {
                     "only sessions whose client connected last from this address or network; IPv6 clients are known by "
                     "their /64 network");
   }
-  for (CLI::App* sub : {listing, showing, kicking, removal}) add_node_options(*sub, *o);
+  for (CLI::App* sub : {listing, showing, kicking, removal}) {
+    add_node_options(*sub, *o);
+    add_node_choice(*sub, *o);
+  }
   for (CLI::App* sub : {listing, removal})
     sub->get_option("--config")
         ->description("configuration of the node; with it, sessions of a stopped node are listed and removed, too");

@@ -16,6 +16,7 @@
 #include "io/api_socket.h"
 #include "io/config_file.h"
 #include "service/admin/access_api.h"
+#include "service/admin/cluster_api.h"
 #include "service/admin/json_field.h"
 #include "service/admin/json_text.h"
 #include "service/admin/list_page.h"
@@ -107,6 +108,10 @@ void add_node_options(CLI::App& verb, NodeOptions& options) {
                   "configuration of the node; default: $POSTHOUSE_CONFIG, then /etc/posthouse/posthouse.toml");
 }
 
+void add_node_choice(CLI::App& verb, NodeOptions& options) {
+  verb.add_option("--node", options.on_node, "run on this node of the cluster only");
+}
+
 void accept_node_options(CLI::App& app) {
   static std::string unused;
   const auto verbs = app.get_subcommands(std::function<bool(CLI::App*)>());
@@ -153,11 +158,23 @@ int report_refusal(const NodeOptions& node, const http::Response& response) {
   return response.status == 400 ? kInvalid : kFailed;
 }
 
+Result<http::Response> ask_cluster(const NodeOptions& node, const std::string& socket, http::Request request,
+                                   Duration timeout) {
+  if (!node.on_node.empty())
+    request.target += (request.target.contains('?') ? "&node=" : "?node=") + http::percent_encode(node.on_node);
+  PH_ASSIGN(http::Response response, io::ask_api(socket, std::move(request), timeout));
+  static std::string reported;  // one warning for all pages of a list
+  const ByteView missing = response.fields.single(admin::kUnreachableField);
+  if (!missing.empty() && std::exchange(reported, missing) != missing)
+    fmt::print(stderr, "posthouse: warning: the result is partial; no answer from {}\n", printable(missing));
+  return response;
+}
+
 std::optional<std::string> ask_node(const NodeOptions& node, http::Request request, int& code, Duration timeout) {
   code = kInvalid;
   const auto socket = socket_of(node.socket, node.config);
   if (!socket) return std::nullopt;
-  auto response = io::ask_api(*socket, std::move(request), timeout);
+  auto response = ask_cluster(node, *socket, std::move(request), timeout);
   if (!response) {
     code = report_failure(node, response.error());
     return std::nullopt;
@@ -188,6 +205,7 @@ std::optional<std::string> read_list(const std::string& target, size_t limit, co
   json::array rows;
   json::object meta;
   std::string cursor;
+  json::array unreachable;  // on any page
   do {
     auto answer = ask({.target = target + cursor});
     if (!answer) return std::nullopt;
@@ -198,6 +216,9 @@ std::optional<std::string> read_list(const std::string& target, size_t limit, co
     for (json::value& row : data->get_array()) rows.push_back(std::move(row));
     const json::value* const described = parsed.get_object().if_contains("meta");
     meta = described && described->is_object() ? described->get_object() : json::object();
+    if (const json::value* const missing = meta.if_contains("unreachable"); missing && missing->is_array())
+      for (const json::value& name : missing->get_array())
+        if (std::ranges::count(unreachable, name) == 0) unreachable.push_back(name);
     const std::string next = admin::text_field(meta, "cursor");
     cursor = next.empty() ? "" : "&cursor=" + next;
   } while (!cursor.empty() && rows.size() < limit);
@@ -207,6 +228,7 @@ std::optional<std::string> read_list(const std::string& target, size_t limit, co
     meta.erase("cursor");
   }
   meta["limit"] = limit;
+  if (!unreachable.empty()) meta["unreachable"] = std::move(unreachable);
   return admin::json_text(json::object{{"data", std::move(rows)}, {"meta", std::move(meta)}});
 }
 

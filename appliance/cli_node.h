@@ -29,10 +29,13 @@ struct NodeOptions {
   std::string config;  // empty: default_config()
   std::string socket;  // empty: that of the configuration
   bool json = false;
+  std::string on_node = {};  // node of the cluster that runs the requests; empty: no selection
 };
 
 /// Adds --json, --config and --socket. Requires that `options` outlives the verb.
 void add_node_options(CLI::App& verb, NodeOptions& options);
+/// Adds --node, for verbs that send all their requests with ask_cluster() or ask_node().
+void add_node_choice(CLI::App& verb, NodeOptions& options);
 
 /// Lets all other verbs accept --config and --socket without an effect, so that scripts can pass them to each verb.
 /// Call it after all verbs are defined.
@@ -43,6 +46,9 @@ std::string chosen_config(const std::string& given);
 /// Returns the path of the configuration that verbs use if none is given.
 std::string default_config();
 
+/// Sends a request to the socket, for the node of --node. If the response is partial, prints a warning.
+Result<http::Response> ask_cluster(const NodeOptions& node, const std::string& socket, http::Request request,
+                                   Duration timeout = io::kApiTimeout);
 /// Sends a request to the node. If it fails, prints the reason, sets `code` to the exit code and returns nullopt.
 std::optional<std::string> ask_node(const NodeOptions& node, http::Request request, int& code,
                                     Duration timeout = io::kApiTimeout);

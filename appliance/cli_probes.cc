@@ -195,6 +195,7 @@ void add_log(CLI::App& app, int& code) {
       ->check(CLI::IsMember(std::vector<std::string>(std::begin(admin::kLogLevels), std::end(admin::kLogLevels))));
   verb->add_option("--for", o->duration, "time until the level of the configuration returns; default: 10m");
   add_node_options(*verb, *o);
+  add_node_choice(*verb, *o);
   verb->callback([o, &code] { code = log_level(*o); });
 }
 

@@ -106,6 +106,7 @@ void add_status_verbs(CLI::App& app, int& code) {
   CLI::App* status = app.add_subcommand("status", "show routes, upstreams, queues and alarms of the running node");
   auto o = std::make_shared<StatusOptions>();
   add_node_options(*status, *o);
+  add_node_choice(*status, *o);
   auto* watch = status->add_flag("--watch", o->watch, "print the status again every two seconds");
   status->add_flag("--all", o->all, "also print counters that are 0");
   auto* check = status->add_flag("--check", o->check, "only check the node, for monitoring programs")->excludes(watch);

@@ -84,6 +84,7 @@ CLI::App* topic_verb(CLI::App& group, const SharedTopicOptions& o, const char* n
                      int (*act)(const TopicOptions&)) {
   CLI::App* verb = group.add_subcommand(name, help);
   add_node_options(*verb, *o);
+  add_node_choice(*verb, *o);
   verb->callback([o, &code, act] { code = act(*o); });
   return verb;
 }

@@ -78,6 +78,7 @@ void add_upstream_verbs(CLI::App& app, int& code) {
   auto o = std::make_shared<UpstreamOptions>();
   CLI::App* list = upstream->add_subcommand("list", "list the receivers of all upstreams with their state");
   add_node_options(*list, *o);
+  add_node_choice(*list, *o);
   list->callback([o, &code] { code = list_upstreams(*o); });
 
   CLI::App* sub = upstream->add_subcommand("forget", "give up on a receiver that is gone for good");

@@ -22,6 +22,7 @@
 #include "cli_node.h"
 #include "cli_pki.h"
 #include "cli_probes.h"
+#include "cli_rebalance.h"
 #include "cli_route.h"
 #include "cli_spool.h"
 #include "cli_ssh.h"
@@ -62,6 +63,7 @@ int main(int argc, char** argv) {
   cli::add_upstream_verbs(app, code);
   cli::add_alarm_verbs(app, code);
   cli::add_cluster_verbs(app, code);
+  cli::add_rebalance_verbs(app, code);
   cli::add_probe_verbs(app, code);
   cli::add_journal_verb(app, code);
   cli::add_helper_verb(app, code);

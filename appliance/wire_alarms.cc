@@ -225,6 +225,8 @@ void Node::add_descriptor_alarm(std::vector<admin::Alarm>& to) {
 void Node::add_broker_alarms(std::vector<admin::Alarm>& to) const {
   const node::BrokerPlane* broker = assembly_->broker();
   if (!broker) return;
+  if (rebalancer_ && rebalancer_->is_donor() && rebalancer_->order()->evacuation)
+    add(to, "node_evacuating", "mqtt", "the node sends its clients to other nodes until posthouse rebalance stop");
   if (const uint64_t records = broker->journal().stats().damaged_records)
     add(to, "mqtt_records_damaged", "broker", counted(records, "record") + " of sessions could not be read");
   if (const auto& limit = broker->overload(); limit.resident_max != 0 && limit.resident_bytes() > limit.short_above())

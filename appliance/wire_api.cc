@@ -6,11 +6,13 @@
 #include "core/settings/schema.h"
 #include "io/descriptor_limit.h"
 #include "io/process_memory.h"
+#include "node/broker_evictor.h"
 #include "service/admin/alarms_api.h"
 #include "service/admin/api_document.h"
 #include "service/admin/forget_receiver_api.h"
 #include "service/admin/health_api.h"
 #include "service/admin/prometheus.h"
+#include "service/admin/rebalance_api.h"
 #include "service/dashboard/browser.h"
 #include "wire_node.h"
 
@@ -23,6 +25,7 @@ constexpr uint64_t kNetworkRequestRate = 1000;
 }  // namespace
 
 Result<> Node::open_api() {
+  PH_TRY(add_cluster_api());
   api_routes_.get("/api/v5/configs",
                   [this](const http::ExchangePtr& exchange) {
                     http::Response response;
@@ -69,11 +72,25 @@ Result<> Node::open_api() {
   return {};
 }
 
+Result<> Node::add_cluster_api() {
+  port::Peers* const peers = assembly_->peers();
+  forwarder_ = std::make_unique<admin::ApiForwarder>(settings_->node.name, api_routes_, peers);
+  cluster_api_ = std::make_unique<admin::ClusterApi>(api_routes_, *forwarder_);
+  if (peers) {
+    rebalancer_ = std::make_unique<admin::Rebalancer>(loop_, *peers, assembly_->storage().committer(),
+                                                      node::make_evictor(*assembly_->broker()));
+    PH_TRY(rebalancer_->recover(*store_));
+  }
+  admin::add_rebalance_routes(api_routes_, rebalancer_.get());
+  return {};
+}
+
 void Node::add_network_routes() {
   using http::ExchangePtr;
   assembly_->access().api_login().add_routes(api_routes_);
   const auto phase = [this] {
     if (stopping_ || failed_) return admin::Phase::stopping;
+    if (rebalancer_ && rebalancer_->is_donor()) return admin::Phase::evacuating;
     const auto view = assembly_->cluster();
     return view && !view->ready ? admin::Phase::starting : admin::Phase::ready;
   };

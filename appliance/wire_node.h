@@ -26,8 +26,10 @@
 #include "node/assembly.h"
 #include "node/ports.h"
 #include "service/admin/alarm_history.h"
+#include "service/admin/cluster_api.h"
 #include "service/admin/drain.h"
 #include "service/admin/node_api.h"
+#include "service/admin/rebalancer.h"
 #include "service/admin/stall.h"
 #include "service/admin/status.h"
 #include "service/http/server.h"
@@ -121,6 +123,7 @@ class Node {
   void add_network_routes();
   void add_node_api();
   void add_dashboard();
+  Result<> add_cluster_api();
   Result<std::unique_ptr<http::Server>> serve_network_api(const settings::Api& api, const TlsContexts& tls);
   Result<> move_network_api(const settings::Api& from, const settings::Api& to, const TlsContexts& tls);
   void shut_down();
@@ -183,8 +186,11 @@ class Node {
   std::unique_ptr<host::BackupApi> backup_;
   std::unique_ptr<admin::NodeApi> node_api_;
   http::Router api_routes_;
-  std::unique_ptr<http::Server> api_;          // Unix socket
-  std::unique_ptr<http::Server> network_api_;  // null: `api.bind` is not set
+  std::unique_ptr<admin::ApiForwarder> forwarder_;
+  std::unique_ptr<admin::ClusterApi> cluster_api_;
+  std::unique_ptr<admin::Rebalancer> rebalancer_;  // null: the node is in no cluster
+  std::unique_ptr<http::Server> api_;              // Unix socket
+  std::unique_ptr<http::Server> network_api_;      // null: `api.bind` is not set
   std::unique_ptr<host::Watchdog> watchdog_;
 };
 

@@ -35,6 +35,13 @@ bool Channel::send(const P& packet) {
   return false;
 }
 
+template <class P>
+void Channel::send_last(const P& packet, ByteView server_reference) {
+  P referring = packet;
+  referring.properties.server_reference = server_reference;
+  if (server_reference.empty() || version_ != Version::v5 || !send(referring)) send(packet);
+}
+
 Channel::Consumed Channel::input(ByteView bytes, Instant now) {
   if (state_ == State::closed) return {bytes.size(), 0};
   if (state_ == State::opening || asking_ || held_.size() + bytes.size() < held_wanted_) {
@@ -231,17 +238,19 @@ Counter& Channel::refused_for(ReasonCode reason) const {
       return counters_.refused_quota;
     case ReasonCode::server_busy:
     case ReasonCode::server_unavailable:
+    case ReasonCode::use_another_server:
       return counters_.refused_busy;
     default:
       return counters_.refused_invalid;
   }
 }
 
-void Channel::refuse(ReasonCode reason) {
+void Channel::refuse(ReasonCode reason, ByteView server_reference) {
   if (state_ == State::closed) return;
   counters_.refused.add();
   refused_for(reason).add();
-  if (version_ == Version::v5 || mqtt::connack_code_v3(reason)) send(mqtt::Connack{false, reason, {}});
+  if (version_ == Version::v5 || mqtt::connack_code_v3(reason))
+    send_last(mqtt::Connack{false, reason, {}}, server_reference);
   state_ = State::closed;
   host_.close();
 }
@@ -526,12 +535,12 @@ void Channel::fail(ReasonCode reason) {
   kick(reason);
 }
 
-void Channel::kick(ReasonCode reason) {
+void Channel::kick(ReasonCode reason, ByteView server_reference) {
   if (state_ == State::closed) return;
   // A reason for which DISCONNECT has no place would itself be malformed.
   const ReasonCode said =
       reason_allowed(PacketType::disconnect, reason) ? reason : ReasonCode::implementation_specific_error;
-  if (state_ == State::open && version_ == Version::v5) send(mqtt::Disconnect{said, {}});
+  if (state_ == State::open && version_ == Version::v5) send_last(mqtt::Disconnect{said, {}}, server_reference);
   if ((state_ == State::opening || state_ == State::authenticating) && version_ == Version::v5) {
     const bool place = reason_allowed(PacketType::connack, reason);
     send(mqtt::Connack{false, place ? reason : ReasonCode::server_unavailable, {}});

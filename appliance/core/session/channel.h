@@ -95,7 +95,7 @@ class Channel {  // Large class: one protocol state machine
 
   // --- the broker's answers
   void accept(Session& session, const Acceptance& acceptance, Instant now);
-  void refuse(ReasonCode reason);
+  void refuse(ReasonCode reason, ByteView server_reference = {});
   /// The next step of an enhanced authentication: AUTH with the data; on_auth() has the client's answer.
   void challenge(ByteView data);
   /// The client has authenticated again.
@@ -106,7 +106,7 @@ class Channel {  // Large class: one protocol state machine
   void suback(uint16_t packet_id, std::vector<ReasonCode> reasons);
   void unsuback(uint16_t packet_id, std::vector<ReasonCode> reasons);
   /// The broker ends the connection: takeover, shutdown, a bound. DISCONNECT with the reason in version 5.
-  void kick(ReasonCode reason);
+  void kick(ReasonCode reason, ByteView server_reference = {});
   /// Back-pressure from where messages go.
   void hold_back(bool on) { set_pause(kPauseTarget, on); }
   bool held_back() const { return (paused_ & kPauseTarget) != 0; }
@@ -184,6 +184,9 @@ class Channel {  // Large class: one protocol state machine
   /// False if the client has no room for it: then it is not sent [MQTT-3.1.2-24], and an open connection ends.
   template <class P>
   bool send(const P& packet);
+  /// Sends CONNACK or DISCONNECT, with the Server Reference if the client has room for it.
+  template <class P>
+  void send_last(const P& packet, ByteView server_reference);
 
   ChannelHost& host_;
   const ChannelLimits& limits_;

@@ -25,7 +25,7 @@ struct Counters {  // Large class: one member per metric
   Counter connections_in, packets_in, packets_out, messages_in, messages_out, bytes_in, bytes_out;
   Counter messages_in_qos0, messages_in_qos1, messages_in_qos2;     // sum: messages_in
   Counter messages_out_qos0, messages_out_qos1, messages_out_qos2;  // sum: messages_out
-  Counter malformed, refused, takeovers, keep_alive_timeouts, slow_consumers, closed_for_memory, moves;
+  Counter malformed, refused, takeovers, keep_alive_timeouts, slow_consumers, closed_for_memory, redirected, moves;
   Counter logins_failed, logins_expired, connects_shed, banned, sessions_evicted, sessions_denied;
   Counter refused_login, refused_banned, refused_quota, refused_busy, refused_invalid;  // sum: refused
   Counter publish_denied, subscribe_denied, http_unreachable, abandoned;
@@ -97,6 +97,7 @@ struct Counters {  // Large class: one member per metric
       PH_METRIC(keep_alive_timeouts, kDisconnects, "keep_alive_timeout"),
       PH_METRIC(slow_consumers, kDisconnects, "slow_consumer"),
       PH_METRIC(closed_for_memory, kDisconnects, "memory"),
+      PH_METRIC(redirected, kDisconnects, "use_another_server"),
       PH_METRIC(moves, {"mqtt_session_moves_total", "Sessions moved from one worker to another."}),
       PH_METRIC(logins_failed, {"mqtt_logins_failed_total", "CONNECT packets with wrong or missing credentials."}),
       PH_METRIC(logins_expired, kDisconnects, "login_expired"),

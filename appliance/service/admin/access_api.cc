@@ -383,7 +383,8 @@ void AccessApi::remove_rule(const http::ExchangePtr& exchange) {
 void AccessApi::list_bans(const http::ExchangePtr& exchange) {
   const auto requested = [&](const Ban& ban) {
     for (const auto& [kind, who] : exchange->query())
-      if (!is_page_parameter(kind) && (kind != security::name(ban.by) || who != ban.who)) return false;
+      if (!is_page_parameter(kind) && kind != "node" && (kind != security::name(ban.by) || who != ban.who))
+        return false;
     return true;
   };
   json::array data;

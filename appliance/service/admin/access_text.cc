@@ -83,7 +83,8 @@ Result<std::string> clients_text(std::string_view document) {
                     {"connected", "connected"},
                     {"disconnected_at", "offline since"},
                     {"subscriptions_cnt", "subscriptions"},
-                    {"mqueue_len", "waiting"}},
+                    {"mqueue_len", "waiting"},
+                    {"node", "node"}},
                    "no sessions");
 }
 

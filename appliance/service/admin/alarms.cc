@@ -19,7 +19,7 @@ constexpr std::string_view kWarnings[] = {"streams_held",         "requests_held
                                           "seen_forgotten_early", "certificate_expires",  "descriptors_exhausted",
                                           "receiver_unreachable", "dead_letters_deleted", "store_keys_restored",
                                           "store_replayed",       "clock_unsynchronized", "configuration_not_applied",
-                                          "cluster_clock_offset"};
+                                          "cluster_clock_offset", "node_evacuating"};
 
 bool one_of(std::string_view code, std::span<const std::string_view> codes) {
   return std::ranges::find(codes, code) != codes.end();
@@ -84,9 +84,9 @@ Result<std::string> alarms_text(std::string_view document) {
   for (const boost::json::value& v : data->get_array()) {
     if (!v.is_object()) continue;
     const boost::json::object& a = v.get_object();
-    const std::string until = text_field(a, "until_at");
+    const std::string until = text_field(a, "until_at"), node = text_field(a, "node");
     table.add({text_field(a, "severity"), text_field(a, "code"), text_field(a, "about"), text_field(a, "since_at"),
-               until.empty() ? "now" : until, text_field(a, "text")});
+               until.empty() ? "now" : until, (node.empty() ? "" : "node " + node + ": ") + text_field(a, "text")});
   }
   if (table.empty()) return std::string("no alarms\n");
   std::string out;

@@ -62,11 +62,13 @@ std::string topic_of(const Alarm& alarm, const std::string& node) {
 }
 
 void add_alarm_routes(http::Router& router, Alarms& alarms) {
+  std::vector<http::Property> row = fields_of(kAlarmColumns);
+  row.push_back({"node", "string", "Name of the node, in the list of a whole cluster."});
   router.get(std::string(kAlarmsPath), [&alarms](const http::ExchangePtr& e) { list_alarms(e, alarms); },
              {.summary = "Lists alarms.",
               .query = rows_query({{"activated", "boolean", "false: those that ended. Default: true."},
                                    {"history", "boolean", "true: active ones and those that ended."}}),
-              .response = fields_of(kAlarmColumns),
+              .response = row,
               .shape = http::Shape::page});
   router.add({"DELETE",
               std::string(kAlarmsPath),

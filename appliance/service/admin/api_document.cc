@@ -1,5 +1,6 @@
 #include "service/admin/api_document.h"
 
+#include <algorithm>
 #include <boost/json.hpp>
 #include <optional>
 
@@ -41,7 +42,8 @@ json::object page_schema(json::object row) {
                                            {"count", "integer", "Number of rows on all pages."},
                                            {"page", "integer", "Number of the page, from 1."},
                                            {"hasnext", "boolean", "Whether there is a next page."},
-                                           {"cursor", "string", "Leads to the next page."}});
+                                           {"cursor", "string", "Leads to the next page."},
+                                           {"unreachable", "array", "Nodes of the cluster whose rows are missing."}});
   return {{"type", "object"},
           {"properties", {{"data", {{"type", "array"}, {"items", std::move(row)}}}, {"meta", meta}}},
           {"required", {"data", "meta"}}};
@@ -69,7 +71,10 @@ json::array parameters_of(const http::Route& route) {
     const std::string_view name = path.substr(at + 1, path.find('}', at) - at - 1);
     out.push_back({{"name", name}, {"in", "path"}, {"required", true}, {"schema", {{"type", "string"}}}});
   }
-  for (const http::Property& property : route.help.query)
+  std::vector<http::Property> query = route.help.query;
+  if (route.forwardable() && !path.contains("{node}") && std::ranges::count(query, "node", &http::Property::name) == 0)
+    query.push_back({"node", "string", "Node of the cluster that runs the request."});
+  for (const http::Property& property : query)
     out.push_back({{"name", property.name}, {"in", "query"}, {"schema", schema_of(property)}});
   return out;
 }

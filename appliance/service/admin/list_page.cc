@@ -34,12 +34,12 @@ bool is_page_parameter(std::string_view name) {
   return std::ranges::find(parameters(), name, &http::Property::name) != parameters().end();
 }
 
-std::expected<port::ListPage, std::string_view> read_page(const http::Query& query) {
+std::expected<port::ListPage, std::string_view> read_page(const http::Query& query, size_t rows_max) {
   port::ListPage out{.rows_max = kRowsDefault};
   if (const std::string* limit = query.find("limit")) {
     const auto number = number_above_0(*limit);
     if (!number) return std::unexpected("limit is a number above 0");
-    out.rows_max = std::min(*number, kRowsMax);
+    out.rows_max = std::min(*number, rows_max);
   }
   if (const std::string* cursor = query.find("cursor")) {
     out.after = parse_cursor(*cursor);
@@ -87,6 +87,18 @@ void PageEnds::note(const http::Query& query, const port::ListPosition& end) {
   ends_[list_name(query) + std::to_string(page_number(query) + 1)] = end;
 }
 
+boost::json::object page_meta(const http::Query& query, PageEnds& ends, size_t limit, std::optional<uint64_t> count,
+                              const std::optional<port::ListPosition>& end) {
+  boost::json::object out{{"limit", limit}, {"hasnext", end.has_value()}};
+  if (!query.find("cursor")) out["page"] = page_number(query);
+  if (count) out["count"] = *count;
+  if (end) {
+    out["cursor"] = cursor_text(*end);
+    ends.note(query, *end);
+  }
+  return out;
+}
+
 bool names_other_node(const http::Query& query, const std::string& node) {
   const std::string* const named = query.find("node");
   return named && *named != node;
@@ -98,20 +110,26 @@ std::vector<http::Property> rows_query(std::vector<http::Property> others) {
   return others;
 }
 
-void respond_rows(const http::ExchangePtr& exchange, boost::json::array rows) {
+std::expected<boost::json::object, std::string_view> page_of_rows(const http::Query& query, boost::json::array rows) {
   const size_t count = rows.size();
   boost::json::object meta{{"count", count}, {"hasnext", false}};
-  if (exchange->query().find("limit") || exchange->query().find("page")) {
-    const auto page = read_page(exchange->query());
-    if (!page) return exchange->respond(400, error_json("BAD_REQUEST", page.error()));
+  if (query.find("limit") || query.find("page")) {
+    const auto page = read_page(query);
+    if (!page) return std::unexpected(page.error());
     const size_t begin = std::min(page->skip, count), end = std::min(begin + page->rows_max, count);
     rows.erase(rows.begin() + end, rows.end());
     rows.erase(rows.begin(), rows.begin() + begin);
     meta["limit"] = page->rows_max;
-    meta["page"] = page_number(exchange->query());
+    meta["page"] = page_number(query);
     meta["hasnext"] = end < count;
   }
-  exchange->respond(200, json_text(boost::json::object{{"data", std::move(rows)}, {"meta", std::move(meta)}}));
+  return boost::json::object{{"data", std::move(rows)}, {"meta", std::move(meta)}};
+}
+
+void respond_rows(const http::ExchangePtr& exchange, boost::json::array rows) {
+  auto page = page_of_rows(exchange->query(), std::move(rows));
+  if (!page) return exchange->respond(400, error_json("BAD_REQUEST", page.error()));
+  exchange->respond(200, json_text(std::move(*page)));
 }
 
 // The three parts with U+0000 between them, which none of them can contain, in base64url.

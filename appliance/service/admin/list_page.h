@@ -25,9 +25,9 @@ inline constexpr size_t kSkippedMax = 1'000'000;
 /// The parameters `limit`, `cursor` and `page`, followed by `others`.
 std::vector<http::Property> page_query(std::vector<http::Property> others = {});
 bool is_page_parameter(std::string_view name);
-/// Returns the page that a query requests, or the reason why the query is invalid. A higher limit than kRowsMax is
+/// Returns the page that a query requests, or the reason why the query is invalid. A higher limit than `rows_max` is
 /// reduced.
-std::expected<port::ListPage, std::string_view> read_page(const http::Query& query);
+std::expected<port::ListPage, std::string_view> read_page(const http::Query& query, size_t rows_max = kRowsMax);
 /// Returns the parameter `page`; 1 if it is missing.
 size_t page_number(const http::Query& query);
 
@@ -37,6 +37,10 @@ std::optional<port::ListPosition> parse_cursor(std::string_view text);
 
 /// Returns whether the parameter `node` of a query names another node, whose lists are empty here.
 bool names_other_node(const http::Query& query, const std::string& node);
+
+/// Returns the member `meta` of a page. `end`: position of its last row, if further rows follow.
+boost::json::object page_meta(const http::Query& query, PageEnds& ends, size_t limit, std::optional<uint64_t> count,
+                              const std::optional<port::ListPosition>& end);
 
 /// Responds with one page of a list. ask(page, answer) reads it; `row` makes the JSON object of a row.
 template <class Row, class Ask, class ToJson>
@@ -48,20 +52,16 @@ void respond_page(const http::ExchangePtr& exchange, PageEnds& ends, Ask ask, To
     boost::json::array data;
     data.reserve(list.rows.size());
     for (const Row& each : list.rows) data.push_back(row(each));
-    boost::json::object meta{{"limit", limit}, {"hasnext", list.more}};
-    if (!exchange->query().find("cursor")) meta["page"] = page_number(exchange->query());
-    if (list.count) meta["count"] = *list.count;
-    if (list.more && !list.rows.empty()) {
-      meta["cursor"] = cursor_text(list.rows.back().position());
-      ends.note(exchange->query(), list.rows.back().position());
-    }
+    const auto end = list.more && !list.rows.empty() ? std::optional(list.rows.back().position()) : std::nullopt;
+    boost::json::object meta = page_meta(exchange->query(), ends, limit, list.count, end);
     exchange->respond(200, json_text(boost::json::object{{"data", std::move(data)}, {"meta", std::move(meta)}}));
   });
 }
 
 /// The parameters `limit` and `page`, for lists that are in memory.
 std::vector<http::Property> rows_query(std::vector<http::Property> others = {});
-/// Responds with such a list: the whole one, or with `limit` or `page` a page of it.
+/// Returns such a list: the whole one, or with `limit` or `page` a page of it; or the reason why the query is invalid.
+std::expected<boost::json::object, std::string_view> page_of_rows(const http::Query& query, boost::json::array rows);
 void respond_rows(const http::ExchangePtr& exchange, boost::json::array rows);
 
 }  // namespace ph::admin

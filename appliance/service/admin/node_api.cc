@@ -165,9 +165,7 @@ void NodeApi::add_node_routes(http::Router& router) {
                for (const ClusterView view = cluster(); const PeerView& p : view.peers) rows += "," + peer_json(p);
                e->respond(200, "[" + rows + "]");
              },
-             {.summary = "Lists this node, then its peers without the numbers of their machines.",
-              .response = members,
-              .shape = http::Shape::array});
+             {.summary = "Lists this node, then the others.", .response = members, .shape = http::Shape::array});
   router.get("/api/v5/nodes/{node}",
              [this](const ExchangePtr& e) {
                if (e->parameter("node") == parts_.node) return e->respond(200, node_json());
@@ -216,15 +214,15 @@ std::string NodeApi::node_json() const {
 
 void NodeApi::add_numbers(http::Router& router, const std::string& name, std::vector<Property> members, Maker make) {
   members.push_back({"node", "string", "Name of the node."});
-  add_of_node(router, "/" + name, {.summary = "Returns the " + name + " of this node.", .response = members}, make);
+  add_of_node(router, "/" + name, {.summary = "Returns the " + name + " of one node.", .response = members}, make);
   router.get("/api/v5/" + name,
              [make](const ExchangePtr& e) {
                const std::string* const aggregate = e->query().find("aggregate");
                const bool alone = aggregate && *aggregate == "true";
                e->respond(200, alone ? make(e) : "[" + make(e) + "]");
              },
-             {.summary = "Returns the " + name + " of the broker in an array.",
-              .query = {{"aggregate", "boolean", "true: returns the object without an array."}},
+             {.summary = "Returns the " + name + " of each node in an array.",
+              .query = {{"aggregate", "boolean", "true: returns one object with the sums."}},
               .response = members,
               .shape = http::Shape::array});
 }

@@ -49,6 +49,7 @@ session::Owner owner_of(const Verdict& verdict, const ListenerOptions& listener)
 
 void Logins::on_connect(ClientConnection& connection, const mqtt::Connect& connect) {
   if (context_.stopping) return connection.channel().refuse(ReasonCode::server_unavailable);
+  if (context_.redirect) return connection.channel().refuse(ReasonCode::use_another_server, *context_.redirect);
   PendingConnect pending;
   pending.client_id = connect.client_id;
   pending.clean_start = connect.clean_start;

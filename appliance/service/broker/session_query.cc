@@ -22,6 +22,17 @@ void cut(List& list, const port::ListPage& page) {
   rows.erase(rows.begin(), rows.begin() + static_cast<std::ptrdiff_t>(std::min(page.skip, rows.size())));
 }
 
+void evict_clients(Worker& worker, uint64_t count) {
+  std::vector<ClientConnection*> chosen;
+  for (const auto& [id, connection] : worker.connections().all()) {
+    if (chosen.size() == count) break;
+    if (connection->channel().open()) chosen.push_back(connection.get());
+  }
+  const std::string server_reference = worker.context().redirect.value_or("");
+  worker.context().counters.redirected.add(chosen.size());
+  for (ClientConnection* c : chosen) c->channel().kick(mqtt::ReasonCode::use_another_server, server_reference);
+}
+
 }  // namespace
 
 template <class Part, class Read>
@@ -122,6 +133,24 @@ void SessionQuery::disconnect(const std::string& client_id, std::function<void(u
         return open.size();
       },
       std::move(answer));
+}
+
+void SessionQuery::redirect(const std::optional<std::string>& server_reference) {
+  for (Worker* worker : workers_)
+    worker->context().loop.post([worker, server_reference] { worker->context().redirect = server_reference; });
+}
+
+/// Divides the count by the clients of the workers, so that the remaining clients are spread as before.
+void SessionQuery::evict(uint64_t count) {
+  uint64_t rest = workers_.front()->context().sum(&session::Counters::clients);
+  for (Worker* worker : workers_) {
+    const uint64_t clients = std::min(worker->context().counters.clients.get(), rest);
+    if (clients == 0) continue;
+    const uint64_t share = (count * clients + event_loop_->random().next() % rest) / rest;
+    count -= share;
+    rest -= clients;
+    worker->context().loop.post([worker, share] { evict_clients(*worker, share); });
+  }
 }
 
 }  // namespace ph::broker

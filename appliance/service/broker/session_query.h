@@ -3,6 +3,8 @@
 #pragma once
 
 #include <functional>
+#include <optional>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -28,6 +30,10 @@ class SessionQuery final : public port::SessionDirectory, public port::ClientIns
   void top_clients(std::function<void(std::vector<port::ClientTraffic>)> answer) override;
   void messages(const std::string& client_id, bool in_flight,
                 std::function<void(std::optional<port::QueuedMessages>)> answer) override;
+
+  /// As port::Evictor::redirect() and close_connections().
+  void redirect(const std::optional<std::string>& server_reference);
+  void evict(uint64_t count);
 
  private:
   /// Calls read(worker) on each worker, and answers with all results.

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <unordered_map>
@@ -98,6 +99,7 @@ struct WorkerContext {
   std::set<const Client*, ClientOrder> sorted_clients;               // the same, for lists in pages
   bool overloaded = false;                                           // CONNECT is refused and QoS 0 is dropped
   bool memory_full = false;                                          // in addition, QoS 1 and 2 are refused
+  std::optional<std::string> redirect;                               // CONNECT is refused with this Server Reference
   bool stopping = false;
 };
 

@@ -52,6 +52,9 @@ class Collector final : public ResponseWriter {
  public:
   explicit Collector(std::function<void(Response)> respond) : respond_(std::move(respond)) {}
   void respond(Response response) override { respond_(std::move(response)); }
+  void begin(Response) override {
+    respond_(error_response(400, "BAD_REQUEST", "a stream is not forwarded; request it from its node"));
+  }
 
  private:
   std::function<void(Response)> respond_;
@@ -73,6 +76,7 @@ void Router::get(std::string path, Handler handler, RouteHelp help) {
 std::optional<Response> Route::refuse_query(const Query& query) const {
   for (const auto& [name, value] : query) {
     if (std::ranges::find(help.query, name, &Property::name) != help.query.end()) continue;
+    if (name == "node" && forwardable()) continue;
     std::string known;
     for (const Property& parameter : help.query) known += " " + parameter.name;
     return error_response(
@@ -110,13 +114,19 @@ Response Router::refusal(const Match& match) const {
   return response;
 }
 
-void Router::handle(Request request, std::function<void(Response)> respond) const {
+void Router::dispatch(const Route& route, const ExchangePtr& exchange) const {
+  dispatcher_&& route.forwardable() ? dispatcher_(route, exchange) : route.handler(exchange);
+}
+
+void Router::handle(Request request, std::function<void(Response)> respond, Caller caller) const {
   Match match = find(request.method, path_of(request.target));
   if (!match.route) return respond(refusal(match));
+  if (caller.role < match.route->role)
+    return respond(error_response(403, "FORBIDDEN", "the role of this caller does not permit it"));
   auto query = Query::of_target(request.target);
   if (!query) return respond(error_response(400, "BAD_REQUEST", "the query cannot be decoded"));
   if (auto refused = match.route->refuse_query(*query)) return respond(std::move(*refused));
-  Exchange::Parts parts{std::move(request), std::move(match.parameters), std::move(*query), {Role::administrator, {}}};
+  Exchange::Parts parts{std::move(request), std::move(match.parameters), std::move(*query), std::move(caller)};
   match.route->handler(std::make_shared<Exchange>(std::move(parts), std::make_shared<Collector>(std::move(respond))));
 }
 

@@ -50,8 +50,11 @@ struct Route {
   Handler handler;
   RouteHelp help = {};
   uint64_t body_max = kBodyMax;
+  bool direct_only = false;  // the handler needs the client's own connection or credentials
 
-  /// Returns the refusal of a query with other parameters than those of `help`.
+  /// Returns whether the parameter `node` can select another node to run the request (Router::set_dispatcher()).
+  bool forwardable() const { return !direct_only && (role == Role::viewer || role == Role::administrator); }
+  /// Returns the refusal of a query with other parameters than `node` and those of `help`.
   std::optional<Response> refuse_query(const Query& query) const;
 };
 
@@ -74,14 +77,21 @@ class Router {
   void set_fallback(Response response) { fallback_ = std::move(response); }
   Response refusal(const Match& match) const;
 
-  /// Handles a request that comes from this process, with all rights.
-  void handle(Request request, std::function<void(Response)> respond) const;
+  /// Sets a function that gets the requests of clients to forwardable routes instead of their handlers.
+  using Dispatcher = std::function<void(const Route& route, const ExchangePtr& exchange)>;
+  void set_dispatcher(Dispatcher dispatcher) { dispatcher_ = std::move(dispatcher); }
+  /// Passes the request of an authorized client to the dispatcher or the handler.
+  void dispatch(const Route& route, const ExchangePtr& exchange) const;
+
+  /// Handles a request that comes from this process or from a peer, without the dispatcher.
+  void handle(Request request, std::function<void(Response)> respond, Caller caller = {Role::administrator, {}}) const;
 
   const std::list<Route>& routes() const { return routes_; }
 
  private:
   std::list<Route> routes_;  // a list, because requests refer to their route
   std::optional<Response> fallback_;
+  Dispatcher dispatcher_;
 };
 
 }  // namespace ph::http

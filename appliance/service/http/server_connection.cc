@@ -146,7 +146,7 @@ void ServerConnection::call_handler() {
     if (const ExchangePtr late = weak.lock())
       late->respond(error_response(504, "TIMEOUT", "the request is still at work, and its result will not be sent"));
   });
-  match_.route->handler(exchange);
+  server_->router_.dispatch(*match_.route, exchange);
 }
 
 void ServerConnection::refuse(ParseFault fault) {
