@@ -14,6 +14,7 @@ from client import Client, Closed  # noqa: E402
 from waiting import patience, wait_until  # noqa: E402
 
 NOT_AUTHORIZED, UNAVAILABLE, BUSY, TAKEN_OVER, QUOTA_EXCEEDED = 0x87, 0x88, 0x89, 0x8E, 0x97
+USE_ANOTHER_SERVER = 0x9C
 WINDOW = 32  # unacknowledged messages of a device
 
 
@@ -136,7 +137,7 @@ class Device(threading.Thread):
         client = try_connect(self.server, self.name, self.durable)
         if old:
             old.drop()
-        if client.connack.reason in (UNAVAILABLE, BUSY):
+        if client.connack.reason in (UNAVAILABLE, BUSY, USE_ANOTHER_SERVER):
             raise Closed
         assert client.connack.reason == 0, (self.name, client.connack)
         self.client = client

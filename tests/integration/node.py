@@ -1,4 +1,6 @@
 """One posthouse process under test: its directory, configuration, start and end, and its state as seen from outside."""
+import collections
+import contextlib
 import http.client
 import json
 import os
@@ -15,6 +17,7 @@ from waiting import patience, wait_until
 READY = "posthouse_ready"
 MIB = 1024 * 1024
 STOP_SECONDS = 10
+Answer = collections.namedtuple("Answer", "status document unreachable")
 
 
 def binary():
@@ -234,6 +237,13 @@ class Node:
     def command(self, *arguments, seconds=30):
         return subprocess.run([str(self.program), *arguments], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
                               stderr=subprocess.PIPE, text=True, timeout=patience(seconds))
+
+    def request(self, method, path, body=None, seconds=90):
+        """Sends a request for a path below /api/v5 to the Unix socket."""
+        with contextlib.closing(UnixConnection(self.tables["api"]["socket"], patience(seconds))) as api:
+            api.request(method, "/api/v5" + path, None if body is None else json.dumps(body))
+            response = api.getresponse()
+            return Answer(response.status, json.loads(response.read() or "null"), response.headers["Posthouse-Unreachable"])
 
     def route(self, name, target=None):
         """One row of status: the counters of a route and target."""
