@@ -107,14 +107,16 @@ void ApiLogin::add_routes(http::Router& router) {
                             {"role", "string", "\"administrator\" or \"viewer\"."},
                             {"expires_at", "string", "End of the token."}}},
               kLoginBodyMax});
-  router.add({"POST",
-              "/api/v5/logout",
-              Role::viewer,
-              [this](const ExchangePtr& e) {
-                tokens_.erase(crypto_.digest(port::Hash::sha256, credentials(e->request(), "Bearer")));
-                e->respond(204, "");
-              },
-              {.summary = "Ends the token of the request."}});
+  router.add({.method = "POST",
+              .path = "/api/v5/logout",
+              .role = Role::viewer,
+              .handler =
+                  [this](const ExchangePtr& e) {
+                    tokens_.erase(crypto_.digest(port::Hash::sha256, credentials(e->request(), "Bearer")));
+                    e->respond(204, "");
+                  },
+              .help = {.summary = "Ends the token of the request."},
+              .direct_only = true});
   router.add({"GET",
               keys,
               Role::administrator,

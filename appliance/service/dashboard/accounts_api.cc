@@ -95,7 +95,12 @@ void change_account(const ExchangePtr& exchange, Accounts& accounts, const std::
 
 void add_account_routes(http::Router& router, Accounts& accounts, Passwords& passwords, const port::Loop& loop) {
   const auto add = [&](const char* method, const char* rest, http::Handler handler, http::RouteHelp help) {
-    router.add({method, std::string(kAccountsPath) + rest, Role::administrator, std::move(handler), std::move(help)});
+    router.add({.method = method,
+                .path = std::string(kAccountsPath) + rest,
+                .role = Role::administrator,
+                .handler = std::move(handler),
+                .help = std::move(help),
+                .direct_only = true});
   };
   const auto list = [&accounts](const ExchangePtr& e) {
     json::array rows;

@@ -115,7 +115,8 @@ Response Router::refusal(const Match& match) const {
 }
 
 void Router::dispatch(const Route& route, const ExchangePtr& exchange) const {
-  dispatcher_&& route.forwardable() ? dispatcher_(route, exchange) : route.handler(exchange);
+  if (dispatcher_ && route.forwardable()) return dispatcher_(route, exchange);
+  route.handler(exchange);
 }
 
 void Router::handle(Request request, std::function<void(Response)> respond, Caller caller) const {

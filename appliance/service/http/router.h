@@ -53,7 +53,9 @@ struct Route {
   bool direct_only = false;  // the handler needs the client's own connection or credentials
 
   /// Returns whether the parameter `node` can select another node to run the request (Router::set_dispatcher()).
-  bool forwardable() const { return !direct_only && (role == Role::viewer || role == Role::administrator); }
+  bool forwardable() const {
+    return help.listed && !direct_only && (role == Role::viewer || role == Role::administrator);
+  }
   /// Returns the refusal of a query with other parameters than `node` and those of `help`.
   std::optional<Response> refuse_query(const Query& query) const;
 };
