@@ -74,7 +74,7 @@ find_library(MBEDCRYPTO_LIBRARY mbedcrypto REQUIRED)
 # PH_UNITY. Most of a unit's time goes to headers and templates, which the sources of a room share: two units of 15 sources
 # need a quarter more time than one of 30. The units name the sources relative to appliance/, so that checkouts in
 # different folders share a compiler cache. Names in anonymous namespaces must be unique within a room.
-set(PH_ALONE "/io/tcp_info\\.cc$")  # headers of the kernel and of the C library that exclude each other
+set(PH_ALONE "/io/(tcp_info|dns_records)\\.cc$")  # their system headers exclude those of other files
 function(ph_units out name)
   if(NOT PH_UNITY)
     set(${out} ${ARGN} PARENT_SCOPE)
@@ -113,7 +113,7 @@ set(PH_USES_core_migrate Boost::headers ph_core_security)  # which has Boost.JSO
 set(PH_USES_core_post Boost::headers ph_core_security)  # which has Boost.JSON compiled
 set(PH_USES_codec_lsd PkgConfig::ZLIB)
 set(PH_USES_io Boost::headers leveldb::leveldb ${MBEDTLS_LIBRARY} ${MBEDX509_LIBRARY} ${MBEDCRYPTO_LIBRARY}
-               PkgConfig::ZSTD PkgConfig::ZLIB)
+               resolv PkgConfig::ZSTD PkgConfig::ZLIB)
 set(PH_USES_store_access ph_store_table)
 set(PH_USES_service_tables Boost::headers ph_service_http)
 set(PH_USES_store_spool ph_store_commit)
@@ -123,6 +123,7 @@ set(PH_USES_service_cluster ph_service_broker)
 set(PH_USES_service_replica ph_service_cluster)
 set(PH_USES_core_cluster ph_core_mqtt_topics)
 set(PH_USES_service_dashboard ph_service_admin)
+set(PH_USES_service_members Boost::headers ph_service_http)
 set(PH_USES_service_relay ph_service_http)
 set(PH_USES_node Boost::headers)
 # commit: the room that other store rooms may use

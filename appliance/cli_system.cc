@@ -150,6 +150,12 @@ int apply_machine(const SystemOptions& o) {
   return kDone;
 }
 
+int follow_cluster(const SystemOptions& o) {
+  if (const auto refused = foreign_machine()) return report_error(kFailed, *refused);
+  if (auto done = host::follow_members(o.config); !done) return report_error(kFailed, done.error());
+  return kDone;
+}
+
 int show_machine(const SystemOptions& o) {
   const auto text = io::read_config_text(o.config);
   if (!text) return report_error(kInvalid, text.error());
@@ -270,6 +276,9 @@ void add_machine_verbs(CLI::App& app, const SharedSystemOptions& o, int& code) {
   CLI::App* data = system->add_subcommand("open-data", "make or unlock the data partition; in the initrd");
   data->group("");
   data->callback([&code] { code = open_data(); });
+  system->add_subcommand("follow-members", "keep the firewall open for the members of the cluster")
+      ->group("")
+      ->callback([o, &code] { code = follow_cluster(*o); });
   CLI::App* clock = system->add_subcommand("save-clock", "store the time as the earliest one of the next start");
   clock->group("");
   clock->callback([&code] { code = keep_clock(); });

@@ -11,6 +11,7 @@
 #include "service/admin/api_document.h"
 #include "service/admin/forget_receiver_api.h"
 #include "service/admin/health_api.h"
+#include "service/admin/members_api.h"
 #include "service/admin/prometheus.h"
 #include "service/admin/rebalance_api.h"
 #include "service/dashboard/browser.h"
@@ -64,6 +65,7 @@ Result<> Node::open_api() {
   probes_->add_routes(api_routes_);
   assembly_->events().dead_letters().add_routes(api_routes_);
   assembly_->access().api().add_routes(api_routes_);
+  admin::add_member_routes(api_routes_, assembly_->membership());
   backup_ = std::make_unique<host::BackupApi>(*disk_, *store_, settings_->node.data_dir);
   backup_->add_routes(api_routes_);
   add_network_routes();

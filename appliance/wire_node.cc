@@ -105,6 +105,7 @@ Result<> Node::open_ports() {
   };
   ports_.emplace(node::Ports{loop_, loop_, *disk_, files_, *store_, crypto_, make_watcher, this_machine(files_), {}});
   ports_->read_secret = read_secret;
+  ports_->cluster_host = cluster_host_.get();
   if (node::needs_broker(*settings_)) open_broker_ports();
   return {};
 }

@@ -15,6 +15,7 @@
 #include "core/settings/settings.h"
 #include "host/archive/records.h"
 #include "host/notify.h"
+#include "io/cluster_host.h"
 #include "io/crypto.h"
 #include "io/directory_lock.h"
 #include "io/disk_queue.h"
@@ -45,7 +46,7 @@ node::Machine this_machine(port::Files& files);
 
 /// Connections that share a TLS context.
 struct TlsUse {
-  enum class By : uint8_t { links, listeners, authentication_server, authorization_server, api, upstream };
+  enum class By : uint8_t { links, listeners, authentication_server, authorization_server, api, upstream, etcd };
   By by = By::links;
   std::string upstream;  // its name; only for By::upstream
   // Of listeners:
@@ -154,6 +155,7 @@ class Node {
   std::unique_ptr<io::IoDiskQueue> disk_;
   io::PosixFiles files_;
   io::MbedCrypto crypto_;
+  std::unique_ptr<port::ClusterHost> cluster_host_ = io::make_cluster_host(loop_);
   std::unique_ptr<io::LevelStore> store_;
   std::map<std::string, std::unique_ptr<io::DirectoryLock>> locks_;  // by directory
   std::optional<node::Ports> ports_;                                 // from open() on

@@ -47,6 +47,16 @@ Result<> add_upstream(const settings::Upstream& upstream, TlsContexts& to) {
   return {};
 }
 
+Result<> add_etcd(const settings::ClusterStore& store, TlsContexts& to) {
+  if (store.endpoints.empty() || !store.endpoints.front().starts_with("https")) return {};
+  PH_ASSIGN(to[{.by = TlsUse::By::etcd}],
+            io::make_tls_client({.ca_file = store.ca.empty() ? std::string(settings::kSystemAuthorities) : store.ca,
+                                 .certificate_file = store.cert,
+                                 .key_file = store.key,
+                                 .ca_may_have_others = store.ca.empty()}));
+  return {};
+}
+
 }  // namespace
 
 Result<TlsContexts> read_tls(const settings::Settings& from) {
@@ -72,6 +82,7 @@ Result<TlsContexts> read_tls(const settings::Settings& from) {
   PH_TRY(add_server(from.broker.access.http, TlsUse::By::authentication_server, out));
   PH_TRY(add_server(from.broker.access.http_authz, TlsUse::By::authorization_server, out));
   for (const settings::Upstream& upstream : from.upstreams) PH_TRY(add_upstream(upstream, out));
+  PH_TRY(add_etcd(from.cluster.store, out));
   return out;
 }
 
@@ -87,7 +98,7 @@ Result<node::Material> Node::read_material(const settings::Settings& from, const
     if (use.by == TlsUse::By::upstream) out.event_tls.upstreams[use.upstream] = of_upstream;
   out.broker_tls = {[context](const settings::Listener& listener) { return context(TlsUse::of(listener)); },
                     context({.by = TlsUse::By::authentication_server}),
-                    context({.by = TlsUse::By::authorization_server}), context({})};
+                    context({.by = TlsUse::By::authorization_server}), context({}), context({.by = TlsUse::By::etcd})};
   return out;
 }
 

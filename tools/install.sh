@@ -19,7 +19,7 @@ build=(g++ cmake ninja-build pkg-config ccache mold "$boost" libmbedtls-dev libl
   libtomlplusplus-dev libsystemd-dev libfmt-dev libspdlog-dev libcli11-dev libzstd-dev zlib1g-dev libre2-dev libgtest-dev
   libgmock-dev libbenchmark-dev)
 test=(fdisk python3 python3-pytest python3-paho-mqtt mosquitto mosquitto-clients prometheus fail2ban faketime
-  procps strace openssl haproxy iproute2 "${servers[@]}")
+  procps strace openssl haproxy etcd-server iproute2 "${servers[@]}")
 interop=()
 command -v npm >/dev/null || interop=(nodejs npm)  # keep a Node.js from another source
 dashboard=(cmake ca-certificates "${interop[@]}")

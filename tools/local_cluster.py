@@ -79,6 +79,7 @@ class Supervisor:
             state = "frozen" if node in self.frozen else "stopped"
             if node in active:
                 state = "peers: " + ", ".join(f"{peer['name']} {peer['state']}" for peer in node.view()["peers"])
+                state += "; no quorum" if self.cluster.etcd and not node.membership()["quorum"] else ""
             lines.append(f"{node.name}  {node.host}:{node.mqtt_port}  {state}")
         cuts = sorted(self.cluster.namespaces.cuts) if self.cluster.namespaces else []
         lines += [f"cut from {source} to {to}" for source, to in cuts]
@@ -113,6 +114,7 @@ def supervise(listener, options):
         for descriptor in range(3):
             os.dup2(log.fileno(), descriptor)
     with new_cluster(FOLDER / "nodes", string.ascii_lowercase[:options.nodes], default_ports=True,
+                     etcd=not options.no_etcd, replicants=[f"r{n + 1}" for n in range(options.replicants)],
                      namespaces=not options.loopback and namespaces.available()) as cluster:
         Supervisor(cluster.start()).serve(listener)
 
@@ -120,6 +122,8 @@ def supervise(listener, options):
 def up(options):
     if ask(verb="status"):
         sys.exit("a cluster runs already; `tools/dev cluster down` ends it")
+    if not options.no_etcd and not shutil.which("etcd"):
+        sys.exit("cores need the package etcd-server; `up --no-etcd` starts static peers")
     FOLDER.mkdir(parents=True, exist_ok=True)
     CONTROL.unlink(missing_ok=True)
     listener = socket.create_server(str(CONTROL), family=socket.AF_UNIX)
@@ -169,8 +173,11 @@ def chaos(options):
 def parse_arguments():
     parser = argparse.ArgumentParser(prog="tools/dev cluster", description=__doc__)
     add = parser.add_subparsers(dest="verb", required=True, metavar="VERB").add_parser
-    verb = add("up", help="start the nodes a, b and c in the background")
-    verb.add_argument("--nodes", type=int, default=3, choices=range(2, 10))
+    verb = add("up", help="start the cores a, b and c in the background")
+    verb.add_argument("--nodes", type=int, default=3, choices=range(2, 10), help="number of cores")
+    kind = verb.add_mutually_exclusive_group()
+    kind.add_argument("--replicants", type=int, default=0, choices=range(10), help="add the replicants r1, r2, ...")
+    kind.add_argument("--no-etcd", action="store_true", help="use static peers, each with its own users and sessions")
     verb.add_argument("--loopback", action="store_true", help="use the addresses from 127.0.0.11 on, also as root")
     add("status", help="print each node's address and the state of its peers")
     verb = add("cut", help="discard the packets between two nodes; with one-way, only those from the first to the second")

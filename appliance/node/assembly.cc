@@ -4,6 +4,7 @@
 
 #include "node/cluster_options.h"
 #include "service/cluster/hub.h"
+#include "service/members/membership.h"
 #include "service/replica/replication.h"
 
 namespace ph::node {
@@ -78,6 +79,10 @@ port::Peers* Assembly::peers() const {
   return broker_ && broker_->hub() ? &broker_->hub()->peers() : nullptr;
 }
 
+port::Membership* Assembly::membership() const {
+  return broker_ ? broker_->membership() : nullptr;
+}
+
 std::optional<admin::ClusterView> Assembly::cluster() const {
   if (!broker_ || !broker_->hub()) return std::nullopt;
   admin::ClusterView out = cluster_view(*settings_, broker_->hub()->status());
@@ -85,6 +90,8 @@ std::optional<admin::ClusterView> Assembly::cluster() const {
   out.replicas = std::move(replication.replicas);
   out.replica_trouble = std::move(replication.trouble);
   std::ranges::move(values_of(replication.counters), std::back_inserter(out.numbers));
+  if (membership()) out.membership = membership()->view();
+  out.ready = out.ready && !out.membership.outside;
   return out;
 }
 
@@ -114,8 +121,10 @@ void Assembly::write_all(std::move_only_function<void(bool)> done) {
     // Jobs run in order: when this one is done, all others are.
     const auto last = std::make_shared<bool>(false);
     ports_.disk.run([] {}, [last] { *last = true; });
-    await([last] { return *last; }, deadline,
-          [clean, done = std::move(done)](bool ready) mutable { done(clean && ready); });
+    members::Membership* const member = broker_ ? broker_->membership() : nullptr;
+    if (member) member->stop();
+    await([last, member] { return *last && (!member || member->stopped()); }, deadline,
+          [clean, last, done = std::move(done)](bool) mutable { done(clean && *last); });
   });
 }
 

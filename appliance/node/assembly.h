@@ -54,6 +54,7 @@ class Assembly {
   Access& access() const { return *access_; }
   BrokerPlane* broker() const { return broker_.get(); }  // null: the node needs none
   port::Peers* peers() const;                            // null: the node is in no cluster
+  port::Membership* membership() const;                  // see BrokerPlane
   /// Returns nullopt if the node is in no cluster.
   std::optional<admin::ClusterView> cluster() const;
 

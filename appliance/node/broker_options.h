@@ -15,6 +15,7 @@ struct BrokerTls {
   std::shared_ptr<port::TlsContext> authentication_server;
   std::shared_ptr<port::TlsContext> authorization_server;
   std::shared_ptr<port::TlsContext> cluster;
+  std::shared_ptr<port::TlsContext> etcd;  // for cluster.store.endpoints
 };
 
 /// Returns the options that follow from the settings alone.

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/log.h"
+#include "node/cluster_members.h"
 #include "node/cluster_options.h"
 #include "service/cluster/hub.h"
 #include "service/replica/replication.h"
@@ -108,6 +109,8 @@ Result<std::unique_ptr<BrokerPlane>> BrokerPlane::open(const settings::Settings&
                          storage.committer(), storage.tables()},
         *out->journal_, storage.id(), out->broker_->budgets().disk());
     PH_ASSIGN(cluster::ShardStart start, out->replication_->load());
+    PH_ASSIGN(out->membership_, open_membership(settings, ports, storage, of_hub));
+    start.managed = start.managed || (out->membership_ && out->membership_->others());
     PH_ASSIGN(out->hub_, cluster::Hub::open(std::move(of_hub), std::move(start), *out->broker_, *out->journal_,
                                             ports.broker.hub, ports.loop));
     out->replication_->start(*out->hub_);
@@ -115,6 +118,11 @@ Result<std::unique_ptr<BrokerPlane>> BrokerPlane::open(const settings::Settings&
       out->table_server_ = std::make_unique<tables::TableServer>(ports.loop, out->hub_->peers(), storage.tables());
     out->exclusive_ = std::make_unique<tables::ExclusiveTable>(ports.loop, out->hub_->peers(), storage.tables());
     out->broker_->attach(*out->exclusive_);
+  }
+  if (out->membership_) {
+    members::Hooks hooks = membership_hooks(settings.cluster, ports, *out->hub_, tls.etcd);
+    hooks.failed_over = std::bind_front(&replica::Replication::failed_over, out->replication_.get());
+    out->membership_->start(std::move(hooks));
   }
   out->storage_watch_ = std::make_unique<StorageWatch>(ports.loop, storage.data_reserve(),
                                                        out->broker_->budgets().disk(), ports.broker.compact_store);
@@ -128,13 +136,14 @@ Result<Commit> BrokerPlane::prepare(const settings::Settings& fresh, const Broke
   PH_ASSIGN(port::Task change, broker_->prepare(options, ports_.network));
   return Commit([this, change = std::move(change), durability = fresh.broker.durability, overload = options.overload,
                  policy = cluster_policy(fresh.cluster), replicas = replica_policy(fresh.cluster),
-                 memory = options.memory_max]() mutable {
+                 expiry = fresh.cluster.replicant_expiry, memory = options.memory_max]() mutable {
     journal_->set_durability(durability);
     overload_ = std::move(overload);
     broker_->budgets().memory().set_size(memory);
     change();
     if (hub_) hub_->set_policy(policy);
     if (replication_) replication_->set_policy(replicas);
+    if (membership_) membership_->set_replicant_expiry(expiry);
   });
 }
 

@@ -26,6 +26,10 @@ namespace ph::cluster {
 class Hub;
 }
 
+namespace ph::members {
+class Membership;
+}
+
 namespace ph::replica {
 class Replication;
 }
@@ -53,6 +57,7 @@ class BrokerPlane {
   const broker::Journal& journal() const { return *journal_; }
   cluster::Hub* hub() const { return hub_.get(); }                          // null: the node is in no cluster
   replica::Replication* replication() const { return replication_.get(); }  // the same
+  members::Membership* membership() const { return membership_.get(); }     // also null without Ports::cluster_host
   const broker::OverloadOptions& overload() const { return overload_; }
   /// Returns null if the node is in no cluster.
   const tables::ExclusiveTable* exclusive() const { return exclusive_.get(); }
@@ -72,6 +77,7 @@ class BrokerPlane {
   std::unique_ptr<broker::Broker> broker_;
   std::unique_ptr<cluster::Hub> hub_;
   std::unique_ptr<replica::Replication> replication_;
+  std::unique_ptr<members::Membership> membership_;
   std::unique_ptr<StorageWatch> storage_watch_;
   std::unique_ptr<tables::TableServer> table_server_;  // only on cores
   std::unique_ptr<tables::ExclusiveTable> exclusive_;

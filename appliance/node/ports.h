@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "base/limits.h"
+#include "port/cluster_host.h"
 #include "port/crypto.h"
 #include "port/files.h"
 #include "port/keyed_store.h"
@@ -69,6 +70,7 @@ struct Ports {
   ReadSecret read_secret = [](const std::string& path) -> Result<std::string> {
     return fail(port::file_errors::not_found, path);
   };
+  port::ClusterHost* cluster_host = nullptr;  // null: the node has no membership, and its owner attaches the tables
 };
 
 }  // namespace ph::node

@@ -2,12 +2,14 @@
 
     cluster = make_cluster("abc", broker={"workers": 2}).start()
     a, b, c = cluster
+    a, b, c, r = make_cluster("abc", etcd=True, replicants="r").start()
 """
 import contextlib
 import copy
 import itertools
 import json
 import os
+import pathlib
 import re
 import subprocess
 import unittest
@@ -16,9 +18,12 @@ from namespaces import Namespaces
 from node import Node, UnixConnection
 from waiting import patience, wait_until
 
-DEFAULT_PORTS = {"mqtt": 1883, "metadata": 4370, "messages": 5370, "api": 18083}
+DEFAULT_PORTS = {"mqtt": 1883, "metadata": 4370, "messages": 5370, "etcd": 6370, "api": 18083}
 # With these tables, a durable session gets each message once, however slow the nodes are.
 LOSSLESS = {"broker": {"mqueue_messages_max": 1_000_000, "mqueue_bytes_max": "256MiB"}, "cluster": {"absent_session": "refuse"}}
+# A longer election timeout than the default, so that a busy machine rarely changes the leader.
+ETCD_TIMEOUTS = {"heartbeat_interval": "250ms", "election_timeout": "2s"}
+TRANSIENT = re.compile("NO_QUORUM|is not up|has no quorum")  # refusals that a busy machine can cause
 SILENT_PEER = re.compile("cluster_peer_changed.*(heartbeat|no answer)")
 
 
@@ -46,11 +51,39 @@ class ClusterNode(Node):
         """Returns the state of the cluster as this node sees it."""
         return self.status()["cluster"]
 
+    def membership(self):
+        return self.view()["membership"]
+
+    def wait_membership(self, state, cause=""):
+        wait_status(lambda: (seen := self.membership())["state"] == state and cause in seen["cause"],
+                    lambda: f"{self.name} is {state}, {cause!r}: {self.membership()}\n{self.log()[-3000:]}")
+
+    def verb(self, *arguments):
+        """Runs a verb of the command line for this node, again while the cluster has no quorum. Returns the last run."""
+        def attempt():
+            done = self.command(*arguments, "-c", self.config_path, "--json", seconds=90)
+            return not TRANSIENT.search(done.stdout + done.stderr) and done
+        return wait_until(attempt, 90, f"a quorum for {arguments}", step=0.2)
+
+    def must(self, *arguments):
+        done = self.verb(*arguments)
+        assert done.returncode == 0, f"{arguments} at {self.name}: {done.stdout}{done.stderr}\n{self.log()[-3000:]}"
+        return json.loads(done.stdout)
+
+    def etcd_pid(self):
+        """Returns the process id of the node's etcd member, or None."""
+        for stat in pathlib.Path("/proc").glob("[0-9]*/stat"):
+            with contextlib.suppress(OSError):
+                if re.search(rf"\(etcd\) [^Z] {self.pid} ", stat.read_text()):
+                    return int(stat.parent.name)
+        return None
+
     def peer(self, other):
         return next(row for row in self.view()["peers"] if row["name"] == other.name)
 
     def wait_peer(self, other, *states):
-        wait_status(lambda: self.peer(other)["state"] in states, lambda: f"{states} at {self.name}: {self.peer(other)}")
+        wait_status(lambda: any(row["name"] == other.name and row["state"] in states for row in self.view()["peers"]),
+                    lambda: f"{other.name} {states} at {self.name}: {self.view()['peers']}")
 
     def dropped_for(self, other):
         """Returns the number of messages that this process has not sent to the other node."""
@@ -59,9 +92,13 @@ class ClusterNode(Node):
 
 
 class Cluster:
-    def __init__(self, net, names="abc", *, namespaces=False, default_ports=False, **tables):
+    def __init__(self, net, names="abc", *, etcd=False, replicants=(), namespaces=False, default_ports=False, **tables):
         """`tables` are added to the configuration of each node. cut() needs `namespaces`. Without them, the nodes have free
-        ports of 127.0.0.1, or with `default_ports` the addresses from 127.0.0.11 on."""
+        ports of 127.0.0.1, or with `default_ports` the addresses from 127.0.0.11 on. With `etcd` or `replicants`, `names` are
+        cores and seeds; otherwise they are static peers."""
+        self.etcd, self.seeds, self.replicants = etcd or bool(replicants), list(names), list(replicants)
+        self.added, self.formed = tables, False
+        names = self.seeds + self.replicants
         self.net, self.pki, self.early_timeouts = net, net.folder / "pki", 0
         self.namespaces = Namespaces(names) if namespaces else None
         self.hosts = self.namespaces.addresses if namespaces else {
@@ -74,6 +111,18 @@ class Cluster:
 
     def __iter__(self):
         return iter(self.nodes)
+
+    def add(self, name, **keys):
+        """Returns a further node on loopback, neither started nor invited. `keys` are added to its table [cluster]."""
+        self.hosts[name], self.ports[name] = "127.0.0.1", {kind: self.net.ports.take() for kind in DEFAULT_PORTS}
+        tables = self.configuration(name, self.added)
+        tables["cluster"].update(keys)
+        self.nodes.append(ClusterNode(self, name, tables))
+        self.net.nodes.append(self.nodes[-1])
+        return self.nodes[-1]
+
+    def seed(self, name):
+        return f"{name}@{self.address(name, 'metadata')}"
 
     def run_pki(self, verb, *arguments):
         subprocess.run([self.net.program, "pki", verb, self.pki, *arguments], check=True, stdout=subprocess.DEVNULL)
@@ -94,8 +143,11 @@ class Cluster:
             "listener": [{"name": "plain", "bind": self.address(name, "mqtt"), "tls": False, "allow_anonymous": True}],
             "broker": {"workers": 1, "response_information": name},
             "cluster": {"bind": self.address(name, "metadata"), "messages_bind": self.address(name, "messages"),
-                        "peers": [f"{peer}@{self.address(peer, 'metadata')}" for peer in self.hosts]},
+                        "seeds" if self.etcd else "peers": [self.seed(seed) for seed in self.seeds]},
         }
+        if self.etcd:
+            tables["cluster"].update(role="replicant" if name in self.replicants else "core",
+                                     store={"bind": self.address(name, "etcd"), **ETCD_TIMEOUTS})
         for title, table in copy.deepcopy(added).items():
             tables[title] = {**tables.get(title, {}), **table} if isinstance(table, dict) else table
         return tables
@@ -104,8 +156,41 @@ class Cluster:
         """Starts the nodes that do not run, and waits until all nodes agree."""
         for node in [node.launch() for node in self if node.process is None]:
             node.wait_ready(60)
+        if self.etcd and not self.formed:
+            self.form()
+        if self.etcd:
+            self.wait_members().wait_replicas()
         self.wait_agreed()
         self.early_timeouts = self.timeouts()
+        return self
+
+    def form(self):
+        first, self.formed = self.nodes[0], True
+        if len(self.seeds) == 1:
+            first.must("cluster", "init")
+        first.wait_membership("member")
+        for name in self.replicants:
+            first.must("cluster", "invite", name, "--role", "replicant")
+
+    def wait_members(self, nodes=None):
+        """Waits until the nodes (default: the running ones) are active members of one cluster, and have a quorum."""
+        nodes = nodes or self.running()
+        names = {node.name for node in nodes}
+
+        def complete(view):
+            membership = view["membership"]
+            return (membership["state"] == "member" and membership["quorum"]
+                    and names <= {row["name"] for row in membership["members"] if row["state"] == "active"}
+                    and names <= {view["node"], *(peer["name"] for peer in view["peers"] if peer["state"] == "up")})
+        wait_until(lambda: all(complete(node.view()) for node in nodes), 120,
+                   lambda: "members:\n" + "\n".join(f"{node.membership()}\n{node.log()[-2000:]}" for node in nodes), step=0.25)
+        assert len({node.membership()["cluster_id"] for node in nodes}) == 1
+        return self
+
+    def wait_replicas(self):
+        """Waits until the running nodes serve durable sessions with all their replicas."""
+        wait_status(lambda: all(view["owns_sessions"] and not view["replicas_missing"] for view in map(ClusterNode.view, self.running())),
+                    lambda: f"replicas:\n{self.describe()}")
         return self
 
     def running(self):
@@ -173,5 +258,7 @@ class Cluster:
     def end(self):
         for node in self:
             node.end()
+            for log in node.data.glob("cluster/etcd-*/member/wal/*"):  # 128 MB for each core
+                log.unlink(missing_ok=True)
         if self.namespaces:
             self.namespaces.end()

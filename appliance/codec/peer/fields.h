@@ -1,6 +1,7 @@
 // Encoding of the structs in packets.h. PH_FIELDS lists the members of a struct in the order of their encoding:
 //
 //   number, bool   varint
+//   enum           varint; the reader of the struct checks the range
 //   string         varint size, bytes
 //   vector         varint count, the elements
 //   struct         its members; inside another struct as a string
@@ -45,6 +46,8 @@ template <class T>
 void put(std::string& out, const T& value) {
   if constexpr (std::is_integral_v<T>) {
     put_varint(out, value);
+  } else if constexpr (std::is_enum_v<T>) {
+    put_varint(out, static_cast<uint64_t>(value));
   } else if constexpr (std::is_same_v<T, std::string>) {
     put_sized(out, value);
   } else if constexpr (Struct<T>) {
@@ -64,6 +67,10 @@ bool get(Reader& in, T& value) {
     const uint64_t number = in.varint();
     value = static_cast<T>(number);
     if (number > uint64_t{std::numeric_limits<T>::max()}) return false;
+  } else if constexpr (std::is_enum_v<T>) {
+    std::underlying_type_t<T> number{};
+    if (!get(in, number)) return false;
+    value = static_cast<T>(number);
   } else if constexpr (std::is_same_v<T, std::string>) {
     value = in.sized();
   } else if constexpr (Struct<T>) {

@@ -6,7 +6,7 @@ namespace ph::peer {
 namespace {
 
 constexpr uint8_t kFrameFormat = 1;
-enum class FrameType : uint8_t { hello = 1, refuse, heartbeat, probe, probed, part, packet };
+enum class FrameType : uint8_t { hello = 1, refuse, heartbeat, probe, probed, part, packet, inquiry };
 
 // Times are cut to these values, so that their sums and differences fit into a Duration.
 constexpr uint64_t kMicrosecondsMax = uint64_t{1} << 50;  // 35 years
@@ -51,6 +51,10 @@ struct BodyWriter {
     text(f.name);
     return FrameType::probed;
   }
+  FrameType operator()(const Inquiry& f) const {
+    put_sized(out, f.bytes);
+    return FrameType::inquiry;
+  }
 };
 
 struct BodyReader {
@@ -87,6 +91,8 @@ struct BodyReader {
         return Probe{text()};
       case FrameType::probed:
         return Probed{flag(), text()};
+      case FrameType::inquiry:
+        return Inquiry{std::string(in.sized())};
       default:
         return std::nullopt;
     }

@@ -10,6 +10,7 @@
 //   5 PROBED     u8 flags (bit 0 reached), sized name
 //   6 PART       bytes of a packet that the next PART or PACKET continues
 //   7 PACKET     a whole packet, or its last bytes
+//   8 INQUIRY    sized bytes; instead of HELLO, the only frame in each direction
 //
 // Readers skip frames of unknown types and ignore additional bytes at the end of types 1 to 5, so a sender needs a
 // feature bit only if it relies on an addition. A frame of another format closes the connection.
@@ -80,6 +81,12 @@ struct Probed {
   bool operator==(const Probed&) const = default;
 };
 
+/// A request about membership, or its answer (core/members/records.h). The sender need not be a member.
+struct Inquiry {
+  std::string bytes;
+  bool operator==(const Inquiry&) const = default;
+};
+
 /// PART or PACKET. `bytes` refers to the input of decode_frame().
 struct Fragment {
   ByteView bytes;
@@ -87,7 +94,7 @@ struct Fragment {
   bool operator==(const Fragment&) const = default;
 };
 
-using ControlFrame = std::variant<Hello, Refuse, Heartbeat, Probe, Probed>;
+using ControlFrame = std::variant<Hello, Refuse, Heartbeat, Probe, Probed, Inquiry>;
 
 struct DecodedFrame {
   size_t size = 0;  // of the frame with its head; if the input is shorter, the minimum input for the next call

@@ -1,6 +1,8 @@
 #include "host/system/firewall.h"
 
 #include <algorithm>
+#include <optional>
+#include <set>
 #include <vector>
 
 #include "core/security/address.h"
@@ -10,32 +12,80 @@
 namespace ph::host {
 namespace {
 
+using Sources = std::optional<std::set<std::string>>;  // nullopt: all addresses
+
 struct Opening {
   std::string purpose;
   std::string address;  // empty: every address of the machine
   uint16_t port = 0;
+  Sources sources;
 };
 
-void open_port(std::string purpose, const std::string& bind, std::vector<Opening>& out) {
+void open_port(std::string purpose, const std::string& bind, std::vector<Opening>& out, Sources sources = {}) {
   const auto at = settings::parse_host_port(bind, true);
   if (!at || at->is_loopback() || at->port == 0) return;
   // The addresses behind a host name may change, so its port is open for all addresses.
   const auto address = security::parse_address(at->host);
   const bool every = !address || *address == security::Address{} || *address == security::parse_address("0.0.0.0");
-  out.push_back({std::move(purpose), every ? "" : at->host.substr(0, at->host.find('%')), at->port});
+  out.push_back(
+      {std::move(purpose), every ? "" : at->host.substr(0, at->host.find('%')), at->port, std::move(sources)});
 }
 
-std::vector<Opening> openings(const settings::Settings& settings) {
+void add_source(const std::string& host, Sources& to) {
+  const std::string address = host.substr(0, host.find('%'));
+  if (!address.empty() && !security::parse_address(address)) to.reset();
+  if (!address.empty() && to) to->insert(address);
+}
+
+void open_cluster(const settings::Settings& settings, const members::Record& record, std::vector<Opening>& out) {
+  const settings::Cluster& cluster = settings.cluster;
+  const members::Roster roster = record.in_cluster() ? record.roster : members::Roster{};
+  Sources metadata(std::in_place), messages(std::in_place), etcd(std::in_place);
+  const auto add_node = [&](const std::string& host, bool is_member, bool is_core) {
+    add_source(host, metadata);
+    if (is_member) add_source(host, messages);
+    if (is_core) add_source(host, etcd);
+  };
+  for (const members::Member& m : roster.members) add_node(m.address.host, true, m.ticket != 0);
+  for (const std::string& text : cluster.seeds) {
+    const auto seed = settings::parse_cluster_peer(text).value_or(settings::ClusterPeer{});
+    const members::Member* const member = roster.find(seed.name);
+    add_node(seed.address.host, member != nullptr, member && member->ticket != 0);
+  }
+  for (const std::string& text : cluster.peers)
+    if (const auto node = settings::parse_cluster_peer(text); node && record.phase == members::Phase::alone)
+      add_node(node->address.host, true, false);
+  for (const std::string& host : roster.former_hosts) add_source(host, metadata);
+  if (!roster.invitations.empty()) metadata.reset();
+  open_port("cluster metadata", cluster.bind, out, metadata);
+  open_port("cluster messages", cluster.messages_address(), out, messages);
+  if (cluster.runs_etcd()) open_port("cluster etcd", cluster.store_address(), out, etcd);
+}
+
+std::string rules_of(const Opening& o) {
+  const auto family = [](const std::string& address) { return std::string(address.contains(':') ? "ip6" : "ip"); };
+  const std::string rest = (o.address.empty() ? "" : family(o.address) + " daddr " + o.address + " ") + "tcp dport " +
+                           std::to_string(o.port) + " accept comment \"" + o.purpose + "\"\n";
+  if (!o.sources) return "    " + rest;
+  std::string out;
+  for (const char* wanted : {"ip", "ip6"}) {
+    std::string set;
+    for (const std::string& source : *o.sources)
+      if (family(source) == wanted) set += (set.empty() ? "" : ", ") + source;
+    if (!set.empty() && (o.address.empty() || family(o.address) == wanted))
+      out.append("    ").append(wanted).append(" saddr { ").append(set).append(" } ").append(rest);
+  }
+  return out;
+}
+
+std::vector<Opening> openings(const settings::Settings& settings, const members::Record& membership) {
   std::vector<Opening> out;
   for (const settings::Listener& l : settings.listeners) open_port("listener", l.bind, out);
   if (settings.receiver) {
     open_port("link", settings.receiver->link, out);
     open_port("LSD", settings.receiver->lsd, out);
   }
-  if (settings.cluster.enabled()) {
-    open_port("cluster metadata", settings.cluster.bind, out);
-    open_port("cluster messages", settings.cluster.messages_address(), out);
-  }
+  if (settings.cluster.enabled()) open_cluster(settings, membership, out);
   open_port("API", settings.api.bind, out);
   return out;
 }
@@ -69,14 +119,12 @@ Result<> load(const std::string& ruleset) {
 
 }  // namespace
 
-std::string firewall_ruleset(const settings::Settings& settings) {
-  const std::vector<Opening> list = openings(settings);
+std::string firewall_ruleset(const settings::Settings& settings, const members::Record& membership) {
+  const std::vector<Opening> list = openings(settings, membership);
   std::string rules;
   std::vector<uint16_t> ports;
   for (const Opening& o : list) {
-    const std::string family = o.address.find(':') == o.address.npos ? "ip" : "ip6";
-    rules += "    " + (o.address.empty() ? "" : family + " daddr " + o.address + " ") + "tcp dport " +
-             std::to_string(o.port) + " accept comment \"" + o.purpose + "\"\n";
+    rules += rules_of(o);
     ports.push_back(o.port);
   }
   std::ranges::sort(ports);

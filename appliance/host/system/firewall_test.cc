@@ -46,11 +46,35 @@ name = "named"
 bind = "gw.example.net:8883"
 )";
 
-TEST(Firewall, opens_both_ports_of_a_cluster) {
+TEST(Firewall, opens_the_ports_of_a_cluster_to_all_if_a_peer_has_a_host_name) {
   EXPECT_THAT(ruleset_of("[[listener]]\nbind = '127.0.0.1:1883'\n[tls]\nca = '/ca'\ncert = '/crt'\nkey = "
                          "'/key'\n[cluster]\npeers = ['b']\n"),
               HasSubstr("    tcp dport 4370 accept comment \"cluster metadata\"\n"
                         "    tcp dport 5370 accept comment \"cluster messages\"\n"));
+}
+
+TEST(Firewall, opens_the_ports_of_a_cluster_to_its_members) {
+  using members::Role;
+  settings::Settings settings;
+  settings.cluster.seeds = {"a@10.0.0.1", "b@10.0.0.2"};
+  EXPECT_THAT(firewall_ruleset(settings), HasSubstr("    ip saddr { 10.0.0.1, 10.0.0.2 } tcp dport 4370 accept"));
+  EXPECT_THAT(firewall_ruleset(settings), Not(testing::ContainsRegex("[56]370 accept")));
+  members::Record record{.phase = members::Phase::member};
+  record.roster.members = {{.name = "a", .address = {"10.0.0.1"}, .ticket = 1},
+                           {.name = "r", .role = Role::replicant, .address = {"fd00::9"}}};
+  record.roster.former_hosts = {"10.0.0.7"};
+  const std::string for_members =
+      "    ip saddr { 10.0.0.1 } tcp dport 5370 accept comment \"cluster messages\"\n"
+      "    ip6 saddr { fd00::9 } tcp dport 5370 accept comment \"cluster messages\"\n"
+      "    ip saddr { 10.0.0.1 } tcp dport 6370 accept comment \"cluster etcd\"\n  }";
+  EXPECT_THAT(
+      firewall_ruleset(settings, record),
+      HasSubstr("    ip saddr { 10.0.0.1, 10.0.0.2, 10.0.0.7 } tcp dport 4370 accept comment \"cluster metadata\"\n"
+                "    ip6 saddr { fd00::9 } tcp dport 4370 accept comment \"cluster metadata\"\n" +
+                for_members));
+  record.roster.invitations.push_back({"r-*", Role::replicant});
+  EXPECT_THAT(firewall_ruleset(settings, record),
+              HasSubstr("    tcp dport 4370 accept comment \"cluster metadata\"\n" + for_members));
 }
 
 TEST(Firewall, opens_the_ports_of_the_listeners_that_other_machines_use) {

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <filesystem>
 #include <set>
+#include <thread>
 
 #include "base/log.h"
 #include "core/settings/document.h"
@@ -13,6 +14,8 @@
 #include "host/helper/durable_file.h"
 #include "host/system/firewall.h"
 #include "host/system/places.h"
+#include "io/posix_files.h"
+#include "service/members/record_file.h"
 
 namespace ph::host {
 namespace {
@@ -98,6 +101,12 @@ void activate(const FileChanges& changes, const std::vector<std::string>& outdat
     if (changed(file) && is_active(unit)) steps.run({"systemctl", "--no-block", "try-restart", unit});
 }
 
+/// The node can write this file. If it is invalid, the ports of the cluster are closed.
+members::Record stored_membership(const std::string& data_dir) {
+  io::PosixFiles files;
+  return members::read_record(files, data_dir).value_or(members::Record{});
+}
+
 }  // namespace
 
 std::string merged_keys(const std::vector<std::string>& configured, std::string_view local) {
@@ -128,7 +137,8 @@ MachinePlan plan_machine(std::string_view configuration, const LocalState& local
   const settings::Settings& settings = *outcome.settings;
   const settings::System system = settings.system.value_or(settings::System{});
   plan.hostname = hostname_of(settings);
-  plan.firewall = firewall_ruleset(settings);
+  plan.firewall =
+      firewall_ruleset(settings, local.membership ? local.membership(settings.node.data_dir) : members::Record{});
   plan.files = network_files(system);
   for (const SystemFile& imported : local.network)
     plan.files.push_back(
@@ -145,6 +155,7 @@ MachinePlan plan_machine(std::string_view configuration, const LocalState& local
 
 LocalState read_local_state(const std::string& root) {
   LocalState out;
+  out.membership = [root](const std::string& data_dir) { return stored_membership(root + data_dir); };
   out.authorized_keys = text_or_empty(root + std::string(kLocalKeys));
   out.ca_bundle = text_or_empty(root + std::string(kSystemBundle));
   std::error_code missing;
@@ -196,6 +207,23 @@ Result<> apply_system(const std::string& configuration_file) {
   if (!steps.faults().empty()) return fail(system_errors::incomplete, steps.faults());
   PH_TRY(replace_file(std::string(kApplied), "", {0644, 0, 0}));
   return {};
+}
+
+Result<> follow_members(const std::string& configuration_file) {
+  constexpr uint64_t kRoundsPerReload = 60;  // a concurrent apply_system() may have loaded older members
+  std::string parsed, loaded;
+  std::optional<settings::Settings> settings;
+  for (uint64_t round = 0;; ++round, std::this_thread::sleep_for(1s)) {
+    PH_ASSIGN(std::string text, read_file(configuration_file, settings::kDocumentMax));
+    if (text != parsed) settings = settings::parse(text, std::string(kDefaultHostname)).settings;
+    parsed = std::move(text);
+    if (!settings) continue;
+    if (!settings->cluster.enabled()) return {};
+    std::string ruleset = firewall_ruleset(*settings, stored_membership(settings->node.data_dir));
+    if (ruleset == loaded && round % kRoundsPerReload != 0) continue;
+    if (auto ok = load_firewall(ruleset); !ok) return std::unexpected(std::move(ok.error().error));
+    loaded = std::move(ruleset);
+  }
 }
 
 }  // namespace ph::host

@@ -5,11 +5,13 @@
 // Services are only restarted if their files have changed, so a change of a route never touches the network.
 #pragma once
 
+#include <functional>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "base/result.h"
+#include "core/members/records.h"
 #include "host/system/system_files.h"
 
 namespace ph::host {
@@ -25,6 +27,7 @@ struct LocalState {
   std::string authorized_keys;      // imported at the first boot or added at the console
   std::string ca_bundle;            // certificates of the distribution
   std::vector<SystemFile> network;  // *.network of the first boot; `path` is the file's name
+  std::function<members::Record(const std::string& data_dir)> membership;  // null: the node is no member
 };
 
 /// The planned state of the machine. Pure.
@@ -56,5 +59,8 @@ LocalState read_local_state(const std::string& root);
 /// Applies the configuration file to this machine. An invalid one is applied at boot as plan_machine() describes, and
 /// refused later, when the machine has a valid state. The error of an incomplete apply lists what failed.
 Result<> apply_system(const std::string& configuration_file);
+
+/// Loads the firewall again whenever the members of the cluster change. Returns when the configuration has no cluster.
+Result<> follow_members(const std::string& configuration_file);
 
 }  // namespace ph::host

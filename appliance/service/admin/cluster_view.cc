@@ -28,7 +28,46 @@ Result<json::object> parse_answer(std::string_view document) {
   return std::move(parsed.get_object());
 }
 
+void add_membership_alarms(const port::MembershipView& view, std::vector<Alarm>& to) {
+  if (view.outside)
+    to.push_back(
+        {"cluster_not_joined", "cluster", view.cause.empty() ? "the node is no member of its cluster" : view.cause});
+  if (!view.etcd) return;
+  if (!view.etcd->fault.empty()) to.push_back({"etcd_failed", "etcd", view.etcd->fault});
+  if (view.etcd->nearly_full())
+    to.push_back({"etcd_quota", "etcd",
+                  fmt::format("the database has {} of {}{}; raise cluster.store.quota on all cores",
+                              human_bytes(view.etcd->database_bytes), human_bytes(view.etcd->quota_bytes),
+                              view.etcd->no_space ? ", and writes fail" : "")});
+}
+
+void print_membership(json::object view, std::string& out) {
+  const auto text = [](const json::object& from, std::string_view key) { return printable(text_field(from, key)); };
+  const std::string state = text(view, "state"), cause = text(view, "cause");
+  if (state == "alone") return;
+  out += fmt::format("membership: {}{}{}{}\n", state,
+                     view["quorum"] == true ? ", with a quorum"
+                     : state == "member"    ? ", without a quorum"
+                                            : "",
+                     cause.empty() ? "" : ": ", cause);
+  for_each_object(view, "members", [&](const json::object& m) {
+    if (text(m, "state") != "active") out += fmt::format("  {}: {}\n", text(m, "state"), text(m, "name"));
+  });
+  for_each_object(view, "invitations", [&](const json::object& i) {
+    out += fmt::format("  invited: {} as {}{}{}\n", text(i, "name"), text(i, "role"),
+                       text(i, "expires").empty() ? "" : " until ", text(i, "expires"));
+  });
+  if (const json::array* removed = view["removed"].if_array())
+    for (const json::value& node : *removed)
+      if (node.is_string()) out += fmt::format("  removed: {}\n", printable(node.get_string()));
+}
+
 }  // namespace
+
+std::string_view ClusterView::role_of(const std::string& any) const {
+  const members::Member* const member = membership.roster.find(any);
+  return members::name_of(member ? member->role : any == node ? membership.role : members::Role::core);
+}
 
 void ClusterAlarms::add(const ClusterView& view, Instant now, std::vector<Alarm>& to) {
   for (const MetricValue& number : view.numbers)
@@ -36,6 +75,7 @@ void ClusterAlarms::add(const ClusterView& view, Instant now, std::vector<Alarm>
       to.push_back({"cluster_spool_orphaned", "cluster",
                     "messages wait for a node that is not in cluster.peers; the log line cluster_spool_without_peer "
                     "has its name"});
+  add_membership_alarms(view.membership, to);
   if (!view.replica_trouble.empty())
     to.push_back(
         {"replicas_missing", "cluster", "the sessions of this node have too few replicas: " + view.replica_trouble});
@@ -71,6 +111,7 @@ json::object cluster_object(const ClusterView& view) {
   json::array peers;
   for (const PeerView& p : view.peers)
     peers.push_back(with_counts({{"name", p.name},
+                                 {"role", view.role_of(p.name)},
                                  {"address", p.address},
                                  {"state", cluster::state_name(p.state)},
                                  {"state_seconds", p.since / 1s},
@@ -83,10 +124,12 @@ json::object cluster_object(const ClusterView& view) {
                                 p.rows, p.numbers));
   json::object out = with_counts({{"name", view.name},
                                   {"node", view.node},
+                                  {"role", view.role_of(view.node)},
                                   {"ready", view.ready},
                                   {"routes_digest", fmt::format("{:016x}", view.routes_digest)},
                                   {"retained_digest", fmt::format("{:016x}", view.retained_digest)}},
                                  view.rows, view.numbers);
+  out["membership"] = membership_object(view.membership);
   out["owns_sessions"] = view.owns_sessions;
   out["replicas"] = json::value_from(view.replicas);
   out["peers"] = std::move(peers);
@@ -99,15 +142,16 @@ void print_cluster(const json::object& view, std::string& out) {
     return value && *value == true;
   };
   const auto n = [](const json::object& from, std::string_view key) { return std::to_string(number_field(from, key)); };
-  TextTable table({"node", "address", "state", "in sync", "connections", "sessions", "routes", "spool", "dropped"});
-  table.add({text_field(view, "node"), "(this node)", is(view, "ready") ? "up" : "starting", "-",
-             n(view, "connections"), n(view, "sessions"), n(view, "routes"), "-", "-"});
+  TextTable table(
+      {"node", "role", "address", "state", "in sync", "connections", "sessions", "routes", "spool", "dropped"});
+  table.add({text_field(view, "node"), text_field(view, "role"), "(this node)", is(view, "ready") ? "up" : "starting",
+             "-", n(view, "connections"), n(view, "sessions"), n(view, "routes"), "-", "-"});
   size_t nodes = 1, up = 1;
   std::string causes;
   for_each_object(view, "peers", [&](const json::object& p) {
     const std::string name = text_field(p, "name"), state = text_field(p, "state");
-    table.add({name, text_field(p, "address"), state, is(p, "in_sync") ? "yes" : "no", n(p, "connections"),
-               n(p, "sessions"), n(p, "routes"),
+    table.add({name, text_field(p, "role"), text_field(p, "address"), state, is(p, "in_sync") ? "yes" : "no",
+               n(p, "connections"), n(p, "sessions"), n(p, "routes"),
                human_bytes(number_field(p, "spool_bytes")) + (is(p, "spool_full") ? " (full)" : ""),
                std::to_string(number_field(p, "dropped_unreachable") + number_field(p, "dropped_queue_full"))});
     ++nodes;
@@ -118,8 +162,10 @@ void print_cluster(const json::object& view, std::string& out) {
                             printable(text_field(p, "cause")));
   });
   out += fmt::format("cluster {}: {} of {} nodes up\n", printable(text_field(view, "name")), up, nodes);
-  table.print(out, 4);
+  table.print(out, 5);
   out += causes;
+  if (const json::value* membership = view.if_contains("membership"); membership && membership->is_object())
+    print_membership(membership->get_object(), out);
   if (number_field(view, "replicas_wanted") == 0) return;
   out += "replicas of this node's sessions:";
   for (const json::value& node : view.at("replicas").as_array()) out += " " + printable(node.as_string());
@@ -129,7 +175,9 @@ void print_cluster(const json::object& view, std::string& out) {
 Result<std::string> cluster_of_status(std::string_view status) {
   PH_ASSIGN(const json::object root, parse_answer(status));
   const json::value* view = root.if_contains("cluster");
-  if (!view) return fail("admin.no_cluster", "the node is in no cluster: cluster.peers was empty at its start");
+  if (!view)
+    return fail("admin.no_cluster",
+                "the node is in no cluster: [cluster] had no role, seeds, dns or peers at its start");
   return json_text(*view);
 }
 

@@ -10,6 +10,7 @@
 #include "base/result.h"
 #include "base/time.h"
 #include "core/cluster/detector.h"
+#include "port/membership.h"
 #include "service/admin/alarms.h"
 
 namespace ph::admin {
@@ -50,6 +51,10 @@ struct ClusterView {
   bool owns_sessions = true;          // clients with durable sessions are accepted
   std::vector<std::string> replicas;  // nodes that have this node's sessions
   std::string replica_trouble;        // empty: no replica is missing
+  port::MembershipView membership;
+
+  /// Returns "core" or "replicant", for this node or a peer.
+  std::string_view role_of(const std::string& any) const;
 };
 
 /// Finds the alarms of a cluster in a series of views.

@@ -54,9 +54,9 @@ TEST_F(ClusterViewTest, the_text_has_all_nodes_and_the_causes) {
   EXPECT_FALSE(cluster_of_status(to_json(Status{})));
   EXPECT_EQ(cluster_text(cluster_of_status(to_json(Status{.cluster = view})).value()).value(),
             "cluster plant: 1 of 2 nodes up\n"
-            "  node address     state in sync  connections  sessions  routes  spool  dropped\n"
-            "  a    (this node) up    -                  2         3       1      -        -\n"
-            "  b    b:4370      down  no                 0         0       0    0 B        0\n"
+            "  node role address     state in sync  connections  sessions  routes  spool  dropped\n"
+            "  a    core (this node) up    -                  2         3       1      -        -\n"
+            "  b    core b:4370      down  no                 0         0       0    0 B        0\n"
             "  b is down for 7 s: no answer\n"
             "digests: routes 0000000000000001, retained messages 00000000000000ff\n");
 }

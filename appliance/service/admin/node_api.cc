@@ -95,8 +95,9 @@ std::string size_text(uint64_t bytes) {
 }
 
 /// Returns the members of /nodes that this node has for another one.
-std::string peer_json(const PeerView& from) {
-  json::object out{{"node", from.name}, {"node_status", from.up() ? "running" : "stopped"}, {"role", "core"}};
+std::string peer_json(const ClusterView& view, const PeerView& from) {
+  json::object out{
+      {"node", from.name}, {"node_status", from.up() ? "running" : "stopped"}, {"role", view.role_of(from.name)}};
   if (from.up())
     out.insert({{"version", from.version},
                 {"edition", "posthouse"},
@@ -147,7 +148,7 @@ void NodeApi::add_node_routes(http::Router& router) {
       {"node", "string", "Name of the node."},
       {"node_status", "string", "\"running\", or \"stopped\" if this node does not reach it."},
       {"cause", "string", "Reason why another node is not reached."},
-      {"role", "string", "\"core\"."},
+      {"role", "string", "core or replicant."},
       {"version", "string", ""},
       {"edition", "string", ""},
       {"uptime", "integer", "Milliseconds."},
@@ -162,7 +163,8 @@ void NodeApi::add_node_routes(http::Router& router) {
   router.get("/api/v5/nodes",
              [this](const ExchangePtr& e) {
                std::string rows = node_json();
-               for (const ClusterView view = cluster(); const PeerView& p : view.peers) rows += "," + peer_json(p);
+               for (const ClusterView view = cluster(); const PeerView& p : view.peers)
+                 rows += "," + peer_json(view, p);
                e->respond(200, "[" + rows + "]");
              },
              {.summary = "Lists this node, then the others.", .response = members, .shape = http::Shape::array});
@@ -170,7 +172,7 @@ void NodeApi::add_node_routes(http::Router& router) {
              [this](const ExchangePtr& e) {
                if (e->parameter("node") == parts_.node) return e->respond(200, node_json());
                for (const ClusterView view = cluster(); const PeerView& p : view.peers)
-                 if (e->parameter("node") == p.name) return e->respond(200, peer_json(p));
+                 if (e->parameter("node") == p.name) return e->respond(200, peer_json(view, p));
                e->respond(404, error_json("NOT_FOUND", "no node has this name"));
              },
              {.summary = "Returns one node.", .response = members});
@@ -196,7 +198,7 @@ std::string NodeApi::node_json() const {
   const Counters broker = parts_.broker();
   return json_text(json::object{{"node", parts_.node},
                                 {"node_status", "running"},
-                                {"role", "core"},
+                                {"role", cluster().role_of(parts_.node)},
                                 {"version", parts_.version},
                                 {"edition", "posthouse"},
                                 {"uptime", parts_.uptime_seconds() * 1000},

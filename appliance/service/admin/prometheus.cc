@@ -127,6 +127,19 @@ void add_upstreams(const Status& s, Families& to) {
   }
 }
 
+void add_membership(const port::MembershipView& view, Families& to) {
+  static constexpr MetricFamily kRefused{"cluster_admissions_refused_total",
+                                         "Refused requests for admission and refused etcd connections."};
+  static constexpr MetricFamily kLeader{"etcd_leader", "1 if the etcd member of this core is the leader."};
+  static constexpr MetricFamily kRestarts{"etcd_restarts_total", "Unexpected ends of the etcd process."};
+  static constexpr MetricFamily kDatabase{"etcd_database_bytes", "Size of the database of the etcd member."};
+  to.add(kRefused, {}, view.refused);
+  if (!view.etcd) return;
+  to.add(kLeader, {}, view.etcd->leader ? 1 : 0);
+  to.add(kRestarts, {}, view.etcd->restarts);
+  to.add(kDatabase, {}, view.etcd->database_bytes);
+}
+
 void add_cluster(const std::optional<ClusterView>& view, Families& to) {
   using cluster::PeerState;
   using Seconds = std::chrono::duration<double>;
@@ -146,6 +159,7 @@ void add_cluster(const std::optional<ClusterView>& view, Families& to) {
   for (const PeerState state : {PeerState::up, PeerState::suspect, PeerState::down, PeerState::unknown})
     to.add(kNodes, {{"state", std::string(cluster::state_name(state))}},
            std::ranges::count(view->peers, state, &PeerView::state) + (state == PeerState::up ? 1 : 0));
+  add_membership(view->membership, to);
   to.add(kReady, {}, view->ready ? 1 : 0);
   to.add(kRoutes, {{"node", view->node}}, view->rows.routes);
   Numbers counters;

@@ -11,6 +11,7 @@ namespace ph::admin {
 
 boost::json::object status_object(const Status& status);
 boost::json::object cluster_object(const ClusterView& view);
+boost::json::object membership_object(const port::MembershipView& view);
 /// Appends the result of cluster_object() as a table of the nodes.
 void print_cluster(const boost::json::object& view, std::string& out);
 

@@ -48,6 +48,9 @@ class FrameConnection final : public port::ConnectionHandler {
   void set_node(uint32_t node) { node_ = node; }
   /// Adds `elapsed` to the duration of the handshake and returns the sum; zero if the handshake is over.
   Duration extend_handshake(Duration elapsed);
+  /// Marks the connection as one that waits for the answer to an INQUIRY. The result expires with the connection, and
+  /// is expired at once if the connection has sent an INQUIRY before.
+  std::weak_ptr<void> begin_inquiry() { return inquiry_ ? nullptr : inquiry_ = std::make_shared<bool>(); }
 
  private:
   enum class Phase : uint8_t { opening, open, closing, ended };
@@ -64,6 +67,7 @@ class FrameConnection final : public port::ConnectionHandler {
   bool allows_packets_ = false;
   uint32_t node_ = 0;
   Duration handshake_{};
+  std::shared_ptr<void> inquiry_;
   std::string parts_;  // of the incomplete packet
 };
 

@@ -1,6 +1,7 @@
 // Options of a node in a cluster. They do not change while the process runs, except for Policy.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
@@ -30,6 +31,9 @@ struct Options {
   NodeId node_id;
   port::Endpoint metadata;  // addresses to listen on
   port::Endpoint messages;
+  /// Answers the frame INQUIRY. It runs on the hub's loop; any thread may call `reply`. Null: the frame is refused.
+  std::function<void(const port::Peer& from, const std::string& request, const std::function<void(std::string)>& reply)>
+      on_inquiry;
   std::vector<PeerOptions> peers;         // at most 63, without this node; peers[i] has the node number i + 1
   std::shared_ptr<port::TlsContext> tls;  // null only in tests
   Policy policy;

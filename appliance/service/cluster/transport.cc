@@ -82,6 +82,7 @@ class SocketTransport final : public Transport, private FrameConnection::Owner {
   void send_hello(Remote& to, FrameConnection& on);
   void on_hello(FrameConnection& from, const peer::Hello& hello);
   void accept_metadata(Remote& r, FrameConnection& from, const peer::Hello& hello);
+  void on_inquiry(FrameConnection& from, const peer::Inquiry& inquiry);
   void on_refused(Remote& r, const peer::Refuse& refusal);
   void on_control(Remote& r, FrameConnection& from, const peer::ControlFrame& frame);
   void establish(Remote& r);
@@ -294,6 +295,7 @@ void SocketTransport::on_packet(FrameConnection& from, ByteView packet) {
 
 void SocketTransport::on_frame(FrameConnection& from, const peer::ControlFrame& frame) {
   if (const auto* hello = std::get_if<peer::Hello>(&frame)) return on_hello(from, *hello);
+  if (const auto* inquiry = std::get_if<peer::Inquiry>(&frame)) return on_inquiry(from, *inquiry);
   const auto* refusal = std::get_if<peer::Refuse>(&frame);
   if (from.node() == 0) return on_fault(from, refusal ? "refused: " + printable(refusal->reason) : "no HELLO");
   Remote& r = remote(from.node());
@@ -303,6 +305,19 @@ void SocketTransport::on_frame(FrameConnection& from, const peer::ControlFrame& 
   if (r.step != Step::connected) return on_fault(from, "frame before the end of the handshake");
   on_control(r, from, frame);
   report(r);
+}
+
+void SocketTransport::on_inquiry(FrameConnection& from, const peer::Inquiry& inquiry) {
+  const std::weak_ptr<void> waits = from.begin_inquiry();
+  if (waits.expired() || from.node() != 0 || from.channel() != Channel::metadata || !options_.on_inquiry)
+    return on_fault(from, "unexpected INQUIRY");
+  options_.on_inquiry(from.socket().peer(), inquiry.bytes, [&loop = loop_, &from, waits](std::string bytes) {
+    loop.post([&from, waits, answer = peer::Inquiry{std::move(bytes)}] {
+      if (waits.expired() || !from.is_open() || from.node() != 0) return;
+      from.send_frame(answer);
+      from.close(kStopLinger);
+    });
+  });
 }
 
 void SocketTransport::on_control(Remote& r, FrameConnection& from, const peer::ControlFrame& frame) {
