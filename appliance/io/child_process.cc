@@ -4,6 +4,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <csignal>
@@ -73,12 +74,12 @@ Result<std::string> find_program(const std::string& name) {
   return fail(kNotStarted, "the program " + name + " is not in $PATH");
 }
 
-std::vector<char*> child_environment(std::vector<std::string>& defaults) {
+std::vector<char*> child_environment(std::vector<std::string>& added) {
+  const auto name_of = [](ByteView variable) { return variable.substr(0, variable.find('=')); };
   std::vector<char*> out;
   for (char** variable = environ; *variable; ++variable)
-    if (!ByteView(*variable).starts_with("NOTIFY_SOCKET=")) out.push_back(*variable);
-  for (std::string& variable : defaults)
-    if (!std::getenv(variable.substr(0, variable.find('=')).c_str())) out.push_back(variable.data());
+    if (std::ranges::find(added, name_of(*variable), name_of) == added.end()) out.push_back(*variable);
+  for (std::string& variable : added) out.push_back(variable.data());
   out.push_back(nullptr);
   return out;
 }

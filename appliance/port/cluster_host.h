@@ -13,7 +13,7 @@ namespace ph::port {
 
 struct ProcessOptions {
   std::vector<std::string> arguments;    // the first is the program, which is searched in $PATH
-  std::vector<std::string> environment;  // "NAME=value"; a variable of this process has precedence
+  std::vector<std::string> environment;  // "NAME=value"; the other variables are those of this process
   std::string directory;
   std::function<void(ByteView line)> on_line;  // of standard output and standard error
   std::function<void(int status)> on_exit;     // 128 + signal if a signal ended it; may destroy the Process

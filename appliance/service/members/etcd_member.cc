@@ -21,8 +21,8 @@ constexpr Duration kShrinkInterval = 15s;
 constexpr uint64_t kFreeBytesMax = uint64_t{32} << 20;  // in the database, unless more is in use
 
 std::vector<std::string> etcd_environment() {
-  // etcd 3.4 does not start on arm64 without the second variable.
-  return {"GOGC=50", "ETCD_UNSUPPORTED_ARCH=arm64"};
+  // etcd would use a proxy even for Unix sockets. Version 3.4 does not start on arm64 without the last variable.
+  return {"GOGC=50", "NO_PROXY=*", "NOTIFY_SOCKET=", "ETCD_UNSUPPORTED_ARCH=arm64"};
 }
 
 /// Learners exist since version 3.4.
@@ -109,6 +109,8 @@ Result<> EtcdMember::start() {
     return fail(errors::refused, log + " is missing; the other cores replace this member if they have a quorum");
   }
   PH_TRY(tunnel_.update());
+  // etcd does not replace the socket of a killed process, and reports it if the socket remains.
+  (void)context_.files.unlink(context_.directory() + "/" + kClientSocket);
   const auto on_exit = [this](int status) {
     if (stopping_) return end_process();
     ++view_.restarts;
@@ -154,7 +156,8 @@ std::vector<std::string> EtcdMember::arguments() const {
 
 void EtcdMember::on_line(ByteView line) {
   // The other lines are stack traces and notes of libraries.
-  if (!line.starts_with('{') && !line.starts_with("panic") && !line.contains("flag"))
+  if (!line.starts_with('{') && !line.starts_with("panic") && !line.starts_with("flag") &&
+      !line.contains("conflicting"))
     return log_debug("etcd_printed", {{"line", line}});
   last_error_ = printable(line.substr(0, line.find(",\"stacktrace\"")));
   log_warn("etcd_reported", {{"line", last_error_}});
