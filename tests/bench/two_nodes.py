@@ -28,16 +28,22 @@ BATCH = 10  # SUBSCRIBE packets in one write; with fewer, this script limits the
 
 
 @contextlib.contextmanager
-def nodes(options):
-    """Yields a cluster of two nodes, and a node without a cluster."""
+def network(options):
     with tempfile.TemporaryDirectory(prefix="posthouse-bench-", dir="/var/tmp") as folder:
         net = Net(options.program, pathlib.Path(folder), random.Random())
         try:
-            single = net.node("single", listener=True, broker=BROKER).start()
-            single.host = "127.0.0.1"
-            yield Cluster(net, "ab", broker=BROKER).start(), single
+            yield net
         finally:
             net.end()
+
+
+@contextlib.contextmanager
+def nodes(options):
+    """Yields a cluster of two nodes, and a node without a cluster."""
+    with network(options) as net:
+        single = net.node("single", listener=True, broker=BROKER).start()
+        single.host = "127.0.0.1"
+        yield Cluster(net, "ab", broker=BROKER).start(), single
 
 
 def run_load(options, source, to, words):
