@@ -117,7 +117,7 @@ set(PH_USES_io Boost::headers leveldb::leveldb ${MBEDTLS_LIBRARY} ${MBEDX509_LIB
 set(PH_USES_store_access ph_store_table)
 set(PH_USES_service_tables Boost::headers ph_service_http)
 set(PH_USES_store_spool ph_store_commit)
-set(PH_USES_service_admin Boost::headers ph_service_http)
+set(PH_USES_service_admin Boost::headers ph_service_http ph_service_config)
 set(PH_USES_service_broker ph_service_http)
 set(PH_USES_service_cluster ph_service_broker)
 set(PH_USES_service_replica ph_service_cluster)

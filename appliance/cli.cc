@@ -11,12 +11,15 @@
 #include "core/settings/difference.h"
 #include "core/settings/schema.h"
 #include "host/notify.h"
+#include "host/revisions/running_node.h"
 #include "io/api_socket.h"
+#include "io/cluster_keys_file.h"
 #include "io/config_file.h"
 #include "io/descriptor_limit.h"
 #include "io/signals.h"
 #include "port/files.h"
 #include "wire_bus.h"
+#include "wire_config.h"
 #include "wire_node.h"
 #include "wire_wait.h"
 
@@ -42,14 +45,14 @@ std::string queue_decisions(const std::string& config) {
 
 /// Applies the file as it is now to the running node. `text` is the configuration that the node was started with; keys
 /// that cannot change while it runs keep their values, and each reload names them again.
-Result<> reload_file(const std::string& path, const std::string& text, Node& node) {
+Result<> reload_file(const std::string& path, const std::string& text, NodeConfig& sources) {
   if (path == "-") return fail(kReloadRefused, "the configuration came from standard input");
   PH_ASSIGN(const std::string fresh, io::read_config_text(path));
   settings::Outcome outcome = settings::parse(fresh, io::host_name());
   for (const auto& d : outcome.diagnostics) log_warn("configuration_diagnosed", {{"diagnostic", d.to_string(path)}});
   if (!outcome.settings)
     return fail(kReloadRefused, fmt::format("{} has {}", path, counted(outcome.errors(), "error")));
-  PH_TRY(node.reload(*outcome.settings, queue_decisions(path)));
+  PH_TRY(sources.reload_file(fresh, queue_decisions(path)));
   const auto started = settings::parse(text, io::host_name()).settings;
   const std::string used = started ? settings::write_settings(*started) : std::string();
   std::string waiting;
@@ -62,7 +65,7 @@ Result<> reload_file(const std::string& path, const std::string& text, Node& nod
 /// Applies the file. After an error nothing has changed, unless only the event plane failed: then agent, receiver,
 /// upstreams and routes keep their settings, and the other sections are new. The status has the result, and `done` gets
 /// the error; empty: none.
-void reload(const std::string& path, const std::string& text, Node& node,
+void reload(const std::string& path, const std::string& text, Node& node, NodeConfig& sources,
             const std::function<void(std::string)>& done = {}) {
   host::notify_reloading(node.loop().now());
   const auto end = [path, &node, done](const Result<>& outcome, std::string_view effect) {
@@ -74,7 +77,7 @@ void reload(const std::string& path, const std::string& text, Node& node,
     host::notify_reloaded();
     if (done) done(outcome ? std::string() : outcome.error().to_string());
   };
-  if (const auto begun = reload_file(path, text, node); !begun) return end(begun, "nothing changed");
+  if (const auto begun = reload_file(path, text, sources); !begun) return end(begun, "nothing changed");
   node.when_reloaded(
       [end](const Result<>& outcome) { end(outcome, "agent, receiver, upstreams and routes keep their settings"); });
 }
@@ -90,14 +93,13 @@ std::optional<settings::Settings> parse(const std::string& text, const std::stri
 
 std::optional<settings::Settings> load_settings(const std::string& given) {
   const std::string path = given.empty() ? default_config() : given;
-  auto outcome = io::load_config(path);
-  if (!outcome) {
-    report_error(kInvalid, outcome.error());
+  const auto text = io::read_config_text(path);
+  if (!text) {
+    report_error(kInvalid, text.error());
     return std::nullopt;
   }
-  std::fputs(outcome->to_string(path).c_str(), stderr);
-  if (outcome->settings) outcome->settings->api.socket = io::api_socket_to_ask(*outcome->settings);
-  return std::move(outcome->settings);
+  std::fputs(settings::parse(*text, io::host_name()).to_string(path).c_str(), stderr);
+  return host::settings_in(*text);
 }
 
 int run(const std::string& config) {
@@ -107,9 +109,16 @@ int run(const std::string& config) {
   if (!text) return report_error(kInvalid, text.error());
   auto settings = parse(*text, config);
   if (!settings) return kInvalid;
+  const auto stored = io::read_position(*text);
+  const auto start = stored.value_or(config::Position{});
+  if (start.used != 0)
+    settings = settings::parse(start.overlay.over(*text), io::host_name()).settings.value_or(*settings);
   settings->api.socket = io::api_socket_to_serve(*settings);
   io::reserve_descriptors(connections_max(*settings) + io::kDescriptorReserve);
   log_configure(settings->log.level, host::journald_reads_stderr());
+  if (!stored)
+    log_error("cluster_keys_ignored",
+              {{"error", stored.error().to_string()}, {"effect", "the node starts with its file"}});
   std::unique_ptr<Node> node;
   std::unique_ptr<WaitingStart> waiting;
   for (;;) {
@@ -128,9 +137,10 @@ int run(const std::string& config) {
   waiting.reset();  // its socket is the node's now
   io::link_api_socket(*settings);
   if (auto listens = node->open_api(); !listens) return report_error(kFailed, listens.error());
-  io::Signals signals(node->loop(), [&node](int) { node->stop(); }, [&] { reload(config, *text, *node); });
+  NodeConfig sources(*node, *text, start);
+  io::Signals signals(node->loop(), [&node](int) { node->stop(); }, [&] { reload(config, *text, *node, sources); });
   {
-    const BusObject bus(*node, [&](BusObject::Reloaded done) { reload(config, *text, *node, done); });
+    const BusObject bus(*node, [&](BusObject::Reloaded done) { reload(config, *text, *node, sources, done); });
     node->run();
   }
   if (node->failure()) return report_error(kFailed, *node->failure());

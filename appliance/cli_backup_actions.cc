@@ -16,7 +16,7 @@
 #include "host/archive/archive.h"
 #include "host/archive/backup.h"
 #include "host/archive/records.h"
-#include "host/revisions/config_change.h"
+#include "host/revisions/cluster_change.h"
 #include "io/api_client.h"
 #include "io/config_file.h"
 #include "io/stopped_store.h"
@@ -66,9 +66,12 @@ host::HelperAnswer replace_files(const std::string& config, const std::string& s
     return failure_of(kFailed, written.error());
   }
   const auto systemd = host::systemd_service(service);
-  host::HelperAnswer answer =
-      host::ConfigChange(config, host::running_version(PH_VERSION), *systemd).apply(files->configuration, options);
-  if (answer.exit != kDone) change.take_back();
+  host::ConfigChange file(config, host::running_version(PH_VERSION), *systemd);
+  host::HelperAnswer answer = file.apply(files->configuration, options);
+  if (answer.exit != kDone)
+    change.take_back();
+  else if (auto log = host::ClusterChange::find(config, file); log && !log->shared())
+    answer.text += "\n" + log->rollback(0, options).text;  // the backup also replaces the changes of the API
   answer.document["temporary_certificate"] = answer.exit == kDone && temporary;
   return answer;
 }

@@ -12,10 +12,14 @@
 #include "cli_config_check.h"
 #include "cli_helper.h"
 #include "cli_node.h"
+#include "codec/http/url.h"
 #include "core/settings/document.h"
 #include "core/settings/units.h"
 #include "host/helper/descriptor.h"
+#include "host/revisions/cluster_change.h"
 #include "host/revisions/config_change.h"
+#include "service/admin/config_api.h"
+#include "service/admin/json_field.h"
 
 namespace ph::cli {
 namespace {
@@ -52,32 +56,26 @@ std::string read_options(const host::HelperRequest& request, host::ChangeOptions
   return read_confirm(request.text("confirm"), out);
 }
 
-using ChangeVerb = std::function<host::HelperAnswer(host::ConfigChange&, host::HelperRequest&)>;
-
-host::HelperAnswer apply_text(host::ConfigChange& config, host::HelperRequest& request) {
+/// Performs an action with a host::ConfigChange or a host::ClusterChange.
+template <class Change>
+host::HelperAnswer perform_change(Change& change, host::HelperRequest& request) {
+  const std::optional<uint64_t> revision = number_argument(request, "revision");
+  if (request.action == "config-confirm") return change.confirm();
+  if (request.action == "config-history") return change.history();
+  if (request.action == "config-revert") return change.revert(revision);
   host::ChangeOptions options;
   if (std::string wrong = read_options(request, options); !wrong.empty()) return {kInvalid, wrong, {}};
+  if (request.action == "config-rollback") return change.rollback(revision, options);
   const auto text = request.body.read_all();
   if (!text) return {kInvalid, text.error().to_string(), {}};
-  return config.apply(*text, options);
-}
-
-host::HelperAnswer roll_back(host::ConfigChange& config, host::HelperRequest& request) {
-  host::ChangeOptions options;
-  if (std::string wrong = read_options(request, options); !wrong.empty()) return {kInvalid, wrong, {}};
-  return config.rollback(number_argument(request, "revision"), options);
-}
-
-host::HelperAnswer diff_text(host::ConfigChange& config, host::HelperRequest& request) {
-  const auto text = request.body.read_all();
-  return text ? config.diff(*text) : host::HelperAnswer{kInvalid, text.error().to_string(), {}};
+  return request.action == "config-diff" ? change.diff(*text) : change.apply(*text, options);
 }
 
 // --- the verbs
 
 struct ConfigOptions {
   std::string config, file = "-", confirm;
-  bool no_confirm = false, json = false, boot = false;
+  bool no_confirm = false, json = false, boot = false, local = false;
   std::optional<uint64_t> base, revision;
   std::vector<std::string> moves, drops;
 };
@@ -85,6 +83,7 @@ using SharedConfigOptions = std::shared_ptr<ConfigOptions>;
 
 json::object arguments_of(const ConfigOptions& o) {
   json::object out;
+  if (o.local) out["local"] = true;
   if (o.base) out["base"] = *o.base;
   if (o.revision) out["revision"] = *o.revision;
   if (!o.confirm.empty()) out["confirm"] = o.confirm;
@@ -107,6 +106,7 @@ int perform_with_file(const std::string& action, const ConfigOptions& o) {
 CLI::App* add_verb(CLI::App& config, const SharedConfigOptions& o, const std::string& name, const std::string& text) {
   CLI::App* verb = config.add_subcommand(name, text);
   verb->add_flag("--json", o->json, "print the result as JSON");
+  verb->add_flag("--local", o->local, "use only posthouse.toml of this node, not the keys of its cluster");
   verb->add_option("-c,--config", o->config,
                    "configuration to change; default: $POSTHOUSE_CONFIG, then that of the service");
   return verb;
@@ -149,9 +149,38 @@ void add_changes(CLI::App& config, const SharedConfigOptions& o, int& code) {
     code = perform_config("config-history", *o);
   });
   CLI::App* revert = add_verb(config, o, "revert", "take back the change that waits for confirmation");
-  revert->add_option("--revision", o->revision, "do nothing unless this revision waits");
+  revert->add_option("--revision", o->revision, "do nothing unless this revision of posthouse.toml waits");
   revert->add_flag("--boot", o->boot, "choose the revision before the daemon starts; for posthouse-revert.service");
   revert->callback([o, &code] { code = perform_config(o->boot ? "config-boot" : "config-revert", *o); });
+}
+
+Result<std::string> exported_text(std::string_view document) {
+  boost::system::error_code failed;
+  const json::value parsed = json::parse(document, failed);
+  if (failed || !parsed.is_object()) return fail(kNoConfigFile, "the node's answer is not a JSON object");
+  return admin::text_field(parsed.get_object(), "text");
+}
+
+void add_config_log_verbs(CLI::App& config, int& code) {
+  struct Options : NodeOptions {
+    std::string node;
+  };
+  const auto o = std::make_shared<Options>();
+  const auto add = [&](const char* name, const char* help, const std::string& path, bool for_node, ToText to_text) {
+    CLI::App* verb = config.add_subcommand(name, help);
+    add_node_options(*verb, *o);
+    if (for_node) verb->add_option("NODE", o->node, "name of the node")->required();
+    verb->callback([o, &code, path, for_node, to_text] {
+      const std::string target =
+          std::string(admin::kConfigsPath) + (for_node ? "/nodes/" + http::percent_encode(o->node) : "") + path;
+      if (const auto document = ask_node(*o, {.method = for_node ? "POST" : "GET", .target = target}, code, 1min))
+        code = print_document(*o, *document, to_text);
+    });
+  };
+  add("export", "print the configuration in use for editing, without secrets", "/document", false, exported_text);
+  add("nodes", "list the revision of the cluster keys on each node", "/nodes", false, host::config_nodes_text);
+  add("skip", "leave out the revision that fails on a node", "/skip", true, host::config_nodes_text);
+  add("fast-forward", "let a failed node apply the newest revision", "/fast_forward", true, host::config_nodes_text);
 }
 
 }  // namespace
@@ -172,23 +201,19 @@ void add_confirm_options(CLI::App& verb, std::string& confirm, bool& no_confirm)
 }
 
 void add_config_actions(host::HelperActions& actions, const std::string& file) {
-  const auto add = [&](const std::string& name, uint64_t body_bytes_max, const ChangeVerb& verb) {
-    actions.add(name, body_bytes_max, [file, verb](host::HelperRequest& request, const host::Progress&) {
-      const auto service = host::systemd_service(file);
-      host::ConfigChange config(file.empty() ? kServiceConfiguration : file, host::running_version(PH_VERSION),
-                                *service);
-      return verb(config, request);
-    });
+  const auto action = [file](host::HelperRequest& request, const host::Progress&) {
+    const std::string path = file.empty() ? kServiceConfiguration : file;
+    const auto service = host::systemd_service(file);
+    host::ConfigChange local(path, host::running_version(PH_VERSION), *service);
+    if (request.action == "config-boot") return local.boot();
+    const bool from_timer = request.action == "config-revert" && request.arguments.contains("revision");
+    if (!from_timer && !request.flag("local"))
+      if (auto cluster = host::ClusterChange::find(path, local)) return perform_change(*cluster, request);
+    return perform_change(local, request);
   };
-  add("config-diff", settings::kDocumentMax, diff_text);
-  add("config-apply", settings::kDocumentMax, apply_text);
-  add("config-rollback", 0, roll_back);
-  add("config-confirm", 0, [](host::ConfigChange& config, host::HelperRequest&) { return config.confirm(); });
-  add("config-history", 0, [](host::ConfigChange& config, host::HelperRequest&) { return config.history(); });
-  add("config-revert", 0, [](host::ConfigChange& config, host::HelperRequest& request) {
-    return config.revert(number_argument(request, "revision"));
-  });
-  add("config-boot", 0, [](host::ConfigChange& config, host::HelperRequest&) { return config.boot(); });
+  for (const char* name : {"config-diff", "config-apply"}) actions.add(name, settings::kDocumentMax, action);
+  for (const char* name : {"config-rollback", "config-confirm", "config-history", "config-revert", "config-boot"})
+    actions.add(name, 0, action);
 }
 
 void add_config_verbs(CLI::App& app, int& code) {
@@ -197,6 +222,7 @@ void add_config_verbs(CLI::App& app, int& code) {
   const auto o = std::make_shared<ConfigOptions>();
   add_config_readers(*config, code);
   add_changes(*config, o, code);
+  add_config_log_verbs(*config, code);
 }
 
 }  // namespace ph::cli

@@ -154,6 +154,7 @@ void Node::publish_alarm(const admin::Alarm& alarm) const {
 }
 
 void Node::add_machine_alarms(std::vector<admin::Alarm>& to) const {
+  if (add_config_alarms_) add_config_alarms_(to);
   if (!reloads_.error.empty())
     add(to, "configuration_not_applied", "configuration",
         reloads_.error + "; the settings that were not applied keep their previous values");

@@ -215,6 +215,14 @@ void Node::run() {
   shut_down();
 }
 
+void Node::open_listeners() {
+  if (stopping_) return;
+  if (const auto opened = assembly_->broker()->broker().open_listeners(loop_); !opened) {
+    failed_ = opened.error();
+    stopping_ = true;
+  }
+}
+
 void Node::stop() {
   loop_.post([this] { stopping_ = true; });
 }

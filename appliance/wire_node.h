@@ -101,6 +101,12 @@ class Node {
   void note_reload(std::string error) { reloads_ = {reloads_.reloads + 1, std::move(error)}; }
   io::IoLoop& loop() { return loop_; }
   // On the loop:
+  node::Assembly& assembly() const { return *assembly_; }
+  port::DiskQueue& disk() const { return *disk_; }
+  http::Router& api_routes() { return api_routes_; }
+  void set_config_alarms(std::function<void(std::vector<admin::Alarm>&)> add) { add_config_alarms_ = std::move(add); }
+  /// Opens the MQTT listeners that the broker holds. If that fails, the node ends.
+  void open_listeners();
   const admin::Alarms& alarms() const { return alarms_; }
   std::vector<admin::RouteRow> routes() const;
   bool stopping() const { return stopping_; }
@@ -163,6 +169,7 @@ class Node {
   std::optional<Error> failed_;
   bool stopping_ = false;
   admin::Reloads reloads_;
+  std::function<void(std::vector<admin::Alarm>&)> add_config_alarms_;
   std::string failed_update_;  // version; empty: there is none
   admin::Alarms alarms_;
   admin::ClusterAlarms cluster_alarms_;

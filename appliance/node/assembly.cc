@@ -86,6 +86,7 @@ port::Membership* Assembly::membership() const {
 std::optional<admin::ClusterView> Assembly::cluster() const {
   if (!broker_ || !broker_->hub()) return std::nullopt;
   admin::ClusterView out = cluster_view(*settings_, broker_->hub()->status());
+  out.ready = out.ready && !broker_->broker().listeners_held();
   replica::Status replication = broker_->replication()->status();
   out.replicas = std::move(replication.replicas);
   out.replica_trouble = std::move(replication.trouble);

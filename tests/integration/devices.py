@@ -29,9 +29,13 @@ def try_connect(server, name, durable=True, **how):
 
 
 def connect(server, name, durable=True, reason=0, **how):
-    """Returns a raw client. Repeats the CONNECT while the session's node is slow or unreachable."""
+    """Returns a raw client. Repeats the CONNECT while the session's node is slow or unreachable, or while the server
+    catches up after its start."""
     def answered():
-        client = try_connect(server, name, durable, **how)
+        try:
+            client = try_connect(server, name, durable, **how)
+        except ConnectionRefusedError:
+            return None
         return client if client.connack.reason not in {UNAVAILABLE, BUSY} - {reason} else client.drop()
     client = wait_until(answered, 60, f"CONNACK for {name}", step=0.1)
     assert client.connack.reason == reason, client.connack

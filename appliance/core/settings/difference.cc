@@ -6,28 +6,11 @@
 #include "core/settings/diagnostic.h"
 #include "core/settings/document.h"
 #include "core/settings/schema.h"
+#include "core/settings/tree.h"
 #include "core/settings/units.h"
 
 namespace ph::settings {
 namespace {
-
-const TableInfo* find_table(std::string_view path) {
-  const auto it = std::ranges::find(schema(), path, &TableInfo::path);
-  return it == schema().end() ? nullptr : &*it;
-}
-
-/// Returns the key with this full name, like "log.level"; null if there is none.
-const KeyInfo* find_key(std::string_view name) {
-  const size_t dot = name.rfind('.');
-  const TableInfo* table = dot == name.npos ? nullptr : find_table(name.substr(0, dot));
-  if (!table) return nullptr;
-  const auto found = std::ranges::find(table->keys, name.substr(dot + 1), &KeyInfo::name);
-  return found == table->keys.end() ? nullptr : &*found;
-}
-
-std::string full_name(const std::string& path, const std::string& key) {
-  return path.empty() ? key : path + "." + key;
-}
 
 /// Returns whether a reload applies every key of the table and of the tables in it.
 bool all_live(std::string_view path) {
@@ -68,8 +51,7 @@ const Value* default_of(const std::string& name) {
     for (const TableInfo& table : schema())
       for (const KeyInfo& key : table.keys) {
         const Value text = read_document(key.fallback.empty() ? "" : "value = " + key.fallback, ignored);
-        if (const Entry* e = text.find("value"))
-          out.emplace(full_name(std::string(table.path), std::string(key.name)), e->value);
+        if (const Entry* e = text.find("value")) out.emplace(full_name(table.path, key.name), e->value);
       }
     return out;
   }();
@@ -144,16 +126,17 @@ class Differences {
     const size_t count = std::max(before.items.size(), after.items.size());
     for (size_t i = 0; i < before.items.size(); ++i) {
       const std::string name = row_name(path, before.items[i], i);
-      const Value* other = named(path, after, name);
+      const Value* other = named(path, after, name, i);
       if (!other || !same(before.items[i], *other)) note(name);
     }
     for (size_t i = 0; i < after.items.size(); ++i)
-      if (const std::string name = row_name(path, after.items[i], i); !named(path, before, name)) note(name);
+      if (const std::string name = row_name(path, after.items[i], i); !named(path, before, name, i)) note(name);
     // Named rows in another order: the first match applies in some tables, so the order matters.
     for (size_t i = 0; i < count && before.items.size() == after.items.size(); ++i)
       if (row_name(path, before.items[i], i) != row_name(path, after.items[i], i)) return note(path + " (order)");
   }
-  static const Value* named(const std::string& path, const Value& rows, const std::string& name) {
+  static const Value* named(const std::string& path, const Value& rows, const std::string& name, size_t likely) {
+    if (likely < rows.items.size() && row_name(path, rows.items[likely], likely) == name) return &rows.items[likely];
     for (size_t i = 0; i < rows.items.size(); ++i)
       if (row_name(path, rows.items[i], i) == name) return &rows.items[i];
     return nullptr;
@@ -164,11 +147,9 @@ class Differences {
 }  // namespace
 
 std::vector<std::string> differences(std::string_view before, std::string_view after) {
-  Diagnostics ignored;
   Differences found;
-  const auto read = [&](std::string_view text) {
-    Value root = read_document(text, ignored);
-    use_current_names(root, ignored);
+  const auto read = [](std::string_view text) {
+    Value root = read_tree(text);
     remove_defaults(root, {});
     return root;
   };

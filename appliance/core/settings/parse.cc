@@ -7,6 +7,7 @@
 #include "core/settings/document.h"
 #include "core/settings/hazards.h"
 #include "core/settings/schema.h"
+#include "core/settings/tree.h"
 
 namespace ph::settings {
 
@@ -106,9 +107,13 @@ std::vector<NamedPlace> named_places(const Value& root) {
 
 Outcome parse(std::string_view text, const std::string& hostname) {
   Diagnostics diagnostics;
-  Settings settings;
   Value root = read_document(text, diagnostics);
   use_current_names(root, diagnostics);
+  return parse_tree(root, hostname, std::move(diagnostics));
+}
+
+Outcome parse_tree(const Value& root, const std::string& hostname, Diagnostics diagnostics) {
+  Settings settings;
   read_settings(root, settings, diagnostics);
   check_settings(root, settings, hostname, diagnostics);
   check_hazards(root, settings, diagnostics);

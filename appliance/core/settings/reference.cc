@@ -5,6 +5,8 @@
 #include "core/settings/key.h"
 #include "core/settings/parse.h"
 #include "core/settings/schema.h"
+#include "core/settings/scope.h"
+#include "core/settings/tree.h"
 
 namespace ph::settings {
 namespace {
@@ -39,6 +41,7 @@ void write_key(const TableInfo& table, const KeyInfo& key, std::string& out) {
   std::string facts = key.type;
   if (!key.range.empty()) facts += ": " + key.range;
   facts += key.required ? "; required" : !key.fallback.empty() ? "; default " + key.fallback : "; no fixed default";
+  if (is_node_key(full_name(table.path, key.name))) facts += "; node key";
   if (!key.live) facts += "; a change needs a restart";
   if (!built)
     facts += "; not supported in this version";
@@ -69,7 +72,8 @@ std::string reference() {
   out += "#\n";
   wrap(
       "SIGHUP and `posthouse config apply` change a running node without dropping connections or events, except for "
-      "keys whose description contains \"a change needs a restart\".",
+      "keys whose description contains \"a change needs a restart\". In a cluster, a node key applies to one node, and "
+      "`posthouse config apply` changes all other keys on all nodes.",
       out);
   for (const TableInfo& table : schema()) {
     out += "\n" + std::string(kWidth, '#') + "\n";

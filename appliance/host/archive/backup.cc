@@ -14,6 +14,7 @@
 #include "core/settings/paths.h"
 #include "host/archive/archive.h"
 #include "host/helper/durable_file.h"
+#include "io/cluster_keys_file.h"
 #include "io/config_file.h"
 #include "io/pki.h"
 #include "port/files.h"
@@ -45,7 +46,8 @@ bool is_inner_path(std::string_view path) {
 
 Result<NodeFiles> read_node_files(const std::string& path, bool private_keys) {
   NodeFiles out;
-  PH_ASSIGN(out.configuration, read_file(path, settings::kDocumentMax));
+  PH_ASSIGN(const std::string text, read_file(path, settings::kDocumentMax));
+  out.configuration = io::with_stored_keys(text);
   const settings::Outcome outcome = settings::parse(out.configuration, io::host_name());
   if (!outcome.settings) return fail(kBadConfiguration, path + ": `posthouse config check` lists the errors");
   const std::string directory = settings::plain_path(fs::absolute(path).parent_path().string());

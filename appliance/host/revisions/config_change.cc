@@ -9,13 +9,18 @@
 #include <thread>
 
 #include "base/counted.h"
+#include "base/join.h"
 #include "base/log.h"
 #include "core/settings/document.h"
 #include "core/settings/parse.h"
+#include "core/settings/secrets.h"
+#include "core/settings/tree.h"
 #include "host/helper/durable_file.h"
+#include "host/revisions/refusal.h"
 #include "host/revisions/running_node.h"
 #include "io/api_client.h"
 #include "io/clock.h"
+#include "io/cluster_keys_file.h"
 #include "io/config_file.h"
 #include "io/config_files.h"
 #include "port/files.h"
@@ -28,7 +33,6 @@ namespace {
 
 namespace json = boost::json;
 
-constexpr int kFailed = 1, kInvalid = 2, kNotStarted = 3, kStaleBase = 4, kOtherPending = 5, kWouldLose = 6;
 constexpr Duration kLockWait = 2s;           // short: a confirmation must not apply to a change that ends long after it
 constexpr Duration kChangeLockWait = 4min;   // simultaneous changes take turns
 constexpr Duration kRevertLockWait = 20min;  // a restart under way may take as long as a recovery does
@@ -40,18 +44,20 @@ HelperAnswer failure(const Error& error) {
   return {locked ? kOtherPending : kFailed, error.to_string(), {{"schema", 1}, {"error", error.to_string()}}};
 }
 
-HelperAnswer refusal(int exit, std::string text) {
-  json::object document{{"schema", 1}, {"error", text}};
-  return {exit, std::move(text), std::move(document)};
-}
-
 /// Parses the text and checks the files that it names. All errors and warnings go to `diagnostics`.
 std::optional<settings::Settings> check(const std::string& text, std::string& diagnostics) {
   settings::Outcome outcome = settings::parse(text, io::host_name());
+  settings::Diagnostics marks;  // the output of a node has marks, which must not become the secrets
+  settings::Value tree = settings::read_tree(text);
+  settings::restore_secrets(tree, {}, marks);
+  for (settings::Diagnostic& mark : marks.take()) outcome.diagnostics.push_back(std::move(mark));
   io::check_files(outcome);
   diagnostics = outcome.to_string("posthouse.toml");
   if (outcome.errors() > 0) return std::nullopt;
-  return std::move(outcome.settings);
+  const std::string used = io::with_stored_keys(text);
+  if (used == text) return std::move(outcome.settings);
+  diagnostics += "only the node keys of posthouse.toml apply; `posthouse config history` lists the cluster keys\n";
+  return settings_in(text);
 }
 
 /// Returns true if the node uses this text of posthouse.toml, which is not that of the current revision.
@@ -71,12 +77,6 @@ uint64_t revision_in_file(const std::string& text, const RevisionLog& log) {
 
 json::array to_array(const std::vector<std::string>& from) {
   return json::array(from.begin(), from.end());
-}
-
-std::string joined(const std::vector<std::string>& from) {
-  std::string out;
-  for (const std::string& item : from) out += (out.empty() ? "" : ", ") + item;
-  return out;
 }
 
 std::string text_of(const Queue& queue) {
@@ -273,7 +273,7 @@ HelperAnswer ConfigChange::activate(RevisionLog& log, const Change& next, const 
                         {"live", to_array(changed.live)},
                         {"restart", to_array(changed.restart)}};
   std::string text = next.warnings + fmt::format("revision {} is in use", *number);
-  if (!changed.restart.empty()) text += "; the daemon was restarted for: " + joined(changed.restart);
+  if (!changed.restart.empty()) text += "; the daemon was restarted for: " + join_texts(changed.restart);
   if (options.confirm) {
     document["confirm_until"] = admin::rfc3339(until);
     text += fmt::format("\nIt needs confirmation: run `posthouse config confirm` before {}, or revision {} returns.",
@@ -351,6 +351,10 @@ Result<> ConfigChange::take_back(RevisionLog& log, RevisionState state, bool at_
   log_warn("configuration_reverted", {{"revision", pending.revision}, {"now", pending.previous}});
   service_.cancel_revert(pending.revision);
   return used;
+}
+
+bool ConfigChange::pending() const {
+  return RevisionLog::read(directory_ + "/revisions").pending().has_value();
 }
 
 HelperAnswer ConfigChange::confirm() {

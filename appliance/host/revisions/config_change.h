@@ -48,6 +48,8 @@ class ConfigChange {
   /// Applies the text of a revision again, as a new revision. Default: the one that was in use before the current one;
   /// the current one if posthouse.toml was edited and the node does not use the edit.
   HelperAnswer rollback(std::optional<uint64_t> revision, const ChangeOptions& options);
+  /// Returns true if a change waits for confirmation.
+  bool pending() const;
   HelperAnswer confirm();
   HelperAnswer history();
   /// Takes back the pending change, if it is `revision` or no revision is given.

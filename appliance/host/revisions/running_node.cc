@@ -8,6 +8,7 @@
 #include "core/settings/schema.h"
 #include "io/api_client.h"
 #include "io/api_socket.h"
+#include "io/cluster_keys_file.h"
 #include "io/config_file.h"
 
 namespace ph::host {
@@ -23,7 +24,7 @@ std::vector<std::string> differences_from(const RunningNode& node, const setting
 }  // namespace
 
 std::optional<settings::Settings> settings_in(const std::string& text) {
-  auto settings = settings::parse(text, io::host_name()).settings;
+  auto settings = settings::parse(io::with_stored_keys(text), io::host_name()).settings;
   if (settings) settings->api.socket = io::api_socket_to_ask(*settings);
   return settings;
 }
@@ -49,7 +50,8 @@ std::optional<RunningNode> find_node(const std::vector<std::string>& configurati
 Differences differences_of(const std::string& before, const std::string& after) {
   const auto node = find_node({before, after});
   const auto old = settings_in(before), fresh = settings_in(after);
-  std::vector<std::string> changed = settings::differences(before, after);  // with secrets
+  std::vector<std::string> changed =
+      settings::differences(io::with_stored_keys(before), io::with_stored_keys(after));  // with secrets
   if (node && fresh && !(old && node->uses(*old))) changed = differences_from(*node, *fresh);
   std::string used;
   if (node)

@@ -10,7 +10,8 @@
 
 namespace ph::host {
 
-/// Returns the settings in the text, with the path of the API socket; nullopt if the text has errors.
+/// Returns the settings in the text, with the stored cluster keys and the path of the API socket; nullopt if the text
+/// has errors.
 std::optional<settings::Settings> settings_in(const std::string& text);
 
 struct RunningNode {

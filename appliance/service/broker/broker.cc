@@ -102,7 +102,8 @@ void Broker::attach(HubPort& hub) {
 Result<> Broker::start() {
   PH_TRY(recover());
   if (journal_) await_far();
-  for (const auto& listener : options_.listeners) endpoints_.push_back(listener.endpoint);
+  if (!held_)
+    for (const auto& listener : options_.listeners) endpoints_.push_back(listener.endpoint);
   // The first worker learns the ports that the kernel chose, the others join them.
   for (auto& w : workers_) {
     PH_ASSIGN(endpoints_, w->listen(endpoints_, w != workers_.front()));
@@ -120,7 +121,7 @@ Result<port::Task> Broker::prepare(BrokerOptions fresh, port::Network& network) 
     const ListenerOptions* const before = predecessor(listener, options_.listeners, fresh.listeners);
     listener.rates = before ? before->rates : std::make_shared<ListenerRates>();
     const auto same_address = std::ranges::find(options_.listeners, listener.endpoint, &ListenerOptions::endpoint);
-    if (same_address != options_.listeners.end()) {
+    if (!held_ && same_address != options_.listeners.end()) {
       at.push_back(endpoints_[static_cast<size_t>(same_address - options_.listeners.begin())]);
       continue;
     }
@@ -143,6 +144,10 @@ Result<port::Task> Broker::prepare(BrokerOptions fresh, port::Network& network) 
   }
   return port::Task([this, at = std::move(at), reserved, fresh = std::move(fresh)]() mutable {
     sessions_.set_limits(fresh.sessions);
+    if (held_) {
+      at.clear();
+      reserved->clear();
+    }
     endpoints_ = at;
     options_ = std::move(fresh);
     const auto shared = std::make_shared<const BrokerOptions>(options_);
@@ -151,6 +156,13 @@ Result<port::Task> Broker::prepare(BrokerOptions fresh, port::Network& network) 
     for (auto& w : workers_)
       w->context().loop.post([worker = w.get(), shared, at, reserved] { worker->set_options(*shared, at); });
   });
+}
+
+Result<> Broker::open_listeners(port::Network& network) {
+  PH_ASSIGN(port::Task open, prepare(options_, network));
+  held_ = false;
+  open();
+  return {};
 }
 
 void Broker::stop() {

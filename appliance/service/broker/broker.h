@@ -59,6 +59,11 @@ class Broker final : public port::MessageSink {
   /// Calls recover() if that has not happened, then listens on every worker. Called once, before the loops run or from
   /// the only loop that does.
   Result<> start();
+  /// Before start(): keeps the listeners closed until open_listeners(), which runs on the event loop and has the errors
+  /// of prepare().
+  void hold_listeners() { held_ = true; }
+  Result<> open_listeners(port::Network& network);
+  bool listeners_held() const { return held_; }
   /// Event loop, after start(): prepares a change of all options. Call the result to put them to use, which cannot
   /// fail. Connections stay, except for those of removed listeners, whose name and address are both gone. New addresses
   /// are reserved now with `network`; old ones are closed when the new ones are open. Errors: net.* with the name of
@@ -120,6 +125,7 @@ class Broker final : public port::MessageSink {
   LoginGuard logins_;
   std::unique_ptr<ClusterState> cluster_;  // both null: the node is in no cluster
   HubPort* hub_ = nullptr;
+  bool held_ = false;  // endpoints_ is empty meanwhile
   std::vector<std::unique_ptr<Worker>> workers_;
   port::Loop* event_loop_;
   SessionQuery session_query_;

@@ -1,0 +1,95 @@
+#include "core/settings/secrets.h"
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include "core/settings/server_url.h"
+#include "core/settings/tree.h"
+
+namespace ph::settings {
+namespace {
+
+constexpr std::string_view kSecretKeys[] = {"upstream.password", "upstream.token", "broker.jwt.secret",
+                                            "broker.user.password_hash", "broker.psk_identity.key"};
+
+/// Returns a string of the key `name` as the operator sees it.
+std::string marked(std::string_view name, const std::string& text) {
+  const std::string mark(kSecretMark);
+  if (std::ranges::find(kSecretKeys, name) != std::end(kSecretKeys)) return mark;
+  if (name == "upstream.headers") return text.substr(0, text.find(':')) + ": " + mark;
+  const size_t scheme = text.find("://");
+  const bool is_url = name.starts_with("upstream.addresses") || name.starts_with("system.") || name.ends_with(".url");
+  if (!is_url || scheme == text.npos) return text;
+  std::string url = without_query(text);
+  const size_t user = scheme + 3, at = url.rfind('@');
+  return at == url.npos || at < user ? url : url.replace(user, at - user, mark);
+}
+
+/// Calls `visit` with the full name and the value of each string in the tree.
+template <class Tree, class Visit>
+void for_each_string(Tree& value, const std::string& name, const Visit& visit) {
+  if (value.is(Value::Kind::string)) visit(name, value);
+  for (Tree& item : value.items) for_each_string(item, name, visit);
+  for (auto& e : value.entries) for_each_string(e.value, full_name(name, e.key), visit);
+}
+
+/// Returns the strings that select the server of an upstream; none for other rows.
+std::vector<std::string> server_strings(const Value& row) {
+  std::vector<std::string> out;
+  for (const char* key : {"protocol", "addresses", "server_name"})
+    if (const Entry* e = row.find(key))
+      for_each_string(e->value, full_name("upstream", key),
+                      [&](const std::string& name, const Value& v) { out.push_back(marked(name, v.text)); });
+  return out;
+}
+
+/// Restores the strings of one key. Equal marks get their secrets in the previous order.
+void restore_key(Value& edited, const Value& current, const std::string& key, Diagnostics& out) {
+  using Known = std::pair<std::string, std::string>;  // with the mark, with the secret
+  std::vector<Known> known;
+  for_each_string(current, key,
+                  [&](const std::string& name, const Value& v) { known.emplace_back(marked(name, v.text), v.text); });
+  for_each_string(edited, key, [&](const std::string& name, Value& v) {
+    if (!v.text.contains(kSecretMark)) return;
+    const auto found = std::ranges::find_if(known, [&](const Known& k) {
+      return k.first == v.text && marked(name, k.second) == v.text;  // a secret must not become a visible value
+    });
+    if (found == known.end())
+      return out.error(v.place, "`" + key + "` has no stored secret for this name and server", "enter the secret");
+    v.text = std::move(found->second);
+    known.erase(found);
+  });
+}
+
+void restore_table(Value& edited, const Value& current, const std::string& path, Diagnostics& out) {
+  const Value none;
+  for (Entry& e : edited.entries) {
+    const std::string name = full_name(path, e.key);
+    const Entry* found = current.find(e.key);
+    const Value& before = found ? found->value : none;
+    if (!find_table(name)) {
+      restore_key(e.value, before, name, out);
+      continue;
+    }
+    restore_table(e.value, before, name, out);
+    for (Value& row : e.value.items) {
+      const Value* old = matching_row(before, row);
+      restore_table(row, old && server_strings(*old) == server_strings(row) ? *old : none, name, out);
+    }
+  }
+}
+
+}  // namespace
+
+std::string without_secrets(std::string_view text) {
+  Value root = read_tree(text);
+  for_each_string(root, {}, [](const std::string& name, Value& v) { v.text = marked(name, v.text); });
+  return write_tree(std::move(root));
+}
+
+void restore_secrets(Value& edited, const Value& current, Diagnostics& out) {
+  restore_table(edited, current, {}, out);
+}
+
+}  // namespace ph::settings

@@ -1,0 +1,395 @@
+#include "service/admin/config_api.h"
+
+#include <algorithm>
+#include <boost/json.hpp>
+#include <charconv>
+
+#include "base/join.h"
+#include "core/settings/difference.h"
+#include "core/settings/scope.h"
+#include "core/settings/secrets.h"
+#include "core/settings/tree.h"
+#include "service/admin/access_api.h"
+#include "service/admin/error_json.h"
+#include "service/admin/json_field.h"
+#include "service/admin/json_text.h"
+
+namespace ph::admin {
+namespace {
+
+namespace json = boost::json;
+
+constexpr ErrorCode kBadConfigRequest{"config.bad_request"};
+constexpr uint64_t kConfirmSecondsMin = 5, kConfirmSecondsMax = 86400;
+// All revisions share one row, so their lists are limited.
+constexpr size_t kRevisionListBytesMax = 2048;
+
+void respond_config_error(http::Exchange& exchange, const Error& error) {
+  struct Refusal {
+    ErrorCode error;
+    int status;
+    std::string_view code;
+  };
+  static constexpr Refusal kRefusals[] = {{kBadConfigRequest, 400, "BAD_REQUEST"},
+                                          {config::errors::invalid, 400, "INVALID_CONFIGURATION"},
+                                          {config::errors::not_found, 404, "NOT_FOUND"},
+                                          {config::errors::stale_base, 409, "STALE_BASE"},
+                                          {config::errors::other_pending, 409, "CONFIRMATION_PENDING"},
+                                          {config::errors::nothing_pending, 409, "NOTHING_PENDING"},
+                                          {config::errors::events_waiting, 409, "EVENTS_WAITING"},
+                                          {config::errors::not_applied, 409, "NOT_APPLIED"},
+                                          {config::errors::not_failed, 409, "NOT_FAILED"},
+                                          {table::errors::no_quorum, 503, "NO_QUORUM"}};
+  for (const Refusal& known : kRefusals)
+    if (known.error == error.code) return exchange.respond(known.status, error_json(known.code, error.detail));
+  exchange.respond(503, error_json("SERVICE_UNAVAILABLE", error.to_string()));
+}
+
+/// Returns the body of a request, if each of its members is in `known` with its type. Leaves out null members.
+Result<json::object> config_request(const std::string& text, const std::vector<http::Property>& known) {
+  boost::system::error_code failed;
+  const json::value parsed = json::parse(text.empty() ? "{}" : text, failed);
+  if (failed || !parsed.is_object()) return fail(kBadConfigRequest, "the body must be a JSON object");
+  json::object out;
+  for (const auto& member : parsed.get_object()) {
+    const std::string name(member.key());
+    const json::value& value = member.value();
+    const auto property = std::ranges::find(known, name, &http::Property::name);
+    if (property == known.end()) return fail(kBadConfigRequest, "unknown member " + name);
+    if (value.is_null()) continue;
+    if (property->type == "string" && !value.is_string()) return fail(kBadConfigRequest, name + " must be a string");
+    if (property->type == "integer" && !(value.is_int64() && value.get_int64() >= 0))
+      return fail(kBadConfigRequest, name + " must be an integer that is not negative");
+    if (property->type == "array" &&
+        !(value.is_array() && std::ranges::all_of(value.get_array(), &json::value::is_string) &&
+          json::serialize(value).size() <= kRevisionListBytesMax))
+      return fail(kBadConfigRequest, name + " must be an array of strings with at most 2 KiB");
+    out[name] = value;
+  }
+  return out;
+}
+
+std::optional<uint64_t> revision_field(const json::object& body, std::string_view name) {
+  return body.contains(name) ? std::optional(number_field(body, name)) : std::nullopt;
+}
+
+json::array node_states_json(const config::NodeStates& states) {
+  json::array out;
+  for (const config::NodeState& n : states)
+    out.push_back(json::object{{"node", n.node}, {"state", n.state}, {"revision", n.revision}, {"error", n.error}});
+  return out;
+}
+
+http::Property pending_property() {
+  return {"pending",
+          "object?",
+          "Change that waits for confirmation.",
+          {{"revision", "integer", ""}, {"confirm_until", "string", ""}, {"seconds_left", "integer", ""}}};
+}
+
+http::Property node_states_property(std::string states) {
+  return {"nodes",
+          "array",
+          "",
+          {{"node", "string", ""},
+           {"state", "string", std::move(states)},
+           {"revision", "integer", "Revision in use."},
+           {"error", "string", ""}}};
+}
+
+std::vector<http::Property> config_outcome_properties() {
+  return {{"revision", "integer", "Newest revision."},
+          {"state", "string", "applied, pending or unchanged."},
+          pending_property(),
+          node_states_property("current, behind, failed, skipped or unreachable.")};
+}
+
+}  // namespace
+
+/// A text of the operator, compared with the configuration in use.
+struct ConfigApi::Edit {
+  settings::Outcome outcome;
+  // Only if the text is a valid configuration:
+  std::string text;  // with its secrets
+  std::string keys;  // its cluster keys
+  std::vector<std::string> changed, node_keys;
+  bool as_file = false;
+
+  json::object to_json() const {
+    json::array diagnostics;
+    for (const settings::Diagnostic& d : outcome.diagnostics)
+      diagnostics.push_back(json::object{{"severity", d.severity == settings::Severity::error ? "error" : "warning"},
+                                         {"line", d.place.line},
+                                         {"column", d.place.column},
+                                         {"message", d.message},
+                                         {"hint", d.hint}});
+    return {{"valid", outcome.errors() == 0},
+            {"diagnostics", std::move(diagnostics)},
+            {"changed", json::value_from(changed)},
+            {"node_keys", json::value_from(node_keys)},
+            {"as_file", as_file}};
+  }
+};
+
+void ConfigApi::add(http::Router& router, std::string method, std::string_view path, Handler handler,
+                    http::RouteHelp help) {
+  const auto handle = [this, handler, members = help.body](const http::ExchangePtr& exchange) {
+    const auto body = config_request(exchange->body(), members);
+    const Result<> handled = body ? (this->*handler)(exchange, *body) : std::unexpected(body.error());
+    if (!handled) respond_config_error(*exchange, handled.error());
+  };
+  router.add(
+      {std::move(method), std::string(kConfigsPath).append(path), http::Role::administrator, handle, std::move(help)});
+}
+
+void ConfigApi::add_routes(http::Router& router) {
+  const http::Property text{"text", "string", "Configuration of this node as TOML, with \"(secret)\" for secrets."};
+  const http::Property number{"revision", "integer", "0: posthouse.toml alone."};
+  add(router, "GET", "/schema", &ConfigApi::schema,
+      {.summary = "Returns each table and key of the configuration with type, default, help and scope.",
+       .response = {{"tables", "array", ""}}});
+  add(router, "GET", "/document", &ConfigApi::document,
+      {.summary = "Returns the configuration for editing.",
+       .response = {text,
+                    number,
+                    {"node", "string", ""},
+                    {"shared", "boolean", "Whether changes reach a cluster."},
+                    {"writable", "boolean", "false: the node has no quorum."},
+                    {"from_file", "boolean", "Whether the revision leaves all keys to posthouse.toml."},
+                    pending_property()}});
+  add(router, "GET", "/history", &ConfigApi::history,
+      {.summary = "Lists the revisions of the cluster keys, the oldest first.",
+       .response = {{"data", "array", ""}, pending_property()}});
+  add(router, "GET", "/history/{revision}", &ConfigApi::revision,
+      {.summary = "Returns the configuration that a rollback to the revision would give.", .response = {number, text}});
+  add(router, "GET", "/nodes", &ConfigApi::nodes,
+      {.summary = "Returns the revision and state of each node.", .response = config_outcome_properties()});
+  add_changes(router);
+}
+
+void ConfigApi::add_changes(http::Router& router) {
+  const http::Property text{"text", "string", "Whole configuration as TOML. \"(secret)\" keeps a secret."},
+      base{"base", "integer", "Refuse unless this revision is the newest one."},
+      confirm{"confirm_seconds", "integer", "Take the change back after this time unless it is confirmed: 5 to 86400."},
+      moves{"moves", "array", "\"OLD=NEW\": send the events that wait for a removed target to another one."},
+      drops{"drops", "array", "Removed targets whose waiting events are dropped."},
+      waiting{"revision", "integer", "Refuse unless this revision is the pending one."};
+  std::vector<http::Property> checked = {
+      {"valid", "boolean", ""},
+      {"diagnostics", "array", "Errors and warnings with severity, line, column, message and hint."},
+      {"changed", "array", "Keys that differ from those in use."},
+      {"node_keys", "array", "Changes that only posthouse.toml can make."},
+      {"as_file", "boolean", "Whether the cluster keys equal those in posthouse.toml."}};
+  add(router, "POST", "/check", &ConfigApi::check,
+      {.summary = "Checks the text of a configuration.", .body = {text}, .response = checked});
+  checked.push_back({"text", "string", "The configuration in the form of /document."});
+  checked.push_back(node_states_property("accepted, refused or unreachable."));
+  add(router, "POST", "/diff", &ConfigApi::diff,
+      {.summary = "Lets each node check a configuration.", .body = {text, moves, drops}, .response = checked});
+  const auto change = [&](std::string_view path, Handler handler, std::string summary,
+                          std::vector<http::Property> body) {
+    add(router, "POST", path, handler,
+        {.summary = std::move(summary), .body = std::move(body), .response = config_outcome_properties()});
+  };
+  change("/apply", &ConfigApi::apply, "Changes the cluster keys on all nodes.", {text, base, confirm, moves, drops});
+  change("/rollback", &ConfigApi::rollback, "Uses the cluster keys of an earlier revision again.",
+         {{"revision", "integer", "Default: the one before the newest."}, base, confirm, moves, drops});
+  change("/confirm", &ConfigApi::decide<true>, "Keeps the pending change.", {waiting});
+  change("/revert", &ConfigApi::decide<false>, "Takes the pending change back.", {waiting});
+  change("/nodes/{name}/skip", &ConfigApi::skip<false>, "Leaves out the revision that fails on a node.", {});
+  change("/nodes/{name}/fast_forward", &ConfigApi::skip<true>, "Lets a failed node apply the newest revision.", {});
+}
+
+std::string ConfigApi::text_in_use() const {
+  return settings::write_tree(settings::read_tree(applier_.position().overlay.over(target_.file())));
+}
+
+json::value ConfigApi::pending() const {
+  const auto left = applier_.time_left();
+  if (!left) return nullptr;
+  const config::Revision& last = applier_.log().revisions.back();
+  return json::object{
+      {"revision", last.number}, {"confirm_until", rfc3339(last.deadline())}, {"seconds_left", *left / 1s}};
+}
+
+config::Coordinator::Done ConfigApi::responder(const http::ExchangePtr& exchange) const {
+  return [this, exchange](const Result<config::NodeStates>& states) {
+    if (!states && states.error().code != config::errors::unchanged)
+      return respond_config_error(*exchange, states.error());
+    const config::Revision newest = applier_.newest();
+    exchange->respond(200, json_text(json::object{{"revision", newest.number},
+                                                  {"state", states ? newest.state : "unchanged"},
+                                                  {"pending", pending()},
+                                                  {"nodes", states ? node_states_json(*states) : json::array()}}));
+  };
+}
+
+Result<> ConfigApi::schema(const http::ExchangePtr& exchange, const Body&) {
+  json::array all;
+  for (const settings::TableInfo& info : settings::schema()) {
+    json::array keys;
+    for (const settings::KeyInfo& key : info.keys)
+      keys.push_back(json::object{
+          {"name", key.name},
+          {"type", key.type},
+          {"range", key.range},
+          {"default", key.fallback},
+          {"example", key.example},
+          {"help", key.doc},
+          {"required", key.required},
+          {"live", key.live},
+          {"scope", settings::is_node_key(settings::full_name(info.path, key.name)) ? "node" : "cluster"}});
+    all.push_back(
+        json::object{{"path", info.path}, {"array", info.array}, {"help", info.doc}, {"keys", std::move(keys)}});
+  }
+  exchange->respond(200, json_text(json::object{{"tables", std::move(all)}}));
+  return {};
+}
+
+Result<> ConfigApi::document(const http::ExchangePtr& exchange, const Body&) {
+  const config::Position& position = applier_.position();
+  exchange->respond(200,
+                    json_text(json::object{{"text", settings::without_secrets(position.overlay.over(target_.file()))},
+                                           {"revision", position.used},
+                                           {"node", target_.name()},
+                                           {"shared", tables_.shared()},
+                                           {"writable", tables_.current()},
+                                           {"from_file", position.overlay.keys.empty()},
+                                           {"pending", pending()}}));
+  return {};
+}
+
+Result<> ConfigApi::history(const http::ExchangePtr& exchange, const Body&) {
+  json::array rows;
+  const uint64_t newest = applier_.newest().number;
+  for (const config::Revision& r : applier_.log().revisions)
+    rows.push_back(json::object{{"revision", r.number},
+                                {"applied_at", rfc3339(r.at())},
+                                {"author", r.author},
+                                {"node", r.node},
+                                {"origin", r.origin},
+                                {"state", r.state},
+                                {"current", r.number == newest},
+                                {"changed", json::value_from(r.changed)}});
+  exchange->respond(200, json_text(json::object{{"data", std::move(rows)}, {"pending", pending()}}));
+  return {};
+}
+
+Result<> ConfigApi::revision(const http::ExchangePtr& exchange, const Body&) {
+  const std::string& digits = exchange->parameter("revision");
+  uint64_t number = 0;
+  std::from_chars(digits.data(), digits.data() + digits.size(), number);
+  if (std::to_string(number) != digits) return fail(config::errors::not_found, "there is no revision " + digits);
+  PH_ASSIGN(config::Overlay overlay, config::read_overlay(tables_, number));
+  overlay.file_keys.clear();
+  exchange->respond(200, json_text(json::object{{"revision", number},
+                                                {"text", settings::without_secrets(overlay.over(target_.file()))}}));
+  return {};
+}
+
+Result<> ConfigApi::nodes(const http::ExchangePtr& exchange, const Body&) {
+  coordinator_.states(responder(exchange));
+  return {};
+}
+
+Result<ConfigApi::Edit> ConfigApi::read_edit(const Body& body) const {
+  if (!body.contains("text")) return fail(kBadConfigRequest, "text is missing");
+  const std::string used = text_in_use();
+  settings::Diagnostics diagnostics;
+  settings::Value root = settings::read_document(text_field(body, "text"), diagnostics);
+  settings::use_current_names(root, diagnostics);
+  settings::restore_secrets(root, settings::read_tree(used), diagnostics);
+  Edit out{.outcome = settings::parse_tree(root, target_.name(), std::move(diagnostics))};
+  if (!out.outcome.settings) return out;
+  out.text = settings::write_tree(std::move(root));
+  out.keys = settings::cluster_keys(out.text, tables_.shared() ? applier_.position().overlay.keys : "");
+  out.changed = settings::differences(used, out.text);
+  out.node_keys = settings::differences(settings::with_cluster_keys(target_.file(), out.keys), out.text);
+  out.as_file = settings::differences(settings::with_cluster_keys(out.text, target_.file()), out.text).empty();
+  if (!out.node_keys.empty())
+    out.outcome.diagnostics.push_back({.message = "the API does not change node keys: " + join_texts(out.node_keys),
+                                       .hint = "use `posthouse config apply` on the machine of the node"});
+  return out;
+}
+
+Result<config::Proposal> ConfigApi::proposal_of(const http::Exchange& exchange, const Body& body,
+                                                std::string keys) const {
+  config::Proposal out{.overlay = {.keys = std::move(keys)}, .base = revision_field(body, "base")};
+  if (!tables_.shared() && !out.overlay.keys.empty()) out.overlay.file_keys = settings::cluster_keys(target_.file());
+  config::Revision& made = out.revision;
+  const uint64_t seconds = number_field(body, "confirm_seconds");
+  if (body.contains("confirm_seconds") && (seconds < kConfirmSecondsMin || seconds > kConfirmSecondsMax))
+    return fail(kBadConfigRequest, "confirm_seconds is from 5 to 86400");
+  made.confirm_ms = static_cast<uint32_t>(seconds * 1000);
+  made.author = exchange.caller().name;
+  made.origin = "apply";
+  if (const json::value* moves = body.if_contains("moves"))
+    made.queues.moves = json::value_to<std::vector<std::string>>(*moves);
+  if (const json::value* drops = body.if_contains("drops"))
+    made.queues.drops = json::value_to<std::vector<std::string>>(*drops);
+  size_t bytes = 0;
+  for (std::string& key : settings::differences(text_in_use(), out.overlay.over(target_.file()))) {
+    bytes += key.size();
+    if (bytes <= kRevisionListBytesMax) made.changed.push_back(std::move(key));
+  }
+  if (bytes > kRevisionListBytesMax) made.changed.emplace_back("...");
+  return out;
+}
+
+Result<> ConfigApi::check(const http::ExchangePtr& exchange, const Body& body) {
+  PH_ASSIGN(const Edit edit, read_edit(body));
+  exchange->respond(200, json_text(edit.to_json()));
+  return {};
+}
+
+Result<> ConfigApi::diff(const http::ExchangePtr& exchange, const Body& body) {
+  PH_ASSIGN(const Edit edit, read_edit(body));
+  PH_ASSIGN(const config::Proposal proposal, proposal_of(*exchange, body, edit.keys));
+  json::object out = edit.to_json();
+  out["text"] = settings::without_secrets(edit.text);
+  auto respond = [exchange, out](const config::NodeStates& states) mutable {
+    out["nodes"] = node_states_json(states);
+    for (const config::NodeState& n : states)
+      if (n.state == config::NodeState::kRefused) out["valid"] = false;
+    exchange->respond(200, json_text(out));
+  };
+  if (edit.outcome.errors() > 0)
+    respond({});
+  else
+    coordinator_.check(proposal, std::move(respond));
+  return {};
+}
+
+Result<> ConfigApi::apply(const http::ExchangePtr& exchange, const Body& body) {
+  PH_ASSIGN(const Edit edit, read_edit(body));
+  for (const settings::Diagnostic& d : edit.outcome.diagnostics)
+    if (d.severity == settings::Severity::error) return fail(config::errors::invalid, d.to_string("text"));
+  // A single node needs no overlay for the keys of its file.
+  PH_ASSIGN(config::Proposal proposal,
+            proposal_of(*exchange, body, edit.as_file && !tables_.shared() ? "" : edit.keys));
+  coordinator_.propose(std::move(proposal), responder(exchange));
+  return {};
+}
+
+Result<> ConfigApi::rollback(const http::ExchangePtr& exchange, const Body& body) {
+  const uint64_t number = revision_field(body, "revision").value_or(applier_.newest(applier_.newest().number).number);
+  PH_ASSIGN(config::Overlay overlay, config::read_overlay(tables_, number));
+  PH_ASSIGN(config::Proposal proposal, proposal_of(*exchange, body, std::move(overlay.keys)));
+  proposal.revision.origin = "rollback to " + std::to_string(number);
+  coordinator_.propose(std::move(proposal), responder(exchange));
+  return {};
+}
+
+template <bool kKeep>
+Result<> ConfigApi::decide(const http::ExchangePtr& exchange, const Body& body) {
+  coordinator_.decide(revision_field(body, "revision"), kKeep, responder(exchange));
+  return {};
+}
+
+template <bool kToNewest>
+Result<> ConfigApi::skip(const http::ExchangePtr& exchange, const Body&) {
+  coordinator_.skip(exchange->parameter("name"), kToNewest, responder(exchange));
+  return {};
+}
+
+}  // namespace ph::admin

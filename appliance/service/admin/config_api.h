@@ -1,0 +1,58 @@
+// ConfigApi: edits the cluster keys of the configuration over HTTP, also on a single node
+// (service/config/docs/README.md). Only administrators may use it, and no response contains a secret.
+#pragma once
+
+#include <boost/json/object.hpp>
+#include <string>
+#include <string_view>
+
+#include "service/config/coordinator.h"
+#include "service/http/router.h"
+
+namespace ph::admin {
+
+inline constexpr std::string_view kConfigsPath = "/api/v5/configs";
+
+class ConfigApi {
+ public:
+  ConfigApi(const table::TableStore& tables, const config::Target& target, const config::Applier& applier,
+            config::Coordinator& coordinator)
+      : tables_(tables), target_(target), applier_(applier), coordinator_(coordinator) {}
+  /// Requires that this object outlives the router's requests.
+  void add_routes(http::Router& router);
+
+ private:
+  struct Edit;
+  using Body = boost::json::object;
+
+  // A handler responds, or returns the error for the response.
+  using Handler = Result<> (ConfigApi::*)(const http::ExchangePtr& exchange, const Body& body);
+  Result<> schema(const http::ExchangePtr& exchange, const Body& body);
+  Result<> document(const http::ExchangePtr& exchange, const Body& body);
+  Result<> history(const http::ExchangePtr& exchange, const Body& body);
+  Result<> revision(const http::ExchangePtr& exchange, const Body& body);
+  Result<> nodes(const http::ExchangePtr& exchange, const Body& body);
+  Result<> check(const http::ExchangePtr& exchange, const Body& body);
+  Result<> diff(const http::ExchangePtr& exchange, const Body& body);
+  Result<> apply(const http::ExchangePtr& exchange, const Body& body);
+  Result<> rollback(const http::ExchangePtr& exchange, const Body& body);
+  template <bool kKeep>
+  Result<> decide(const http::ExchangePtr& exchange, const Body& body);
+  template <bool kToNewest>
+  Result<> skip(const http::ExchangePtr& exchange, const Body& body);
+
+  void add(http::Router& router, std::string method, std::string_view path, Handler handler, http::RouteHelp help);
+  void add_changes(http::Router& router);
+  std::string text_in_use() const;
+  Result<Edit> read_edit(const Body& body) const;
+  Result<config::Proposal> proposal_of(const http::Exchange& exchange, const Body& body, std::string keys) const;
+  boost::json::value pending() const;
+  config::Coordinator::Done responder(const http::ExchangePtr& exchange) const;
+
+  const table::TableStore& tables_;
+  const config::Target& target_;
+  const config::Applier& applier_;
+  config::Coordinator& coordinator_;
+};
+
+}  // namespace ph::admin
