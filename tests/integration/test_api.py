@@ -272,7 +272,8 @@ def test_the_api_document_describes_what_the_handlers_do(served):
     (served.events_dir / "clicks/clicks-2026-11-30_000001").write_text("line\n")
     document = served.api.get("/api-docs")
     assert document["openapi"].startswith("3.1")
-    variables = {"clientid": "c1", "name": "ops", "node": "gw", "topic": "t", "id": "tcp:plain", "category": "clicks"}
+    variables = {"clientid": "c1", "name": "ops", "node": "gw", "topic": "t", "id": "tcp:plain", "category": "clicks",
+                 "revision": "0"}
     stranger = Api(served.api_port)
     checked = 0
     for path, operations in document["paths"].items():
