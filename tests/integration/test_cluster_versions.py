@@ -2,6 +2,7 @@
 import contextlib
 import itertools
 import os
+import shutil
 import struct
 import tarfile
 
@@ -42,35 +43,34 @@ def test_the_stores_of_the_previous_build_are_delivered(net, make_cluster):
     assert [int(line) for line in readers.lines(far.events_dir, "events")] == list(range(10))
 
 
-def replay(a, b, connections):
-    """Sends the recording as node a, and returns one connection. Each HELLO is answered before the other frames follow."""
+def replay(a, b):
+    """Sends the recording as node a. Returns when node b closes the connections, because the heartbeats have ended."""
     rest = {}
-    for channel in previous.CHANNELS:
-        frames = (RECORDINGS / f"{channel}.bin").read_bytes()
-        hello = FRAME_HEAD + struct.unpack_from("<I", frames)[0]
-        connection = connections.enter_context(previous.dial_as(a, b, channel))
-        connection.sendall(frames[:hello])
-        connection.recv(1)
-        rest[connection] = frames[hello:]
-    for connection, frames in rest.items():
-        connection.sendall(frames)
-    return connection
+    with contextlib.ExitStack() as connections, contextlib.suppress(OSError):
+        for channel in previous.CHANNELS:
+            frames = (RECORDINGS / f"{channel}.bin").read_bytes()
+            hello = FRAME_HEAD + struct.unpack_from("<I", frames)[0]
+            connection = connections.enter_context(previous.dial_as(a, b, channel))
+            connection.sendall(frames[:hello])
+            connection.recv(1)  # of the answer
+            rest[connection] = frames[hello:]
+        for connection, frames in rest.items():
+            connection.sendall(frames)
+        wait_until(lambda: not connection.recv(65536), 60)
 
 
 def test_the_frames_of_the_previous_build_are_understood(make_cluster, device):
     a, b = make_cluster("ab")
-    subscriber = device(b.start(60), "memory-b", ["live"], durable=False)
-
-    def replayed():  # repeated if the machine is so busy that node b ends the connections early
-        with contextlib.ExitStack() as connections, contextlib.suppress(OSError):
-            connection = replay(a, b, connections)
-            while connection.recv(65536):  # heartbeats, until node b misses those of a
-                if len(subscriber.received) >= 5 and b.peer(a)["routes"] == 1 and b.peer(a)["in_sync"]:
-                    return True
-        return False
-
-    wait_until(replayed, 60, lambda: f"{subscriber.received} {b.peer(a)}", step=1)
+    for _ in range(5):  # on a busy machine, node b can close the connections before the frames arrive
+        b.end()
+        shutil.rmtree(b.data)
+        subscriber = device(b.start(60), "memory-b", ["live"], durable=False)
+        replay(a, b)
+        subscriber.stop()
+        if len(subscriber.received) >= 5 and b.peer(a)["routes"] == 1:
+            break
     assert subscriber.numbers("live") == list(range(5))
+    assert b.peer(a)["routes"] == 1 and "wrong digest" not in b.log()
     check_recorded_state(b, 5)
 
 
