@@ -10,6 +10,9 @@ namespace {
 
 using Path = std::vector<std::pair<std::string, Place>>;
 
+// toml++ recurses for each part of a dotted key without a limit, and the search for a key is linear.
+constexpr size_t kKeyPartsMax = 8, kTableKeysMax = 1000;
+
 bool is_bare(char c) {
   return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '_' || c == '-';
 }
@@ -19,6 +22,7 @@ bool is_bare(char c) {
 struct Extent {
   size_t end = 0;
   bool whole = true;
+  size_t key_parts = 1;  // of its longest dotted key
 };
 
 /// Returns the offset after the string that begins at text[i]. A one-line string ends at a newline at the latest.
@@ -47,7 +51,7 @@ size_t skip_string(std::string_view text, size_t i, bool& closed) {
 Extent statement_extent(std::string_view text, size_t at) {
   int depth = 0;
   bool closed = true;
-  size_t i = at;
+  size_t i = at, parts = 1, parts_max = 1;
   while (i < text.size()) {
     const char c = text[i];
     if (c == '"' || c == '\'') {
@@ -58,12 +62,14 @@ Extent statement_extent(std::string_view text, size_t at) {
       i = std::min(text.find('\n', i), text.size());
       continue;
     }
+    if (c == '.') parts_max = std::max(parts_max, ++parts);
+    if (c == '=' || c == ',' || c == '\n') parts = 1;
     if (c == '[' || c == '{') ++depth;
     if ((c == ']' || c == '}') && depth > 0) --depth;
     ++i;
     if (c == '\n' && depth == 0) break;
   }
-  return {i, depth == 0 && closed};
+  return {i, depth == 0 && closed, parts_max};
 }
 
 /// Returns true if a line looks like the beginning of a statement. Parsing continues there after an unclosed bracket.
@@ -156,10 +162,23 @@ class Builder {
     return line_;
   }
 
+  /// Return true and report an error if a limit is exceeded.
+  bool too_deep(const Extent& extent, uint32_t line) {
+    if (extent.key_parts <= kKeyPartsMax) return false;
+    out_.error({line + 1, 1}, "a key has more than " + std::to_string(kKeyPartsMax) + " parts");
+    return true;
+  }
+  bool too_wide(const Value& table, Place place) {
+    if (table.entries.size() < kTableKeysMax) return false;
+    out_.error(place, "a table has more than " + std::to_string(kTableKeysMax) + " keys");
+    return true;
+  }
+
   // --- headers
   size_t header(size_t at, size_t first) {
     const size_t end = end_of_line(at);
     const uint32_t line = line_of(at);
+    if (too_deep(statement_extent(text_.substr(0, end), at), line)) return end;
     bool array = text_.substr(first, 2) == "[[";
     Path path;
     try {
@@ -186,7 +205,7 @@ class Builder {
   Path guess_path(size_t at, size_t end, uint32_t line) {
     Path path;
     std::string name;
-    for (size_t i = at; i < end && text_[i] != '#'; ++i) {
+    for (size_t i = at; i < end && text_[i] != '#' && path.size() < kKeyPartsMax; ++i) {
       if (is_bare(text_[i]))
         name += text_[i];
       else if (text_[i] == '.' && !name.empty())
@@ -203,6 +222,7 @@ class Builder {
       const auto& [name, key_place] = path[i];
       Entry* entry = table->find(name);
       if (!entry) {
+        if (too_wide(*table, key_place)) return;
         table->entries.push_back({name, key_place, {}});
         entry = &table->entries.back();
         entry->value.place = place;
@@ -245,6 +265,7 @@ class Builder {
   size_t statement(size_t at) {
     const Extent extent = statement_extent(text_, at);
     const uint32_t line = line_of(at);
+    if (too_deep(extent, line)) return extent.end;
     try {
       toml::table parsed = toml::parse(text_.substr(at, extent.end - at));
       Value value;
@@ -299,7 +320,7 @@ class Builder {
     const std::string name = prefix + entry.key;
     Entry* old = table.find(entry.key);
     if (!old || old->value.is(Value::Kind::broken)) {
-      if (!old) table.entries.push_back(std::move(entry));
+      if (!old && !too_wide(table, entry.place)) table.entries.push_back(std::move(entry));
       return;
     }
     // a.b = 1 and a.c = 2 share the table a; everything else is a duplicate.

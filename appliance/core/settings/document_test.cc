@@ -75,6 +75,21 @@ TEST(Document, complaints_are_bounded) {
   EXPECT_EQ(out.take().size(), Diagnostics::kMax);
 }
 
+TEST(Document, depth_and_width_are_bounded) {
+  std::string deep, wide, headers;
+  for (int i = 0; i < 100'000; ++i) {
+    deep += "a.";
+    wide += "k" + std::to_string(i) + " = 1\n";
+    headers += "[k" + std::to_string(i) + "]\n";
+  }
+  for (const std::string& text :
+       {deep + "a = 1", "[" + deep + "a]", "['" + deep, "x = {" + deep + "a = 1}", wide, headers}) {
+    Diagnostics out;
+    EXPECT_LE(read_document(text, out).entries.size(), 1000u);
+    EXPECT_GT(out.errors(), 0u);
+  }
+}
+
 TEST(Document, invalid_utf8_is_an_error_with_a_place) {
   Diagnostics out;
   read_document("a = 1\nb = \"\xFF\"\n", out);

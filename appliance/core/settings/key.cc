@@ -205,6 +205,7 @@ std::string choices_text(const std::vector<std::string_view>& names) {
 }
 
 void report_unknown(std::string_view table, const Entry& entry, Diagnostics& out) {
+  if (out.full()) return out.error(entry.place, {});  // it is only counted, and suggestions take time
   const TableInfo* own = table_of(table);
   const std::string where = own ? own->header() : "the file's top level";
   const std::string message = "unknown key " + code(shortened(entry.key)) + " in " + where;

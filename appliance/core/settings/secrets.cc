@@ -19,10 +19,10 @@ std::string marked(std::string_view name, const std::string& text) {
   if (std::ranges::find(kSecretKeys, name) != std::end(kSecretKeys)) return mark;
   if (name == "upstream.headers") return text.substr(0, text.find(':')) + ": " + mark;
   const size_t scheme = text.find("://");
-  const bool is_url = name.starts_with("upstream.addresses") || name.starts_with("system.") || name.ends_with(".url");
+  const bool is_url = name.starts_with("upstream.addresses") || name == "system.proxy" || name.ends_with(".url");
   if (!is_url || scheme == text.npos) return text;
   std::string url = without_query(text);
-  const size_t user = scheme + 3, at = url.rfind('@');
+  const size_t user = scheme + 3, at = url.rfind('@', name == "system.proxy" ? url.npos : url.find('/', user));
   return at == url.npos || at < user ? url : url.replace(user, at - user, mark);
 }
 
@@ -34,14 +34,17 @@ void for_each_string(Tree& value, const std::string& name, const Visit& visit) {
   for (auto& e : value.entries) for_each_string(e.value, full_name(name, e.key), visit);
 }
 
-/// Returns the strings that select the server of an upstream; none for other rows.
-std::vector<std::string> server_strings(const Value& row) {
-  std::vector<std::string> out;
+std::string marked_text(Value table, const std::string& path) {
+  for_each_string(table, path, [](const std::string& name, Value& v) { v.text = marked(name, v.text); });
+  return write_tree(std::move(table));
+}
+
+/// Returns the keys that select the server of an upstream as text.
+std::string server_text(const Value& row) {
+  Value keys;
   for (const char* key : {"protocol", "addresses", "server_name"})
-    if (const Entry* e = row.find(key))
-      for_each_string(e->value, full_name("upstream", key),
-                      [&](const std::string& name, const Value& v) { out.push_back(marked(name, v.text)); });
-  return out;
+    if (const Entry* e = row.find(key)) keys.entries.push_back(*e);
+  return marked_text(std::move(keys), "upstream");
 }
 
 /// Restores the strings of one key. Equal marks get their secrets in the previous order.
@@ -69,13 +72,14 @@ void restore_table(Value& edited, const Value& current, const std::string& path,
     const Entry* found = current.find(e.key);
     const Value& before = found ? found->value : none;
     if (!find_table(name)) {
-      restore_key(e.value, before, name, out);
+      // The error about a value of the wrong kind would quote the secret.
+      restore_key(e.value, e.value.kind == before.kind ? before : none, name, out);
       continue;
     }
     restore_table(e.value, before, name, out);
     for (Value& row : e.value.items) {
       const Value* old = matching_row(before, row);
-      restore_table(row, old && server_strings(*old) == server_strings(row) ? *old : none, name, out);
+      restore_table(row, old && server_text(*old) == server_text(row) ? *old : none, name, out);
     }
   }
 }
@@ -83,9 +87,7 @@ void restore_table(Value& edited, const Value& current, const std::string& path,
 }  // namespace
 
 std::string without_secrets(std::string_view text) {
-  Value root = read_tree(text);
-  for_each_string(root, {}, [](const std::string& name, Value& v) { v.text = marked(name, v.text); });
-  return write_tree(std::move(root));
+  return marked_text(read_tree(text), {});
 }
 
 void restore_secrets(Value& edited, const Value& current, Diagnostics& out) {

@@ -12,6 +12,7 @@ constexpr std::string_view kWithSecrets = R"(
 system.proxy = "http://user:XX1@proxy:3128"
 [[upstream]]
 name = "u"
+protocol = "http"
 addresses = ["https://a/?key=XX2", { address = "https://a/?key=XX3", weight = 2 }]
 password = "XX4"
 token = "XX5"
@@ -48,6 +49,22 @@ TEST(Secrets, do_not_go_to_another_server) {
   EXPECT_FALSE(restored_text("broker.http.url = 'https://x/?(secret)'", 1).contains("XX"));
 }
 
+TEST(Secrets, do_not_return_to_values_that_an_error_would_quote) {
+  const auto with = [](std::string_view from, std::string_view to) {
+    std::string text = without_secrets(kWithSecrets);
+    return text.replace(text.find(from), from.size(), to);
+  };
+  EXPECT_FALSE(restored_text(with("[\"Key: (secret)\"]", "'Key: (secret)'"), 1).contains("XX6"));
+  EXPECT_FALSE(restored_text(with("\"http\"", "['http']"), 5).contains("XX2"));
+}
+
+TEST(Secrets, of_a_url_end_before_its_host) {
+  EXPECT_TRUE(without_secrets("broker.http.url = 'https://host/a@b'").contains("host/a@b"));
+  Settings running;
+  running.system.emplace().proxy = "http://user:XX@proxy:1";
+  EXPECT_TRUE(write_settings(running).contains("http://(secret)@proxy:1"));
+}
+
 TEST(Secrets, include_each_key_that_a_running_node_hides) {
   for (const TableInfo& table : schema())
     for (const KeyInfo& key : table.keys) {
@@ -55,7 +72,8 @@ TEST(Secrets, include_each_key_that_a_running_node_hides) {
       Settings read;
       Diagnostics ignored;
       if (!key.example.empty()) read_settings(read_tree(text), read, ignored);
-      EXPECT_TRUE(!write_settings(read).contains(kSecretMark) || without_secrets(text).contains(kSecretMark)) << text;
+      const bool hidden = write_settings(read).contains("\n" + std::string(key.name) + " = \"(secret)");
+      EXPECT_TRUE(!hidden || without_secrets(text).contains(kSecretMark)) << text;
     }
 }
 

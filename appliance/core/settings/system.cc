@@ -8,6 +8,16 @@
 namespace ph::settings {
 namespace {
 
+Key<System> proxy_key() {
+  Key<System> key = text("proxy", &System::proxy, "HTTP proxy for the download of updates.");
+  key.show = [plain = key.show](const System& row) {  // a user name and password end with '@'
+    const size_t at = row.proxy.rfind('@');
+    if (at == std::string::npos) return plain(row);
+    return in_quotes(row.proxy.substr(0, row.proxy.find(':')) + "://(secret)" + row.proxy.substr(at));
+  };
+  return key;
+}
+
 constexpr uint32_t kMtuMin = 1280;  // IPv6 requires it
 constexpr uint32_t kMtuMax = 9216;
 constexpr uint32_t kVlanMax = 4094;
@@ -30,8 +40,7 @@ const Table<System>& system_table() {
                 "Addresses of name servers, each with an optional name for DNS over TLS: \"9.9.9.9#dns.quad9.net\". "
                 "Default: those of DHCP.")
               .like("[\"192.0.2.53\"]"),
-          text("proxy", &System::proxy, "HTTP proxy for the download of updates.")
-              .like("\"http://proxy.example.net:3128\""),
+          proxy_key().like("\"http://proxy.example.net:3128\""),
           texts("ca_certificates", &System::ca_certificates,
                 "Certificates (PEM) of further authorities that are trusted for the download of updates, for example "
                 "that of a proxy.")
