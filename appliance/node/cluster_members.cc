@@ -13,7 +13,8 @@ std::vector<cluster::PeerOptions> hub_peers(const std::vector<members::Member>& 
   for (const members::Member& m : others)
     out.push_back({m.name,
                    {m.address.host, m.address.port},
-                   m.role == members::Role::core && m.state != members::MemberState::listed});
+                   m.role == members::Role::core && m.state != members::MemberState::listed,
+                   m.state != members::MemberState::listed});
   return out;
 }
 

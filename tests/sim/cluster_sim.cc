@@ -84,11 +84,21 @@ void ClusterSim::add_node(size_t node) {
   nodes_.back()->set_wall_offset(world_.between(-shape_.clock_offset_max, shape_.clock_offset_max));
 }
 
-void ClusterSim::join(size_t node, node::Assembly& assembly, Loop& loop) {
+void ClusterSim::announce_members(size_t node, node::Assembly& assembly) const {
   std::vector<cluster::PeerOptions> members;
   for (size_t i = 0; i < shape_.nodes; ++i)
-    if (i != node) members.push_back({host(i), {host(i), 4370}, i < shape_.nodes - shape_.replicants});
+    if (i != node && i != removed_) members.push_back({host(i), {host(i), 4370}, i < shape_.nodes - shape_.replicants});
   assembly.broker()->hub()->set_members(std::move(members));
+}
+
+void ClusterSim::set_member(size_t node, bool member) {
+  removed_ = member ? std::nullopt : std::optional(node);
+  for (size_t i = 0; i < shape_.nodes; ++i)
+    if (nodes_[i]->up()) announce_members(i, nodes_[i]->assembly());
+}
+
+void ClusterSim::join(size_t node, node::Assembly& assembly, Loop& loop) {
+  announce_members(node, assembly);
   assembly.storage().tables().attach(etcd_.engine(loop, [this, node] { return has_quorum(node); }),
                                      table::Attach::upload);
 }

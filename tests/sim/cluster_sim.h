@@ -89,6 +89,8 @@ class ClusterSim {
   cluster::Status status(size_t node) const;
   replica::Status replication(size_t node) const;
   EtcdModel& etcd() { return etcd_; }
+  /// Removes a dead node from the members of all others, or adds it again.
+  void set_member(size_t node, bool member);
   /// Drains the shard of a node as before it leaves, and lets it stay. Returns false after a timeout.
   bool drain(size_t node);
 
@@ -97,6 +99,7 @@ class ClusterSim {
   void add_node(size_t node);
   void add_edge();
   void join(size_t node, node::Assembly& assembly, Loop& loop);
+  void announce_members(size_t node, node::Assembly& assembly) const;
   bool has_quorum(size_t node);
   bool may_lose_disk(size_t node) const;
   void until_healed(Duration length, port::Task end);
@@ -123,7 +126,8 @@ class ClusterSim {
   Instant pauses_end_{};  // of freezes and stalls, which heal() cannot end
   uint64_t healings_ = 0;
   std::optional<uint64_t> disk_lost_;  // `healings_` at the last loss
-  bool ending_ = false;                // the clients have ended their sessions
+  std::optional<size_t> removed_;
+  bool ending_ = false;  // the clients have ended their sessions
   std::multimap<Instant, std::string> log_;
   std::vector<std::string> failed_;
 };

@@ -423,6 +423,19 @@ TEST_F(FailoverScenario, node_with_an_empty_disk_does_not_overwrite_its_replica)
   EXPECT_EQ(received(*subscriber_), 100u);
 }
 
+TEST_F(FailoverScenario, removed_core_does_not_bring_its_old_sessions_back) {
+  begin();
+  subscriber_->leave(Ending::disconnected, 10s, "n1");
+  send(50, 10ms);
+  sim_->inject(NodeFault::power_cut, 0, 1h);
+  sim_->set_member(0, false);
+  wait(30s);
+  sim_->set_member(0, true);
+  sim_->heal();
+  EXPECT_EQ(received(*subscriber_), 50u);
+  EXPECT_EQ(sim_->replication(0).counters.shards_discarded, 1u);
+}
+
 TEST_F(FailoverScenario, leaving_node_passes_its_sessions_on) {
   begin();
   send(100);

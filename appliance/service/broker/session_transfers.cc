@@ -56,6 +56,7 @@ void SessionTransfers::export_now(Client& client) {
   DurableSessions& durable = *context_.durable;
   session::Session& session = *client.session;
   const std::string key = session.key();
+  if (context_.hub->full() || durable.behind()) return unlock(key);  // limits the memory of concurrent moves
   const uint64_t damaged = durable.damaged();
   session::KeptPage queue = durable.load(client.uid, 0, SIZE_MAX, SIZE_MAX);
   if (durable.damaged() != damaged) return unlock(key);  // the disk may have the missing entries at the next attempt
@@ -86,7 +87,8 @@ void SessionTransfers::export_now(Client& client) {
   }
   sessions_.extract(client, kNoWorker);
   context_.mail.send_or_handle(context_.mail.home_of(key), SessionEnded{key});
-  context_.hub->send(std::move(out));
+  for (const session::KeptEntry& e : out.mqueue) bytes += session::bytes_of(e.message);
+  context_.hub->send(std::move(out), bytes);
 }
 
 void SessionTransfers::unlock(const std::string& key) {

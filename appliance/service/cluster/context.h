@@ -59,6 +59,7 @@ struct Peer {
   bool connected = false;
   bool table_current = false;   // since it has connected, this node has had its whole table,
   bool retained_equal = false;  // and the same retained messages
+  Instant leaving_until{};      // it gets no sessions that it has not claimed
   PeerRecord record;
   bool record_changed = false;  // the record is written with this turn
   PeerCounters counters;

@@ -47,7 +47,7 @@ class HubImpl final : public Hub {
     PH_TRY(own_.load(other_places()));
     hosts_.add(own_.context().links);
     broker.attach(own_);
-    update_status();
+    tick();
     return {};
   }
 
@@ -64,10 +64,13 @@ class HubImpl final : public Hub {
     loop_.post([this, count, to = std::move(nodes)] { own_.moves().push(count, to, false); });
   }
   void leave(port::Task done) override {
-    loop_.post([this, left = on_event_loop(std::move(done))]() mutable { own_.end().drain(std::move(left)); });
+    loop_.post([this, left = on_event_loop(std::move(done))]() mutable { leave_ = std::move(left); });
   }
   void stay() override {
-    loop_.post([this] { own_.end().drain(nullptr); });
+    loop_.post([this] {
+      leave_ = nullptr;
+      own_.end().drain(nullptr);
+    });
   }
 
   void set_shards(std::vector<ShardPlace> listed) override;
@@ -84,7 +87,7 @@ class HubImpl final : public Hub {
   std::vector<ShardPlace> places() const;
   std::vector<ShardPlace> other_places() const;
   void update_places();
-  void update_status();
+  void tick();
 
   const broker::WorkerPlace place_;
   port::Loop& loop_ = *place_.loop;
@@ -93,8 +96,9 @@ class HubImpl final : public Hub {
   OwnShard own_;
   std::map<std::string, std::unique_ptr<StandIn>> stand_ins_;  // by shard
   std::vector<ShardPlace> listed_;
+  port::Task leave_;          // waits for the end of the stand-ins
   bool has_members_ = false;  // set_members() was called
-  std::unique_ptr<port::Timer> status_timer_ = loop_.make_timer();
+  std::unique_ptr<port::Timer> ticker_ = loop_.make_timer();
   mutable std::mutex status_mutex_;
   Status status_;
 };
@@ -122,6 +126,11 @@ std::vector<ShardPlace> HubImpl::places() const {
   };
   add_unlisted(hosts_.options().node_name);
   for (const PeerOptions& member : hosts_.options().peers) add_unlisted(member.name);
+  // A vacant place only counts dropped messages, so it gives up its number first.
+  const bool crowded = out.size() > ShardPeers::kShardsMax * 3 / 4;
+  std::erase_if(out, [&](const ShardPlace& p) {
+    return p.vacant() && (crowded || std::ranges::count(hosts_.options().peers, p.node, &PeerOptions::name) == 0);
+  });
   return out;
 }
 
@@ -181,8 +190,9 @@ void HubImpl::stop_stand_in(std::string shard) {
   });
 }
 
-void HubImpl::update_status() {
-  status_timer_->start(kStatusInterval, [this] { update_status(); });
+void HubImpl::tick() {
+  ticker_->start(kStatusInterval, [this] { tick(); });
+  if (leave_ && stand_ins_.empty()) own_.end().drain(std::exchange(leave_, nullptr));
   Status out{.peers = hosts_.status()};
   own_.describe(out);
   const std::lock_guard lock(status_mutex_);

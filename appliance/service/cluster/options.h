@@ -16,6 +16,7 @@ struct PeerOptions {
   std::string name;         // in its certificate
   port::Endpoint metadata;  // its HELLO contains the port for messages
   bool core = true;
+  bool has_tables = true;
 };
 
 struct Policy {

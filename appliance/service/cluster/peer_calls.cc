@@ -54,6 +54,7 @@ void PeerCalls::set_members(const std::vector<PeerOptions>& members) {
   for (const PeerOptions& member : members) {
     const Node* const known = find(member.name);
     fresh.emplace_back(known ? *known : Node{.name = member.name, .since = loop_.now()}).core = member.core;
+    fresh.back().has_tables = member.has_tables;
   }
   nodes_ = std::move(fresh);
 }
@@ -62,6 +63,7 @@ void PeerCalls::on_state(Node state) {
   const auto it = std::ranges::find(nodes_, state.name, &Node::name);
   if (it == nodes_.end()) return;
   state.core = it->core;
+  state.has_tables = it->has_tables;
   *it = std::move(state);
 }
 

@@ -6,11 +6,13 @@ namespace ph::cluster {
 namespace {
 
 constexpr Duration kRefusedRefresh = 5s;
+constexpr size_t kHeldMessageBytesMax = size_t{64} << 20;  // above, all messages with QoS 1 and 2 are refused
 
 }  // namespace
 
 void Publisher::on(uint32_t worker, const broker::ClusterPublish& m) {
   if ((held_workers_ >> worker & 1) == 0 || m.message->qos == 0) return route(worker, m, nullptr);
+  held_bytes_ += sizeof(Held) + m.message->bytes();
   if (!m.message->redo) return held_->push_back({worker, m});
   // The message was stored in the discarded journal: the stand-in routes it, or its publisher repeats it.
   context_.mail.send(worker, broker::HubReply{m.request});
@@ -25,7 +27,7 @@ void Publisher::begin_hold() {
 void Publisher::end_hold() {
   if (!held_) return;
   std::vector<Held> messages = *std::exchange(held_, std::nullopt);
-  held_workers_ = 0;
+  held_workers_ = held_bytes_ = 0;
   context_.shared.filters.remove("#", true);
   std::ranges::stable_partition(messages, [](const Held& h) { return h.ack != nullptr; });  // these are older
   for (const Held& h : messages) route(h.worker, h.publish, h.ack);
@@ -119,7 +121,7 @@ void Publisher::on(const session::MessagePtr& message, peer::Publish& record) {
 void Publisher::check_spools() {
   // A spool leaves as much of the disk free as it uses, so that the node can still accept the spools of its peers.
   const uint64_t bytes_max = std::min(context_.options.policy.spool_bytes_max, context_.disk.free());
-  uint64_t full = 0;
+  uint64_t full = held_bytes_ > kHeldMessageBytesMax ? uint64_t{1} << kSelf : 0;
   for (uint32_t node = 1; node < context_.peers.size(); ++node) {
     const uint64_t bytes = context_.peers[node].record.spool_bytes;
     if (bytes <= (spool_full(node) ? bytes_max / 10 * 9 : bytes_max)) continue;
@@ -131,6 +133,7 @@ void Publisher::check_spools() {
   topics::FilterIndex<broker::ClusterState::Refused> filters;
   for (uint32_t node = 1; node < context_.peers.size(); ++node)
     if (spool_full(node)) context_.table.for_each_durable_filter(node, [&](ByteView f) { filters.insert(f); });
+  if (spool_full(kSelf)) filters.insert("#");
   context_.shared.set_refused(std::move(filters));
 }
 

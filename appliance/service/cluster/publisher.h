@@ -40,10 +40,11 @@ class Publisher {
   Context& context_;
   Forwarder& forwarder_;
   RetainedSync& retained_;
-  uint64_t full_ = 0;                      // mask of peers
-  Instant refresh_{};                      // of the filters that are refused
-  std::optional<std::vector<Held>> held_;  // the windows of the publishers limit it
-  uint64_t held_workers_ = 0;              // mask
+  uint64_t full_ = 0;  // mask of peers
+  Instant refresh_{};  // of the filters that are refused
+  std::optional<std::vector<Held>> held_;
+  size_t held_bytes_ = 0;
+  uint64_t held_workers_ = 0;  // mask
 };
 
 }  // namespace ph::cluster

@@ -240,7 +240,7 @@ void SessionMoves::push(size_t count, const std::vector<std::string>& nodes, boo
     const Peer& peer = context_.peers[node];
     const bool chosen = nodes.empty() || std::ranges::count(nodes, peer.place.node) > 0;
     if (chosen && context_.table.node(node).reachable && !peer.place.stand_in &&
-        peer.record.spool_bytes < PeerQueue::kResidentBytes)
+        context_.loop.now() >= peer.leaving_until && peer.record.spool_bytes < PeerQueue::kResidentBytes)
       targets.push_back(node);
   }
   if (targets.empty() || context_.journal.behind()) return;

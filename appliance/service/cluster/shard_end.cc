@@ -6,6 +6,7 @@ namespace ph::cluster {
 namespace {
 
 constexpr size_t kEndingAtOnce = 256;  // sessions; each one that moves is in memory with its mqueue
+constexpr Duration kLeaveTime = 1min;  // from the drain of a node until it is no member, or stays
 
 }  // namespace
 
@@ -49,7 +50,8 @@ void ShardEnd::tick() {
 
 /// The answer waits for the disk: after a crash, acknowledged records would otherwise be in the spool again.
 void ShardEnd::on(uint32_t node, const peer::Drained& question) {
-  const Peer& peer = context_.peers[node];
+  Peer& peer = context_.peers[node];
+  peer.leaving_until = context_.loop.now() + kLeaveTime;
   if (context_.table.node(node).version < question.version || peer.record.spool_records > 0 ||
       moves_.exports_to(node) || peer.delayed.size() > Context::kDelayedMax)
     return;

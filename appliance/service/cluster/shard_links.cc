@@ -53,7 +53,9 @@ void ShardLinks::update() {
 /// Gives a number to a link without one, if its host is connected.
 void ShardLinks::begin(Link& link) {
   const Hosts::Host* const host = enabled() && !link.host ? hosts_.find_host(link.place.host) : nullptr;
-  if (!host || !host->connected || (!host->multiplexes() && link.place.name != host->name)) return;
+  if (!host || !host->connected) return;
+  const Hosts::Host* const namesake = hosts_.find_host(name_);  // an older version takes each node for one shard
+  if (!host->multiplexes() && (link.place.name != host->name || !namesake || namesake->node != 0)) return;
   link.host = host;
   if (link.state == PeerState::unknown) link.since = loop_.now();
   if (host->multiplexes()) {

@@ -5,12 +5,16 @@
 namespace ph::replica {
 
 void Context::read_rows() {
-  rows.clear();
+  const std::vector<Listed> before = std::exchange(rows, {});
   for (const auto& [key, row] : tables.scan(keys::kShards)) {
-    if (const auto value = peer::unpack<ShardRow>(row.value))
+    if (const auto value = peer::unpack<ShardRow>(row.value)) {
       rows.push_back({*value, key, row.revision});
-    else
-      log_error("cluster_shard_row_invalid", {{"key", key}});
+      continue;
+    }
+    // A missing row would erase the shard's copies. The next write of its host repairs the row.
+    log_error("cluster_shard_row_invalid", {{"key", key}});
+    if (const auto last = std::ranges::find(before, key, &Listed::key); last != before.end())
+      rows.emplace_back(*last).revision = row.revision;
   }
 }
 
@@ -28,10 +32,12 @@ void Context::write(const Listed& row, const ShardRow& fresh) {
   submit(row, {.changes = {{row.key, peer::pack(fresh)}}});
 }
 
-void Context::detach(const Listed& row, const std::optional<ShardRow>& fresh) {
+void Context::detach(const Listed& row, const ShardRow& fresh) {
   table::Transaction transaction;
-  if (!row.taken()) transaction.changes.push_back({row.key, peer::pack(ShardRow{row.node, row.epoch + 1})});
-  transaction.changes.push_back({std::string(keys::kTakenShard) + row.name(), fresh.transform(peer::pack<ShardRow>)});
+  if (!row.taken())
+    transaction.put(row.key,
+                    peer::pack(ShardRow{.node = row.node, .epoch = row.epoch + 1, .replicant = row.replicant}));
+  transaction.put(std::string(keys::kTakenShard) + row.name(), peer::pack(fresh));
   submit(row, std::move(transaction));
 }
 
@@ -39,14 +45,19 @@ void Context::submit(const Listed& row, table::Transaction transaction) {
   if (!may_write(row)) return;
   writing.insert(row.key);
   transaction.expect(row.key, row.revision);
-  tables.write(std::move(transaction), [this, key = row.key](const Result<>&) { writing.erase(key); });
+  tables.write(std::move(transaction), [this, key = row.key](const Result<>& outcome) {
+    writing.erase(key);
+    if (!outcome) log_info("cluster_shard_row_not_written", {{"key", key}, {"error", outcome.error().to_string()}});
+  });
 }
 
 size_t Context::replicas_wanted() const {
   if (policy.replicant) return std::max(policy.replicas.value_or(1), 1u);
   if (!tables.shared()) return 0;
-  return policy.replicas.value_or(policy.required ||
-                                  std::ranges::count_if(peers->nodes(), &port::Peers::Node::core) >= 2);
+  if (policy.required) return policy.replicas.value_or(1);
+  // A node without the tables would not follow a failover.
+  if (!std::ranges::all_of(peers->nodes(), &port::Peers::Node::has_tables)) return 0;
+  return policy.replicas.value_or(std::ranges::count_if(peers->nodes(), &port::Peers::Node::core) >= 2);
 }
 
 }  // namespace ph::replica

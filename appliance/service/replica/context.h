@@ -39,8 +39,9 @@ struct Context {
   bool may_write(const Listed& row) const { return tables.current() && !writing.contains(row.key); }
   /// Replaces the row, if may_write(). The outcome shows in `rows`, possibly much later.
   void write(const Listed& row, const ShardRow& fresh);
-  /// Does the same, and separates the shard from its node. Without `fresh`, the shard ceases to exist.
-  void detach(const Listed& row, const std::optional<ShardRow>& fresh);
+  /// Does the same, and separates the shard from its node.
+  void detach(const Listed& row, const ShardRow& fresh);
+  void remove(const Listed& row) { submit(row, {.changes = {{row.key, std::nullopt}}}); }
   void submit(const Listed& row, table::Transaction transaction);
 
   bool is_member(const std::string& node) const { return node == name || peers->find(node); }

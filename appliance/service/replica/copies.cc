@@ -6,6 +6,7 @@ namespace ph::replica {
 namespace {
 
 constexpr size_t kUnwrittenBytesMax = size_t{64} << 20;
+constexpr uint64_t kFreeBytesMin = uint64_t{64} << 20;  // a new copy leaves room for the complete ones
 constexpr size_t kErasedAtOnce = 2048;
 constexpr Duration kUnusedMax = 90s;  // of a copy that is not in sync; its shard has another replica by then
 
@@ -41,7 +42,7 @@ const char* Copies::refusal(const std::string& from, const Append& request) cons
     if (copy.shard == request.shard && std::pair(copy.term, copy.stream) > std::pair(request.term, request.stream))
       return "it has a later copy";
   if (unwritten_bytes_ > kUnwrittenBytesMax) return "its disk is too slow";
-  return disk_.free() == 0 ? "its disk is full" : nullptr;
+  return disk_.free() <= (request.complete || request.heartbeat ? 0 : kFreeBytesMin) ? "its disk is full" : nullptr;
 }
 
 void Copies::on_append(const std::string& from, ByteView bytes, port::Peers::Respond respond) {
@@ -105,7 +106,8 @@ void Copies::tick() {
   const Instant now = context_.loop.now();
   for (auto& [number, copy] : copies_) {
     const Listed* const row = context_.find_shard(copy.shard);
-    if (!context_.tables.current() || (row && (row->host == context_.name || contains(row->in_sync, context_.name))))
+    const bool listed = row && (row->host == context_.name || contains(row->in_sync, context_.name));
+    if (!context_.tables.current() || (listed && copy.complete))
       copy.used = now;
     else if (!row || now - copy.used > kUnusedMax)
       copy.shard.clear();

@@ -64,9 +64,9 @@ void Failover::step_without_host(const Listed& row) {
   if (!row.vacant()) {
     log_warn("cluster_shard_lost", {{"shard", row.name()}, {"reason", "neither its host nor a replica is a member"}});
     ++context_.counters.shards_lost;
-    context_.detach(row, std::nullopt);
-  } else if (std::ranges::count(context_.rows, row.node, &Listed::node) == 1) {
-    context_.submit(row, {.changes = {{row.key, std::nullopt}}});
+    context_.remove(row);
+  } else if (row.replicant && std::ranges::count(context_.rows, row.node, &Listed::node) == 1) {
+    context_.remove(row);  // that of a core stays: if the core is invited again, its journal is obsolete
   }
 }
 

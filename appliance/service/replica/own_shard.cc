@@ -46,13 +46,19 @@ void OwnShard::step(cluster::Hub& hub) {
     orphan.host.clear();
     return context_.detach(*row, orphan);
   }
+  const std::string key = std::string(keys::kOwnShard) + context_.name;
+  if (context_.find_shard(name())) return replace(hub, record_.epoch + 1, record_.replicated);  // a stand-in has it
   // The row of a replicant that was away for long is removed after its failover.
-  if (!row && record_.replicated && context_.policy.replicant && context_.tables.current())
+  if (!row && record_.replicated && context_.policy.replicant && context_.tables.current() &&
+      !context_.tables.find(key))
     return replace(hub, record_.epoch + 1, true);
   if (!row && !record_.replicated) run(hub, nullptr);
   if (row || record_.replicated || record_.epoch != 0 || context_.replicas_wanted() > 0)
-    context_.write(row ? *row : Listed{{}, std::string(keys::kOwnShard) + context_.name},
-                   {context_.name, record_.epoch, std::string(id_.bytes()), context_.name});
+    context_.write(row ? *row : Listed{{}, key}, {.node = context_.name,
+                                                  .epoch = record_.epoch,
+                                                  .node_id = std::string(id_.bytes()),
+                                                  .host = context_.name,
+                                                  .replicant = context_.policy.replicant});
 }
 
 /// Lets batches complete and the hub serve the sessions, as far as the replicas permit. `row` may be null.
@@ -69,6 +75,7 @@ void OwnShard::run(cluster::Hub& hub, const Listed* row) {
     log_.require(Names{});
     until = Instant::max();
   }
+  if (!until && context_.replicas_required()) log_.require(std::nullopt);
   if (until && std::exchange(confirmed_, until) != until) hub.confirm(name(), *until);
 }
 

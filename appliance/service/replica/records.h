@@ -2,9 +2,9 @@
 //
 //   regular tables   shards/own/ node        ShardRow of the node's own shard
 //                    shards/taken/ shard     ShardRow of a shard after its failover
-//   the store        p/o                     OwnRecord
-//                    p/h/ number             CopyRecord
-//                    p/c/ number key         one record of that copy of a journal
+//   the store        j/o                     OwnRecord
+//                    j/h/ number             CopyRecord
+//                    j/c/ number key         one record of that copy of a journal
 //
 // Each change of a row has the revision of the row as its condition.
 #pragma once
@@ -21,9 +21,9 @@ namespace keys {
 inline constexpr ByteView kShards = "shards/";
 inline constexpr ByteView kOwnShard = "shards/own/";
 inline constexpr ByteView kTakenShard = "shards/taken/";
-inline constexpr ByteView kOwn = "p/o";
-inline constexpr ByteView kCopy = "p/h/";
-inline constexpr ByteView kCopied = "p/c/";
+inline constexpr ByteView kOwn = "j/o";
+inline constexpr ByteView kCopy = "j/h/";
+inline constexpr ByteView kCopied = "j/c/";
 }  // namespace keys
 
 using Names = std::vector<std::string>;
@@ -37,14 +37,15 @@ inline std::string shard_name(const std::string& node, uint64_t epoch) {
 }
 
 struct ShardRow {
-  std::string node;     // that has created the shard
-  uint64_t epoch = 0;   // increases each time that the node loses its shard
-  std::string node_id;  // empty: the row is vacant, and the node has not yet created the shard of this epoch
-  std::string host;     // node that runs the shard; empty: none
-  uint64_t term = 0;    // increases at each failover and each start of the shard
-  uint64_t run = 0;     // random number of the start that has begun the term
-  Names in_sync;        // replicas that have all acknowledged batches
-  PH_FIELDS(node, epoch, node_id, host, term, run, in_sync)
+  std::string node;        // that has created the shard
+  uint64_t epoch = 0;      // increases each time that the node loses its shard
+  std::string node_id;     // empty: the row is vacant, and the node has not yet created the shard of this epoch
+  std::string host;        // node that runs the shard; empty: none
+  uint64_t term = 0;       // increases at each failover and each start of the shard
+  uint64_t run = 0;        // random number of the start that has begun the term
+  Names in_sync;           // replicas that have all acknowledged batches
+  bool replicant = false;  // the role of `node`
+  PH_FIELDS(node, epoch, node_id, host, term, run, in_sync, replicant)
 
   std::string name() const { return shard_name(node, epoch); }
   bool vacant() const { return node_id.empty(); }

@@ -69,7 +69,11 @@ void ReplicaSet::propose(const Listed& row, Names in_sync) {
 
 void ReplicaSet::choose(size_t wanted) {
   std::erase_if(chosen_, [&](const Chosen& replica) { return !context_.is_member(replica.node); });
-  if (chosen_.size() > wanted) chosen_.resize(wanted);
+  if (chosen_.size() > wanted) {
+    std::ranges::stable_partition(chosen_,
+                                  [](const Chosen& replica) { return replica.was_in_sync && !replica.silent_since; });
+    chosen_.resize(wanted);
+  }
   for (size_t i = 0; i < wanted; ++i) {
     if (i < chosen_.size() && !gives_up(chosen_[i])) continue;
     const std::optional<std::string> node = next_candidate();

@@ -15,7 +15,9 @@ void ReplicatedLog::write(broker::JournalWrite batch) {
     put_change(changes, key, value);
   }
   tail_.appended += replicated;
-  if (!changes.empty()) {
+  if (changes.size() > kBatchBytesMax) {
+    forget_tail();
+  } else if (!changes.empty()) {
     tail_bytes_ += tail_.batches.emplace_back(std::move(changes)).size();
     if (!std::exchange(pump_posted_, true)) context_.loop.post(guarded(alive_, [this] { pump(); }));
   }
@@ -35,11 +37,13 @@ void ReplicatedLog::set_replicas(const ShardRow& row, const Names& nodes) {
   const bool same_term = std::exchange(tail_.term, row.term) == row.term;
   tail_.shard = row.name();
   std::erase_if(streams_, [&](const auto& s) { return !same_term || !contains(nodes, s.first); });
-  if (streams_.empty()) {
-    tail_.batches.clear();
-    tail_bytes_ = 0;
-  }
+  if (streams_.empty()) forget_tail();
   for (const std::string& node : nodes) streams_.try_emplace(node, context_, tail_, node, [this] { pump(); });
+}
+
+void ReplicatedLog::forget_tail() {
+  tail_.batches.clear();
+  tail_bytes_ = 0;
 }
 
 void ReplicatedLog::require(std::optional<Names> nodes) {

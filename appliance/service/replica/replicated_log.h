@@ -9,7 +9,8 @@ namespace ph::replica {
 
 class ReplicatedLog {
  public:
-  static constexpr size_t kTailBytesMax = size_t{32} << 20;  // a replica that is further behind needs a new copy
+  static constexpr size_t kTailBytesMax = size_t{32} << 20;    // a replica that is further behind needs a new copy
+  static constexpr size_t kBatchBytesMax = size_t{128} << 20;  // a larger batch reaches the replicas in a new copy
 
   /// `store` has the journal. `prefix` is that of its keys in the node's store.
   ReplicatedLog(Context& context, port::KeyedStore& store, std::string prefix)
@@ -32,6 +33,7 @@ class ReplicatedLog {
 
  private:
   void complete();
+  void forget_tail();
 
   Context& context_;
   const std::string prefix_;

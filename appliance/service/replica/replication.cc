@@ -22,7 +22,7 @@ class Replication::TakenShard {
         store_(std::make_shared<PrefixedStore>(context.store, prefix_)) {}
 
   void step(const Listed& row) {
-    if (state_ == State::drained) context_.detach(row, std::nullopt);
+    if (state_ == State::drained) context_.remove(row);
     if (state_ != State::running) return;
     if (const auto until = replicas_.step(row)) hub_.confirm(row.name(), *until);
   }
@@ -135,7 +135,8 @@ Status Replication::status() const {
 }
 
 bool Replication::failed_over(const std::string& node) const {
-  return std::ranges::none_of(context_.rows, [&](const Listed& row) { return row.host == node; });
+  return std::ranges::none_of(context_.rows,
+                              [&](const Listed& row) { return row.host == node && !row.in_sync.empty(); });
 }
 
 }  // namespace ph::replica

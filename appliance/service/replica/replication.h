@@ -23,7 +23,7 @@ class Replication {
 
   void set_policy(Policy policy) { context_.policy = policy; }
   Status status() const;
-  /// Returns whether no shard depends on this member: it has had a failover, or has never had a shard.
+  /// Returns whether no failover of this member is still to come.
   bool failed_over(const std::string& node) const;
 
  private:

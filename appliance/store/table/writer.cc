@@ -19,7 +19,9 @@ Result<> check_limits(const Transaction& transaction, uint64_t table_bytes) {
   for (const auto& condition : transaction.conditions) bytes += condition.key.size();
   if (std::max(transaction.changes.size(), transaction.conditions.size()) > kChangesMax || bytes > kTransactionBytesMax)
     return fail(errors::too_large, "one change in a cluster is limited to 120 rows and 1 MiB");
-  const auto is_put = [](const port::TableChange& change) { return change.value.has_value(); };
+  const auto is_put = [](const port::TableChange& change) {
+    return change.value && !change.key.starts_with("shards/");  // a failover needs these few rows
+  };
   if (table_bytes + bytes > kTableBytesMax && std::ranges::any_of(transaction.changes, is_put))
     return fail(errors::too_large, "the tables of a cluster are limited to 256 MiB");
   return {};
