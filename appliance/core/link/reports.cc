@@ -42,8 +42,20 @@ bool Reports::receive(const NodeId& sender, Report report, Instant now) {
   if (known != entries_.end()) erase(known);
   weight_ += weight;
   weights_[sender] += weight;
-  entries_[origin] = {std::move(report), sender, made};
+  const Entry& stored = entries_[origin] = {std::move(report), sender, made};
+  origins_[stored.name()].push_back(origin);
+  limit(stored.name());
   return true;
+}
+
+void Reports::limit(const Name& name) {
+  const std::vector<NodeId> origins = origins_.at(name);
+  size_t weight = 0;
+  for (auto origin = origins.rbegin(); origin != origins.rend(); ++origin) {
+    const auto entry = entries_.find(*origin);
+    weight += report_weight(entry->second.report);
+    if (weight > kOfNameMax) erase(entry);
+  }
 }
 
 void Reports::disconnected(const NodeId& sender) {
@@ -55,6 +67,9 @@ Reports::Entries::iterator Reports::erase(Entries::iterator entry) {
   const size_t weight = report_weight(entry->second.report);
   weight_ -= weight;
   if ((weights_[entry->second.sender] -= weight) == 0) weights_.erase(entry->second.sender);
+  const auto named = origins_.find(entry->second.name());
+  std::erase(named->second, entry->first);
+  if (named->second.empty()) origins_.erase(named);
   return entries_.erase(entry);
 }
 

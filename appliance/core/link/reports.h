@@ -2,12 +2,14 @@
 //
 // Bound: kWeightMax, where a report weighs 1 plus its routes. A sender may occupy as much as is free; further reports
 // are refused. A report is deleted after kKeep, or after kKeepCrowded while more than half of the bound is in use.
+// A peer can choose any node id, but not its name, so the origins of one name displace each other above kOfNameMax.
 #pragma once
 
 #include <map>
 #include <string>
 #include <vector>
 
+#include <utility>
 #include "base/time.h"
 #include "codec/link/report.h"
 
@@ -23,6 +25,7 @@ inline bool is_overdue(const Report& report) {
 class Reports {
  public:
   static constexpr size_t kWeightMax = 32'768;
+  static constexpr size_t kOfNameMax = 2 * (1 + Report::kRoutesMax);
   static constexpr Duration kKeep = std::chrono::days(7);
   static constexpr Duration kKeepCrowded = 1h;
 
@@ -40,18 +43,22 @@ class Reports {
   std::string frames(const NodeId& receiver, size_t bytes, NodeId& cursor, Instant now) const;
 
  private:
+  using Name = std::pair<NodeId, std::string>;  // the relay, or zero for a report of the sender itself, and the name
   struct Entry {
     Report report;
     NodeId sender;
     Instant made{};
     Report aged(Instant now) const;
+    Name name() const { return {sender == report.origin ? NodeId() : sender, report.name}; }
   };
   using Entries = std::map<NodeId, Entry>;  // by origin
   Entries::iterator erase(Entries::iterator entry);
+  void limit(const Name& name);
 
   Entry own_;
   Entries entries_;
-  std::map<NodeId, size_t> weights_;  // by sender
+  std::map<NodeId, size_t> weights_;             // by sender
+  std::map<Name, std::vector<NodeId>> origins_;  // in the order of their last reports
   size_t weight_ = 0;
 };
 

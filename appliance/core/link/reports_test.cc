@@ -42,13 +42,27 @@ TEST_F(ReportsTest, one_sender_leaves_room_for_others_and_old_reports_expire) {
   const auto flood = [&](const NodeId& sender) {
     size_t count = 0;
     for (int i = 0; i < 1000; ++i)
-      count += reports_.receive(sender, {.origin = random_.node_id(), .routes = std::vector<RouteReport>(31)}, now_);
+      count += reports_.receive(
+          sender, {.origin = random_.node_id(), .name = std::to_string(i), .routes = std::vector<RouteReport>(31)},
+          now_);
     return count * 32;
   };
   EXPECT_EQ(flood(relay_), Reports::kWeightMax / 2);
   EXPECT_EQ(flood(other_), Reports::kWeightMax / 4);
   reports_.expire(now_ + Reports::kKeepCrowded + 1s);
   EXPECT_EQ(flood(other_), Reports::kWeightMax / 2);
+}
+
+TEST_F(ReportsTest, a_peer_gains_no_room_with_further_node_ids) {
+  reports_.receive(edge_, {.origin = edge_, .name = "honest"}, now_);
+  for (int i = 0; i < 100; ++i) {
+    const NodeId id = random_.node_id();
+    reports_.receive(id, {.origin = id, .name = "liar", .routes = std::vector<RouteReport>(32)}, now_);
+  }
+  std::multiset<std::string> names;
+  for (const Report& report : reports_.list(now_)) names.insert(report.name);
+  EXPECT_EQ(names.count("liar"), 2u);
+  EXPECT_EQ(names.count("honest"), 1u);
 }
 
 TEST_F(ReportsTest, origins_take_turns_and_do_not_return_to_their_sender) {
