@@ -16,7 +16,6 @@
 namespace ph {
 namespace {
 
-constexpr size_t kDashboardJobsMax = 32;  // that wait; of one source half of them
 constexpr size_t kDashboardFileMax = 16UL * 1024 * 1024;
 constexpr Duration kNodeRateInterval = 2s;
 
@@ -67,7 +66,7 @@ void add_appliance_versions(const update::Machine& machine, dashboard::MachineVi
 }  // namespace
 
 bool Dashboard::LazyJobs::run(const std::string& source, port::Task job, port::Loop& loop, port::Task done) {
-  if (!pool_) pool_.emplace(1, kDashboardJobsMax);
+  if (!pool_) pool_.emplace(1, waiting_max_);
   return pool_->run(source, std::move(job), loop, std::move(done));
 }
 
@@ -88,7 +87,7 @@ void Dashboard::add_routes(http::Router& router) {
   login_.add_routes(router, [this] { return !in_use().api.bind.empty(); });
   streams_.add_routes(router);
   dashboard::add_page_routes(router, read_dashboard_file);
-  dashboard::add_mqtt_route(router, ports.network, [this] {
+  dashboard::add_mqtt_route(router, ports.network, streams_, [this] {
     return parts_.assembly.broker() ? settings::websocket_socket(in_use().api.socket) : "";
   });
   dashboard::add_log_route(router);

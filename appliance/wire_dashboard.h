@@ -40,9 +40,11 @@ class Dashboard {
   /// One thread, which starts with the first job, because most nodes never need it.
   class LazyJobs final : public port::JobPool {
    public:
+    explicit LazyJobs(size_t waiting_max) : waiting_max_(waiting_max) {}
     bool run(const std::string& source, port::Task job, port::Loop& loop, port::Task done) override;
 
    private:
+    const size_t waiting_max_;
     std::optional<io::IoJobPool> pool_;
   };
 
@@ -56,8 +58,8 @@ class Dashboard {
   void report_links();
 
   const Parts parts_;
-  LazyJobs hashes_;
-  LazyJobs scans_;
+  LazyJobs hashes_{1024};
+  LazyJobs scans_{16};
   dashboard::Login login_;
   dashboard::Overview overview_;
   dashboard::Streams streams_;

@@ -2,13 +2,14 @@
 import concurrent.futures
 import contextlib
 import gzip
+import itertools
 import json
 import re
 
 import namespaces
 import pytest
 from dashboard_client import PASSWORD, SECONDS, Browser, accounts, add_account, administrator, setup_code
-from mqtt_wire import BINARY, CONNACK, connect_packet, frame, packet, read, read_frame, subscribe_packet, text
+from mqtt_wire import BINARY, CONNACK, connect_packet, frame, packet, read, read_all, read_frame, subscribe_packet, text
 from test_api import USERS, Api, add_key
 from test_clock import LIBRARY, clock  # noqa: F401
 from waiting import wait_until
@@ -102,7 +103,12 @@ def test_guesses_are_limited_and_do_not_lock_the_administrator_out(node):
     guess = ("POST", "dashboard/login", {**ADMIN, "password": "wrong guess"})
     assert attacker.ask(*guess) == attacker.ask("POST", "dashboard/login", {"username": "x\ny", "password": ""})
     node.wait_log("login_refused address=127.0.0.2 listener=dashboard username=admin")
-    wait_until(lambda: 429 in [each.getresponse().status for each in [attacker.send(*guess) for _ in range(8)]], SECONDS)
+
+    def codes(requests):
+        return [json.load(each.getresponse())["code"] for each in [attacker.send(*request) for request in requests]]
+    wait_until(lambda: "TOO_MANY_FAILURES" in codes([guess] * 8), SECONDS)
+    names = itertools.count()
+    wait_until(lambda: "TOO_MANY_REQUESTS" in codes((*guess[:2], {"username": f"n{next(names)}"}) for _ in range(8)), SECONDS)
     assert Browser(node).log_in().logged_in()
 
 
@@ -193,8 +199,9 @@ def test_the_websocket_has_only_the_rights_of_its_mqtt_user(node):
         assert read_frame(of) == (BINARY, b"\x20\2\0\5")
     assert admin.code("POST", USERS, {"user_id": "meter", "password": PASSWORD}) == 201
     assert node.command("acl", "add", "deny", "secret/#", "--address", "127.0.0.7", "-c", str(node.config_path)).returncode == 0
+    login = frame(packet(0x10, b"\0\4MQTT\4\xc2\0\0" + text("page") + text("meter") + text(PASSWORD)))
     with websocket(admin) as of:
-        of.sendall(frame(packet(0x10, b"\0\4MQTT\4\xc2\0\0" + text("page") + text("meter") + text(PASSWORD))))
+        of.sendall(login)
         assert read_frame(of) == (BINARY, CONNACK)
         for topic, result in (("secret/a", 0x80), ("t", 0)):
             of.sendall(frame(subscribe_packet(topic)))
@@ -205,5 +212,9 @@ def test_the_websocket_has_only_the_rights_of_its_mqtt_user(node):
             echo += read_frame(of)[1]
         assert echo == message
     wait_until(lambda: not admin.get("clients")["data"], SECONDS, "the end of the page ends its client")
-    with websocket(admin):
+    with websocket(admin) as of:
+        of.sendall(login)
+        assert read_frame(of) == (BINARY, CONNACK)
+        assert admin.code("POST", "dashboard/logout") == 204 and read_all(of) == b""
+    with websocket(admin.log_in()):
         node.stop()

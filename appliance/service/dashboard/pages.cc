@@ -2,6 +2,8 @@
 
 #include <fmt/core.h>
 
+#include <map>
+#include <memory>
 #include "codec/lsd/frames.h"
 #include "core/security/address.h"
 #include "service/dashboard/json.h"
@@ -25,7 +27,18 @@ const char* media_type(ByteView path) {
   return path.ends_with(".svg") ? "image/svg+xml" : "application/octet-stream";
 }
 
-void respond_file(const ExchangePtr& exchange, ByteView path, std::string compressed, const char* caching) {
+/// The plain form of each compressed file that a client has requested so. Such requests need no credentials, and must
+/// not occupy the loop.
+using PlainFiles = std::map<std::string, std::string>;
+
+const std::string& plain_file(PlainFiles& known, const std::string& compressed) {
+  const auto [file, added] = known.try_emplace(compressed);
+  if (added) file->second = lsd::gunzip(compressed, kPageFileMax).value_or("");
+  return file->second;
+}
+
+void respond_file(const ExchangePtr& exchange, PlainFiles& plain, ByteView path, std::string compressed,
+                  const char* caching) {
   http::Response out{.body = std::move(compressed),
                      .fields = {{"Content-Type", media_type(path)},
                                 {"Content-Security-Policy", kPagePolicy},
@@ -34,7 +47,7 @@ void respond_file(const ExchangePtr& exchange, ByteView path, std::string compre
   if (exchange->request().fields.lists("Accept-Encoding", "gzip"))
     out.fields.add("Content-Encoding", "gzip");
   else
-    out.body = lsd::gunzip(out.body, kPageFileMax).value_or("");
+    out.body = plain_file(plain, out.body);
   exchange->respond(std::move(out));
 }
 
@@ -53,27 +66,30 @@ std::string upgrade_request(const http::Exchange& exchange, const security::Addr
 }  // namespace
 
 void add_page_routes(http::Router& router, ReadPageFile read) {
-  const auto index = [read](const ExchangePtr& e) {
-    auto file = read("index.html");
-    respond_file(e, "index.html", file ? std::move(*file) : lsd::gzip(kPageWithoutDashboard), "no-store");
+  const auto plain = std::make_shared<PlainFiles>();
+  const auto index = [plain, read, notice = lsd::gzip(kPageWithoutDashboard)](const ExchangePtr& e) {
+    respond_file(e, *plain, "index.html", read("index.html").value_or(notice), "no-store");
   };
-  const auto asset = [read = std::move(read)](const ExchangePtr& e) {
+  const auto asset = [plain, read = std::move(read)](const ExchangePtr& e) {
     const std::string& name = e->parameter("file");
     auto file = name.contains('/') ? std::nullopt : read("assets/" + name);
     if (!file) return refuse(e, 404, "NOT_FOUND", "no such file");
-    respond_file(e, name, std::move(*file), "max-age=31536000, immutable");  // the name has a hash of the content
+    respond_file(e, *plain, name, std::move(*file),
+                 "max-age=31536000, immutable");  // the name has a hash of the content
   };
   router.add({"GET", "/", Role::anyone, index, {.listed = false}, 0});
   router.add({"GET", "/assets/{file}", Role::anyone, asset, {.listed = false}, 0});
 }
 
-void add_mqtt_route(http::Router& router, port::Network& network, std::function<std::string()> socket) {
-  const auto connect = [&network, socket = std::move(socket)](const ExchangePtr& e) {
+void add_mqtt_route(http::Router& router, port::Network& network, Streams& streams,
+                    std::function<std::string()> socket) {
+  const auto connect = [&network, &streams, socket = std::move(socket)](const ExchangePtr& e) {
     const auto address = security::address_of_peer(e->peer().address);
     if (!address) return refuse(e, 400, "BAD_REQUEST", "this path is served only at api.bind");
     const std::string path = socket();
     if (path.empty()) return refuse(e, 404, "NOT_FOUND", "this node has no MQTT broker");
     e->tunnel(network, {path, 0}, upgrade_request(*e, *address));
+    streams.keep_tunnel(e);
   };
   router.add({"GET", "/mqtt", Role::administrator, connect, {.listed = false}, 0});
 }

@@ -9,6 +9,7 @@
 #include <string>
 
 #include "port/network.h"
+#include "service/dashboard/streams.h"
 #include "service/http/router.h"
 
 namespace ph::dashboard {
@@ -19,6 +20,7 @@ using ReadPageFile = std::function<std::optional<std::string>(const std::string&
 void add_page_routes(http::Router& router, ReadPageFile read);
 
 /// `socket` returns the Unix socket of the broker's listener for WebSockets with a PROXY header; empty: there is none.
-void add_mqtt_route(http::Router& router, port::Network& network, std::function<std::string()> socket);
+void add_mqtt_route(http::Router& router, port::Network& network, Streams& streams,
+                    std::function<std::string()> socket);
 
 }  // namespace ph::dashboard

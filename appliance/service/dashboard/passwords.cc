@@ -27,8 +27,14 @@ void Passwords::derive(const ExchangePtr& exchange, security::PasswordHash like,
   auto job = [&crypto = crypto_, out, password = std::move(password)] {
     out->digest = crypto.pbkdf2(port::Hash::sha512, password, out->salt, out->iterations);
   };
-  if (!jobs_.run(source_of(exchange), std::move(job), loop_, [out, done = std::move(done)] { done(*out); }))
-    exchange->respond(http::too_many_response("TOO_MANY_REQUESTS", "too many passwords are being checked", 1));
+  const std::string source = source_of(exchange);
+  auto finish = [this, source, out, done = std::move(done)] {
+    sources_.erase(sources_.find(source));
+    done(*out);
+  };
+  if (sources_.count(source) >= kJobsOfAddressMax || !jobs_.run(source, std::move(job), loop_, std::move(finish)))
+    return exchange->respond(http::too_many_response("TOO_MANY_REQUESTS", "too many passwords are being checked", 1));
+  sources_.insert(source);
 }
 
 void Passwords::hash(const ExchangePtr& exchange, std::string password, Hashed done) {

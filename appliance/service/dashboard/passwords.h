@@ -7,6 +7,7 @@
 #include <functional>
 #include <string>
 
+#include <set>
 #include "core/security/login_failures.h"
 #include "port/crypto.h"
 #include "service/dashboard/accounts.h"
@@ -18,6 +19,8 @@ class Passwords {
  public:
   static constexpr size_t kBytesMin = 8;
   static constexpr size_t kBytesMax = 256;
+  // Each guessed name is a new pair, so without this limit a few addresses could fill the queue of jobs.
+  static constexpr size_t kJobsOfAddressMax = 4;
   using Hashed = std::function<void(const security::PasswordHash& hash)>;
 
   Passwords(port::Loop& loop, const port::Crypto& crypto, port::JobPool& jobs, const Accounts& accounts)
@@ -42,6 +45,7 @@ class Passwords {
   port::JobPool& jobs_;
   const Accounts& accounts_;
   security::LoginFailures failures_;
+  std::multiset<std::string> sources_;  // of the unfinished jobs
 };
 
 }  // namespace ph::dashboard

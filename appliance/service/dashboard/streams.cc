@@ -46,7 +46,13 @@ void Streams::open(const ExchangePtr& exchange) {
   if (!timer_->pending()) timer_->start(kInterval, [this] { tick(); });
 }
 
+void Streams::keep_tunnel(ExchangePtr exchange) {
+  tunnels_.push_back(std::move(exchange));
+  if (!timer_->pending()) timer_->start(kInterval, [this] { tick(); });
+}
+
 void Streams::remove_ended() {
+  std::erase_if(tunnels_, [this](const ExchangePtr& e) { return !e->write({}) || !permitted_(*e); });
   std::erase_if(streams_, [this](const StreamPtr& stream) {
     if (!stream->exchange->write({})) return true;
     if (permitted_(*stream->exchange)) return false;
@@ -57,8 +63,8 @@ void Streams::remove_ended() {
 
 void Streams::tick() {
   remove_ended();
+  if (!streams_.empty() || !tunnels_.empty()) timer_->start(kInterval, [this] { tick(); });
   if (streams_.empty()) return;
-  timer_->start(kInterval, [this] { tick(); });
   overview_.get([this](const std::string& document) {
     for (const StreamPtr& stream : streams_) send(stream, document);
   });

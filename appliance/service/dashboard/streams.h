@@ -31,6 +31,8 @@ class Streams {
 
   Streams(port::Loop& loop, Overview& overview, table::TableStore& tables, Permitted permitted);
   void add_routes(http::Router& router);
+  /// Keeps the tunnel of an exchange open for as long as its credentials are valid.
+  void keep_tunnel(http::ExchangePtr exchange);
 
  private:
   struct Stream {
@@ -47,6 +49,7 @@ class Streams {
   Overview& overview_;
   const Permitted permitted_;
   std::vector<StreamPtr> streams_;
+  std::vector<http::ExchangePtr> tunnels_;
   std::unique_ptr<port::Timer> timer_;
   std::shared_ptr<void> watch_;
 };

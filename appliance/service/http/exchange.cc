@@ -53,7 +53,9 @@ void Exchange::begin(ByteView content_type) {
 }
 
 void Exchange::tunnel(port::Network& network, const port::Endpoint& server, ByteView first) {
-  if (std::exchange(progress_, Progress::done) == Progress::none) writer_->tunnel(network, server, first);
+  if (progress_ != Progress::none) return;
+  progress_ = Progress::begun;
+  writer_->tunnel(network, server, first);
 }
 
 void Exchange::end() {

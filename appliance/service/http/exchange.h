@@ -81,7 +81,7 @@ class Exchange {
   /// Ends the response. The destructor does, too.
   void end();
   /// Connects the client with another server instead of a response. The server gets `first`, then all further bytes.
-  /// Requires a peer().
+  /// Requires a peer(). The tunnel ends with the exchange; write({}) returns false if it has ended before.
   void tunnel(port::Network& network, const port::Endpoint& server, ByteView first);
 
  private:

@@ -225,6 +225,7 @@ void ServerConnection::begin(Response head) {
 }
 
 bool ServerConnection::write(ByteView bytes) {
+  if (progress_ == Progress::tunnelling) return bytes.empty();
   if (progress_ != Progress::streaming) return false;
   if (bytes.empty() || head_only_) return true;
   if (connection_->unsent_bytes() + bytes.size() > kStreamUnsentMax) {
@@ -243,6 +244,7 @@ void ServerConnection::when_drained(port::Task task) {
 }
 
 void ServerConnection::end() {
+  if (progress_ == Progress::tunnelling) return close(Duration::zero());
   if (progress_ != Progress::streaming) return;
   if (version_ == 11 && !head_only_) connection_->send_copy(kLastChunk);
   finish(keep_alive_, connection_->unsent_bytes());
