@@ -55,7 +55,7 @@ def test_changes_reach_all_nodes_and_a_returning_one_before_its_listeners_open(m
     wait_limit(cluster, 13)
     begin(a, 14, 3600)
     wait_limit(cluster, 14)
-    b.verb("config", "confirm")
+    wait_until(lambda: b.verb("config", "confirm") and history(b)[-1] == "applied", 90, step=0.5)
     begin(c, 15, 5)
     wait_until(lambda: history(a)[-1] == "reverted", 90, step=0.5)
     wait_limit(cluster, 14)
