@@ -251,7 +251,7 @@ def test_static_peers_become_members_while_they_serve(make_cluster, device):
 
 
 def test_replicants_find_a_core_in_dns_and_expire(make_cluster):
-    a, = cluster = make_cluster("a", etcd=True, cluster={"replicant_expiry": "1s"})
+    a, = cluster = make_cluster("a", etcd=True)
     for path in cluster.pki.glob("a.*"):
         path.unlink()
     cluster.certificate("a", "--dns", "cores.test")
@@ -269,10 +269,14 @@ def test_replicants_find_a_core_in_dns_and_expire(make_cluster):
         dns.add_service("_posthouse._tcp.cores.test", "a.cores.test", port)
         cluster.wait_members([a, by_address, by_service])
         misled.wait_membership("searching", "certificate")
+        assert "not that of a member" in refusal(misled, "join", f"cores.test@{a.host}:{port}")  # a seed needs the common name
         misled.kill()
         by_service.must("cluster", "leave")
         by_address.kill()
+        wait_names(a, "a", "r-a")
+        configure(a, replicant_expiry="1s").process.send_signal(signal.SIGHUP)
         wait_names(a, "a")
+        configure(a, replicant_expiry="1h").process.send_signal(signal.SIGHUP)
         cluster.wait_members([a, by_address.start(60)])
 
 

@@ -124,11 +124,14 @@ void add_member_routes(http::Router& router, port::Membership* membership) {
       if (membership) return handle(*membership, e);
       e->respond(404, error_json("NOT_FOUND", "the node has no cluster; set cluster.role and restart it"));
     };
-    router.add({method, "/api/v5/cluster/" + path, method == "GET" ? http::Role::viewer : http::Role::administrator,
-                handler, std::move(help)});
+    router.add({method, "/api/v5/cluster/" + path, http::Role::administrator, handler, std::move(help)});
   };
-  add("GET", "members", membership_help(),
-      [](Membership& m, const ExchangePtr& e) { e->respond(200, json_text(membership_object(m.view()))); });
+  router.get(
+      "/api/v5/cluster/members",
+      [membership](const ExchangePtr& e) {
+        e->respond(200, json_text(membership_object(membership ? membership->view() : port::MembershipView{})));
+      },
+      membership_help());
   add("POST", "init", {.summary = "Founds a cluster with this node and its tables."},
       [](Membership& m, const ExchangePtr& e) { m.init(respond_to_command(e)); });
   add("POST", "join",

@@ -34,6 +34,7 @@ class Discovery::Inquiry final : port::ConnectionHandler {
     const port::Peer& other = socket.peer();
     if (other.certificate_name == request_.member.name) return give_up(Verdict::refused, "this node itself");
     if (other.certificate_role != port::CertificateRole::node ||
+        (!contact_.from_dns && other.certificate_name != contact_.certificate) ||
         owner_.context_.roster().was_removed(other.certificate_name))
       return give_up(Verdict::refused, "the certificate '" + other.certificate_name + "' is not that of a member");
     socket.send_copy(peer::encode_frame(peer::Inquiry{peer::pack(request_)}));
@@ -121,7 +122,7 @@ void Discovery::look_up() {
                           dns_error_ = found ? "" : found.error().detail;
                           if (!found) return;
                           from_dns_.clear();
-                          for (const port::Endpoint& at : *found) from_dns_.push_back({certificate, at});
+                          for (const port::Endpoint& at : *found) from_dns_.push_back({certificate, at, true});
                           std::ranges::sort(from_dns_);
                         });
 }

@@ -10,8 +10,9 @@
 namespace ph::members {
 
 struct Contact {
-  std::string certificate;  // a name that its certificate must have
+  std::string certificate;  // the common name that its certificate must have
   port::Endpoint at;
+  bool from_dns = false;  // `certificate` is an alternative name instead
   auto operator<=>(const Contact&) const = default;
 };
 

@@ -155,6 +155,7 @@ std::vector<std::string> EtcdMember::arguments() const {
 }
 
 void EtcdMember::on_line(ByteView line) {
+  if (line.contains("ETCD_UNSUPPORTED_ARCH")) return;
   // The other lines are stack traces and notes of libraries.
   if (!line.starts_with('{') && !line.starts_with("panic") && !line.starts_with("flag") &&
       !line.contains("conflicting"))
