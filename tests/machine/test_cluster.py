@@ -61,7 +61,7 @@ class Switch(threading.Thread):
 def certificate(path, subject, *options):
     """Uses openssl, because the program of the image does not run on every host."""
     subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-noenc", "-subj", subject,
-                    "-keyout", f"{path}.key", "-out", f"{path}.crt", *options], check=True, capture_output=True)
+                    "-days", "365", "-keyout", f"{path}.key", "-out", f"{path}.crt", *options], check=True, capture_output=True)
 
 
 def write_settings(authority, name, mac, key):
