@@ -15,11 +15,11 @@ class ExclusiveClaims {
 
   virtual ~ExclusiveClaims() = default;
   /// Asks for the filter on behalf of the session with this key. `done` runs once, within seconds. Call hold() or
-  /// release() afterwards, also after a refusal.
-  virtual void request(std::string filter, std::string session, Granted done) = 0;
+  /// release() afterwards, also after a refusal. `user` is the name under which quotas count the session.
+  virtual void request(std::string filter, std::string session, std::string user, Granted done) = 0;
   /// Reports that a session of this node has the subscription. `revoke` runs, possibly several times, if the cluster
   /// has given the filter to another session.
-  virtual void hold(std::string filter, std::string session, std::function<void()> revoke) = 0;
+  virtual void hold(std::string filter, std::string session, std::string user, std::function<void()> revoke) = 0;
   /// Reports that no session of this node has the filter. `moves`: the session keeps it on another node.
   virtual void release(std::string filter, bool moves) = 0;
 };

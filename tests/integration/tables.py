@@ -34,7 +34,8 @@ def change(node, method, path, body=None):
 
 def listed(node, path):
     document = ask(node, "GET", f"{path}?limit=10000")[1]
-    return document if isinstance(document, list) else document["data"]
+    rows = document if isinstance(document, list) else document["data"]
+    return [row for row in rows if row.get("origin", "api") == "api"]
 
 
 def user_names(node):

@@ -52,14 +52,14 @@ class TableScenario : public testing::Test, protected TableCluster {
 
   tables::ExclusiveTable& claims(size_t node) { return *members[node].run->exclusive; }
   void hold(size_t node, const std::string& session) {
-    claims(node).hold("f", session, [this, node, session] {
+    claims(node).hold("f", session, "user", [this, node, session] {
       revoked_ += session;
       claims(node).release("f", false);
     });
   }
   bool subscribe(size_t node, const std::string& session) {
     std::optional<bool> granted;
-    claims(node).request("f", session, [&](bool yes) { granted = yes; });
+    claims(node).request("f", session, "user", [&](bool yes) { granted = yes; });
     world.run_for(2s);
     granted.value() ? hold(node, session) : claims(node).release("f", false);
     return *granted;
@@ -255,6 +255,16 @@ TEST_F(TableScenario, node_that_leaves_inside_a_watch_keeps_only_records) {
 
 // --- replicants
 
+TEST_F(TableScenario, core_checks_the_limits_for_a_replicant) {
+  form();
+  Transaction largest;
+  for (size_t i = 0; i < table::kChangesMax; ++i) largest.put(std::to_string(i), "v");
+  EXPECT_EQ(write(3, largest), "ok");
+  store(3).engine()->commit(largest.put("more", "v"), 1s, [](const auto& result) { EXPECT_FALSE(result); });
+  world.run_for(2s);
+  EXPECT_FALSE(etcd.rows().contains("more"));
+}
+
 TEST_F(TableScenario, replicants_spread_over_the_cores) {
   form();
   world.run_for(2min);
@@ -314,6 +324,19 @@ TEST_F(TableScenario, exclusive_filter_of_an_absent_node_expires_and_is_revoked)
   attach(1);
   world.run_for(75s);
   EXPECT_TRUE(store(0).scan("exclusive/").empty()) << "the session has ended with its process";
+}
+
+TEST_F(TableScenario, one_user_cannot_fill_the_exclusive_table) {
+  form();
+  for (size_t i = 2; i < members.size(); ++i) cut_power(i);
+  size_t granted = 0;
+  for (size_t i = 1000; i < 2100; ++i) {
+    claims(i % 2).request(std::to_string(i) + std::string(1018, 'f'), "s", "u", [&](bool yes) { granted += yes; });
+    world.run_for(30ms);
+  }
+  world.run_for(2s);
+  EXPECT_EQ(granted, tables::ExclusiveTable::kUserBytesMax / 1024);
+  EXPECT_TRUE(subscribe(0, "of another user"));
 }
 
 // --- seeds

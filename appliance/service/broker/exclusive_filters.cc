@@ -3,18 +3,28 @@
 #include <utility>
 
 namespace ph::broker {
+namespace {
+
+std::string claiming_user(const WorkerContext& context, const Client& client) {
+  return context.options.quota_name(client.session->owner(), client.session->client_id());
+}
+
+}  // namespace
 
 // --- the worker of the session
 
 void ExclusiveFilters::request(const std::string& filter, const Client& client,
                                std::move_only_function<void(bool granted)> done) {
   requests_.emplace(++last_request_, std::move(done));
-  context_.mail.send_or_handle(context_.mail.home_of(filter),
-                               ExclusiveRequest{filter, client.session->key(), client.uid, last_request_});
+  context_.mail.send_or_handle(
+      context_.mail.home_of(filter),
+      ExclusiveRequest{filter, client.session->key(), claiming_user(context_, client), client.uid, last_request_});
 }
 
 void ExclusiveFilters::hold(const std::string& filter, const Client& client) {
-  context_.mail.send_or_handle(context_.mail.home_of(filter), ExclusiveHeld{filter, client.session->key(), client.uid});
+  context_.mail.send_or_handle(
+      context_.mail.home_of(filter),
+      ExclusiveHeld{filter, client.session->key(), claiming_user(context_, client), client.uid});
 }
 
 void ExclusiveFilters::release(const std::string& filter, uint64_t uid, bool moves) {
@@ -33,7 +43,7 @@ void ExclusiveFilters::on(uint32_t from, const ExclusiveRequest& m) {
   const Holder& holder = holders_.try_emplace(m.filter, Holder{m.uid, m.key, !claims_}).first->second;
   if (holder.uid != m.uid || holder.granted)
     return context_.mail.send_or_handle(from, ExclusiveReply{m.request, holder.uid == m.uid});
-  claims_->request(m.filter, m.key, [this, from, m](bool granted) {
+  claims_->request(m.filter, m.key, m.user, [this, from, m](bool granted) {
     context_.loop.post([this, from, m, granted] { on_decided(from, m, granted); });
   });
 }
@@ -57,7 +67,8 @@ void ExclusiveFilters::on(uint32_t, const ExclusiveHeld& m) {
   }
   holder = {m.uid, m.key, true};
   if (claims_)
-    claims_->hold(m.filter, m.key, [this, revoked] { context_.loop.post([this, revoked] { revoke(revoked); }); });
+    claims_->hold(m.filter, m.key, m.user,
+                  [this, revoked] { context_.loop.post([this, revoked] { revoke(revoked); }); });
 }
 
 void ExclusiveFilters::on(uint32_t, const ExclusiveReleased& m) {

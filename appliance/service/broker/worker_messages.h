@@ -182,6 +182,7 @@ struct MemberLeft {
 struct ExclusiveRequest {
   std::string filter;
   std::string key;  // of the session
+  std::string user;
   uint64_t uid = 0;
   uint64_t request = 0;  // the sender's number
 };
@@ -192,6 +193,7 @@ struct ExclusiveReply {
 struct ExclusiveHeld {
   std::string filter;
   std::string key;
+  std::string user;
   uint64_t uid = 0;
 };
 struct ExclusiveReleased {

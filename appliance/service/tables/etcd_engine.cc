@@ -21,7 +21,10 @@ http::Request etcd_request(std::string path, std::string body) {
 }  // namespace
 
 EtcdEngine::EtcdEngine(port::Loop& loop, port::Network& network, EtcdOptions options)
-    : options_(std::move(options)), json_(options_.prefix), client_(loop, network) {
+    : options_(std::move(options)),
+      json_(options_.prefix),
+      endpoint_(loop.random().below(options_.endpoints.size())),
+      client_(loop, network) {
   PH_ASSERT(!options_.endpoints.empty(), "etcd needs an endpoint");
 }
 

@@ -1,8 +1,8 @@
 // EtcdEngine: the port::TableEngine of a core, over the JSON gateway of etcd 3.4 or later. Event plane's loop.
 //
-// The endpoint is the Unix socket of the node's own member, or one of an existing etcd. The engine stays with an
-// endpoint until a call to it fails. Each request demands a leader, so a member without a quorum refuses at once and
-// ends its watches.
+// The endpoint is the Unix socket of the node's own member, or one of an existing etcd. The engine begins with a random
+// endpoint, so that a dead one does not stop each new engine, and takes the next one after a failed call. Each request
+// demands a leader, so a member without a quorum refuses at once and ends its watches.
 #pragma once
 
 #include <memory>

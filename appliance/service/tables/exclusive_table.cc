@@ -1,7 +1,8 @@
-// Value of a row: u8 version = 1; sized key of the session; sized name of its node. Further bytes are ignored. A row
-// that is unreadable or has a newer version refuses all requests, and is deleted like that of a missing node.
+// Value of a row: u8 version = 1; sized key of the session; sized name of its node; sized user. Further bytes are
+// ignored. A row that is unreadable or has a newer version refuses all requests, and expires like that of a dead node.
 #include "service/tables/exclusive_table.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "base/coding.h"
@@ -20,6 +21,11 @@ std::string claim_key(const std::string& filter) {
   return std::string(kClaimPrefix) + filter;
 }
 
+/// Returns the bytes that a row counts for its user. With the minimum, a user has about a tenth of all rows at most.
+size_t claim_bytes(ByteView filter, ByteView session, ByteView user) {
+  return std::max<size_t>(filter.size() + session.size() + user.size(), 100);
+}
+
 }  // namespace
 
 ExclusiveTable::ExclusiveTable(port::Loop& loop, port::Peers& peers, table::TableStore& tables)
@@ -34,13 +40,18 @@ ExclusiveTable::ExclusiveTable(port::Loop& loop, port::Peers& peers, table::Tabl
 
 void ExclusiveTable::read(const std::string& key) {
   const std::string filter = key.substr(kClaimPrefix.size());
-  claims_.erase(filter);
+  if (const auto old = claims_.extract(filter)) {
+    const auto used = user_bytes_.find(old.mapped().user);
+    used->second -= claim_bytes(filter, old.mapped().session, used->first);
+    if (used->second == 0) user_bytes_.erase(used);
+  }
   const table::Row* const row = tables_.find(key);
   if (row) {
     Reader in(row->value);
     const bool known = in.fixed<uint8_t>() == kClaimVersion;
-    const Claim found{std::string(in.sized()), std::string(in.sized())};
-    claims_[filter] = known && in.ok() ? found : Claim{};
+    const Claim found{std::string(in.sized()), std::string(in.sized()), std::string(in.sized())};
+    const Claim& added = claims_[filter] = known && in.ok() ? found : Claim{};
+    user_bytes_[added.user] += claim_bytes(filter, added.session, added.user);
   }
   // Two nodes can have the same session for a while. Only review() takes the row back, so that they do not race.
   if (repair_for(filter) == (row ? Repair::revoke : Repair::write)) to_repair_.insert(filter);
@@ -48,14 +59,15 @@ void ExclusiveTable::read(const std::string& key) {
 
 // --- calls of the broker
 
-void ExclusiveTable::request(std::string filter, std::string session, Granted done) {
-  loop_.post([this, asked = Request{std::move(filter), std::move(session), {}, std::move(done)}]() mutable {
-    admit(std::move(asked));
-  });
+void ExclusiveTable::request(std::string filter, std::string session, std::string user, Granted done) {
+  loop_.post(
+      [this, asked = Request{std::move(filter), std::move(session), std::move(user), {}, std::move(done)}]() mutable {
+        admit(std::move(asked));
+      });
 }
 
-void ExclusiveTable::hold(std::string filter, std::string session, std::function<void()> revoke) {
-  loop_.post([this, held = std::move(filter), holder = Holder{std::move(session), std::move(revoke)}] {
+void ExclusiveTable::hold(std::string filter, std::string session, std::string user, std::function<void()> revoke) {
+  loop_.post([this, held = std::move(filter), holder = Holder{std::move(session), std::move(user), std::move(revoke)}] {
     holders_[held] = holder;
     if (repair_for(held) != Repair::none) to_repair_.insert(held);
     pump();
@@ -77,7 +89,7 @@ void ExclusiveTable::release(std::string filter, bool moves) {
 
 void ExclusiveTable::admit(Request request) {
   Holder& holder = holders_[request.filter];
-  if (holder.session != request.session) holder = {request.session, nullptr};
+  if (holder.session != request.session) holder = {request.session, request.user, nullptr};
   if (!tables_.shared()) return request.done(tables_.current());
   if (waiting_.size() >= kWaitingMax) {
     ++counters_.exclusive_limit;
@@ -103,7 +115,8 @@ void ExclusiveTable::decide(Request request) {
     return request.done(false);
   }
   ++deciding_;
-  tables_.update([this, filter = request.filter, session = request.session] { return claim(filter, session); },
+  tables_.update([this, filter = request.filter, session = request.session,
+                  user = request.user] { return claim(filter, session, user); },
                  [this, done = std::move(request.done)](const Result<>& outcome) mutable {
                    --deciding_;
                    if (!outcome && outcome.error().code == kTaken)
@@ -116,15 +129,21 @@ void ExclusiveTable::decide(Request request) {
                  });
 }
 
-Result<table::Transaction> ExclusiveTable::claim(const std::string& filter, const std::string& session) const {
+Result<table::Transaction> ExclusiveTable::claim(const std::string& filter, const std::string& session,
+                                                 const std::string& user) const {
   const auto row = claims_.find(filter);
   if (row != claims_.end() && row->second.session != session && !row->second.ended) return fail(kTaken);
   if (row == claims_.end() && claims_.size() >= kRowsMax) return fail(table::errors::too_large);
-  if (filter.size() + session.size() > kNameBytesMax) return fail(table::errors::too_large);
+  const size_t bytes = claim_bytes(filter, session, user);
+  const auto used = user_bytes_.find(user);
+  const bool counted = row != claims_.end() && row->second.user == user;
+  if (bytes > kNameBytesMax || (!counted && used != user_bytes_.end() && used->second + bytes > kUserBytesMax))
+    return fail(table::errors::too_large);
   std::string value;
   put_fixed(value, kClaimVersion);
   put_sized(value, session);
   put_sized(value, peers_.name());
+  put_sized(value, user);
   return replace_row(tables_, claim_key(filter), std::move(value));
 }
 
@@ -140,7 +159,7 @@ ExclusiveTable::Repair ExclusiveTable::repair_for(const std::string& filter) con
     return expired || (row && row->ended) ? Repair::remove : Repair::none;
   }
   if (row && !row->ended && row->session == holder->second.session && row->node == peers_.name()) return Repair::none;
-  return claim(filter, holder->second.session) ? Repair::write : Repair::revoke;
+  return claim(filter, holder->second.session, holder->second.user) ? Repair::write : Repair::revoke;
 }
 
 /// After an error, the next review repeats the repair.
@@ -148,7 +167,7 @@ void ExclusiveTable::repair(const std::string& filter) {
   if (repair_for(filter) == Repair::none) return;
   auto plan = [this, filter]() -> Result<table::Transaction> {
     const Repair needed = repair_for(filter);
-    if (needed == Repair::write) return claim(filter, holders_.at(filter).session);
+    if (needed == Repair::write) return claim(filter, holders_.at(filter).session, holders_.at(filter).user);
     if (needed == Repair::remove) return replace_row(tables_, claim_key(filter), std::nullopt);
     return fail(kTaken);  // update() confirms that the copy is not stale
   };

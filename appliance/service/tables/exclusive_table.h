@@ -40,24 +40,27 @@ class ExclusiveTable final : public port::ExclusiveClaims {
  public:
   static constexpr Duration kOrphanTime = 60s;  // longer than a session move, a restart or a failover
   static constexpr size_t kRowsMax = 100'000;
-  static constexpr size_t kNameBytesMax = 1024;  // of filter and session key together
-  static constexpr size_t kWaitingMax = 4096;    // requests
+  static constexpr size_t kUserBytesMax = 1024UL * 1024;  // of the rows of one user
+  static constexpr size_t kNameBytesMax = 1024;           // of filter, session key and user together
+  static constexpr size_t kWaitingMax = 4096;             // requests
 
   ExclusiveTable(port::Loop& loop, port::Peers& peers, table::TableStore& tables);
 
-  void request(std::string filter, std::string session, Granted done) override;
-  void hold(std::string filter, std::string session, std::function<void()> revoke) override;
+  void request(std::string filter, std::string session, std::string user, Granted done) override;
+  void hold(std::string filter, std::string session, std::string user, std::function<void()> revoke) override;
   void release(std::string filter, bool moves) override;
   const ExclusiveCounters& counters() const { return counters_; }
 
  private:
   struct Holder {
     std::string session;
+    std::string user;
     std::function<void()> revoke;  // null: the session has only requested the filter
   };
   struct Request {
     std::string filter;
     std::string session;
+    std::string user;
     Instant deadline{};
     Granted done;
   };
@@ -65,6 +68,7 @@ class ExclusiveTable final : public port::ExclusiveClaims {
   struct Claim {
     std::string session;  // empty: the row is unreadable
     std::string node;
+    std::string user;
     std::optional<Instant> orphaned;
     bool ended = false;  // the subscription has ended on this node
   };
@@ -74,7 +78,8 @@ class ExclusiveTable final : public port::ExclusiveClaims {
   void admit(Request request);
   void pump();
   void decide(Request request);
-  Result<table::Transaction> claim(const std::string& filter, const std::string& session) const;
+  Result<table::Transaction> claim(const std::string& filter, const std::string& session,
+                                   const std::string& user) const;
   Repair repair_for(const std::string& filter) const;
   void repair(const std::string& filter);
   void review();
@@ -84,6 +89,7 @@ class ExclusiveTable final : public port::ExclusiveClaims {
   table::TableStore& tables_;
   std::map<std::string, Holder> holders_;  // by filter
   std::map<std::string, Claim> claims_;    // by filter
+  std::map<std::string, size_t> user_bytes_;
   std::deque<Request> waiting_;
   std::set<std::string> to_repair_;
   size_t deciding_ = 0;

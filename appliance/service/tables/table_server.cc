@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "store/table/limits.h"
+
 namespace ph::tables {
 namespace {
 
@@ -65,6 +67,8 @@ void TableServer::on(const std::string&, const calls::Head&, Respond respond) {
 void TableServer::on(const std::string&, const calls::Commit& request, Respond respond) {
   port::TableTransaction transaction{.changes = calls::to_changes(request.changes)};
   for (const calls::Entry& condition : request.conditions) transaction.expect(condition.key, condition.revision);
+  if (const Result<> fits = table::check_limits(transaction, tables_.counters().bytes); !fits)
+    return respond(refusal(fits.error()));
   const auto convert = [](const port::TableOutcome& outcome) {
     return calls::Answer{.changed = outcome.changed, .committed = outcome.committed};
   };

@@ -1,9 +1,9 @@
 #include "store/table/writer.h"
 
-#include <algorithm>
 #include <utility>
 
 #include "base/guarded.h"
+#include "store/table/limits.h"
 
 namespace ph::table {
 namespace {
@@ -13,19 +13,6 @@ constexpr Duration kRequestsKept = 5min;
 constexpr Duration kCallTimeout = 800ms;  // a change of etcd's leader loses proposals without a response
 constexpr Duration kCallPause = 100ms;
 constexpr size_t kCallsMax = 64;  // further writes wait, because each call needs a connection
-
-Result<> check_limits(const Transaction& transaction, uint64_t table_bytes) {
-  size_t bytes = bytes_of(transaction.changes);
-  for (const auto& condition : transaction.conditions) bytes += condition.key.size();
-  if (std::max(transaction.changes.size(), transaction.conditions.size()) > kChangesMax || bytes > kTransactionBytesMax)
-    return fail(errors::too_large, "one change in a cluster is limited to 120 rows and 1 MiB");
-  const auto is_put = [](const port::TableChange& change) {
-    return change.value && !change.key.starts_with("shards/");  // a failover needs these few rows
-  };
-  if (table_bytes + bytes > kTableBytesMax && std::ranges::any_of(transaction.changes, is_put))
-    return fail(errors::too_large, "the tables of a cluster are limited to 256 MiB");
-  return {};
-}
 
 }  // namespace
 
