@@ -1,4 +1,4 @@
-"""HAProxy with config/haproxy.cfg in front of a Cluster of three nodes. Only addresses, paths and the user are replaced."""
+"""HAProxy with config/haproxy.cfg in front of a Cluster. Only addresses, paths and the user are replaced, and further nodes added."""
 import csv
 import pathlib
 import shutil
@@ -24,7 +24,8 @@ class Balancer:
             node.tables["listener"].append({"bind": address, "proxy_protocol": True, "tls": False, "allow_anonymous": True})
             node.write_config()
             changes[f"10.0.0.{number}:1884 port 18083"] = f"{address} port {node.ports['api']}"
-        text = CONFIG.read_text()
+        text = CONFIG.read_text() + "".join(f"    server {node.name} 10.0.0.{number}:1884 port 18083\n"
+                                            for number, node in enumerate(cluster.nodes[3:], 4))
         for old, new in changes.items():
             assert old in text, old
             text = text.replace(old, new)

@@ -26,6 +26,8 @@ PAUSES = (0.2, 0.5, 1, 2, 3, 6, 12)  # seconds after a fault: below and above th
 
 
 class Chaos:
+    agreement_seconds_max = AGREEMENT_SECONDS
+
     def __init__(self, cluster, random, pauses=PAUSES):
         """`cluster` has namespaces and long queues, and does not run yet."""
         self.cluster, self.random, self.pauses = cluster, random, pauses
@@ -77,9 +79,7 @@ class Chaos:
         connects = {device: len(device.connections) for device in self.subscribers + self.publishers}
         before = {(a, b): (a.starts, b.starts, a.dropped_for(b)) for a, b in itertools.permutations(self.cluster, 2)}
         self.load(1)
-        for _ in range(self.random.randint(1, 5)):
-            self.fault()
-            self.load(self.random.choice(self.pauses))
+        self.disturb()
         self.recover()
         self.wait_rest()
         for device, earlier in connects.items():
@@ -89,6 +89,16 @@ class Chaos:
             self.check_durable(subscriber)
         for (a, b), (*starts, dropped) in before.items():
             self.check_memory(a, b, dropped if starts == [a.starts, b.starts] else None)
+
+    def disturb(self):
+        for _ in range(self.random.randint(1, 5)):
+            self.fault()
+            self.load(self.random.choice(self.pauses))
+
+    def kill(self, node):
+        self.kills.append((node.name, time.monotonic()))
+        self.frozen.discard(node)
+        node.kill()
 
     def publish_durable(self):
         for device, qos in itertools.product(self.publishers, (1, 2)):
@@ -116,9 +126,7 @@ class Chaos:
             kind = "start"
             node.launch()
         elif kind == "kill":
-            self.kills.append((node.name, time.monotonic()))
-            self.frozen.discard(node)
-            node.kill()
+            self.kill(node)
         elif node in self.frozen:
             kind = "thaw"
             self.frozen.remove(node)
@@ -150,10 +158,13 @@ class Chaos:
         def agreed():
             self.publish_durable()
             time.sleep(TICK)  # the status of a thawed node is then current
-            return self.cluster.agreed()
+            return self.agreed()
         wait_until(agreed, 60, self.cluster.describe)
         self.agreement_seconds.append(time.monotonic() - healed)
         self.log(f"all faults ended; digests equal after {self.agreement_seconds[-1]:.1f} s")
+
+    def agreed(self):
+        return self.cluster.agreed()
 
     def expect(self, condition, text):
         try:
@@ -189,19 +200,26 @@ class Chaos:
         if dropped_before is not None:
             self.expect(lambda: sum(counts().values()) == sent, lambda: f"{topic}: {sent} sent, {counts()}")
             self.figures.update({"sent to memory sessions": sent, **counts()})
-            numbers = self.residents[to].numbers(topic)
-            if numbers != sorted(set(numbers)):
-                self.violation(f"{topic}: repeated or out of order: {numbers}")
+            self.check_memory_order(to, topic)
+
+    def check_memory_order(self, to, topic):
+        numbers = self.residents[to].numbers(topic)
+        if numbers != sorted(set(numbers)):
+            self.violation(f"{topic}: repeated or out of order: {numbers}")
+
+    def cause_of_loss(self, device, connection):
+        """Returns None if the connection should not have ended."""
+        if any(name == connection.node and connection.opened <= at <= connection.lost for name, at in self.kills):
+            return "a kill"
+        return "a duplicate client id" if device.durable and connection.reason == TAKEN_OVER else None
 
     def check_connections(self):
         for device in self.devices():
             if device.refused:
                 self.violation(f"{len(device.refused)} messages of {device.name} were refused: {device.refused[:5]}")
             for one in (one for one in device.connections if one.lost):
-                if any(name == one.node and one.opened <= at <= one.lost for name, at in self.kills):
-                    self.figures["disconnected by a kill"] += 1
-                elif device.durable and one.reason == TAKEN_OVER:
-                    self.figures["disconnected by a duplicate client id"] += 1
+                if cause := self.cause_of_loss(device, one):
+                    self.figures[f"disconnected by {cause}"] += 1
                 else:
                     self.violation(f"{device.name} was disconnected: {one}")
             for old, new in itertools.pairwise(device.connections if device.durable else []):

@@ -144,8 +144,13 @@ def test_another_user_gets_nothing_of_a_session_through_another_node(make_cluste
 
 @pytest.mark.parametrize("durable", [False, True])
 def test_a_shared_group_over_three_nodes_gets_each_message_once(make_cluster, device, full, durable):
-    a, b, c = cluster = make_cluster(**LOSSLESS).start()
-    members = [device(node, node.name, ["$share/group/t/#"], durable) for node in cluster]
+    cluster = make_cluster(**LOSSLESS).start()
+    check_shared_group(cluster, cluster.nodes, device, durable, 9000 if full else 300)
+
+
+def check_shared_group(cluster, nodes, device, durable, messages):
+    a, b, c = nodes
+    members = [device(node, node.name, ["$share/group/t/#"], durable) for node in nodes]
     cluster.wait_agreed(routes=3)
     publisher = device(a, "publisher")
 
@@ -156,7 +161,7 @@ def test_a_shared_group_over_three_nodes_gets_each_message_once(make_cluster, de
         assert all(len(one.numbers(topic)) == pytest.approx(count / len(members), rel=0.1) for one in members)
 
     with cluster.unless_starved():
-        share("t/all", 9000 if full else 300)
+        share("t/all", messages)
         members.pop().stop()
         wait_until(lambda: a.peer(c)["connections"] == 0)
         share("t/without_member", 100)
