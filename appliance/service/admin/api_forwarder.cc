@@ -52,7 +52,8 @@ NodeResponse unpack_response(const std::string& node, const Result<std::string>&
   return {node, http::error_response(504, "NODE_UNREACHABLE", "the node has not answered (" + cause + ")"), false};
 }
 
-void serve_forwarded(const http::Router& router, ByteView bytes, port::Peers::Respond respond) {
+void serve_forwarded(const http::Router& router, const std::string& from, ByteView bytes,
+                     port::Peers::Respond respond) {
   auto in = peer::unpack<ForwardedRequest>(bytes);
   if (!in) return respond(pack_response(http::error_response(400, "BAD_REQUEST", "malformed forwarded request")));
   const http::Route* const route = router.find(in->method, http::path_of(in->target)).route;
@@ -62,7 +63,7 @@ void serve_forwarded(const http::Router& router, ByteView bytes, port::Peers::Re
                 [reply = std::make_shared<port::Peers::Respond>(std::move(respond))](http::Response response) {
                   (*reply)(pack_response(std::move(response)));
                 },
-                {std::min(static_cast<http::Role>(in->role), http::Role::administrator), std::move(in->caller)});
+                {std::min(static_cast<http::Role>(in->role), http::Role::administrator), in->caller + " via " + from});
 }
 
 }  // namespace
@@ -70,8 +71,8 @@ void serve_forwarded(const http::Router& router, ByteView bytes, port::Peers::Re
 ApiForwarder::ApiForwarder(std::string self, const http::Router& router, port::Peers* peers)
     : self_(std::move(self)), router_(router), peers_(peers) {
   if (!peers_) return;
-  peers_->serve(kApiService, [this](const std::string&, ByteView request, port::Peers::Respond respond) {
-    serve_forwarded(router_, request, std::move(respond));
+  peers_->serve(kApiService, [this](const std::string& from, ByteView request, port::Peers::Respond respond) {
+    serve_forwarded(router_, from, request, std::move(respond));
   });
 }
 
