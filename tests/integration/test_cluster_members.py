@@ -195,6 +195,10 @@ def test_a_certificate_alone_admits_no_node(make_cluster):
     wait_until(lambda: reaches_etcd(a, c.tables["tls"]), 60, "etcd answers a core")
     assert not reaches_etcd(a, edge.tables["tls"]) and not reaches_etcd(a, replicant.tables["tls"])
     assert (a.data / "cluster").stat().st_mode & 0o077 == 0
+    with contextlib.chdir(a.data / "cluster"), contextlib.ExitStack() as stack:
+        for path in list(pathlib.Path().glob("core*:0")) * 8:
+            stack.enter_context(socket.socket(socket.AF_UNIX)).connect(str(path))
+        assert a.status() and a.status(), "the connections of etcd leave room for those to the API"
 
     c.kill()
     for node in (c, replicant):

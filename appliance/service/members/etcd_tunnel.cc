@@ -82,6 +82,8 @@ class EtcdTunnel::Pipe {
     if (!other) return accepted_.socket->close({});
     accepted_.socket->pause_reading(true);
     if (outgoing_) {
+      // Unauthenticated connections count for their local user, who would lose access to the API's socket.
+      accepted_.socket->authenticated("etcd");
       const Address at = context.address_of(*other);
       dialed_.socket = context.network.connect({at.host, at.etcd_port},
                                                {.tls = context.options.tls,
