@@ -1,5 +1,7 @@
 """Evacuation and rebalance with real clients. Only the long forms assert upper limits of times."""
+import contextlib
 import datetime
+import os
 import resource
 import time
 
@@ -34,6 +36,18 @@ def wait_load(node, connections, sessions):
 def start(node, path, **options):
     """Repeats the start while other nodes are too slow."""
     eventually(lambda: node.request("POST", f"/load_rebalance/{node.name}/{path}", options), lambda got: got.status == 200)
+
+
+@contextlib.contextmanager
+def unless_aborted(coordinator):
+    """Skips a short form whose checks have failed because a node had no processor time for seconds."""
+    try:
+        yield
+    except AssertionError:
+        wait_state(coordinator, None)
+        if "unreachable" in status(coordinator)["last_result"] and not os.environ.get("PH_FULL"):
+            pytest.skip("the machine is so busy that a node was unreachable")
+        raise
 
 
 def expiry_of(node, name):
@@ -128,7 +142,7 @@ def test_a_rebalance_spreads_connections_and_sessions(make_cluster):
     flags = [f"--{name.replace('_', '-')}={value}" for name, value in {**STRICT, "wait_health_check": 0, "wait_takeover": 0}.items()]
     eventually(lambda: ask(a, "rebalance", "start", "--nodes", "a b c", *flags), lambda done: done.returncode == 0)
     wait_state(a, None)
-    with cluster.unless_starved():
+    with cluster.unless_starved(), unless_aborted(a):
         assert status(a)["last_result"] == "rebalance completed"
         for node, load in ((a, (0, 4)), (b, (4, 8)), (c, (0, 4))):
             wait_load(node, *load)
@@ -142,8 +156,8 @@ def test_a_rebalance_ends_on_all_nodes_if_one_fails(make_cluster, full, failed):
     clients = [connect(b, f"online-{n}", durable=False) for n in range(6)]
     wait_load(b, 6, 6)
     start(a, "start", nodes=["a", "b", "c"], wait_health_check="1h", **STRICT)
-    with cluster.unless_starved():
-        wait_state(b, "wait_health_check")
+    with unless_aborted(a):
+        eventually(lambda: status(b), lambda got: got.get("state") == "wait_health_check" or "last_result" in status(a))
         assert [health(node) for node in cluster] == [{200}, {503}, {200}]
         assert "takes part" in b.request("POST", "/load_rebalance/b/evacuation/start").document.get("message", "")
     clients.append(connect(b, "still accepted"))

@@ -23,7 +23,13 @@ def make_five(make_cluster):
 @pytest.mark.parametrize("home, fault", [("r", "kill"), *(pytest.param(*pair, marks=long_form) for pair in [
     ("a", "takeover"), ("a", "kill"), ("a", "freeze"), ("r", "freeze")])])
 def test_a_session_resumes_on_a_replicant_with_all_its_messages(make_five, device, home, fault):
-    a, b, c, r, s = cluster = make_five()
+    cluster = make_five()
+    with cluster.unless_starved():  # further failovers would close the raw clients
+        check_resumption(cluster, device, home, fault)
+
+
+def check_resumption(cluster, device, home, fault):
+    a, b, c, r, s = cluster
     node = a if home == "a" else r
     old, watcher = connect(node, "mover"), device(b, "watcher", ["out"])
     old.subscribe("t", 2)

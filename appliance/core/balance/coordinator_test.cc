@@ -171,6 +171,18 @@ TEST(Rebalance, completes_and_takes_no_node_below_the_mean) {
   }
 }
 
+TEST(Rebalance, repeats_evictions_only_after_a_timeout) {
+  Model m{{0, 100}, {}};
+  m.movable = false;
+  ASSERT_EQ(m.start({.wait_health_check = 0s, .wait_takeover = 0s, .sessions = {1, 1.01}}), "");
+  m.run(1s);
+  m.movable = true;
+  m.run(5s);
+  EXPECT_EQ(m["a"].load.offline, 100U);
+  m.run(10s);
+  EXPECT_EQ(m["a"].load.offline, 50U);
+}
+
 TEST(Rebalance, ends_on_all_nodes_within_5_seconds_after_a_failure) {
   for (const std::string failed : {"a", "b", "c"}) {
     Model m{{}, {90'000, 0}, {}};

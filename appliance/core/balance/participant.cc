@@ -6,18 +6,25 @@ namespace ph::balance {
 namespace {
 
 constexpr uint64_t kTicksPerSecond = 1s / kTick;
-
-/// Counts ticks instead of time, so that no burst follows a stall.
-uint64_t due_evictions(uint64_t count, uint64_t goal, uint64_t rate, uint64_t& credit) {
-  if (count <= goal) return 0;
-  credit += rate;
-  return std::min(std::exchange(credit, credit % kTicksPerSecond) / kTicksPerSecond, count - goal);
-}
+constexpr Duration kEvictionTimeout = 10s;  // then evictions without an effect are repeated
 
 }  // namespace
 
+/// Counts ticks instead of time, so that no burst follows a stall.
+uint64_t Participant::Pace::due(uint64_t count, uint64_t goal, uint64_t rate, Instant now) {
+  // `count` may not include the last evictions yet. Without the correction, the node would go below its goal.
+  if (goal > 0 && now < expected_until) count = std::min(count, expected);
+  if (count <= goal) return 0;
+  credit += rate;
+  const uint64_t out = std::min(std::exchange(credit, credit % kTicksPerSecond) / kTicksPerSecond, count - goal);
+  expected = count - out;
+  expected_until = now + kEvictionTimeout;
+  return out;
+}
+
 void Participant::on_order(const Order& order, Instant now) {
   if (order_ && order_->coordinator != order.coordinator) return;
+  if (!order_) connections_ = sessions_ = Pace();
   order_ = order.state() != State::ended && order.takes_part(self_) ? std::optional(order) : std::nullopt;
   ordered_at_ = now;
 }
@@ -28,9 +35,9 @@ Load Participant::tick(Load load, Instant now) {
   if (!refuses_clients()) return out;
   // A client whose CONNECT was being checked when the node closed can arrive in a later state.
   if (order_->state() == State::evicting_conns || order_->evacuation)
-    out.connected = due_evictions(load.connected, order_->goal.connected, order_->rate.connected, credit_.connected);
+    out.connected = connections_.due(load.connected, order_->goal.connected, order_->rate.connected, now);
   if (order_->state() == State::evicting_sessions && !order_->recipients.empty())
-    out.offline = due_evictions(load.offline, order_->goal.offline, order_->rate.offline, credit_.offline);
+    out.offline = sessions_.due(load.offline, order_->goal.offline, order_->rate.offline, now);
   return out;
 }
 

@@ -24,10 +24,18 @@ class Participant {
   bool refuses_clients() const { return is_donor() && order_->state() >= State::evicting_conns; }
 
  private:
+  struct Pace {
+    uint64_t due(uint64_t count, uint64_t goal, uint64_t rate, Instant now);
+
+    uint64_t credit = 0;    // fractions of an eviction that earlier ticks have left
+    uint64_t expected = 0;  // count after the last evictions
+    Instant expected_until{};
+  };
+
   const std::string self_;
   std::optional<Order> order_;
   Instant ordered_at_{};
-  Load credit_;  // fractions of an eviction that earlier ticks have left
+  Pace connections_, sessions_;
 };
 
 }  // namespace ph::balance
