@@ -62,8 +62,9 @@ void Failover::step_without_host(const Listed& row) {
   const auto member = [&](const std::string& node) { return context_.is_member(node); };
   if (context_.policy.replicant || std::ranges::any_of(row.in_sync, member)) return;
   if (!row.vacant()) {
-    log_warn("cluster_shard_lost", {{"shard", row.name()}, {"reason", "neither its host nor a replica is a member"}});
-    ++context_.counters.shards_lost;
+    log_warn("cluster_shard_abandoned",
+             {{"shard", row.name()}, {"effect", "unless its host has left in order, its sessions are lost"}});
+    ++context_.counters.shards_abandoned;
     context_.remove(row);
   } else if (row.replicant && std::ranges::count(context_.rows, row.node, &Listed::node) == 1) {
     context_.remove(row);  // that of a core stays: if the core is invited again, its journal is obsolete

@@ -18,7 +18,7 @@ struct Counters {
   uint64_t stand_ins = 0;
   uint64_t failovers = 0;
   uint64_t shards_discarded = 0;
-  uint64_t shards_lost = 0;
+  uint64_t shards_abandoned = 0;
 
   using Self = Counters;
   static constexpr Metric<Self> kMetrics[] = {
@@ -33,7 +33,8 @@ struct Counters {
       PH_METRIC(stand_ins, {"cluster_stand_ins", "Shards of failed nodes that this node has not drained yet."}),
       PH_METRIC(failovers, {"cluster_failovers_total", "Shards of failed nodes that this node has started."}),
       PH_METRIC(shards_discarded, {"cluster_shards_discarded_total", "Returns of this node after its failover."}),
-      PH_METRIC(shards_lost, {"cluster_shards_lost_total", "Shards without a host and without a replica."}),
+      PH_METRIC(shards_abandoned,
+                {"cluster_shards_abandoned_total", "Shards without a replica whose host is no member any more."}),
   };
 };
 static_assert(all_declared<Counters>());
