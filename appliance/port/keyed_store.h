@@ -4,6 +4,8 @@
 //   f/  files sink: chunks       s/  spool: durable ends, epochs     u/  upstream: receivers used, cursors
 //   c/  counters                 m/  broker: sessions, retained      x/  access: users, rules, bans
 //   d/  event deduplication      i/  interest of peers in topics     l/  dead letters: pending actions
+//   p/  receiver: peers          q/  receiver: shares of categories  g/  receiver: staged batches
+//   t/  regular tables           j/  replicas of journals            o/  upstream: owners of ranges
 #pragma once
 
 #include <functional>

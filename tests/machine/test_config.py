@@ -155,7 +155,7 @@ def test_a_removed_target_must_not_lose_events(admin):
     "config apply /etc/posthouse/posthouse.toml", "config check /etc/shadow", "config apply --config /tmp/x", "status --socket /tmp/x",
     "config diff -c /tmp/x", "status; id", "status && id", "status | id", "status $(id)", "status `id`", "status\nid", "sh", "bash -c id",
     "status 'open", "status \\", "../../bin/sh", "/bin/sh", "scp -t /tmp", "/usr/lib/openssh/sftp-server", "pki install /etc/shadow",
-    "image update /etc/shadow", "system show -c /etc/shadow", "migrate lsd /etc/shadow", "x" * 70000])
+    "image update /etc/shadow", "system show -c /etc/shadow", "migrate lsd /etc/shadow", pytest.param("x" * 70000, id="too long")])
 def test_only_verbs_are_available(admin, command):
     done = admin.run(command)
     assert done.returncode == INVALID, done
