@@ -24,7 +24,8 @@ io::TlsOptions tls_options(const settings::Tls& from) {
           .certificate_file = from.cert,
           .key_file = from.key,
           .crl_file = from.crl,
-          .clock_floor = from.clock == settings::TlsClock::floor};
+          .clock_floor = from.clock == settings::TlsClock::floor,
+          .resumes = true};
 }
 
 Result<> add_server(const std::optional<settings::HttpServer>& server, TlsUse::By by, TlsContexts& to) {

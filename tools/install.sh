@@ -15,7 +15,7 @@ case "${VERSION_ID:-13}" in
   *) boost=libboost-dev ;;
 esac
 
-build=(g++ cmake ninja-build pkg-config ccache mold "$boost" libmbedtls-dev libleveldb-dev libsnappy-dev
+build=(g++ cmake ninja-build pkg-config ccache mold "$boost" libmbedtls-dev libssl-dev libleveldb-dev libsnappy-dev
   libtomlplusplus-dev libsystemd-dev libfmt-dev libspdlog-dev libcli11-dev libzstd-dev zlib1g-dev libre2-dev libgtest-dev
   libgmock-dev libbenchmark-dev)
 test=(fdisk python3 python3-pytest python3-paho-mqtt mosquitto mosquitto-clients prometheus fail2ban faketime

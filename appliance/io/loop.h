@@ -53,6 +53,9 @@ struct LoopCounters {  // Large class: one member per metric
   Counter connect_failures;
   Counter handshakes;        // TLS, completed
   Counter handshakes_begun;  // by the first byte of the peer, or by us
+  Counter tls_resumed;
+  Counter tls_by_libcrypto;
+  Counter tls_by_mbedtls;
   Counter handshake_failures;
   Counter clients_refused_by_tls;  // the part of them on accepted sockets whose peer had sent data
   Counter upgrades;                // WebSocket, completed
@@ -90,6 +93,11 @@ struct LoopCounters {  // Large class: one member per metric
       PH_METRIC(connect_failures, {"network_connect_failures_total", "Outgoing connections that failed."}),
       {&Self::handshakes, "tls_handshakes", {"tls_handshakes_total", "Completed TLS handshakes."}},
       PH_METRIC(handshakes_begun, {"tls_handshakes_begun_total", "TLS handshakes begun."}),
+      PH_METRIC(tls_resumed, {"tls_resumed_total", "Completed TLS handshakes that resumed a session."}),
+      PH_METRIC(tls_by_libcrypto,
+                {"tls_by_libcrypto_total", "TLS connections encrypted by libcrypto: AES-GCM, ChaCha20."}),
+      PH_METRIC(tls_by_mbedtls,
+                {"tls_by_mbedtls_total", "TLS connections encrypted by mbedTLS: other, slower ciphers."}),
       {&Self::handshake_failures, "tls_failures", {"tls_handshake_failures_total", "Failed TLS handshakes."}},
       PH_METRIC(clients_refused_by_tls, {"tls_clients_refused_total",
                                          "Failed TLS handshakes of accepted connections whose peer had sent data."}),

@@ -1,6 +1,7 @@
 #include "io/mbed.h"
 
 #include <mbedtls/bignum.h>
+#include <mbedtls/ecdsa.h>
 #include <mbedtls/error.h>
 #include <mbedtls/sha256.h>
 #if MBEDTLS_VERSION_MAJOR >= 3
@@ -12,9 +13,51 @@
 #include <mutex>
 #include <string_view>
 
+#include "base/coding.h"
 #include "base/result.h"
 
+#if MBEDTLS_VERSION_MAJOR >= 3
+#define PH_MBED_FIELD(name) MBEDTLS_PRIVATE(name)
+#else
+#define PH_MBED_FIELD(name) name
+#endif
+
 namespace ph::io::mbed {
+namespace {
+
+/// Set during handshake(), because the callback of 2.28 has no argument for the connection.
+thread_local Secrets* exported = nullptr;
+
+#if MBEDTLS_VERSION_MAJOR >= 3
+void on_secret(void*, mbedtls_ssl_key_export_type type, const unsigned char* secret, size_t size,
+               const unsigned char* client_random, const unsigned char* server_random, mbedtls_tls_prf_types prf) {
+  if (!exported || size > sizeof Secret::bytes) return;
+  if (type == MBEDTLS_SSL_KEY_EXPORT_TLS12_MASTER_SECRET) {
+    unsigned char seed[64];  // RFC 5246 6.3
+    std::copy_n(client_random, 32, std::copy_n(server_random, 32, seed));
+    Secret& block = exported->key_block;
+    if (mbedtls_ssl_tls_prf(prf, secret, size, "key expansion", seed, sizeof seed, block.bytes, sizeof block.bytes) ==
+        0)
+      block.size = sizeof block.bytes;
+  }
+#if defined(MBEDTLS_SSL_PROTO_TLS1_3)
+  const bool of_client = type == MBEDTLS_SSL_KEY_EXPORT_TLS1_3_CLIENT_APPLICATION_TRAFFIC_SECRET;
+  if (!of_client && type != MBEDTLS_SSL_KEY_EXPORT_TLS1_3_SERVER_APPLICATION_TRAFFIC_SECRET) return;
+  Secret& into = of_client ? exported->client : exported->server;
+  into.size = size;
+  std::copy_n(secret, size, into.bytes);
+#endif
+}
+#else
+int on_secret(void*, const unsigned char*, const unsigned char* block, size_t mac, size_t key, size_t iv) {
+  if (!exported || mac != 0 || 2 * (key + iv) > sizeof Secret::bytes) return 0;
+  exported->key_block.size = 2 * (key + iv);
+  std::copy_n(block, exported->key_block.size, exported->key_block.bytes);
+  return 0;
+}
+#endif
+
+}  // namespace
 
 Generator::Generator() {
   initialize();
@@ -51,6 +94,19 @@ int check_pair(mbedtls_x509_crt* certificate, mbedtls_pk_context* key, [[maybe_u
 #endif
 }
 
+void keep_signing_tables([[maybe_unused]] const mbedtls_x509_crt* certificate,
+                         [[maybe_unused]] mbedtls_pk_context* key) {
+#if MBEDTLS_VERSION_MAJOR < 3  // copies a key of the general type for each signature; 3.6 has constant tables
+  if (mbedtls_pk_get_type(key) != MBEDTLS_PK_ECKEY ||
+      mbedtls_x509_crt_check_key_usage(certificate, MBEDTLS_X509_KU_KEY_AGREEMENT) == 0)
+    return;
+  Key signing;
+  if (mbedtls_pk_setup(signing.get(), mbedtls_pk_info_from_type(MBEDTLS_PK_ECDSA)) == 0 &&
+      mbedtls_ecdsa_from_keypair(mbedtls_pk_ec(*signing.get()), mbedtls_pk_ec(*key)) == 0)
+    std::swap(*key, *signing.get());
+#endif
+}
+
 void warm_up([[maybe_unused]] mbedtls_pk_context* private_key, [[maybe_unused]] mbedtls_x509_crt* authorities,
              [[maybe_unused]] Generator& generator) {
 #if MBEDTLS_VERSION_MAJOR < 3
@@ -76,10 +132,10 @@ void set_versions(mbedtls_ssl_config* config, [[maybe_unused]] bool only_13) {
 #endif
 }
 
-void forbid_tls13_resumption([[maybe_unused]] mbedtls_ssl_config* config) {
-#if MBEDTLS_VERSION_MAJOR >= 3 && defined(MBEDTLS_SSL_PROTO_TLS1_3)
-  mbedtls_ssl_conf_new_session_tickets(config, 0);
-  mbedtls_ssl_conf_tls13_key_exchange_modes(config, MBEDTLS_SSL_TLS1_3_KEY_EXCHANGE_MODE_EPHEMERAL);
+void accept_tickets([[maybe_unused]] mbedtls_ssl_config* config) {
+#if MBEDTLS_VERSION_NUMBER >= 0x03060100 && defined(MBEDTLS_SSL_PROTO_TLS1_3)
+  mbedtls_ssl_conf_tls13_enable_signal_new_session_tickets(config,
+                                                           MBEDTLS_SSL_TLS1_3_SIGNAL_NEW_SESSION_TICKETS_ENABLED);
 #endif
 }
 
@@ -90,30 +146,64 @@ void forbid_tickets([[maybe_unused]] mbedtls_ssl_config* config) {
 #endif
 }
 
-std::vector<int> suites_psk_first() {
+std::vector<int> suites(bool aes_first, bool psk_first) {
   std::vector<int> out;
   for (const int* suite = mbedtls_ssl_list_ciphersuites(); *suite != 0; ++suite) out.push_back(*suite);
-  auto comes_first = [](int suite) {
+  std::ranges::stable_sort(out, std::greater(), [&](int suite) {
     const std::string_view name = mbedtls_ssl_get_ciphersuite_name(suite);
-    return name.starts_with("TLS1-3-") || name.find("-PSK-") != name.npos;
-  };
-  std::ranges::stable_partition(out, comes_first);
+    const bool tls13 = name.starts_with("TLS1-3-");
+    return std::pair(tls13 || (psk_first && name.contains("-PSK-")), aes_first && (tls13 || name.contains("-ECDHE-")) &&
+                                                                         name.contains("-AES-") &&
+                                                                         name.contains("-GCM-"));
+  });
   out.push_back(0);
   return out;
 }
 
-void set_owner([[maybe_unused]] mbedtls_ssl_context* ssl, [[maybe_unused]] void* owner) {
-#if MBEDTLS_VERSION_MAJOR >= 3
-  mbedtls_ssl_set_user_data_p(ssl, owner);
+void prefer_fast_curves([[maybe_unused]] mbedtls_ssl_config* config) {
+#if MBEDTLS_VERSION_MAJOR < 3
+  static const auto kCurves = [] {
+    std::vector<mbedtls_ecp_group_id> out = {MBEDTLS_ECP_DP_CURVE25519, MBEDTLS_ECP_DP_SECP256R1};
+    for (const mbedtls_ecp_group_id* id = mbedtls_ecp_grp_id_list(); *id != MBEDTLS_ECP_DP_NONE; ++id)
+      if (*id != out[0] && *id != out[1]) out.push_back(*id);
+    out.push_back(MBEDTLS_ECP_DP_NONE);
+    return out;
+  }();
+  mbedtls_ssl_conf_curves(config, kCurves.data());
 #endif
 }
 
-void* owner(mbedtls_ssl_context* ssl) {
-#if MBEDTLS_VERSION_MAJOR >= 3
-  return mbedtls_ssl_get_user_data_p(ssl);
-#else
-  return ssl->p_bio;  // the same: nothing else is there to remember it
+void export_secrets([[maybe_unused]] mbedtls_ssl_config* config) {
+#if MBEDTLS_VERSION_MAJOR < 3
+  mbedtls_ssl_conf_export_keys_cb(config, on_secret, nullptr);
 #endif
+}
+
+int handshake(mbedtls_ssl_context* ssl, Handshake& results) {
+#if MBEDTLS_VERSION_MAJOR >= 3
+  mbedtls_ssl_set_export_keys_cb(ssl, on_secret, nullptr);
+#endif
+  exported = &results.secrets;
+  int code = 0;
+  while ((code == 0 || is_retry(code)) && ssl->PH_MBED_FIELD(state) != MBEDTLS_SSL_HANDSHAKE_OVER) {
+    if (ssl->PH_MBED_FIELD(state) == MBEDTLS_SSL_SERVER_CERTIFICATE) results.full = true;
+    code = mbedtls_ssl_handshake_step(ssl);
+  }
+  exported = nullptr;
+  return code;
+}
+
+bool is_tls13(const mbedtls_ssl_context* ssl) {
+  return std::string_view(mbedtls_ssl_get_version(ssl)) == "TLSv1.3";
+}
+
+Established established(const mbedtls_ssl_context* ssl, bool server) {
+  return {.suite = mbedtls_ssl_get_ciphersuite(ssl),
+          .tls13 = is_tls13(ssl),
+          .server = server,
+          .content_max = static_cast<size_t>(mbedtls_ssl_get_max_out_record_payload(ssl)),
+          .records_read = load_key(reinterpret_cast<const char*>(ssl->PH_MBED_FIELD(in_ctr))),
+          .records_written = load_key(reinterpret_cast<const char*>(ssl->PH_MBED_FIELD(cur_out_ctr)))};
 }
 
 bool is_retry(int code) {
@@ -124,11 +214,7 @@ bool is_retry(int code) {
 }
 
 int alert_received(const mbedtls_ssl_context* ssl) {
-#if MBEDTLS_VERSION_MAJOR >= 3
-  return ssl->MBEDTLS_PRIVATE(in_msg)[1];
-#else
-  return ssl->in_msg[1];
-#endif
+  return ssl->PH_MBED_FIELD(in_msg)[1];
 }
 
 std::string subject_part(const mbedtls_x509_crt* certificate, ByteView attribute) {

@@ -5,6 +5,7 @@
 #include <mbedtls/ctr_drbg.h>
 #include <mbedtls/entropy.h>
 #include <mbedtls/pk.h>
+#include <mbedtls/platform_util.h>
 #include <mbedtls/ssl.h>
 #include <mbedtls/ssl_ticket.h>
 #include <mbedtls/version.h>
@@ -49,6 +50,7 @@ using Request = Owned<mbedtls_x509_csr, mbedtls_x509_csr_init, mbedtls_x509_csr_
 using Key = Owned<mbedtls_pk_context, mbedtls_pk_init, mbedtls_pk_free>;
 using Config = Owned<mbedtls_ssl_config, mbedtls_ssl_config_init, mbedtls_ssl_config_free>;
 using Session = Owned<mbedtls_ssl_context, mbedtls_ssl_init, mbedtls_ssl_free>;
+using SavedSession = Owned<mbedtls_ssl_session, mbedtls_ssl_session_init, mbedtls_ssl_session_free>;
 using Tickets = Owned<mbedtls_ssl_ticket_context, mbedtls_ssl_ticket_init, mbedtls_ssl_ticket_free>;
 
 /// The random generator for keys and handshakes. Shared by threads: mbedTLS locks it.
@@ -73,6 +75,8 @@ std::string reason(int code);
 int parse_key_file(mbedtls_pk_context* key, const char* path, Generator& generator);
 /// 0 when `key` is the private key of `certificate`.
 int check_pair(mbedtls_x509_crt* certificate, mbedtls_pk_context* key, Generator& generator);
+/// Lets an elliptic key keep its tables between signatures, if its certificate allows nothing but signatures.
+void keep_signing_tables(const mbedtls_x509_crt* certificate, mbedtls_pk_context* key);
 /// Makes objects that threads will share read-only in use: the first use of an elliptic key fills tables in it.
 void warm_up(mbedtls_pk_context* private_key, mbedtls_x509_crt* authorities, Generator& generator);
 
@@ -84,16 +88,54 @@ inline constexpr bool kHasTls13 =
 #endif
 /// 1.2 up to the newest there is; `only_13` needs kHasTls13.
 void set_versions(mbedtls_ssl_config* config, bool only_13);
-/// No resumption under 1.3: its tickets do not carry the client's certificate, so that a resumed session has no name.
-void forbid_tls13_resumption(mbedtls_ssl_config* config);
+/// Lets a client process the tickets of TLS 1.3, which follow the handshake.
+void accept_tickets(mbedtls_ssl_config* config);
 /// Disables resumption: a ticket does not contain the identity of the pre-shared key.
 void forbid_tickets(mbedtls_ssl_config* config);
-/// Returns all cipher suites in the library's order, with pre-shared keys first: a client that offers them has a key,
-/// and would otherwise have no identity. Ends with 0.
-std::vector<int> suites_psk_first();
-/// The object that a session belongs to, for callbacks.
-void set_owner(mbedtls_ssl_context* ssl, void* owner);
-void* owner(mbedtls_ssl_context* ssl);
+/// Returns all cipher suites in the library's order, with two changes. `aes_first`: AES-GCM with an ephemeral elliptic
+/// key precedes the others. `psk_first`: pre-shared keys precede even these, because a client that offers them has a
+/// key, and would otherwise have no identity. Ends with 0.
+std::vector<int> suites(bool aes_first, bool psk_first);
+/// Prefers X25519 and P-256, as 3.6 does. 2.28 prefers P-521, which takes three times as long.
+void prefer_fast_curves(mbedtls_ssl_config* config);
+
+/// Key material, which is erased with the object.
+struct Secret {
+  Secret() = default;
+  Secret(const Secret&) = default;
+  Secret& operator=(const Secret&) = default;
+  ~Secret() { mbedtls_platform_zeroize(bytes, sizeof bytes); }
+  ByteView view() const { return {reinterpret_cast<const char*>(bytes), size}; }
+
+  unsigned char bytes[2 * (32 + 12)] = {};  // two keys with their nonces
+  size_t size = 0;
+};
+struct Secrets {
+  Secret key_block;       // TLS 1.2
+  Secret client, server;  // TLS 1.3: application traffic secrets
+};
+/// The results of a handshake that the library does not keep.
+struct Handshake {
+  Secrets secrets;
+  bool full = false;  // the handshake has reached the server's certificate, which a resumption omits
+};
+/// Prepares a configuration for handshake().
+void export_secrets(mbedtls_ssl_config* config);
+/// Continues a handshake as far as the input allows. Returns 0 at its end, or an mbedTLS code.
+int handshake(mbedtls_ssl_context* ssl, Handshake& results);
+bool is_tls13(const mbedtls_ssl_context* ssl);
+
+/// The state of the record layer after a handshake.
+struct Established {
+  std::string_view suite;
+  bool tls13 = false;
+  bool server = false;
+  size_t content_max = 0;
+  uint64_t records_read = 0;  // with the present keys
+  uint64_t records_written = 0;
+};
+Established established(const mbedtls_ssl_context* ssl, bool server);
+
 /// A return value of a read or handshake that means "call again".
 bool is_retry(int code);
 /// The description byte of the fatal alert last received.

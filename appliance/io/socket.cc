@@ -251,10 +251,9 @@ bool Socket::input_waits() const {
   if (!tail_.empty() || handler_->holds_input() || (tls_ && tls_->stashed())) return true;
   int waiting = 0;
   if (::ioctl(descriptor_, FIONREAD, &waiting) != 0 || waiting <= 0) return false;
-  constexpr unsigned char kAlert = 21;  // RFC 5246 6.2.1: type, version of two bytes, length of two
-  unsigned char head[5];
-  if (!tls_ || ::recv(descriptor_, head, sizeof head, MSG_PEEK | MSG_DONTWAIT) != sizeof head) return true;
-  return head[0] != kAlert || waiting != 5 + (head[3] << 8 | head[4]);
+  char record[128];
+  return !tls_ || ::recv(descriptor_, record, sizeof record, MSG_PEEK | MSG_DONTWAIT) != waiting ||
+         !tls_->is_alert({record, static_cast<size_t>(waiting)});
 }
 
 void Socket::readable() {
@@ -309,7 +308,8 @@ void Socket::read_plain() {
   }
   // While the tail still grows, nothing may land behind its gap.
   bool all_wanted = room == 0 || before + room >= requested_;
-  ssize_t got = ::readv(descriptor_, into, all_wanted ? 2 : 1);
+  ssize_t got = room == 0 ? ::recv(descriptor_, into[1].iov_base, into[1].iov_len, 0)  // cheaper than readv()
+                          : ::readv(descriptor_, into, all_wanted ? 2 : 1);
   int os_error = errno;
   size_t size = got > 0 ? static_cast<size_t>(got) : 0;
   if (room > 0) tail_.resize(before + std::min(size, room));
@@ -334,14 +334,8 @@ void Socket::read_tls() {
     tls_->feed({loop_.read_buffer.get(), static_cast<size_t>(got)});
     loop_.counters.bytes_read.add(static_cast<size_t>(got));
   }
-  if (!loop_.plain_buffer) loop_.plain_buffer = std::make_unique_for_overwrite<char[]>(kPlainBufferBytes);
   size_t have = 0;
-  auto outcome = TlsSession::Outcome::ok;
-  while (outcome == TlsSession::Outcome::ok && have < kPlainBufferBytes) {
-    size_t got = 0;
-    outcome = tls_->read(loop_.plain_buffer.get() + have, kPlainBufferBytes - have, got);
-    have += got;
-  }
+  const auto outcome = tls_->read(loop_.plain_buffer.get(), kPlainBufferBytes, have);
   tls_->stash();
   if (have > 0) ingest(loop_.plain_buffer.get(), have);
   if (phase_ != Phase::open && phase_ != Phase::upgrading) return;
@@ -518,24 +512,21 @@ bool Socket::write_plain() {
 }
 
 bool Socket::write_tls() {
-  // One record: from one slice if it is long enough, else gathered, so that many small sends are one record.
-  char gathered[kTlsRecordMax];
+  static_assert(kReadBufferBytes >= 2 * kTlsWriteMax);  // the loop's buffers hold no input while it writes
+  // Short slices are gathered, so that many small sends are one record.
   iovec front{};
   output_->gather(&front, 1);
-  ByteView record(static_cast<const char*>(front.iov_base), std::min(front.iov_len, kTlsRecordMax));
-  if (record.size() < kTlsRecordMax && record.size() < output_->bytes())
-    record = {gathered, output_->peek(gathered, kTlsRecordMax)};
-  if (record_pending_ > 0) record = record.substr(0, record_pending_);
+  ByteView bytes(static_cast<const char*>(front.iov_base), front.iov_len);
+  if (bytes.size() < std::min(kTlsWriteMax, output_->bytes()))
+    bytes = {loop_.plain_buffer.get(), output_->peek(loop_.plain_buffer.get(), kTlsWriteMax)};
   size_t taken = 0;
-  auto outcome = tls_->write(record, taken);
+  const auto outcome = tls_->write(bytes, loop_.read_buffer.get(), taken);
   loop_.counters.bytes_written.add(tls_->take_sent());
   switch (outcome) {
     case TlsSession::Outcome::ok:
-      record_pending_ = 0;
       written(taken);
       return true;
     case TlsSession::Outcome::want_write:
-      record_pending_ = static_cast<uint32_t>(record.size());
       wait_writable();
       return true;
     default:

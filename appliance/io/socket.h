@@ -209,10 +209,9 @@ class Socket final : public EventTarget, public std::enable_shared_from_this<Soc
   std::shared_ptr<ListenerState> listener_;    // that accepted it
   PeerBudget::Place place_;                    // of an accepted socket
   port::Peer peer_;
-  Instant open_by_{};            // of an accepted socket with such a bound
-  Instant queued_at_{};          // since when its handshake waits for us
-  int write_error_ = 0;          // the kernel refused a write; reported after the input is read to its end
-  uint32_t record_pending_ = 0;  // TLS: bytes of the record that the kernel has not taken whole
+  Instant open_by_{};    // of an accepted socket with such a bound
+  Instant queued_at_{};  // since when its handshake waits for us
+  int write_error_ = 0;  // the kernel refused a write; reported after the input is read to its end
   Phase phase_ = Phase::connecting;
   bool paused_ = false;        // by the user, or because of answers_full_
   bool paused_here_ = false;   // by the user

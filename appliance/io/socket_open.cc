@@ -182,6 +182,8 @@ void Socket::secure(const port::TlsContext& context, bool server, const std::str
     return finish(std::move(session).error());
   }
   tls_ = std::move(*session);
+  if (!server) tls_->resume_with(peer_.address);
+  if (!loop_.plain_buffer) loop_.plain_buffer = std::make_unique_for_overwrite<char[]>(kPlainBufferBytes);
   attempt_.reset();
   phase_ = Phase::handshaking;
   set_opening_deadline();
@@ -228,6 +230,8 @@ void Socket::handshake_now() {
   switch (outcome) {
     case TlsSession::Outcome::ok:
       loop_.counters.handshakes.add();
+      if (tls_->resumed()) loop_.counters.tls_resumed.add();
+      (tls_->uses_libcrypto() ? loop_.counters.tls_by_libcrypto : loop_.counters.tls_by_mbedtls).add();
       peer_.encrypted = true;
       peer_.certificate_name =
           tls_->peer_name(listener_ ? listener_->options.certificate_field : port::CertificateField::common_name);

@@ -1,15 +1,8 @@
 #include "io/tls.h"
 
-#include <arpa/inet.h>
-#include <mbedtls/error.h>
-#include <sys/socket.h>
-
 #include <algorithm>
-#include <cerrno>
 #include <chrono>
-#include <cstring>
 #include <span>
-#include <tuple>
 
 #include "base/log.h"
 #include "io/tls_session.h"
@@ -17,53 +10,15 @@
 namespace ph::io {
 namespace {
 
-constexpr uint32_t kTicketSeconds = 24 * 60 * 60;
-
-WallTime to_wall(const mbedtls_x509_time& t) {
+/// Returns seconds, because the year 9999 is outside the range of WallTime.
+std::chrono::sys_seconds to_seconds(const mbedtls_x509_time& t) {
   std::chrono::sys_days day = std::chrono::year(t.year) / t.mon / t.day;
   return day + std::chrono::hours(t.hour) + std::chrono::minutes(t.min) + std::chrono::seconds(t.sec);
 }
 
-std::string verify_failure(uint32_t flags, const std::string& expected_name) {
-  if (flags & MBEDTLS_X509_BADCERT_MISSING) return "the peer showed no certificate";
-  if (flags & MBEDTLS_X509_BADCERT_EXPIRED) return "the peer's certificate has expired";
-  if (flags & MBEDTLS_X509_BADCERT_FUTURE) return "the peer's certificate is not valid yet (check both clocks)";
-  if (flags & MBEDTLS_X509_BADCERT_REVOKED) return "the peer's certificate is revoked";
-  if (flags & MBEDTLS_X509_BADCRL_EXPIRED) return "the revocation list of the peer's CA has expired";
-  if (flags & MBEDTLS_X509_BADCRL_FUTURE) return "the revocation list of the peer's CA is not valid yet";
-  if (flags & MBEDTLS_X509_BADCERT_NOT_TRUSTED) return "the peer's certificate was issued by a different CA";
-  if (flags & MBEDTLS_X509_BADCERT_CN_MISMATCH) return "the peer's certificate is not for \"" + expected_name + "\"";
-  char text[256];
-  if (mbedtls_x509_crt_verify_info(text, sizeof text, "", flags) <= 0)
-    return "the peer's certificate is not acceptable";
-  std::string all = text;
-  std::ranges::replace(all, '\n', ' ');
-  return "the peer's certificate is not acceptable: " + all;
-}
-
-/// RFC 8446 6.2, in the words of verify_failure.
-std::string alert_meaning(int description) {
-  switch (description) {
-    case MBEDTLS_SSL_ALERT_MSG_HANDSHAKE_FAILURE:
-      return "no common version, cipher or curve, or a certificate is missing";
-    case MBEDTLS_SSL_ALERT_MSG_NO_CERT:
-    case 116:  // certificate_required
-      return "it wants a certificate of ours";
-    case MBEDTLS_SSL_ALERT_MSG_BAD_CERT:
-    case MBEDTLS_SSL_ALERT_MSG_UNSUPPORTED_CERT:
-    case MBEDTLS_SSL_ALERT_MSG_CERT_UNKNOWN:
-      return "our certificate is not acceptable";
-    case MBEDTLS_SSL_ALERT_MSG_CERT_REVOKED:
-      return "our certificate is revoked";
-    case MBEDTLS_SSL_ALERT_MSG_CERT_EXPIRED:
-      return "our certificate has expired";
-    case MBEDTLS_SSL_ALERT_MSG_UNKNOWN_CA:
-      return "our certificate was issued by a different CA";
-    case MBEDTLS_SSL_ALERT_MSG_PROTOCOL_VERSION:
-      return "no common TLS version";
-    default:
-      return "alert " + std::to_string(description);
-  }
+bool covers(const mbedtls_x509_crl& list, const mbedtls_x509_crt& certificate) {
+  const auto issuer = [](const auto& of) { return std::span(of.issuer_raw.p, of.issuer_raw.len); };
+  return std::ranges::equal(issuer(list), issuer(certificate));
 }
 
 std::unexpected<Error> bad_file(const std::string& path, int code) {
@@ -98,6 +53,8 @@ Result<std::shared_ptr<const TlsMaterial>> TlsMaterial::load(const TlsOptions& o
     return fail(tls_errors::bad_file, "a certificate and its key are given together or not at all");
   auto material = std::make_shared<TlsMaterial>();
   material->psk_ = options.psk;
+  material->suites_ = mbed::suites(has_aes_instructions(), options.psk != nullptr);
+  if (options.resumes) material->saved_sessions_ = std::make_unique<SavedTlsSessions>();
   PH_TRY(material->read_files(options));
   PH_TRY(material->configure(material->server_.get(), options, true));
   PH_TRY(material->configure(material->client_.get(), options, false));
@@ -128,9 +85,10 @@ Result<> TlsMaterial::read_files(const TlsOptions& options) {
     if (code != 0) return bad_file(options.key_file, code);
     if (mbed::check_pair(own_.get(), key_.get(), generator_) != 0)
       return fail(tls_errors::mismatch, options.key_file + " is not the key of " + options.certificate_file);
+    mbed::keep_signing_tables(own_.get(), key_.get());
     has_certificate_ = true;
     has_clock_floor_ = options.clock_floor;
-    expires_ = to_wall(own_->valid_to);
+    expires_ = to_seconds(own_->valid_to);
   }
   mbed::warm_up(has_certificate_ ? key_.get() : nullptr, has_ca_ ? authorities_.get() : nullptr, generator_);
   return {};
@@ -142,6 +100,9 @@ Result<> TlsMaterial::configure(mbedtls_ssl_config* config, const TlsOptions& op
   if (code != 0) return fail(tls_errors::unsupported, mbed::reason(code));
   mbedtls_ssl_conf_rng(config, mbedtls_ctr_drbg_random, generator_.get());
   mbed::set_versions(config, options.tls13_only);
+  mbedtls_ssl_conf_ciphersuites(config, suites_.data());
+  mbed::prefer_fast_curves(config);
+  mbed::export_secrets(config);
   mbedtls_x509_crl* revoked = options.crl_file.empty() ? nullptr : revoked_.get();
   if (has_ca_) mbedtls_ssl_conf_ca_chain(config, authorities_.get(), revoked);
   if (has_certificate_) {
@@ -152,209 +113,33 @@ Result<> TlsMaterial::configure(mbedtls_ssl_config* config, const TlsOptions& op
   if (server && options.peer == PeerCertificate::optional) verify = MBEDTLS_SSL_VERIFY_OPTIONAL;
   if (server && options.peer == PeerCertificate::none) verify = MBEDTLS_SSL_VERIFY_NONE;
   mbedtls_ssl_conf_authmode(config, verify);
+  if (!server && options.resumes) mbed::accept_tickets(config);
   if (!server) return {};
   if (psk_) {
     mbedtls_ssl_conf_psk_cb(config, &TlsSession::find_psk, const_cast<TlsMaterial*>(this));
     mbed::forbid_tickets(config);
-    suites_ = mbed::suites_psk_first();
-    mbedtls_ssl_conf_ciphersuites(config, suites_.data());
     return {};
   }
-  code = mbedtls_ssl_ticket_setup(tickets_.get(), mbedtls_ctr_drbg_random, generator_.get(), MBEDTLS_CIPHER_AES_256_GCM,
-                                  kTicketSeconds);
+  code = tickets_.setup(generator_);
   if (code != 0) return fail(tls_errors::unsupported, mbed::reason(code));
-  mbedtls_ssl_conf_session_tickets_cb(config, mbedtls_ssl_ticket_write, mbedtls_ssl_ticket_parse, tickets_.get());
-  if (options.peer != PeerCertificate::none) mbed::forbid_tls13_resumption(config);
+  mbedtls_ssl_conf_session_tickets_cb(config, &TlsSession::write_ticket, &TlsSession::read_ticket, &tickets_);
   return {};
 }
 
 void TlsMaterial::apply_clock_floor(const mbedtls_x509_crt& certificate, uint32_t& flags) const {
   if (!has_clock_floor_ || !mbedtls_x509_time_is_future(&own_.get()->valid_from)) return;
-  // Dates are compared by their fields, because the year 9999 is outside the range of WallTime.
-  const auto fields = [](const mbedtls_x509_time& t) { return std::tuple(t.year, t.mon, t.day, t.hour, t.min, t.sec); };
-  const auto issuer = [](const auto& of) { return std::span(of.issuer_raw.p, of.issuer_raw.len); };
-  const auto floor = fields(own_.get()->valid_from);
+  const auto floor = to_seconds(own_.get()->valid_from);
   flags &= ~uint32_t{MBEDTLS_X509_BADCERT_FUTURE | MBEDTLS_X509_BADCRL_FUTURE};
-  if (fields(certificate.valid_to) < floor) flags |= MBEDTLS_X509_BADCERT_EXPIRED;
+  if (to_seconds(certificate.valid_to) < floor) flags |= MBEDTLS_X509_BADCERT_EXPIRED;
   for (const mbedtls_x509_crl* list = revoked_.get(); list && list->raw.p; list = list->next)
-    if (std::ranges::equal(issuer(*list), issuer(certificate)) && fields(list->next_update) < floor)
-      flags |= MBEDTLS_X509_BADCRL_EXPIRED;
+    if (covers(*list, certificate) && to_seconds(list->next_update) < floor) flags |= MBEDTLS_X509_BADCRL_EXPIRED;
 }
 
-// --- TlsSession
-
-TlsSession::TlsSession(std::shared_ptr<const TlsMaterial> material, int descriptor)
-    : material_(std::move(material)), descriptor_(descriptor) {}
-
-Result<std::unique_ptr<TlsSession>> TlsSession::make(std::shared_ptr<const TlsMaterial> material, bool server,
-                                                     const std::string& server_name, int descriptor) {
-  if (server && !material->has_certificate() && !material->psk())
-    return fail(port::net_errors::tls, "a TLS server needs a certificate");
-  if (!server && !material->verifies_peers())
-    return fail(port::net_errors::tls, "a TLS client needs a CA to verify its server");
-  auto session = std::make_unique<TlsSession>(material, descriptor);
-  mbedtls_ssl_context* ssl = session->ssl_.get();
-  int code = mbedtls_ssl_setup(ssl, material->config(server));
-  if (code != 0) return fail(port::net_errors::tls, mbed::reason(code));
-  mbed::set_owner(ssl, session.get());
-  mbedtls_ssl_set_bio(ssl, session.get(), &TlsSession::send, &TlsSession::receive, nullptr);
-  mbedtls_ssl_set_verify(ssl, &TlsSession::check_certificate, session.get());
-  if (!server) PH_TRY(session->expect_server(server_name));
-  return session;
-}
-
-Result<> TlsSession::expect_server(const std::string& server_name) {
-  expected_name_ = server_name;
-  char address[sizeof(in6_addr)];
-  size_t size = 0;
-  if (::inet_pton(AF_INET, server_name.c_str(), address) == 1) size = sizeof(in_addr);
-  if (::inet_pton(AF_INET6, server_name.c_str(), address) == 1) size = sizeof(in6_addr);
-  // An address is not sent as server name (RFC 6066 3). The name check is our own, because 2.28 supports only DNS
-  // names.
-  int code = mbedtls_ssl_set_hostname(ssl_.get(), size > 0 ? nullptr : server_name.c_str());
-  if (code != 0) return fail(port::net_errors::tls, "\"" + server_name + "\": " + mbed::reason(code));
-  if (size > 0) expected_address_.assign(address, size);
-  return {};
-}
-
-/// Called during a handshake with the identity that the client sent. The identity is verified when the handshake
-/// succeeds.
-int TlsSession::find_psk(void* material, mbedtls_ssl_context* ssl, const unsigned char* identity, size_t size) {
-  auto& self = *static_cast<TlsSession*>(mbed::owner(ssl));
-  const security::PskKeys& keys = *static_cast<const TlsMaterial*>(material)->psk();
-  const auto found = keys.find(ByteView(reinterpret_cast<const char*>(identity), size));
-  if (found == keys.end()) return MBEDTLS_ERR_SSL_UNKNOWN_IDENTITY;
-  self.psk_identity_ = found->first;
-  return mbedtls_ssl_set_hs_psk(ssl, reinterpret_cast<const unsigned char*>(found->second.data()),
-                                found->second.size());
-}
-
-int TlsSession::check_certificate(void* session, mbedtls_x509_crt* certificate, int depth, uint32_t* flags) {
-  const auto& self = *static_cast<TlsSession*>(session);
-  self.material_->apply_clock_floor(*certificate, *flags);
-  if (depth == 0 && !self.expected_address_.empty() && !mbed::names_address(certificate, self.expected_address_))
-    *flags |= MBEDTLS_X509_BADCERT_CN_MISMATCH;
-  return 0;
-}
-
-int TlsSession::send(void* session, const unsigned char* bytes, size_t size) {
-  auto& self = *static_cast<TlsSession*>(session);
-  while (true) {
-    ssize_t sent = ::send(self.descriptor_, bytes, size, MSG_NOSIGNAL | MSG_DONTWAIT);
-    if (sent >= 0) {
-      self.sent_ += static_cast<size_t>(sent);
-      return static_cast<int>(sent);
-    }
-    if (errno == EINTR) continue;
-    if (errno == EAGAIN || errno == EWOULDBLOCK) return MBEDTLS_ERR_SSL_WANT_WRITE;
-    self.os_error_ = errno;
-    return MBEDTLS_ERR_SSL_INTERNAL_ERROR;
-  }
-}
-
-int TlsSession::receive(void* session, unsigned char* into, size_t size) {
-  auto& self = *static_cast<TlsSession*>(session);
-  ByteView from = self.stash_.empty() ? self.input_ : ByteView(self.stash_);
-  if (from.empty()) return self.input_ended_ ? 0 : MBEDTLS_ERR_SSL_WANT_READ;
-  size_t n = std::min(size, from.size());
-  std::memcpy(into, from.data(), n);
-  if (self.stash_.empty())
-    self.input_.remove_prefix(n);
-  else
-    self.stash_.erase(0, n);
-  return static_cast<int>(n);
-}
-
-void TlsSession::stash() {
-  stash_.append(input_);
-  input_ = {};
-}
-
-TlsSession::Outcome TlsSession::outcome(int code) {
-  if (code == MBEDTLS_ERR_SSL_WANT_READ) return Outcome::want_read;
-  if (code == MBEDTLS_ERR_SSL_WANT_WRITE) return Outcome::want_write;
-  if (code >= 0) return Outcome::ok;
-  failure_ = describe(code);
-  if (code == MBEDTLS_ERR_SSL_PEER_CLOSE_NOTIFY || code == MBEDTLS_ERR_SSL_CONN_EOF) return Outcome::closed;
-  return Outcome::failed;
-}
-
-std::string TlsSession::describe(int code) const {
-  if (os_error_ != 0) return std::strerror(os_error_);
-  if (foreign_input_) return "the peer does not use TLS";
-  if (code == MBEDTLS_ERR_SSL_CONN_EOF) return "the peer closed without saying why";
-  if (code == MBEDTLS_ERR_SSL_PEER_CLOSE_NOTIFY) return "the peer closed";
-  if (code == MBEDTLS_ERR_SSL_FATAL_ALERT_MESSAGE)
-    return "the peer refused: " + alert_meaning(mbed::alert_received(ssl_.get()));
-  if (code == MBEDTLS_ERR_SSL_UNKNOWN_IDENTITY) return "the client's pre-shared key identity is not known";
-  if (code == MBEDTLS_ERR_SSL_INVALID_MAC && !psk_identity_.empty())
-    return "the client has another pre-shared key for \"" + psk_identity_ + "\"";
-  if (code == MBEDTLS_ERR_SSL_NO_CLIENT_CERTIFICATE) return verify_failure(MBEDTLS_X509_BADCERT_MISSING, {});
-  uint32_t flags = mbedtls_ssl_get_verify_result(ssl_.get());
-  if (flags != 0 && flags != 0xFFFFFFFF) return verify_failure(flags, expected_name_);
-  return mbed::reason(code);
-}
-
-TlsSession::Outcome TlsSession::handshake() {
-  int code = 0;
-  do {
-    code = mbedtls_ssl_handshake(ssl_.get());
-  } while (mbed::is_retry(code));
-  // Mbed TLS 2.28 only closes the connection. With an alert, a peer without TLS can report the cause.
-  static constexpr unsigned char kUnexpectedMessage[] = {21, 3, 1, 0, 2, 2, 10};  // RFC 5246 7.2
-  if (foreign_input_ && outcome(code) == Outcome::failed)
-    (void)send(this, kUnexpectedMessage, sizeof kUnexpectedMessage);
-  if (code == 0 && mbedtls_ssl_get_peer_cert(ssl_.get())) {
-    // Under `optional` the library lets a bad certificate pass; we do not.
-    uint32_t flags = mbedtls_ssl_get_verify_result(ssl_.get());
-    if (flags != 0) {
-      failure_ = verify_failure(flags, expected_name_);
-      (void)mbedtls_ssl_send_alert_message(ssl_.get(), MBEDTLS_SSL_ALERT_LEVEL_FATAL, MBEDTLS_SSL_ALERT_MSG_BAD_CERT);
-      return Outcome::failed;
-    }
-  }
-  return outcome(code);
-}
-
-TlsSession::Outcome TlsSession::read(char* into, size_t size, size_t& got) {
-  int code = 0;
-  do {
-    code = mbedtls_ssl_read(ssl_.get(), reinterpret_cast<unsigned char*>(into), size);
-  } while (mbed::is_retry(code));
-  got = code > 0 ? static_cast<size_t>(code) : 0;
-  return outcome(code == 0 ? MBEDTLS_ERR_SSL_CONN_EOF : code);
-}
-
-TlsSession::Outcome TlsSession::write(ByteView bytes, size_t& taken) {
-  int code = mbedtls_ssl_write(ssl_.get(), reinterpret_cast<const unsigned char*>(bytes.data()),
-                               std::min(bytes.size(), kTlsRecordMax));
-  taken = code > 0 ? static_cast<size_t>(code) : 0;
-  return outcome(code);
-}
-
-void TlsSession::close_notify() {
-  (void)mbedtls_ssl_close_notify(ssl_.get());
-}
-
-std::string TlsSession::peer_name(port::CertificateField field) const {
-  const mbedtls_x509_crt* certificate = mbedtls_ssl_get_peer_cert(ssl_.get());
-  if (!certificate) return {};
-  switch (field) {
-    case port::CertificateField::common_name:
-      return mbed::subject_part(certificate, mbed::kCommonName);
-    case port::CertificateField::email:
-      return mbed::alternative_name(certificate, mbed::kNameEmail);
-    case port::CertificateField::dns:
-      return mbed::alternative_name(certificate, mbed::kNameDns);
-    case port::CertificateField::uri:
-      return mbed::alternative_name(certificate, mbed::kNameUri);
-  }
-  return {};
-}
-
-port::CertificateRole TlsSession::peer_role() const {
-  const mbedtls_x509_crt* certificate = mbedtls_ssl_get_peer_cert(ssl_.get());
-  return certificate ? mbed::role(certificate) : port::CertificateRole::none;
+std::chrono::sys_seconds TlsMaterial::verified_until(const mbedtls_x509_crt& certificate) const {
+  auto until = to_seconds(certificate.valid_to);
+  for (const mbedtls_x509_crl* list = revoked_.get(); list && list->raw.p; list = list->next)
+    if (covers(*list, certificate)) until = std::min(until, to_seconds(list->next_update));
+  return until;
 }
 
 }  // namespace ph::io

@@ -3,8 +3,8 @@
 //
 // TLS 1.2, and 1.3 with mbedTLS 3.6. A connection with a context is encrypted, and its peer is verified before
 // on_open(). A client always checks the server's chain and name (a DNS name, or an address in the certificate's
-// iPAddress names); a server requests a client certificate according to `peer`. Servers issue session tickets (one
-// day), except with 1.3 and client certificates, and with pre-shared keys, whose tickets would lose the client's name.
+// iPAddress names); a server requests a client certificate according to `peer`. Servers issue session tickets, except
+// with pre-shared keys. docs/tls.md describes resumption and the encryption of records.
 //
 // Pre-shared keys (RFC 4279): a server with keys offers their cipher suites in addition to those of its certificate, or
 // alone if it has none. The identity of the key is the client's name.
@@ -44,6 +44,8 @@ struct TlsOptions {
   bool tls13_only = false;
   bool ca_may_have_others = false;  // certificates in ca_file that cannot be read are passed over: a system's bundle
   bool clock_floor = false;         // see TlsMaterial::apply_clock_floor()
+  /// Of a client: resume sessions. Only for nodes, because some other servers fail a handshake that offers a session.
+  bool resumes = false;
 };
 
 class TlsMaterial;

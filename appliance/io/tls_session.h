@@ -1,6 +1,7 @@
 // TlsMaterial: parsed keys, certificates and mbedTLS configurations, immutable and shared by threads.
-// TlsSession: the TLS state of one connection. Input is fed as the socket read it, into the loop's buffer; output is
-// encrypted record by record straight into the socket, so that at most one record (16 KiB) of ciphertext ever waits.
+// TlsSession: the TLS state of one connection. mbedTLS does the handshake; then TlsRecords replaces it if it supports
+// the cipher. Input is fed as the socket read it, into the loop's buffer. Output is encrypted straight into the socket,
+// so that at most the ciphertext of one write waits.
 // Internal to this room; owned by a Socket, used on its loop.
 #pragma once
 
@@ -11,11 +12,14 @@
 
 #include "io/mbed.h"
 #include "io/tls.h"
+#include "io/tls_records.h"
+#include "io/tls_resumption.h"
 #include "port/network.h"
 
 namespace ph::io {
 
-inline constexpr size_t kTlsRecordMax = 16 * 1024;
+/// Maximum plaintext of one TlsSession::write().
+inline constexpr size_t kTlsWriteMax = 4 * kTlsRecordMax;
 
 class TlsMaterial {
  public:
@@ -29,6 +33,10 @@ class TlsMaterial {
   /// Corrects the verification `flags` of a peer's certificate if the clock is before the floor, which is the start
   /// date of the own certificate. The true time is then the floor or any later one, so only end dates can be checked.
   void apply_clock_floor(const mbedtls_x509_crt& certificate, uint32_t& flags) const;
+  /// Returns the end of a peer's certificate, or of its issuer's revocation list if that is earlier.
+  std::chrono::sys_seconds verified_until(const mbedtls_x509_crt& certificate) const;
+  /// Returns null unless TlsOptions::resumes is set.
+  SavedTlsSessions* saved_sessions() const { return saved_sessions_.get(); }
   /// The common name of the own certificate; empty without one.
   std::string common_name() const {
     return has_certificate_ ? mbed::subject_part(own_.get(), mbed::kCommonName) : std::string();
@@ -43,11 +51,12 @@ class TlsMaterial {
   mbed::RevocationLists revoked_;
   mbed::Certificates own_;
   mbed::Key key_;
-  mbed::Tickets tickets_;
+  TlsTickets tickets_;
+  std::unique_ptr<SavedTlsSessions> saved_sessions_;
   mbed::Config server_;
   mbed::Config client_;
   std::shared_ptr<const security::PskKeys> psk_;
-  std::vector<int> suites_;  // looked at by server_
+  std::vector<int> suites_;  // server_ and client_ point to it
   bool has_ca_ = false;
   bool has_certificate_ = false;
   bool has_clock_floor_ = false;
@@ -66,6 +75,9 @@ class TlsSession {
                                                   const std::string& server_name, int descriptor);
   TlsSession(std::shared_ptr<const TlsMaterial> material, int descriptor);
 
+  /// Client, before the handshake: offers a saved session with the server at `address`, and saves the new one.
+  void resume_with(const std::string& address);
+
   /// Sets the next input. It must stay valid until stash(), which copies the rest of it.
   void feed(ByteView ciphertext) {
     if (!ciphertext.empty() && !std::exchange(begun_, true)) foreign_input_ = !begins_record(ciphertext);
@@ -77,10 +89,13 @@ class TlsSession {
   bool stashed() const { return !stash_.empty(); }
 
   Outcome handshake();
-  /// Decrypts into `into`; got > 0 on ok.
+  /// Decrypts all input. `got` bytes precede each outcome. `size` must exceed the input by two records.
   Outcome read(char* into, size_t size, size_t& got);
-  /// Encrypts and sends at most one record of `bytes`. After want_write call again with the same bytes.
-  Outcome write(ByteView bytes, size_t& taken);
+  /// Returns true if `bytes`, which follow all fed input, are one alert.
+  bool is_alert(ByteView bytes);
+  /// Encrypts and sends a part of `bytes`, using 2 * kTlsWriteMax bytes of `scratch`. After want_write call again with
+  /// bytes that begin with the same ones.
+  Outcome write(ByteView bytes, char* scratch, size_t& taken);
   /// Sends close_notify to the peer, if possible.
   void close_notify();
 
@@ -89,15 +104,30 @@ class TlsSession {
   /// Errno when it was the socket that failed, else 0.
   int os_error() const { return os_error_; }
   /// A name of the peer's verified certificate; empty without one.
-  std::string peer_name(port::CertificateField field) const;
+  std::string peer_name(port::CertificateField field) const { return peer_.names[static_cast<size_t>(field)]; }
   /// The role that the subject of the peer's verified certificate names.
-  port::CertificateRole peer_role() const;
+  port::CertificateRole peer_role() const { return peer_.role; }
+  bool resumed() const { return resumed_; }
+  bool uses_libcrypto() const { return records_ != nullptr; }
   /// Identity of the client's pre-shared key; empty without one. Valid after the handshake.
   const std::string& psk_identity() const { return psk_identity_; }
   /// Ciphertext bytes sent since the last call.
   size_t take_sent() { return std::exchange(sent_, 0); }
 
  private:
+  /// The state of mbedTLS, with 33 KiB of buffers, and of the handshake.
+  struct Library {
+    mbed::Session ssl;
+    mbed::Handshake handshake;
+    std::optional<TlsPeer> offered;  // of the session that the client has offered; not proven before the handshake ends
+    std::string ticket;              // server: source of `offered`
+    std::string save_as;             // client: SavedTlsSessions::Entry::server; empty: the session is not saved
+    std::string expected_address;    // bytes of the address that the peer's certificate must name
+    std::string expected_name;       // for messages
+    bool server = false;
+    bool has_certificate = false;  // the peer has sent one
+  };
+
   /// Returns false if the bytes cannot begin a record of TLS (RFC 8446 5.1): its type, then the version 3.x.
   static bool begins_record(ByteView bytes) {
     return bytes[0] >= 20 && bytes[0] <= 24 && (bytes.size() < 2 || bytes[1] == 3);
@@ -106,21 +136,35 @@ class TlsSession {
   static int receive(void* session, unsigned char* into, size_t size);
   static int find_psk(void* material, mbedtls_ssl_context* ssl, const unsigned char* identity, size_t size);
   static int check_certificate(void* session, mbedtls_x509_crt* certificate, int depth, uint32_t* flags);
+  static int write_ticket(void* tickets, const mbedtls_ssl_session* session, unsigned char* begin,
+                          const unsigned char* end, size_t* size, uint32_t* lifetime);
+  static int read_ticket(void* tickets, mbedtls_ssl_session* session, unsigned char* ticket, size_t size);
+  mbedtls_ssl_context* ssl() const { return library_->ssl.get(); }
+  bool identify_peer();
+  void establish();
+  void save_session();
+  void receive_ticket(ByteView record);
+  Outcome read_records(char* into, size_t& got);
+  void send_alert(uint8_t alert);
+  Outcome transmit(ByteView ciphertext = {});
   Result<> expect_server(const std::string& server_name);
   Outcome outcome(int code);
   std::string describe(int code) const;
 
   const std::shared_ptr<const TlsMaterial> material_;
-  mbed::Session ssl_;
+  std::unique_ptr<Library> library_;  // null when records_ has replaced it, and no ticket is expected
+  std::unique_ptr<TlsRecords> records_;
+  TlsPeer peer_;
   ByteView input_;
   std::string stash_;
-  std::string expected_address_;  // bytes of the address that the peer's certificate must name
-  std::string expected_name_;     // for messages
+  std::string unsent_;  // ciphertext that the kernel has not taken
+  size_t writing_ = 0;  // plaintext bytes of the write that ends with unsent_
   std::string psk_identity_;
   std::string failure_;
   size_t sent_ = 0;
   int descriptor_;
   int os_error_ = 0;
+  bool resumed_ = false;
   bool input_ended_ = false;
   bool begun_ = false;          // input was received
   bool foreign_input_ = false;  // the first input is not of TLS

@@ -568,6 +568,57 @@ TEST_F(Tls, reload_is_for_new_connections_and_a_bad_one_changes_nothing) {
   PH_EXPECT_SOON(loop, server.clients[0]->data == "still here");
 }
 
+/// Exchanges data over a new connection. Returns the names that the client and the server see, or "refused".
+std::string visit_server(IoLoop& loop, Server& server, const port::ConnectOptions& options) {
+  server.clients.clear();
+  Recorder client;
+  client.connection = loop.connect(server.at(), options, client);
+  EXPECT_TRUE(loop.run_until([&] { return client.closed || !server.clients.empty(); }, kTestBound));
+  if (client.closed) return "refused";
+  port::Connection& there = *server.clients[0]->connection;
+  there.send_copy("hello");
+  EXPECT_TRUE(loop.run_until([&] { return client.data == "hello"; }, kTestBound));
+  return client.connection->peer().certificate_name + " " + there.peer().certificate_name +
+         (there.peer().certificate_role == port::CertificateRole::node ? " node" : "");
+}
+
+TEST_F(Tls, nodes_resume_with_names_and_role_until_either_side_reloads) {
+  ASSERT_TRUE(pki_issue(authorities->dir / "ours", {"edge", {}, {}, port::CertificateRole::node}));
+  auto options = authorities->options("ours", "ours", "edge");
+  options.resumes = true;
+  const Context client_tls = context(options), server_tls = ours("server");
+  IoLoop loop;
+  Server server(loop, listening(server_tls));
+  for (const Context& reloaded : {client_tls, server_tls, client_tls}) {
+    ASSERT_TRUE(reloaded->reload());
+    const uint64_t before = loop.counters().tls_resumed.get();
+    for (uint64_t visit = 0; visit < 3; ++visit) {
+      EXPECT_EQ(visit_server(loop, server, connecting(client_tls)), "server edge node");
+      EXPECT_EQ(loop.counters().tls_resumed.get() - before, 2 * visit);
+    }
+  }
+  EXPECT_EQ(loop.counters().tls_by_libcrypto.get(), 18u);
+  EXPECT_EQ(visit_server(loop, server, connecting(client_tls, "127.0.0.2")), "refused") << "a session is for one name";
+}
+
+TEST_F(Tls, a_session_is_not_resumed_after_the_end_of_a_certificate) {
+  const WallTime end = wall_now() + 2s;
+  ASSERT_TRUE(pki_issue(authorities->dir / "ours", {"brief", {}, {"127.0.0.1"}}, {end - std::chrono::days(1), end}));
+  const auto resuming = [](const std::string& name) {
+    auto options = authorities->options("ours", "ours", name);
+    options.resumes = true;
+    return connecting(context(options));
+  };
+  const auto brief_client = resuming("brief"), client = resuming("client");
+  IoLoop loop;
+  Server server(loop, listening(ours("server"))), brief_server(loop, listening(ours("brief")));
+  EXPECT_TRUE(visit_server(loop, server, brief_client) != "refused" || wall_now() > end - 1s);
+  EXPECT_TRUE(visit_server(loop, brief_server, client) != "refused" || wall_now() > end - 1s);
+  while (wall_now() < end + 1100ms) loop.run_until([] { return false; }, 100ms);
+  EXPECT_EQ(visit_server(loop, server, brief_client), "refused");
+  EXPECT_EQ(visit_server(loop, brief_server, client), "refused");
+}
+
 /// Runs a command in the background and serves `loop` until it ends.
 std::string shell_with(IoLoop& loop, const std::string& command) {
   FILE* pipe = ::popen((command + " 2>&1").c_str(), "r");

@@ -1,0 +1,130 @@
+"""Records and resumption (appliance/io/docs/tls.md) against OpenSSL. Cases of TLS 1.3 need a build with mbedTLS 3.6."""
+import contextlib
+import os
+import socket
+import ssl
+import subprocess
+
+import pytest
+from mqtt_wire import CONNACK, PINGREQ, PINGRESP, alive, client_context, connect_packet, open_tcp, open_tls, packet, read
+from mqtt_wire import subscribe_packet, text
+from test_tls import WAIT, authority, counters, gateway, reload  # noqa: F401
+from waiting import wait_until
+
+SUBACK = b"\x90\3\0\1\0"
+TLS12, TLS13 = ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3
+each_version = pytest.mark.parametrize("version", [TLS12, TLS13], ids=["1.2", "1.3"])
+
+
+def context_for(node, authority, version, *credentials):
+    """Returns a context for one version of TLS. Skips the test if the node does not support the version."""
+    context = client_context(authority.ca, *credentials)
+    context.maximum_version = version
+    with open_tls(node.mqtt_port, context) as probe:
+        if version == TLS13 and probe.version() != "TLSv1.3":
+            pytest.skip("this build has no TLS 1.3")
+    return context
+
+
+def log_in(node, context, session=None):
+    of = context.wrap_socket(open_tcp(node.mqtt_port), server_hostname="127.0.0.1", session=session,
+                             suppress_ragged_eofs=False)
+    of.sendall(connect_packet("c"))
+    assert read(of, 4) == CONNACK
+    return of
+
+
+@contextlib.contextmanager
+def s_client(node, *options):
+    """Yields a socket for the standard input and output of `openssl s_client`."""
+    ours, theirs = socket.socketpair()
+    ours.settimeout(WAIT)
+    with ours, subprocess.Popen(["openssl", "s_client", "-connect", f"127.0.0.1:{node.mqtt_port}", "-quiet", *options],
+                                stdin=theirs, stdout=theirs, stderr=subprocess.PIPE) as process:
+        theirs.close()
+        try:
+            ours.sendall(connect_packet("c"))
+            assert read(ours, 4) == CONNACK
+            yield ours, process
+        finally:
+            process.kill()
+
+
+def echo(of):
+    of.sendall(subscribe_packet("t"))
+    assert read(of, 5) == SUBACK
+    for size in (0, 16_378, 16_379, 300_000):  # the second one fills a record
+        message = packet(0x30, text("t") + os.urandom(size))
+        of.sendall(message)
+        assert read(of, len(message)) == message
+
+
+def test_each_cipher_of_tls12_carries_data_and_is_counted_by_its_library(gateway):
+    node = gateway()
+    for cipher in ("AES128-GCM-SHA256", "AES256-GCM-SHA384", "CHACHA20-POLY1305", "AES128-SHA256", "AES128-CCM"):
+        with s_client(node, "-tls1_2", "-cipher", f"ECDHE-ECDSA-{cipher}") as (of, _):
+            echo(of)
+    with s_client(node, "-tls1_2", "-maxfraglen", "512") as (of, _):
+        echo(of)
+    assert (counters(node)["tls_by_libcrypto"], counters(node)["tls_by_mbedtls"]) == (4, 2)
+
+
+def test_each_cipher_of_tls13_carries_padded_data(gateway, authority):
+    node = gateway()
+    context_for(node, authority, TLS13)
+    for cipher in ("AES_128_GCM_SHA256", "AES_256_GCM_SHA384", "CHACHA20_POLY1305_SHA256", "AES_128_CCM_SHA256"):
+        with s_client(node, "-tls1_3", "-ciphersuites", f"TLS_{cipher}", "-record_padding", "256") as (of, _):
+            echo(of)
+    assert counters(node)["tls_by_mbedtls"] == 1
+
+
+def test_keys_are_updated_on_request(gateway, authority, tmp_path):
+    node = gateway()
+    context_for(node, authority, TLS13)
+    with s_client(node, "-no_ign_eof", "-msg", "-msgfile", str(tmp_path / "messages")) as (of, process):
+        for command in (b"K\n", b"k\n", b"K\n"):  # K also requests an update of the node's key
+            of.sendall(command)
+            assert b"KEYUPDATE\n" in process.stderr
+            of.sendall(PINGREQ)
+            assert read(of, 2) == PINGRESP
+    lines = (tmp_path / "messages").read_text().splitlines()
+    assert sum(line.startswith("<<<") and "KeyUpdate" in line for line in lines) == 2
+
+
+@each_version
+def test_a_forged_record_gets_an_alert_and_an_orderly_end_gets_close_notify(gateway, authority, version):
+    node = gateway()
+    context = context_for(node, authority, version)
+    context.options &= ~ssl.OP_IGNORE_UNEXPECTED_EOF
+    with log_in(node, context) as of:
+        os.write(of.fileno(), b"\x17\3\3\0\x20" + bytes(32))
+        with pytest.raises(ssl.SSLError, match="ALERT_BAD_RECORD_MAC"):
+            of.recv(1)
+    with log_in(node, context) as of:
+        of.sendall(packet(0xE0))
+        assert of.recv(1) == b""
+
+
+@each_version
+def test_all_workers_resume_with_the_clients_name_until_it_is_revoked(net, authority, version):
+    authority.write_crl()
+    tls = {"ca": authority.ca, "cert": authority.folder / "server.crt", "key": authority.folder / "server.key",
+           "crl": authority.crl}
+    node = net.node("gw", tls=tls, broker={"workers": 3},
+                    listener=[{"name": "tls", "bind": f"127.0.0.1:{net.ports.take()}", "tls": True,
+                               "client_certificate": "required", "certificate_as": "clientid"}]).start(WAIT)
+    other = log_in(node, context_for(node, authority, version, *authority.issue("other")))
+    context = context_for(node, authority, version, *authority.issue("device"))
+    of = log_in(node, context)
+    for _ in range(12):
+        earlier, of = of, log_in(node, context, of.session)
+        assert of.session_reused
+        assert earlier.recv(1) == b"", "the same name takes the session over"
+    assert alive(other)
+    assert counters(node)["tls_resumed"] == 12
+    authority.revoke("device")
+    authority.write_crl()
+    assert "configuration_reloaded" in reload(node)
+    with pytest.raises((ssl.SSLError, ConnectionError)):
+        log_in(node, context, of.session)
+    wait_until(lambda: "the peer's certificate is revoked" in node.log(), WAIT)
