@@ -190,7 +190,7 @@ int handshake(mbedtls_ssl_context* ssl, Handshake& results) {
     code = mbedtls_ssl_handshake_step(ssl);
   }
   exported = nullptr;
-  return code;
+  return code > 0 ? MBEDTLS_ERR_SSL_INTERNAL_ERROR : code;
 }
 
 bool is_tls13(const mbedtls_ssl_context* ssl) {
@@ -211,6 +211,13 @@ bool is_retry(int code) {
   if (code == MBEDTLS_ERR_SSL_RECEIVED_NEW_SESSION_TICKET) return true;
 #endif
   return code == MBEDTLS_ERR_SSL_CRYPTO_IN_PROGRESS;
+}
+
+bool is_wrong_key(int code) {
+#if MBEDTLS_VERSION_MAJOR >= 3
+  if (code == MBEDTLS_ERR_SSL_HANDSHAKE_FAILURE) return true;
+#endif
+  return code == MBEDTLS_ERR_SSL_INVALID_MAC;
 }
 
 int alert_received(const mbedtls_ssl_context* ssl) {

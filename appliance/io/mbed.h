@@ -138,6 +138,8 @@ Established established(const mbedtls_ssl_context* ssl, bool server);
 
 /// A return value of a read or handshake that means "call again".
 bool is_retry(int code);
+/// Returns true if a handshake with a pre-shared key fails with this code when the keys differ.
+bool is_wrong_key(int code);
 /// The description byte of the fatal alert last received.
 int alert_received(const mbedtls_ssl_context* ssl);
 

@@ -101,12 +101,12 @@ Result<> TlsSession::expect_server(const std::string& server_name) {
   return {};
 }
 
-/// Called during a handshake with the identity that the client sent. The identity is verified when the handshake
-/// succeeds.
+/// Called during a handshake with the identity that the client sent. The identity is not proven before establish().
 int TlsSession::find_psk(void* material, mbedtls_ssl_context* ssl, const unsigned char* identity, size_t size) {
   auto& self = *handshaking;
   const security::PskKeys& keys = *static_cast<const TlsMaterial*>(material)->psk();
   const auto found = keys.find(ByteView(reinterpret_cast<const char*>(identity), size));
+  self.library_->unknown_identity = found == keys.end();
   if (found == keys.end()) return MBEDTLS_ERR_SSL_UNKNOWN_IDENTITY;
   self.psk_identity_ = found->first;
   return mbedtls_ssl_set_hs_psk(ssl, reinterpret_cast<const unsigned char*>(found->second.data()),
@@ -249,8 +249,8 @@ std::string TlsSession::describe(int code) const {
   if (code == MBEDTLS_ERR_SSL_PEER_CLOSE_NOTIFY) return "the peer closed";
   if (code == MBEDTLS_ERR_SSL_FATAL_ALERT_MESSAGE)
     return "the peer refused: " + alert_meaning(mbed::alert_received(ssl()));
-  if (code == MBEDTLS_ERR_SSL_UNKNOWN_IDENTITY) return "the client's pre-shared key identity is not known";
-  if (code == MBEDTLS_ERR_SSL_INVALID_MAC && !psk_identity_.empty())
+  if (library_->unknown_identity) return "the client's pre-shared key identity is not known";
+  if (mbed::is_wrong_key(code) && !psk_identity_.empty())
     return "the client has another pre-shared key for \"" + psk_identity_ + "\"";
   if (code == MBEDTLS_ERR_SSL_NO_CLIENT_CERTIFICATE) return verify_failure(MBEDTLS_X509_BADCERT_MISSING, {});
   uint32_t flags = mbedtls_ssl_get_verify_result(ssl());
@@ -276,9 +276,13 @@ TlsSession::Outcome TlsSession::handshake() {
 }
 
 void TlsSession::establish() {
+  const mbed::Established connection = mbed::established(ssl(), library_->server);
+  // In TLS 1.3, mbedTLS may look an identity up and then continue with the certificate, without a proof of the key.
+  if (connection.tls13 ? library_->handshake.full : !connection.suite.contains("-PSK-")) psk_identity_.clear();
+  library_->unknown_identity = false;
   const bool saves = !library_->save_as.empty();
   if (saves && !peer_.tls13) save_session();
-  records_ = TlsRecords::make(mbed::established(ssl(), library_->server), library_->handshake.secrets);
+  records_ = TlsRecords::make(connection, library_->handshake.secrets);
   if (records_ && !(saves && peer_.tls13)) library_.reset();
 }
 

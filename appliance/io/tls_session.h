@@ -125,7 +125,8 @@ class TlsSession {
     std::string expected_address;    // bytes of the address that the peer's certificate must name
     std::string expected_name;       // for messages
     bool server = false;
-    bool has_certificate = false;  // the peer has sent one
+    bool unknown_identity = false;  // of a pre-shared key
+    bool has_certificate = false;   // the peer has sent one
   };
 
   /// Returns false if the bytes cannot begin a record of TLS (RFC 8446 5.1): its type, then the version 3.x.

@@ -6,6 +6,7 @@ import ssl
 import subprocess
 
 import pytest
+import tls13_wire
 from mqtt_wire import CONNACK, PINGREQ, PINGRESP, alive, client_context, connect_packet, open_tcp, open_tls, packet, read
 from mqtt_wire import subscribe_packet, text
 from test_tls import WAIT, authority, counters, gateway, reload  # noqa: F401
@@ -64,7 +65,7 @@ def test_each_cipher_of_tls12_carries_data_and_is_counted_by_its_library(gateway
     for cipher in ("AES128-GCM-SHA256", "AES256-GCM-SHA384", "CHACHA20-POLY1305", "AES128-SHA256", "AES128-CCM"):
         with s_client(node, "-tls1_2", "-cipher", f"ECDHE-ECDSA-{cipher}") as (of, _):
             echo(of)
-    with s_client(node, "-tls1_2", "-maxfraglen", "512") as (of, _):
+    with s_client(node, "-tls1_2", "-maxfraglen", "1024") as (of, _):
         echo(of)
     assert (counters(node)["tls_by_libcrypto"], counters(node)["tls_by_mbedtls"]) == (4, 2)
 
@@ -128,3 +129,16 @@ def test_all_workers_resume_with_the_clients_name_until_it_is_revoked(net, autho
     with pytest.raises((ssl.SSLError, ConnectionError)):
         log_in(node, context, of.session)
     wait_until(lambda: "the peer's certificate is revoked" in node.log(), WAIT)
+
+
+def test_the_identity_of_a_key_that_the_handshake_has_not_used_is_no_login(net, authority):
+    tls = {"ca": authority.ca, "cert": authority.folder / "server.crt", "key": authority.folder / "server.key"}
+    node = net.node("gw", tls=tls, broker={"psk_identity": [{"identity": "meter", "key": "ab" * 16}]},
+                    listener=[{"name": "tls", "bind": f"127.0.0.1:{net.ports.take()}", "tls": True, "psk": True,
+                               "allow_anonymous": False}]).start(WAIT)
+    context_for(node, authority, TLS13)
+    # If psk_key_exchange_modes is empty, mbedTLS looks the identity up, but does not check its binder.
+    offer = tls13_wire.extension(41, text(text("meter") + bytes(4)) + text(b"\x20" + bytes(32)))
+    with open_tcp(node.mqtt_port) as of:
+        answer = tls13_wire.exchange(of, tls13_wire.extension(45, b"\0") + offer, connect_packet("c"))
+    assert answer == b"\x20\2\0\5", "not authorized"
