@@ -17,6 +17,7 @@ void set_limits(const settings::Broker& from, broker::BrokerOptions& out) {
   static_cast<settings::BrokerLimits&>(out) = from;
   static_cast<session::ConnectionLimits&>(out.channel) = from;
   static_cast<session::QueueLimits&>(out.session) = from;
+  out.batch_linger = 5ms;
   // Otherwise a single large message would disconnect its subscriber, again after each reconnect.
   out.output_max = std::max<size_t>(out.output_max, 2 * from.packet_max.value);
   out.retained_messages_per_user_max = part_of(from.retained_max, from.retained_per_user_max, 80);

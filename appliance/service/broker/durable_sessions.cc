@@ -24,12 +24,14 @@ std::string got_key(const session::Origin& origin, uint64_t uid, const session::
 
 void DurableSessions::put(std::string key, std::string value) {
   ++changes_;
+  end_linger();
   batch_.entries.put(std::move(key), std::move(value));
   mark_dirty();
 }
 
 void DurableSessions::erase(std::string key) {
   ++changes_;
+  end_linger();
   batch_.entries.remove(std::move(key));
   mark_dirty();
 }
@@ -48,6 +50,11 @@ void DurableSessions::add(uint64_t uid, uint64_t sequence, const session::Messag
                           std::span<const uint32_t> subscription_ids, const session::SharedKey& shared) {
   PH_ASSERT(message->number != 0, "a message in a durable session has a number");
   ++added_;
+  if (may_linger_ && qos == 1 && !shared && !message->redo && message->origin.stream == 0 && !pending_.full()) {
+    ++changes_;
+    pending_.add({uid, sequence, message, {subscription_ids.begin(), subscription_ids.end()}, retain});
+    return mark_dirty();
+  }
   put(keys::of(keys::kEntry, uid, sequence),
       session::encode_entry(qos, retain, false, 0, message->number, subscription_ids,
                             shared ? ByteView(*shared) : ByteView()));
@@ -134,7 +141,10 @@ void DurableSessions::change(uint64_t uid, const session::KeptEntry& entry, uint
 }
 
 void DurableSessions::remove(uint64_t uid, uint64_t sequence, uint64_t number) {
-  erase(keys::of(keys::kEntry, uid, sequence));
+  ++changes_;
+  mark_dirty();
+  if (pending_.cancel(uid, sequence)) return;
+  batch_.entries.remove(keys::of(keys::kEntry, uid, sequence));
   if (number != 0) batch_.references.push_back({number, nullptr});
 }
 
@@ -146,6 +156,7 @@ void DurableSessions::inbound(uint64_t uid, uint16_t packet_id, bool awaits) {
 }
 
 void DurableSessions::touch(session::Session& session) {
+  if (!session.attached()) end_linger();  // no acknowledgement can come
   if (std::exchange(session.marks.touched, true)) return;
   ++changes_;
   touched_.push_back(&session);
@@ -200,13 +211,39 @@ void DurableSessions::ended(uint64_t uid) {
 
 // --- turns
 
+/// Moves the pending entries into the batch, before any record that may depend on them.
+void DurableSessions::end_linger() {
+  if (!std::exchange(may_linger_, false)) return;
+  for (const PendingEntries::Entry& e : pending_.all()) {
+    if (!e.message) continue;
+    batch_.entries.put(keys::of(keys::kEntry, e.uid, e.sequence),
+                       session::encode_entry(1, e.retain, false, 0, e.message->number, e.subscription_ids, {}));
+    refer_to(e.message);
+  }
+  pending_.clear();
+  if (linger_timer_) linger_timer_->cancel();
+}
+
+bool DurableSessions::linger(Duration timeout) {
+  if (pending_.all().empty() || urgent_ || (!waiting_.empty() && waiting_.back().first == turn_)) return false;
+  const Instant now = loop_.now();
+  const auto until = pending_.linger(now, timeout, !durable(turn_ - 1));
+  if (!until) return false;
+  if (!linger_timer_) linger_timer_ = loop_.make_timer();
+  if (!linger_timer_->pending()) linger_timer_->start(*until - now, [this] { mark_dirty(); });
+  scheduled_ = false;
+  return true;
+}
+
 void DurableSessions::flush() {
   if (!dirty_) return;
+  end_linger();
   for (session::Session* s : std::exchange(touched_, {})) {
     s->marks.touched = false;
     batch_.entries.put(keys::of(keys::kSession, s->uid()), session::encode(s->record(), clock()));
   }
-  dirty_ = false;
+  dirty_ = scheduled_ = false;
+  may_linger_ = true;
   batch_.worker = worker_;
   batch_.turn = turn_++;
   batch_.urgent = std::exchange(urgent_, false);

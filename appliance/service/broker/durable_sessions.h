@@ -12,6 +12,7 @@
 #include "core/session/records.h"
 #include "core/session/session.h"
 #include "service/broker/journal.h"
+#include "service/broker/pending_entries.h"
 
 namespace ph::broker {
 
@@ -101,22 +102,32 @@ class DurableSessions final : public session::Keeper, public session::MessageNum
   }
   /// Submits a batch at the end of this turn, even an empty one.
   void mark_dirty() {
-    if (!std::exchange(dirty_, true)) schedule_();
+    dirty_ = true;
+    if (!std::exchange(scheduled_, true)) schedule_();
   }
 
   /// Writes the next batch at once, even with durability = "lazy".
   void hurry() { urgent_ = true; }
+  /// Returns true if the turn should continue, so that clients can acknowledge its queue entries. `schedule` is then
+  /// called again at the next change, and after `timeout` at the latest.
+  bool linger(Duration timeout);
   /// Ends the turn: submits its batch.
   void flush();
   void on_durable(uint64_t turn);
 
  private:
+  void end_linger();
+
   const uint32_t worker_;
   Journal& journal_;
   port::Loop& loop_;
   std::function<void()> schedule_;
   JournalBatch batch_;
+  PendingEntries pending_;  // part of the turn, but not of batch_ yet
+  std::unique_ptr<port::Timer> linger_timer_;
+  bool may_linger_ = true;  // the turn has only pending entries, removed entries and records of sessions
   bool dirty_ = false;
+  bool scheduled_ = false;
   bool urgent_ = false;
   uint64_t turn_ = 1;
   uint64_t durable_ = 0;

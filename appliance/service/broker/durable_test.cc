@@ -70,6 +70,70 @@ TEST_P(Durable, session_subscriptions_and_queue_survive_a_kill) {
   EXPECT_THAT(payloads(s.take()), ElementsAre("6"));
 }
 
+/// A publisher and a connected subscriber, with batches that linger.
+class Lingering : public testing::TestWithParam<size_t> {
+ protected:
+  static BrokerOptions options() {
+    BrokerOptions out;
+    out.batch_linger = 5ms;
+    return out;
+  }
+  Lingering() {
+    subscriber.send("subscribe id=1 filter=t:1");
+    rig.run();
+    subscriber.take();
+    publisher.take();
+  }
+  /// Publishes the payloads 1 to `count` in one turn. The subscriber acknowledges the first ones.
+  void exchange(size_t count, size_t acknowledged) {
+    for (size_t i = 1; i <= count; ++i)
+      publisher.send("publish topic=t qos=1 id=" + std::to_string(i) + " payload=" + std::to_string(i));
+    rig.run();
+    const auto got = subscriber.take();
+    ASSERT_THAT(got, SizeIs(count));
+    for (size_t i = 0; i < acknowledged; ++i) subscriber.send("puback id=" + test::field(got[i], "id"));
+    rig.run();
+  }
+  std::vector<std::string> after_a_kill() {
+    rig.restart();
+    return payloads(rig.connect(std::string("id=s") + kKept).take());
+  }
+  DurableRig rig{GetParam(), options()};
+  MqttClient& subscriber = rig.connect(std::string("id=s") + kKept);
+  MqttClient& publisher = rig.connect("id=p");
+};
+INSTANTIATE_TEST_SUITE_P(Broker, Lingering, testing::Values(1, 2));
+
+TEST_P(Lingering, acknowledged_entries_are_omitted_and_the_rest_is_stored) {
+  const uint64_t before = rig.journal().stats().batches;
+  exchange(16, 15);
+  EXPECT_THAT(publisher.take(), SizeIs(16));
+  EXPECT_EQ(rig.journal().stats().batches - before, 1U);
+  EXPECT_THAT(after_a_kill(), ElementsAre("16"));
+}
+
+TEST_P(Lingering, a_slow_subscriber_delays_puback_once) {
+  exchange(10, 8);
+  EXPECT_THAT(publisher.take(), IsEmpty());
+  rig.advance(5ms);
+  EXPECT_THAT(publisher.take(), SizeIs(10));
+  exchange(8, 7);
+  EXPECT_THAT(publisher.take(), SizeIs(8));
+  EXPECT_THAT(after_a_kill(), ElementsAre("9", "10", "8"));
+}
+
+TEST_P(Lingering, a_single_message_does_not_wait) {
+  exchange(1, 0);
+  EXPECT_THAT(publisher.take(), SizeIs(1));
+}
+
+TEST_P(Lingering, a_takeover_gets_the_pending_entries) {
+  exchange(10, 8);
+  EXPECT_THAT(payloads(rig.connect(std::string("id=s") + kKept).take()), ElementsAre("9", "10"));
+  EXPECT_THAT(publisher.take(), SizeIs(10));
+  EXPECT_THAT(after_a_kill(), ElementsAre("9", "10"));
+}
+
 TEST_P(Durable, a_message_that_the_disk_fails_to_read_is_there_after_the_next_start) {
   leave_session("s", "filter=t:1");
   MqttClient& p = connect("id=p");

@@ -99,6 +99,7 @@ struct BrokerOptions : settings::BrokerLimits {
   size_t retained_messages_per_user_max = SIZE_MAX;
   size_t retained_bytes_per_user_max = SIZE_MAX;
   size_t mailbox_bytes_max = limits::kMailboxBytesMax;
+  Duration batch_linger{};  // maximum wait of a batch for acknowledgements of its entries (docs/durability.md)
   size_t output_max = limits::kMqttOutputMax;
   Duration stall_timeout = limits::kMqttStallTimeout;
   size_t delayed_bytes_max = limits::kDelayedBytesMax;

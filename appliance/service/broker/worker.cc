@@ -172,6 +172,10 @@ void Worker::on(const DiscardJournal& m) {
   answer();
 }
 
+bool Worker::lingers() {
+  return context_.durable && !context_.stopping && context_.durable->linger(context_.options.batch_linger);
+}
+
 /// The journal gets this turn's changes before other workers can build on them.
 void Worker::before_push() {
   if (!context_.durable) return;

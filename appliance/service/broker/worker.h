@@ -100,6 +100,7 @@ class Worker final : public JournalMember, private WorkerMail::Owner {
   // WorkerMail::Owner
   void on_message(uint32_t from, WorkerMessage& message) override;
   void before_push() override;
+  bool lingers() override;
   void on(const DiscardJournal& m);
   void schedule_tick();
   void tick();

@@ -21,6 +21,7 @@ Batch& WorkerMail::outbox(uint32_t worker) {
 
 void WorkerMail::send(uint32_t worker, WorkerMessage message, size_t bytes) {
   Batch& batch = outbox(worker);
+  only_routed_ = false;
   batch.messages.push_back(std::move(message));
   batch.weight += sizeof(WorkerMessage) + bytes;
 }
@@ -65,12 +66,18 @@ void WorkerMail::end_turn() {
     rounds_[round] = {workers_ - 1, announced_, std::exchange(waiting_, {})};
     send_to_others(SyncRequest{round});
   }
+  if (only_routed_ && owner_.lingers()) return deliver_outboxes();
   push();
 }
 
-/// Pushes to the hub last, so its reaction to a message never overtakes the messages to workers of the same turn.
 void WorkerMail::push() {
   owner_.before_push();
+  deliver_outboxes();
+}
+
+/// Delivers to the hub last, so its reaction to a message never overtakes the messages to workers of the same turn.
+void WorkerMail::deliver_outboxes() {
+  only_routed_ = true;
   for (uint32_t w = 0; w < outboxes_.size(); ++w)
     if (outboxes_[w]) all_[w]->deliver(std::move(outboxes_[w]));
 }

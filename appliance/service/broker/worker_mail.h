@@ -29,6 +29,8 @@ class WorkerMail {
     virtual void on_message(uint32_t from, WorkerMessage& message) = 0;
     /// Messages are about to leave. State on which they build has to be handed to the journal before that.
     virtual void before_push() = 0;
+    /// Returns true to omit before_push() for a turn in which only RoutedMessages leave.
+    virtual bool lingers() { return false; }
   };
 
   WorkerMail(uint32_t index, size_t bytes_max, port::Loop& loop, Owner& owner)
@@ -88,6 +90,7 @@ class WorkerMail {
   };
   Batch& outbox(uint32_t worker);
   void end_turn();
+  void deliver_outboxes();
   void deliver(std::unique_ptr<Batch> batch);
   void read();
 
@@ -100,8 +103,9 @@ class WorkerMail {
   Mailbox mailbox_;
   std::vector<std::unique_ptr<Batch>> outboxes_;
   bool push_scheduled_ = false;
-  uint64_t announced_ = 0;  // announcements sent,
-  uint64_t known_ = 0;      // and how many of them all workers have handled
+  bool only_routed_ = true;  // the outboxes have no message of send()
+  uint64_t announced_ = 0;   // announcements sent,
+  uint64_t known_ = 0;       // and how many of them all workers have handled
   std::vector<port::Task> waiting_;
   std::map<uint64_t, Round> rounds_;
   uint64_t last_round_ = 0;

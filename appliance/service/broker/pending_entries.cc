@@ -1,0 +1,51 @@
+#include "service/broker/pending_entries.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace ph::broker {
+
+uint32_t& PendingEntries::bucket(uint64_t uid, uint64_t sequence) {
+  return buckets_[((uid * 0x9E37'79B9'7F4A'7C15 >> 32) + sequence) % kEntriesMax];
+}
+
+void PendingEntries::add(Entry entry) {
+  if (buckets_.empty()) buckets_.resize(kEntriesMax);
+  entry.next = std::exchange(bucket(entry.uid, entry.sequence), static_cast<uint32_t>(entries_.size() + 1));
+  ++open_;
+  bytes_ += entry.message->bytes();
+  entries_.push_back(std::move(entry));
+}
+
+bool PendingEntries::cancel(uint64_t uid, uint64_t sequence) {
+  if (open_ == 0) return false;
+  for (uint32_t at = bucket(uid, sequence); at != 0; at = entries_[at - 1].next) {
+    Entry& entry = entries_[at - 1];
+    if (entry.uid != uid || entry.sequence != sequence || !entry.message) continue;
+    entry.message = nullptr;
+    --open_;
+    return true;
+  }
+  return false;
+}
+
+void PendingEntries::clear() {
+  for (const Entry& entry : entries_) bucket(entry.uid, entry.sequence) = 0;
+  entries_.clear();
+  open_ = bytes_ = 0;
+  deadline_.reset();
+}
+
+std::optional<Instant> PendingEntries::linger(Instant now, Duration timeout, bool disk_busy) {
+  if (open_ * 16 <= entries_.size()) {  // a steady flow always leaves some entries open
+    if (deadline_) pause_ = {};
+    return std::nullopt;
+  }
+  if (!deadline_ && now >= paused_until_ && (disk_busy || entries_.size() >= kEntriesMin)) deadline_ = now + timeout;
+  if (!deadline_ || now < *deadline_) return deadline_;
+  pause_ = entries_.size() - open_ >= kCancelledEnough ? Duration() : std::min(2 * pause_ + timeout, kPauseMax);
+  paused_until_ = now + pause_;
+  return std::nullopt;
+}
+
+}  // namespace ph::broker

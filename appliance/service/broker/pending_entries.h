@@ -1,0 +1,60 @@
+// PendingEntries: the QoS 1 queue entries that a worker has added since its last batch for the journal. If a client
+// acknowledges such an entry, the entry is cancelled, and neither it nor its removal is written. Under load, the batch
+// lingers for these acknowledgements (docs/durability.md). Owned by DurableSessions.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <vector>
+
+#include "base/time.h"
+#include "core/session/message.h"
+
+namespace ph::broker {
+
+class PendingEntries {
+ public:
+  /// A batch does not linger with more. Clients may have these entries, so kEntriesMax must stay below the gap that
+  /// sequences leave after a crash.
+  static constexpr size_t kEntriesMax = 4096;
+  static constexpr size_t kBytesMax = 1024 * 1024;
+  /// With fewer entries and an idle disk, latency is worth more than the saved work.
+  static constexpr size_t kEntriesMin = 8;
+  /// After a timeout, batches do not linger for a pause. It doubles with each timeout in a row.
+  static constexpr Duration kPauseMax = 1s;
+  /// A timeout with so many cancelled entries has paid, and causes no pause.
+  static constexpr size_t kCancelledEnough = 256;
+
+  struct Entry {
+    uint64_t uid = 0;
+    uint64_t sequence = 0;
+    session::MessagePtr message;  // null: cancelled
+    std::vector<uint32_t> subscription_ids;
+    bool retain = false;
+    uint32_t next = 0;  // in its bucket: index + 1, or 0
+  };
+
+  /// Requires !full().
+  void add(Entry entry);
+  bool full() const { return entries_.size() >= kEntriesMax || bytes_ >= kBytesMax; }
+  /// Returns false if the entry is not here.
+  bool cancel(uint64_t uid, uint64_t sequence);
+  const std::vector<Entry>& all() const { return entries_; }
+  void clear();
+
+  /// Returns the time until which the batch should wait for acknowledgements; nullopt if it should be submitted now.
+  std::optional<Instant> linger(Instant now, Duration timeout, bool disk_busy);
+
+ private:
+  uint32_t& bucket(uint64_t uid, uint64_t sequence);
+
+  std::vector<Entry> entries_;
+  std::vector<uint32_t> buckets_;  // a hash table without an allocation per entry; values as in Entry::next
+  size_t open_ = 0;                // entries that are not cancelled
+  size_t bytes_ = 0;
+  std::optional<Instant> deadline_;
+  Duration pause_{};
+  Instant paused_until_{};
+};
+
+}  // namespace ph::broker
