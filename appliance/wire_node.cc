@@ -138,7 +138,11 @@ void Node::open_broker_ports() {
 }
 
 void Node::run_workers() {
-  for (auto& l : worker_loops_) worker_threads_.emplace_back([loop = l.get()] { loop->run(); });
+  for (auto& l : worker_loops_)
+    worker_threads_.emplace_back([loop = l.get()] {
+      io::prepare_heap();
+      loop->run();
+    });
 }
 
 void Node::watch_loops() {

@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <charconv>
+#include <cstdlib>
 #include <fstream>
 #include <string>
 
@@ -34,6 +35,13 @@ uint64_t resident_bytes() {
   uint64_t pages = 0;
   if (space != end) std::from_chars(space + 1, end, pages);
   return pages * static_cast<uint64_t>(::sysconf(_SC_PAGESIZE));
+}
+
+void prepare_heap() {
+  constexpr size_t kBlockBytes = 120UL * 1024;  // larger blocks get a mapping of their own
+  void* volatile blocks[(32 << 20) / kBlockBytes];
+  for (auto& block : blocks) block = std::malloc(kBlockBytes);
+  for (auto& block : blocks) std::free(block);
 }
 
 void release_memory() {

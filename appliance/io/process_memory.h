@@ -14,5 +14,8 @@ uint64_t memory_size();
 uint64_t resident_bytes();
 /// Returns free pages of the heap to the system.
 void release_memory();
+/// Makes 32 MiB of the calling thread's heap writable, without making them resident. Otherwise glibc calls mprotect()
+/// for each further page, which is 7 % of the time of a new connection.
+void prepare_heap();
 
 }  // namespace ph::io

@@ -499,7 +499,9 @@ bool Socket::write_plain() {
   message.msg_iovlen = output_->gather(vectors, kVectorsPerWrite);
   size_t offered = 0;
   for (size_t i = 0; i < message.msg_iovlen; ++i) offered += vectors[i].iov_len;
-  ssize_t sent = ::sendmsg(descriptor_, &message, MSG_NOSIGNAL | MSG_DONTWAIT);
+  ssize_t sent = message.msg_iovlen == 1  // send() is cheaper
+                     ? ::send(descriptor_, vectors[0].iov_base, offered, MSG_NOSIGNAL | MSG_DONTWAIT)
+                     : ::sendmsg(descriptor_, &message, MSG_NOSIGNAL | MSG_DONTWAIT);
   if (sent < 0 && !is_transient(errno)) {
     write_failed(errno);
     return false;

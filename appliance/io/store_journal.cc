@@ -19,7 +19,7 @@ constexpr size_t kRecordHeadBytes = 24;
 constexpr ByteView kSuffix = ".jnl";
 constexpr ByteView kDigits = "0123456789abcdef";
 
-enum Kind : uint8_t { kPut = 1, kDelete = 2 };
+enum EntryKind : uint8_t { kPut = 1, kDelete = 2 };
 
 /// Lower-case hex, all of `text`.
 std::optional<uint64_t> parse_hex(ByteView text) {

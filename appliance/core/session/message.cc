@@ -24,11 +24,12 @@ void Outgoing::reset(const MessageView& view, Slice payload) {
 }
 
 [[gnu::flatten]] void Outgoing::reset(MessagePtr message) {
-  reset(message->view(), message->payload);
+  reset(message->view());
   shared_ = std::move(message);
 }
 
 const Slice& Outgoing::payload() {
+  if (shared_) return shared_->payload;
   if (!payload_kept_) {
     if (!view_.payload.empty()) payload_ = copy_of(view_.payload);
     payload_kept_ = true;
@@ -40,7 +41,7 @@ const Slice& Outgoing::payload() {
   if (shared_) return shared_;
   auto message = std::make_shared<Message>();
   message->topic = std::string(view_.topic);
-  message->payload = payload();
+  message->payload = payload_kept_ || view_.payload.empty() ? payload_ : copy_of(view_.payload);
   if (!view_.properties.empty()) message->properties = std::string(view_.properties);
   message->qos = view_.qos;
   message->retain = view_.retain;
