@@ -66,7 +66,7 @@ def free_port():
         return probe.getsockname()[1]
 
 
-def ours(program, workers):
+def ours(program, workers, listener=None, **tables):
     def command(folder, port, keep):
         (folder / "data").mkdir()
         config = folder / "posthouse.toml"
@@ -75,18 +75,18 @@ def ours(program, workers):
                                     # One user may set only 80 % of retained_max.
                                     "broker": {"workers": workers, "durability": keep or "fsync", "retained_max": 200_000},
                                     "listener": [{"name": "plain", "bind": f"127.0.0.1:{port}",
-                                                  "connections_max": 60000}]}))
+                                                  "connections_max": 60000, **(listener or {})}], **tables}))
         return [str(program), "run", "-c", str(config)]
     return command
 
 
-def mosquitto(program):
+def mosquitto(program, more=""):
     def command(folder, port, keep):
         config = folder / "mosquitto.conf"
         # It has no mode that waits for the disk: it writes its state now and then, and at its end.
         stored = f"persistence true\npersistence_location {folder}/\nuser root\n" if keep else "persistence false\n"
         config.write_text(f"listener {port} 127.0.0.1\nallow_anonymous true\n{stored}log_type error\n"
-                          "set_tcp_nodelay true\nmax_inflight_messages 32\n")
+                          "set_tcp_nodelay true\nmax_inflight_messages 32\n" + more)
         return [program, "-c", str(config)]
     return command
 
