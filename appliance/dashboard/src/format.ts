@@ -9,7 +9,8 @@ const clock = new Intl.DateTimeFormat(language, { timeStyle: "medium", hourCycle
 const minutes = new Intl.DateTimeFormat(language, { timeStyle: "short", hourCycle: "h23" });
 const calendar = new Intl.DateTimeFormat(language, { dateStyle: "medium", timeStyle: "short", hourCycle: "h23" });
 
-export const formatNumber = (value: number) => (value < 100 ? tenths : whole).format(value);
+export const formatNumber = (value: number) => (value < 10 ? tenths : whole).format(value);
+export const formatCompact = new Intl.NumberFormat(language, { notation: "compact" }).format;
 export const formatPercent = (share: number) => `${whole.format(100 * share)}%`;
 export const formatByteRate = (bytes: number) => `${formatBytes(bytes)}/s`;
 export const formatClock = (time: string | number) => formatWith(clock, time);

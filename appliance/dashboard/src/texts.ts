@@ -261,6 +261,8 @@ export const t = {
   superuser: text("Superuser", "スーパーユーザー"),
   setPassword: text("Set password", "パスワードを設定"),
   userEffect: text("The clients of this user are disconnected.", "このユーザーのクライアントは切断されます。"),
+  rulesTab: text("ACL", "ACL"),
+  accountsTab: text("Accounts", "アカウント"),
 
   // Alarms
   warning: text("Warning", "警告"),
@@ -337,7 +339,6 @@ export const t = {
   ),
   linkState: text("State of the links", "リンクの状態"),
   noLinkBehind: text("No link is behind", "遅れているリンクはありません"),
-  lagBelow: (lag: string) => text(`Each lag is below ${lag}.`, `遅延はすべて ${lag}未満です。`),
   noTraffic: text("No traffic", "トラフィックなし"),
   busiestClient: text("Busiest client", "最も送信の多いクライアント"),
   possibleFlood: text("Possible flood", "大量送信の疑い"),
@@ -389,6 +390,12 @@ export const t = {
   links: text("Links", "リンク"),
   sender: text("Sender", "送信元"),
   eventsPerSecond: text("Events/s", "イベント/秒"),
+  interrupted: (links: string) => text(`Interrupted: ${links}`, `中断中のリンク: ${links}`),
+  atThatTime: (waiting: string) => text(`${waiting} at that time`, `その時点で ${waiting}`),
+  allPrompt: text(
+    "Each link delivers its events within seconds.",
+    "すべてのリンクが数秒以内にイベントを配信しています。",
+  ),
 
   // Receiver
   receiverHint: text(
@@ -518,7 +525,6 @@ export const t = {
   leaving: text("Leaving", "離脱中"),
   uptime: text("Uptime", "稼働時間"),
   inSync: text("In sync", "同期済み"),
-  replication: text("Replication", "レプリケーション"),
   replicationHint: text(
     "A node with a replica takes the sessions over if their node fails.",
     "ノードに障害が起きると、レプリカを持つノードがセッションを引き継ぎます。",
@@ -526,8 +532,6 @@ export const t = {
   noPeers: text("There is no other node.", "他のノードはありません。"),
   direction: text("Direction", "方向"),
   roundTrip: text("Round trip", "往復時間"),
-  replica: text("Replica", "レプリカ"),
-  replicaLag: text("Replica lag", "レプリカの遅延"),
   createCluster: text("Create cluster", "クラスターを作成"),
   createClusterEffect: text(
     "This node becomes the first member. Do this on one node only; the others join it.",
@@ -598,6 +602,14 @@ export const t = {
   threshold: text("Tolerated difference (clients)", "許容する差（クライアント数）"),
   core: text("Core", "コア"),
   replicant: text("Replicant", "レプリカント"),
+  replicasMissing: (count: string) => text(`${count} missing`, `${count} 件不足`),
+  notReplicated: text("Not replicated", "複製なし"),
+  replicas: text("Replicas", "レプリカ"),
+  sessionsOf: text("Sessions of", "セッションの所有者"),
+  copiedTo: text("Copied to", "複製先"),
+  batchesBehind: text("Lag (batches)", "遅延（バッチ数）"),
+  betweenNodes: text("Between the nodes", "ノード間の接続"),
+  betweenNodesHint: text("Each direction as its sender sees it.", "送信側から見た各方向の状態。"),
 
   // Configuration
   configurationHint: text("Changes take effect without a restart.", "変更は再起動なしで反映されます。"),

@@ -47,6 +47,8 @@ export interface Link {
   /** True if the reports have ended. Rate, lag and time to drain are then null. */
   stale: boolean;
   waiting_bytes: number;
+  /** Without the lines of files that are not read yet. */
+  waiting_events: number;
   events_rate: number | null;
   lag_seconds: number | null;
   drain_seconds: number | null;

@@ -64,7 +64,9 @@ export function useEachNode<T>(
 ): Resource<{ responses: NodeResponse<T>[]; missing: string[] }> {
   const { data: page, ...state } = useResource<ListPage<NodeResponse<T>>>(path + queryText({ ...query, node: "*" }));
   if (!page) return state;
-  const responses = page.data.filter(({ status }) => status === 200);
+  const responses = page.data
+    .filter(({ status }) => status === 200)
+    .sort((one, other) => one.node.localeCompare(other.node));
   const failed = page.data.filter(({ status }) => status !== 200 && status !== 404).map(({ node }) => node);
   return { ...state, data: { responses, missing: [...(page.meta.unreachable ?? []), ...failed] } };
 }

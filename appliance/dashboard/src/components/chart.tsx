@@ -1,13 +1,13 @@
 import uPlot from "uplot";
 import { useEffect, useRef } from "preact/hooks";
-import { formatClock } from "../format";
+import { formatClock, formatCompact, formatNumber } from "../format";
 import { themeStore } from "../state/preferences";
 import { useStore } from "../state/store";
 import { Fact } from "./values";
 import "uplot/dist/uPlot.min.css";
 
 const HEIGHT = 150;
-const SPAN_SECONDS_MIN = 60;
+const SPAN_SECONDS_MIN = 20;
 
 interface ChartProps {
   label: string;
@@ -15,10 +15,14 @@ interface ChartProps {
   times: number[];
   /** One or two series; null leaves a gap. */
   series: { label: string; values: (number | null)[] }[];
-  format: (value: number) => string;
 }
 
-function plotOptions({ series, format }: ChartProps, box: HTMLElement): uPlot.Options {
+function timeSpan(times: number[]): [number, number] {
+  const last = times.at(-1) ?? 0;
+  return [Math.min(times[0] ?? 0, last - SPAN_SECONDS_MIN), last];
+}
+
+function plotOptions({ series }: ChartProps, box: HTMLElement): uPlot.Options {
   const style = getComputedStyle(box);
   const color = (name: string) => style.getPropertyValue(`--${name}`);
   const axis = { stroke: color("muted"), font: `11px ${style.fontFamily}`, ticks: { show: false } };
@@ -28,7 +32,7 @@ function plotOptions({ series, format }: ChartProps, box: HTMLElement): uPlot.Op
     legend: { show: false },
     cursor: { show: false },
     scales: {
-      x: { range: (_, first, last) => [Math.min(first, last - SPAN_SECONDS_MIN), last] },
+      x: { range: ({ data }) => timeSpan(Array.from(data[0] ?? [])) },
       y: { range: (_plot, _min, max) => [0, Math.max(4, max * 1.15)] },
     },
     axes: [
@@ -39,7 +43,7 @@ function plotOptions({ series, format }: ChartProps, box: HTMLElement): uPlot.Op
         grid: { show: false },
         values: (_, ticks) => ticks.map((tick) => formatClock(1000 * tick)),
       },
-      { ...axis, size: 60, grid: { stroke: color("line"), width: 1 }, values: (_, ticks) => ticks.map(format) },
+      { ...axis, size: 36, grid: { stroke: color("line"), width: 1 }, values: (_, ticks) => ticks.map(formatCompact) },
     ],
     series: [
       {},
@@ -54,7 +58,7 @@ function plotOptions({ series, format }: ChartProps, box: HTMLElement): uPlot.Op
 }
 
 export function Chart(chart: ChartProps) {
-  const { label, times, series, format } = chart;
+  const { label, times, series } = chart;
   const element = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot>();
   const theme = useStore(themeStore);
@@ -76,7 +80,7 @@ export function Chart(chart: ChartProps) {
     <div class="chart padded">
       <dl class="figures">
         {series.map((one) => (
-          <Fact label={one.label}>{format(one.values.at(-1) ?? 0)}</Fact>
+          <Fact label={one.label}>{formatNumber(one.values.at(-1) ?? 0)}</Fact>
         ))}
       </dl>
       <div ref={element} role="img" aria-label={label} style={{ height: `${HEIGHT}px` }} />

@@ -13,7 +13,7 @@ export function Entrance({ session }: { session: Session }) {
   return (
     <main class="entrance stack">
       <Brand />
-      <div class="card stack">
+      <div class="card">
         <Page title={first ? t.firstAdministrator : t.signIn} hint={`${t.node} ${session.node}`}>
           {session.ended && <Notice tone="neutral">{t.sessionEnded}</Notice>}
           {session.secure ? first ? <Setup /> : <Login /> : <Notice tone="bad">{t.insecure}</Notice>}

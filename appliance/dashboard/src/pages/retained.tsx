@@ -5,7 +5,7 @@ import { Search } from "../components/filters";
 import { Card, Loaded, Page } from "../components/layout";
 import { List } from "../components/list";
 import { Remove } from "../components/remove";
-import { dateColumn, expiryColumn, nameColumn, numberColumn } from "../components/table";
+import { dateColumn, expiryColumn, numberColumn, proseColumn } from "../components/table";
 import { Name } from "../components/values";
 import { formatBase64, formatBytes } from "../format";
 import { useAddress } from "../state/address";
@@ -32,7 +32,7 @@ export function RetainedPage() {
           identify={(row) => row.topic}
           empty={topic ? t.noMatch : t.noRetained}
           columns={[
-            nameColumn(t.topic, (row) => row.topic),
+            proseColumn(t.topic, (row) => row.topic),
             numberColumn(t.qos, (row) => row.qos),
             numberColumn(t.size, (row) => row.payload_size, formatBytes),
             dateColumn(t.published, (row) => row.publish_at),

@@ -3,7 +3,7 @@ import { Search } from "../components/filters";
 import { Card, Page, Tabs } from "../components/layout";
 import { List } from "../components/list";
 import { NodeFilter } from "../components/nodes";
-import { nameColumn, numberColumn, type Column } from "../components/table";
+import { nameColumn, numberColumn, proseColumn, type Column } from "../components/table";
 import { Name } from "../components/values";
 import { linkTo, useAddress } from "../state/address";
 import { t } from "../texts";
@@ -18,7 +18,7 @@ interface Subscription {
 }
 
 export const SUBSCRIPTION_COLUMNS: Column<Subscription>[] = [
-  nameColumn(t.topicFilter, (row) => row.topic),
+  proseColumn(t.topicFilter, (row) => row.topic),
   numberColumn(t.qos, (row) => row.qos),
   { title: t.noLocal, cell: (row) => (row.nl ? t.yes : t.no) },
   { title: t.keepsRetain, cell: (row) => (row.rap ? t.yes : t.no) },

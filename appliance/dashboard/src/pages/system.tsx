@@ -109,7 +109,11 @@ function Disks({ disks }: Machine) {
 function Validity({ until }: { until: string }) {
   const seconds = (Date.parse(until) - nodeTime()) / 1000;
   if (seconds <= 0) return <Badge tone="bad">{t.expired}</Badge>;
-  return <Badge tone={seconds < EXPIRES_SOON_SECONDS ? "warn" : "good"}>{t.timeLeft(formatDuration(seconds))}</Badge>;
+  return (
+    <Badge tone={seconds < EXPIRES_SOON_SECONDS ? "warn" : "good"}>
+      {t.timeLeft(formatDuration(seconds > 86400 ? seconds - (seconds % 86400) : seconds))}
+    </Badge>
+  );
 }
 
 function Certificates({ certificates }: Machine) {

@@ -10,12 +10,12 @@ import { Users } from "./users";
 export function AccessPage() {
   const ofClients = [
     { id: "users", title: t.mqttUsers, view: <Users /> },
-    { id: "rules", title: t.rules, view: <Rules /> },
+    { id: "rules", title: t.rulesTab, view: <Rules /> },
     { id: "bans", title: t.bans, view: <Bans /> },
   ];
   const ofOperators = [
     { id: "keys", title: t.apiKeys, view: <ApiKeys /> },
-    { id: "accounts", title: t.accounts, view: <Accounts /> },
+    { id: "accounts", title: t.accountsTab, view: <Accounts /> },
   ];
   return (
     <Page title={t.access} hint={t.accessHint}>

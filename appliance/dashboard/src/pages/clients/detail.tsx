@@ -2,7 +2,7 @@ import { escaped, type ListPage } from "../../api/request";
 import { useResource } from "../../api/resource";
 import { Card, Empty, Loaded, Page } from "../../components/layout";
 import { List, PagedTable } from "../../components/list";
-import { dateColumn, nameColumn, numberColumn } from "../../components/table";
+import { dateColumn, nameColumn, numberColumn, proseColumn } from "../../components/table";
 import { Fact, Name } from "../../components/values";
 import { formatBase64, formatBytes, formatDate, formatDuration, formatNumber, NONE, printable } from "../../format";
 import { linkTo } from "../../state/address";
@@ -88,7 +88,7 @@ function Messages({ path }: { path: string }) {
           identify={(row) => data.indexOf(row)}
           empty={t.noSessionMessages}
           columns={[
-            nameColumn(t.topic, (row) => row.topic),
+            proseColumn(t.topic, (row) => row.topic),
             nameColumn(t.payload, (row) => row.payload && formatBase64(row.payload)),
             numberColumn(t.qos, (row) => row.qos),
             numberColumn(t.size, (row) => row.payload_bytes, formatBytes),

@@ -1,16 +1,16 @@
 import type { NodeSummary } from "../../api/overview";
-import { useEachNode, useResource } from "../../api/resource";
+import { useResource } from "../../api/resource";
 import { useNodes } from "../../api/stream";
 import { Card, Loaded, Notice, Page } from "../../components/layout";
-import { PagedTable } from "../../components/list";
 import { NodeState } from "../../components/nodes";
 import { nameColumn, numberColumn, Table } from "../../components/table";
-import { Badge, Name } from "../../components/values";
-import { formatBytes, formatDuration, formatNumber, NONE, printable } from "../../format";
+import { Name } from "../../components/values";
+import { formatDuration, NONE, printable } from "../../format";
 import { t } from "../../texts";
 import { Invitations, Leave, MembershipActions } from "./membership";
 import { Evacuate, Moves } from "./moves";
-import { NODE_ROLES, type ClusterStatus, type Membership, type Peer, type Replica } from "./status";
+import { Replication } from "./replication";
+import { NODE_ROLES, type ClusterStatus, type Membership } from "./status";
 
 export function ClusterPage() {
   const status = useResource<{ cluster?: ClusterStatus }>("/status");
@@ -25,7 +25,7 @@ export function ClusterPage() {
             {membership?.cause && <Notice tone="warn">{printable(membership.cause)}</Notice>}
             <Nodes membership={membership} />
             <Moves />
-            {cluster && <Peers />}
+            {cluster && <Replication />}
             {membership?.state === "member" && <Invitations {...membership} />}
           </>
         )}
@@ -91,52 +91,6 @@ function Nodes({ membership }: { membership?: Membership }) {
           </>
         )}
       />
-    </Card>
-  );
-}
-
-function PeerState({ state, in_sync }: Peer) {
-  if (state !== "up") return <Badge tone="bad">{t.unreachable}</Badge>;
-  return <SyncState inSync={in_sync} />;
-}
-
-const SyncState = ({ inSync }: { inSync: boolean }) => (
-  <Badge tone={inSync ? "good" : "warn"}>{inSync ? t.inSync : t.behind}</Badge>
-);
-
-interface Direction {
-  node: string;
-  peer: Peer;
-  replica?: Replica;
-}
-
-/** Shows each direction between two nodes, because a network can fail in one of them. */
-function Peers() {
-  const pairsOf = ({ node, peers, replicas }: ClusterStatus) =>
-    peers.map((peer) => ({ node, peer, replica: replicas?.find((replica) => replica.node === peer.name) }));
-  return (
-    <Card title={t.replication} hint={t.replicationHint}>
-      <Loaded from={useEachNode<{ cluster?: ClusterStatus }>("/status")}>
-        {({ responses }) => (
-          <PagedTable<Direction>
-            rows={responses.flatMap(({ body }) => (body.cluster ? pairsOf(body.cluster) : []))}
-            identify={(row) => [row.node, row.peer.name]}
-            empty={t.noPeers}
-            columns={[
-              nameColumn(t.direction, (row) => `${row.node} → ${row.peer.name}`),
-              { title: t.state, cell: (row) => <PeerState {...row.peer} /> },
-              numberColumn(
-                t.roundTrip,
-                ({ peer }) => (peer.state === "up" ? peer.round_trip_seconds : null),
-                (seconds) => `${formatNumber(1000 * seconds)} ms`,
-              ),
-              numberColumn(t.waiting, (row) => row.peer.spool_bytes, formatBytes),
-              { title: t.replica, cell: ({ replica }) => (replica ? <SyncState inSync={replica.in_sync} /> : NONE) },
-              numberColumn(t.replicaLag, (row) => row.replica?.lag_seconds, formatDuration),
-            ]}
-          />
-        )}
-      </Loaded>
     </Card>
   );
 }

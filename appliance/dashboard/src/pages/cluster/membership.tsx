@@ -1,5 +1,5 @@
 import type { NodeSummary } from "../../api/overview";
-import { change, escaped } from "../../api/request";
+import { change, escaped, request } from "../../api/request";
 import { Action } from "../../components/dialog";
 import { Checkbox, durationChoices, Field, Select } from "../../components/form";
 import { Card } from "../../components/layout";
@@ -9,7 +9,7 @@ import { t } from "../../texts";
 import { NODE_ROLES, type Invitation, type Membership } from "./status";
 
 export function MembershipActions({ state }: Membership) {
-  if (state === "member" || state === "joining" || state === "leaving") return null;
+  if (["founding", "joining", "member", "leaving"].includes(state)) return null;
   return (
     <>
       <Action
@@ -32,6 +32,16 @@ export function MembershipActions({ state }: Membership) {
   );
 }
 
+/** A node that has left can no longer respond through its cluster, so after an error the list of members decides. */
+async function leave(node: string) {
+  try {
+    await change("POST", escaped`/cluster/leave?node=${node}`);
+  } catch (failure) {
+    const { members } = await request<Membership>("GET", "/cluster/members");
+    if (members.some(({ name, state }) => name === node && state !== "removing")) throw failure;
+  }
+}
+
 export function Leave({ node, state }: NodeSummary) {
   const action = { subject: node, kind: "danger", done: t.nodeLeft } as const;
   return state === "away" ? (
@@ -42,12 +52,7 @@ export function Leave({ node, state }: NodeSummary) {
       run={() => change("DELETE", escaped`/cluster/${node}/force_leave`)}
     />
   ) : (
-    <Action
-      {...action}
-      label={t.leave}
-      effect={t.leaveEffect}
-      run={() => change("POST", escaped`/cluster/leave?node=${node}`)}
-    />
+    <Action {...action} label={t.leave} effect={t.leaveEffect} run={() => leave(node)} />
   );
 }
 

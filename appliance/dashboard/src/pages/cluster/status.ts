@@ -11,14 +11,8 @@ export interface Invitation {
   expires: string | null;
 }
 
-export interface Replica {
-  node: string;
-  in_sync: boolean;
-  lag_seconds: number;
-}
-
 export interface Membership {
-  state: "alone" | "searching" | "joining" | "member" | "leaving" | "removed";
+  state: "alone" | "searching" | "founding" | "joining" | "member" | "leaving" | "left" | "removed";
   cause: string;
   members: { name: string; role: NodeRole; state: string; address: string }[];
   invitations: Invitation[];
@@ -37,6 +31,10 @@ export interface ClusterStatus {
   node: string;
   peers: Peer[];
   membership?: Membership;
-  /** The nodes that have a copy of this node's sessions. */
-  replicas?: Replica[];
+  /** The nodes that have a complete copy of this node's sessions. */
+  replicas?: string[];
+  replicas_wanted?: number;
+  replicas_missing?: number;
+  /** Batches of the journal that wait for a replica. */
+  replica_waiting?: number;
 }

@@ -20,9 +20,10 @@ interface Schema {
 
 /** Returns the table that the caret is in, and the beginning of a key in its line. */
 function placeOf(text: string, caret: number): { table: string; key: string } {
+  if (caret === 0) return { table: "broker", key: "" }; // The text begins with [node], which the page cannot change.
   const lineEnd = text.indexOf("\n", caret);
   const above = lineEnd < 0 ? text : text.slice(0, lineEnd);
-  const table = [...above.matchAll(/^\s*\[+([\w.]+)/gm)].at(-1)?.[1] ?? "broker";
+  const table = [...above.matchAll(/^\s*\[+([\w.]+)/gm)].at(-1)?.[1] ?? "";
   return { table, key: above.slice(above.lastIndexOf("\n") + 1).match(/^\s*(\w+)/)?.[1] ?? "" };
 }
 

@@ -1,12 +1,12 @@
 // The answers to the first two questions of an operator: which link is behind, and which client floods the broker.
 import type { ComponentChildren } from "preact";
-import { totalOf, type Overview } from "../../api/overview";
+import { totalOf, type Link, type Overview } from "../../api/overview";
 import { ClientLink, Kick } from "../../components/client_actions";
+import { Notice } from "../../components/layout";
 import { Badge, Fact, Name, type Tone } from "../../components/values";
 import {
   formatByteRate,
   formatBytes,
-  formatDuration,
   formatNearTime,
   formatNumber,
   formatPercent,
@@ -14,10 +14,11 @@ import {
   sumOf,
 } from "../../format";
 import { t } from "../../texts";
-import { BEHIND_SECONDS, drainOf, healthOf, isHealthy, lagOf, lastReportOf, receiversOf } from "./link_health";
+import { drainOf, healthOf, isHealthy, lagOf, lastReportOf, receiversOf } from "./link_health";
 
 /** A client is marked if it sends at least this rate and this share of all messages. */
 const FLOOD = { rate: 100, share: 0.5 };
+const NAMES_MAX = 5;
 
 interface HeadlineProps {
   title: string;
@@ -38,8 +39,18 @@ function Headline({ title, tone, badge, children }: HeadlineProps) {
   );
 }
 
+/** Names the links without reports. Their lag is unknown, so the headline may be about another link. */
+export function InterruptedLinks({ links }: { links: Link[] }) {
+  const names = [...new Set(links.filter(({ stale }) => stale).map((link) => `${link.node} → ${receiversOf(link)}`))];
+  if (names.length === 0) return null;
+  const more = names.length > NAMES_MAX ? ` (+${names.length - NAMES_MAX})` : "";
+  return <Notice tone="bad">{t.interrupted(printable(names.slice(0, NAMES_MAX).join("; ")) + more)}</Notice>;
+}
+
 export function WorstLink({ overview }: { overview: Overview }) {
-  const [link, ...others] = overview.links.filter((one) => !isHealthy(one));
+  const [link, ...others] = overview.links
+    .filter((one) => !isHealthy(one))
+    .sort((one, other) => (other.lag_seconds ?? 0) - (one.lag_seconds ?? 0));
   if (!link) return <HealthyLinks overview={overview} />;
   const { tone, title } = healthOf(link);
   const drained = link.drain_seconds && Date.parse(overview.at) + 1000 * (link.drain_seconds - link.age_seconds);
@@ -51,7 +62,7 @@ export function WorstLink({ overview }: { overview: Overview }) {
     others.length > 0 && t.moreLinks(formatNumber(others.length)),
   ];
   return (
-    <Headline title={t.worstLink} tone={tone} badge={title}>
+    <Headline title={link.lag_seconds ? t.worstLink : t.linkState} tone={tone} badge={title}>
       <p class="answer">
         <Name text={link.node} /> → <Name text={receiversOf(link)} />
         <small>{printable(details.filter(Boolean).join(" · "))}</small>
@@ -83,7 +94,7 @@ function HealthyLinks({ overview: { links, links_count } }: { overview: Overview
     <Headline title={t.linkState} tone="good" badge={t.keepingUp}>
       <p class="answer">
         {t.noLinkBehind}
-        <small>{t.lagBelow(formatDuration(BEHIND_SECONDS))}</small>
+        <small>{t.allPrompt}</small>
       </p>
       <dl class="figures">
         <Fact label={t.links}>{formatNumber(links_count)}</Fact>

@@ -6,6 +6,7 @@ import { t } from "../../texts";
 
 /** A link with less lag is keeping up: senders report every 5 s. */
 export const BEHIND_SECONDS = 10;
+const SHORT_QUEUE = { bytes: 1024 * 1024, seconds: 5 };
 
 const FAULTS: Record<Exclude<Link["state"], "ready">, Health> = {
   connecting: { tone: "warn", title: t.connecting },
@@ -20,9 +21,14 @@ interface Health {
   title: string;
 }
 
+/** Events keep their age over all hops, so a relay after a slow link has a lag although it passes them on at once. */
+function hasShortQueue({ waiting_bytes, waiting_events, events_rate }: Link): boolean {
+  return waiting_bytes < SHORT_QUEUE.bytes && waiting_events < (events_rate ?? 0) * SHORT_QUEUE.seconds;
+}
+
 export function healthOf(link: Link): Health {
   if (link.state !== "ready") return FAULTS[link.state] ?? FAULTS.unknown;
-  return (link.lag_seconds ?? 0) >= BEHIND_SECONDS
+  return (link.lag_seconds ?? 0) >= BEHIND_SECONDS && !hasShortQueue(link)
     ? { tone: "warn", title: t.behind }
     : { tone: "good", title: t.keepingUp };
 }

@@ -75,15 +75,19 @@ function Wire({ hop: { links } }: { hop: Hop }) {
   const rate = t.eventRate(formatNumber(sumOf(links, (link) => link.events_rate ?? 0)));
   const waiting = t.bytesWaiting(formatBytes(sumOf(links, (link) => link.waiting_bytes)));
   const drain = worst.drain_seconds ? t.drainsIn(drainOf(worst)) : worst.waiting_bytes > 0 && t.notDraining;
-  const details = worst.stale ? [lastReportOf(worst), waiting] : isHealthy(worst) ? [rate] : [rate, waiting, drain];
+  const details = worst.stale
+    ? [lastReportOf(worst), t.atThatTime(waiting)]
+    : isHealthy(worst)
+      ? [rate]
+      : [`${waiting} · ${rate}`, drain];
   return (
     <div class={`wire ${tone} ${worst.state === "ready" ? "" : "broken"}`}>
       <span class="toned">
         {title}
-        {!!worst.lag_seconds && ` · ${lagOf(worst)}`}
+        {!isHealthy(worst) && !!worst.lag_seconds && ` · ${lagOf(worst)}`}
       </span>
       <span class="line" />
-      <small>{details.filter(Boolean).join(" · ")}</small>
+      <small>{details.filter(Boolean).join("\n")}</small>
     </div>
   );
 }

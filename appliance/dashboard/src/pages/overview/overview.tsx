@@ -6,7 +6,7 @@ import { Badge, Fact } from "../../components/values";
 import { formatClock, formatNumber } from "../../format";
 import { changeQuery, linkTo, useAddress } from "../../state/address";
 import { t } from "../../texts";
-import { BusiestClient, WorstLink } from "./headlines";
+import { BusiestClient, InterruptedLinks, WorstLink } from "./headlines";
 import { LinkMap } from "./map";
 import { LinkTable, TopClients } from "./tables";
 
@@ -23,7 +23,8 @@ export function OverviewPage() {
       {welcome && <NextSteps />}
       {overview ? (
         <div class={lost ? "stack outdated" : "stack"}>
-          <div class="split headlines">
+          <InterruptedLinks links={overview.links} />
+          <div class="split">
             <WorstLink overview={overview} />
             <BusiestClient overview={overview} />
           </div>
@@ -47,7 +48,7 @@ function Traffic({ nodes }: { nodes: NodeSummary[] }) {
     <Card title={t.messageRate} hint={t.allNodes}>
       <Chart
         label={t.messageRateChart}
-        format={formatNumber}
+
         times={samples.map(({ time }) => time)}
         series={[
           { label: t.received, values: samples.map(({ received }) => received ?? null) },
