@@ -113,6 +113,9 @@ if(PH_TESTS)
       foreach(script IN LISTS scripts)
         cmake_path(GET script STEM name)
         string(REGEX REPLACE "^test_" "${kind}." file ${name})
+        if(file STREQUAL integration.dashboard_browser AND NOT PH_DASHBOARD)
+          continue()
+        endif()
         set(parts 1)
         set(cost 1)
         if(parts_of_${file})
@@ -120,7 +123,7 @@ if(PH_TESTS)
           set(cost 100)
         endif()
         set(slots 1)
-        if(file STREQUAL integration.transports)  # floods of packets
+        if(file MATCHES "^integration.(transports|dashboard_browser)$")  # floods of packets; Chromium
           set(slots ${PH_TEST_SLOTS})
           set(cost 1000)  # so many slots are rarely free later
         endif()

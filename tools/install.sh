@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
 # Installs missing Debian packages for building, testing and linting posthouse. Works on Debian 12 and 13, as root or
 # through sudo. It asks dpkg first, so it takes a tenth of a second if no package is missing.
-#   tools/install.sh [build] [dashboard] [test] [interop] [demo] [lint] [fuzz] [chroot] [package] [image]      (default: all)
+#   tools/install.sh [build] [dashboard] [test] [interop] [browser] [demo] [lint] [fuzz] [chroot] [package] [image]      (default: all)
 # interop installs MQTT.js, in the versions of tests/interop/package-lock.json, to build/interop.
+# browser installs Chromium, and the packages of appliance/dashboard/package-lock.json beside that file.
 set -euo pipefail
 
 say() { printf '\n\033[1m%s\033[0m\n' "$*" >&2; }
@@ -23,6 +24,7 @@ test=(fdisk python3 python3-pytest python3-paho-mqtt mosquitto mosquitto-clients
 interop=()
 command -v npm >/dev/null || interop=(nodejs npm)  # keep a Node.js from another source
 dashboard=(cmake ca-certificates "${interop[@]}")
+browser=(chromium fonts-inter "${interop[@]}")
 demo=(python3 mosquitto-clients procps iproute2)
 lint=(python3 clang-format-19 clang-tidy-19 universal-ctags)
 fuzz=(clang-19 libclang-rt-19-dev llvm-19)
@@ -32,12 +34,12 @@ image=(mmdebstrap debian-archive-keyring genisoimage qemu-system-x86 qemu-system
   openssl openssh-client python3 python3-pytest)
 
 sets=("$@")
-[ ${#sets[@]} -gt 0 ] || sets=(build dashboard test interop demo lint fuzz chroot package image)
+[ ${#sets[@]} -gt 0 ] || sets=(build dashboard test interop browser demo lint fuzz chroot package image)
 wanted=()
 for set in "${sets[@]}"; do
   case "$set" in
-    build | dashboard | test | interop | demo | lint | fuzz | chroot | package | image) declare -n of="$set"; wanted+=("${of[@]}"); unset -n of ;;
-    *) echo "tools/install.sh: no such set: $set (build dashboard test interop demo lint fuzz chroot package image)" >&2; exit 2 ;;
+    build | dashboard | test | interop | browser | demo | lint | fuzz | chroot | package | image) declare -n of="$set"; wanted+=("${of[@]}"); unset -n of ;;
+    *) echo "tools/install.sh: no such set: $set (build dashboard test interop browser demo lint fuzz chroot package image)" >&2; exit 2 ;;
   esac
 done
 
@@ -60,6 +62,16 @@ node_modules() {
   fi
 }
 
+# Installs the tools of the dashboard's tests, unless these versions are installed.
+dashboard_modules() {
+  [[ " ${sets[*]} " == *" browser "* ]] || return 0
+  local at
+  at=$(dirname "$(readlink -f "$0")")/../appliance/dashboard
+  cmp -s "$at/package-lock.json" "$at/node_modules/.installed" && return 0
+  (cd "$at" && npm ci --ignore-scripts --no-audit --no-fund >&2)
+  cp "$at/package-lock.json" "$at/node_modules/.installed"
+}
+
 missing_now() {
   comm -13 <(dpkg-query -W -f='${binary:Package} ${db:Status-Status}\n' 2>/dev/null |
     awk '$2 == "installed" { sub(/:.*/, "", $1); print $1 }' | sort -u) <(printf '%s\n' "${wanted[@]}" | sort -u | sed '/^$/d')
@@ -67,6 +79,7 @@ missing_now() {
 mapfile -t missing < <(missing_now)
 if [ ${#missing[@]} -eq 0 ]; then
   node_modules
+  dashboard_modules
   exit 0
 fi
 
@@ -91,3 +104,4 @@ if ! known || ! install; then
   install
 fi
 node_modules
+dashboard_modules

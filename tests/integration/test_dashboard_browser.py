@@ -1,0 +1,274 @@
+"""The dashboard in headless Chromium, against a cluster with traffic and with edges outside of it (company.py).
+The short form opens each view, inspects the overview, and performs the most frequent actions. The long form inspects each view
+in light, dark and phone width, and performs the other actions."""
+import contextlib
+import json
+import os
+import random
+import socket
+import ssl
+import subprocess
+
+import pytest
+from chromium import DASHBOARD, Chromium, installed, url_of
+from company import FLOOD, Company
+from dashboard_client import PASSWORD, add_account, setup_code
+from net import Net
+from node import UnixConnection, binary
+from test_api import Api
+from waiting import wait_until
+
+pytestmark = pytest.mark.skipif(not (installed() and binary()), reason="needs the program and `tools/dev install browser`")
+long_form = pytest.mark.skipif(not os.environ.get("PH_FULL"), reason="only in the long form")
+
+HOSTILE = "\"><img src=x onerror=alert(1)></script>/../%2F?node=*&\u202egnp.exe"
+# Each view, with a text that only its data contains.
+VIEWS = {
+    "alarms": "History", "clients": "historian", "clients?id=historian": "plant/paint/state",
+    "subscriptions": "historian", "subscriptions?tab=topics": "plant/+/state", "retained": "plant/line-1/state",
+    "mqtt": "Connection", "routes": "Retry", "receiver": "presses", "receiver?category=orders": "orders-",
+    "cluster": "fra-3 → fra-2", "configuration": "broker.inflight_max", "configuration?tab=history": "In use",
+    "configuration?tab=nodes": "fra-3", "access": "MQTT users", "access?tab=rules": "$SYS", "access?tab=bans": "No client is banned",
+    "access?tab=keys": "No API keys", "access?tab=accounts": "admin", "logs?search=posthouse": "posthouse_ready",
+    "system?node=fra-2": "fra-2.crt", "overview": "warehouse",
+}
+
+
+@pytest.fixture(scope="module")
+def browser():
+    with contextlib.closing(Chromium()) as made:
+        yield made
+
+
+@pytest.fixture(scope="module")
+def company(tmp_path_factory):
+    with contextlib.closing(Company(Net(binary(), tmp_path_factory.mktemp("company"), random.Random()))) as made:
+        add_account(made.start().first)
+        yield made
+
+
+@pytest.fixture
+def admin(browser, company):
+    """Returns the function that runs a step as the administrator, at the first node."""
+    def run(*step):
+        with company.cluster.unless_starved():  # a failover disconnects the clients that a step looks for
+            return browser.run(*step)
+
+    if browser.account != (company.first, "admin"):
+        browser.sign_in(company.first)
+    return run
+
+
+def wait_listed(node, verb, text, listed=True):
+    wait_until(lambda: (text in json.dumps(node.must(verb, "list"))) == listed, 60, f"{text} in {verb}: {listed}", step=0.2)
+
+
+def test_sources_are_typed_and_formatted():
+    done = subprocess.run(["npm", "run", "check"], cwd=DASHBOARD, capture_output=True, text=True)
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+def test_the_first_administrator_needs_the_setup_code(browser, net, full):
+    node = net.node("gateway", listener=True, api={"bind": f"127.0.0.1:{net.ports.take()}"}).start()
+    code = wait_until(lambda: setup_code(node))
+    browser.account = None
+    browser.run("setsUp", url_of(node), code, PASSWORD)
+    for view in [view for view in VIEWS if full and "node=" not in view]:
+        browser.run("showsView", view, "", [])
+    browser.run("signsOut")
+
+
+def test_the_overview_names_the_link_that_is_behind(admin, company):
+    admin("findsLinkBehind", company.behind.name)
+
+
+@pytest.mark.parametrize("view", VIEWS)
+def test_a_view_shows_its_data_accessibly(admin, view, full):
+    admin("showsView", view, VIEWS[view], ["light", "dark", "phone"] if full or view == "overview" else [])
+
+
+def test_the_flooding_client_is_named_and_kicked(admin, company):
+    before = wait_until(lambda: company.connects[FLOOD], 60)
+    admin("findsAndKicksFlood", FLOOD)
+    wait_until(lambda: company.connects[FLOOD] > before, 60)
+
+
+def test_hostile_names_stay_text(admin, company):
+    company.publish(HOSTILE, HOSTILE, retain=True)
+    client = company.connect(HOSTILE)
+    client.subscribe(HOSTILE, 1)
+    admin("handlesHostileName", HOSTILE, HOSTILE.replace("\u202e", "\\u{202e}"))
+
+
+def test_the_page_cannot_reach_another_host(admin):
+    with socket.create_server(("127.0.0.1", 0)) as other:
+        admin("cannotReach", f"https://127.0.0.1:{other.getsockname()[1]}/")
+        other.setblocking(False)
+        with pytest.raises(BlockingIOError):
+            other.accept()
+
+
+@long_form
+@pytest.mark.parametrize("step", ["worksByKeyboard", "navigatesOnAPhone", "switchesLanguageAndTheme"])
+def test_operation(admin, step):
+    admin(step)
+
+
+@long_form
+def test_pages_list_each_client_of_each_node_once(admin, company):
+    names = [f"meter-{number:03}" for number in range(120)]
+    clients = [company.connect(name, number % 3, clean=True) for number, name in enumerate(names)]
+    assert sorted(admin("pagesThroughClients", "meter-", 3)) == names
+    for client in clients:
+        client.drop()
+
+
+@long_form
+def test_a_kick_can_ban(admin, company):
+    with company.connect("intruder", 2).socket:
+        admin("kicksAndBans", "intruder")
+
+
+@long_form
+def test_a_new_user_exchanges_messages_in_the_test_client(admin):
+    admin("addsUser", "tester", PASSWORD)
+    admin("exchangesMessages", "tester", PASSWORD)
+    admin("removes", "access", "tester")
+
+
+@long_form
+@pytest.mark.parametrize("step, tab, verb, text", [("addsRule", "rules", "acl", "secret/#"), ("addsBan", "bans", "ban", "192.0.2.0/24")])
+def test_changes_of_access_reach_other_nodes(admin, company, step, tab, verb, text):
+    admin(step, text)
+    wait_listed(company.cluster.nodes[2], verb, text)
+    admin("removes", f"access?tab={tab}", text)
+    wait_listed(company.cluster.nodes[2], verb, text, False)
+
+
+@long_form
+def test_a_new_key_works_until_it_is_removed(admin, company):
+    context = ssl.create_default_context(cafile=company.cluster.pki / "ca.crt")
+    api = Api(company.first.ports["api"], ("grafana", admin("addsKey", "grafana")), context)
+    assert api.ask("GET", "/api/v5/stats")[0] == 200
+    admin("removes", "access?tab=keys", "grafana")
+    assert api.ask("GET", "/api/v5/stats")[0] == 401
+
+
+@long_form
+def test_a_new_account_works_on_all_nodes_and_changes_its_password(admin, browser, company):
+    admin("addsAccount", "kim", PASSWORD)
+    browser.sign_in(company.first, "kim")
+    browser.run("loads", url_of(company.cluster.nodes[1]))
+    browser.run("changesOwnPassword", PASSWORD, "another password")
+    browser.sign_in(company.first, "kim", "another password")
+    browser.sign_in(company.first)
+    admin("removes", "access?tab=accounts", "kim")
+
+
+@long_form
+def test_dead_letters_are_retried_and_removed(admin, company):
+    for label, counter in (("Retry", "retried"), ("Remove", "dropped")):
+        wait_until(lambda: company.first.must("dead-letter", "list")["data"], 60)  # the archive rejects the event again
+        admin("loads", url_of(company.first))
+        admin("settlesDeadLetter", label, "surplus")
+        assert sum(row[counter] for row in company.first.status()["dead_letters"]) == 1
+
+
+@long_form
+def test_the_log_of_another_node_shows_a_hostile_name_as_text(admin, company):
+    admin("changesLogLevel", "fra-2")
+    company.connect(HOSTILE, 1, clean=True).disconnect()
+    admin("findsLogLine", "<img src=x onerror=alert(1)>")
+
+
+@long_form
+def test_a_setting_is_reverted_kept_and_rolled_back(admin, company):
+    def wait_used(used):
+        with contextlib.closing(UnixConnection(company.cluster.nodes[2].tables["api"]["socket"])) as api:
+            def settings():
+                api.request("GET", "/api/v5/configs")
+                return api.getresponse().read().decode()
+            wait_until(lambda: ("inflight_max = 77" in settings()) == used, 60, settings, step=0.2)
+
+    for decision, used in (("Revert now", False), ("Keep", True)):
+        admin("triesSetting", "inflight_max", 77)
+        wait_used(True)
+        admin("endsTrial", decision)
+        wait_used(used)
+    admin("rollsBack", 0, "inflight_max = 77")
+    wait_used(False)
+
+
+@long_form
+def test_clients_are_rebalanced_and_evacuated(admin, company):
+    clients = [company.connect(f"robot-{number}", 2) for number in range(12)]
+    admin("rebalances")
+    admin("evacuates", "fra-3")
+    assert all(client.socket.recv(1) == b"" for client in clients)
+
+
+@long_form
+def test_a_link_that_is_down_shows_its_last_report(admin, company):
+    admin("showsView", "overview", company.healthy.name, [])
+    company.healthy.kill()
+    admin("seesLinkDown", company.healthy.name)
+    company.healthy.start()
+
+
+@long_form
+def test_a_frozen_node_blocks_nothing(admin, company):
+    node = company.cluster.nodes[2]
+    node.freeze()
+    try:
+        admin("worksWithout", node.name)
+    finally:
+        node.thaw()
+    company.cluster.start()
+    admin("clearsAlarmHistory", "cluster_peer_down")
+
+
+@long_form
+def test_the_page_reconnects_to_its_own_node(admin, company):
+    admin("seesNodeOnMap", "fra-1", "Up")
+    company.first.kill()
+    admin("sees", "Connection lost")
+    company.cluster.start()
+    admin("seesNodeOnMap", "fra-1", "Up")
+
+
+def test_a_viewer_can_change_nothing(browser, company, full):
+    add_account(company.first, "guest", "viewer")
+    browser.sign_in(company.first, "guest")
+    browser.run("findsNoAction", list(VIEWS) if full else ["overview", "clients", "cluster", "configuration"])
+    assert browser.run("forges", "DELETE", "/api/v5/clients/historian") == 403
+
+
+def test_a_node_is_killed_while_the_page_is_open(admin, company):
+    node = company.cluster.nodes[2]
+    admin("seesNodeOnMap", node.name, "Up")
+    node.kill()
+    admin("seesNodeOnMap", node.name, "Away")
+    admin("worksWithout", node.name)
+
+
+@long_form
+def test_a_cluster_is_created_joined_and_left(browser, make_cluster):
+    cluster = make_cluster("a", etcd=True)
+    first = cluster.nodes[0].start()
+    add_account(first)
+    browser.sign_in(first)
+    browser.run("createsCluster")
+    for name in ("leaver", "lost", "unwanted"):
+        browser.run("invites", name, "Replicant")
+    browser.run("removes", "cluster", "unwanted")
+    for name in ("leaver", "lost"):
+        node = cluster.add(name, role="replicant", seeds=[]).start()
+        add_account(node)
+        browser.sign_in(node)
+        browser.run("joins", cluster.seed("a"))
+        cluster.wait_members()
+    browser.sign_in(first)
+    browser.run("removesNode", "Leave", "leaver")
+    node.kill()
+    browser.run("removesNode", "Force leave", "lost")
+    wait_until(lambda: [row["name"] for row in first.membership()["members"]] == ["a"], 60, first.membership)
