@@ -300,8 +300,9 @@ class Checks {
     if (!on_one_node(visits(publisher, earlier.first_visit, later.last_visit)) &&
         (disturbed || moved || unconfirmed || !run_.waits_for_peers))
       return true;
-    // The first copy of a repeated message may have had no subscriber yet, or may have been dropped.
-    if (earlier.sent > 1 && (!subscriber.options.durable || ends_sessions(subscriber))) return true;
+    // The first copy of a repeated message may have had no subscriber yet, or may have been dropped or refused.
+    if (earlier.sent > 1 && (!subscriber.options.durable || ends_sessions(subscriber) || run_.small_spools))
+      return true;
     if (earlier.qos == 0 && earlier.first_visit != later.first_visit) return true;
     if (!moved || !disturbed) return false;
     if (run_.fence_timeouts > 0 || run_.crashed("") || split(subscriber, of_earlier.visit)) return true;
