@@ -1,4 +1,5 @@
 """The API and the command line of one node answer for the whole cluster. Only the long forms assert times."""
+import concurrent.futures
 import json
 import time
 
@@ -96,8 +97,8 @@ def test_a_long_list_is_read_by_cursor(make_cluster, full):
     count = 50_000 if full else 1100
     nodes = make_cluster(broker={"durability": "lazy"}).start().nodes
     names = [f"s{n:05}" for n in range(count)]
-    for number, name in enumerate(names):
-        connect(nodes[number % 3], name).drop()
+    with concurrent.futures.ThreadPoolExecutor(32) as pool:
+        list(pool.map(lambda number: connect(nodes[number % 3], names[number]).drop(), range(count)))
     began = time.monotonic()
     assert rows(nodes, "/clients?limit=10000", "clientid") == [(name,) for name in names]
     print(f"{count} sessions in {time.monotonic() - began:.1f} s")
