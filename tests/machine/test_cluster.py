@@ -1,6 +1,7 @@
 """Three virtual machines form a cluster from FAT partitions that list the same seeds."""
 import contextlib
 import json
+import re
 import socket
 import subprocess
 import threading
@@ -24,6 +25,8 @@ seeds = {seeds}
 [cluster.store]
 heartbeat_interval = "1s"
 election_timeout = "10s"
+[api]
+bind = "127.0.0.1:18083"
 [broker]
 workers = 1
 [[listener]]
@@ -153,6 +156,19 @@ def test_the_firewall_admits_members_and_follows_invitations(cores, key):
     admin = Administrator(b, key).wait()
     eventually(b, lambda: admin.run("cluster", "invite", "d", "--role", "replicant").returncode == 0, "an invitation over SSH")
     eventually(a, lambda: open_ports(STRANGER) == (4370,), "one open port for invited nodes")
+
+
+def test_the_code_on_the_console_opens_the_dashboard(cores):
+    machine, origin = cores[0], "https://127.0.0.1:18083"
+    curl = f"curl -sk --compressed -b /tmp/cookies -c /tmp/cookies -H 'Origin: {origin}' {origin}"
+    assert "/assets/" in output(machine, f"{curl}/")
+    code = re.search(r"setup code (\S+)", output(machine, "TERM=dumb posthouse console </dev/null"))[1]
+    account = json.dumps({"username": "admin", "password": "correct horse", "code": code})
+    eventually(machine, lambda: "csrf" in output(
+        machine, f"{curl}/api/v5/dashboard/setup --json '{account}'; {curl}/api/v5/dashboard/login --json '{account}'"), "a session")
+    seen = json.loads(output(machine, f"{curl}/api/v5/machine"))
+    assert seen["appliance"] and sorted(slot["running"] for slot in seen["slots"]) == [False, True], seen
+    assert seen["disks"] and seen["certificates"], seen
 
 
 def test_a_core_returns_after_a_power_cut(cores):

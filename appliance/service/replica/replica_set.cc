@@ -78,7 +78,7 @@ void ReplicaSet::choose(size_t wanted) {
     if (i < chosen_.size() && !gives_up(chosen_[i])) continue;
     const std::optional<std::string> node = next_candidate();
     if (!node) return;
-    (i < chosen_.size() ? chosen_[i] : chosen_.emplace_back()) = {*node};
+    (i < chosen_.size() ? chosen_[i] : chosen_.emplace_back()) = Chosen{*node};
   }
 }
 
