@@ -9,7 +9,7 @@ import subprocess
 from waiting import patience, wait_until
 
 SECONDS = 60
-PASSWORD = "correct horse"
+PASSWORD = "correct zebra"
 
 
 def setup_code(node):

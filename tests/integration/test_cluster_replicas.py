@@ -4,7 +4,7 @@ from waiting import wait_until
 
 
 def test_a_core_serves_its_sessions_only_after_a_quorum_has_confirmed_them(make_cluster):
-    a, b, c = cluster = make_cluster("abc", etcd=True)
+    a, b, c = cluster = make_cluster("abc", etcd=True, route=[{"name": "all", "to": ["files"]}])
     for node in cluster:  # a receiver with TLS reads records of the store that also has the replicas
         node.tables["receiver"] = {"link": f"127.0.0.1:{cluster.net.ports.take()}", "tls": True, "dir": node.folder / "events"}
         node.write_config()

@@ -120,7 +120,7 @@ def test_a_viewer_changes_nothing_and_no_response_has_a_secret(node):
     secrets = [PASSWORD, "$7$", add_key(node, "gw", "viewer")[1], *(b.headers["Cookie"].split("=")[1] for b in (admin, viewer))]
     for method, path in operations(admin.get("/api-docs")):
         if method == "GET":
-            response = str(admin.ask(method, path))
+            response = str(admin.ask(method, path)).replace("$7$101$o4dgZgVJerBsRgyn$", "")  # the example in the schema
             assert not [secret for secret in secrets if secret in response], path
         elif path != "/api/v5/logout":
             assert viewer.code(method, path) == viewer.code(method, path + "?node=gw") == "FORBIDDEN", (method, path)
