@@ -26,7 +26,7 @@ class EtcdTunnel::Pipe {
     accepted_.socket = std::move(accepted);
   }
   port::ConnectionHandler& handler() { return accepted_; }
-  bool obsolete() const { return (!accepted_.live() && !dialed_.live()) || (ticket_ != 0 && !tunnel_.core(ticket_)); }
+  bool obsolete() const { return (!accepted_.live() && !dialed_.live()) || (ticket_ != 0 && core_lost()); }
 
  private:
   struct End final : port::ConnectionHandler {
@@ -61,6 +61,14 @@ class EtcdTunnel::Pipe {
     bool received = false;
     bool closed = false;
   };
+
+  /// Returns true if the other core was removed, or has gone down since the pipe opened. After a partition of a minute,
+  /// TCP would need up to another minute to retransmit.
+  bool core_lost() const {
+    const Member* const other = tunnel_.core(ticket_);
+    const port::Peers::Node* const node = other ? tunnel_.context_.hooks.peers->find(other->name) : nullptr;
+    return !other || (node && node->down && node->since > opened_);
+  }
 
   /// Returns the ticket of the core at the other end; 0 after closing the connection of another node.
   uint64_t identify(port::Connection& socket) {
@@ -108,6 +116,7 @@ class EtcdTunnel::Pipe {
 
   EtcdTunnel& tunnel_;
   const bool outgoing_;
+  const Instant opened_ = tunnel_.context_.loop.now();
   uint64_t ticket_;  // of the other core; 0: not identified
   bool established_ = false;
   End accepted_{*this};
