@@ -21,6 +21,7 @@
 #include "io/resolver.h"
 #include "io/socket.h"
 #include "io/socket_address.h"
+#include "io/tcp_info.h"
 
 namespace ph::io {
 namespace {
@@ -69,7 +70,9 @@ class Acceptor final : public std::enable_shared_from_this<Acceptor> {
  private:
   void accept_some() {
     const auto self = shared_from_this();
-    for (int i = 0; i < kAcceptsPerTurn; ++i) {
+    // With an empty queue, accept4() creates and destroys a socket, which costs a tenth of a whole CONNECT.
+    const auto queued = static_cast<int>(tcp_accept_queue(socket_.descriptor()));
+    for (int left = queued > 0 ? std::min(queued, kAcceptsPerTurn) : kAcceptsPerTurn; left > 0; --left) {
       sockaddr_storage from{};
       socklen_t size = sizeof from;
       int descriptor =

@@ -117,7 +117,4 @@ struct LoopState {
   Instant now_{};
 };
 
-/// Returns tcpi_bytes_acked of a TCP socket; 0 if the kernel does not support it.
-uint64_t tcp_bytes_acked(int descriptor);
-
 }  // namespace ph::io

@@ -11,6 +11,7 @@
 #include "base/log.h"
 #include "io/clock.h"
 #include "io/net_error.h"
+#include "io/tcp_info.h"
 
 namespace ph::io {
 namespace {

@@ -226,7 +226,11 @@ void Socket::handshake_now() {
   }
   auto outcome = tls_->handshake();
   tls_->stash();
-  loop_.counters.bytes_written.add(tls_->take_sent());
+  const size_t sent = tls_->take_sent();
+  loop_.counters.bytes_written.add(sent);
+  // If no output carries the ACK, a peer with Nagle's algorithm would wait 40 ms before it sends its next bytes. This
+  // happens at the end of each resumed handshake of TLS 1.2.
+  if (sent == 0) set_option(descriptor_, IPPROTO_TCP, TCP_QUICKACK, 1);
   switch (outcome) {
     case TlsSession::Outcome::ok:
       loop_.counters.handshakes.add();

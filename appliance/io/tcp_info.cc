@@ -1,21 +1,29 @@
 // TCP_INFO alone: the kernel's header with tcpi_bytes_acked and the C library's <netinet/tcp.h> exclude each other.
+#include "io/tcp_info.h"
+
 #include <linux/tcp.h>
 #include <netinet/in.h>
 #include <sys/socket.h>
 
-#include <cstddef>
-#include <cstdint>
-
 namespace ph::io {
+namespace {
 
-uint64_t tcp_bytes_acked(int descriptor);
-
-uint64_t tcp_bytes_acked(int descriptor) {
+/// Returns zero in the fields that the kernel does not fill.
+tcp_info info_of(int descriptor) {
   tcp_info info{};
   socklen_t size = sizeof info;
-  if (::getsockopt(descriptor, IPPROTO_TCP, TCP_INFO, &info, &size) != 0) return 0;
-  if (size < offsetof(tcp_info, tcpi_bytes_acked) + sizeof info.tcpi_bytes_acked) return 0;
-  return info.tcpi_bytes_acked;
+  (void)::getsockopt(descriptor, IPPROTO_TCP, TCP_INFO, &info, &size);
+  return info;
+}
+
+}  // namespace
+
+uint64_t tcp_bytes_acked(int descriptor) {
+  return info_of(descriptor).tcpi_bytes_acked;
+}
+
+uint32_t tcp_accept_queue(int descriptor) {
+  return info_of(descriptor).tcpi_unacked;  // the meaning of this field for a listening socket
 }
 
 }  // namespace ph::io
