@@ -49,6 +49,8 @@ class Keeper {
   virtual void inbound(uint64_t uid, uint16_t packet_id, bool awaits) = 0;
   /// Writes the session's own record with this turn.
   virtual void touch(Session& session) = 0;
+  /// Does the same if only the entries of the session have changed. May omit the record if none of them remains.
+  virtual void touch_queue(Session& session) = 0;
 
   // --- turns
   virtual uint64_t turn() const = 0;

@@ -304,6 +304,7 @@ bool Session::promote() {
   if (q.sequence != 0 && find(packet_id) < inflight_.size()) {
     // An entry 65,535 before this one is still in flight: another id, which has to be written down.
     last_packet_id_ = packet_id;
+    unused_ids_ = 0;
     q.packet_id = packet_id = next_packet_id();
     keeper().change(uid_, q, 0);
     q.turn = keeper().turn();
@@ -333,12 +334,18 @@ void Session::send_inflight(Entry& entry, Instant now) {
   inflight_.erase(--resent_);
 }
 
-/// Not 0, and not one in flight [MQTT-2.2.1-3].
+/// Returns an id that is neither 0 nor in flight [MQTT-2.2.1-3]. One search of inflight_ serves many calls.
 uint16_t Session::next_packet_id() {
-  do {
-    if (++last_packet_id_ == 0) ++last_packet_id_;
-  } while (find(last_packet_id_) < inflight_.size());
-  return last_packet_id_;
+  while (unused_ids_ == 0) {
+    if (last_packet_id_ == UINT16_MAX) last_packet_id_ = 0;
+    int limit = UINT16_MAX + 1;  // the next id that is in flight
+    for (size_t i = 0; i < inflight_.size(); ++i)
+      if (inflight_[i].packet_id > last_packet_id_) limit = std::min<int>(limit, inflight_[i].packet_id);
+    unused_ids_ = static_cast<uint16_t>(limit - last_packet_id_ - 1);
+    if (unused_ids_ == 0) ++last_packet_id_;
+  }
+  --unused_ids_;
+  return ++last_packet_id_;
 }
 
 size_t Session::find(uint16_t packet_id) const {
@@ -352,7 +359,7 @@ void Session::erase_inflight(size_t index, Instant now) {
   if (entry.pubrel_due) --pubrels_due_;
   if (entry.sequence != 0) {
     keeper().remove(uid_, entry.sequence, entry.message ? entry.message->number : 0);
-    keeper().touch(*this);
+    keeper().touch_queue(*this);
   }
   flight_bytes_ -= bytes_of(entry.message);
   inflight_.erase(index);

@@ -114,12 +114,14 @@ class Session {  // Large class: one protocol state machine
   bool durable() const { return uid_ != 0; }
   uint64_t uid() const { return uid_; }
   SessionRecord record() const;
+  uint64_t next_sequence() const { return next_sequence_; }
   /// Turns a new session into that of the record. Its queue stays in the store until it is needed.
   void restore(uint64_t uid, const SessionRecord& record, Instant now);
   /// The Keeper's own.
   struct {
     bool touched = false;
     bool waking = false;
+    uint64_t empty_at = 0;  // next_sequence() of the last record, if that had no entries and is otherwise current; or 0
   } marks;
 
   // --- connection
@@ -290,6 +292,7 @@ class Session {  // Large class: one protocol state machine
   std::vector<Inbound> inbound_;
   size_t awaiting_release_ = 0;
   uint16_t last_packet_id_ = 0;
+  uint16_t unused_ids_ = 0;  // at least so many ids after last_packet_id_ are not in flight
 };
 
 }  // namespace ph::session

@@ -71,7 +71,7 @@ bool Session::may_send(uint64_t turn) {
 void Session::note(const Copy& copy, const MessagePtr& message, uint64_t sequence) {
   keeper().add(uid_, sequence, message, copy.qos, copy.retain, copy.subscription_ids,
                copy.shared ? *copy.shared : nullptr);
-  keeper().touch(*this);
+  keeper().touch_queue(*this);
 }
 
 void Session::forget(const Entry& entry) {

@@ -66,6 +66,7 @@ class SlowKeeper final : public Keeper, public MessageNumbers {
   void remove(uint64_t, uint64_t sequence, uint64_t) override { told_.push_back({sequence, std::nullopt}); }
   void inbound(uint64_t, uint16_t, bool) override {}
   void touch(Session&) override {}
+  void touch_queue(Session&) override {}
   uint64_t turn() const override { return turn_; }
   bool durable(uint64_t turn) const override { return turn < turn_; }
   bool may_send(uint64_t turn) const override { return durable(turn); }

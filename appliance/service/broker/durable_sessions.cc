@@ -13,6 +13,8 @@ namespace keys = session::keys;
 
 namespace {
 constexpr uint64_t kNumbersAtOnce = 4096;
+/// Maximum number of sequences that a session uses without a new record; far below the gap after a crash.
+constexpr uint64_t kUnrecordedSequences = 2048;
 
 std::string got_key(const session::Origin& origin, uint64_t uid, const session::SharedKey& shared) {
   std::string out = keys::got(origin);
@@ -156,6 +158,11 @@ void DurableSessions::inbound(uint64_t uid, uint16_t packet_id, bool awaits) {
 }
 
 void DurableSessions::touch(session::Session& session) {
+  session.marks.empty_at = 0;
+  touch_queue(session);
+}
+
+void DurableSessions::touch_queue(session::Session& session) {
   if (!session.attached()) end_linger();  // no acknowledgement can come
   if (std::exchange(session.marks.touched, true)) return;
   ++changes_;
@@ -193,6 +200,7 @@ void DurableSessions::leave(session::Session& session) {
 }
 
 void DurableSessions::forget(session::Session& session) {
+  session.marks.empty_at = 0;
   if (std::exchange(session.marks.touched, false)) std::erase(touched_, &session);
   if (std::exchange(session.marks.waking, false))
     std::erase_if(waking_, [&](const auto& w) { return w.second == &session; });
@@ -230,18 +238,26 @@ bool DurableSessions::linger(Duration timeout) {
   const auto until = pending_.linger(now, timeout, !durable(turn_ - 1));
   if (!until) return false;
   if (!linger_timer_) linger_timer_ = loop_.make_timer();
-  if (!linger_timer_->pending()) linger_timer_->start(*until - now, [this] { mark_dirty(); });
+  if (std::exchange(linger_until_, *until) != *until || !linger_timer_->pending())
+    linger_timer_->start(*until - now, [this] { mark_dirty(); });
   scheduled_ = false;
   return true;
+}
+
+/// Adds the record to the batch, unless the client has acknowledged all messages and the last record is recent.
+void DurableSessions::write_record(session::Session& session) {
+  auto& marks = session.marks;
+  marks.touched = false;
+  const bool empty = session.queued() == 0 && session.in_flight() == 0;
+  if (empty && marks.empty_at != 0 && session.next_sequence() - marks.empty_at < kUnrecordedSequences) return;
+  marks.empty_at = empty ? session.next_sequence() : 0;
+  batch_.entries.put(keys::of(keys::kSession, session.uid()), session::encode(session.record(), clock()));
 }
 
 void DurableSessions::flush() {
   if (!dirty_) return;
   end_linger();
-  for (session::Session* s : std::exchange(touched_, {})) {
-    s->marks.touched = false;
-    batch_.entries.put(keys::of(keys::kSession, s->uid()), session::encode(s->record(), clock()));
-  }
+  for (session::Session* s : std::exchange(touched_, {})) write_record(*s);
   dirty_ = scheduled_ = false;
   may_linger_ = true;
   batch_.worker = worker_;

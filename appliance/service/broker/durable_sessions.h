@@ -30,6 +30,7 @@ class DurableSessions final : public session::Keeper, public session::MessageNum
   void remove(uint64_t uid, uint64_t sequence, uint64_t number) override;
   void inbound(uint64_t uid, uint16_t packet_id, bool awaits) override;
   void touch(session::Session& session) override;
+  void touch_queue(session::Session& session) override;
   uint64_t turn() const override { return turn_; }
   bool durable(uint64_t turn) const override { return turn <= durable_; }
   bool may_send(uint64_t turn) const override { return !waits() || durable(turn); }
@@ -117,6 +118,7 @@ class DurableSessions final : public session::Keeper, public session::MessageNum
 
  private:
   void end_linger();
+  void write_record(session::Session& session);
 
   const uint32_t worker_;
   Journal& journal_;
@@ -125,6 +127,7 @@ class DurableSessions final : public session::Keeper, public session::MessageNum
   JournalBatch batch_;
   PendingEntries pending_;  // part of the turn, but not of batch_ yet
   std::unique_ptr<port::Timer> linger_timer_;
+  Instant linger_until_{};
   bool may_linger_ = true;  // the turn has only pending entries, removed entries and records of sessions
   bool dirty_ = false;
   bool scheduled_ = false;

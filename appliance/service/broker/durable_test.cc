@@ -107,9 +107,33 @@ INSTANTIATE_TEST_SUITE_P(Broker, Lingering, testing::Values(1, 2));
 TEST_P(Lingering, acknowledged_entries_are_omitted_and_the_rest_is_stored) {
   const uint64_t before = rig.journal().stats().batches;
   exchange(16, 15);
+  EXPECT_THAT(publisher.take(), IsEmpty());
+  rig.advance(1ms);
   EXPECT_THAT(publisher.take(), SizeIs(16));
   EXPECT_EQ(rig.journal().stats().batches - before, 1U);
   EXPECT_THAT(after_a_kill(), ElementsAre("16"));
+}
+
+TEST_P(Lingering, a_batch_whose_entries_are_all_acknowledged_writes_nothing) {
+  const uint64_t before = rig.store.writes;
+  exchange(16, 16);
+  EXPECT_THAT(publisher.take(), SizeIs(16));
+  EXPECT_EQ(rig.store.writes, before);
+  exchange(1, 0);
+  EXPECT_THAT(after_a_kill(), ElementsAre("1"));
+}
+
+TEST_P(Lingering, packet_ids_after_a_kill_follow_those_of_omitted_entries) {
+  constexpr int kMessages = 20'000;  // more than the gap after a crash
+  for (int sent = 0; sent < kMessages; sent += 16) exchange(16, 16);
+  rig.restart();
+  MqttClient& again = rig.connect(std::string("id=s") + kKept);
+  again.take();
+  rig.connect("id=p").send("publish topic=t qos=1 id=1 payload=x");
+  rig.run();
+  const auto got = again.take();
+  ASSERT_THAT(payloads(got), ElementsAre("x"));
+  EXPECT_GT(std::stoi(test::field(got[0], "id")), kMessages);
 }
 
 TEST_P(Lingering, a_slow_subscriber_delays_puback_once) {

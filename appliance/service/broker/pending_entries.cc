@@ -32,15 +32,19 @@ bool PendingEntries::cancel(uint64_t uid, uint64_t sequence) {
 void PendingEntries::clear() {
   for (const Entry& entry : entries_) bucket(entry.uid, entry.sequence) = 0;
   entries_.clear();
-  open_ = bytes_ = 0;
+  open_ = bytes_ = tail_size_ = 0;
   deadline_.reset();
 }
 
 std::optional<Instant> PendingEntries::linger(Instant now, Duration timeout, bool disk_busy) {
-  if (open_ * 16 <= entries_.size()) {  // a steady flow always leaves some entries open
-    if (deadline_) pause_ = {};
-    return std::nullopt;
+  if (tail_size_ == 0 && open_ * 16 <= entries_.size()) {
+    if (!deadline_) return std::nullopt;
+    pause_ = {};
+    tail_size_ = entries_.size();
+    deadline_ = std::min(*deadline_, now + kTailTimeout);
   }
+  // A new entry ends the wait, because a steady flow always leaves some entries open.
+  if (tail_size_ != 0) return open_ > 0 && entries_.size() == tail_size_ && now < *deadline_ ? deadline_ : std::nullopt;
   if (!deadline_ && now >= paused_until_ && (disk_busy || entries_.size() >= kEntriesMin)) deadline_ = now + timeout;
   if (!deadline_ || now < *deadline_) return deadline_;
   pause_ = entries_.size() - open_ >= kCancelledEnough ? Duration() : std::min(2 * pause_ + timeout, kPauseMax);

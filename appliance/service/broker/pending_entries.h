@@ -22,6 +22,8 @@ class PendingEntries {
   static constexpr size_t kEntriesMin = 8;
   /// After a timeout, batches do not linger for a pause. It doubles with each timeout in a row.
   static constexpr Duration kPauseMax = 1s;
+  /// Maximum wait for the last sixteenth of the entries. If none remains, the batch needs no sync.
+  static constexpr Duration kTailTimeout = 1ms;
   /// A timeout with so many cancelled entries has paid, and causes no pause.
   static constexpr size_t kCancelledEnough = 256;
 
@@ -53,6 +55,7 @@ class PendingEntries {
   size_t open_ = 0;                // entries that are not cancelled
   size_t bytes_ = 0;
   std::optional<Instant> deadline_;
+  size_t tail_size_ = 0;  // of entries_ when the wait for the last sixteenth began; or 0
   Duration pause_{};
   Instant paused_until_{};
 };
