@@ -39,6 +39,18 @@ bool flags_valid(const Frame& frame, Version version) {
   }
 }
 
+/// Fills the result in place: a copy right after the stores of single bytes would stall the processor.
+std::expected<Framed, ReasonCode> whole_frame(uint8_t first, bool shortest, ByteView body, size_t size) {
+  std::expected<Framed, ReasonCode> result;
+  Frame& frame = result->frame.emplace();
+  frame.type = static_cast<PacketType>(first >> 4);
+  frame.flags = first & 15;
+  frame.shortest = shortest;
+  frame.body = body;
+  frame.size = size;
+  return result;
+}
+
 constexpr uint8_t kBridgeBit = 0x80;  // of the protocol level
 
 struct Protocol {
@@ -244,22 +256,14 @@ std::expected<void, ReasonCode> read_publish(const Frame& frame, Version version
 }  // namespace
 
 [[gnu::flatten]] std::expected<Framed, ReasonCode> next_frame(ByteView bytes, size_t packet_max) {
-  Framed out;
-  if (bytes.size() < 2) {
-    if (!bytes.empty() && static_cast<unsigned char>(bytes[0]) < 0x10) return kMalformed;
-    out.wanted = 2;
-    return out;
-  }
+  if (bytes.empty()) return Framed{.wanted = 2};
   const auto first = static_cast<unsigned char>(bytes[0]);
   if (first < 0x10) return kMalformed;
   size_t length = 0;
   size_t used = 1;
   for (;; ++used) {
     if (used == 5) return kMalformed;  // a fifth byte of remaining length
-    if (used == bytes.size()) {
-      out.wanted = used + 1;
-      return out;
-    }
+    if (used == bytes.size()) return Framed{.wanted = used + 1};
     const auto byte = static_cast<unsigned char>(bytes[used]);
     length |= static_cast<size_t>(byte & 0x7F) << (7 * (used - 1));
     if (!(byte & 0x80)) break;
@@ -267,13 +271,8 @@ std::expected<void, ReasonCode> read_publish(const Frame& frame, Version version
   const bool shortest = used == 1 || bytes[used] != 0;
   const size_t head = used + 1;
   if (head + length > packet_max) return std::unexpected(ReasonCode::packet_too_large);
-  if (bytes.size() < head + length) {
-    out.wanted = head + length;
-    return out;
-  }
-  out.frame = Frame{static_cast<PacketType>(first >> 4), static_cast<uint8_t>(first & 15), shortest,
-                    bytes.substr(head, length), head + length};
-  return out;
+  if (bytes.size() < head + length) return Framed{.wanted = head + length};
+  return whole_frame(first, shortest, bytes.substr(head, length), head + length);
 }
 
 std::optional<uint8_t> claimed_level(const Frame& connect) {

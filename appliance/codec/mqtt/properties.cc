@@ -310,6 +310,7 @@ void encode_properties(const Properties& properties, PacketType packet, std::str
 }
 
 bool forwardable(ByteView block) {
+  if (block.empty()) return true;
   if (block.size() > kVarintMax) return false;
   const auto properties = decode_block(block, PacketType::publish);
   std::string scratch;

@@ -111,7 +111,7 @@ void Access::add_lines(const Rule& rule) {
       if (e.widening && rule.permission == Permission::deny)
         line.every = true;
       else if (e.filter)
-        line.filter = expanded_.emplace_back(std::move(*e.filter));
+        line.filter = expanded_.emplace_front(std::move(*e.filter));
       else
         continue;
     }

@@ -4,7 +4,7 @@
 #pragma once
 
 #include <cstdint>
-#include <deque>
+#include <forward_list>
 #include <map>
 #include <memory>
 #include <optional>
@@ -122,9 +122,9 @@ class Access {
   bool superuser_;
   std::vector<Rule> claims_;
   std::vector<Line> lines_;
-  size_t own_lines_ = 0;  // of lines_, those that stand before the default ones
-  std::deque<std::string> expanded_;
-  std::optional<bool> publish_ordinary_;                                      // of ordinary_publish_answer()
+  size_t own_lines_ = 0;                     // of lines_, those that stand before the default ones
+  std::forward_list<std::string> expanded_;  // an empty std::deque would allocate 600 bytes for each client
+  std::optional<bool> publish_ordinary_;     // of ordinary_publish_answer()
   std::unordered_map<std::string, bool, TextHash, std::equal_to<>> answers_;  // of may_publish
 };
 

@@ -3,17 +3,14 @@
 #include <utility>
 
 namespace ph::session {
-namespace {
 
-/// In one allocation.
-Slice copy_of(ByteView bytes) {
+Slice copy_payload(ByteView bytes) {
+  if (bytes.empty()) return {};
   std::shared_ptr<char[]> owner = std::make_shared_for_overwrite<char[]>(bytes.size());
   bytes.copy(owner.get(), bytes.size());
   const ByteView view(owner.get(), bytes.size());
   return {std::move(owner), view};
 }
-
-}  // namespace
 
 void Outgoing::reset(const MessageView& view, Slice payload) {
   view_ = view;
@@ -31,7 +28,7 @@ void Outgoing::reset(const MessageView& view, Slice payload) {
 const Slice& Outgoing::payload() {
   if (shared_) return shared_->payload;
   if (!payload_kept_) {
-    if (!view_.payload.empty()) payload_ = copy_of(view_.payload);
+    payload_ = copy_payload(view_.payload);
     payload_kept_ = true;
   }
   return payload_;
@@ -41,7 +38,7 @@ const Slice& Outgoing::payload() {
   if (shared_) return shared_;
   auto message = std::make_shared<Message>();
   message->topic = std::string(view_.topic);
-  message->payload = payload_kept_ || view_.payload.empty() ? payload_ : copy_of(view_.payload);
+  message->payload = payload_kept_ ? payload_ : copy_payload(view_.payload);
   if (!view_.properties.empty()) message->properties = std::string(view_.properties);
   message->qos = view_.qos;
   message->retain = view_.retain;

@@ -76,6 +76,9 @@ struct Message {
 };
 using MessagePtr = std::shared_ptr<const Message>;
 
+/// Returns a copy of the bytes in one allocation.
+Slice copy_payload(ByteView bytes);
+
 /// Returns the message without `redo` and `origin`, for sessions that get it later than the others.
 MessagePtr without_records(const MessagePtr& message);
 

@@ -232,7 +232,7 @@ std::shared_ptr<Message> get_message(Reader& in, const Clock& clock) {
   out->retain = (flags & 4) != 0;
   if ((flags & 8) != 0) out->expiry = static_cast<uint32_t>(expiry);
   out->received = clock.from_ms(received);
-  if (!in.rest().empty()) out->payload = Slice(std::string(in.rest()));
+  out->payload = copy_payload(in.rest());
   return out;
 }
 

@@ -4,6 +4,7 @@
 // client id never open, move or end a session at the same time.
 #pragma once
 
+#include <boost/unordered/unordered_flat_map.hpp>
 #include <cstdint>
 #include <deque>
 #include <optional>
@@ -77,7 +78,7 @@ class Directory {
     uint32_t holder = kNoWorker;
     bool busy = false;
   };
-  std::unordered_map<std::string, Entry> entries_;
+  boost::unordered_flat_map<std::string, Entry> entries_;
   std::unordered_map<std::string, std::deque<Claim>> waiting_;
 };
 

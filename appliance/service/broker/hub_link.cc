@@ -50,8 +50,10 @@ void HubLink::when_known(port::Task then) {
 }
 
 void HubLink::on(const HubReply& m) {
-  const auto answered = open_.extract(m.request);
-  if (answered.mapped()) answered.mapped()();
+  const auto it = open_.find(m.request);
+  port::Task then = std::move(it->second);
+  open_.erase(it);
+  if (then) then();
 }
 
 void HubLink::report(const Client& client) {

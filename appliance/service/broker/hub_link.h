@@ -6,9 +6,9 @@
 #pragma once
 
 #include <atomic>
+#include <boost/unordered/unordered_flat_map.hpp>
 #include <functional>
 #include <mutex>
-#include <unordered_map>
 
 #include "core/cluster/filter_summary.h"
 #include "core/cluster/hybrid_clock.h"
@@ -123,7 +123,7 @@ class HubLink {
 
  private:
   WorkerMail& mail_;
-  std::unordered_map<uint64_t, port::Task> open_;  // by request
+  boost::unordered_flat_map<uint64_t, port::Task> open_;  // by request
   uint64_t last_request_ = 0;
 };
 

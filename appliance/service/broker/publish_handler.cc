@@ -55,11 +55,14 @@ std::optional<ReasonCode> PublishHandler::on_publish(ClientConnection& connectio
   }
   Fanout fanout = router_.route(outgoing_, connection.client);
   if (fanout.slow_worker) pauses_.hold_back(connection);
-  if ((fanout.quorum.workers != 0 || fanout.hub_stores) && context_.durable->waits())
-    acks_.when_durable(fanout.quorum,
-                       [charge = pauses_.charge_journal(connection, view.topic.size() + view.payload.size())] {});
-  if (publish.qos == 0 || !waits_for_disk(connection, publish, fanout)) return answer_now(connection, fanout);
+  const size_t bytes = view.topic.size() + view.payload.size();
+  const bool charged = (fanout.quorum.workers != 0 || fanout.hub_stores) && context_.durable->waits();
+  if (publish.qos == 0 || !waits_for_disk(connection, publish, fanout)) {
+    if (charged) acks_.when_durable(fanout.quorum, [charge = pauses_.charge_journal(connection, bytes)] {});
+    return answer_now(connection, fanout);
+  }
   acks_.when_durable(fanout.quorum, [this, key = connection.client->session->key(),
+                                     charge = charged ? pauses_.charge_journal(connection, bytes) : session::Charge(),
                                      result = PublishResult{connection.client->uid, publish.packet_id, publish.qos,
                                                             true}] { results_.finish(key, result); });
   return std::nullopt;

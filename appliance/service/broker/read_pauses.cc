@@ -65,11 +65,11 @@ void ReadPauses::release_held_back() {
   if (!held_back_.empty()) held_back_timer_->start(kHeldBackCheck, [this] { release_held_back(); });
 }
 
-std::shared_ptr<session::Charge> ReadPauses::charge_journal(ClientConnection& connection, size_t bytes) {
-  auto charge = std::make_shared<session::Charge>();
-  charge->move_to(session::journal_of(connection.client->budget));
-  charge->set(bytes);
-  if (!charge->fits(0) && !connection.channel().held_back()) {
+session::Charge ReadPauses::charge_journal(ClientConnection& connection, size_t bytes) {
+  session::Charge charge;
+  charge.move_to(session::journal_of(connection.client->budget));
+  charge.set(bytes);
+  if (!charge.fits(0) && !connection.channel().held_back()) {
     context_.counters.limit_journal.add();
     hold_back(connection);
   }

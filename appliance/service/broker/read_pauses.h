@@ -31,7 +31,7 @@ class ReadPauses {
   /// Charges the client's user with a message. The caller releases the charge when the message is on disk. The journal
   /// writes in the order of arrival: if one user could fill it, the acknowledgements of all others would wait. So the
   /// clients of a user above its share are held back.
-  std::shared_ptr<session::Charge> charge_journal(ClientConnection& connection, size_t bytes);
+  session::Charge charge_journal(ClientConnection& connection, size_t bytes);
 
  private:
   void schedule_slice();

@@ -2,12 +2,12 @@
 // sessions. Owned by the Worker and used on its loop; other threads may read the counters.
 #pragma once
 
+#include <boost/unordered/unordered_flat_map.hpp>
 #include <cstdint>
 #include <memory>
 #include <optional>
 #include <set>
 #include <string>
-#include <unordered_map>
 #include <utility>
 #include <vector>
 
@@ -94,12 +94,12 @@ struct WorkerContext {
   std::unique_ptr<HubLink> hub;              // null: the node is in no cluster
   session::SessionContext sessions;
   session::Counters& counters = sessions.counters;
-  std::vector<const session::Counters*> counters_of_all;             // by worker
-  std::unordered_map<std::string, std::unique_ptr<Client>> clients;  // by key of the session
-  std::set<const Client*, ClientOrder> sorted_clients;               // the same, for lists in pages
-  bool overloaded = false;                                           // CONNECT is refused and QoS 0 is dropped
-  bool memory_full = false;                                          // in addition, QoS 1 and 2 are refused
-  std::optional<std::string> redirect;                               // CONNECT is refused with this Server Reference
+  std::vector<const session::Counters*> counters_of_all;                    // by worker
+  boost::unordered_flat_map<std::string, std::unique_ptr<Client>> clients;  // by key of the session
+  std::set<const Client*, ClientOrder> sorted_clients;                      // the same, for lists in pages
+  bool overloaded = false;                                                  // CONNECT is refused and QoS 0 is dropped
+  bool memory_full = false;                                                 // in addition, QoS 1 and 2 are refused
+  std::optional<std::string> redirect;  // CONNECT is refused with this Server Reference
   bool stopping = false;
 };
 

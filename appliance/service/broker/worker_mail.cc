@@ -1,5 +1,7 @@
 #include "service/broker/worker_mail.h"
 
+#include <algorithm>
+
 namespace ph::broker {
 
 void WorkerMail::connect(std::vector<WorkerMail*> workers, WorkerMail* hub) {
@@ -7,6 +9,7 @@ void WorkerMail::connect(std::vector<WorkerMail*> workers, WorkerMail* hub) {
   all_ = std::move(workers);
   if (hub) all_.push_back(hub);
   outboxes_.resize(all_.size());
+  last_sizes_.resize(all_.size());
 }
 
 Batch& WorkerMail::outbox(uint32_t worker) {
@@ -14,6 +17,7 @@ Batch& WorkerMail::outbox(uint32_t worker) {
   if (!batch) {
     batch = std::make_unique<Batch>();
     batch->from = index_;
+    batch->messages.reserve(last_sizes_[worker]);
   }
   schedule_push();
   return *batch;
@@ -79,7 +83,10 @@ void WorkerMail::push() {
 void WorkerMail::deliver_outboxes() {
   only_routed_ = true;
   for (uint32_t w = 0; w < outboxes_.size(); ++w)
-    if (outboxes_[w]) all_[w]->deliver(std::move(outboxes_[w]));
+    if (outboxes_[w]) {
+      last_sizes_[w] = std::min(outboxes_[w]->messages.size(), kReservedMax);
+      all_[w]->deliver(std::move(outboxes_[w]));
+    }
 }
 
 void WorkerMail::deliver(std::unique_ptr<Batch> batch) {

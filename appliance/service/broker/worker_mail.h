@@ -83,6 +83,7 @@ class WorkerMail {
   void exchange_now();
 
  private:
+  static constexpr size_t kReservedMax = 256;
   struct Round {
     size_t missing = 0;
     uint64_t announced = 0;
@@ -102,6 +103,7 @@ class WorkerMail {
   uint32_t workers_ = 0;
   Mailbox mailbox_;
   std::vector<std::unique_ptr<Batch>> outboxes_;
+  std::vector<size_t> last_sizes_;  // by mailbox: the next batch reserves room for as many messages as the last one had
   bool push_scheduled_ = false;
   bool only_routed_ = true;  // the outboxes have no message of send()
   uint64_t announced_ = 0;   // announcements sent,

@@ -54,6 +54,7 @@ void PeerQueue::pump() {
       if (!load_page(std::min(next.run_end, on_disk))) break;
       continue;
     }
+    if (packet.empty()) packet.reserve(std::min(memory_ - window_bytes_, kRecordsPacketBytes));
     put_varint(packet, next.position);
     put_sized(packet, next.bytes);
     next.sent = true;
