@@ -76,7 +76,8 @@ Result<LsdOffsetImport> import_lsd_offsets(const settings::Settings& settings,
   dead_letter::DeadLetterFiles dead_letters(data + "/dead-letters", files);
   route::RouteTable routes(node::route_rules(settings.routes));
   Offsets known(offsets);
-  agent::AgentOptions options = node::agent_options(settings, this_machine(files));
+  PH_ASSIGN(agent::AgentOptions options, node::agent_options(settings, this_machine(files)));
+  options.mode_set = true;  // the directory has the files of LSD
   options.route_of = [&routes](std::string_view category) { return routes.of_category(category); };
   options.begins_at = [&known, &files](const std::string& path, const port::FileStat& stat) {
     return known.begins_at(files, path, stat);

@@ -48,7 +48,7 @@ Result<> EventPaths::open_files() {
   // The directory is made now, so that a failure is reported at the start and not with the first event.
   PH_TRY(ports_.files.make_directories(settings_.receiver->dir));
   chunk::FilesSinkOptions options = files_sink_options(settings_, ports_.machine);
-  PH_ASSIGN(options.reserve, storage_.reserve_of(options.directory));
+  PH_ASSIGN(options.reserve, storage_.reserve_of(options.dir));
   PH_ASSIGN(files_,
             chunk::FilesSink::open(std::move(options), ports_.loop, ports_.files, ports_.store, storage_.committer()));
   return {};
@@ -56,8 +56,7 @@ Result<> EventPaths::open_files() {
 
 Result<> EventPaths::open_agent() {
   if (!settings_.agent) return {};
-  agent::AgentOptions options = agent_options(settings_, ports_.machine);
-  PH_TRY(set_agent_categories(*settings_.agent, options));
+  PH_ASSIGN(agent::AgentOptions options, agent_options(settings_, ports_.machine));
   options.route_of = [this](std::string_view category) { return routes_.of_category(category); };
   PH_ASSIGN(agent_, agent::Agent::open(std::move(options), ports_.loop, ports_.disk, ports_.files, ports_.make_watcher,
                                        ports_.store, storage_.dead_letters(), storage_.id()));

@@ -84,8 +84,7 @@ void EventPlane::stop(port::Task done) {
 
 Result<> EventPlane::check(const settings::Settings& fresh) const {
   if (fresh.agent) {
-    agent::AgentOptions options;
-    PH_TRY(set_agent_categories(*fresh.agent, options));
+    PH_TRY(agent_options(fresh, ports_.machine));
     PH_TRY(ports_.files.list(fresh.agent->dir));
   }
   if (!fresh.receiver) return {};

@@ -13,12 +13,10 @@ namespace ph::node {
 
 std::vector<route::Rule> route_rules(const std::vector<settings::Route>& routes);
 
-/// Returns the options without `route_of`, which the caller sets, and those of categories. Requires settings.agent.
-agent::AgentOptions agent_options(const settings::Settings& settings, const Machine& machine);
-/// Sets which files are read, and how those of each category are. Errors: agent.bad_pattern.
-Result<> set_agent_categories(const settings::Agent& from, agent::AgentOptions& options);
+/// Returns the options without `route_of`, which the caller sets. Requires settings.agent. Errors: agent.bad_pattern.
+Result<agent::AgentOptions> agent_options(const settings::Settings& settings, const Machine& machine);
 
-/// Returns the options without `floor`, which the caller sets. Requires settings.receiver.
+/// Returns the options without `reserve`, which the caller sets. Requires settings.receiver.
 chunk::FilesSinkOptions files_sink_options(const settings::Settings& settings, const Machine& machine);
 
 }  // namespace ph::node

@@ -51,10 +51,12 @@ void drain_backlog(benchmark::State& state) {
     io::PosixFiles posix;
     NoDeadLetters letters;
     AgentOptions o;
-    o.directory = spool.path;
+    o.dir = spool.path;
+    o.mode_set = true;
+    o.sync = {};
     o.routes = {{"all", {{"fra", false}}}};
     o.route_of = [](std::string_view) { return std::optional<size_t>(0); };
-    o.rotate_bytes = UINT64_MAX;
+    o.rotate_size.value = UINT64_MAX;
     auto agent = Agent::open(std::move(o), loop, disk, posix, {}, store, letters, NodeId{{1}}).value();
     auto* source = agent->sources()[0];
     agent->start();
@@ -90,7 +92,9 @@ void many_small_files(benchmark::State& state) {
     io::PosixFiles posix;
     NoDeadLetters letters;
     AgentOptions o;
-    o.directory = spool.path;
+    o.dir = spool.path;
+    o.mode_set = true;
+    o.sync = {};
     o.routes = {{"all", {{"fra", false}}}};
     o.route_of = [](std::string_view) { return std::optional<size_t>(0); };
     o.rotate_age = std::chrono::seconds(1);

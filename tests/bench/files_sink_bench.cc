@@ -40,10 +40,10 @@ class Bench {
     disk = std::make_unique<test::ManualDisk>(*loop);
     committer = std::make_unique<commit::Committer>(*loop, *disk, *store);
     chunk::FilesSinkOptions options;
-    options.directory = root_ + "/events";
+    options.dir = root_ + "/events";
     options.state_directory = root_ + "/files";
     options.categories_max = 20'000;
-    options.categories = {{.masks = {}, .mode = mode_}};
+    options.categories = {{.match = {}, .mode = mode_}};
     sink = chunk::FilesSink::open(options, *loop, files, *store, *committer).value();
   }
   void group(int categories, size_t bytes_each, size_t block_bytes) {

@@ -79,7 +79,7 @@ void carry(benchmark::State& state, bool held) {
     commit::Committer committer(loop, disk, store);
     files.make_directories("/far").value();
     chunk::FilesSinkOptions sink_options;
-    sink_options.directory = "/far/events";
+    sink_options.dir = "/far/events";
     sink_options.state_directory = "/far/state";
     auto sink = chunk::FilesSink::open(sink_options, loop, files, store, committer).value();
     relay::SeenEvents seen(loop, store, committer);

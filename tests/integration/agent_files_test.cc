@@ -88,7 +88,9 @@ class Running {
  public:
   explicit Running(const Folder& folder, std::function<void(AgentOptions&)> change = {}) : disk_(loop_) {
     AgentOptions o;
-    o.directory = folder.path;
+    o.dir = folder.path;
+    o.mode_set = true;
+    o.sync = {};
     o.routes = {{"all", {{"fra", false}}}};
     o.route_of = [](std::string_view) { return std::optional<size_t>(0); };
     o.rotate_age = 300ms;
@@ -344,7 +346,7 @@ TEST_F(AgentFoe, a_private_file_that_is_moved_into_a_groups_spool_stays_and_one_
   for (const char* name : {"secret", "project/diary", "project"})
     ASSERT_EQ(::chown((outside / name).c_str(), kVictim, kVictim), 0);
   ASSERT_EQ(::chmod((outside / "project").c_str(), 02770), 0);
-  Running r(folder, [](AgentOptions& o) { o.rescan = 1s; });
+  Running r(folder, [](AgentOptions& o) { o.rescan_interval = 1s; });
   fs::rename(outside / "secret", folder / "secret");
   fs::rename(outside / "project", folder / "project");
   for (const char* name : {"own", "clicks/own"}) {  // as a producer with umask 077 makes them
@@ -404,7 +406,7 @@ TEST(AgentFiles, f9_an_endless_line_of_200_mib_costs_no_memory_and_the_next_file
     for (int i = 0; i < 200; ++i) endless.write(megabyte);
   }
   long before = peak_kib();
-  Running r(folder, [](AgentOptions& o) { o.oversize = Oversize::truncate; });
+  Running r(folder, [](AgentOptions& o) { o.on_oversize = Oversize::truncate; });
   append(folder / "next.log", "next\n");
   EXPECT_TRUE(r.until([&] { return r.lines.size() == 2 && folder.files() == 0; }));
   ASSERT_EQ(r.lines.size(), 2u);
@@ -423,7 +425,7 @@ TEST(AgentFiles, writers_by_path_lose_nothing_while_files_are_rotated_and_delete
   std::vector<int> written(kWriters, 0);
   std::vector<std::thread> threads;
   Running r(folder, [](AgentOptions& o) {
-    o.rotate_bytes = 200;
+    o.rotate_size.value = 200;
     o.rotate_age = 10ms;
   });
   for (int w = 0; w < kWriters; ++w)

@@ -220,7 +220,9 @@ class AgentBench {
  public:
   explicit AgentBench(uint64_t seed = 1) : loop(seed), disk(loop), files(seed) {
     files.make_directories(kDir).value();
-    options.directory = kDir;
+    options.dir = kDir;
+    options.mode_set = true;
+    options.sync = {};
     options.boot_id = "boot-1";
     options.routes = {{"all", {{"fra", false}}}};
     options.route_of = [](std::string_view category) {

@@ -98,7 +98,7 @@ struct LinkReceiver {
     files.make_directories("/far").value();
     committer = std::make_unique<commit::Committer>(loop, disk, store);
     chunk::FilesSinkOptions sink_options;
-    sink_options.directory = "/far/events";
+    sink_options.dir = "/far/events";
     sink_options.state_directory = "/far/state";
     sink = chunk::FilesSink::open(sink_options, loop, files, store, *committer).value();
     if (options.passes_on)

@@ -10,13 +10,6 @@
 
 namespace ph::agent {
 
-/// Handling of lines longer than line_max.
-enum class Oversize : uint8_t {
-  split,        // delivered as pieces of line_max bytes, each with a newline added and flagged
-  truncate,     // its first line_max bytes are delivered, flagged; the rest is dropped, counted in bytes
-  dead_letter,  // its first line_max bytes go to the dead letters with the reason; nothing is delivered
-};
-
 struct LineCut {
   size_t size = 0;        // bytes of whole lines at the front
   bool oversize = false;  // the line behind them is longer than line_max

@@ -166,17 +166,17 @@ const Table<Receiver>& receiver_table() {
                "Address to listen on for clients of the LSD protocol, which has neither TLS nor "
                "authentication.")
               .like("\"127.0.0.1:3701\""),
-          text("dir", &Receiver::dir,
-               "Output directory. Without it, the node only relays events, and the route target \"files\" "
-               "is not available.")
+          text<Receiver>("dir", &Receiver::dir,
+                         "Output directory. Without it, the node only relays events, and the route target \"files\" "
+                         "is not available.")
               .like("\"/var/lib/posthouse/events\""),
           flag("tls", &Receiver::tls, "Use TLS for `link`. Default: true if there is a [tls] table.").like("true"),
           flag("insecure_plain", &Receiver::insecure_plain,
                "Allow listening without TLS on addresses other than loopback."),
           integer("connections_max", &Receiver::connections_max, 1, 100'000,
                   "Maximum number of connections. Further ones are refused."),
-          integer("categories_max", &Receiver::categories_max, 1, 1'000'000,
-                  "Maximum number of categories. Events of further categories are refused."),
+          integer<Receiver, uint32_t>("categories_max", &Receiver::categories_max, 1, 1'000'000,
+                                      "Maximum number of categories. Events of further categories are refused."),
           integer("peer_categories_max", &Receiver::peer_categories_max, 1, 1'000'000,
                   "Maximum number of categories that one node may create. Its events of further categories "
                   "go to its dead letters. Default: half of categories_max.")
@@ -190,17 +190,20 @@ const Table<Receiver>& receiver_table() {
                "it is used up, these senders wait."),
           duration("stream_ttl", &Receiver::stream_ttl, std::chrono::hours(1), 365 * kDay,
                    "Time without events after which the deduplication state of a stream is deleted."),
-          duration("retain_age", &Receiver::retain_age, 1s, 3650 * kDay,
-                   "Delete closed chunks that are older than this, even if no consumer has read them.")
+          duration<Receiver, std::optional<Duration>>(
+              "retain_age", &Receiver::retain_age, 1s, 3650 * kDay,
+              "Delete closed chunks that are older than this, even if no consumer has read them.")
               .like("\"7d\"")
               .formerly("keep"),
-          size("retain_size", &Receiver::retain_size, 1_MiB, {kTiB.value * 1024},
-               "Maximum size of all categories together. When it is exceeded, the oldest closed chunks "
-               "are deleted.")
+          size<Receiver, std::optional<Bytes>>(
+              "retain_size", &Receiver::retain_size, 1_MiB, {kTiB.value * 1024},
+              "Maximum size of all categories together. When it is exceeded, the oldest closed chunks "
+              "are deleted.")
               .like("\"50GiB\"")
               .formerly("max"),
-          size("quota", &Receiver::quota, 1_MiB, {kTiB.value * 1024},
-               "Size of all categories together at which on_quota applies to all events.")
+          size<Receiver, std::optional<Bytes>>(
+              "quota", &Receiver::quota, 1_MiB, {kTiB.value * 1024},
+              "Size of all categories together at which on_quota applies to all events.")
               .like("\"80GiB\""),
           choice<Receiver, OnQuota, OnQuota>(
               "on_quota", &Receiver::on_quota, {{"block", OnQuota::block}, {"dead_letter", OnQuota::dead_letter}},

@@ -13,8 +13,10 @@
 #include "base/time.h"
 #include "core/session/limits.h"
 #include "core/settings/access.h"
+#include "core/settings/agent.h"
 #include "core/settings/broker.h"
 #include "core/settings/cluster.h"
+#include "core/settings/files.h"
 #include "core/settings/system.h"
 #include "core/settings/upstream.h"
 
@@ -28,51 +30,6 @@ struct Node {
   bool operator==(const Node&) const = default;
 };
 
-enum class Oversize : uint8_t { split, truncate, dead_letter };
-enum class AgentMode : uint8_t { spool, tail };
-struct AgentCategory {
-  std::vector<std::string> match;
-  std::optional<AgentMode> mode;
-  std::string multiline_start;  // regular expression; empty: each line is an event
-  uint32_t multiline_lines = 1000;
-  Bytes multiline_bytes{64 * 1024};
-  Duration multiline_timeout = 1s;
-  bool operator==(const AgentCategory&) const = default;
-};
-struct Agent {
-  std::string dir;
-  Bytes line_max{limits::kLineMaxDefault};
-  Oversize on_oversize = Oversize::split;
-  Bytes rotate_size{1'000'000};
-  Duration rotate_age = 60s;
-  Duration rescan_interval = 30s;
-  Duration delete_grace = 1s;
-  Duration sync = 1s;  // 0: never
-  AgentMode mode = AgentMode::spool;
-  bool mode_set = false;             // the configuration contains agent.mode
-  std::vector<std::string> include;  // empty: all
-  std::vector<std::string> exclude;
-  uint32_t owner_categories_max = 2000;
-  std::optional<bool> journal;
-  std::vector<AgentCategory> categories;
-  bool operator==(const Agent&) const = default;
-};
-
-enum class FileMode : uint8_t { chunks, plain };
-enum class MessageFormat : uint8_t { raw, json };
-enum class Compress : uint8_t { none, gzip, zstd };
-struct Category {
-  std::vector<std::string> match;  // masks; empty: all
-  FileMode mode = FileMode::chunks;
-  Bytes chunk_max{5'000'000};
-  Duration chunk_interval = 5s;
-  Compress compress = Compress::none;
-  MessageFormat format = MessageFormat::raw;
-  std::optional<Duration> retain_age;  // nullopt: the value of the receiver
-  std::optional<Bytes> retain_size;
-  std::optional<Bytes> quota;
-  bool operator==(const Category&) const = default;
-};
 /// Rights of the nodes with matching certificate names.
 struct Peer {
   std::string name;                     // mask
@@ -81,27 +38,17 @@ struct Peer {
   std::vector<std::string> relays;      // "*", node ids, or masks of certificate names
   bool operator==(const Peer&) const = default;
 };
-enum class OnQuota : uint8_t { block, dead_letter };
-enum class Timezone : uint8_t { local, utc };
-struct Receiver {
+struct Receiver : Files {
   std::string link;         // address; empty: no link listener, the files are only for routes of this node
   std::string lsd;          // address; empty: off
-  std::string dir;          // empty: no files are written
   std::optional<bool> tls;  // always set after parse()
   bool insecure_plain = false;
   uint32_t connections_max = limits::kLinkConnectionsMax;
-  uint32_t categories_max = limits::kCategoriesMax;
   std::optional<uint32_t> peer_categories_max;  // always set after parse(): half of categories_max
   Duration stream_ttl = limits::kStreamTtl;
   Bytes memory_max{limits::kReceiverMemory};
   Bytes staging_max{1ull << 30};
-  std::optional<Duration> retain_age;
-  std::optional<Bytes> retain_size;
-  std::optional<Bytes> quota;
-  OnQuota on_quota = OnQuota::block;
-  Timezone timezone = Timezone::local;
-  std::vector<Category> categories;  // the first match applies; without a match: Category{}
-  std::vector<Peer> peers;           // the first match applies; without a match: Peer{}
+  std::vector<Peer> peers;  // the first match applies; without a match: Peer{}
   bool operator==(const Receiver&) const = default;
 };
 

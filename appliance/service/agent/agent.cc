@@ -23,7 +23,7 @@ class AgentImpl : public Agent {
       : parts_{.options = options,
                .loop = loop,
                .disk = disk,
-               .tree = {files, options.directory},
+               .tree = {files, options.dir},
                .store = store,
                .dead_letters = dead_letters,
                .node = node},
@@ -150,18 +150,18 @@ void AgentImpl::follow_device(GenerationRecord& record) const {
 /// producer can make one as well.
 Result<> AgentImpl::check_marker() {
   PH_TRY(parts_.tree.open());
-  if (parts_.options.tail) return {};
+  if (parts_.options.tails()) return {};
   const std::string name(kHiddenDirectory);
   auto marker = parts_.tree.directory(name);
   if (marker) return {};
   PH_ASSIGN(auto root, parts_.tree.directory(""));
-  if (!parts_.options.mode_chosen) {
+  if (!parts_.options.mode_set) {
     PH_ASSIGN(auto entries, root->list());
     const auto foreign = [&](const port::DirectoryEntry& e) { return e.name != name && e.name != "lost+found"; };
     if (std::ranges::any_of(entries, foreign))
       return fail(
           errors::unmarked,
-          parts_.options.directory + ": is not empty and was never used by the agent, which deletes files once " +
+          parts_.options.dir + ": is not empty and was never used by the agent, which deletes files once " +
               "they are delivered. Set agent.mode to \"spool\" to allow that, or to \"tail\" to keep the files");
   }
   // Durable before the first file can come. If this fails, files are delivered and stay; the retirement tries again.
@@ -249,7 +249,7 @@ std::vector<AgentAlarm> AgentImpl::alarms() const {
 Result<std::unique_ptr<Agent>> Agent::open(AgentOptions options, port::Loop& loop, port::DiskQueue& disk,
                                            port::Files& files, WatcherFactory watcher, port::KeyedStore& store,
                                            port::DeadLetters& dead_letters, NodeId node) {
-  options.grace = std::max<Duration>(options.grace, std::chrono::seconds(1));
+  options.delete_grace = std::max<Duration>(options.delete_grace, std::chrono::seconds(1));
   auto house =
       std::make_unique<AgentImpl>(std::move(options), loop, disk, files, std::move(watcher), store, dead_letters, node);
   PH_TRY(house->load());

@@ -27,6 +27,7 @@
 #include "base/result.h"
 #include "core/agent/line_packer.h"
 #include "core/agent/multiline.h"
+#include "core/settings/agent.h"
 #include "port/dead_letters.h"
 #include "port/event_source.h"
 #include "port/files.h"
@@ -34,6 +35,8 @@
 #include "port/loop.h"
 
 namespace ph::agent {
+
+using settings::Oversize;
 
 struct TargetOptions {
   std::string name;
@@ -54,28 +57,17 @@ struct CategoryOptions {
   std::shared_ptr<const Multiline> multiline;  // null: a line is an event
 };
 
-struct AgentOptions {
-  std::string directory;  // absolute, without a trailing slash
-  size_t line_max = limits::kLineMaxDefault;
-  Oversize oversize = Oversize::split;
-  uint64_t rotate_bytes = 1'000'000;                // larger: rotated
-  Duration rotate_age = std::chrono::seconds(60);   // known longer: rotated
-  Duration grace = std::chrono::seconds(1);         // between rotation and the first try to delete; at least 1 s
-  Duration rescan = std::chrono::seconds(30);       // interval of full scans, which find missed changes
+/// `dir` is absolute, without a trailing slash. Without `mode_set`, a directory that is not empty and has no marker of
+/// the agent is refused, because mode spool deletes delivered files.
+struct AgentOptions : settings::Agent {
+  bool tails() const { return mode == settings::AgentMode::tail; }
+
   Duration poll = std::chrono::seconds(1);          // for directories that cannot be watched
   Duration flush = std::chrono::milliseconds(500);  // cursors are on disk this long after they moved, at the latest
-  Duration sync{};                                  // between rounds of syncs of source files; 0: none
   size_t descriptors_max = 64;
-  size_t owner_categories_max = 2000;  // of one user within a day; files of further ones stay
-  size_t files_max = 200'000;          // tracked at once; of one user at most three quarters
-  std::vector<std::string> include;    // masks of paths below the directory, or of names; empty: all
-  std::vector<std::string> exclude;    // likewise
-  bool tail = false;                   // of categories that no entry matches
-  /// The operator chose the mode. Otherwise a directory that is not empty and has no marker of the agent is refused: in
-  /// spool mode its files are deleted once they are delivered.
-  bool mode_chosen = true;
-  std::vector<CategoryOptions> categories;
-  std::string boot_id;  // of the running kernel; empty: unknown, taken as never rebooted
+  size_t files_max = 200'000;             // tracked at once; of one user at most three quarters
+  std::vector<CategoryOptions> compiled;  // from `categories`
+  std::string boot_id;                    // of the running kernel; empty: unknown, taken as never rebooted
   std::vector<RouteOptions> routes;
   /// The route (index) of a category; nullopt: none, the file stays.
   std::function<std::optional<size_t>(std::string_view category)> route_of;

@@ -14,13 +14,13 @@ using namespace std::chrono_literals;
 using Lines = std::vector<std::string>;
 
 void dated(AgentBench& b, Duration timeout = 1s, size_t lines_max = 1000, size_t bytes_max = 64 * 1024) {
-  b.options.categories.push_back({{"x"}, false, Multiline::make({"\\d\\d ", lines_max, bytes_max, timeout}).value()});
+  b.options.compiled.push_back({{"x"}, false, Multiline::make({"\\d\\d ", lines_max, bytes_max, timeout}).value()});
 }
 
 void tailed(AgentBench& b) {
-  b.options.tail = true;
+  b.options.mode = settings::AgentMode::tail;
   b.options.rotate_age = 1s;
-  b.options.rotate_bytes = 100;
+  b.options.rotate_size.value = 100;
 }
 
 }  // namespace
@@ -85,7 +85,7 @@ TEST(AgentCategory, bounds_cut_an_event_and_positions_stay_bytes) {
 TEST(AgentCategory, events_longer_than_a_read_and_longer_than_a_line_may_be) {
   AgentBench b;
   dated(b, 1s, 100'000, 256 * 1024);
-  b.options.line_max = 5000;
+  b.options.line_max.value = 5000;
   std::string event = "01 a\n";
   while (event.size() < 200'000) event += "  " + std::string(70, 'z') + "\n";
   const std::string over(6000, 'o');
@@ -185,7 +185,7 @@ TEST(AgentCategory, a_tailed_file_is_followed_through_copy_and_truncate) {
 TEST(AgentCategory, one_category_may_be_tailed_and_another_not) {
   AgentBench b;
   b.options.rotate_age = 1s;
-  b.options.categories.push_back({{"sys*"}, true, nullptr});
+  b.options.compiled.push_back({{"sys*"}, true, nullptr});
   b.append("syslog", "a\n");
   b.append("app.log", "b\n");
   b.start();
@@ -197,7 +197,7 @@ TEST(AgentCategory, one_category_may_be_tailed_and_another_not) {
 
 TEST(AgentCategory, patterns_say_which_files_are_begun) {
   AgentBench b;
-  b.options.tail = true;
+  b.options.mode = settings::AgentMode::tail;
   b.options.include = {"*.log", "app/*"};
   b.options.exclude = {"debug*", "app/old*"};
   for (const char* name : {"x.log", "x.txt", "debug.log", "app/1", "app/old-1", "lib/1.log", "lib/1", "x.log.2"})

@@ -26,7 +26,7 @@ void copy_over(AgentBench& b, const std::string& from, const std::string& to) {
 }
 
 struct Tailing : AgentBench {
-  Tailing() { options.tail = true; }
+  Tailing() { options.mode = settings::AgentMode::tail; }
 };
 
 TEST(AgentCopy, a_copy_over_the_copy_of_last_time_is_not_delivered_again) {
@@ -176,7 +176,7 @@ TEST(AgentCopy, bytes_that_a_receiver_has_are_not_dropped_with_their_file) {
 TEST(AgentCopy, an_empty_file_with_a_rotations_name_is_no_copy_yet) {
   for (bool tail : {false, true}) {
     AgentBench b;
-    b.options.tail = tail;
+    if (tail) b.options.mode = settings::AgentMode::tail;
     b.options.rotate_age = 1h;
     b.append("a.log", numbered("L", 0, 100));
     b.start();
@@ -357,7 +357,7 @@ void run_copies(uint64_t seed, bool acknowledged) {
   SCOPED_TRACE("seed " + std::to_string(seed));
   AgentBench b(seed);
   Random random(seed);
-  b.options.tail = true;
+  b.options.mode = settings::AgentMode::tail;
   b.options.routes = {{"all", {{"one", false}, {"two", random.chance(0.5)}}}};
   b.options.descriptors_max = 1 + random.below(4);
   b.far_at_once = true;

@@ -155,7 +155,7 @@ TEST(Agent, lines_in_flight_when_the_power_went_are_counted_before_they_come_aga
 
 TEST(Agent, nothing_is_handed_out_behind_what_the_store_knows_of) {
   AgentBench b;
-  b.options.line_max = 1000;
+  b.options.line_max.value = 1000;
   std::string text = numbered("L", 1, 400'000);
   b.append("x.log", text);
   b.start();
@@ -179,8 +179,8 @@ TEST(Agent, nothing_is_handed_out_behind_what_the_store_knows_of) {
 
 TEST(Agent, a_receiver_is_on_disk_before_it_is_used_also_while_dead_letters_fail) {
   AgentBench b;
-  b.options.line_max = 100;
-  b.options.oversize = Oversize::dead_letter;
+  b.options.line_max.value = 100;
+  b.options.on_oversize = Oversize::dead_letter;
   b.dead_letters.failing = true;
   b.append("x.log", "one\n" + std::string(200, 'e') + "\ntwo\n");
   b.start();

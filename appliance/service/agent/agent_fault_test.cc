@@ -84,7 +84,7 @@ TEST(AgentFault, the_last_lines_of_a_deleted_file_survive_a_read_error) {
 
 TEST(AgentFault, a_tailed_file_is_followed_to_a_dotfile_while_its_writer_holds_it) {
   AgentBench b;
-  b.options.tail = true;
+  b.options.mode = settings::AgentMode::tail;
   b.append("x.log", "one\n");
   b.start();
   b.pass(1s);

@@ -17,22 +17,22 @@ Result<std::unique_ptr<Agent>> open(AgentBench& b) {
 
 TEST(AgentMarker, a_directory_with_files_and_no_marker_needs_a_chosen_mode) {
   AgentBench b;
-  b.options.mode_chosen = false;
+  b.options.mode_set = false;
   b.append("syslog", "one\n");
   auto refused = open(b);
   ASSERT_FALSE(refused.has_value());
   EXPECT_EQ(refused.error().code, errors::unmarked);
   EXPECT_NE(refused.error().to_string().find("agent.mode"), std::string::npos);
   EXPECT_FALSE(b.files.exists(b.at(".posthouse")));
-  b.options.mode_chosen = true;
+  b.options.mode_set = true;
   EXPECT_TRUE(open(b).has_value());
-  b.options.mode_chosen = false;
+  b.options.mode_set = false;
   EXPECT_TRUE(open(b).has_value()) << "the marker is there now";
 }
 
 TEST(AgentMarker, an_empty_directory_is_marked_before_files_come) {
   AgentBench b;
-  b.options.mode_chosen = false;
+  b.options.mode_set = false;
   EXPECT_TRUE(open(b).has_value());
   b.append("x.log", "one\n");
   b.files.make_durable(b.at("x.log"));
@@ -42,7 +42,7 @@ TEST(AgentMarker, an_empty_directory_is_marked_before_files_come) {
 
 TEST(AgentMarker, another_users_directory_is_no_marker) {
   AgentBench b;
-  b.options.mode_chosen = false;
+  b.options.mode_set = false;
   b.files.make_directories(b.at(".posthouse")).value();
   b.files.inode(b.at(".posthouse"))->owner = 1000;
   b.append("syslog", "one\n");

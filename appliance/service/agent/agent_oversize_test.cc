@@ -25,7 +25,7 @@ std::string endless(size_t size) {
 TEST(Agent, f9_split_delivers_every_byte_of_a_long_line_in_pieces) {
   for (size_t line_max : {size_t{1000}, size_t{300'000}}) {
     AgentBench b;
-    b.options.line_max = line_max;
+    b.options.line_max.value = line_max;
     std::string line = endless(1'000'000);
     b.append("x.log", "before\n" + line + "\nafter\n");
     b.start();
@@ -48,8 +48,8 @@ TEST(Agent, f9_split_delivers_every_byte_of_a_long_line_in_pieces) {
 TEST(Agent, f9_truncate_delivers_the_beginning_and_counts_the_rest) {
   for (bool restart : {false, true}) {
     AgentBench b;
-    b.options.line_max = 1000;
-    b.options.oversize = Oversize::truncate;
+    b.options.line_max.value = 1000;
+    b.options.on_oversize = Oversize::truncate;
     std::string line = endless(20'000'000);
     b.append("x.log", "before\n" + line + "\nafter\nagain\n");
     b.start();
@@ -72,8 +72,8 @@ TEST(Agent, f9_truncate_delivers_the_beginning_and_counts_the_rest) {
 
 TEST(Agent, f9_dead_letter_keeps_the_beginning_aside_before_the_cursor_passes) {
   AgentBench b;
-  b.options.line_max = 1000;
-  b.options.oversize = Oversize::dead_letter;
+  b.options.line_max.value = 1000;
+  b.options.on_oversize = Oversize::dead_letter;
   b.dead_letters.failing = true;
   b.append("x.log", "before\n" + endless(50'000) + "\nafter\n");
   b.start();
@@ -98,8 +98,8 @@ TEST(Agent, f9_dead_letter_keeps_the_beginning_aside_before_the_cursor_passes) {
 
 TEST(Agent, lines_wait_in_their_file_while_dead_letters_cannot_be_written) {
   AgentBench b;
-  b.options.line_max = 1000;
-  b.options.oversize = Oversize::dead_letter;
+  b.options.line_max.value = 1000;
+  b.options.on_oversize = Oversize::dead_letter;
   b.dead_letters.failing = true;
   for (int i = 0; i < 200; ++i) b.append("x.log", endless(5'000) + "\n");
   b.start();
@@ -116,9 +116,9 @@ TEST(Agent, lines_wait_in_their_file_while_dead_letters_cannot_be_written) {
 TEST(Agent, a_long_line_that_never_ends_is_cut_while_it_grows) {
   for (Oversize policy : {Oversize::split, Oversize::truncate}) {
     AgentBench b;
-    b.options.line_max = 1000;
-    b.options.oversize = policy;
-    b.options.rotate_bytes = 100'000'000;
+    b.options.line_max.value = 1000;
+    b.options.on_oversize = policy;
+    b.options.rotate_size.value = 100'000'000;
     b.start();
     for (int i = 0; i < 50; ++i) {
       b.append("x.log", std::string(700, 'z'));
@@ -146,7 +146,7 @@ TEST(Agent, a_line_longer_than_a_block_but_not_than_line_max_stays_whole) {
 
 TEST(Agent, another_line_max_after_a_restart_shifts_nothing) {
   AgentBench b;
-  b.options.line_max = 1000;
+  b.options.line_max.value = 1000;
   std::string line = endless(10'500);
   b.append("x.log", line + "\nnext\n");
   b.start();
@@ -154,7 +154,7 @@ TEST(Agent, another_line_max_after_a_restart_shifts_nothing) {
   while (!b.puller().window.empty()) b.puller().ack();
   b.pass(1s, false);
   b.kill();
-  b.options.line_max = 100'000;
+  b.options.line_max.value = 100'000;
   b.start();
   b.pass(1s);
   std::string joined;

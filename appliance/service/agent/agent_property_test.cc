@@ -165,9 +165,9 @@ void run(uint64_t seed) {
   Random random(seed);
   b.options.routes = {{"all", {{"one", false}, {"two", random.chance(0.5)}}}};
   b.options.rotate_age = 5s;
-  b.options.rotate_bytes = 20'000;
+  b.options.rotate_size.value = 20'000;
   b.options.descriptors_max = 1 + random.below(4);
-  b.options.line_max = 100'000;
+  b.options.line_max.value = 100'000;
   b.far_at_once = true;
   Producers p(b, random);
   b.start();

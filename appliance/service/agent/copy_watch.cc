@@ -165,7 +165,7 @@ CopyWatch::Decision CopyWatch::judge(const std::string& directory, const std::st
   out.stat = *now;
   const port::FileStat& stat = out.stat;
   const CategoryOptions* options = parts_.options_of(source.category);
-  const bool tail = options ? options->tail : parts_.options.tail;
+  const bool tail = options ? options->tail : parts_.options.tails();
   if (!waiting_.contains(key) && waiting_.size() >= kWaitingMax) make_room();
   if (waiting_.size() >= kWaitingMax) return decided(Verdict::unrelated, nullptr);
   if (stat.size == 0) {

@@ -21,7 +21,7 @@ constexpr Duration kCopyAwaited = std::chrono::minutes(1);  // after another pro
 }  // namespace
 
 std::string Parts::path(std::string_view directory, std::string_view name) const {
-  std::string out = options.directory;
+  std::string out = options.dir;
   for (std::string_view part : {directory, name})
     if (!part.empty()) out.append("/").append(part);
   return out;
@@ -34,7 +34,7 @@ void Parts::post(port::Task task) {
 }
 
 const CategoryOptions* Parts::options_of(std::string_view category) const {
-  for (const CategoryOptions& o : options.categories)
+  for (const CategoryOptions& o : options.compiled)
     if (std::ranges::any_of(o.masks, [&](const std::string& mask) { return mask_matches(mask, category); })) return &o;
   return nullptr;
 }

@@ -28,7 +28,7 @@ constexpr size_t kGroupWaitingMax =
 Retirement::Retirement(Parts& parts) : parts_(parts), timer_(parts.loop.make_timer()) {}
 
 void Retirement::start() {
-  if (!parts_.options.tail) make_hidden_directory();  // else when it is needed: the place may not even be writable
+  if (!parts_.options.tails()) make_hidden_directory();  // else when it is needed: the place may not even be writable
   arm();
 }
 
@@ -123,7 +123,7 @@ void Retirement::consider(Generation& g) {
       Instant now = parts_.loop.now();
       Instant due =
           g.first_seen + (g.size > 0 ? parts_.options.rotate_age : parts_.options.rotate_age * kEmptyAgeFactor);
-      if (g.size > parts_.options.rotate_bytes) due = now;
+      if (g.size > parts_.options.rotate_size.value) due = now;
       if (g.size > 0 || due <= now) schedule(g, std::max({due, g.not_before, now}) - now);
       return;
     }
@@ -131,7 +131,7 @@ void Retirement::consider(Generation& g) {
       if (!all_settled(g))
         unacknowledged_[g.group].insert(g.id);
       else if (g.verified)
-        schedule(g, parts_.options.grace);
+        schedule(g, parts_.options.delete_grace);
       return;
     case GenerationState::draining:
       schedule(g, kDrainPoll);
@@ -236,7 +236,7 @@ void Retirement::rename_away(StreamId id) {
   g->name = std::move(name);
   g->staying.clear();
   parts_.ledger->touch(*g);
-  schedule(*g, std::max<Duration>(parts_.options.grace, std::chrono::seconds(1)));
+  schedule(*g, std::max<Duration>(parts_.options.delete_grace, std::chrono::seconds(1)));
 }
 
 /// Handles an entry that the producer put in the place of `g`'s file between the look and the rename, so that it is

@@ -53,7 +53,7 @@ void Scanner::stop() {
 void Scanner::rescan() {
   if (auto scanned = scan_all(); !scanned)
     log_error("source_directory_unreadable", {{"error", scanned.error().to_string()}});
-  rescan_within(parts_.options.rescan);
+  rescan_within(parts_.options.rescan_interval);
 }
 
 void Scanner::rescan_within(Duration delay) {
@@ -189,7 +189,7 @@ void Scanner::refuse_kind(const std::string& directory, const std::string& name,
       kind == port::FileKind::symlink ? "a symbolic link, which is never followed" : "not a regular file";
   const bool hidden = directory.empty() && name == kHiddenDirectory;
   const bool begun = skip_reason(name).empty() && wanted(directory, name, source_of(directory, name));
-  if (hidden || (begun && !parts_.options.tail)) return refuse(directory, name, reason);
+  if (hidden || (begun && !parts_.options.tails())) return refuse(directory, name, reason);
   log_once("source_file_skipped", parts_.path(directory, name), reason);
 }
 
@@ -199,11 +199,11 @@ void Scanner::on_events(const std::vector<port::Watcher::Event>& events) {
   for (const auto& e : events) {
     if (e.overflow) {
       ++parts_.stats.overflows;
-      log_warn("notifications_lost", {{"directory", parts_.options.directory}});
+      log_warn("notifications_lost", {{"directory", parts_.options.dir}});
       rescan();
       return;
     }
-    const std::string& root = parts_.options.directory;
+    const std::string& root = parts_.options.dir;
     std::string directory = e.directory.size() > root.size() ? e.directory.substr(root.size() + 1) : std::string();
     if (looked.emplace(directory, e.name).second) look(directory, e.name);
   }
@@ -452,7 +452,7 @@ void Scanner::lost(Generation& g) {
   }
   parts_.reader->close(g);
   if (std::exchange(g.unreadable, true)) return;  // the regular scans try again
-  rescan_within(parts_.options.grace);
+  rescan_within(parts_.options.delete_grace);
 }
 
 bool Scanner::readable_again(Generation& g) {
@@ -492,11 +492,11 @@ void Scanner::check_absent() {
         continue;
       }
     }
-    if (g->absences < 2 || now - g->absent_since < parts_.options.grace) continue;
+    if (g->absences < 2 || now - g->absent_since < parts_.options.delete_grace) continue;
     parts_.reader->close(*g);
     gone(*g);
   }
-  if (!absent.empty()) rescan_within(std::max(kAbsentRescan, parts_.options.grace));
+  if (!absent.empty()) rescan_within(std::max(kAbsentRescan, parts_.options.delete_grace));
 }
 
 void Scanner::stays(const std::string& directory, const std::string& name, std::string_view reason) {

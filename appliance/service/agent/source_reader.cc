@@ -190,9 +190,9 @@ SourceReader::Outcome SourceReader::read_unlocked(Cursor& c, port::File& f, size
   Generation& g = *c.generation;
   Outcome outcome;
   const uint64_t file_size = g.size;
-  if (*c.in_oversize && parts_.options.oversize != Oversize::split) return skip_rest(c, f);
+  if (*c.in_oversize && parts_.options.on_oversize != Oversize::split) return skip_rest(c, f);
 
-  const size_t line_max = parts_.options.line_max;
+  const size_t line_max = parts_.options.line_max.value;
   size_t limit = std::clamp<size_t>(bytes_max, kReadMin, limits::kBlockBytesMax);
   while (true) {
     auto want = static_cast<size_t>(std::min<uint64_t>(file_size - c.read, limit));
@@ -306,7 +306,7 @@ SourceReader::Outcome SourceReader::pass_over(Cursor& c) {
 /// `taken` begins with a line that is longer than line_max, or stands inside one (policy split).
 SourceReader::Outcome SourceReader::read_oversize(Cursor& c, Taken t) {
   Outcome outcome;
-  const size_t line_max = parts_.options.line_max;
+  const size_t line_max = parts_.options.line_max.value;
   bool inside = *c.in_oversize;
   size_t line = first_line(t.payload().substr(0, line_max + 1));
   bool complete = inside && line > 0;
@@ -324,7 +324,7 @@ SourceReader::Outcome SourceReader::read_oversize(Cursor& c, Taken t) {
   }
   if (!inside) ++parts_.stats.oversize_lines;
   event::Block flags;
-  flags.piece = parts_.options.oversize == Oversize::split;
+  flags.piece = parts_.options.on_oversize == Oversize::split;
   flags.truncated = !flags.piece;
   flags.newline_added = is_final;
   CursorFingerprint window = window_at(c.read + size, t.with_before(size));
@@ -332,7 +332,7 @@ SourceReader::Outcome SourceReader::read_oversize(Cursor& c, Taken t) {
   Read piece = block(c, std::move(t.buffer), size, size + (complete ? 0 : 1), 1, flags);
   piece.window = window;
   piece.in_oversize = !complete && !is_final;
-  if (parts_.options.oversize != Oversize::dead_letter) {
+  if (parts_.options.on_oversize != Oversize::dead_letter) {
     outcome.read = std::move(piece);
     return outcome;
   }
@@ -384,11 +384,11 @@ SourceReader::Outcome SourceReader::skip_rest(Cursor& c, port::File& f) {
 /// without newline was delivered. The distance to the previous newline decides.
 Result<bool> SourceReader::stands_in_oversize(Cursor& c, port::File& f) {
   if (c.read == 0) return false;
-  std::string back(std::min<uint64_t>(c.read, parts_.options.line_max), '\0');
+  std::string back(std::min<uint64_t>(c.read, parts_.options.line_max.value), '\0');
   PH_ASSIGN(size_t n, f.read_at(c.read - back.size(), back.data(), back.size()));
   if (n < back.size()) return false;                                    // shrunk: the read that follows finds that out
   if (back.find_first_not_of('\0') == std::string::npos) return false;  // a hole, not a line
-  return back.size() == parts_.options.line_max && back.find('\n') == std::string::npos;
+  return back.size() == parts_.options.line_max.value && back.find('\n') == std::string::npos;
 }
 
 Result<Verdict> SourceReader::inspect(Generation& g, const port::FileStat& stat, bool in_flight) {
@@ -428,12 +428,12 @@ Result<uint64_t> SourceReader::lines(Generation& g, uint64_t from, uint64_t unti
     if (n == 0) break;
   }
   // Lines longer than line_max are delivered in pieces.
-  return count + size / parts_.options.line_max + (bytes.ends_with('\n') ? 0 : 1);
+  return count + size / parts_.options.line_max.value + (bytes.ends_with('\n') ? 0 : 1);
 }
 
 uint64_t SourceReader::step_max(const Cursor& c) const {
-  uint64_t whole_line = std::max<uint64_t>(parts_.options.line_max + 1, limits::kBlockBytesMax);
-  bool skips = c.in_oversize.value_or(true) && parts_.options.oversize != Oversize::split;
+  uint64_t whole_line = std::max<uint64_t>(parts_.options.line_max.value + 1, limits::kBlockBytesMax);
+  bool skips = c.in_oversize.value_or(true) && parts_.options.on_oversize != Oversize::split;
   return whole_line + (skips ? kSkipMax : 0);
 }
 

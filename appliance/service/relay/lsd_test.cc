@@ -85,7 +85,7 @@ struct LsdServerTest : LsdTest {
   void start(bool with_log = false) {
     files.make_directories("/far").value();
     chunk::FilesSinkOptions options;
-    options.directory = "/far/events";
+    options.dir = "/far/events";
     options.state_directory = "/far/state";
     sink = chunk::FilesSink::open(options, loop, files, store, *committer).value();
     if (with_log)

@@ -126,9 +126,9 @@ struct RelayTest : testing::Test {
     committer = std::make_unique<commit::Committer>(loop, disk, store, reserve.get());
     chunk::FilesSinkOptions options;
     options.reserve = reserve.get();
-    options.directory = "/far/events";
+    options.dir = "/far/events";
     options.state_directory = "/far/state";
-    options.quota = quota;
+    if (quota) options.quota = Bytes{*quota};
     sink = chunk::FilesSink::open(options, loop, files, store, *committer).value();
     if (with_log)
       log = spool::SegmentLog::open({.name = "default", .directory = "/far/spool", .reserve = reserve.get()}, files,

@@ -49,7 +49,7 @@ struct StagingTest : testing::Test {
   void start() {
     committer = std::make_unique<commit::Committer>(loop, disk, store);
     chunk::FilesSinkOptions options;
-    options.directory = "/far/events";
+    options.dir = "/far/events";
     options.state_directory = "/far/state";
     sink = chunk::FilesSink::open(options, loop, files, store, *committer).value();
     IntakeOptions of{.self = Random(2).node_id(), .site = "fra", .routes = {}, .route_of = {}};

@@ -50,8 +50,8 @@ Result<> Categories::load() {
 
 const CategoryOptions& Categories::options_of(std::string_view name) const {
   for (const CategoryOptions& o : options_.categories)
-    if (o.masks.empty() ||
-        std::any_of(o.masks.begin(), o.masks.end(), [&](const std::string& m) { return mask_matches(m, name); }))
+    if (o.match.empty() ||
+        std::any_of(o.match.begin(), o.match.end(), [&](const std::string& m) { return mask_matches(m, name); }))
       return o;
   return default_options();
 }
@@ -59,20 +59,20 @@ const CategoryOptions& Categories::options_of(std::string_view name) const {
 /// Returns whether nothing is left of the category's files.
 bool Categories::gone(const std::string& name) const {
   const CategoryOptions& options = options_of(name);
-  const std::string path = options_.directory + "/" + name;
+  const std::string path = options_.dir + "/" + name;
   const auto exists = [this](const std::string& at) {
     const auto found = files_.stat(at);
     return !found || found->has_value();  // an error proves nothing
   };
   if (exists(path)) return false;
-  return options.mode != FileMode::plain || !exists(path + std::string(suffix_of(options.compression)));
+  return options.mode != FileMode::plain || !exists(path + std::string(suffix_of(options.compress)));
 }
 
 /// Returns whether no new chunk can get a name that the entry used: names begin with the date.
 bool Categories::names_are_old(const CategoryEntry& entry) const {
   const auto* chunks = std::get_if<ChunkEntry>(&entry);
   return chunks && std::max(chunks->last.name, chunks->reserved_last).date <
-                       date_of(loop_.wall_now() - std::chrono::days(2), options_.utc);
+                       date_of(loop_.wall_now() - std::chrono::days(2), options_.utc());
 }
 
 Category& Categories::get(std::string_view name) {
@@ -82,9 +82,9 @@ Category& Categories::get(std::string_view name) {
   Category& c = *it->second;
   c.options = &options_of(name);
   c.chunks.name = c.plain.name = name;
-  c.chunks.path = c.plain.base = options_.directory + "/" + c.chunks.name;
-  c.chunks.compression = c.plain.compression = c.options->compression;
-  c.chunks.chunk_max = c.options->chunk_max;
+  c.chunks.path = c.plain.base = options_.dir + "/" + c.chunks.name;
+  c.chunks.compression = c.plain.compression = c.options->compress;
+  c.chunks.chunk_max = c.options->chunk_max.value;
   c.chunks.interval = c.options->chunk_interval;
   // "x" compressed and "x.gz" as it is would be one file.
   if (c.options->mode == FileMode::plain && !plain_paths_.insert(c.plain.path()).second)
@@ -157,8 +157,8 @@ std::string_view Categories::fault_of(std::string_view name) const {
 Category* Categories::checked(std::string_view name) {
   if (!contains(name)) {
     const CategoryOptions& options = options_of(name);
-    std::string path = options_.directory + "/" + std::string(name);
-    if (options.mode == FileMode::plain) path += suffix_of(options.compression);
+    std::string path = options_.dir + "/" + std::string(name);
+    if (options.mode == FileMode::plain) path += suffix_of(options.compress);
     if (in_place_of(path, options.mode).empty() && store_.get(category_key(name))) return nullptr;
   }
   Category& c = get(name);
@@ -209,7 +209,7 @@ Category& Categories::place_of(std::string_view name) {
         std::string(name.substr(0, limits::kCategoryMax - 20)) + ".displaced-" + std::to_string(n);
     if (!event::category_fault(other).empty()) break;
     const bool fresh = !contains(other);
-    if (fresh && !in_place_of(options_.directory + "/" + other, options_of(other).mode).empty()) continue;
+    if (fresh && !in_place_of(options_.dir + "/" + other, options_of(other).mode).empty()) continue;
     Category& beside = get(other);
     if (!beside.checked) check(beside);
     if (!beside.fault.empty() || !beside.block_reason.empty()) continue;
@@ -226,7 +226,7 @@ std::vector<BlockedCategory> Categories::blocked() {
     out.push_back({"category_blocked", c->path(),
                    std::string(c->block_reason) + ": until that is gone, its events wait or go beside it"});
   if (full_at_ && loop_.now() - *full_at_ < kRefusalShown)
-    out.push_back({"categories_full", options_.directory,
+    out.push_back({"categories_full", options_.dir,
                    "events of new categories go to their senders' dead letters, because there are " +
                        std::to_string(by_name_.size()) +
                        " categories; remove directories of old ones, or raise receiver.categories_max"});

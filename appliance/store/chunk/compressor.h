@@ -13,11 +13,11 @@
 
 #include "base/bytes.h"
 #include "base/result.h"
+#include "core/settings/files.h"
 
 namespace ph::chunk {
 
-/// Compression of a file. The numbers are stored on disk.
-enum class Compression : uint8_t { none = 0, gzip = 1, zstd = 2 };
+using Compression = settings::Compress;
 inline constexpr Compression kCompressions[] = {Compression::none, Compression::gzip, Compression::zstd};
 
 /// Returns the suffix of file names: "", ".gz", ".zst".

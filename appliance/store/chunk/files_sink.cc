@@ -99,7 +99,7 @@ class SinkImpl final : public FilesSink {
   std::unique_ptr<port::Timer> retry_timer_;
 
   // Disk thread.
-  uint64_t device_ = 0;  // of options_.directory when it was opened
+  uint64_t device_ = 0;  // of options_.dir when it was opened
   OpenFiles open_files_;
   CutBytes cut_;
   Compressor compressor_;
@@ -124,13 +124,13 @@ SinkImpl::SinkImpl(FilesSinkOptions options, port::Loop& loop, port::Files& file
       retry_timer_(loop.make_timer()),
       open_files_(files, options_.open_files_max),
       cut_(files, options_.state_directory + "/cut"),
-      chunk_writer_(files, store, open_files_, cut_, compressor_, options_.directory, options_.sync_each_max),
-      plain_writer_(files, store, open_files_, cut_, compressor_, options_.directory,
-                    options_.state_directory + "/journal", options_.sync_each_max) {}
+      chunk_writer_(files, store, open_files_, cut_, compressor_, options_.dir, options_.sync_each_max),
+      plain_writer_(files, store, open_files_, cut_, compressor_, options_.dir, options_.state_directory + "/journal",
+                    options_.sync_each_max) {}
 
 Result<> SinkImpl::start() {
-  PH_TRY(make_durable_directory(files_, options_.directory));
-  PH_ASSIGN(auto there, files_.stat(options_.directory));
+  PH_TRY(make_durable_directory(files_, options_.dir));
+  PH_ASSIGN(auto there, files_.stat(options_.dir));
   if (there) device_ = there->device;
   PH_TRY(make_durable_directory(files_, options_.state_directory));
   PH_TRY(make_durable_directory(files_, options_.state_directory + "/cut"));
@@ -150,7 +150,7 @@ Result<> SinkImpl::start() {
 
 std::string_view SinkImpl::refuses(std::string_view name, Planned planned) {
   std::string_view fault = categories_.refuses(name);
-  const bool quota = fault.empty() && options_.over_quota == OverQuota::refuse;
+  const bool quota = fault.empty() && options_.on_quota == OnQuota::dead_letter;
   if (quota) fault = sizes_.used_up(categories_.get(name), planned);
   if (!fault.empty()) totals_.refused(quota);
   return fault;
@@ -158,7 +158,7 @@ std::string_view SinkImpl::refuses(std::string_view name, Planned planned) {
 
 std::string_view SinkImpl::block_reason(std::string_view name, Planned planned) {
   if (!categories_.fault_of(name).empty()) return {};
-  const bool quota = options_.over_quota == OverQuota::block;
+  const bool quota = options_.on_quota == OnQuota::block;
   const Category* c = categories_.checked(name);
   if (!c) return quota ? sizes_.all_used_up(planned) : std::string_view();
   if (!c->fault.empty()) return {};
@@ -203,7 +203,7 @@ void SinkImpl::queue(Category& c) {
 void SinkImpl::begin(port::WriteBatch&) {
   Group& group = groups_.emplace_back();
   group.now = loop_.now();
-  group.today = date_of(loop_.wall_now(), options_.utc);
+  group.today = date_of(loop_.wall_now(), options_.utc());
   group.events = std::exchange(pending_events_, 0);
   group.bytes = std::exchange(pending_bytes_, 0);
   group.categories.swap(queued_);
@@ -233,9 +233,9 @@ commit::Growth SinkImpl::growth() const {
 /// After an unmount the empty mount point has another device. Files written there would vanish from the consumers' view
 /// with the next mount.
 Result<> SinkImpl::check_mounted() {
-  PH_ASSIGN(auto there, files_.stat(options_.directory));
+  PH_ASSIGN(auto there, files_.stat(options_.dir));
   if (!there || there->device == device_) return {};
-  return fail(port::file_errors::failed, options_.directory + ": its file system is gone; is it mounted?");
+  return fail(port::file_errors::failed, options_.dir + ": its file system is gone; is it mounted?");
 }
 
 Result<> SinkImpl::flush() {
@@ -290,7 +290,7 @@ bool SinkImpl::succeed(Group& group) {
   bool copies_owed = plain_writer_.committed();
   totals_.add({.chunks = chunk_writer_.counters().chunks - chunk_counters_.chunks});
   if (group.bytes > 0 && !alarm_.empty()) {
-    log_info("files_written_again", {{"directory", options_.directory}});
+    log_info("files_written_again", {{"directory", options_.dir}});
     alarm_.clear();
   }
   for (Category* c : group.categories) {

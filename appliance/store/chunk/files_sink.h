@@ -27,6 +27,7 @@
 #include "base/result.h"
 #include "base/time.h"
 #include "codec/event/block.h"
+#include "core/settings/files.h"
 #include "port/files.h"
 #include "port/keyed_store.h"
 #include "port/loop.h"
@@ -35,35 +36,18 @@
 
 namespace ph::chunk {
 
-enum class FileMode { chunks, plain };
-enum class MessageFormat { raw, json };
-/// Handling of lines over a quota: the senders wait, or the lines are refused and become dead letters.
-enum class OverQuota { block, refuse };
+using settings::FileMode;
+using settings::MessageFormat;
+using settings::OnQuota;
+using CategoryOptions = settings::Category;
 
-/// Settings of the matching categories. The first matching mask applies.
-struct CategoryOptions {
-  std::vector<std::string> masks;  // '*' anywhere, whole name; empty: all
-  FileMode mode = FileMode::chunks;
-  uint64_t chunk_max = 5'000'000;  // bytes of lines, before compression
-  Duration chunk_interval = std::chrono::seconds(5);
-  Compression compression = Compression::none;
-  MessageFormat format = MessageFormat::raw;  // how MQTT messages become lines
-  KeepRule retention;                         // only for chunks; other programs rotate plain logs
-  std::optional<uint64_t> quota;              // bytes of the category's files
-};
+struct FilesSinkOptions : settings::Files {
+  bool utc() const { return timezone == settings::Timezone::utc; }
 
-struct FilesSinkOptions {
-  std::string directory;
   std::string state_directory;  // <data_dir>/files: journal of plain logs, bytes cut in recovery
-  std::vector<CategoryOptions> categories;
-  size_t categories_max = limits::kCategoriesMax;
-  bool utc = false;             // dates in chunk names: UTC instead of the process's zone (TZ)
   size_t open_files_max = 512;  // then the least recently used is closed
   // files of a group that are synced separately; for more, the whole file system is synced
   size_t sync_each_max = 32;
-  std::optional<uint64_t> max;    // bytes of all closed chunks; then the oldest are deleted
-  std::optional<uint64_t> quota;  // bytes of all files
-  OverQuota over_quota = OverQuota::block;
   commit::DiskReserve* reserve = nullptr;  // of the directory's file system; no lines are written to its reserve
 };
 
@@ -150,7 +134,7 @@ class FilesSink : public commit::Participant {
   ~FilesSink() override = default;
 
   /// Returns the reason why events of this category become dead letters (invalid name, too many categories, quota with
-  /// over_quota = "dead_letter"); empty if the category is accepted. It then counts for categories_max. Do not call it
+  /// on_quota = "dead_letter"); empty if the category is accepted. It then counts for categories_max. Do not call it
   /// again before append(), because the result may change.
   virtual std::string_view refuses(std::string_view category, Planned planned = {}) = 0;
   /// Returns true if the category counts for categories_max. obstacle() adds none.

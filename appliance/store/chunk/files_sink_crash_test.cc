@@ -111,7 +111,7 @@ TEST_P(CrashAt, any_operation_then_recovery_keeps_committed_lines_once_and_in_or
   for (; crashed; ++at) {
     SCOPED_TRACE("operation " + std::to_string(at));
     SinkFixture f(at);
-    f.options.categories = {{.masks = {}, .chunk_max = 200, .compression = kCompressions[at % 3]}};
+    f.options.categories = {{.match = {}, .chunk_max = {200}, .compress = kCompressions[at % 3]}};
     f.options.sync_each_max = sync_each_max;
     f.restart();
     Model model(f);
@@ -139,7 +139,7 @@ TEST_P(CrashAt, any_store_write_then_recovery_keeps_committed_lines_once_and_in_
   for (uint64_t at = 1; crashed; ++at) {
     SCOPED_TRACE("store write " + std::to_string(at));
     SinkFixture f(at);
-    f.options.categories = {{.masks = {}, .chunk_max = 200, .compression = kCompressions[at % 3]}};
+    f.options.categories = {{.match = {}, .chunk_max = {200}, .compress = kCompressions[at % 3]}};
     f.options.sync_each_max = sync_each_max;
     f.restart();
     Model model(f);
@@ -232,8 +232,8 @@ TEST(FilesSink, agrees_with_a_naive_receiver_through_faults_crashes_and_wanderin
   for (uint64_t seed = 1; seed <= 300; ++seed) {
     SCOPED_TRACE("seed " + std::to_string(seed));
     SinkFixture f(seed);
-    f.options.categories = {{.masks = {"b*"}, .chunk_max = 1000, .chunk_interval = 2s},
-                            {.masks = {}, .chunk_max = 150, .compression = kCompressions[seed % 2]}};
+    f.options.categories = {{.match = {"b*"}, .chunk_max = {1000}, .chunk_interval = 2s},
+                            {.match = {}, .chunk_max = {150}, .compress = kCompressions[seed % 2]}};
     f.heals_store = true;
     f.options.sync_each_max = seed % 3 == 0 ? 32 : seed % 3 - 1;
     f.restart();

@@ -55,7 +55,7 @@ TEST(FilesSink, nothing_is_written_below_the_mount_point_of_a_file_system_that_i
 // A deleted file keeps its disk space while a process has it open.
 TEST(FilesSink, a_closed_chunk_has_no_descriptor) {
   SinkFixture f;
-  f.options.categories = {{.masks = {"c*"}, .chunk_max = 10}};
+  f.options.categories = {{.match = {"c*"}, .chunk_max = {10}}};
   f.restart();
   for (int i = 0; i < 5; ++i) f.write("c", "1234567890\n");
   EXPECT_EQ(f.files.open_handles(), 1);
@@ -101,7 +101,7 @@ TEST(FilesSink, interval_counts_from_the_first_line_of_a_chunk) {
 
 TEST(FilesSink, size_closes_a_chunk_within_one_group_and_never_within_a_block) {
   SinkFixture f;
-  f.options.categories = {{.masks = {"c*"}, .chunk_max = 10}};
+  f.options.categories = {{.match = {"c*"}, .chunk_max = {10}}};
   f.restart();
   f.write({lines_block("clicks", "12345\n"), lines_block("clicks", "67890\n"), lines_block("clicks", "abcdefghijk\n"),
            lines_block("clicks", "z\n")});
@@ -115,7 +115,7 @@ TEST(FilesSink, size_closes_a_chunk_within_one_group_and_never_within_a_block) {
 
 TEST(FilesSink, link_never_passes_lines_that_are_not_committed) {
   SinkFixture f;
-  f.options.categories = {{.masks = {}, .chunk_max = 10}};
+  f.options.categories = {{.match = {}, .chunk_max = {10}}};
   f.restart();
   f.write("c", "0123456789\n");
   f.store.before_write = [&] {
@@ -130,7 +130,7 @@ TEST(FilesSink, link_never_passes_lines_that_are_not_committed) {
 class CompressedChunks : public testing::TestWithParam<Compression> {
  protected:
   CompressedChunks() {
-    f.options.categories = {{.masks = {"c*"}, .chunk_max = 12, .compression = GetParam()}};
+    f.options.categories = {{.match = {"c*"}, .chunk_max = {12}, .compress = GetParam()}};
     f.restart();
   }
   std::string name(int counter) { return to_file_name("c", {20260713, static_cast<uint32_t>(counter)}, GetParam()); }
@@ -167,13 +167,13 @@ TEST_P(CompressedChunks, are_cut_to_whole_members_after_a_crash) {
 TEST_P(CompressedChunks, go_on_under_new_names_when_the_setting_changes) {
   f.write("c", "one\n");
   f.advance(6s);  // an empty one waits under the old suffix
-  f.options.categories[0].compression = Compression::none;
+  f.options.categories[0].compress = Compression::none;
   f.restart();
   f.write("c", "two\n");
   EXPECT_EQ(f.link("c"), "c-2026-07-13_000003");
   EXPECT_EQ(f.file("c", "c-2026-07-13_000003"), "two\n");
   EXPECT_FALSE(f.files.exists("/srv/events/c/" + name(2))) << "consumers meet no empty chunk";
-  f.options.categories[0].compression = GetParam();
+  f.options.categories[0].compress = GetParam();
   f.restart();
   f.write("c", "three\n");
   f.advance(6s);
@@ -184,10 +184,10 @@ INSTANTIATE_TEST_SUITE_P(Kinds, CompressedChunks, testing::Values(Compression::g
 
 TEST(FilesSink, first_mask_that_matches_wins_for_every_setting) {
   SinkFixture f;
-  f.options.categories = {{.masks = {"logs_*", "errors"}, .mode = FileMode::plain, .compression = Compression::gzip},
-                          {.masks = {"*_slow"}, .chunk_interval = 60s, .compression = Compression::zstd},
-                          {.masks = {"small*", "logs_*"}, .chunk_max = 5},
-                          {.masks = {"*"}, .chunk_interval = 1s}};
+  f.options.categories = {{.match = {"logs_*", "errors"}, .mode = FileMode::plain, .compress = Compression::gzip},
+                          {.match = {"*_slow"}, .chunk_interval = 60s, .compress = Compression::zstd},
+                          {.match = {"small*", "logs_*"}, .chunk_max = {5}},
+                          {.match = {"*"}, .chunk_interval = 1s}};
   f.restart();
   for (const char* category : {"logs_slow", "x_slow", "small_a", "other"})
     f.write({lines_block(category, "12345\n"), lines_block(category, "67890\n")});
@@ -307,7 +307,7 @@ TEST(FilesSink, dates_follow_daylight_saving_of_the_zone) {
   setenv("TZ", "CET-1CEST,M3.5.0,M10.5.0/3", 1);
   tzset();
   SinkFixture f;
-  f.options.utc = false;
+  f.options.timezone = settings::Timezone::local;
   f.restart();
   f.wall(1'774'735'199'000 + 3'600'000);  // 2026-03-28 23:59:59 CET
   f.write("c", "a\n");
@@ -434,7 +434,7 @@ TEST(FilesSink, refuses_more_categories_than_allowed_but_keeps_those_it_has) {
 
 namespace {
 void remove_directory(SinkFixture& f, const std::string& category) {
-  const std::string directory = f.options.directory + "/" + category;
+  const std::string directory = f.options.dir + "/" + category;
   for (const std::string& path : f.files.paths())
     if (path.starts_with(directory + "/")) f.files.unlink(path).value();
   f.files.remove_directory(directory).value();
@@ -469,7 +469,7 @@ TEST(FilesSink, removed_directories_make_room_for_new_categories_after_a_restart
 
 TEST(FilesSink, something_else_in_a_categorys_place_is_an_obstacle_until_it_is_gone) {
   SinkFixture f;
-  f.options.categories = {{.masks = {"p"}, .mode = FileMode::plain}};
+  f.options.categories = {{.match = {"p"}, .mode = FileMode::plain}};
   f.restart();
   f.files.append("/srv/events/c", "a file");
   f.files.make_directories("/srv/events/p").value();
@@ -537,7 +537,7 @@ TEST(FilesSink, does_not_start_while_the_entry_of_a_category_cannot_be_read) {
 
 TEST(FilesSink, plain_log_that_cannot_be_written_is_an_alarm_although_its_lines_are_durable) {
   SinkFixture f;
-  f.options.categories = {{.masks = {"p"}, .mode = FileMode::plain}};
+  f.options.categories = {{.match = {"p"}, .mode = FileMode::plain}};
   f.restart();
   f.files.fault = [](FileOp, const std::string& p) -> std::optional<Error> {
     return p == "/srv/events/p" ? std::optional(Error{port::file_errors::denied, p}) : std::nullopt;
@@ -638,7 +638,7 @@ TEST(FilesSink, category_whose_names_are_used_up_fails_fewer_and_fewer_groups) {
 
 TEST(FilesSink, first_matching_mask_decides) {
   SinkFixture f;
-  f.options.categories = {{.masks = {"err*", "warn"}, .mode = FileMode::plain}, {.masks = {"*"}, .chunk_max = 1}};
+  f.options.categories = {{.match = {"err*", "warn"}, .mode = FileMode::plain}, {.match = {"*"}, .chunk_max = {1}}};
   f.restart();
   f.write({lines_block("errors", "e\n"), lines_block("warnings", "w\n"), lines_block("warnings", "v\n")});
   EXPECT_EQ(f.files.content("/srv/events/errors"), "e\n");
@@ -647,7 +647,7 @@ TEST(FilesSink, first_matching_mask_decides) {
 
 TEST(FilesSink, messages_become_lines_and_gaps_nothing) {
   SinkFixture f;
-  f.options.categories = {{.masks = {"json"}, .format = MessageFormat::json}};
+  f.options.categories = {{.match = {"json"}, .format = MessageFormat::json}};
   f.restart();
   event::Block m;
   m.kind = event::BlockKind::message;
@@ -669,7 +669,7 @@ TEST(FilesSink, messages_become_lines_and_gaps_nothing) {
 
 TEST(FilesSink, message_of_two_slices_is_not_cut_by_a_full_chunk) {
   SinkFixture f;
-  f.options.categories = {{.masks = {}, .chunk_max = 4}};
+  f.options.categories = {{.match = {}, .chunk_max = {4}}};
   f.restart();
   event::Block m;
   m.kind = event::BlockKind::message;
@@ -902,7 +902,7 @@ TEST(FilesSink, idle_categories_cost_nothing) {
     entry.last = {{20260713, 7}, {1, 1}, 100};
     const std::string name = "category_" + std::to_string(i);
     batch.put("f/c/" + name, encode(CategoryEntry(entry)));
-    const std::string directory = f.options.directory + "/" + name;
+    const std::string directory = f.options.dir + "/" + name;
     f.files.make_directories(directory).value();
     f.files.append(directory + "/" + name + "-2026-07-13_000008", "");
     f.files.replace_symlink(name + "-2026-07-13_000008", directory + "/" + name + "_current").value();

@@ -52,7 +52,7 @@ class Watched : public testing::Test {
 };
 
 TEST_F(Watched, old_chunks_go_and_the_open_one_stays) {
-  use({.retention = {.keep = hours(1)}});
+  use({.retain_age = hours(1)});
   write_chunk("c", 100);
   f.advance(minutes(30));
   write_chunk("c", 50);
@@ -77,7 +77,7 @@ TEST_F(Watched, old_chunks_go_and_the_open_one_stays) {
 }
 
 TEST_F(Watched, a_clock_that_jumps_ahead_removes_nothing) {
-  use({.retention = {.keep = hours(1)}});
+  use({.retain_age = hours(1)});
   write_chunk("c", 100);
   look();
   f.wall(1'783'936'800'000 + 10ll * 365 * 86'400'000);
@@ -89,7 +89,7 @@ TEST_F(Watched, a_clock_that_jumps_ahead_removes_nothing) {
 }
 
 TEST_F(Watched, the_oldest_go_when_a_category_has_too_much) {
-  use({.retention = {.max = 250}});
+  use({.retain_size = Bytes{250}});
   for (int i = 0; i < 4; ++i) write_chunk("c", 100);
   write_chunk("d", 200);
   look();
@@ -99,7 +99,7 @@ TEST_F(Watched, the_oldest_go_when_a_category_has_too_much) {
 }
 
 TEST_F(Watched, the_oldest_of_all_categories_go_when_there_is_too_much) {
-  f.options.max = 350;
+  f.options.retain_size = Bytes{350};
   f.restart();
   write_chunk("a", 100);
   write_chunk("b", 100);
@@ -113,7 +113,7 @@ TEST_F(Watched, the_oldest_of_all_categories_go_when_there_is_too_much) {
 }
 
 TEST_F(Watched, much_is_removed_in_steps_oldest_first) {
-  f.options.max = 1000;
+  f.options.retain_size = Bytes{1000};
   f.restart();
   for (int i = 0; i < 60; ++i) write_chunk("a", 100);
   write_chunk("b", 100);
@@ -132,7 +132,7 @@ TEST_F(Watched, nothing_is_removed_without_a_rule) {
 }
 
 TEST_F(Watched, a_category_over_its_quota_waits_until_its_consumer_came) {
-  use({.masks = {"c"}, .quota = 150});
+  use({.match = {"c"}, .quota = Bytes{150}});
   write_chunk("c", 100);
   EXPECT_EQ(f.sink->block_reason("c"), "");
   write_chunk("c", 100);
@@ -151,7 +151,7 @@ TEST_F(Watched, a_category_over_its_quota_waits_until_its_consumer_came) {
 }
 
 TEST_F(Watched, a_quota_counts_what_is_on_its_way) {
-  use({.masks = {"c"}, .quota = 100});
+  use({.match = {"c"}, .quota = Bytes{100}});
   auto line = lines_block("c", std::string(99, 'x') + "\n");
   f.sink->append(line);
   EXPECT_EQ(f.sink->block_reason("c"), "quota exceeded") << "before it is durable";
@@ -162,14 +162,14 @@ TEST_F(Watched, a_quota_counts_what_is_on_its_way) {
 
 TEST_F(Watched, a_quota_counts_what_was_there_before_the_start) {
   write_chunk("c", 100);
-  use({.mode = FileMode::chunks, .quota = 50});
+  use({.mode = FileMode::chunks, .quota = Bytes{50}});
   look();
   EXPECT_EQ(f.sink->block_reason("c"), "quota exceeded");
 }
 
 TEST_F(Watched, a_quota_of_all_files_counts_plain_logs_too) {
-  f.options.categories = {{.masks = {"p*"}, .mode = FileMode::plain}};
-  f.options.quota = 150;
+  f.options.categories = {{.match = {"p*"}, .mode = FileMode::plain}};
+  f.options.quota = Bytes{150};
   f.restart();
   write_chunk("c", 100);
   write_chunk("p", 100);
@@ -183,8 +183,8 @@ TEST_F(Watched, a_quota_of_all_files_counts_plain_logs_too) {
 }
 
 TEST_F(Watched, what_is_over_a_quota_is_refused_and_counted_where_that_is_asked_for) {
-  f.options.over_quota = OverQuota::refuse;
-  use({.masks = {"c"}, .quota = 50});
+  f.options.on_quota = OnQuota::dead_letter;
+  use({.match = {"c"}, .quota = Bytes{50}});
   write_chunk("c", 100);
   look();
   EXPECT_EQ(f.sink->block_reason("c"), "");
@@ -202,7 +202,7 @@ TEST_F(Watched, what_is_over_a_quota_is_refused_and_counted_where_that_is_asked_
 }
 
 TEST_F(Watched, looks_go_on_while_every_group_fails) {
-  use({.retention = {.max = 100}});
+  use({.retain_size = Bytes{100}});
   for (int i = 0; i < 4; ++i) write_chunk("c", 100);
   look();
   for (int i = 0; i < 4; ++i) write_chunk("c", 100);

@@ -15,7 +15,7 @@ using test::FileOp;
 class PlainLog : public testing::Test {
  protected:
   PlainLog() {
-    f.options.categories = {{.masks = {}, .mode = FileMode::plain}};
+    f.options.categories = {{.match = {}, .mode = FileMode::plain}};
     f.restart();
   }
   std::string log(const std::string& name = "errors") { return f.files.content("/srv/events/" + name); }
@@ -251,7 +251,7 @@ TEST(PlainLogLife, agrees_with_a_naive_log_through_rotations_faults_and_crashes)
     SinkFixture f(seed);
     const Compression how = kCompressions[seed % 3];
     const std::string name = "/srv/events/log" + std::string(suffix_of(how));
-    f.options.categories = {{.masks = {}, .mode = FileMode::plain, .compression = how}};
+    f.options.categories = {{.match = {}, .mode = FileMode::plain, .compress = how}};
     f.options.sync_each_max = seed % 2 ? 32 : 0;
     f.restart();
     Random random(seed * 131);
@@ -437,7 +437,7 @@ TEST_F(JournalFile, of_a_newer_version_is_refused) {
 TEST_F(PlainLog, of_another_compression_goes_to_another_file) {
   write("one\n");
   for (Compression how : {Compression::gzip, Compression::zstd, Compression::none}) {
-    f.options.categories[0].compression = how;
+    f.options.categories[0].compress = how;
     f.restart();
     EXPECT_EQ(write("two\n"), "ok");
     EXPECT_EQ(write("three\n"), "ok");
@@ -449,8 +449,8 @@ TEST_F(PlainLog, of_another_compression_goes_to_another_file) {
 }
 
 TEST_F(PlainLog, whose_file_is_that_of_another_category_is_refused) {
-  f.options.categories = {{.masks = {"*.gz"}, .mode = FileMode::plain},
-                          {.masks = {}, .mode = FileMode::plain, .compression = Compression::gzip}};
+  f.options.categories = {{.match = {"*.gz"}, .mode = FileMode::plain},
+                          {.match = {}, .mode = FileMode::plain, .compress = Compression::gzip}};
   f.restart();
   EXPECT_EQ(write("one\n"), "ok");
   EXPECT_EQ(f.write("errors.gz", "two\n"), "its file is that of another category");

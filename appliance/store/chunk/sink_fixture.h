@@ -32,9 +32,9 @@ class SinkFixture {
  public:
   explicit SinkFixture(uint64_t seed = 1) : files(seed), random_(seed * 31 + 7) {
     log_configure(LogLevel::off, false);
-    options.directory = "/srv/events";
+    options.dir = "/srv/events";
     options.state_directory = "/data/files";
-    options.utc = true;
+    options.timezone = settings::Timezone::utc;
     start();
     wall(1'783'936'800'000);  // 2026-07-13 10:00:00 UTC
   }
@@ -57,8 +57,7 @@ class SinkFixture {
     loop->set_wall(last);
     disk = std::make_unique<test::ManualDisk>(*loop);
     committer = std::make_unique<commit::Committer>(*loop, *disk, store);
-    if (disk_reserve > 0)
-      reserve = std::make_unique<commit::DiskReserve>(*loop, files, options.directory, disk_reserve);
+    if (disk_reserve > 0) reserve = std::make_unique<commit::DiskReserve>(*loop, files, options.dir, disk_reserve);
     options.reserve = reserve.get();
     auto opened = FilesSink::open(options, *loop, files, store, *committer);
     start_error = opened ? "" : opened.error().to_string();
@@ -125,7 +124,7 @@ class SinkFixture {
 
   /// Returns "name size" for each entry of the category's directory, and "name -> target" for the link.
   std::string listing(const std::string& category) {
-    std::string directory = options.directory + "/" + category, out;
+    std::string directory = options.dir + "/" + category, out;
     for (const std::string& path : files.paths()) {
       if (!path.starts_with(directory + "/")) continue;
       auto inode = files.inode(path);
@@ -137,13 +136,13 @@ class SinkFixture {
     return out;
   }
   std::string file(const std::string& category, const std::string& name) {
-    return files.content(options.directory + "/" + category + "/" + name);
+    return files.content(options.dir + "/" + category + "/" + name);
   }
   std::string link(const std::string& category) { return file(category, category + "_current"); }
 
   /// Reads and deletes all chunks whose names sort before the link's target, durably, like a consumer.
   std::string consume(const std::string& category, std::vector<std::string>* names = nullptr) {
-    std::string directory = options.directory + "/" + category, out, target = link(category);
+    std::string directory = options.dir + "/" + category, out, target = link(category);
     std::vector<std::string> taken;
     for (const std::string& path : files.paths()) {
       if (!path.starts_with(directory + "/")) continue;

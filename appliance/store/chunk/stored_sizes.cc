@@ -43,14 +43,14 @@ StoredSizes::StoredSizes(const FilesSinkOptions& options, const Categories& cate
       timer_(loop.make_timer()) {}
 
 bool StoredSizes::needed() const {
-  return options_.max || options_.quota || std::ranges::any_of(options_.categories, [](const CategoryOptions& o) {
-           return o.retention.keep || o.retention.max || o.quota;
-         });
+  return options_.retain_age || options_.retain_size || options_.quota ||
+         std::ranges::any_of(options_.categories,
+                             [](const CategoryOptions& o) { return o.retain_age || o.retain_size || o.quota; });
 }
 
 bool StoredSizes::watched(const Category& c) const {
   const CategoryOptions& o = *c.options;
-  return o.retention.keep || o.retention.max || o.quota || options_.max || options_.quota;
+  return o.retain_age || o.retain_size || o.quota || options_.retain_age || options_.retain_size || options_.quota;
 }
 
 // --- scans
@@ -88,7 +88,9 @@ void StoredSizes::run(ScanWork& work) {
 
 void StoredSizes::scan(ScanWork::Scan& scan, const AgeClock& ages) {
   const Category& c = *scan.category;
-  if (c.has_chunks()) scan.found = retention_.look(c.chunks, c.options->retention, ages);
+  KeepRule rule{c.options->retain_age ? c.options->retain_age : options_.retain_age};
+  if (c.options->retain_size) rule.max = c.options->retain_size->value;
+  if (c.has_chunks()) scan.found = retention_.look(c.chunks, rule, ages);
   if (!scan.found || c.options->mode != FileMode::plain) return;
   if (auto stat = files_.stat(c.plain.path()); stat && *stat) scan.found->bytes += (*stat)->size;
 }
@@ -109,7 +111,7 @@ void StoredSizes::finished(ScanWork& work, bool ran) {
     stored_bytes_ += c.holding.bytes - c.stored_bytes;
     c.stored_bytes = c.holding.bytes;
     if (c.holding.expired.chunks + c.holding.over_max.chunks == Retention::kRemovedPerLook) removed_all_ = false;
-    if (!options_.max) c.holding.oldest.clear();
+    if (!options_.retain_size) c.holding.oldest.clear();
   }
   if (!ran)
     for (ScanWork::Removal& r : work.removals) to_remove_.push_front(std::move(r));
@@ -130,7 +132,8 @@ void StoredSizes::end_round() {
     for (ClosedChunk& chunk : c->holding.oldest) oldest.push_back({c.get(), std::move(chunk)});
     c->holding.oldest.clear();
   }
-  uint64_t excess = options_.max && closed > *options_.max ? closed - *options_.max : 0;
+  uint64_t excess =
+      options_.retain_size && closed > options_.retain_size->value ? closed - options_.retain_size->value : 0;
   std::ranges::stable_sort(oldest, {}, [](const ScanWork::Removal& r) { return r.chunk.modified_ns; });
   for (ScanWork::Removal& r : oldest) {
     if (excess == 0 || r.chunk.modified_ns > known_until) break;
@@ -161,22 +164,22 @@ void StoredSizes::written(Category& c, uint64_t bytes, bool durable) {
 
 std::string_view StoredSizes::used_up(const Category& c, Planned planned) const {
   const uint64_t own = c.stored_bytes + c.promised_bytes + planned.category;
-  if (c.options->quota && own >= *c.options->quota) return kOneUsedUp;
+  if (c.options->quota && own >= c.options->quota->value) return kOneUsedUp;
   return all_used_up(planned);
 }
 
 std::string_view StoredSizes::all_used_up(Planned planned) const {
   const uint64_t all = stored_bytes_ + promised_bytes_ + planned.all;
-  return options_.quota && all >= *options_.quota ? kAllUsedUp : std::string_view();
+  return options_.quota && all >= options_.quota->value ? kAllUsedUp : std::string_view();
 }
 
 void StoredSizes::add_used_up(std::vector<BlockedCategory>& to) const {
-  const std::string then = options_.over_quota == OverQuota::block ? ": events wait until there is room"
-                                                                   : ": events go to their senders' dead letters";
-  if (options_.quota && stored_bytes_ >= *options_.quota)
-    to.push_back({"quota_used_up", options_.directory, std::string(kAllUsedUp) + then});
+  const std::string then = options_.on_quota == OnQuota::block ? ": events wait until there is room"
+                                                               : ": events go to their senders' dead letters";
+  if (options_.quota && stored_bytes_ >= options_.quota->value)
+    to.push_back({"quota_used_up", options_.dir, std::string(kAllUsedUp) + then});
   for (const auto& [name, c] : categories_.all())
-    if (c->options->quota && c->stored_bytes >= *c->options->quota)
+    if (c->options->quota && c->stored_bytes >= c->options->quota->value)
       to.push_back({"quota_used_up", c->path(), std::string(kOneUsedUp) + then});
 }
 
