@@ -134,6 +134,22 @@ void respond_side_by_side(http::Exchange& exchange, const std::vector<NodeRespon
   respond_merged(exchange, json::object{{"data", std::move(data)}, {"meta", json::object()}}, unreachable);
 }
 
+/// A node that has left can no longer answer through its cluster, so this node's list of members decides.
+void respond_to_leave(const ApiForwarder& forwarder, const http::ExchangePtr& exchange, NodeResponse unreachable) {
+  forwarder.ask({forwarder.self()}, {"GET", "/api/v5/cluster/members"}, exchange->caller(),
+                [exchange, failure = std::move(unreachable)](const std::vector<NodeResponse>& own) {
+                  const NodeDocuments view(own);
+                  const json::array* const members =
+                      view.found.empty() ? nullptr : member_or_null(view.found.front().value, "members").if_array();
+                  const auto stays = [&](const json::value& m) {
+                    return member_or_null(m, "name") == json::value(failure.node) &&
+                           member_or_null(m, "state") != "removing";
+                  };
+                  const bool left = members && !members->empty() && std::ranges::none_of(*members, stays);
+                  exchange->respond(left ? http::Response{204} : failure.response);
+                });
+}
+
 }  // namespace
 
 ClusterApi::ClusterApi(http::Router& router, const ApiForwarder& forwarder) : forwarder_(forwarder) {
@@ -166,8 +182,10 @@ void ClusterApi::run_on(const std::string& node, const http::Route& route, const
     return exchange->respond(404, error_json("NODE_NOT_FOUND", "no node has the name " + node));
   forwarder_.ask(
       {node}, request_without(*exchange, {"node"}), exchange->caller(),
-      [&route, exchange, fall_back](std::vector<NodeResponse> one) {
+      [this, &route, exchange, fall_back](std::vector<NodeResponse> one) {
         if (fall_back && !one.front().reached) return route.handler(exchange);
+        if (route.path == "/api/v5/cluster/leave" && !one.front().reached)
+          return respond_to_leave(forwarder_, exchange, std::move(one.front()));
         exchange->respond(std::move(one.front().response));
       },
       route.method == "GET" ? ApiForwarder::kTimeout : kChangeTimeout);

@@ -1,5 +1,5 @@
 import type { NodeSummary } from "../../api/overview";
-import { change, escaped, request } from "../../api/request";
+import { change, escaped } from "../../api/request";
 import { Action } from "../../components/dialog";
 import { Checkbox, durationChoices, Field, Select } from "../../components/form";
 import { Card } from "../../components/layout";
@@ -32,16 +32,6 @@ export function MembershipActions({ state }: Membership) {
   );
 }
 
-/** A node that has left can no longer respond through its cluster, so after an error the list of members decides. */
-async function leave(node: string) {
-  try {
-    await change("POST", escaped`/cluster/leave?node=${node}`);
-  } catch (failure) {
-    const { members } = await request<Membership>("GET", "/cluster/members");
-    if (members.some(({ name, state }) => name === node && state !== "removing")) throw failure;
-  }
-}
-
 export function Leave({ node, state }: NodeSummary) {
   const action = { subject: node, kind: "danger", done: t.nodeLeft } as const;
   return state === "away" ? (
@@ -52,7 +42,12 @@ export function Leave({ node, state }: NodeSummary) {
       run={() => change("DELETE", escaped`/cluster/${node}/force_leave`)}
     />
   ) : (
-    <Action {...action} label={t.leave} effect={t.leaveEffect} run={() => leave(node)} />
+    <Action
+      {...action}
+      label={t.leave}
+      effect={t.leaveEffect}
+      run={() => change("POST", escaped`/cluster/leave?node=${node}`)}
+    />
   );
 }
 
