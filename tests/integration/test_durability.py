@@ -81,21 +81,23 @@ def only_a_cursor(call):
 
 
 def check_order(calls, data_file, acknowledgement):
-    """Each time an acknowledgement is sent, all that was written to the data file before is synced, and so is the store's
-    journal that was written behind it. Returns the number of acknowledgements."""
-    dirty, logged, count = set(), set(), 0
+    """Each time an acknowledgement is sent, all that was written to the data file before is synced, and so is its commit in
+    the store's journal. Other writes to the journal, such as alarms, come at any time. Returns the number of acknowledgements."""
+    dirty, logged, uncommitted, count = set(), set(), False, 0
     for call in calls:
         path = (re.search(r"^\w+\(\d+<([^>]*)>", call) or [None, ""])[1]
         if re.match(WRITES + r"\(", call) and re.search(data_file, path):
             dirty.add(path)
-        elif re.match(WRITES + r"\(", call) and path.endswith(".jnl") and not only_a_cursor(call):
+            uncommitted = True
+        elif re.match(WRITES + r"\(", call) and path.endswith(".jnl") and uncommitted and not only_a_cursor(call):
             assert not dirty, f"the store says committed before the sync of {dirty}"
             logged.add(path)
         elif re.match(r"f(?:data)?sync\(", call):
             dirty.discard(path)
+            uncommitted = uncommitted and path not in logged
             logged.discard(path)
         elif re.match(SENDS + r"\(", call) and re.search(acknowledgement, call):
-            assert not dirty and not logged, f"acknowledged before the sync of {dirty | logged}: {call[:200]}"
+            assert not uncommitted, f"acknowledged before the commit; not synced: {dirty | logged}: {call[:200]}"
             count += 1
     return count
 

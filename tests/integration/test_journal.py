@@ -52,7 +52,8 @@ def test_each_entry_arrives_once_although_the_reader_is_killed(net, journald):
         return subprocess.Popen([str(edge.program), "journal", "-c", str(edge.config_path), "-D", str(journald.journal)])
 
     def arrived():
-        lines = [line for path in far.events_dir.rglob("journal-*") if path.is_file() for line in path.read_text().splitlines()]
+        chunks = sorted(path for path in far.events_dir.rglob("journal-*") if path.is_file())
+        lines = [line for path in chunks for line in path.read_text().splitlines()]
         return [entry["MESSAGE"] for entry in map(json.loads, lines) if entry.get("SYSLOG_IDENTIFIER") == "test"]
 
     expected = []
