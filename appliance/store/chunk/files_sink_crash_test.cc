@@ -214,7 +214,7 @@ void crash(SinkFixture& f, Random& random) {
     f.no_crash();
     random.chance(0.5) ? f.cut_power() : f.stop();
     for (CategoryOptions& c : f.options.categories)
-      if (random.chance(0.3)) c.compression = kCompressions[random.below(3)];
+      if (random.chance(0.3)) c.compress = kCompressions[random.below(3)];
     // Recovery may be interrupted, too.
     if (random.chance(0.4)) f.crash_after(1 + random.below(12));
     try {
