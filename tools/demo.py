@@ -8,6 +8,7 @@ import ctypes
 import json
 import os
 import pathlib
+import re
 import selectors
 import shutil
 import signal
@@ -23,7 +24,7 @@ PROGRAM = pathlib.Path(os.environ.get("POSTHOUSE") or TREE / "build/dev/posthous
 STOP_SECONDS = 10
 HERE = pathlib.Path(os.environ.get("PH_FROM") or TREE).resolve()  # the folder in which tools/dev was called
 NAMES = ("edge", "relay", "datacenter")
-PORTS = {"edge": {"MQTT": 18830}, "relay": {"link": 13701}, "datacenter": {"link": 13702, "MQTT": 18832}}
+PORTS = {"edge": {"MQTT": 18830}, "relay": {"link": 13701}, "datacenter": {"link": 13702, "MQTT": 18832, "dashboard": 18833}}
 
 CONFIG = {
     "edge": """# An edge node: programs write files or publish; everything goes to the relay.
@@ -101,6 +102,7 @@ to = ["files", {{ mqtt = "{{topic}}" }}]
 
 [api]
 socket = "{home}/api.sock"
+bind = "127.0.0.1:18833"  # the dashboard
 """,
 }
 
@@ -261,10 +263,19 @@ class Screen:
             print(text, flush=True)
 
 
+def login_hint():
+    """Returns how to enter the dashboard. The node has a setup code until it has an administrator."""
+    status = subprocess.run([PROGRAM, "status", "-c", Node("datacenter").config], capture_output=True, text=True).stdout
+    code = re.search(r"setup code: \S+", status)
+    return code[0] if code else "sign in with the account that you have created"
+
+
 def guide():
     edge, far, dev = DEMO / "edge", DEMO / "datacenter", shown(TREE / "tools/dev")
     return f"""
   edge  ->  relay  ->  datacenter        (all on this machine, everything below {shown(DEMO)})
+
+In a browser:            http://127.0.0.1:18833/   {login_hint()}
 
 In a second terminal:
 
