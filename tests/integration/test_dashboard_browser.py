@@ -12,16 +12,20 @@ import subprocess
 import pytest
 from chromium import DASHBOARD, Chromium, installed, url_of
 from company import FLOOD, Company
+from config_api import edited, limit_of
 from dashboard_client import PASSWORD, add_account, setup_code
+from fake_appliance import FakeAppliance
 from net import Net
 from node import UnixConnection, binary
 from test_api import Api
+from test_cluster_config import EVENTS, LIMIT, begin, change, wait_limit, wait_states
 from waiting import wait_until
 
 pytestmark = pytest.mark.skipif(not (installed() and binary()), reason="needs the program and `tools/dev install browser`")
 long_form = pytest.mark.skipif(not os.environ.get("PH_FULL"), reason="only in the long form")
 
 HOSTILE = "\"><img src=x onerror=alert(1)></script>/../%2F?node=*&\u202egnp.exe"
+LOOKS = ["light", "dark", "phone"]
 # Each view, with a text that only its data contains.
 VIEWS = {
     "alarms": "History", "clients": "historian", "clients?id=historian": "plant/paint/state",
@@ -59,6 +63,12 @@ def admin(browser, company):
     return run
 
 
+@pytest.fixture
+def gateway(net):
+    """Returns a single node that is not started yet."""
+    return net.node("gateway", listener=True, broker=LIMIT, api={"bind": f"127.0.0.1:{net.ports.take()}"})
+
+
 def wait_listed(node, verb, text, listed=True):
     wait_until(lambda: (text in json.dumps(node.must(verb, "list"))) == listed, 60, f"{text} in {verb}: {listed}", step=0.2)
 
@@ -68,8 +78,8 @@ def test_sources_are_typed_and_formatted():
     assert done.returncode == 0, done.stdout + done.stderr
 
 
-def test_the_first_administrator_needs_the_setup_code(browser, net, full):
-    node = net.node("gateway", listener=True, api={"bind": f"127.0.0.1:{net.ports.take()}"}).start()
+def test_the_first_administrator_needs_the_setup_code(browser, gateway, full):
+    node = gateway.start()
     code = wait_until(lambda: setup_code(node))
     browser.account = None
     browser.run("setsUp", url_of(node), code, PASSWORD)
@@ -78,13 +88,74 @@ def test_the_first_administrator_needs_the_setup_code(browser, net, full):
     browser.run("signsOut")
 
 
+def test_an_appliance_shows_its_slots_and_updates(browser, gateway, full):
+    appliance = FakeAppliance(gateway)
+    appliance.record("1.0.0", "good")
+    appliance.boot("1.0.0")
+    add_account(gateway)
+    browser.sign_in(gateway)
+    browser.run("showsView", "system", "Slots", [])
+    browser.run("seesRows", "Slots", ["1.0.0 Good Yes", ". Empty No"])
+    appliance.record("1.1.0", "installed")
+    browser.run("seesRows", "Slots", ["1.0.0 Good Yes", "1.1.0 Not yet confirmed No"])
+    browser.run("seesRows", "Updates", ["1.1.0 Not yet confirmed .*2026", "1.0.0 Good .*2026"])
+    if not full:
+        return
+    appliance.record("1.1.0", "failed")
+    appliance.boot("1.0.0", "1.1.0")
+    browser.run("seesRows", "Slots", ["1.0.0 Good Yes", "1.1.0 Failed No"])
+    appliance.record("1.2.0", "good")
+    appliance.boot("1.2.0", "1.0.0")
+    browser.run("seesRows", "Slots", ["1.2.0 Good Yes", "1.0.0 Good No"])
+    browser.run("seesRows", "Updates", ["1.2.0 Good", "1.1.0 Failed", "1.0.0 Good"])
+    browser.run("showsView", "system", "Slots", LOOKS)
+
+
+def test_a_node_that_stops_at_a_revision_skips_it_or_uses_the_newest(browser, net, make_cluster, full):
+    cluster = make_cluster("a", replicants="r", broker=LIMIT, **EVENTS)
+    a, r = cluster
+    r.tables["receiver"] = {"link": f"127.0.0.1:{net.ports.take()}"}  # which needs the route
+    r.write_config()
+    cluster.start()
+    add_account(a)
+    assert change(a, "/apply", text=edited(a, 9)) is None  # a node without any revision begins with the newest
+    wait_states(a, a="current", r="current")
+    r.kill()  # or it would refuse the changes
+    # Skip gets past one failing revision. Two more follow, so a second skip would not reach the newest one.
+    for text in [edited(a, limit, **({} if limit in (12, 15) else {"route": None})) for limit in range(11, 16)]:
+        assert change(a, "/apply", text=text) is None
+    r.start(60)
+    browser.sign_in(a)
+    browser.run("showsView", "configuration?tab=nodes", "Failed", LOOKS if full else [])
+    browser.run("seesRows", "Nodes", ["a In use 6", "r Failed 1 .*route"])
+    browser.run("resolvesFailure", "Skip", "r")
+    browser.run("seesRows", "Nodes", ["a In use 6", "r Failed 3 .*route"])
+    assert limit_of(r) == 12
+    browser.run("resolvesFailure", "Use newest", "r")
+    browser.run("seesRows", "Nodes", ["a In use 6", "r In use 6"])
+    assert limit_of(r) == 15
+
+
+@long_form
+def test_a_stale_draft_is_refused_and_a_trial_ends_by_itself(browser, gateway):
+    add_account(gateway.start())
+    browser.sign_in(gateway)
+    browser.run("beginsDraft", "inflight_max = 10", "inflight_max = 77")
+    assert change(gateway, "/apply", text=edited(gateway, 11)) is None
+    browser.run("losesStaleDraft", "inflight_max = 11")
+    browser.run("showsView", "configuration?tab=history", "In use", [])
+    begin(gateway, 12, 5)
+    browser.run("seesRows", "History", ["Revision 2 Reverted", "Revision 1 In use", "Revision 0"])
+    wait_limit([gateway], 11)
+
+
 def test_the_overview_names_the_link_that_is_behind(admin, company):
     admin("findsLinkBehind", company.behind.name)
 
 
 @pytest.mark.parametrize("view", VIEWS)
 def test_a_view_shows_its_data_accessibly(admin, view, full):
-    admin("showsView", view, VIEWS[view], ["light", "dark", "phone"] if full or view == "overview" else [])
+    admin("showsView", view, VIEWS[view], LOOKS if full or view == "overview" else [])
 
 
 def test_the_flooding_client_is_named_and_kicked(admin, company):
@@ -121,6 +192,24 @@ def test_pages_list_each_client_of_each_node_once(admin, company):
     assert sorted(admin("pagesThroughClients", "meter-", 3)) == names
     for client in clients:
         client.drop()
+
+
+@long_form
+@pytest.mark.parametrize("view, label, value, text", [
+    ("subscriptions", "Exact client ID", "historian", "plant/+/state"),
+    ("subscriptions", "Exact topic filter", "plant/+/state", "historian"),
+    ("subscriptions", "Receives topic", "plant/paint/state", "historian"),
+    ("subscriptions?tab=topics", "Exact topic filter", "plant/+/state", "plant/+/state"),
+    ("retained", "Filter, such as plant/#", "plant/#", "plant/paint/state"),
+    ("receiver", "Category", "press", "presses"),
+])
+def test_a_list_is_filtered(admin, view, label, value, text):
+    admin("filters", view, label, value, text)
+
+
+@long_form
+def test_an_offline_client_is_found_with_its_queue(admin):
+    admin("findsQueuedMessage", "historian", "plant/paint/state")
 
 
 @long_form

@@ -75,7 +75,17 @@ export async function exchangesMessages(user, name, password) {
     await user.sees(`${qos}No`, user.row(payload.slice(0, 80)));
     if (qos === 1) await inspect(user, "mqtt-connected");
   }
+  await user.press("Clear");
+  await user.misses(user.row("long long"));
   await user.submit("Unsubscribe", user.main);
   await user.press("Disconnect");
   await user.card("Connection").waitFor();
+}
+
+export async function findsQueuedMessage(user, clientid, topic) {
+  await user.visit("clients");
+  await user.fill({ State: { label: "Offline" } });
+  await user.misses(user.row("Connected"));
+  await user.row(clientid).getByRole("link").click();
+  await user.row(topic).waitFor();
 }

@@ -32,3 +32,24 @@ export async function rollsBack(user, revision, removedLine) {
   await user.submit("Roll back", user.dialog);
   await user.photograph("configuration-history");
 }
+
+/** Presses "Skip" or "Use newest" for a node that has stopped at a revision. */
+export const resolvesFailure = (user, label, node) => user.act(label, user.row(new RegExp(`^${node}Failed`)));
+
+export async function beginsDraft(user, line, replacement) {
+  await user.visit("configuration");
+  const editor = user.main.locator("textarea");
+  await editor.fill((await editor.inputValue()).replace(line, replacement));
+}
+
+/** Tries to apply a draft after somebody else has added a line, and then discards it. */
+export async function losesStaleDraft(user, otherLine) {
+  await user.sees("The configuration has changed meanwhile");
+  await user.press("Review changes");
+  await user.press("Apply", user.dialog);
+  await user.sees(/revision/, user.dialog.locator("[role=alert]"));
+  await user.photograph("configuration-stale");
+  await user.press("Cancel", user.dialog);
+  await user.press("Discard");
+  await user.until(async () => (await user.main.locator("textarea").inputValue()).includes(otherLine));
+}

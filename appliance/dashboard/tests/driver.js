@@ -9,10 +9,21 @@ import * as cluster from "./cluster.js";
 import * as configuration from "./configuration.js";
 import * as events from "./events.js";
 import * as session from "./session.js";
+import * as tables from "./tables.js";
 import * as timing from "./timing.js";
 import { User } from "./user.js";
 
-const steps = { ...access, ...appearance, ...broker, ...cluster, ...configuration, ...events, ...session, ...timing };
+const steps = {
+  ...access,
+  ...appearance,
+  ...broker,
+  ...cluster,
+  ...configuration,
+  ...events,
+  ...session,
+  ...tables,
+  ...timing,
+};
 const [executablePath, pictures] = process.argv.slice(2);
 
 const browser = await chromium.launch({

@@ -33,6 +33,8 @@ export async function changesLogLevel(user, node) {
 }
 
 export async function findsLogLine(user, text) {
+  await user.press("Pause");
+  await user.press("Resume");
   await user.fill({ Search: text });
   await user.row(text).waitFor();
   await user.misses(user.row("posthouse_ready"));

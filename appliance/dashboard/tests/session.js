@@ -14,6 +14,7 @@ export async function setsUp(user, url, code, password) {
   await user.card("Next steps").getByRole("link").nth(2).waitFor();
   await user.sees("No links yet");
   await user.photograph("first-start");
+  await user.submit("Close", user.card("Next steps"));
 }
 
 export async function signsIn(user, url, name, password) {

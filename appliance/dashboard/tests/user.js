@@ -104,7 +104,7 @@ export class User {
     await this.until(async () => {
       const [error] = await alert.allInnerTexts();
       if (error) {
-        assert.match(error, /quorum|too new|not respond/i);
+        assert.match(error, /quorum|too new|not respond|at this moment/i);
         await sleep(1000);
         await button.click();
       }
