@@ -12,7 +12,7 @@ import subprocess
 import pytest
 from chromium import DASHBOARD, Chromium, installed, url_of
 from company import FLOOD, Company
-from config_api import edited, limit_of
+from config_api import alarms, edited, limit_of
 from dashboard_client import PASSWORD, add_account, setup_code
 from fake_appliance import FakeAppliance
 from net import Net
@@ -103,9 +103,11 @@ def test_an_appliance_shows_its_slots_and_updates(browser, gateway, full):
         return
     appliance.record("1.1.0", "failed")
     appliance.boot("1.0.0", "1.1.0")
+    wait_until(lambda: "update_failed" in alarms(gateway), 30)
     browser.run("seesRows", "Slots", ["1.0.0 Good Yes", "1.1.0 Failed No"])
     appliance.record("1.2.0", "good")
     appliance.boot("1.2.0", "1.0.0")
+    assert "update_failed" not in alarms(gateway)
     browser.run("seesRows", "Slots", ["1.2.0 Good Yes", "1.0.0 Good No"])
     browser.run("seesRows", "Updates", ["1.2.0 Good", "1.1.0 Failed", "1.0.0 Good"])
     browser.run("showsView", "system", "Slots", LOOKS)

@@ -111,10 +111,7 @@ void Versions::set(const std::string& version, const std::string& root_hash, Ver
 }
 
 const VersionRecord* Versions::failed_update() const {
-  // The version that runs again is recorded as good once more, behind the failed one.
-  for (size_t i = 0; i < std::min<size_t>(records_.size(), 2); ++i)
-    if (const VersionRecord& r = records_[records_.size() - 1 - i]; r.state == VersionState::failed) return &r;
-  return nullptr;
+  return !records_.empty() && records_.back().state == VersionState::failed ? &records_.back() : nullptr;
 }
 
 }  // namespace ph::update
