@@ -82,9 +82,10 @@ class Namespaces:
             ip(f"neighbour replace {self.addresses[to]} lladdr {UNUSED_MAC} nud permanent dev eth0")
         self.cuts.add((source, to))
 
-    def heal(self):
-        while self.cuts:
-            source, to = self.cuts.pop()
+    def heal(self, *cuts):
+        """Ends these cuts, each a pair of names, or all of them."""
+        for source, to in cuts or list(self.cuts):
+            self.cuts.remove((source, to))
             with self.inside(source):
                 ip(f"neighbour delete {self.addresses[to]} dev eth0")
 
