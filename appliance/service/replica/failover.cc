@@ -36,8 +36,14 @@ void Failover::announce_restart() {
 void Failover::step() {
   const Instant now = context_.loop.now();
   std::erase_if(last_up_, [&](const auto& member) { return !context_.is_member(member.first); });
-  for (const port::Peers::Node& node : context_.peers->nodes())
+  size_t cores = 0;
+  size_t cores_up = 0;
+  for (const port::Peers::Node& node : context_.peers->nodes()) {
     if (node.up || !last_up_.contains(node.name)) last_up_[node.name] = now;
+    cores += node.core;
+    cores_up += node.core && node.up;
+  }
+  if (cores_up < cores / 2) last_isolated_ = now;
   std::erase_if(restarts_, [&](const auto& restart) {
     const port::Peers::Node* const node = context_.peers->find(restart.first);
     return !node || (node->up && node->since > restart.second);
@@ -72,13 +78,14 @@ void Failover::step_without_host(const Listed& row) {
 }
 
 /// After an outage of the whole network, nodes find each other later than etcd finds a leader. So the time of a silent
-/// host counts only while there is a quorum.
+/// host counts only while there is a quorum and enough cores for a vote are up. An existing etcd may never lose its
+/// quorum.
 bool Failover::due(const Listed& row, const port::Peers::Node& host) const {
   const auto place = std::ranges::find(row.in_sync, context_.name);
   const std::optional<Instant> quorum = context_.tables.quorum_since();
   if (place == row.in_sync.end() || !host.down || !quorum || !context_.may_write(row)) return false;
   const Instant last_up = last_up_.at(host.name);
-  Instant at = host.exited ? last_up + kAfterExit : std::max(last_up, *quorum) + kAfterSilence;
+  Instant at = host.exited ? last_up + kAfterExit : std::max({last_up, *quorum, last_isolated_}) + kAfterSilence;
   if (restarts_.contains(host.name)) at = std::max(at, last_up + kAfterAnnouncement);
   return context_.loop.now() >= at + kNextSuccessor * (place - row.in_sync.begin());
 }

@@ -28,6 +28,7 @@ class Failover {
   std::map<std::string, Instant> restarts_;  // by node: time of its announcement
   std::map<std::string, Instant> last_up_;   // by member
   std::map<std::string, Instant> removed_;   // by key of a row: since when its node is no member
+  Instant last_isolated_{};                  // when this node last reached too few cores for a vote
   size_t open_votes_ = 0;
   size_t next_ = 0;  // rows take turns
 };
