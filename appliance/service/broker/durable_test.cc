@@ -136,6 +136,14 @@ TEST_P(Lingering, packet_ids_after_a_kill_follow_those_of_omitted_entries) {
   EXPECT_GT(std::stoi(test::field(got[0], "id")), kMessages);
 }
 
+TEST_P(Lingering, after_a_timeout_the_next_batch_does_not_wait_for_its_last_entries) {
+  exchange(16, 15);
+  rig.advance(1ms);
+  publisher.take();
+  exchange(16, 15);
+  EXPECT_THAT(publisher.take(), SizeIs(16));
+}
+
 TEST_P(Lingering, a_slow_subscriber_delays_puback_once) {
   exchange(10, 8);
   EXPECT_THAT(publisher.take(), IsEmpty());

@@ -36,6 +36,19 @@ void PendingEntries::clear() {
   deadline_.reset();
 }
 
+bool PendingEntries::waits_for_tail(Instant now) {
+  if (open_ == 0) {
+    tail_skips_ = tail_skips_left_ = 0;
+  } else if (tail_skips_left_ > 0) {
+    --tail_skips_left_;
+  } else if (now >= *deadline_) {
+    tail_skips_left_ = tail_skips_ = std::min(2 * tail_skips_ + 1, kTailSkipsMax);
+  } else {
+    return entries_.size() == tail_size_;  // a steady flow always leaves some entries open
+  }
+  return false;
+}
+
 std::optional<Instant> PendingEntries::linger(Instant now, Duration timeout, bool disk_busy) {
   if (tail_size_ == 0 && open_ * 16 <= entries_.size()) {
     if (!deadline_) return std::nullopt;
@@ -43,8 +56,7 @@ std::optional<Instant> PendingEntries::linger(Instant now, Duration timeout, boo
     tail_size_ = entries_.size();
     deadline_ = std::min(*deadline_, now + kTailTimeout);
   }
-  // A new entry ends the wait, because a steady flow always leaves some entries open.
-  if (tail_size_ != 0) return open_ > 0 && entries_.size() == tail_size_ && now < *deadline_ ? deadline_ : std::nullopt;
+  if (tail_size_ != 0) return waits_for_tail(now) ? deadline_ : std::nullopt;
   if (!deadline_ && now >= paused_until_ && (disk_busy || entries_.size() >= kEntriesMin)) deadline_ = now + timeout;
   if (!deadline_ || now < *deadline_) return deadline_;
   pause_ = entries_.size() - open_ >= kCancelledEnough ? Duration() : std::min(2 * pause_ + timeout, kPauseMax);

@@ -24,6 +24,8 @@ class PendingEntries {
   static constexpr Duration kPauseMax = 1s;
   /// Maximum wait for the last sixteenth of the entries. If none remains, the batch needs no sync.
   static constexpr Duration kTailTimeout = 1ms;
+  /// After such a timeout, some batches omit this wait. Their number doubles with each timeout in a row.
+  static constexpr size_t kTailSkipsMax = 255;
   /// A timeout with so many cancelled entries has paid, and causes no pause.
   static constexpr size_t kCancelledEnough = 256;
 
@@ -49,6 +51,7 @@ class PendingEntries {
 
  private:
   uint32_t& bucket(uint64_t uid, uint64_t sequence);
+  bool waits_for_tail(Instant now);
 
   std::vector<Entry> entries_;
   std::vector<uint32_t> buckets_;  // a hash table without an allocation per entry; values as in Entry::next
@@ -56,6 +59,8 @@ class PendingEntries {
   size_t bytes_ = 0;
   std::optional<Instant> deadline_;
   size_t tail_size_ = 0;  // of entries_ when the wait for the last sixteenth began; or 0
+  size_t tail_skips_ = 0;
+  size_t tail_skips_left_ = 0;
   Duration pause_{};
   Instant paused_until_{};
 };
