@@ -169,7 +169,7 @@ def test_from_one_node_to_three_and_back(make_cluster, device):
     resumed = device(c, "subscriber", ["t"])
     resumed.wait(lambda: set(resumed.numbers("t")) == set(range(20)))
     add_user(a, "single")
-    b.must("cluster", "leave", "--node", "c")
+    assert b.request("POST", "/cluster/leave?node=c").status == 204
     add_user(b, "last")
     wait_users([a], "of-a", "single")
     wait_users([b], "of-a", "last")
