@@ -1,6 +1,6 @@
-"""The option --beside of the benchmarks: compares the CPU time of this build with that of another build of posthouse.
+"""The option --beside of the benchmarks: compares the CPU time of this build with that of other builds of posthouse.
 
-The builds alternate, and each is the first in half of the pairs, so that a change of the machine's speed affects both.
+The builds alternate, and their order rotates, so that a change of the machine's speed affects all.
 A ratio below 1 means that this build is faster.
 """
 import argparse
@@ -17,23 +17,27 @@ def program(text):
 
 
 def add_option(options):
-    options.add_argument("--beside", metavar="PROGRAM", type=program,
-                         help="compare only the CPU time per message, with this other build of posthouse")
+    options.add_argument("--beside", metavar="PROGRAM", type=program, action="append",
+                         help="compare only the CPU time per message, with this other build of posthouse; may be repeated")
 
 
-def compare(rows, this, other, runs):
+def compare(rows, this, others, runs):
     """Prints a Markdown table of medians. `rows`: title -> function that measures a build and returns microseconds."""
-    print("| CPU us per message | other build | this build | ratio | ratios of single pairs |\n" + "| --- " * 5 + "|")
-    ratios = []
+    print("| CPU us per message | this build |" + "".join(f" ratio to {other} (of single runs) |" for other in others))
+    print("| --- " * (2 + len(others)) + "|")
+    ratios = [[] for _ in others]
     for title, measure in rows.items():
-        ours, theirs = [], []
-        order = [(this, ours), (other, theirs)]
+        costs = [[] for _ in (this, *others)]
+        order = list(zip((this, *others), costs))
         for _ in range(runs):
-            for build, costs in order:
-                costs.append(measure(build))
-            order.reverse()
-        pairs = [a / b for a, b in zip(ours, theirs)]
-        our, their = statistics.median(ours), statistics.median(theirs)
-        ratios.append(our / their)
-        print(f"| {title} | {their:.3f} | {our:.3f} | {ratios[-1]:.3f} | {min(pairs):.2f} to {max(pairs):.2f} |", flush=True)
-    print(f"\ngeometric mean {statistics.geometric_mean(ratios):.3f}, highest ratio {max(ratios):.3f}")
+            for build, of_build in order:
+                of_build.append(measure(build))
+            order.append(order.pop(0))
+        line = f"| {title} | {statistics.median(costs[0]):.3f} |"
+        for theirs, column in zip(costs[1:], ratios):
+            pairs = [a / b for a, b in zip(costs[0], theirs)]
+            column.append(statistics.median(costs[0]) / statistics.median(theirs))
+            line += f" {column[-1]:.3f} ({min(pairs):.2f} to {max(pairs):.2f}) |"
+        print(line, flush=True)
+    for title, summary in (("geometric mean", statistics.geometric_mean), ("highest ratio", max)):
+        print(f"| {title} | |" + "".join(f" {summary(column):.3f} |" for column in ratios))

@@ -267,7 +267,7 @@ def find_brokers(asked):
     path = os.environ.get("PATH", "") + ":/usr/sbin:/usr/local/sbin"
     brokers = {"posthouse": ours(TREE / f"build/{asked.preset}/posthouse", asked.workers)}
     if asked.beside:
-        return {**brokers, "other": ours(asked.beside, asked.workers)}
+        return brokers | {f"{n}-{other.name}": ours(other, asked.workers) for n, other in enumerate(asked.beside, 1)}
     if asked.alone:
         return brokers
     for name, make, program, how in (
@@ -322,7 +322,8 @@ def main():
     if not rows:
         options.error("--only matches no row")
     if asked.beside:
-        beside.compare({row.title: functools.partial(bench.cost, row) for row in rows}, "posthouse", "other", asked.runs)
+        this, *others = bench.brokers
+        beside.compare({row.title: functools.partial(bench.cost, row) for row in rows}, this, others, asked.runs)
         shutil.rmtree(bench.folder, ignore_errors=True)
         return
     results = []
