@@ -138,6 +138,8 @@ class RetainedStore {
   }
   /// Number of messages set so far, by which a Search leaves out later ones.
   uint64_t changes() const { return changes_; }
+  /// Returns the number of messages that were replaced, cleared or have expired so far.
+  uint64_t removals() const { return changes_ - messages_; }
 
   /// Does the same in steps, for messages that were set before `changes`. Ends before the store.
   class Search {

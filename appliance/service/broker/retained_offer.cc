@@ -51,6 +51,7 @@ void RetainedOffers::advance(Client& client) {
       const ByteView topics = exclusive_filter(next.filter).value_or(next.filter);
       offer.search =
           std::make_unique<RetainedStore::Search>(retained_.of_topic(topics), std::string(topics), next.changes);
+      offer.removals = retained_.of_topic(topics).removals();
       offer.filter = std::move(next.filter);
       nodes -= std::min(nodes, kNodesPerFilter);
     }
@@ -73,8 +74,9 @@ bool RetainedOffers::send_next(Client& client, const session::Subscription& subs
   }
   const session::MessagePtr message = std::move(offer.messages[offer.next++]);
   const Instant now = context_.loop.now();
-  if (retained_.of_topic(message->topic).find(message->topic) != message || session::expired(message->view(), now))
-    return true;
+  RetainedStore& store = retained_.of_topic(message->topic);
+  const bool removed = store.removals() != offer.removals && store.find(message->topic) != message;
+  if (removed || session::expired(message->view(), now)) return true;
   session::Copy copy;
   copy.qos = subscription.qos;
   copy.retain = true;

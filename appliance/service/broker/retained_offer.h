@@ -37,6 +37,7 @@ struct RetainedOffer {
   std::unique_ptr<RetainedStore::Search> search;  // null: `messages` is complete
   std::vector<session::MessagePtr> messages;
   size_t next = 0;         // first of `messages` that has not been sent
+  uint64_t removals = 0;   // RetainedStore::removals() when the search began
   bool scheduled = false;  // continues in a later turn
 
   void finish_filter() {
