@@ -163,7 +163,8 @@ def test_trace_shows_one_client_without_secrets(net):
         return "packet=pingresp" in node.log()
 
     wait_until(traced, SECONDS)
-    while not any("pingresp" in one for one in lines):
+    traced()  # the trace may have begun in the middle of the last round
+    while sum("pingresp" in one for one in lines) < 2:
         lines.append(trace.line())
     trace.process.kill()
     trace.end()
