@@ -139,6 +139,19 @@ void accept_tickets([[maybe_unused]] mbedtls_ssl_config* config) {
 #endif
 }
 
+size_t write_ticket(Tickets& tickets, const mbedtls_ssl_session* session, std::span<unsigned char> into) {
+  mbedtls_ssl_session view = *session;  // does not own its pointers
+#if defined(MBEDTLS_SSL_KEEP_PEER_CERTIFICATE)
+  view.PH_MBED_FIELD(peer_cert) = nullptr;
+#endif
+  size_t size = 0;
+  uint32_t lifetime = 0;
+  const int code =
+      mbedtls_ssl_ticket_write(tickets.get(), &view, into.data(), into.data() + into.size(), &size, &lifetime);
+  mbedtls_platform_zeroize(&view, sizeof view);
+  return code == 0 ? size : 0;
+}
+
 void forbid_tickets([[maybe_unused]] mbedtls_ssl_config* config) {
   // Without a callback that writes them there are none. 1.3 makes its own from the same callback.
 #if MBEDTLS_VERSION_MAJOR >= 3 && defined(MBEDTLS_SSL_PROTO_TLS1_3) && defined(MBEDTLS_SSL_SESSION_TICKETS)

@@ -4,6 +4,7 @@
 
 #include <mbedtls/ctr_drbg.h>
 #include <mbedtls/entropy.h>
+#include <mbedtls/gcm.h>
 #include <mbedtls/pk.h>
 #include <mbedtls/platform_util.h>
 #include <mbedtls/ssl.h>
@@ -13,6 +14,7 @@
 #include <mbedtls/x509_crt.h>
 #include <mbedtls/x509_csr.h>
 
+#include <span>
 #include <string>
 #include <vector>
 
@@ -51,6 +53,7 @@ using Key = Owned<mbedtls_pk_context, mbedtls_pk_init, mbedtls_pk_free>;
 using Config = Owned<mbedtls_ssl_config, mbedtls_ssl_config_init, mbedtls_ssl_config_free>;
 using Session = Owned<mbedtls_ssl_context, mbedtls_ssl_init, mbedtls_ssl_free>;
 using SavedSession = Owned<mbedtls_ssl_session, mbedtls_ssl_session_init, mbedtls_ssl_session_free>;
+using Gcm = Owned<mbedtls_gcm_context, mbedtls_gcm_init, mbedtls_gcm_free>;
 using Tickets = Owned<mbedtls_ssl_ticket_context, mbedtls_ssl_ticket_init, mbedtls_ssl_ticket_free>;
 
 /// The random generator for keys and handshakes. Shared by threads: mbedTLS locks it.
@@ -75,7 +78,8 @@ std::string reason(int code);
 int parse_key_file(mbedtls_pk_context* key, const char* path, Generator& generator);
 /// 0 when `key` is the private key of `certificate`.
 int check_pair(mbedtls_x509_crt* certificate, mbedtls_pk_context* key, Generator& generator);
-/// Lets an elliptic key keep its tables between signatures, if its certificate allows nothing but signatures.
+/// Lets an elliptic key keep the tables with which it signs or verifies, if its certificate allows no key agreement.
+/// Call warm_up() afterwards.
 void keep_signing_tables(const mbedtls_x509_crt* certificate, mbedtls_pk_context* key);
 /// Makes objects that threads will share read-only in use: the first use of an elliptic key fills tables in it.
 void warm_up(mbedtls_pk_context* private_key, mbedtls_x509_crt* authorities, Generator& generator);
@@ -90,6 +94,8 @@ inline constexpr bool kHasTls13 =
 void set_versions(mbedtls_ssl_config* config, bool only_13);
 /// Lets a client process the tickets of TLS 1.3, which follow the handshake.
 void accept_tickets(mbedtls_ssl_config* config);
+/// Writes a ticket without the client's certificate, which each resumption would parse again. Returns its size, or 0.
+size_t write_ticket(Tickets& tickets, const mbedtls_ssl_session* session, std::span<unsigned char> into);
 /// Disables resumption: a ticket does not contain the identity of the pre-shared key.
 void forbid_tickets(mbedtls_ssl_config* config);
 /// Returns all cipher suites in the library's order, with two changes. `aes_first`: AES-GCM with an ephemeral elliptic

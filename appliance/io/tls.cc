@@ -68,6 +68,7 @@ Result<> TlsMaterial::read_files(const TlsOptions& options) {
     if (code > 0 && !options.ca_may_have_others)
       return fail(tls_errors::bad_file, options.ca_file + ": a certificate in it is damaged");
     if (code < 0) return bad_file(options.ca_file, code);
+    for (mbedtls_x509_crt* ca = authorities_.get(); ca; ca = ca->next) mbed::keep_signing_tables(ca, &ca->pk);
     has_ca_ = true;
   }
   if (!options.crl_file.empty()) {

@@ -3,14 +3,21 @@
 #include <algorithm>
 
 #include "base/coding.h"
-#include "io/aead.h"
 #include "io/clock.h"
 #include "io/random_seed.h"
 
 namespace ph::io {
 namespace {
 
-constexpr auto kTicketCipher = Aead::Cipher::aes_256_gcm;
+constexpr size_t kTicketKeyBytes = 32, kTicketNonceBytes = 12, kTicketTagBytes = 16;
+
+const unsigned char* gcm_input(ByteView bytes) {
+  return reinterpret_cast<const unsigned char*>(bytes.data());
+}
+
+unsigned char* gcm_output(std::string& bytes) {
+  return reinterpret_cast<unsigned char*>(bytes.data());
+}
 
 bool resumable(const TlsPeer& peer) {
   return std::chrono::floor<std::chrono::seconds>(wall_now()) < peer.resumable_until;
@@ -38,44 +45,44 @@ TlsPeer decode_tls_peer(ByteView authentic) {
 }  // namespace
 
 int TlsTickets::setup(mbed::Generator& generator) {
-  peer_key_ = random_bytes(Aead::key_bytes(kTicketCipher));
+  mbed::Secret key;
+  if (int code = mbedtls_ctr_drbg_random(generator.get(), key.bytes, kTicketKeyBytes)) return code;
+  if (int code = mbedtls_gcm_setkey(peer_key_.get(), MBEDTLS_CIPHER_ID_AES, key.bytes, 8 * kTicketKeyBytes))
+    return code;
   return mbedtls_ssl_ticket_setup(library_.get(), mbedtls_ctr_drbg_random, generator.get(), MBEDTLS_CIPHER_AES_256_GCM,
                                   kResumableFor.count());
 }
 
 size_t TlsTickets::write(const mbedtls_ssl_session* session, const TlsPeer& peer, std::span<unsigned char> into) {
-  size_t size = 0;
-  uint32_t lifetime = 0;
-  auto key = Aead::make(kTicketCipher, peer_key_);
-  if (!key ||
-      mbedtls_ssl_ticket_write(library_.get(), session, into.data(), into.data() + into.size(), &size, &lifetime) != 0)
+  const ByteView inner(reinterpret_cast<const char*>(into.data()), mbed::write_ticket(library_, session, into));
+  if (inner.empty()) return 0;
+  const std::string nonce = random_bytes(kTicketNonceBytes), plain = encode_tls_peer(peer);
+  std::string sealed(plain.size(), '\0'), tag(kTicketTagBytes, '\0');
+  if (const std::lock_guard lock(mutex_);
+      mbedtls_gcm_crypt_and_tag(peer_key_.get(), MBEDTLS_GCM_ENCRYPT, plain.size(), gcm_input(nonce), nonce.size(),
+                                gcm_input(inner), inner.size(), gcm_input(plain), gcm_output(sealed), tag.size(),
+                                gcm_output(tag)) != 0)
     return 0;
-  const ByteView inner(reinterpret_cast<const char*>(into.data()), size);
-  Aead::Nonce nonce{};
-  std::ranges::copy(random_bytes(nonce.size()), nonce.begin());
-  const std::string plain = encode_tls_peer(peer);
-  std::string sealed(plain.size() + Aead::kTagBytes, '\0');
-  key->seal(nonce, inner, plain, {}, sealed.data());
   std::string ticket;
   put_sized(ticket, inner);
-  ticket.append(nonce.data(), nonce.size()).append(sealed);
+  ticket.append(nonce).append(tag).append(sealed);
   return ticket.size() > into.size() ? 0 : ticket.copy(reinterpret_cast<char*>(into.data()), ticket.size());
 }
 
 std::optional<TlsPeer> TlsTickets::read(ByteView ticket, bool tls13, mbedtls_ssl_session* session) {
   Reader in(ticket);
   std::string inner(in.sized());
-  Aead::Nonce nonce{};
-  std::ranges::copy(in.take(nonce.size()), nonce.begin());
-  std::string plain(in.rest().size(), '\0');
-  auto key = Aead::make(kTicketCipher, peer_key_);
-  if (!key || !key->open(nonce, inner, in.rest(), plain.data())) return std::nullopt;
+  const ByteView nonce = in.take(kTicketNonceBytes), tag = in.take(kTicketTagBytes), sealed = in.rest();
+  if (!in.ok()) return std::nullopt;
+  std::string plain(sealed.size(), '\0');
+  if (const std::lock_guard lock(mutex_);
+      mbedtls_gcm_auth_decrypt(peer_key_.get(), sealed.size(), gcm_input(nonce), nonce.size(), gcm_input(inner),
+                               inner.size(), gcm_input(tag), tag.size(), gcm_input(sealed), gcm_output(plain)) != 0)
+    return std::nullopt;
   TlsPeer peer = decode_tls_peer(plain);
   // A ticket of TLS 1.3 has no master secret, so under 1.2 its use would prove nothing.
   if (peer.tls13 != tls13 || !resumable(peer)) return std::nullopt;
-  if (mbedtls_ssl_ticket_parse(library_.get(), session, reinterpret_cast<unsigned char*>(inner.data()), inner.size()) !=
-      0)
-    return std::nullopt;
+  if (mbedtls_ssl_ticket_parse(library_.get(), session, gcm_output(inner), inner.size()) != 0) return std::nullopt;
   return peer;
 }
 

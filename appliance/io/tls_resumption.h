@@ -4,6 +4,7 @@
 // A ticket is only read by the process that wrote it:
 //   sized   ticket of mbedTLS, with the secret of the session; its key changes daily
 //   12      nonce
+//   16      tag
 //   rest    TlsPeer, encrypted with AES-GCM; the ticket of mbedTLS is the associated data
 #pragma once
 
@@ -44,7 +45,8 @@ class TlsTickets {
 
  private:
   mbed::Tickets library_;
-  std::string peer_key_;
+  std::mutex mutex_;
+  mbed::Gcm peer_key_;  // under mutex_
 };
 
 class SavedTlsSessions {

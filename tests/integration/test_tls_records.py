@@ -1,6 +1,8 @@
 """Records and resumption (appliance/io/docs/tls.md) against OpenSSL. Cases of TLS 1.3 need a build with mbedTLS 3.6."""
+import concurrent.futures
 import contextlib
 import os
+import re
 import socket
 import ssl
 import subprocess
@@ -129,6 +131,48 @@ def test_all_workers_resume_with_the_clients_name_until_it_is_revoked(net, autho
     with pytest.raises((ssl.SSLError, ConnectionError)):
         log_in(node, context, of.session)
     wait_until(lambda: "the peer's certificate is revoked" in node.log(), WAIT)
+
+
+def test_a_changed_or_truncated_ticket_gets_a_full_handshake(gateway):
+    node = gateway()
+    shown = subprocess.run(["openssl", "s_client", "-connect", f"127.0.0.1:{node.mqtt_port}", "-tls1_2", "-cipher",
+                            "ECDHE-ECDSA-AES128-GCM-SHA256"], input="", capture_output=True, text=True, timeout=WAIT).stdout
+    ticket = bytes.fromhex("".join(re.findall(r"^ +[0-9a-f]{4} - (.{47})", shown, re.M)).replace("-", " "))
+
+    def resumes(offered):
+        """Returns True if the server repeats the session id (RFC 5077 3.4)."""
+        session_id = os.urandom(32)
+        extensions = {10: text(b"\0\x17"), 13: text(b"\4\3"), 23: b"", 35: offered}
+        hello = (b"\3\3" + bytes(32) + b"\x20" + session_id + text(b"\xc0\x2b") + b"\1\0" +
+                 text(b"".join(tls13_wire.extension(*each) for each in extensions.items())))
+        with open_tcp(node.mqtt_port) as of:
+            of.sendall(b"\x16\3\3" + text(tls13_wire.message(1, hello)))
+            answer = tls13_wire.read_record(of)
+        assert answer[0] == 2 and len(answer) > 2, "ServerHello"
+        return session_id in answer
+
+    for at in range(len(ticket)):
+        assert not resumes(ticket[:at]), at
+        assert not resumes(ticket[:at] + bytes([ticket[at] ^ 1]) + ticket[at + 1:]), at
+    assert resumes(ticket)
+
+
+@each_version
+def test_workers_verify_certificates_and_read_tickets_at_the_same_time(net, authority, version):
+    tls = {"ca": authority.ca, "cert": authority.folder / "server.crt", "key": authority.folder / "server.key"}
+    node = net.node("gw", tls=tls, broker={"workers": 4},
+                    listener=[{"name": "tls", "bind": f"127.0.0.1:{net.ports.take()}", "tls": True,
+                               "client_certificate": "required", "certificate_as": "clientid"}]).start(WAIT)
+
+    def reconnect(context):
+        for _ in range(5):
+            with log_in(node, context) as full, log_in(node, context, full.session) as resumed:
+                assert resumed.session_reused
+
+    contexts = [context_for(node, authority, version, *authority.issue(f"device{n}")) for n in range(8)]
+    with concurrent.futures.ThreadPoolExecutor(len(contexts)) as pool:
+        list(pool.map(reconnect, contexts))
+    assert counters(node)["tls_resumed"] == 40
 
 
 def test_the_identity_of_a_key_that_the_handshake_has_not_used_is_no_login(net, authority):
