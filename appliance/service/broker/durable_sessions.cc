@@ -238,8 +238,10 @@ bool DurableSessions::linger(Duration timeout) {
   const auto until = pending_.linger(now, timeout, !durable(turn_ - 1));
   if (!until) return false;
   if (!linger_timer_) linger_timer_ = loop_.make_timer();
-  if (std::exchange(linger_until_, *until) != *until || !linger_timer_->pending())
+  if (*until < linger_until_ || !linger_timer_->pending()) {  // if the timer expires early, this function runs again
+    linger_until_ = *until;
     linger_timer_->start(*until - now, [this] { mark_dirty(); });
+  }
   scheduled_ = false;
   return true;
 }

@@ -147,11 +147,22 @@ TEST_P(Lingering, after_a_timeout_the_next_batch_does_not_wait_for_its_last_entr
 TEST_P(Lingering, a_slow_subscriber_delays_puback_once) {
   exchange(10, 8);
   EXPECT_THAT(publisher.take(), IsEmpty());
-  rig.advance(5ms);
+  rig.advance(5ms + 10 * PendingEntries::kTimeoutPerEntry);
   EXPECT_THAT(publisher.take(), SizeIs(10));
   exchange(8, 7);
   EXPECT_THAT(publisher.take(), SizeIs(8));
   EXPECT_THAT(after_a_kill(), ElementsAre("9", "10", "8"));
+}
+
+TEST_P(Lingering, each_entry_extends_the_timeout) {
+  exchange(10, 0);
+  for (int id = 11; id <= 20; ++id) publisher.send("publish topic=t qos=1 payload=x id=" + std::to_string(id));
+  rig.run();
+  rig.advance(5ms + 19 * PendingEntries::kTimeoutPerEntry);
+  EXPECT_THAT(publisher.take(), IsEmpty());
+  rig.advance(PendingEntries::kTimeoutPerEntry);
+  EXPECT_THAT(publisher.take(), SizeIs(20));
+  EXPECT_THAT(after_a_kill(), SizeIs(20));
 }
 
 TEST_P(Lingering, a_single_message_does_not_wait) {

@@ -50,15 +50,17 @@ bool PendingEntries::waits_for_tail(Instant now) {
 }
 
 std::optional<Instant> PendingEntries::linger(Instant now, Duration timeout, bool disk_busy) {
+  const Duration extension = kTimeoutPerEntry * static_cast<int>(entries_.size());
   if (tail_size_ == 0 && open_ * 16 <= entries_.size()) {
     if (!deadline_) return std::nullopt;
     pause_ = {};
     tail_size_ = entries_.size();
-    deadline_ = std::min(*deadline_, now + kTailTimeout);
+    deadline_ = std::min(*deadline_ + extension, now + kTailTimeout);
   }
   if (tail_size_ != 0) return waits_for_tail(now) ? deadline_ : std::nullopt;
   if (!deadline_ && now >= paused_until_ && (disk_busy || entries_.size() >= kEntriesMin)) deadline_ = now + timeout;
-  if (!deadline_ || now < *deadline_) return deadline_;
+  if (!deadline_) return std::nullopt;
+  if (now < *deadline_ + extension) return *deadline_ + extension;
   pause_ = entries_.size() - open_ >= kCancelledEnough ? Duration() : std::min(2 * pause_ + timeout, kPauseMax);
   paused_until_ = now + pause_;
   return std::nullopt;

@@ -20,6 +20,9 @@ class PendingEntries {
   static constexpr size_t kBytesMax = 1024 * 1024;
   /// With fewer entries and an idle disk, latency is worth more than the saved work.
   static constexpr size_t kEntriesMin = 8;
+  /// Each entry extends the timeout by about the time that the store needs to write and remove it. So a large batch
+  /// has time for a round over all its clients.
+  static constexpr Duration kTimeoutPerEntry = std::chrono::microseconds(8);
   /// After a timeout, batches do not linger for a pause. It doubles with each timeout in a row.
   static constexpr Duration kPauseMax = 1s;
   /// Maximum wait for the last sixteenth of the entries. If none remains, the batch needs no sync.
@@ -57,8 +60,8 @@ class PendingEntries {
   std::vector<uint32_t> buckets_;  // a hash table without an allocation per entry; values as in Entry::next
   size_t open_ = 0;                // entries that are not cancelled
   size_t bytes_ = 0;
-  std::optional<Instant> deadline_;
-  size_t tail_size_ = 0;  // of entries_ when the wait for the last sixteenth began; or 0
+  std::optional<Instant> deadline_;  // without kTimeoutPerEntry, until the wait for the last sixteenth
+  size_t tail_size_ = 0;             // of entries_ when the wait for the last sixteenth began; or 0
   size_t tail_skips_ = 0;
   size_t tail_skips_left_ = 0;
   Duration pause_{};
