@@ -63,6 +63,7 @@ void PeerQueue::pump() {
     waiting_.pop_front();
     if (packet.size() >= kRecordsPacketBytes) context_.links.send(node_, Channel::messages, std::exchange(packet, {}));
   }
+  if (packet.size() < packet.capacity() / 4) packet.shrink_to_fit();  // the link accounts only for its size
   if (!packet.empty()) context_.links.send(node_, Channel::messages, std::move(packet));
 }
 
