@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -260,6 +261,10 @@ Result<std::vector<tcp::endpoint>> candidates(const port::Endpoint& at) {
 /// Begins to accept at a listening socket.
 Result<std::unique_ptr<port::Listener>> accept_at(LoopState& loop, int descriptor, const port::Endpoint& at,
                                                   port::ListenOptions options, port::AcceptFn accept) {
+  // Also if it is off: an inherited socket may have the option from an earlier listener.
+  const int defer_seconds = options.defer_accept ? 1 : 0;
+  if (!at.is_local())
+    (void)::setsockopt(descriptor, IPPROTO_TCP, TCP_DEFER_ACCEPT, &defer_seconds, sizeof defer_seconds);
   auto state = std::make_shared<ListenerState>();
   state->options = std::move(options);
   if (!state->options.live) state->options.live = std::make_shared<std::atomic<size_t>>(0);

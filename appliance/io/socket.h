@@ -132,7 +132,7 @@ class Socket final : public EventTarget, public std::enable_shared_from_this<Soc
   void handshake_soon();
   void handshake_failed(std::string_view why);
   void log_failed_handshake(std::string_view why);
-  void opened();
+  void opened(bool input_expected = false);
   void close_descriptor();
 
   // socket_layers.cc

@@ -115,7 +115,7 @@ void Socket::stream_ready(std::string rest) {
     if (phase_ == Phase::upgrading) wait_readable();
     return;
   }
-  opened();
+  opened(listener_ && listener_->options.defer_accept && !tls_ && rest.empty());
   if (phase_ == Phase::open && !rest.empty()) received(rest);
 }
 

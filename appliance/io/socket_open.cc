@@ -277,7 +277,8 @@ void Socket::handshake_failed(std::string_view why) {
   wait_readable();
 }
 
-void Socket::opened() {
+/// If `input_expected` is set, reads without a wait for the kernel's event.
+void Socket::opened(bool input_expected) {
   auto self = shared_from_this();
   phase_ = Phase::open;
   deadline_.reset();
@@ -300,7 +301,9 @@ void Socket::opened() {
   handler_->on_open(*handle_);
   if (phase_ != Phase::open) return;
   if (unsent_bytes() > 0 || notify_armed_) mark_dirty();
-  if (!paused_) wait_readable();
+  if (paused_) return;
+  if (input_expected) return read_once();
+  wait_readable();
 }
 
 void Socket::set_deadline(Duration after) {

@@ -861,6 +861,43 @@ TEST(Listener, pauses_when_descriptors_run_out_and_goes_on_afterwards) {
   PH_EXPECT_SOON(loop, server.clients.size() == 1);
 }
 
+TEST(Listener, a_deferred_connection_is_read_when_it_is_accepted) {
+  IoLoop loop;
+  Server server(loop, {.defer_accept = true});
+  RawClient client(server.at());
+  client.send("first");
+  PH_EXPECT_SOON(loop, server.clients.size() == 1);
+  EXPECT_EQ(server.clients[0]->data, "first");
+  client.send(" second");
+  PH_EXPECT_SOON(loop, server.clients[0]->data == "first second");
+}
+
+TEST(Listener, a_deferred_connection_without_input_is_accepted_later) {
+  IoLoop loop;
+  Server server(loop, {.defer_accept = true});
+  RawClient(server.at()).close();
+  PH_EXPECT_SOON(loop, server.clients.size() == 1 && server.clients[0]->closed);
+  RawClient silent(server.at());
+  PH_EXPECT_SOON(loop, server.clients.size() == 2);
+  silent.send("late");
+  PH_EXPECT_SOON(loop, server.clients[1]->data == "late");
+}
+
+TEST(Listener, a_deferred_connection_that_pauses_in_its_first_read_ends_with_its_peer) {
+  IoLoop loop;
+  Server server(loop, {.defer_accept = true}, [](Recorder& r) {
+    r.at_data = [](port::Connection& self, ByteView bytes) {
+      self.pause_reading(true);
+      return port::Consumed{bytes.size(), 0};
+    };
+  });
+  RawClient client(server.at());
+  client.send("x");
+  PH_EXPECT_SOON(loop, server.clients.size() == 1);
+  client.close();
+  PH_EXPECT_SOON(loop, server.clients[0]->closed.has_value());
+}
+
 TEST(Listener, accepts_no_more_a_second_than_it_is_told) {
   IoLoop loop;
   std::vector<Instant> accepted;

@@ -164,6 +164,9 @@ struct ListenOptions {
   // Maximum number of new connections per second. Addresses take turns, and a connection is served only after its first
   // byte. 0: no limit.
   size_t accepts_a_second = 0;
+  // The kernel keeps a new TCP connection until its first bytes arrive, for about a second at most. This saves a wakeup
+  // if the protocol begins with a message of the client. Timeouts begin afterwards.
+  bool defer_accept = false;
   bool proxy_protocol = false;  // each connection begins with a PROXY header (version 1 or 2), before TLS
   std::string websocket_path;   // not empty: accept WebSocket with the MQTT subprotocol at this path
   std::vector<std::string> websocket_origins;  // not empty: web origins that may connect; "*" matches within a label
@@ -175,7 +178,7 @@ class Listener {
  public:
   virtual ~Listener() = default;  // stops listening
   virtual Endpoint local() const = 0;
-  /// Changes how connections are accepted from now on. `live`, `reuse_port` and the rate of accepts stay as they are.
+  /// Changes how connections are accepted from now on. `live`, `reuse_port`, `defer_accept` and the rate do not change.
   virtual void set_options(ListenOptions options) { (void)options; }
 };
 

@@ -151,7 +151,10 @@ std::string to_string(const Network& network) {
 }
 
 std::string network_of_peer(ByteView peer) {
-  const auto address = address_of_peer(peer);
+  return network_of(address_of_peer(peer));
+}
+
+std::string network_of(const std::optional<Address>& address) {
   if (!address) return {};
   if (address->is_v4()) return address->to_string();
   Network network{*address, 64};

@@ -41,5 +41,6 @@ std::string to_string(const Network& network);
 /// Returns the network that counts as one client address for limits: a single address of IPv4, and the /64 that a host
 /// of IPv6 usually has for itself. Empty if the peer has no IP address.
 std::string network_of_peer(ByteView peer);
+std::string network_of(const std::optional<Address>& address);
 
 }  // namespace ph::security

@@ -22,20 +22,19 @@ Authenticator::Authenticator(const BrokerOptions& options, port::Loop& loop, por
   if (crypto_) secret_ = crypto_->random(32);
 }
 
-void Authenticator::check(uint64_t connection, Login login, Done done) {
+void Authenticator::check(uint64_t connection, Login&& login, Done done) {
   if (login.listener->for_operators) {
     Verdict verdict;
     verdict.superuser = true;
-    return done(std::move(verdict));
+    return done(login, std::move(verdict));
   }
   auto attempt = std::make_shared<Attempt>();
   attempt->connection = connection;
   attempt->login = std::move(login);
   attempt->done = std::move(done);
   attempt->begun = loop_.now();
-  attempt->source = security::network_of_peer(attempt->login.peer);
   if (crypto_ && attempt->login.password)
-    attempt->pair = guard_.pair(attempt->source, attempt->login.username.value_or(attempt->login.client_id));
+    attempt->pair = guard_.pair(attempt->login.source, attempt->login.username.value_or(attempt->login.client_id));
   attempts_.emplace(connection, attempt);
   go_on(attempt);
 }
@@ -50,9 +49,9 @@ void Authenticator::cancel(uint64_t connection) {
   counters_.abandoned.add();
 }
 
-void Authenticator::answer(const AttemptPtr& attempt, Verdict verdict) {
+void Authenticator::answer(const AttemptPtr& attempt, Verdict&& verdict) {
   attempts_.erase(attempt->connection);
-  attempt->done(std::move(verdict));
+  attempt->done(attempt->login, std::move(verdict));
 }
 
 const std::vector<AuthMethod>& Authenticator::order(const ListenerOptions& listener) const {
@@ -92,7 +91,7 @@ void Authenticator::nobody_knows(const AttemptPtr& attempt) {
   if (attempt->any_knew && (login.username || login.password))
     return refuse(attempt,
                   attempt->unreachable ? ReasonCode::server_unavailable : ReasonCode::bad_user_name_or_password);
-  if (!login.listener->anonymous_allowed(login.peer)) return refuse(attempt, ReasonCode::not_authorized);
+  if (!login.listener->anonymous_allowed(login.address)) return refuse(attempt, ReasonCode::not_authorized);
   answer(attempt, {});
 }
 
@@ -213,7 +212,7 @@ void Authenticator::run_job(const AttemptPtr& attempt, port::Task job, port::Tas
   port::Task then = [attempt, done = std::move(done)]() mutable {
     if (!attempt->gone) done();
   };
-  if (options_.security.jobs->run(attempt->source, std::move(unless_gone), loop_, std::move(then))) return;
+  if (options_.security.jobs->run(attempt->login.source, std::move(unless_gone), loop_, std::move(then))) return;
   counters_.connects_shed.add();
   Verdict busy;
   busy.reason = ReasonCode::server_busy;
@@ -231,13 +230,12 @@ bool Authenticator::try_http(const AttemptPtr& attempt) {
     return false;
   }
   const Login& login = attempt->login;
-  const auto address = security::address_of_peer(login.peer);
   const std::string question =
       security::http_question(login.client_id, login.username, login.password,
-                              address ? address->to_string() : login.peer, login.certificate_name);
+                              login.address ? login.address->to_string() : login.peer, login.certificate_name);
   attempt->question = http_.ask(
       options, question, [this, attempt](security::HttpVerdict verdict) { on_http(attempt, std::move(verdict)); },
-      attempt->source);
+      attempt->login.source);
   if (attempt->question) return false;
   counters_.connects_shed.add();
   Verdict busy;

@@ -36,7 +36,9 @@ struct Login {
   std::string client_id;
   std::optional<std::string> username;
   std::optional<std::string> password;
-  std::string peer;  // "10.0.0.1:1234"
+  std::string peer;                          // "10.0.0.1:1234"
+  std::optional<security::Address> address;  // of `peer`
+  std::string source;                        // security::network_of(address)
   std::string certificate_name;
   std::string psk_identity;
   std::shared_ptr<const ListenerOptions> listener;
@@ -54,14 +56,14 @@ struct Verdict {
 
 class Authenticator {
  public:
-  using Done = std::move_only_function<void(Verdict)>;
+  using Done = std::move_only_function<void(const Login&, Verdict&&)>;
   static constexpr size_t kVerifiedMax = 16'384;
 
   Authenticator(const BrokerOptions& options, port::Loop& loop, port::Network& network, session::Counters& counters,
                 LoginGuard& guard);
 
   /// `done` runs once on the loop, now or later; never if the pool ends before, or after cancel() of the connection.
-  void check(uint64_t connection, Login login, Done done);
+  void check(uint64_t connection, Login&& login, Done done);
   /// The client has gone.
   void cancel(uint64_t connection);
   void set_policy(security::PolicyPtr policy) { policy_ = std::move(policy); }
@@ -80,7 +82,6 @@ class Authenticator {
     Login login;
     Done done;
     Instant begun{};
-    std::string source;             // security::network_of_peer()
     std::string pair;               // LoginGuard::pair(); empty: there is no password
     bool counted = false;           // a failure of it is in the guard
     bool unknown = false;           // the policy has no user of that name
@@ -115,7 +116,7 @@ class Authenticator {
   void refuse_limited(const AttemptPtr& attempt);
   /// Runs `job` on the pool, then `done` here; refuses the login as busy when the pool is full.
   void run_job(const AttemptPtr& attempt, port::Task job, port::Task done);
-  void answer(const AttemptPtr& attempt, Verdict verdict);
+  void answer(const AttemptPtr& attempt, Verdict&& verdict);
   void nobody_knows(const AttemptPtr& attempt);
   void accept_user(const AttemptPtr& attempt, const security::User& user);
   void refuse(const AttemptPtr& attempt, mqtt::ReasonCode reason);

@@ -33,9 +33,8 @@ bool ListenerOptions::loopback_only() const {
   return !proxy_protocol && (endpoint.host == "localhost" || (address && address->is_loopback()));
 }
 
-bool ListenerOptions::anonymous_allowed(ByteView peer) const {
+bool ListenerOptions::anonymous_allowed(const std::optional<security::Address>& address) const {
   if (allow_anonymous) return *allow_anonymous;
-  const auto address = security::address_of_peer(peer);
   return address && address->is_loopback();
 }
 

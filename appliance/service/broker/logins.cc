@@ -101,25 +101,25 @@ void Logins::authenticate(ClientConnection& connection, const mqtt::Connect& con
   if (connect.username) login.username = *connect.username;
   if (connect.password) login.password = *connect.password;
   login.peer = connection.peer().address;
+  login.address = security::address_of_peer(login.peer);
+  login.source = security::network_of(login.address);
   login.certificate_name = connection.peer().certificate_name;
   login.psk_identity = connection.peer().psk_identity;
   login.listener = connection.listener;
-  const security::Identity claimed{login.client_id, std::nullopt, security::address_of_peer(login.peer)};
+  const security::Identity claimed{login.client_id, std::nullopt, login.address};
   if (access_.ban_of(claimed, login.username)) {
     return refuse_banned(connection, login);
   }
   if (connect.properties.authentication_method)
     return begin_scram(connection, connect.properties, std::move(pending), std::move(login));
-  Login kept = login;
-  kept.password.reset();
   authenticator_.check(
       connection.id(), std::move(login),
-      [this, ticket = connection.id(), pending = std::move(pending), kept = std::move(kept)](Verdict verdict) mutable {
-        admit(ticket, std::move(pending), std::move(kept), std::move(verdict));
+      [this, ticket = connection.id(), pending = std::move(pending)](const Login& checked, Verdict&& verdict) mutable {
+        admit(ticket, std::move(pending), checked, std::move(verdict));
       });
 }
 
-void Logins::admit(uint64_t ticket, PendingConnect&& pending, Login&& login, Verdict&& verdict) {
+void Logins::admit(uint64_t ticket, PendingConnect&& pending, const Login& login, Verdict&& verdict) {
   ClientConnection* const connection = connections_.find(ticket);
   if (!connection || !connection->channel().opening()) return;  // the client left while its password was checked
   auto refuse = [connection](ReasonCode reason) { connection->channel().refuse(reason); };
@@ -138,7 +138,7 @@ void Logins::admit(uint64_t ticket, PendingConnect&& pending, Login&& login, Ver
     return refuse(ReasonCode::bad_user_name_or_password);
   connection->local_user = verdict.local_user;
   pending.owner = owner_of(verdict, *connection->listener);
-  pending.address = security::network_of_peer(login.peer);
+  pending.address = login.source;
   // Version 5 has no bridge bit; a will that is the client's own bridge state identifies a bridge.
   const bool v5 = connection->version() == mqtt::Version::v5;
   if (pending.bridge || (v5 && pending.will && pending.will->message->topic == bridge_state_topic(pending.client_id))) {
@@ -147,12 +147,12 @@ void Logins::admit(uint64_t ticket, PendingConnect&& pending, Login&& login, Ver
   }
   context_.names.mount(*connection, pending.client_id);
   pending.owner.mountpoint = connection->mountpoint;
-  const std::string quota = context_.options.quota_name(pending.owner, pending.client_id);
+  std::string quota = context_.options.quota_name(pending.owner, pending.client_id);
   if (pending.will && wills_.full(*pending.will->message, quota)) {
     context_.counters.limit_wills.add();
     return refuse(ReasonCode::quota_exceeded);
   }
-  connection->quota = std::make_shared<const std::string>(quota);
+  connection->quota = std::make_shared<const std::string>(std::move(quota));
   check_access(*connection, std::move(pending), login, std::move(verdict));
 }
 
@@ -164,7 +164,7 @@ void Logins::check_access(ClientConnection& connection, PendingConnect&& pending
     if (!rename_will(connection, pending)) return connection.channel().refuse(ReasonCode::not_authorized);
     return claims_.connect(ticket, std::move(pending));
   }
-  security::Identity identity{pending.client_id, std::move(verdict.username), security::address_of_peer(login.peer),
+  security::Identity identity{pending.client_id, std::move(verdict.username), login.address,
                               login.listener->loopback_only()};
   // Bans may have changed, and the names are verified only now.
   if (access_.ban_of(identity, login.username)) {

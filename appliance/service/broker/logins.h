@@ -40,7 +40,7 @@ class Logins {
 
  private:
   void authenticate(ClientConnection& connection, const mqtt::Connect& connect, PendingConnect&& pending);
-  void admit(uint64_t ticket, PendingConnect&& pending, Login&& login, Verdict&& verdict);
+  void admit(uint64_t ticket, PendingConnect&& pending, const Login& login, Verdict&& verdict);
   void check_access(ClientConnection& connection, PendingConnect&& pending, const Login& login, Verdict&& verdict);
   bool rename_will(ClientConnection& connection, PendingConnect& pending) const;
   void refuse_will(ClientConnection& connection);

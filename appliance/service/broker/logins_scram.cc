@@ -115,7 +115,7 @@ void Logins::finish_scram(ClientConnection& connection, ByteView message) {
   verdict.username = exchange->first.username;
   verdict.superuser = user->superuser;
   verdict.local_user = true;
-  admit(connection.id(), std::move(pending), std::move(login), std::move(verdict));
+  admit(connection.id(), std::move(pending), login, std::move(verdict));
 }
 
 }  // namespace ph::broker

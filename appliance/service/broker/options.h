@@ -49,7 +49,7 @@ struct ListenerOptions : settings::Listener {
   bool for_operators = false;  // a Unix socket whose mode decides which users may connect; no rules apply to them
 
   /// `peer`: address with port.
-  bool anonymous_allowed(ByteView peer) const;
+  bool anonymous_allowed(const std::optional<security::Address>& address) const;
   /// Returns whether only processes of this machine can connect: a loopback address without a load balancer.
   bool loopback_only() const;
 };
@@ -99,7 +99,7 @@ struct BrokerOptions : settings::BrokerLimits {
   size_t retained_messages_per_user_max = SIZE_MAX;
   size_t retained_bytes_per_user_max = SIZE_MAX;
   size_t mailbox_bytes_max = limits::kMailboxBytesMax;
-  Duration batch_linger{};  // maximum wait of a batch for acknowledgements of its entries (docs/durability.md)
+  Duration batch_linger{};  // timeout of a small batch for acknowledgements of its entries (docs/durability.md)
   size_t output_max = limits::kMqttOutputMax;
   Duration stall_timeout = limits::kMqttStallTimeout;
   size_t delayed_bytes_max = limits::kDelayedBytesMax;
