@@ -56,6 +56,7 @@ ROWS = [
     Row("idle, 5,000", "crowd", "clients=5000 hold=2", kind="crowd"),
     Row("idle, 50,000", "crowd", "clients=50000 hold=2", kind="crowd"),
     Row("persistent QoS 1, 100 publishers, fsync", "pair", "publishers=100 qos=1 window=8 persistent=1", keep="fsync"),
+    Row("persistent QoS 1, 500 publishers, fsync", "pair", "publishers=500 qos=1 window=8 persistent=1", keep="fsync"),
     Row("persistent QoS 1, 100 publishers, lazy", "pair", "publishers=100 qos=1 window=8 persistent=1", keep="lazy"),
 ]
 
