@@ -52,7 +52,8 @@ PasswordHash Policy::decoy(uint64_t draw) const {
   return out;
 }
 
-std::vector<const Rule*> Policy::rules_of(const Identity& who, const std::vector<Rule>& claims) const {
+std::vector<const Rule*> Policy::rules_of(const Identity& who) const {
+  if (data_.rules.empty()) return {};
   std::vector<uint32_t> places = general_;
   auto add = [&](const Index& from, const std::string& key) {
     if (const auto it = from.find(key); it != from.end())
@@ -64,9 +65,6 @@ std::vector<const Rule*> Policy::rules_of(const Identity& who, const std::vector
   std::vector<const Rule*> out;
   for (uint32_t place : places)
     if (data_.rules[place].concerns(who)) out.push_back(&data_.rules[place]);
-  for (const Rule& rule : claims) out.push_back(&rule);
-  if (data_.default_rules)
-    for (const Rule& rule : default_rules(who.local)) out.push_back(&rule);
   return out;
 }
 
@@ -79,21 +77,16 @@ void Access::follow(const PolicyPtr& policy, bool superuser) {
   if (policy == policy_ && superuser == superuser_) return;
   policy_ = policy;
   superuser_ = superuser;
+  lines_.clear();
+  expanded_.clear();
+  answers_.clear();
   compile();
 }
 
 void Access::compile() {
-  lines_.clear();
-  expanded_.clear();
-  answers_.clear();
-  own_lines_ = 0;
   if (!superuser_) {
-    const std::vector<const Rule*> rules = policy_->rules_of(who_, claims_);
-    const size_t own = rules.size() - (policy_->data().default_rules ? default_rules(who_.local).size() : 0);
-    for (size_t i = 0; i < rules.size(); ++i) {
-      add_lines(*rules[i]);
-      if (i < own) own_lines_ = lines_.size();
-    }
+    for (const Rule* rule : policy_->rules_of(who_)) add_lines(*rule);
+    for (const Rule& rule : claims_) add_lines(rule);
   }
   lines_.shrink_to_fit();
   publish_ordinary_ = ordinary_publish_answer();
@@ -119,20 +112,35 @@ void Access::add_lines(const Rule& rule) {
   }
 }
 
+/// Returns the lines of the default rules. All clients share them, because they have no placeholders.
+std::span<const Access::Line> Access::default_lines() const {
+  const auto lines_of = [](bool local) {
+    std::vector<Line> out;
+    for (const Rule& rule : default_rules(local))
+      for (const TopicRule& topic : rule.topics)
+        out.push_back({topic.filter, rule.permission, rule.action, topic.exact});
+    return out;
+  };
+  static const std::vector<Line> kLocal = lines_of(true), kRemote = lines_of(false);
+  if (!policy_->data().default_rules) return {};
+  return who_.local ? kLocal : kRemote;
+}
+
 /// Returns the answer of may_publish() if it is the same for all topics that do not begin with '$'.
 std::optional<bool> Access::ordinary_publish_answer() const {
-  for (const Line& line : lines_) {
-    if (line.action != Action::publish && line.action != Action::all) continue;
-    if (!line.every && line.filter.starts_with('$')) continue;
-    if (!line.every) return std::nullopt;
-    return line.permission == Permission::allow;
-  }
+  for (const auto lines : {std::span(lines_), default_lines()})
+    for (const Line& line : lines) {
+      if (line.action != Action::publish && line.action != Action::all) continue;
+      if (!line.every && line.filter.starts_with('$')) continue;
+      if (!line.every) return std::nullopt;
+      return line.permission == Permission::allow;
+    }
   return policy_->no_match() == Permission::allow;
 }
 
-/// Returns the result of the first matching line among the first `lines` lines.
-std::optional<bool> Access::first_fit(ByteView topic, Action action, size_t lines) const {
-  for (const Line& line : std::span(lines_).first(lines)) {
+/// Returns the result of the first matching line.
+std::optional<bool> Access::first_fit(ByteView topic, Action action, std::span<const Line> lines) {
+  for (const Line& line : lines) {
     if (line.action != action && line.action != Action::all) continue;
     bool fits = line.every;
     if (!fits && line.exact)
@@ -146,12 +154,13 @@ std::optional<bool> Access::first_fit(ByteView topic, Action action, size_t line
 }
 
 bool Access::decide(ByteView topic, Action action) const {
-  return first_fit(topic, action, lines_.size()).value_or(policy_->no_match() == Permission::allow);
+  if (const auto own = first_fit(topic, action, lines_)) return *own;
+  return first_fit(topic, action, default_lines()).value_or(policy_->no_match() == Permission::allow);
 }
 
 Ruling Access::ruling(ByteView topic, Action action) const {
   if (superuser_) return Ruling::allow;
-  const auto fit = first_fit(subject_of(topic), action, own_lines_);
+  const auto fit = first_fit(subject_of(topic), action, lines_);
   return !fit ? Ruling::open : *fit ? Ruling::allow : Ruling::deny;
 }
 

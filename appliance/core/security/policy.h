@@ -8,6 +8,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <unordered_map>
 #include <utility>
@@ -62,8 +63,8 @@ class Policy {
   bool asks_addresses() const { return asks_addresses_; }
   /// Returns true if both policies allow the same requests to the same users.
   bool same_rules(const Policy& other) const;
-  /// The rules that concern this client, in order; those of `claims` stand before the default ones.
-  std::vector<const Rule*> rules_of(const Identity& who, const std::vector<Rule>& claims) const;
+  /// Returns the rules that concern this client, in order, without the default ones.
+  std::vector<const Rule*> rules_of(const Identity& who) const;
 
  private:
   using Index = std::unordered_map<std::string, std::vector<uint32_t>>;
@@ -114,15 +115,15 @@ class Access {
   void compile();
   void add_lines(const Rule& rule);
   bool decide(ByteView topic, Action action) const;
-  std::optional<bool> first_fit(ByteView topic, Action action, size_t lines) const;
+  std::span<const Line> default_lines() const;
+  static std::optional<bool> first_fit(ByteView topic, Action action, std::span<const Line> lines);
   std::optional<bool> ordinary_publish_answer() const;
 
   PolicyPtr policy_;
   Identity who_;
   bool superuser_;
   std::vector<Rule> claims_;
-  std::vector<Line> lines_;
-  size_t own_lines_ = 0;                     // of lines_, those that stand before the default ones
+  std::vector<Line> lines_;                  // without the default rules
   std::forward_list<std::string> expanded_;  // an empty std::deque would allocate 600 bytes for each client
   std::optional<bool> publish_ordinary_;     // of ordinary_publish_answer()
   std::unordered_map<std::string, bool, TextHash, std::equal_to<>> answers_;  // of may_publish
