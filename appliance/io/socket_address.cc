@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <charconv>
 #include <cstring>
 
 #include "core/security/address.h"
@@ -51,9 +52,12 @@ Result<> remove_stale(const std::string& path) {
 std::string address_text(const boost::asio::ip::tcp::endpoint& at) {
   const asio::ip::address address = at.address();
   const auto v6 = address.is_v6() ? address.to_v6() : asio::ip::make_address_v6(asio::ip::v4_mapped, address.to_v4());
+  if (!v6.is_v4_mapped()) return port::Endpoint{v6.to_string(), at.port()}.to_string();
   // Asio formats with sprintf(), which is a noticeable part of accepting a connection.
-  return port::Endpoint{v6.is_v4_mapped() ? security::Address{v6.to_bytes()}.to_string() : v6.to_string(), at.port()}
-      .to_string();
+  char port[6] = {':'};
+  std::string text = security::Address{v6.to_bytes()}.to_string();
+  text.append(port, std::to_chars(port + 1, std::end(port), at.port()).ptr);
+  return text;
 }
 
 std::optional<boost::asio::ip::tcp::endpoint> end_of(int descriptor, int (*which)(int, sockaddr*, socklen_t*)) {

@@ -35,8 +35,8 @@ void Authenticator::check(uint64_t connection, Login&& login, Done done) {
   attempt->begun = loop_.now();
   if (crypto_ && attempt->login.password)
     attempt->pair = guard_.pair(attempt->login.source, attempt->login.username.value_or(attempt->login.client_id));
-  attempts_.emplace(connection, attempt);
   go_on(attempt);
+  if (attempt->done) attempts_.emplace(connection, std::move(attempt));
 }
 
 void Authenticator::cancel(uint64_t connection) {
@@ -51,7 +51,7 @@ void Authenticator::cancel(uint64_t connection) {
 
 void Authenticator::answer(const AttemptPtr& attempt, Verdict&& verdict) {
   attempts_.erase(attempt->connection);
-  attempt->done(attempt->login, std::move(verdict));
+  std::exchange(attempt->done, nullptr)(attempt->login, std::move(verdict));
 }
 
 const std::vector<AuthMethod>& Authenticator::order(const ListenerOptions& listener) const {

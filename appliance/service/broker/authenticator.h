@@ -80,7 +80,7 @@ class Authenticator {
   struct Attempt {
     uint64_t connection = 0;
     Login login;
-    Done done;
+    Done done;  // null after the answer
     Instant begun{};
     std::string pair;               // LoginGuard::pair(); empty: there is no password
     bool counted = false;           // a failure of it is in the guard

@@ -41,7 +41,13 @@ void SessionClaims::connect(uint64_t ticket, PendingConnect&& pending) {
     return context_.hub->send(LockSession{c.key, owner_text(c.owner), ticket,
                                           quota_.has_room(context_.options.quota_name(c.owner, c.client_id)),
                                           c.clean_start, c.removal != nullptr, c.expiry > 0});
-  context_.mail.send_or_handle(context_.mail.home_of(c.key), ClaimSession{c.key, ticket});
+  claim(c.key, ticket);
+}
+
+void SessionClaims::claim(const std::string& key, uint64_t ticket) {
+  const uint32_t home = context_.mail.home_of(key);
+  if (home != context_.index) return context_.mail.send(home, ClaimSession{key, ticket});
+  if (const auto grant = directory_.claim(key, {home, ticket})) granted(ticket, grant->holder);
 }
 
 void SessionClaims::on(uint32_t, const SessionLocked& m) {
@@ -50,8 +56,7 @@ void SessionClaims::on(uint32_t, const SessionLocked& m) {
     refuse_client(m.ticket, m.reason);
     return;
   }
-  const std::string& key = connects_.at(m.ticket).key;
-  context_.mail.send_or_handle(context_.mail.home_of(key), ClaimSession{key, m.ticket});
+  claim(connects_.at(m.ticket).key, m.ticket);
 }
 
 void SessionClaims::connection_closed(uint64_t ticket) {
@@ -62,19 +67,22 @@ void SessionClaims::connection_closed(uint64_t ticket) {
 }
 
 void SessionClaims::on(uint32_t from, const ClaimSession& m) {
-  const auto granted = directory_.claim(m.key, {from, m.ticket});
-  if (granted) context_.mail.send_or_handle(from, ClaimGranted{m.key, m.ticket, granted->holder});
+  const auto grant = directory_.claim(m.key, {from, m.ticket});
+  if (grant) context_.mail.send(from, ClaimGranted{m.ticket, grant->holder});
 }
 
 /// Ends the claim: the session is open, has moved, or does not exist (kNoWorker).
 void SessionClaims::settle(const std::string& key, uint32_t holder) {
-  context_.mail.send_or_handle(context_.mail.home_of(key), ClaimSettled{key, holder});
+  if (const uint32_t home = context_.mail.home_of(key); home == context_.index)
+    on(home, ClaimSettled{key, holder});
+  else
+    context_.mail.send(home, ClaimSettled{key, holder});
   if (context_.hub) context_.hub->send(UnlockSession{key});
 }
 
 void SessionClaims::on(uint32_t, const ClaimSettled& m) {
   const auto next = directory_.settle(m.key, m.holder);
-  if (next) context_.mail.send(next->claim.worker, ClaimGranted{m.key, next->claim.ticket, next->holder});
+  if (next) context_.mail.send(next->claim.worker, ClaimGranted{next->claim.ticket, next->holder});
 }
 
 void SessionClaims::on(uint32_t from, const SessionEnded& m) {
@@ -82,9 +90,13 @@ void SessionClaims::on(uint32_t from, const SessionEnded& m) {
 }
 
 void SessionClaims::on(uint32_t, const ClaimGranted& m) {
-  if (m.holder == kNoWorker || m.holder == context_.index) return open(m.ticket);
-  const PendingConnect& pending = connects_.at(m.ticket);
-  context_.mail.send(m.holder, RequestSession{m.key, m.ticket, pending.owner, pending.clean_start});
+  granted(m.ticket, m.holder);
+}
+
+void SessionClaims::granted(uint64_t ticket, uint32_t holder) {
+  if (holder == kNoWorker || holder == context_.index) return open(ticket);
+  const PendingConnect& pending = connects_.at(ticket);
+  context_.mail.send(holder, RequestSession{pending.key, ticket, pending.owner, pending.clean_start});
 }
 
 void SessionClaims::on(uint32_t from, const SessionDenied& m) {
@@ -125,11 +137,12 @@ ClientConnection* SessionClaims::find_connecting(uint64_t ticket) const {
 /// Opens the session of a granted claim. If there is one, it is on this worker. `ended_durable`: a durable session was
 /// ended for this claim, which has to be on disk before CONNACK.
 void SessionClaims::open(uint64_t ticket, bool ended_durable) {
-  const PendingConnect& claim = connects_.at(ticket);
-  if (denies(context_.find_client(claim.key), claim.owner, context_.loop.now())) return refuse(ticket, context_.index);
+  const PendingConnect& claimant = connects_.at(ticket);
+  Client* client = context_.find_client(claimant.key);
+  if (denies(client, claimant.owner, context_.loop.now())) return refuse(ticket, context_.index);
   auto node = connects_.extract(ticket);
   PendingConnect& pending = node.mapped();
-  Client* client = sessions_.take_over(pending.key);
+  if (client) client = sessions_.take_over(pending.key);
   if (client && pending.clean_start) {  // [MQTT-3.1.2-4]
     ended_durable = client->session->durable();
     sessions_.end(*client);

@@ -71,6 +71,8 @@ class SessionClaims {
 
  private:
   using Connects = std::unordered_map<uint64_t, PendingConnect>;
+  void claim(const std::string& key, uint64_t ticket);
+  void granted(uint64_t ticket, uint32_t holder);
   void settle(const std::string& key, uint32_t holder);
   void refuse(uint64_t ticket, uint32_t holder);
   std::string refuse_client(uint64_t ticket, mqtt::ReasonCode reason);

@@ -101,7 +101,6 @@ struct ClaimSession {
   uint64_t ticket = 0;
 };
 struct ClaimGranted {
-  std::string key;
   uint64_t ticket = 0;
   uint32_t holder = 0;  // worker that has the session; kNoWorker: there is none
 };
