@@ -7,6 +7,7 @@
 #include <set>
 
 #include "core/session/records.h"
+#include "service/broker/pending_entries.h"
 #include "support/broker_rig.h"
 
 namespace ph::broker {

@@ -48,7 +48,7 @@ struct ListenerOptions : settings::Listener {
   std::shared_ptr<ListenerRates> rates;           // of all workers together; set by the Broker. Identifies the listener
   bool for_operators = false;  // a Unix socket whose mode decides which users may connect; no rules apply to them
 
-  /// `peer`: address with port.
+  /// `address`: of the client; nullopt for a Unix socket.
   bool anonymous_allowed(const std::optional<security::Address>& address) const;
   /// Returns whether only processes of this machine can connect: a loopback address without a load balancer.
   bool loopback_only() const;
