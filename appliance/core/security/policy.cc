@@ -4,6 +4,8 @@
 #include <span>
 #include <tuple>
 
+#include "base/result.h"
+
 namespace ph::security {
 
 const std::vector<Rule>& default_rules(bool local) {
@@ -116,9 +118,11 @@ void Access::add_lines(const Rule& rule) {
 std::span<const Access::Line> Access::default_lines() const {
   const auto lines_of = [](bool local) {
     std::vector<Line> out;
-    for (const Rule& rule : default_rules(local))
+    for (const Rule& rule : default_rules(local)) {
+      PH_ASSERT(!rule.topics.empty(), "a default rule names its topics");
       for (const TopicRule& topic : rule.topics)
         out.push_back({topic.filter, rule.permission, rule.action, topic.exact});
+    }
     return out;
   };
   static const std::vector<Line> kLocal = lines_of(true), kRemote = lines_of(false);
