@@ -10,6 +10,7 @@
 #include <cerrno>
 #include <charconv>
 #include <cstdlib>
+#include <fstream>
 #include <map>
 #include <optional>
 #include <thread>
@@ -258,11 +259,16 @@ Result<std::vector<tcp::endpoint>> candidates(const port::Endpoint& at) {
   return found;
 }
 
+/// Returns false if SYN cookies are known to be off. Deferred connections of one peer could then fill the SYN queue.
+bool has_syn_cookies() {
+  return std::ifstream("/proc/sys/net/ipv4/tcp_syncookies").get() != '0';
+}
+
 /// Begins to accept at a listening socket.
 Result<std::unique_ptr<port::Listener>> accept_at(LoopState& loop, int descriptor, const port::Endpoint& at,
                                                   port::ListenOptions options, port::AcceptFn accept) {
   // Also if it is off: an inherited socket may have the option from an earlier listener.
-  const int defer_seconds = options.defer_accept ? 1 : 0;
+  const int defer_seconds = options.defer_accept && has_syn_cookies() ? 1 : 0;
   if (!at.is_local())
     (void)::setsockopt(descriptor, IPPROTO_TCP, TCP_DEFER_ACCEPT, &defer_seconds, sizeof defer_seconds);
   auto state = std::make_shared<ListenerState>();

@@ -3,11 +3,14 @@
 
 #include <malloc.h>
 #include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <sched.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <unistd.h>
 #include <array>
 #include <barrier>
+#include <fstream>
 #include <thread>
 
 #include <algorithm>
@@ -896,6 +899,24 @@ TEST(Listener, a_deferred_connection_that_pauses_in_its_first_read_ends_with_its
   PH_EXPECT_SOON(loop, server.clients.size() == 1);
   client.close();
   PH_EXPECT_SOON(loop, server.clients[0]->closed.has_value());
+}
+
+TEST(Listener, silent_connections_stay_in_the_syn_queue_only_with_syn_cookies) {
+  for (const bool cookies : {false, true}) {
+    const std::jthread thread([cookies] {  // a network namespace belongs to a thread
+      if (::unshare(CLONE_NEWNET) != 0 ||
+          !(std::ofstream("/proc/sys/net/ipv4/tcp_syncookies") << cookies << std::flush))
+        GTEST_SKIP() << "needs a network namespace";
+      IoLoop loop;
+      const int descriptor = ::dup(STDERR_FILENO);  // the listener gets the lowest free number
+      ::close(descriptor);
+      Server server(loop, {.defer_accept = true}, {}, {"0.0.0.0", 0});
+      int seconds = -1;
+      socklen_t size = sizeof seconds;
+      ASSERT_EQ(::getsockopt(descriptor, IPPROTO_TCP, TCP_DEFER_ACCEPT, &seconds, &size), 0);
+      EXPECT_EQ(seconds, cookies ? 1 : 0);
+    });
+  }
 }
 
 TEST(Listener, accepts_no_more_a_second_than_it_is_told) {
