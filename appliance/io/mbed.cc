@@ -173,8 +173,16 @@ std::vector<int> suites(bool aes_first, bool psk_first) {
   return out;
 }
 
-void prefer_fast_curves([[maybe_unused]] mbedtls_ssl_config* config) {
-#if MBEDTLS_VERSION_MAJOR < 3
+void set_groups(mbedtls_ssl_config* config) {
+#if MBEDTLS_VERSION_MAJOR >= 3
+  // P-256 has constant tables, so its key exchange takes a quarter less time than that of X25519.
+  static constexpr uint16_t kGroups[] = {
+      MBEDTLS_SSL_IANA_TLS_GROUP_SECP256R1, MBEDTLS_SSL_IANA_TLS_GROUP_X25519,    MBEDTLS_SSL_IANA_TLS_GROUP_SECP384R1,
+      MBEDTLS_SSL_IANA_TLS_GROUP_X448,      MBEDTLS_SSL_IANA_TLS_GROUP_SECP521R1, MBEDTLS_SSL_IANA_TLS_GROUP_BP256R1,
+      MBEDTLS_SSL_IANA_TLS_GROUP_BP384R1,   MBEDTLS_SSL_IANA_TLS_GROUP_BP512R1,   MBEDTLS_SSL_IANA_TLS_GROUP_NONE};
+  mbedtls_ssl_conf_groups(config, kGroups);
+#else
+  // The default is P-521, which takes three times as long as X25519.
   static const auto kCurves = [] {
     std::vector<mbedtls_ecp_group_id> out = {MBEDTLS_ECP_DP_CURVE25519, MBEDTLS_ECP_DP_SECP256R1};
     for (const mbedtls_ecp_group_id* id = mbedtls_ecp_grp_id_list(); *id != MBEDTLS_ECP_DP_NONE; ++id)

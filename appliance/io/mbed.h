@@ -102,8 +102,9 @@ void forbid_tickets(mbedtls_ssl_config* config);
 /// key precedes the others. `psk_first`: pre-shared keys precede even these, because a client that offers them has a
 /// key, and would otherwise have no identity. Ends with 0.
 std::vector<int> suites(bool aes_first, bool psk_first);
-/// Prefers X25519 and P-256, as 3.6 does. 2.28 prefers P-521, which takes three times as long.
-void prefer_fast_curves(mbedtls_ssl_config* config);
+/// Sets the groups for key exchange, the fastest one first. Omits the finite-field groups of TLS 1.3: with ffdhe8192,
+/// one ClientHello of any peer would block the loop for more than a second.
+void set_groups(mbedtls_ssl_config* config);
 
 /// Key material, which is erased with the object.
 struct Secret {

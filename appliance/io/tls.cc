@@ -102,7 +102,7 @@ Result<> TlsMaterial::configure(mbedtls_ssl_config* config, const TlsOptions& op
   mbedtls_ssl_conf_rng(config, mbedtls_ctr_drbg_random, generator_.get());
   mbed::set_versions(config, options.tls13_only);
   mbedtls_ssl_conf_ciphersuites(config, suites_.data());
-  mbed::prefer_fast_curves(config);
+  mbed::set_groups(config);
   mbed::export_secrets(config);
   mbedtls_x509_crl* revoked = options.crl_file.empty() ? nullptr : revoked_.get();
   if (has_ca_) mbedtls_ssl_conf_ca_chain(config, authorities_.get(), revoked);

@@ -81,6 +81,19 @@ def test_each_cipher_of_tls13_carries_padded_data(gateway, authority):
     assert counters(node)["tls_by_mbedtls"] == 1
 
 
+def test_tls13_accepts_elliptic_groups_and_refuses_finite_fields(gateway, authority):
+    node = gateway()
+    context_for(node, authority, TLS13)
+    # OpenSSL sends a key share only for its first group, so the last case needs a second ClientHello.
+    for groups in ("X25519", "P-256", "P-384", "P-521", "X448", "ffdhe8192:X25519"):
+        with s_client(node, "-tls1_3", "-groups", groups) as (of, _):
+            assert alive(of)
+    for group in ("ffdhe2048", "ffdhe8192"):
+        refused = subprocess.run(["openssl", "s_client", "-connect", f"127.0.0.1:{node.mqtt_port}", "-tls1_3", "-groups", group],
+                                 input="", capture_output=True, text=True, timeout=WAIT)
+        assert "Cipher is (NONE)" in refused.stdout, group
+
+
 def test_keys_are_updated_on_request(gateway, authority, tmp_path):
     node = gateway()
     context_for(node, authority, TLS13)
