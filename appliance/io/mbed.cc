@@ -12,6 +12,7 @@
 #include <array>
 #include <mutex>
 #include <string_view>
+#include <tuple>
 
 #include "base/coding.h"
 #include "base/result.h"
@@ -165,9 +166,9 @@ std::vector<int> suites(bool aes_first, bool psk_first) {
   std::ranges::stable_sort(out, std::greater(), [&](int suite) {
     const std::string_view name = mbedtls_ssl_get_ciphersuite_name(suite);
     const bool tls13 = name.starts_with("TLS1-3-");
-    return std::pair(tls13 || (psk_first && name.contains("-PSK-")), aes_first && (tls13 || name.contains("-ECDHE-")) &&
-                                                                         name.contains("-AES-") &&
-                                                                         name.contains("-GCM-"));
+    const bool fast = aes_first && (tls13 || name.contains("-ECDHE-"));
+    return std::tuple(tls13 || (psk_first && name.contains("-PSK-")), fast && name.contains("-AES-128-GCM-"),
+                      fast && name.contains("-AES-256-GCM-"));
   });
   out.push_back(0);
   return out;

@@ -99,8 +99,8 @@ size_t write_ticket(Tickets& tickets, const mbedtls_ssl_session* session, std::s
 /// Disables resumption: a ticket does not contain the identity of the pre-shared key.
 void forbid_tickets(mbedtls_ssl_config* config);
 /// Returns all cipher suites in the library's order, with two changes. `aes_first`: AES-GCM with an ephemeral elliptic
-/// key precedes the others. `psk_first`: pre-shared keys precede even these, because a client that offers them has a
-/// key, and would otherwise have no identity. Ends with 0.
+/// key precedes the others, 128 bits before 256. `psk_first`: pre-shared keys precede even these, because a client that
+/// offers them has a key, and would otherwise have no identity. Ends with 0.
 std::vector<int> suites(bool aes_first, bool psk_first);
 /// Sets the groups for key exchange, the fastest one first. Omits the finite-field groups of TLS 1.3: with ffdhe8192,
 /// one ClientHello of any peer would block the loop for more than a second.
