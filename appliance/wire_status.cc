@@ -255,8 +255,8 @@ void Node::fill_receiver(const node::Receiver& receiver, admin::Numbers& to) con
   // `network` has all counters of this loop. Upstreams use it as well, so only some belong to the receiver.
   using Counters = io::LoopCounters;
   static constexpr Counter Counters::* kOfReceiver[] = {&Counters::answer_pauses, &Counters::outputs_stalled,
-                                                        &Counters::refused_peer, &Counters::silent_closed,
-                                                        &Counters::refused_input};
+                                                        &Counters::refused_peer,  &Counters::silent_closed,
+                                                        &Counters::refused_input, &Counters::refused_handshakes};
   for (const auto& metric : Counters::kMetrics)
     if (std::ranges::find(kOfReceiver, metric.member) != std::end(kOfReceiver))
       to.push_back({metric.key, kStatusOnly, {}, loop_.counters().*metric.member});

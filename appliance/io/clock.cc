@@ -3,6 +3,7 @@
 #include <sys/timex.h>
 
 #include <chrono>
+#include <ctime>
 
 namespace ph::io {
 
@@ -12,6 +13,13 @@ Instant steady_now() {
 
 WallTime wall_now() {
   return std::chrono::floor<std::chrono::milliseconds>(std::chrono::system_clock::now());
+}
+
+Duration thread_cpu_time() {
+  timespec time{};
+  ::clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time);
+  return std::chrono::duration_cast<Duration>(std::chrono::seconds(time.tv_sec) +
+                                              std::chrono::nanoseconds(time.tv_nsec));
 }
 
 bool clock_synchronized() {

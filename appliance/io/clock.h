@@ -9,6 +9,8 @@ namespace ph::io {
 Instant steady_now();
 /// CLOCK_REALTIME in milliseconds: a label that may jump.
 WallTime wall_now();
+/// Returns the CPU time of the calling thread.
+Duration thread_cpu_time();
 
 /// Returns true if the kernel's clock is synchronized with a time server.
 bool clock_synchronized();

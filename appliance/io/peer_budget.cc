@@ -68,6 +68,18 @@ bool PeerBudget::Place::hold_input(size_t bytes) {
   return account_->input <= most || account_->input == bytes;
 }
 
+void PeerBudget::Place::charge_handshake(Duration cost, Instant now) {
+  if (!account_ || cost <= kHandshakeCostMax) return;
+  std::erase_if(budget_->suspended_, [now](const auto& entry) { return entry.second <= now; });
+  budget_->suspended_[account_->name] = now + kSuspensionPerCost * cost;
+}
+
+bool PeerBudget::Place::suspended(Instant now) const {
+  if (!account_) return false;
+  const auto found = budget_->suspended_.find(account_->name);
+  return found != budget_->suspended_.end() && now < found->second;
+}
+
 void PeerBudget::Place::leave() {
   if (!account_) return;
   heard();

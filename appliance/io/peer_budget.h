@@ -6,11 +6,10 @@
 //   connections that have sent nothing   1/8 of the listener's maximum; for a further one the oldest is closed
 //   connections not authenticated yet    1/4 of the maximum; further ones are refused
 //   connections of a full listener       a peer with more than half of the loop's connections gets no further one;
-//   other
-//                                        peers may exceed the maximum by 1/10
+//                                        other peers may exceed the maximum by 1/10
 //   input of unfinished frames           kInputMax; the connection that exceeds it is closed, if others of the peer
-//   have
-//                                        such input, too: one frame of any size always fits
+//                                        have such input, too: one frame of any size always fits
+//   CPU time for a refused handshake     kHandshakeCostMax; above it, the peer's handshakes are suspended
 //
 // Pure. Owned by the loop; each accepted socket has a Place in it.
 #pragma once
@@ -23,6 +22,7 @@
 #include <unordered_map>
 
 #include "base/bytes.h"
+#include "base/time.h"
 
 namespace ph::io {
 
@@ -33,6 +33,8 @@ class PeerBudget {
   static constexpr size_t kConnectionsMin = 16;                  // the first two bounds are never below this
   static constexpr uint64_t kInputMax = 64 * 1024 * 1024;        // of an address
   static constexpr uint64_t kInputMaxKnown = 256 * 1024 * 1024;  // of a certificate, key or user
+  static constexpr Duration kHandshakeCostMax = 100ms;
+  static constexpr int kSuspensionPerCost = 50;  // so such handshakes of one peer take at most 2 % of the loop's time
   static size_t silent_max(size_t connections_max) { return std::max(kConnectionsMin, connections_max / 8); }
   static size_t opening_max(size_t connections_max) { return std::max(kConnectionsMin, connections_max / 4); }
   /// Connections that a listener accepts; those above its maximum are for peers with few.
@@ -71,6 +73,10 @@ class PeerBudget {
     bool authenticated(ByteView name, bool full);
     /// Sets how much unfinished input is in memory. False: it is too much.
     bool hold_input(size_t bytes);
+    /// Records the CPU time of one step of a TLS handshake that cannot succeed anymore.
+    void charge_handshake(Duration cost, Instant now);
+    /// Returns true if the peer's handshakes are suspended.
+    bool suspended(Instant now) const;
     void leave();
     /// Identifies the peer, for FairQueue.
     const void* owner() const { return account_; }
@@ -92,6 +98,8 @@ class PeerBudget {
  private:
   Account& account(std::string name, bool known);
   std::unordered_map<std::string, Account> accounts_;  // with at least one connection
+  // End of each suspension, by Account::name. The CPU time that each entry has cost limits their number.
+  std::unordered_map<std::string, Instant> suspended_;
   size_t connections_ = 0;
 };
 

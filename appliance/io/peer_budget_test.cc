@@ -32,6 +32,27 @@ TEST(PeerBudget, counts_an_ipv6_network_as_one_peer_and_ipv4_addresses_each) {
   EXPECT_EQ(budget.connections(), 0U);
 }
 
+TEST(PeerBudget, a_costly_handshake_suspends_its_address_beyond_its_connection) {
+  PeerBudget budget;
+  const Instant start = Instant() + 1h;
+  const auto charge = [&](const char* address, Duration cost) {
+    PeerBudget::Place place;
+    EXPECT_TRUE(place.enter(budget, socket_number(1), address, 64));
+    place.charge_handshake(cost, start);
+  };
+  const auto suspended = [&](const char* address, Duration after) {
+    PeerBudget::Place place;
+    return place.enter(budget, socket_number(1), address, 64) && place.suspended(start + after);
+  };
+  charge("10.0.0.1:5", 2s);
+  charge("10.0.0.2:5", PeerBudget::kHandshakeCostMax);
+  charge("[2001:db8::1]:5", 1s);
+  EXPECT_TRUE(suspended("10.0.0.1:6", 99s));
+  EXPECT_FALSE(suspended("10.0.0.1:6", 100s));
+  EXPECT_FALSE(suspended("10.0.0.2:6", 0s));
+  EXPECT_TRUE(suspended("[2001:db8::2]:6", 49s));
+}
+
 TEST(PeerBudget, the_oldest_silent_connection_is_surplus) {
   PeerBudget budget;
   std::deque<PeerBudget::Place> places;

@@ -203,6 +203,11 @@ void Socket::handshake_soon() {
 void Socket::handshake_now() {
   handshake_queued_ = false;
   if (phase_ != Phase::handshaking) return;
+  if (place_.suspended(loop_.now())) {
+    constexpr std::string_view kWhy = "an earlier TLS handshake took too much CPU time";
+    over_budget(loop_.counters.refused_handshakes, kWhy);
+    return finish(Error{port::net_errors::tls, peer_.address + ": " + std::string(kWhy), 0});
+  }
   if (open_by_ != Instant{}) {  // clients are not charged for delays caused by this node
     const Duration waited = steady_now() - queued_at_;
     open_by_ += waited;
@@ -224,7 +229,10 @@ void Socket::handshake_now() {
     loop_.counters.handshakes_begun.add();
     set_opening_deadline();
   }
+  const Duration cpu_before = thread_cpu_time();
   auto outcome = tls_->handshake();
+  if (outcome == TlsSession::Outcome::failed || tls_->has_invalid_certificate())
+    place_.charge_handshake(thread_cpu_time() - cpu_before, steady_now());
   tls_->stash();
   const size_t sent = tls_->take_sent();
   loop_.counters.bytes_written.add(sent);

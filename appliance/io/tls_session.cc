@@ -186,8 +186,11 @@ bool TlsSession::identify_peer() {
     peer_ = *library_->offered;
     return peer_.tls13 == mbed::is_tls13(ssl());
   }
-  // With PeerCertificate::optional, mbedTLS also completes a handshake with an invalid certificate.
-  return !library_->has_certificate || mbedtls_ssl_get_verify_result(ssl()) == 0;
+  return !has_invalid_certificate();
+}
+
+bool TlsSession::has_invalid_certificate() const {
+  return library_ && library_->has_certificate && mbedtls_ssl_get_verify_result(ssl()) != 0;
 }
 
 // --- input and output

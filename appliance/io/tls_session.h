@@ -89,6 +89,8 @@ class TlsSession {
   bool stashed() const { return !stash_.empty(); }
 
   Outcome handshake();
+  /// Returns true if the peer has sent an invalid certificate. With PeerCertificate::optional, mbedTLS continues.
+  bool has_invalid_certificate() const;
   /// Decrypts all input. `got` bytes precede each outcome. `size` must exceed the input by two records.
   Outcome read(char* into, size_t size, size_t& got);
   /// Returns true if `bytes`, which follow all fed input, are one alert.

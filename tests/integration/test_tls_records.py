@@ -155,11 +155,8 @@ def test_a_changed_or_truncated_ticket_gets_a_full_handshake(gateway):
     def resumes(offered):
         """Returns True if the server repeats the session id (RFC 5077 3.4)."""
         session_id = os.urandom(32)
-        extensions = {10: text(b"\0\x17"), 13: text(b"\4\3"), 23: b"", 35: offered}
-        hello = (b"\3\3" + bytes(32) + b"\x20" + session_id + text(b"\xc0\x2b") + b"\1\0" +
-                 text(b"".join(tls13_wire.extension(*each) for each in extensions.items())))
         with open_tcp(node.mqtt_port) as of:
-            of.sendall(b"\x16\3\3" + text(tls13_wire.message(1, hello)))
+            tls13_wire.send_tls12_hello(of, session_id, tls13_wire.extension(35, offered))
             answer = tls13_wire.read_record(of)
         assert answer[0] == 2 and len(answer) > 2, "ServerHello"
         return session_id in answer

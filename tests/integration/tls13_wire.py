@@ -33,6 +33,13 @@ def read_record(of):
     return read_record(of) if kind == 20 else body
 
 
+def send_tls12_hello(of, session_id=b"", more_extensions=b""):
+    """Sends a ClientHello of TLS 1.2 for ECDHE-ECDSA-AES128-GCM-SHA256 and P-256."""
+    extensions = extension(10, text(b"\0\x17")) + extension(13, text(b"\4\3")) + extension(23, b"") + more_extensions
+    hello = b"\3\3" + bytes(32) + bytes([len(session_id)]) + session_id + text(b"\xc0\x2b") + b"\1\0" + text(extensions)
+    of.sendall(b"\x16\3\3" + text(message(1, hello)))
+
+
 class Keys:
     """One direction of TLS_AES_128_GCM_SHA256."""
 
