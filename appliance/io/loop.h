@@ -49,7 +49,7 @@ struct LoopCounters {  // Large class: one member per metric
   Counter refused_peer;         // one peer had too many connections that were not authenticated
   Counter silent_closed;        // accepted, and closed because the peer sent nothing
   Counter refused_input;        // closed because unfinished frames of one peer took too much memory
-  Counter refused_handshakes;   // closed because a refused TLS handshake of the peer took too much CPU time
+  Counter refused_handshakes;   // closed because an earlier TLS handshake of the peer took too much CPU time
   Counter connected;
   Counter connect_failures;
   Counter handshakes;        // TLS, completed
@@ -92,7 +92,7 @@ struct LoopCounters {  // Large class: one member per metric
                                 "Connections closed because incomplete frames of one peer used too much memory."}),
       PH_METRIC(refused_handshakes,
                 {"network_refused_handshakes_total",
-                 "Connections closed because a refused TLS handshake of the peer used too much CPU time."}),
+                 "Connections closed because an earlier TLS handshake of the peer used too much CPU time."}),
       PH_METRIC(connected, {"network_connected_total", "Outgoing connections."}),
       PH_METRIC(connect_failures, {"network_connect_failures_total", "Outgoing connections that failed."}),
       {&Self::handshakes, "tls_handshakes", {"tls_handshakes_total", "Completed TLS handshakes."}},

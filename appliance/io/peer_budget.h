@@ -9,7 +9,7 @@
 //                                        other peers may exceed the maximum by 1/10
 //   input of unfinished frames           kInputMax; the connection that exceeds it is closed, if others of the peer
 //                                        have such input, too: one frame of any size always fits
-//   CPU time for a refused handshake     kHandshakeCostMax; above it, the peer's handshakes are suspended
+//   CPU time for a suspect handshake     kHandshakeCostMax; above it, the peer's handshakes are suspended
 //
 // Pure. Owned by the loop; each accepted socket has a Place in it.
 #pragma once
@@ -73,7 +73,7 @@ class PeerBudget {
     bool authenticated(ByteView name, bool full);
     /// Sets how much unfinished input is in memory. False: it is too much.
     bool hold_input(size_t bytes);
-    /// Records the CPU time of one step of a TLS handshake that cannot succeed anymore.
+    /// Records the CPU time of one step of a TLS handshake that has failed, or has a suspect chain.
     void charge_handshake(Duration cost, Instant now);
     /// Returns true if the peer's handshakes are suspended.
     bool suspended(Instant now) const;

@@ -203,7 +203,7 @@ void Socket::handshake_soon() {
 void Socket::handshake_now() {
   handshake_queued_ = false;
   if (phase_ != Phase::handshaking) return;
-  if (place_.suspended(loop_.now())) {
+  if (tls_->asks_for_certificates() && place_.suspended(loop_.now())) {
     constexpr std::string_view kWhy = "an earlier TLS handshake took too much CPU time";
     over_budget(loop_.counters.refused_handshakes, kWhy);
     return finish(Error{port::net_errors::tls, peer_.address + ": " + std::string(kWhy), 0});
@@ -231,7 +231,7 @@ void Socket::handshake_now() {
   }
   const Duration cpu_before = thread_cpu_time();
   auto outcome = tls_->handshake();
-  if (outcome == TlsSession::Outcome::failed || tls_->has_invalid_certificate())
+  if (outcome == TlsSession::Outcome::failed || tls_->has_suspect_chain())
     place_.charge_handshake(thread_cpu_time() - cpu_before, steady_now());
   tls_->stash();
   const size_t sent = tls_->take_sent();

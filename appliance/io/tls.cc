@@ -53,6 +53,7 @@ Result<std::shared_ptr<const TlsMaterial>> TlsMaterial::load(const TlsOptions& o
     return fail(tls_errors::bad_file, "a certificate and its key are given together or not at all");
   auto material = std::make_shared<TlsMaterial>();
   material->psk_ = options.psk;
+  material->asks_for_certificates_ = options.peer != PeerCertificate::none;
   material->suites_ = mbed::suites(has_aes_instructions(), options.psk != nullptr);
   if (options.resumes) material->saved_sessions_ = std::make_unique<SavedTlsSessions>();
   PH_TRY(material->read_files(options));

@@ -121,7 +121,12 @@ int TlsSession::check_certificate(void* session, mbedtls_x509_crt* certificate, 
     *flags |= MBEDTLS_X509_BADCERT_CN_MISMATCH;
   TlsPeer& peer = self.peer_;
   peer.resumable_until = std::min(peer.resumable_until, self.material_->verified_until(*certificate));
+  self.library_->path_length = std::max(self.library_->path_length, depth + 1);
+  if (*flags != 0) self.suspect_chain_ = true;
   if (depth == 0) {
+    int sent = 0;
+    for (const mbedtls_x509_crt* each = certificate; each; each = each->next) ++sent;
+    if (sent > self.library_->path_length) self.suspect_chain_ = true;
     peer.names = {
         mbed::subject_part(certificate, mbed::kCommonName), mbed::alternative_name(certificate, mbed::kNameDns),
         mbed::alternative_name(certificate, mbed::kNameEmail), mbed::alternative_name(certificate, mbed::kNameUri)};
@@ -186,11 +191,8 @@ bool TlsSession::identify_peer() {
     peer_ = *library_->offered;
     return peer_.tls13 == mbed::is_tls13(ssl());
   }
-  return !has_invalid_certificate();
-}
-
-bool TlsSession::has_invalid_certificate() const {
-  return library_ && library_->has_certificate && mbedtls_ssl_get_verify_result(ssl()) != 0;
+  // With PeerCertificate::optional, mbedTLS also completes a handshake with an invalid certificate.
+  return !library_->has_certificate || mbedtls_ssl_get_verify_result(ssl()) == 0;
 }
 
 // --- input and output

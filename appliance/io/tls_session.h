@@ -27,6 +27,7 @@ class TlsMaterial {
 
   const mbedtls_ssl_config* config(bool server) const { return server ? server_.get() : client_.get(); }
   bool verifies_peers() const { return has_ca_; }
+  bool asks_for_certificates() const { return asks_for_certificates_; }
   bool has_certificate() const { return has_certificate_; }
   const security::PskKeys* psk() const { return psk_.get(); }
   std::optional<WallTime> expires() const { return expires_; }
@@ -58,6 +59,7 @@ class TlsMaterial {
   std::shared_ptr<const security::PskKeys> psk_;
   std::vector<int> suites_;  // server_ and client_ point to it
   bool has_ca_ = false;
+  bool asks_for_certificates_ = false;  // of clients
   bool has_certificate_ = false;
   bool has_clock_floor_ = false;
   std::optional<WallTime> expires_;
@@ -89,8 +91,9 @@ class TlsSession {
   bool stashed() const { return !stash_.empty(); }
 
   Outcome handshake();
-  /// Returns true if the peer has sent an invalid certificate. With PeerCertificate::optional, mbedTLS continues.
-  bool has_invalid_certificate() const;
+  bool asks_for_certificates() const { return material_->asks_for_certificates(); }
+  /// Returns true if the peer's chain is invalid, or has more certificates than the path to its authority.
+  bool has_suspect_chain() const { return suspect_chain_; }
   /// Decrypts all input. `got` bytes precede each outcome. `size` must exceed the input by two records.
   Outcome read(char* into, size_t size, size_t& got);
   /// Returns true if `bytes`, which follow all fed input, are one alert.
@@ -126,6 +129,7 @@ class TlsSession {
     std::string save_as;             // client: SavedTlsSessions::Entry::server; empty: the session is not saved
     std::string expected_address;    // bytes of the address that the peer's certificate must name
     std::string expected_name;       // for messages
+    int path_length = 0;             // of the peer's certificate, with its authority
     bool server = false;
     bool unknown_identity = false;  // of a pre-shared key
     bool has_certificate = false;   // the peer has sent one
@@ -168,6 +172,7 @@ class TlsSession {
   int descriptor_;
   int os_error_ = 0;
   bool resumed_ = false;
+  bool suspect_chain_ = false;
   bool input_ended_ = false;
   bool begun_ = false;          // input was received
   bool foreign_input_ = false;  // the first input is not of TLS

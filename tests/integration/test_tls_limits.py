@@ -1,10 +1,11 @@
 """Handshakes that are built to use the CPU time of a node (appliance/io/docs/peer_limits.md)."""
 import ssl
+import subprocess
 
 import pytest
 import tls13_wire
 from mqtt_wire import CONNACK, alive, client_context, connect_packet, open_tcp, read, text
-from test_tls import WAIT, authority, counters, gateway  # noqa: F401
+from test_tls import WAIT, authority, counters  # noqa: F401
 from waiting import wait_until
 
 CERTIFICATE, SERVER_HELLO_DONE = 11, 14
@@ -23,18 +24,18 @@ def integer(value):
     return der(2, value.to_bytes(value.bit_length() // 8 + 1, "big"))
 
 
-def costly_certificate(number):
+def costly_certificate(number, bits=8192, signature_bytes=1024, until=b"490101000000Z"):
     """Returns the certificate of an authority with a huge RSA exponent. Its issuer has the next number."""
     def typed(oid, value):
         return sequence(der(6, bytes.fromhex(oid)), value)
 
     subject, issuer = (sequence(der(0x31, typed("550403", der(12, b"%d" % each)))) for each in (number, number + 1))
     rsa, sha256_with_rsa = typed("2a864886f70d010101", der(5)), typed("2a864886f70d01010b", der(5))
-    dates = sequence(der(23, b"200101000000Z"), der(23, b"490101000000Z"))
-    key = sequence(rsa, der(3, b"\0", sequence(integer(2**8192 - 1), integer(2**8191 - 1))))
+    dates = sequence(der(23, b"200101000000Z"), der(23, until))
+    key = sequence(rsa, der(3, b"\0", sequence(integer(2**bits - 1), integer(2**(bits - 1) - 1))))
     is_authority = der(0xA3, sequence(typed("551d13", der(4, sequence(der(1, b"\xff"))))))
     signed = sequence(der(0xA0, integer(2)), integer(1), sha256_with_rsa, issuer, dates, subject, key, is_authority)
-    return sequence(signed, sha256_with_rsa, der(3, b"\0", b"\x55" * 1024))
+    return sequence(signed, sha256_with_rsa, der(3, b"\0", b"\x55" * signature_bytes))
 
 
 def send_costly_chain(of):
@@ -48,28 +49,60 @@ def send_costly_chain(of):
     of.sendall(b"\x16\3\3" + text(tls13_wire.message(CERTIFICATE, chain)))
 
 
+def log_in(port, context, source):
+    of = context.wrap_socket(open_tcp(port, source), server_hostname="127.0.0.1")
+    of.sendall(connect_packet(f"{source}-{port}"))
+    assert read(of, 4) == CONNACK
+    return of
+
+
+def refused(port, context, source):
+    try:
+        context.wrap_socket(open_tcp(port, source), server_hostname="127.0.0.1").close()
+    except (ssl.SSLError, ConnectionError):
+        return True
+    return False
+
+
 @pytest.mark.parametrize("mode", ["required", "optional"])
-def test_a_costly_chain_suspends_the_handshakes_of_its_address_only(gateway, authority, mode):
-    node = gateway(client_certificate=mode)
+def test_a_costly_chain_suspends_its_address_at_listeners_that_ask_for_certificates(net, authority, mode):
+    asking, other = net.ports.take(), net.ports.take()
+    tls = {"ca": authority.ca, "cert": authority.folder / "server.crt", "key": authority.folder / "server.key"}
+    node = net.node("gw", tls=tls, broker={"workers": 1}, listener=[
+        {"name": "asking", "bind": f"127.0.0.1:{asking}", "tls": True, "client_certificate": mode},
+        {"name": "other", "bind": f"127.0.0.1:{other}", "tls": True, "client_certificate": "none"}]).start(WAIT)
     context = client_context(authority.ca, *authority.issue("device"))
-
-    def log_in(source):
-        of = context.wrap_socket(open_tcp(node.mqtt_port, source), server_hostname="127.0.0.1")
-        of.sendall(connect_packet(source))
-        assert read(of, 4) == CONNACK
-        return of
-
-    def refused():
-        try:
-            context.wrap_socket(open_tcp(node.mqtt_port, "127.0.0.2"), server_hostname="127.0.0.1").close()
-        except (ssl.SSLError, ConnectionError):
-            return True
-        return False
-
-    with log_in("127.0.0.2") as established, open_tcp(node.mqtt_port, "127.0.0.2") as hostile:
+    with log_in(asking, context, "127.0.0.2") as established, open_tcp(asking, "127.0.0.2") as hostile:
         send_costly_chain(hostile)
-        wait_until(refused, WAIT)
+        wait_until(lambda: refused(asking, context, "127.0.0.2"), WAIT)
         assert alive(established)
-        log_in("127.0.0.3").close()
+        log_in(other, context, "127.0.0.2").close()
+        log_in(asking, context, "127.0.0.3").close()
     assert counters(node)["refused_handshakes"] >= 1
     wait_until(lambda: "an earlier TLS handshake took too much CPU time" in node.log(), WAIT)
+
+
+def test_costly_unused_certificates_in_a_valid_chain_suspend_its_address(net, authority):
+    folder = authority.folder
+
+    def issue(name, issuer, is_authority, *key):
+        subprocess.run(["openssl", "req", "-x509", "-nodes", "-newkey", *key, "-subj", f"/CN={name}", "-CA", f"{issuer}.crt",
+                        "-CAkey", f"{issuer}.key", "-addext", f"basicConstraints=CA:{is_authority}", "-keyout", f"{name}.key",
+                        "-out", f"{name}.crt"], cwd=folder, check=True, capture_output=True)
+        return (folder / f"{name}.crt").read_text()
+
+    def context_with(chain):
+        (folder / "chain.crt").write_text(chain)
+        return client_context(authority.ca, folder / "chain.crt", folder / "device.key")
+
+    intermediate = issue("1", "ca", "TRUE", "rsa:4096")
+    leaf = issue("device", "1", "FALSE", "ec", "-pkeyopt", "ec_paramgen_curve:P-256")
+    expired = ssl.DER_cert_to_PEM_cert(costly_certificate(1, bits=4096, signature_bytes=1, until=b"210101000000Z"))
+    port = net.ports.take()
+    net.node("gw", tls={"ca": authority.ca, "cert": folder / "server.crt", "key": folder / "server.key"}, broker={"workers": 1},
+             listener=[{"name": "tls", "bind": f"127.0.0.1:{port}", "tls": True, "client_certificate": "required"}]).start(WAIT)
+    honest = context_with(leaf + intermediate)
+    log_in(port, honest, "127.0.0.2").close()
+    log_in(port, context_with(leaf + 11 * expired + intermediate), "127.0.0.2").close()
+    assert refused(port, honest, "127.0.0.2")
+    log_in(port, honest, "127.0.0.3").close()
