@@ -300,8 +300,9 @@ def test_a_place_that_is_refused_is_counted_and_not_taken(doors):
     for kind in ("mqtt", "tls", "wss"):
         kept = [enter(doors, kind, f"{kind}{i}") for i in range(4)]
         before = mqtt(doors, "refused_full")
-        for _ in range(20):
-            with contextlib.suppress(OSError), open_tcp(doors.ports_of[kind]) as of:
+        # Opened together, because the kernel keeps each silent connection for a second.
+        for of in [open_tcp(doors.ports_of[kind]) for _ in range(20)]:
+            with contextlib.suppress(OSError), of:
                 of.settimeout(WAIT)
                 assert of.recv(1) == b""
         wait_until(lambda before=before: mqtt(doors, "refused_full") == before + 20, WAIT)

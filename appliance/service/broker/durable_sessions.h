@@ -110,7 +110,7 @@ class DurableSessions final : public session::Keeper, public session::MessageNum
   /// Writes the next batch at once, even with durability = "lazy".
   void hurry() { urgent_ = true; }
   /// Returns true if the turn should continue, so that clients can acknowledge its queue entries. `schedule` is then
-  /// called again at the next change, and after `timeout` at the latest.
+  /// called again at the next change, and at the latest after `timeout` plus a short time for each entry.
   bool linger(Duration timeout);
   /// Ends the turn: submits its batch.
   void flush();
