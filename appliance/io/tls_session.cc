@@ -12,8 +12,16 @@
 namespace ph::io {
 namespace {
 
+/// A bundle of an honest peer may repeat its certificate, or add a cross-signed authority.
+constexpr int kUnusedCertificatesMax = 2;
+
 /// The session whose handshake runs on this thread. The callbacks for tickets have no argument for it.
 thread_local TlsSession* handshaking = nullptr;
+
+/// Returns false if the bytes cannot begin a record of TLS (RFC 8446 5.1): its type, then the version 3.x.
+bool begins_record(ByteView bytes) {
+  return bytes[0] >= 20 && bytes[0] <= 24 && (bytes.size() < 2 || bytes[1] == 3);
+}
 
 std::string verify_failure(uint32_t flags, const std::string& expected_name) {
   if (flags & MBEDTLS_X509_BADCERT_MISSING) return "the peer showed no certificate";
@@ -126,7 +134,7 @@ int TlsSession::check_certificate(void* session, mbedtls_x509_crt* certificate, 
   if (depth == 0) {
     int sent = 0;
     for (const mbedtls_x509_crt* each = certificate; each; each = each->next) ++sent;
-    if (sent > self.library_->path_length) self.suspect_chain_ = true;
+    if (sent > self.library_->path_length + kUnusedCertificatesMax) self.suspect_chain_ = true;
     peer.names = {
         mbed::subject_part(certificate, mbed::kCommonName), mbed::alternative_name(certificate, mbed::kNameDns),
         mbed::alternative_name(certificate, mbed::kNameEmail), mbed::alternative_name(certificate, mbed::kNameUri)};
@@ -232,6 +240,11 @@ int TlsSession::receive(void* session, unsigned char* into, size_t size) {
   else
     self.stash_.erase(0, n);
   return static_cast<int>(n);
+}
+
+void TlsSession::feed(ByteView ciphertext) {
+  if (!ciphertext.empty() && !std::exchange(begun_, true)) foreign_input_ = !begins_record(ciphertext);
+  input_ = ciphertext;
 }
 
 void TlsSession::stash() {

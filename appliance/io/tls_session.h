@@ -81,10 +81,7 @@ class TlsSession {
   void resume_with(const std::string& address);
 
   /// Sets the next input. It must stay valid until stash(), which copies the rest of it.
-  void feed(ByteView ciphertext) {
-    if (!ciphertext.empty() && !std::exchange(begun_, true)) foreign_input_ = !begins_record(ciphertext);
-    input_ = ciphertext;
-  }
+  void feed(ByteView ciphertext);
   void end_input() { input_ended_ = true; }
   void stash();
   /// Whether input waits in the stash: use it up before feeding more.
@@ -92,7 +89,7 @@ class TlsSession {
 
   Outcome handshake();
   bool asks_for_certificates() const { return material_->asks_for_certificates(); }
-  /// Returns true if the peer's chain is invalid, or has more certificates than the path to its authority.
+  /// Returns true if the peer's chain is invalid, or has several certificates beside the path to its authority.
   bool has_suspect_chain() const { return suspect_chain_; }
   /// Decrypts all input. `got` bytes precede each outcome. `size` must exceed the input by two records.
   Outcome read(char* into, size_t size, size_t& got);
@@ -135,10 +132,6 @@ class TlsSession {
     bool has_certificate = false;   // the peer has sent one
   };
 
-  /// Returns false if the bytes cannot begin a record of TLS (RFC 8446 5.1): its type, then the version 3.x.
-  static bool begins_record(ByteView bytes) {
-    return bytes[0] >= 20 && bytes[0] <= 24 && (bytes.size() < 2 || bytes[1] == 3);
-  }
   static int send(void* session, const unsigned char* bytes, size_t size);
   static int receive(void* session, unsigned char* into, size_t size);
   static int find_psk(void* material, mbedtls_ssl_context* ssl, const unsigned char* identity, size_t size);

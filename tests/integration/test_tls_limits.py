@@ -85,24 +85,26 @@ def test_a_costly_chain_suspends_its_address_at_listeners_that_ask_for_certifica
 def test_costly_unused_certificates_in_a_valid_chain_suspend_its_address(net, authority):
     folder = authority.folder
 
-    def issue(name, issuer, is_authority, *key):
-        subprocess.run(["openssl", "req", "-x509", "-nodes", "-newkey", *key, "-subj", f"/CN={name}", "-CA", f"{issuer}.crt",
-                        "-CAkey", f"{issuer}.key", "-addext", f"basicConstraints=CA:{is_authority}", "-keyout", f"{name}.key",
-                        "-out", f"{name}.crt"], cwd=folder, check=True, capture_output=True)
+    def issue(name, issuer, is_authority, key="rsa:2048"):
+        signer = ["-CA", f"{issuer}.crt", "-CAkey", f"{issuer}.key"] if issuer else []
+        subprocess.run(["openssl", "req", "-x509", "-nodes", "-newkey", key, "-subj", f"/CN={name}", *signer, "-addext",
+                        f"basicConstraints=CA:{is_authority}", "-keyout", f"{name}.key", "-out", f"{name}.crt"],
+                       cwd=folder, check=True, capture_output=True)
         return (folder / f"{name}.crt").read_text()
 
     def context_with(chain):
         (folder / "chain.crt").write_text(chain)
         return client_context(authority.ca, folder / "chain.crt", folder / "device.key")
 
-    intermediate = issue("1", "ca", "TRUE", "rsa:4096")
-    leaf = issue("device", "1", "FALSE", "ec", "-pkeyopt", "ec_paramgen_curve:P-256")
+    issue("root", None, "TRUE")  # an authority of `posthouse pki` allows no intermediate
+    intermediate, leaf = issue("1", "root", "TRUE", "rsa:4096"), issue("device", "1", "FALSE")
     expired = ssl.DER_cert_to_PEM_cert(costly_certificate(1, bits=4096, signature_bytes=1, until=b"210101000000Z"))
     port = net.ports.take()
-    net.node("gw", tls={"ca": authority.ca, "cert": folder / "server.crt", "key": folder / "server.key"}, broker={"workers": 1},
+    tls = {"ca": folder / "root.crt", "cert": folder / "server.crt", "key": folder / "server.key"}
+    net.node("gw", tls=tls, broker={"workers": 1},
              listener=[{"name": "tls", "bind": f"127.0.0.1:{port}", "tls": True, "client_certificate": "required"}]).start(WAIT)
     honest = context_with(leaf + intermediate)
     log_in(port, honest, "127.0.0.2").close()
-    log_in(port, context_with(leaf + 11 * expired + intermediate), "127.0.0.2").close()
-    assert refused(port, honest, "127.0.0.2")
+    refused(port, context_with(leaf + 11 * expired + intermediate), "127.0.0.2")  # the suspension may end this handshake, too
+    wait_until(lambda: refused(port, honest, "127.0.0.2"), WAIT)
     log_in(port, honest, "127.0.0.3").close()
