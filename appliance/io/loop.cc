@@ -153,6 +153,12 @@ void LoopState::post(port::Task task) {
     wake();
 }
 
+bool LoopState::poll_mailbox() {
+  const std::lock_guard lock(mailbox_mutex);
+  if (mailbox_scheduled) mail_due_ = true;
+  return mailbox_scheduled;
+}
+
 void LoopState::drain_mailbox() {
   mail_due_ = false;
   if (next_task_ == batch_.size()) {

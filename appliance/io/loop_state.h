@@ -50,6 +50,8 @@ struct LoopState {
   /// From any thread: a task of its own turn.
   void post(port::Task task);
   void wake();
+  /// Returns true if posted tasks wait. They then run in this turn, after the events.
+  bool poll_mailbox();
   /// The time when the handler at work began; outside of handlers, and for other threads, the time it is.
   Instant now();
   /// Queues `socket` for writing: at the end of this iteration if it responds to its latest input, otherwise within a

@@ -310,7 +310,8 @@ void Socket::opened(bool input_expected) {
   if (phase_ != Phase::open) return;
   if (unsent_bytes() > 0 || notify_armed_) mark_dirty();
   if (paused_) return;
-  if (input_expected) return read_once();
+  // Tasks that were posted before the connection run first: one may end a ban, or add the user that now logs in.
+  if (input_expected && !loop_.poll_mailbox()) return read_once();
   wait_readable();
 }
 

@@ -875,6 +875,22 @@ TEST(Listener, a_deferred_connection_is_read_when_it_is_accepted) {
   PH_EXPECT_SOON(loop, server.clients[0]->data == "first second");
 }
 
+TEST(Listener, a_deferred_connection_is_read_after_the_tasks_that_were_posted_before_it) {
+  IoLoop loop;
+  std::string order;
+  Server server(loop, {.defer_accept = true}, [&](Recorder& r) {
+    r.at_data = [&](port::Connection&, ByteView bytes) {
+      order += bytes;
+      return port::Consumed{bytes.size(), 0};
+    };
+  });
+  loop.post([&] { order += "task "; });
+  RawClient client(server.at());
+  client.send("data ");
+  PH_EXPECT_SOON(loop, order.size() == 10);
+  EXPECT_EQ(order, "task data ");
+}
+
 TEST(Listener, a_deferred_connection_without_input_is_accepted_later) {
   IoLoop loop;
   Server server(loop, {.defer_accept = true});
