@@ -18,13 +18,17 @@ option(PH_DASHBOARD "build the dashboard with npm, and embed it; on in the prese
 set(PH_DASHBOARD_FILES "" CACHE FILEPATH "output of tools/dashboard.cmake to embed instead, for builds without npm")
 set(PH_VERSION "${PROJECT_VERSION}" CACHE STRING "version that the program reports")
 set(PH_SANITIZE "" CACHE STRING "comma-separated sanitizers")
+# With sanitizers, clang compiles three times as fast without optimization, but the simulators then run for too long.
+set(PH_HOT_OPTIMIZATION "" CACHE STRING "optimization level of the simulators and of the rooms in which tests spend their time")
+set(PH_HOT_ROOMS "^(base|codec|core|port|store|service_(agent|broker|cluster|relay|replica))")
+set(PH_COLD_ROOMS "^core_(migrate|post|security|settings)$")  # exceptions from PH_HOT_ROOMS
 
 find_program(CCACHE ccache)
 if(CCACHE)
   set(CMAKE_CXX_COMPILER_LAUNCHER ${CCACHE})
 endif()
 find_program(MOLD mold)
-if(MOLD AND CMAKE_CXX_COMPILER_ID STREQUAL GNU AND NOT PH_SANITIZE)
+if(MOLD AND NOT PH_FUZZ)
   add_link_options(-fuse-ld=mold)
 endif()
 
@@ -55,6 +59,7 @@ if(CMAKE_INTERPROCEDURAL_OPTIMIZATION AND CMAKE_CXX_COMPILER_ID STREQUAL GNU AND
   add_link_options(-mstringop-strategy=libcall -fno-plt)
 endif()
 if(PH_SANITIZE)
+  add_compile_definitions(PH_SANITIZED)
   add_compile_options(-fsanitize=${PH_SANITIZE} -fno-sanitize-recover=all)
   add_link_options(-fsanitize=${PH_SANITIZE})
 endif()
@@ -167,6 +172,9 @@ foreach(floor IN LISTS PH_FLOORS)
       add_library(ph_${room} STATIC ${units})
       target_include_directories(ph_${room} PUBLIC appliance)
       target_link_libraries(ph_${room} PUBLIC ${PH_BELOW} ${PH_USES_${room}} Threads::Threads)
+      if(room MATCHES "${PH_HOT_ROOMS}" AND NOT room MATCHES "${PH_COLD_ROOMS}")
+        target_compile_options(ph_${room} PRIVATE ${PH_HOT_OPTIMIZATION})
+      endif()
       list(APPEND here ph_${room})
     endif()
     if(PH_TESTS AND room_tests)
@@ -225,9 +233,16 @@ if(PH_TESTS)
   # `tools/dev test` offers this number of slots per core. Tests that start processes and mostly wait for them take one slot
   # each, so several of them run side by side.
   set(PH_TEST_SLOTS 6)
-  # Sets the properties of a test that needs the CPU: it takes the slots of a whole core. ctest starts these tests
-  # first, so that waiting tests fill the processor at the end of the run.
-  function(ph_computing_test name label timeout)
+  # The programs of the tests with the labels unit, sim and fuzz.
+  add_custom_target(deterministic_tests)
+  # Adds a test that needs the CPU: it takes the slots of a whole core. ctest starts these tests first, so that waiting
+  # tests fill the processor at the end of the run.
+  function(ph_computing_test name label timeout program)
+    # With the base directory of ccache, __FILE__ is relative to the folder in which the compiler ran.
+    add_test(NAME ${name} COMMAND ${program} ${ARGN} WORKING_DIRECTORY ${CMAKE_BINARY_DIR})
+    if(NOT label STREQUAL "integration")
+      add_dependencies(deterministic_tests ${program})
+    endif()
     set_tests_properties(${name} PROPERTIES LABELS ${label} TIMEOUT ${timeout} PROCESSORS ${PH_TEST_SLOTS} COST 1000)
   endfunction()
   find_package(GTest REQUIRED)
@@ -241,8 +256,7 @@ if(PH_TESTS)
       set(own ph_${room})
     endif()
     target_link_libraries(${room}_test PRIVATE ${own} ${links_of_${room}} GTest::gtest GTest::gmock GTest::gtest_main)
-    add_test(NAME unit.${room} COMMAND ${room}_test --gtest_brief=1)
-    ph_computing_test(unit.${room} unit 300)
+    ph_computing_test(unit.${room} unit 300 ${room}_test --gtest_brief=1)
   endforeach()
 endif()
 if(EXISTS ${CMAKE_SOURCE_DIR}/tests/CMakeLists.txt)

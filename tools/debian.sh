@@ -62,6 +62,7 @@ inside='
 set -e
 export PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root CCACHE_DIR=/ccache CCACHE_BASEDIR=/src LC_ALL=C.UTF-8
 tools/install.sh build test package
+case "$preset" in asan | tsan) tools/install.sh fuzz ;; esac # clang
 cd /src
 echo "--- Debian $(cat /etc/debian_version): $(g++ --version | head -1), Boost $(dpkg-query -W -f="\${Version}" "libboost1*-dev" 2>/dev/null | head -1), mbedTLS $(dpkg-query -W -f="\${Version}" libmbedtls-dev)"
 cmake --preset "$preset" -B "/build/$preset" -DPH_DASHBOARD_FILES=/src/build/dashboard/files.cc \

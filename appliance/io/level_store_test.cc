@@ -12,15 +12,6 @@
 #include "base/coding.h"
 #include "io/test_files.h"
 
-#if defined(__SANITIZE_THREAD__)
-// LevelDB reads its lock-free list while one thread adds to it; the packaged library is not instrumented, so that the
-// sanitizer sees the accesses and not the atomics that order them.
-extern "C" const char* __tsan_default_suppressions();  // NOLINT: the sanitizer's name
-extern "C" const char* __tsan_default_suppressions() {
-  return "race:libleveldb\ncalled_from_lib:libleveldb.so\n";
-}
-#endif
-
 namespace ph::io {
 namespace {
 

@@ -212,7 +212,7 @@ TEST(ReceiverStreams, refuses_truncated_damaged_and_newer_values) {
 
 // Compares with a model: one state per position, groups that commit or fail, and restarts with the last stored value.
 TEST(ReceiverStreams, agrees_with_one_state_a_position) {
-  constexpr uint64_t kSpace = 60;
+  constexpr uint64_t kSpan = 60;
   for (uint64_t seed = 1; seed <= 400; ++seed) {
     SCOPED_TRACE("seed " + std::to_string(seed));
     Random random(seed);
@@ -238,7 +238,7 @@ TEST(ReceiverStreams, agrees_with_one_state_a_position) {
         case 0:
         case 1:
         case 2: {
-          uint64_t first = random.below(kSpace), last = first + 1 + random.below(8);
+          uint64_t first = random.below(kSpan), last = first + 1 + random.below(8);
           if (random.chance(0.2)) settled = std::max(settled, random.below(first + 1));
           auto fresh = streams->admit(kKey, settled, first, last);
           ASSERT_TRUE(fresh);
