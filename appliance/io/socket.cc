@@ -211,6 +211,7 @@ void Socket::set_watched(uint32_t events) {
 /// Ignores events for a socket that another event closed in this iteration; the loop keeps the object until its end.
 void Socket::on_event(uint32_t events) {
   constexpr uint32_t kFailed = EPOLLERR | EPOLLHUP;
+  const bool was_queued = handshake_queued_;
   if (waiting_readable_ && (events & (EPOLLIN | kFailed)) != 0) {
     waiting_readable_ = false;
     readable();
@@ -220,6 +221,8 @@ void Socket::on_event(uint32_t events) {
     writable();
   }
   if (phase_ == Phase::closed) return;
+  // A queued handshake usually reads in this turn and waits again. If it does not, the next event ends the watch.
+  if (handshake_queued_ && !was_queued) return;
   const uint32_t wanted = wanted_events();
   if ((events & ~wanted) != 0) set_watched(wanted);  // it would be reported again at once
   if (unread()) peer_seen_to_end(events);

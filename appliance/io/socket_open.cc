@@ -229,9 +229,10 @@ void Socket::handshake_now() {
     loop_.counters.handshakes_begun.add();
     set_opening_deadline();
   }
-  const Duration cpu_before = thread_cpu_time();
+  const bool timed = tls_->asks_for_certificates();  // the clock needs a system call
+  const Duration cpu_before = timed ? thread_cpu_time() : Duration();
   auto outcome = tls_->handshake();
-  if (outcome == TlsSession::Outcome::failed || tls_->has_suspect_chain())
+  if (timed && (outcome == TlsSession::Outcome::failed || tls_->has_suspect_chain()))
     place_.charge_handshake(thread_cpu_time() - cpu_before, steady_now());
   tls_->stash();
   const size_t sent = tls_->take_sent();
