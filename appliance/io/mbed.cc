@@ -10,6 +10,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cstdlib>
 #include <mutex>
 #include <string_view>
 #include <tuple>
@@ -56,6 +57,46 @@ int on_secret(void*, const unsigned char*, const unsigned char* block, size_t ma
   std::copy_n(block, exported->key_block.size, exported->key_block.bytes);
   return 0;
 }
+
+bool allows_key_agreement(const mbedtls_x509_crt* certificate) {
+  return mbedtls_x509_crt_check_key_usage(certificate, MBEDTLS_X509_KU_KEY_AGREEMENT) == 0;
+}
+
+/// Changes the type of an elliptic key to ECDSA. A key of the general type is copied for each signature, without its
+/// tables. Returns false if the key is unchanged.
+bool convert_to_ecdsa(mbedtls_pk_context* key) {
+  Key signing;
+  if (mbedtls_pk_get_type(key) != MBEDTLS_PK_ECKEY ||
+      mbedtls_pk_setup(signing.get(), mbedtls_pk_info_from_type(MBEDTLS_PK_ECDSA)) != 0 ||
+      mbedtls_ecdsa_from_keypair(mbedtls_pk_ec(*signing.get()), mbedtls_pk_ec(*key)) != 0)
+    return false;
+  std::swap(*key, *signing.get());
+  return true;
+}
+
+/// P-256 with the table of its generator, which the first multiplication computes.
+struct PreparedP256 : Owned<mbedtls_ecp_group, mbedtls_ecp_group_init, mbedtls_ecp_group_free> {
+  PreparedP256() {
+    Owned<mbedtls_mpi, mbedtls_mpi_init, mbedtls_mpi_free> factor;
+    Owned<mbedtls_ecp_point, mbedtls_ecp_point_init, mbedtls_ecp_point_free> product;
+    if (mbedtls_ecp_group_load(get(), MBEDTLS_ECP_DP_SECP256R1) == 0 && mbedtls_mpi_lset(factor.get(), 2) == 0)
+      (void)mbedtls_ecp_mul(get(), product.get(), factor.get(), &get()->G, nullptr, nullptr);
+  }
+};
+
+/// Copies the table of the generator. If memory is short, `to` stays without one.
+void copy_table(const mbedtls_ecp_group& from, mbedtls_ecp_group& to) {
+  if (!from.T || to.T) return;
+  to.T = static_cast<mbedtls_ecp_point*>(std::calloc(from.T_size, sizeof *to.T));  // mbedtls_ecp_group_free() frees it
+  if (!to.T) return;
+  to.T_size = from.T_size;
+  bool copied = true;
+  for (size_t i = 0; i < to.T_size; ++i) {
+    mbedtls_ecp_point_init(&to.T[i]);
+    copied = copied && mbedtls_ecp_copy(&to.T[i], &from.T[i]) == 0;
+  }
+  if (!copied) (void)mbedtls_ecp_group_load(&to, from.id);
+}
 #endif
 
 }  // namespace
@@ -97,14 +138,19 @@ int check_pair(mbedtls_x509_crt* certificate, mbedtls_pk_context* key, [[maybe_u
 
 void keep_signing_tables([[maybe_unused]] const mbedtls_x509_crt* certificate,
                          [[maybe_unused]] mbedtls_pk_context* key) {
-#if MBEDTLS_VERSION_MAJOR < 3  // copies a key of the general type for each signature; 3.6 has constant tables
-  if (mbedtls_pk_get_type(key) != MBEDTLS_PK_ECKEY ||
-      mbedtls_x509_crt_check_key_usage(certificate, MBEDTLS_X509_KU_KEY_AGREEMENT) == 0)
-    return;
-  Key signing;
-  if (mbedtls_pk_setup(signing.get(), mbedtls_pk_info_from_type(MBEDTLS_PK_ECDSA)) == 0 &&
-      mbedtls_ecdsa_from_keypair(mbedtls_pk_ec(*signing.get()), mbedtls_pk_ec(*key)) == 0)
-    std::swap(*key, *signing.get());
+#if MBEDTLS_VERSION_MAJOR < 3  // 3.6 has constant tables
+  if (!allows_key_agreement(certificate)) convert_to_ecdsa(key);
+#endif
+}
+
+void add_generator_table([[maybe_unused]] mbedtls_x509_crt* certificate, [[maybe_unused]] bool of_client) {
+#if MBEDTLS_VERSION_MAJOR < 3
+  mbedtls_pk_context* key = &certificate->pk;
+  // The handshake does not check the curve of an ECDSA key, but set_groups() always allows P-256.
+  if (mbedtls_pk_get_type(key) != MBEDTLS_PK_ECKEY || mbedtls_pk_ec(*key)->grp.id != MBEDTLS_ECP_DP_SECP256R1) return;
+  static const PreparedP256 kCurve;
+  if ((of_client || !allows_key_agreement(certificate)) && convert_to_ecdsa(key))
+    copy_table(*kCurve.get(), mbedtls_pk_ec(*key)->grp);
 #endif
 }
 
@@ -219,6 +265,12 @@ bool is_tls13(const mbedtls_ssl_context* ssl) {
   return std::string_view(mbedtls_ssl_get_version(ssl)) == "TLSv1.3";
 }
 
+std::string_view negotiated_suite(const mbedtls_ssl_context* ssl) {
+  const mbedtls_ssl_session* pending = ssl->PH_MBED_FIELD(session_negotiate);
+  return pending ? mbedtls_ssl_get_ciphersuite_name(pending->PH_MBED_FIELD(ciphersuite))
+                 : mbedtls_ssl_get_ciphersuite(ssl);
+}
+
 Established established(const mbedtls_ssl_context* ssl, bool server) {
   return {.suite = mbedtls_ssl_get_ciphersuite(ssl),
           .tls13 = is_tls13(ssl),
@@ -240,6 +292,13 @@ bool is_wrong_key(int code) {
   if (code == MBEDTLS_ERR_SSL_HANDSHAKE_FAILURE) return true;
 #endif
   return code == MBEDTLS_ERR_SSL_INVALID_MAC;
+}
+
+bool is_certificate_error(int code) {
+#if MBEDTLS_VERSION_MAJOR >= 3
+  if (code == MBEDTLS_ERR_SSL_BAD_CERTIFICATE) return true;
+#endif
+  return code == MBEDTLS_ERR_SSL_NO_CLIENT_CERTIFICATE || code == MBEDTLS_ERR_X509_CERT_VERIFY_FAILED;
 }
 
 int alert_received(const mbedtls_ssl_context* ssl) {

@@ -81,6 +81,9 @@ int check_pair(mbedtls_x509_crt* certificate, mbedtls_pk_context* key, Generator
 /// Lets an elliptic key keep the tables with which it signs or verifies, if its certificate allows no key agreement.
 /// Call warm_up() afterwards.
 void keep_signing_tables(const mbedtls_x509_crt* certificate, mbedtls_pk_context* key);
+/// Gives the P-256 key of a peer's certificate the table of the curve's generator, which mbedTLS 2.28 would compute for
+/// each verification. If the certificate allows key agreement, only the key of a client is changed.
+void add_generator_table(mbedtls_x509_crt* certificate, bool of_client);
 /// Makes objects that threads will share read-only in use: the first use of an elliptic key fills tables in it.
 void warm_up(mbedtls_pk_context* private_key, mbedtls_x509_crt* authorities, Generator& generator);
 
@@ -142,11 +145,15 @@ struct Established {
   uint64_t records_written = 0;
 };
 Established established(const mbedtls_ssl_context* ssl, bool server);
+/// Returns the cipher suite of a handshake that is past its ServerHello, complete or not.
+std::string_view negotiated_suite(const mbedtls_ssl_context* ssl);
 
 /// A return value of a read or handshake that means "call again".
 bool is_retry(int code);
 /// Returns true if a handshake with a pre-shared key fails with this code when the keys differ.
 bool is_wrong_key(int code);
+/// Returns true if a handshake fails with this code when the peer's certificate is missing, malformed or invalid.
+bool is_certificate_error(int code);
 /// The description byte of the fatal alert last received.
 int alert_received(const mbedtls_ssl_context* ssl);
 

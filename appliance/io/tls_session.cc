@@ -14,6 +14,7 @@ namespace {
 
 /// A bundle of an honest peer may repeat its certificate, or add a cross-signed authority.
 constexpr int kUnusedCertificatesMax = 2;
+constexpr uint8_t kCertificateRequired = 116;  // alert of RFC 8446 6.2
 
 /// The session whose handshake runs on this thread. The callbacks for tickets have no argument for it.
 thread_local TlsSession* handshaking = nullptr;
@@ -40,13 +41,39 @@ std::string verify_failure(uint32_t flags, const std::string& expected_name) {
   return "the peer's certificate is not acceptable: " + all;
 }
 
+uint8_t certificate_alert(uint32_t flags) {
+  if (flags & MBEDTLS_X509_BADCERT_MISSING) return kCertificateRequired;
+  if (flags & MBEDTLS_X509_BADCERT_EXPIRED) return MBEDTLS_SSL_ALERT_MSG_CERT_EXPIRED;
+  if (flags & MBEDTLS_X509_BADCERT_REVOKED) return MBEDTLS_SSL_ALERT_MSG_CERT_REVOKED;
+  if (flags & MBEDTLS_X509_BADCERT_NOT_TRUSTED) return MBEDTLS_SSL_ALERT_MSG_UNKNOWN_CA;
+  return MBEDTLS_SSL_ALERT_MSG_BAD_CERT;
+}
+
+/// Replaces `output` by the alert with which a server of TLS 1.3 refuses a client's certificate. mbedTLS encrypts its
+/// own alert with the handshake key, although the client reads with the application key after the server's Finished.
+/// Requires that no record with the application key has been sent.
+void replace_alert_13(const mbedtls_ssl_context* ssl, const mbed::Secrets& secrets, int code, std::string& output) {
+  const uint32_t flags =
+      code == MBEDTLS_ERR_SSL_NO_CLIENT_CERTIFICATE ? MBEDTLS_X509_BADCERT_MISSING : mbedtls_ssl_get_verify_result(ssl);
+  const auto records = TlsRecords::make({.suite = mbed::negotiated_suite(ssl), .tls13 = true, .server = true}, secrets);
+  char record[2 + TlsRecords::kOverheadMax];
+  if (records) output.assign(record, records->seal_alert(certificate_alert(flags), record));
+}
+
+/// Returns the description of the fatal alert without encryption at the end of `input`, if there is one.
+std::optional<uint8_t> plain_alert(ByteView input) {
+  constexpr ByteView kHead{"\x15\3\3\0\2\2", 6};  // alert, TLS 1.2, two bytes, fatal
+  if (input.empty() || !input.substr(0, input.size() - 1).ends_with(kHead)) return std::nullopt;
+  return static_cast<uint8_t>(input.back());
+}
+
 /// RFC 8446 6.2, in the words of verify_failure.
 std::string alert_meaning(int description) {
   switch (description) {
     case MBEDTLS_SSL_ALERT_MSG_HANDSHAKE_FAILURE:
       return "no common version, cipher or curve, or a certificate is missing";
     case MBEDTLS_SSL_ALERT_MSG_NO_CERT:
-    case 116:  // certificate_required
+    case kCertificateRequired:
       return "it wants a certificate of ours";
     case MBEDTLS_SSL_ALERT_MSG_BAD_CERT:
     case MBEDTLS_SSL_ALERT_MSG_UNSUPPORTED_CERT:
@@ -140,6 +167,7 @@ int TlsSession::check_certificate(void* session, mbedtls_x509_crt* certificate, 
         mbed::alternative_name(certificate, mbed::kNameEmail), mbed::alternative_name(certificate, mbed::kNameUri)};
     self.library_->has_certificate = true;
     peer.role = mbed::role(certificate);
+    if (*flags == 0) mbed::add_generator_table(certificate, self.library_->server);
   }
   return 0;
 }
@@ -277,6 +305,9 @@ std::string TlsSession::describe(int code) const {
 }
 
 TlsSession::Outcome TlsSession::handshake() {
+  const mbed::Secrets& secrets = library_->handshake.secrets;
+  const bool sent_finished_13 = library_->server && secrets.server.size > 0 && unsent_.empty();
+  const auto alert = sent_finished_13 ? plain_alert(input_) : std::nullopt;
   handshaking = this;
   int code = mbed::handshake(ssl(), library_->handshake);
   handshaking = nullptr;
@@ -285,6 +316,9 @@ TlsSession::Outcome TlsSession::handshake() {
     (void)mbedtls_ssl_send_alert_message(ssl(), MBEDTLS_SSL_ALERT_LEVEL_FATAL, MBEDTLS_SSL_ALERT_MSG_BAD_CERT);
   }
   const Outcome reached = outcome(code);
+  // A client of TLS 1.3 may refuse the server's certificate without encryption, which mbedTLS reports as a wrong MAC.
+  if (alert && code == MBEDTLS_ERR_SSL_INVALID_MAC) failure_ = "the peer refused: " + alert_meaning(*alert);
+  if (sent_finished_13 && mbed::is_certificate_error(code)) replace_alert_13(ssl(), secrets, code, unsent_);
   // Mbed TLS 2.28 only closes the connection. With an alert, a peer without TLS can report the cause.
   if (foreign_input_ && reached == Outcome::failed) unsent_.append({21, 3, 1, 0, 2, 2, 10});  // unexpected_message
   const Outcome sent = transmit();

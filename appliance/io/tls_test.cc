@@ -9,6 +9,7 @@
 #include <cstdio>
 
 #include "io/clock.h"
+#include "io/mbed.h"
 #include "io/pki.h"
 #include "io/test_files.h"
 #include "io/test_network.h"
@@ -186,16 +187,14 @@ TEST_F(Tls, a_server_of_another_ca_is_refused) {
 
 TEST_F(Tls, a_client_of_another_ca_is_refused_and_told_why) {
   auto failure = refused(ours("server"), context(authorities->options("ours", "theirs", "client")));
-  // Under 1.3 the client has finished when the server refuses, and cannot always read the alert.
-  EXPECT_TRUE(says(failure.client, tls13_available() ? "" : "our certificate was issued by a different CA"))
-      << failure.client.to_string();
+  EXPECT_TRUE(says(failure.client, "our certificate was issued by a different CA")) << failure.client.to_string();
   EXPECT_EQ(failure.accepted, 0u);
 }
 
 TEST_F(Tls, a_client_without_certificate_is_refused_unless_that_is_allowed) {
   auto failure = refused(ours("server"), context(authorities->options("ours", "", "")));
   EXPECT_EQ(failure.accepted, 0u);
-  EXPECT_EQ(failure.client.code, port::net_errors::tls) << failure.client.to_string();
+  EXPECT_TRUE(says(failure.client, tls13_available() ? "a certificate of ours" : "")) << failure.client.to_string();
 
   for (auto peer : {PeerCertificate::optional, PeerCertificate::none}) {
     auto options = authorities->options("ours", "ours", "server");
@@ -213,6 +212,7 @@ TEST_F(Tls, a_bad_certificate_is_refused_also_where_none_is_needed) {
   auto options = authorities->options("ours", "ours", "server");
   options.peer = PeerCertificate::optional;
   auto failure = refused(context(options), context(authorities->options("ours", "theirs", "client")));
+  EXPECT_TRUE(says(failure.client, "the peer refused: our certificate")) << failure.client.to_string();
   EXPECT_EQ(failure.accepted, 0u);
 }
 
@@ -221,9 +221,37 @@ TEST_F(Tls, expired_and_future_certificates_are_refused_on_either_side) {
   EXPECT_TRUE(says(failure.client, "has expired")) << failure.client.to_string();
   failure = refused(ours("future"), ours("client"));
   EXPECT_TRUE(says(failure.client, "is not valid yet")) << failure.client.to_string();
-  EXPECT_EQ(refused(ours("server"), ours("expired")).accepted, 0u);
+  failure = refused(ours("server"), ours("expired"));
+  EXPECT_TRUE(says(failure.client, "our certificate has expired")) << failure.client.to_string();
+  EXPECT_EQ(failure.accepted, 0u);
   EXPECT_EQ(refused(ours("server"), ours("future")).accepted, 0u);
 }
+
+#if MBEDTLS_VERSION_MAJOR < 3
+TEST_F(Tls, a_key_with_the_generator_table_accepts_only_its_own_signatures) {
+  const std::string folder = authorities->dir / "ours";
+  mbed::Generator generator;
+  mbed::Certificates certificate;
+  ASSERT_EQ(mbedtls_x509_crt_parse_file(certificate.get(), (folder + "/client.crt").c_str()), 0);
+  mbed::add_generator_table(certificate.get(), true);
+  ASSERT_NE(mbedtls_pk_ec(certificate->pk)->grp.T, nullptr);
+  for (const std::string signer : {"client", "server"}) {
+    mbed::Key key;
+    ASSERT_EQ(mbed::parse_key_file(key.get(), (folder + "/" + signer + ".key").c_str(), generator), 0);
+    unsigned char hash[32] = {7}, signature[MBEDTLS_PK_SIGNATURE_MAX_SIZE];
+    size_t size = 0;
+    ASSERT_EQ(mbedtls_ecdsa_write_signature(mbedtls_pk_ec(*key.get()), MBEDTLS_MD_SHA256, hash, sizeof hash, signature,
+                                            &size, mbedtls_ctr_drbg_random, generator.get()),
+              0);
+    const auto verifies = [&] {
+      return mbedtls_pk_verify(&certificate->pk, MBEDTLS_MD_SHA256, hash, sizeof hash, signature, size) == 0;
+    };
+    EXPECT_EQ(verifies(), signer == "client");
+    hash[31] ^= 1;
+    EXPECT_FALSE(verifies());
+  }
+}
+#endif
 
 /// A blocking plain socket to `to`.
 int plain_socket(const port::Endpoint& to) {

@@ -127,6 +127,7 @@ def test_a_client_that_does_not_know_the_authority_refuses_us(gateway, authority
     assert not ok
     wait_until(lambda: counters(node)["tls_failures"] == 1, WAIT)
     assert counters(node)["messages_in"] == 0
+    node.wait_log("the peer refused: our certificate was issued by a different CA")
 
 
 @pytest.mark.parametrize("wants", ["none", "optional", "required"])
@@ -140,6 +141,16 @@ def test_client_certificates(gateway, authority, program, tmp_path, wants):
     assert publish(node, authority, name="alice")[0]
     assert publish(node, authority)[0] == (wants != "required")
     assert publish(node, authority, name="mallory")[0] == (wants == "none")
+
+
+def test_openssl_reads_the_alert_that_refuses_its_certificate(gateway, authority):
+    revoked = authority.issue("bob")
+    authority.revoke("bob")
+    authority.write_crl()
+    node = gateway(tls={"crl": authority.crl}, client_certificate="required")
+    with pytest.raises(ssl.SSLError, match="ALERT_CERTIFICATE_REVOKED"):
+        with open_tls(node.mqtt_port, client_context(authority.ca, *revoked)) as of:
+            of.recv(1)  # in TLS 1.3, the client's handshake ends before the server has seen its certificate
 
 
 def test_a_revoked_client_is_refused_from_the_reload_on_and_nobody_is_dropped(gateway, authority):
