@@ -65,7 +65,10 @@ tools/install.sh build test package
 case "$preset" in asan | tsan) tools/install.sh fuzz ;; esac # clang
 cd /src
 echo "--- Debian $(cat /etc/debian_version): $(g++ --version | head -1), Boost $(dpkg-query -W -f="\${Version}" "libboost1*-dev" 2>/dev/null | head -1), mbedTLS $(dpkg-query -W -f="\${Version}" libmbedtls-dev)"
-cmake --preset "$preset" -B "/build/$preset" -DPH_DASHBOARD_FILES=/src/build/dashboard/files.cc \
+export TSAN_OPTIONS=suppressions=/src/tests/tsan.supp
+fresh=--fresh # if the compiler of a preset changes, cmake would drop all other variables of the preset
+[ CMakePresets.json -nt "/build/$preset/CMakeCache.txt" ] || fresh=
+cmake --preset "$preset" $fresh -B "/build/$preset" -DPH_DASHBOARD_FILES=/src/build/dashboard/files.cc \
   >/build/configure.log 2>&1 || { cat /build/configure.log; exit 1; }
 if [ "$verb" = package ]; then
   cmake --build "/build/$preset" -j "$jobs" --target posthouse

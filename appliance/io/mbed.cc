@@ -298,7 +298,9 @@ bool is_certificate_error(int code) {
 #if MBEDTLS_VERSION_MAJOR >= 3
   if (code == MBEDTLS_ERR_SSL_BAD_CERTIFICATE) return true;
 #endif
-  return code == MBEDTLS_ERR_SSL_NO_CLIENT_CERTIFICATE || code == MBEDTLS_ERR_X509_CERT_VERIFY_FAILED;
+  const int high_level = -code & 0x7F80;  // mbedtls/error.h lists the ranges of the modules
+  const bool of_x509 = code < 0 && high_level >= 0x2080 && high_level <= 0x3000;
+  return of_x509 || code == MBEDTLS_ERR_SSL_NO_CLIENT_CERTIFICATE;
 }
 
 int alert_received(const mbedtls_ssl_context* ssl) {

@@ -51,7 +51,7 @@ uint8_t certificate_alert(uint32_t flags) {
 
 /// Replaces `output` by the alert with which a server of TLS 1.3 refuses a client's certificate. mbedTLS encrypts its
 /// own alert with the handshake key, although the client reads with the application key after the server's Finished.
-/// Requires that no record with the application key has been sent.
+/// Requires that no record with the application key has been sent. Does nothing if TlsRecords lacks the cipher.
 void replace_alert_13(const mbedtls_ssl_context* ssl, const mbed::Secrets& secrets, int code, std::string& output) {
   const uint32_t flags =
       code == MBEDTLS_ERR_SSL_NO_CLIENT_CERTIFICATE ? MBEDTLS_X509_BADCERT_MISSING : mbedtls_ssl_get_verify_result(ssl);

@@ -153,6 +153,17 @@ def test_openssl_reads_the_alert_that_refuses_its_certificate(gateway, authority
             of.recv(1)  # in TLS 1.3, the client's handshake ends before the server has seen its certificate
 
 
+@pytest.mark.parametrize("mode", ["optional", "required"])
+def test_openssl_reads_the_alert_for_a_certificate_with_an_unknown_critical_extension(gateway, authority, mode):
+    subprocess.run(["openssl", "req", "-x509", "-nodes", "-newkey", "rsa:2048", "-subj", "/CN=odd", "-CA", "ca.crt", "-CAkey",
+                    "ca.key", "-addext", "1.2.3.4=critical,DER:0500", "-keyout", "odd.key", "-out", "odd.crt"],
+                   cwd=authority.folder, check=True, capture_output=True)
+    node = gateway(client_certificate=mode)
+    context = client_context(authority.ca, authority.folder / "odd.crt", authority.folder / "odd.key")
+    with pytest.raises(ssl.SSLError, match="ALERT_BAD_CERTIFICATE"), open_tls(node.mqtt_port, context) as of:
+        of.recv(1)
+
+
 def test_a_revoked_client_is_refused_from_the_reload_on_and_nobody_is_dropped(gateway, authority):
     authority.write_crl()
     node = gateway(tls={"crl": authority.crl})
