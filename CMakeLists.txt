@@ -18,7 +18,7 @@ option(PH_DASHBOARD "build the dashboard with npm, and embed it; on in the prese
 set(PH_DASHBOARD_FILES "" CACHE FILEPATH "output of tools/dashboard.cmake to embed instead, for builds without npm")
 set(PH_VERSION "${PROJECT_VERSION}" CACHE STRING "version that the program reports")
 set(PH_SANITIZE "" CACHE STRING "comma-separated sanitizers")
-# With sanitizers, clang compiles three times as fast without optimization, but the simulators then run for too long.
+# With sanitizers, clang compiles twice as fast without optimization, so only code that runs for long is optimized.
 set(PH_HOT_OPTIMIZATION "" CACHE STRING "optimization level of the simulators and of the rooms in which tests spend their time")
 set(PH_HOT_ROOMS "^(base|codec|core|port|store|service_(agent|broker|cluster|relay|replica))")
 set(PH_COLD_ROOMS "^core_(migrate|post|security|settings)$")  # exceptions from PH_HOT_ROOMS
