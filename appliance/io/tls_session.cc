@@ -15,6 +15,8 @@ namespace {
 /// A bundle of an honest peer may repeat its certificate, or add a cross-signed authority.
 constexpr int kUnusedCertificatesMax = 2;
 constexpr uint8_t kCertificateRequired = 116;  // alert of RFC 8446 6.2
+/// Result of mbedtls_ssl_get_verify_result() if no verification has run.
+constexpr uint32_t kNotVerified = 0xFFFFFFFF;
 
 /// The session whose handshake runs on this thread. The callbacks for tickets have no argument for it.
 thread_local TlsSession* handshaking = nullptr;
@@ -42,6 +44,7 @@ std::string verify_failure(uint32_t flags, const std::string& expected_name) {
 }
 
 uint8_t certificate_alert(uint32_t flags) {
+  if (flags == kNotVerified) return MBEDTLS_SSL_ALERT_MSG_BAD_CERT;
   if (flags & MBEDTLS_X509_BADCERT_MISSING) return kCertificateRequired;
   if (flags & MBEDTLS_X509_BADCERT_EXPIRED) return MBEDTLS_SSL_ALERT_MSG_CERT_EXPIRED;
   if (flags & MBEDTLS_X509_BADCERT_REVOKED) return MBEDTLS_SSL_ALERT_MSG_CERT_REVOKED;
@@ -300,7 +303,7 @@ std::string TlsSession::describe(int code) const {
     return "the client has another pre-shared key for \"" + psk_identity_ + "\"";
   if (code == MBEDTLS_ERR_SSL_NO_CLIENT_CERTIFICATE) return verify_failure(MBEDTLS_X509_BADCERT_MISSING, {});
   uint32_t flags = mbedtls_ssl_get_verify_result(ssl());
-  if (flags != 0 && flags != 0xFFFFFFFF) return verify_failure(flags, library_->expected_name);
+  if (flags != 0 && flags != kNotVerified) return verify_failure(flags, library_->expected_name);
   return mbed::reason(code);
 }
 
