@@ -4,7 +4,10 @@ namespace ph::node {
 
 Result<cluster::Options> cluster_options(const settings::Settings& settings) {
   const settings::Cluster& from = settings.cluster;
-  cluster::Options out{.cluster_name = from.name, .node_name = settings.node.name, .policy = cluster_policy(from)};
+  cluster::Options out{.cluster_name = from.name,
+                       .node_name = settings.node.name,
+                       .peer_timeout = from.peer_timeout,
+                       .policy = cluster_policy(from)};
   PH_ASSIGN(out.metadata, port::parse_endpoint(from.bind));
   PH_ASSIGN(out.messages, port::parse_endpoint(from.messages_address()));
   for (const std::string& text : from.peers) {

@@ -42,6 +42,8 @@ class Peers {
 
   virtual ~Peers() = default;
   virtual const std::string& name() const = 0;
+  /// Returns the silence after which a node is suspect. Other times that detect a failure are multiples of it.
+  virtual Duration peer_timeout() const = 0;
   /// Returns the other nodes. The list is valid until the running task ends.
   virtual const std::vector<Node>& nodes() const = 0;
   /// `node` may be name(). `done` runs exactly once, unless the loop ends.

@@ -18,7 +18,7 @@ void check(ByteView bytes) {
   if (!frame) return;
   PH_ASSERT(std::get<ControlFrame>(decode_frame(encode_frame(*frame)).value().content) == *frame, "round trip");
   if (const auto* heartbeat = std::get_if<Heartbeat>(frame)) {
-    cluster::Detector detector({});
+    cluster::Detector detector(std::chrono::seconds(2), {});
     detector.on_connected({});
     detector.on_heartbeat(*heartbeat, Instant(1ms), from_unix_ms(1'790'000'000'000));
     PH_ASSERT(detector.round_trip() >= 0s, "a round trip is not negative");

@@ -39,6 +39,7 @@ class TableCluster {
     }
 
     const std::string& name() const override { return member_.name; }
+    Duration peer_timeout() const override { return 2s; }
     /// A frozen node stays up, as it does for the first seconds in a real cluster.
     const std::vector<Node>& nodes() const override {
       nodes_.clear();

@@ -24,7 +24,7 @@ Result<Coordinator> Coordinator::start(const std::string& self, Options options,
     if (!out.is_candidate(name)) return fail(kRefused, "node " + name + " is busy or accepts no clients");
   }
   if (out.order_.evacuation) {
-    out.select_recipients(now);
+    out.select_recipients();
     if (out.order_.recipients.empty()) return fail(kRefused, "no other node can take the sessions");
   } else {
     PH_TRY(out.select_donors());
@@ -64,10 +64,7 @@ Result<> Coordinator::select_donors() {
   return fail(kRefused, "the nodes are balanced within the thresholds");
 }
 
-void Coordinator::select_recipients(Instant now) {
-  std::erase_if(nodes_, [&](const auto& node) {
-    return node.first != order_.coordinator && now - node.second.heard_at >= kSilenceMax;
-  });
+void Coordinator::select_recipients() {
   order_.recipients.clear();
   for (const auto& [name, node] : nodes_)
     if (is_candidate(name)) order_.recipients.push_back(name);
@@ -83,13 +80,16 @@ void Coordinator::on_report(const std::string& node, const Report& report, Insta
   nodes_[node] = {report, now};
 }
 
-void Coordinator::tick(Instant now) {
+void Coordinator::tick(Duration silence_max, Instant now) {
   count_donors(now);
   if (order_.evacuation) {
-    select_recipients(now);
+    std::erase_if(nodes_, [&](const auto& node) {
+      return node.first != order_.coordinator && now - node.second.heard_at >= silence_max;
+    });
+    select_recipients();
   } else {
     for (const auto& [name, node] : nodes_)
-      if (order_.takes_part(name) && now - node.heard_at >= kSilenceMax)
+      if (order_.takes_part(name) && now - node.heard_at >= silence_max)
         return end("aborted: node " + name + " is unreachable");
     const bool evicts = order_.state() == State::evicting_conns || order_.state() == State::evicting_sessions;
     if (evicts && now - progress_at_ >= kStallMax) return end("aborted: the donors make no progress");

@@ -46,7 +46,8 @@ class Coordinator {
   static Coordinator resume(const std::string& self, Options options, Instant now);
 
   void on_report(const std::string& node, const Report& report, Instant now);
-  void tick(Instant now);
+  /// A node is unreachable if it has not reported for `silence_max`.
+  void tick(Duration silence_max, Instant now);
   void end(std::string result);
 
   const Order& order() const { return order_; }
@@ -62,7 +63,7 @@ class Coordinator {
 
   Coordinator(const std::string& self, Options options);
   Result<> select_donors();
-  void select_recipients(Instant now);
+  void select_recipients();
   void advance(Instant now);
   void enter(State state, Instant now);
   void count_donors(Instant now);

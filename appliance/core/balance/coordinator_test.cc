@@ -12,6 +12,8 @@
 namespace ph::balance {
 namespace {
 
+constexpr Duration kSilenceMax = 4s;
+
 using testing::ElementsAre;
 
 /// Nodes a, b, c, ... with the coordinator on a.
@@ -55,7 +57,7 @@ struct Model {
   }
 
   void coordinate() {
-    coordinator->tick(now);
+    coordinator->tick(kSilenceMax, now);
     const Order order = *peer::unpack<Order>(peer::pack(coordinator->order()));
     if (transcript.empty() || !transcript.back().ends_with(order.state_name()))
       transcript.push_back(std::to_string((now - Instant{}) / 1s) + " " + std::string(order.state_name()));
@@ -67,7 +69,7 @@ struct Model {
   }
 
   void evict(Node& node) {
-    const Load due = node.participant.tick(node.load, now);
+    const Load due = node.participant.tick(node.load, kSilenceMax, now);
     const auto next = [&]() -> Load& {
       const auto& names = node.participant.order()->recipients;
       return nodes.at(names[turn++ % names.size()]).load;

@@ -16,8 +16,6 @@
 namespace ph::balance {
 
 inline constexpr Duration kTick = 250ms;
-/// After this time without an order or a report, a node ends its part of a rebalance.
-inline constexpr Duration kSilenceMax = 4s;
 
 /// In the order in which they are passed. Only an evacuation reaches `prohibiting`.
 enum class State : uint8_t { ended, wait_health_check, evicting_conns, wait_takeover, evicting_sessions, prohibiting };

@@ -29,8 +29,8 @@ void Participant::on_order(const Order& order, Instant now) {
   ordered_at_ = now;
 }
 
-Load Participant::tick(Load load, Instant now) {
-  if (order_ && now - ordered_at_ >= kSilenceMax) order_.reset();
+Load Participant::tick(Load load, Duration silence_max, Instant now) {
+  if (order_ && now - ordered_at_ >= silence_max) order_.reset();
   Load out;
   if (!refuses_clients()) return out;
   // A client whose CONNECT was being checked when the node closed can arrive in a later state.

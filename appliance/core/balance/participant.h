@@ -15,8 +15,9 @@ class Participant {
   explicit Participant(std::string self) : self_(std::move(self)) {}
 
   void on_order(const Order& order, Instant now);
-  /// Returns the numbers of connections to close and of sessions to move now. Call each kTick.
-  Load tick(Load load, Instant now);
+  /// Returns the numbers of connections to close and of sessions to move now. Call each kTick. An order ends if it
+  /// was not repeated for `silence_max`.
+  Load tick(Load load, Duration silence_max, Instant now);
 
   const std::optional<Order>& order() const { return order_; }
   /// Returns whether the health checks of load balancers fail.

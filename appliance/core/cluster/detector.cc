@@ -8,6 +8,7 @@ namespace {
 constexpr Duration kTickGapMax = 2 * Detector::kTickInterval;
 constexpr Duration kRecently = 2 * Detector::kHeartbeatInterval;
 constexpr Duration kProbeAnswerLife = 3 * Detector::kProbeInterval;
+constexpr Duration kRoundTripMax = 2s;  // of a heartbeat that corrects the clock offset
 
 }  // namespace
 
@@ -48,7 +49,7 @@ void Detector::on_failure(std::string cause, bool certain, Instant now) {
 void Detector::on_bytes(Channel channel, Instant now) {
   heard_[static_cast<size_t>(channel)] = running(now);
   // A slow handshake must not let a starting node serve clients without the table of a reachable peer.
-  if (state_ == PeerState::unknown) entered_ = std::min(running(now), kCloseAfter);
+  if (state_ == PeerState::unknown) entered_ = std::min(running(now), close_after());
   if (state_ != PeerState::up) decide(now);
 }
 
@@ -63,7 +64,7 @@ void Detector::on_heartbeat(const peer::Heartbeat& heartbeat, Instant now, WallT
   if (heartbeat.echo > Duration{} && !excused) {
     round_trip_ = std::max(now - started_ - heartbeat.echo - heartbeat.echo_age, Duration{});
     // The error of the offset is at most half of the round trip.
-    if (round_trip_ < kSuspectAfter) clock_offset_ = heartbeat.clock - wall + round_trip_ / 2;
+    if (round_trip_ < kRoundTripMax) clock_offset_ = heartbeat.clock - wall + round_trip_ / 2;
   }
   decide(now);
 }
@@ -84,7 +85,7 @@ bool Detector::reached(Instant now) const {
 }
 
 std::optional<std::string> Detector::timed_out(Instant now) const {
-  if (!connected_ || std::max(silence(now), reported_silence_) < kCloseAfter) return std::nullopt;
+  if (!connected_ || std::max(silence(now), reported_silence_) < close_after()) return std::nullopt;
   return std::string(silence_cause(now));
 }
 
@@ -106,12 +107,12 @@ std::string Detector::cause(Instant now) const {
 
 void Detector::decide(Instant now) {
   // A suspect must meet a stricter limit, so that the state does not flap.
-  const Duration limit = state_ == PeerState::up ? kSuspectAfter : kRecently;
+  const Duration limit = state_ == PeerState::up ? timeout_ : kRecently;
   if (connected_ && std::max(silence(now), reported_silence_) < limit) return enter(PeerState::up, now);
   const Duration lasted = running(now) - entered_;
-  if (state_ == PeerState::up || (state_ == PeerState::unknown && lasted >= kSuspectAfter))
+  if (state_ == PeerState::up || (state_ == PeerState::unknown && lasted >= timeout_))
     enter(PeerState::suspect, now);
-  else if (!connected_ && lasted >= (has_witness(now) ? kDownAfterIfReached : kDownAfter))
+  else if (!connected_ && lasted >= down_after(now))
     enter(PeerState::down, now);
 }
 

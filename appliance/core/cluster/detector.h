@@ -18,9 +18,9 @@ namespace ph::cluster {
 enum class Channel : uint8_t { metadata, messages };
 
 enum class PeerState : uint8_t {
-  unknown,  // after the start, until the peer connects, refuses, or is silent for 2 s; at most 6 s
+  unknown,  // after the start, until the peer connects, refuses, or is silent for the timeout; at most 3 timeouts
   up,       // connected, and both directions work
-  suspect,  // silent for 2 s, or disconnected a moment ago
+  suspect,  // silent for the timeout, or disconnected a moment ago
   down,
 };
 
@@ -31,12 +31,9 @@ class Detector {
   static constexpr Duration kTickInterval = 250ms;
   static constexpr Duration kHeartbeatInterval = 500ms;
   static constexpr Duration kProbeInterval = 1s;
-  static constexpr Duration kSuspectAfter = 2s;  // of silence
-  static constexpr Duration kCloseAfter = 4s;    // of silence; a new connection is faster than TCP's retransmission
-  static constexpr Duration kDownAfter = 3s;     // as a suspect
-  static constexpr Duration kDownAfterIfReached = 6s;  // as a suspect that another node reaches
 
-  explicit Detector(Instant now) : started_(now - 1us), ticked_(now), changed_(now) {}
+  /// `timeout` is the silence after which the peer is suspect: at least four heartbeat intervals.
+  Detector(Duration timeout, Instant now) : timeout_(timeout), started_(now - 1us), ticked_(now), changed_(now) {}
 
   /// Advances the timeouts. Call every kTickInterval.
   void tick(Instant now);
@@ -63,6 +60,10 @@ class Detector {
   Duration clock_offset() const { return clock_offset_; }
 
  private:
+  /// Returns the silence after which the connections close. A new one is faster than TCP's retransmission.
+  Duration close_after() const { return 2 * timeout_; }
+  /// Returns the time as a suspect after which a disconnected peer is down.
+  Duration down_after(Instant now) const { return has_witness(now) ? 3 * timeout_ : 3 * timeout_ / 2; }
   Duration running(Instant now) const;
   Duration silence(Instant now) const;
   std::string_view silence_cause(Instant now) const;
@@ -70,6 +71,7 @@ class Detector {
   void decide(Instant now);
   void enter(PeerState state, Instant now);
 
+  Duration timeout_;
   Instant started_;
   Instant ticked_;
   Instant changed_;

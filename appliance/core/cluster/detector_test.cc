@@ -23,7 +23,7 @@ class DetectorTest : public testing::Test {
 
   Instant now{1h};
   Duration sent{};
-  Detector detector{now};
+  Detector detector{2s, now};
 };
 
 TEST_F(DetectorTest, a_peer_that_never_answers_is_unknown_then_suspect_then_down) {
@@ -57,6 +57,20 @@ TEST_F(DetectorTest, one_silent_channel_is_a_fault) {
   EXPECT_FALSE(detector.timed_out(now));
   pass(2s, {Channel::metadata});
   EXPECT_EQ(detector.timed_out(now), "no heartbeat on the message channel");
+}
+
+TEST_F(DetectorTest, all_times_grow_with_the_timeout) {
+  detector = Detector(20s, now);
+  detector.on_connected(now);
+  EXPECT_EQ(pass(19750ms), PeerState::up);
+  EXPECT_EQ(pass(250ms), PeerState::suspect);
+  pass(19750ms);
+  EXPECT_FALSE(detector.timed_out(now));
+  pass(250ms);
+  ASSERT_EQ(detector.timed_out(now), "no heartbeat");
+  detector.on_failure("no heartbeat", false, now);
+  EXPECT_EQ(pass(9750ms), PeerState::suspect);
+  EXPECT_EQ(pass(250ms), PeerState::down);
 }
 
 TEST_F(DetectorTest, silence_that_the_peer_reports_counts_with_hysteresis) {

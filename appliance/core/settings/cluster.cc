@@ -115,6 +115,11 @@ const Table<Cluster>& cluster_table() {
                "replicant."),
           duration("replicant_expiry", &Cluster::replicant_expiry, 1s, 365 * kDay,
                    "Time after its failover at which an absent replicant leaves the membership table."),
+          duration("peer_timeout", &Cluster::peer_timeout, kPeerTimeoutDefault, 5min,
+                   "Silence after which another node is suspect. It is down after 2.5 times this time, and fails over "
+                   "after 5 times. A node whose process has ended is down at once. Raise it for machines or networks "
+                   "that pause, and use the same value on all nodes.")
+              .needs_restart(&Cluster::peer_timeout),
       },
       {"store"});
   return table;

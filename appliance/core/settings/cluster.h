@@ -15,6 +15,7 @@ namespace ph::settings {
 
 inline constexpr uint32_t kClusterPeersMax = 63;    // besides this node: a set of nodes has 64 bits
 inline constexpr uint32_t kClusterWorkersMax = 63;  // the hub takes the place of one worker
+inline constexpr Duration kPeerTimeoutDefault = 2s;
 
 enum class AckPolicy : uint8_t { peer, local };
 enum class AbsentSession : uint8_t { automatic, start_new, refuse };
@@ -48,6 +49,7 @@ struct Cluster {
   std::optional<uint32_t> replicas;  // nullopt: 1 with three or more cores, otherwise 0
   bool replicas_required = false;
   Duration replicant_expiry = 1h;
+  Duration peer_timeout = kPeerTimeoutDefault;
   ClusterStore store;
 
   bool enabled() const { return !peers.empty() || role || discovers(); }

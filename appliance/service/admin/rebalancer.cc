@@ -108,7 +108,7 @@ void Rebalancer::send_order() {
   const balance::Order given = coordinator_->order();
   coordinator_->on_report(self(), follow(given), loop_.now());
   for (const port::Peers::Node& node : peers_.nodes())
-    call(node.name, given, balance::kSilenceMax,
+    call(node.name, given, silence_max(),
          [this, name = node.name, ended = ended_](const std::optional<balance::Report>& answer) {
            if (answer && ended == ended_) coordinator_->on_report(name, *answer, loop_.now());
          });
@@ -132,10 +132,10 @@ void Rebalancer::call(const std::string& node, const balance::Order& order, Dura
 void Rebalancer::tick() {
   const Instant now = loop_.now();
   if (coordinator_) {
-    coordinator_->tick(now);
+    coordinator_->tick(silence_max(), now);
     send_order();
   }
-  const balance::Load due = participant_.tick(report().load, now);
+  const balance::Load due = participant_.tick(report().load, silence_max(), now);
   apply_state();
   if (due.connected > 0) evictor_->close_connections(due.connected);
   if (due.offline > 0) evictor_->move_sessions(due.offline, participant_.order()->recipients);

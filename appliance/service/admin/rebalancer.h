@@ -41,6 +41,8 @@ class Rebalancer {
  private:
   void begin(const balance::Options& options, const balance::Reports& reports, Done done);
   void tick();
+  /// Returns the time without an order or a report after which a node ends its part of a rebalance.
+  Duration silence_max() const { return 2 * peers_.peer_timeout(); }
   void send_order();
   void call(const std::string& node, const balance::Order& order, Duration timeout,
             std::function<void(const std::optional<balance::Report>&)> done);

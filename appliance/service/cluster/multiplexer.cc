@@ -17,9 +17,10 @@ Multiplexer::Multiplexer(Options options, port::Loop& loop, port::Network& netwo
       loop_(loop),
       network_(network),
       event_loop_(event_loop),
-      calls_(options_.node_name, event_loop, [this](const std::string& node, peer::NodePacket packet) {
-        loop_.post([this, node, posted = std::move(packet)] { send_call(node, posted); });
-      }) {
+      calls_(options_.node_name, options_.peer_timeout, event_loop,
+             [this](const std::string& node, peer::NodePacket packet) {
+               loop_.post([this, node, posted = std::move(packet)] { send_call(node, posted); });
+             }) {
   hosts_.push_back({options_.node_name, 0, PeerState::up, true, {.features = peer::kFeatureShards}});
   for (const PeerOptions& member : options_.peers)
     hosts_.push_back({member.name, static_cast<uint32_t>(hosts_.size())});

@@ -33,6 +33,7 @@ class Multiplexer final : public Hosts, Transport::Handler {
   void send(const Host& to, Channel channel, std::string packet, uint32_t number, uint32_t remote_number) override;
   void reset(const Host& host, std::string reason) override;
   uint32_t next_link_number() override { return ++last_link_number_ == 0 ? ++last_link_number_ : last_link_number_; }
+  Duration peer_timeout() const override { return options_.peer_timeout; }
 
   // Transport::Handler
   void on_connected(uint32_t node, const PeerIdentity& identity) override;

@@ -37,6 +37,7 @@ struct Options {
       on_inquiry;
   std::vector<PeerOptions> peers;         // at most 63, without this node; peers[i] has the node number i + 1
   std::shared_ptr<port::TlsContext> tls;  // null only in tests
+  Duration peer_timeout = settings::kPeerTimeoutDefault;
   Policy policy;
 };
 

@@ -14,11 +14,16 @@ class PeerCalls final : public port::Peers {
  public:
   using Send = std::function<void(const std::string& node, peer::NodePacket packet)>;
 
-  PeerCalls(std::string name, port::Loop& loop, Send send)
-      : name_(std::move(name)), loop_(loop), send_(std::move(send)), last_id_(loop.random().next() >> 8) {}
+  PeerCalls(std::string name, Duration peer_timeout, port::Loop& loop, Send send)
+      : name_(std::move(name)),
+        peer_timeout_(peer_timeout),
+        loop_(loop),
+        send_(std::move(send)),
+        last_id_(loop.random().next() >> 8) {}
 
   // port::Peers
   const std::string& name() const override { return name_; }
+  Duration peer_timeout() const override { return peer_timeout_; }
   const std::vector<Node>& nodes() const override { return nodes_; }
   void call(const std::string& node, std::string service, std::string request, Duration timeout, Answer done) override;
   void serve(std::string service, Service handler) override { services_[std::move(service)] = std::move(handler); }
@@ -42,6 +47,7 @@ class PeerCalls final : public port::Peers {
   void finish(uint64_t id, Result<std::string> result);
 
   const std::string name_;
+  const Duration peer_timeout_;
   port::Loop& loop_;
   const Send send_;
   uint64_t last_id_;  // begins at random, because a peer may still answer the previous process

@@ -6,7 +6,6 @@ namespace ph::cluster {
 namespace {
 
 constexpr Duration kOpenLinkRetry = 200ms;
-constexpr Duration kOpenLinkTimeout = 4s;  // then a shard is down although its host is up
 
 }  // namespace
 
@@ -126,7 +125,8 @@ void ShardLinks::close(Link& link) {
 void ShardLinks::update_state(Link& link) {
   using enum PeerState;
   const Hosts::Host* const host = hosts_.find_host(link.place.host);
-  const bool late = host && host->connected && loop_.now() - link.since >= kOpenLinkTimeout;
+  // A shard whose link does not open is down, although its host is up.
+  const bool late = host && host->connected && loop_.now() - link.since >= 2 * hosts_.peer_timeout();
   if (link.open)
     set_state(link, link.host->state);
   else if (!host || host->state == down || late)

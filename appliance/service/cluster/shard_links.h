@@ -32,6 +32,7 @@ class Hosts {
   virtual void send(const Host& to, Channel channel, std::string packet, uint32_t number, uint32_t remote_number) = 0;
   virtual void reset(const Host& host, std::string reason) = 0;
   virtual uint32_t next_link_number() = 0;
+  virtual Duration peer_timeout() const = 0;
 };
 
 class ShardLinks {

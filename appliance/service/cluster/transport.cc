@@ -23,7 +23,8 @@ class SocketTransport final : public Transport, private FrameConnection::Owner {
                   Handler& handler)
       : options_(options), incarnation_(incarnation), loop_(loop), network_(network), handler_(handler) {
     for (const PeerOptions& other : options.peers)
-      remotes_.push_back({static_cast<uint32_t>(remotes_.size() + 1), other, Detector(loop.now())});
+      remotes_.push_back(
+          {static_cast<uint32_t>(remotes_.size() + 1), other, Detector(options.peer_timeout, loop.now())});
   }
 
   Result<> start() override;
@@ -147,7 +148,7 @@ void SocketTransport::reset(uint32_t node, std::string reason) {
 }
 
 void SocketTransport::update_peer(uint32_t node) {
-  Remote fresh{node, options_.peers[node - 1], Detector(loop_.now())};
+  Remote fresh{node, options_.peers[node - 1], Detector(options_.peer_timeout, loop_.now())};
   if (node > remotes_.size()) return remotes_.push_back(std::move(fresh));
   Remote& r = remote(node);
   if (std::exchange(r.options, fresh.options).name == fresh.options.name) return;

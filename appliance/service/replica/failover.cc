@@ -10,7 +10,7 @@ constexpr const char* kRestartService = "replica.restart";
 constexpr Duration kVoteTimeout = 1s;
 
 constexpr Duration kAfterExit = 1s;
-constexpr Duration kAfterSilence = 8s;  // from the state suspect on, which begins after 2 s
+constexpr int kTimeoutsAfterSuspect = 4;
 constexpr Duration kAfterAnnouncement = 30s;
 constexpr Duration kAfterRemoval = 2s;  // the list of members can be older than the rows
 constexpr Duration kNextSuccessor = 1s;
@@ -85,7 +85,8 @@ bool Failover::due(const Listed& row, const port::Peers::Node& host) const {
   const std::optional<Instant> quorum = context_.tables.quorum_since();
   if (place == row.in_sync.end() || !host.down || !quorum || !context_.may_write(row)) return false;
   const Instant last_up = last_up_.at(host.name);
-  Instant at = host.exited ? last_up + kAfterExit : std::max({last_up, *quorum, last_isolated_}) + kAfterSilence;
+  const Duration after_silence = kTimeoutsAfterSuspect * context_.peers->peer_timeout();
+  Instant at = host.exited ? last_up + kAfterExit : std::max({last_up, *quorum, last_isolated_}) + after_silence;
   if (restarts_.contains(host.name)) at = std::max(at, last_up + kAfterAnnouncement);
   return context_.loop.now() >= at + kNextSuccessor * (place - row.in_sync.begin());
 }

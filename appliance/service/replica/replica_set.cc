@@ -54,7 +54,9 @@ std::optional<Instant> ReplicaSet::step(const Listed& row) {
   if (in_sync.size() >= minimum) propose(row, std::move(in_sync));
   log_.require(row.in_sync.size() >= minimum ? std::optional(required) : std::nullopt);
   log_.pump();
-  return std::min(log_.confirmed(), Instant::max() - kLease) + kLease;
+  // The lease must end before Failover replaces a silent node, which takes four timeouts.
+  const Duration lease = 5 * context_.peers->peer_timeout() / 2;
+  return std::min(log_.confirmed(), Instant::max() - lease) + lease;
 }
 
 void ReplicaSet::propose(const Listed& row, Names in_sync) {

@@ -11,8 +11,6 @@ namespace ph::replica {
 
 class ReplicaSet {
  public:
-  static constexpr Duration kLease = 5s;  // less than the time after which a silent node is replaced
-
   ReplicaSet(Context& context, ReplicatedLog& log) : context_(context), log_(log) {}
 
   /// Takes the next step. Call regularly, and when the row has changed. Returns the time until which no other node can

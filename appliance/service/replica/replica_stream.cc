@@ -11,7 +11,8 @@ constexpr ByteView kJournalPrefix = "m/";
 constexpr size_t kPacketBytes = 256 * 1024;  // one batch or record may exceed it
 constexpr size_t kWindowPackets = 4;
 constexpr Duration kHeartbeatInterval = 500ms;
-constexpr Duration kSilenceMax = 2s;
+constexpr Duration kScanRetry = 2s;
+constexpr Duration kCopyWaitMax = 2s;
 constexpr Duration kAppendTimeout = 30s;
 constexpr Duration kAppendRetry = 50ms;
 
@@ -88,7 +89,7 @@ bool ReplicaStream::add_page(std::string& changes) {
   });
   if (!scanned && scanned.error().code != ErrorCode("store.damaged")) {
     trouble_ = scanned.error().to_string();
-    retry_at_ = context_.loop.now() + kSilenceMax;
+    retry_at_ = context_.loop.now() + kScanRetry;
     return false;
   }
   page_from_ = std::move(next);
@@ -115,11 +116,11 @@ void ReplicaStream::on_answer(Instant asked, const Result<std::string>& answer) 
 
 bool ReplicaStream::answers() const {
   const port::Peers::Node* const node = context_.peers->find(node_);
-  return node && !node->down && context_.loop.now() - heard_ < kSilenceMax;
+  return node && !node->down && context_.loop.now() - heard_ < context_.peers->peer_timeout();
 }
 
 bool ReplicaStream::copies_long() const {
-  return stored_ == 0 && context_.loop.now() - copy_began_ >= kSilenceMax;
+  return stored_ == 0 && context_.loop.now() - copy_began_ >= kCopyWaitMax;
 }
 
 }  // namespace ph::replica
