@@ -7,6 +7,7 @@ import subprocess
 import pytest
 import readers
 from mqtt_wire import connect_packet, open_tcp, packet, read, text
+from node import UnixConnection
 from waiting import patience, wait_until
 from writers import append, append_lines
 
@@ -137,15 +138,6 @@ def test_trace_shows_one_client_without_secrets(net):
     log = ask(node, "trace", "nobody", "--for", "1s")
     assert log.returncode == 1 and "no packet" in log.stderr, "an unknown client"
 
-    def begins():
-        trace = Command(node, "trace", "meter", "--json")
-        answer = json.loads(trace.line())
-        trace.process.kill()
-        trace.end()
-        return answer.get("connected") == 0
-
-    for _ in range(9):  # more than can be active at the same time; those of killed commands end within about a second
-        wait_until(begins, 20, "a further trace")
     trace = Command(node, "trace", "meter", "--for", "60s", "--log")
     login = packet(0x10, b"\0\4MQTT\4\xc2\0\0" + text("meter") + text("u") + text("top-secret"))
     lines = []
@@ -173,6 +165,22 @@ def test_trace_shows_one_client_without_secrets(net):
         assert part in shown, shown
     assert "other" not in shown and "top-secret" not in shown + node.log()
     net.stop()
+
+
+@pytest.mark.parametrize("path", ["/trace/packets?clientid=meter", "/routes/sensors/tap"])
+def test_the_limit_of_eight_counts_only_callers_that_are_connected(line_of_nodes, path):
+    def begin():
+        api = UnixConnection(line_of_nodes[0].tables["api"]["socket"], patience(SECONDS))
+        api.request("POST", "/api/v5" + path)
+        return api, api.getresponse()
+
+    active = [begin() for _ in range(8)]
+    assert [response.status for _, response in [*active, begin()]] == [200] * 8 + [429]
+    for _ in range(3):
+        for end in active.pop():
+            end.close()
+        active.append(begin())
+        assert active[-1][1].status == 200
 
 
 # --- log level

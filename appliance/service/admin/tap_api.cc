@@ -39,6 +39,7 @@ void TapApi::begin(const http::ExchangePtr& exchange) {
   const std::string& route = exchange->parameter("route");
   auto points = find_(route);
   if (!points) return refuse(404, "NOT_FOUND", "no such route");
+  std::erase_if(live_, [](const auto& live) { return !live.second.stream->connected(); });
   if (live_.size() >= kTapsMax) return refuse(429, "TOO_MANY_REQUESTS", "8 taps are active");
   const uint64_t id = ++last_;
   Live& live = live_[id];

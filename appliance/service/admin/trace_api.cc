@@ -58,6 +58,7 @@ void TraceApi::begin(const http::ExchangePtr& exchange) {
   choice.payload_max = *payload;
   port::PacketTracer* const tracer = tracer_();
   if (!tracer) return refuse(404, "NOT_FOUND", "this node has no MQTT listener");
+  std::erase_if(live_, [](const auto& live) { return !live.second.stream->connected(); });
   if (live_.size() >= kTracesMax) return refuse(429, "TOO_MANY_REQUESTS", "8 traces are active");
 
   const uint64_t id = ++last_;

@@ -29,8 +29,7 @@ bool LineStream::send(ByteView line) {
 }
 
 void LineStream::look() {
-  const bool connected = exchange_->write({});
-  if (!connected || loop_.now() >= until_) return end();
+  if (!connected() || loop_.now() >= until_) return end();
   timer_->start(std::min(until_ - loop_.now(), kLookEvery), [this] { look(); });
 }
 

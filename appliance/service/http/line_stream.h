@@ -21,6 +21,8 @@ class LineStream {
   LineStream(const LineStream&) = delete;
   LineStream& operator=(const LineStream&) = delete;
 
+  /// Returns false if the client has gone. `ended` follows within kLookEvery.
+  bool connected() const { return exchange_->write({}); }
   /// Returns whether send() would accept a line.
   bool has_room() const { return unread_ < kUnreadMax; }
   /// Sends a line without a newline in it. Returns false if the client reads too slowly.
