@@ -33,7 +33,9 @@ struct MemoryEnd {
   ManualLoop* loop = nullptr;
   MemoryConnection* connection = nullptr;  // null once destroyed
   port::ConnectionHandler* handler = nullptr;
-  std::string unsent;
+  std::string output;
+  size_t output_sent = 0;  // erased only when it is half of `output`, so that a long output takes linear time
+  ByteView unsent() const { return ByteView(output).substr(output_sent); }
   std::string arrived;  // at this end, not consumed
   size_t wanted = 0;
   size_t low_mark = 0;
@@ -87,10 +89,10 @@ class MemoryConnection final : public port::Connection {
   void send(Slice bytes) override { send_copy(bytes.view()); }
   void send_copy(ByteView bytes) override {
     if (end_->closed || end_->closing) return;
-    end_->unsent.append(bytes);
+    end_->output.append(bytes);
     post_flush(end_);
   }
-  size_t unsent_bytes() const override { return end_->unsent.size(); }
+  size_t unsent_bytes() const override { return end_->unsent().size(); }
   void notify_below(size_t mark) override {
     end_->low_mark = mark;
     end_->notify = true;
@@ -107,7 +109,7 @@ class MemoryConnection final : public port::Connection {
     end_->linger = end_->loop->make_timer();
     end_->linger->start(linger, [fabric = &fabric_, end = end_.get()] {
       if (auto self = end->self.lock()) {
-        self->unsent.clear();
+        self->output.resize(self->output_sent);
         flush(*fabric, self);
       }
     });
@@ -143,17 +145,18 @@ class MemoryConnection final : public port::Connection {
     if (end->connection == nullptr) return;
     if (other && !other->closed) {
       const size_t room = fabric.window - std::min(fabric.window, other->arrived.size());
-      const size_t n = std::min(room, end->unsent.size());
-      other->arrived.append(end->unsent, 0, n);
-      end->unsent.erase(0, n);
+      const size_t n = std::min(room, end->unsent().size());
+      other->arrived.append(end->unsent().substr(0, n));
+      end->output_sent += n;
+      if (2 * end->output_sent >= end->output.size()) end->output.erase(0, std::exchange(end->output_sent, 0));
       end->taken += n;
       if (n > 0) post_read(fabric, other);
     }
-    if (end->notify && end->unsent.size() <= end->low_mark) {
+    if (end->notify && end->unsent().size() <= end->low_mark) {
       end->notify = false;
       end->handler->on_drained(*end->connection);
     }
-    if (end->connection && end->closing && (end->unsent.empty() || !other || other->closed) && !end->closed) {
+    if (end->connection && end->closing && (end->unsent().empty() || !other || other->closed) && !end->closed) {
       end->closed = true;
       tell_closed(other);
       end->handler->on_close(*end->connection, Error{memory_errors::closed, "closed here", 0});
