@@ -236,14 +236,15 @@ if(PH_TESTS)
   # The programs of the tests with the labels unit, sim and fuzz.
   add_custom_target(deterministic_tests)
   # Adds a test that needs the CPU: it takes the slots of a whole core. ctest starts these tests first, so that waiting
-  # tests fill the processor at the end of the run.
-  function(ph_computing_test name label timeout program)
+  # tests fill the processor at the end of the run. tools/suite reads REQUIRED_FILES and the report.
+  function(ph_computing_test name label timeout sources program)
     # With the base directory of ccache, __FILE__ is relative to the folder in which the compiler ran.
     add_test(NAME ${name} COMMAND ${program} ${ARGN} WORKING_DIRECTORY ${CMAKE_BINARY_DIR})
     if(NOT label STREQUAL "integration")
       add_dependencies(deterministic_tests ${program})
     endif()
-    set_tests_properties(${name} PROPERTIES LABELS ${label} TIMEOUT ${timeout} PROCESSORS ${PH_TEST_SLOTS} COST 1000)
+    set_tests_properties(${name} PROPERTIES LABELS ${label} TIMEOUT ${timeout} PROCESSORS ${PH_TEST_SLOTS} COST 1000
+      REQUIRED_FILES "${sources}" ENVIRONMENT GTEST_OUTPUT=xml:${CMAKE_BINARY_DIR}/reports/${name}.xml)
   endfunction()
   find_package(GTest REQUIRED)
   include(GoogleTest)
@@ -256,7 +257,7 @@ if(PH_TESTS)
       set(own ph_${room})
     endif()
     target_link_libraries(${room}_test PRIVATE ${own} ${links_of_${room}} GTest::gtest GTest::gmock GTest::gtest_main)
-    ph_computing_test(unit.${room} unit 300 ${room}_test --gtest_brief=1)
+    ph_computing_test(unit.${room} unit 300 "${tests_of_${room}}" ${room}_test --gtest_brief=1)
   endforeach()
 endif()
 if(EXISTS ${CMAKE_SOURCE_DIR}/tests/CMakeLists.txt)

@@ -7,13 +7,13 @@
 #                       label integration
 #   spec/               test_*.py: pytest with raw sockets against one process per file; statements.toml and coverage.py
 #                       list the normative statements that they test; label spec
-#   interop/            test_*.py: unittest with other MQTT clients against broker_main.cc or the program itself, label
+#   interop/            test_*.py: tests with other MQTT clients against broker_main.cc or the program itself, label
 #                       interop
-#   tools/              test_*.py: tests of the tools, label unit; *.cc: programs and preloaded libraries for tests
-#   package/            try_package.py: the Debian package in a clean system, run by `tools/dev package --try`
+#   tools/              test_*.py: tests of the tools, label tools; *.cc: programs and preloaded libraries for tests
+#   package/            try_package.py: the Debian package in a clean system, run by `tools/dev package --try`;
+#                       try_readme.sh: the commands of the README there, run by `tools/dev release-check`
 #   bench/              *_bench.cc: Google Benchmark programs; others: load generators
-# `tools/dev test` runs a failed test once more, alone, because it may have missed a time limit under load. Tests with the
-# label unit, sim or fuzz are deterministic: their first failure counts.
+# The list of tests never depends on the installed tools: a test whose tool is missing fails.
 set(here ${CMAKE_CURRENT_SOURCE_DIR})
 
 function(ph_test_program name)
@@ -32,24 +32,25 @@ foreach(source IN LISTS fuzzers)
     target_link_options(${name} PRIVATE -fsanitize=fuzzer)
   elseif(PH_TESTS)
     ph_test_program(${name}_replay ${source} $<TARGET_OBJECTS:replay_main>)
-    ph_computing_test(fuzz.${short} fuzz 120 ${name}_replay ${here}/fuzz/corpus/${short})
+    ph_computing_test(fuzz.${short} fuzz 120 ${source} ${name}_replay ${here}/fuzz/corpus/${short})
   endif()
 endforeach()
 
 if(PH_TESTS)
-  find_program(PYTEST NAMES pytest-3 pytest)
-  find_program(PYTHON3 NAMES python3 PATHS /usr/bin NO_DEFAULT_PATH)
-  if(PYTEST)
-    add_test(NAME unit.tools COMMAND ${PYTEST} -q -p no:cacheprovider ${here}/tools)
-    set_tests_properties(unit.tools PROPERTIES LABELS unit TIMEOUT 120)
-  endif()
+  # Adds a test that runs one file with pytest, or the part N/M of its tests.
+  function(ph_python_test name label script part)
+    add_test(NAME ${name} COMMAND pytest-3 --junitxml=${CMAKE_BINARY_DIR}/reports/${name}.xml ${script})
+    set_tests_properties(${name} PROPERTIES LABELS ${label} TIMEOUT 1800 REQUIRED_FILES ${script} ENVIRONMENT
+      "PH_PART=${part};POSTHOUSE=$<TARGET_FILE:posthouse>;BROKER_MAIN=$<TARGET_FILE:broker_main>;MQTT_JS=${CMAKE_SOURCE_DIR}/build/interop")
+  endfunction()
+
   foreach(kind property golden)
     file(GLOB tests CONFIGURE_DEPENDS ${here}/${kind}/*_test.cc)
     foreach(source IN LISTS tests)
       cmake_path(GET source STEM name)
       ph_test_program(${kind}_${name} ${source})
       target_link_libraries(${kind}_${name} PRIVATE GTest::gtest GTest::gmock GTest::gtest_main)
-      ph_computing_test(unit.${kind}_${name} unit 300 ${kind}_${name} --gtest_brief=1)
+      ph_computing_test(unit.${kind}_${name} unit 300 ${source} ${kind}_${name} --gtest_brief=1)
     endforeach()
   endforeach()
 
@@ -62,7 +63,7 @@ if(PH_TESTS)
     ph_test_program(${program} ${ARGN})
     target_link_libraries(${program} PRIVATE sim_parts GTest::gtest GTest::gmock GTest::gtest_main)
     target_compile_options(${program} PRIVATE ${PH_HOT_OPTIMIZATION})
-    ph_computing_test(${test} sim 600 ${program} --gtest_brief=1)
+    ph_computing_test(${test} sim 600 "${ARGN};${sim_parts}" ${program} --gtest_brief=1)
   endfunction()
   file(GLOB sim CONFIGURE_DEPENDS ${here}/sim/*.cc)
   file(GLOB cluster_sim CONFIGURE_DEPENDS ${here}/sim/cluster_*.cc)
@@ -76,7 +77,7 @@ if(PH_TESTS)
     string(REGEX REPLACE "_test$" "" short ${name})
     ph_test_program(integration_${name} ${source})
     target_link_libraries(integration_${name} PRIVATE GTest::gtest GTest::gmock GTest::gtest_main)
-    ph_computing_test(integration.${short} integration 300 integration_${name} --gtest_brief=1)
+    ph_computing_test(integration.${short} integration 300 ${source} integration_${name} --gtest_brief=1)
   endforeach()
 
   foreach(preloaded kill_after disk_fault)
@@ -84,7 +85,7 @@ if(PH_TESTS)
     target_link_libraries(${preloaded} PRIVATE ${CMAKE_DL_LIBS})
   endforeach()
 
-  # One ctest entry per file of scripts, or several that run side by side (PH_PART in parts.py). These tests mostly wait for
+  # One ctest entry per file of scripts, or several that run side by side (PH_PART in conftest.py). These tests mostly wait for
   # processes, so each takes one slot. This list has the longest files, which ctest starts before the others.
   set(parts_of_integration.access 2)
   set(parts_of_integration.agent_modes 1)
@@ -106,63 +107,36 @@ if(PH_TESTS)
   set(parts_of_integration.transports 4)
   set(parts_of_spec.abuse 2)
   set(parts_of_spec.abuse_layers 4)
-  if(PYTEST AND TARGET posthouse)
-    foreach(kind integration spec)
-      file(GLOB scripts CONFIGURE_DEPENDS ${here}/${kind}/test_*.py)
-      foreach(script IN LISTS scripts)
-        cmake_path(GET script STEM name)
-        string(REGEX REPLACE "^test_" "${kind}." file ${name})
-        if(file STREQUAL integration.dashboard_browser AND NOT PH_DASHBOARD)
-          continue()
+  ph_test_program(broker_main ${here}/interop/broker_main.cc)
+  foreach(kind integration spec interop tools)
+    file(GLOB scripts CONFIGURE_DEPENDS ${here}/${kind}/test_*.py)
+    foreach(script IN LISTS scripts)
+      cmake_path(GET script STEM name)
+      string(REGEX REPLACE "^test_" "${kind}." file ${name})
+      set(parts 1)
+      set(cost 1)
+      if(parts_of_${file})
+        set(parts ${parts_of_${file}})
+        set(cost 100)
+      endif()
+      set(slots 1)
+      if(file MATCHES "^integration.(transports|dashboard_browser)$")  # floods of packets; Chromium
+        set(slots ${PH_TEST_SLOTS})
+        set(cost 1000)  # so many slots are rarely free later
+      endif()
+      foreach(part RANGE 1 ${parts})
+        set(test ${file})
+        if(parts GREATER 1)
+          set(test ${file}.${part})
         endif()
-        set(parts 1)
-        set(cost 1)
-        if(parts_of_${file})
-          set(parts ${parts_of_${file}})
-          set(cost 100)
-        endif()
-        set(slots 1)
-        if(file MATCHES "^integration.(transports|dashboard_browser)$")  # floods of packets; Chromium
-          set(slots ${PH_TEST_SLOTS})
-          set(cost 1000)  # so many slots are rarely free later
-        endif()
-        foreach(part RANGE 1 ${parts})
-          set(test ${file})
-          if(parts GREATER 1)
-            set(test ${file}.${part})
-          endif()
-          add_test(NAME ${test}
-                   COMMAND ${here}/integration/run.sh ${script} ${CMAKE_CURRENT_BINARY_DIR}/integration/${test}.log)
-          set_tests_properties(${test} PROPERTIES LABELS ${kind} TIMEOUT 1800 COST ${cost} PROCESSORS ${slots}
-            ENVIRONMENT "POSTHOUSE=$<TARGET_FILE:posthouse>;PYTEST=${PYTEST};PH_PART=${part}/${parts}")
-        endforeach()
+        ph_python_test(${test} ${kind} ${script} ${part}/${parts})
+        set_tests_properties(${test} PROPERTIES COST ${cost} PROCESSORS ${slots})
       endforeach()
     endforeach()
-    add_test(NAME spec.statements COMMAND ${PYTHON3} ${here}/spec/coverage.py)
-    set_tests_properties(spec.statements PROPERTIES LABELS spec TIMEOUT 60)
-  endif()
-
-  # Debian's interpreter, which has the required modules.
-  find_program(INTEROP_PYTHON NAMES python3 PATHS /usr/bin NO_DEFAULT_PATH)
-  find_program(MOSQUITTO_PUB mosquitto_pub)
-  if(INTEROP_PYTHON AND MOSQUITTO_PUB AND TARGET ph_io AND TARGET ph_service_broker)
-    ph_test_program(broker_main ${here}/interop/broker_main.cc)
-    add_test(NAME interop.clients COMMAND ${INTEROP_PYTHON} ${here}/interop/test_clients.py)
-    set_tests_properties(interop.clients PROPERTIES LABELS interop TIMEOUT 1800 ENVIRONMENT
-      "BROKER_MAIN=$<TARGET_FILE:broker_main>;PYTHONDONTWRITEBYTECODE=1")
-    if(TARGET posthouse)
-      add_test(NAME interop.bridge COMMAND ${INTEROP_PYTHON} ${here}/interop/test_bridge.py)
-      set_tests_properties(interop.bridge PROPERTIES LABELS interop TIMEOUT 600 ENVIRONMENT
-        "POSTHOUSE=$<TARGET_FILE:posthouse>;PYTHONDONTWRITEBYTECODE=1")
-      add_test(NAME interop.foreign_broker COMMAND ${INTEROP_PYTHON} ${here}/interop/test_foreign_broker.py)
-      set_tests_properties(interop.foreign_broker PROPERTIES LABELS interop TIMEOUT 600 ENVIRONMENT
-        "POSTHOUSE=$<TARGET_FILE:posthouse>;PYTHONDONTWRITEBYTECODE=1")
-      # Without MQTT.js, which `tools/dev install interop` installs, its part of the test is skipped.
-      add_test(NAME interop.transports COMMAND ${INTEROP_PYTHON} ${here}/interop/test_transports.py)
-      set_tests_properties(interop.transports PROPERTIES LABELS interop TIMEOUT 1800 ENVIRONMENT
-        "POSTHOUSE=$<TARGET_FILE:posthouse>;MQTT_JS=${CMAKE_SOURCE_DIR}/build/interop;PYTHONDONTWRITEBYTECODE=1")
-    endif()
-  endif()
+  endforeach()
+  add_test(NAME spec.statements COMMAND /usr/bin/python3 ${here}/spec/coverage.py)  # Debian's, which has pytest
+  file(GLOB scripts CONFIGURE_DEPENDS ${here}/spec/coverage.py ${here}/spec/statements.toml)
+  set_tests_properties(spec.statements PROPERTIES LABELS spec TIMEOUT 60 REQUIRED_FILES "${scripts}")
 endif()
 
 if(PH_BENCH)

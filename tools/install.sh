@@ -9,7 +9,7 @@ set -euo pipefail
 say() { printf '\n\033[1m%s\033[0m\n' "$*" >&2; }
 
 . /etc/os-release
-servers=()  # for tests, which are skipped without them
+servers=()  # for tests; tests/suite.toml permits their skip on other releases
 case "${VERSION_ID:-13}" in
   12) boost=libboost1.81-dev servers=(clickhouse-server) ;;
   13) boost=libboost1.83-dev ;;
@@ -20,13 +20,14 @@ build=(g++ cmake ninja-build pkg-config ccache mold "$boost" libmbedtls-dev libs
   libtomlplusplus-dev libsystemd-dev libfmt-dev libspdlog-dev libcli11-dev libzstd-dev zlib1g-dev libre2-dev libgtest-dev
   libgmock-dev libbenchmark-dev)
 test=(fdisk python3 python3-pytest python3-paho-mqtt mosquitto mosquitto-clients prometheus fail2ban faketime
-  procps strace openssl haproxy etcd-server iproute2 "${servers[@]}")
+  procps strace openssl haproxy etcd-server iproute2 git groff-base nftables openssh-client systemd dbus-daemon
+  e2fsprogs mount mtools qemu-utils curl "${servers[@]}")
 interop=()
 command -v npm >/dev/null || interop=(nodejs npm)  # keep a Node.js from another source
 dashboard=(cmake ca-certificates "${interop[@]}")
 browser=(chromium fonts-inter "${interop[@]}")
 demo=(python3 mosquitto-clients procps iproute2)
-lint=(python3 clang-format-19 clang-tidy-19 universal-ctags)
+lint=(python3 git flake8 mypy shellcheck clang-format-19 clang-tidy-19 universal-ctags)
 fuzz=(clang-19 libclang-rt-19-dev llvm-19)
 chroot=(mmdebstrap debian-archive-keyring)
 package=(dpkg-dev file)
@@ -58,7 +59,9 @@ node_modules() {
   cp "$from/package.json" "$from/package-lock.json" "$to/"
   if ! npm ci --prefix "$to" --ignore-scripts --no-audit --no-fund >"$to/npm.log" 2>&1; then
     rm -f "$to/package-lock.json"
-    echo "MQTT.js cannot be fetched, its tests will be skipped; why is in $to/npm.log" >&2
+    cat "$to/npm.log" >&2
+    echo "tools/install.sh: npm cannot install MQTT.js" >&2
+    exit 1
   fi
 }
 

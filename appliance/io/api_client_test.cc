@@ -82,7 +82,7 @@ TEST_F(ApiClient, tells_why_no_node_answers) {
 }
 
 TEST_F(ApiClient, one_user_cannot_hold_all_connections) {
-  if (::geteuid() != 0) GTEST_SKIP() << "only root can connect as another user";
+  if (::geteuid() != 0) GTEST_SKIP() << "needs root, to connect as another user";
   const http::ServerOptions limits;
   ASSERT_EQ(::chmod(dir.path().c_str(), 0711), 0);
   ASSERT_EQ(::chmod(path.c_str(), 0666), 0);

@@ -254,7 +254,7 @@ TEST(LevelStore, reads_while_another_thread_writes) {
 
 TEST(LevelStore, survives_a_full_disk_and_writes_again_when_there_is_room) {
   TemporaryDirectory dir;
-  if (::mount("tmpfs", dir.path().c_str(), "tmpfs", 0, "size=48m") != 0) GTEST_SKIP() << "cannot mount a tmpfs";
+  if (::mount("tmpfs", dir.path().c_str(), "tmpfs", 0, "size=48m") != 0) GTEST_SKIP() << "needs root, to mount a tmpfs";
   {
     auto store = open_store(dir / "db");
     ASSERT_TRUE(store->write(put("first", "1"), true).has_value());

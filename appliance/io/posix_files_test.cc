@@ -300,7 +300,7 @@ TEST_F(Files, tells_free_space) {
 }
 
 TEST_F(Files, a_full_disk_has_its_own_code) {
-  if (::mount("tmpfs", dir.path().c_str(), "tmpfs", 0, "size=64k") != 0) GTEST_SKIP() << "cannot mount a tmpfs";
+  if (::mount("tmpfs", dir.path().c_str(), "tmpfs", 0, "size=64k") != 0) GTEST_SKIP() << "needs root, to mount a tmpfs";
   {
     auto file = open("f", OpenMode::write_create);
     auto written = file->write_at(0, std::string(1'000'000, 'x'));

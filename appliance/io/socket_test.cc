@@ -922,7 +922,7 @@ TEST(Listener, silent_connections_stay_in_the_syn_queue_only_with_syn_cookies) {
     const std::jthread thread([cookies] {  // a network namespace belongs to a thread
       if (::unshare(CLONE_NEWNET) != 0 ||
           !(std::ofstream("/proc/sys/net/ipv4/tcp_syncookies") << cookies << std::flush))
-        GTEST_SKIP() << "needs a network namespace";
+        GTEST_SKIP() << "needs root, for a network namespace";
       IoLoop loop;
       const int descriptor = ::dup(STDERR_FILENO);  // the listener gets the lowest free number
       ::close(descriptor);

@@ -51,5 +51,9 @@ int main(int argc, char** argv) {
       inputs += replay(path);
     }
   }
+  if (inputs == 0) {
+    std::printf("the corpus has no inputs\n");
+    return 1;
+  }
   std::printf("%zu inputs replayed, no fault\n", inputs);
 }

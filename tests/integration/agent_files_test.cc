@@ -186,7 +186,7 @@ TEST(AgentFiles, a_held_file_is_deleted_when_its_writer_closes_it) {
 }
 
 TEST(AgentFiles, f6_without_privilege_another_users_file_is_never_deleted_and_the_status_says_why) {
-  if (!is_root()) GTEST_SKIP() << "needs to become two users";
+  if (!is_root()) GTEST_SKIP() << "needs root, to become two users";
   Folder folder;
   Writer writer(folder / "x.log");
   ASSERT_EQ(::chown((folder / "x.log").c_str(), 12345, 12345), 0);
@@ -236,7 +236,7 @@ class AgentFoe : public testing::Test {
   static constexpr uid_t kProducer = 12345;
   static constexpr gid_t kProducers = 12350;
   void SetUp() override {
-    if (!is_root()) GTEST_SKIP() << "needs to act as two users";
+    if (!is_root()) GTEST_SKIP() << "needs root, to act as two users";
     append(outside / "secret", "secret\n");
     ASSERT_EQ(::chmod((outside / "secret").c_str(), 0600), 0);
   }

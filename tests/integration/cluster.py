@@ -8,15 +8,13 @@ import contextlib
 import copy
 import itertools
 import json
-import os
 import pathlib
 import re
 import subprocess
-import unittest
 
 from namespaces import Namespaces
 from node import Node, UnixConnection
-from waiting import patience, wait_until
+from waiting import patience, wait_for_step, wait_until
 
 DEFAULT_PORTS = {"mqtt": 1883, "metadata": 4370, "messages": 5370, "etcd": 6370, "api": 18083}
 # With these tables, a durable session gets each message once, however slow the nodes are.
@@ -24,7 +22,8 @@ LOSSLESS = {"broker": {"mqueue_messages_max": 1_000_000, "mqueue_bytes_max": "25
 # A longer election timeout than the default, so that a busy machine rarely changes the leader.
 ETCD_TIMEOUTS = {"heartbeat_interval": "250ms", "election_timeout": "2s"}
 TRANSIENT = re.compile("NO_QUORUM|is not up|has no quorum")  # refusals that a busy machine can cause
-SILENT_PEER = re.compile("cluster_peer_changed.*(heartbeat|no answer)")
+# With this peer_timeout, a busy machine makes no node suspect. The other nodes still notice a killed one at once.
+PATIENT = "1min"
 
 
 def wait_status(condition, what):
@@ -63,7 +62,7 @@ class ClusterNode(Node):
         def attempt():
             done = self.command(*arguments, "-c", self.config_path, "--json", seconds=90)
             return not TRANSIENT.search(done.stdout + done.stderr) and done
-        return wait_until(attempt, 90, f"a quorum for {arguments}", step=0.2)
+        return wait_for_step(attempt, 90, f"a quorum for {arguments}", step=0.2)
 
     def must(self, *arguments):
         done = self.verb(*arguments)
@@ -92,14 +91,15 @@ class ClusterNode(Node):
 
 
 class Cluster:
-    def __init__(self, net, names="abc", *, etcd=False, replicants=(), namespaces=False, default_ports=False, **tables):
+    def __init__(self, net, names="abc", *, etcd=False, replicants=(), namespaces=False, default_ports=False, peer_timeout=None,
+                 **tables):
         """`tables` are added to the configuration of each node. cut() needs `namespaces`. Without them, the nodes have free
         ports of 127.0.0.1, or with `default_ports` the addresses from 127.0.0.11 on. With `etcd` or `replicants`, `names` are
-        cores and seeds; otherwise they are static peers."""
+        cores and seeds; otherwise they are static peers. Without `peer_timeout`, the nodes have its default."""
         self.etcd, self.seeds, self.replicants = etcd or bool(replicants), list(names), list(replicants)
         self.added, self.formed = tables, False
         names = self.seeds + self.replicants
-        self.net, self.pki, self.early_timeouts = net, net.folder / "pki", 0
+        self.net, self.pki, self.peer_timeout = net, net.folder / "pki", peer_timeout
         self.namespaces = Namespaces(names) if namespaces else None
         self.hosts = self.namespaces.addresses if namespaces else {
             name: f"127.0.0.{number if default_ports else 1}" for number, name in enumerate(names, 11)}
@@ -148,6 +148,8 @@ class Cluster:
         if self.etcd:
             tables["cluster"].update(role="replicant" if name in self.replicants else "core",
                                      store={"bind": self.address(name, "etcd"), **ETCD_TIMEOUTS})
+        if self.peer_timeout:
+            tables["cluster"]["peer_timeout"] = self.peer_timeout
         for title, table in copy.deepcopy(added).items():
             tables[title] = {**tables.get(title, {}), **table} if isinstance(table, dict) else table
         return tables
@@ -161,7 +163,6 @@ class Cluster:
         if self.etcd:
             self.wait_members().wait_replicas()
         self.wait_agreed()
-        self.early_timeouts = self.timeouts()
         return self
 
     def form(self):
@@ -182,8 +183,8 @@ class Cluster:
             return (membership["state"] == "member" and membership["quorum"]
                     and names <= {row["name"] for row in membership["members"] if row["state"] == "active"}
                     and names <= {view["node"], *(peer["name"] for peer in view["peers"] if peer["state"] == "up")})
-        wait_until(lambda: all(complete(node.view()) for node in nodes), 120,
-                   lambda: "members:\n" + "\n".join(f"{node.membership()}\n{node.log()[-2000:]}" for node in nodes), step=0.25)
+        wait_for_step(lambda: all(complete(node.view()) for node in nodes), 120,
+                      lambda: "members:\n" + "\n".join(f"{node.membership()}\n{node.log()[-2000:]}" for node in nodes), step=0.25)
         assert len({node.membership()["cluster_id"] for node in nodes}) == 1
         return self
 
@@ -222,24 +223,6 @@ class Cluster:
         """Returns the sum of a counter of the hub, or of one for each peer, over the running nodes."""
         views = [node.view() for node in self.running()]
         return sum(view[counter] if counter in view else sum(peer[counter] for peer in view["peers"]) for view in views)
-
-    def timeouts(self):
-        return sum(len(SILENT_PEER.findall(node.log(whole=True))) for node in self)
-
-    def starved(self):
-        """Returns true if a timeout between the nodes has expired since start()."""
-        return self.timeouts() > self.early_timeouts
-
-    @contextlib.contextmanager
-    def unless_starved(self):
-        """Encloses checks of guarantees that apply only between reachable nodes. If a check of a short form fails after a
-        node had no processor time for seconds, the test is skipped."""
-        try:
-            yield
-        except (AssertionError, TimeoutError):
-            if self.starved() and not os.environ.get("PH_FULL"):
-                raise unittest.SkipTest("the machine is so busy that a node was unreachable") from None
-            raise
 
     def cut(self, source, to, one_way=False):
         self.namespaces.cut(source.name, to.name)

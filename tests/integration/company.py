@@ -11,7 +11,7 @@ import time
 
 import wires
 import writers
-from cluster import Cluster
+from cluster import PATIENT, Cluster
 from mqtt_wire import Gone
 from packets import PUBACK, Mqtt
 from waiting import patience, wait_until
@@ -26,7 +26,7 @@ BACKLOG_LINES = 200_000  # an hour at the rate of the slow link
 class Company:
     def __init__(self, net):
         self.net, self.stopping, self.connects = net, threading.Event(), collections.Counter()
-        self.cluster = Cluster(net, ["fra-1", "fra-2", "fra-3"], etcd=True, node={"site": "Frankfurt"})
+        self.cluster = Cluster(net, ["fra-1", "fra-2", "fra-3"], etcd=True, peer_timeout=PATIENT, node={"site": "Frankfurt"})
         # The archive takes one category, so events of the route "surplus" become dead letters.
         self.archive = net.node("archive", receiver={"peer": [{"name": "fra-*", "categories": ["audit"]}]},
                                 routes=[{"name": "all", "to": ["files"]}], **self.identity("archive", "Dublin"))

@@ -10,18 +10,17 @@ import pytest
 sys.path.insert(0, str(pathlib.Path(__file__).parent))
 
 import namespaces  # noqa: E402
-from cluster import Cluster  # noqa: E402
+from cluster import PATIENT, Cluster  # noqa: E402
 from devices import Device  # noqa: E402
 from gateway import Gateway  # noqa: E402
 from net import Net  # noqa: E402
 from node import binary  # noqa: E402
-from parts import pytest_collection_modifyitems  # noqa: E402, F401
 
 FULL = bool(os.environ.get("PH_FULL"))
 
 
 def pytest_report_header():
-    return f"posthouse: {binary() or 'not built, everything is skipped'}; {'full' if FULL else 'short'} forms"
+    return f"posthouse: {binary() or 'not built'}; {'full' if FULL else 'short'} forms"
 
 
 @pytest.fixture
@@ -33,8 +32,7 @@ def full():
 @pytest.fixture
 def program():
     found = binary()
-    if found is None:
-        pytest.skip("posthouse is not built")
+    assert found, "posthouse is not built"
     return found
 
 
@@ -57,13 +55,14 @@ def net(program, tmp_path, rng):
 
 @pytest.fixture
 def make_cluster(net):
-    """Returns a function that makes a Cluster. The test fails if one of the nodes ends by itself."""
+    """Returns a function that makes a Cluster. The test fails if one of the nodes ends by itself. If the nodes must
+    detect a frozen or unreachable node, pass peer_timeout=None for the default."""
     made = []
 
-    def make(*arguments, **options):
+    def make(*arguments, peer_timeout=PATIENT, **options):
         if options.get("namespaces") and not namespaces.available():
-            pytest.skip("network namespaces need root and iproute2")
-        made.append(Cluster(net, *arguments, **options))
+            pytest.skip("needs root, for network namespaces")
+        made.append(Cluster(net, *arguments, peer_timeout=peer_timeout, **options))
         return made[-1]
 
     yield make

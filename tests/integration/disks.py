@@ -4,7 +4,7 @@ import subprocess
 
 import pytest
 
-needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="mounting needs root")
+needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="needs root, to mount")
 
 
 @pytest.fixture
@@ -15,7 +15,7 @@ def small_disk(tmp_path):
     def mount(path, size):
         path.mkdir(parents=True, exist_ok=True)
         if subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={size}", "tmpfs", str(path)]).returncode != 0:
-            pytest.skip("cannot mount a tmpfs")
+            pytest.skip("needs root, to mount a tmpfs")
         mounted.append(path)
     yield mount
     for path in mounted:

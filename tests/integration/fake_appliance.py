@@ -54,5 +54,5 @@ class FakeAppliance:
         for number, label in enumerate(labels):
             self.write(f"sys/class/block/fake/fake{number}/uevent", f"PARTNAME={label}\n")
         if (probe := self.node.command("version")).returncode != 0:
-            pytest.skip(f"no mount namespace or no overlay file system here: {probe.stderr}")
+            pytest.skip(f"needs root, for a mount namespace and an overlay file system: {probe.stderr}")
         self.node.start()

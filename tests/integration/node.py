@@ -12,7 +12,7 @@ import stat
 import subprocess
 
 from toml_text import document
-from waiting import patience, wait_until
+from waiting import patience, wait_for_step, wait_until
 
 READY = "posthouse_ready"
 MIB = 1024 * 1024
@@ -171,7 +171,7 @@ class Node:
                                      + self.log()[-3000:])
             return READY in self.log()
 
-        wait_until(ready, seconds, lambda: f"{self.name} is not ready:\n" + self.log()[-3000:])
+        wait_for_step(ready, seconds, lambda: f"{self.name} is not ready:\n" + self.log()[-3000:])
         return self
 
     def running(self):
@@ -181,11 +181,8 @@ class Node:
         """An orderly stop, which must take at most STOP_SECONDS and exit 0."""
         self.note_rss()
         self.process.send_signal(signal.SIGTERM)
-        try:
-            code = self.process.wait(patience(STOP_SECONDS))
-        except subprocess.TimeoutExpired:
-            raise AssertionError(f"{self.name} did not stop within {STOP_SECONDS} s:\n" + self.log()[-3000:]) from None
-        self.process = None
+        wait_for_step(lambda: self.process.poll() is not None, STOP_SECONDS, lambda: f"{self.name} stops:\n" + self.log()[-3000:])
+        code, self.process = self.process.returncode, None
         assert code == 0, f"{self.name} ended with {code}:\n" + self.log()[-3000:]
 
     def kill(self):

@@ -11,7 +11,7 @@ PRODUCER = 12345
 RENAME_EXCHANGE = 2
 AT_FDCWD = -100
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs to act as two users")
+pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs root, to act as two users")
 
 
 def exchange(one, other):

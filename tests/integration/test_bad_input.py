@@ -119,8 +119,7 @@ def test_the_examples_pass(program):
     import pathlib
     import subprocess
     examples = sorted((pathlib.Path(__file__).resolve().parents[2] / "config").glob("*.toml"))
-    if not examples:
-        pytest.skip("no examples")
+    assert examples
     for path in examples:
         done = subprocess.run([str(program), "config", "check", str(path)], stdout=subprocess.PIPE, stderr=subprocess.PIPE,
                               text=True)

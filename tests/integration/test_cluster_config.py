@@ -71,9 +71,8 @@ def test_a_node_refuses_a_change_or_stops_at_it_until_the_operator_decides(net, 
     cluster.start()
     assert change(r, "/apply", text=edited(r, 11)) is None
     wait_states(a, a="current", r="current")
-    with cluster.unless_starved():
-        refused = apply_file(a, edited(a, 12, route=None))
-        assert refused.returncode == 2 and "node r" in refused.stderr
+    refused = apply_file(a, edited(a, 12, route=None))
+    assert refused.returncode == 2 and "node r" in refused.stderr
     assert [limit_of(node) for node in cluster] == [11, 11]
     r.kill()
     for text in (edited(a, 12, route=None), edited(a, 13, route=None), edited(a, 14, route=None), edited(a, 15)):
@@ -92,8 +91,8 @@ def test_a_node_refuses_a_change_or_stops_at_it_until_the_operator_decides(net, 
 
 def test_a_node_without_a_quorum_uses_its_own_timer_and_its_stored_copy(make_cluster, full):
     if not full:
-        pytest.skip("waits for a minute, and needs a cut before a deadline")
-    cluster = make_cluster("abc", etcd=True, namespaces=True, broker=LIMIT).start()
+        pytest.skip("long form: waits for a minute, and needs a cut before a deadline")
+    cluster = make_cluster("abc", etcd=True, namespaces=True, peer_timeout=None, broker=LIMIT).start()
     a, b, c = cluster
     begin(a, 11, 45)
     wait_limit(cluster, 11)

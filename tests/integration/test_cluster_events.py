@@ -58,7 +58,6 @@ def test_an_event_that_reaches_the_mqtt_targets_of_all_nodes_is_published_once(n
         wait_until(lambda: node.route("all")["delivered"] == count, 60)
     for one in devices:
         one.publish("end", [0], 1)
-    with cluster.unless_starved():
-        for one in devices:
-            one.wait(lambda: len(one.numbers("end")) == len(devices) or cluster.starved())
-            assert sorted(one.numbers("lines")) == list(range(count)), one.name
+    for one in devices:
+        one.wait(lambda: len(one.numbers("end")) == len(devices))
+        assert sorted(one.numbers("lines")) == list(range(count)), one.name

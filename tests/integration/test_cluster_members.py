@@ -18,7 +18,7 @@ from node import UnixConnection
 from waiting import patience, wait_until
 
 FULL = bool(os.environ.get("PH_FULL"))
-long_form = pytest.mark.skipif(not FULL, reason="needs PH_FULL=1")
+long_form = pytest.mark.skipif(not FULL, reason="long form")
 
 
 def add_user(node, name):

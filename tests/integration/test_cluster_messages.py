@@ -1,5 +1,4 @@
 """Messages between the nodes of a cluster: order, acknowledgements, spools, and the nodes that may take part."""
-import select
 import time
 
 import mqtt
@@ -25,13 +24,12 @@ def test_messages_of_each_qos_arrive_in_order_over_many_topics(make_cluster, dev
     subscriber.subscribe("t/#", 2)
     cluster.wait_agreed(routes=1)
     publisher, count = device(a, "publisher", durable=False), 10_000 if full else 300
-    with cluster.unless_starved():
-        for qos in range(3):
-            for number in range(count):
-                publisher.publish(f"t/{number % 50}", [number], qos)
-            publisher.wait(lambda: len(subscriber.messages) >= count or cluster.starved())
-            assert [(one.qos, int(one.payload)) for one in subscriber.messages] == [(qos, n) for n in range(count)]
-            subscriber.messages.clear()
+    for qos in range(3):
+        for number in range(count):
+            publisher.publish(f"t/{number % 50}", [number], qos)
+        publisher.wait(lambda: len(subscriber.messages) >= count)
+        assert [(one.qos, int(one.payload)) for one in subscriber.messages] == [(qos, n) for n in range(count)]
+        subscriber.messages.clear()
     subscriber.close()
 
 
@@ -39,16 +37,14 @@ def test_messages_of_each_qos_arrive_in_order_over_many_topics(make_cluster, dev
 def test_a_subscription_works_on_other_nodes_when_its_suback_arrives(make_cluster, full, durable):
     a, b = cluster = make_cluster("ab").start()
     publisher, subscriber = connect(a, "publisher", durable=False), connect(b, "subscriber", durable)
-    with cluster.unless_starved():
-        for number in range(1000 if full else 50):
-            begun = time.monotonic()
-            subscriber.subscribe(f"t/{number}", 1)
-            if time.monotonic() - begun >= 0.25:  # the SUBACK waits no longer for other nodes
-                print(f"SUBACK {number} was late")
-                cluster.wait_agreed(routes=number + 1)
-            publisher.publish(f"t/{number}", "x", 1)
-            assert select.select([subscriber.socket], [], [], 5)[0] or not cluster.starved()
-            subscriber.message(f"t/{number}")
+    for number in range(1000 if full else 50):
+        begun = time.monotonic()
+        subscriber.subscribe(f"t/{number}", 1)
+        if time.monotonic() - begun >= 0.25:  # the SUBACK waits no longer for other nodes
+            print(f"SUBACK {number} was late")
+            cluster.wait_agreed(routes=number + 1)
+        publisher.publish(f"t/{number}", "x", 1)
+        subscriber.message(f"t/{number}")
 
 
 @pytest.mark.parametrize("durable", [False, True])
@@ -58,16 +54,15 @@ def test_acknowledged_messages_survive_the_node_of_the_publisher(make_cluster, d
     cluster.wait_agreed(routes=1)
     publisher = device(a, "publisher", durable=False).publish("t", range(50_000), 1)
     publisher.wait(lambda: len(publisher.acknowledged) > (10_000 if full else 300))
-    with cluster.unless_starved():
-        a.kill()
-        publisher.stop()
-        subscriber.wait(lambda: len(subscriber.received) >= len(publisher.acknowledged) or cluster.starved())
-        assert subscriber.received[:len(publisher.acknowledged)] == publisher.acknowledged
+    a.kill()
+    publisher.stop()
+    subscriber.wait(lambda: len(subscriber.received) >= len(publisher.acknowledged))
+    assert subscriber.received[:len(publisher.acknowledged)] == publisher.acknowledged
 
 
 @pytest.mark.parametrize("fault", ["kill", "freeze"])
 def test_a_failed_node_does_not_stop_publishers_for_other_nodes(make_cluster, device, full, fault):
-    a, b, c = cluster = make_cluster(**LOSSLESS).start()
+    a, b, c = cluster = make_cluster(peer_timeout=None, **LOSSLESS).start()
     leave_session(cluster, c)
     subscriber = device(b, "healthy", ["other"])
     cluster.wait_agreed(routes=2)

@@ -5,9 +5,7 @@ import re
 import socket
 import ssl
 import subprocess
-import time
 
-import pytest
 
 import mqtt
 import test_clock
@@ -99,17 +97,12 @@ def test_a_node_ends_if_a_port_of_the_cluster_is_in_use(make_cluster):
 def test_a_node_is_unavailable_while_it_waits_for_a_peer(make_cluster):
     a, b = make_cluster("ab", api=PLAIN_API)
     with socket.create_server((b.host, b.ports["metadata"])):  # never answers
-        for _ in range(10):  # the wait is short, and a busy machine can miss it
-            began = time.monotonic()
-            a.start()
-            answers = [Api(a.ports["api"]).ask("GET", path) for path in HEALTH]
-            if not a.view()["ready"]:
-                break
-            assert time.monotonic() - began > 1, "the node has not waited"
-            a.stop()
-        else:
-            pytest.skip("the machine is too busy")
+        a.start()
+        answers = [Api(a.ports["api"]).ask("GET", path) for path in HEALTH]
         assert [status for status, _ in answers] == [503] * 3 and answers[2][1]["code"] == "STARTING"
+        del a.tables["cluster"]["peer_timeout"]
+        a.write_config()
+        a.restart()
         eventually(lambda: [Api(a.ports["api"]).ask("GET", path)[0] for path in HEALTH], lambda got: got == [200] * 3)
 
 

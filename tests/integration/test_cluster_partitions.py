@@ -28,8 +28,8 @@ def retained_at(node):
 def test_a_partition_heals_without_loss_and_disconnects_only_duplicate_client_ids(make_cluster, device, full, split):
     names, cuts, seconds = SPLITS[split]
     if len(names) > 3 and not full:
-        pytest.skip("only as a long form")
-    a, b, *_ = cluster = make_cluster(names, namespaces=True).start()
+        pytest.skip("long form")
+    a, b, *_ = cluster = make_cluster(names, namespaces=True, peer_timeout=None).start()
     devices = [device(node, node.name, ["old/#"]) for node in cluster]
     on_a, on_b, *_ = devices
     memory = device(b, "memory", ["memory"], durable=False)
@@ -90,6 +90,6 @@ def test_a_node_that_returns_does_not_restore_a_deleted_retained_message(make_cl
 
 @pytest.mark.skipif(not HAPROXY, reason="haproxy is not installed")
 def test_a_round_of_random_faults_behind_a_balancer(make_cluster, rng, full):
-    chaos = Chaos(make_cluster(namespaces=True, **LOSSLESS), rng, pauses=(0.2, 1))
+    chaos = Chaos(make_cluster(namespaces=True, peer_timeout=None, **LOSSLESS), rng, pauses=(0.2, 1))
     chaos.run(60 if full else 0)
     assert not chaos.violations and chaos.figures["acknowledged for durable sessions"]

@@ -1,7 +1,5 @@
 """Evacuation and rebalance with real clients. Only the long forms assert upper limits of times."""
-import contextlib
 import datetime
-import os
 import resource
 import time
 
@@ -36,18 +34,6 @@ def wait_load(node, connections, sessions):
 def start(node, path, **options):
     """Repeats the start while other nodes are too slow."""
     eventually(lambda: node.request("POST", f"/load_rebalance/{node.name}/{path}", options), lambda got: got.status == 200)
-
-
-@contextlib.contextmanager
-def unless_aborted(coordinator):
-    """Skips a short form whose checks have failed because a node had no processor time for seconds."""
-    try:
-        yield
-    except AssertionError:
-        wait_state(coordinator, None)
-        if "unreachable" in status(coordinator)["last_result"] and not os.environ.get("PH_FULL"):
-            pytest.skip("the machine is so busy that a node was unreachable")
-        raise
 
 
 def expiry_of(node, name):
@@ -130,7 +116,7 @@ def test_an_evacuation_moves_all_clients_and_sessions_and_outlasts_a_restart(mak
 
 
 def test_a_rebalance_spreads_connections_and_sessions(make_cluster):
-    a, b, c = cluster = make_cluster(api=PLAIN_API, **LOSSLESS).start()
+    a, b, c = make_cluster(api=PLAIN_API, **LOSSLESS).start()
     for n in range(12):
         connect(b, f"offline-{n}").disconnect()
     clients = [connect(b, f"online-{n}", durable=False) for n in range(12)]
@@ -142,24 +128,22 @@ def test_a_rebalance_spreads_connections_and_sessions(make_cluster):
     flags = [f"--{name.replace('_', '-')}={value}" for name, value in {**STRICT, "wait_health_check": 0, "wait_takeover": 0}.items()]
     eventually(lambda: ask(a, "rebalance", "start", "--nodes", "a b c", *flags), lambda done: done.returncode == 0)
     wait_state(a, None)
-    with cluster.unless_starved(), unless_aborted(a):
-        assert status(a)["last_result"] == "rebalance completed"
-        for node, load in ((a, (0, 4)), (b, (4, 8)), (c, (0, 4))):
-            wait_load(node, *load)
+    assert status(a)["last_result"] == "rebalance completed"
+    for node, load in ((a, (0, 4)), (b, (4, 8)), (c, (0, 4))):
+        wait_load(node, *load)
     eventually(lambda: health(b), lambda got: got == {200})
     clients.append(connect(b, "back"))
 
 
 @pytest.mark.parametrize("failed", ["coordinator", "recipient"])
 def test_a_rebalance_ends_on_all_nodes_if_one_fails(make_cluster, full, failed):
-    a, b, c = cluster = make_cluster(api=PLAIN_API).start()
+    a, b, c = cluster = make_cluster(api=PLAIN_API, peer_timeout=None if full else "5s").start()
     clients = [connect(b, f"online-{n}", durable=False) for n in range(6)]
     wait_load(b, 6, 6)
     start(a, "start", nodes=["a", "b", "c"], wait_health_check="1h", **STRICT)
-    with unless_aborted(a):
-        eventually(lambda: status(b), lambda got: got.get("state") == "wait_health_check" or "last_result" in status(a))
-        assert [health(node) for node in cluster] == [{200}, {503}, {200}]
-        assert "takes part" in b.request("POST", "/load_rebalance/b/evacuation/start").document.get("message", "")
+    eventually(lambda: status(b), lambda got: got.get("state") == "wait_health_check" or "last_result" in status(a))
+    assert [health(node) for node in cluster] == [{200}, {503}, {200}]
+    assert "takes part" in b.request("POST", "/load_rebalance/b/evacuation/start").document.get("message", "")
     clients.append(connect(b, "still accepted"))
     victim = a if failed == "coordinator" else c
     victim.freeze()

@@ -5,7 +5,7 @@ import time
 
 import pytest
 from balancer import HAPROXY
-from cluster import LOSSLESS
+from cluster import LOSSLESS, PATIENT
 from devices import TAKEN_OVER, connect, wire
 from replicated_chaos import ReplicatedChaos
 from table_writer import TableWriter, ban, banned
@@ -23,13 +23,7 @@ def make_five(make_cluster):
 @pytest.mark.parametrize("home, fault", [("r", "kill"), *(pytest.param(*pair, marks=long_form) for pair in [
     ("a", "takeover"), ("a", "kill"), ("a", "freeze"), ("r", "freeze")])])
 def test_a_session_resumes_on_a_replicant_with_all_its_messages(make_five, device, home, fault):
-    cluster = make_five()
-    with cluster.unless_starved():  # further failovers would close the raw clients
-        check_resumption(cluster, device, home, fault)
-
-
-def check_resumption(cluster, device, home, fault):
-    a, b, c, r, s = cluster
+    a, b, c, r, s = cluster = make_five(peer_timeout=None if fault == "freeze" else PATIENT)
     node = a if home == "a" else r
     old, watcher = connect(node, "mover"), device(b, "watcher", ["out"])
     old.subscribe("t", 2)
@@ -85,7 +79,7 @@ def test_a_shared_group_spans_cores_and_replicants(make_five, device):
 @long_form
 @pytest.mark.parametrize("sides, seconds, healing_max", [(["abs", "cr"], 60, 10), ("abcrs", 600, 30)], ids=["majority", "isolated"])
 def test_a_partition_loses_no_message_and_no_write(make_five, device, sides, seconds, healing_max):
-    cluster = make_five(namespaces=True)
+    cluster = make_five(namespaces=True, peer_timeout=None)
     nodes = {node.name: node for node in cluster}
     majority = sides[0] if len(sides) == 2 else ""
     durable = {name: device(node, f"durable-{name}", ["durable/#"]) for name, node in nodes.items()}
@@ -172,6 +166,6 @@ def test_two_cores_serve_everything_acknowledged_after_a_power_cut(make_five, de
 @long_form
 @pytest.mark.skipif(not HAPROXY, reason="haproxy is not installed")
 def test_rounds_of_random_faults_with_joins_and_leaves(make_cluster, rng):
-    chaos = ReplicatedChaos(make_cluster(replicants="rs", namespaces=True, **LOSSLESS), rng)
+    chaos = ReplicatedChaos(make_cluster(replicants="rs", namespaces=True, peer_timeout=None, **LOSSLESS), rng)
     chaos.run(120)
     assert not chaos.violations and chaos.figures["acknowledged for durable sessions"] and chaos.figures["acknowledged writes"]

@@ -5,7 +5,7 @@ import contextlib
 import itertools
 
 import pytest
-from cluster import LOSSLESS, wait_status
+from cluster import LOSSLESS, PATIENT, wait_status
 from devices import QUOTA_EXCEEDED, UNAVAILABLE, connect, try_connect, wire
 from etcd_proxy import proxied_etcd
 from tables import PASSWORD, USERS, ask, change, user, user_names, wait_equal
@@ -23,7 +23,8 @@ def make_proxied(make_cluster):
     """Returns a function that starts cores with an EtcdProxy each. `keys` are added to their table [cluster]."""
     with contextlib.ExitStack() as stack:
         def make(names="abc", namespaces=False, **keys):
-            cluster = make_cluster(names, etcd=True, namespaces=namespaces, broker=LOSSLESS["broker"], cluster=LOSSLESS["cluster"] | keys)
+            cluster = make_cluster(names, etcd=True, namespaces=namespaces, peer_timeout=None if namespaces else PATIENT,
+                                   broker=LOSSLESS["broker"], cluster=LOSSLESS["cluster"] | keys)
             return stack.enter_context(proxied_etcd(cluster)).start()
         yield make
 
@@ -66,7 +67,8 @@ def test_a_spool_follows_a_session_that_has_left_a_node_which_then_fails(make_pr
 
 @pytest.mark.parametrize("fault", ["kill", *(pytest.param(one, marks=long_form) for one in ["freeze", "cut", "deaf", "kill twice"])])
 def test_messages_in_transit_during_a_failover_arrive_once(make_cluster, device, rng, fault):
-    home, replica, third = roles(cluster := make_cluster(etcd=True, namespaces=fault in ("cut", "deaf"), **LOSSLESS).start())
+    cluster = make_cluster(etcd=True, namespaces=fault in ("cut", "deaf"), peer_timeout=PATIENT if "kill" in fault else None, **LOSSLESS)
+    home, replica, third = roles(cluster.start())
     devices, numbers = [device(node, node.name, ["t/#"]) for node in cluster], itertools.count()
     cluster.wait_agreed(routes=3).wait_replicas()
 
@@ -89,8 +91,7 @@ def test_messages_in_transit_during_a_failover_arrive_once(make_cluster, device,
     else:
         home.kill()
     devices[0].move(third)
-    with cluster.unless_starved():  # a slow replica may have left the in-sync set
-        publish_until(lambda: replica.view()["failovers"])
+    publish_until(lambda: replica.view()["failovers"])
     if fault == "kill twice":
         replica.kill()
         replica.start(60)
@@ -130,7 +131,10 @@ def test_a_replica_that_has_left_the_in_sync_set_cannot_take_over(make_proxied, 
 
 @pytest.mark.parametrize("etcd", ["members", pytest.param("existing", marks=long_form)])
 def test_an_outage_of_the_whole_network_replaces_no_node(make_cluster, make_proxied, device, full, etcd):
-    cluster = make_proxied(namespaces=True) if etcd == "existing" else make_cluster(etcd=True, namespaces=True, **LOSSLESS).start()
+    if etcd == "existing":
+        cluster = make_proxied(namespaces=True)
+    else:
+        cluster = make_cluster(etcd=True, namespaces=True, peer_timeout=None, **LOSSLESS).start()
     devices = [device(node, node.name, ["t/#"]) for node in cluster]
     cluster.wait_agreed(routes=3).wait_replicas()
     home, replica, third = roles(cluster)
@@ -202,7 +206,8 @@ def test_a_silent_watch_is_an_alarm_until_a_new_one_revokes_the_rights(make_prox
 
 
 def test_sessions_change_places_between_two_nodes_with_full_spools_for_each_other(make_cluster):
-    a, b = cluster = make_cluster("ab", namespaces=True, broker=LOSSLESS["broker"], cluster=LOSSLESS["cluster"] | {"spool_max": "1MiB"}).start()
+    a, b = cluster = make_cluster("ab", namespaces=True, peer_timeout=None, broker=LOSSLESS["broker"],
+                                  cluster=LOSSLESS["cluster"] | {"spool_max": "1MiB"}).start()
     for node in cluster:
         client = connect(node, node.name)
         client.subscribe(f"{node.name}/#", 1)

@@ -15,7 +15,8 @@ def check_order(cluster, numbers, count):
 
 @pytest.mark.parametrize("third_node", ["reachable", "cut off"])
 def test_a_takeover_moves_the_mqueue_inflight_messages_and_incomplete_qos_2(make_cluster, device, third_node):
-    a, b, c = cluster = make_cluster(namespaces=third_node == "cut off", **LOSSLESS).start()
+    cut = {"namespaces": True, "peer_timeout": None} if third_node == "cut off" else {}
+    a, b, c = cluster = make_cluster(**cut, **LOSSLESS).start()
     old, watcher = connect(a, "mover"), device(b, "watcher", ["out"])
     old.subscribe("t", 2)
     cluster.wait_agreed(routes=2)
@@ -131,10 +132,9 @@ def test_another_user_gets_nothing_of_a_session_through_another_node(make_cluste
     cluster.wait_agreed(routes=1)
     connect(a, "publisher").publish("t", "secret", 1)
     alice.message("t", answer=False)
-    with cluster.unless_starved():
-        for clean in (False, True):
-            connect(b, "meter", reason=NOT_AUTHORIZED, clean=clean, user="mallory", password="p")
-        alice.nothing()
+    for clean in (False, True):
+        connect(b, "meter", reason=NOT_AUTHORIZED, clean=clean, user="mallory", password="p")
+    alice.nothing()
     a.kill()
     b.wait_peer(a, "down")
     assert try_connect(b, "meter", user="mallory", password="p").connack.reason in (NOT_AUTHORIZED, UNAVAILABLE)
@@ -156,19 +156,18 @@ def check_shared_group(cluster, nodes, device, durable, messages):
 
     def share(topic, count):
         publisher.publish(topic, range(count), 1).wait_idle()
-        publisher.wait(lambda: sum(len(one.numbers(topic)) for one in members) >= count or cluster.starved())
+        publisher.wait(lambda: sum(len(one.numbers(topic)) for one in members) >= count)
         assert sorted(number for one in members for number in one.numbers(topic)) == list(range(count))
         assert all(len(one.numbers(topic)) == pytest.approx(count / len(members), rel=0.1) for one in members)
 
-    with cluster.unless_starved():
-        share("t/all", messages)
-        members.pop().stop()
-        wait_until(lambda: a.peer(c)["connections"] == 0)
-        share("t/without_member", 100)
-        b.kill()
-        members.pop()
-        a.wait_peer(b, "down")
-        share("t/without_node", 100)
+    share("t/all", messages)
+    members.pop().stop()
+    wait_until(lambda: a.peer(c)["connections"] == 0)
+    share("t/without_member", 100)
+    b.kill()
+    members.pop()
+    a.wait_peer(b, "down")
+    share("t/without_node", 100)
 
 
 def test_shared_messages_of_an_ended_session_go_to_a_member_on_another_node(make_cluster, device):

@@ -81,17 +81,16 @@ def test_records_and_exclusive_filters_work_through_any_node(make_cluster):
     change(b, "DELETE", f"{USERS}/alice")
     assert alice.receive().type == "disconnect"
 
-    with cluster.unless_starved():
-        wait_exclusive(connect(a, "holder"), "job")
-        assert_taken(r, "job")
-        holder = connect(b, "holder")
-        assert_taken(a, "job")
-        assert holder.unsubscribe(["$exclusive/job"]) == [0]
-        second = connect(r, "second", durable=False)
-        wait_exclusive(second, "job")
-        assert_taken(b, "job")
-        second.drop()
-        wait_exclusive(holder, "job")
+    wait_exclusive(connect(a, "holder"), "job")
+    assert_taken(r, "job")
+    holder = connect(b, "holder")
+    assert_taken(a, "job")
+    assert holder.unsubscribe(["$exclusive/job"]) == [0]
+    second = connect(r, "second", durable=False)
+    wait_exclusive(second, "job")
+    assert_taken(b, "job")
+    second.drop()
+    wait_exclusive(holder, "job")
 
     core = wait_until(lambda: next((n for n in cluster if r.status()["tables"]["source"] == f"core {n.name}"), None), 60)
     core.kill()
@@ -131,7 +130,7 @@ def test_no_committed_write_is_lost_while_members_fail(make_cluster, full):
 
 
 def test_a_minority_serves_clients_and_refuses_writes(make_cluster):
-    a, b, c = cluster = make_cluster("abc", etcd=True, namespaces=True).start()
+    a, b, c = cluster = make_cluster("abc", etcd=True, namespaces=True, peer_timeout=None).start()
     change(a, "POST", USERS, user("alice"))
     wait_equal(cluster)
     cluster.split([a], [b, c])
@@ -178,9 +177,9 @@ def test_an_existing_etcd_may_compact_and_have_other_keys_and_dead_endpoints(mak
             etcd.kill()
 
 
-@pytest.mark.skipif(not os.environ.get("PH_FULL"), reason="takes more than a minute")
+@pytest.mark.skipif(not os.environ.get("PH_FULL"), reason="long form: takes more than a minute")
 def test_exclusive_filters_after_the_loss_of_a_node(make_cluster):
-    a, b, c = cluster = make_cluster("abc", etcd=True).start()
+    a, b, c = cluster = make_cluster("abc", etcd=True, peer_timeout=None).start()
     replicated, in_memory = connect(a, "replicated"), connect(a, "in-memory", durable=False)
     wait_exclusive(replicated, "kept")
     wait_exclusive(in_memory, "freed")

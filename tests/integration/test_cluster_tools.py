@@ -15,7 +15,7 @@ from waiting import patience, wait_until
 
 @pytest.mark.skipif(not HAPROXY, reason="haproxy is not installed")
 def test_haproxy_uses_the_nodes_that_pass_the_health_check(make_cluster, device):
-    a, b, c = cluster = make_cluster(**LOSSLESS)
+    a, b, c = cluster = make_cluster(peer_timeout=None, **LOSSLESS)
     with Balancer(cluster) as balancer:
         clients = []
 
@@ -41,7 +41,7 @@ def test_haproxy_uses_the_nodes_that_pass_the_health_check(make_cluster, device)
 
 def test_the_verbs_of_the_tool_change_a_running_cluster(program, tmp_path):
     if not namespaces.available():
-        pytest.skip("network namespaces need root and iproute2")
+        pytest.skip("needs root, for network namespaces")
 
     def tool(*words, code=0):
         done = subprocess.run([sys.executable, TREE / "tools/local_cluster.py", *words], capture_output=True, text=True,

@@ -7,10 +7,9 @@ import os
 import random
 import socket
 import ssl
-import subprocess
 
 import pytest
-from chromium import DASHBOARD, Chromium, installed, url_of
+from chromium import Chromium, installed, url_of
 from company import FLOOD, Company
 from config_api import alarms, edited, limit_of
 from dashboard_client import PASSWORD, add_account, setup_code
@@ -22,7 +21,7 @@ from test_cluster_config import EVENTS, LIMIT, begin, change, wait_limit, wait_s
 from waiting import wait_until
 
 pytestmark = pytest.mark.skipif(not (installed() and binary()), reason="needs the program and `tools/dev install browser`")
-long_form = pytest.mark.skipif(not os.environ.get("PH_FULL"), reason="only in the long form")
+long_form = pytest.mark.skipif(not os.environ.get("PH_FULL"), reason="long form")
 
 HOSTILE = "\"><img src=x onerror=alert(1)></script>/../%2F?node=*&\u202egnp.exe"
 LOOKS = ["light", "dark", "phone"]
@@ -54,13 +53,9 @@ def company(tmp_path_factory):
 @pytest.fixture
 def admin(browser, company):
     """Returns the function that runs a step as the administrator, at the first node."""
-    def run(*step):
-        with company.cluster.unless_starved():  # a failover disconnects the clients that a step looks for
-            return browser.run(*step)
-
     if browser.account != (company.first, "admin"):
         browser.sign_in(company.first)
-    return run
+    return browser.run
 
 
 @pytest.fixture
@@ -71,11 +66,6 @@ def gateway(net):
 
 def wait_listed(node, verb, text, listed=True):
     wait_until(lambda: (text in json.dumps(node.must(verb, "list"))) == listed, 60, f"{text} in {verb}: {listed}", step=0.2)
-
-
-def test_sources_are_typed_and_formatted():
-    done = subprocess.run(["npm", "run", "check"], cwd=DASHBOARD, capture_output=True, text=True)
-    assert done.returncode == 0, done.stdout + done.stderr
 
 
 def test_the_first_administrator_needs_the_setup_code(browser, gateway, full):

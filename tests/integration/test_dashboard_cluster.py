@@ -9,7 +9,7 @@ def states(overview):
 
 
 def test_operators_can_log_in_and_look_on_each_node_also_without_a_quorum(make_cluster):
-    cluster = make_cluster("abc", etcd=True).start()
+    cluster = make_cluster("abc", etcd=True, peer_timeout=None).start()
     a, b, c = cluster
     admin, leaving = administrator(a), Browser(a).log_in()
     for node in (b, c):

@@ -15,7 +15,7 @@ CALL = re.compile(r"^(?P<pid>\d+) (?P<text>.*)$")
 WRITES = r"(?:pwrite64|pwritev2?|write|writev)"
 SENDS = r"(?:sendmsg|sendto|writev|write)"
 
-pytestmark = pytest.mark.skipif(shutil.which("strace") is None or os.geteuid() != 0, reason="needs strace and root")
+pytestmark = pytest.mark.skipif(shutil.which("strace") is None or os.geteuid() != 0, reason="needs root and strace")
 
 
 class Trace:

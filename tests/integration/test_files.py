@@ -140,7 +140,7 @@ def test_f5_equal_beginnings_and_empty_files(net):
     net.stop()
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="needs a second user")
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root, for a second user")
 def test_f6_another_users_file_is_never_deleted_without_the_right_to_prove(open_net):
     net = open_net
     far = net.receiver("far")
@@ -163,7 +163,7 @@ def test_f6_another_users_file_is_never_deleted_without_the_right_to_prove(open_
     net.stop()
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="needs the capability to take leases on other users' files")
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root, for leases on other users' files")
 def test_f6_with_the_right_to_prove_it_is_deleted_when_free(open_net):
     net = open_net
     far = net.receiver("far")

@@ -37,7 +37,7 @@ class Journald:
 @pytest.fixture
 def journald(tmp_path):
     if os.geteuid() != 0 or not JOURNALD.exists() or not shutil.which("logger"):
-        pytest.skip("journald can be started by root only")
+        pytest.skip("needs root and journald")
     made = Journald(tmp_path)
     yield made
     made.close()

@@ -233,7 +233,7 @@ def test_full_disk_is_back_pressure_not_an_error_loop(net):
     place = tempfile.mkdtemp()
     if os.geteuid() != 0 or subprocess.run(["mount", "-t", "tmpfs", "-o", "size=24m", "tmpfs", place]).returncode:
         os.rmdir(place)
-        pytest.skip("no file system of its own can be mounted here")
+        pytest.skip("needs root, to mount a tmpfs")
     try:
         far = lsd_receiver(net, dir=place + "/events")
         net.start()

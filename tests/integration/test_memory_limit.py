@@ -123,7 +123,7 @@ def test_incomplete_packets_from_many_addresses(net):
 def test_the_limit_of_a_control_group_replaces_the_memory_of_the_machine(net, tmp_path):
     if "0::/" not in pathlib.Path("/proc/self/cgroup").read_text() or subprocess.run(
             ["unshare", "--mount", "mount", "-t", "tmpfs", "none", "/sys/fs/cgroup"]).returncode != 0:
-        pytest.skip("needs control groups of version 2 and a mount namespace")
+        pytest.skip("needs root and control groups of version 2")
     port = net.ports.take()
     node = net.node("gw", listener=True, api={"bind": f"127.0.0.1:{port}"})
     node.program = tmp_path / "contained"

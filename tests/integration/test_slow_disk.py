@@ -39,7 +39,7 @@ def disk(net, tmp_path):  # after net, so that it goes on before nodes are ended
     with open(image, "wb") as file:
         file.truncate(512 * MIB)
     if not ran("mkfs.ext4", "-q", str(image)) or not ran("mount", "-o", "loop", str(image), str(path)):
-        pytest.skip("cannot mount an image")
+        pytest.skip("needs root, to mount an image")
     made = Disk(path)
     yield made
     made.go_on()

@@ -2,7 +2,6 @@
 receivers. Beside it `fast`, which counts possible duplicates."""
 import time
 
-import pytest
 import readers
 import writers
 from waiting import wait_until
@@ -96,24 +95,18 @@ def test_an_owner_that_will_never_come_back_is_given_up_by_hand(net, rng):
     an alarm that describes the way out; then they go elsewhere, counted."""
     far = [net.receiver("far-1"), net.receiver("far-2")]
     edge = net.edge("edge", far, upstream={"dedup": "strict", "request_timeout": "2s", "resume_timeout": "500ms"})
-    net.start()
     gone, other = far
-    producer = writers.Producer(edge.source_dir / CATEGORY, 200_000, 10_000, rng)
+    obstacle = gone.events_dir / CATEGORY  # with a file in place of the category, the owner cannot publish its batches
+    obstacle.write_text("")
+    gone.start()
+    edge.start()
+    producer = writers.Producer(edge.source_dir / CATEGORY, 20_000, 10_000, rng)
     producer.start()
-    owned = False
-    for _ in range(60):
-        time.sleep(rng.uniform(0.05, 0.2))
-        gone.kill()
-        time.sleep(0.1)
-        rows = edge.status()["upstreams"][0]["receivers"]
-        owned = next(row for row in rows if row["address"] == gone.link)["owned_batches"] > 0
-        if owned or not producer.is_alive():
-            break
-        gone.launch()
-        gone.wait_ready()
+    wait_until(lambda: any(row["owned_batches"] for row in edge.status()["upstreams"][0]["receivers"]), 20, edge.status)
+    gone.kill()
+    obstacle.unlink()
+    other.start()
     written = producer.finish()
-    if not owned:
-        pytest.skip("no kill met the moment in which it owned something")
     wait_until(lambda: waits(edge), 20, lambda: edge.status()["upstreams"])
     (alarm,) = waits(edge)
     assert gone.link in alarm["about"] and "posthouse upstream forget next " + gone.link in alarm["text"], alarm

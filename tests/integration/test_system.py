@@ -46,7 +46,7 @@ def appliance(program, tmp_path):
         return done.stdout + done.stderr
 
     if "ready" not in run("echo ready"):
-        pytest.skip("no namespaces or no overlay file system here")
+        pytest.skip("needs root, for namespaces and an overlay file system")
     run.command, run.environment = command, environment
     return run
 

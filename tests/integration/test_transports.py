@@ -28,8 +28,7 @@ each_transport = pytest.mark.parametrize("kind", TRANSPORTS)
 @pytest.fixture(scope="module")
 def gateway(tmp_path_factory):
     from node import binary
-    if binary() is None:
-        pytest.skip("posthouse is not built")
+    assert binary(), "posthouse is not built"
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (min(hard, max(soft, 4096)), hard))
     net = Net(binary(), tmp_path_factory.mktemp("transports"), random.Random())

@@ -7,13 +7,18 @@ STEP = 0.02
 LEAST = 10  # no wait for a condition fails before
 
 
+class MissedDeadline(AssertionError):
+    """The failure of wait_for_step(). `tools/dev test` gives the test one second run."""
+
+
 def patience(seconds):
     """So long on this machine as it is now."""
     return seconds * max(1.0, os.getloadavg()[0] / (os.cpu_count() or 1))
 
 
-def wait_until(condition, seconds=20, what=None, step=STEP):
-    """The first true value of condition(), asked again and again; fails with `what` (text or a function that makes it)."""
+def wait_until(condition, seconds=20, what=None, step=STEP, failure=AssertionError):
+    """The first true value of condition(), asked again and again; fails with `what` (text or a function that makes it).
+    The failure counts as a comparison of data, because a lost message also shows as a wait that never ends."""
     begun = time.monotonic()
     while True:
         late = time.monotonic() - begun > patience(max(seconds, LEAST))
@@ -22,8 +27,14 @@ def wait_until(condition, seconds=20, what=None, step=STEP):
             return value
         if late:  # asked once more after the time was over
             text = what() if callable(what) else what
-            raise AssertionError(f"not within {patience(max(seconds, LEAST)):.0f} s: {text or condition}")
+            raise failure(f"not within {patience(max(seconds, LEAST)):.0f} s: {text or condition}")
         time.sleep(step)
+
+
+def wait_for_step(condition, seconds=20, what=None, step=STEP):
+    """Like wait_until(), for a step that a busy machine can delay, such as the start of a process. Never use it for a
+    condition on messages, events or stored records."""
+    return wait_until(condition, seconds, what, step, MissedDeadline)
 
 
 def holds_for(condition, seconds, what=None):

@@ -11,14 +11,12 @@ sys.path.insert(0, str(HERE.parent / "integration"))
 
 from client import Broker  # noqa: E402
 from node import Node, Ports, binary  # noqa: E402
-from parts import pytest_collection_modifyitems  # noqa: E402, F401
 
 
 @pytest.fixture(scope="module")
 def process(request, tmp_path_factory):
     program = binary()
-    if program is None:
-        pytest.skip("posthouse is not built")
+    assert program, "posthouse is not built"
     ports = Ports(random.SystemRandom())
     tables = {"listener": [{"name": "plain", "bind": f"127.0.0.1:{ports.take()}"}],
               "broker": getattr(request.module, "BROKER", {"workers": 1}),

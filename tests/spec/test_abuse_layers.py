@@ -108,8 +108,7 @@ class LayerBroker(Broker):
 @pytest.fixture(scope="module")
 def doors(tmp_path_factory):
     program = binary()
-    if program is None:
-        pytest.skip("posthouse is not built")
+    assert program, "posthouse is not built"
     folder, taken = tmp_path_factory.mktemp("layers"), Ports(random.SystemRandom())
     pki, ports = folder / "pki", {kind: taken.take() for kind in KINDS}
     for verb in (["init", str(pki)], ["issue", str(pki), "gw", "--ip", "127.0.0.1"]):
@@ -229,10 +228,9 @@ def test_wills_that_wait_are_bounded(broker):
     broker.connect(5, f"{topic}-x", will=will).disconnect()
 
 
+@pytest.mark.parametrize("broker", ["ws", "wss"], indirect=True)
 def test_frames_of_one_byte(broker):
     """Six bytes of header for each byte of MQTT: it costs the sender more than the broker."""
-    if "protocol" not in KINDS[broker.kind]:
-        pytest.skip("no frames")
     c, topic = broker.connect(5), broker.name()
     s = broker.connect(5)
     s.subscribe(topic)

@@ -18,14 +18,12 @@ METHOD = "SCRAM-SHA-256"
 @pytest.fixture(scope="module")
 def broker(tmp_path_factory):
     program = binary()
-    if program is None:
-        pytest.skip("posthouse is not built")
+    assert program, "posthouse is not built"
     ports = Ports(random.SystemRandom())
     node = Node(program, tmp_path_factory.mktemp("auth"), "auth", {
         "broker": {"workers": 1}, "listener": [{"name": "plain", "bind": f"127.0.0.1:{ports.take()}"}]}).start()
     try:
-        if node.command("users", "add", "sam", "-p", "pencil", "-c", str(node.config_path)).returncode != 0:
-            pytest.skip("this broker has no SCRAM")
+        assert node.command("users", "add", "sam", "-p", "pencil", "-c", str(node.config_path)).returncode == 0
         yield Broker(node)
         node.stop()
     finally:

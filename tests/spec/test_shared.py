@@ -1,18 +1,10 @@
 """Shared subscriptions: section 4.8.2."""
 import time
 
-import pytest
-
 import wire
 from statement import v5
 
 KEEP = {"clean": False, "props": {"session_expiry": 60}}
-
-
-@pytest.fixture(autouse=True)
-def _built(broker):
-    if broker.connect(5).connack.props.get("shared_available") == 0:
-        pytest.skip("this broker has no shared subscriptions")
 
 
 def members(broker, topic, *options, **how):

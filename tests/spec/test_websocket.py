@@ -89,15 +89,12 @@ class WebSocket:
 @pytest.fixture(scope="module")
 def node(tmp_path_factory):
     program = binary()
-    if program is None:
-        pytest.skip("posthouse is not built")
+    assert program, "posthouse is not built"
     ports = Ports(random.SystemRandom())
     made = Node(program, tmp_path_factory.mktemp("ws"), "ws", {
         "broker": {"workers": 1},
         "listener": [{"name": "plain", "bind": f"127.0.0.1:{ports.take()}"},
                      {"name": "web", "bind": f"127.0.0.1:{ports.take()}", "protocol": "ws"}]})
-    if made.command("config", "check", str(made.config_path)).returncode != 0:
-        pytest.skip("this broker has no WebSocket listeners")
     made.start()
     made.web_port = int(made.tables["listener"][1]["bind"].rsplit(":", 1)[1])
     yield made

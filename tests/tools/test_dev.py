@@ -1,5 +1,5 @@
-"""`tools/dev test`: which tests run again, alone, and the exit status and closing lines. It runs in a tree whose tests
-are one-line scripts."""
+"""The judgement of `tools/dev test` and the selection of `tools/dev check`, in a small tree with real ctest, pytest and
+GoogleTest."""
 import pathlib
 import shutil
 import subprocess
@@ -7,39 +7,151 @@ import subprocess
 import pytest
 
 TREE = pathlib.Path(__file__).resolve().parents[2]
-PASSES, FAILS, FAILS_ONCE = "true", "false", 'test -e "$0.ran" || { touch "$0.ran"; false; }'
-FLAKY = {"integration.flaky": FAILS_ONCE, "integration.flaky.2": FAILS_ONCE, "spec.a": PASSES}
+RULES = """
+release_only = ["tests/integration/test_release*"]
+smoke = ["smoke"]
+skip = [{ reason = "listed", when = "always" }, { reason = "other system", when = "debian 1" }]
+affects = { "*.md" = [], "appliance/low/*" = ["chosen"] }
+"""
+HEAD = """
+import pathlib, pytest, unittest, waiting
+waiting.patience = lambda seconds: 0
+
+def first_run():
+    with pathlib.Path(__file__).with_suffix(".runs").open("a") as runs:
+        return runs.write("x") and runs.tell() == 1
+"""
+PASSES = "def test_ok(): assert True\n"
+LATE_ONCE = "def test_late():\n    first = first_run()\n    waiting.wait_for_step(lambda: not first)\n"
 
 
-@pytest.mark.parametrize("preset, tests, arguments, status, closing", [
-    ("dev", {"unit.a": PASSES, "integration.a": PASSES}, [], 0, []),
-    ("dev", FLAKY, [], 0, ["passed only when run alone: integration.flaky integration.flaky.2"]),
-    ("dev", FLAKY, ["flaky.2"], 0, ["passed only when run alone: integration.flaky.2"]),
-    ("dev", FLAKY, ["nothing"], 8, []),
-    ("asan", FLAKY, ["flaky.2"], 8, ["failed: integration.flaky.2"]),
-    ("dev", {"unit.a": FAILS_ONCE}, [], 8, ["failed: unit.a"]),
-    ("dev", {"sim.a": FAILS_ONCE, **FLAKY}, ["sim", "flaky$"], 8,
-     ["passed only when run alone: integration.flaky", "failed: sim.a"]),
-    ("dev", {"integration.a": FAILS, **FLAKY}, ["a$", "flaky$"], 8,
-     ["passed only when run alone: integration.flaky", "failed: integration.a"]),
-])
-def test_a_test_that_fails_under_load_has_a_second_run(tmp_path, preset, tests, arguments, status, closing):
-    (tmp_path / "tools").mkdir()
-    shutil.copy(TREE / "tools/dev", tmp_path / "tools")
-    shutil.copy("/bin/true", tmp_path / "tools/install.sh")
-    shutil.copy(TREE / "CMakePresets.json", tmp_path)
-    lines = ["cmake_minimum_required(VERSION 3.25)", "project(tree LANGUAGES NONE)", "enable_testing()"]
-    for name, script in tests.items():
-        (tmp_path / name).write_text(f"echo output of {name}; {script}\n")
-        lines.append(f"add_test(NAME {name} COMMAND sh {tmp_path / name})")
-    (tmp_path / "CMakeLists.txt").write_text("\n".join(lines))
+class Tree:
+    def __init__(self, root):
+        self.root = root
+        self.lines = ["cmake_minimum_required(VERSION 3.25)", "project(tree LANGUAGES NONE)", "enable_testing()"]
+        shutil.copytree(TREE / "tools/suite", root / "tools/suite")
+        for name in ("tools/dev", "CMakePresets.json", ".gitignore", "tests/conftest.py", "tests/pytest.ini",
+                     "tests/integration/waiting.py"):
+            shutil.copymode(TREE / name, self.write(name, (TREE / name).read_text()))
+        shutil.copy("/bin/true", root / "tools/install.sh")
+        self.write("tests/suite.toml", RULES)
 
-    done = subprocess.run([tmp_path / "tools/dev", "test", "--preset", preset, *arguments], stdout=subprocess.PIPE,
-                          stderr=subprocess.STDOUT, text=True)
-    assert done.returncode == status, done.stdout
-    printed = done.stdout.splitlines()
-    assert [line for line in printed if line.startswith(("passed only", "failed:"))] == closing, done.stdout
-    assert printed[len(printed) - len(closing):] == closing, done.stdout
-    for line in closing:  # the output of the first, failed run stays in the log
-        for name in line.split(": ")[1].split():
-            assert f"output of {name}" in printed[:printed.index(line)], done.stdout
+    def write(self, name, text):
+        path = self.root / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(text)
+        return path
+
+    def add(self, name, command, source):
+        report = f"${{CMAKE_BINARY_DIR}}/reports/{name}.xml"
+        self.lines += [f"add_test(NAME {name} COMMAND {command.format(report=report)})",
+                       f"set_tests_properties({name} PROPERTIES REQUIRED_FILES {source} ENVIRONMENT GTEST_OUTPUT=xml:{report})"]
+        return self
+
+    def add_python(self, name, text, runner="pytest-3"):
+        source = self.write(f"tests/integration/test_{name}.py", HEAD + text)
+        return self.add(name, f"{runner} --junitxml={{report}} {source}", source)
+
+    def test(self, *arguments):
+        """Returns the exit code, and the closing lines."""
+        self.write("CMakeLists.txt", "\n".join(self.lines))
+        done = subprocess.run([self.root / "tools/dev", "test", *arguments], stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                              text=True)
+        print(done.stdout)
+        return done.returncode, done.stdout.rpartition(" test files\n")[2].splitlines()
+
+    def runs(self, name):
+        return len((self.root / f"tests/integration/test_{name}.runs").read_text())
+
+
+@pytest.fixture
+def tree(tmp_path):
+    return Tree(tmp_path)
+
+
+def test_a_missed_deadline_has_one_second_run_without_the_other_tests(tree):
+    tree.add_python("a", LATE_ONCE + "def test_other(): first_run()\n")
+    assert tree.test() == (0, [
+        "passed only in its second run, and the cause is a fault to repair: integration/test_a.py::test_late",
+        "2 passed, 0 failed, 0 skipped"])
+    assert tree.runs("a") == 3
+
+
+def test_only_a_missed_deadline_has_a_second_run(tree):
+    cases = {
+        "comparison": "def test_x(): assert not first_run()",
+        "wait_for_data": "def test_x():\n    first = first_run()\n    waiting.wait_until(lambda: not first)",
+        "beside_a_comparison": LATE_ONCE + "def test_x(): assert 1 == 2",
+        "after_a_comparison": "def test_x():\n    try: assert not first_run()\n    finally: waiting.wait_for_step(bool)",
+        "before_a_comparison": "@pytest.fixture(autouse=True)\ndef check():\n    yield\n    assert 1 == 2\n" + LATE_ONCE,
+        "subtest": "class Test(unittest.TestCase):\n    def test_x(self):\n        with self.subTest(): assert not first_run()",
+        "always_late": "def test_x():\n    first_run()\n    waiting.wait_for_step(bool)",
+    }
+    for name, text in cases.items():
+        tree.add_python(name, text)
+    code, closing = tree.test()
+    assert code == 1 and [line.split()[:2] for line in closing[:-1]] == [["failed:", name] for name in cases]
+    assert {name: tree.runs(name) for name in cases} == {**dict.fromkeys(cases, 1), "always_late": 2}
+
+
+def test_no_test_has_a_second_run_with_a_sanitizer(tree):
+    assert tree.add_python("a", LATE_ONCE).test("--preset", "asan")[0] == 1
+    assert tree.runs("a") == 1
+
+
+def test_the_report_of_a_race_fails_the_run_although_its_process_was_killed(tree):
+    tree.add_python("a", "import os\ndef test_x(): open(os.environ['TSAN_OPTIONS'].split('log_path=')[1] + '.7', 'w')")
+    code, closing = tree.test()
+    assert code == 1 and closing[0].startswith("data race: ")
+
+
+def test_a_skip_needs_a_listed_reason_whose_condition_applies(tree):
+    tree.add_python("a", "@pytest.mark.parametrize('why', ['listed: more', 'other system', 'busy'])\n"
+                         "def test_x(why): pytest.skip(why)\n@pytest.mark.xfail(reason='listed')\ndef test_y(): assert 0\n")
+    source = tree.write("appliance/room/b_test.cc", '#include <gtest/gtest.h>\nTEST(B, x) { GTEST_SKIP() << "listed"; }\n'
+                        'TEST(B, y) { GTEST_SKIP() << "no tool"; }\nTEST(B, DISABLED_z) {}\n')
+    subprocess.run(["g++", source, "-lgtest", "-lgtest_main", "-o", tree.root / "b"], check=True)
+    code, closing = tree.add("b", str(tree.root / "b"), source).test()
+    assert code == 1 and closing[-1] == "0 passed, 5 failed, 7 skipped"
+    assert [line.split(": ")[-1] for line in closing if "does not permit" in line] == [
+        "other system", "busy", "expected failure", "no tool", "disabled"]
+
+
+def test_each_test_file_must_run_unless_it_is_listed_for_the_release_check(tree):
+    tree.add_python("a", PASSES).add_python("release", "def test_x(): assert 0")
+    assert tree.test() == (0, ["1 passed, 0 failed, 0 skipped"])
+    assert tree.test("--release-only")[0] == 1
+    tree.add_python("empty", "").add_python("no_tool", PASSES, runner="no-such-pytest").add_python("silent", PASSES, runner="true")
+    tree.add_python("no_module", "pytest.importorskip('no_such_module')\n" + PASSES)
+    for name in ("tests/other/test_b.py", "appliance/room/c_test.cc", "tests/fuzz/d_fuzz.cc"):
+        tree.write(name, "")
+    code, closing = tree.test()
+    assert code == 1 and [line for line in closing if line.startswith(("failed", "has not"))] == [
+        "failed: empty", "failed: no_tool", "failed: no_module", "has not run: appliance/room/c_test.cc",
+        "has not run: tests/fuzz/d_fuzz.cc", "has not run: tests/integration/test_silent.py", "has not run: tests/other/test_b.py"]
+    assert tree.test("^a$") == (0, ["1 passed, 0 failed, 0 skipped"])
+    assert tree.test("nothing")[0] == 1
+
+
+def test_a_change_selects_its_dependents_and_its_row_or_else_everything(tree):
+    files = {"appliance/low/a.h": "", "appliance/low/a.cc": "", "appliance/high/b.h": "", "appliance/high/b.cc": '#include "low/a.h"',
+             "tests/integration/helper.py": "", "README.md": "", "tools/other": ""}
+    for name, text in files.items():
+        tree.write(name, text)
+    sources = {"low": ("tests/low.cc", '#include "low/a.h"'), "high": ("tests/high.cc", '#include "high/b.h"'),
+               "importer": ("tests/integration/importer.py", "import helper"), "chosen": ("tests/c.py", ""), "smoke": ("tests/s.py", "")}
+    for name, source in sources.items():
+        tree.add(name, f"touch ${{{{CMAKE_BINARY_DIR}}}}/{name}.ran", tree.write(*source))
+    assert tree.test()[0] == 0
+    git = ["git", "-C", tree.root, "-c", "user.name=test", "-c", "user.email=test@example.org"]
+    for command in (["init", "-q"], ["add", "."], ["commit", "-qm", "first"]):
+        subprocess.run(git + command, check=True)
+    for changed, expected in {"appliance/low/a.cc": {"low", "high", "chosen", "smoke"}, "tests/high.cc": {"high"},
+                              "tests/integration/helper.py": {"importer"}, "README.md": set(),
+                              "appliance/high/b.cc": set(sources), "tools/other": set(sources)}.items():
+        for marker in tree.root.glob("build/dev/*.ran"):
+            marker.unlink()
+        tree.write(changed, (tree.root / changed).read_text() + "\n\n")
+        subprocess.run(git + ["commit", "-qam", "change"], check=True)
+        assert tree.test("--changed-since", "")[0] == 0
+        assert {marker.stem for marker in tree.root.glob("build/dev/*.ran")} == expected, changed

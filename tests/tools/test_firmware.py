@@ -104,7 +104,7 @@ def test_unit_and_settings_name_the_same_places():
 
 @needs("systemd-sysusers")
 @needs("systemd-tmpfiles")
-@pytest.mark.skipif(os.geteuid() != 0, reason="only root may give directories away")
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root, to give directories away")
 def test_users_and_directories_come_into_an_empty_root(tmp_path):
     (tmp_path / "etc").mkdir()
     subprocess.run(["systemd-sysusers", f"--root={tmp_path}", FIRMWARE / "sysusers.d/posthouse.conf"], check=True,

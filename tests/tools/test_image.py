@@ -52,7 +52,7 @@ def test_firewall_until_the_first_configuration_loads():
     run = subprocess.run(["unshare", "--net", "--map-root-user", "nft", "-c", "-f",
                           TREE / "firmware/system/etc/nftables.conf"], capture_output=True, text=True, timeout=30)
     if "Operation not permitted" in run.stderr:
-        pytest.skip("no network namespaces here")
+        pytest.skip("needs root, for a network namespace")
     assert run.returncode == 0, run.stderr
 
 

@@ -148,7 +148,7 @@ TEST(Firewall, stays_closed_if_a_ruleset_does_not_load) {
     EXPECT_TRUE(last.error().closed);
     EXPECT_EQ(loaded_tables(), before);
   });
-  if (!ran) GTEST_SKIP() << "this user cannot create a network namespace";
+  if (!ran) GTEST_SKIP() << "needs root, for a network namespace";
 }
 
 }  // namespace

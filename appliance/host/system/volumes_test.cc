@@ -50,7 +50,7 @@ TEST(Volumes, are_mounted_read_only_until_a_key_is_erased) {
   std::filesystem::resize_file(image, 4 << 20);
   const auto formatted = run_command({"mkfs.ext4", "-q", image});
   const auto attached = run_checked({"losetup", "--find", "--show", image});
-  if (!formatted || formatted->exit != 0 || !attached) GTEST_SKIP() << "no loop device";
+  if (!formatted || formatted->exit != 0 || !attached) GTEST_SKIP() << "needs root, for a loop device";
   const std::string device = attached->substr(0, attached->find('\n'));
   bool isolated = false;
   std::thread([&] {
@@ -73,7 +73,7 @@ TEST(Volumes, are_mounted_read_only_until_a_key_is_erased) {
     EXPECT_FALSE(MountedVolume::mount({device, "iso9660", "a stick"}));
   }).join();
   EXPECT_TRUE(run_checked({"losetup", "--detach", device}));
-  if (!isolated) GTEST_SKIP() << "this user cannot mount";
+  if (!isolated) GTEST_SKIP() << "needs root, to mount";
 }
 
 }  // namespace

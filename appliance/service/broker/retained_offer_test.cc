@@ -92,8 +92,11 @@ TEST_P(RetainedForNewSubscriptions, a_session_that_stays_keeps_what_its_queue_ho
   EXPECT_EQ(got.size(), 5U);
 }
 
-TEST_P(RetainedForNewSubscriptions, a_session_whose_client_went_at_once_gets_them_a_few_filters_a_turn) {
-  if (GetParam() > 1) GTEST_SKIP() << "what follows SUBSCRIBE overtakes the offer, which comes with SUBACK";
+// With several workers, the packets after SUBSCRIBE overtake the offer, which comes with SUBACK.
+using RetainedWithOneWorker = RetainedForNewSubscriptions;
+INSTANTIATE_TEST_SUITE_P(Broker, RetainedWithOneWorker, testing::Values(1));
+
+TEST_P(RetainedWithOneWorker, a_session_whose_client_went_at_once_gets_them_a_few_filters_a_turn) {
   MqttClient& s = rig.connect("id=s session_expiry=60");
   std::string filters = "subscribe id=1";
   for (int i = 0; i < 900; ++i) filters += " filter=none/" + std::to_string(i) + "/+:1";

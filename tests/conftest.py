@@ -1,0 +1,38 @@
+"""Hooks of pytest for all kinds of tests. tools/suite sets the variables and reads the properties from the report.
+
+  PH_PART=2/3   selects every third test from the second one on, so that the parts of a long file run side by side
+  PH_ONLY       selects the tests with these ids, one in each line, for their second run
+"""
+import os
+import pathlib
+import sys
+
+import pytest
+
+sys.path.append(str(pathlib.Path(__file__).parent / "integration"))
+
+from waiting import MissedDeadline  # noqa: E402
+
+# A pytest that one of the tests starts must not inherit them.
+PART, ONLY = os.environ.pop("PH_PART", "1/1"), os.environ.pop("PH_ONLY", "").splitlines()
+
+
+def pytest_collection_modifyitems(items):
+    number, parts = map(int, PART.split("/"))
+    items[:] = [item for item in items[number - 1::parts] if not ONLY or item.nodeid in ONLY]
+    for item in items:
+        item.user_properties.append(("id", item.nodeid))
+
+
+def only_missed_deadlines(error):
+    """Returns false if the error is of another kind, or has replaced one, as a failed clean-up does."""
+    return isinstance(error, MissedDeadline) and (error.__context__ is None or only_missed_deadlines(error.__context__))
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport(item, call):
+    report = (yield).get_result()
+    if report.failed:
+        deadline = call.excinfo and only_missed_deadlines(call.excinfo.value)
+        item.user_properties.append(("failure", "deadline" if deadline else "other"))
+        report.user_properties = list(item.user_properties)

@@ -1,0 +1,126 @@
+"""Runs the tests of a build for `tools/dev test` and `tools/dev check`, and judges the run by its reports.
+
+The run fails if a test fails, if a test skips for a reason that tests/suite.toml does not permit, or if a test file
+has not run. If all failures of an entry are missed deadlines (tests/integration/waiting.py), these tests run once more,
+alone. With a sanitizer, no test runs again.
+"""
+import argparse
+import collections
+import os
+import pathlib
+import re
+import sys
+
+import affected
+import reports
+from entries import SLOTS_PER_JOB, Build, Entry
+from reports import Outcome, Result
+from rules import PATH, Rules, files_of, is_test_file
+
+TREE = pathlib.Path(__file__).resolve().parents[2]
+
+
+def parse_arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(prog="tools/dev test", allow_abbrev=False)
+    parser.add_argument("build", type=pathlib.Path)
+    parser.add_argument("filters", nargs="*")
+    parser.add_argument("--jobs", type=int, default=1)
+    parser.add_argument("--label")
+    parser.add_argument("--full", action="store_true")
+    parser.add_argument("--release-only", action="store_true")
+    parser.add_argument("--changed-since", metavar="COMMIT")
+    return parser.parse_intermixed_args()
+
+
+def select(entries: list[Entry], rules: Rules, asked: argparse.Namespace) -> list[Entry]:
+    entries = [entry for entry in entries
+               if any(map(rules.is_release_only, entry.sources)) == asked.release_only
+               and (not asked.filters or any(re.search(one, entry.name) for one in asked.filters))
+               and (not asked.label or any(re.search(asked.label, one) for one in entry.labels))]
+    if not entries:
+        raise SystemExit("tools/dev test: no test matches")
+    if asked.changed_since is None:
+        return entries
+    return affected.select(TREE, rules, entries, affected.changed_files(TREE, asked.changed_since))
+
+
+class Run:
+    def __init__(self, build: Build, entries: list[Entry], jobs: int) -> None:
+        self.build, self.entries = build, entries
+        build.clear_reports()
+        self.passed = build.run(entries, SLOTS_PER_JOB * jobs)
+        self.outcomes = {entry: reports.read(build.report_of(entry)) for entry in entries}
+        self.late: list[str] = []  # tests that have passed only in their second run
+
+    def repeat_missed_deadlines(self) -> None:
+        for entry in self.entries:
+            failures = [one for one in self.outcomes[entry] if one.result in (Result.FAILED, Result.MISSED_DEADLINE)]
+            if {one.result for one in failures} != {Result.MISSED_DEADLINE}:
+                continue
+            tests = sorted({one.test for one in failures})
+            print(f"\nA second run after a missed deadline: {' '.join(tests)}", flush=True)
+            passed = self.build.run([entry], 1, only="\n".join(tests))
+            second = reports.read(self.build.report_of(entry))
+            if passed and {(one.test, one.result) for one in second} == {(test, Result.PASSED) for test in tests}:
+                self.passed |= passed
+                self.late += tests
+                self.outcomes[entry] = [one for one in self.outcomes[entry] if one.test not in tests] + second
+
+    def all_outcomes(self) -> list[Outcome]:
+        return [one for outcomes in self.outcomes.values() for one in outcomes]
+
+    def has_run(self, entry: Entry, path: str) -> bool:
+        if path.endswith("_fuzz.cc"):  # its program writes no report, and fails without inputs
+            return True
+        return any(one.file and f"/{TREE}/{path}".endswith("/" + one.file.lstrip("/")) for one in self.outcomes[entry])
+
+    def faults(self, rules: Rules, required: list[str]) -> list[str]:
+        """`required` are the test files that must have run."""
+        faults = []
+        for entry in self.entries:
+            failed = {one.test for one in self.outcomes[entry] if one.result in (Result.FAILED, Result.MISSED_DEADLINE)}
+            if failed or entry.name not in self.passed:
+                faults.append(" ".join(["failed:", entry.name, *sorted(failed)]))
+        faults += [f"skipped for a reason that {PATH} does not permit: {one.test}: {one.reason}"
+                   for one in self.all_outcomes() if one.result is Result.SKIPPED and not rules.permits_skip(one.reason)]
+        judged = {path for entry in self.entries for path in entry.sources
+                  if entry.name not in self.passed or self.has_run(entry, path)}
+        faults += [f"has not run: {path}" for path in required if path not in judged]
+        return faults + [f"data race: {path}" for path in self.build.race_reports()]
+
+
+def main() -> int:
+    asked = parse_arguments()
+    if asked.full:
+        os.environ["PH_FULL"] = "1"
+    rules, build = Rules(TREE), Build(TREE, asked.build.resolve())
+    entries = select(build.entries(), rules, asked)
+    if not entries:
+        print("The change affects no test.")
+        return 0
+    if asked.filters or asked.label or asked.release_only or asked.changed_since is not None:
+        files = sorted({path for entry in entries for path in entry.sources})
+    else:
+        files = [path for path in files_of(TREE) if not rules.is_release_only(path)]
+    required = list(filter(is_test_file, files))
+
+    run = Run(build, entries, asked.jobs)
+    if not build.is_sanitized():
+        run.repeat_missed_deadlines()
+    faults = run.faults(rules, required)
+
+    print(f"\n{len(entries)} entries, {len(required)} test files")
+    skips = collections.Counter(one.reason for one in run.all_outcomes() if one.result is Result.SKIPPED)
+    for reason, count in sorted(skips.items()):
+        print(f"skipped {count}: {reason}")
+    for test in run.late:
+        print(f"passed only in its second run, and the cause is a fault to repair: {test}")
+    for fault in faults:
+        print(fault)
+    passed = sum(one.result is Result.PASSED for one in run.all_outcomes())
+    print(f"{passed} passed, {len(faults)} failed, {skips.total()} skipped")
+    return 1 if faults else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,94 @@
+"""Selects the entries that a change can affect.
+
+An entry depends on its sources, on the files that these include or import, and on the sources of each room of which
+it includes a header. Tests with processes reach the whole program, so the table `affects` of tests/suite.toml selects
+among them. If a changed file has no row there and no entry depends on it, all entries run.
+"""
+import collections
+import fnmatch
+import functools
+import os
+import pathlib
+import re
+import subprocess
+
+from entries import Entry
+from rules import Rules, files_of, is_test_file
+
+INCLUDE = re.compile(r'^#include "([^"]+)"', re.M)
+IMPORT = re.compile(r"^\s*(?:from|import) (\w+)", re.M)
+
+
+def changed_files(tree: pathlib.Path, base: str) -> list[str]:
+    """Without a base, returns the changes of this branch, or else the uncommitted ones, or else those of the last commit."""
+    def git(*arguments: str, check: bool = True) -> list[str]:
+        done = subprocess.run(["git", *arguments], cwd=tree, capture_output=True, text=True, check=False)
+        if check and done.returncode:
+            raise SystemExit(f"git {' '.join(arguments)}: {done.stderr.strip()}")
+        return [name for name in re.split("[\0\n]", done.stdout) if name]
+
+    def since(commit: str) -> list[str]:
+        return git("diff", "-z", "--name-only", "--no-renames", commit, "--") + git("ls-files", "-z", "-o", "--exclude-standard")
+
+    if base:
+        return since(base)
+    forks = [commit for branch in ("origin/main", "main") for commit in git("merge-base", "HEAD", branch, check=False)]
+    return since(forks[0] if forks else "HEAD") or since("HEAD~1")
+
+
+class Dependencies:
+    def __init__(self, tree: pathlib.Path) -> None:
+        self.tree, self.files = tree, set(files_of(tree))
+        self.room_sources = collections.defaultdict(list)
+        self.modules = collections.defaultdict(list)
+        for path in self.files:
+            folder, name = os.path.split(path)
+            if path.startswith("appliance/") and name.endswith(".cc") and not is_test_file(path):
+                self.room_sources[folder].append(path)
+            elif name.endswith(".py"):
+                self.modules[name.removesuffix(".py")].append(path)
+        self.direct = functools.cache(self.read)
+
+    def read(self, path: str) -> list[str]:
+        folder = os.path.dirname(path)
+        if path.endswith((".h", ".cc")):
+            names = INCLUDE.findall((self.tree / path).read_text())
+            found = [f"{root}/{name}" for name in names for root in ("appliance", "tests", folder)]
+            found += self.room_sources[folder] if path.endswith(".h") else []
+        elif path.endswith(".py"):
+            found = [one for name in IMPORT.findall((self.tree / path).read_text()) for one in self.module(name, folder)]
+            found += [f"{folder}/conftest.py", "tests/conftest.py"] if is_test_file(path) else []
+        else:
+            found = []
+        return [one for one in found if one in self.files]
+
+    def module(self, name: str, folder: str) -> list[str]:
+        own = f"{folder}/{name}.py"
+        return [own] if own in self.files else self.modules[name]
+
+    def of(self, entry: Entry) -> set[str]:
+        seen, left = set(entry.sources), list(entry.sources)
+        while left:
+            further = set(self.direct(left.pop())) - seen
+            seen |= further
+            left += further
+        return seen
+
+
+def select(tree: pathlib.Path, rules: Rules, entries: list[Entry], changed: list[str]) -> list[Entry]:
+    dependencies = Dependencies(tree)
+    needs = {entry: dependencies.of(entry) for entry in entries}
+    chosen: set[Entry] = set()
+    for path in changed:
+        dependents = {entry for entry in entries if path in needs[entry]}
+        chosen |= dependents
+        if is_test_file(path):
+            continue
+        rows = [names for pattern, names in rules.affects.items() if fnmatch.fnmatchcase(path, pattern)]
+        is_product = path.startswith("appliance/") and path.endswith((".h", ".cc"))
+        if not rows and (is_product or not dependents):
+            print(f"All tests run, because the table `affects` has no row for {path}.")
+            return entries
+        for name in [name for row in rows for name in row] + (rules.smoke if is_product else []):
+            chosen |= {entry for entry in entries if re.match(name, entry.name)}
+    return [entry for entry in entries if entry in chosen]

@@ -1,0 +1,63 @@
+"""Lists and runs the entries of ctest. An entry is one test program, or one file of pytest."""
+import dataclasses
+import json
+import os
+import pathlib
+import shutil
+import subprocess
+from xml.etree import ElementTree
+
+# An entry that needs the CPU takes all slots of a core (PH_TEST_SLOTS in CMakeLists.txt).
+SLOTS_PER_JOB = 6
+
+
+@dataclasses.dataclass(frozen=True)
+class Entry:
+    number: int
+    name: str
+    labels: tuple[str, ...]
+    sources: tuple[str, ...]  # relative to the tree
+
+
+class Build:
+    """A build folder with tests."""
+
+    def __init__(self, tree: pathlib.Path, folder: pathlib.Path) -> None:
+        self.tree, self.folder = tree, folder
+        self.reports = folder / "reports"
+
+    def entries(self) -> list[Entry]:
+        shown = subprocess.run(["ctest", "--show-only=json-v1"], cwd=self.folder, stdout=subprocess.PIPE, check=True)
+        found = []
+        for number, test in enumerate(json.loads(shown.stdout)["tests"], 1):
+            properties = {one["name"]: one["value"] for one in test.get("properties", [])}
+            sources = tuple(os.path.relpath(path, self.tree) for path in properties.get("REQUIRED_FILES", []))
+            found.append(Entry(number, test["name"], tuple(properties.get("LABELS", [])), sources))
+        return found
+
+    def is_sanitized(self) -> bool:
+        cache = (self.folder / "CMakeCache.txt").read_text().splitlines()
+        return any(line.startswith("PH_SANITIZE:") and not line.endswith("=") for line in cache)
+
+    def clear_reports(self) -> None:
+        shutil.rmtree(self.reports, ignore_errors=True)
+        self.reports.mkdir()
+
+    def report_of(self, entry: Entry) -> pathlib.Path:
+        return self.reports / f"{entry.name}.xml"
+
+    def race_reports(self) -> list[pathlib.Path]:
+        """Returns the reports of ThreadSanitizer. A process that a test kills has no exit code that shows them."""
+        return sorted(self.reports.glob("race.*"))
+
+    def run(self, entries: list[Entry], slots: int, only: str = "") -> set[str]:
+        """Runs the entries side by side, and returns the names of those that passed. `only`: see tests/conftest.py."""
+        summary = self.reports / "ctest.xml"
+        for path in (summary, *map(self.report_of, entries)):
+            path.unlink(missing_ok=True)
+        numbers = ",".join(["0,0,0", *(str(entry.number) for entry in entries)])
+        races = f"suppressions={self.tree}/tests/tsan.supp log_path={self.reports}/race"
+        subprocess.run(["ctest", "--output-on-failure", "--output-junit", summary, "-j", str(slots), "-I", numbers],
+                       cwd=self.folder, env={**os.environ, "PH_ONLY": only, "TSAN_OPTIONS": races}, check=False)
+        cases = ElementTree.parse(summary).iter("testcase")
+        return {case.attrib["name"] for case in cases if case.attrib["status"] == "run"}
