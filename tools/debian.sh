@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
-# Builds on another Debian release, in a chroot that mmdebstrap creates once and keeps outside of the tree. The tree is
-# mounted read-only. The mounts are in a separate mount namespace and vanish with it.
-#   tools/debian.sh RELEASE test PRESET [ctest arguments...]     RELEASE: 12, 13
-#   tools/debian.sh RELEASE package                              writes build/package/posthouse_VERSION_ARCH.deb
-#   tools/debian.sh RELEASE try PACKAGE                          installs, uses, removes and purges a package in a clean system
-# The mirror and the transport options of apt are those of this machine.
+# Runs tools/dev on another Debian release, in a chroot that mmdebstrap creates once and keeps outside of the tree. Each run
+# has a new copy of the tree, with its uncommitted changes. The mounts are in a separate namespace and vanish with it.
+#   tools/debian.sh RELEASE test [ARGUMENT...]        RELEASE: 12, 13
+#   tools/debian.sh RELEASE package [ARGUMENT...]     writes build/package/posthouse_VERSION_ARCH.deb
+#   tools/debian.sh RELEASE readme                    runs the two commands of the README in a clean system
+#   tools/debian.sh RELEASE try PACKAGE               installs, uses, removes and purges a package in a clean system
+# The mirrors, the transport options of apt, the certificate authorities and the compiler cache are those of this machine.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -18,8 +19,7 @@ esac
 
 tools/install.sh chroot
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/posthouse
-root=$cache/debian-$release
-[ "$verb" != try ] || root=$root-clean
+root=$cache/debian-$release-clean
 as_root=()
 if [ "$(id -u)" != 0 ]; then
   echo "A chroot needs root: using sudo." >&2
@@ -44,7 +44,6 @@ if [ ! -e "$root/.ready" ]; then
   "${as_root[@]}" rm -rf --one-file-system "$root.new"
   "${as_root[@]}" mmdebstrap --mode=root --variant=apt --format=directory "${options[@]}" \
     --include=ca-certificates "$suite" "$root.new" "$mirror" >&2
-  "${as_root[@]}" mkdir -p "$root.new/src" "$root.new/build" "$root.new/ccache"
   "${as_root[@]}" touch "$root.new/.ready"
   "${as_root[@]}" mv "$root.new" "$root"
 fi
@@ -54,50 +53,53 @@ if [ "$verb" = try ]; then
     /usr/bin/python3 tests/package/try_package.py "$root" "$(readlink -f "${1:?package}")"
 fi
 
-# The dashboard is the same for each release, so the chroot needs no Node.js.
-tools/install.sh dashboard
-cmake -DFOLDER=build/dashboard -P tools/dashboard.cmake
+clean=$root
+root=$cache/debian-$release
+if [ "$verb" = readme ]; then
+  root=$("${as_root[@]}" mktemp -d "$root-readme.XXXXXX")
+  trap '"${as_root[@]}" rm -rf --one-file-system "$root"' EXIT
+fi
+[ -e "$root/.ready" ] || "${as_root[@]}" cp -aT "$clean" "$root"
+compiled=${CCACHE_DIR:-${XDG_CACHE_HOME:-$HOME/.cache}/ccache}
+mkdir -p "$compiled"
 
-inside='
-set -e
-export PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root CCACHE_DIR=/ccache CCACHE_BASEDIR=/src LC_ALL=C.UTF-8
-tools/install.sh build test package
-case "$preset" in asan | tsan) tools/install.sh fuzz ;; esac # clang
-cd /src
-echo "--- Debian $(cat /etc/debian_version): $(g++ --version | head -1), Boost $(dpkg-query -W -f="\${Version}" "libboost1*-dev" 2>/dev/null | head -1), mbedTLS $(dpkg-query -W -f="\${Version}" libmbedtls-dev)"
-export TSAN_OPTIONS=suppressions=/src/tests/tsan.supp
-fresh=--fresh # if the compiler of a preset changes, cmake would drop all other variables of the preset
-[ CMakePresets.json -nt "/build/$preset/CMakeCache.txt" ] || fresh=
-cmake --preset "$preset" $fresh -B "/build/$preset" -DPH_DASHBOARD_FILES=/src/build/dashboard/files.cc \
-  >/build/configure.log 2>&1 || { cat /build/configure.log; exit 1; }
-if [ "$verb" = package ]; then
-  cmake --build "/build/$preset" -j "$jobs" --target posthouse
-  rm -rf /build/package
-  exec cpack --config "/build/$preset/CPackConfig.cmake" -B /build/package
-fi
-cmake --build "/build/$preset" -j "$jobs" ${keep_going:+-- -k 0}
-exec ctest --test-dir "/build/$preset" --output-on-failure "$@"
-'
-outside='
-set -e
-root=$1; shift
-mount --make-rprivate /
-mount --bind . "$root/src"
-mount -o remount,bind,ro "$root/src"
-mount -t proc proc "$root/proc"
-mount --rbind /dev "$root/dev"
-mount -t tmpfs tmp "$root/tmp"
-cp /etc/resolv.conf "$root/etc/resolv.conf" 2>/dev/null || true
-exec chroot "$root" /bin/sh -c "cd /src; $INSIDE" sh "$@"
-'
-preset=release
-if [ "$verb" = test ]; then
-  preset=${1:?preset}
-  shift
-fi
-"${as_root[@]}" env INSIDE="$inside" verb="$verb" preset="$preset" jobs="${PH_JOBS:-$(nproc)}" \
-  keep_going="${PH_KEEP_GOING:-}" unshare --mount --fork --pid --kill-child -- /bin/sh -c "$outside" sh "$root" "$@"
+# Runs as root in the namespace, with the tree as its folder.
+enter() {
+  set -euo pipefail
+  local root=$1 compiled=$2 name
+  shift 2
+  rm -rf "$root/src" "$root"/tmp/*
+  git -c safe.directory='*' clone --quiet --no-hardlinks --no-checkout . "$root/src"
+  git -C "$root/src" reset --quiet
+  git -c safe.directory='*' ls-files -z --cached --others --exclude-standard |
+    tar --null --files-from - --ignore-failed-read --warning=no-failed-read -c | tar --no-same-owner -x -C "$root/src"
+  for name in /etc/resolv.conf /etc/hosts /usr/local/share/ca-certificates; do
+    [ ! -e "$name" ] || cp -rLT "$name" "$root$name"
+  done
+  printf '#!/bin/sh\nexit 101\n' | install /dev/stdin "$root/usr/sbin/policy-rc.d" # packages start no servers
+  echo force-unsafe-io >"$root/etc/dpkg/dpkg.cfg.d/unsafe-io"
+  mkdir -p "$root/ccache"
+  mount --make-rprivate /
+  mount --bind "$root" "$root"
+  mount --bind "$compiled" "$root/ccache"
+  mount -t proc proc "$root/proc"
+  mount -t tmpfs run "$root/run"
+  mount --rbind /dev "$root/dev"
+  mount --rbind /sys "$root/sys"
+  cd "$root"
+  pivot_root . mnt # unlike chroot, it lets the tests make namespaces of their own
+  cd /src
+  exec /usr/bin/env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LC_ALL=C.UTF-8 CCACHE_DIR=/ccache \
+    NODE_EXTRA_CA_CERTS=/etc/ssl/certs/ca-certificates.crt "$@"
+}
+
+variables=(PH_JOBS="${PH_JOBS:-$(nproc)}")
+! command -v npm >/dev/null || variables+=(NPM_CONFIG_REGISTRY="$(npm config get registry)")
+command=(tools/dev "$verb" "$@")
+[ "$verb" != readme ] || command=(tests/package/try_readme.sh)
+"${as_root[@]}" unshare --mount --fork --pid --kill-child -- bash -c "$(declare -f enter); enter \"\$@\"" bash "$root" "$compiled" \
+  "${variables[@]}" bash -ec 'umount --lazy /mnt; update-ca-certificates >/dev/null; "$@"; exit' bash "${command[@]}"
 if [ "$verb" = package ]; then
   mkdir -p build/package
-  cp "$root"/build/package/*.deb build/package/
+  cp "$root"/src/build/package/*.deb build/package/
 fi

@@ -1,0 +1,92 @@
+#!/usr/bin/env bash
+# tools/dev release-check: checks all that ships and that .ci/run omits. A failed step does not end the run.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+steps=(seeds mutants releases release package debian-12 debian-13 races fuzz long image-x86-64 image-arm64 appliance)
+
+usage() {
+  cat <<'TEXT'
+usage: tools/dev release-check [STEP...]      default: all steps, in this order
+
+  seeds          the simulators with 300 new seeds; PH_SIM_FIRST=N repeats the run that has printed N
+  mutants        the cluster simulator finds each removed rule
+  releases       upgrades, rollbacks and mixed clusters with the programs of the earlier releases
+  release        the preset release with its benchmarks; its program runs the tests of MQTT and of the recipes
+  package        the Debian package is installed, used, upgraded and purged in a clean chroot
+  debian-12      both commands of the README in a clean chroot
+  debian-13      the same with the compiler and libraries of the appliance, which have TLS 1.3
+  races          the cluster under ThreadSanitizer
+  fuzz           each target with libFuzzer, for 10 s
+  long           the long forms of the tests
+  image-x86-64   the image is built and booted
+  image-arm64    the same for ARM64
+  appliance      the other tests of the image: updates, rollbacks, encryption and Secure Boot
+TEXT
+}
+
+run_step() {
+  case "$1" in
+    seeds)
+      export PH_SIM_FIRST=${PH_SIM_FIRST:-$((1000000 + SRANDOM % 1000000000))}
+      echo "To repeat these seeds: PH_SIM_FIRST=$PH_SIM_FIRST tools/dev release-check seeds"
+      tools/dev sim 300
+      ;;
+    mutants) tools/dev sim --mutants ;;
+    releases) tools/dev test --release-only --target posthouse ;;
+    release)
+      tools/dev install test
+      tools/dev build release
+      POSTHOUSE=$PWD/build/release/posthouse pytest-3 -q tests/spec
+      POSTHOUSE=$PWD/build/release/posthouse pytest-3 -q tests/integration/test_{recipes,interface,kill}.py
+      ;;
+    package) tools/dev package --try ;;
+    debian-*) tools/debian.sh "${1#debian-}" readme ;;
+    races) tools/dev test --preset tsan --target posthouse '^integration\.cluster_' ;;
+    fuzz) tools/dev fuzz 10 ;;
+    long) tools/dev test --full --label 'integration|spec|interop' ;;
+    image-x86-64)
+      tools/dev image build
+      tools/dev image test 'test_boot.py and not arm64'
+      ;;
+    image-arm64)
+      tools/dev image build --arch arm64
+      tools/dev image test 'test_boot.py and arm64'
+      ;;
+    appliance)
+      tools/dev image build
+      tools/dev image build --arch arm64
+      tools/dev image test 'not test_boot.py'
+      ;;
+  esac
+}
+
+for step in "$@"; do
+  if [ "$step" = --help ] || [ "$step" = -h ]; then
+    usage
+    exit 0
+  elif [[ " ${steps[*]} " != *" $step "* ]]; then
+    echo "tools/dev release-check: no such step: $step" >&2
+    usage >&2
+    exit 2
+  fi
+done
+[ $# -eq 0 ] || steps=("$@")
+
+status=0
+summary=()
+for step in "${steps[@]}"; do
+  printf '\n=== %s\n' "$step"
+  from=$SECONDS
+  # In a condition, the shell would ignore the failures inside the step.
+  set +e
+  (set -e && run_step "$step")
+  code=$?
+  set -e
+  result=passed
+  [ $code -eq 0 ] || result=FAILED status=1
+  summary+=("$(printf '%-14s %s after %d s' "$step" "$result" $((SECONDS - from)))")
+done
+printf '\n'
+printf '%s\n' "${summary[@]}"
+exit $status
