@@ -5,11 +5,13 @@
   documents            every named Markdown file exists; ARCHITECTURE.md names functions that exist
   disk formats         a version writes only formats that the release before it reads
   language             comments and documents name their subject: at most 3 vague words per 1,000 in a changed file
-  format               clang-format-19 on every file
-  tidy                 clang-tidy-19 on files changed since the base (--all: on all), within --tidy-seconds, cached
-Files, functions and classes over the aim are reported and do not fail.
+  format               clang-format-19 on every C++ file; Prettier and strict tsc on the whole dashboard
+  linters              on new files (new_files.py): clang-tidy-19 (--all: on all), flake8, mypy, shellcheck and ESLint
+Files, functions and classes over the aim are reported and do not fail. A missing program is a fault. successes.py caches the
+checks that passed.
 """
 import argparse
+import concurrent.futures
 import os
 import pathlib
 import subprocess
@@ -17,11 +19,18 @@ import sys
 import time
 
 import classes
+import cpp_format
+import dashboard_lint
 import documents
 import floors
 import formats
 import language
+import linter
+import new_files
+import python_lint
 import scripts
+import shell_lint
+import successes
 import text
 import tidy
 
@@ -54,24 +63,53 @@ def changed_files(base):
     return [name for name in dict.fromkeys(names) if name]
 
 
-def check_format(names):
+def faults_of(check, *arguments):
+    try:
+        return check(ROOT, *arguments)
+    except linter.CannotCheck as error:
+        return [str(error)]
+
+
+def check_structure(files, cpp, all_lengths):
+    """Returns (notes, faults) of the checks that need the classes and functions."""
+    try:
+        linter.Linter(ROOT, "ctags")
+    except linter.CannotCheck as error:
+        return [], [str(error)]
+    tags = classes.Tags(ROOT, cpp)
+    large, justified = classes.large(ROOT, tags)
+    notes = []
+    for what, lines in (("lengths", text.lengths(ROOT, cpp)), ("classes", large)):
+        notes += lines if all_lengths else lines[:5]
+        if len(lines) > 5 and not all_lengths:
+            notes.append(f"{len(lines) - 5} further {what} over the aim (--lengths)")
+    if justified:
+        notes.append(f"{len(justified)} large classes with a written reason")
+    return notes, documents.check(ROOT, files, tags)
+
+
+def run_linters(files, cpp, asked):
+    """Returns the faults of the checks that other programs make, side by side."""
+    checks = [(dashboard_lint.check_types, files), (dashboard_lint.check_format, files), (cpp_format.check, cpp)]
     faults = []
-    for at in range(0, len(names), 64):
-        done = subprocess.run(["clang-format-19", "--dry-run", "-Werror", "--ferror-limit=1", *names[at:at + 64]], cwd=ROOT,
-                              stderr=subprocess.PIPE)
-        for line in done.stderr.decode().split("\n"):
-            if ": error:" in line:
-                where = line.split(": error:")[0]
-                faults.append(f"{where}: not formatted (clang-format-19 -i {where.split(':')[0]})")
-    return faults
+    try:
+        new = new_files.select(ROOT, files)
+    except linter.CannotCheck as error:
+        faults.append(str(error))
+    else:
+        checks += [(python_lint.check_style, new), (python_lint.check_types, files, new), (shell_lint.check, files, new),
+                   (dashboard_lint.check_rules, files, new)]
+        if not asked.no_tidy:
+            checks.insert(0, (tidy.check, files, files if asked.all else new))
+    return faults + linter.in_parallel(lambda check: faults_of(*check), checks)
 
 
 def main():
     options = argparse.ArgumentParser(prog="tools/dev lint", description=__doc__.split("\n", maxsplit=1)[0])
-    options.add_argument("--all", action="store_true", help="clang-tidy on every file")
-    options.add_argument("--no-tidy", action="store_true")
-    options.add_argument("--base", default=os.environ.get("PH_LINT_BASE", ""), help="commit that changes count from")
-    options.add_argument("--tidy-seconds", type=int, default=0, help="stop clang-tidy after that long (0: never)")
+    options.add_argument("--all", action="store_true", help="clang-tidy on every file, not only on new ones")
+    options.add_argument("--no-tidy", action="store_true", help="all checks but clang-tidy")
+    options.add_argument("--base", default=os.environ.get("PH_LINT_BASE", ""),
+                         help="commit that changes count from, for the check of the language")
     options.add_argument("--lengths", action="store_true", help="list each file, function and class over the aim")
     options.add_argument("--fix", action="store_true", help="format every file first")
     asked = options.parse_args()
@@ -79,29 +117,21 @@ def main():
     begun = time.monotonic()
     files = tracked_files()
     cpp = [name for name in files if name.endswith((".h", ".cc"))]
-    if asked.fix:
-        subprocess.run(["clang-format-19", "-i", *cpp], cwd=ROOT, check=True)
-    faults = floors.check(ROOT, cpp) + text.check(ROOT, files) + scripts.check(ROOT, files)
-    faults += formats.check(ROOT, files)
-    tags = classes.Tags(ROOT, cpp)
-    faults += documents.check(ROOT, files, tags)
-    faults += check_format(cpp)
-    changed = changed_files(asked.base)
-    notes, vague = language.check(ROOT, files, set(changed))
-    faults += vague
-    for line in notes:
-        print(f"note: {line}")
-    large, justified = classes.large(ROOT, tags)
-    for what, lines in (("lengths", text.lengths(ROOT, cpp)), ("classes", large)):
-        for line in lines if asked.lengths else lines[:5]:
+    faults = faults_of(cpp_format.fix, cpp) + faults_of(dashboard_lint.fix_format) if asked.fix else []
+    # These checks compute in Python, so they need processes to use several cores.
+    with concurrent.futures.ProcessPoolExecutor(min(linter.JOBS, 4)) as pool:
+        reports = [pool.submit(language.check, ROOT, files, set(changed_files(asked.base))),
+                   pool.submit(check_structure, files, cpp, asked.lengths)]
+        rules = [pool.submit(floors.check, ROOT, cpp), *(pool.submit(rule.check, ROOT, files) for rule in (text, scripts, formats))]
+        faults += run_linters(files, cpp, asked)
+    for rule in rules:
+        faults += rule.result()
+    for report in reports:
+        notes, found = report.result()
+        faults += found
+        for line in notes:
             print(f"note: {line}")
-        if len(lines) > 5 and not asked.lengths:
-            print(f"note: {len(lines) - 5} further {what} over the aim (--lengths)")
-    if justified:
-        print(f"note: {len(justified)} large classes with a written reason")
-    if not asked.no_tidy:
-        wanted = cpp if asked.all else [name for name in changed if name in set(cpp)]
-        faults += tidy.check(ROOT, wanted, asked.tidy_seconds)
+    successes.prune()
     for fault in faults:
         print(fault)
     print(f"lint: {len(cpp)} files in {time.monotonic() - begun:.0f} s, {len(faults)} faults")

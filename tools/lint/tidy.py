@@ -1,94 +1,55 @@
-"""Runs clang-tidy-19 on source files, on all cores. The folder build/dev/tidy caches successes: a file is checked again only
-if its text, includes, flags or .clang-tidy changed. It may be deleted at any time."""
-import concurrent.futures
-import hashlib
-import json
+"""Runs clang-tidy-19 on sources, tests and headers, each by itself.
+
+A file that has passed is checked again only if its text, its includes in the checkout, its flags, .clang-tidy, this module or the
+package of clang-tidy changed.
+"""
 import os
 import pathlib
 import re
-import subprocess
-import time
 
-INCLUDE = re.compile(r'^\s*#\s*include\s*"([^"]+)"', re.M)
-# clang does not support all warning options of g++.
-EXTRA = ["--extra-arg=-Wno-unknown-warning-option", "--extra-arg=-Wno-unused-command-line-argument"]
+from cpp_commands import HEADERS, SOURCES, Commands
+from linter import Linter, in_parallel
+from successes import Successes
 
-
-class Memory:
-    def __init__(self, root, folder):
-        self.root, self.folder, self.texts = root, folder, {}
-        self.config = (root / ".clang-tidy").read_bytes()
-        folder.mkdir(parents=True, exist_ok=True)
-
-    def text_and_includes(self, path):
-        if path not in self.texts:
-            text = path.read_bytes() if path.exists() else b""
-            self.texts[path] = (text, INCLUDE.findall(text.decode(errors="replace")))
-        return self.texts[path]
-
-    def key(self, path, command):
-        """Returns a file name made of the digest of the source, its includes in this repository, its flags and .clang-tidy."""
-        digest = hashlib.sha256(self.config + command.encode())
-        seen, left = set(), [path]
-        while left:
-            at = left.pop()
-            if at in seen:
-                continue
-            seen.add(at)
-            text, includes = self.text_and_includes(at)
-            digest.update(text)
-            for name in includes:
-                left += [there for there in (self.root / "appliance" / name, self.root / "tests" / name) if there.exists()]
-        return self.folder / digest.hexdigest()[:40]
+FINDING = re.compile(r"^(.+?):(\d+:\d+: (?:error|warning): .*)$", re.M)
+# Each assertion of GoogleTest multiplies the paths through a test, so the analyzer needs seconds to reach its default limit of
+# 225,000 nodes. No check is switched off. The analyzer's shallow mode is no alternative: it ignores ASSERT_TRUE(pointer).
+TEST_FLAGS = ["-Xclang", "-analyzer-config", "-Xclang", "max-nodes=20000"]
 
 
-def sources_for(names, commands, root):
-    """Returns the translation units to check: sources, and for a header the source of the same name."""
-    wanted = []
-    for name in names:
-        path = str(root / name)
-        if name.endswith(".h"):
-            path = path[:-2] + ".cc"
-        if path in commands and path not in wanted:
-            wanted.append(path)
-    return wanted
+def check(root: pathlib.Path, names: list[str], selected: list[str]) -> list[str]:
+    """Returns the findings in the `selected` files. `names` are all files of the repository."""
+    tidy = Linter(root, "clang-tidy-19")
+    checked = [name for name in selected if name.endswith(HEADERS + SOURCES)]
+    if not checked:
+        return []
+    commands = Commands(root, names)
+    successes = Successes(root, tidy.version(), pathlib.Path(__file__).read_text())
+    old = set(names) - set(checked)
 
+    def run(name: str, arguments: list[str]) -> list[str]:
+        done = tidy.run(*arguments)
+        found = [(os.path.relpath(root / path, root), text) for path, text in FINDING.findall(done.stdout)]
+        # The analyzer reports a place in any header if the path to it begins in the checked file. An error of the compiler
+        # counts everywhere, because it ends the checks.
+        faults = [f"{path}:{text}" for path, text in found if path not in old or "[clang-diagnostic-error]" in text]
+        if done.returncode < 0 or done.returncode and not found:
+            faults += [f"{name}:1: {fault}" for fault in tidy.faults(done, [])]
+        return faults
 
-def check(root, names, seconds):
-    database = root / "build/dev/compile_commands.json"
-    sources = [str(root / name) for name in names if name.startswith("appliance/") and name.endswith(".cc")]
-    known = database.read_text() if database.exists() else ""
-    if any(f'"{path}"' not in known for path in sources) or not known:
-        done = subprocess.run(["cmake", "--preset", "dev"], cwd=root, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-        if done.returncode:
-            return ["clang-tidy: cmake --preset dev fails: " + done.stdout.decode()[-300:]]
-    commands = {entry["file"]: entry["command"] for entry in json.loads(database.read_text())}
-    memory = Memory(root, root / "build/dev/tidy")
-    # Tests are excluded: their macros cause false findings. Compiler warnings still apply to them.
-    wanted = [path for path in sources_for(names, commands, root) if not path.endswith("_test.cc") and "/tests/" not in path]
-    todo = [(path, key) for path in wanted if not (key := memory.key(pathlib.Path(path), commands[path])).exists()]
-    until = time.monotonic() + seconds if seconds else float("inf")
-    faults, skipped = [], 0
+    def check_file(name: str) -> list[str]:
+        flags = commands.flags(name)
+        if flags is None:
+            return [f"{name}:1: no target of the preset dev compiles this file, so clang-tidy has no command for it"]
+        inputs = commands.inputs(name, flags)
+        # A template has some findings only where it is used, so the check of a source includes the selected headers.
+        headers = "|".join(map(re.escape, sorted(inputs.intersection(checked))))
+        arguments = ["--quiet", "--config-file=.clang-tidy", f"--header-filter=(^|/)({headers})$", name, "--", *flags]
+        if name.endswith(HEADERS):
+            arguments.append("-xc++-header")
+        if name.endswith(("_test.cc", "_fixture.h")):
+            arguments += TEST_FLAGS
+        entry = successes.entry([".clang-tidy", *inputs], *(argument.replace(str(root), "") for argument in arguments))
+        return successes.once(entry, lambda: run(name, arguments))
 
-    def one(item):
-        path, key = item
-        if time.monotonic() > until:
-            return None
-        done = subprocess.run(["clang-tidy-19", "-quiet", "-p", str(database.parent), *EXTRA, path], cwd=root,
-                              stdout=subprocess.PIPE, stderr=subprocess.PIPE)
-        found = [line for line in done.stdout.decode().split("\n") if re.search(r": (?:error|warning): ", line)]
-        if not found and done.returncode == 0:
-            key.touch()
-        elif not found:
-            found = [f"{path}: clang-tidy fails: {done.stderr.decode()[-300:]}"]
-        return [line.replace(str(root) + os.sep, "") for line in found]
-
-    with concurrent.futures.ThreadPoolExecutor(int(os.environ.get("PH_JOBS", os.cpu_count()))) as pool:
-        for result in pool.map(one, todo):
-            if result is None:
-                skipped += 1
-            else:
-                faults += result
-    print(f"tidy: {len(todo) - skipped} files checked, {len(wanted) - len(todo)} cached"
-          + (f", {skipped} skipped after --tidy-seconds" if skipped else ""))
-    return list(dict.fromkeys(faults))
+    return in_parallel(check_file, checked)
