@@ -3,7 +3,7 @@
 # through sudo. It asks dpkg first, so it takes a tenth of a second if no package is missing.
 #   tools/install.sh [build] [dashboard] [test] [interop] [browser] [demo] [lint] [fuzz] [chroot] [package] [image]      (default: all)
 # interop installs MQTT.js, in the versions of tests/interop/package-lock.json, to build/interop.
-# browser installs Chromium, and the packages of appliance/dashboard/package-lock.json beside that file.
+# browser and lint also install the packages of appliance/dashboard/package-lock.json beside that file.
 set -euo pipefail
 
 say() { printf '\n\033[1m%s\033[0m\n' "$*" >&2; }
@@ -27,7 +27,7 @@ command -v npm >/dev/null || interop=(nodejs npm)  # keep a Node.js from another
 dashboard=(cmake ca-certificates "${interop[@]}")
 browser=(chromium fonts-inter "${interop[@]}")
 demo=(python3 mosquitto-clients procps iproute2)
-lint=(python3 git flake8 mypy shellcheck clang-format-19 clang-tidy-19 universal-ctags)
+lint=(python3 git flake8 mypy shellcheck clang-format-19 clang-tidy-19 universal-ctags ca-certificates "${interop[@]}")
 fuzz=(clang-19 libclang-rt-19-dev llvm-19)
 chroot=(mmdebstrap debian-archive-keyring)
 package=(dpkg-dev file)
@@ -65,9 +65,9 @@ node_modules() {
   fi
 }
 
-# Installs the tools of the dashboard's tests, unless these versions are installed.
+# Installs the tools of the dashboard's tests and linters, unless these versions are installed.
 dashboard_modules() {
-  [[ " ${sets[*]} " == *" browser "* ]] || return 0
+  [[ " ${sets[*]} " =~ \ (browser|lint)\  ]] || return 0
   local at
   at=$(dirname "$(readlink -f "$0")")/../appliance/dashboard
   cmp -s "$at/package-lock.json" "$at/node_modules/.installed" && return 0
