@@ -189,14 +189,17 @@ void PublishHandler::route_and_finish(const std::string& key, const session::Mes
 }
 
 void PublishHandler::publish_will(const session::MessagePtr& message) {
-  if (!context_.tap || !context_.tap->matches(message->topic)) {
-    router_.route(message, nullptr);
-    return;
-  }
-  context_.tap->take(event_of(*message), {}, [this, message](Result<> result) {
-    context_.loop.post([this, message, failed = !result] {
+  const auto route = [this, message] {
+    const Fanout fanout = router_.route(message, nullptr);
+    if (message->redo)
+      acks_.when_durable(fanout.quorum,
+                         [this, number = message->number] { context_.durable->delayed_done(number, true); });
+  };
+  if (!context_.tap || !context_.tap->matches(message->topic)) return route();
+  context_.tap->take(event_of(*message), {}, [this, route](Result<> result) {
+    context_.loop.post([this, route, failed = !result] {
       if (failed) context_.counters.dropped_tap_failed.add();
-      router_.route(message, nullptr);
+      route();
     });
   });
 }

@@ -43,6 +43,7 @@ void Wills::publish(Client& client) {
   client.will.due.reset();
   auto will = client.session->take_will();
   if (!will) return;
+  const bool stored = client.will.stored && client.session->durable();
   changed(client);
   if (client.durable && context_.hub && context_.hub->state.discarding) return;
   if (!access_.may_publish_will(client, *will->message)) {
@@ -52,11 +53,20 @@ void Wills::publish(Client& client) {
   auto message = std::make_shared<session::Message>(*will->message);
   if (context_.durable) message->number = context_.durable->next();
   message->received = context_.loop.now();
+  const session::Session& session = *client.session;
   if (message->retain) {
-    const session::Session& session = *client.session;
     message->quota =
         std::make_shared<const std::string>(context_.options.quota_name(session.owner(), session.client_id()));
     retained_.restrict(*message);
+  }
+  // Other workers, the hub and the tap store the message in later batches than the one that ends the will's record.
+  // Until then it is a due delayed message, which a restart routes to the remaining sessions.
+  if (stored && context_.durable->waits() && (message->qos > 0 || message->retain)) {
+    const session::Owner& owner = session.owner();
+    message->redo = true;
+    context_.durable->put_off(
+        message,
+        {false, message->received, 0, {session.client_id(), owner.username, owner.mountpoint, session.address()}});
   }
   publishing_.publish_will(message);
 }
