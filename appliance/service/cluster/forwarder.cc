@@ -15,6 +15,18 @@ size_t held_weight(const broker::Delivery& delivery) {
   return sizeof(delivery) + delivery.message->bytes();
 }
 
+/// After a failover, the stand-in and the node's next shard both have the filters of its memory sessions. Returns
+/// whether `node` is a stand-in, and another shard of its node in the mask `nodes` gets the message or counts it as
+/// dropped.
+bool has_other_shard(const std::deque<Peer>& peers, uint32_t node, uint64_t nodes) {
+  for (uint32_t other = 1; peers[node].place.stand_in && other < peers.size(); ++other) {
+    const ShardPlace& place = peers[other].place;
+    if ((nodes >> other & 1) != 0 && place.node == peers[node].place.node && (!place.stand_in || other < node))
+      return true;
+  }
+  return false;
+}
+
 }  // namespace
 
 bool SeenEvents::repeats(const peer::EventName& event, ByteView key, ByteView group) {
@@ -75,7 +87,8 @@ uint64_t Forwarder::dispatch(Fanout& fanout) {
   for (uint32_t node = 1; node < remote_.size(); ++node) {
     std::vector<peer::Recipient>& rest = remote_[node];
     const bool retains = !context_.peers[node].place.stand_in;
-    peer::Publish record{(fanout.nodes >> node & 1) != 0, retains ? fanout.retained_version : 0};
+    const bool by_filter = (fanout.nodes >> node & 1) != 0 && !has_other_shard(context_.peers, node, fanout.nodes);
+    peer::Publish record{by_filter, retains ? fanout.retained_version : 0};
     while (record.by_filter || record.retained_version != 0 || !rest.empty()) {
       for (; !rest.empty() && record.recipients.size() < kRecipientsMax; rest.pop_back())
         record.recipients.push_back(std::move(rest.back()));
