@@ -2,7 +2,8 @@
 
 Each mutant of tests/sim/cluster_mutants.toml removes one rule from a copy of a source file. Only this copy is compiled.
 The linker reads it before the libraries of the build, so its functions replace those of the original. The mutant's
-directed test has to fail, and so does one of the first 500 random seeds.
+directed test has to fail, and so does a random seed: the mutant's `seed`, or else one of the first 500. Both have to pass
+without the mutant.
 """
 
 import os
@@ -10,7 +11,7 @@ import re
 import shlex
 import subprocess
 import sys
-import tempfile
+import time
 import tomllib
 from pathlib import Path
 
@@ -32,42 +33,68 @@ def mutate(mutant):
 
 
 def build(mutant, build_dir, program):
-    """Compiles the mutant and links the simulator with it, with the options of the build."""
+    """Compiles the mutant and links the simulator with it, with the options of the build.
+
+    The mutant runs only briefly, so it has no optimization and no debug information. Its path is the same in each run, for the
+    compiler cache.
+    """
     commands = subprocess.check_output(["ninja", "-t", "commands", PROGRAM], cwd=build_dir, text=True).splitlines()
     source, compiled = program.with_suffix(".cc"), program.with_suffix(".o")
     source.write_text(mutate(mutant))
-    compiler = shlex.split(next(line for line in commands if line.endswith("/sim/node.cc")))
-    subprocess.run([*compiler[: compiler.index("-MD")], "-w", "-c", source, "-o", compiled], cwd=build_dir, check=True)
+    compiler = shlex.split(next(line for line in reversed(commands) if "/sim_parts.dir/" in line and " -c " in line))
+    subprocess.run([*compiler[: compiler.index("-MD")], "-w", "-O0", "-g0", "-c", source, "-o", compiled], cwd=build_dir,
+                   check=True)
     linker = shlex.split(commands[-1].split("&&")[1])
     linker[linker.index("-o") + 1] = program
-    subprocess.run([linker[0], compiled, "-Wl,--allow-multiple-definition", *linker[1:]], cwd=build_dir, check=True)
+    subprocess.run([linker[0], compiled, "-Wl,--allow-multiple-definition,--strip-debug", *linker[1:]], cwd=build_dir,
+                   check=True)
 
 
-def failure(program, test):
+def failure(program, test, **variables):
     """Returns the output of a test if it fails, otherwise an empty text."""
     environment = {key: value for key, value in os.environ.items() if not key.startswith("PH_SIM_")}
-    result = subprocess.run([program, f"--gtest_filter={test}"], env=environment | {"PH_SIM_SEEDS": str(SEEDS_MAX)},
+    result = subprocess.run([program, f"--gtest_filter={test}"], env=environment | variables,
                             stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace")
     return result.stdout if result.returncode else ""
+
+
+def failing_seed(program, test, first_choice):
+    """Returns a seed with which the test fails, or None."""
+    output = failure(program, test, PH_SIM_SEED=str(first_choice)) or failure(program, test, PH_SIM_SEEDS=str(SEEDS_MAX))
+    command = re.search(r"tools/dev sim --cluster --seed (\d+)", output)
+    return int(command[1]) if command else None
+
+
+def examine(mutant, program, original):
+    """Returns whether the simulator finds the mutant, and a description."""
+    suite = mutant.get("suite", "Cluster")
+    directed, seeds = f"{suite}Scenario.{mutant['test']}", f"{suite}Seeds.keep_all_promises"
+    if not failure(program, directed):
+        return False, "the directed test PASSES"
+    seed = failing_seed(program, seeds, mutant["seed"])
+    if seed is None:
+        return False, f"{SEEDS_MAX} seeds PASS"
+    if output := failure(original, f"{directed}:{seeds}", PH_SIM_SEED=str(seed)):
+        return False, f"the simulator FAILS WITHOUT the mutant\n{output}"
+    advice = "" if seed == mutant["seed"] else f"; set `seed = {seed}` to avoid the search"
+    return True, f"the directed test and seed {seed} fail{advice}"
 
 
 def main(build_dir, *names):
     mutants = load()
     if unknown := set(names) - set(mutants):
         return f"no such mutant: {', '.join(sorted(unknown))}"
-    if output := failure(Path(build_dir) / PROGRAM, "*"):
-        return f"{output}\nThe simulator fails without a mutant."
+    folder = Path(build_dir).resolve() / "mutants"
+    folder.mkdir(exist_ok=True)
     survivors = []
     for name in names or mutants:
-        with tempfile.TemporaryDirectory() as folder:
-            program = Path(folder) / name
-            build(mutants[name], build_dir, program)
-            suite = mutants[name].get("suite", "Cluster")
-            directed = failure(program, f"{suite}Scenario." + mutants[name]["test"])
-            seed = re.search(r"PH_SIM_SEED=(.*)", failure(program, f"{suite}Seeds.keep_all_promises"))
-        print(f"{name}: the directed test {'fails' if directed else 'PASSES'};",
-              f"seed {seed[1]}" if seed else f"{SEEDS_MAX} seeds PASS", flush=True)
-        if not (directed and seed):
+        start = time.monotonic()
+        build(mutants[name], build_dir, folder / name)
+        found, description = examine(mutants[name], folder / name, Path(build_dir) / PROGRAM)
+        print(f"{name} ({time.monotonic() - start:.0f} s): {description}", flush=True)
+        if found:
+            (folder / name).unlink()
+        else:
             survivors.append(name)
     return f"not found: {', '.join(survivors)}" if survivors else 0
 

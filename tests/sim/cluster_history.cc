@@ -1,38 +1,19 @@
 #include "sim/cluster_history.h"
 
 #include <algorithm>
+#include <bit>
 #include <set>
 #include <span>
 
 #include <fmt/core.h>
 
-#include "codec/mqtt/text.h"
+#include "sim/cluster_excuses.h"
 
 namespace ph::sim {
 namespace {
 
-constexpr Duration kDelayMax = 1s;       // of any action, without a fault
-constexpr Duration kPeerAckWait = 2s;    // of a PUBACK for a peer
-constexpr Duration kRoutesWait = 250ms;  // of a SUBACK for a peer
-constexpr Duration kMoveMax = 1500ms;    // with repeated claims
-constexpr ByteView kGroup = "$share/group/";
-
-bool is_member(const ClientHistory& client) {
-  return client.options.filter.starts_with(kGroup);
-}
-
-bool subscribes(const ClientHistory& client, const std::string& topic) {
-  const ByteView filter = ByteView(client.options.filter).substr(is_member(client) ? kGroup.size() : 0);
-  return !filter.empty() && mqtt::matches(filter, topic);
-}
-
-std::span<const Visit> visits(const ClientHistory& client, size_t first, size_t last) {
-  return std::span(client.visits).subspan(first, last + 1 - first);
-}
-
-bool on_one_node(std::span<const Visit> list) {
-  return std::ranges::all_of(list, [&](const Visit& v) { return !v.sent_connect || v.host == list.front().host; });
-}
+constexpr Duration kMoveMax = 1500ms;      // with repeated claims
+constexpr Duration kTakeoverMax = 3500ms;  // of a clean start, which waits 2 s for the node of the old session
 
 /// Returns the visit in which the client's last session has subscribed; null if there is none. A session that the
 /// cluster started in place of an absent one does not count, because the two are merged.
@@ -48,7 +29,7 @@ const Visit* last_subscription(const ClientHistory& client) {
 
 class Checks {
  public:
-  explicit Checks(const ClusterHistory& history) : run_(history) {
+  Checks(const ClusterHistory& history, Tally& tally) : run_(history), excuses_(history), tally_(tally) {
     for (const ClientHistory* client : run_.clients)
       for (const Receipt& receipt : client->received) receipts_[client][receipt.token].push_back(&receipt);
   }
@@ -75,128 +56,94 @@ class Checks {
 
  private:
   using Receipts = std::vector<const Receipt*>;
+  /// The messages of one node that are missing at the memory session of another one.
+  struct Missing {
+    uint64_t counted_min = 0;
+    uint64_t counted_max = 0;
+    uint64_t by_stand_in = 0;  // of counted_min, these may be in `dropped_later`
+  };
 
   template <class... Arguments>
   void fail(const char* format, const Arguments&... arguments) {
     failed_.push_back(fmt::vformat(format, fmt::make_format_args(arguments...)));
   }
-
-  const Receipts& receipts(const ClientHistory& client, const std::string& token) { return receipts_[&client][token]; }
-
-  /// Returns whether a CONNECT that the client has given up may have been processed after that of the visit.
-  bool late_connect(const ClientHistory& client, const Visit& visit, bool only_clean = false) const {
-    return std::any_of(client.visits.data(), &visit, [&](const Visit& v) {
-      return v.sent_connect && v.accepted == kNever && (v.clean || !only_clean) &&
-             (v.ended + kDelayMax > visit.began || run_.disturbed(v.host, v.host, v.began, v.ended));
-    });
+  /// Counts a check. Returns whether the promise is broken without an excuse.
+  bool broken(const char* kind, bool holds, Excuse excuse = nullptr) {
+    tally_.add(kind, excuse, holds);
+    return !holds && !excuse;
   }
 
-  /// Returns whether the client may have had sessions on two nodes at the same time, at or before the visit.
-  bool split(const ClientHistory& client, size_t last) const {
-    if (on_one_node(visits(client, 0, last))) return false;
-    return std::ranges::any_of(visits(client, 1, last), [&](const Visit& v) {
-      const bool fresh = v.sent_connect && !v.session_present;
-      return fresh && (!refuses_absent(client) || ends_sessions(client)) &&
-             run_.disturbed(v.began, std::min(v.accepted, v.ended) + kDelayMax);
-    });
-  }
-
-  bool refuses_absent(const ClientHistory& client) const {
-    return run_.absent_session == "refuse" || (run_.absent_session == "auto" && client.options.qos == 2);
-  }
-
-  static bool ends_sessions(const ClientHistory& client) {
-    return std::ranges::any_of(client.visits, [](auto& v) { return v.clean || v.ending == Ending::session_ended; });
-  }
-
-  /// Returns whether the client may have changed to another session after the visit `first`, up to the visit `last`.
-  bool changed_session(const ClientHistory& client, size_t first, size_t last) const {
-    const auto fresh = [](const Visit& v) { return v.accepted != kNever && !v.session_present; };
-    return first != last && (split(client, last) || std::ranges::any_of(visits(client, first + 1, last), fresh));
+  const Receipts& receipts(const ClientHistory& client, const std::string& token) {
+    static const Receipts kNone;
+    const auto& by_token = receipts_[&client];
+    const auto it = by_token.find(token);
+    return it == by_token.end() ? kNone : it->second;
   }
 
   /// Returns how often the cluster may have accepted the message as a new one.
   uint64_t copies(const ClientHistory& publisher, const Publication& m) const {
-    return m.qos == 2 && !changed_session(publisher, m.first_visit, m.last_visit) ? 1 : m.sent;
+    return m.qos == 2 && !excuses_.changed_session(publisher, m.first_visit, m.last_visit) ? 1 : m.sent;
   }
 
-  /// Returns whether the subscription was in effect on the node at this time.
-  bool in_effect(const Visit& subscription, const std::string& node, Instant time) const {
-    const bool timed_out = subscription.subscribed - subscription.accepted >= kRoutesWait;
-    const Instant from = subscription.subscribed + (timed_out ? kDelayMax : 0s);
-    return time > from &&
-           (!run_.disturbed(subscription.host, node, subscription.began, from) || !run_.disturbed(time, time));
-  }
-
-  bool owed(const ClientHistory& publisher, const Publication& m, const ClientHistory& subscriber) const {
+  /// Returns the subscription that has to get the message; null if there is none.
+  static const Visit* owed(const ClientHistory& publisher, const Publication& m, const ClientHistory& subscriber) {
+    if (m.sent == 0 || (m.qos > 0 && m.acknowledged == kNever)) return nullptr;
+    if (m.qos == 0 && publisher.visits[m.first_visit].ending != Ending::none) return nullptr;
     const Visit* subscription = last_subscription(subscriber);
-    if (!subscription || m.sent == 0 || (m.qos > 0 && m.acknowledged == kNever)) return false;
-    const bool kicked = subscription->reason == mqtt::ReasonCode::session_taken_over;
-    if (kicked && late_connect(subscriber, *subscription, true)) return false;
-    // In a partition, the clocks decide whether a clean start came before a session or has ended it.
-    if (run_.clock_offset_max > 0s && subscriber.options.durable && ends_sessions(subscriber) &&
-        split(subscriber, subscriber.visits.size() - 1))
-      return false;
-    if (m.qos == 0 && publisher.visits[m.first_visit].ending != Ending::none) return false;
-    return std::ranges::all_of(visits(publisher, m.first_visit, m.last_visit),
-                               [&](const Visit& v) { return in_effect(*subscription, v.host, m.first_sent); });
+    return subscription && m.first_sent > effective_from(*subscription) ? subscription : nullptr;
+  }
+
+  Excuse missed(const ClientHistory& publisher, const Publication& m, const ClientHistory& subscriber,
+                const Visit& subscription) const {
+    const Nodes from = hosts_of(publisher, m.first_visit, m.last_visit);
+    return excuses_.missed_subscription(subscriber, subscription, from, m.first_sent);
   }
 
   /// A connection ends only with its node, or by another CONNECT of its client. A CONNECT fails or is slow only during
-  /// a fault.
+  /// a fault of its node, or of one that has its session.
   void check_connections(const ClientHistory& client) {
-    for (const Visit& v : client.visits) {
-      const Instant answered = std::min(v.accepted, v.ended);
-      if (client.options.durable && !v.clean && answered - v.began > kMoveMax && !run_.disturbed(v.began, answered))
+    for (size_t i = 0; i < client.visits.size(); ++i) {
+      const Visit& v = client.visits[i];
+      const bool timely = std::min(v.accepted, v.ended) - v.began <= (v.clean ? kTakeoverMax : kMoveMax);
+      if (broken("delay of CONNACK", timely, excuses_.slow_connect(client, i)))
         fail("slow move: {} at {}", client.options.name, seconds_text(v.began));
-      if (v.ending != Ending::closed && v.ending != Ending::timeout) continue;
-      if (run_.crashed(v.host, v.began, v.ended) || v.reason == mqtt::ReasonCode::server_shutting_down) continue;
-      if (v.ending == Ending::timeout && run_.disturbed(v.host, v.host, v.began, v.ended)) continue;
-      if (v.accepted == kNever && run_.disturbed(v.began, v.ended)) continue;
-      if (v.ending == Ending::closed && late_connect(client, v)) continue;
-      // Of two sessions of one client, the older one can remain if the clock of its node is ahead, or if a crash has
-      // kept its stamp from the disk.
-      if ((run_.clock_offset_max > 0s || run_.crashed("")) && v.reason == mqtt::ReasonCode::session_taken_over &&
-          split(client, &v - client.visits.data()))
-        continue;
-      fail("disconnected: {} by {} at {} with reason {:#x}", client.options.name, v.host, seconds_text(v.ended),
-           static_cast<int>(v.reason));
+      const bool kept = v.ending != Ending::closed && v.ending != Ending::timeout;
+      if (broken("connection stays", kept, v.ending == Ending::none ? nullptr : excuses_.disconnection(client, i)))
+        fail("disconnected: {} by {} at {} with reason {:#x}", client.options.name, v.host, seconds_text(v.ended),
+             static_cast<int>(v.reason));
     }
   }
 
   /// A durable session is present on each node until its client ends it, and completes each QoS 2 exchange.
   void check_sessions(const ClientHistory& client) {
     bool exists = false;
-    for (const Visit& v : client.visits) {
+    for (size_t i = 0; i < client.visits.size(); ++i) {
+      const Visit& v = client.visits[i];
       if (v.clean) exists = false;
       if (v.accepted == kNever) continue;
-      if (v.clean && v.session_present) fail("session kept: {} at {}", client.options.name, seconds_text(v.accepted));
-      const bool may_be_absent = (!refuses_absent(client) || ends_sessions(client)) && !on_one_node(client.visits) &&
-                                 run_.disturbed(v.began, v.accepted);
-      if (exists && !v.session_present && !may_be_absent && !late_connect(client, v, true))
+      if (v.clean && broken("clean start has no session", !v.session_present))
+        fail("session kept: {} at {}", client.options.name, seconds_text(v.accepted));
+      if (exists && broken("session is present", v.session_present, excuses_.lost_session(client, i)))
         fail("session lost: {} at {}", client.options.name, seconds_text(v.accepted));
       exists = v.ending != Ending::session_ended;
     }
-    if (!client.awaiting_release.empty() && !ends_sessions(client) &&
-        !(run_.crashed("") && split(client, client.visits.size() - 1)))
+    if (!client.received.empty() && broken("PUBREL", client.awaiting_release.empty(), excuses_.missing_release(client)))
       fail("no PUBREL: for {} with packet id {}", client.options.name, *client.awaiting_release.begin());
   }
 
-  /// A fault of a peer delays an acknowledgement by a limited time, and only if the publisher has subscribers there.
+  /// A fault of another node delays an acknowledgement by a limited time, and only if that node has a subscriber or a
+  /// replica. A publisher does not wait for its failover.
   void check_acknowledgements(const ClientHistory& publisher) {
-    const bool local = on_one_node(publisher.visits) && std::ranges::all_of(publisher.published, [&](const auto& m) {
-                         return !m.retain && std::ranges::all_of(run_.clients, [&](const ClientHistory* c) {
-                           return c == &publisher || !subscribes(*c, m.topic);
-                         });
-                       });
     for (const Publication& m : publisher.published) {
       if (m.qos == 0 || m.sent == 0 || m.refused) continue;
       const Visit& visit = publisher.visits[m.first_visit];
-      const Instant end = std::min(m.acknowledged, visit.ended);
-      if (run_.disturbed(visit.host, visit.host, m.first_sent, end)) continue;
-      const bool waits = !local && run_.waits_for_peers && run_.disturbed(m.first_sent, end);
-      if (end - m.first_sent > kDelayMax + (waits ? kPeerAckWait : 0s))
-        return fail("stalled: {} from {} to {}", m.token, seconds_text(m.first_sent), seconds_text(end));
+      const Nodes node = node_of(visit.host);
+      const Interval time{m.first_sent, std::min(m.acknowledged, visit.ended)};
+      const Excuse excuse = excuses_.late_acknowledgement(node, time);
+      const Duration more = excuses_.wait_for_others(publisher, node, time);
+      if (broken(more > 0s ? "delay of PUBACK, fault of a peer or replica" : "delay of PUBACK",
+                 time.until - time.from <= kDelayMax + more, excuse))
+        return fail("stalled: {} from {} to {}", m.token, seconds_text(time.from), seconds_text(time.until));
     }
   }
 
@@ -208,73 +155,88 @@ class Checks {
       const Receipts& got = receipts(subscriber, m.token);
       if (!subscribes(subscriber, m.topic)) {
         if (!got.empty()) fail("not subscribed: {} at {}", m.token, name);
-      } else if (!got.empty()) {
-        const bool each_node = &publisher == &run_.events && may_forget_event(m, subscriber, *got.back());
-        if (distinct(subscriber, got) > (each_node ? publisher.visits.size() : copies(publisher, m)))
-          fail("duplicate: {} at {}", m.token, name);
-        check_clean_start(m, subscriber, *got.back());
-      } else if (!is_member(subscriber) && owed(publisher, m, subscriber)) {
-        if (!subscriber.options.durable)
-          note_missing(publisher, m, subscriber);
-        else if (m.qos > 0)
+        continue;
+      }
+      if (!got.empty()) {
+        check_repetitions(publisher, m, subscriber, got);
+        check_clean_start(publisher, m, subscriber, *got.back());
+      }
+      if (is_member(subscriber)) continue;
+      if (!subscriber.options.durable) {
+        check_memory_session(publisher, m, subscriber, !got.empty());
+      } else if (const Visit* subscription = m.qos > 0 ? owed(publisher, m, subscriber) : nullptr) {
+        if (broken("delivery to a durable session", !got.empty(), missed(publisher, m, subscriber, *subscription)))
           fail("lost: {} for {}", m.token, name);
       }
     }
   }
 
-  /// Returns whether the copies of an event from several nodes may have reached different processes.
-  bool may_forget_event(const Publication& event, const ClientHistory& subscriber, const Receipt& last) const {
-    return !on_one_node(visits(subscriber, 0, last.visit)) ||
-           run_.crashed(subscriber.visits[0].host, event.first_sent, last.at);
+  void check_repetitions(const ClientHistory& publisher, const Publication& m, const ClientHistory& subscriber,
+                         const Receipts& got) {
+    const auto [count, repeated] = distinct(subscriber, got);
+    const uint64_t accepted = copies(publisher, m);
+    Excuse excuse = count <= accepted ? repeated : nullptr;
+    if (&publisher == &run_.events && count > accepted && count <= publisher.visits.size())
+      excuse = excuses_.repeated_event(m, subscriber, *got.back());
+    if (broken("no duplicate", got.size() <= accepted, excuse))
+      fail("duplicate: {} at {}", m.token, subscriber.options.name);
   }
 
-  /// Counts the receipts of one message without the permitted repetitions.
-  uint64_t distinct(const ClientHistory& subscriber, const Receipts& got) const {
-    uint64_t count = got.empty() ? 0 : 1;
+  /// Counts the receipts of one message without the permitted repetitions, and returns the limit that permits them.
+  std::pair<uint64_t, Excuse> distinct(const ClientHistory& subscriber, const Receipts& got) const {
+    std::pair<uint64_t, Excuse> out{got.empty() ? 0 : 1, nullptr};
     for (size_t i = 1; i < got.size(); ++i) {
-      const Receipt &before = *got[i - 1], &again = *got[i];
-      const bool crashed = std::ranges::any_of(std::span(got).first(i), [&](const Receipt* r) {
-        return run_.crashed(subscriber.visits[r->visit].host, subscriber.visits[r->visit].began, again.at);
-      });
-      const bool resent = again.qos == 1 && again.visit != got[0]->visit && (again.dup || crashed);
-      count += !resent && !changed_session(subscriber, before.visit, again.visit);
+      if (const Excuse excuse = excuses_.repetition(subscriber, std::span(got).first(i), *got[i]))
+        out.second = excuse;
+      else
+        ++out.first;
     }
-    return count;
+    return out;
   }
 
   /// After a clean start, a client gets no message of its earlier session.
-  void check_clean_start(const Publication& m, const ClientHistory& subscriber, const Receipt& receipt) {
+  void check_clean_start(const ClientHistory& publisher, const Publication& m, const ClientHistory& subscriber,
+                         const Receipt& receipt) {
     if (is_member(subscriber) || !subscriber.options.durable) return;
-    for (const Visit& v : visits(subscriber, 0, receipt.visit))
-      if (v.clean && v.accepted != kNever && m.acknowledged + kDelayMax < v.began &&
-          !run_.disturbed(m.first_sent, receipt.at))
+    for (size_t i = 0; i < subscriber.visits.size(); ++i) {
+      const Visit& v = subscriber.visits[i];
+      if (!v.clean || v.accepted == kNever || m.acknowledged + kDelayMax >= v.began) continue;
+      if (broken("clean start ends old messages", receipt.visit < i, excuses_.old_message(publisher, m, subscriber, v)))
         fail("survived a clean start: {} at {}", m.token, subscriber.options.name);
+      if (receipt.visit < i) return;
+    }
   }
 
-  /// A message for a memory session is missing only after a fault between the two nodes.
-  void note_missing(const ClientHistory& publisher, const Publication& m, const ClientHistory& subscriber) {
-    const std::string& to = subscriber.visits.back().host;
-    const auto tried = visits(publisher, m.first_visit, m.last_visit);
-    const Instant end = (m.qos == 0 ? m.first_sent : m.acknowledged) + kDelayMax;
-    const auto disturbed = [&](const Visit& v) { return run_.disturbed(v.host, to, m.first_sent, end); };
-    const bool peer_had_it = m.qos > 0 && run_.waits_for_peers && m.sent == 1 &&
-                             !run_.disturbed(tried[0].host, to, m.first_sent, m.acknowledged);
-    if (!run_.small_spools && (peer_had_it || std::ranges::none_of(tried, disturbed)))
+  /// A message for a memory session arrives, or is noted for check_counts().
+  void check_memory_session(const ClientHistory& publisher, const Publication& m, const ClientHistory& subscriber,
+                            bool arrived) {
+    if (m.sent == 0) return;
+    const Nodes from = hosts_of(publisher, m.first_visit, m.last_visit), to = node_of(subscriber.visits.back().host);
+    const Visit* subscription = owed(publisher, m, subscriber);
+    const Excuse unknown = subscription ? missed(publisher, m, subscriber, *subscription) : nullptr;
+    if (subscription &&
+        broken("delivery to a memory session", arrived, unknown ? unknown : excuses_.dropped(publisher, m, subscriber)))
       fail("lost: {} for the memory session {}", m.token, subscriber.options.name);
-    else if (on_one_node(tried))
-      missing_[{tried[0].host, to}].insert(m.token);
+    if (std::popcount(from) != 1 || from == to) return;
+    Missing& missing = missing_[{from, to}];
+    // If the subscriber's node restarts before its ACK, a delivered message counts as dropped.
+    const Interval waits{m.first_sent, run_.faults.calm(from | to, m.first_sent + kDelayMax)};
+    missing.counted_max += m.sent - (arrived && !run_.faults.struck(Faults::kCrash, to, waits));
+    if (arrived || !subscription || unknown || !noted_.insert({&m, to}).second) return;
+    const Excuse excuse = excuses_.uncounted(from, to, m);
+    broken("a drop is counted", !excuse, excuse);  // the counters show only the sum
+    missing.counted_min += !excuse;
+    missing.by_stand_in += !excuse && run_.faults.struck(Faults::kFailover, from | to, waits);
   }
 
   /// Each message that is missing at a memory session is counted.
   void check_counts() {
     for (const auto& [nodes, counted] : run_.dropped) {
-      if (run_.crashed(nodes.first)) continue;
-      const size_t missing = missing_[nodes].size();
-      const bool replaced = run_.replaced.contains(nodes.second);
-      if (replaced && std::ranges::any_of(run_.faults, &ClusterHistory::Fault::crash)) continue;  // with the counters
-      if (missing > counted + (replaced ? run_.dropped_later : 0) ||
-          (missing < counted && run_.exact_counts && !run_.crashed(nodes.second)))
-        fail("miscounted: {} has dropped {} for {}, and {} are missing", nodes.first, counted, nodes.second, missing);
+      const Missing& missing = missing_[{node_of(nodes.first), node_of(nodes.second)}];
+      if (missing.counted_min > counted + std::min(missing.by_stand_in, run_.dropped_later) ||
+          (run_.exact_counts && counted > missing.counted_max))
+        fail("miscounted: {} has dropped {} for {}, and {} to {} are missing", nodes.first, counted, nodes.second,
+             missing.counted_min, missing.counted_max);
     }
   }
 
@@ -287,70 +249,69 @@ class Checks {
       if (got.empty() || m.retain || m.topic == "m/tapped") continue;  // a tap delays its topics on a single node, too
       const auto [earlier, receipt] = std::exchange(last[m.qos], {&m, got[0]});
       if (!earlier || (!subscriber.options.durable && receipt->visit != got[0]->visit)) continue;
-      if (receipt > got[0] && !may_overtake(publisher, *earlier, m, subscriber, *receipt))
+      if (broken("order", receipt < got[0],
+                 excuses_.overtaking(publisher, subscriber, {*earlier, *receipt}, {m, *got[0]})))
         fail("order: {} before {} at {}", m.token, earlier->token, subscriber.options.name);
     }
-  }
-
-  bool may_overtake(const ClientHistory& publisher, const Publication& earlier, const Publication& later,
-                    const ClientHistory& subscriber, const Receipt& of_earlier) const {
-    const bool disturbed = run_.disturbed(earlier.first_sent, of_earlier.at);
-    const bool moved = !on_one_node(visits(subscriber, 0, of_earlier.visit));
-    const bool unconfirmed = earlier.acknowledged > later.first_sent;
-    if (!on_one_node(visits(publisher, earlier.first_visit, later.last_visit)) &&
-        (disturbed || moved || unconfirmed || !run_.waits_for_peers))
-      return true;
-    // The first copy of a repeated message may have had no subscriber yet, or may have been dropped or refused.
-    if (earlier.sent > 1 && (!subscriber.options.durable || ends_sessions(subscriber) || run_.small_spools))
-      return true;
-    if (earlier.qos == 0 && earlier.first_visit != later.first_visit) return true;
-    if (!moved || !disturbed) return false;
-    if (run_.fence_timeouts > 0 || run_.crashed("") || split(subscriber, of_earlier.visit)) return true;
-    // The publisher's node may have missed moves, or may have sent no fence, while it could not reach the session.
-    return std::ranges::any_of(visits(subscriber, 0, of_earlier.visit), [&](const Visit& v) {
-      return run_.disturbed(publisher.visits[earlier.last_visit].host, v.host, earlier.first_sent, of_earlier.at);
-    });
   }
 
   /// Each message for the shared group reaches a member. With QoS 2 it reaches only one.
   void check_group(const ClientHistory& publisher) {
     for (const Publication& m : publisher.published) {
-      bool is_owed = false, arrived = false;
+      bool is_owed = false, is_excused = true, arrived = false;
+      Excuse unknown = nullptr;
       uint64_t count = 0;
+      Interval time{kNever, {}};  // from the first connection with a receipt to the last receipt
+      Nodes nodes = 0;
       for (const ClientHistory* member : run_.clients) {
         if (!is_member(*member) || !subscribes(*member, m.topic)) continue;
         const Receipts& got = receipts(*member, m.token);
         arrived |= !got.empty();
+        for (const Receipt* receipt : got) {
+          time = {std::min(time.from, member->visits[receipt->visit].accepted), std::max(time.until, receipt->at)};
+          nodes |= node_of(member->visits[receipt->visit].host);
+        }
         if (ends_sessions(*member)) continue;  // its unacknowledged messages go to another member
-        is_owed |= m.qos > 0 && owed(publisher, m, *member);
-        count += distinct(*member, got);
+        count += distinct(*member, got).first;
+        const Visit* subscription = m.qos > 0 ? owed(publisher, m, *member) : nullptr;
+        if (!subscription) continue;
+        is_owed = true;
+        unknown = missed(publisher, m, *member, *subscription);
+        is_excused &= unknown != nullptr;
       }
-      if (is_owed && !arrived) fail("lost: {} for the group", m.token);
-      // QoS 1 is sent before its member has it on disk, so a restart can select another member.
-      const bool may_repeat = m.qos == 1 && run_.crashed("", m.first_sent);
-      if (count > copies(publisher, m) && !may_repeat) fail("duplicate: {} in the group", m.token);
+      if (is_owed && broken("delivery to a group", arrived, is_excused ? unknown : nullptr))
+        fail("lost: {} for the group", m.token);
+      if (!arrived) continue;
+      // QoS 1 is sent before its member has it on disk, so a restart of the member's node can select another one.
+      const bool may_repeat =
+          m.qos == 1 && run_.faults.struck(Faults::kCrash, nodes, {std::max(time.from, m.first_sent), time.until});
+      if (broken("no duplicate in a group", count <= copies(publisher, m), may_repeat ? &limit::kAtLeastOnce : nullptr))
+        fail("duplicate: {} in the group", m.token);
     }
   }
 
   /// A will is published once if its connection ends without DISCONNECT. A session move publishes no delayed will.
   void check_wills(const ClientHistory& client, const ClientHistory& subscriber) {
     if (client.options.will_topic.empty() || !subscribes(subscriber, client.options.will_topic)) return;
+    const Visit* subscription = subscriber.options.durable ? last_subscription(subscriber) : nullptr;
+    const bool delayed = client.options.will_delay > 0;
     for (size_t i = 0; i < client.visits.size(); ++i) {
       const Visit& v = client.visits[i];
       const std::string token = client.will_token(i);
-      const uint64_t count = distinct(subscriber, receipts(subscriber, token));
-      const bool crashed = run_.crashed(v.host, v.began);
+      const Receipts& got = receipts(subscriber, token);
+      const auto [count, repeated] = distinct(subscriber, got);
+      if (count > 0 && broken("will is not repeated", got.size() == 1, count == 1 ? repeated : nullptr))
+        fail("will repeated: {} at {}", token, subscriber.options.name);
       const bool orderly = v.ending == Ending::disconnected || v.ending == Ending::session_ended;
-      const bool overtaken = i + 1 < client.visits.size() && client.visits[i + 1].began < v.ended + 50ms;
-      const bool delayed = client.options.will_delay > 0;
-      const bool forbidden = v.ending == Ending::none || (delayed && !ends_sessions(client)) ||
-                             (orderly && !overtaken && !run_.disturbed(v.host, v.host, v.began, v.ended + kDelayMax));
-      const Visit* subscription = last_subscription(subscriber);
-      const bool due = !forbidden && !orderly && !delayed && v.accepted != kNever && subscriber.options.durable &&
-                       subscription && in_effect(*subscription, v.host, v.began);
-      if (count > 0 && forbidden) fail("will published: {}", token);
-      if (count > 1 && !crashed) fail("will repeated: {} at {}", token, subscriber.options.name);
-      if (count == 0 && due && !crashed) fail("will lost: {} for {}", token, subscriber.options.name);
+      const bool waits = v.ending == Ending::none || (delayed && !ends_sessions(client));
+      if (orderly || waits) {
+        if (broken("will is withheld", count == 0, waits ? nullptr : excuses_.will_after_disconnect(client, i)))
+          fail("will published: {}", token);
+      } else if (!delayed && v.accepted != kNever && subscription && v.began > effective_from(*subscription)) {
+        const Excuse unknown = excuses_.missed_subscription(subscriber, *subscription, node_of(v.host), v.began);
+        if (broken("will is published", count > 0, unknown ? unknown : excuses_.lost_will(client, i)))
+          fail("will lost: {} for {}", token, subscriber.options.name);
+      }
     }
   }
 
@@ -359,23 +320,32 @@ class Checks {
     if (run_.retained.empty()) return;
     const auto& [first, kept] = *run_.retained.begin();
     for (const auto& [node, tokens] : run_.retained)
-      if (tokens != kept) fail("retained: {} and {} differ", first, node);
+      if (broken("retained messages are equal", tokens == kept)) fail("retained: {} and {} differ", first, node);
     std::map<std::string, Instant> last_write, kept_written;
     for (const ClientHistory* client : run_.clients)
       for (const Publication& m : client->published) {
-        if (!m.retain) continue;
+        if (!m.retain || m.sent == 0) continue;
         if (m.acknowledged != kNever) last_write[m.topic] = std::max(last_write[m.topic], m.first_sent);
-        if (m.token == (kept.contains(m.topic) ? kept.at(m.topic) : ""))
-          kept_written[m.topic] = std::max(kept_written[m.topic], m.sent > 1 ? kNever : m.acknowledged);
+        if (m.token != (kept.contains(m.topic) ? kept.at(m.topic) : "")) continue;
+        // A node can store the first copy of a repeated message until it has recovered.
+        const Nodes nodes = hosts_of(*client, m.first_visit, m.last_visit);
+        const Instant last_copy = m.sent > 1 ? run_.faults.calm(nodes, m.first_sent + kDelayMax) : Instant{};
+        kept_written[m.topic] = std::max({kept_written[m.topic], m.acknowledged, last_copy});
       }
-    for (const auto& [topic, time] : last_write)
-      if (kept_written[topic] + 2 * run_.clock_offset_max + 2ms < time)
+    for (const auto& [topic, time] : last_write) {
+      const Instant written = kept_written[topic] + 2ms;
+      const bool concurrent = run_.clock_offset_max > 0s && written + 2 * run_.clock_offset_max >= time;
+      if (broken("last retained message stays", written >= time, concurrent ? &limit::kRetainedClocks : nullptr))
         fail("retained: {} lacks the change at {}", topic, seconds_text(time));
+    }
   }
 
   const ClusterHistory& run_;
+  const Excuses excuses_;
+  Tally& tally_;
   std::map<const ClientHistory*, std::map<std::string, Receipts>> receipts_;
-  std::map<std::pair<std::string, std::string>, std::set<std::string>> missing_;  // as ClusterHistory::dropped
+  std::map<std::pair<Nodes, Nodes>, Missing> missing_;
+  std::set<std::pair<const Publication*, Nodes>> noted_;  // one record serves all memory sessions of a node
   std::vector<std::string> failed_;
 };
 
@@ -385,27 +355,8 @@ std::string seconds_text(Instant time) {
   return time == kNever ? "never" : fmt::format("{:.4f}", std::chrono::duration<double>(time - Instant{}).count());
 }
 
-bool ClusterHistory::disturbed(Instant from, Instant to) const {
-  return std::ranges::any_of(faults, [&](const Fault& f) { return f.from <= to && f.until >= from; });
-}
-
-bool ClusterHistory::disturbed(const std::string& a, const std::string& b, Instant from, Instant to) const {
-  if (replicated) return disturbed(from, to);
-  return std::ranges::any_of(faults, [&](const Fault& f) {
-    return f.from <= to && f.until >= from && (f.node == a || f.node == b) &&
-           (f.other.empty() || f.other == a || f.other == b);
-  });
-}
-
-bool ClusterHistory::crashed(const std::string& node, Instant from, Instant to) const {
-  if ((node.empty() ? !replaced.empty() : replaced.contains(node)) && disturbed(from, to)) return true;
-  return std::ranges::any_of(faults, [&](const Fault& f) {
-    return f.crash && f.from >= from && f.from <= to && (node.empty() || f.node == node);
-  });
-}
-
-std::vector<std::string> ClusterHistory::check() const {
-  return Checks(*this).run();
+std::vector<std::string> ClusterHistory::check(Tally& tally) const {
+  return Checks(*this, tally).run();
 }
 
 std::multimap<Instant, std::string> ClusterHistory::timeline() const {

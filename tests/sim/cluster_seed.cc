@@ -1,11 +1,13 @@
 #include "sim/cluster_seed.h"
 
+#include <bit>
+
 #include "sim/cluster_sim.h"
 
 namespace ph::sim {
 namespace {
 
-ClusterShape random_shape(Random random, bool replicated) {
+ClusterShape random_cluster_shape(Random random, bool replicated) {
   static constexpr size_t kNodes[] = {2, 2, 3, 3, 3, 3, 4, 5};
   static constexpr const char* kPolicies[] = {"auto", "new", "refuse"};
   ClusterShape shape;
@@ -30,7 +32,7 @@ ClusterShape random_shape(Random random, bool replicated) {
 class RandomRun {
  public:
   RandomRun(uint64_t seed, bool replicated)
-      : shape_(random_shape(Random(seed ^ 0xC1A57E2), replicated)),
+      : shape_(random_cluster_shape(Random(seed ^ 0xC1A57E2), replicated)),
         sim_(seed, shape_),
         world_(sim_.world()),
         random_(world_.random()) {}
@@ -46,7 +48,7 @@ class RandomRun {
     for (uint64_t bursts = 8 + random_.below(24); bursts > 0; --bursts) burst(true);
     sim_.heal();
     burst(false);  // the healed cluster has to keep all promises again
-    return {sim_.finish(), world_.trace()};
+    return {sim_.finish(), world_.trace(), sim_.tally()};
   }
 
  private:
@@ -156,7 +158,7 @@ class RandomRun {
       for (; times > 0; --times) world_.after(world_.between(0s, length), nullptr, action);
     };
     schedule(4 + random_.below(10), [this] { publish(); });
-    schedule(random_.below(2 + movers_.size() / 2), [this] { move(); });
+    schedule(random_.below(2 + movers_.size() / 2), [this, with_faults] { move(with_faults); });
     schedule(random_.below(3), [this] { sim_.delay(any_node()); });
     schedule(shape_.events, [this] { sim_.publish_event(); });
     schedule(with_faults && random_.chance(fault_chance_), [this] { inject(); });
@@ -175,16 +177,27 @@ class RandomRun {
       sim_.publish(*publisher.client, std::move(message));
   }
 
-  void move() {
+  void move(bool with_faults) {
     const Mover& mover = any(movers_);
     Ending how = any<Ending>({Ending::dropped, Ending::abandoned, Ending::disconnected});
     if (mover.ends_sessions && random_.chance(0.3)) how = Ending::session_ended;
     if (mover.ends_sessions && random_.chance(0.3)) mover.client->start_clean();
+    if (with_faults && mover.client->name() == "testator" && !node_faults_.empty() && random_.chance(0.5)) {
+      // The fault meets the publication of the will.
+      const auto node = static_cast<size_t>(std::countr_zero(node_of(mover.client->history().visits.back().host)));
+      world_.after(world_.between(1ms, 8ms), nullptr, [this, node] {
+        const NodeFault fault = any(node_faults_);
+        sim_.inject(fault, node, world_.between(10ms, 2s));
+      });
+    }
     mover.client->leave(how, random_.chance(0.8) ? 0s : world_.between(0s, 2s));
   }
 
   void inject() {
-    if (shape_.replicas > 0 && random_.chance(0.2)) sim_.etcd().faults = EtcdModel::Faults::of(random_);
+    if (shape_.replicas > 0 && random_.chance(0.2)) {
+      const EtcdModel::Faults faults = EtcdModel::Faults::of(random_);
+      sim_.inject(faults, world_.between(1s, 25s));
+    }
     const size_t node = victim_ ? *victim_ : any_node();
     const Duration length = world_.between(10ms, any<Duration>({200ms, 2s, 5s, shape_.replicas > 0 ? 25s : 12s}));
     const size_t kind = random_.below(node_faults_.size() + way_faults_.size());

@@ -7,11 +7,14 @@
 #include <cstdint>
 #include <string>
 
+#include "sim/cluster_limits.h"
+
 namespace ph::sim {
 
 struct SeedResult {
   std::string failures;  // see ClusterSim::finish()
   uint64_t trace = 0;    // see World::trace()
+  Tally tally;
 };
 
 SeedResult run_cluster_seed(uint64_t seed, bool replicated);

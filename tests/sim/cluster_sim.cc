@@ -17,6 +17,12 @@ namespace {
 /// Prefixes of the broker's records that remain without sessions.
 constexpr ByteView kLastingRecords[] = {"m/v", "m/n", "m/r/", "m/z/v", "m/z/n/", "m/z/r/"};
 
+constexpr Duration kRefusalsInterval = 100ms;
+
+Nodes bit(size_t node) {
+  return Nodes{1} << node;
+}
+
 template <class Struct>
 std::string nonzero(const Struct& counters) {
   std::string text;
@@ -32,14 +38,20 @@ ClusterSim::ClusterSim(uint64_t seed, const ClusterShape& shape)
       world_(seed),
       fabric_(world_),
       downtimes_(shape.nodes),
-      history_{shape.absent_session, shape.waits_for_peers, shape.exact_counts, shape.clock_offset_max,
-               shape.spool_bytes_max < ClusterShape().spool_bytes_max} {
+      history_{shape.absent_session,
+               shape.waits_for_peers,
+               shape.exact_counts,
+               shape.clock_offset_max,
+               shape.spool_bytes_max < ClusterShape().spool_bytes_max,
+               bit(shape.nodes) - 1},
+      refused_(shape.nodes) {
   for (size_t a = 0; a < shape_.nodes; ++a) {
     add_node(a);
     for (size_t b = 0; b < shape_.nodes; ++b)
       fabric_.way(host(a), host(b)) = {world_.between(50us, shape_.latency_max), shape_.latency_max / 4};
   }
-  history_.replicated = shape.replicas > 0;
+  etcd_.on_change = std::bind_front(&ClusterSim::on_shard_row, this);
+  if (history_.small_spools) watch_refusals();
   if (shape_.events) add_edge();
   heal();
 }
@@ -72,16 +84,53 @@ void ClusterSim::add_node(size_t node) {
     if (node >= shape_.nodes - shape_.replicants) settings.cluster.role = settings::ClusterRole::replicant;
   };
   if (shape_.replicas > 0) options.on_open = std::bind_front(&ClusterSim::join, this, node);
+  options.before_crash = [this, node] {
+    read_counters(node);
+    refused_[node] = 0;
+  };
   options.on_crash = [this, node](Crash) {
-    history_.faults.push_back({.node = host(node), .crash = true, .from = world_.now()});
+    faulty_ = true;
+    history_.faults.begin(Faults::kProcess, bit(node), world_.now());
     log_.emplace(world_.now(), "fault: " + host(node) + " is dead");
-    world_.after(downtimes_[node], nullptr, [this, node] {
-      if (!nodes_[node]->up()) log_.emplace(world_.now(), "fault: " + host(node) + " starts");
-      nodes_[node]->start();
-    });
+    world_.after(downtimes_[node], nullptr, [this, node] { start(node); });
   };
   nodes_.push_back(std::make_unique<Node>(world_, fabric_, std::move(options)));
   nodes_.back()->set_wall_offset(world_.between(-shape_.clock_offset_max, shape_.clock_offset_max));
+}
+
+void ClusterSim::start(size_t node) {
+  if (nodes_[node]->up()) return;
+  log_.emplace(world_.now(), host(node) + " starts");
+  history_.faults.end(Faults::kProcess, bit(node), world_.now());
+  nodes_[node]->start();
+}
+
+/// Records replicas, failovers and stand-ins when etcd commits them.
+void ClusterSim::on_shard_row(const port::TableChange& change) {
+  if (!change.key.starts_with(replica::keys::kShards)) return;
+  Faults& faults = history_.faults;
+  const Instant now = world_.now();
+  faults.end(Faults::kStandIn, kAllNodes, now, change.key);
+  if (!change.value) return (void)log_.emplace(now, "row " + change.key + " ends");
+  const replica::ShardRow row = peer::unpack<replica::ShardRow>(*change.value).value();
+  Nodes replicas = 0;
+  std::string names;
+  for (const std::string& name : row.in_sync) {
+    replicas |= node_of(name);
+    names += " " + name;
+  }
+  log_.emplace(now, fmt::format("row {}: {} on {}, replicas{}", change.key, row.name(), row.host, names));
+  if (change.key.starts_with(replica::keys::kTakenShard)) {
+    if (!row.host.empty()) faults.begin(Faults::kStandIn, node_of(row.host), now, change.key);
+    return;
+  }
+  const Nodes node = node_of(row.node);
+  if (!row.vacant()) {
+    faults.set_replicas(node, replicas, now);
+    return faults.end(Faults::kFailover, node, now);
+  }
+  if (!faulty_) failed_.push_back("failover: of " + row.node + " without a fault");
+  faults.begin(Faults::kFailover, node, now);
 }
 
 void ClusterSim::announce_members(size_t node, node::Assembly& assembly) const {
@@ -115,15 +164,17 @@ bool ClusterSim::has_quorum(size_t node) {
 /// A replicant may lose its disk at any time. A core may if the cluster has had all replicas since it was healed.
 bool ClusterSim::may_lose_disk(size_t node) const {
   if (shape_.replicas == 0 || shape_.events || disk_lost_ == healings_) return false;
-  return node >= shape_.nodes - shape_.replicants || !history_.disturbed(world_.now(), world_.now());
+  return node >= shape_.nodes - shape_.replicants || !faulty_;
 }
 
 bool ClusterSim::drain(size_t node) {
   const auto drained = std::make_shared<bool>(false);
-  history_.faults.push_back({.node = host(node), .crash = true, .from = world_.now()});
+  const Instant began = world_.now();
+  faulty_ = true;
   nodes_[node]->assembly().broker()->hub()->leave([drained] { *drained = true; });
   world_.run_until([&] { return *drained; }, 10s);
   nodes_[node]->assembly().broker()->hub()->stay();
+  history_.faults.add(Faults::kProcess, bit(node), {began, world_.now()});
   return *drained;
 }
 
@@ -147,7 +198,7 @@ void ClusterSim::add_edge() {
   options.adjust = [](settings::Settings& settings) { settings.node.disk_reserve.value = 0; };
   edge_ = std::make_unique<Node>(world_, fabric_, std::move(options));
   edge_->start();
-  for (size_t i = 0; i < shape_.nodes; ++i) history_.events.visits.push_back({.host = host(i)});
+  for (size_t i = 0; i < shape_.nodes; ++i) history_.events.visits.push_back({.host = host(i), .sent_connect = true});
 }
 
 cluster::Status ClusterSim::status(size_t node) const {
@@ -194,8 +245,8 @@ void ClusterSim::inject(NodeFault fault, size_t node, Duration length) {
   const Instant end = world_.now() + length;
   log_.emplace(world_.now(),
                fmt::format("fault: {} of {} until {}", kNames[static_cast<int>(fault)], host(node), seconds_text(end)));
-  if (fault != NodeFault::isolation)
-    history_.faults.push_back({.node = host(node), .crash = fault == NodeFault::stop, .from = world_.now()});
+  faulty_ = true;
+  Faults& faults = history_.faults;  // on_crash records the end of a process
   downtimes_[node] = length;
   switch (fault) {
     case NodeFault::kill:
@@ -211,16 +262,23 @@ void ClusterSim::inject(NodeFault fault, size_t node, Duration length) {
     case NodeFault::armed_power_cut:
       return target.arm_store(Crash::power_cut, world_.random().below(8));
     case NodeFault::stop:
+      faults.begin(Faults::kProcess, bit(node), world_.now());
       return target.stop();
     case NodeFault::freeze:
       pauses_end_ = std::max(pauses_end_, end);
+      if (target.up()) faults.add(Faults::kFreeze, bit(node), {world_.now(), end});
       return target.freeze(length);
     case NodeFault::hanging_disk:
       pauses_end_ = std::max(pauses_end_, end);
+      if (target.up()) faults.add(Faults::kDisk, bit(node), {world_.now(), end});
       return target.hang_disk(length);
     case NodeFault::failing_disk:
       target.store().fail_writes = true;
-      return until_healed(length, [&target] { target.fail_disk(DiskFault::none); });
+      faults.begin(Faults::kDisk, bit(node), world_.now());
+      return until_healed(length, [this, node] {
+        nodes_[node]->fail_disk(DiskFault::none);
+        history_.faults.end(Faults::kDisk, bit(node), world_.now());
+      });
     case NodeFault::isolation:
       for (size_t other = 0; other < shape_.nodes; ++other)
         if (other != node) inject(WayFault::cut, node, other, length);
@@ -233,21 +291,41 @@ void ClusterSim::inject(WayFault fault, size_t from, size_t to, Duration length)
   const Instant end = world_.now() + length;
   log_.emplace(world_.now(), fmt::format("fault: {} from {} to {} until {}", kNames[static_cast<int>(fault)], a, b,
                                          seconds_text(end)));
-  history_.faults.push_back({.node = a, .other = b, .from = world_.now()});
+  faulty_ = true;
+  const Nodes both = bit(from) | bit(to);
+  const auto cut = [&](const std::string& sender, const std::string& receiver) {
+    fabric_.cut(sender, receiver);
+    history_.faults.begin(Faults::kCut, both, world_.now(), sender);
+    until_healed(length, [this, sender, receiver, both] {
+      fabric_.heal(sender, receiver);
+      history_.faults.end(Faults::kCut, both, world_.now(), sender);
+    });
+  };
   switch (fault) {
     case WayFault::cut:
-      fabric_.cut(b, a);
-      until_healed(length, [this, a, b] { fabric_.heal(b, a); });
+      cut(b, a);
       [[fallthrough]];
     case WayFault::one_way_cut:
-      fabric_.cut(a, b);
-      return until_healed(length, [this, a, b] { fabric_.heal(a, b); });
+      return cut(a, b);
     case WayFault::reset:
+      history_.faults.add(Faults::kConnection, both, {world_.now(), world_.now()});
       return fabric_.reset_one(a, b);
     case WayFault::stalled_connection:
       pauses_end_ = std::max(pauses_end_, end);
+      history_.faults.add(Faults::kConnection, both, {world_.now(), end});
       return fabric_.stall_one(a, b, length);
   }
+}
+
+void ClusterSim::inject(const EtcdModel::Faults& faults, Duration length) {
+  log_.emplace(world_.now(), "fault: etcd loses calls until " + seconds_text(world_.now() + length));
+  etcd_.faults = faults;
+  history_.faults.begin(Faults::kTables, history_.nodes, world_.now());
+  until_healed(length, [this] {
+    etcd_.faults = {};
+    etcd_.commit({.changes = {{"sim/healed", ""}}});  // a node notices a silent watch only after a commit
+    history_.faults.end(Faults::kTables, kAllNodes, world_.now());
+  });
 }
 
 void ClusterSim::until_healed(Duration length, port::Task end) {
@@ -273,15 +351,17 @@ void ClusterSim::heal() {
   fabric_.heal_all();
   etcd_.faults = {};
   std::ranges::fill(downtimes_, 10ms);
-  for (auto& node : nodes_) {
-    node->disarm();
-    node->fail_disk(DiskFault::none);
-    node->start();
+  history_.faults.end(Faults::kCut | Faults::kDisk | Faults::kTables, kAllNodes, world_.now());
+  for (size_t node = 0; node < shape_.nodes; ++node) {
+    nodes_[node]->disarm();
+    nodes_[node]->fail_disk(DiskFault::none);
+    start(node);
   }
   const Duration limit = shape_.replicas > 0 ? 20s : 10s;  // a silent watch of the tables costs 5 s and more
   if (!world_.run_until([this] { return in_sync(); }, limit)) failed_.emplace_back("digests: not equal in time");
   await_rest();
-  for (ClusterHistory::Fault& fault : history_.faults) fault.until = std::min(fault.until, world_.now());
+  history_.faults.recovered(world_.now());
+  faulty_ = false;
 }
 
 // --- checks
@@ -311,7 +391,7 @@ bool ClusterSim::at_rest() const {
 /// Waits until the cluster has been at rest for longer than the age of a status. After a fault it also waits until TCP
 /// has repeated the lost packets, and each client has sent a ping.
 void ClusterSim::await_rest() {
-  if (history_.disturbed(world_.now(), world_.now())) world_.run_for(2500ms);
+  if (faulty_) world_.run_for(2500ms);
   int times = 0;
   if (!world_.run_until([&] { return (times = at_rest() ? times + 1 : 0) == 3; }, 60s))
     failed_.emplace_back(world_.spins() ? "spins" : "no rest: within 60 s");
@@ -322,8 +402,7 @@ std::string ClusterSim::finish() {
   heal();
   if (failed_.empty()) read_retained();
   if (failed_.empty()) {
-    read_counters();
-    for (std::string& failure : history_.check()) failed_.push_back(std::move(failure));
+    check_history();
     check_sessions(clients_.size());
     check_taps();
     check_replicas();
@@ -351,19 +430,38 @@ void ClusterSim::read_retained() {
   }
 }
 
-void ClusterSim::read_counters() {
-  for (const auto& [key, row] : etcd_.rows())
-    if (const auto shard = peer::unpack<replica::ShardRow>(row.value); key.starts_with(replica::keys::kOwnShard))
-      if (shard->epoch > 0) history_.replaced.insert(shard->node);
-  for (const auto& node : nodes_) {
-    const cluster::Status s = node->cluster();
-    history_.dropped_later += s.counters.dropped_session_ended;
-    history_.fence_timeouts += s.counters.fence_timeouts;
-    for (const cluster::PeerStatus& peer : s.peers)
-      history_.dropped[{node->name(), peer.name}] =
-          peer.counters.dropped_unreachable + peer.counters.dropped_queue_full + node->mqtt().dropped_overload;
-  }
-  if (history_.faults.empty() && history_.fence_timeouts > 0) failed_.emplace_back("fence timeout: without a fault");
+/// Adds the counters of a process to the history. Call once for each process, at its end or at the end of the run.
+void ClusterSim::read_counters(size_t node) {
+  const cluster::Status s = status(node);
+  history_.dropped_later += s.counters.dropped_session_ended;
+  fence_timeouts_ += s.counters.fence_timeouts;
+  for (const cluster::PeerStatus& peer : s.peers)
+    history_.dropped[{host(node), peer.name}] +=
+        peer.counters.dropped_unreachable + peer.counters.dropped_queue_full + nodes_[node]->mqtt().dropped_overload;
+  read_refusals(node);
+}
+
+/// A client that loses its connection does not get the refusal of its message, so only the node has this fact.
+void ClusterSim::read_refusals(size_t node) {
+  const uint64_t refused = nodes_[node]->mqtt().limit_disk_full;
+  if (std::exchange(refused_[node], refused) < refused)
+    history_.refusals.push_back({bit(node), {world_.now() - kRefusalsInterval, world_.now()}});
+}
+
+void ClusterSim::watch_refusals() {
+  for (size_t node = 0; node < shape_.nodes; ++node) read_refusals(node);
+  world_.after(kRefusalsInterval, nullptr, [this] { watch_refusals(); });
+}
+
+void ClusterSim::check_history() {
+  for (size_t node = 0; node < shape_.nodes; ++node) read_counters(node);
+  if (history_.faults.empty() && fence_timeouts_ > 0) failed_.emplace_back("fence timeout: without a fault");
+  const Nodes cores = bit(shape_.nodes - shape_.replicants) - 1;
+  history_.faults.derive({.nodes = history_.nodes,
+                          .cores = cores,
+                          .required = shape_.replicas_required ? history_.nodes : history_.nodes & ~cores,
+                          .replicas = static_cast<int>(shape_.replicas)});
+  for (std::string& failure : history_.check(tally_)) failed_.push_back(std::move(failure));
 }
 
 void ClusterSim::check_sessions(size_t expected) {
@@ -445,9 +543,12 @@ void ClusterSim::check_stores() {
 std::string ClusterSim::describe() const {
   std::string text;
   for (size_t i = 0; i < std::min<size_t>(failed_.size(), 8); ++i) text += failed_[i] + "\n";
-  text += fmt::format("{} nodes, {} workers, absent_session {}, ack_policy {}, clock offsets up to {} s\n",
-                      shape_.nodes, shape_.workers, shape_.absent_session, shape_.waits_for_peers ? "peer" : "local",
-                      shape_.clock_offset_max / 1s);
+  text += fmt::format(
+      "{} nodes, {} workers, absent_session {}, ack_policy {}, clock offsets up to {} s\n"
+      "{} replicas, required: {}, {} replicants, spools of {} bytes\n",
+      shape_.nodes, shape_.workers, shape_.absent_session, shape_.waits_for_peers ? "peer" : "local",
+      shape_.clock_offset_max / 1s, shape_.replicas, shape_.replicas_required, shape_.replicants,
+      shape_.spool_bytes_max);
   for (const auto& node : nodes_) {
     const cluster::Status s = node->cluster();
     text += fmt::format("{}: ready={} routes={:x} retained={:x} sessions={}{} {}\n", node->name(), s.ready,

@@ -77,6 +77,7 @@ class ClusterSim {
   /// Begins a fault, which ends after `length` or at heal().
   void inject(NodeFault fault, size_t node, Duration length);
   void inject(WayFault fault, size_t from, size_t to, Duration length);
+  void inject(const EtcdModel::Faults& faults, Duration length);
   /// Delays the disk of a node, or one of its connections, so briefly that all promises remain.
   void delay(size_t node);
   /// Ends all faults, and waits until clients and nodes are at rest.
@@ -88,7 +89,8 @@ class ClusterSim {
   Fabric& fabric() { return fabric_; }
   cluster::Status status(size_t node) const;
   replica::Status replication(size_t node) const;
-  EtcdModel& etcd() { return etcd_; }
+  /// Returns the checks of finish(), with their excuses.
+  const Tally& tally() const { return tally_; }
   /// Removes a dead node from the members of all others, or adds it again.
   void set_member(size_t node, bool member);
   /// Drains the shard of a node as before it leaves, and lets it stay. Returns false after a timeout.
@@ -98,6 +100,8 @@ class ClusterSim {
   std::string config(size_t node) const;
   void add_node(size_t node);
   void add_edge();
+  void start(size_t node);
+  void on_shard_row(const port::TableChange& change);
   void join(size_t node, node::Assembly& assembly, Loop& loop);
   void announce_members(size_t node, node::Assembly& assembly) const;
   bool has_quorum(size_t node);
@@ -107,7 +111,10 @@ class ClusterSim {
   bool at_rest() const;
   void await_rest();
   void read_retained();
-  void read_counters();
+  void read_counters(size_t node);
+  void watch_refusals();
+  void read_refusals(size_t node);
+  void check_history();
   void check_sessions(size_t expected);
   void check_taps();
   void check_replicas();
@@ -123,6 +130,10 @@ class ClusterSim {
   std::unique_ptr<Node> edge_;
   std::vector<std::unique_ptr<MqttClient>> clients_;
   ClusterHistory history_;
+  Tally tally_;
+  std::vector<uint64_t> refused_;  // by node: messages of its process, at the last look
+  uint64_t fence_timeouts_ = 0;
+  bool faulty_ = false;   // a fault was injected since the last healing
   Instant pauses_end_{};  // of freezes and stalls, which heal() cannot end
   uint64_t healings_ = 0;
   std::optional<uint64_t> disk_lost_;  // `healings_` at the last loss

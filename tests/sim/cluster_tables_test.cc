@@ -27,9 +27,9 @@ std::map<std::string, size_t> commits_by_key(const EtcdModel& etcd) {
 }
 
 /// Three cores and three replicants.
-class TableScenario : public testing::Test, protected TableCluster {
+class TableScenario : public testing::Test, RunningSeed, protected TableCluster {
  protected:
-  TableScenario() : TableCluster(1, 3, 3) { quiet(); }
+  TableScenario() : RunningSeed(kClusterCommand, 1), TableCluster(1, 3, 3) {}
   void form() {
     for (size_t i = 0; i < members.size(); ++i) attach(i);
     ASSERT_TRUE(converges());
@@ -345,6 +345,7 @@ TEST_F(TableScenario, one_user_cannot_fill_the_exclusive_table) {
 class TableSeed : TableCluster {
  public:
   explicit TableSeed(uint64_t seed) : TableCluster(seed, 1 + seed % 3, seed / 3 % 3) {}
+  uint64_t trace() const { return world.trace(); }
 
   void run() {
     etcd.faults = EtcdModel::Faults::of(world.random());
@@ -436,13 +437,11 @@ class TableSeed : TableCluster {
 };
 
 TEST(TableSeeds, keep_all_promises) {
-  quiet();
-  const uint64_t one = number_from("PH_SIM_SEED", 0), first = one ? one : number_from("PH_SIM_FIRST", 1);
-  const uint64_t end = first + (one ? 1 : number_from("PH_SIM_SEEDS", 50));
-  for (running_seed = first; running_seed < end; ++running_seed) {
-    TableSeed(running_seed).run();
-    ASSERT_FALSE(HasFailure()) << "PH_SIM_SEED=" << running_seed;
-  }
+  for_each_seed(kClusterCommand, seed_range(number_from("PH_SIM_SEEDS", 50)), [](uint64_t seed) {
+    TableSeed run(seed);
+    run.run();
+    print_trace(run.trace());
+  });
 }
 
 }  // namespace

@@ -1,12 +1,10 @@
 // The cluster over simulated time, disks and networks: random seeds, and a directed test for each of the rules that
-// cluster_mutants.toml removes. The environment is that of event_plane_test.cc. With PH_SIM_SEED, a failure also prints
+// cluster_mutants.toml removes. seeds.h describes the environment. With PH_SIM_SEED, a failure also prints
 // each action of the clients.
 #include <algorithm>
 #include <ctime>
 
 #include <gtest/gtest.h>
-
-#include <unistd.h>
 
 #include "sim/cluster_seed.h"
 #include "sim/cluster_sim.h"
@@ -15,49 +13,41 @@
 namespace ph::sim {
 namespace {
 
-void run_seeds(bool replicated, uint64_t count) {
-  quiet();
-  const uint64_t one = number_from("PH_SIM_SEED", 0);
-  const uint64_t first = one ? one : number_from("PH_SIM_FIRST", 1), seeds = one ? 1 : count;
+void run_seeds(bool replicated) {
   std::vector<double> seconds;
-  for (uint64_t seed = first; seed < first + seeds && (!testing::Test::HasFailure() || std::getenv("PH_SIM_GO_ON"));
-       ++seed) {
-    running_seed = seed;
-    alarm(300);
+  Tally tally;
+  for_each_seed(kClusterCommand, seed_range(number_from("PH_SIM_SEEDS", 100)), [&](uint64_t seed) {
     const std::clock_t start = std::clock();
-    const std::string failures = run_cluster_seed(seed, replicated).failures;
+    const SeedResult result = run_cluster_seed(seed, replicated);
     seconds.push_back(static_cast<double>(std::clock() - start) / CLOCKS_PER_SEC);
-    EXPECT_TRUE(failures.empty()) << "PH_SIM_SEED=" << seed << " " << failures;
-  }
-  alarm(0);
+    tally.add(result.tally);
+    print_trace(result.trace);
+    EXPECT_TRUE(result.failures.empty()) << "seed " << seed << ": " << result.failures;
+  });
   ASSERT_FALSE(seconds.empty());
   std::ranges::sort(seconds);
-  std::printf("%zu seeds; CPU time of one: median %.3f s, maximum %.3f s\n", seconds.size(),
-              seconds[seconds.size() / 2], seconds.back());
+  std::printf("%zu seeds %s replicas; CPU time of one: median %.3f s, maximum %.3f s\n%s", seconds.size(),
+              replicated ? "with" : "without", seconds[seconds.size() / 2], seconds.back(), tally.text().c_str());
 }
 
 TEST(ClusterSeeds, keep_all_promises) {
-  run_seeds(false, number_from("PH_SIM_SEEDS", 100));
+  run_seeds(false);
 }
 
 TEST(FailoverSeeds, keep_all_promises) {
-  run_seeds(true, number_from("PH_SIM_SEEDS", 100));
+  run_seeds(true);
 }
 
 TEST(ClusterSeeds, the_same_seed_is_the_same_run) {
-  quiet();
-  for (running_seed = 1; running_seed <= number_from("PH_SIM_SEEDS", 100) / 20; ++running_seed)
-    EXPECT_EQ(run_cluster_seed(running_seed, running_seed % 2).trace,
-              run_cluster_seed(running_seed, running_seed % 2).trace)
-        << running_seed;
+  for_each_seed(kClusterCommand, seed_range(1 + number_from("PH_SIM_SEEDS", 100) / 100), [](uint64_t seed) {
+    for (const bool replicated : {false, true})
+      EXPECT_EQ(run_cluster_seed(seed, replicated).trace, run_cluster_seed(seed, replicated).trace);
+  });
 }
 
 class ClusterScenario : public testing::Test {
  protected:
-  void begin(const ClusterShape& shape = {}) {
-    quiet();
-    sim_.emplace(1, shape);
-  }
+  void begin(const ClusterShape& shape = {}) { sim_.emplace(1, shape); }
   void TearDown() override {
     const std::string failures = sim_->finish();
     EXPECT_TRUE(failures.empty()) << failures;
@@ -82,6 +72,7 @@ class ClusterScenario : public testing::Test {
     return std::ranges::count_if(client.history().published, [](const auto& m) { return m.acknowledged != kNever; });
   }
 
+  RunningSeed seed_{kClusterCommand, 1};
   std::optional<ClusterSim> sim_;
 };
 
@@ -305,6 +296,20 @@ TEST_F(ClusterScenario, client_returns_to_its_older_session_with_an_unreleased_p
   EXPECT_EQ(received(mover), 6u);
 }
 
+TEST_F(ClusterScenario, will_is_published_once_if_its_node_dies_meanwhile) {
+  begin({.nodes = 2});
+  MqttClient& heir = add("heir", 1, "will");
+  MqttClient& testator = sim_->add_client({.name = "testator", .will_topic = "will"}, 0);
+  sim_->heal();
+  for (size_t round = 1; round <= 12; ++round) {
+    testator.leave(Ending::dropped, 2s);
+    wait(round * 700us);
+    sim_->inject(NodeFault::kill, 0, 100ms);
+    sim_->heal();
+    ASSERT_EQ(received(heir), round);
+  }
+}
+
 // --- replicas. That of n0 is on n1, that of n1 on n2, and that of n2 on n0.
 
 class FailoverScenario : public ClusterScenario {
@@ -345,6 +350,27 @@ TEST_F(FailoverScenario, batch_waits_for_its_replica) {
   sim_->inject(NodeFault::lost_disk, 0, 1h);
   wait(25s);
   EXPECT_EQ(received(*subscriber_), 5u);
+}
+
+TEST_F(FailoverScenario, silent_replica_delays_acknowledgements_for_two_seconds) {
+  begin();
+  sim_->inject(NodeFault::hanging_disk, 0, 10s);
+  publish(*publisher_, 1, {.topic = "b", .qos = 2}, 1s);
+  EXPECT_EQ(acknowledged(*publisher_), 0u);
+  wait(1500ms);
+  EXPECT_EQ(acknowledged(*publisher_), 1u);
+}
+
+TEST_F(FailoverScenario, dropped_message_counts_once_while_a_stand_in_is_unreachable) {
+  begin({.nodes = 5, .replicas = 1});
+  add("memory", 0, "b", false);
+  sim_->inject(WayFault::cut, 1, 2, 1h);
+  sim_->inject(NodeFault::kill, 0, 1h);
+  wait(15s);
+  ASSERT_EQ(failovers(1), 1u);
+  publish(*publisher_, 10, {"b"}, 100ms);
+  wait(200ms);
+  EXPECT_EQ(sim_->status(2).peers[0].counters.dropped_unreachable, 10u);
 }
 
 TEST_F(FailoverScenario, thawed_node_keeps_its_memory_sessions_and_publishes_no_will_again) {

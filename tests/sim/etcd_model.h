@@ -5,6 +5,7 @@
 // must outlive the last step of the world.
 #pragma once
 
+#include <algorithm>
 #include <functional>
 #include <map>
 #include <memory>
@@ -41,6 +42,7 @@ class EtcdModel {
   };
   Faults faults;
   size_t page_rows = 64;
+  std::function<void(const port::TableChange&)> on_change;
 
   explicit EtcdModel(World& world) : world_(world) {}
 
@@ -64,6 +66,7 @@ class EtcdModel {
       if ((rows_.contains(key) ? rows_.at(key).revision : 0) != expected) return {false, revision()};
     log_.push_back({revision() + 1, transaction.changes});
     apply(log_.back(), rows_);
+    if (on_change) std::ranges::for_each(transaction.changes, on_change);
     if (happens(faults.compaction)) compact();
     wake_watches();
     return {true, revision()};

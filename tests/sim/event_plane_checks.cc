@@ -31,7 +31,7 @@ std::vector<std::string> lines_of(const std::string& bytes) {
 }
 
 /// All lines of a node's received files: category by category, chunk by chunk.
-std::vector<std::string> received(Node& node) {
+std::vector<std::string> received_lines(Node& node) {
   std::vector<std::string> out;
   for (const std::string& path : node.files().paths()) {
     if (!path.starts_with("/events/") || node.files().inode(path)->kind != port::FileKind::regular) continue;
@@ -99,7 +99,7 @@ void EventPlane::check_files() {
   known.insert(published_.begin(), published_.end());
   for (Node* node : group("d")) {
     std::map<std::string, uint64_t, std::less<>> here;
-    for (const std::string& line : received(*node)) {
+    for (const std::string& line : received_lines(*node)) {
       const std::string token(token_of(line));
       if (!known.contains(token)) {
         complain("line that nobody wrote in " + node->name() + ": " + line.substr(0, 80));
@@ -125,7 +125,7 @@ void EventPlane::check_files() {
   if (shape_.relay_files) {
     Tokens at_relays;
     for (Node* node : group("r"))
-      for (const std::string& line : received(*node)) at_relays.emplace(token_of(line));
+      for (const std::string& line : received_lines(*node)) at_relays.emplace(token_of(line));
     for (const auto& p : producers_)
       for (const std::string& token : p->lines())
         if (!at_relays.contains(token)) complain("lost for the relays' files: " + token);
@@ -179,7 +179,7 @@ void EventPlane::check_accounts() {
     }
     if (name.starts_with("d")) {
       if (shape_.relays == 0) taken_by_nexts += node->intake().events;
-      equal(name + ": taken from peers, and lines in files", node->intake().events, received(*node).size());
+      equal(name + ": taken from peers, and lines in files", node->intake().events, received_lines(*node).size());
       equal(name + ": taken from peers, and counted for the route", node->intake().events,
             node->direct()["all"].events);
     }

@@ -1,9 +1,5 @@
-// The event plane over simulated time, disks and networks. `PH_SIM_SEEDS=N` runs N seeds (50 without it), PH_SIM_SEED=S
-// runs one again, PH_SIM_FIRST=S begins there, PH_SIM_LOG=1 with the nodes' logs, PH_SIM_GO_ON=1 does not end at the
-// first seed that fails.
+// The event plane over simulated time, disks and networks. seeds.h describes the environment.
 #include <gtest/gtest.h>
-
-#include <unistd.h>
 
 #include "sim/event_plane.h"
 #include "sim/seeds.h"
@@ -11,47 +7,41 @@
 namespace ph::sim {
 namespace {
 
-bool go_on() {
-  return !testing::Test::HasFailure() || std::getenv("PH_SIM_GO_ON");
+/// Runs the plane, and checks its promises.
+void expect_no_complaints(EventPlane& plane) {
+  std::string all;
+  for (const std::string& complaint : plane.run()) all += complaint + "\n";
+  EXPECT_TRUE(all.empty()) << all << plane.describe();
+  print_trace(plane.world().trace());
 }
 
 /// One whole run. The seed decides the shape as well.
 void run_seed(uint64_t seed, bool several = true, bool disk_faults = true) {
-  running_seed = seed;
-  alarm(300);  // of real time: one of its steps never ends
   Random random(seed ^ 0x5EED);
   Shape shape = random_shape(random);
   if (!several) shape.connections = 1, shape.hash = false;
   if (!disk_faults) shape.disk_faults = shape.reloads = false;
   EventPlane plane(seed, shape);
-  const auto complaints = plane.run();
-  std::string all;
-  for (const auto& c : complaints) all += c + "\n";
-  EXPECT_TRUE(complaints.empty()) << all << plane.describe() << "again: PH_SIM_SEED=" << seed;
+  expect_no_complaints(plane);
 }
 
 TEST(EventPlaneSim, without_faults_everything_arrives_once_and_in_order) {
-  quiet();
-  for (uint64_t seed = 1; seed <= 3; ++seed) {
-    running_seed = seed;
+  for_each_seed(kSimCommand, seed_range(3), [](uint64_t seed) {
     Shape shape;
     shape.faults = false;
     shape.load = 10s;
-    shape.relays = seed - 1;
+    shape.relays = (seed + 2) % 3;
     EventPlane plane(seed, shape);
-    const auto complaints = plane.run();
-    EXPECT_TRUE(complaints.empty()) << complaints.front() << "\n" << plane.describe();
+    expect_no_complaints(plane);
     EXPECT_GT(plane.lines(), 100u);
     EXPECT_EQ(plane.surplus(), 0u);
-  }
+  });
 }
 
 /// The receiver has room for a few seconds of lines, and only retention makes more room. A consumer reads the chunks.
 TEST(EventPlaneSim, quota_and_retention_pass_each_line_once) {
-  quiet();
-  for (running_seed = 1; running_seed <= 5; ++running_seed) {
-    SCOPED_TRACE(running_seed);
-    World world(running_seed);
+  for_each_seed(kSimCommand, seed_range(5), [](uint64_t seed) {
+    World world(seed);
     Fabric fabric(world);
     Node edge(world, fabric, {.name = "e", .config = R"(
       node = { name = "e", data_dir = "/data" }
@@ -100,13 +90,11 @@ TEST(EventPlaneSim, quota_and_retention_pass_each_line_once) {
     for (const auto& [path, bytes] : chunks) all += bytes;
     EXPECT_EQ(count_newlines(all), producer.lines().size());
     for (const std::string& line : producer.lines()) ASSERT_TRUE(all.contains(line)) << line;
-  }
+  });
 }
 
 TEST(EventPlaneSim, reloads_lose_nothing_and_repeat_nothing) {
-  quiet();
-  for (uint64_t seed = 1; seed <= 10; ++seed) {
-    running_seed = seed;
+  for_each_seed(kSimCommand, seed_range(10), [](uint64_t seed) {
     Shape shape;
     shape.faults = false;
     shape.reloads = true;
@@ -116,22 +104,21 @@ TEST(EventPlaneSim, reloads_lose_nothing_and_repeat_nothing) {
     shape.edges = 2;
     shape.relays = seed % 2;
     EventPlane plane(seed, shape);
-    const auto complaints = plane.run();
-    EXPECT_TRUE(complaints.empty()) << complaints.front() << "\n" << plane.describe();
+    expect_no_complaints(plane);
     EXPECT_EQ(plane.surplus(), 0u);
     for (const auto& [name, node] : plane.nodes()) {
       EXPECT_GT(node->reloads, 0u) << name;
       EXPECT_EQ(node->starts, 1u) << name;
       EXPECT_EQ(node->maybe_duplicates(), 0u) << name;
     }
-  }
+  });
 }
 
+/// The seeds are fixed, because not every run has a power cut at the right moment.
 TEST(EventPlaneSim, disks_that_lie_are_found_out) {
-  quiet();
   size_t complained = 0;
   for (uint64_t seed = 1; seed <= 5; ++seed) {
-    running_seed = seed;
+    const RunningSeed running(kSimCommand, seed);
     Shape shape;
     shape.edges = 2;
     shape.lying_disks = true;
@@ -141,47 +128,30 @@ TEST(EventPlaneSim, disks_that_lie_are_found_out) {
 }
 
 TEST(EventPlaneSim, the_same_seed_is_the_same_run) {
-  quiet();
   auto trace = [](uint64_t seed) {
-    running_seed = seed;
     Random random(seed);
     EventPlane plane(seed, random_shape(random));
     plane.run();
     return std::pair(plane.world().trace(), plane.describe());
   };
-  const auto first = trace(7), second = trace(7);
-  EXPECT_EQ(first.first, second.first) << first.second << second.second;
-  EXPECT_EQ(first.second, second.second);
+  for_each_seed(kSimCommand, seed_range(1, 7), [&](uint64_t seed) { EXPECT_EQ(trace(seed), trace(seed)); });
 }
 
 /// A kind of its own, beside kills, power cuts and full disks.
 TEST(EventPlaneSim, disks_that_fail_for_a_while_lose_nothing) {
-  quiet();
-  const uint64_t first = number_from("PH_SIM_FIRST", 1),
-                 seeds = std::max<uint64_t>(5, number_from("PH_SIM_SEEDS", 50) / 5);
-  for (uint64_t seed = first; seed < first + seeds && go_on(); ++seed) {
-    running_seed = seed;
-    alarm(300);
+  for_each_seed(kSimCommand, seed_range(std::max<uint64_t>(5, number_from("PH_SIM_SEEDS", 50) / 5)), [](uint64_t seed) {
     Random random(seed ^ 0xD15C);
     Shape shape = random_shape(random);
     shape.disk_faults = true;
     EventPlane plane(seed, shape);
-    const auto complaints = plane.run();
-    std::string all;
-    for (const auto& c : complaints) all += c + "\n";
-    EXPECT_TRUE(complaints.empty()) << all << plane.describe() << "again: PH_SIM_FIRST=" << seed << " PH_SIM_SEEDS=1";
-  }
+    expect_no_complaints(plane);
+  });
 }
 
 /// Strict: receivers that vanish with batches in their hands make nothing come twice, and nothing is even counted as if
 /// it might have.
 TEST(EventPlaneSim, strict_publishes_nothing_twice_over_all_receivers) {
-  quiet();
-  const uint64_t first = number_from("PH_SIM_FIRST", 1),
-                 seeds = std::max<uint64_t>(8, number_from("PH_SIM_SEEDS", 50) / 5);
-  for (uint64_t seed = first; seed < first + seeds && go_on(); ++seed) {
-    running_seed = seed;
-    alarm(300);
+  for_each_seed(kSimCommand, seed_range(std::max<uint64_t>(8, number_from("PH_SIM_SEEDS", 50) / 5)), [](uint64_t seed) {
     Random random(seed ^ 0x57121C7);
     Shape shape = random_shape(random);
     shape.strict = true;
@@ -189,23 +159,23 @@ TEST(EventPlaneSim, strict_publishes_nothing_twice_over_all_receivers) {
     shape.edge_power_cuts = false;
     shape.receivers = 2 + random.below(2);
     EventPlane plane(seed, shape);
-    const auto complaints = plane.run();
-    std::string all;
-    for (const auto& c : complaints) all += c + "\n";
-    EXPECT_TRUE(complaints.empty()) << all << plane.describe() << "again: PH_SIM_FIRST=" << seed << " PH_SIM_SEEDS=1";
+    expect_no_complaints(plane);
     EXPECT_EQ(plane.surplus(), 0u) << plane.describe();
     uint64_t maybe = 0;
     for (const auto& [name, node] : plane.nodes()) maybe += node->maybe_duplicates();
     EXPECT_EQ(maybe, 0u) << plane.describe();
-  }
+  });
 }
 
 /// Each seed once found a fault, which also has a test of its own beside the code; together they make long and unusual
 /// paths. The first ones are older than shapes with several connections.
 TEST(EventPlaneSim, seeds_that_once_failed) {
-  quiet();
-  for (const uint64_t seed : {93, 179, 192, 203, 302, 385, 408, 422, 572}) run_seed(seed, false, false);
-  for (const uint64_t seed : {68, 242, 247}) run_seed(seed, true, false);
+  const auto run = [](uint64_t seed, bool several) {
+    const RunningSeed running(kSimCommand, seed);
+    run_seed(seed, several, false);
+  };
+  for (const uint64_t seed : {93, 179, 192, 203, 302, 385, 408, 422, 572}) run(seed, false);
+  for (const uint64_t seed : {68, 242, 247}) run(seed, true);
 }
 
 TEST(SimWorld, a_task_that_asks_for_itself_at_once_is_found_to_spin) {
@@ -222,10 +192,7 @@ TEST(SimWorld, a_task_that_asks_for_itself_at_once_is_found_to_spin) {
 }
 
 TEST(EventPlaneSim, nothing_acknowledged_is_lost_nothing_comes_twice_all_is_counted) {
-  quiet();
-  if (const uint64_t one = number_from("PH_SIM_SEED", 0)) return run_seed(one);
-  const uint64_t first = number_from("PH_SIM_FIRST", 1), seeds = number_from("PH_SIM_SEEDS", 50);
-  for (uint64_t seed = first; seed < first + seeds && go_on(); ++seed) run_seed(seed);
+  for_each_seed(kSimCommand, seed_range(number_from("PH_SIM_SEEDS", 50)), [](uint64_t seed) { run_seed(seed); });
 }
 
 }  // namespace

@@ -141,6 +141,7 @@ void Node::died(Crash kind) {
 
 void Node::crash(Crash kind) {
   if (!running_) return;
+  if (options_.before_crash && running_->assembly) options_.before_crash();
   disarm();
   running_->process->alive = false;
   if (kind == Crash::power_cut) fabric_.power(name(), false);

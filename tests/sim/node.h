@@ -50,6 +50,8 @@ struct NodeOptions {
   double disk_stall_chance = 0.01;  // see Disk
   /// How long a dead process stays dead; nullopt: until start().
   std::function<std::optional<Duration>()> restart_after;
+  /// Runs before the end of a process that has opened its assembly, while its counters exist.
+  std::function<void()> before_crash;
   std::function<void(Crash)> on_crash;
   /// Runs at each start, before the broker starts.
   std::function<void(node::Assembly&, Loop&)> on_open;

@@ -102,7 +102,6 @@ struct Stranger final : port::ConnectionHandler {
 class ClusterTransport : public testing::TestWithParam<uint64_t> {
  protected:
   void SetUp() override {
-    quiet();
     for (const char name : kHosts) start(name);
     ASSERT_TRUE(all_up_within(50ms));
     world.run_for(world.between(1s, 2s));
@@ -134,6 +133,7 @@ class ClusterTransport : public testing::TestWithParam<uint64_t> {
     return world.run_until([&] { return std::ranges::all_of(kHosts, sees_all); }, time, 10ms);
   }
 
+  RunningSeed seed{kSimCommand, GetParam()};
   World world{GetParam()};
   Fabric fabric{world};
   std::map<char, std::unique_ptr<Member>> members;
@@ -258,7 +258,8 @@ TEST_P(ClusterTransport, the_contract_holds_under_random_faults) {
   EXPECT_TRUE(all_up_within(10ms));
 }
 
-INSTANTIATE_TEST_SUITE_P(Seeds, ClusterTransport, testing::Range<uint64_t>(0, number_from("PH_TRANSPORT_SEEDS", 5)));
+const SeedRange kTransportSeeds = seed_range(number_from("PH_TRANSPORT_SEEDS", 5), 0);
+INSTANTIATE_TEST_SUITE_P(Seeds, ClusterTransport, testing::Range(kTransportSeeds.first, kTransportSeeds.end));
 
 }  // namespace
 }  // namespace ph::sim
