@@ -3,6 +3,7 @@
 //
 // With --json each verb prints one document, which is an object with "schema": 1, or an error as {code, message}. The
 // API keeps field names of other products; the documents have those of the command line: username, address, ...
+// A field that a release printed under another name has both names (docs/upgrade.md); text shows it once.
 #pragma once
 
 #include <functional>
@@ -77,7 +78,12 @@ int print_document(const NodeOptions& node, std::string_view document, ToText to
 int print_fields(const NodeOptions& node, std::string_view document);
 /// Prints a result that is only a text without --json.
 int print_done(const NodeOptions& node, std::string_view document, const std::string& text);
-void print_json(std::string_view document);
+/// The name of a field in a document, and the name that an earlier release gave it.
+struct FormerName {
+  std::string_view name, former;
+};
+/// Prints a document. Each field in `former_names` is printed under both names, at any depth.
+void print_json(std::string_view document, const std::vector<FormerName>& former_names = {});
 
 /// Returns the rule that an invalid topic filter breaks.
 std::string_view filter_fault(std::string_view filter);

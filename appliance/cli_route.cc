@@ -58,7 +58,9 @@ int route_explain(const RouteOptions& o) {
     return there && *there;
   });
   if (o.json)
-    print_json(admin::to_json(explained));
+    print_json(admin::to_json(explained), {{.name = "size_max_bytes", .former = "max_bytes"},
+                                           {.name = "on_full", .former = "full"},
+                                           {.name = "expire_after_seconds", .former = "keep_seconds"}});
   else
     print_text(admin::to_text(explained));
   return explained.refused.empty() ? kDone : kFailed;

@@ -94,7 +94,7 @@ int audit(const NodeOptions& o) {
   const auto audited = admin::audit(*status);
   if (!audited) return report_error(kFailed, audited.error());
   if (o.json)
-    print_json(admin::to_json(*audited));
+    print_json(admin::to_json(*audited), {{.name = "data", .former = "rows"}});
   else
     print_text(admin::to_text(*audited));
   return audited->sound() ? kDone : kFailed;

@@ -121,7 +121,8 @@ void DeadLetterService::add_routes(http::Router& router) {
   router.get(path, [this](const http::ExchangePtr& e) { list(e); },
              {.summary = "Lists dead letters.",
               .query = {{"route", "string", "Only of this route."}, {"limit", "integer", "Maximum number of rows."}},
-              .response = {{"data", "array", "Dead letters."}, {"meta", "object", "count, more and stray_bytes."}}});
+              .response = {{"data", "array", "Dead letters."},
+                           {"meta", "object", "count, hasnext (also as more) and stray_bytes."}}});
   add("/retry", Action::retry, "Sends dead letters again.");
   add("/drop", Action::drop, "Deletes dead letters.");
 }
@@ -374,9 +375,9 @@ std::string letters_json(const std::vector<dead_letter::Found>& letters, bool mo
                                 {"last", l.last}});
   }
   const size_t count = data.size();
-  return json_text(
-      json::object{{"data", std::move(data)},
-                   {"meta", json::object{{"count", count}, {"hasnext", more}, {"stray_bytes", stray_bytes}}}});
+  // "more" is the name of "hasnext" in an earlier release.
+  json::object meta{{"count", count}, {"hasnext", more}, {"more", more}, {"stray_bytes", stray_bytes}};
+  return json_text(json::object{{"data", std::move(data)}, {"meta", std::move(meta)}});
 }
 
 Result<std::string> letters_text(std::string_view document) {
