@@ -224,9 +224,7 @@ int import_rules(const AccessOptions& o) {
 /// EMQX's names, and shorter ones.
 std::optional<security::BanBy> ban_kind(const std::string& text) {
   static const std::pair<std::string_view, security::BanBy> kShort[] = {{"client", security::BanBy::client_id},
-                                                                        {"user", security::BanBy::username},
-                                                                        {"address", security::BanBy::address},
-                                                                        {"network", security::BanBy::network}};
+                                                                        {"user", security::BanBy::username}};
   for (const auto& [name, by] : kShort)
     if (name == text) return by;
   return security::ban_by(text);

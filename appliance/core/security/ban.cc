@@ -19,6 +19,8 @@ std::string_view name(BanBy by) {
 }
 
 std::optional<BanBy> ban_by(std::string_view name) {
+  if (name == "address") return BanBy::address;  // the command line prints these two names
+  if (name == "network") return BanBy::network;
   for (size_t i = 0; i < kNames.size(); ++i)
     if (kNames[i] == name) return static_cast<BanBy>(i);
   return std::nullopt;

@@ -350,6 +350,8 @@ TEST(BanList, keeps_out_by_every_kind_and_until_its_time) {
   EXPECT_FALSE(banned(from_there, {"client-7", "user-7", parse_address("10.1.3.3")})) << "the same id from elsewhere";
   EXPECT_FALSE(banned(from_there, {"client-7", "user-7", std::nullopt}));
   for (size_t i = 0; i < kBanKinds; ++i) EXPECT_EQ(ban_by(name(static_cast<BanBy>(i))), static_cast<BanBy>(i));
+  EXPECT_EQ(ban_by("address"), ban_by("peerhost"));
+  EXPECT_EQ(ban_by("network"), ban_by("peerhost_net"));
   EXPECT_FALSE(ban_by("x"));
 }
 

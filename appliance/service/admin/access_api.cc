@@ -249,7 +249,9 @@ void AccessApi::add_ban_routes(http::Router& router) {
   using http::ExchangePtr;
   const std::string bans(kBannedPath);
   const std::vector<http::Property> body = {
-      {"as", "string", "clientid, username, peerhost, peerhost_net, clientid_mask or username_mask."},
+      {"as", "string",
+       "clientid, username, peerhost, peerhost_net, clientid_mask or username_mask. Requests may have address for "
+       "peerhost, and network for peerhost_net."},
       {"who", "string", "Name, address or mask."},
       {"by", "string", "Author."},
       {"reason", "string", ""},
@@ -261,7 +263,10 @@ void AccessApi::add_ban_routes(http::Router& router) {
              {.summary = "Lists bans.",
               .query = rows_query({{"clientid", "string", "Only the ban of this client id."},
                                    {"username", "string", "Only the ban of this user."},
-                                   {"peerhost", "string", "Only the ban of this address."}}),
+                                   {"peerhost", "string", "Only the ban of this address."},
+                                   {"address", "string", "The same as `peerhost`."},
+                                   {"peerhost_net", "string", "Only the ban of this network."},
+                                   {"network", "string", "The same as `peerhost_net`."}}),
               .response = row,
               .shape = http::Shape::page});
   router.add({"POST",
@@ -383,7 +388,7 @@ void AccessApi::remove_rule(const http::ExchangePtr& exchange) {
 void AccessApi::list_bans(const http::ExchangePtr& exchange) {
   const auto requested = [&](const Ban& ban) {
     for (const auto& [kind, who] : exchange->query())
-      if (!is_page_parameter(kind) && kind != "node" && (kind != security::name(ban.by) || who != ban.who))
+      if (!is_page_parameter(kind) && kind != "node" && (security::ban_by(kind) != ban.by || who != ban.who))
         return false;
     return true;
   };
