@@ -96,7 +96,8 @@ void Node::add_network_routes() {
     const auto view = assembly_->cluster();
     return view && !view->ready ? admin::Phase::starting : admin::Phase::ready;
   };
-  admin::add_health_routes(api_routes_, {[this] { return settings_->node.name; }, phase});
+  admin::add_health_routes(
+      api_routes_, {[this] { return settings_->node.name; }, phase, [this] { return admin::to_json(status()); }});
   api_routes_.get(std::string(admin::kApiDocumentPath),
                   [this](const ExchangePtr& e) { e->respond(200, admin::api_document(api_routes_, PH_VERSION)); },
                   {.summary = "Returns this document (OpenAPI).", .response = {{"*", "", ""}}});

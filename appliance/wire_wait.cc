@@ -6,6 +6,7 @@
 
 #include "base/log.h"
 #include "io/level_store.h"
+#include "service/admin/health_api.h"
 #include "service/admin/status.h"
 
 namespace ph {
@@ -35,9 +36,7 @@ WaitingStart::WaitingStart(const settings::Settings& settings)
     : settings_(settings), signals_(loop_, [this](int) { stopping_ = true; }, [] {}), started_(loop_.now()) {}
 
 Result<> WaitingStart::listen() {
-  api_routes_.get(std::string(admin::kStatusPath),
-                  [this](const http::ExchangePtr& exchange) { exchange->respond(200, status_document()); });
-  api_routes_.set_fallback(http::error_response(503, "STARTING", "the node waits to start"));
+  admin::add_waiting_routes(api_routes_, [this] { return status_document(); });
   api_ = std::make_unique<http::Server>(loop_, api_routes_, http::trust_local_user);
   PH_TRY(api_->listen(loop_, {settings_.api.socket, 0}));
   // Ready as systemd means it: its start has a time limit, and this may take days.

@@ -4,6 +4,7 @@
 
 #include "service/admin/error_json.h"
 #include "service/admin/json_text.h"
+#include "service/admin/status.h"
 
 namespace ph::admin {
 namespace {
@@ -56,6 +57,7 @@ void add_health_routes(http::Router& router, Health health) {
                 const Phase phase = health.phase();
                 const bool ready = phase == Phase::ready;
                 const std::string* const format = e->query().find("format");
+                if (!format && e->peer().user) return e->respond(ready ? 200 : 503, health.status());
                 if (!format || *format != "json")
                   return e->respond(health_text("Node " + health.node() + texts_of(phase).sentence, ready));
                 e->respond(ready ? 200 : 503,
@@ -63,9 +65,22 @@ void add_health_routes(http::Router& router, Health health) {
                                                   {"broker_status", texts_of(phase).broker_status},
                                                   {"app_status", ready ? "running" : "not_running"}}));
               },
-              {.summary = "Returns the name of the node as text; 503 while the node starts, evicts clients or stops.",
-               .query = {{"format", "string", "\"text\" (default) or \"json\"."}},
+              {.summary = "Returns the name of the node as text, or on the Unix socket the document of /api/v5/status; "
+                          "503 while the node starts, evicts clients or stops.",
+               .query = {{"format", "string", "\"text\" (default on TCP) or \"json\"."}},
                .shape = http::Shape::text}});
+}
+
+void add_waiting_routes(http::Router& router, const std::function<std::string()>& status) {
+  static constexpr const char* kCode = "STARTING";
+  static constexpr const char* kMessage = "the node waits to start";
+  router.get(std::string(kStatusPath), [status](const ExchangePtr& e) { e->respond(200, status()); });
+  router.get("/status", [status](const ExchangePtr& e) {
+    json::value document = json::parse(status());
+    document.get_object().insert({{"code", kCode}, {"message", kMessage}});
+    e->respond(503, json_text(document));
+  });
+  router.set_fallback(http::error_response(503, kCode, kMessage));
 }
 
 }  // namespace ph::admin

@@ -10,7 +10,8 @@ namespace {
 TEST(HealthApi, answers_with_503_while_the_node_starts_or_stops) {
   Phase phase = Phase::ready;
   http::Router router;
-  add_health_routes(router, {[] { return std::string("gw"); }, [&] { return phase; }});
+  add_health_routes(router,
+                    {[] { return std::string("gw"); }, [&] { return phase; }, [] { return std::string("{}"); }});
   EXPECT_EQ(ask(router, "GET", "/livez", ""), R"(200 {"status":"alive"})");
   EXPECT_EQ(ask(router, "GET", "/readyz", ""), R"(200 {"status":"ready"})");
   EXPECT_EQ(ask(router, "GET", "/status", ""), "200 Node gw is started\n");
