@@ -94,7 +94,10 @@ const Table<Broker>& broker_table() {
                                     "Maximum number of levels in a topic or filter."),
           integer<Broker, uint32_t>(
               "wildcard_levels_max", &Broker::wildcard_levels_max, 1, 65'535,
-              "Maximum number of levels of a filter with \"+\"; SUBACK refuses further ones. Each additional level "
+              "Filters with up to this number of levels may have \"+\" at any levels. Longer filters with \"+\" may "
+              "use 64 "
+              "different sets of such levels on each worker until the node restarts; SUBACK refuses further sets. Each "
+              "additional level "
               "can double the time that a PUBLISH takes if clients subscribe to many such filters."),
           integer<Broker, uint32_t>("topic_alias_max", &Broker::topic_alias_max, 0, 65'535,
                                     "Maximum number of topic aliases of a connection."),

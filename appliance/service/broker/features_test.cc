@@ -141,13 +141,33 @@ TEST_F(Features, topics_of_aliases_have_a_limit_in_bytes) {
   EXPECT_THAT(s.take(), ElementsAre(Not(HasSubstr("topic_alias"))));
 }
 
-TEST_F(Features, filters_with_plus_have_fewer_levels) {
-  options.wildcard_levels_max = 3;
+/// Returns a filter of 17 levels that has "+" at the last level, and at each level whose bit is set in `pattern`.
+std::string deep_filter(size_t pattern, const std::string& name = "a") {
+  std::string out;
+  for (size_t level = 0; level < 16; ++level) out += ((pattern >> level & 1) != 0 ? "+" : name) + "/";
+  return out + "+";
+}
+
+TEST_F(Features, a_deep_filter_with_plus_gets_messages) {
   MqttClient& a = connect("id=a");
-  EXPECT_THAT(say(a, "subscribe id=1 filter=+/b/c/d:0 filter=+/b/c:0 filter=a/b/c/d:0 filter=a/b/c/d/#:0"),
-              ElementsAre("suback id=1 topic_filter_invalid success success success"));
-  EXPECT_THAT(say(a, "subscribe id=2 filter=$share/g/+/b/c:0 filter=$share/g/+/b/c/d:0"),
-              ElementsAre("suback id=2 success topic_filter_invalid"));
+  EXPECT_THAT(say(a, "subscribe id=1 filter=" + deep_filter(0xFFFF) + ":0"), ElementsAre("suback id=1 success"));
+  say(connect("id=p"), "publish topic=1/2/3/4/5/6/7/8/9/10/11/12/13/14/15/16/17 payload=x");
+  EXPECT_THAT(a.take(), ElementsAre(HasSubstr("/16/17")));
+}
+
+TEST_F(Features, deep_filters_with_plus_have_a_maximum_of_patterns) {
+  constexpr size_t kPatterns = 64;
+  MqttClient& a = connect("id=a");
+  const auto subscribe = [&](const std::string& filter) { return say(a, "subscribe id=1 filter=" + filter + ":0"); };
+  for (size_t pattern = 0; pattern < kPatterns; ++pattern)
+    ASSERT_THAT(subscribe(deep_filter(pattern)), ElementsAre("suback id=1 success")) << pattern;
+  say(a, "unsubscribe id=2 filter=" + deep_filter(1));
+  for (const char* prefix : {"", "$share/g/"}) {
+    EXPECT_THAT(subscribe(prefix + deep_filter(kPatterns)), ElementsAre("suback id=1 topic_filter_invalid"));
+    EXPECT_THAT(subscribe(prefix + deep_filter(1, "b") + "/c/#"), ElementsAre("suback id=1 success")) << "counted";
+    EXPECT_THAT(subscribe(prefix + deep_filter(4 * kPatterns).substr(2)), ElementsAre("suback id=1 success"))
+        << "16 levels";
+  }
   EXPECT_EQ(rig->broker->stats().limit_topic_levels, 2U);
 }
 

@@ -6,6 +6,7 @@
 
 #include "base/log.h"
 #include "codec/mqtt/text.h"
+#include "core/mqtt_topics/level_tree.h"
 
 namespace ph::broker {
 
@@ -136,12 +137,23 @@ void SubscribeHandler::offer_retained(uint64_t connection, std::vector<std::stri
   });
 }
 
-/// Returns whether a filter with "+" has too many levels. A PUBLISH visits up to 2^n places of the index if there are
-/// filters with and without "+" at each of n levels.
-bool SubscribeHandler::costly(ByteView filter) const {
+/// Records the pattern of a filter with "+" that has more than wildcard_levels_max levels. Returns false if the pattern
+/// is new and this worker has kDeepPatternsMax of them.
+///
+/// The pattern of a filter is the set of its levels with "+". A PUBLISH follows at most one path of the index for each
+/// pattern, however many filters have it, and n levels permit 2^n patterns. A pattern counts until the node stops;
+/// otherwise sessions that move away would make room for further ones, and the index would have no bound.
+bool SubscribeHandler::admit_pattern(ByteView filter) {
   const auto shared = mqtt::shared_filter(filter);
-  const ByteView topics = shared ? shared->filter : exclusive_filter(filter).value_or(filter);
-  return topics.find('+') != ByteView::npos && mqtt::topic_levels(topics) > context_.options.wildcard_levels_max;
+  ByteView rest = shared ? shared->filter : exclusive_filter(filter).value_or(filter);
+  const size_t last = rest.rfind('+');
+  if (last == ByteView::npos || mqtt::topic_levels(rest) <= context_.options.wildcard_levels_max) return true;
+  rest = rest.substr(0, last + 1);
+  std::vector<bool> pattern;
+  for (bool more = true; more;) pattern.push_back(topics::take_level(rest, more) == "+");
+  if (deep_patterns_.size() >= kDeepPatternsMax) return deep_patterns_.contains(pattern);
+  deep_patterns_.insert(std::move(pattern));
+  return true;
 }
 
 /// Adds the subscription to the session and to the routes, not yet to the journal.
@@ -149,13 +161,14 @@ SubscribeHandler::Subscribed SubscribeHandler::subscribe(Client& client, const m
   const BrokerOptions& options = context_.options;
   if (exclusive_filter(filter.filter) == ByteView()) return {ReasonCode::topic_filter_invalid};
   if (filter.filter.size() > UINT16_MAX) return {ReasonCode::topic_filter_invalid};  // because of its mountpoint
-  if (mqtt::topic_levels(filter.filter) > options.channel.topic_levels_max || costly(filter.filter)) {
-    context_.counters.limit_topic_levels.add();
-    return {ReasonCode::topic_filter_invalid};
-  }
   auto& subscriptions = client.session->subscriptions();
   auto it = subscriptions.lower_bound(filter.filter);
   const bool fresh = it == subscriptions.end() || it->first != filter.filter;
+  if (mqtt::topic_levels(filter.filter) > options.channel.topic_levels_max ||
+      (fresh && !admit_pattern(filter.filter))) {
+    context_.counters.limit_topic_levels.add();
+    return {ReasonCode::topic_filter_invalid};
+  }
   if (fresh) {
     const uint64_t cost = filter_cost(filter.filter);
     const bool full = subscriptions.size() >= options.subscriptions_max ||
@@ -248,6 +261,7 @@ void SubscribeHandler::charge_filters(Client& client) {
 void SubscribeHandler::restore(Client& client, const std::string& filter, const session::Subscription& subscription) {
   const auto [it, fresh] = client.session->subscriptions().emplace(filter, subscription);
   if (fresh) routes_.add(client, it->first, it->second);
+  admit_pattern(filter);  // counts the pattern; a subscription that was granted stays in any case
   if (context_.hub) context_.hub->report(client, filter, &subscription);
 }
 

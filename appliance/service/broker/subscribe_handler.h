@@ -7,6 +7,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -19,6 +20,8 @@ namespace ph::broker {
 
 class SubscribeHandler {
  public:
+  static constexpr size_t kDeepPatternsMax = 64;  // of filters above wildcard_levels_max; further ones: 0x8F in SUBACK
+
   SubscribeHandler(WorkerContext& context, Connections& connections, ClientAccess& access, RouteReplica& routes,
                    RetainedOffers& offers)
       : context_(context), connections_(connections), access_(access), routes_(routes), offers_(offers) {}
@@ -63,7 +66,7 @@ class SubscribeHandler {
   void subscribe_all(PendingSubscribe& pending);
   void give_back(const PendingSubscribe::Row& row, uint64_t uid);
   Subscribed subscribe(Client& client, const mqtt::Filter& filter, uint32_t id);
-  bool costly(ByteView filter) const;
+  bool admit_pattern(ByteView filter);
   void store(const Client& client, const SubscriptionMap::value_type& subscription);
 
   WorkerContext& context_;
@@ -71,6 +74,7 @@ class SubscribeHandler {
   ClientAccess& access_;
   RouteReplica& routes_;
   RetainedOffers& offers_;
+  std::set<std::vector<bool>> deep_patterns_;  // of admit_pattern(); an element is true for a level with "+"
 };
 
 }  // namespace ph::broker
