@@ -18,8 +18,7 @@ void rename_key(Value& table, const KeyInfo& key, Diagnostics& out) {
     std::erase_if(table.entries, [&](const Entry& e) { return e.key == key.old.name; });
     return;
   }
-  out.warning(old->place, before + " is the old name of " + now,
-              "write " + now + "; a later version refuses " + before);
+  out.warning(old->place, before + " is the old name of " + now, "write " + now);
   old->key = key.name;
   for (const auto& [value_before, value_now] : key.old.values)
     if (old->value.is(Value::Kind::string) && old->value.text == value_before) old->value.text = value_now;

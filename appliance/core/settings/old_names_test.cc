@@ -19,10 +19,9 @@ std::string route(const std::string& keys) {
 TEST(OldNames, are_valid_with_a_warning) {
   const Outcome outcome = parse(route("when = \"subscribed\"\nspool = { max = \"2GiB\", keep = \"1d\" }\n"), "host");
   EXPECT_EQ(outcome.to_string("f"),
-            "f:15:1: warning: `when` is the old name of `forward`; write `forward`; a later version refuses `when`\n"
-            "f:16:11: warning: `max` is the old name of `size_max`; write `size_max`; a later version refuses `max`\n"
-            "f:16:25: warning: `keep` is the old name of `expire_after`; write `expire_after`; a later version refuses "
-            "`keep`\n");
+            "f:15:1: warning: `when` is the old name of `forward`; write `forward`\n"
+            "f:16:11: warning: `max` is the old name of `size_max`; write `size_max`\n"
+            "f:16:25: warning: `keep` is the old name of `expire_after`; write `expire_after`\n");
   ASSERT_TRUE(outcome.settings);
   const Route& r = outcome.settings->routes[1];
   EXPECT_EQ(r.forward, Forward::subscribed);
