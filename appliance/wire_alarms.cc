@@ -2,6 +2,8 @@
 #include <algorithm>
 
 #include "base/counted.h"
+#include "base/json_text.h"
+#include "base/printable.h"
 #include "io/clock.h"
 #include "io/config_file.h"
 #include "io/descriptor_limit.h"
@@ -106,6 +108,19 @@ void add_certificate_alarm(std::vector<admin::Alarm>& to, const port::TlsContext
   add(to, "certificate_expires", tls.options().certificate_file,
       std::string(*expires <= now ? "expired" : "expires") + " at " + admin::rfc3339(*expires) +
           "; issue a new certificate and reload the node");
+}
+
+/// The text ends with the table that admits the certificate, unless its name would be a mask or is not printable.
+void add_role_alarm(std::vector<admin::Alarm>& to, const std::string& name) {
+  std::string text =
+      "links are refused, and the events wait at their sender, because the certificate has no role. If it belongs to a "
+      "node, issue a new one with `posthouse pki issue --role node`";
+  if (!name.contains('*') && printable(name) == name) {
+    text +=
+        ", or reload this node with the following table at the end of its configuration\n[[receiver.peer]]\nname = ";
+    append_json_string(text, name);  // also a string of TOML
+  }
+  add(to, "peer_without_role", "certificate " + name, std::move(text));
 }
 
 /// The appliance encrypts the data partition only when it makes it.
@@ -284,6 +299,8 @@ void Node::add_link_alarms(std::vector<admin::Alarm>& to) const {
     for (const relay::DuplicateNodeId& t : links->duplicates())
       add(to, "node_id_twice", "node " + t.node.hex(),
           t.one + " and " + t.other + " have the same node id and take each other's place: was a data_dir copied?");
+  if (links && links->peers())
+    for (const std::string& name : links->peers()->without_role()) add_role_alarm(to, name);
   if (const std::string peers = receiver && receiver->shares() ? receiver->shares()->refused() : ""; !peers.empty())
     add(to, "peer_categories_refused", "receiver.dir",
         "new categories of " + peers + " go to dead letters there, because these peers have brought " +

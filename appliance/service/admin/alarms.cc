@@ -5,6 +5,7 @@
 #include <span>
 
 #include "base/log.h"
+#include "base/printable.h"
 #include "service/admin/json_field.h"
 #include "service/admin/status.h"
 #include "service/admin/text_table.h"
@@ -75,23 +76,40 @@ void Alarms::update(std::vector<Alarm> present, WallTime now) {
   list_ = std::move(next);
 }
 
+std::string take_table(std::string_view code, std::string& text) {
+  const size_t begin = text.find('\n');
+  if (code != "peer_without_role" || begin == text.npos) return {};
+  std::string out;
+  for (size_t at = begin; at < text.size();) {
+    const size_t end = std::min(text.find('\n', at + 1), text.size());
+    out += printable(std::string_view(text).substr(at + 1, end - at - 1)) + "\n";
+    at = end;
+  }
+  text.resize(begin);
+  return out;
+}
+
 Result<std::string> alarms_text(std::string_view document) {
   boost::system::error_code ec;
   const boost::json::value parsed = boost::json::parse(document, ec);
   const boost::json::value* data = !ec && parsed.is_object() ? parsed.get_object().if_contains("data") : nullptr;
   if (!data || !data->is_array()) return fail(errors::malformed, "the node's answer is not a list of alarms");
   TextTable table({"severity", "code", "about", "since", "until", "cause"});
+  std::string tables;
   for (const boost::json::value& v : data->get_array()) {
     if (!v.is_object()) continue;
     const boost::json::object& a = v.get_object();
     const std::string until = text_field(a, "until_at"), node = text_field(a, "node");
+    std::string text = text_field(a, "text");
+    if (const std::string lines = take_table(text_field(a, "code"), text); !lines.empty() && until.empty())
+      tables += "\n" + (node.empty() ? "" : "# node " + printable(node) + "\n") + lines;
     table.add({text_field(a, "severity"), text_field(a, "code"), text_field(a, "about"), text_field(a, "since_at"),
-               until.empty() ? "now" : until, (node.empty() ? "" : "node " + node + ": ") + text_field(a, "text")});
+               until.empty() ? "now" : until, (node.empty() ? "" : "node " + node + ": ") + text});
   }
   if (table.empty()) return std::string("no alarms\n");
   std::string out;
   table.print(out, 6);
-  return out;
+  return out + tables;
 }
 
 }  // namespace ph::admin

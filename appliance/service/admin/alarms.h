@@ -66,6 +66,10 @@ class Alarms {
 
 inline constexpr std::string_view kAlarmsPath = "/api/v5/alarms";
 
+/// Removes the TOML table at the end of an alarm's text, and returns it as printable lines that an operator can copy.
+/// Returns an empty string for the codes without a table, whose texts may contain line feeds from outside.
+std::string take_table(std::string_view code, std::string& text);
+
 /// For a terminal, from the JSON document of the API (alarms_api.h). Errors: admin.malformed.
 Result<std::string> alarms_text(std::string_view json);
 

@@ -166,8 +166,10 @@ void print_alarms(const json::object& root, std::string& out) {
     std::string since;
     if (uint64_t now = number_field(root, "time_ms"), then = number_field(a, "since_ms"); then && now >= then)
       since = fmt::format(", for {}", human_seconds(static_cast<double>(now - then) / 1000));
-    out += fmt::format("ALARM {} {}: {}{}\n", text_field(a, "code"), printable(text_field(a, "about")),
-                       printable(text_field(a, "text")), since);
+    std::string text = text_field(a, "text");
+    const std::string table = take_table(text_field(a, "code"), text);
+    out += fmt::format("ALARM {} {}: {}{}\n{}", text_field(a, "code"), printable(text_field(a, "about")),
+                       printable(text), since, table);
   });
 }
 

@@ -103,6 +103,8 @@ class LinkServer {
   LinkServerStats stats() const;
   /// Returns the node ids that several nodes use.
   std::vector<DuplicateNodeId> duplicates() const { return duplicates_.duplicates(loop_.now()); }
+  /// Returns null without TLS.
+  const Peers* peers() const { return options_.peers; }
 
  private:
   class Session;

@@ -61,6 +61,25 @@ Result<> Peers::load() {
 void Peers::configure(std::vector<PeerRule> rules) {
   rules_ = std::move(rules);
   for (auto& [node, owner] : owners_) owner.rule = rule_of(owner.name);
+  std::erase_if(without_role_, [this](const auto& refused) { return named(refused.first); });
+}
+
+bool Peers::named(std::string_view name) const {
+  return std::ranges::any_of(rules_,
+                             [&](const PeerRule& r) { return names_some(r.name) && mask_matches(r.name, name); });
+}
+
+void Peers::note_without_role(const std::string& name) {
+  const Instant now = loop_.now();
+  std::erase_if(without_role_, [&](const auto& refused) { return now - refused.second > kWithoutRoleFor; });
+  if (without_role_.size() < kWithoutRoleMax || without_role_.contains(name)) without_role_[name] = now;
+}
+
+std::vector<std::string> Peers::without_role() const {
+  std::vector<std::string> out;
+  for (const auto& [name, refused] : without_role_)
+    if (loop_.now() - refused <= kWithoutRoleFor) out.push_back(name);
+  return out;
 }
 
 const PeerRule* Peers::rule_of(std::string_view name) const {
@@ -71,12 +90,13 @@ const PeerRule* Peers::rule_of(std::string_view name) const {
 std::string Peers::refusal(const NodeId& node, const port::Peer& peer) {
   const std::string& name = peer.certificate_name;
   if (name.empty()) return "a link needs a certificate with a common name";
-  const bool named =
-      std::ranges::any_of(rules_, [&](const PeerRule& r) { return names_some(r.name) && mask_matches(r.name, name); });
-  if (peer.certificate_role == port::CertificateRole::none && !named)
+  if (peer.certificate_role == port::CertificateRole::none && !named(name)) {
+    note_without_role(name);
     return "certificate '" + name + "' has no role: issue a new one with `posthouse pki issue DIR " + name +
            " --role node`, or add a table [[receiver.peer]] with name = \"" + name +
            "\" to the receiver's configuration";
+  }
+  without_role_.erase(name);
   const auto fixed = std::ranges::find(rules_, node.hex(), &PeerRule::node_id);
   const std::string owned_by(fixed != rules_.end() ? std::string_view(fixed->name) : owner(node));
   if (!owned_by.empty() && owned_by != name)

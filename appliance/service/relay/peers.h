@@ -14,6 +14,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <string>
 #include <string_view>
 #include <unordered_map>
@@ -39,6 +40,8 @@ struct PeerRule {
 class Peers {
  public:
   static constexpr size_t kIdsPerName = 16;
+  static constexpr size_t kWithoutRoleMax = 20;  // names; a further one is listed when one of them has left the list
+  static constexpr Duration kWithoutRoleFor = std::chrono::minutes(5);  // after the last refusal
 
   Peers(std::vector<PeerRule> rules, port::Loop& loop, port::KeyedStore& store, commit::Committer& committer);
   /// Reads the owners of node ids. Errors: of the store, relay.peers_newer.
@@ -53,6 +56,9 @@ class Peers {
   bool may_send(const NodeId& sender, std::string_view category) const;
   /// Returns the certificate name that owns the id; empty if none does.
   std::string_view owner(const NodeId& node) const;
+  /// Returns the names of the certificates that were recently refused because they have no role. A name leaves the list
+  /// when a rule names it, or when it connects with a role.
+  std::vector<std::string> without_role() const;
 
  private:
   struct Owner {
@@ -61,6 +67,8 @@ class Peers {
     const PeerRule* rule = nullptr;  // the rule for the name; null: none
   };
   const PeerRule* rule_of(std::string_view name) const;
+  bool named(std::string_view name) const;
+  void note_without_role(const std::string& name);
   void own(const NodeId& node, const std::string& name);
   void remove_oldest(const NodeId& kept, const std::string& name, port::WriteBatch& entries);
 
@@ -69,6 +77,7 @@ class Peers {
   port::KeyedStore& store_;
   commit::Committer& committer_;
   std::unordered_map<NodeId, Owner> owners_;
+  std::map<std::string, Instant> without_role_;  // the time of the last refusal
 };
 
 }  // namespace ph::relay

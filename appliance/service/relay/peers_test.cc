@@ -131,6 +131,23 @@ TEST_F(PeersTest, only_certificates_of_nodes_open_links) {
   EXPECT_EQ(server->stats().refused, 2u);
 }
 
+TEST_F(PeersTest, certificates_without_a_role_are_listed_until_they_have_one_or_stay_away) {
+  start({.tls = true});
+  const Peers& refusing = *server->peers();
+  refusal(kVictim, "edge", CertificateRole::none);
+  refusal(kAttacker, "meter", CertificateRole::client);
+  EXPECT_THAT(refusing.without_role(), testing::ElementsAre("edge"));
+  EXPECT_THAT(refusal(kVictim, "edge", CertificateRole::node), IsEmpty());
+  EXPECT_THAT(refusing.without_role(), IsEmpty());
+  for (size_t i = 0; i <= Peers::kWithoutRoleMax; ++i)
+    refusal(kAttacker, "old-" + std::to_string(i), CertificateRole::none);
+  EXPECT_EQ(refusing.without_role().size(), Peers::kWithoutRoleMax);
+  loop.advance(Peers::kWithoutRoleFor + 1s);
+  EXPECT_THAT(refusing.without_role(), IsEmpty());
+  refusal(kVictim, "late", CertificateRole::none);
+  EXPECT_THAT(refusing.without_role(), testing::ElementsAre("late"));
+}
+
 TEST_F(PeersTest, a_peer_sends_the_categories_that_its_rule_allows) {
   start({.tls = true, .rules = {{.name = "edge", .categories = {"app_*"}}}});
   test::LinkClient edge;
