@@ -9,6 +9,7 @@
 #include "cli.h"
 #include "cli_backup.h"
 #include "cli_config.h"
+#include "cli_image.h"
 #include "cli_node.h"
 #include "cli_pki.h"
 #include "cli_support.h"
@@ -24,7 +25,7 @@ host::HelperActions helper_actions() {
   add_backup_actions(actions, {});
   add_support_actions(actions, {});
   add_pki_actions(actions, kServiceConfiguration);
-  update::add_image_actions(actions);
+  update::add_image_actions(actions, preview_boot);
   add_system_actions(actions);
   return actions;
 }

@@ -12,6 +12,7 @@
 #include "core/settings/units.h"
 #include "host/helper/command.h"
 #include "host/notify.h"
+#include "host/revisions/config_change.h"
 #include "host/update/actions.h"
 #include "host/update/client.h"
 #include "host/update/health.h"
@@ -21,7 +22,7 @@ namespace {
 
 struct ImageOptions {
   std::string place, rate, disk;
-  bool json = false, allow_downgrade = false, reboot = false, yes = false;
+  bool json = false, allow_downgrade = false, reboot = false, yes = false, dry_run = false, force = false;
   unsigned within_seconds = 180, steady_seconds = 10;
 };
 
@@ -46,6 +47,8 @@ int health(const ImageOptions& o) {
   if (!result) return report_error(kFailed, result.error());
   fmt::print("{}\n", result->text);
   if (result->verdict == update::Verdict::good) return kDone;
+  fmt::print("{}", preview_boot(result->other).text);
+  std::fflush(stdout);  // the restart may end this process
   auto restarted = host::run_checked({"systemctl", "reboot"});
   return restarted ? kDone : report_error(kFailed, restarted.error());
 }
@@ -66,6 +69,11 @@ void add_update_verb(CLI::App& image, int& code, const std::shared_ptr<ImageOpti
 
 }  // namespace
 
+host::HelperAnswer preview_boot(const std::string& version) {
+  const auto service = host::systemd_service({});
+  return host::ConfigChange(kServiceConfiguration, host::running_version(PH_VERSION), *service).preview_boot(version);
+}
+
 void add_image_verbs(CLI::App& app, int& code) {
   CLI::App* image =
       app.add_subcommand("image", "versions of the appliance: list, update, roll back, install to a disk");
@@ -75,15 +83,26 @@ void add_image_verbs(CLI::App& app, int& code) {
     CLI::App* verb = image->add_subcommand(name, help);
     verb->add_flag("--json", o->json, "as JSON");
     verb->callback([o, &code, root_action] {
-      code = perform(root_action, {{"reboot", o->reboot}, {"disk", o->disk}, {"overwrite", o->yes}}, -1, o->json);
+      code = perform(root_action,
+                     {{"reboot", o->reboot},
+                      {"disk", o->disk},
+                      {"overwrite", o->yes},
+                      {"dry_run", o->dry_run},
+                      {"force", o->force}},
+                     -1, o->json);
     });
     return verb;
   };
   action("list", "versions in both slots, their state, and the one that starts next", "image-list");
   add_update_verb(*image, code, o);
   action("mark-good", "keep the running version without the health gate", "image-good");
-  action("rollback", "start the version in the other slot at the next boot", "image-rollback")
-      ->add_flag("--reboot", o->reboot, "restart the machine now");
+  CLI::App* rollback = action("rollback", "start the version in the other slot at the next boot", "image-rollback");
+  CLI::Option* reboot = rollback->add_flag("--reboot", o->reboot, "restart the machine now");
+  rollback->add_flag("--dry-run", o->dry_run, "only list the effects")->excludes(reboot);
+  rollback->add_flag("--force", o->force, "also if that version cannot read any revision of the configuration");
+  rollback->footer(
+      "Lists the enabled features that the other version cannot read, the keys that change, and the restrictions of "
+      "access that end.");
   action("disks", "disks that `image install` can use", "image-disks");
   CLI::App* install = action("install", "copy the running system to another disk", "image-install");
   install->add_option("DISK", o->disk, "name of the disk, such as sda")->required();

@@ -2,6 +2,7 @@
 import contextlib
 import functools
 import http.server
+import json
 import os
 import pathlib
 import re
@@ -224,6 +225,18 @@ def test_an_older_update_is_refused(machine, server):
     new = use_new(machine, server)
     assert "--allow-downgrade" in refused(machine, f"{server}/older.update")
     assert running(machine) == (new, "good")
+
+
+def test_a_rollback_keeps_a_revision_that_the_old_version_reads(machine, server):
+    """Both versions of this test have all features, so the revision of the newer one stays in use."""
+    new = use_new(machine, server)
+    machine.run("(cat /etc/posthouse/posthouse.toml; printf '[cluster]\\npeer_timeout = \"9s\"\\n') >/run/next.toml"
+                " && posthouse config apply --no-confirm </run/next.toml")
+    effects = json.loads(machine.run("posthouse image rollback --dry-run --json"))
+    assert (effects["starts"], effects["features"], effects["changed_keys"], effects["restrictions"]) == (True, [], [], [])
+    assert re.search(rf"^{new} .*starts next", machine.run("posthouse image list"), re.M)
+    use_old(machine)
+    assert "peer_timeout" in machine.run("cat /etc/posthouse/posthouse.toml")
 
 
 def test_the_old_version_delivers_what_the_new_one_accepted(machine, server, datacenter):

@@ -3,7 +3,6 @@
 #include <fmt/core.h>
 
 #include <algorithm>
-#include <cstring>
 #include <filesystem>
 #include <fstream>
 #include <thread>
@@ -18,6 +17,7 @@
 #include "host/helper/durable_file.h"
 #include "host/revisions/refusal.h"
 #include "host/revisions/running_node.h"
+#include "host/revisions/version_change.h"
 #include "io/api_client.h"
 #include "io/clock.h"
 #include "io/cluster_keys_file.h"
@@ -73,6 +73,16 @@ uint64_t revision_in_file(const std::string& text, const RevisionLog& log) {
   for (const Revision& r : log.revisions())
     if (r.state == RevisionState::unused && r.number > log.current() && log.text(r.number) == text) return r.number;
   return log.current();
+}
+
+/// Returns the latest revision that `version` reads, among `held` and those that the node has used; `held` if there is
+/// none.
+uint64_t revision_for(const std::string& version, uint64_t held, const RevisionLog& log) {
+  uint64_t chosen = held;
+  for (const Revision& r : log.revisions())
+    if ((r.state == RevisionState::applied || r.number == held) && !is_older(version, r.readable_from))
+      chosen = r.number;
+  return chosen;
 }
 
 json::array to_array(const std::vector<std::string>& from) {
@@ -398,11 +408,7 @@ HelperAnswer ConfigChange::boot() {
   }
   uint64_t held = revision_in_file(read_current(), *log);
   if (log->version() != version_) {
-    uint64_t chosen = held;
-    for (const Revision& r : log->revisions())
-      if ((r.state == RevisionState::applied || r.number == held) &&
-          ::strverscmp(r.version.c_str(), version_.c_str()) <= 0)
-        chosen = r.number;
+    const uint64_t chosen = revision_for(version_, held, *log);
     if (chosen != held) {
       const auto older = log->text(chosen);
       if (!older) return failure(older.error());
@@ -416,6 +422,18 @@ HelperAnswer ConfigChange::boot() {
     if (const auto saved = log->save(); !saved) return failure(saved.error());
   }
   return {0, text + fmt::format("revision {} is in use", held), {{"schema", 1}, {"revision", held}}};
+}
+
+HelperAnswer ConfigChange::preview_boot(const std::string& version) {
+  VersionChange next{.version = version, .file = read_current()};
+  // A full disk or another change must not prevent a rollback. An edit then stays unknown, and boot() skips it.
+  auto locked = open(kLockWait);
+  const RevisionLog log = locked ? std::move(*locked) : RevisionLog::read(directory_ + "/revisions");
+  const uint64_t held = log.pending() ? log.pending()->previous : revision_in_file(next.file, log);
+  next.revision = revision_for(version, held, log);
+  next.next_file = log.text(next.revision).value_or(next.file);
+  next.overlay = io::read_position(next.file).value_or(config::Position{}).overlay;
+  return effects_of(next, features());
 }
 
 HelperAnswer ConfigChange::history() {

@@ -55,8 +55,11 @@ class ConfigChange {
   /// Takes back the pending change, if it is `revision` or no revision is given.
   HelperAnswer revert(std::optional<uint64_t> revision);
   /// Before the daemon starts: reverts a pending change. If the version has changed since the last boot, chooses the
-  /// latest revision that was not made by a newer version, because an older version may not support its keys.
+  /// latest revision that this version reads (features.h).
   HelperAnswer boot();
+  /// Returns the effects of boot() in another version, as version_change.h describes them. Changes nothing, except that
+  /// an edit of posthouse.toml becomes a revision.
+  HelperAnswer preview_boot(const std::string& version);
 
  private:
   struct Change;

@@ -15,6 +15,7 @@
 #include "base/log.h"
 #include "core/settings/document.h"
 #include "host/helper/durable_file.h"
+#include "host/revisions/features.h"
 #include "io/clock.h"
 #include "port/files.h"
 
@@ -122,7 +123,8 @@ bool RevisionLog::load_state() {
     Revision r;
     r.number = row.at("revision").to_number<uint64_t>();
     r.applied_at = from_unix_ms(row.at("applied_at_ms").to_number<int64_t>());
-    r.version = row.at("version").as_string();
+    r.readable_from = row.at("version").as_string();
+    r.version = row.at(row.as_object().contains("applied_by") ? "applied_by" : "version").as_string();
     r.origin = row.at("origin").as_string();
     r.state = state_named(std::string_view(row.at("state").as_string())).value_or(RevisionState::applied);
     revisions_.push_back(std::move(r));
@@ -157,6 +159,7 @@ Result<std::string> RevisionLog::text(uint64_t number) const {
 
 Result<uint64_t> RevisionLog::add(std::string_view text, Revision revision) {
   revision.number = next_;
+  revision.readable_from = readable_from(text, revision.version, features());
   PH_TRY(replace_file(path_of(next_), text, {0600, ::geteuid(), ::getegid()}));
   revisions_.push_back(std::move(revision));
   return next_++;
@@ -180,7 +183,8 @@ Result<> RevisionLog::save() {
   for (const Revision& r : revisions_)
     rows.push_back(json::object{{"revision", r.number},
                                 {"applied_at_ms", to_unix_ms(r.applied_at)},
-                                {"version", r.version},
+                                {"version", r.readable_from},
+                                {"applied_by", r.version},
                                 {"origin", r.origin},
                                 {"state", name_of(r.state)}});
   json::value pending;

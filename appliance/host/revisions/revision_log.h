@@ -4,7 +4,9 @@
 //   <number>.toml  text of a revision; never changed
 //   state.json     {"schema": 1, "current": number, "version": text, "pending": null or
 //                   {"revision", "previous", "until_ms", "moves": [[route, target, route, target], ...]},
-//                   "revisions": [{"revision", "applied_at_ms", "version", "origin", "state"}, ...]}
+//                   "revisions": [{"revision", "applied_at_ms", "version", "applied_by", "origin", "state"}, ...]}
+//                  A version skips the revisions with a newer "version", so that member has Revision::readable_from.
+//                  Release 0.1.0 drops "applied_by"; "version" then stands for both.
 //   lock           held with flock() while a process changes anything here or in posthouse.toml
 // Every file is replaced atomically and synced. If state.json is missing or malformed, the revisions that have a text
 // are taken as applied. At most kRevisionsMax revisions are kept; the oldest ones are removed.
@@ -39,6 +41,7 @@ struct Revision {
   std::string version;  // of the posthouse that applied it
   std::string origin;   // how it was made, for a person
   RevisionState state = RevisionState::applied;
+  std::string readable_from{};  // oldest version that reads the text; add() sets it
 };
 
 /// A queue of unsent events that moves from one target to another.

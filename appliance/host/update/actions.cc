@@ -33,6 +33,16 @@ HelperAnswer done(std::string text, json::object document = {}) {
   return {0, std::move(text), std::move(document)};
 }
 
+HelperAnswer with_effects(HelperAnswer answer, const HelperAnswer& effects) {
+  answer.text.insert(0, effects.text);
+  for (const auto& member : effects.document) answer.document.emplace(member.key(), member.value());
+  return answer;
+}
+
+HelperAnswer unreadable(const HelperAnswer& effects, std::string message) {
+  return with_effects(answer_of({install_errors::unreadable_configuration, std::move(message)}), effects);
+}
+
 ReadBytes body_of(HelperRequest& request) {
   return [&request](std::span<char> into) { return request.body.read(into); };
 }
@@ -61,16 +71,20 @@ HelperAnswer plan(const OpenMachine& open, HelperRequest& request) {
                {"bytes", header->manifest.payload_bytes()}});
 }
 
-HelperAnswer update(const OpenMachine& open, HelperRequest& request, const host::Progress& progress) {
+HelperAnswer update(const OpenMachine& open, HelperRequest& request, const host::Progress& progress,
+                    const PreviewBoot& preview) {
   auto header = read_header(body_of(request));
   if (!header) return answer_of(header.error());
+  const std::string& version = header->manifest.version;
+  const bool downgrade = request.flag("allow_downgrade") && compare_versions(version, open.machine.version) < 0;
+  const HelperAnswer effects = downgrade ? preview(version) : HelperAnswer{};
+  if (effects.exit != 0) return unreadable(effects, "refused: version " + version + " cannot read the configuration");
   const json::value* resume = request.arguments.if_contains("resume_bytes");
   const int64_t bytes = resume && resume->is_int64() ? std::max<int64_t>(resume->get_int64(), 0) : 0;
   auto installed = install_update(open.machine, *header, options_of(request), static_cast<uint64_t>(bytes),
                                   body_of(request), progress);
   if (!installed) return answer_of(installed.error());
-  const std::string& version = header->manifest.version;
-  return done("installed; " + restart(request, version), {{"version", version}});
+  return with_effects(done("installed; " + restart(request, version), {{"version", version}}), effects);
 }
 
 struct SlotView {
@@ -122,10 +136,17 @@ HelperAnswer good(const OpenMachine& open) {
   return done("version " + open.machine.version + " is good", {{"version", open.machine.version}});
 }
 
-HelperAnswer rollback(const OpenMachine& open, const HelperRequest& request) {
-  auto version = select_other_slot(open.machine);
+HelperAnswer rollback(const OpenMachine& open, const HelperRequest& request, const PreviewBoot& preview) {
+  const auto version = check_other_slot(open.machine);
   if (!version) return answer_of(version.error());
-  return done(restart(request, *version), {{"version", *version}});
+  const HelperAnswer effects = preview(*version);
+  if (effects.exit != 0 && !request.flag("force"))
+    return unreadable(effects, "refused: version " + *version + " cannot read the configuration; --force selects it");
+  if (request.flag("dry_run"))
+    return with_effects(done("version " + *version + " can start; nothing was changed", {{"version", *version}}),
+                        effects);
+  if (const auto selected = select_other_slot(open.machine); !selected) return answer_of(selected.error());
+  return with_effects(done(restart(request, *version), {{"version", *version}}), effects);
 }
 
 HelperAnswer install(const OpenMachine& open, const HelperRequest& request, const host::Progress& progress) {
@@ -162,7 +183,7 @@ Result<OpenMachine> open_machine() {
   return open;
 }
 
-void add_image_actions(host::HelperActions& actions, const MachineSource& source) {
+void add_image_actions(host::HelperActions& actions, const PreviewBoot& preview, const MachineSource& source) {
   using Run = std::function<HelperAnswer(const OpenMachine&, HelperRequest&, const host::Progress&)>;
   const auto add = [&](const char* name, uint64_t body_max, Run run) {
     actions.add(name, body_max, [source, run = std::move(run)](HelperRequest& request, const host::Progress& progress) {
@@ -171,10 +192,10 @@ void add_image_actions(host::HelperActions& actions, const MachineSource& source
     });
   };
   add("image-plan", kHeaderBytes + kManifestMax, [](auto& m, auto& r, auto&) { return plan(m, r); });
-  add("image-update", kUpdateMax, update);
+  add("image-update", kUpdateMax, [preview](auto& m, auto& r, auto& p) { return update(m, r, p, preview); });
   add("image-list", 0, [](auto& m, auto&, auto&) { return list(m); });
   add("image-good", 0, [](auto& m, auto&, auto&) { return good(m); });
-  add("image-rollback", 0, [](auto& m, auto& r, auto&) { return rollback(m, r); });
+  add("image-rollback", 0, [preview](auto& m, auto& r, auto&) { return rollback(m, r, preview); });
   add("image-disks", 0, [](auto& m, auto&, auto&) { return disks(m); });
   add("image-install", 0, install);
 }

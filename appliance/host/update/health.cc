@@ -131,8 +131,10 @@ Result<Health> run_health_gate(const Machine& machine, const std::vector<Check>&
   save(versions);
   if (starts >= kUnfinishedStartsMax)
     if (auto other = select_other_slot(machine))
-      return Health{Verdict::start_other, fmt::format("version {} did not finish {} starts; version {} starts instead",
-                                                      machine.version, starts, *other)};
+      return Health{Verdict::start_other,
+                    fmt::format("version {} did not finish {} starts; version {} starts instead", machine.version,
+                                starts, *other),
+                    *other};
   const Result<> passed = pass_gate(checks, times);
   if (passed) {
     PH_TRY(record_good(machine, versions));
@@ -144,8 +146,10 @@ Result<Health> run_health_gate(const Machine& machine, const std::vector<Check>&
   if (!other) return std::unexpected(passed.error());
   versions.set(machine.version, machine.root_hash, VersionState::failed);
   save(versions);
-  return Health{Verdict::start_other, fmt::format("version {} failed the health gate ({}); version {} starts instead",
-                                                  machine.version, passed.error().detail, *other)};
+  return Health{Verdict::start_other,
+                fmt::format("version {} failed the health gate ({}); version {} starts instead", machine.version,
+                            passed.error().detail, *other),
+                *other};
 }
 
 }  // namespace ph::update

@@ -38,6 +38,7 @@ enum class Verdict {
 struct Health {
   Verdict verdict = Verdict::good;
   std::string text;
+  std::string other{};  // with start_other: the version that starts
 };
 
 /// Returns the checks of the appliance: daemon ready, firewall loaded, data writable, SSH listening.

@@ -46,6 +46,7 @@ TEST_F(HealthGate, returns_to_the_other_version_if_a_check_fails) {
   ASSERT_TRUE(health);
   EXPECT_EQ(health->verdict, Verdict::start_other);
   EXPECT_NE(health->text.find("daemon: x.down"), std::string::npos) << health->text;
+  EXPECT_EQ(health->other, "1.0.0");
   EXPECT_TRUE(is(VersionState::failed));
   EXPECT_EQ(next_version(*BootFiles(machine_.boot).list()), "1.0.0");
 }

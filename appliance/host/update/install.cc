@@ -240,15 +240,22 @@ Result<> install_update(const Machine& machine, const UpdateHeader& header, cons
   return {};
 }
 
-Result<std::string> select_other_slot(const Machine& machine) {
+Result<std::string> check_other_slot(const Machine& machine) {
   PH_ASSIGN(const Slots slots, slots_of(machine));
   const std::string version = slots.other.version();
   const BootFiles boot(machine.boot);
   PH_ASSIGN(const auto file, version.empty() ? Result<std::optional<BootFile>>() : boot.find(version));
   if (!file) return fail(install_errors::damaged, "the other slot holds no version");
-  const Versions versions = Versions::load(machine.state);
-  if (versions.is(slots.other.root_hash(), VersionState::failed))
+  if (Versions::load(machine.state).is(slots.other.root_hash(), VersionState::failed))
     return fail(install_errors::failed_before, "version " + version + " in the other slot failed its health gate");
+  return version;
+}
+
+Result<std::string> select_other_slot(const Machine& machine) {
+  PH_ASSIGN(const std::string version, check_other_slot(machine));
+  PH_ASSIGN(const Slots slots, slots_of(machine));
+  const BootFiles boot(machine.boot);
+  const Versions versions = Versions::load(machine.state);
   PH_TRY(versions.is(slots.other.root_hash(), VersionState::good) ? boot.bless(version) : boot.arm(version));
   PH_TRY(boot.exclude(machine.version));
   return version;

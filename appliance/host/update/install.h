@@ -29,6 +29,7 @@ inline constexpr ErrorCode skips_version{"update.skips_version"};
 inline constexpr ErrorCode too_large{"update.too_large"};
 inline constexpr ErrorCode damaged{"update.damaged"};
 inline constexpr ErrorCode locks_data{"update.locks_data"};
+inline constexpr ErrorCode unreadable_configuration{"update.unreadable_configuration"};
 inline constexpr ErrorCode busy{"update.busy"};
 }  // namespace install_errors
 
@@ -50,6 +51,9 @@ Result<Plan> plan_update(const Machine& machine, const UpdateHeader& header, con
 /// the next boot. Only one installation runs at a time; another one is refused with "update.busy".
 Result<> install_update(const Machine& machine, const UpdateHeader& header, const InstallOptions& options,
                         uint64_t resume_bytes, const ReadBytes& read, const Report& report);
+
+/// Returns the version that select_other_slot() would select, or its error. Changes nothing.
+Result<std::string> check_other_slot(const Machine& machine);
 
 /// Makes the good version in the other slot the one that starts next, and returns its name.
 Result<std::string> select_other_slot(const Machine& machine);

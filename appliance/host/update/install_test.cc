@@ -18,7 +18,8 @@ class Update : public TestMachine {
  protected:
   host::HelperAnswer send(const std::string& path, bool allow_downgrade = false) {
     host::HelperActions actions;
-    add_image_actions(actions, [this] { return Result<OpenMachine>(OpenMachine{machine_, std::nullopt}); });
+    const auto no_effects = [](const std::string&) { return host::HelperAnswer{}; };
+    add_image_actions(actions, no_effects, [this] { return Result<OpenMachine>(OpenMachine{machine_, std::nullopt}); });
     return send_update(actions, path, {.rate = 0, .allow_downgrade = allow_downgrade, .reboot = false});
   }
 

@@ -1,0 +1,61 @@
+#include "host/revisions/features.h"
+
+#include <algorithm>
+#include <cstring>
+
+#include "core/settings/document.h"
+#include "core/settings/parse.h"
+
+namespace ph::host {
+namespace {
+
+constexpr std::string_view kFirstRelease = "0.1.0";
+
+// tools/lint/formats.py reads the rows, so each member is a literal.
+constexpr Feature kFeatures[] = {
+    {.name = "adjustable failure detection",
+     .since = "0.2.0",
+     .key = "cluster.peer_timeout",
+     .restricts_access = false},
+};
+
+/// Returns true if the key at `path` below `at` exists, and has `value` unless that is empty. Searches each element of
+/// an array.
+bool has_key(const settings::Value& at, std::string_view path, std::string_view value) {
+  if (path.empty() && (value.empty() || at.text == value)) return true;
+  if (at.is(settings::Value::Kind::array))
+    return std::ranges::any_of(at.items, [&](const settings::Value& item) { return has_key(item, path, value); });
+  const std::string_view name = path.substr(0, path.find('.'));
+  const settings::Entry* inner = path.empty() ? nullptr : at.find(name);
+  return inner && has_key(inner->value, path.substr(std::min(path.size(), name.size() + 1)), value);
+}
+
+}  // namespace
+
+Features features() {
+  return kFeatures;
+}
+
+bool is_older(std::string_view version, std::string_view other) {
+  return ::strverscmp(std::string(version).c_str(), std::string(other).c_str()) < 0;
+}
+
+std::vector<Feature> unreadable_features(std::string_view configuration, std::string_view version, Features table) {
+  settings::Diagnostics ignored;
+  const settings::Value root = settings::read_document(configuration, ignored);  // with the names as they are written
+  std::vector<Feature> out;
+  for (const Feature& feature : table)
+    if (is_older(version, feature.since) && !feature.key.empty() && has_key(root, feature.key, feature.value))
+      out.push_back(feature);
+  return out;
+}
+
+std::string readable_from(std::string_view configuration, std::string_view writer, Features table) {
+  if (!settings::parse(configuration, "posthouse").settings) return std::string(writer);
+  std::string_view oldest = kFirstRelease;
+  for (const Feature& feature : unreadable_features(configuration, kFirstRelease, table))
+    if (is_older(oldest, feature.since)) oldest = feature.since;
+  return std::string(is_older(writer, oldest) ? writer : oldest);
+}
+
+}  // namespace ph::host

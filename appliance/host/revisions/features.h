@@ -1,0 +1,40 @@
+// Features: what each version has added to the configuration and to the stored data (store/docs/disk_formats.md).
+//
+// An older version refuses a configuration with a key or value of a later feature. The table decides which revision
+// that version starts with, and what `posthouse image rollback` lists. `tools/dev lint` fails if a new key, a changed
+// range of a key or a new format has no row. Pure.
+#pragma once
+
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace ph::host {
+
+/// A feature with several keys or formats has one row for each.
+struct Feature {
+  std::string_view name;    // for operators
+  std::string_view since;   // first version that has it
+  std::string_view key;     // key or table that enables it; empty: older versions leave its records alone
+  std::string_view value;   // text that enables it, if older versions have the key; empty: any value
+  std::string_view format;  // its entry in disk_formats.toml; empty: it has no new format
+  bool restricts_access = false;
+};
+using Features = std::span<const Feature>;
+
+/// Returns the features of all versions after the first release.
+Features features();
+
+/// Returns true if `version` is older than `other`.
+bool is_older(std::string_view version, std::string_view other);
+
+/// Returns the features that the configuration enables and `version` does not have. A key counts even with its default
+/// value, because that version refuses its name.
+std::vector<Feature> unreadable_features(std::string_view configuration, std::string_view version, Features table);
+
+/// Returns the oldest version that reads the configuration, or `writer` if the configuration is invalid. The result is
+/// never newer than `writer`.
+std::string readable_from(std::string_view configuration, std::string_view writer, Features table);
+
+}  // namespace ph::host

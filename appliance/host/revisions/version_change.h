@@ -1,0 +1,32 @@
+// The effects on the configuration if another version starts on this machine, for `posthouse image rollback`.
+//
+// That version starts with the latest revision that it reads (ConfigChange::boot), and ignores stored cluster keys that
+// it cannot read. Both also take back all other keys that were changed with or after an unreadable key. Pure.
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+#include "host/helper/helper.h"
+#include "host/revisions/features.h"
+#include "service/config/change_log.h"
+
+namespace ph::host {
+
+struct VersionChange {
+  std::string version;      // that starts next
+  std::string file;         // posthouse.toml now
+  uint64_t revision = 0;    // that the version starts with
+  std::string next_file;    // text of that revision
+  config::Overlay overlay;  // stored cluster keys
+};
+
+/// Lists the enabled features that the version cannot read, the keys that change, and the restrictions of access that
+/// end. The text is empty if there are none. The exit code is 1 if the version reads no revision, so that its daemon
+/// would not start.
+///
+///   {"revision": number, "starts": bool, "features": [{"name", "since", "key", "restricts_access"}],
+///    "changed_keys": [text], "restrictions": [text]}
+HelperAnswer effects_of(const VersionChange& change, Features table);
+
+}  // namespace ph::host

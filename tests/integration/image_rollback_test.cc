@@ -1,0 +1,139 @@
+// `posthouse image rollback` with a disk image and real revisions: version 0.2.0 runs, and 0.1.0 is in the other slot.
+// test_old_version_config.py checks that the program of 0.1.0 chooses the same revisions.
+#include "host/revisions/config_change.h"
+#include "host/update/actions.h"
+#include "host/update/boot_files.h"
+#include "host/update/client.h"
+#include "host/update/test_machine.h"
+
+namespace ph::update {
+namespace {
+
+constexpr const char* kRule = "[[broker.acl]]\npermission = \"deny\"\ntopics = [\"secret/#\"]\n";
+constexpr const char* kNewKey = "[cluster]\npeer_timeout = \"2s\"\n";
+
+/// systemd without a node.
+class IdleService final : public host::Service {
+ public:
+  Result<> restart() override { return {}; }
+  Result<> reload() override { return {}; }
+  Result<> apply_system() override { return {}; }
+  Result<> revert_after(uint64_t /*revision*/, Duration /*delay*/) override { return {}; }
+  void cancel_revert(uint64_t /*revision*/) override {}
+  std::string last_log() override { return {}; }
+};
+
+class ImageRollback : public TestMachine {
+ protected:
+  void SetUp() override {
+    TestMachine::SetUp();
+    const Slots before = slots();
+    machine_.version = "0.2.0";
+    machine_.root_hash = std::string(32, 'e') + std::string(32, 'f');
+    const auto name = [&](const Slot& slot, const std::string& hash, const std::string& label) {
+      ASSERT_TRUE(name_partition(machine_.disk, slot.root.number, uuid_of(hash.substr(0, 32)), label));
+      ASSERT_TRUE(name_partition(machine_.disk, slot.verity.number, uuid_of(hash.substr(32)), label + "_verity"));
+      io::write_file(machine_.boot + "/" + label + ".efi", "kernel");
+    };
+    name(before.running, before.running.root_hash(), "posthouse_0.1.0");
+    name(before.other, machine_.root_hash, "posthouse_0.2.0");
+    std::filesystem::remove(machine_.boot + "/posthouse_1.0.0.efi");
+    set_state(VersionState::good);
+    add_image_actions(
+        actions_, [this](const std::string& version) { return config("0.2.0").preview_boot(version); },
+        [this] { return Result<OpenMachine>(OpenMachine{machine_, std::nullopt}); });
+  }
+
+  std::string text(const std::string& more) const {
+    return "[node]\nname = \"gw\"\ndata_dir = \"" + files_.path() + "/data\"\n[api]\nsocket = \"" + files_.path() +
+           "/api.sock\"\n[[listener]]\nbind = \"127.0.0.1:1883\"\n" + more;
+  }
+  host::ConfigChange config(const std::string& version) { return {files_ / "posthouse.toml", version, service_}; }
+  void apply(const std::string& version, const std::string& more, const host::ChangeOptions& options = {}) {
+    const host::HelperAnswer answer = config(version).apply(text(more), options);
+    ASSERT_EQ(answer.exit, 0) << answer.text;
+  }
+  host::HelperAnswer roll_back(boost::json::object arguments = {}) {
+    return actions_.run(
+        {"image-rollback", std::move(arguments), {}}, [](uint64_t) { return host::BodyReader(); },
+        host::print_progress);
+  }
+  std::string starts_next() { return next_version(*BootFiles(machine_.boot).list()); }
+  std::string file_after_boot() {
+    EXPECT_EQ(config("0.1.0").boot().exit, 0);
+    return io::read_file(files_ / "posthouse.toml");
+  }
+
+  IdleService service_;
+  host::HelperActions actions_;
+};
+
+TEST_F(ImageRollback, keeps_changes_without_a_new_key) {
+  apply("0.1.0", "");
+  apply("0.2.0", kRule);
+  EXPECT_EQ(config("0.2.0").history().document.at("data").at(1).at("version"), "0.2.0");
+  const host::HelperAnswer answer = roll_back();
+  EXPECT_EQ(answer.exit, 0);
+  EXPECT_EQ(answer.text, "version 0.1.0 starts at the next boot");
+  EXPECT_EQ(answer.document, boost::json::parse(R"({"schema": 1, "version": "0.1.0", "revision": 2, "starts": true,
+                                                    "features": [], "changed_keys": [], "restrictions": []})"));
+  EXPECT_EQ(starts_next(), "0.1.0");
+  EXPECT_EQ(file_after_boot(), text(kRule));
+}
+
+TEST_F(ImageRollback, names_the_feature_and_the_restrictions_that_end) {
+  apply("0.1.0", "");
+  apply("0.2.0", kNewKey);
+  apply("0.2.0", std::string(kNewKey) + kRule);
+  const host::HelperAnswer answer = roll_back();
+  EXPECT_EQ(answer.exit, 0);
+  EXPECT_EQ(answer.text,
+            "version 0.1.0 cannot read these enabled features:\n"
+            "  adjustable failure detection (cluster.peer_timeout, since 0.2.0)\n"
+            "version 0.1.0 starts with revision 1, so these keys change:\n"
+            "  broker.acl\n"
+            "these restrictions of access end:\n"
+            "  the changes of broker.acl\n"
+            "To keep all other keys, first remove the keys of these features with `posthouse config apply`.\n"
+            "version 0.1.0 starts at the next boot");
+  EXPECT_EQ(starts_next(), "0.1.0");
+  EXPECT_EQ(file_after_boot(), text(""));
+}
+
+TEST_F(ImageRollback, a_dry_run_lists_an_unconfirmed_restriction_and_changes_nothing) {
+  apply("0.2.0", "");
+  apply("0.2.0", kRule, {.confirm = 1min});
+  const host::HelperAnswer answer = roll_back({{"dry_run", true}});
+  EXPECT_EQ(answer.exit, 0);
+  EXPECT_EQ(answer.document.at("restrictions"), boost::json::parse(R"(["the changes of broker.acl"])"));
+  EXPECT_EQ(starts_next(), "0.2.0");
+  EXPECT_EQ(io::read_file(files_ / "posthouse.toml"), text(kRule));
+}
+
+TEST_F(ImageRollback, needs_force_if_no_revision_is_readable) {
+  apply("0.2.0", kNewKey);
+  const host::HelperAnswer answer = roll_back();
+  EXPECT_EQ(answer.exit, 1);
+  EXPECT_EQ(answer.document.at("code"), "update.unreadable_configuration");
+  EXPECT_EQ(answer.document.at("features").at(0).at("key"), "cluster.peer_timeout");
+  EXPECT_EQ(starts_next(), "0.2.0");
+  EXPECT_EQ(roll_back({{"force", true}}).exit, 0);
+  EXPECT_EQ(starts_next(), "0.1.0");
+}
+
+TEST_F(ImageRollback, a_downgrade_has_the_same_check) {
+  apply("0.2.0", kNewKey);
+  const std::string update = make_update({.version = "0.1.0", .readable_from = "0.1.0"});
+  EXPECT_EQ(send_update(actions_, update, {.allow_downgrade = true}).document.at("code"),
+            "update.unreadable_configuration");
+  EXPECT_EQ(starts_next(), "0.2.0");
+  apply("0.2.0", "");
+  apply("0.2.0", kNewKey);
+  const host::HelperAnswer answer = send_update(actions_, update, {.allow_downgrade = true});
+  EXPECT_EQ(answer.exit, 0) << answer.text;
+  EXPECT_TRUE(answer.text.contains("adjustable failure detection")) << answer.text;
+  EXPECT_EQ(starts_next(), "0.1.0");
+}
+
+}  // namespace
+}  // namespace ph::update
