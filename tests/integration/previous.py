@@ -1,151 +1,143 @@
-"""The previous build, and recordings of its frames and stores (appliance/service/cluster/docs/versions.md).
-
-As a program, it renews the recordings in tests/golden/previous. The nodes then run with a clock that is years behind, so
-that the first replay already shows whether a recording expires."""
+"""The releases of tests/golden/previous/releases.toml: their programs, and the archives of their recordings."""
 import contextlib
+import dataclasses
+import fcntl
+import filecmp
 import glob
+import gzip
+import io
 import os
 import pathlib
-import random
-import select
+import re
 import socket
-import ssl
 import subprocess
 import tarfile
-import tempfile
-import threading
+import time
+import tomllib
+import unittest.mock
 
-from cluster import Cluster
-from devices import connect, wire
-from net import Net
-from waiting import patience, wait_until
+from waiting import wait_until
 
 TREE = pathlib.Path(__file__).resolve().parents[2]
 RECORDINGS = TREE / "tests/golden/previous"
-CHANNELS = ("metadata", "messages")
-FOREVER = {"session_expiry": 0xFFFFFFFF}
-PROXY_HOST = "127.0.0.2"
+DAY = 86400
 
 
-def git(*arguments):
-    return subprocess.check_output(["git", "-C", TREE, *arguments])
+@dataclasses.dataclass(frozen=True)
+class Release:
+    name: str
+    commit: str
+    version: str = ""
+    lacks: list = dataclasses.field(default_factory=list)
+
+    def __str__(self):
+        return self.name
+
+    @property
+    def recordings(self):
+        return RECORDINGS / self.name
+
+    def program(self, current):
+        """Returns posthouse-NAME of the folder $PH_RELEASES, or else builds the program. Fails if the program is missing, or
+        is the program `current` or another build of its version."""
+        folder = os.environ.get("PH_RELEASES")
+        found = pathlib.Path(folder, f"posthouse-{self.name}").absolute() if folder else self.build()
+        assert found.is_file(), f"the program of release {self} is missing: {found}"
+        assert not filecmp.cmp(found, current, shallow=False), f"{found} is the program under test, not release {self}"
+        assert version_of(found) != version_of(current), f"{found} has the version of the program under test"
+        return found
+
+    def build(self):
+        """Builds the program from the git history, which takes minutes without a compiler cache."""
+        tree = TREE / "build/previous" / self.commit
+        tree.mkdir(parents=True, exist_ok=True)
+        built = tree / "build/dev/posthouse"
+        with open(tree.with_suffix(".lock"), "w") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)  # test files run side by side
+            if not built.exists():
+                sources = subprocess.check_output(["git", "-C", TREE, "archive", self.commit])
+                subprocess.run(["tar", "-x", "-C", tree], input=sources, check=True)
+                environment = {**os.environ, "CCACHE_BASEDIR": str(tree), "CCACHE_NOHASHDIR": "1"}
+                for command in (["--preset", "dev", "-DPH_DASHBOARD=OFF", "-DPH_TESTS=OFF", "-DPH_BENCH=OFF"],
+                                ["--build", "build/dev", "-j", str(os.cpu_count()), "--target", "posthouse"]):
+                    subprocess.run(["cmake", *command], cwd=tree, env=environment, check=True)
+        return built
 
 
-def commit():
-    """Returns the commit of the newest release before HEAD or, without a release, that of tests/previous_version."""
-    tags = git("tag", "--list", "v[0-9]*", "--merged", "HEAD", "--no-contains", "HEAD", "--sort=-version:refname").split()
-    return git("rev-list", "-1", tags[0]).decode().strip() if tags else (TREE / "tests/previous_version").read_text().strip()
+RELEASES = [Release(**row) for row in tomllib.loads((RECORDINGS / "releases.toml").read_text())["release"]]
+WITH_CLUSTER = [release for release in RELEASES if "cluster" not in release.lacks]
+LAST = RELEASES[-1]
 
 
-def program():
-    """Returns $PH_PREVIOUS, or else builds the previous program below build/, which takes minutes the first time."""
-    if ready := os.environ.get("PH_PREVIOUS"):
-        return pathlib.Path(ready)
-    folder = TREE / "build/previous" / commit()
-    if not (folder / "build/posthouse").exists():
-        folder.mkdir(parents=True, exist_ok=True)
-        subprocess.run(["tar", "-x", "-C", folder], input=git("archive", commit()), check=True)
-        subprocess.run(["cmake", "-S", folder, "-B", folder / "build", "-G", "Ninja", "-DCMAKE_BUILD_TYPE=None",
-                        "-DPH_TESTS=OFF"], check=True)
-        subprocess.run(["ninja", "-C", folder / "build", f"-j{os.cpu_count()}", "posthouse"], check=True)
-    return folder / "build/posthouse"
+def version_of(program):
+    return subprocess.check_output([program, "version"], text=True).split()[1]
 
 
-def tls_as(node, connection, server=False):
-    """Begins TLS with the certificate of a node."""
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER if server else ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-    context.load_cert_chain(node.tables["tls"]["cert"], node.tables["tls"]["key"])
-    return context.wrap_socket(connection, server_side=server)
+def fixed_identity(library, path):
+    """Returns a context in which new processes see a fixed inode of the file (tests/tools/fixed_identity.cc)."""
+    assert library.exists(), f"{library} is not built"
+    state = path.stat()
+    return unittest.mock.patch.dict(os.environ, LD_PRELOAD=str(library),
+                                    PH_FIXED_FILE=f"{os.major(state.st_dev)}:{os.minor(state.st_dev)}:{state.st_ino}")
 
 
-def dial_as(node, to, channel):
-    return tls_as(node, socket.create_connection((to.host, to.ports[channel]), patience(60)))
+def clock_at(unix_time):
+    """Returns a context in which new processes have a wall clock that runs on from this time. Release a582316 cannot run
+    in it: libfaketime delays its timers."""
+    faketime = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
+    assert faketime, "libfaketime is not installed"
+    return unittest.mock.patch.dict(os.environ, LD_PRELOAD=f"{os.environ.get('LD_PRELOAD', '')} {faketime[0]}".strip(),
+                                    FAKETIME=f"{round(unix_time - time.time()):+d}", FAKETIME_DONT_FAKE_MONOTONIC="1")
 
 
-def event_tables(address):
-    return {"upstream": [{"name": "far", "addresses": [address], "tls": False}],
-            "route": [{"name": "events", "topics": ["queued"], "to": ["far"]}]}
+@contextlib.contextmanager
+def fixed_ports(net, first):
+    """Gives the nodes of `net` the ports from `first` on, because stored records contain addresses. These ports are below
+    those of node.Ports. Waits while another test uses them, and ends the nodes afterwards."""
+    class Counted:
+        next = first
+
+        def take(self):
+            self.next += 1
+            return self.next - 1
+
+    with socket.socket(socket.AF_UNIX) as holder:
+        def reserved():
+            with contextlib.suppress(OSError):
+                holder.bind(f"\0posthouse-test-fixed-ports-{first}")
+                return True
+        wait_until(reserved, 600, f"the ports from {first} on", step=0.5)
+        net.ports = Counted()
+        try:
+            yield
+        finally:
+            net.end()
 
 
-def publish(node, topic, numbers, retain=False):
-    client = connect(node, "publisher", durable=False)
-    for number in numbers:
-        client.send(wire.publish(5, topic, str(number), 1, retain=retain)).expect("puback")
-    client.drop()
+def pack(archive, folder, places):
+    """Stores the directories `places` of `folder`, without owners, logs of LevelDB, and the space that etcd reserves."""
+    with tarfile.open(archive, "w:gz") as out:
+        for path in sorted(path for place in places for path in [place, *place.rglob("*")]):
+            if path.name.startswith("LOG") or path.parent.name == "wal" and path.suffix == ".tmp" or path.is_socket():
+                continue
+            entry = out.gettarinfo(path, path.relative_to(folder))
+            entry.uid = entry.gid = entry.mtime = 0
+            entry.uname = entry.gname = ""
+            content = path.read_bytes() if entry.isfile() else b""
+            if path.suffix == ".wal":  # records are aligned to 8 bytes, and end at a length of 0
+                content = content[:(len(content.rstrip(b"\0")) + 4096) // 8 * 8]
+            entry.size = len(content)
+            out.addfile(entry, io.BytesIO(content))
 
 
-def fill_session(node, source):
-    """Leaves a durable session on `node` with the messages 0 to 4 from `source`, the first two in flight."""
-    client = connect(node, "durable", props={**FOREVER, "receive_maximum": 2})
-    client.subscribe("queued", 1)
-    publish(source, "queued", range(5))
-    client.expect("publish")
-    client.expect("publish")
-    client.drop()
+def check_publishable(folder):
+    """Checks that recordings are small, and have no private key and no path of the machine that made them."""
+    files = list(folder.iterdir())
+    assert 0 < sum(path.stat().st_size for path in files) < 100_000
+    for path in files:
+        content = gzip.decompress(path.read_bytes()) if path.suffix == ".gz" else path.read_bytes()
+        assert not re.search(rb"PRIVATE KEY|/(tmp|home|root)/|" + re.escape(bytes(TREE)), content), path
 
 
-def record_stores(net):
-    """Kills node b with a session, then node a with a spool for it, events, a retained message and access records."""
-    a, b = Cluster(net, "ab", **event_tables(f"127.0.0.1:{net.ports.take()}")).start()
-    fill_session(b, a)
-    publish(a, "retained", [7], retain=True)
-    b.kill()
-    a.wait_peer(b, "down")
-    publish(a, "queued", range(5, 10))
-    subprocess.run([a.program, "users", "add", "ann", "-p", "recorded", "--iterations", "1", "-c", a.config_path], check=True)
-    a.kill()
-    with tarfile.open(RECORDINGS / "stores.tar.gz", "w:gz") as archive:
-        for node in (a, b):
-            archive.add(node.data, f"{node.name}/data", filter=lambda file: None if "/LOG" in file.name else file)
-
-
-def record_channel(a, b, channel, listener):
-    """Forwards one connection from a to b until it ends, and writes the bytes of a."""
-    with tls_as(b, listener.accept()[0], server=True) as near, dial_as(a, b, channel) as far:
-        with open(RECORDINGS / f"{channel}.bin", "wb") as file, contextlib.suppress(OSError):
-            while data := (source := select.select([near, far], [], [], 60)[0][0]).recv(65536):
-                (far if source is near else near).sendall(data)
-                if source is near:
-                    file.write(data)
-
-
-def record_frames(net):
-    """Records what node a sends to b: a subscription, messages, a retained message and a session that moves."""
-    cluster = Cluster(net, "ab")
-    a, b = cluster
-    for node, other in ((a, b), (b, a)):  # only the proxy of b listens, so a is the dialer
-        node.tables["cluster"]["peers"] = [f"{other.name}@{PROXY_HOST}:{other.ports['metadata']}"]
-        node.write_config()
-    proxies = [threading.Thread(target=record_channel, daemon=True,
-                                args=(a, b, channel, socket.create_server((PROXY_HOST, b.ports[channel])))) for channel in CHANNELS]
-    b.start()
-    for proxy in proxies:
-        proxy.start()
-    cluster.start()
-    clients = [connect(node, f"memory-{node.name}", durable=False) for node in cluster]
-    clients[0].subscribe("for/a")
-    clients[1].subscribe("live", 1)
-    fill_session(a, a)
-    publish(a, "retained", [7], retain=True)
-    assert connect(b, "durable", props=FOREVER).connack.present
-    publish(a, "live", range(5))
-    wait_until(lambda: a.view()["routes"] == b.peer(a)["routes"] == 1)
-    a.kill()
-    for proxy in proxies:
-        proxy.join()
-
-
-if __name__ == "__main__":
-    RECORDINGS.mkdir(exist_ok=True)
-    built = program()
-    os.environ.update(LD_PRELOAD=glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")[0], FAKETIME="-1000d",
-                      FAKETIME_DONT_FAKE_MONOTONIC="1")
-    for record in (record_stores, record_frames):
-        with tempfile.TemporaryDirectory() as temporary:
-            nodes = Net(built, pathlib.Path(temporary), random.Random())
-            try:
-                record(nodes)
-            finally:
-                nodes.end()
-    (RECORDINGS / "commit").write_text(commit() + "\n")
+def unpack(archive, folder):
+    subprocess.run(["tar", "-x", "--touch", "--no-same-owner", "--preserve-permissions", "-f", archive, "-C", folder], check=True)

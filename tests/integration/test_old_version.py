@@ -1,47 +1,57 @@
-"""Data after a rollback: the previous version delivers what the new one accepted. PH_PREVIOUS is the program of the previous
-release; without it, one program takes both roles."""
-import os
-import pathlib
-
+"""Upgrade, rollback and links with the real programs of the releases (appliance/store/docs/disk_formats.md)."""
+import previous
+import pytest
 import readers
+import recorded_site
 import writers
-from packets import Mqtt
-from test_sessions import drain, publish_all
-from waiting import wait_until
+from net import QUICK_AGENT
+from recorded_site import publish, stored_numbers
 
-EVENTS, LINES, MESSAGES = 1000, 1000, 100
+each_release = pytest.mark.parametrize("release", previous.RELEASES, ids=str)
 
 
-def test_the_previous_version_delivers_what_the_new_one_accepted(net, program):
-    previous = pathlib.Path(os.environ.get("PH_PREVIOUS") or program)
-    far = net.receiver("far")
-    gateway = net.edge("gateway", [far], listener=True,
-                       routes=[{"name": "all", "to": ["next"]}, {"name": "pay", "topics": ["pay/#"], "to": ["next"]}])
+@each_release
+def test_an_upgrade_loses_nothing(net, program, release):
+    with recorded_site.site(net, release.lacks) as site:
+        site.fill(release.program(program))
+        site.check(program)
 
-    gateway.program = previous
+
+def test_a_rollback_loses_nothing(net, program):
+    old = previous.LAST.program(program)
+    with recorded_site.site(net, previous.LAST.lacks) as site:
+        site.fill(program)
+        site.check(old)
+
+
+def test_the_data_of_a_release_survive_an_upgrade_and_a_rollback(net, program):
+    """The new version opens and writes the stores, and its upstreams stay away."""
+    old = previous.LAST.program(program)
+    with recorded_site.site(net, previous.LAST.lacks) as site:
+        site.fill(old)
+        with site.running(program):
+            for node in net.nodes:
+                node.start().stop()
+        site.check(old)
+
+
+@each_release
+@pytest.mark.parametrize("dedup", ["fast", "strict"])
+def test_links_work_in_both_directions(net, program, release, dedup):
+    """The relay is old, so it receives from this version and sends to it."""
+    upstream = {"dedup": dedup, "compress": "zstd"}
+    far = net.receiver()
+    relay = net.relay("relay", [far], upstream=upstream)
+    edge = net.edge("edge", [relay], agent=QUICK_AGENT, upstream=upstream, listener=True, routes=[
+        {"name": "pay", "topics": ["pay"], "to": ["next"], "ack": "far"}, {"name": "all", "to": ["next"]}])
+    edge.host, relay.program = "127.0.0.1", release.program(program)
     net.start()
-    session = Mqtt(gateway.mqtt_port, "s")
-    session.subscribe("t/#", 1)
-    session.disconnect()
-    writers.append_lines(gateway.source_dir / "clicks/1.log", "s", 0, LINES // 2)
-    wait_until(lambda: gateway.total("delivered") == LINES // 2, 20)
-    net.stop()
-
-    gateway.program = program
-    gateway.start()
-    writers.append_lines(gateway.source_dir / "clicks/1.log", "s", LINES // 2, LINES // 2)
-    publish_all(gateway, MESSAGES)
-    publish_all(gateway, EVENTS, topic="pay/1")
-    gateway.kill()
-
-    gateway.program = previous
-    gateway.start()
-    far.start()
-    session = Mqtt(gateway.mqtt_port, "s")
-    assert session.session_present
-    assert drain(session, MESSAGES) == list(range(1, MESSAGES + 1))
+    for step, node in enumerate((far, relay, edge)):
+        writers.append_lines(edge.source_dir / f"clicks/{step}.log", f"s{step}", 0, 1000)
+        publish(edge, "pay", range(step * 20, step * 20 + 20))
+        node.kill()
+        node.start()
+    assert stored_numbers(far, "pay", 60) == list(range(60))
     net.wait_drained()
-    readers.check_once([readers.lines(far.events_dir, "clicks")], {"s": LINES})
-    assert [int(line) for line in readers.lines(far.events_dir, "pay")] == list(range(1, EVENTS + 1))
-    assert gateway.status()["mqtt"]["damaged_records"] == 0
+    readers.check_once([readers.lines(far.events_dir, "clicks")], {f"s{step}": 1000 for step in range(3)})
     net.stop()

@@ -19,15 +19,47 @@ mark = 1
 [release."0.2.0"]
 cursor = {cursor}
 mark = 2
+{added}
 """
+REFERENCE = """#[log]
+
+# Minimum level
+# (of all rooms).
+# (string: "info" or
+# {level}; default "info")
+#level = "info"
+
+# (integer: 1 .. {lines_max}; default 1)
+#lines = 1
+{keys}"""
+RELEASED_KEYS = 'log table\nlog.level string: "info" or "warn"\nlog.lines integer: 1 .. 9\n'
+NEW_KEY = "\n# (boolean; default false)\n#color = false\n"
+
+
+def row(since="0.2.0", **members):
+    texts = "".join(f'.{member} = "{text}",\n' for member, text in members.items())
+    return f'{{.name = "new", .since = "{since}", {texts} .restricts_access = false}},'
 
 
 @pytest.fixture
 def check(tmp_path):
-    def run(project="0.2.0", cursor=1, writes=1, readable_from="0.1.0", more=""):
+    def run(project="0.2.0", cursor=1, writes=1, readable_from="0.1.0", more="", rows="", new_format=False, keys="",
+            level='"warn"', lines_max=9):
+        for name, text in {
+            formats.FEATURES: rows,
+            formats.REFERENCE: REFERENCE.format(keys=keys, level=level, lines_max=lines_max),
+            f"{formats.RECORDINGS}/releases.toml": "".join(f'[[release]]\nname = "r"\nversion = "0.{n}.0"\n' for n in (1, 2)),
+            f"{formats.RECORDINGS}/r/keys.txt": RELEASED_KEYS,
+        }.items():
+            (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+            (tmp_path / name).write_text(text)
+        table = TABLE.format(readable_from=readable_from, cursor=cursor, added="other = 1" if new_format else "")
+        if new_format:
+            table = table.replace("[format]\n", '[format]\nother = { file = "store/x.cc", writes = "kOtherVersion" }\n')
+            more = "constexpr char kOtherVersion = 1;\n"
         (tmp_path / "appliance/store").mkdir(parents=True, exist_ok=True)
         (tmp_path / "CMakeLists.txt").write_text(f"project(posthouse VERSION {project} LANGUAGES CXX)\n")
-        (tmp_path / "appliance/disk_formats.toml").write_text(TABLE.format(readable_from=readable_from, cursor=cursor))
+        (tmp_path / "appliance/disk_formats.toml").write_text(table)
         (tmp_path / "appliance/store/x.cc").write_text(
             f"constexpr uint8_t kVersion = {cursor};\nconstexpr char kMarkVersion = {writes};\n"
             f"constexpr char kMarkNewestVersion = 2;\n{more}")
@@ -57,6 +89,41 @@ def test_an_update_may_not_skip_the_version_that_reads_the_format(check):
 
 def test_a_new_format_must_be_listed(check):
     assert "kOtherVersion is the version of a disk format" in check(more="inline constexpr uint32_t kOtherVersion = 1;\n")
+
+
+def test_a_new_kind_of_record_needs_a_row(check):
+    assert "release 0.1.0 cannot read what this version writes: other" in check(new_format=True)
+    assert "cannot read" in check(new_format=True, rows=row("0.1.0", format="other"))
+    assert check(new_format=True, rows=row(format="other")) == ""
+
+
+def test_an_unreadable_version_of_a_format_needs_a_key_that_enables_it(check):
+    assert "cannot read what this version writes: cursor" in check(cursor=2, rows=row(format="cursor"))
+    assert check(cursor=2, keys=NEW_KEY, rows=row(format="cursor", key="log.color")) == ""
+
+
+def test_a_new_key_needs_a_row(check):
+    assert "release 0.1.0 lacks the key log.color" in check(keys=NEW_KEY)
+    assert "release 0.1.0 lacks the key log.color" in check(keys=NEW_KEY, rows=row("0.1.0", key="log.color"))
+    assert check(keys=NEW_KEY, rows=row(key="log.color")) == ""
+
+
+def test_the_row_of_a_new_table_covers_its_keys(check):
+    assert "lacks the key log.file " in check(keys="\n#[[log.file]]\n" + NEW_KEY, rows=row(key="log.file.color"))
+    assert check(keys="\n#[[log.file]]\n" + NEW_KEY, rows=row(key="log.file")) == ""
+
+
+def test_a_new_value_or_range_needs_a_row(check):
+    assert 'lacks log.level = "trace"' in check(level='"warn" or "trace"')
+    assert check(level='"warn" or "trace"', rows=row(key="log.level", value="trace")) == ""
+    assert "lacks the key log.lines or its range" in check(lines_max=10)
+
+
+def test_a_row_is_complete_and_names_what_exists(check):
+    assert "there is no key log.colour" in check(rows=row(key="log.colour"))
+    assert "there is no format other" in check(rows=row(format="other"))
+    for incomplete in (row(), row("0.9.0", key="log.level"), '{.name = "new", .since = "0.2.0", .key = "log.level"}'):
+        assert "needs a version" in check(rows=incomplete)
 
 
 def test_the_tree_keeps_the_rule():

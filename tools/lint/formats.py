@@ -1,4 +1,5 @@
 """Disk formats: appliance/disk_formats.toml lists each of them, and a version writes only what the release before it reads.
+New formats and new keys of the configuration need a row in the table of features.
 
 The reason and the way to change a format are in appliance/store/docs/disk_formats.md.
 """
@@ -6,6 +7,9 @@ import re
 import tomllib
 
 TABLE = "appliance/disk_formats.toml"
+FEATURES = "appliance/host/revisions/features.cc"
+REFERENCE = "config/posthouse.toml"
+RECORDINGS = "tests/golden/previous"
 CONSTANT = re.compile(r"^(?:inline )?constexpr (?:u?int\d*_t|char|int) (k\w*(?:Version|Format)) = (\d+);", re.M)
 # No formats of stored data: update files, and the protocol between nodes, which both sides agree on.
 WITHOUT_FORMATS = ("appliance/host/", "appliance/codec/peer/frames.", "appliance/service/relay/handshake.h")
@@ -24,6 +28,72 @@ def constants(root, names):
         for constant, value in CONSTANT.findall((root / name).read_text()):
             found[name.removeprefix("appliance/"), constant] = int(value)
     return found
+
+
+def features_in(source):
+    """Returns the rows of kFeatures, each as {member: text}."""
+    rows = re.findall(r"\{\s*(\.name = .*?)\}", source, re.S)
+    return [{member: text or flag for member, text, flag in re.findall(r'\.(\w+) =\s+(?:"([^"]*)"|(true|false))', row)}
+            for row in rows]
+
+
+def keys_in(reference):
+    """Returns {table or key: its type and range} of the output of `posthouse config reference`."""
+    keys, table, comment = {}, "", ""
+    for line in reference.split("\n"):
+        if header := re.fullmatch(r"#\[+([\w.]+)\]+", line):
+            table = header[1]
+            keys[table] = "table"
+        elif key := re.match(r"#(\w+) = ", line):
+            keys[f"{table}.{key[1]}"] = comment.rpartition("\n(")[2].partition(";")[0].replace("\n", " ")
+        comment = f"{comment}\n{line[2:]}" if line.startswith("# ") else ""
+    return keys
+
+
+def check_features(features, formats, keys, releases):
+    faults = []
+    for row in features:
+        where = f"{FEATURES}: feature `{row['name']}`"
+        if row.get("since") not in releases or "restricts_access" not in row or not (row.get("key") or row.get("format")):
+            faults.append(f"{where} needs a version of {TABLE} as .since, .restricts_access, and .key or .format")
+        faults += [f"{where}: there is no {member} {row[member]}"
+                   for member, known in (("key", keys), ("format", formats)) if row.get(member) and row[member] not in known]
+    return faults
+
+
+def check_keys(root, keys, features, release):
+    """Compares the keys with those of a release, which refuses a configuration with any other key or value."""
+    rows = tomllib.loads((root / RECORDINGS / "releases.toml").read_text())["release"]
+    listed = [root / RECORDINGS / row["name"] / "keys.txt" for row in rows if row.get("version") == release]
+    if not listed or not listed[0].is_file():
+        return [f"{RECORDINGS}: release {release} has no recording"]
+    before = dict(line.split(" ", 1) for line in listed[0].read_text().splitlines())
+    later = [row for row in features if row.get("key") and is_later(row, release)]
+    whole = [row["key"] for row in later if not row.get("value")]
+    faults = []
+    for key, values in keys.items():
+        if before.get(key) == values or any(f"{key}.".startswith(f"{one}.") for one in whole):
+            continue
+        choices = set(re.findall(r'"([^"]*)"', values)) - set(re.findall(r'"([^"]*)"', before.get(key, "")))
+        if key not in before or not choices:
+            faults.append(f"{FEATURES}: release {release} lacks the key {key} or its range; add a row with this .key")
+        else:
+            faults += [f'{FEATURES}: release {release} lacks {key} = "{value}"; add a row with this .key and .value'
+                       for value in sorted(choices - {row.get("value") for row in later if row["key"] == key})]
+    return faults
+
+
+def is_later(feature, release):
+    return re.fullmatch(r"[0-9.]+", feature.get("since", "")) and order(feature["since"]) > order(release)
+
+
+def unreadable_formats(writes, features, release, reads):
+    """Returns the formats that are written without a decision of the operator, and that the release neither reads nor
+    leaves alone."""
+    def declared(name):
+        return any(row.get("format") == name and is_later(row, release) and (row.get("key") or name not in reads)
+                   for row in features)
+    return [name for name, written in writes.items() if written > reads.get(name, 0) and not declared(name)]
 
 
 def check(root, names):
@@ -50,11 +120,14 @@ def check(root, names):
         lines = "\n".join(f"{name} = {version}" for name, version in reads.items())
         faults.append(f'{TABLE}: the entry of this version must be:\n[release."{project}"]\n{lines}')
     older = [version for version in sorted(releases, key=order) if order(version) < order(project)]
-    unreadable = {version: [name for name, written in writes.items() if written > releases[version].get(name, 0)]
-                  for version in older}
+    features, keys = features_in((root / FEATURES).read_text()), keys_in((root / REFERENCE).read_text())
+    faults += check_features(features, table["format"], keys, releases)
+    unreadable = {version: unreadable_formats(writes, features, version, releases[version]) for version in older}
+    if older:
+        faults += check_keys(root, keys, features, older[-1])
     if older and unreadable[older[-1]]:
         faults.append(f"{TABLE}: release {older[-1]} cannot read what this version writes: {', '.join(unreadable[older[-1]])}; "
-                      "write the new version one release after the one that reads it")
+                      f"write the new version one release after the one that reads it, or add a row to {FEATURES}")
     oldest = project
     for version in reversed(older):
         if unreadable[version]:

@@ -1,0 +1,80 @@
+"""The real program of the last release and this one in one cluster (appliance/service/cluster/docs/versions.md)."""
+import itertools
+
+import previous
+import pytest
+import recorded_cluster
+import tables
+from cluster import LOSSLESS
+from net import Net
+
+BURST = 100
+
+
+@pytest.fixture
+def old(program):
+    return previous.LAST.program(program)
+
+
+@pytest.mark.parametrize("etcd", [False, True], ids=["peers", "cores"])
+def test_a_rolling_upgrade_and_rollback_lose_nothing(net, device, program, old, etcd):
+    with recorded_cluster.cluster_of(net, old, "abc", etcd=etcd, **LOSSLESS) as cluster:
+        nodes = cluster.start().nodes
+        subscribers = [device(node, f"subscriber-{node.name}", ["from/+"]) for node in nodes]
+        mover = device(nodes[0], "mover", ["from/+"])
+        publishers = [device(node, f"from/{node.name}") for node in nodes]
+        cluster.wait_agreed(routes=4)
+        sent, users = 0, set()
+
+        def send():
+            nonlocal sent
+            for publisher in publishers:
+                publisher.publish(publisher.name, range(sent, sent + BURST), 1)
+            sent += BURST
+
+        for version, (index, node) in itertools.product([program, old], enumerate(nodes)):
+            send()
+            node.stop()
+            send()
+            node.program = version
+            cluster.start()
+            for to in (node, nodes[(index + 1) % 3]):  # the session moves between the versions in both directions
+                send()
+                mover.move(to)
+                mover.wait_idle()
+                if etcd:
+                    users.add(name := f"user-{len(users)}")
+                    tables.change(to, "POST", tables.USERS, tables.user(name))
+        for publisher in publishers:
+            assert len(publisher.wait_idle().acknowledged) == sent
+        expected = {message for publisher in publishers for message in publisher.acknowledged}
+        for subscriber in (*subscribers, mover):
+            subscriber.wait(lambda: set(subscriber.received) == expected)
+            assert all(connection.present for connection in subscriber.connections[1:])
+        cluster.wait_agreed(routes=4).wait_drained()
+        if etcd:
+            tables.wait_equal(cluster)
+        assert [(node.status()["mqtt"]["damaged_records"], tables.user_names(node)) for node in nodes] == [(0, users)] * 3
+
+
+@pytest.mark.parametrize("old_host", [True, False], ids=["old host", "new host"])
+def test_a_session_fails_over_to_a_replica_of_the_other_version(net, program, old, old_host):
+    host, replica = (old, program) if old_host else (program, old)
+    with recorded_cluster.cluster_of(net, replica, "abc", etcd=True, **LOSSLESS) as cluster:
+        a, b, c = cluster
+        a.program = host
+        cluster.start()
+        recorded_cluster.fill_tables(a)
+        recorded_cluster.fill_session(a, b)
+        cluster.wait_agreed().wait_replicas().wait_drained()
+        a.kill()
+        recorded_cluster.check_session(c, 5)
+        recorded_cluster.check_tables(b)
+
+
+@pytest.mark.parametrize("record, check", [(recorded_cluster.record_peers, recorded_cluster.check_peers),
+                                           (recorded_cluster.record_cores, recorded_cluster.check_cores)], ids=["peers", "cores"])
+def test_a_rollback_of_all_nodes_after_a_crash_loses_nothing(net, program, old, tmp_path, rng, record, check):
+    (tmp_path / "new").mkdir()
+    record(Net(program, tmp_path / "new", rng), program, tmp_path)
+    check(net, old, tmp_path)
