@@ -1,6 +1,7 @@
 """Reads the JUnit reports of pytest and GoogleTest."""
 import dataclasses
 import enum
+import os
 import pathlib
 import re
 from xml.etree import ElementTree
@@ -32,7 +33,7 @@ def outcome_of(case: ElementTree.Element) -> Outcome:
     properties = [(one.get("name"), one.get("value", "")) for one in case.iter("property")]
     test = dict(properties).get("id") or f"{case.get('classname')}.{case.get('name')}"
     # The attribute names the file that defines a test, and the id of pytest the file that has collected it.
-    file = test.split("::")[0] if "::" in test else re.sub(r"^(\.\.?/)+", "", case.get("file", ""))
+    file = test.split("::")[0] if "::" in test else re.sub(r"^(\.\.?/)+", "", os.path.normpath(case.get("file", "")))
     if case.find("failure") is not None or case.find("error") is not None:
         kinds = {value for name, value in properties if name == "failure"}
         return Outcome(test, file, Result.MISSED_DEADLINE if kinds == {"deadline"} else Result.FAILED)
