@@ -33,7 +33,7 @@ run_step() {
       tools/dev sim 300
       ;;
     mutants) tools/dev sim --mutants ;;
-    releases) tools/dev test --release-only --target posthouse ;;
+    releases) tools/dev test --release-only --target posthouse --target fixed_identity ;;
     release)
       tools/dev install test
       tools/dev build release

@@ -23,7 +23,7 @@ LOSSLESS = {"broker": {"mqueue_messages_max": 1_000_000, "mqueue_bytes_max": "25
 ETCD_TIMEOUTS = {"heartbeat_interval": "250ms", "election_timeout": "2s"}
 TRANSIENT = re.compile("NO_QUORUM|is not up|has no quorum")  # refusals that a busy machine can cause
 # With this peer_timeout, a busy machine makes no node suspect. The other nodes still notice a killed one at once.
-PATIENT = "1min"
+PATIENT = "1m"
 
 
 def wait_status(condition, what):

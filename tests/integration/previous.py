@@ -47,6 +47,10 @@ class Release:
         assert version_of(found) != version_of(current), f"{found} has the version of the program under test"
         return found
 
+    def unpack_sources(self, folder):
+        sources = subprocess.check_output(["git", "-C", TREE, "archive", self.commit])
+        subprocess.run(["tar", "-x", "-C", folder], input=sources, check=True)
+
     def build(self):
         """Builds the program from the git history, which takes minutes without a compiler cache."""
         tree = TREE / "build/previous" / self.commit
@@ -55,8 +59,7 @@ class Release:
         with open(tree.with_suffix(".lock"), "w") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)  # test files run side by side
             if not built.exists():
-                sources = subprocess.check_output(["git", "-C", TREE, "archive", self.commit])
-                subprocess.run(["tar", "-x", "-C", tree], input=sources, check=True)
+                self.unpack_sources(tree)
                 environment = {**os.environ, "CCACHE_BASEDIR": str(tree), "CCACHE_NOHASHDIR": "1"}
                 for command in (["--preset", "dev", "-DPH_DASHBOARD=OFF", "-DPH_TESTS=OFF", "-DPH_BENCH=OFF"],
                                 ["--build", "build/dev", "-j", str(os.cpu_count()), "--target", "posthouse"]):

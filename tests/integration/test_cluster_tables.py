@@ -54,19 +54,6 @@ def frozen(pid):
             os.kill(pid, signal.SIGCONT)
 
 
-def test_records_survive_an_update_and_a_rollback(net, program):
-    previous, node = os.environ.get("PH_PREVIOUS") or program, net.node("single", listener=True)
-    node.program = previous
-    node.start()
-    for path, record in RECORDS.items():
-        change(node, "POST", path, record)
-    for node.program, name in ((program, "bob"), (previous, "carol"), (program, "dave")):
-        before = records(node)
-        assert records(node.restart()) == before and all(before)
-        change(node, "POST", USERS, user(name))
-    assert user_names(node) == {"alice", "bob", "carol", "dave"}
-
-
 def test_records_and_exclusive_filters_work_through_any_node(make_cluster):
     a, b, c, r = cluster = make_cluster("abc", replicants="r", broker={"workers": 2}).start()
     for node, (path, record) in zip((r, a, b, c), RECORDS.items()):

@@ -1,4 +1,7 @@
 """Upgrade, rollback and links with the real programs of the releases (appliance/store/docs/disk_formats.md)."""
+import subprocess
+import sys
+
 import previous
 import pytest
 import readers
@@ -8,6 +11,15 @@ from net import QUICK_AGENT
 from recorded_site import publish, stored_numbers
 
 each_release = pytest.mark.parametrize("release", previous.RELEASES, ids=str)
+
+
+@each_release
+def test_the_listing_of_a_release_is_that_of_its_program(program, release, tmp_path):
+    release.unpack_sources(tmp_path)
+    interface = previous.TREE / "tests/interface"
+    done = subprocess.run([sys.executable, interface, "verify", release.program(program), tmp_path,
+                           interface / f"releases/{release.version or release.name}.txt"], capture_output=True, text=True)
+    assert done.returncode == 0, done.stdout + done.stderr
 
 
 @each_release
