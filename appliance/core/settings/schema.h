@@ -12,7 +12,7 @@
 
 namespace ph::settings {
 
-/// The name of a key before it was renamed, and its renamed values. It stays valid for one minor version.
+/// The name of a key before it was renamed, and its renamed values. It stays valid.
 struct OldName {
   std::string_view name;
   std::vector<std::pair<std::string_view, std::string_view>> values;  // old, new
