@@ -25,6 +25,16 @@ Nodes all_hosts(const ClientHistory& client) {
   return hosts_of(client, 0, client.visits.size() - 1);
 }
 
+/// Returns the visit in which the session of this visit has subscribed; null if it has had no SUBACK yet.
+const Visit* subscription_of(const ClientHistory& client, size_t visit) {
+  const Visit* found = nullptr;
+  for (const Visit& v : std::span(client.visits).first(visit + 1)) {
+    if (v.accepted != kNever && !v.session_present) found = nullptr;
+    if (!found && v.subscribed != kNever) found = &v;
+  }
+  return found;
+}
+
 /// Returns the first limit whose condition holds.
 Excuse first_of(std::initializer_list<std::pair<bool, Excuse>> cases) {
   for (const auto& [applies, excuse] : cases)
@@ -166,7 +176,17 @@ Excuse Excuses::slow_connect(const ClientHistory& client, size_t visit) const {
   const bool publishes = std::ranges::any_of(
       client.published, [&](const Publication& m) { return m.first_sent < time.until && m.acknowledged >= time.from; });
   const Nodes nodes = places(client, time) | (publishes ? recipients_.at(&client) : 0);
-  return faults_.any(Faults::kAny, nodes, time) ? &limit::kSlowMove : nullptr;
+  if (faults_.any(Faults::kAny, nodes, time)) return &limit::kSlowMove;
+  // When a session arrives, its node sends a fence over the node that had it at the last delivery.
+  for (size_t i = 0; i < visit; ++i) {
+    const Visit& before = client.visits[i];
+    if (answered(before) + kFenceWait < v.began) continue;
+    const Nodes way = hosts_of(client, 0, i);
+    if (faults_.any(Faults::kAny, way, {before.began, answered(before) + kDelayMax}) &&
+        faults_.any(Faults::kAny, way, time))
+      return &limit::kOpenFence;
+  }
+  return nullptr;
 }
 
 Excuse Excuses::disconnection(const ClientHistory& client, size_t visit) const {
@@ -273,7 +293,10 @@ Excuse Excuses::repetition(const ClientHistory& subscriber, std::span<const Rece
 Excuse Excuses::repeated_event(const Publication& event, const ClientHistory& subscriber, const Receipt& last) const {
   const Interval time{event.first_sent, last.at};
   const Nodes nodes = places(subscriber, time);
-  return std::popcount(nodes) > 1 || faults_.struck(Faults::kCrash, nodes, time) ? &limit::kEventCopies : nullptr;
+  // Each node publishes the event, and does so again after a crash.
+  return first_of(
+      {{std::popcount(nodes) > 1 || faults_.struck(Faults::kCrash, nodes, time), &limit::kEventCopies},
+       {!subscriber.options.durable && faults_.struck(Faults::kCrash, kAllNodes, time), &limit::kEventAgain}});
 }
 
 Excuse Excuses::old_message(const ClientHistory& publisher, const Publication& m, const ClientHistory& subscriber,
@@ -291,11 +314,7 @@ bool Excuses::first_copy_failed(const ClientHistory& publisher, const ClientHist
   const Nodes node = node_of(publisher.visits[m.first_visit].host);
   for (const auto& [refusing, time] : run_.refusals)
     if (refusing == node && time.overlaps({m.first_sent, publisher.visits[m.last_visit].accepted})) return true;
-  const Visit* subscription = nullptr;
-  for (const Visit& v : std::span(subscriber.visits).first(earlier.receipt.visit + 1)) {
-    if (v.accepted != kNever && !v.session_present) subscription = nullptr;
-    if (!subscription && v.subscribed != kNever) subscription = &v;
-  }
+  const Visit* subscription = subscription_of(subscriber, earlier.receipt.visit);
   if (!subscription || m.first_sent <= effective_from(*subscription) ||
       missed_subscription(subscriber, *subscription, node, m.first_sent))
     return true;
@@ -316,6 +335,12 @@ Excuse Excuses::overtaking(const ClientHistory& publisher, const ClientHistory& 
   if (first.qos == 0 && first.first_visit != second.first_visit &&
       faults_.calm(from, first.first_sent) + kDelayMax > second.first_sent)
     return &limit::kOldConnection;
+  // The first message was for a session that has ended, and has gone to a node where that session had been.
+  const Visit* subscription = subscription_of(subscriber, earlier.receipt.visit);
+  if (subscriber.options.durable && ends_sessions(subscriber) &&
+      (!subscription || subscription->began > first.first_sent) &&
+      faults_.any(Faults::kAny, from | hosts_of(subscriber, 0, earlier.receipt.visit), time))
+    return &limit::kLateMessage;
   if (!moved || !subscriber.options.durable) return nullptr;
   if (split(subscriber, time)) return &limit::kMerge;
   if (!disturbed) return nullptr;
@@ -338,7 +363,7 @@ Excuse Excuses::will_after_disconnect(const ClientHistory& client, size_t visit)
   // The next CONNECT can overtake DISCONNECT, and is a takeover then.
   const bool overtaken = visit + 1 < client.visits.size() &&
                          client.visits[visit + 1].began < faults_.calm(node, v.ended, Faults::kFreeze) + 50ms;
-  return overtaken || faults_.struck(Faults::kCrash, node, {v.ended, stored}) ? &limit::kDisconnect : nullptr;
+  return overtaken || faults_.struck(Faults::kCrash, node, {v.accepted, stored}) ? &limit::kDisconnect : nullptr;
 }
 
 Excuse Excuses::lost_will(const ClientHistory& client, size_t visit) const {

@@ -32,6 +32,8 @@ inline constexpr Limit kStart{"start", "cluster/docs/retained.md",
                               "starting node accepts clients after its first comparison"};
 inline constexpr Limit kSlowMove{"fault on the way of a move", "cluster/docs/moves.md",
                                  "If the move takes more than 6 s"};
+inline constexpr Limit kOpenFence{"open fence", "cluster/docs/moves.md",
+                                  "does not leave a node before the fence of that node has ended"};
 inline constexpr Limit kLateConnect{"late CONNECT", "cluster/docs/moves.md", "A CONNECT that its client has given up"};
 inline constexpr Limit kAbsentSession{"absent session", "cluster/docs/moves.md",
                                       "starts another session (session present 0)"};
@@ -55,7 +57,9 @@ inline constexpr Limit kAtLeastOnce{"QoS 1 repeats", "broker/docs/durability.md"
                                     "QoS 1 is sent at once, because it may repeat"};
 inline constexpr Limit kEventCopies{"event of several nodes", "cluster/docs/routing.md",
                                     "the copy of another node can therefore arrive again"};
-inline constexpr Limit kLateMessage{"message delayed past a clean start", "cluster/docs/moves.md",
+inline constexpr Limit kEventAgain{"event after a restart", "broker/docs/durability.md",
+                                   "repeat to clients without a durable session"};
+inline constexpr Limit kLateMessage{"message delayed past its session", "cluster/docs/moves.md",
                                     "A message that a fault has delayed"};
 inline constexpr Limit kPublisherMoved{"publisher changes its node", "cluster/docs/moves.md",
                                        "the publisher changes its node while the old one has a backlog"};

@@ -45,6 +45,7 @@ class RandomRun {
     if (shape_.replicas > 0 && fault_chance_ == 0 && !survives_outage())
       return {"failover: after an outage of the network"};
     if (fault_chance_ > 0 && random_.chance(0.25)) split();
+    if (shape_.replicas > 0 && shape_.exact_counts && fault_chance_ > 0 && random_.chance(0.25)) kill_successor();
     for (uint64_t bursts = 8 + random_.below(24); bursts > 0; --bursts) burst(true);
     sim_.heal();
     burst(false);  // the healed cluster has to keep all promises again
@@ -140,6 +141,14 @@ class RandomRun {
     world_.run_for(6s);
   }
 
+  /// Kills a core, and the core with its replica while that one runs the stand-in.
+  void kill_successor() {
+    const size_t cores = shape_.nodes - shape_.replicants, node = random_.below(cores);
+    sim_.inject(NodeFault::kill, node, 10s);
+    world_.run_for(world_.between(1100ms, 1400ms));
+    sim_.inject(NodeFault::kill, (node + 1) % cores, 5s);
+  }
+
   /// Separates all nodes, and lets them return within four seconds. Returns whether each one has kept its shard.
   bool survives_outage() {
     for (size_t a = 0; a < shape_.nodes; ++a)
@@ -182,13 +191,15 @@ class RandomRun {
     Ending how = any<Ending>({Ending::dropped, Ending::abandoned, Ending::disconnected});
     if (mover.ends_sessions && random_.chance(0.3)) how = Ending::session_ended;
     if (mover.ends_sessions && random_.chance(0.3)) mover.client->start_clean();
+    const auto node = static_cast<size_t>(std::countr_zero(node_of(mover.client->history().visits.back().host)));
+    if (mover.client->name() == "echo" && random_.chance(0.5)) {  // the move meets a message of the client to itself
+      sim_.delay(node);
+      sim_.publish(*mover.client, {.topic = "m/echo", .qos = 2});
+    }
     if (with_faults && mover.client->name() == "testator" && !node_faults_.empty() && random_.chance(0.5)) {
-      // The fault meets the publication of the will.
-      const auto node = static_cast<size_t>(std::countr_zero(node_of(mover.client->history().visits.back().host)));
-      world_.after(world_.between(1ms, 8ms), nullptr, [this, node] {
-        const NodeFault fault = any(node_faults_);
-        sim_.inject(fault, node, world_.between(10ms, 2s));
-      });
+      // The node dies while it publishes the will.
+      world_.after(world_.between(2ms, 6ms), nullptr, [this, node] { sim_.inject(NodeFault::kill, node, 100ms); });
+      return mover.client->leave(Ending::dropped, 500ms);
     }
     mover.client->leave(how, random_.chance(0.8) ? 0s : world_.between(0s, 2s));
   }

@@ -13,6 +13,8 @@ struct End : std::enable_shared_from_this<End> {
   Fabric& fabric;
   std::string host;
   std::string peer_host;
+  const Way& outward = fabric.way(host, peer_host);
+  const Way& inward = fabric.way(peer_host, host);
   ProcessPtr process;
   Loop* loop = nullptr;              // valid while process->alive
   Connection* connection = nullptr;  // null: not accepted yet, or given up by the program
@@ -67,7 +69,7 @@ struct End : std::enable_shared_from_this<End> {
   }
   void send_segment(std::string bytes) {
     if (!peer) return;
-    const Way& way = fabric.way(host, peer_host);
+    const Way& way = outward;
     const auto wire = Duration(static_cast<int64_t>(1e9 * static_cast<double>(bytes.size()) / way.bytes_per_second));
     wire_free = std::max(wire_free, world().now()) + wire;
     last_arrival = std::max(last_arrival, wire_free + way.latency + own_delay + world().between(0ns, way.jitter));
@@ -80,9 +82,9 @@ struct End : std::enable_shared_from_this<End> {
   void accept() {
     if (broken) transit.clear();  // a kernel takes nothing after a RST: the received data has no holes
     while (!transit.empty()) {
-      if (fabric.way(peer_host, host).cut) return;  // heal() comes back
-      if (stalled_until > world().now()) return;    // as stall_one() does
-      if (!fabric.is_on(host)) {                    // the peer's kernel repeats until there is a response
+      if (inward.cut) return;                     // heal() comes back
+      if (stalled_until > world().now()) return;  // as stall_one() does
+      if (!fabric.is_on(host)) {                  // the peer's kernel repeats until there is a response
         world().after(1s, nullptr, [self = shared_from_this()] { self->accept(); });
         return;
       }
@@ -103,8 +105,9 @@ struct End : std::enable_shared_from_this<End> {
   }
   void acknowledge() {
     if (!peer) return;
-    world().after(fabric.travel(host, peer_host, 0), nullptr, [self = shared_from_this(), to = peer, n = accepted] {
-      if (self->fabric.way(self->host, self->peer_host).cut) return;  // heal() acknowledges anew
+    const Duration delay = outward.latency + world().between(0ns, outward.jitter);
+    world().after(delay, nullptr, [self = shared_from_this(), to = peer, n = accepted] {
+      if (self->outward.cut) return;  // heal() acknowledges anew
       to->acked = std::max(to->acked, n);
       to->pump();
     });
@@ -112,7 +115,7 @@ struct End : std::enable_shared_from_this<End> {
   /// RST from `from` on its way to this end.
   void travel_reset(const std::string& from) {
     world().after(fabric.travel(from, host, 0), nullptr, [self = shared_from_this()] {
-      const bool lost = self->fabric.way(self->peer_host, self->host).cut || self->stalled_until > self->world().now();
+      const bool lost = self->inward.cut || self->stalled_until > self->world().now();
       if (lost || !self->fabric.is_on(self->host)) {
         self->world().after(1s, nullptr, [self] { self->travel_reset(self->peer_host); });
         return;

@@ -5,7 +5,8 @@
 //   PH_SIM_SEED=N    this seed alone
 //   PH_SIM_GO_ON=1   continues after a failed seed
 //   PH_SIM_LOG=1     prints the logs of the nodes
-//   PH_SIM_TRACE=1   prints a hash of each run, which is equal for equal runs
+//   PH_SIM_TRACE=1   prints each frame of link_sim.h
+//   PH_SIM_HASH=1    prints a hash of each run, which is equal for equal runs
 #pragma once
 
 #include <csignal>
@@ -80,7 +81,7 @@ void for_each_seed(const char* command, SeedRange seeds, const Run& run) {
 }
 
 inline void print_trace(uint64_t trace) {
-  if (!std::getenv("PH_SIM_TRACE")) return;
+  if (!std::getenv("PH_SIM_HASH")) return;
   const testing::TestInfo& test = *testing::UnitTest::GetInstance()->current_test_info();
   std::printf("trace %016llx of %s.%s; %s\n", static_cast<unsigned long long>(trace), test.test_suite_name(),
               test.name(), running_command.c_str());
