@@ -296,6 +296,27 @@ TEST_F(ClusterScenario, client_returns_to_its_older_session_with_an_unreleased_p
   EXPECT_EQ(received(mover), 6u);
 }
 
+TEST_F(ClusterScenario, second_session_keeps_the_forwarding_record_of_the_first) {
+  begin({.absent_session = "new"});
+  MqttClient &mover = add("mover", 2, "a"), &sender = add("sender", 0);
+  sim_->inject(WayFault::cut, 0, 1, 1h);
+  mover.leave(Ending::dropped, 0s, "n1");
+  wait(1s);
+  sim_->inject(WayFault::cut, 1, 2, 1h);
+  wait(10s);
+  sim_->inject(NodeFault::hanging_disk, 0, 1s);  // the second session gets no CONNACK, and so no subscription
+  mover.leave(Ending::dropped, 0s, "n0");
+  wait(500ms);
+  mover.leave(Ending::dropped, 1s, "n2");
+  wait(7s);
+  mover.leave(Ending::dropped, 0s, "n0");
+  wait(7s);
+  ASSERT_EQ(sim_->status(2).counters.sessions_moved_out, 2u);
+  publish(sender, 5, {"a"}, 100ms);
+  sim_->heal();
+  EXPECT_EQ(received(mover), 5u);
+}
+
 TEST_F(ClusterScenario, will_is_published_once_if_its_node_dies_meanwhile) {
   begin({.nodes = 2});
   MqttClient& heir = add("heir", 1, "will");

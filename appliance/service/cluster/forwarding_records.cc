@@ -1,6 +1,21 @@
 #include "service/cluster/forwarding_records.h"
 
 namespace ph::cluster {
+namespace {
+
+constexpr size_t kOlderRecordsMax = 8;  // of one client
+
+/// Returns whether the row `uid` has each subscription of the row `older`.
+bool has_subscriptions_of(const NodeRows& own, uint64_t uid, uint64_t older) {
+  const std::string prefix = session_row_key(older, {});
+  for (auto it = own.rows.upper_bound(prefix); it != own.rows.end() && it->first.starts_with(prefix); ++it) {
+    const auto same = own.rows.find(session_row_key(uid, ByteView(it->first).substr(prefix.size())));
+    if (same == own.rows.end() || same->second.bytes != it->second.bytes) return false;
+  }
+  return true;
+}
+
+}  // namespace
 
 void ForwardingRecords::add_peer(uint32_t node) {
   reset_at(peers_, node);
@@ -24,8 +39,11 @@ void ForwardingRecords::add(uint64_t uid, const peer::SessionValue& value) {
   rows_.write_session(uid, value, true);
   peers_[context_.table.number_of(value.to)].on_way.emplace(value.position, uid);
   // The new record replaces older ones, or a client that keeps moving would add records while any node is away.
+  // An older record with other subscriptions may belong to a second session of the client, which still needs them.
+  size_t kept = 0;
   for (const SessionRow* row : std::vector(context_.table.find_client(value.key)->rows)) {
-    if (row->node == kSelf && row->owner == value.owner && context_.table.superseded(*row)) remove(*row);
+    if (row->node != kSelf || row->owner != value.owner || !context_.table.superseded(*row)) continue;
+    if (has_subscriptions_of(context_.table.node(kSelf), uid, row->uid) || ++kept > kOlderRecordsMax) remove(*row);
   }
 }
 
