@@ -94,8 +94,8 @@ class Node {
   /// stay, except for those of clients that may no longer connect. Errors: tls.*, security.*, file.*, and those of
   /// Assembly::apply(). `queue_decisions` is as in the constructor.
   Result<> reload(settings::Settings fresh, std::string queue_decisions);
-  /// On the loop: runs `done` when the latest reload is complete, which takes a while if it changes the paths of
-  /// events. After an error these have their previous settings.
+  /// On the loop: runs `done` when the latest reload is complete, also on the workers. That takes a while if it
+  /// changes the paths of events. After an error these have their previous settings.
   void when_reloaded(std::move_only_function<void(const Result<>&)> done);
   /// On the loop: counts a reload for the status. `error` is empty if the reload succeeded.
   void note_reload(std::string error) { reloads_ = {reloads_.reloads + 1, std::move(error)}; }

@@ -1,4 +1,7 @@
 // Certificates, keys and other files of the configuration, and their reload.
+#include <span>
+#include <utility>
+
 #include "base/log.h"
 #include "core/settings/schema.h"
 #include "io/api_socket.h"
@@ -56,6 +59,22 @@ Result<> add_etcd(const settings::ClusterStore& store, TlsContexts& to) {
                                  .key_file = store.key,
                                  .ca_may_have_others = store.ca.empty()}));
   return {};
+}
+
+/// Runs `done` on `home` when the other loops have run all tasks that were posted to them so far.
+void after_posted_tasks(std::span<const std::unique_ptr<io::IoLoop>> others, port::Loop& home, port::Task done) {
+  if (others.empty()) return done();
+  struct Waiting {
+    size_t missing;
+    port::Task done;
+  };
+  const auto waiting = std::make_shared<Waiting>(others.size(), std::move(done));  // used on `home` only
+  for (const auto& other : others)
+    other->post([waiting, &home] {
+      home.post([waiting] {
+        if (--waiting->missing == 0) std::exchange(waiting->done, nullptr)();
+      });
+    });
 }
 
 }  // namespace
@@ -152,7 +171,8 @@ void Node::when_reloaded(std::move_only_function<void(const Result<>&)> done) {
   assembly_->events().when_settled([this, done = std::move(done)](const Result<>& outcome) mutable {
     settings_ = assembly_->settings();
     unlock_unused();
-    done(outcome);
+    after_posted_tasks(std::span(worker_loops_).first(worker_threads_.size()), loop_,
+                       [done = std::move(done), outcome]() mutable { done(outcome); });
   });
 }
 
