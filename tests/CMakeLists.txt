@@ -1,6 +1,6 @@
 # Tests that use several rooms. Each folder has one kind of tests, and all can include every room.
 #   property/ golden/   *_test.cc: GoogleTest programs, label unit
-#   sim/                sim_test and cluster_sim_test, label sim. PH_SIM_SEEDS=N runs N seeds, PH_SIM_SEED=N one
+#   sim/                sim_test and cluster_sim_test, label sim. seeds.h has the variables that select seeds
 #   fuzz/               <name>_fuzz.cc: libFuzzer programs under the preset `fuzz`; otherwise they replay corpus/<name>/,
 #                       label fuzz
 #   integration/        test_*.py: pytest with real processes; *_test.cc: GoogleTest programs with real files and sockets;

@@ -291,7 +291,7 @@ def test_rules_hold_at_once_and_take_away_subscriptions(gateway, subscribe):
     rows = json.loads(cli(node, "acl", "list", "--json"))["data"]
     assert [row.get("id", row["origin"]) for row in rows] == [first, int(second), "default", "default"]
     assert rows[1] == {"id": int(second), "origin": "api", "permission": "deny", "action": "all", "username": "u",
-                       "address": "10.0.0.0/8", "topics": ["other/%c", "eq x/#"]}
+                       "address": "10.0.0.0/8", "ipaddress": "10.0.0.0/8", "topics": ["other/%c", "eq x/#"]}
     assert "plant/secret/#" in cli(node, "acl", "list")
     cli(node, "acl", "remove", str(first))
     other = subscribe(node, "plant/#")

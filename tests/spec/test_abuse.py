@@ -2,6 +2,7 @@
 import contextlib
 import random
 import resource
+import select
 import socket
 import threading
 
@@ -10,6 +11,7 @@ import pytest
 import wire
 from client import Closed, short_time
 from statement import both, v5, v311
+from waiting import wait_until
 
 BROKER = {"workers": 1, "connect_timeout": f"{5 * short_time()}s", "retained_max": 200}
 MIB = 1024 * 1024
@@ -250,12 +252,15 @@ def test_reconnect_storm_with_one_client_id(broker, v):
     storm = [broker.open(v) for _ in range(200)]
     for c in storm:
         c.send(wire.connect(v, name, **how))
-    for c in [first, *storm[:-1]]:
-        if c is not first:
-            c.expect("connack", reason=0, present=v > 3)
-        c.closed(0x8E)
-    last = storm[-1]
-    last.expect("connack", reason=0, present=v > 3)
+    for c in storm:
+        c.expect("connack", reason=0, present=v > 3)
+    # Packets of different connections have no order, so any of them can be the last.
+    left = [first, *storm]
+    while len(left) > 1:
+        for c in wait_until(lambda: [c for c in left if c.buffer or select.select([c.socket], [], [], 0)[0]], what="a takeover"):
+            c.closed(0x8E)
+            left.remove(c)
+    (last,) = left
     broker.connect(v).publish(name, "still subscribed", 1)
     last.message(name)
     last.nothing()
