@@ -97,6 +97,15 @@ class UnitRunner:
                             return 1
                 return 1
 
+    def reload(self):
+        """Waits for a start that is under way, as systemd does. SIGHUP would end a process that has no handler yet."""
+        with open(self.folder / "job", "w") as job:
+            fcntl.flock(job, fcntl.LOCK_EX)
+            if (pid := self.pid()) is None:
+                return 1
+            os.kill(pid, signal.SIGHUP)
+            return 0
+
     def stop_timer(self, unit):
         path = self.folder / f"{unit}.timer"
         try:
@@ -141,8 +150,7 @@ class UnitRunner:
         if verb == "restart":
             return self.restart()
         assert verb == "reload", arguments
-        os.kill(self.pid(), signal.SIGHUP)
-        return 0
+        return self.reload()
 
 
 if __name__ == "__main__":
