@@ -87,9 +87,8 @@ enter() {
   mount --rbind /dev "$root/dev"
   mount --rbind /sys "$root/sys"
   cd "$root"
-  pivot_root . mnt # unlike chroot, it lets the tests make namespaces of their own
-  cd /src
-  exec /usr/bin/env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LC_ALL=C.UTF-8 CCACHE_DIR=/ccache \
+  mount --move . / # in a plain chroot, the tests could make no user namespaces
+  exec chroot . env -i -C /src PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LC_ALL=C.UTF-8 CCACHE_DIR=/ccache \
     NODE_EXTRA_CA_CERTS=/etc/ssl/certs/ca-certificates.crt "$@"
 }
 
@@ -98,7 +97,7 @@ variables=(PH_JOBS="${PH_JOBS:-$(nproc)}")
 command=(tools/dev "$verb" "$@")
 [ "$verb" != readme ] || command=(tests/package/try_readme.sh)
 "${as_root[@]}" unshare --mount --fork --pid --kill-child -- bash -c "$(declare -f enter); enter \"\$@\"" bash "$root" "$compiled" \
-  "${variables[@]}" bash -ec 'umount --lazy /mnt; update-ca-certificates >/dev/null; "$@"; exit' bash "${command[@]}"
+  "${variables[@]}" bash -ec 'update-ca-certificates >/dev/null; "$@"; exit' bash "${command[@]}"
 if [ "$verb" = package ]; then
   mkdir -p build/package
   cp "$root"/src/build/package/*.deb build/package/
