@@ -8,7 +8,7 @@ import pytest
 import readers
 import writers
 from node import MIB
-from waiting import holds_for, patience, wait_until
+from waiting import check_deadline, holds_for, wait_until
 
 
 def edge_and_far(net, **agent):
@@ -122,7 +122,7 @@ def test_a_locked_big_file_is_read_when_its_writer_is_done(net):
         fcntl.flock(out, fcntl.LOCK_UN)
         began = time.monotonic()
         expect(far, 2)
-        assert time.monotonic() - began < patience(5)
+        check_deadline(began, 5)
         fcntl.flock(out, fcntl.LOCK_EX)  # and for ever: its whole lines are delivered all the same
         out.write(numbered(2, 1))
         expect(far, 3)

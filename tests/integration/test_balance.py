@@ -13,7 +13,7 @@ import link
 import readers
 import writers
 from proxy import build_folder
-from waiting import patience, wait_until
+from waiting import check_deadline, patience, wait_until
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "bench"))
 from link_crowd import Crowd  # noqa: E402
@@ -92,7 +92,7 @@ def test_a_receiver_that_returns_is_used_again(net):
         number += 10
         return fars[0].status()["receiver"]["events"] > 0 and edge.status()["upstreams"][0]["receivers"][0]["state"] == "ready"
     wait_until(used, 10)
-    assert time.monotonic() - ready < patience(2)
+    check_deadline(ready, 2)
     net.wait_drained()
     net.stop()
 
@@ -186,7 +186,8 @@ def test_a_rate_is_kept_and_a_schedule_can_stop(net):
     writers.append_lines(off.source_dir / "quiet/1.log", "q", 0, 10)
     begun = time.monotonic()
     wait_until(lambda: far.total("delivered") == 1000, 30)
-    assert 2.5 < time.monotonic() - begun < patience(8)
+    assert time.monotonic() - begun > 2.5
+    check_deadline(begun, 8)
     assert off.waiting() and not (far.events_dir / "quiet").exists()
     net.stop()
 

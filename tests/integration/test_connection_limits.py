@@ -7,7 +7,7 @@ import time
 
 import pytest
 from mqtt_wire import BINARY, CONNACK, UPGRADE, alive, connect_packet, frame, gateway_of_each_kind, open_tcp, open_tls, read, read_all, read_frame
-from waiting import patience, wait_until
+from waiting import check_deadline, patience, wait_until
 
 WAIT = 30
 BROWSER = ("GET /mqtt HTTP/1.1\r\nHost: gw.example:8083\r\nConnection: keep-alive, Upgrade\r\nPragma: no-cache\r\nCache-Control: no-cache\r\n"
@@ -138,10 +138,10 @@ def test_one_deadline_from_the_connection_to_connect(doors):
     for key, of in stalled.items():
         of.settimeout(WAIT)
         read_all(of)
-        assert time.monotonic() - begun < patience(8), key  # the bound of a handshake alone would be ten seconds
+        check_deadline(begun, 8, key)  # the bound of a handshake alone would be ten seconds
     late.settimeout(WAIT)
     read_all(late)
-    assert time.monotonic() - begun < patience(8)
+    check_deadline(begun, 8)
     wait_until(lambda: doors.status()["mqtt"]["connections"] == 0, WAIT)
     for kind in ("mqtt", "tls"):  # connected clients stay
         of = open_tls(doors.ports_of[kind], doors.context) if kind == "tls" else open_tcp(doors.ports_of[kind])

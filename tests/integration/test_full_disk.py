@@ -9,7 +9,7 @@ import readers
 import writers
 from disks import alarm_codes, fill, free_bytes, needs_root, small_disk  # noqa: F401
 from node import MIB
-from waiting import holds_for, patience, wait_until
+from waiting import check_deadline, holds_for, patience, wait_until
 
 pytestmark = needs_root
 QUOTA_EXCEEDED = 0x97
@@ -68,7 +68,7 @@ def test_s6_spool_on_a_disk_that_another_process_fills(net, small_disk):
     assert try_publish(4) is None and try_publish(5) == QUOTA_EXCEEDED
     answered = time.monotonic()
     assert relay.status()["alarms"]
-    assert time.monotonic() - answered < patience(5)
+    check_deadline(answered, 5)
     holds_for(lambda: relay.running() and full(relay), 5)
     assert edge.total("delivered") == 2000 and edge.waiting()
     assert relay.log().count("group_commit_failed") < 10, "no error loop"
@@ -77,7 +77,7 @@ def test_s6_spool_on_a_disk_that_another_process_fills(net, small_disk):
     freed = time.monotonic()
     wait_until(lambda: far.total("delivered") > 2002, 20)
     print(f"goes on {time.monotonic() - freed:.1f} s after there was room")
-    assert time.monotonic() - freed < patience(5)
+    check_deadline(freed, 5)
     wait_until(lambda: try_publish(5) == 0, 5)
     assert try_publish(4) == 0
     wait_until(lambda: not full(relay), 5)
@@ -111,7 +111,7 @@ def test_s6_received_files_on_a_disk_that_another_process_fills(net, small_disk)
     freed = time.monotonic()
     wait_until(lambda: far.total("delivered") > 1000, 20)
     print(f"goes on {time.monotonic() - freed:.1f} s after there was room")
-    assert time.monotonic() - freed < patience(5)
+    check_deadline(freed, 5)
     net.wait_drained(written={"s": 1000, "t": 6000})
     readers.check_once([readers.lines(far.events_dir, "clicks")], {"s": 1000, "t": 2000})
     wait_until(lambda: (far.events_dir / "plain").read_bytes().count(b"\n") == 2000, 5)

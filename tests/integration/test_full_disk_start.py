@@ -9,7 +9,7 @@ import readers
 import writers
 from disks import alarm_codes, fill, needs_root, small_disk  # noqa: F401
 from node import MIB
-from waiting import holds_for, patience, wait_until
+from waiting import check_deadline, holds_for, patience, wait_until
 
 pytestmark = needs_root
 
@@ -92,7 +92,7 @@ def test_s6_a_spools_disk_is_filled_by_another_process(net, small_disk):
     begun = time.monotonic()
     wait_until(lambda: all(mid in publisher.published for mid in held), 15, relay.log)
     print(f"goes on {time.monotonic() - begun:.1f} s after there was room")
-    assert time.monotonic() - begun < patience(5 + 2), "5 s, and what a loaded machine adds"
+    check_deadline(begun, 5 + 2, "5 s, and what a loaded machine adds")
     publisher.close()
     far.start()
     net.wait_drained(90)

@@ -3,7 +3,7 @@ import threading
 import time
 
 import link
-from waiting import patience, wait_until
+from waiting import check_deadline, patience, wait_until
 
 CATEGORIES = 3000
 
@@ -81,7 +81,7 @@ def test_new_categories_delay_nobody_for_long(net):
     peer.resume(1)
     peer.send(link.events("after", b"restart\n", 0, peer.node))
     peer.wait_for(link.ACK)
-    assert time.monotonic() - begun < patience(5)
+    check_deadline(begun, 5)
     peer.close()
     net.stop()
     lines = b"".join(f.read_bytes() for f in sorted(far.events_dir.glob("steady/steady-20*")))

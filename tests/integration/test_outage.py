@@ -7,7 +7,7 @@ import time
 
 import readers
 import writers
-from waiting import holds_for, patience, wait_until
+from waiting import check_deadline, holds_for, patience, wait_until
 
 SEGMENT = 64 * 1024 * 1024
 RSS_MAX = 64 * 1024 * 1024
@@ -245,7 +245,7 @@ def test_l4_used_again_within_two_seconds_of_its_return(net):
     far.start()
     ready = time.monotonic()
     wait_until(lambda: len(readers.lines(far.events_dir, "clicks")) == 20, 10)
-    assert time.monotonic() - ready < patience(2)
+    check_deadline(ready, 2)
     net.stop()
 
 

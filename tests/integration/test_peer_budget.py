@@ -6,7 +6,7 @@ import time
 import link
 import lsd
 import pytest
-from waiting import patience, wait_until
+from waiting import check_deadline, wait_until
 
 CROWD, OTHER = "127.0.0.2", "127.0.0.3"
 
@@ -57,7 +57,7 @@ def test_large_lsd_frames_that_never_come_delay_no_client(net):
     began = time.monotonic()
     client.send(large)
     assert client.answer()[0] == lsd.OFFSETS
-    assert time.monotonic() - began < patience(10)
+    check_deadline(began, 10)
     for of in silent:
         of.close()
     net.stop()

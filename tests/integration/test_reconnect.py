@@ -10,7 +10,7 @@ import link
 import pytest
 import readers
 import writers
-from waiting import patience, wait_until
+from waiting import check_deadline, patience, wait_until
 
 AGENTS = 2000
 CONNECTS_MAX = 200  # in any second
@@ -31,7 +31,7 @@ def test_l4_a_receiver_is_used_again_within_two_seconds_of_its_return(net, down)
     wait_until(lambda: edge.total("delivered") == 20, 10)
     took = time.monotonic() - back
     print(f"after {down} s away used again within {took:.2f} s")
-    assert took < patience(2)
+    check_deadline(back, 2)
     net.stop()
     readers.check_once([readers.lines(far.events_dir, "clicks")], {"s": 20})
 

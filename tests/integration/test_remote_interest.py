@@ -4,7 +4,7 @@ import time
 
 import mqtt
 from test_mesh import OPEN
-from waiting import holds_for, patience, wait_until
+from waiting import check_deadline, holds_for, wait_until
 
 
 def far_node(net, name="far", routes=None, **more):
@@ -43,7 +43,7 @@ def test_only_what_is_wanted_is_kept_and_a_new_subscription_flows_within_a_secon
     sub.subscribe([("a/7", 1), ("$share/g/b/+", 1)])
     began, n = time.monotonic(), 0
     while not sub.messages:
-        assert time.monotonic() - began < patience(10)
+        check_deadline(began, 10)
         publish(pub, "a/7", b"%d" % n)
         n += 1
         time.sleep(0.02)

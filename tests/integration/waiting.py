@@ -8,7 +8,7 @@ LEAST = 10  # no wait for a condition fails before
 
 
 class MissedDeadline(AssertionError):
-    """The failure of wait_for_step(). `tools/dev test` gives the test one second run."""
+    """The failure of wait_for_step() and check_deadline(). `tools/dev test` gives the test one second run."""
 
 
 def patience(seconds):
@@ -35,6 +35,12 @@ def wait_for_step(condition, seconds=20, what=None, step=STEP):
     """Like wait_until(), for a step that a busy machine can delay, such as the start of a process. Never use it for a
     condition on messages, events or stored records."""
     return wait_until(condition, seconds, what, step, MissedDeadline)
+
+
+def check_deadline(begun, seconds, what="the step"):
+    """Fails if more than `seconds` have passed since the monotonic time `begun`. Compare the data separately."""
+    if (took := time.monotonic() - begun) >= patience(seconds):
+        raise MissedDeadline(f"{took:.1f} s instead of {patience(seconds):.1f} s: {what}")
 
 
 def holds_for(condition, seconds, what=None):
