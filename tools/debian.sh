@@ -88,7 +88,7 @@ enter() {
   mount --rbind /sys "$root/sys"
   cd "$root"
   mount --move . / # in a plain chroot, the tests could make no user namespaces
-  exec chroot . env -i -C /src PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LC_ALL=C.UTF-8 CCACHE_DIR=/ccache \
+  exec chroot . env -i -C /src PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LANG=C.UTF-8 CCACHE_DIR=/ccache \
     NODE_EXTRA_CA_CERTS=/etc/ssl/certs/ca-certificates.crt "$@"
 }
 
