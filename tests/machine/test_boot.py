@@ -86,7 +86,8 @@ def test_second_start_is_fast_and_keeps_the_machine_id(machine):
     times = [round(start_again(machine), 1) for _ in range(STARTS)]
     assert machine.run("cat /etc/machine-id") == before
     print(f"\nsecond start: CONNACK after {statistics.median(times)} s, the median of {times}")
-    print(machine.run("systemd-analyze; systemd-analyze critical-chain posthouse.service; systemd-analyze blame | head -n 25"))
+    print(machine.run("systemd-analyze; systemd-analyze critical-chain posthouse.service; systemd-analyze blame | head -n 25",
+                      limit=600))  # each of them queries all units, which takes minutes on an emulated ARM64
 
 
 def test_data_partition_grows_with_the_disk(machine):
