@@ -122,7 +122,7 @@ if(PH_TESTS)
         set(cost 100)
       endif()
       set(slots 1)
-      if(file MATCHES "^integration.(transports|dashboard_browser)$")  # floods of packets; Chromium
+      if(file MATCHES "^integration.(transports|dashboard_browser|interface)$")  # floods of packets; Chromium; many processes
         set(slots ${PH_TEST_SLOTS})
         set(cost 1000)  # so many slots are rarely free later
       endif()

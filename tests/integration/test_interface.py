@@ -6,6 +6,7 @@ import sys
 import tomllib
 
 import pytest
+from waiting import MissedDeadline
 
 TREE = pathlib.Path(__file__).resolve().parents[2]
 INTERFACE = TREE / "tests/interface"
@@ -21,6 +22,8 @@ def tool(*arguments, folder=INTERFACE):
 def current(program):
     if program not in LISTINGS:
         LISTINGS[program] = tool("list", program, TREE)
+    if LISTINGS[program].returncode == 3:
+        raise MissedDeadline(LISTINGS[program].stderr)
     assert LISTINGS[program].returncode == 0, LISTINGS[program].stderr
     return LISTINGS[program].stdout
 

@@ -3,6 +3,8 @@
   list PROGRAM SOURCES            prints the listing
   verify PROGRAM SOURCES LISTING  fails unless LISTING is the listing of the program
   compare LISTING                 fails if an entry of a release is missing or changed in LISTING
+
+Exit code 3: a node has missed a deadline, so there is no listing.
 """
 import concurrent.futures
 import difflib
@@ -20,6 +22,7 @@ import events_scenario  # noqa: E402
 import files_scenario  # noqa: E402
 import listing  # noqa: E402
 from probe import Probe  # noqa: E402
+from waiting import MissedDeadline  # noqa: E402
 
 
 def generate(program, sources):
@@ -55,4 +58,8 @@ def main(action="", *arguments):
     return 1 if faults else 0
 
 
-sys.exit(main(*sys.argv[1:]))
+try:
+    sys.exit(main(*sys.argv[1:]))
+except MissedDeadline as missed:
+    print(missed, file=sys.stderr)
+    sys.exit(3)

@@ -12,11 +12,12 @@ from listing import Listing
 from net import Net
 from node import Ports, UnixConnection
 from unit_runner import UnitRunner
-from waiting import patience, wait_until
+from waiting import MissedDeadline, patience, wait_until
 
 SECONDS = 60
 # A busy machine can cause these results in a cluster. They are not the result of a case.
 TRANSIENT = re.compile("NO_QUORUM|NODE_UNREACHABLE|is not up|has no quorum|result is partial")
+TIMEOUT = "no response within"
 
 
 class SharedPorts(Ports):
@@ -67,6 +68,9 @@ class Probe:
             return not TRANSIENT.search(runs[-1].stdout + runs[-1].stderr) and until(runs[-1]) and runs[-1]
         runs = []
         done = wait_until(attempt, SECONDS, lambda: f"a result of {runs[-1]}", step=0.2)
+        # After a timeout the verb may have taken effect, so the refusal of its repetition is no result of the case either.
+        if done.returncode and (len(runs) > 1 and TRANSIENT.search(runs[-2].stdout + runs[-2].stderr) or TIMEOUT in done.stderr):
+            raise MissedDeadline(f"a node was too slow: {runs[-2:]}")
         prefix, document = f"run {verb}" + (case and f" ({case})"), None
         self.listing.add(f"{prefix}: exit", done.returncode)
         for line in done.stdout.splitlines() if as_json else []:
