@@ -10,7 +10,6 @@
 namespace ph::io {
 namespace {
 
-#ifndef PH_SANITIZED  // sanitizers have their own calloc(), which ends the process at an overflow
 TEST(Calloc, clears_a_reused_block_and_refuses_an_overflow) {
   void* (*volatile allocate)(size_t, size_t) = std::calloc;  // the compiler would predict the results of direct calls
   for (const size_t count : {1, 9, 200, 100'000}) {
@@ -22,11 +21,12 @@ TEST(Calloc, clears_a_reused_block_and_refuses_an_overflow) {
       std::free(block);
     }
   }
+#ifndef PH_SANITIZED  // sanitizers have their own calloc(), which ends the process at an overflow
   errno = 0;
   EXPECT_EQ(allocate(SIZE_MAX / 2 + 2, 2), nullptr);
   EXPECT_EQ(errno, ENOMEM);
-}
 #endif
+}
 
 }  // namespace
 }  // namespace ph::io
