@@ -171,10 +171,13 @@ TEST(LevelStore, a_flipped_bit_in_a_table_is_damage_when_it_is_read) {
   {
     auto again = open_store(dir / "db");
   }  // the content of the log is now in tables
-  std::string table = file_ending(dir / "db", ".ldb");
-  std::string bytes = read_file(table);
-  bytes[bytes.size() / 3] ^= 0x01;
-  write_file(table, bytes);
+  // Each table, because the newest one may be the unused output of a compaction that the close has interrupted.
+  for (const auto& entry : std::filesystem::directory_iterator(dir / "db")) {
+    if (entry.path().extension() != ".ldb" || entry.file_size() == 0) continue;
+    std::string bytes = read_file(entry.path().string());
+    bytes[bytes.size() / 3] ^= 0x01;
+    write_file(entry.path().string(), bytes);
+  }
   auto store = LevelStore::open(dir / "db");
   Result<> scanned;
   if (store) {
