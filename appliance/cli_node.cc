@@ -162,6 +162,14 @@ std::optional<std::string> socket_of(const std::string& socket, const std::strin
   return std::nullopt;
 }
 
+bool confirmed(const std::string& question, const std::string& word) {
+  if (::isatty(STDIN_FILENO) == 0) return false;
+  fmt::print("{} Write `{}` to continue: ", question, word);
+  std::fflush(stdout);
+  std::array<char, 64> line{};
+  return std::fgets(line.data(), line.size(), stdin) && line.data() == word + "\n";
+}
+
 int report_failure(const NodeOptions& node, const Error& error) {
   print_error_document(node, error.code.name(), error.detail);
   return report_error(kFailed, error);

@@ -68,6 +68,9 @@ std::optional<std::string> read_list(const std::string& target, size_t limit, co
 /// Reads a list from the node, and prints it. Returns the exit code.
 int print_list(const NodeOptions& node, const std::string& target, size_t limit, ToText to_text);
 
+/// Returns true if the operator writes `word` after the question; false without a terminal.
+bool confirmed(const std::string& question, const std::string& word);
+
 /// Prints the error of a request, and returns the exit code.
 int report_failure(const NodeOptions& node, const Error& error);
 int report_refusal(const NodeOptions& node, const http::Response& response);

@@ -233,14 +233,6 @@ bool describe_reset(const SystemOptions& o, host::Reset what) {
   return !unsent || unsent->events + unsent->unread_bytes > 0;
 }
 
-bool confirmed(const std::string& question, const std::string& word) {
-  if (::isatty(STDIN_FILENO) == 0) return false;
-  fmt::print("{} Write `{}` to continue: ", question, word);
-  std::fflush(stdout);
-  std::array<char, 64> line{};
-  return std::fgets(line.data(), line.size(), stdin) && line.data() == word + "\n";
-}
-
 int reset_machine(const SystemOptions& o) {
   const auto what = host::parse_reset(o.what);
   if (!what) return report_error(kInvalid, {"system.bad_input", "reset config, state or all, not " + o.what});
@@ -268,7 +260,9 @@ void add_machine_verbs(CLI::App& app, const SharedSystemOptions& o, int& code) {
   key->callback([o, &code] { code = perform("add-admin-key", {{"key", o->key}}, -1, false); });
   for (const char* name : {"reboot", "poweroff"})
     system->add_subcommand(name, std::string(name) == "reboot" ? "restart the machine" : "power the machine off")
-        ->callback([name, &code] { code = perform("power", {{"what", name}}, -1, false); });
+        ->callback([name, &code] {
+          code = perform("power", {{"what", name}}, -1, false);
+        });
   CLI::App* recovery =
       system->add_subcommand("recovery-key", "print the key that opens the encrypted data without this machine's TPM");
   recovery->add_flag("--noted", o->noted, "delete the machine's copy; it is not shown again");

@@ -143,7 +143,7 @@ void Node::update_alarms() {
   add_link_alarms(wrong);
   add_route_alarms(wrong);
   add_broker_alarms(wrong);
-  if (const auto view = assembly_->cluster()) cluster_alarms_.add(*view, loop_.now(), wrong);
+  if (const auto view = assembly_->cluster()) cluster_alarms_.add(*view, loop_.now(), loop_.wall_now(), wrong);
   add_descriptor_alarm(wrong);
   if (const table::TableStore& store = assembly_->storage().tables();
       store.shared() && !store.current() && loop_.now() - started_ > table::kCurrentFor)
@@ -182,6 +182,9 @@ void Node::add_machine_alarms(std::vector<admin::Alarm>& to) const {
 }
 
 void Node::watch_alarms() {
+  if (const settings::Cluster& cluster = settings_->cluster; rebalancer_ && !stopping_)
+    rebalancer_->watch({cluster.imbalance_after, cluster.imbalance_connections_min,
+                        cluster.rebalance == settings::Rebalance::automatic});
   update_alarms();
   alarm_history_->save(loop_.now());
   if (node_api_) node_api_->sample();
@@ -243,6 +246,10 @@ void Node::add_broker_alarms(std::vector<admin::Alarm>& to) const {
   if (!broker) return;
   if (rebalancer_ && rebalancer_->is_donor() && rebalancer_->order()->evacuation)
     add(to, "node_evacuating", "mqtt", "the node sends its clients to other nodes until posthouse rebalance stop");
+  if (const auto imbalance = rebalancer_ ? rebalancer_->imbalance() : std::nullopt)
+    add(to, "cluster_imbalanced", "mqtt",
+        "the node has " + counted(imbalance->connections, "connection") + ", and the mean is " +
+            std::to_string(imbalance->mean) + "; run posthouse rebalance start, or set cluster.rebalance = \"auto\"");
   if (const uint64_t records = broker->journal().stats().damaged_records)
     add(to, "mqtt_records_damaged", "broker", counted(records, "record") + " of sessions could not be read");
   if (const auto& limit = broker->overload(); limit.resident_max != 0 && limit.resident_bytes() > limit.short_above())

@@ -66,7 +66,8 @@ Result<> Node::open_api() {
   assembly_->events().dead_letters().add_routes(api_routes_);
   assembly_->access().api().add_routes(api_routes_);
   admin::add_member_routes(api_routes_, assembly_->membership());
-  backup_ = std::make_unique<host::BackupApi>(*disk_, *store_, settings_->node.data_dir);
+  backup_ = std::make_unique<host::BackupApi>(*disk_, *store_, settings_->node.data_dir,
+                                              [this] { return assembly_->storage().tables().shared(); });
   backup_->add_routes(api_routes_);
   add_network_routes();
   PH_ASSIGN(api_, serve_api(settings_->api.socket));
@@ -94,6 +95,7 @@ void Node::add_network_routes() {
     if (stopping_ || failed_) return admin::Phase::stopping;
     if (rebalancer_ && rebalancer_->is_donor()) return admin::Phase::evacuating;
     const auto view = assembly_->cluster();
+    if (view && view->journal_failed) return admin::Phase::journal_failed;
     return view && !view->ready ? admin::Phase::starting : admin::Phase::ready;
   };
   admin::add_health_routes(

@@ -92,7 +92,9 @@ std::optional<admin::ClusterView> Assembly::cluster() const {
   out.replica_trouble = std::move(replication.trouble);
   std::ranges::move(values_of(replication.counters), std::back_inserter(out.numbers));
   if (membership()) out.membership = membership()->view();
-  out.ready = out.ready && !out.membership.outside;
+  out.journal_failed = !replication.journal_fault.empty();
+  if (out.journal_failed) out.obstacle = "the journal cannot be written: " + replication.journal_fault;
+  out.ready = out.ready && !out.membership.outside && !out.journal_failed;
   return out;
 }
 

@@ -54,7 +54,8 @@ std::function<void(const std::string&, const std::string&)> ban_flapping(port::L
 }
 
 replica::Policy replica_policy(const settings::Cluster& from) {
-  return {from.role == settings::ClusterRole::replicant, from.replicas, from.replicas_required, from.discovers()};
+  return {from.role == settings::ClusterRole::replicant, from.replicas, from.replicas_required,
+          from.discovers() && from.peers.empty()};
 }
 
 }  // namespace
@@ -106,7 +107,10 @@ Result<std::unique_ptr<BrokerPlane>> BrokerPlane::open(const settings::Settings&
     of_hub.tls = tls.cluster;
     out->replication_ = std::make_unique<replica::Replication>(
         replica::Context{settings.node.name, replica_policy(settings.cluster), ports.loop, ports.store,
-                         storage.committer(), storage.tables()},
+                         storage.committer(), storage.tables(), storage.data_reserve(),
+                         [plane = out.get()] {
+                           return plane->membership_ && plane->membership_->view().phase == members::Phase::left;
+                         }},
         *out->journal_, storage.id(), out->broker_->budgets().disk());
     PH_ASSIGN(cluster::ShardStart start, out->replication_->load());
     PH_ASSIGN(out->membership_, open_membership(settings, ports, storage, of_hub));
@@ -122,6 +126,9 @@ Result<std::unique_ptr<BrokerPlane>> BrokerPlane::open(const settings::Settings&
   if (out->membership_) {
     members::Hooks hooks = membership_hooks(settings.cluster, ports, *out->hub_, tls.etcd);
     hooks.failed_over = std::bind_front(&replica::Replication::failed_over, out->replication_.get());
+    hooks.loss_of = [&ports, &replication = *out->replication_](const std::string& node, bool alone) {
+      return alone ? replica::loss_in_recovery(ports.store, node, ports.loop.wall_now()) : replication.loss_of(node);
+    };
     out->membership_->start(std::move(hooks));
   }
   out->storage_watch_ = std::make_unique<StorageWatch>(ports.loop, storage.data_reserve(),

@@ -34,6 +34,7 @@ admin::ClusterView cluster_view(const settings::Settings& settings, const cluste
                          .rows = rows(from.table),
                          .numbers = values_of(from.counters)};
   out.owns_sessions = from.owns_sessions;
+  out.obstacle = from.obstacle;
   for (const cluster::PeerStatus& p : from.peers)
     out.peers.push_back({.name = p.name,
                          .address = p.address,

@@ -50,6 +50,9 @@ class Membership {
   virtual void join(const std::string& seed, bool discard, Done done) = 0;
   /// Moves the sessions of this node to others, then makes it a single node.
   virtual void leave(Done done) = 0;
+  /// Returns the data that force_leave() of this node would give up; with an empty name, that of recover().
+  /// Errors: members.unknown, and those of the store.
+  virtual Result<std::vector<members::Loss>> losses(const std::string& name) const = 0;
   /// Makes this core the only one. Refuses while it has a quorum.
   virtual void recover(Done done) = 0;
   virtual void force_leave(const std::string& name, Done done) = 0;

@@ -33,7 +33,8 @@ class Peers {
     bool exited = false;  // it was connected, and its host refuses connections now
     Instant since{};      // of the present state
     Duration round_trip{};
-    bool has_tables = true;  // false: a static peer that has not joined yet
+    bool has_tables = true;   // false: a static peer that has not joined yet
+    Duration clock_offset{};  // its wall clock minus that of this node
   };
   using Answer = std::move_only_function<void(Result<std::string>)>;
   /// Call at most once, now or later.

@@ -67,7 +67,9 @@ def test_a_retained_message_of_a_run_without_the_cluster_replaces_an_older_delet
 
 @pytest.mark.skipif(not test_clock.LIBRARY, reason="libfaketime is not installed")
 def test_retained_messages_converge_after_a_run_with_a_clock_in_the_future(make_cluster):
-    a, b = cluster = make_cluster("ab")
+    a, b = cluster = make_cluster("ab").start()
+    for node in cluster:
+        node.stop()
     a.launch(LD_PRELOAD=test_clock.LIBRARY[0], FAKETIME="+100d", FAKETIME_DONT_FAKE_MONOTONIC="1").wait_ready(60)
     connect(a, "publisher", False).publish("kept", "future", 1, retain=True).publish("replaced", "future", 1, retain=True)
     a.stop()

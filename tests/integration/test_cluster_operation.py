@@ -95,15 +95,19 @@ def test_a_node_ends_if_a_port_of_the_cluster_is_in_use(make_cluster):
 
 
 def test_a_node_is_unavailable_while_it_waits_for_a_peer(make_cluster):
-    a, b = make_cluster("ab", api=PLAIN_API)
+    a, b = cluster = make_cluster("ab", api=PLAIN_API)
     with socket.create_server((b.host, b.ports["metadata"])):  # never answers
         a.start()
         answers = [Api(a.ports["api"]).ask("GET", path) for path in HEALTH]
         assert [status for status, _ in answers] == [503] * 3 and answers[2][1]["code"] == "STARTING"
-        del a.tables["cluster"]["peer_timeout"]
-        a.write_config()
-        a.restart()
-        eventually(lambda: [Api(a.ports["api"]).ask("GET", path)[0] for path in HEALTH], lambda got: got == [200] * 3)
+    a.wait_peer(b, "down")
+    assert "the routes of b are missing" in ask(a, "cluster", "status").stdout
+    assert a.request("POST", "/publish", {"topic": "t", "payload": "x", "qos": 1}).status == 503
+    cluster.start()
+    for node in cluster:
+        node.kill()
+    a.start()  # with the stored routes
+    eventually(lambda: [Api(a.ports["api"]).ask("GET", path)[0] for path in HEALTH], lambda got: got == [200] * 3)
 
 
 def test_a_full_spool_is_an_alarm_until_a_reload_raises_the_limit(make_cluster):

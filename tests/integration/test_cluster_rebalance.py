@@ -9,7 +9,7 @@ from cluster import LOSSLESS
 from devices import USE_ANOTHER_SERVER, Client, connect, wire
 from test_api import Api
 from test_cluster_api import whole
-from test_cluster_operation import HEALTH, PLAIN_API, ask, eventually
+from test_cluster_operation import HEALTH, PLAIN_API, apply, ask, eventually, wait_alarms
 from waiting import wait_until
 
 STRICT = {"abs_conn_threshold": 1, "abs_sess_threshold": 1, "rel_conn_threshold": 1.01, "rel_sess_threshold": 1.01}
@@ -156,3 +156,14 @@ def test_a_rebalance_ends_on_all_nodes_if_one_fails(make_cluster, full, failed):
     victim.thaw()
     wait_state(a, None)
     assert "unreachable" in status(a)["last_result"]
+
+
+def test_an_imbalance_is_an_alarm_and_can_start_a_rebalance(make_cluster):
+    a, b, c = make_cluster(cluster={"imbalance_after": "1s", "imbalance_connections_min": 10}).start()
+    clients = [connect(b, f"online-{n}", durable=False) for n in range(12)]
+    assert "has 12 connections, and the mean is 4" in wait_alarms(b, "imbalanced")["imbalanced"]
+    assert all(client.ping() == [] for client in clients) and status(b)["status"] == "disabled"
+    apply(b, "cluster", rebalance="auto")
+    eventually(lambda: status(b).get("last_result"), lambda result: result == "rebalance completed")
+    wait_load(b, 4, 4)
+    wait_alarms(b)

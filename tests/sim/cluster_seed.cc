@@ -44,6 +44,7 @@ class RandomRun {
     if (random_.chance(0.5)) world_.preemption_chance = 0.05;
     if (shape_.replicas > 0 && fault_chance_ == 0 && !survives_outage())
       return {"failover: after an outage of the network"};
+    if (shape_.replicas > 0 && !shape_.events && random_.chance(0.2)) restore_disk();
     if (fault_chance_ > 0 && random_.chance(0.25)) split();
     if (shape_.replicas > 0 && shape_.exact_counts && fault_chance_ > 0 && random_.chance(0.25)) kill_successor();
     for (uint64_t bursts = 8 + random_.below(24); bursts > 0; --bursts) burst(true);
@@ -139,6 +140,15 @@ class RandomRun {
     else
       sim_.inject(WayFault::cut, node, (node + 1) % shape_.nodes, length);
     world_.run_for(6s);
+  }
+
+  /// Takes a node back to a snapshot, usually so fast that no failover has begun.
+  void restore_disk() {
+    const auto restore = sim_.snapshot(any_node());
+    for (uint64_t bursts = 1 + random_.below(4); bursts > 0; --bursts) burst(false);
+    restore(world_.between(10ms, 3s));
+    for (uint64_t bursts = random_.below(4); bursts > 0; --bursts) burst(false);
+    sim_.heal();
   }
 
   /// Kills a core, and the core with its replica while that one runs the stand-in.

@@ -15,7 +15,7 @@ namespace ph::sim {
 namespace {
 
 /// Prefixes of the broker's records that remain without sessions.
-constexpr ByteView kLastingRecords[] = {"m/v", "m/n", "m/r/", "m/z/v", "m/z/n/", "m/z/r/"};
+constexpr ByteView kLastingRecords[] = {"m/v", "m/n", "m/r/", "m/z/v", "m/z/j", "m/z/n/", "m/z/r/"};
 
 constexpr Duration kRefusalsInterval = 100ms;
 
@@ -61,10 +61,10 @@ ClusterSim::~ClusterSim() = default;
 std::string ClusterSim::config(size_t node) const {
   const std::string text = fmt::format(R"(
     node = {{ name = '{}', site = 'cluster', data_dir = '/data' }}
-    broker = {{ workers = {}, inflight_max = {}, mqueue_messages_max = 100000, mqueue_bytes_max = '1GiB' }}
+    broker = {{ workers = {}, inflight_max = {}, mqueue_messages_max = {}, mqueue_bytes_max = '1GiB' }}
     listener = [{{ bind = '0.0.0.0:1883', allow_anonymous = true }}]
     cluster = {{ ack_policy = '{}', absent_session = '{}' }})",
-                                       host(node), shape_.workers, shape_.inflight_max,
+                                       host(node), shape_.workers, shape_.inflight_max, shape_.mqueue_messages_max,
                                        shape_.waits_for_peers ? "peer" : "local", shape_.absent_session);
   return !shape_.events ? text : text + R"(
     receiver = { link = '0.0.0.0:3706', insecure_plain = true, dir = '/events' }
@@ -326,6 +326,15 @@ void ClusterSim::inject(const EtcdModel::Faults& faults, Duration length) {
     etcd_.commit({.changes = {{"sim/healed", ""}}});  // a node notices a silent watch only after a commit
     history_.faults.end(Faults::kTables, kAllNodes, world_.now());
   });
+}
+
+std::function<void(Duration)> ClusterSim::snapshot(size_t node) {
+  log_.emplace(world_.now(), "snapshot of " + host(node));
+  return [this, node, records = nodes_[node]->snapshot_store()](Duration downtime) {
+    log_.emplace(world_.now(), "fault: restored disk of " + host(node));
+    inject(NodeFault::power_cut, node, downtime);
+    nodes_[node]->restore_store(records);
+  };
 }
 
 void ClusterSim::until_healed(Duration length, port::Task end) {

@@ -42,6 +42,7 @@ struct ClusterShape {
   uint64_t spool_bytes_max = uint64_t{1} << 30;
   Duration latency_max = 2ms;  // between nodes
   Duration clock_offset_max{};
+  size_t mqueue_messages_max = 100'000;
   uint32_t replicas = 0;  // if not 0, the nodes have their tables in a model of etcd
   bool replicas_required = false;
   size_t replicants = 0;  // the last nodes
@@ -78,6 +79,9 @@ class ClusterSim {
   void inject(NodeFault fault, size_t node, Duration length);
   void inject(WayFault fault, size_t from, size_t to, Duration length);
   void inject(const EtcdModel::Faults& faults, Duration length);
+  /// Returns a function that ends the node, and starts it with the present state of its store after a time. The node's
+  /// replica and the hosts of its copies must have no fault meanwhile, because they have the only newer data.
+  std::function<void(Duration)> snapshot(size_t node);
   /// Delays the disk of a node, or one of its connections, so briefly that all promises remain.
   void delay(size_t node);
   /// Ends all faults, and waits until clients and nodes are at rest.

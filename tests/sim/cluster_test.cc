@@ -470,6 +470,71 @@ TEST_F(FailoverScenario, node_with_an_empty_disk_does_not_overwrite_its_replica)
   EXPECT_EQ(received(*subscriber_), 100u);
 }
 
+TEST_F(FailoverScenario, node_with_a_restored_disk_does_not_overwrite_its_replica) {
+  begin();
+  subscriber_->leave(Ending::disconnected, 10s);
+  const auto restore = sim_->snapshot(0);
+  send(100, 10ms);
+  restore(10ms);
+  wait(20s);
+  EXPECT_EQ(received(*subscriber_), 100u);
+  EXPECT_EQ(sim_->replication(0).counters.disks_restored, 1u);
+}
+
+TEST_F(FailoverScenario, client_gets_its_session_within_three_seconds_of_an_orderly_stop) {
+  begin();
+  sim_->inject(NodeFault::stop, 0, 1h);
+  subscriber_->leave(Ending::dropped, 100ms, "n2");
+  send(30, 100ms);
+  EXPECT_TRUE(subscriber_->history().visits.back().session_present);
+  EXPECT_GT(received(*subscriber_), 0u);
+}
+
+TEST_F(FailoverScenario, limit_of_the_mqueue_drops_nothing_that_has_waited_for_the_cluster) {
+  begin({.mqueue_messages_max = 10, .replicas = 1});
+  for (const NodeFault fault : {NodeFault::stop, NodeFault::kill}) {
+    const size_t before = received(*subscriber_);
+    sim_->inject(fault, 0, 20s);
+    send(100, 250ms);
+    sim_->heal();
+    EXPECT_EQ(received(*subscriber_) - before, 100u);
+    wait(2min);
+  }
+}
+
+TEST_F(FailoverScenario, node_that_cannot_write_gives_its_sessions_up_and_keeps_its_memory_sessions) {
+  begin();
+  MqttClient& memory = add("memory", 0, "a", false);
+  sim_->inject(NodeFault::failing_disk, 0, 1h);
+  subscriber_->leave(Ending::abandoned, 5s, "n1");
+  publish(*publisher_, 100, {"a"}, 100ms);
+  wait(3s);
+  EXPECT_EQ(received(*subscriber_), 100u);
+  EXPECT_EQ(received(memory), 100u);
+  EXPECT_FALSE(sim_->status(0).ready);
+}
+
+TEST_F(FailoverScenario, node_without_the_routes_of_a_member_stays_unready) {
+  begin({.nodes = 5, .replicas = 1});
+  sim_->inject(NodeFault::lost_disk, 4, 5s);
+  sim_->inject(WayFault::cut, 4, 2, 1h);
+  wait(5min);
+  EXPECT_FALSE(sim_->status(4).ready);
+  EXPECT_TRUE(sim_->status(4).obstacle.contains("routes of n2")) << sim_->status(4).obstacle;
+}
+
+TEST_F(FailoverScenario, messages_for_memory_sessions_pass_a_durable_one_in_the_minority) {
+  begin({.nodes = 5, .replicas = 1});
+  MqttClient &memory = add("memory", 0, "b", false), &sender = add("sender", 2, {}, false);
+  for (const size_t minority : {0, 2})
+    for (const size_t majority : {1, 3, 4}) sim_->inject(WayFault::cut, minority, majority, 1h);
+  send(1, 1s);
+  publish(sender, 50, {"b"}, 100ms);
+  EXPECT_EQ(acknowledged(*publisher_), 0u);
+  EXPECT_EQ(acknowledged(sender), 50u);
+  EXPECT_EQ(received(memory), 50u);
+}
+
 TEST_F(FailoverScenario, removed_core_does_not_bring_its_old_sessions_back) {
   begin();
   subscriber_->leave(Ending::disconnected, 10s, "n1");

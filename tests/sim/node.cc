@@ -343,6 +343,18 @@ void Node::lose_store() {
   store_.write(all, true).value();
 }
 
+port::WriteBatch Node::snapshot_store() {
+  port::WriteBatch all;
+  store_.scan({}, [&](ByteView key, ByteView value) { return all.put(std::string(key), std::string(value)), true; })
+      .value();
+  return all;
+}
+
+void Node::restore_store(const port::WriteBatch& snapshot) {
+  lose_store();
+  store_.write(snapshot, true).value();
+}
+
 bool Node::idle() const {
   if (running_->events().changing()) return false;
   if (running_->assembly->storage().committer().busy() || running_->disk->waiting() > 0) return false;

@@ -83,6 +83,10 @@ class Node {
   void stop();
   /// Replaces the store of a dead node by an empty one.
   void lose_store();
+  /// Returns all records of the store, for restore_store().
+  port::WriteBatch snapshot_store();
+  /// Replaces the store of a dead node.
+  void restore_store(const port::WriteBatch& snapshot);
   bool up() const { return running_ != nullptr; }
 
   const std::string& name() const { return options_.name; }

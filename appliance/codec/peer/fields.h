@@ -7,7 +7,9 @@
 //   struct         its members; inside another struct as a string
 //   variant        varint index of the alternative, its members
 //
-// A reader ignores bytes after the last member of a struct, so a later version can append members.
+// A reader ignores bytes after the last member of a struct, so a later version can append members. kMayEnd precedes
+// them in the list: if the bytes end there, the remaining members keep their defaults, which must be 0 or empty. A
+// writer omits them if they all have these.
 #pragma once
 
 #include <limits>
@@ -31,6 +33,9 @@ namespace ph::peer {
 
 inline constexpr uint64_t kElementsMax = uint64_t{1} << 22;  // of one vector
 
+struct MayEnd {};
+inline constexpr MayEnd kMayEnd;
+
 template <class T>
 std::string pack(const T& value);
 /// Returns nullopt if the bytes are too short, or if a number or alternative is out of range.
@@ -40,7 +45,9 @@ std::optional<T> unpack(ByteView bytes);
 namespace fields_detail {
 
 template <class T>
-concept Struct = requires(T value) { value.fields(); };
+concept Struct = requires(T value) {
+  value.fields();
+};
 
 template <class T>
 void put(std::string& out, const T& value) {
@@ -87,7 +94,16 @@ bool get(Reader& in, T& value) {
 
 template <class T>
 bool get_members(Reader& in, T& value) {
-  return std::apply([&](auto&... member) { return (get(in, member) && ...); }, value.fields());
+  bool ended = false;
+  const auto get_member = [&]<class Member>(Member& member) {
+    if constexpr (std::is_same_v<Member, const MayEnd>) {
+      ended = in.at_end();
+      return true;
+    } else {
+      return ended || get(in, member);
+    }
+  };
+  return std::apply([&](auto&... member) { return (get_member(member) && ...); }, value.fields());
 }
 
 template <class... T>
@@ -101,8 +117,15 @@ bool get_alternative(Reader& in, std::variant<T...>& value) {
 template <class T>
 std::string pack(const T& value) {
   std::string out;
+  size_t may_end = std::string::npos;
+  const auto put_member = [&]<class Member>(const Member& member) {
+    if constexpr (std::is_same_v<Member, MayEnd>)
+      may_end = out.size();
+    else
+      fields_detail::put(out, member);
+  };
   const auto put_members = [&](const auto& whole) {
-    std::apply([&](const auto&... member) { (fields_detail::put(out, member), ...); }, whole.fields());
+    std::apply([&](const auto&... member) { (put_member(member), ...); }, whole.fields());
   };
   if constexpr (fields_detail::Struct<T>) {
     put_members(value);
@@ -110,6 +133,7 @@ std::string pack(const T& value) {
     put_varint(out, value.index());
     std::visit(put_members, value);
   }
+  if (may_end < out.size() && out.find_first_not_of('\0', may_end) == std::string::npos) out.resize(may_end);
   return out;
 }
 

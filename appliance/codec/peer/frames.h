@@ -31,7 +31,8 @@ inline constexpr uint16_t kProtocolVersion = 1;
 inline constexpr size_t kFrameBodyMax = 64 * 1024 - frame_head::kSize;
 inline constexpr size_t kFrameTextMax = 512;  // longer texts are cut when written, and refused when read
 inline constexpr uint8_t kRoleCore = 0;
-inline constexpr uint64_t kFeatureShards = 1;  // node_packets.h
+inline constexpr uint64_t kFeatureShards = 1;       // node_packets.h
+inline constexpr uint64_t kFeatureMemoryQueue = 2;  // MemoryRecords and MemoryAck there
 
 inline constexpr ErrorCode kBadFrame{"peer.bad_frame"};
 

@@ -41,6 +41,18 @@ struct CallAnswer {
   PH_FIELDS(id, served, body)
 };
 
-using NodePacket = std::variant<OpenLink, CloseLink, Call, CallAnswer>;
+/// Messages for memory sessions, on the message channel. Needs kFeatureMemoryQueue.
+struct MemoryRecords {
+  std::string bytes;  // one or more of: varint position, varint size, Publish
+  PH_FIELDS(bytes)
+};
+
+/// The sender has all MemoryRecords up to the position.
+struct MemoryAck {
+  uint64_t position = 0;
+  PH_FIELDS(position)
+};
+
+using NodePacket = std::variant<OpenLink, CloseLink, Call, CallAnswer, MemoryRecords, MemoryAck>;
 
 }  // namespace ph::peer

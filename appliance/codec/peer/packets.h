@@ -60,7 +60,7 @@ struct Row {
   PH_FIELDS(key, value, durable, removed)
 };
 
-/// Rows of the sender's table. Is answered with RowsAck when the durable ones are on disk.
+/// Rows of the sender's table. Is answered with RowsAck when the durable ones are on disk, or after a timeout.
 struct Rows {
   bool begins_copy = false;
   uint64_t version = 0;  // of the table with these rows; 0: a copy is not complete yet
@@ -161,8 +161,9 @@ struct Recipient {
   uint8_t qos = 0;
   bool retain = false;
   std::vector<uint32_t> subscription_ids;
-  std::string group;  // shared subscription; empty: none
-  PH_FIELDS(key, owner, stamp, hops, durable, qos, retain, subscription_ids, group)
+  std::string group;    // shared subscription; empty: none
+  bool spared = false;  // the copy has waited for the cluster, so the limits of the mqueue pause (Session::spare())
+  PH_FIELDS(key, owner, stamp, hops, durable, qos, retain, subscription_ids, group, kMayEnd, spared)
 };
 
 /// Names an event that {mqtt} targets of several nodes may publish.
@@ -202,7 +203,8 @@ struct MovedSession {
   std::vector<MovedSubscription> subscriptions;
   std::vector<MovedEntry> inflight;
   std::vector<uint16_t> awaiting_release;
-  PH_FIELDS(row, record, will, subscriptions, inflight, awaiting_release)
+  uint64_t spared_ms = 0;  // remaining time of Session::spare()
+  PH_FIELDS(row, record, will, subscriptions, inflight, awaiting_release, kMayEnd, spared_ms)
 };
 
 /// Follows the earlier messages of node `origin` to their session. Is answered with FenceDone.

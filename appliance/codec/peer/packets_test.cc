@@ -26,6 +26,13 @@ TEST(Packets, members_of_a_later_version_are_ignored) {
   EXPECT_EQ(std::get<Ack>(unpack<Metadata>(pack(Metadata(Ack{9})) + "more").value()).position, 9u);
 }
 
+TEST(Packets, an_appended_member_has_its_default_in_the_bytes_of_an_earlier_version) {
+  const std::string earlier = pack(Recipient{.key = "k"}), later = pack(Recipient{.key = "k", .spared = true});
+  EXPECT_EQ(later, earlier + '\1');
+  EXPECT_FALSE(unpack<Recipient>(earlier).value().spared);
+  EXPECT_TRUE(unpack<Recipient>(later).value().spared);
+}
+
 TEST(Packets, unknown_alternatives_and_numbers_out_of_range_are_refused) {
   EXPECT_FALSE(unpack<Metadata>("\x7f\x01"));
   std::string bytes = pack(sample_record());

@@ -11,10 +11,20 @@ std::optional<T> unpack_format(ByteView bytes) {
 
 }  // namespace
 
-Result<> begin_recovery(Record& record, const std::string& node) {
+std::vector<std::string> lost_cores(const Roster& roster, const std::string& survivor) {
+  std::vector<std::string> out;
+  Roster after = roster;
+  if (!recover(after, survivor)) return out;
+  for (const Member& m : roster.members)
+    if (!after.find(m.name)) out.push_back(m.name);
+  return out;
+}
+
+Result<> begin_recovery(Record& record, const std::string& node, const std::vector<Loss>& losses) {
   if (!record.in_cluster() || record.phase == Phase::joining)
     return fail(errors::refused, "node " + node + " is no member with the tables of a cluster");
   PH_TRY(recover(record.roster, node));
+  for (const Loss& loss : losses) add_loss(record.roster, loss);
   record.phase = Phase::founding;
   return {};
 }

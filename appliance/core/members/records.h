@@ -49,7 +49,9 @@ struct Request {
   uint64_t lost_ticket = 0;
   std::string dialed_host;
   std::string seeds;  // their sorted names
-  PH_FIELDS(cluster_name, cluster_id, member, joins, has_records, lost_ticket, dialed_host, seeds)
+  std::string etcd_version;
+  PH_FIELDS(cluster_name, cluster_id, member, joins, has_records, lost_ticket, dialed_host, seeds, peer::kMayEnd,
+            etcd_version)
 };
 
 enum class Verdict : uint8_t {
@@ -67,8 +69,10 @@ struct Answer {
   PH_FIELDS(verdict, reason, roster)
 };
 
+/// Returns the cores that a recovery by this node removes.
+std::vector<std::string> lost_cores(const Roster& roster, const std::string& survivor);
 /// Makes the node found the next generation of its cluster. After an error nothing has changed.
-Result<> begin_recovery(Record& record, const std::string& node);
+Result<> begin_recovery(Record& record, const std::string& node, const std::vector<Loss>& losses = {});
 
 std::string_view name_of(Phase phase);
 std::string record_path(const std::string& data_dir);

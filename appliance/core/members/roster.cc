@@ -1,6 +1,9 @@
 #include "core/members/roster.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
+#include <charconv>
 
 #include "base/ids.h"
 #include "base/mask.h"
@@ -90,7 +93,8 @@ bool Roster::valid() const {
   return consists_of(id, "", kNameMax) && members.size() <= kMembersMax && invitations.size() <= kInvitationsMax &&
          former_hosts.size() <= kFormerHostsMax && std::ranges::all_of(former_hosts, valid_host) &&
          removed.size() <= kRemovedMax && std::ranges::all_of(removed, valid_name) &&
-         std::ranges::all_of(invitations, valid_invitation) &&
+         std::ranges::all_of(invitations, valid_invitation) && losses.size() <= kLossesMax &&
+         std::ranges::all_of(losses, valid_name, &Loss::node) &&
          std::ranges::all_of(members, [this](const Member& m) { return valid_member(m) && find(m.name) == &m; });
 }
 
@@ -101,6 +105,26 @@ std::string_view name_of(Role role) {
 std::string_view name_of(MemberState state) {
   constexpr std::string_view kNames[] = {"listed", "admitted", "learner", "active", "removing"};
   return kNames[static_cast<size_t>(state)];
+}
+
+uint32_t etcd_minor_of(ByteView version) {
+  uint32_t minor = 0;
+  if (version.starts_with("3.")) std::from_chars(version.data() + 2, version.data() + version.size(), minor);
+  return minor;
+}
+
+Result<> check_etcd_version(const Roster& roster, const std::string& node, const std::string& version) {
+  const uint32_t own = etcd_minor_of(version), agreed = roster.etcd_minor;
+  // Versions 3.5.1 to 3.5.19 store the promotion of a learner only in the store that 3.6 no longer reads, and pass
+  // that state to later members (etcd-io/etcd#19557, #20793). Each core but the founder has been a learner.
+  const bool forgets_voters = own >= 6 && agreed < 6;
+  if (own == 0 || agreed == 0 || (own >= agreed && own <= agreed + 1 && !forgets_voters)) return {};
+  const char* const why = own < agreed     ? "an older etcd cannot be a member"
+                          : forgets_voters ? "3.6 and later can take the voters of an older etcd for learners"
+                                           : "etcd skips no minor version";
+  return fail(errors::refused, fmt::format("node {} has etcd {}, the cluster has etcd 3.{}, and {}; install etcd 3.{} "
+                                           "on that node, or join it as a replicant",
+                                           printable(node), printable(version), agreed, why, agreed));
 }
 
 Roster founded(std::string id, Member founder, const std::vector<Member>& listed) {
@@ -115,6 +139,7 @@ Result<> recover(Roster& roster, const std::string& survivor) {
   Member* const self = roster.find(survivor);
   if (!self || self->role != Role::core) return fail(errors::refused, "node " + survivor + " is no core of a cluster");
   ++roster.generation;
+  roster.etcd_minor = 0;  // the survivor founds a new etcd
   ++roster.version;
   self->state = MemberState::active;
   self->ticket = roster.external_etcd ? 0 : roster.version;
@@ -151,7 +176,9 @@ Result<> admit(Roster& roster, const Candidate& candidate, WallTime now) {
   if (known && known->role != fresh.role) return refuse(" is a member with another role; remove it first");
   if (known && known->node_id == fresh.node_id) {
     known->address = fresh.address;
-    if (runs_etcd && candidate.lost_ticket == known->ticket) readmit(roster, *known);
+    if (!runs_etcd || candidate.lost_ticket != known->ticket) return {};
+    PH_TRY(check_etcd_version(roster, fresh.name, candidate.etcd_version));
+    readmit(roster, *known);
     return {};
   }
   if (!known) PH_TRY(check_invited(roster, candidate, now));
@@ -165,6 +192,7 @@ Result<> admit(Roster& roster, const Candidate& candidate, WallTime now) {
     return refuse(
         " and the cluster both have users, rules, bans or API keys; `posthouse cluster join --discard` "
         "deletes those of the node");
+  if (runs_etcd) PH_TRY(check_etcd_version(roster, fresh.name, candidate.etcd_version));
   if (runs_etcd) readmit(roster, fresh);
   std::erase(roster.removed, fresh.name);
   // The invitation of a replicant remains, so that the replicant can return after its expiry.
@@ -189,6 +217,11 @@ Result<> invite(Roster& roster, Invitation invitation) {
 Result<> revoke(Roster& roster, const std::string& name) {
   if (std::erase_if(roster.invitations, [&](const Invitation& i) { return i.name == name; }) != 0) return {};
   return fail(errors::unknown, "there is no invitation for " + printable(name));
+}
+
+void add_loss(Roster& roster, Loss loss) {
+  if (roster.losses.size() >= kLossesMax) roster.losses.erase(roster.losses.begin());
+  roster.losses.push_back(std::move(loss));
 }
 
 Result<> remove(Roster& roster, const std::string& name, Removal removal, const IsUp& up) {

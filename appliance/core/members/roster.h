@@ -26,6 +26,7 @@ inline constexpr ErrorCode timeout{"members.timeout"};
 inline constexpr size_t kMembersMax = 64;
 inline constexpr size_t kInvitationsMax = 128;
 inline constexpr size_t kFormerHostsMax = 16;
+inline constexpr size_t kLossesMax = 16;    // then the oldest one is dropped
 inline constexpr size_t kRemovedMax = 256;  // then the oldest name that no pattern matches is dropped
 
 enum class Role : uint8_t { core, replicant };
@@ -70,6 +71,17 @@ struct Invitation {
   bool expired(WallTime now) const { return expires_ms != 0 && static_cast<int64_t>(expires_ms) <= to_unix_ms(now); }
 };
 
+/// The data that the cluster has given up with a node, by `cluster force-leave` or `cluster recover`. The events on the
+/// node's disk are lost, too, but no other node has their number.
+struct Loss {
+  std::string node;
+  uint64_t sessions = 0;  // durable ones without a replica on a remaining node
+  uint64_t messages = 0;  // that wait for these sessions on the node of the command
+  uint64_t at_ms = 0;     // since the epoch
+  PH_FIELDS(node, sessions, messages, at_ms)
+  bool operator==(const Loss&) const = default;
+};
+
 struct Roster {
   std::string id;           // of the cluster, random; empty: no cluster
   uint64_t generation = 0;  // increases with each recovery
@@ -79,7 +91,10 @@ struct Roster {
   std::vector<Invitation> invitations;
   std::vector<std::string> removed;       // these names need an invitation without '*'
   std::vector<std::string> former_hosts;  // of removed nodes, which must pass the firewall to notice their removal
-  PH_FIELDS(id, generation, version, external_etcd, members, invitations, removed, former_hosts)
+  uint32_t etcd_minor = 0;                // N of the version 3.N that the etcd members have agreed on; 0: unknown
+  std::vector<Loss> losses;
+  PH_FIELDS(id, generation, version, external_etcd, members, invitations, removed, former_hosts, peer::kMayEnd,
+            etcd_minor, losses)
   bool operator==(const Roster&) const = default;
 
   /// Return null if there is no such member.
@@ -98,10 +113,16 @@ struct Candidate {
   bool seed = false;
   bool name_in_use = false;     // a process with its name is connected
   bool tables_collide = false;  // both sides have records, and the node may not discard its own
+  std::string etcd_version;     // of its program; empty: unknown
 };
 
 std::string_view name_of(Role role);
 std::string_view name_of(MemberState state);
+
+/// Returns N of the etcd version "3.N.PATCH"; 0 for any other text.
+uint32_t etcd_minor_of(ByteView version);
+/// Refuses a version of etcd that cannot run as a member of this cluster.
+Result<> check_etcd_version(const Roster& roster, const std::string& node, const std::string& version);
 
 /// Returns the roster of a new cluster.
 Roster founded(std::string id, Member founder, const std::vector<Member>& listed);
@@ -115,6 +136,8 @@ Result<> admit(Roster& roster, const Candidate& candidate, WallTime now);
 void readmit(const Roster& roster, Member& core);
 Result<> invite(Roster& roster, Invitation invitation);
 Result<> revoke(Roster& roster, const std::string& name);
+
+void add_loss(Roster& roster, Loss loss);
 
 enum class Removal : uint8_t { stays_out, may_return };
 using IsUp = std::function<bool(const std::string& name)>;

@@ -77,6 +77,15 @@ class RosterTest : public testing::Test {
   const IsUp up = [this](const std::string& name) { return !down.contains(name); };
 };
 
+TEST(EtcdVersion, is_that_of_the_cluster_or_the_next_one_except_for_the_step_to_3_6) {
+  const auto accepts = [](uint32_t agreed, const char* version) {
+    return check_etcd_version({.etcd_minor = agreed}, "b", version).has_value();
+  };
+  EXPECT_TRUE(accepts(4, "3.4.23") && accepts(4, "3.5.16") && accepts(6, "3.6.4") && accepts(6, "3.7.0"));
+  EXPECT_TRUE(accepts(0, "3.6.4") && accepts(5, ""));
+  EXPECT_FALSE(accepts(5, "3.4.23") || accepts(5, "3.6.4") || accepts(4, "3.6.4") || accepts(6, "3.8.0"));
+}
+
 TEST_F(RosterTest, an_invitation_has_a_pattern_a_role_and_an_end) {
   ASSERT_TRUE(invite(roster, {"r-*", Role::replicant, 1001}));
   ASSERT_TRUE(invite(roster, {"late", Role::core, 1000}));

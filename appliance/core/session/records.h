@@ -98,6 +98,8 @@ struct Clock {
   WallTime wall_of(Instant t) const { return from_unix_ms(to_ms(t)); }
   /// Never later than now: a clock that was set back makes things younger, not of the future.
   Instant from_ms(int64_t ms) const;
+  /// Returns the clock of a node that is `ahead` of this one. Records of that node keep their ages with it.
+  Clock shifted(Duration ahead) const { return {now, wall + std::chrono::duration_cast<WallTime::duration>(ahead)}; }
 };
 
 struct SessionRecord {

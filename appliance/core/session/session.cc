@@ -111,14 +111,14 @@ void Session::write(Outgoing& message, const Copy& copy, Instant now) {
 
 void Session::deliver(Outgoing& message, Copy copy, Instant now, bool hold) {
   copy.qos = std::min(copy.qos, message.view().qos);
-  if (!output_) return enqueue(message, copy);
+  if (!output_) return enqueue(message, copy, now);
   if (copy.qos == 0) {
     if (mqueue_qos0_ > 0) {  // after the messages that wait already
-      enqueue(message, copy);
+      enqueue(message, copy, now);
       return pump(now);
     }
     if (congested()) {
-      if (hold) return enqueue(message, copy);
+      if (hold) return enqueue(message, copy, now);
       context_->counters.dropped_slow_consumer.add();
       return;
     }
@@ -134,12 +134,12 @@ void Session::deliver(Outgoing& message, Copy copy, Instant now, bool hold) {
     return context_->counters.dropped_queue_full.add();
   }
   if (waits || (durable() && copy.qos == 2)) {  // a durable QoS 2 message is sent once its packet id is on disk
-    enqueue(message, copy, !waits);
+    enqueue(message, copy, now, !waits);
     return waits ? void() : pump(now);
   }
   copy.packet_id = durable() ? packet_id_of(next_sequence_) : next_packet_id();
   if (durable() && find(copy.packet_id) < inflight_.size()) {  // of an entry 65,535 before this one
-    enqueue(message, copy, true);
+    enqueue(message, copy, now, true);
     return pump(now);
   }
   if (!fits(message, copy, now)) return;
@@ -170,10 +170,10 @@ Session::Entry Session::make_entry(Outgoing& message, const Copy& copy) {
   return entry;
 }
 
-void Session::enqueue(Outgoing& message, const Copy& copy, bool passing) {
+void Session::enqueue(Outgoing& message, const Copy& copy, Instant now, bool passing) {
   const MessageView& m = message.view();
   const size_t bytes = m.topic.size() + m.payload.size() + m.properties.size();
-  if (!passing && !make_room(bytes, copy.qos)) {
+  if (!passing && !make_room(bytes, copy.qos, now)) {
     context_->counters.dropped_queue_full.add();
     return;
   }
@@ -207,13 +207,14 @@ bool Session::over_budget(size_t bytes, uint8_t qos) {
 }
 
 /// Drops messages from the queue until the new one fits. Returns false if the new one has to be dropped.
-bool Session::make_room(size_t bytes, uint8_t qos) {
+bool Session::make_room(size_t bytes, uint8_t qos, Instant now) {
   const SessionLimits& limits = context_->limits;
   if (bytes > limits.mqueue_bytes_max.value || limits.mqueue_messages_max == 0) return false;
   if (over_budget(bytes, qos)) {  // older messages stay: their replacement would cost the disk as much again
     context_->counters.limit_user_budget.add();
     return false;
   }
+  if (durable() && qos > 0 && now < spared_until_) return true;
   const size_t messages_max = limits.mqueue_messages_max * (reserve_ ? kReserveMessages : 1);
   const size_t bytes_max = limits.mqueue_bytes_max.value * (reserve_ ? kReserveBytes : 1);
   auto full = [&] {
@@ -245,7 +246,7 @@ bool Session::fuller_than(size_t quarters) const {
   return queued() > messages || queued_bytes() > limits.mqueue_bytes_max.value / 4 * quarters;
 }
 
-void Session::drop_queued(size_t index, Counter Counters::* reason) {
+void Session::drop_queued(size_t index, Counter Counters::*reason) {
   const Entry& q = mqueue_[index];
   mqueue_bytes_ -= bytes_of(q.message);
   if (q.qos == 0) --mqueue_qos0_;

@@ -87,6 +87,8 @@ struct Attachment {
 
 class Session {  // Large class: one protocol state machine
  public:
+  static constexpr Duration kSpareTime = 60s;  // longer than the back-off of common clients
+
   Session(std::string client_id, SessionContext& context) : context_(&context), client_id_(std::move(client_id)) {}
 
   const std::string& client_id() const { return client_id_; }
@@ -202,6 +204,11 @@ class Session {  // Large class: one protocol state machine
   /// Raises the bounds of the queue by the factors kReserveMessages and kReserveBytes while publishers are being
   /// paused, for the messages that they have sent already.
   void set_reserve(bool on) { reserve_ = on; }
+  /// Suspends the bounds of a durable queue for a time, because the cluster has kept the client from its messages.
+  /// The budget of the user still applies.
+  void spare(Instant now, Duration time = kSpareTime) { spared_until_ = std::max(spared_until_, now + time); }
+  /// Returns the rest of that time.
+  Duration spared(Instant now) const { return std::max(spared_until_, now) - now; }
   /// Returns the number of queued messages that are in memory.
   size_t resident() const { return mqueue_.size(); }
   std::vector<KeptEntry> resident_entries() const;
@@ -248,9 +255,9 @@ class Session {  // Large class: one protocol state machine
   bool congested();
   size_t window() const;
   /// `passing`: the message is sent at once, so the bounds of the queue do not apply.
-  void enqueue(Outgoing& message, const Copy& copy, bool passing = false);
-  void drop_queued(size_t index, Counter Counters::* reason);
-  bool make_room(size_t bytes, uint8_t qos);
+  void enqueue(Outgoing& message, const Copy& copy, Instant now, bool passing = false);
+  void drop_queued(size_t index, Counter Counters::*reason);
+  bool make_room(size_t bytes, uint8_t qos, Instant now);
   bool over_budget(size_t bytes, uint8_t qos);
   void move_on(Instant now);
   void charge();
@@ -284,6 +291,7 @@ class Session {  // Large class: one protocol state machine
   Charge disk_;
   Charge memory_;
   bool reserve_ = false;
+  Instant spared_until_{};
   Stored stored_;
   uint64_t uid_ = 0;  // 0: not durable
   uint64_t next_sequence_ = 1;

@@ -120,6 +120,16 @@ const Table<Cluster>& cluster_table() {
                    "after 5 times. A node whose process has ended is down at once. Raise it for machines or networks "
                    "that pause, and use the same value on all nodes.")
               .needs_restart(&Cluster::peer_timeout),
+          choice<Cluster, Rebalance, Rebalance>(
+              "rebalance", &Cluster::rebalance, {{"manual", Rebalance::manual}, {"auto", Rebalance::automatic}},
+              "auto: a node with the alarm cluster_imbalanced starts a rebalance, which disconnects some of its "
+              "clients. The pause between two runs is three times `imbalance_after`. manual: only an operator starts "
+              "one."),
+          duration("imbalance_after", &Cluster::imbalance_after, 1s, kDay,
+                   "Time with at least 1.5 times the mean number of connections after which a node raises the alarm "
+                   "cluster_imbalanced."),
+          integer("imbalance_connections_min", &Cluster::imbalance_connections_min, 1, 100'000'000,
+                  "A node with fewer connections does not raise the alarm cluster_imbalanced."),
       },
       {"store"});
   return table;

@@ -19,6 +19,7 @@ inline constexpr Duration kPeerTimeoutDefault = 2s;
 
 enum class AckPolicy : uint8_t { peer, local };
 enum class AbsentSession : uint8_t { automatic, start_new, refuse };
+enum class Rebalance : uint8_t { manual, automatic };
 enum class ClusterRole : uint8_t { core, replicant };
 
 /// [cluster.store]: the etcd that stores the regular tables.
@@ -50,6 +51,9 @@ struct Cluster {
   bool replicas_required = false;
   Duration replicant_expiry = 1h;
   Duration peer_timeout = kPeerTimeoutDefault;
+  Rebalance rebalance = Rebalance::manual;
+  Duration imbalance_after = 10min;
+  uint32_t imbalance_connections_min = 1000;
   ClusterStore store;
 
   bool enabled() const { return !peers.empty() || role || discovers(); }

@@ -146,6 +146,22 @@ Result<> replace_records(port::KeyedStore& store, const std::string& data_dir) {
   return sync_directory(data_dir);
 }
 
+/// Returns true after it has responded with the refusal.
+bool BackupApi::refuses_restore(const http::ExchangePtr& exchange) const {
+  if (!is_member_()) return false;
+  exchange->respond(
+      409,
+      admin::error_json(
+          "CONFLICT",
+          "the node is a member of a cluster, whose users and rules would replace those of the backup. To replace a "
+          "lost "
+          "member, start it with its configuration and an empty data directory. To return the whole cluster to the "
+          "backup, "
+          "run `posthouse cluster leave` on each node, then `restore` and `cluster init` on one, and `cluster join "
+          "--discard` on the invited others"));
+  return true;
+}
+
 /// Runs the job on the disk thread, then responds.
 void BackupApi::run(const http::ExchangePtr& exchange, std::move_only_function<Result<http::Response>()> job) {
   const auto result = std::make_shared<Result<http::Response>>();
@@ -161,29 +177,30 @@ void BackupApi::run(const http::ExchangePtr& exchange, std::move_only_function<R
 
 void BackupApi::add_routes(http::Router& router) {
   const std::string path(kBackupPath);
-  router.add({.method = "GET",
-              .path = path,
-              .role = http::Role::owner,
-              .handler =
-                  [this](const http::ExchangePtr& exchange) {
-                    const std::string* from = exchange->query().find("from");
-                    const auto key = key_of_hex(from ? *from : "");
-                    if (!key) return exchange->respond(400, admin::error_json("BAD_REQUEST", "`from` is not a key"));
-                    run(exchange, [this, key = *key]() -> Result<http::Response> {
-                      PH_ASSIGN(const RecordsPage page, read_records(store_, key));
-                      return http::Response{.body = encode(page),
-                                            .fields = {{"Content-Type", "application/octet-stream"}}};
-                    });
-                  },
-              .help = {.summary = "Returns a page of the users, rules, bans and retained messages, for a backup.",
-                       .query = {{"from", "string", "First key of the page, in hexadecimal."}},
-                       .shape = http::Shape::text,
-                       .media = "application/octet-stream"}});
+  router.add(
+      {.method = "GET",
+       .path = path,
+       .role = http::Role::owner,
+       .handler =
+           [this](const http::ExchangePtr& exchange) {
+             const std::string* from = exchange->query().find("from");
+             const auto key = key_of_hex(from ? *from : "");
+             if (!key) return exchange->respond(400, admin::error_json("BAD_REQUEST", "`from` is not a key"));
+             run(exchange, [this, key = *key]() -> Result<http::Response> {
+               PH_ASSIGN(const RecordsPage page, read_records(store_, key));
+               return http::Response{.body = encode(page), .fields = {{"Content-Type", "application/octet-stream"}}};
+             });
+           },
+       .help = {.summary = "Returns a page of the users, rules, bans and retained messages, for a backup.",
+                .query = {{"from", "string", "First key of the page, in hexadecimal."}},
+                .shape = http::Shape::text,
+                .media = "application/octet-stream"}});
   router.add({.method = "POST",
               .path = path + "/pages/{number}",
               .role = http::Role::owner,
               .handler =
                   [this](const http::ExchangePtr& exchange) {
+                    if (refuses_restore(exchange)) return;
                     const std::string& text = exchange->parameter("number");
                     uint32_t number = 0;
                     const auto [end, failed] = std::from_chars(text.data(), text.data() + text.size(), number);
@@ -201,6 +218,7 @@ void BackupApi::add_routes(http::Router& router) {
               .role = http::Role::owner,
               .handler =
                   [this](const http::ExchangePtr& exchange) {
+                    if (refuses_restore(exchange)) return;
                     run(exchange, [this]() -> Result<http::Response> {
                       PH_TRY(use_pages(data_dir_));
                       return http::Response{.status = 204};

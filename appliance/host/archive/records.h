@@ -44,17 +44,20 @@ Result<> replace_records(port::KeyedStore& store, const std::string& data_dir);
 ///   POST /api/v5/backup/restore       the next start uses the records
 class BackupApi {
  public:
-  BackupApi(port::DiskQueue& disk, port::KeyedStore& store, std::string data_dir)
-      : disk_(disk), store_(store), data_dir_(std::move(data_dir)) {}
+  /// `is_member` returns whether the tables of the node belong to a cluster, which would replace restored records.
+  BackupApi(port::DiskQueue& disk, port::KeyedStore& store, std::string data_dir, std::function<bool()> is_member)
+      : disk_(disk), store_(store), data_dir_(std::move(data_dir)), is_member_(std::move(is_member)) {}
   /// Requires that this object outlives the router's requests.
   void add_routes(http::Router& router);
 
  private:
+  bool refuses_restore(const http::ExchangePtr& exchange) const;
   void run(const http::ExchangePtr& exchange, std::move_only_function<Result<http::Response>()> job);
 
   port::DiskQueue& disk_;
   port::KeyedStore& store_;
   const std::string data_dir_;
+  const std::function<bool()> is_member_;
 };
 
 }  // namespace ph::host

@@ -17,6 +17,12 @@ constexpr Feature kFeatures[] = {
      .since = "0.2.0",
      .key = "cluster.peer_timeout",
      .restricts_access = false},
+    {.name = "automatic rebalance", .since = "0.2.0", .key = "cluster.rebalance", .restricts_access = false},
+    {.name = "alarm of imbalance", .since = "0.2.0", .key = "cluster.imbalance_after", .restricts_access = false},
+    {.name = "alarm of imbalance",
+     .since = "0.2.0",
+     .key = "cluster.imbalance_connections_min",
+     .restricts_access = false},
 };
 
 /// Returns true if the key at `path` below `at` exists, and has `value` unless that is empty. Searches each element of

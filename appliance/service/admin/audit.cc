@@ -8,6 +8,7 @@
 #include "base/counted.h"
 #include "service/admin/json_field.h"
 #include "service/admin/json_text.h"
+#include "service/admin/losses.h"
 #include "service/admin/status.h"
 #include "service/admin/status_json.h"
 #include "service/admin/text_table.h"
@@ -53,6 +54,8 @@ Result<Audit> audit(std::string_view status_json) {
   Audit out;
   for (const json::value& v : routes->get_array())
     if (v.is_object()) out.rows.push_back(row_of(v.get_object()));
+  if (const json::value* losses = parsed.find_pointer("/cluster/membership/losses", ec); losses && losses->is_array())
+    out.losses = losses->get_array();
   return out;
 }
 
@@ -73,7 +76,12 @@ std::string to_text(const Audit& audit) {
     if (r.unread_bytes > 0)
       out += fmt::format("route {} to {}: {} in files are not yet read, so not yet counted\n", printable(r.route),
                          printable(r.target), human_bytes(r.unread_bytes));
-  return out + (faults.empty() ? "every event is accounted for\n" : faults);
+  for (const json::value& loss : audit.losses)
+    if (loss.is_object())
+      out += fmt::format("given up at {} with {}\n", printable(text_field(loss.get_object(), "time")),
+                         loss_text(loss.get_object()));
+  if (!faults.empty()) return out + faults;
+  return out + (audit.losses.empty() ? "" : "on this node, ") + "every event is accounted for\n";
 }
 
 std::string to_json(const Audit& audit) {
@@ -91,7 +99,7 @@ std::string to_json(const Audit& audit) {
                                 {"unread_bytes", r.unread_bytes},
                                 {"difference", r.difference},
                                 {"fault", r.fault}});
-  return json_text(json::object{{"sound", audit.sound()}, {"data", std::move(rows)}});
+  return json_text(json::object{{"sound", audit.sound()}, {"data", std::move(rows)}, {"losses", audit.losses}});
 }
 
 }  // namespace ph::admin

@@ -4,6 +4,7 @@
 // An event of a dead letter that was sent again counts once, with its last outcome.
 #pragma once
 
+#include <boost/json/array.hpp>
 #include <cstdint>
 #include <string>
 #include <string_view>
@@ -31,6 +32,7 @@ struct AuditRow {
 
 struct Audit {
   std::vector<AuditRow> rows;
+  boost::json::array losses;  // of the cluster (losses.h); an operator has decided on them, so they are no fault
   bool sound() const;
 };
 

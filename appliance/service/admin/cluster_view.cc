@@ -5,6 +5,7 @@
 #include <boost/json.hpp>
 
 #include "service/admin/json_text.h"
+#include "service/admin/losses.h"
 #include "service/admin/status_json.h"
 #include "service/admin/text_table.h"
 
@@ -28,7 +29,11 @@ Result<json::object> parse_answer(std::string_view document) {
   return std::move(parsed.get_object());
 }
 
-void add_membership_alarms(const port::MembershipView& view, std::vector<Alarm>& to) {
+void add_membership_alarms(const port::MembershipView& view, WallTime wall, std::vector<Alarm>& to) {
+  for (const members::Loss& loss : view.roster.losses)
+    if (wall - from_unix_ms(static_cast<int64_t>(loss.at_ms)) < ClusterAlarms::kLossNotice)
+      to.push_back({"member_given_up", "node " + loss.node,
+                    "an operator has given up " + loss_text(losses_array({loss}).front().get_object())});
   if (view.outside)
     to.push_back(
         {"cluster_not_joined", "cluster", view.cause.empty() ? "the node is no member of its cluster" : view.cause});
@@ -69,13 +74,21 @@ std::string_view ClusterView::role_of(const std::string& any) const {
   return members::name_of(member ? member->role : any == node ? membership.role : members::Role::core);
 }
 
-void ClusterAlarms::add(const ClusterView& view, Instant now, std::vector<Alarm>& to) {
-  for (const MetricValue& number : view.numbers)
+void ClusterAlarms::add(const ClusterView& view, Instant now, WallTime wall, std::vector<Alarm>& to) {
+  unready_since_ = view.obstacle.empty() ? std::nullopt : std::optional(unready_since_.value_or(now));
+  if (view.journal_failed || (unready_since_ && !view.membership.outside && now - *unready_since_ >= kStartTimeout))
+    to.push_back({"node_unready", "cluster", view.obstacle});
+  for (const MetricValue& number : view.numbers) {
+    if (number.key == "disks_restored" && number.value > 0)
+      to.push_back({"disk_restored", "cluster",
+                    "this node has started with an older state of its disk. Its sessions continue from their replica; "
+                    "events that it had spooled after that state are lost. The next start ends this alarm"});
     if (number.key == "orphaned_records" && number.value > 0)
       to.push_back({"cluster_spool_orphaned", "cluster",
                     "messages wait for a node that is not in cluster.peers; the log line cluster_spool_without_peer "
                     "has its name"});
-  add_membership_alarms(view.membership, to);
+  }
+  add_membership_alarms(view.membership, wall, to);
   if (!view.replica_trouble.empty())
     to.push_back(
         {"replicas_missing", "cluster", "the sessions of this node have too few replicas: " + view.replica_trouble});
@@ -130,6 +143,7 @@ json::object cluster_object(const ClusterView& view) {
                                   {"retained_digest", fmt::format("{:016x}", view.retained_digest)}},
                                  view.rows, view.numbers);
   out["membership"] = membership_object(view.membership);
+  out["obstacle"] = view.obstacle;
   out["owns_sessions"] = view.owns_sessions;
   out["replicas"] = json::value_from(view.replicas);
   out["peers"] = std::move(peers);
@@ -148,6 +162,8 @@ void print_cluster(const json::object& view, std::string& out) {
              "-", n(view, "connections"), n(view, "sessions"), n(view, "routes"), "-", "-"});
   size_t nodes = 1, up = 1;
   std::string causes;
+  if (const std::string obstacle = text_field(view, "obstacle"); !obstacle.empty())
+    causes = "  this node is not ready: " + printable(obstacle) + "\n";
   for_each_object(view, "peers", [&](const json::object& p) {
     const std::string name = text_field(p, "name"), state = text_field(p, "state");
     table.add({name, text_field(p, "role"), text_field(p, "address"), state, is(p, "in_sync") ? "yes" : "no",

@@ -52,6 +52,8 @@ struct ClusterView {
   std::vector<std::string> replicas;  // nodes that have this node's sessions
   std::string replica_trouble;        // empty: no replica is missing
   port::MembershipView membership;
+  std::string obstacle;         // why the node is not ready
+  bool journal_failed = false;  // is that obstacle
 
   /// Returns "core" or "replicant", for this node or a peer.
   std::string_view role_of(const std::string& any) const;
@@ -62,12 +64,15 @@ class ClusterAlarms {
  public:
   static constexpr Duration kSyncTimeout = 30s;  // for peers that are not in sync, but never down
   static constexpr Duration kClockOffsetMax = 10s;
+  static constexpr Duration kStartTimeout = 10s;
+  static constexpr Duration kLossNotice = 24h;
 
   /// Appends the present conditions.
-  void add(const ClusterView& view, Instant now, std::vector<Alarm>& to);
+  void add(const ClusterView& view, Instant now, WallTime wall, std::vector<Alarm>& to);
 
  private:
   std::optional<Instant> partition_at_;  // nullopt: all peers are in sync
+  std::optional<Instant> unready_since_;
 };
 
 /// Returns the member "cluster" of a status document. Errors: admin.malformed, admin.no_cluster.

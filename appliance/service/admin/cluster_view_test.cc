@@ -14,7 +14,8 @@ struct ClusterViewTest : testing::Test {
     b.state = state;
     b.in_sync = in_sync;
     found.clear();
-    alarms.add(view, now += later, found);
+    now += later;
+    alarms.add(view, now, from_unix_ms(now.time_since_epoch() / 1ms), found);
     std::string out;
     for (const Alarm& alarm : found) out += alarm.code + " ";
     return out;
@@ -27,6 +28,24 @@ struct ClusterViewTest : testing::Test {
   std::vector<Alarm> found;
   Instant now{};
 };
+
+TEST_F(ClusterViewTest, a_slow_start_is_an_alarm_and_a_failed_journal_is_one_at_once) {
+  view.obstacle = "the routes of b are missing";
+  EXPECT_EQ(codes(0s, up, true), "");
+  EXPECT_EQ(codes(10s, up, true), "node_unready ");
+  view.obstacle.clear();
+  EXPECT_EQ(codes(1s, up, true), "");
+  view.obstacle = "the journal cannot be written";
+  view.journal_failed = true;
+  EXPECT_EQ(codes(1s, up, true), "node_unready ");
+}
+
+TEST_F(ClusterViewTest, a_member_that_was_given_up_is_an_alarm_for_a_day) {
+  view.membership.roster.losses = {{"c", 3, 1, 0}};
+  EXPECT_EQ(codes(23h, up, true), "member_given_up ");
+  EXPECT_TRUE(found[0].text.contains("node c: 3 sessions without a replica")) << found[0].text;
+  EXPECT_EQ(codes(1h, up, true), "");
+}
 
 TEST_F(ClusterViewTest, a_partition_ends_only_when_the_peer_is_in_sync) {
   EXPECT_EQ(codes(1s, suspect, false), "");

@@ -19,10 +19,12 @@ struct PhaseTexts {
 
 const PhaseTexts& texts_of(Phase phase) {
   static constexpr PhaseTexts kTexts[] = {
-      {"STARTING", "the node waits for the routes of its cluster", " starts\n", "starting"},
+      {"STARTING", "the node waits for the routes of its cluster", " starts\nIt waits for the routes of its cluster\n",
+       "starting"},
       {"", "", " is started\n", "started"},
       {"NODE_EVACUATING", "the node moves its clients to other nodes", " is evacuating\n", "evacuating"},
-      {"STOPPING", "the node stops", " stops\n", "stopped"}};
+      {"STOPPING", "the node stops", " stops\n", "stopped"},
+      {"JOURNAL_FAILED", "the node cannot write its journal", " cannot write its journal\n", "failed"}};
   return kTexts[static_cast<size_t>(phase)];
 }
 
@@ -49,7 +51,8 @@ void add_health_routes(http::Router& router, Health health) {
                 path,
                 Role::anyone,
                 availability,
-                {.summary = "Responds with 503 while the node starts, evicts clients or stops.", .response = status}});
+                {.summary = "Responds with 503 while the node starts, cannot write, evicts clients or stops.",
+                 .response = status}});
   router.add({"GET",
               "/status",
               Role::anyone,
@@ -60,13 +63,14 @@ void add_health_routes(http::Router& router, Health health) {
                 if (!format && e->peer().user) return e->respond(ready ? 200 : 503, health.status());
                 if (!format || *format != "json")
                   return e->respond(health_text("Node " + health.node() + texts_of(phase).sentence, ready));
-                e->respond(ready ? 200 : 503,
-                           json_text(json::object{{"node_name", health.node()},
-                                                  {"broker_status", texts_of(phase).broker_status},
-                                                  {"app_status", ready ? "running" : "not_running"}}));
+                json::object out{{"node_name", health.node()},
+                                 {"broker_status", texts_of(phase).broker_status},
+                                 {"app_status", ready ? "running" : "not_running"}};
+                if (!ready) out["reason"] = texts_of(phase).message;
+                e->respond(ready ? 200 : 503, json_text(out));
               },
               {.summary = "Returns the name of the node as text, or on the Unix socket the document of /api/v5/status; "
-                          "503 while the node starts, evicts clients or stops.",
+                          "503 while the node starts, cannot write, evicts clients or stops.",
                .query = {{"format", "string", "\"text\" (default on TCP) or \"json\"."}},
                .shape = http::Shape::text}});
 }

@@ -1,7 +1,8 @@
 // The paths that load balancers and monitors request without credentials. On TCP they disclose only the node's name.
 //
 //   GET /livez     200 while the process handles requests
-//   GET /readyz    200, or 503 while the node waits for the routes of its cluster, evicts clients, or stops
+//   GET /readyz    200, or 503 while the node waits for the routes of its cluster, cannot write the journal of its
+//                  cluster, evicts clients, or stops
 //   GET /status    the same as text, or with ?format=json as an object; EMQX has this path. On the Unix socket
 //                  the default is the status document, with the same status code
 //   GET /api/v5/load_rebalance/availability_check    as /readyz, at EMQX's path
@@ -14,7 +15,7 @@
 
 namespace ph::admin {
 
-enum class Phase : uint8_t { starting, ready, evacuating, stopping };
+enum class Phase : uint8_t { starting, ready, evacuating, stopping, journal_failed };
 
 struct Health {
   std::function<std::string()> node;  // name

@@ -20,7 +20,12 @@ TEST(HealthApi, answers_with_503_while_the_node_starts_or_stops) {
   EXPECT_EQ(ask(router, "GET", "/api/v5/load_rebalance/availability_check", "").substr(0, 3), "200");
   phase = Phase::starting;
   EXPECT_EQ(ask(router, "GET", "/api/v5/load_rebalance/availability_check", "").substr(0, 3), "503");
-  EXPECT_EQ(ask(router, "GET", "/status", ""), "503 Node gw starts\n");
+  EXPECT_EQ(ask(router, "GET", "/status", ""), "503 Node gw starts\nIt waits for the routes of its cluster\n");
+  phase = Phase::journal_failed;
+  EXPECT_EQ(ask(router, "GET", "/status", ""), "503 Node gw cannot write its journal\n");
+  EXPECT_TRUE(
+      ask(router, "GET", "/status?format=json", "").contains(R"("reason":"the node cannot write its journal")"));
+  EXPECT_TRUE(ask(router, "GET", "/readyz", "").contains("JOURNAL_FAILED"));
   phase = Phase::stopping;
   EXPECT_EQ(ask(router, "GET", "/livez", "").substr(0, 3), "200");
   EXPECT_EQ(ask(router, "GET", "/readyz", "").substr(0, 3), "503");

@@ -7,6 +7,7 @@
 #include "service/admin/change_response.h"
 #include "service/admin/error_json.h"
 #include "service/admin/json_text.h"
+#include "service/admin/losses.h"
 #include "service/admin/status_json.h"
 
 namespace ph::admin {
@@ -14,6 +15,8 @@ namespace {
 
 namespace json = boost::json;
 using http::ExchangePtr;
+
+constexpr const char* kLossesHelp = "Objects with node, sessions, messages and time.";
 
 port::Membership::Done respond_to_command(const ExchangePtr& e) {
   return [e](const Result<>& outcome) {
@@ -65,6 +68,12 @@ void invite_node(port::Membership& membership, const ExchangePtr& e) {
                     respond_to_command(e));
 }
 
+void list_losses(const port::Membership& membership, const std::string& name, const ExchangePtr& e) {
+  const auto losses = membership.losses(name);
+  if (!losses) return respond_to_command(e)(std::unexpected(losses.error()));
+  e->respond(200, json_text(json::object{{"data", losses_array(*losses)}}));
+}
+
 http::RouteHelp membership_help() {
   return {.summary = "Returns the membership table, and the state of this node in it.",
           .response = {{"state", "string", "alone, searching, founding, joining, member, leaving, removed or left."},
@@ -75,6 +84,7 @@ http::RouteHelp membership_help() {
                        {"members", "array", "Objects with name, role, state and address."},
                        {"invitations", "array", "Objects with name, role and expires."},
                        {"removed", "array", "Names that need an invitation of their own."},
+                       {"losses", "array", kLossesHelp},
                        {"refused", "integer", "Refused requests and etcd connections of other nodes."},
                        {"etcd", "object?", "The etcd member of this node."}}};
 }
@@ -102,6 +112,7 @@ json::object membership_object(const port::MembershipView& view) {
       {"members", nodes},
       {"invitations", invitations},
       {"removed", json::array(view.roster.removed.begin(), view.roster.removed.end())},
+      {"losses", losses_array(view.roster.losses)},
       {"refused", view.refused},
       {"etcd", nullptr}};
   if (const auto& etcd = view.etcd)
@@ -143,6 +154,14 @@ void add_member_routes(http::Router& router, port::Membership* membership) {
       [](Membership& m, const ExchangePtr& e) { m.leave(respond_to_command(e)); });
   add("POST", "recover", {.summary = "Makes this core the only one, after the majority of the cores is lost for good."},
       [](Membership& m, const ExchangePtr& e) { m.recover(respond_to_command(e)); });
+  add("GET", "recover",
+      {.summary = "Lists the data that a recovery by this core would give up.",
+       .response = {{"data", "array", kLossesHelp}}},
+      [](Membership& m, const ExchangePtr& e) { list_losses(m, {}, e); });
+  add("GET", "{name}/force_leave",
+      {.summary = "Lists the data that the removal of a node would give up.",
+       .response = {{"data", "array", kLossesHelp}}},
+      [](Membership& m, const ExchangePtr& e) { list_losses(m, e->parameter("name"), e); });
   add("DELETE", "{name}/force_leave", {.summary = "Removes another node. It stays out until its name is invited."},
       [](Membership& m, const ExchangePtr& e) { m.force_leave(e->parameter("name"), respond_to_command(e)); });
   add("PUT", "{name}/invite",

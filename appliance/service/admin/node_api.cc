@@ -22,7 +22,7 @@ using session::Counters;
 /// A number of the broker under EMQX's name.
 struct NamedCounter {
   std::string_view name;
-  Counter Counters::* member;
+  Counter Counters::*member;
   std::string_view help;
 };
 
@@ -315,7 +315,8 @@ void NodeApi::add_status_routes(http::Router& router) {
              },
              {.summary = "Checks that each event is counted once.",
               .response = {{"sound", "boolean", "Whether all sums are equal."},
-                           {"data", "array", "Sums of each route and target."}}});
+                           {"data", "array", "Sums of each route and target."},
+                           {"losses", "array", "Data that the cluster has given up with removed nodes."}}});
 }
 
 }  // namespace ph::admin

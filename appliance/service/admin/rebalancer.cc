@@ -13,6 +13,7 @@ namespace {
 constexpr const char* kBalanceService = "balance";
 constexpr const char* kEvacuationKey = "n/evacuation";
 constexpr uint8_t kEvacuationVersion = 1;
+constexpr Duration kWatchIntervalMax = 15s;
 
 struct StoredEvacuation {
   uint8_t version = kEvacuationVersion;
@@ -61,13 +62,34 @@ void Rebalancer::start(balance::Options options, Done done) {
   if (coordinator_ || starting_)
     return done(fail(balance::kRefused, "node " + self() + " already runs an evacuation or a rebalance"));
   starting_ = true;
+  collect([this, options = std::move(options), done = std::move(done)](const balance::Reports& reports) {
+    starting_ = false;
+    begin(options, reports, done);
+  });
+}
+
+void Rebalancer::watch(const balance::ImbalancePolicy& policy) {
+  if (loop_.now() < watch_at_) return;
+  watch_at_ = loop_.now() + std::min(kWatchIntervalMax, policy.after / 4);
+  const auto observe = [this, policy](const balance::Reports& reports) {
+    if (auto options = watch_.observe(self(), reports, policy, loop_.now()))
+      start(std::move(*options), [](const Result<>& started) {
+        if (!started) return log_warn("balance_not_started", {{"error", started.error().to_string()}});
+        log_info("balance_started_by_imbalance");
+      });
+  };
+  const balance::Report own = report();
+  own.load.connected >= policy.connections_min ? collect(observe) : observe({{self(), own}});
+}
+
+/// Gets the reports of all nodes that answer in time.
+void Rebalancer::collect(std::function<void(const balance::Reports&)> done) {
   const auto reports = std::make_shared<balance::Reports>();
   const auto missing = std::make_shared<size_t>(1);
-  const auto count_down = [this, reports, missing, options = std::move(options), done = std::move(done)] {
+  const auto count_down = [this, reports, missing, done = std::move(done)] {
     if (--*missing > 0) return;
-    starting_ = false;
     (*reports)[self()] = report();
-    begin(options, *reports, done);
+    done(*reports);
   };
   for (const port::Peers::Node& node : peers_.nodes()) {
     ++*missing;

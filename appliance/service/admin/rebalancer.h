@@ -10,6 +10,7 @@
 #include <string>
 
 #include "core/balance/coordinator.h"
+#include "core/balance/imbalance.h"
 #include "core/balance/participant.h"
 #include "port/evictor.h"
 #include "port/peers.h"
@@ -31,6 +32,10 @@ class Rebalancer {
   void start(balance::Options options, Done done);
   void stop(bool evacuation, Done done);
 
+  /// Looks for an imbalance, and starts a rebalance if the policy has that. Call regularly.
+  void watch(const balance::ImbalancePolicy& policy);
+  const std::optional<balance::Imbalance>& imbalance() const { return watch_.alarm(); }
+
   const std::string& self() const { return peers_.name(); }
   /// Returns the order that this node gives or follows; null if there is none.
   const balance::Order* order() const;
@@ -39,6 +44,7 @@ class Rebalancer {
   const std::string& last_result() const { return last_result_; }
 
  private:
+  void collect(std::function<void(const balance::Reports&)> done);
   void begin(const balance::Options& options, const balance::Reports& reports, Done done);
   void tick();
   /// Returns the time without an order or a report after which a node ends its part of a rebalance.
@@ -62,6 +68,8 @@ class Rebalancer {
   uint64_t ended_ = 0;     // number of ended coordinators, whose late reports are ignored
   balance::State applied_ = balance::State::ended;
   std::string last_result_;
+  balance::ImbalanceWatch watch_;
+  Instant watch_at_{};
 };
 
 }  // namespace ph::admin

@@ -75,8 +75,8 @@ void DurableSessions::delivered(uint64_t record, const session::Message& message
   batch_.references.push_back({message.number, nullptr});
 }
 
-session::MessagePtr DurableSessions::adopt(ByteView encoded) {
-  std::shared_ptr<session::Message> message = session::decode_message(encoded, clock());
+session::MessagePtr DurableSessions::adopt(ByteView encoded, Duration ahead) {
+  std::shared_ptr<session::Message> message = session::decode_message(encoded, clock().shifted(ahead));
   if (!message || !mqtt::topic_valid(message->topic) || !mqtt::utf8_valid(message->topic) ||
       !mqtt::forwardable(message->properties))
     return nullptr;

@@ -50,8 +50,9 @@ class DurableSessions final : public session::Keeper, public session::MessageNum
   void note_receiver(uint64_t uid, const session::Message& message, const session::SharedKey& shared);
   /// Ends the record of a Delivery, unless `record` is 0.
   void delivered(uint64_t record, const session::Message& message);
-  /// Decodes a message of another node and gives it a number. Returns null if it is not valid.
-  session::MessagePtr adopt(ByteView encoded);
+  /// Decodes a message of another node, whose clock is `ahead` of this one, and gives it a number. Returns null if it
+  /// is not valid.
+  session::MessagePtr adopt(ByteView encoded, Duration ahead = {});
   /// Returns the number of records that the journal could not read.
   uint64_t damaged() const { return journal_.stats().damaged_records; }
   void subscribed(uint64_t uid, const std::string& filter, const session::Subscription& subscription);

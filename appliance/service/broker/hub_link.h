@@ -64,7 +64,7 @@ class ClusterState {
 
   cluster::FilterSummary filters;
   cluster::HybridClock clock;
-  std::atomic<bool> ready{false};  // the hub has the tables of the reachable nodes
+  std::atomic<bool> ready{false};  // the hub has a table of each other shard
   std::atomic<uint64_t> parked_bytes{0};
   std::atomic<Instant> owned_until{Instant::min()};
   std::atomic<bool> discarding{false};  // another node has the durable sessions, so they end here without their wills

@@ -205,6 +205,8 @@ void PublishHandler::publish_will(const session::MessagePtr& message) {
 }
 
 void PublishHandler::publish(std::shared_ptr<session::Message> message, std::function<void(Result<bool>)> done) {
+  if (context_.hub && !context_.hub->state.ready)
+    return done(fail(errors::busy, "the routes of other nodes are missing"));
   message->received = context_.loop.now();
   if (context_.durable) message->number = context_.durable->next();
   if (lacks_disk(message->view(), nullptr)) {

@@ -231,6 +231,7 @@ void Router::on(DeliveryPtr delivery) {
   if (Client* const client = context_.find_client(to.key)) {
     const session::SharedKey group = to.group.empty() ? nullptr : std::make_shared<const std::string>(to.group);
     const session::Copy copy{to.qos, to.retain, false, 0, to.subscription_ids, &group};
+    if (to.spared) client->session->spare(context_.loop.now());
     outgoing_.reset(delivery->message);
     const Backpressure::Scope scope(backpressure_, {delivery->worker, delivery->connection});
     if (completion || (to.qos > 0 && (client->parked || delivery->connection == 0))) {

@@ -68,6 +68,7 @@ void SessionTransfers::export_now(Client& client) {
   moved.record = session::encode(record, clock);
   if (session.will()) moved.will = session::encode(*session.will(), clock);
   moved.awaiting_release = session.received_ids();
+  moved.spared_ms = static_cast<uint64_t>(session.spared(clock.now) / 1ms);
   for (const auto& [filter, s] : session.subscriptions()) moved.subscriptions.push_back({filter, session::encode(s)});
   size_t bytes = 0;
   const size_t with_ids = entries_with_ids(queue.entries, record.maybe_sent, context_.sessions.limits.inflight_max);
@@ -108,11 +109,14 @@ void SessionTransfers::on(ImportSession& m) {
   if (!client && home != context_.index) return context_.mail.send(home, std::move(m));
 
   const std::vector<session::KeptEntry> inflight = inflight_of(moved);
+  const Duration spared = 1ms * std::min<uint64_t>(moved.spared_ms, session::Session::kSpareTime / 1ms);
+  if (client) client->session->spare(context_.loop.now(), spared);             // before the merge
   const auto record = session::decode_session(moved.record, durable.clock());  // the hub has checked it
   if (client)
     merge(*client, record->maybe_sent, inflight);
   else
     client = &install(moved, *record, inflight);
+  client->session->spare(context_.loop.now(), spared);
   for (const peer::MovedSubscription& s : moved.subscriptions) {
     const auto options = session::decode_subscription(s.record);
     if (!options || !mqtt::filter_valid(s.filter) || client->session->subscriptions().contains(s.filter)) continue;

@@ -101,6 +101,8 @@ void Sessions::on_disconnect(ClientConnection& connection, const session::Channe
   context_.counters.clients.subtract();
   session::Session& session = *client.session;
   session.detach(context_.loop.now());
+  if (context_.hub && (context_.stopping || end.reason == mqtt::ReasonCode::use_another_server))
+    session.spare(context_.loop.now());
   if (client.offer) offers_.advance(client);
   events_.unpark(client, true);
   // Each address counts by itself, since any client can send the id of another one.
@@ -189,6 +191,7 @@ void Sessions::tick(Instant now) {
 void Sessions::restored(Client& client, bool was_attached) {
   SubscribeHandler::charge_filters(client);
   if (was_attached) client.session->detach(context_.loop.now());
+  if (context_.hub && (was_attached || client.session->fuller_than(4))) client.session->spare(context_.loop.now());
   schedule(client);
 }
 

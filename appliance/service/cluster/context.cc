@@ -20,7 +20,8 @@ Context::Context(ShardOptions shard, broker::Broker& broker, broker::Journal& no
 
 void Context::send_when_durable(uint32_t node, uint64_t turn, const peer::Metadata& packet) {
   if (!peers[node].connected) return;
-  peers[node].delayed.emplace_back(turn, pack(packet));
+  Peer& peer = peers[node];
+  (std::holds_alternative<peer::Rows>(packet) ? peer.delayed_rows : peer.delayed).emplace_back(turn, pack(packet));
   mail.schedule_push();
 }
 
@@ -34,8 +35,9 @@ void Context::end_turn() {
   ++turns;
   for (uint32_t node = 1; node < peers.size(); ++node) {
     Peer& peer = peers[node];
-    for (; !peer.delayed.empty() && durable.durable(peer.delayed.front().first); peer.delayed.pop_front())
-      links.send(node, Channel::metadata, std::move(peer.delayed.front().second));
+    for (auto* packets : {&peer.delayed_rows, &peer.delayed})
+      for (; !packets->empty() && durable.durable(packets->front().first); packets->pop_front())
+        links.send(node, Channel::metadata, std::move(packets->front().second));
     if (std::exchange(peer.record_changed, false))
       durable.put(std::string(keys::kPeer) + name(node), peer::pack(peer.record));
   }

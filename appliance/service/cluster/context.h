@@ -13,6 +13,7 @@
 #include "service/broker/broker.h"
 #include "service/broker/durable_sessions.h"
 #include "service/broker/hub_link.h"
+#include "service/cluster/memory_queue.h"
 #include "service/cluster/records.h"
 #include "service/cluster/shard_links.h"
 #include "service/cluster/status.h"
@@ -48,9 +49,11 @@ auto& reset_at(List& list, uint32_t node) {
 struct ShardOptions {
   std::string name;  // at the start
   NodeId node_id;
-  bool replicated = false;  // both as in ShardStart
+  bool replicated = false;  // these three as in ShardStart
   bool managed = false;
+  bool joins = false;
   Policy policy;
+  Duration clock_shift{};  // as in ShardPlace
 };
 
 struct Peer {
@@ -63,7 +66,11 @@ struct Peer {
   PeerRecord record;
   bool record_changed = false;  // the record is written with this turn
   PeerCounters counters;
-  std::deque<std::pair<uint64_t, std::string>> delayed;  // packets of send_when_durable(), with their turns
+  Instant rows_at{};                    // of its last Rows
+  Instant awaited_until{};              // a CONNECT waits for one of its sessions
+  std::shared_ptr<MemoryQueue> memory;  // of its node; null if either shard is a stand-in
+  // Packets of send_when_durable(), with their turns. Rows may overtake the others.
+  std::deque<std::pair<uint64_t, std::string>> delayed_rows, delayed;
 
   bool exists() const { return !place.name.empty(); }
   /// Returns whether the shard routes messages, now or when its node returns.
@@ -83,11 +90,14 @@ struct Context {
   uint64_t number() { return record.offset + durable.next(); }
   uint64_t stamp() { return shared.clock.next(loop.wall_now()); }
 
+  /// Returns how far the clock in the records of a connected peer is ahead of this shard's.
+  Duration clock_ahead(uint32_t node) const { return links.clock_offset(node) - options.clock_shift; }
+
   /// Returns whether both shards have all retained messages.
   bool shares_retained(uint32_t node) const { return !shared.stand_in && !peers[node].place.stand_in; }
 
   void send(uint32_t node, const peer::Metadata& packet) { links.send(node, Channel::metadata, pack(packet)); }
-  /// Sends the packet when the turn is on disk, after earlier packets of this function, if the connection still exists.
+  /// Sends the packet when the turn is on disk, after earlier ones of its kind, if the connection still exists.
   void send_when_durable(uint32_t node, uint64_t turn, const peer::Metadata& packet);
   /// Returns the record of a peer for a change that is part of this turn.
   PeerRecord& change_record(uint32_t node);

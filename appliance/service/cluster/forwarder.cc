@@ -78,6 +78,7 @@ void Forwarder::dispatch(broker::Delivery delivery, broker::PublishCompletionPtr
 
 uint64_t Forwarder::dispatch(Fanout& fanout) {
   remote_.resize(context_.peers.size());
+  remote_memory_.resize(context_.peers.size());
   for (peer::Recipient& recipient : fanout.recipients) {
     broker::Delivery delivery = fanout.common;
     delivery.to = std::move(recipient);
@@ -89,6 +90,10 @@ uint64_t Forwarder::dispatch(Fanout& fanout) {
     const bool retains = !context_.peers[node].place.stand_in;
     const bool by_filter = (fanout.nodes >> node & 1) != 0 && !has_other_shard(context_.peers, node, fanout.nodes);
     peer::Publish record{by_filter, retains ? fanout.retained_version : 0};
+    if (MemoryQueue* const queue = memory_queue(node, *fanout.common.message)) {
+      record.recipients = std::exchange(remote_memory_[node], {});
+      if (!send(*queue, std::exchange(record, {}), fanout)) dropped |= uint64_t{1} << node;
+    }
     while (record.by_filter || record.retained_version != 0 || !rest.empty()) {
       for (; !rest.empty() && record.recipients.size() < kRecipientsMax; rest.pop_back())
         record.recipients.push_back(std::move(rest.back()));
@@ -101,6 +106,7 @@ uint64_t Forwarder::dispatch(Fanout& fanout) {
 void Forwarder::place(broker::Delivery delivery, const broker::PublishCompletionPtr& ack) {
   peer::Recipient& to = delivery.to;
   if (discarding_ && to.durable) return context_.durable.delivered(delivery.record, *delivery.message);
+  to.spared |= context_.shared.stand_in;
   Step step = next_step(to);
   if (!step.hold && !step.to.row && !to.group.empty()) {
     if (auto member = choose(to.group, *delivery.message)) {
@@ -124,8 +130,10 @@ void Forwarder::place(broker::Delivery delivery, const broker::PublishCompletion
   if (!step.to.row) {
     ++context_.counters.dropped_session_ended;
   } else if (step.to.node != kSelf) {
+    const bool in_memory = !step.to.row->durable && to.hops == 0 && memory_queue(step.to.node, *delivery.message);
     context_.counters.forwarded += to.hops++ > 0;
-    remote_[step.to.node].push_back(std::move(to));
+    to.spared |= !context_.peers[step.to.node].up();
+    (in_memory ? remote_memory_ : remote_)[step.to.node].push_back(std::move(to));
   } else if (seen_.repeats(delivery.event, to.key, to.group)) {
     ++context_.counters.duplicate_events;
   } else {
@@ -181,6 +189,24 @@ bool Forwarder::send(uint32_t node, peer::Publish record, const Fanout& fanout) 
   record.message = session::encode(message, context_.durable.clock());
   queue.push(std::move(record), durable, copies);
   queue.await(fanout.ack);
+  return true;
+}
+
+/// Returns null if the message has to use the PeerQueue for its memory sessions, too.
+MemoryQueue* Forwarder::memory_queue(uint32_t node, const session::Message& message) const {
+  MemoryQueue* const queue = context_.peers[node].memory.get();
+  return queue && queue->usable() && message.qos < 2 ? queue : nullptr;
+}
+
+/// Returns false if the record was dropped.
+bool Forwarder::send(MemoryQueue& queue, peer::Publish record, const Fanout& fanout) {
+  const session::Message& message = *fanout.common.message;
+  const auto copies = static_cast<uint32_t>(record.by_filter + record.recipients.size());
+  if (copies == 0 && record.retained_version == 0) return true;
+  if (!queue.admit(message.qos, copies)) return false;
+  record.event = fanout.common.event;
+  record.message = session::encode(message, context_.durable.clock());
+  queue.push(record, copies, context_.options.policy.waits_for_peers ? fanout.ack : nullptr);
   return true;
 }
 

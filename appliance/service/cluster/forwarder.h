@@ -97,13 +97,16 @@ class Forwarder {
   broker::PublishCompletionPtr hold_with_timeout(const broker::PublishCompletionPtr& ack);
   void store(broker::Delivery& delivery);
   bool send(uint32_t node, peer::Publish record, const Fanout& fanout);
+  MemoryQueue* memory_queue(uint32_t node, const session::Message& message) const;
+  bool send(MemoryQueue& queue, peer::Publish record, const Fanout& fanout);
   void release(const std::string& key);
   void end_fence(const std::string& key, uint32_t node, uint64_t stamp);
 
   Context& context_;
   PeerQueues& queues_;
-  std::vector<std::vector<peer::Recipient>> remote_;  // of the present message, by node
-  std::map<std::string, Hold> holds_;                 // by session key
+  std::vector<std::vector<peer::Recipient>> remote_;         // of the present message, by node,
+  std::vector<std::vector<peer::Recipient>> remote_memory_;  // and those for its MemoryQueue
+  std::map<std::string, Hold> holds_;                        // by session key
   std::deque<std::pair<Instant, port::Task>> ack_timeouts_;
   size_t held_bytes_ = 0;
   uint64_t counted_ = 0;  // number of the last message that was sent to a worker

@@ -39,13 +39,15 @@ class HubImpl final : public Hub {
       : place_(place),
         event_loop_(event_loop),
         hosts_(std::move(options), *place.loop, *place.network, event_loop),
-        own_({start.name, hosts_.options().node_id, start.replicated, start.managed, hosts_.options().policy}, broker,
-             journal, loop_, hosts_),
+        own_({start.name, hosts_.options().node_id, start.replicated, start.managed, start.joins,
+              hosts_.options().policy},
+             broker, journal, loop_, hosts_),
         listed_(std::move(start.listed)) {}
 
   Result<> load(broker::Broker& broker) {
     PH_TRY(own_.load(other_places()));
     hosts_.add(own_.context().links);
+    hosts_.add(own_.memory());
     broker.attach(own_);
     tick();
     return {};
@@ -183,16 +185,15 @@ void HubImpl::stop_stand_in(std::string shard) {
   loop_.post([this, name = std::move(shard)] {
     const auto ended = stand_ins_.extract(name);
     if (!ended) return;
-    Context& context = ended.mapped()->shard().context();
-    hosts_.remove(context.links);
-    own_.context().counters.dropped_session_ended += context.counters.dropped_session_ended;
-    own_.context().counters.fence_timeouts += context.counters.fence_timeouts;
+    hosts_.remove(ended.mapped()->shard().context().links);
+    ended.mapped()->add_drops(own_.context().counters);
   });
 }
 
 void HubImpl::tick() {
   ticker_->start(kStatusInterval, [this] { tick(); });
   if (leave_ && stand_ins_.empty()) own_.end().drain(std::exchange(leave_, nullptr));
+  for (const auto& [name, stand_in] : stand_ins_) stand_in->add_drops(own_.context().counters);
   Status out{.peers = hosts_.status()};
   own_.describe(out);
   const std::lock_guard lock(status_mutex_);

@@ -21,7 +21,8 @@ struct StandInSetup {
   std::shared_ptr<port::KeyedStore> store;  // the replica of its journal
   commit::Committer* committer = nullptr;
   broker::JournalWriter write;
-  port::Task drained;  // the shard is empty, and has no links any more
+  port::Task drained;      // the shard is empty, and has no links any more
+  Duration clock_shift{};  // as in ShardPlace
 };
 
 class Hub {

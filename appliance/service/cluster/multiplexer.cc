@@ -9,6 +9,7 @@ namespace ph::cluster {
 namespace {
 
 constexpr Duration kReportInterval = 500ms;
+constexpr Duration kClockOffsetMin = 1s;  // a smaller one may be the error of its measurement
 
 }  // namespace
 
@@ -72,6 +73,11 @@ const Hosts::Host* Multiplexer::find_host(ByteView name) const {
   return it == hosts_.end() || name.empty() ? nullptr : &*it;
 }
 
+Duration Multiplexer::clock_offset(const Host& host) const {
+  const Duration offset = host.node == 0 ? Duration{} : transport_->clock_offset(host.node);
+  return std::chrono::abs(offset) < kClockOffsetMin ? Duration{} : offset;
+}
+
 std::vector<PeerStatus> Multiplexer::status() const {
   std::vector<PeerStatus> out;
   for (uint32_t node = 1; node < hosts_.size(); ++node)
@@ -129,6 +135,8 @@ void Multiplexer::on_packet(uint32_t node, Channel channel, ByteView packet) {
     event_loop_.post([this, name = from.name, posted = std::move(p)]() mutable { calls_.on(name, std::move(posted)); });
   };
   std::visit(broker::Overloaded{[&](peer::Call& p) { to_calls(p); }, [&](peer::CallAnswer& p) { to_calls(p); },
+                                [&](peer::MemoryRecords& p) { memory_->of(from.name)->on(p); },
+                                [&](peer::MemoryAck& p) { memory_->of(from.name)->on(p); },
                                 [&](auto& p) {
                                   for (ShardLinks* links : shards_) links->on(from, p);
                                 }},
@@ -140,6 +148,7 @@ void Multiplexer::on_packet(uint32_t node, Channel channel, ByteView packet) {
 void Multiplexer::on_connected(uint32_t node, const PeerIdentity& identity) {
   hosts_[node].connected = true;
   hosts_[node].identity = identity;
+  hosts_[node].connection = ++last_connection_;
   on_state(node, PeerState::up);
 }
 
@@ -164,11 +173,12 @@ void Multiplexer::report(uint32_t node) {
   const Host& host = hosts_[node];
   const LinkStatus link = transport_->status(node);
   const port::Peers::Node state{.name = host.name,
-                                .up = host.connected && host.state == PeerState::up,
+                                .up = host.up(),
                                 .down = host.state == PeerState::down,
                                 .exited = link.exited,
                                 .since = loop_.now() - link.since,
-                                .round_trip = link.round_trip};
+                                .round_trip = link.round_trip,
+                                .clock_offset = clock_offset(host)};
   event_loop_.post([this, state] { calls_.on_state(state); });
 }
 

@@ -2,6 +2,7 @@
 // (codec/peer/node_packets.h). Packets between two shards of this node go through the loop. Used on the hub's loop.
 #pragma once
 
+#include "service/cluster/memory_queue.h"
 #include "service/cluster/peer_calls.h"
 #include "service/cluster/shard_links.h"
 #include "service/cluster/status.h"
@@ -16,6 +17,7 @@ class Multiplexer final : public Hosts, Transport::Handler {
   Result<> start(uint64_t incarnation);
   void stop();
   void add(ShardLinks& links) { shards_.push_back(&links); }
+  void add(MemoryQueues& queues) { memory_ = &queues; }
   /// Closes the links and forgets them.
   void remove(ShardLinks& links);
   void set_members(const std::vector<PeerOptions>& members);
@@ -34,6 +36,7 @@ class Multiplexer final : public Hosts, Transport::Handler {
   void reset(const Host& host, std::string reason) override;
   uint32_t next_link_number() override { return ++last_link_number_ == 0 ? ++last_link_number_ : last_link_number_; }
   Duration peer_timeout() const override { return options_.peer_timeout; }
+  Duration clock_offset(const Host& host) const override;
 
   // Transport::Handler
   void on_connected(uint32_t node, const PeerIdentity& identity) override;
@@ -54,9 +57,11 @@ class Multiplexer final : public Hosts, Transport::Handler {
   PeerCalls calls_;
   std::deque<Host> hosts_;  // by node number
   std::vector<ShardLinks*> shards_;
+  MemoryQueues* memory_ = nullptr;
   std::unique_ptr<Transport> transport_;
   std::unique_ptr<port::Timer> ticker_ = loop_.make_timer();
   uint32_t last_link_number_ = 0;
+  uint64_t last_connection_ = 0;
 };
 
 }  // namespace ph::cluster

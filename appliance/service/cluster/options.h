@@ -49,6 +49,7 @@ struct ShardPlace {
   std::string node_id;  // of `node` at that time; empty: any
   bool stand_in = false;
   bool replicated = false;
+  Duration clock_shift{};  // of a stand-in: the clock of `node` minus that of `host`
 
   /// Returns whether `node` has lost its previous shard, and has not created this one yet.
   bool vacant() const { return host.empty() && !stand_in; }
@@ -62,6 +63,7 @@ struct ShardStart {
   bool replicated = false;         // another node may have it by now, so it waits for Hub::confirm()
   bool managed = false;            // the members come from Hub::set_members()
   std::vector<ShardPlace> listed;  // see Hub::set_shards()
+  bool joins = false;              // the node has peers that only Hub::set_members() names
 };
 
 }  // namespace ph::cluster

@@ -7,6 +7,15 @@ namespace {
 
 constexpr Duration kDiskRetry = 500ms;
 
+/// Encodes the times of a session with another clock, so that its expiry, its will and its messages keep their ages.
+void change_clock(peer::MovedSession& moved, const session::Clock& from, const session::Clock& to) {
+  if (const auto record = session::decode_session(moved.record, from)) moved.record = session::encode(*record, to);
+  if (const auto will = session::decode_will(moved.will, from)) moved.will = session::encode(*will, to);
+  for (peer::MovedEntry& entry : moved.inflight)
+    if (const auto message = session::decode_message(entry.message, from))
+      entry.message = session::encode(*message, to);
+}
+
 }  // namespace
 
 void PeerIntake::on_packet(uint32_t node, ByteView packet) {
@@ -30,10 +39,31 @@ void PeerIntake::pump() {
   }
 }
 
-bool PeerIntake::congested() const {
+bool PeerIntake::workers_congested() const {
   for (uint32_t worker = 0; worker < context_.mail.workers(); ++worker)
     if (context_.mail.full(worker)) return true;
-  return context_.journal.behind() || context_.shared.crowded();
+  return context_.shared.crowded();
+}
+
+bool PeerIntake::congested() const {
+  return workers_congested() || context_.journal.behind();
+}
+
+bool PeerIntake::accept_in_memory(ByteView bytes, Duration clock_ahead) {
+  if (workers_congested()) return false;
+  auto publish = peer::unpack<peer::Publish>(bytes);
+  const session::MessagePtr message = publish ? context_.durable.adopt(publish->message, clock_ahead) : nullptr;
+  if (!message) {
+    context_.journal.count_damaged();
+    return true;
+  }
+  if (publish->retained_version != 0 && context_.journal.behind()) {
+    if (context_.disk.free() > 0 && !context_.shared.discarding) return false;
+    publish->retained_version = 0;  // the journal may never continue; a comparison brings the value later
+    ++context_.counters.retained_rejected;
+  }
+  publisher_.on(message, *publish);
+  return true;
 }
 
 /// Returns the number of bytes that it has consumed.
@@ -81,17 +111,20 @@ PeerIntake::Outcome PeerIntake::accept(uint32_t node, uint64_t position, ByteVie
     forwarder_.on(std::move(*fence));
     return Outcome::in_memory;
   }
+  const Duration ahead = node == kSelf ? Duration{} : context_.clock_ahead(node);
   if (auto* const session = std::get_if<peer::MovedSession>(&*record)) {
     ++context_.arrivals;
+    if (ahead != Duration{}) change_clock(*session, context_.durable.clock().shifted(ahead), context_.durable.clock());
     return moves_.arrived(node, position, std::move(*session)) ? Outcome::stored : Outcome::invalid;
   }
 
   auto& publish = std::get<peer::Publish>(*record);
-  const session::MessagePtr message = context_.durable.adopt(publish.message);
+  const session::MessagePtr message = context_.durable.adopt(publish.message, ahead);
   if (!message) return Outcome::invalid;
   if (node == kSelf) {  // the memory sessions and retained messages of this node have had the message
     context_.counters.dropped_session_ended += std::exchange(publish.by_filter, false);
     publish.retained_version = 0;
+    for (peer::Recipient& recipient : publish.recipients) recipient.spared = true;
   } else if (is_durable(publish, 0)) {
     if (context_.disk.free() == 0) return Outcome::no_room;
     ++context_.arrivals;

@@ -23,6 +23,8 @@ class PeerIntake {
   bool congested() const;
   /// Continues with a record of this node's spool for a shard that exists no more.
   void take_back(ByteView bytes);
+  /// See MemoryQueue::Shared::accept.
+  bool accept_in_memory(ByteView bytes, Duration clock_ahead);
 
  private:
   struct Stream {
@@ -34,6 +36,7 @@ class PeerIntake {
   };
   enum class Outcome : uint8_t { in_memory, stored, no_room, invalid };
 
+  bool workers_congested() const;
   size_t accept_all(uint32_t node, ByteView records);
   Outcome accept(uint32_t node, uint64_t position, ByteView bytes);
 

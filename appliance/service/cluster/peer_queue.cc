@@ -5,7 +5,6 @@
 namespace ph::cluster {
 namespace {
 
-constexpr size_t kRecordsPacketBytes = 60 * 1024;
 constexpr size_t kSpoolPageBytes = 256 * 1024;
 constexpr Duration kSpoolReadRetry = 1s;
 
@@ -54,14 +53,14 @@ void PeerQueue::pump() {
       if (!load_page(std::min(next.run_end, on_disk))) break;
       continue;
     }
-    if (packet.empty()) packet.reserve(std::min(memory_ - window_bytes_, kRecordsPacketBytes));
+    if (packet.empty()) packet.reserve(std::min(memory_ - window_bytes_, kPacketBytes));
     put_varint(packet, next.position);
     put_sized(packet, next.bytes);
     next.sent = true;
     window_bytes_ += next.weight();
     window_.push_back(std::move(next));
     waiting_.pop_front();
-    if (packet.size() >= kRecordsPacketBytes) context_.links.send(node_, Channel::messages, std::exchange(packet, {}));
+    if (packet.size() >= kPacketBytes) context_.links.send(node_, Channel::messages, std::exchange(packet, {}));
   }
   if (packet.size() < packet.capacity() / 4) packet.shrink_to_fit();  // the link accounts only for its size
   if (!packet.empty()) context_.links.send(node_, Channel::messages, std::move(packet));

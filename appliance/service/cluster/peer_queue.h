@@ -17,6 +17,7 @@ class PeerQueue {
   static constexpr size_t kWindowBytes = size_t{4} << 20;    // sent and not acknowledged; one record may exceed it
   static constexpr size_t kResidentBytes = size_t{8} << 20;  // above: QoS 0 is dropped, durable records leave memory
   static constexpr size_t kMemoryMax = size_t{64} << 20;     // above: all records that are not durable are dropped
+  static constexpr size_t kPacketBytes = 60 * 1024;          // one record may exceed it
   static constexpr Duration kAckTimeout = 2s;
 
   PeerQueue(Context& context, uint32_t node) : context_(context), node_(node), peer_(context.peers[node]) {}

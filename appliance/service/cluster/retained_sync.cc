@@ -167,7 +167,8 @@ void RetainedSync::begin_round(uint32_t node) {
 
 void RetainedSync::on(uint32_t node, const peer::RetainedQuery& query) {
   for (const peer::RetainedValue& value : query.values) {
-    const auto message = value.message.empty() ? deletion_of(value.topic) : context_.durable.adopt(value.message);
+    const auto message = value.message.empty() ? deletion_of(value.topic)
+                                               : context_.durable.adopt(value.message, context_.clock_ahead(node));
     if (!message || !mqtt::topic_valid(message->topic)) return context_.links.reset(node, "invalid retained message");
     if (!accept(message, value.version)) continue;
     send_to_workers(message, value.version);

@@ -171,6 +171,7 @@ std::optional<ReasonCode> SessionMoves::decide(Connect& connect) {
     down |= context_.peers[node].state == PeerState::down;
     replicated |= context_.peers[node].place.replicated;
     away = std::max(away, context_.links.time_in_state(node));
+    if (!request.clean_start && at.row->durable) context_.peers[node].awaited_until = now + kMoveRetry;
   }
   // An older session of this node leaves first, so that the client continues with the packet ids of the latest one.
   if (up && !local && !at.row->moved() &&

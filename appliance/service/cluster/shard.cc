@@ -8,7 +8,7 @@ namespace {
 constexpr Duration kHubTick = 100ms;
 constexpr Duration kStopTimeout = 1s;
 constexpr Duration kStopCheck = 5ms;
-constexpr Duration kReadyTimeout = 30s;  // for the tables of peers that are up at the start
+constexpr Duration kStoredTableAfter = 30s;  // without rows of a peer that is not down
 
 TableStatus status_of(const NodeRows& rows) {
   return {rows.present, rows.online, rows.routes, rows.digest};
@@ -17,7 +17,10 @@ TableStatus status_of(const NodeRows& rows) {
 }  // namespace
 
 Shard::Shard(ShardOptions options, broker::Broker& broker, broker::Journal& journal, port::Loop& loop, Hosts& hosts)
-    : context_(std::move(options), broker, journal, loop, *this, hosts, *this), ticker_(loop.make_timer()) {}
+    : context_(std::move(options), broker, journal, loop, *this, hosts, *this),
+      memory_({hosts, loop, [this] { context_.mail.schedule_push(); },
+               std::bind_front(&PeerIntake::accept_in_memory, &intake_)}),
+      ticker_(loop.make_timer()) {}
 
 // --- start and stop
 
@@ -52,7 +55,6 @@ void Shard::redo(const session::MessagePtr& message, uint64_t publisher, bool ro
 }
 
 Result<> Shard::start() {
-  started_ = context_.loop.now();
   if (!context_.options.replicated) {
     confirmed_until_ = Instant::max();
     enable_links();
@@ -67,7 +69,7 @@ void Shard::stop(port::Task done) {
 
 void Shard::drain(Instant deadline, port::Task done) {
   context_.mail.push();
-  bool busy = !context_.journal.complete();
+  bool busy = !context_.journal.complete() || memory_.busy();
   for (uint32_t node = 1; node < queues_.size(); ++node) busy |= context_.peers[node].up() && !queues_[node].empty();
   if (busy && context_.loop.now() < deadline)
     return ticker_->start(kStopCheck,
@@ -99,7 +101,8 @@ void Shard::update_lease() {
 
 void Shard::withdraw() {
   confirmed_until_.reset();
-  has_tables_ = false;
+  withdrawn_ = true;
+  context_.shared.ready = has_tables_ = false;
   update_lease();
   context_.links.disable();
 }
@@ -158,6 +161,7 @@ void Shard::before_push() {
   for (const std::string& key : context_.table.take_changed()) moves_.advance(key);
   rows_.pump();
   for (PeerQueue& queue : queues_) queue.pump();
+  memory_.pump();
   publisher_.check_spools();
   context_.end_turn();
 }
@@ -165,16 +169,7 @@ void Shard::before_push() {
 void Shard::tick() {
   ticker_->start(kHubTick, [this] { tick(); });
   context_.links.update();
-  const Instant now = context_.loop.now();
-  if (!has_tables_ && context_.links.enabled() && (has_tables() || now - enabled_at_ >= kReadyTimeout)) {
-    has_tables_ = true;
-    update_lease();
-    publisher_.end_hold();
-  }
-  if (!context_.shared.ready && (has_tables_ || now - started_ >= kReadyTimeout)) {
-    context_.shared.ready = true;
-    log_info("cluster_node_ready", {{"peers_up", std::ranges::count_if(context_.peers, &Peer::up)}});
-  }
+  if (!has_tables_) check_readiness();
   for (uint32_t node = 1; node < queues_.size(); ++node) {
     queues_[node].tick();
     if (context_.peers[node].connected) records_.report(node, moves_.installed(node));
@@ -189,19 +184,46 @@ void Shard::tick() {
   context_.mail.push();
 }
 
-bool Shard::has_tables() const {
+/// Returns a shard whose table this one still waits for; kNoNode: none. Without any table of a shard, this node would
+/// acknowledge messages that its sessions never get, so no timeout ends that wait.
+uint32_t Shard::missing_table() const {
+  const Instant now = context_.loop.now();
   for (uint32_t node = 1; node < queues_.size(); ++node) {
     const Peer& peer = context_.peers[node];
-    const bool complete = peer.table_current && (retained_.compared(node) || !context_.shares_retained(node));
-    // Without a stored table of an absent shard, this node would acknowledge messages that its sessions never get.
-    const bool never_seen = peer.record.table_version == 0 && !peer.place.node_id.empty();
-    if (peer.state == PeerState::unknown || (peer.connected && !complete) || never_seen) return false;
+    if (!peer.routes()) continue;
+    if (peer.record.table_version == 0) return node;
+    if (!context_.links.enabled()) {
+      if (!context_.links.host_down(node)) return node;  // it may have newer routes than the stored ones
+      continue;
+    }
+    const bool copies = peer.state == PeerState::unknown || (peer.connected && !peer.table_current);
+    const bool compares = peer.connected && context_.shares_retained(node) && !retained_.compared(node);
+    if (copies && now - std::max(enabled_at_, peer.rows_at) < kStoredTableAfter) return node;
+    if (compares && now - enabled_at_ < kStoredTableAfter) return node;
   }
-  return true;
+  return kNoNode;
+}
+
+void Shard::check_readiness() {
+  const bool linked = context_.links.enabled();
+  if (!linked && (withdrawn_ || (context_.options.joins && !context_.options.managed))) return;
+  if (missing_table() != kNoNode) return;
+  if (linked) {
+    has_tables_ = true;
+    update_lease();
+    publisher_.end_hold();
+  }
+  if (!context_.shared.ready.exchange(true))
+    log_info("cluster_node_ready", {{"peers_up", std::ranges::count_if(context_.peers, &Peer::up)}});
 }
 
 void Shard::describe(Status& out) {
   out.ready = context_.shared.ready;
+  if (const uint32_t node = out.ready || !context_.links.enabled() ? kNoNode : missing_table(); node != kNoNode)
+    out.obstacle =
+        "the routes of " + context_.name(node) + " are missing; start that node, or remove it from the cluster";
+  else if (!out.ready)
+    out.obstacle = "the tables of the cluster have not confirmed this node";
   out.owns_sessions = context_.shared.owns_sessions(context_.loop.now());
   out.table = status_of(context_.table.node(kSelf));
   out.retained_digest = retained_.digest();
@@ -212,6 +234,7 @@ void Shard::describe(Status& out) {
   for (uint32_t node = 0; node < queues_.size(); ++node) {
     const Peer& peer = context_.peers[node];
     if (node == kSelf || peer.routes()) out.routes_digest += context_.table.node(node).digest;
+    if (context_.loop.now() < peer.awaited_until && peer.exists()) out.awaited.push_back(peer.place.host);
     const auto member = std::ranges::find(out.peers, peer.place.node, &PeerStatus::name);
     if (member == out.peers.end() || !peer.exists()) continue;
     member->spool_full |= publisher_.spool_full(node);
@@ -246,6 +269,7 @@ void Shard::on_disconnected(uint32_t node) {
   Peer& peer = context_.peers[node];
   peer.connected = peer.table_current = peer.retained_equal = false;
   peer.delayed.clear();
+  peer.delayed_rows.clear();
   intake_.on_disconnected(node);
   context_.mail.schedule_push();
 }

@@ -5,7 +5,7 @@
 // The shard constructs these objects and passes messages and packets to them. Each uses only those before it:
 //
 //   Context, PeerQueue, TableSync, RetainedSync, Forwarder, Publisher, ForwardingRecords, SessionMoves, PeerIntake,
-//   ShardPeers, ShardEnd
+//   MemoryQueues, ShardPeers, ShardEnd
 #pragma once
 
 #include "service/cluster/shard_end.h"
@@ -29,6 +29,7 @@ class Shard : public broker::HubPort, broker::WorkerMail::Owner, Transport::Hand
   Context& context() { return context_; }
   ShardPeers& peers() { return peers_; }
   SessionMoves& moves() { return moves_; }
+  MemoryQueues& memory() { return memory_; }
   ShardEnd& end() { return end_; }
   /// Completes a status that has the names of the peers.
   void describe(Status& out);
@@ -69,7 +70,8 @@ class Shard : public broker::HubPort, broker::WorkerMail::Owner, Transport::Hand
   void update_lease();
   void tick();
   void drain(Instant deadline, port::Task done);
-  bool has_tables() const;
+  uint32_t missing_table() const;
+  void check_readiness();
 
   Context context_;
   const Result<> loaded_ = context_.load();  // the other objects take numbers
@@ -82,13 +84,14 @@ class Shard : public broker::HubPort, broker::WorkerMail::Owner, Transport::Hand
   ForwardingRecords records_{context_, rows_, queues_};
   SessionMoves moves_{context_, rows_, queues_, forwarder_, records_};
   PeerIntake intake_{context_, publisher_, forwarder_, moves_};
-  ShardPeers peers_{context_, queues_, rows_, retained_, records_, moves_, intake_};
+  MemoryQueues memory_;
+  ShardPeers peers_{context_, queues_, rows_, retained_, records_, moves_, intake_, memory_};
   ShardEnd end_{context_, queues_, forwarder_, publisher_, records_, moves_};
   std::unique_ptr<port::Timer> ticker_;
-  Instant started_{};
   std::optional<Instant> confirmed_until_;  // nullopt: the shard may belong to another node
   Instant enabled_at_{};
   bool has_tables_ = false;  // since the links were enabled
+  bool withdrawn_ = false;   // the shard has had another name, so the stored tables may lack its former sessions
 };
 
 }  // namespace ph::cluster

@@ -18,6 +18,16 @@ void ShardLinks::reset(uint32_t node, std::string reason) {
   if (links_[node].open) hosts_.reset(*links_[node].host, std::move(reason));
 }
 
+bool ShardLinks::host_down(uint32_t node) const {
+  const Hosts::Host* const host = hosts_.find_host(links_[node].place.host);
+  return !host || host->state == PeerState::down;
+}
+
+Duration ShardLinks::clock_offset(uint32_t node) const {
+  const Link& link = links_[node];
+  return link.place.clock_shift + (link.host ? hosts_.clock_offset(*link.host) : Duration{});
+}
+
 void ShardLinks::enable(std::string name, const PeerIdentity& identity) {
   name_ = std::move(name);
   identity_ = identity;

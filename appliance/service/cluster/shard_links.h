@@ -21,7 +21,9 @@ class Hosts {
     PeerState state = PeerState::unknown;
     bool connected = false;
     PeerIdentity identity;
+    uint64_t connection = 0;  // number of the last one; unique over all hosts
 
+    bool up() const { return connected && state == PeerState::up; }
     /// Returns false for a node of an older version, whose only shard has the connections to itself.
     bool multiplexes() const { return (identity.features & peer::kFeatureShards) != 0; }
   };
@@ -33,6 +35,8 @@ class Hosts {
   virtual void reset(const Host& host, std::string reason) = 0;
   virtual uint32_t next_link_number() = 0;
   virtual Duration peer_timeout() const = 0;
+  /// Returns the wall clock of a connected host minus that of this node; 0 if they differ by less than a second.
+  virtual Duration clock_offset(const Host& host) const = 0;
 };
 
 class ShardLinks {
@@ -44,6 +48,10 @@ class ShardLinks {
   void send(uint32_t node, Channel channel, std::string packet);
   void reset(uint32_t node, std::string reason);
   Duration time_in_state(uint32_t node) const { return loop_.now() - links_[node].since; }
+  /// Returns whether the node that runs the shard is down, or none does. Works also while the links are disabled.
+  bool host_down(uint32_t node) const;
+  /// Returns the clock of the shard's records minus that of this node. The link must be open.
+  Duration clock_offset(uint32_t node) const;
 
   /// Begins to open links under this name.
   void enable(std::string name, const PeerIdentity& identity);

@@ -41,7 +41,7 @@ void ShardPeers::set(std::vector<ShardPlace> places) {
   for (uint32_t node = 1; node < context_.peers.size(); ++node) {
     const auto place = std::ranges::find(places_, context_.name(node), &ShardPlace::name);
     if (place != places_.end())
-      context_.links.set_place(node, context_.peers[node].place = *place);
+      set_place(node, *place);
     else if (context_.peers[node].exists())
       remove(node);
   }
@@ -67,16 +67,22 @@ Result<> ShardPeers::add(const ShardPlace& place) {
   for (uint32_t old = 1; old < context_.peers.size() && !place.stand_in; ++old)
     if (const Peer& before = context_.peers[old]; before.exists() && before.place.node == place.node)
       context_.table.copy_filters(old, node);
-  peer.place = place;
-  context_.links.set_place(node, place);
+  set_place(node, place);
   return rows_.load(node);
+}
+
+void ShardPeers::set_place(uint32_t node, const ShardPlace& place) {
+  Peer& peer = context_.peers[node];
+  peer.place = place;
+  peer.memory =
+      peer.exists() && !place.node.empty() && context_.shares_retained(node) ? memory_.of(place.node) : nullptr;
+  context_.links.set_place(node, peer.place);
 }
 
 void ShardPeers::remove(uint32_t node) {
   Peer& peer = context_.peers[node];
   log_info("cluster_shard_removed", {{"shard", peer.place.name}, {"spool_records", peer.record.spool_records}});
-  peer.place = {.node = peer.place.node};
-  context_.links.set_place(node, peer.place);
+  set_place(node, {.node = peer.place.node});
   rows_.remove_rows(node);
   records_.remove_all(node);
 }
@@ -110,6 +116,8 @@ void ShardPeers::update_rank() {
 
 PeerCounters ShardPeers::counters_of(const std::string& node_name) const {
   PeerCounters out = removed_.contains(node_name) ? removed_.at(node_name) : PeerCounters{};
+  const PeerCounters in_memory = memory_.counters_of(node_name);
+  for (const auto& metric : PeerCounters::kMetrics) out.*metric.member += in_memory.*metric.member;
   for (const Peer& peer : context_.peers) {
     if (peer.place.node != node_name) continue;
     for (const auto& metric : PeerCounters::kMetrics) out.*metric.member += peer.counters.*metric.member;

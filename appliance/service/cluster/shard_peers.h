@@ -15,14 +15,15 @@ class ShardPeers {
   static constexpr size_t kShardsMax = 64;  // masks have one bit for each
 
   ShardPeers(Context& context, PeerQueues& queues, TableSync& rows, RetainedSync& retained, ForwardingRecords& records,
-             SessionMoves& moves, PeerIntake& intake)
+             SessionMoves& moves, PeerIntake& intake, MemoryQueues& memory)
       : context_(context),
         queues_(queues),
         rows_(rows),
         retained_(retained),
         records_(records),
         moves_(moves),
-        intake_(intake) {}
+        intake_(intake),
+        memory_(memory) {}
 
   /// Adds the shards with their stored state. Errors: of the store.
   Result<> load(const std::vector<ShardPlace>& places);
@@ -36,6 +37,7 @@ class ShardPeers {
 
  private:
   Result<> add(const ShardPlace& place);
+  void set_place(uint32_t node, const ShardPlace& place);
   void remove(uint32_t node);
   void release(uint32_t node);
   void update_rank();
@@ -47,6 +49,7 @@ class ShardPeers {
   ForwardingRecords& records_;
   SessionMoves& moves_;
   PeerIntake& intake_;
+  MemoryQueues& memory_;
   std::vector<ShardPlace> places_;
   std::optional<Instant> retry_at_;              // if a shard could not be added
   std::map<std::string, PeerCounters> removed_;  // by node

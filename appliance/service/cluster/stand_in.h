@@ -17,6 +17,8 @@ class StandIn {
   ~StandIn();
 
   Shard& shard() { return *shard_; }
+  /// Adds the drops and fence timeouts since the last call to the counters of the node.
+  void add_drops(HubCounters& to);
 
  private:
   class ScopedLoop;
@@ -26,6 +28,7 @@ class StandIn {
   std::unique_ptr<broker::Journal> journal_;
   std::unique_ptr<broker::Broker> broker_;
   std::unique_ptr<Shard> shard_;
+  HubCounters added_;
 };
 
 }  // namespace ph::cluster

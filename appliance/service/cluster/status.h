@@ -51,9 +51,15 @@ struct HubCounters {
   uint64_t retained_repaired = 0;
   uint64_t retained_rejected = 0;
   uint64_t orphaned_records = 0;
+  uint64_t stand_in_dropped_queue_full = 0;
+  uint64_t stand_in_dropped_expired = 0;
+  uint64_t stand_in_dropped_session_ended = 0;
 
   using Self = HubCounters;
   static constexpr MetricFamily kMoved{"cluster_sessions_moved_total", "Session moves between nodes.", "direction"};
+  static constexpr MetricFamily kStandInDropped{"cluster_stand_in_dropped_total",
+                                                "Messages that the sessions of failed nodes have dropped on this node.",
+                                                "reason"};
   static constexpr Metric<Self> kMetrics[] = {
       PH_METRIC(sessions_moved_in, kMoved, "in"),
       PH_METRIC(sessions_moved_out, kMoved, "out"),
@@ -71,6 +77,9 @@ struct HubCounters {
       PH_METRIC(retained_rejected,
                 {"cluster_retained_rejected_total", "Retained messages from the future, or without room."}),
       PH_METRIC(orphaned_records, {"cluster_orphaned_records", "Records in spools for nodes that are no peers."}),
+      PH_METRIC(stand_in_dropped_queue_full, kStandInDropped, "queue_full"),
+      PH_METRIC(stand_in_dropped_expired, kStandInDropped, "expired"),
+      PH_METRIC(stand_in_dropped_session_ended, kStandInDropped, "session_ended"),
   };
 };
 static_assert(all_declared<HubCounters>());
@@ -94,13 +103,15 @@ struct PeerStatus {
 };
 
 struct Status {
-  bool ready = false;  // clients are accepted: the node has the table of each peer that was reachable at the start
+  bool ready = false;          // clients are accepted: the node has a table of each other shard
+  std::string obstacle;        // why it is not ready
   bool owns_sessions = false;  // clients with durable sessions are accepted, too
   TableStatus table;
   uint64_t routes_digest = 0;  // both are equal on all nodes of a healed cluster at rest
   uint64_t retained_digest = 0;
   HubCounters counters;
   std::vector<PeerStatus> peers;
+  std::vector<std::string> awaited;  // absent nodes with a session that a CONNECT waits for
 };
 
 }  // namespace ph::cluster

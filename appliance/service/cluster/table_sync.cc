@@ -126,6 +126,7 @@ void TableSync::pump() {
       sweep_some(node);
       check_digest(node);
     }
+    send_acks(node);
     const Outbound& out = outbound_[node];
     while (context_.peers[node].connected && out.requested && out.packets < kRowsPacketsMax &&
            (out.first || out.copy_after || out.sent != own_.version))
@@ -199,6 +200,7 @@ void TableSync::on_connected(uint32_t node, bool restarted) {
   Inbound& in = inbound_[node];
   in.complete &= !restarted;
   in.sweep_from.reset();
+  in.acks.clear();
   context_.send(node, peer::Sync{in.complete ? context_.table.node(node).version : 0});
 }
 
@@ -232,7 +234,18 @@ void TableSync::on(uint32_t node, const peer::Rows& rows) {
   if (wrote) context_.change_record(node);
   in.digest = rows.current ? std::optional(rows.digest) : std::nullopt;
   check_digest(node);
-  context_.send_when_durable(node, wrote ? written_turn_ : 0, peer::RowsAck{rows.version});
+  peer.rows_at = context_.loop.now();
+  in.acks.push_back({wrote ? written_turn_ : 0, rows.version, peer.rows_at + kBarrierTimeout});
+}
+
+/// Acknowledges rows when they are on disk, or when no SUBACK waits for that any more. The table of a node whose
+/// journal is stalled would otherwise miss all later subscriptions.
+void TableSync::send_acks(uint32_t node) {
+  for (auto& acks = inbound_[node].acks; !acks.empty(); acks.pop_front()) {
+    const bool late = context_.loop.now() >= acks.front().deadline && !context_.journal.behind();
+    if (!late && !context_.durable.durable(acks.front().turn)) return;
+    context_.send(node, peer::RowsAck{acks.front().version});
+  }
 }
 
 /// Removes some of the rows that the last copy did not contain. A million at once would delay messages and heartbeats.
@@ -263,7 +276,8 @@ void TableSync::tick() {
   if (due) next_expiry_ = now + kExpiryInterval;
   for (uint32_t node = 1; node < inbound_.size(); ++node) {
     Instant& last_up = inbound_[node].last_up;
-    if (context_.peers[node].connected) last_up = now;
+    const Peer& peer = context_.peers[node];
+    if (peer.connected || (peer.place.vacant() && peer.memory && peer.memory->up())) last_up = now;
     if (due && now - last_up > kAbsenceMax) expire(node, now - last_up - kAbsenceMax);
   }
 }

@@ -58,6 +58,11 @@ class TableSync {
     uint64_t acknowledged = 0;
     size_t packets = 0;  // not acknowledged
   };
+  struct DueAck {
+    uint64_t turn = 0;
+    uint64_t version = 0;
+    Instant deadline;
+  };
   /// The rows of one peer on their way here.
   struct Inbound {
     bool complete = false;  // the table has all rows of its version, so changes are enough
@@ -65,6 +70,7 @@ class TableSync {
     Instant last_up;
     std::optional<std::string> sweep_from;  // after a copy: old rows from this key on are not removed yet
     std::optional<uint64_t> digest;         // that the table must have, if the peer has no later change
+    std::deque<DueAck> acks;
   };
   struct Barrier {
     uint64_t version = 0;
@@ -78,6 +84,7 @@ class TableSync {
   void check_digest(uint32_t node);
   void expire(uint32_t node, Duration away);
   void send_rows(uint32_t node);
+  void send_acks(uint32_t node);
   void pass_barriers();
   std::string prefix_of(uint32_t node);
 

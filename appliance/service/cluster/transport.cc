@@ -33,6 +33,7 @@ class SocketTransport final : public Transport, private FrameConnection::Owner {
   void reset(uint32_t node, std::string reason) override;
   void update_peer(uint32_t node) override;
   LinkStatus status(uint32_t node) const override;
+  Duration clock_offset(uint32_t node) const override { return remotes_[node - 1].detector.clock_offset(); }
 
  private:
   static constexpr Duration kHandshakeTimeout = 5s;
@@ -209,7 +210,7 @@ void SocketTransport::on_open(FrameConnection& from) {
 
 void SocketTransport::send_hello(Remote& to, FrameConnection& on) {
   if (on.channel() == Channel::metadata) to.number = ++last_number_;
-  on.send_frame(peer::Hello{.features = peer::kFeatureShards,
+  on.send_frame(peer::Hello{.features = peer::kFeatureShards | peer::kFeatureMemoryQueue,
                             .channel = static_cast<uint8_t>(on.channel()),
                             .cluster = options_.cluster_name,
                             .name = options_.node_name,

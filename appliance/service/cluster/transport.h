@@ -62,6 +62,8 @@ class Transport {
   /// name has changed, the connections close without a call of the handler.
   virtual void update_peer(uint32_t node) = 0;
   virtual LinkStatus status(uint32_t node) const = 0;
+  /// As in status(), but cheap. It is valid from the first packet of a connection on.
+  virtual Duration clock_offset(uint32_t node) const = 0;
 };
 
 }  // namespace ph::cluster

@@ -32,8 +32,12 @@ Candidate candidate_of(const Context& context, const port::Peer& from, const Req
   const std::string& name = request.member.name;
   // A node with cluster.peers is itself connected before its admission.
   const bool listed = std::ranges::binary_search(context.listed, name, {}, &Member::name);
-  Candidate out{request.member, request.lost_ticket, context.is_seed(name), context.up(name) && !listed,
-                request.has_records && context.has_records()};
+  Candidate out{request.member,
+                request.lost_ticket,
+                context.is_seed(name),
+                context.up(name) && !listed,
+                request.has_records && context.has_records(),
+                request.etcd_version};
   if (std::string& host = out.member.address.host; host.empty()) {
     const Member* const known = context.roster().find(name);
     host = known && context.up(name) ? known->address.host

@@ -5,6 +5,8 @@
 namespace ph::members {
 namespace {
 
+constexpr Duration kAddressTurn = 6s;  // longer than an attempt to connect
+
 std::vector<Member> parse_nodes(const std::vector<std::string>& texts) {
   std::vector<Member> out;
   for (const std::string& text : texts)
@@ -51,8 +53,9 @@ bool Context::is_seed(const std::string& name) const {
 
 Address Context::address_of(const Member& member) const {
   const auto seed = std::ranges::find(seeds, member.name, &Member::name);
-  return seed == seeds.end() ? member.address
-                             : Address{seed->address.host, seed->address.port, member.address.etcd_port};
+  const bool turn_of_seed = !tables.current() && (loop.now() - started) / kAddressTurn % 2 == 1;
+  if (seed == seeds.end() || !(turn_of_seed || member.address.host.empty())) return member.address;
+  return {seed->address.host, seed->address.port, member.address.etcd_port};
 }
 
 void Context::change(std::function<Result<>(Roster&)> edit, table::Done done) {

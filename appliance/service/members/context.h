@@ -16,8 +16,8 @@ struct Context : Ports {
     return [this](const std::string& name) { return up(name); };
   }
   bool is_seed(const std::string& name) const;
-  /// Returns the address of a member. An entry in cluster.seeds has precedence, so that an operator can renumber a
-  /// cluster that has no quorum.
+  /// Returns the address of a member in the roster. Without a quorum it alternates with the entry in cluster.seeds, so
+  /// that an operator can renumber a cluster whose roster cannot change.
   Address address_of(const Member& member) const;
   /// Returns true if the tables have users, rules, bans or API keys.
   bool has_records() const { return !tables.scan(table::kRecordPrefix).empty(); }
@@ -34,6 +34,7 @@ struct Context : Ports {
   std::string sockets;  // short path of directory()
   Record record;
   uint64_t refused = 0;
+  const Instant started = loop.now();
 };
 
 }  // namespace ph::members

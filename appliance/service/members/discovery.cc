@@ -105,7 +105,7 @@ std::vector<Contact> Discovery::contacts() const {
       out.push_back(contact);
   };
   for (const Member& m : context_.roster().members)
-    if (m.role == Role::core && m.state >= MemberState::learner) add(contact_of(m.name, context_.address_of(m)));
+    if (m.role == Role::core && m.state >= MemberState::learner) add(contact_of(m.name, m.address));
   for (const Member& seed : context_.seeds) add(contact_of(seed.name, seed.address));
   std::ranges::for_each(from_dns_, add);
   return out;

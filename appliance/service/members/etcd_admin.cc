@@ -73,6 +73,15 @@ void EtcdAdmin::status(const Done<EtcdStatus>& done) {
   });
 }
 
+void EtcdAdmin::agreed_minor(const Done<uint32_t>& done) {
+  client_.send({.endpoint = socket(), .timeout = kCallTimeout}, {"GET", "/version"},
+               [done](Result<http::Response> response) {
+                 if (!response) return done(std::unexpected(response.error()));
+                 boost::system::error_code malformed;
+                 done(etcd_minor_of(text_at(json::parse(response->body, malformed), "/etcdcluster")));
+               });
+}
+
 void EtcdAdmin::list(const Done<std::vector<EtcdPeer>>& done) {
   call("cluster/member/list", "{}", kCallTimeout, [done](const Result<Document>& answer) {
     if (!answer) return done(std::unexpected(answer.error()));

@@ -27,6 +27,8 @@ class EtcdAdmin {
 
   port::Endpoint socket() const { return {context_.sockets + "/" + kClientSocket}; }
   void status(const Done<EtcdStatus>& done);
+  /// Gets N of the version 3.N that the members have agreed on; 0: none yet.
+  void agreed_minor(const Done<uint32_t>& done);
   void list(const Done<std::vector<EtcdPeer>>& done);
   /// Requires a step that changes etcd.
   void execute(const EtcdStep& step, const Done<>& done);

@@ -3,7 +3,6 @@
 #include <fmt/core.h>
 
 #include <algorithm>
-#include <charconv>
 
 #include "base/log.h"
 #include "base/printable.h"
@@ -12,6 +11,8 @@ namespace ph::members {
 namespace {
 
 constexpr ByteView kDataPrefix = "etcd-";
+constexpr char kDamagedData[] = "damaged-etcd";  // the last one
+constexpr int kCrashesMax = 3;
 constexpr Duration kBackoffMin = 250ms;
 constexpr Duration kBackoffMax = 10s;
 constexpr Duration kCheckInterval = 2s;
@@ -27,9 +28,7 @@ std::vector<std::string> etcd_environment() {
 
 /// Learners exist since version 3.4.
 Result<> check_version(const std::string& version) {
-  int minor = 0;
-  if (version.starts_with("3.")) std::from_chars(version.data() + 2, version.data() + version.size(), minor);
-  if (minor >= 4) return {};
+  if (etcd_minor_of(version) >= 4) return {};
   return fail(errors::refused, "a core needs etcd 3.4 or a later 3.x, but `etcd --version` prints '" + version + "'");
 }
 
@@ -49,7 +48,7 @@ EtcdMember::EtcdMember(Context& context) : context_(context) {
 }
 
 std::optional<Result<>> EtcdMember::check_program() {
-  if (checker_ || (checked_ && (*checked_ || context_.loop.now() < check_at_))) return checked_;
+  if (checker_ || (checked_ && context_.loop.now() < check_at_)) return checked_;
   checked_.reset();
   const auto finish = [this](Result<> result) {
     checked_ = std::move(result);
@@ -81,6 +80,7 @@ void EtcdMember::tick() {
     data_ = data;
     old_data_removed_ = false;
     lost_ticket_ = 0;
+    crashes_ = 0;
     start_at_ = {};
     view_.fault.clear();
   }
@@ -102,6 +102,7 @@ Result<> EtcdMember::start() {
   const auto checked = check_program();
   if (!checked) return {};
   PH_TRY(*checked);
+  PH_TRY(check_etcd_version(context_.roster(), context_.options.node_name, view_.version));
   const std::string log = context_.directory() + "/" + data_ + "/member/wal";
   PH_ASSIGN(const auto found, context_.files.stat(log));
   if (!found && context_.record.phase != Phase::founding && context_.self()->state != MemberState::learner) {
@@ -111,13 +112,9 @@ Result<> EtcdMember::start() {
   PH_TRY(tunnel_.update());
   // etcd does not replace the socket of a killed process, and reports it if the socket remains.
   (void)context_.files.unlink(context_.directory() + "/" + kClientSocket);
-  const auto on_exit = [this](int status) {
-    if (stopping_) return end_process();
-    ++view_.restarts;
-    on_failure(fmt::format("etcd has ended with status {} {}", status, last_error_));
-  };
-  PH_ASSIGN(process_, context_.host.spawn({arguments(), etcd_environment(), context_.directory(),
-                                           [this](ByteView line) { on_line(line); }, on_exit}));
+  PH_ASSIGN(process_,
+            context_.host.spawn({arguments(), etcd_environment(), context_.directory(),
+                                 [this](ByteView line) { on_line(line); }, [this](int status) { on_exit(status); }}));
   start_at_ = context_.loop.now();
   view_.running = true;
   log_info("etcd_started", {{"version", view_.version}, {"data", data_}});
@@ -156,12 +153,29 @@ std::vector<std::string> EtcdMember::arguments() const {
 
 void EtcdMember::on_line(ByteView line) {
   if (line.contains("ETCD_UNSUPPORTED_ARCH")) return;
+  for (const ByteView cause : {"no space left", "read-only file system", "flag", "conflicting"})
+    other_cause_ |= line.contains(cause);
   // The other lines are stack traces and notes of libraries.
   if (!line.starts_with('{') && !line.starts_with("panic") && !line.starts_with("flag") &&
       !line.contains("conflicting"))
     return log_debug("etcd_printed", {{"line", line}});
   last_error_ = printable(line.substr(0, line.find(",\"stacktrace\"")));
   log_warn("etcd_reported", {{"line", last_error_}});
+}
+
+void EtcdMember::on_exit(int status) {
+  if (stopping_) return end_process();
+  ++view_.restarts;
+  const bool fatal = (status == 1 || status == 2) && !other_cause_;  // a fatal log line, or a panic
+  crashes_ = fatal ? crashes_ + 1 : 0;
+  std::string reason = fmt::format("etcd has ended with status {} {}", status, last_error_);
+  const Member* const self = context_.self();
+  if (crashes_ >= kCrashesMax && context_.record.phase != Phase::founding && self && self->votes()) {
+    lost_ticket_ = self->ticket;
+    damaged_data_ = data_;
+    reason += "; the other cores replace this member if they have a quorum";
+  }
+  on_failure(std::move(reason));
 }
 
 void EtcdMember::stop() {
@@ -174,6 +188,7 @@ void EtcdMember::end_process() {
   tunnel_.close();
   answered_.reset();
   last_error_.clear();
+  other_cause_ = false;
   view_.running = view_.leader = view_.no_space = false;
   view_.database_bytes = 0;
 }
@@ -191,6 +206,10 @@ void EtcdMember::on_status(const EtcdStatus& status) {
   const Instant now = context_.loop.now();
   answered_ = now;
   status_at_ = now + kStatusInterval;
+  if (now - start_at_ > kBackoffMax) {
+    crashes_ = 0;
+    lost_ticket_ = 0;
+  }
   view_.fault.clear();
   view_.leader = status.leader;
   view_.database_bytes = status.database_bytes;
@@ -220,8 +239,12 @@ void EtcdMember::remove_old_data() {
   for (const port::DirectoryEntry& entry : *entries)
     if (entry.name.starts_with(kDataPrefix) && entry.name != data_)
       context_.disk.run(
-          [&files = context_.files, path = context_.directory() + "/" + entry.name] {
-            if (const Result<> ok = remove_tree(files, path); !ok)
+          [&files = context_.files, directory = context_.directory() + "/", name = entry.name,
+           damaged = entry.name == damaged_data_] {
+            if (damaged) (void)remove_tree(files, directory + kDamagedData);  // usually there is none
+            if (const Result<> ok = damaged ? files.rename(directory + name, directory + kDamagedData)
+                                            : remove_tree(files, directory + name);
+                !ok)
               log_warn("etcd_data_not_removed", {{"error", ok.error().to_string()}});
           },
           [] {});

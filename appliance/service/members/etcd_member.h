@@ -3,6 +3,7 @@
 //
 // Each ticket has a data directory of its own, so etcd never starts with the data of another member. A voter whose data
 // is missing does not start, because it has forgotten its votes and its log; the core asks for a new ticket instead.
+// It does the same if etcd keeps ending with a fatal error, as it does with a damaged log or one from a snapshot.
 #pragma once
 
 #include "port/membership.h"
@@ -31,6 +32,7 @@ class EtcdMember {
   Result<> start();
   std::vector<std::string> arguments() const;
   void on_line(ByteView line);
+  void on_exit(int status);
   void end_process();
   void on_failure(std::string reason);
   void on_status(const EtcdStatus& status);
@@ -46,6 +48,9 @@ class EtcdMember {
   std::string data_;  // name of the data directory; empty: the node has no member
   bool old_data_removed_ = false;
   uint64_t lost_ticket_ = 0;
+  std::string damaged_data_;  // directory that is set aside instead of deleted
+  int crashes_ = 0;           // in a row, which the data may have caused
+  bool other_cause_ = false;  // the output of the process has a fault that new data would not end
   std::unique_ptr<port::Process> process_;
   std::string last_error_;  // in the output of the process
   Instant start_at_{};

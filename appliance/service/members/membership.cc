@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "base/log.h"
+#include "base/printable.h"
 #include "service/members/admission.h"
 #include "service/members/discovery.h"
 #include "service/members/reconciler.h"
@@ -45,6 +46,7 @@ class NodeMembership final : public Membership {
   void init(Done done) override;
   void join(const std::string& seed, bool discard, Done done) override;
   void leave(Done done) override;
+  Result<std::vector<Loss>> losses(const std::string& name) const override;
   void recover(Done done) override;
   void force_leave(const std::string& name, Done done) override;
   void invite(const std::string& name, Role role, std::optional<Duration> validity, Done done) override;
@@ -269,6 +271,7 @@ void NodeMembership::found() {
   discovery_.reset();
   const auto begin = [this] {
     record_.roster = founded(fmt::format("{:016x}", context_.loop.random().next()), context_.identity, context_.listed);
+    record_.roster.etcd_minor = etcd_minor_of(etcd_.view().version);
     set_phase(Phase::founding);
   };
   if (context_.options.cluster.runs_etcd()) return begin();
@@ -307,7 +310,8 @@ void NodeMembership::ask() {
       .joins = record_.phase != Phase::leaving,
       .has_records = record_.roster.id.empty() && context_.has_records() && !(entry_ && entry_->discards),
       .lost_ticket = etcd_.lost_ticket(),
-      .seeds = context_.seed_names};
+      .seeds = context_.seed_names,
+      .etcd_version = etcd_.view().version};
   if (entry_ && entry_->seed) return discovery_.ask(*entry_->seed, request);
   discovery_.ask_next(request);
 }
@@ -432,9 +436,23 @@ void NodeMembership::continue_leaving() {
                   });
 }
 
+Result<std::vector<Loss>> NodeMembership::losses(const std::string& name) const {
+  if (!name.empty() && !record_.roster.find(name))
+    return fail(errors::unknown, "node " + printable(name) + " is no member");
+  std::vector<Loss> out;
+  for (const std::string& node :
+       name.empty() ? lost_cores(record_.roster, context_.options.node_name) : std::vector{name}) {
+    PH_ASSIGN(out.emplace_back(), context_.hooks.loss_of(node, name.empty()));
+  }
+  return out;
+}
+
 void NodeMembership::recover(Done done) {
   if (view().quorum) return done(fail(errors::refused, "the cluster has a quorum, so it needs no recovery"));
-  if (Result<> begun = begin_recovery(record_, context_.options.node_name); !begun) return done(std::move(begun));
+  const auto lost = losses({});
+  if (!lost) return done(std::unexpected(lost.error()));
+  if (Result<> begun = begin_recovery(record_, context_.options.node_name, *lost); !begun)
+    return done(std::move(begun));
   detach();
   discovery_.reset();
   set_phase(Phase::founding);
@@ -444,11 +462,16 @@ void NodeMembership::recover(Done done) {
 void NodeMembership::force_leave(const std::string& name, Done done) {
   if (name == context_.options.node_name)
     return done(fail(errors::refused, "a node removes itself with `posthouse cluster leave`"));
-  context_.change([this, name](Roster& roster) { return remove(roster, name, Removal::stays_out, context_.is_up()); },
-                  [this, name, respond = std::move(done)](Result<> begun) mutable {
-                    if (!begun) return respond(std::move(begun));
-                    await([this, name] { return !record_.roster.find(name); }, std::move(respond));
-                  });
+  Result<Loss> loss = context_.hooks.loss_of(name, false);
+  if (!loss) return done(std::unexpected(loss.error()));
+  const auto edit = [this, name, loss](Roster& roster) {
+    if (const Member* m = roster.find(name); m && m->state != MemberState::removing) add_loss(roster, *loss);
+    return remove(roster, name, Removal::stays_out, context_.is_up());
+  };
+  context_.change(edit, [this, name, respond = std::move(done)](Result<> begun) mutable {
+    if (!begun) return respond(std::move(begun));
+    await([this, name] { return !record_.roster.find(name); }, std::move(respond));
+  });
 }
 
 void NodeMembership::invite(const std::string& name, Role role, std::optional<Duration> validity, Done done) {

@@ -43,6 +43,8 @@ struct Hooks {
   std::function<void()> stay;
   /// Returns true if no session waits for the return of this node.
   std::function<bool(const std::string& node)> failed_over;
+  /// Returns the data that is lost without this node; if `alone`, also without all other cores. Errors: of the store.
+  std::function<Result<Loss>(const std::string& node, bool alone)> loss_of;
   /// Returns the engine for the node's role. `socket` is that of its own etcd member, if it runs one.
   std::function<std::unique_ptr<port::TableEngine>(const port::Endpoint& socket)> make_engine;
 };

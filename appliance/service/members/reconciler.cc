@@ -40,7 +40,22 @@ void Reconciler::tick() {
   etcd_.admin().list([this, roster, leader = context_.self()->ticket](const Result<std::vector<EtcdPeer>>& peers) {
     if (!peers) return finish(std::unexpected(peers.error()));
     if (const auto step = next_step(*roster, *peers, leader, context_.is_up())) return execute(*step);
-    busy_ = false;
+    record_version(roster->etcd_minor);
+  });
+}
+
+/// With the version in the roster, each node can refuse an unsuitable etcd before that one starts.
+void Reconciler::record_version(uint32_t recorded) {
+  etcd_.admin().agreed_minor([this, recorded](const Result<uint32_t>& minor) {
+    if (minor.value_or(0) == 0 || *minor == recorded) {
+      busy_ = false;
+      return;
+    }
+    const auto edit = [agreed = *minor](Roster& roster) {
+      roster.etcd_minor = agreed;
+      return Result<>();
+    };
+    context_.change(edit, [this](const Result<>& outcome) { finish(outcome); });
   });
 }
 

@@ -17,6 +17,7 @@ class Reconciler {
   void watch_replicants();
   bool expire(Roster& roster) const;
   void execute(EtcdStep step);
+  void record_version(uint32_t recorded);
   void finish(const Result<>& outcome);
 
   Context& context_;

@@ -41,6 +41,12 @@ void Context::detach(const Listed& row, const ShardRow& fresh) {
   submit(row, std::move(transaction));
 }
 
+void Context::give_up(const Listed& row) {
+  ShardRow orphan = row;
+  orphan.host.clear();
+  detach(row, orphan);
+}
+
 void Context::submit(const Listed& row, table::Transaction transaction) {
   if (!may_write(row)) return;
   writing.insert(row.key);

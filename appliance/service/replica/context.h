@@ -41,6 +41,8 @@ struct Context {
   void write(const Listed& row, const ShardRow& fresh);
   /// Does the same, and separates the shard from its node.
   void detach(const Listed& row, const ShardRow& fresh);
+  /// Leaves the shard of a row with this host to its replicas.
+  void give_up(const Listed& row);
   void remove(const Listed& row) { submit(row, {.changes = {{row.key, std::nullopt}}}); }
   void submit(const Listed& row, table::Transaction transaction);
 
@@ -54,10 +56,13 @@ struct Context {
   port::KeyedStore& store;
   commit::Committer& committer;
   table::TableStore& tables;
+  const commit::DiskReserve& reserve;  // of the store
+  std::function<bool()> has_left;      // returns whether the node is a single node by the operator's command
   port::Peers* peers = nullptr;
   std::vector<Listed> rows;
   std::set<std::string> writing;  // keys
   Counters counters;
+  std::string journal_fault;  // see JournalWatch
 };
 
 }  // namespace ph::replica

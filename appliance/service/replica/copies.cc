@@ -1,6 +1,7 @@
 #include "service/replica/copies.h"
 
 #include "core/session/records.h"
+#include "service/replica/mark_check.h"
 
 namespace ph::replica {
 namespace {
@@ -59,7 +60,9 @@ void Copies::on_append(const std::string& from, ByteView bytes, port::Peers::Res
   auto batch = decode_changes(copy_prefix(number), request->sequence > sequence ? ByteView(request->changes) : "");
   if (!batch) return respond("invalid changes");
   if (request->sequence > sequence) {
-    copies_[number] = {{request->shard, request->term, request->stream, request->sequence, request->complete}};
+    const port::Peers::Node* const host = context_.peers->find(from);
+    const auto offset = static_cast<uint64_t>(host ? host->clock_offset / 1ms : 0);
+    copies_[number] = {{request->shard, request->term, request->stream, request->sequence, request->complete, offset}};
     put_record(number, *batch);
     drop_others(number, *batch);
   }
@@ -87,8 +90,22 @@ void Copies::drop_others(uint64_t number, port::WriteBatch& batch) {
   }
 }
 
-bool Copies::has_complete(const std::string& shard) const {
-  return std::ranges::any_of(copies_, [&](const auto& c) { return c.second.shard == shard && c.second.complete; });
+std::map<uint64_t, Copies::Copy>::const_iterator Copies::complete(ByteView shard) const {
+  return std::ranges::find_if(copies_, [&](const auto& c) { return c.second.shard == shard && c.second.complete; });
+}
+
+/// The store has each batch that was acknowledged, but a copy that has just become complete may not be there yet. The
+/// previous one counts then.
+void Copies::on_mark(const std::string&, ByteView shard, port::Peers::Respond respond) const {
+  JournalMark newest;
+  const auto scanned = context_.store.scan(keys::kCopy, [&](ByteView key, ByteView value) {
+    const auto copy = peer::unpack<CopyRecord>(value);
+    const auto number = session::keys::number_in(key, keys::kCopy);
+    if (copy && number && copy->complete && copy->shard == shard)
+      newest = read_mark(context_.store, copy_prefix(*number)).value_or(JournalMark{});
+    return true;
+  });
+  respond(scanned ? peer::pack(newest) : "");
 }
 
 std::string Copies::take(const ShardRow& row, port::Task done) {

@@ -18,7 +18,12 @@ class Copies {
   /// Serves kAppendService.
   void on_append(const std::string& from, ByteView bytes, port::Peers::Respond respond);
 
-  bool has_complete(const std::string& shard) const;
+  /// Serves kMarkService.
+  void on_mark(const std::string& from, ByteView shard, port::Peers::Respond respond) const;
+
+  bool has_complete(const std::string& shard) const { return complete(shard) != copies_.end(); }
+  /// Returns CopyRecord::clock_offset_ms of the complete copy, which must exist.
+  uint64_t clock_offset_ms(const std::string& shard) const { return complete(shard)->second.clock_offset_ms; }
   /// Refuses all earlier terms of the shard from now on. Runs `done` when that is on disk, with all earlier changes.
   /// Returns the prefix of the complete copy, which must exist.
   std::string take(const ShardRow& row, port::Task done);
@@ -31,6 +36,7 @@ class Copies {
     Instant used{};
   };
 
+  std::map<uint64_t, Copy>::const_iterator complete(ByteView shard) const;
   const char* refusal(const std::string& from, const Append& request) const;
   void put_record(uint64_t number, port::WriteBatch& batch) const;
   void drop_others(uint64_t number, port::WriteBatch& batch);

@@ -6,7 +6,6 @@ namespace ph::replica {
 namespace {
 
 constexpr Duration kStalledAfter = 1s;
-constexpr Duration kJoinTimeout = 30s;
 
 }  // namespace
 
@@ -22,30 +21,26 @@ Result<> OwnShard::load() {
   if (stored->format > kFormat) return fail(broker::errors::state_newer, "replicas were written by a newer posthouse");
   record_ = *stored;
   // A node with an empty disk may have had sessions, and has no routes.
-  if (context_.policy.joins) join_deadline_ = context_.loop.now() + kJoinTimeout;
+  joining_ = context_.policy.joins;
   if (!needs_confirmation()) log_.require(Names{});
   return {};
 }
 
 bool OwnShard::needs_confirmation() const {
-  return record_.replicated || context_.replicas_required() ||
-         (!context_.tables.shared() && context_.loop.now() < join_deadline_);
+  return record_.replicated || context_.replicas_required() || (joining_ && !context_.tables.shared());
 }
 
 void OwnShard::step(cluster::Hub& hub) {
   journal_.set_stalled(log_.confirmed() < context_.loop.now() - kStalledAfter);
   if (busy_) return;
   const Listed* const row = context_.own_row(context_.name);
+  joining_ = joining_ && !context_.tables.shared() && !context_.has_left();
   if (!context_.tables.shared())  // the node has not joined yet, or has left
     return record_.replicated || record_.epoch != 0 ? replace(hub, 0, false) : run(hub, nullptr);
-  join_deadline_ = {};
   if (row && is_own(*row)) return run(hub, row);
   if (row && row->vacant() && row->epoch > record_.epoch) return replace(hub, row->epoch, record_.replicated);
-  if (row && !row->vacant()) {
-    ShardRow orphan = *row;
-    orphan.host.clear();
-    return context_.detach(*row, orphan);
-  }
+  if (row && !row->vacant()) return context_.give_up(*row);
+  if (row && !context_.journal_fault.empty()) return;
   const std::string key = std::string(keys::kOwnShard) + context_.name;
   if (context_.find_shard(name())) return replace(hub, record_.epoch + 1, record_.replicated);  // a stand-in has it
   // The row of a replicant that was away for long is removed after its failover.
@@ -59,6 +54,10 @@ void OwnShard::step(cluster::Hub& hub) {
                                                   .node_id = std::string(id_.bytes()),
                                                   .host = context_.name,
                                                   .replicant = context_.policy.replicant});
+}
+
+void OwnShard::on_failover(cluster::Hub& hub, uint64_t next_epoch) {
+  if (!busy_ && record_.replicated && next_epoch > record_.epoch) replace(hub, next_epoch, true);
 }
 
 /// Lets batches complete and the hub serve the sessions, as far as the replicas permit. `row` may be null.

@@ -4,7 +4,7 @@
 //   none                          creates it, if the shard needs replicas
 //   of this journal               runs the ReplicaSet
 //   vacant, with a later epoch    discards the journal, because another node has the shard, and takes the epoch
-//   vacant                        claims it
+//   vacant                        claims it, if the journal can be written
 //   of another journal            leaves that shard to its replicas: this node has lost its disk
 #pragma once
 
@@ -23,13 +23,17 @@ class OwnShard {
   /// Returns whether no batch may complete before the tables have confirmed the shard.
   bool needs_confirmation() const;
   void step(cluster::Hub& hub);
+  /// Discards the journal before the tables show the failover, which another node has seen.
+  void on_failover(cluster::Hub& hub, uint64_t next_epoch);
+  uint64_t epoch() const { return record_.epoch; }
   void describe(Status& out) const;
 
  private:
   bool is_own(const Listed& row) const { return row.epoch == record_.epoch && row.node_id == id_.bytes(); }
   void run(cluster::Hub& hub, const Listed* row);
   void replace(cluster::Hub& hub, uint64_t epoch, bool discards);
-  void store(OwnRecord fresh, port::Task done = [] {});
+  void store(
+      OwnRecord fresh, port::Task done = [] {});
 
   Context& context_;
   broker::Journal& journal_;
@@ -38,8 +42,8 @@ class OwnShard {
   ReplicatedLog log_{context_, context_.store, {}};
   std::optional<ReplicaSet> replicas_;
   std::optional<Instant> confirmed_;  // as passed to the hub
-  Instant join_deadline_{};
-  bool busy_ = false;  // the record is about to change
+  bool joining_ = false;              // the node has not found its cluster since its start
+  bool busy_ = false;                 // the record is about to change
 };
 
 }  // namespace ph::replica

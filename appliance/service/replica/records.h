@@ -5,12 +5,14 @@
 //   the store        j/o                     OwnRecord
 //                    j/h/ number             CopyRecord
 //                    j/c/ number key         one record of that copy of a journal
+//   a journal        m/z/j                   JournalMark
 //
 // Each change of a row has the revision of the row as its condition.
 #pragma once
 
 #include <algorithm>
 
+#include "base/time.h"
 #include "codec/peer/fields.h"
 
 namespace ph::replica {
@@ -24,6 +26,7 @@ inline constexpr ByteView kTakenShard = "shards/taken/";
 inline constexpr ByteView kOwn = "j/o";
 inline constexpr ByteView kCopy = "j/h/";
 inline constexpr ByteView kCopied = "j/c/";
+inline constexpr ByteView kMark = "m/z/j";
 }  // namespace keys
 
 using Names = std::vector<std::string>;
@@ -37,18 +40,20 @@ inline std::string shard_name(const std::string& node, uint64_t epoch) {
 }
 
 struct ShardRow {
-  std::string node;        // that has created the shard
-  uint64_t epoch = 0;      // increases each time that the node loses its shard
-  std::string node_id;     // empty: the row is vacant, and the node has not yet created the shard of this epoch
-  std::string host;        // node that runs the shard; empty: none
-  uint64_t term = 0;       // increases at each failover and each start of the shard
-  uint64_t run = 0;        // random number of the start that has begun the term
-  Names in_sync;           // replicas that have all acknowledged batches
-  bool replicant = false;  // the role of `node`
-  PH_FIELDS(node, epoch, node_id, host, term, run, in_sync, replicant)
+  std::string node;             // that has created the shard
+  uint64_t epoch = 0;           // increases each time that the node loses its shard
+  std::string node_id;          // empty: the row is vacant, and the node has not yet created the shard of this epoch
+  std::string host;             // node that runs the shard; empty: none
+  uint64_t term = 0;            // increases at each failover and each start of the shard
+  uint64_t run = 0;             // random number of the start that has begun the term; 0: none since the failover
+  Names in_sync;                // replicas that have all acknowledged batches
+  bool replicant = false;       // the role of `node`
+  uint64_t clock_shift_ms = 0;  // signed: the clock of `node` minus that of `host`
+  PH_FIELDS(node, epoch, node_id, host, term, run, in_sync, replicant, peer::kMayEnd, clock_shift_ms)
 
   std::string name() const { return shard_name(node, epoch); }
   bool vacant() const { return node_id.empty(); }
+  Duration clock_shift() const { return std::chrono::milliseconds(static_cast<int64_t>(clock_shift_ms)); }
 };
 
 /// The shard that the node's journal belongs to.
@@ -65,7 +70,15 @@ struct CopyRecord {
   uint64_t stream = 0;
   uint64_t sequence = 0;
   bool complete = false;
-  PH_FIELDS(shard, term, stream, sequence, complete)
+  uint64_t clock_offset_ms = 0;  // signed: the clock of the host minus that of this node, at that time
+  PH_FIELDS(shard, term, stream, sequence, complete, peer::kMayEnd, clock_offset_ms)
+};
+
+/// Part of each replicated batch of a term. Of two copies of a journal, the newer one has the higher count.
+struct JournalMark {
+  uint64_t count = 0;    // of such batches, over all terms
+  uint64_t written = 0;  // `count` of the last one that the host had on its own disk before
+  PH_FIELDS(count, written)
 };
 
 /// Request of the service kAppendService. A stream begins with an empty copy.
@@ -79,6 +92,9 @@ struct Append {
   bool heartbeat = false;  // only asks whether the copy has the sequence
   PH_FIELDS(shard, term, stream, sequence, complete, changes, heartbeat)
 };
+
+/// Request: the name of a shard. Answer: the JournalMark of its complete copy; empty: none.
+inline constexpr const char* kMarkService = "replica.mark";
 
 inline constexpr const char* kAppendService = "replica.append";
 // Its answers. Any other text is the reason why the replica refuses the request at present.

@@ -17,11 +17,7 @@ void add_name(Names& names, const std::string& name) {
 
 std::optional<Instant> ReplicaSet::step(const Listed& row) {
   if (row.run != run_) {
-    // The clock keeps terms increasing if the tables have lost the row, or its last changes.
-    ShardRow fresh = row;
-    fresh.term = std::max<int64_t>(static_cast<int64_t>(row.term) + 1, to_unix_ms(context_.loop.wall_now()));
-    fresh.run = run_;
-    context_.write(row, fresh);
+    begin_term(row);
     return std::nullopt;
   }
   if (!std::exchange(begun_, true))
@@ -57,6 +53,20 @@ std::optional<Instant> ReplicaSet::step(const Listed& row) {
   // The lease must end before Failover replaces a silent node, which takes four timeouts.
   const Duration lease = 5 * context_.peers->peer_timeout() / 2;
   return std::min(log_.confirmed(), Instant::max() - lease) + lease;
+}
+
+void ReplicaSet::begin_term(const Listed& row) {
+  const std::optional<uint64_t> mark = log_.mark();
+  if (!mark || !context_.may_write(row)) return;
+  // A successor may lack unacknowledged batches that another replica has.
+  const auto outcome = row.run == 0 || begun_ ? MarkCheck::Outcome::newest : check_.step(context_, row, *mark);
+  if (outcome == MarkCheck::Outcome::outdated) context_.give_up(row);
+  if (outcome != MarkCheck::Outcome::newest) return;
+  // The clock keeps terms increasing if the tables have lost the row, or its last changes.
+  ShardRow fresh = row;
+  fresh.term = std::max<int64_t>(static_cast<int64_t>(row.term) + 1, to_unix_ms(context_.loop.wall_now()));
+  fresh.run = run_;
+  context_.write(row, fresh);
 }
 
 void ReplicaSet::propose(const Listed& row, Names in_sync) {

@@ -5,6 +5,7 @@
 // removes it. The first write begins a term, which voids the open writes of earlier processes.
 #pragma once
 
+#include "service/replica/mark_check.h"
 #include "service/replica/replicated_log.h"
 
 namespace ph::replica {
@@ -28,6 +29,7 @@ class ReplicaSet {
     std::optional<Instant> silent_since;
   };
 
+  void begin_term(const Listed& row);
   void choose(size_t wanted);
   bool gives_up(const Chosen& replica) const;
   std::optional<std::string> next_candidate();
@@ -36,6 +38,7 @@ class ReplicaSet {
   Context& context_;
   ReplicatedLog& log_;
   const uint64_t run_ = context_.loop.random().next() | 1;
+  MarkCheck check_;
   bool begun_ = false;
   std::vector<Chosen> chosen_;
   std::string last_candidate_;

@@ -1,19 +1,20 @@
 #include "service/replica/replicated_log.h"
 
 #include "base/guarded.h"
+#include "service/replica/mark_check.h"
 #include "service/replica/prefixed_store.h"
 
 namespace ph::replica {
 
 void ReplicatedLog::write(broker::JournalWrite batch) {
+  const bool replicated =
+      std::ranges::any_of(batch.entries.entries(), [](const auto& e) { return is_replicated(e.key); });
+  // Outside of a term the mark stays, or a start from an old disk could make that disk seem new.
+  const uint64_t count = replicated && tail_.term != 0 ? ++mark_->count : 0;
+  if (count != 0) batch.entries.put(std::string(keys::kMark), peer::pack(*mark_));
   std::string changes;
-  bool replicated = false;
-  for (const auto& [key, value] : batch.entries.entries()) {
-    if (!is_replicated(key)) continue;
-    replicated = true;
-    if (streams_.empty()) break;
-    put_change(changes, key, value);
-  }
+  for (const auto& [key, value] : batch.entries.entries())
+    if (!streams_.empty() && is_replicated(key)) put_change(changes, key, value);
   tail_.appended += replicated;
   if (changes.size() > kBatchBytesMax) {
     forget_tail();
@@ -24,13 +25,23 @@ void ReplicatedLog::write(broker::JournalWrite batch) {
   // An empty batch is a barrier for those of other workers. Retained messages alone need no replica.
   const uint64_t needs = replicated || batch.entries.empty() ? tail_.appended : 0;
   port::WriteBatch entries = prefix_.empty() ? std::move(batch.entries) : with_prefix(prefix_, batch.entries);
-  auto on_written = [this, position = tail_.appended, needs, tasks = std::move(batch)]() mutable {
+  auto on_written = [this, position = tail_.appended, needs, count, tasks = std::move(batch)]() mutable {
     tail_.written = position;
+    if (count != 0) mark_->written = count;
     tasks.written();
     waiting_[tasks.worker].emplace_back(needs, std::move(tasks.done));
     complete();
   };
   context_.committer.request_alone(std::move(entries), guarded(alive_, std::move(on_written)));
+}
+
+std::optional<uint64_t> ReplicatedLog::mark() {
+  if (mark_) return mark_->count;
+  const Result<JournalMark> stored = read_mark(tail_.store);
+  if (!stored && stored.error().code != ErrorCode("store.damaged")) return std::nullopt;
+  const uint64_t count = stored ? stored->count : 0;
+  mark_ = {count, count};
+  return count;
 }
 
 void ReplicatedLog::set_replicas(const ShardRow& row, const Names& nodes) {

@@ -18,6 +18,8 @@ class ReplicatedLog {
 
   void write(broker::JournalWrite batch);
 
+  /// Returns JournalMark::count; nullopt while the store fails. The first term requires a result.
+  std::optional<uint64_t> mark();
   /// Sets the nodes that get the journal. In another term, each of them gets a new copy.
   void set_replicas(const ShardRow& row, const Names& nodes);
   /// Sets the replicas that batches wait for; nullopt: no batch completes.
@@ -38,6 +40,7 @@ class ReplicatedLog {
   Context& context_;
   const std::string prefix_;
   JournalTail tail_;
+  std::optional<JournalMark> mark_;
   size_t tail_bytes_ = 0;
   std::map<std::string, ReplicaStream> streams_;  // by node
   std::optional<Names> required_;

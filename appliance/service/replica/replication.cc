@@ -9,6 +9,7 @@ namespace {
 
 constexpr Duration kStepInterval = 100ms;
 constexpr Duration kStandInRetry = 5s;
+constexpr int kTimeoutsWithoutTables = 5;  // as for a silent node
 
 }  // namespace
 
@@ -36,7 +37,7 @@ class Replication::TakenShard {
     log_warn("cluster_failover", {{"shard", row.name()}, {"node", row.node}});
     hub_.start_stand_in({row.name(), NodeId::from_bytes(row.node_id).value_or(NodeId{}), store_, &context_.committer,
                          guarded(alive_, [this](broker::JournalWrite batch) { log_.write(std::move(batch)); }),
-                         guarded(alive_, [this] { state_ = State::drained; })},
+                         guarded(alive_, [this] { state_ = State::drained; }), row.clock_shift()},
                         guarded(alive_, [this, row](const Result<>& opened) { on_opened(row, opened); }));
   }
   void on_opened(const ShardRow& row, const Result<>& opened) {
@@ -70,13 +71,15 @@ Result<cluster::ShardStart> Replication::load() {
   PH_TRY(copies_.load());
   context_.read_rows();
   places_ = places();
-  return cluster::ShardStart{own_.name(), own_.needs_confirmation(), context_.tables.shared(), places_};
+  return cluster::ShardStart{own_.name(), own_.needs_confirmation(), context_.tables.shared(), places_,
+                             context_.policy.joins};
 }
 
 void Replication::start(cluster::Hub& hub) {
   hub_ = &hub;
   context_.peers = &hub.peers();
   context_.peers->serve(kAppendService, std::bind_front(&Copies::on_append, &copies_));
+  context_.peers->serve(kMarkService, std::bind_front(&Copies::on_mark, &copies_));
   failover_.emplace(context_, copies_);
   watch_ = context_.tables.watch(std::string(keys::kShards), [this](const table::Keys&) { step(); });
   ticker_->start({}, [this] { step(); });
@@ -91,17 +94,31 @@ void Replication::announce_stop() {
 void Replication::step() {
   ticker_->start(kStepInterval, [this] { step(); });
   context_.read_rows();
+  journal_watch_.step();
   own_.step(*hub_);
   if (const auto fresh = places(); fresh != places_) hub_->set_shards(places_ = fresh);
   step_taken();
-  if (!stopping_) failover_->step();
+  if (!stopping_) step_failover();
   copies_.tick();
+}
+
+void Replication::step_failover() {
+  failover_->step();
+  if (!context_.tables.shared()) return;
+  if (std::ranges::any_of(context_.peers->nodes(), &port::Peers::Node::down))
+    for (const std::string& host : hub_->status().awaited) failover_->hurry(host);
+  // A node begins no term without the tables, so its sessions would wait as long as its etcd member does not start.
+  if (context_.tables.current()) without_tables_since_.reset();
+  const Duration patience = kTimeoutsWithoutTables * context_.peers->peer_timeout();
+  if (journal_watch_.lasts() || (without_tables_since_ && context_.loop.now() - *without_tables_since_ >= patience))
+    failover_->yield(own_.epoch(), journal_watch_.lasts(), [this](uint64_t epoch) { own_.on_failover(*hub_, epoch); });
 }
 
 std::vector<cluster::ShardPlace> Replication::places() const {
   std::vector<cluster::ShardPlace> out;
   for (const Listed& row : context_.rows)
-    out.push_back({row.name(), row.node, row.host, row.node_id, row.taken(), row.taken() || !row.in_sync.empty()});
+    out.push_back({row.name(), row.node, row.host, row.node_id, row.taken(), row.taken() || !row.in_sync.empty(),
+                   row.clock_shift()});
   return out;
 }
 
@@ -117,9 +134,7 @@ void Replication::step_taken() {
     if (const auto it = taken_.find(row.name()); it != taken_.end()) {
       it->second->step(row);
     } else if (!copies_.has_complete(row.name())) {  // this node has lost its disk
-      ShardRow orphan = row;
-      orphan.host.clear();
-      context_.write(row, orphan);
+      context_.give_up(row);
     } else if (context_.tables.current()) {
       taken_[row.name()] = std::make_unique<TakenShard>(context_, *hub_, copies_, row);
     }
@@ -127,11 +142,20 @@ void Replication::step_taken() {
 }
 
 Status Replication::status() const {
-  Status out{.counters = context_.counters};
+  Status out{.counters = context_.counters, .journal_fault = context_.journal_fault};
   own_.describe(out);
   out.counters.stand_ins = taken_.size();
   out.counters.replica_copies_held = copies_.size();
   return out;
+}
+
+Result<members::Loss> Replication::loss_of(const std::string& node) const {
+  Names shards;
+  if (!context_.own_row(node)) shards.push_back(node);
+  const auto member = [&](const std::string& name) { return context_.is_member(name); };
+  for (const Listed& row : context_.rows)
+    if (row.host == node && std::ranges::none_of(row.in_sync, member)) shards.push_back(row.name());
+  return loss_of_shards(context_.store, node, shards, context_.loop.wall_now());
 }
 
 bool Replication::failed_over(const std::string& node) const {

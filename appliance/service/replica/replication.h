@@ -6,6 +6,8 @@
 #pragma once
 
 #include "service/replica/failover.h"
+#include "service/replica/journal_watch.h"
+#include "service/replica/losses.h"
 #include "service/replica/own_shard.h"
 
 namespace ph::replica {
@@ -25,6 +27,8 @@ class Replication {
   Status status() const;
   /// Returns whether no failover of this member is still to come.
   bool failed_over(const std::string& node) const;
+  /// Returns the data that no other member could continue with. Errors: of the store.
+  Result<members::Loss> loss_of(const std::string& node) const;
 
  private:
   class TakenShard;
@@ -32,16 +36,19 @@ class Replication {
   std::vector<cluster::ShardPlace> places() const;
   void step();
   void step_taken();
+  void step_failover();
 
   Context context_;
   OwnShard own_;
   Copies copies_;
+  JournalWatch journal_watch_{context_};
   std::optional<Failover> failover_;
   std::map<std::string, std::unique_ptr<TakenShard>> taken_;  // by name
   cluster::Hub* hub_ = nullptr;
   std::vector<cluster::ShardPlace> places_;  // as passed to the hub
   std::shared_ptr<void> watch_;
   std::unique_ptr<port::Timer> ticker_ = context_.loop.make_timer();
+  std::optional<Instant> without_tables_since_ = context_.loop.now();  // nullopt: they have been current
   bool stopping_ = false;
 };
 

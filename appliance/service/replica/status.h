@@ -19,6 +19,7 @@ struct Counters {
   uint64_t failovers = 0;
   uint64_t shards_discarded = 0;
   uint64_t shards_abandoned = 0;
+  uint64_t disks_restored = 0;
 
   using Self = Counters;
   static constexpr Metric<Self> kMetrics[] = {
@@ -35,6 +36,8 @@ struct Counters {
       PH_METRIC(shards_discarded, {"cluster_shards_discarded_total", "Returns of this node after its failover."}),
       PH_METRIC(shards_abandoned,
                 {"cluster_shards_abandoned_total", "Shards without a replica whose host is no member any more."}),
+      PH_METRIC(disks_restored, {"cluster_journals_outdated_total",
+                                 "Journals that this disk had in an older state than it had written."}),
   };
 };
 static_assert(all_declared<Counters>());
@@ -44,6 +47,7 @@ struct Status {
   std::vector<std::string> replicas;  // that are in sync and answer
   std::string trouble;                // reason for missing replicas
   Counters counters;
+  std::string journal_fault;  // empty: the node can write its journal
 };
 
 }  // namespace ph::replica

@@ -45,6 +45,11 @@ std::optional<uint64_t> DiskReserve::spare() const {
   return space->available - std::min(space->available, 2 * reserve_of(*space));
 }
 
+bool DiskReserve::exhausted() const {
+  const auto space = files_.space(directory_);
+  return space && space->available <= reserve_of(*space) / 2;
+}
+
 bool DiskReserve::room() {
   const Instant now = loop_.now();
   if (looked_ && now - *looked_ < kLookEvery && refused_growth_ == 0) return !shortage_;

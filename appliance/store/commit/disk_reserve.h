@@ -42,6 +42,8 @@ class DiskReserve {
   /// Any thread. Returns the free bytes beyond twice the reserve, for users that leave the rest to events; nullopt if
   /// it cannot be determined.
   std::optional<uint64_t> spare() const;
+  /// Any thread. Returns true if half of the reserve is gone. Events stop at the reserve, so they are not the cause.
+  bool exhausted() const;
   /// Loop. Returns true if events can be accepted. The result may be kLookEvery old.
   bool room();
   /// Loop. Returns the reason for the last false result of room(); nullopt if there is space.

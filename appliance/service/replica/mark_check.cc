@@ -1,0 +1,46 @@
+#include "service/replica/mark_check.h"
+
+#include "base/guarded.h"
+#include "base/log.h"
+
+namespace ph::replica {
+
+Result<JournalMark> read_mark(port::KeyedStore& store, const std::string& prefix) {
+  PH_ASSIGN(const auto value, store.get(std::string(prefix).append(keys::kMark)));
+  return peer::unpack<JournalMark>(value.value_or("")).value_or(JournalMark{});
+}
+
+MarkCheck::Outcome MarkCheck::step(Context& context, const ShardRow& row, uint64_t count) {
+  if (outdated_) return Outcome::outdated;
+  bool open = false;
+  for (const std::string& node : row.in_sync) {
+    const std::optional<JournalMark> mark = questions_[node].answer;
+    const port::Peers::Node* const replica = context.peers->find(node);
+    if (mark && mark->count > count) {
+      const bool restored = mark->written > count;
+      context.counters.disks_restored += restored ? 1 : 0;
+      log_write(restored ? LogLevel::error : LogLevel::warn, "cluster_journal_outdated",
+                {{"shard", row.name()}, {"replica", node}, {"missing_batches", mark->count - count}});
+      outdated_ = true;
+      return Outcome::outdated;
+    }
+    if (mark || replica == nullptr || replica->down) continue;
+    open = true;
+    if (replica->up) ask(context, node, row.name());
+  }
+  return open ? Outcome::open : Outcome::newest;
+}
+
+void MarkCheck::ask(Context& context, const std::string& node, const std::string& shard) {
+  Question& question = questions_[node];
+  if (std::exchange(question.open, true)) return;
+  const auto on_answer = [&question](const Result<std::string>& answer) {
+    question.open = false;
+    // An older version has no such service. Its copies are replaced as they were in that version.
+    if (answer || answer.error().code == port::peer_errors::no_service)
+      question.answer = peer::unpack<JournalMark>(answer.value_or("")).value_or(JournalMark{});
+  };
+  context.peers->call(node, kMarkService, shard, context.peers->peer_timeout(), guarded(alive_, on_answer));
+}
+
+}  // namespace ph::replica
