@@ -260,9 +260,7 @@ void add_machine_verbs(CLI::App& app, const SharedSystemOptions& o, int& code) {
   key->callback([o, &code] { code = perform("add-admin-key", {{"key", o->key}}, -1, false); });
   for (const char* name : {"reboot", "poweroff"})
     system->add_subcommand(name, std::string(name) == "reboot" ? "restart the machine" : "power the machine off")
-        ->callback([name, &code] {
-          code = perform("power", {{"what", name}}, -1, false);
-        });
+        ->callback([name, &code] { code = perform("power", {{"what", name}}, -1, false); });
   CLI::App* recovery =
       system->add_subcommand("recovery-key", "print the key that opens the encrypted data without this machine's TPM");
   recovery->add_flag("--noted", o->noted, "delete the machine's copy; it is not shown again");

@@ -67,7 +67,7 @@ def check_short_session(node):
     client = connect(node, "subscriber", props={"session_expiry": 300})
     assert client.connack.present
     for number in range(20):
-        assert 150 < client.message("t", str(number)).props.message_expiry <= 300
+        assert 150 < client.message("t", str(number)).props.get("message_expiry") <= 300
 
 
 @test_clock.pytestmark
@@ -80,7 +80,7 @@ def test_a_session_its_will_and_its_messages_keep_their_ages_on_a_node_whose_clo
     leave_short_session(cluster, a, will={"topic": "w/will", "payload": "gone", "props": {"will_delay": 200}})
     check_short_session(b)
     connect(a, "publisher", durable=False).publish("w/live", "x", 1, props={"message_expiry": 300})
-    assert watcher.message("w/live").props.message_expiry > 150
+    assert watcher.message("w/live").props.get("message_expiry") > 150
     watcher.nothing()
 
 

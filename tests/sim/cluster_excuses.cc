@@ -14,6 +14,7 @@ constexpr Duration kReplicaWait = 2s;    // of a batch for a silent replica
 constexpr Duration kRoutesWait = 250ms;  // of a SUBACK for a peer
 constexpr Duration kFenceWait = 4s;
 constexpr Duration kCommitMax = 250ms;  // without a fault
+constexpr Duration kRowDelay = 50ms;    // without a fault
 constexpr ByteView kGroup = "$share/group/";
 constexpr Faults::Kinds kWritesWait = Faults::kDisk | Faults::kFreeze | Faults::kReplica | Faults::kQuorum;
 
@@ -373,8 +374,21 @@ Excuse Excuses::lost_will(const ClientHistory& client, size_t visit) const {
   const bool abandoned = v.ending == Ending::abandoned && visit + 1 < client.visits.size();
   const Instant ended = abandoned ? faults_.calm(kAllNodes, client.visits[visit + 1].began) : v.ended;
   const Interval will{v.began, faults_.calm(node, ended + kDelayMax)};
+  // A fault can keep the will back until the next CONNECT, or hide the session from the node of that CONNECT.
+  for (const Visit& next : std::span(client.visits).subspan(visit + 1))
+    if (next.sent_connect &&
+        faults_.any(Faults::kAny, with_successors(node | node_of(next.host), will), {v.began, answered(next)}) &&
+        next.began <= faults_.calm(kAllNodes, v.ended + kDelayMax) + kDelayMax)
+      return &limit::kLaterConnect;
+  // Of two CONNECTs on nodes that have not had each other's rows yet, either can count as the later one.
+  const auto concurrent = [&](size_t second) {
+    return second > 0 && second < client.visits.size() &&
+           client.visits[second].host != client.visits[second - 1].host &&
+           client.visits[second].began < answered(client.visits[second - 1]) + kRowDelay;
+  };
+  if (concurrent(visit + 1) || (concurrent(visit) && v.reason == mqtt::ReasonCode::session_taken_over))
+    return &limit::kLaterConnect;
   if (!faults_.struck(Faults::kCrash, node, will)) return nullptr;
-  if (!client.options.durable) return &limit::kMemoryWill;
   return first_of(
       {{faults_.struck(Faults::kCrash, node, {v.began, faults_.calm(node, v.accepted, kWritesWait) + kCommitMax}),
         &limit::kNewWill},

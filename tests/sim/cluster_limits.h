@@ -73,8 +73,8 @@ inline constexpr Limit kRestartInMove{"restart during a move", "cluster/docs/mov
 inline constexpr Limit kNoFence{"no fence", "cluster/docs/moves.md", "is not up any more, so that C sends no fence"};
 inline constexpr Limit kDisconnect{"DISCONNECT not stored", "broker/docs/durability.md",
                                    "or that its will was published"};
-inline constexpr Limit kMemoryWill{"will of a memory session", "cluster/docs/README.md",
-                                   "The will of a memory session is lost"};
+inline constexpr Limit kLaterConnect{"will after a later CONNECT", "cluster/docs/README.md",
+                                     "A will is discarded if its client has connected again"};
 inline constexpr Limit kNewWill{"will not stored yet", "broker/docs/durability.md",
                                 "CONNACK does not wait for the will"};
 inline constexpr Limit kRetainedClocks{"clocks of retained messages", "cluster/docs/README.md",

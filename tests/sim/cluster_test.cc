@@ -535,6 +535,36 @@ TEST_F(FailoverScenario, messages_for_memory_sessions_pass_a_durable_one_in_the_
   EXPECT_EQ(received(memory), 50u);
 }
 
+TEST_F(FailoverScenario, successor_publishes_the_will_of_a_memory_session_once) {
+  begin();
+  MqttClient& heir = add("heir", 2, "will");
+  for (const NodeFault fault : {NodeFault::kill, NodeFault::isolation}) {
+    MqttClient& testator = sim_->add_client(
+        {.name = "testator" + std::to_string(received(heir)), .durable = false, .will_topic = "will", .timeout = 1h},
+        0);
+    sim_->heal();
+    const size_t before = received(heir);
+    sim_->inject(fault, 0, 1h);
+    wait(20s);
+    EXPECT_GT(received(heir), before);
+    sim_->heal();
+    EXPECT_GT(testator.history().visits.size(), 1u);
+  }
+  EXPECT_EQ(received(heir), 3u);
+}
+
+TEST_F(FailoverScenario, will_does_not_follow_the_next_connack_of_its_client) {
+  begin();
+  MqttClient& heir = add("heir", 2, "will");
+  MqttClient& testator = sim_->add_client({.name = "testator", .durable = false, .will_topic = "will"}, 0);
+  sim_->heal();
+  sim_->inject(NodeFault::kill, 0, 1h);
+  testator.leave(Ending::dropped, 0s, "n2");
+  wait(20s);
+  EXPECT_EQ(received(heir), 0u);
+  EXPECT_EQ(testator.history().visits.size(), 2u);
+}
+
 TEST_F(FailoverScenario, removed_core_does_not_bring_its_old_sessions_back) {
   begin();
   subscriber_->leave(Ending::disconnected, 10s, "n1");

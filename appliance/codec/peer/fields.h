@@ -45,9 +45,7 @@ std::optional<T> unpack(ByteView bytes);
 namespace fields_detail {
 
 template <class T>
-concept Struct = requires(T value) {
-  value.fields();
-};
+concept Struct = requires(T value) { value.fields(); };
 
 template <class T>
 void put(std::string& out, const T& value) {

@@ -13,6 +13,7 @@
 //                            client. Operators are stored as the user U+0001, because earlier versions delete sessions
 //                            of an unknown kind. Version 2 ends with a sized "user name LF mountpoint" instead of the
 //                            last four, version 1 before them. If there is no user name in them, the owner is unknown.
+//                            A memory session with a will has this record, too, with the expiry 0.
 //   m/u/ uid filter          subscription: byte flags (0-1 QoS, 2 no local, 3 retain as published), varint identifier
 //   m/q/ uid sequence        queue entry, in flight or waiting: byte flags (0-1 QoS, 2 retain, 3 released, 4 shared),
 //                            varint packet id (0: it follows from the sequence), varint message number, varint n, n

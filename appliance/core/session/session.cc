@@ -56,7 +56,7 @@ void Session::detach(Instant now) {
 
 std::optional<Instant> Session::ends_at() const {
   if (expiry_ == kNeverExpires) return std::nullopt;
-  return detached_at_ + std::chrono::seconds(expiry_);
+  return detached_at_ + std::chrono::seconds(expiry_ == 0 && will_ ? will_->delay : expiry_);
 }
 
 size_t Session::window() const {
@@ -246,7 +246,7 @@ bool Session::fuller_than(size_t quarters) const {
   return queued() > messages || queued_bytes() > limits.mqueue_bytes_max.value / 4 * quarters;
 }
 
-void Session::drop_queued(size_t index, Counter Counters::*reason) {
+void Session::drop_queued(size_t index, Counter Counters::* reason) {
   const Entry& q = mqueue_[index];
   mqueue_bytes_ -= bytes_of(q.message);
   if (q.qos == 0) --mqueue_qos0_;

@@ -136,7 +136,7 @@ class Session {  // Large class: one protocol state machine
 
   void set_expiry(uint32_t seconds) { expiry_ = seconds; }
   uint32_t expiry() const { return expiry_; }
-  /// When an offline session ends; nullopt: never.
+  /// When an offline session ends; nullopt: never. One without an expiry has only its will, and ends when that is due.
   std::optional<Instant> ends_at() const;
 
   void set_will(std::optional<SessionWill> will) { will_ = std::move(will); }
@@ -256,7 +256,7 @@ class Session {  // Large class: one protocol state machine
   size_t window() const;
   /// `passing`: the message is sent at once, so the bounds of the queue do not apply.
   void enqueue(Outgoing& message, const Copy& copy, Instant now, bool passing = false);
-  void drop_queued(size_t index, Counter Counters::*reason);
+  void drop_queued(size_t index, Counter Counters::* reason);
   bool make_room(size_t bytes, uint8_t qos, Instant now);
   bool over_budget(size_t bytes, uint8_t qos);
   void move_on(Instant now);

@@ -177,24 +177,24 @@ void BackupApi::run(const http::ExchangePtr& exchange, std::move_only_function<R
 
 void BackupApi::add_routes(http::Router& router) {
   const std::string path(kBackupPath);
-  router.add(
-      {.method = "GET",
-       .path = path,
-       .role = http::Role::owner,
-       .handler =
-           [this](const http::ExchangePtr& exchange) {
-             const std::string* from = exchange->query().find("from");
-             const auto key = key_of_hex(from ? *from : "");
-             if (!key) return exchange->respond(400, admin::error_json("BAD_REQUEST", "`from` is not a key"));
-             run(exchange, [this, key = *key]() -> Result<http::Response> {
-               PH_ASSIGN(const RecordsPage page, read_records(store_, key));
-               return http::Response{.body = encode(page), .fields = {{"Content-Type", "application/octet-stream"}}};
-             });
-           },
-       .help = {.summary = "Returns a page of the users, rules, bans and retained messages, for a backup.",
-                .query = {{"from", "string", "First key of the page, in hexadecimal."}},
-                .shape = http::Shape::text,
-                .media = "application/octet-stream"}});
+  router.add({.method = "GET",
+              .path = path,
+              .role = http::Role::owner,
+              .handler =
+                  [this](const http::ExchangePtr& exchange) {
+                    const std::string* from = exchange->query().find("from");
+                    const auto key = key_of_hex(from ? *from : "");
+                    if (!key) return exchange->respond(400, admin::error_json("BAD_REQUEST", "`from` is not a key"));
+                    run(exchange, [this, key = *key]() -> Result<http::Response> {
+                      PH_ASSIGN(const RecordsPage page, read_records(store_, key));
+                      return http::Response{.body = encode(page),
+                                            .fields = {{"Content-Type", "application/octet-stream"}}};
+                    });
+                  },
+              .help = {.summary = "Returns a page of the users, rules, bans and retained messages, for a backup.",
+                       .query = {{"from", "string", "First key of the page, in hexadecimal."}},
+                       .shape = http::Shape::text,
+                       .media = "application/octet-stream"}});
   router.add({.method = "POST",
               .path = path + "/pages/{number}",
               .role = http::Role::owner,

@@ -22,7 +22,7 @@ using session::Counters;
 /// A number of the broker under EMQX's name.
 struct NamedCounter {
   std::string_view name;
-  Counter Counters::*member;
+  Counter Counters::* member;
   std::string_view help;
 };
 

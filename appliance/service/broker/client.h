@@ -85,6 +85,8 @@ struct Client {
   uint64_t fanout = 0;
   uint32_t fanout_slot = 0;
 
+  /// Returns whether the session has ended with its connection, and only waits for the publication of its will.
+  bool only_will() const { return !connection && !arriving && session->expiry() == 0 && session->will(); }
   session::SessionName name() const { return {session->client_id(), session->owner().mountpoint}; }
 };
 

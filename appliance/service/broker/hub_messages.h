@@ -116,7 +116,8 @@ struct UnlockSession {
 /// session has ended or cannot move now.
 struct ExportSession {
   std::string key;
-  bool ends = false;  // the session ends instead of moving
+  bool ends = false;        // the session ends instead of moving
+  bool superseded = false;  // the client has had a later CONNACK, so its will is discarded
 };
 
 /// The worker has forgotten the session. The hub ends its records in the batch that queues it for its next node.

@@ -11,7 +11,7 @@ namespace {
 
 /// Returns whether the session must not be given to a client with this identity. An expired session has no owner.
 bool denies(const Client* client, const session::Owner& claimant, Instant now) {
-  if (!client || claimant.may_have_session_of(client->session->owner())) return false;
+  if (!client || client->only_will() || claimant.may_have_session_of(client->session->owner())) return false;
   const auto ends_at = client->session->ends_at();
   return client->connection || !ends_at || now < *ends_at;
 }

@@ -24,7 +24,10 @@ size_t entries_with_ids(const std::vector<session::KeptEntry>& entries, size_t m
 // --- to another node
 
 void SessionTransfers::on(const ExportSession& m) {
-  Client* const client = sessions_.take_over(m.key);
+  Client* client = context_.find_client(m.key);
+  const bool only_will = client && client->only_will();
+  if (client && (m.superseded || (only_will && m.ends))) wills_.discard(*client);
+  if (!only_will) client = sessions_.take_over(m.key);
   if (client && m.ends)
     sessions_.end(*client);
   else if (client)

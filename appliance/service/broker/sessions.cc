@@ -54,8 +54,10 @@ Client* Sessions::take_over(const std::string& key) {
   // In a cluster, a will can be overdue because it has waited for the ownership of its session.
   if (context_.hub && client->will.due && *client->will.due <= context_.loop.now() && context_.publishes_wills())
     wills_.publish(*client);
+  if (client->only_will() && (!context_.publishes_wills() || client->will.due > context_.loop.now()))
+    wills_.discard(*client);
   const auto ends_at = client->session->ends_at();
-  if (!ends_at || context_.loop.now() < *ends_at) return client;
+  if (client->session->expiry() != 0 && (!ends_at || context_.loop.now() < *ends_at)) return client;
   end(*client);
   return nullptr;
 }
@@ -112,23 +114,27 @@ void Sessions::on_disconnect(ClientConnection& connection, const session::Channe
                                  ConnectionEnded{session.client_id(), session.address()});
   if (end.session_expiry) session.set_expiry(std::min(*end.session_expiry, context_.options.session_expiry_max));
   if (!end.publish_will) {
-    if (session.durable() && (client.will.stored || end.session_expiry)) close_when_stored(connection);
-    session.set_will(std::nullopt);
-    wills_.changed(client);
+    if (client.will.stored || (session.durable() && end.session_expiry)) close_when_stored(connection);
+    wills_.discard(client);
   }
   // When a node of a cluster stops, subscribers remain on the others. A stored will is published after the next start.
   const bool silent = context_.stopping && (!context_.hub || session.durable());
-  if (silent && !session.durable()) session.set_will(std::nullopt);
+  if (silent && !session.durable()) wills_.discard(client);
+  // A successor may have the stored will. It then stays here until this node owns its sessions or discards them.
+  const bool waits =
+      !session.durable() && client.will.stored && !context_.owns_sessions() && !context_.hub->state.discarding;
   if (session.will() && !silent) {
     client.will.access = connection.access;
     client.will.local_user = connection.local_user;
     const uint32_t delay = session.will()->delay;
-    if (session.expiry() == 0 || (delay == 0 && context_.owns_sessions()))
+    if (waits)
+      client.will.due = context_.loop.now();
+    else if (session.expiry() == 0 || (delay == 0 && context_.owns_sessions()))
       wills_.publish(client);
     else
       client.will.due = context_.loop.now() + std::chrono::seconds(delay);
   }
-  if (session.expiry() == 0) return this->end(client);
+  if (session.expiry() == 0 && !waits) return this->end(client);
   routes_.announce_online(client);
   if (context_.hub) context_.hub->report(client);
   schedule(client);

@@ -23,9 +23,36 @@ void Wills::count(Client& client) {
 void Wills::changed(Client& client) {
   count(client);
   const session::Session& session = *client.session;
-  if (!session.durable() || (!session.will() && !client.will.stored)) return;
+  if (!context_.durable || (!session.will() && !client.will.stored)) return;
+  if (!session.durable()) return store_memory_will(client);
   client.will.stored = session.will().has_value();
   context_.durable->will(session.uid(), session.will());
+}
+
+/// Stores the will with the record of an empty session without expiry, or erases both. After a crash, that session is
+/// a durable one, so it moves to another node and yields to a later CONNECT by the usual rules.
+void Wills::store_memory_will(Client& client) {
+  DurableSessions& durable = *context_.durable;
+  const session::Session& session = *client.session;
+  std::optional<session::SessionWill> will = session.will();
+  if (will && (durable.behind() || context_.budgets.disk().free() == 0)) return context_.counters.limit_disk_full.add();
+  client.will.stored = will.has_value();
+  std::string key = session::keys::of(session::keys::kSession, client.uid);
+  if (will) {
+    will->delay = std::min(will->delay, context_.options.session_expiry_max);
+    const session::SessionRecord record{
+        .client_id = session.client_id(), .owner = session.owner(), .address = session.address()};
+    durable.put(std::move(key), session::encode(record, durable.clock()));
+  } else {
+    durable.erase(std::move(key));
+  }
+  durable.will(client.uid, will);
+}
+
+void Wills::discard(Client& client) {
+  client.will.due.reset();
+  client.session->set_will(std::nullopt);
+  changed(client);
 }
 
 void Wills::restore(Client& client, session::SessionWill will, bool was_attached) {
@@ -43,9 +70,9 @@ void Wills::publish(Client& client) {
   client.will.due.reset();
   auto will = client.session->take_will();
   if (!will) return;
-  const bool stored = client.will.stored && client.session->durable();
+  const bool stored = client.will.stored;
   changed(client);
-  if (client.durable && context_.hub && context_.hub->state.discarding) return;
+  if ((client.durable || stored) && context_.hub && context_.hub->state.discarding) return;
   if (!access_.may_publish_will(client, *will->message)) {
     context_.counters.publish_denied.add();
     return log_info("will_denied", {{"client_id", client.session->client_id()}, {"topic", will->message->topic}});

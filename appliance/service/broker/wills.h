@@ -1,5 +1,5 @@
 // Wills: the will messages of this worker's sessions: their budget, their records in the journal, and their
-// publication.
+// publication (docs/durability.md).
 #pragma once
 
 #include <string>
@@ -25,8 +25,11 @@ class Wills {
   void restore(Client& client, session::SessionWill will, bool was_attached);
   /// Publishes the will if there is one.
   void publish(Client& client);
+  void discard(Client& client);
 
  private:
+  void store_memory_will(Client& client);
+
   WorkerContext& context_;
   ClientAccess& access_;
   RetainedMessages& retained_;

@@ -166,9 +166,14 @@ void Worker::on(const DiscardJournal& m) {
   delayed_.discard();
   for (const auto& [id, connection] : connections_.all()) {
     const Client* const client = connection->client;
-    if (!client || client->durable || client->session->is_taking(1))
+    // The successor publishes a stored will, so its client has to announce itself again.
+    if (!client || client->durable || client->will.stored || client->session->is_taking(1))
       connection->channel().kick(mqtt::ReasonCode::server_busy);
   }
+  std::vector<Client*> ended;
+  for (const auto& [key, client] : context_.clients)
+    if (!client->durable && client->only_will()) ended.push_back(client.get());
+  for (Client* client : ended) sessions_.end(*client);
   answer();
 }
 

@@ -18,6 +18,16 @@ void Publisher::on(uint32_t worker, const broker::ClusterPublish& m) {
   context_.mail.send(worker, broker::HubReply{m.request});
 }
 
+void Publisher::redo(const session::MessagePtr& message, uint64_t publisher) {
+  // A message with QoS 2 has left for no node before its routing was stored, so each node can get it once now.
+  uint64_t nodes = 0;
+  for (uint32_t node = 1; message->qos == 2 && node < context_.peers.size(); ++node) {
+    const Peer& peer = context_.peers[node];
+    if (peer.routes() && !peer.place.stand_in && peer.state != PeerState::down) nodes |= uint64_t{1} << node;
+  }
+  route(0, {.message = message, .publisher = publisher}, nullptr, nodes);
+}
+
 void Publisher::begin_hold() {
   if (held_) return;
   held_.emplace();
@@ -33,7 +43,8 @@ void Publisher::end_hold() {
   for (const Held& h : messages) route(h.worker, h.publish, h.ack);
 }
 
-void Publisher::route(uint32_t worker, const broker::ClusterPublish& m, broker::PublishCompletionPtr again) {
+void Publisher::route(uint32_t worker, const broker::ClusterPublish& m, broker::PublishCompletionPtr again,
+                      uint64_t also_nodes) {
   broker::DurableSessions& durable = context_.durable;
   const session::Message& message = *m.message;
   const uint64_t changes = durable.changes();
@@ -53,6 +64,7 @@ void Publisher::route(uint32_t worker, const broker::ClusterPublish& m, broker::
                             options.overlapping_subscriptions == settings::Overlapping::each, options.shared_strategy,
                             fanout.common.event.hash},
                            context_.loop.random());
+  found.nodes |= also_nodes;
   if (message.origin.again && durable.got(message.origin, broker::kHubUid, nullptr)) {
     // A crash has kept the cursor of the event's source from advancing, but the durable copies exist.
     std::erase_if(found.recipients, [](const peer::Recipient& r) { return r.durable || !r.group.empty(); });

@@ -14,6 +14,8 @@ class Publisher {
 
   void on(uint32_t worker, const broker::ClusterPublish& m);
   void on(const broker::Redistribute& m);
+  /// Routes a stored message at the start of the shard, which does not have the filters of memory sessions yet.
+  void redo(const session::MessagePtr& message, uint64_t publisher);
   void on(const session::MessagePtr& message, peer::Publish& record);
 
   /// While the node replaces its shard, it has no routes to its former sessions. From begin_hold() on, the workers pass
@@ -33,7 +35,8 @@ class Publisher {
     broker::PublishCompletionPtr ack;  // if set, only the durable copies of the message are missing
   };
 
-  void route(uint32_t worker, const broker::ClusterPublish& m, broker::PublishCompletionPtr again);
+  void route(uint32_t worker, const broker::ClusterPublish& m, broker::PublishCompletionPtr again,
+             uint64_t also_nodes = 0);
   peer::EventName name_of(const session::Message& message);
   void send_to_workers(broker::HubMessage m, const peer::EventName& event);
 

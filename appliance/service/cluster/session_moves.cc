@@ -36,6 +36,8 @@ void SessionMoves::on(uint32_t worker, const broker::SessionReported& m) {
     value.stamp = import->task.session->row.next_stamp;
     value.clean_stamp = import->task.session->row.clean_stamp;
     value.uses_qos2 = import->task.session->row.uses_qos2;
+  } else if (m.durable && m.expiry == 0) {
+    value.stamp = context_.shared.clock.after(0);  // the will of a memory session after a crash: each CONNECT is later
   } else {
     value.stamp = next_stamp(m.key);
     value.clean_stamp = connect && connect->request.clean_start ? value.stamp : 0;
@@ -73,7 +75,8 @@ void SessionMoves::advance(const std::string& key) {
     operations.running = *due;
     operations.claimed.reset();
     forwarder_.set_locked(key, true);
-    return context_.mail.send(local.worker, broker::ExportSession{key, due->claim.clean_start || !local.durable});
+    return context_.mail.send(local.worker,
+                              broker::ExportSession{key, due->claim.clean_start || !local.durable, due->superseded});
   }
   begin_connect(key, operations);
   if (!due && operations.running.index() == 0 && operations.connects.empty()) keys_.erase(it);
@@ -196,7 +199,8 @@ std::optional<ReasonCode> SessionMoves::decide(Connect& connect) {
 /// Returns whether a peer has a session with the key, given that the client's owner has none.
 bool SessionMoves::belongs_to_another(const broker::LockSession& request) {
   const Location any = context_.table.holder(context_.table.find_client(request.key), {});
-  return any.row && (any.row->durable || context_.peers[any.node].up());
+  if (!any.row || (any.row->expiry == 0 && !any.row->online)) return false;  // only its will is left
+  return any.row->durable || context_.peers[any.node].up();
 }
 
 // --- exports
@@ -213,7 +217,7 @@ std::optional<SessionMoves::Export> SessionMoves::due_export(const std::string& 
   if (!local) return std::nullopt;
   const Location latest = context_.table.holder(context_.table.find_client(key), local->owner);
   if (latest.node != kSelf && !latest.row->moved() && context_.table.node(latest.node).reachable)
-    return Export{latest.node, {key, local->stamp, latest.stamp, latest.row->clean_stamp > local->stamp}};
+    return Export{latest.node, {key, local->stamp, latest.stamp, latest.row->clean_stamp > local->stamp}, true};
   const std::optional<Export>& claimed = operations.claimed;
   const bool valid = claimed && claimed->claim.stamp == local->stamp;
   return valid && (claimed->to == kSelf || context_.peers[claimed->to].up()) ? claimed : std::nullopt;

@@ -68,6 +68,7 @@ class SessionMoves {
   struct Export {
     uint32_t to = kSelf;  // kSelf: the session ends
     peer::Claim claim;
+    bool superseded = false;  // by a later session, without a claim
   };
   struct Operations {
     std::variant<std::monostate, Connect, Import, Export> running;

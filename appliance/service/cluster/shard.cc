@@ -48,7 +48,7 @@ void Shard::redo(const session::MessagePtr& message, uint64_t publisher, bool ro
     Forwarder::Fanout to_peers{.common = {value}, .retained_version = version};
     if (context_.shared.stand_in) forwarder_.dispatch(to_peers);
   }
-  if (!routed) publisher_.on(0, broker::ClusterPublish{.message = message, .publisher = publisher});
+  if (!routed) publisher_.redo(message, publisher);
   // The broker ends the message's record next, so the journal needs the changes of hub and workers now.
   context_.end_turn();
   context_.mail.exchange_now();

@@ -81,7 +81,7 @@ Result<std::unique_ptr<StandIn>> StandIn::open(StandInSetup setup, const Context
 
 void StandIn::add_drops(HubCounters& to) {
   const session::Counters sessions = broker_->stats();
-  const auto add = [&](uint64_t HubCounters::*member, uint64_t total) {
+  const auto add = [&](uint64_t HubCounters::* member, uint64_t total) {
     to.*member += total - std::exchange(added_.*member, total);
   };
   add(&HubCounters::dropped_session_ended, shard_->context().counters.dropped_session_ended);

@@ -67,11 +67,16 @@ void Failover::yield(uint64_t epoch, bool at_once, const std::function<void(uint
       context_.peers->call(node.name, kYieldService, peer::pack(Yield{epoch, at_once}), kVoteTimeout, on_answer);
 }
 
+uint64_t Failover::own_term(const std::string& node) const {
+  const Listed* const row = context_.own_row(node);
+  return row && !row->vacant() ? row->term : 0;
+}
+
 void Failover::on_yield(const std::string& from, ByteView bytes, port::Peers::Respond respond) {
   const auto request = peer::unpack<Yield>(bytes);
   if (!request) return respond({});
   const Instant now = context_.loop.now();
-  Yielded& yielded = yielded_.try_emplace(from, Yielded{now}).first->second;
+  Yielded& yielded = yielded_.try_emplace(from, Yielded{now, own_term(from)}).first->second;
   yielded.last = now;
   yielded.at_once = request->at_once;
   const Listed* const row = context_.own_row(from);
@@ -104,7 +109,9 @@ void Failover::step() {
     const port::Peers::Node* const node = context_.peers->find(restart.first);
     return !node || (node->up && node->since > restart.second.announced);
   });
-  std::erase_if(yielded_, [&](const auto& yielded) { return now - yielded.second.last > kYieldLife; });
+  std::erase_if(yielded_, [&](const auto& yielded) {
+    return now - yielded.second.last > kYieldLife || own_term(yielded.first) > yielded.second.term;
+  });
 
   const auto removed = std::exchange(removed_, {});
   ++next_;

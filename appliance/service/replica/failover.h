@@ -29,10 +29,12 @@ class Failover {
   };
   struct Yielded {
     Instant first;
+    uint64_t term = 0;  // of the node's own row then. A node that begins a term has recovered.
     Instant last;
     bool at_once = false;
   };
 
+  uint64_t own_term(const std::string& node) const;
   void on_yield(const std::string& from, ByteView bytes, port::Peers::Respond respond);
   bool yields(const Listed& row) const;
   void step_without_host(const Listed& row);

@@ -32,8 +32,7 @@ class OwnShard {
   bool is_own(const Listed& row) const { return row.epoch == record_.epoch && row.node_id == id_.bytes(); }
   void run(cluster::Hub& hub, const Listed* row);
   void replace(cluster::Hub& hub, uint64_t epoch, bool discards);
-  void store(
-      OwnRecord fresh, port::Task done = [] {});
+  void store(OwnRecord fresh, port::Task done = [] {});
 
   Context& context_;
   broker::Journal& journal_;
