@@ -68,8 +68,9 @@ void invite_node(port::Membership& membership, const ExchangePtr& e) {
                     respond_to_command(e));
 }
 
-void list_losses(const port::Membership& membership, const std::string& name, const ExchangePtr& e) {
-  const auto losses = membership.losses(name);
+/// A node without a cluster gives nothing up.
+void list_losses(const port::Membership* membership, const std::string& name, const ExchangePtr& e) {
+  const auto losses = membership ? membership->losses(name) : std::vector<members::Loss>{};
   if (!losses) return respond_to_command(e)(std::unexpected(losses.error()));
   e->respond(200, json_text(json::object{{"data", losses_array(*losses)}}));
 }
@@ -154,14 +155,16 @@ void add_member_routes(http::Router& router, port::Membership* membership) {
       [](Membership& m, const ExchangePtr& e) { m.leave(respond_to_command(e)); });
   add("POST", "recover", {.summary = "Makes this core the only one, after the majority of the cores is lost for good."},
       [](Membership& m, const ExchangePtr& e) { m.recover(respond_to_command(e)); });
-  add("GET", "recover",
-      {.summary = "Lists the data that a recovery by this core would give up.",
-       .response = {{"data", "array", kLossesHelp}}},
-      [](Membership& m, const ExchangePtr& e) { list_losses(m, {}, e); });
-  add("GET", "{name}/force_leave",
-      {.summary = "Lists the data that the removal of a node would give up.",
-       .response = {{"data", "array", kLossesHelp}}},
-      [](Membership& m, const ExchangePtr& e) { list_losses(m, e->parameter("name"), e); });
+  const auto add_losses = [&](const std::string& path, const char* summary, bool named) {
+    router.add(
+        {"GET",
+         "/api/v5/cluster/" + path,
+         http::Role::administrator,
+         [=](const ExchangePtr& e) { list_losses(membership, named ? std::string(e->parameter("name")) : "", e); },
+         {.summary = summary, .response = {{"data", "array", kLossesHelp}}}});
+  };
+  add_losses("recover", "Lists the data that a recovery by this core would give up.", false);
+  add_losses("{name}/force_leave", "Lists the data that the removal of a node would give up.", true);
   add("DELETE", "{name}/force_leave", {.summary = "Removes another node. It stays out until its name is invited."},
       [](Membership& m, const ExchangePtr& e) { m.force_leave(e->parameter("name"), respond_to_command(e)); });
   add("PUT", "{name}/invite",
