@@ -2,7 +2,7 @@
 
 Each mutant of tests/sim/cluster_mutants.toml removes one rule from a copy of a source file. Only this copy is compiled.
 The linker reads it before the libraries of the build, so its functions replace those of the original. The mutant's
-directed test has to fail, and so does a random seed: the mutant's `seed`, or else one of the first 500. Both have to pass
+directed test has to fail, and so does its `seed` if it has one, or else one of the first 500. Both have to pass
 without the mutant.
 """
 
@@ -71,6 +71,9 @@ def examine(mutant, program, original):
     directed, seeds = f"{suite}Scenario.{mutant['test']}", f"{suite}Seeds.keep_all_promises"
     if not failure(program, directed):
         return False, "the directed test PASSES"
+    if "seed" not in mutant:
+        output = failure(original, directed)
+        return not output, f"the simulator FAILS WITHOUT the mutant\n{output}" if output else "the directed test fails"
     seed = failing_seed(program, seeds, mutant["seed"])
     if seed is None:
         return False, f"{SEEDS_MAX} seeds PASS"

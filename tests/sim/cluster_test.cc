@@ -514,6 +514,21 @@ TEST_F(FailoverScenario, node_that_cannot_write_gives_its_sessions_up_and_keeps_
   EXPECT_FALSE(sim_->status(0).ready);
 }
 
+TEST_F(FailoverScenario, node_whose_disk_answers_again_keeps_its_new_shard) {
+  begin();
+  sim_->inject(NodeFault::hanging_disk, 0, 20s);
+  send(1, 30s);
+  EXPECT_EQ(failovers(1) + failovers(2), 1u);
+}
+
+TEST_F(FailoverScenario, stand_in_routes_a_stored_message_to_memory_sessions) {
+  begin();
+  MqttClient &memory = add("memory", 2, "b", false), &sender = add("sender", 0);
+  sim_->inject(NodeFault::hanging_disk, 0, 30s);
+  publish(sender, 1, {.topic = "b", .qos = 2}, 25s);
+  EXPECT_EQ(received(memory), 1u);
+}
+
 TEST_F(FailoverScenario, node_without_the_routes_of_a_member_stays_unready) {
   begin({.nodes = 5, .replicas = 1});
   sim_->inject(NodeFault::lost_disk, 4, 5s);

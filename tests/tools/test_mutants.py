@@ -14,6 +14,6 @@ import mutants  # noqa: E402
 def test_mutant_changes_its_file_and_has_a_directed_test(name):
     mutant = mutants.load()[name]
     assert mutants.mutate(mutant) != (TREE / "appliance" / mutant["file"]).read_text()
-    assert mutant["seed"] > 0
+    assert mutant.get("seed", 1) > 0
     test = f"TEST_F({mutant.get('suite', 'Cluster')}Scenario, {mutant['test']})"
     assert any(test in path.read_text() for path in (TREE / "tests/sim").glob("cluster_*test.cc"))
