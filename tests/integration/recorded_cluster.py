@@ -1,5 +1,6 @@
 """Clusters whose data directories and frames one program records, and another one reads."""
 import contextlib
+import functools
 import os
 import select
 import socket
@@ -186,7 +187,7 @@ def record_frames(net, program, folder):
 
 @contextlib.contextmanager
 def replayed_frames(a, b, folder):
-    """Sends the recording as node a, and keeps the connections open."""
+    """Sends the recorded metadata as node a, and keeps the connections open. Yields a function that sends the messages."""
     rest = {}
     with contextlib.ExitStack() as connections:
         for channel in CHANNELS:
@@ -194,9 +195,7 @@ def replayed_frames(a, b, folder):
             connection = connections.enter_context(dial_as(a, b, channel))
             connection.sendall(hello)
             assert connection.recv(1), "no answer to HELLO"
-            rest[connection] = b"".join(frames)
-        for connection, frames in rest.items():
-            connection.sendall(frames)
-            # Node a has sent its messages only after node b had answered the first metadata.
-            wait_until(lambda: b.peer(a)["routes"] == 1, 60, "the route of node a")
-        yield
+            rest[channel] = functools.partial(connection.sendall, b"".join(frames))
+        rest["metadata"]()
+        wait_until(lambda: b.peer(a)["routes"] == 1, 60, "the route of node a")
+        yield rest["messages"]

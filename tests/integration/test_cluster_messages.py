@@ -181,6 +181,12 @@ def test_a_message_of_20_mib_crosses_the_cluster_and_follows_its_session(make_cl
 @pytest.mark.parametrize("fault", ["name not in peers", "client certificate"])
 def test_a_node_needs_a_node_certificate_with_a_listed_name(make_cluster, fault):
     member, other = cluster = make_cluster("ab")
+    table = other.tables.pop("cluster")  # as a member, it would accept no client before it has the routes of its peer
+    other.write_config()
+    connect(other.start(), "publisher", durable=False).publish("forged", "x", 1, retain=True)
+    other.stop()
+    other.tables["cluster"] = table
+    other.write_config()
     if fault == "client certificate":
         for file in ("cert", "key"):
             other.tables["tls"][file].unlink()
@@ -188,8 +194,7 @@ def test_a_node_needs_a_node_certificate_with_a_listed_name(make_cluster, fault)
     else:
         member.tables["cluster"]["peers"] = [f"c@{cluster.address('b', 'metadata')}"]
         member.write_config()
-    other.start()
-    connect(other, "publisher").publish("forged", "x", 1, retain=True)
+    assert other.start().status()["mqtt"]["retained"] == 1
     member.start().wait_log("cluster_.*(refused|certificate)", 60)
     holds_for(lambda: all(node.view()["peers"][0]["state"] != "up" for node in cluster), 0.5)
     assert member.status()["mqtt"]["retained"] == member.view()["peers"][0]["sessions"] == 0

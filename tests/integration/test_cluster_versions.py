@@ -17,8 +17,9 @@ def test_cores_use_the_tables_and_replicas_of_a_release(net, program, release):
 
 def test_a_node_understands_the_frames_of_a_release(make_cluster, device, release):
     a, b = make_cluster("ab", cluster={"peer_timeout": "5m"})  # the recording has no further heartbeats
-    subscriber = device(b.start(60), "memory-b", ["live"], durable=False)
-    with recorded_cluster.replayed_frames(a, b, release.recordings):
+    with recorded_cluster.replayed_frames(a, b.start(60), release.recordings) as send_messages:
+        subscriber = device(b, "memory-b", ["live"], durable=False)  # node b is ready with the routes of node a
+        send_messages()
         subscriber.wait(lambda: len(subscriber.received) >= 5)
     assert subscriber.numbers("live") == list(range(5)) and "wrong digest" not in b.log()
     b.wait_peer(a, "down")
