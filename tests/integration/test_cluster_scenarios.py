@@ -250,8 +250,9 @@ def test_two_nodes_that_flood_stalled_subscribers_of_each_other_continue(make_cl
     with concurrent.futures.ThreadPoolExecutor() as pool:
         list(pool.map(flood, (a, b), (b, a)))
     cluster.wait_drained()
-    for node, client in subscribers.items():
-        numbers = []
+    for node, stalled in subscribers.items():
+        stalled.drop()  # on a slow machine, the node has closed this connection after the stall timeout
+        client, numbers = connect(node, node.name), []
         while count - 1 not in numbers:
             numbers.append(int(client.message().topic[2:]))
         assert numbers == sorted(set(numbers))

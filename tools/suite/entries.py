@@ -56,7 +56,8 @@ class Build:
         for path in (summary, *map(self.report_of, entries)):
             path.unlink(missing_ok=True)
         numbers = ",".join(["0,0,0", *(str(entry.number) for entry in entries)])
-        races = f"suppressions={self.tree}/tests/tsan.supp log_path={self.reports}/race"
+        # With an interval, the sanitizer's allocator reads the clock, and libfaketime then deadlocks at the start.
+        races = f"allocator_release_to_os_interval_ms=-1 suppressions={self.tree}/tests/tsan.supp log_path={self.reports}/race"
         subprocess.run(["ctest", "--output-on-failure", "--output-junit", summary, "-j", str(slots), "-I", numbers],
                        cwd=self.folder, env={**os.environ, "PH_ONLY": only, "TSAN_OPTIONS": races}, check=False)
         cases = ElementTree.parse(summary).iter("testcase")
