@@ -17,12 +17,12 @@ TREE = pathlib.Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(TREE / "tests/integration"))
 
 import namespaces  # noqa: E402
+from accident_chaos import AccidentChaos  # noqa: E402
 from chaos import Chaos  # noqa: E402
 from cluster import LOSSLESS, Cluster  # noqa: E402
 from mqtt_wire import read_all  # noqa: E402
 from net import Net  # noqa: E402
 from node import binary  # noqa: E402
-from replicated_chaos import ReplicatedChaos  # noqa: E402
 
 FOLDER = pathlib.Path(os.environ.get("PH_CLUSTER_DIR") or TREE / "build/cluster").resolve()
 CONTROL = FOLDER / "control"
@@ -144,9 +144,10 @@ def report(answer):
 
 
 def run_chaos(policy, options):
-    with new_cluster(FOLDER / f"chaos-{policy}", namespaces=True, broker={**LOSSLESS["broker"], "workers": 2},
+    limits = {} if options.etcd else LOSSLESS["broker"]  # without a failover, a queue grows as long as its node is away
+    with new_cluster(FOLDER / f"chaos-{policy}", namespaces=True, broker={**limits, "workers": 2},
                      cluster={"absent_session": policy}, replicants="rs" if options.etcd else "") as cluster:
-        run = (ReplicatedChaos if options.etcd else Chaos)(cluster, random.Random(options.seed))
+        run = (AccidentChaos if options.etcd else Chaos)(cluster, random.Random(options.seed))
         run.run(options.seconds)
     slowest = max(run.agreement_seconds)
     if slowest > run.agreement_seconds_max:
@@ -192,7 +193,7 @@ def parse_arguments():
     add("down", help="end all nodes")
     verb = add("chaos", help="check the guarantees under random faults, in a separate cluster behind HAProxy")
     verb.add_argument("--seconds", type=int, default=1800)
-    verb.add_argument("--etcd", action="store_true", help="three cores and two replicants, with joins, leaves and lost disks")
+    verb.add_argument("--etcd", action="store_true", help="three cores and two replicants, with joins, leaves, bad disks and clocks")
     verb.add_argument("--seed", type=int, default=random.randrange(1 << 32))
     verb.add_argument("--absent-session", nargs="+", choices=POLICIES, default=["auto"], help="one cluster for each value")
     return parser.parse_args()

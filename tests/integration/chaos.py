@@ -34,6 +34,8 @@ class Chaos:
         self.policy = cluster.nodes[0].tables["cluster"]["absent_session"]
         self.balancer, self.subscribers, self.publishers, self.residents = None, [], [], {}
         self.round, self.numbers, self.frozen, self.kills = 0, itertools.count(), set(), []
+        self.memory_qos = collections.defaultdict(lambda: 1)  # by number
+        self.stops = []  # node, beginning, end
         self.figures, self.violations, self.agreement_seconds = collections.Counter(), [], []
         self.may_repeat = collections.defaultdict(collections.Counter)  # device -> messages
         self.reported = set()  # (device, message) of violations
@@ -112,7 +114,9 @@ class Chaos:
             time.sleep(TICK)
             self.publish_durable()
             for a, b in itertools.permutations(self.cluster, 2):
-                self.residents[a].publish(self.memory_topic(a, b), [next(self.numbers)], self.random.randint(1, 2))
+                number, qos = next(self.numbers), self.random.randint(1, 2)
+                self.memory_qos[number] = qos
+                self.residents[a].publish(self.memory_topic(a, b), [number], qos)
             writer = self.residents[self.random.choice(self.cluster.nodes)]
             writer.publish(f"retained/{self.random.randrange(20)}", [self.random.choice([None, next(self.numbers)])], 1, True)
             if self.random.random() < TICK:
@@ -203,14 +207,17 @@ class Chaos:
             self.check_memory_order(to, topic)
 
     def check_memory_order(self, to, topic):
-        numbers = self.residents[to].numbers(topic)
-        if numbers != sorted(set(numbers)):
-            self.violation(f"{topic}: repeated or out of order: {numbers}")
+        for qos in (1, 2):  # QoS 2 waits in the spool, which QoS 1 passes
+            numbers = [number for number in self.residents[to].numbers(topic) if self.memory_qos[number] == qos]
+            if numbers != sorted(set(numbers)):
+                self.violation(f"{topic}, QoS {qos}: repeated or out of order: {numbers}")
 
     def cause_of_loss(self, device, connection):
         """Returns None if the connection should not have ended."""
         if any(name == connection.node and connection.opened <= at <= connection.lost for name, at in self.kills):
             return "a kill"
+        if any(name == connection.node and connection.opened <= end and began <= connection.lost for name, began, end in self.stops):
+            return "a stop"
         return "a duplicate client id" if device.durable and connection.reason == TAKEN_OVER else None
 
     def check_connections(self):

@@ -1,4 +1,4 @@
-"""The faults of chaos.py in a cluster with etcd, replicas and replicants (`tools/dev cluster chaos --etcd`).
+"""The faults of chaos.py in a cluster with etcd, replicas and replicants.
 
 Most rounds begin with a change of the members, while no node has the alarm replicas_missing. A node
 - is evacuated and leaves, or
@@ -49,9 +49,12 @@ class ReplicatedChaos(Chaos):
             self.expect(lambda: len({node.status()["tables"]["digest"] for node in self.cluster}) == 1, "equal tables")
             self.figures["acknowledged writes"] = len(self.writer.added) + 2 * len(self.writer.removed)
 
+    def changes(self):
+        return [self.leave, self.disappear, self.lose_disk]
+
     def disturb(self):
         node, other = self.random.sample(self.cluster.nodes, 2)
-        if change := self.random.choice([None, self.leave, self.disappear, self.lose_disk]):
+        if change := self.random.choice([None, *self.changes()]):
             with self.writer.paused:
                 self.writer.nodes.remove(node)  # outside the cluster, it would commit a write alone
             self.log(f"{change.__name__} {node.name}")
@@ -61,13 +64,14 @@ class ReplicatedChaos(Chaos):
                 while not changing.done():
                     self.load(0.4)
                 changing.result()
-            if self.random.random() < 0.5:
+            if self.random.random() < 0.5 and node.process is None:
                 node.launch()
         super().disturb()
 
     def erase(self, node):
         self.kill(node)
-        shutil.rmtree(node.data)
+        for path in node.data.iterdir():  # the folder can be a mount point
+            shutil.rmtree(path) if path.is_dir() else path.unlink()
 
     def lose_disk(self, node, _):
         self.cluster.wait_replicas()

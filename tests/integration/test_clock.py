@@ -1,6 +1,5 @@
 """A clock that begins in 1970 and jumps by more than 55 years when a time server answers, and one that is set back: no
 session expires, and every event arrives once."""
-import glob
 import os
 import shutil
 import struct
@@ -10,10 +9,10 @@ import packets
 import pytest
 import readers
 import writers
+from faketime import LIBRARY
 from test_tls import Authority
 from waiting import wait_until
 
-LIBRARY = glob.glob("/usr/lib/*/faketime/libfaketime.so.1")
 pytestmark = pytest.mark.skipif(not LIBRARY, reason="libfaketime is not installed")
 
 

@@ -7,6 +7,7 @@ import pytest
 import test_clock
 from cluster import wait_status
 from devices import connect
+from faketime import shifted_clock
 from test_cluster_members import add_user, configure, refusal, wait_users
 from waiting import holds_for, wait_until
 
@@ -49,7 +50,7 @@ def test_a_rolling_restart_under_load_loses_nothing(make_cluster, device, etcd):
 
 
 def start_with_clock(node, offset):
-    node.launch(LD_PRELOAD=test_clock.LIBRARY[0], FAKETIME=offset, FAKETIME_DONT_FAKE_MONOTONIC="1").wait_ready(60)
+    node.launch(**shifted_clock(offset)).wait_ready(60)
 
 
 def leave_short_session(cluster, node, **how):

@@ -143,7 +143,8 @@ def test_force_leave_lists_and_records_the_sessions_without_a_replica(make_clust
     c.kill()
     device(a, "publisher", durable=False).publish("t/1", range(5), 1).wait_idle()
     declined = on_terminal(a, "no", "cluster", "force-leave", "c")
-    assert declined.returncode == 2 and "node c: 1 session without a replica and their queues, at least 5 messages" in declined.stderr
+    assert declined.returncode == 2
+    assert "node c: 1 session without a replica and their queues, at least 5 messages" in declined.stderr
     assert len(a.membership()["members"]) == 3
     a.must("cluster", "force-leave", "c")  # a script is not asked
     check_loss_is_recorded(b, {"c": 1})
