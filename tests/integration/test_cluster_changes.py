@@ -9,6 +9,7 @@ from cluster import wait_status
 from devices import connect
 from faketime import shifted_clock
 from test_cluster_members import add_user, configure, refusal, wait_users
+from test_cluster_misuse import retained
 from waiting import holds_for, wait_until
 
 
@@ -99,6 +100,16 @@ def test_a_failover_keeps_the_ages_of_a_node_whose_clock_is_behind(make_cluster)
     wait_status(lambda: cluster.total("sessions_moved_in"), cluster.describe)
     holds_for(lambda: not watcher.ping(), 1.5)  # workers look for due wills and messages twice a second
     check_short_session(b)
+
+
+@test_clock.pytestmark
+def test_a_retained_message_reaches_a_node_whose_clock_is_twenty_minutes_behind(make_cluster):
+    a, b = cluster = make_cluster("ab")
+    start_with_clock(a, "+10m")
+    start_with_clock(b, "-10m")
+    cluster.start()
+    connect(a, "publisher").publish("state", "on", 1, retain=True)
+    assert retained(b, "state") == b"on"
 
 
 def renumber(cluster, node):

@@ -16,7 +16,7 @@ namespace ph::cluster {
 
 class HybridClock {
  public:
-  static constexpr auto kAheadMax = std::chrono::minutes(10);
+  static constexpr auto kAheadMax = std::chrono::minutes(30);  // two clocks may each be wrong by ten minutes
 
   void set_rank(uint32_t rank) { rank_ = rank; }
 

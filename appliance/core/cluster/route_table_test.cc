@@ -133,7 +133,7 @@ TEST(HybridClock, follows_other_nodes_unless_they_are_far_ahead) {
   const uint64_t ahead = second.next(now + 9min);
   EXPECT_TRUE(first.observe(ahead, now));
   EXPECT_GT(first.next(now - 1h), ahead);
-  const uint64_t far = second.next(now + 11min);
+  const uint64_t far = second.next(now + 31min);
   EXPECT_FALSE(first.observe(far, now));
   EXPECT_LT(first.next(now), far);
 }
