@@ -15,6 +15,7 @@ constexpr Duration kRoutesWait = 250ms;  // of a SUBACK for a peer
 constexpr Duration kFenceWait = 4s;
 constexpr Duration kCommitMax = 250ms;  // without a fault
 constexpr Duration kRowDelay = 50ms;    // without a fault
+constexpr Duration kWillTick = 600ms;   // until a worker has looked for due wills
 constexpr ByteView kGroup = "$share/group/";
 constexpr Faults::Kinds kWritesWait = Faults::kDisk | Faults::kFreeze | Faults::kReplica | Faults::kQuorum;
 
@@ -375,11 +376,14 @@ Excuse Excuses::lost_will(const ClientHistory& client, size_t visit) const {
   const Instant ended = abandoned ? faults_.calm(kAllNodes, client.visits[visit + 1].began) : v.ended;
   const Interval will{v.began, faults_.calm(node, ended + kDelayMax)};
   // A fault can keep the will back until the next CONNECT, or hide the session from the node of that CONNECT.
-  for (const Visit& next : std::span(client.visits).subspan(visit + 1))
-    if (next.sent_connect &&
-        faults_.any(Faults::kAny, with_successors(node | node_of(next.host), will), {v.began, answered(next)}) &&
-        next.began <= faults_.calm(kAllNodes, v.ended + kDelayMax) + kDelayMax)
+  for (const Visit& next : std::span(client.visits).subspan(visit + 1)) {
+    const Nodes nodes = with_successors(node | node_of(next.host), will);
+    const Interval connect{next.began - kWillTick, answered(next)};
+    const bool hidden = !client.options.durable || split(client, connect);
+    if (next.sent_connect && hidden && faults_.any(Faults::kAny, nodes, connect) &&
+        next.began <= faults_.calm(nodes, v.ended + kWillTick) + kWillTick)
       return &limit::kLaterConnect;
+  }
   // Of two CONNECTs on nodes that have not had each other's rows yet, either can count as the later one.
   const auto concurrent = [&](size_t second) {
     return second > 0 && second < client.visits.size() &&

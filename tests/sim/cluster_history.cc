@@ -176,7 +176,10 @@ class Checks {
     const auto [count, repeated] = distinct(subscriber, got);
     const uint64_t accepted = copies(publisher, m);
     Excuse excuse = count <= accepted ? repeated : nullptr;
-    if (&publisher == &run_.events && count > accepted && count <= publisher.visits.size())
+    // Each node publishes an event, and its new shard does so again after a failover.
+    if (&publisher == &run_.events && count > accepted &&
+        count <=
+            publisher.visits.size() + run_.faults.count(Faults::kFailover, kAllNodes, {m.first_sent, got.back()->at}))
       excuse = excuses_.repeated_event(m, subscriber, *got.back());
     if (broken("no duplicate", got.size() <= accepted, excuse))
       fail("duplicate: {} at {}", m.token, subscriber.options.name);

@@ -209,7 +209,8 @@ class RandomRun {
     if (with_faults && mover.client->name() == "testator" && !node_faults_.empty() && random_.chance(0.5)) {
       // The node dies while it publishes the will.
       world_.after(world_.between(2ms, 6ms), nullptr, [this, node] { sim_.inject(NodeFault::kill, node, 100ms); });
-      return mover.client->leave(Ending::dropped, 500ms);
+      // An early CONNECT may discard the will of a memory session.
+      return mover.client->leave(Ending::dropped, mover.client->history().options.durable ? 500ms : 8s);
     }
     mover.client->leave(how, random_.chance(0.8) ? 0s : world_.between(0s, 2s));
   }

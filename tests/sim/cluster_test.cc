@@ -349,7 +349,7 @@ class FailoverScenario : public ClusterScenario {
 };
 
 TEST_F(FailoverScenario, messages_in_transit_reach_the_session_once) {
-  begin();
+  begin({.nodes = 4, .replicas = 1});  // n0 is not the replica of n2
   send(90, 20ms);
   sim_->fabric().cut("n0", "n2");  // n0 and its replica get ten messages that n2 will send again
   send(10, 50ms);
@@ -543,7 +543,7 @@ TEST_F(FailoverScenario, messages_for_memory_sessions_pass_a_durable_one_in_the_
   MqttClient &memory = add("memory", 0, "b", false), &sender = add("sender", 2, {}, false);
   for (const size_t minority : {0, 2})
     for (const size_t majority : {1, 3, 4}) sim_->inject(WayFault::cut, minority, majority, 1h);
-  send(1, 1s);
+  publish(*publisher_, 1, {"a"}, 1s);
   publish(sender, 50, {"b"}, 100ms);
   EXPECT_EQ(acknowledged(*publisher_), 0u);
   EXPECT_EQ(acknowledged(sender), 50u);
