@@ -132,6 +132,8 @@ host::HelperAnswer keep_page(const std::string& config, host::HelperRequest& req
   const auto kept = ask_node(*settings, {.method = "POST", .target = "/pages/" + number, .body = std::move(*records)});
   if (!kept && kept.error().code == io::api_errors::unreachable)
     return {kFailed, "start the node first, with any configuration: " + kept.error().detail, {}};
+  if (!kept && kept.error().code == kBackupFailed)
+    return {kFailed, kept.error().detail, {}};  // the caller adds the code
   return kept ? host::HelperAnswer{} : failure_of(kFailed, kept.error());
 }
 
@@ -147,7 +149,8 @@ host::HelperAnswer use_pages(const std::string& config, const std::string& servi
                   used.error().to_string(),
               {}};
   const auto done = host::systemd_service(service)->restart();
-  return done ? host::HelperAnswer{} : failure_of(kFailed, done.error());
+  if (done) return {};
+  return {kFailed, "restart the node to complete the restore; the attempt has failed: " + done.error().to_string(), {}};
 }
 
 }  // namespace

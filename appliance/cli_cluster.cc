@@ -60,7 +60,7 @@ int invite_member(const MemberOptions& o) {
 /// Lists the data that the command gives up. Returns false if the operator at a terminal does not confirm that.
 bool accepts_losses(const MemberOptions& o, const boost::json::array& losses, const char* further) {
   if (losses.empty()) return true;
-  fmt::print(stderr, "This command gives up\n");
+  fmt::print(stderr, "If it succeeds, this command gives up\n");
   for (const boost::json::value& loss : losses)
     if (loss.is_object()) fmt::print(stderr, "  {}\n", admin::loss_text(loss.get_object()));
   fmt::print(stderr, "{}", further);

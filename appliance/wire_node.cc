@@ -13,6 +13,7 @@
 #include "io/descriptor_limit.h"
 #include "io/inotify.h"
 #include "io/process_memory.h"
+#include "service/members/record_file.h"
 
 namespace ph {
 namespace {
@@ -96,7 +97,8 @@ Result<> Node::open_ports() {
   PH_TRY(files_.make_directories(dir));
   for (const char* name : {"spool", "staged", "dead-letters", "files"}) files_.keep_private(dir + "/" + name);
   PH_ASSIGN(store_, io::LevelStore::open(dir + "/store"));
-  PH_TRY(host::replace_records(*store_, dir));
+  const auto membership = members::read_record(files_, dir);  // the membership reports a damaged record
+  PH_TRY(host::replace_records(*store_, dir, membership && membership->in_cluster()));
   disk_ = std::make_unique<io::IoDiskQueue>(loop_);
   PH_TRY(lock_directories(*settings_));
   const auto make_watcher = [this](port::WatchFn watch) -> Result<std::unique_ptr<port::Watcher>> {

@@ -121,6 +121,16 @@ def test_restore_on_a_member_changes_nothing_and_names_the_procedure(make_cluste
     wait_users([a], "saved", "later")
 
 
+def test_a_restore_that_waits_for_a_restart_is_discarded_after_a_join(make_cluster):
+    a, b = make_cluster("ab", etcd=True).start()
+    connect(a, "publisher").publish("state", "new", 1, retain=True)
+    b.stop()
+    a.stop()
+    (a.data / "restore").mkdir()  # a backup without records
+    a.start(60).wait_log("restore_discarded", 60)
+    assert a.status()["mqtt"]["retained"] == 1 and not (a.data / "restore").exists()
+
+
 def on_terminal(node, answer, *words):
     """Runs a verb whose standard input is a terminal."""
     keyboard, terminal = pty.openpty()

@@ -122,10 +122,15 @@ Result<RecordsPage> decode_records_page(std::string_view bytes) {
   return out;
 }
 
-Result<> replace_records(port::KeyedStore& store, const std::string& data_dir) {
+Result<> replace_records(port::KeyedStore& store, const std::string& data_dir, bool is_member) {
   const fs::path directory = data_dir + "/restore";
   std::error_code failed;
   if (!fs::is_directory(directory, failed)) return {};
+  if (is_member) {
+    log_error("restore_discarded", {{"reason", "the node has become a member of a cluster before this start"}});
+    fs::remove_all(directory, failed);
+    return failed ? file_failure(directory, failed) : sync_directory(data_dir);
+  }
   PH_TRY(remove_records(store));
   size_t count = 0;
   for (uint64_t number = 1;; ++number) {
@@ -149,16 +154,12 @@ Result<> replace_records(port::KeyedStore& store, const std::string& data_dir) {
 /// Returns true after it has responded with the refusal.
 bool BackupApi::refuses_restore(const http::ExchangePtr& exchange) const {
   if (!is_member_()) return false;
-  exchange->respond(
-      409,
-      admin::error_json(
-          "CONFLICT",
-          "the node is a member of a cluster, whose users and rules would replace those of the backup. To replace a "
-          "lost "
-          "member, start it with its configuration and an empty data directory. To return the whole cluster to the "
-          "backup, "
-          "run `posthouse cluster leave` on each node, then `restore` and `cluster init` on one, and `cluster join "
-          "--discard` on the invited others"));
+  constexpr const char* kText =
+      "the node is a member of a cluster, whose users and rules would replace those of the backup. To replace a lost "
+      "member, start it with its configuration and an empty data directory. To return the whole cluster to the backup, "
+      "run `posthouse cluster leave` on each node, then `restore` and `cluster init` on one, and "
+      "`cluster join --discard` on the invited others";
+  exchange->respond(409, admin::error_json("CONFLICT", kText));
   return true;
 }
 

@@ -35,8 +35,9 @@ std::string encode(const RecordsPage& page);
 /// Errors: archive.damaged.
 Result<RecordsPage> decode_records_page(std::string_view bytes);
 
-/// Performs a restore that waits in the data directory. Call it before other parts read the store.
-Result<> replace_records(port::KeyedStore& store, const std::string& data_dir);
+/// Performs a restore that waits in the data directory. Call it before other parts read the store. `is_member`: the
+/// node has entered a cluster meanwhile, so the restore is discarded.
+Result<> replace_records(port::KeyedStore& store, const std::string& data_dir, bool is_member = false);
 
 /// The part of the HTTP API for backups. Only root and the user of the node may use it, because records have secrets.
 ///   GET  /api/v5/backup?from=KEY      a page; KEY in hexadecimal
