@@ -14,7 +14,7 @@ usage: tools/dev release-check [STEP...]      default: all steps, in this order
   releases       upgrades, rollbacks and mixed clusters with the programs of the earlier releases
   release        the preset release with its benchmarks; its program runs the tests of MQTT and of the recipes
   package        the Debian package is installed, used, upgraded and purged in a clean chroot
-  debian-12      both commands of the README in a clean chroot
+  debian-12      `tools/dev run` and `tools/dev test`, as in the README, in a clean chroot
   debian-13      the same with the compiler and libraries of the appliance, which have TLS 1.3
   races          the cluster under ThreadSanitizer
   fuzz           each target with libFuzzer, for 10 s
