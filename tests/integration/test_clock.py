@@ -62,7 +62,8 @@ def test_sessions_and_events_survive_a_jump_of_the_clock(net, clock):
     assert received == [b"0", b"1", b"2", b"3"]
     readers.check_once([readers.lines(far.events_dir, "clicks")], {f"s{number}": 100 for number in range(4)})
     edge.balanced()
-    assert not far.status()["alarms"] and not edge.status()["alarms"], (far.status()["alarms"], edge.status()["alarms"])
+    # The edge may have an alarm from the restart of its receiver, until it has connected again.
+    wait_until(lambda: not far.status()["alarms"] and not edge.status()["alarms"], 20, lambda: str((far.status(), edge.status())))
     net.stop()
 
 
