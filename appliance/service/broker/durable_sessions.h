@@ -88,7 +88,7 @@ class DurableSessions final : public session::Keeper, public session::MessageNum
   /// Returns whether clients wait for the disk: not with durability = "lazy".
   bool waits() const { return journal_.durability() == Durability::fsync; }
   bool behind() const { return journal_.behind(); }
-  bool had_burst() { return journal_.had_burst(); }
+  uint64_t waiting_bytes() const { return journal_.stats().waiting_bytes; }
   bool far_behind() const { return journal_.far_behind(); }
   /// Returns the number of changed records. It shows whether a client's packets have caused writes.
   uint64_t changes() const { return changes_; }

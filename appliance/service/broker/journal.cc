@@ -67,8 +67,7 @@ size_t memory_of(const JournalBatch& batch) {
 void Journal::submit(JournalBatch batch) {
   batch.bytes = memory_of(batch);
   waiting_.fetch_add(1, std::memory_order_relaxed);
-  if (waiting_bytes_.fetch_add(batch.bytes, std::memory_order_relaxed) + batch.bytes > limits::kJournalBytesMax / 16)
-    burst_.store(true, std::memory_order_relaxed);
+  waiting_bytes_.fetch_add(batch.bytes, std::memory_order_relaxed);
   loop_.post([this, alive = alive_, batch = std::move(batch)]() mutable {
     if (*alive) accept(std::move(batch));
   });

@@ -164,8 +164,6 @@ class Journal {
   bool idle() const { return waiting_.load(std::memory_order_relaxed) == 0; }
   /// Returns whether no batch waits for the disk or for a replica.
   bool complete() const { return waiting_bytes_.load(std::memory_order_relaxed) == 0; }
-  /// Returns whether some megabytes have waited for the disk at once since the last call.
-  bool had_burst() { return burst_.exchange(false, std::memory_order_relaxed); }
   JournalStats stats() const;
 
   /// Event loop: commits the cursor of an event source. The same batch erases the records about the stream's events
@@ -234,7 +232,6 @@ class Journal {
   std::atomic<bool> extending_{false};
   std::atomic<uint64_t> waiting_{0};
   std::atomic<uint64_t> waiting_bytes_{0};
-  std::atomic<bool> burst_{false};
   std::atomic<uint64_t> batches_{0};
   std::atomic<uint64_t> damaged_{0};
   uint64_t recovered_sessions_ = 0;

@@ -13,7 +13,6 @@ namespace {
 constexpr size_t kLargeConnectionBytes = 64UL * 1024;       // a connection with less is never closed for its memory
 constexpr uint64_t kGrowthBytesPerMs = 4ULL * 1024 * 1024;  // more than a worker can receive
 constexpr Duration kMemoryStepMin = 2ms;
-constexpr Duration kQuietAfterBurst = 2s;
 constexpr int kReleaseTimeShare = 20;  // a worker spends at most 1/20 of its time on returning memory
 
 }  // namespace
@@ -21,7 +20,6 @@ constexpr int kReleaseTimeShare = 20;  // a worker spends at most 1/20 of its ti
 void OverloadMonitor::start() {
   const OverloadOptions& options = context_.options.overload;
   if (options.resident_max == 0 && options.lag_max == Duration::zero()) return;
-  if (context_.index == 0 && context_.durable) release_after_burst();
   const uint64_t resident = measure_memory();
   const bool memory_short = resident > options.short_above();
   if (probe_.look(context_.loop.now(), options.lag_max, memory_short)) {
@@ -51,15 +49,6 @@ uint64_t OverloadMonitor::measure_memory() {
   options.release_memory();
   release_at_ = began + (context_.loop.exact_now() - began) * kReleaseTimeShare;
   return options.resident_bytes();
-}
-
-/// The batches that have waited for the disk leave several times their size as free memory in the heap.
-void OverloadMonitor::release_after_burst() {
-  const Instant now = context_.loop.now();
-  if (context_.durable->had_burst()) last_burst_ = now;
-  if (!last_burst_ || now - *last_burst_ < kQuietAfterBurst) return;
-  last_burst_.reset();
-  context_.options.overload.release_memory();
 }
 
 /// Closes the connections that occupy the most memory, until their sum reaches `bytes`.

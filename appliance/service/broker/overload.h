@@ -4,7 +4,6 @@
 #pragma once
 
 #include <memory>
-#include <optional>
 
 #include "service/broker/connections.h"
 #include "service/broker/throttle.h"
@@ -24,15 +23,13 @@ class OverloadMonitor {
 
  private:
   uint64_t measure_memory();
-  void release_after_burst();
   void close_largest(uint64_t bytes);
   Duration next_step(uint64_t resident) const;
 
   WorkerContext& context_;
   Connections& connections_;
   LoadProbe probe_;
-  Instant release_at_{};               // free memory is not returned to the system again before
-  std::optional<Instant> last_burst_;  // of the journal, until its memory has been returned
+  Instant release_at_{};  // free memory is not returned to the system again before
   std::unique_ptr<port::Timer> timer_;
 };
 

@@ -5,6 +5,12 @@
 #include "base/log.h"
 
 namespace ph::broker {
+namespace {
+
+constexpr size_t kWaitingBytesMax = size_t{1} << 20;  // in the journal; above, the will of a memory session waits
+constexpr Duration kStoreRetry = 50ms;
+
+}  // namespace
 
 bool Wills::full(const session::Message& will, const std::string& user) const {
   const uint64_t bytes = will.bytes();
@@ -23,6 +29,7 @@ void Wills::count(Client& client) {
 void Wills::changed(Client& client) {
   count(client);
   const session::Session& session = *client.session;
+  if (!deferred_.empty()) deferred_.erase(session.key());
   if (!context_.durable || (!session.will() && !client.will.stored)) return;
   if (!session.durable()) return store_memory_will(client);
   client.will.stored = session.will().has_value();
@@ -35,7 +42,11 @@ void Wills::store_memory_will(Client& client) {
   DurableSessions& durable = *context_.durable;
   const session::Session& session = *client.session;
   std::optional<session::SessionWill> will = session.will();
-  if (will && (durable.behind() || context_.budgets.disk().free() == 0)) return context_.counters.limit_disk_full.add();
+  if (will && !journal_has_room()) {
+    if (deferred_.empty()) timer_->start(kStoreRetry, [this] { store_deferred(); });
+    deferred_.insert(session.key());
+    return;
+  }
   client.will.stored = will.has_value();
   std::string key = session::keys::of(session::keys::kSession, client.uid);
   if (will) {
@@ -47,6 +58,21 @@ void Wills::store_memory_will(Client& client) {
     durable.erase(std::move(key));
   }
   durable.will(client.uid, will);
+}
+
+/// CONNACK does not wait for the will, so nothing else limits the wills that wait for the disk.
+bool Wills::journal_has_room() const {
+  return context_.durable->waiting_bytes() < kWaitingBytesMax && context_.budgets.disk().free() > 0;
+}
+
+void Wills::store_deferred() {
+  for (size_t bytes = 0; !deferred_.empty() && bytes < kWaitingBytesMax && journal_has_room();) {
+    Client* const client = context_.find_client(deferred_.extract(deferred_.begin()).value());
+    if (!client) continue;
+    bytes += client->will.bytes;
+    changed(*client);
+  }
+  if (!deferred_.empty()) timer_->start(kStoreRetry, [this] { store_deferred(); });
 }
 
 void Wills::discard(Client& client) {

@@ -2,6 +2,8 @@
 // publication (docs/durability.md).
 #pragma once
 
+#include <memory>
+#include <set>
 #include <string>
 
 #include "service/broker/client_access.h"
@@ -29,8 +31,12 @@ class Wills {
 
  private:
   void store_memory_will(Client& client);
+  bool journal_has_room() const;
+  void store_deferred();
 
   WorkerContext& context_;
+  std::set<std::string> deferred_;  // keys of the memory sessions whose wills wait for room in the journal
+  std::unique_ptr<port::Timer> timer_ = context_.loop.make_timer();
   ClientAccess& access_;
   RetainedMessages& retained_;
   PublishHandler& publishing_;
