@@ -8,12 +8,14 @@ import subprocess
 import pytest
 from cluster import wait_status
 from devices import connect
-from disks import fill, needs_root, small_disk  # noqa: F401 (a fixture)
+from disks import fill, free_bytes, needs_root, small_disk  # noqa: F401 (a fixture)
 from test_api import Api
 from test_cluster_members import add_user, alarms, wait_etcd_members, wait_users
 from test_cluster_messages import leave_session
 from test_cluster_operation import PLAIN_API, ask
 from waiting import patience
+
+MIB = 1024 * 1024
 
 
 def readiness(node):
@@ -21,10 +23,11 @@ def readiness(node):
     return status, document.get("code")
 
 
-def expect_numbers(subscriber, topic, count):
+def expect_numbers(subscriber, topic, count, first=0):
+    """`first`: the first connection that resumes the session."""
     subscriber.wait(lambda: count - 1 in subscriber.numbers(topic))
     assert sorted(set(subscriber.numbers(topic))) == list(range(count))
-    assert all(connection.present for connection in subscriber.connections)
+    assert all(connection.present for connection in subscriber.connections[first:])
 
 
 def test_a_core_with_a_damaged_etcd_log_loses_nothing_and_joins_again(make_cluster, device):
@@ -83,6 +86,23 @@ def test_a_core_with_a_full_disk_is_unready_and_serves_only_its_clean_sessions(m
     assert readiness(a) == (200, None)
     publisher.publish("t/2", [0], 1)
     clean.wait(lambda: clean.numbers("t/2"))
+
+
+@needs_root
+def test_a_disk_that_becomes_full_under_load_loses_no_message(make_cluster, device, small_disk):  # noqa: F811
+    a, b, c = cluster = make_cluster(etcd=True, peer_timeout="5s")
+    small_disk(a.data, "400m")
+    cluster.start()
+    subscriber, publisher = device(a, "subscriber", ["t"]), device(c if "a" in b.view()["replicas"] else b, "publisher")
+    cluster.wait_agreed(routes=1).wait_replicas()
+    subscriber.server = c
+    with open(a.data / "ballast", "wb") as ballast:
+        os.posix_fallocate(ballast.fileno(), 0, free_bytes(a.data) - 150 * MIB)
+        publisher.publish("t", range(900), 2)
+        subscriber.wait(lambda: len(subscriber.received) >= 50)
+        os.posix_fallocate(ballast.fileno(), 0, os.fstat(ballast.fileno()).st_size + free_bytes(a.data) - 20 * MIB)
+    publisher.wait_idle()
+    expect_numbers(subscriber, "t", 900, first=1)
 
 
 @pytest.mark.parametrize("writes_table", [False, True])
