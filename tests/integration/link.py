@@ -98,6 +98,7 @@ def read_ack(body):
     for _ in range(r.varint()):
         first = r.varint()
         out["rejects"].append((first, first + r.varint(), r.sized().decode()))
+    out["staged"] = [r.fixed("Q") for _ in range(r.varint())]
     return out
 
 

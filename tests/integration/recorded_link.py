@@ -64,6 +64,20 @@ def greeted(hello, receiver):
         yield peer
 
 
+def wait_for_answer(peer, events):
+    """Waits until the batch is accepted or staged. Other ACKs answer an earlier DECIDE."""
+    reader = link.Reader(events[FRAME_HEAD:])
+    stream = reader.fixed("Q")
+    _, _, _, first, _, _ = (reader.varint() for _ in range(6))
+    _, flags = reader.fixed("B"), reader.fixed("B")
+    attempt = reader.fixed("Q") if flags & 2 else None
+    while True:
+        ack = link.read_ack(peer.wait_for(link.ACK)[1])
+        assert ack["rejects"] == []
+        if ack["stream"] == stream and (attempt in ack["staged"] or any(begin <= first < end for begin, end in ack["accepted"])):
+            return
+
+
 def replay(recording, receiver):
     """Sends each frame after the answer to the one before."""
     (hello, *frames), rest = split_frames(recording)
@@ -72,7 +86,7 @@ def replay(recording, receiver):
         for frame in frames:
             if frame[5] == link.EVENTS:
                 peer.send_events(frame)
-                assert link.read_ack(peer.wait_for(link.ACK)[1])["rejects"] == []
+                wait_for_answer(peer, frame)
             else:
                 peer.send(frame)
             if frame[5] == link.RESUME:
