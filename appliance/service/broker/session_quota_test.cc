@@ -166,24 +166,24 @@ TEST_P(Quota, wills_and_messages_for_later_count_as_well) {
 // --- budgets of disk and memory
 
 TEST_P(Quota, the_queues_of_one_user_leave_half_of_the_disk_to_the_others) {
-  constexpr uint64_t kDisk = 4'000'000;
+  constexpr uint64_t kDisk = 2'400'000;
   open();
   rig->broker().budgets().disk().set_free(kDisk);
   for (int i = 0; i < 10; ++i) leave("id=" + std::to_string(i), "t/" + std::to_string(i));
   leave("id=a" + kAlice, "alice");
   login("id=p");
   MqttClient& p = *last;
-  const std::string payload(80'000, 'x');
-  for (int i = 0; i < 100; ++i)
+  const std::string payload(20'000, 'x');
+  for (int i = 0; i < 240; ++i)
     EXPECT_THAT(say(p, "publish topic=t/" + std::to_string(i % 10) + " qos=1 id=1 payload=" + payload),
                 ElementsAre(HasSubstr("puback id=1")));
   const session::BudgetPool& disk = rig->broker().budgets().disk();
   EXPECT_LE(disk.used(), kDisk / 2);
   EXPECT_GE(disk.used(), kDisk / 2 - 2 * payload.size());
-  EXPECT_GE(rig->stats().limit_user_budget, 70U);
-  EXPECT_EQ(rig->stats().dropped_queue_full, 100U - disk.used() / payload.size());
+  EXPECT_GE(rig->stats().limit_user_budget, 168U);
+  EXPECT_EQ(rig->stats().dropped_queue_full, 240U - disk.used() / payload.size());
   for (int i = 0; i < 6; ++i) say(p, "publish topic=alice qos=1 id=2 payload=" + payload);
-  EXPECT_GE(disk.used(), kDisk / 2 + 400'000);
+  EXPECT_GE(disk.used(), kDisk / 2 + 100'000);
 
   const uint64_t before = disk.used();
   rig->restart();
