@@ -89,11 +89,19 @@ void DurableSessions::record(uint64_t uid, uint16_t packet_id, const session::Me
   refer_to(message);
 }
 
-port::WriteBatch DurableSessions::recording(uint64_t uid, uint16_t packet_id, const session::Message& message) const {
+port::WriteBatch DurableSessions::recording(uint64_t uid, uint16_t packet_id, const session::Message& message) {
+  ++tapping_[uid].messages;
   port::WriteBatch out;
   out.put(keys::inbound(uid, packet_id), session::encode_number(message.number));
   out.put(keys::of(keys::kMessage, message.number), session::encode(message, clock()));
   return out;
+}
+
+void DurableSessions::tapped(uint64_t uid) {
+  const auto open = tapping_.find(uid);
+  if (open == tapping_.end() || --open->second.messages > 0) return;
+  if (open->second.session_ended) ended(uid);
+  tapping_.erase(open);
 }
 
 void DurableSessions::routed(uint64_t uid, uint16_t packet_id, uint64_t number) {
@@ -215,6 +223,7 @@ void DurableSessions::ended(uint64_t uid) {
   erase(keys::of(keys::kEnding, uid));
   put(keys::of(keys::kErasing, uid), {});
   batch_.ended.push_back(uid);
+  if (const auto open = tapping_.find(uid); open != tapping_.end()) open->second.session_ended = true;
 }
 
 // --- turns

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <deque>
+#include <map>
 #include <string>
 #include <utility>
 #include <vector>
@@ -74,8 +75,10 @@ class DurableSessions final : public session::Keeper, public session::MessageNum
   void ended(uint64_t uid);
   /// Stores a QoS 2 message before it is routed. Message::redo is set.
   void record(uint64_t uid, uint16_t packet_id, const session::MessagePtr& message);
-  /// Returns the same records for the commit of a tap. Call record() after that commit.
-  port::WriteBatch recording(uint64_t uid, uint16_t packet_id, const session::Message& message) const;
+  /// Returns the same records for the commit of a tap. Call record() after that commit, and tapped() in any case.
+  port::WriteBatch recording(uint64_t uid, uint16_t packet_id, const session::Message& message);
+  /// The publish of a recording() has ended. If its session has ended before, erases the records that came too late.
+  void tapped(uint64_t uid);
   /// All queues have the message on disk.
   void routed(uint64_t uid, uint16_t packet_id, uint64_t number);
 
@@ -88,7 +91,7 @@ class DurableSessions final : public session::Keeper, public session::MessageNum
   /// Returns whether clients wait for the disk: not with durability = "lazy".
   bool waits() const { return journal_.durability() == Durability::fsync; }
   bool behind() const { return journal_.behind(); }
-  uint64_t waiting_bytes() const { return journal_.stats().waiting_bytes; }
+  uint64_t waiting_bytes() const { return journal_.waiting_bytes(); }
   bool far_behind() const { return journal_.far_behind(); }
   /// Returns the number of changed records. It shows whether a client's packets have caused writes.
   uint64_t changes() const { return changes_; }
@@ -139,6 +142,11 @@ class DurableSessions final : public session::Keeper, public session::MessageNum
   uint64_t added_ = 0;
   uint64_t changes_ = 0;
   std::vector<session::Session*> touched_;
+  struct Tapping {
+    size_t messages = 0;
+    bool session_ended = false;
+  };
+  std::map<uint64_t, Tapping> tapping_;                        // by uid
   std::deque<std::pair<uint64_t, session::Session*>> waking_;  // by turn
   std::deque<std::pair<uint64_t, port::Task>> waiting_;        // by turn
   uint64_t numbers_next_ = 0;

@@ -646,6 +646,19 @@ TEST_P(Durable, pubrec_waits_for_the_far_end_over_restarts) {
   EXPECT_THAT(payloads(rig.connect(std::string("id=s") + kKept).take()), ElementsAre("x"));
 }
 
+TEST_P(Durable, session_that_ends_while_its_message_waits_for_the_tap_leaves_no_records) {
+  FarTap tap(rig);
+  rig.tap = &tap;
+  rig.restart();
+  MqttClient& p = connect(std::string("id=p") + kKept);
+  say(p, "publish topic=t qos=2 id=7 payload=x");
+  say(p, "disconnect session_expiry=0");
+  ASSERT_EQ(broker_records(rig.store)['s'], 0U);
+  tap.reach();
+  rig.run();
+  for (const char kind : {'i', 'm', 'f'}) EXPECT_EQ(broker_records(rig.store)[kind], 0U) << kind;
+}
+
 TEST(DurableLazy, acknowledges_at_once_and_writes_within_a_second) {
   DurableRig rig(2, {}, Durability::lazy);
   rig.disk().hold();

@@ -164,6 +164,7 @@ class Journal {
   bool idle() const { return waiting_.load(std::memory_order_relaxed) == 0; }
   /// Returns whether no batch waits for the disk or for a replica.
   bool complete() const { return waiting_bytes_.load(std::memory_order_relaxed) == 0; }
+  uint64_t waiting_bytes() const { return waiting_bytes_.load(std::memory_order_relaxed); }
   JournalStats stats() const;
 
   /// Event loop: commits the cursor of an event source. The same batch erases the records about the stream's events

@@ -8,6 +8,7 @@ namespace ph::broker {
 
 void PublishResults::finish(const std::string& key, const PublishResult& result) {
   if (!finish_here(key, result)) context_.mail.send_to_others(PublishResultMoved{key, result});
+  if (result.tapped) context_.durable->tapped(result.uid);
 }
 
 /// Returns whether this worker has the session.
