@@ -30,7 +30,13 @@ class BudgetPool {
   /// Sets the size. Existing charges stay, also above it.
   void set_size(uint64_t bytes) { size_.store(bytes, std::memory_order_relaxed); }
   /// Sets the free size; later charges reduce it.
-  void set_free(uint64_t bytes) { size_.store(used() + bytes, std::memory_order_relaxed); }
+  void set_free(uint64_t bytes) {
+    const uint64_t size = used() + bytes;
+    size_.store(size, std::memory_order_relaxed);
+    if (size > peak()) peak_.store(size, std::memory_order_relaxed);
+  }
+  /// Returns the largest size that set_free() has set.
+  uint64_t peak() const { return peak_.load(std::memory_order_relaxed); }
   /// Bytes that have been given back since the start.
   uint64_t released() const { return released_.load(std::memory_order_relaxed); }
 
@@ -38,6 +44,7 @@ class BudgetPool {
   friend class Budget;
   static constexpr uint64_t kUnlimited = uint64_t{1} << 60;
   std::atomic<uint64_t> size_;
+  std::atomic<uint64_t> peak_{0};
   std::atomic<uint64_t> used_{0};
   std::atomic<uint64_t> released_{0};
 };
@@ -54,6 +61,7 @@ class Budget {
     return used() + more <= std::max(always, times * (free - std::min(free, more)));
   }
   uint64_t used() const { return used_.load(std::memory_order_relaxed); }
+  const BudgetPool& pool() const { return pool_; }
 
  private:
   friend class Charge;
@@ -109,6 +117,7 @@ class Charge {
     bytes_ = bytes;
   }
   uint64_t bytes() const { return bytes_; }
+  uint64_t pool_peak() const { return budget_ ? budget_->pool().peak() : 0; }
   bool fits(uint64_t more, uint64_t times = 1, uint64_t always = 0) const {
     return !budget_ || budget_->fits(more, times, always);
   }

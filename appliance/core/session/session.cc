@@ -22,7 +22,12 @@ constexpr size_t kReserveBytes = 2;
 // while queues of the same user use up the budget.
 constexpr size_t kEntryBytes = 100;  // of an entry beside its message
 constexpr uint64_t kFlightTimes = 2;
-constexpr uint64_t kAlwaysBytes = 1024UL * 1024;  // of the disk, for each user
+
+/// Returns the bytes of the disk that a user keeps when something else fills it: such a user is not the cause, and must
+/// not lose acknowledged messages. A full disk refuses publishers instead.
+uint64_t always_bytes(const Charge& disk) {
+  return std::max<uint64_t>(uint64_t{1} << 20, disk.pool_peak() / 8);
+}
 
 }  // namespace
 
@@ -129,7 +134,7 @@ void Session::deliver(Outgoing& message, Copy copy, Instant now, bool hold) {
       !mqueue_.empty() || !stored_.empty() || resent_ < inflight_.size() || inflight_.size() >= window() || congested();
   const MessageView& m = message.view();
   const size_t bytes = m.topic.size() + m.payload.size() + m.properties.size();
-  if (!waits && durable() && !disk_.fits(bytes + kEntryBytes, kFlightTimes, kAlwaysBytes)) {
+  if (!waits && durable() && !disk_.fits(bytes + kEntryBytes, kFlightTimes, always_bytes(disk_))) {
     context_->counters.limit_user_budget.add();
     return context_->counters.dropped_queue_full.add();
   }
@@ -203,7 +208,7 @@ void Session::charge() {
 /// Returns whether the user's budget has no room for another message in the queue.
 bool Session::over_budget(size_t bytes, uint8_t qos) {
   // A full disk refuses publishers, but the messages that it has admitted just before still arrive.
-  if (durable() && qos > 0) return !disk_.fits(bytes + kEntryBytes, 1, kAlwaysBytes);
+  if (durable() && qos > 0) return !disk_.fits(bytes + kEntryBytes, 1, always_bytes(disk_));
   return !output_ && !memory_.fits(bytes + kEntryBytes);
 }
 
