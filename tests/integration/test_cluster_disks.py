@@ -5,6 +5,7 @@ import pty
 import shutil
 import subprocess
 
+import mqtt
 import pytest
 from cluster import wait_status
 from devices import connect
@@ -96,6 +97,13 @@ def test_a_disk_that_becomes_full_under_load_loses_no_message(make_cluster, devi
     subscriber, publisher = device(a, "subscriber", ["t"]), device(c if "a" in b.view()["replicas"] else b, "publisher")
     cluster.wait_agreed(routes=1).wait_replicas()
     subscriber.server = c
+    hoarder = connect(a, "offline")  # the queue of the same user is above its minimum of 1 MiB
+    hoarder.subscribe("large", 1)
+    hoarder.disconnect()
+    for _ in range(3):
+        source = mqtt.Client(a.mqtt_port)
+        source.publish("large", bytes(700_000), 1)
+        source.close()
     with open(a.data / "ballast", "wb") as ballast:
         os.posix_fallocate(ballast.fileno(), 0, free_bytes(a.data) - 150 * MIB)
         publisher.publish("t", range(900), 2)
@@ -127,6 +135,27 @@ def test_the_replica_wins_over_a_restored_snapshot(make_cluster, device, writes_
     assert len(subscriber.received) == 600
     assert "disk_restored" in alarms(a)
     wait_users(cluster, *["after-the-snapshot"] * writes_table)
+
+
+def test_a_restored_snapshot_waits_for_its_replica(make_cluster, device):
+    a, b, c = cluster = make_cluster(etcd=True).start()
+    replica, other = (b, c) if "b" in a.view()["replicas"] else (c, b)
+    leave_session(cluster, a)
+    a.stop()
+    snapshot = shutil.copytree(a.data, a.folder / "snapshot", ignore=shutil.ignore_patterns("cluster"))
+    cluster.start()
+    device(other, "publisher").publish("t/1", range(500), 2).wait_idle()
+    cluster.wait_replicas().wait_drained()
+    a.stop()
+    replica.kill()
+    (a.data / "cluster").rename(snapshot / "cluster")  # the two cores that run need their etcd members for a quorum
+    shutil.rmtree(a.data)
+    snapshot.rename(a.data)
+    a.start(60)
+    wait_status(lambda: "disk_restored" in alarms(a), a.status)
+    assert not a.view()["owns_sessions"]
+    cluster.start()
+    expect_numbers(device(a, "subscriber"), "t/1", 500)
 
 
 def test_restore_on_a_member_changes_nothing_and_names_the_procedure(make_cluster):

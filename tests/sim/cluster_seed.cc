@@ -35,7 +35,8 @@ class RandomRun {
       : shape_(random_cluster_shape(Random(seed ^ 0xC1A57E2), replicated)),
         sim_(seed, shape_),
         world_(sim_.world()),
-        random_(world_.random()) {}
+        random_(world_.random()),
+        accidents_(seed ^ 0xACC1DE27) {}
 
   SeedResult run() {
     add_clients();
@@ -49,6 +50,7 @@ class RandomRun {
     if (shape_.replicas > 0 && shape_.exact_counts && fault_chance_ > 0 && random_.chance(0.25)) kill_successor();
     for (uint64_t bursts = 8 + random_.below(24); bursts > 0; --bursts) burst(true);
     sim_.heal();
+    if (shape_.replicas > 0 && !shape_.events && accidents_.chance(0.4)) accident();
     burst(false);  // the healed cluster has to keep all promises again
     return {sim_.finish(), world_.trace(), sim_.tally()};
   }
@@ -151,6 +153,37 @@ class RandomRun {
     sim_.heal();
   }
 
+  /// Begins one accident of operation in the healed cluster, and heals it.
+  void accident() {
+    const size_t node = accidents_.below(shape_.nodes);
+    const Duration length = world_.between(100ms, 15s);
+    switch (accidents_.below(4)) {
+      case 0:
+        sim_.inject(NodeFault::full_disk, node, length);
+        break;
+      case 1:
+        sim_.inject(NodeFault::removal, node, length);
+        break;
+      case 2:
+        sim_.drain(node);
+        break;
+      default:
+        restore_beside_failure(node, length);
+    }
+    for (uint64_t bursts = 2 + accidents_.below(10); bursts > 0; --bursts) burst(false);
+    sim_.heal();
+  }
+
+  /// Takes a node back to a snapshot while another one is down, which may have the only newer data.
+  void restore_beside_failure(size_t node, Duration length) {
+    const auto restore = sim_.snapshot(node);
+    for (uint64_t bursts = 1 + accidents_.below(4); bursts > 0; --bursts) burst(false);
+    sim_.heal();
+    world_.run_for(1500ms);  // the witnesses get the progress
+    restore(world_.between(10ms, 500ms));
+    sim_.inject(NodeFault::power_cut, (node + 1 + accidents_.below(shape_.nodes - 1)) % shape_.nodes, length);
+  }
+
   /// Kills a core, and the core with its replica while that one runs the stand-in.
   void kill_successor() {
     const size_t cores = shape_.nodes - shape_.replicants, node = random_.below(cores);
@@ -233,6 +266,7 @@ class RandomRun {
   ClusterSim sim_;
   World& world_;
   Random& random_;
+  Random accidents_;
   std::vector<Publisher> publishers_;
   std::vector<Mover> movers_;
   std::vector<NodeFault> node_faults_;

@@ -18,6 +18,7 @@ namespace {
 constexpr ByteView kLastingRecords[] = {"m/v", "m/n", "m/r/", "m/z/v", "m/z/j", "m/z/n/", "m/z/r/"};
 
 constexpr Duration kRefusalsInterval = 100ms;
+constexpr uint64_t kDiskReserve = 1024;
 
 Nodes bit(size_t node) {
   return Nodes{1} << node;
@@ -51,7 +52,7 @@ ClusterSim::ClusterSim(uint64_t seed, const ClusterShape& shape)
       fabric_.way(host(a), host(b)) = {world_.between(50us, shape_.latency_max), shape_.latency_max / 4};
   }
   etcd_.on_change = std::bind_front(&ClusterSim::on_shard_row, this);
-  if (history_.small_spools) watch_refusals();
+  if (watches_refusals_) watch_refusals();
   if (shape_.events) add_edge();
   heal();
 }
@@ -75,7 +76,7 @@ std::string ClusterSim::config(size_t node) const {
 void ClusterSim::add_node(size_t node) {
   NodeOptions options{.name = host(node), .config = config(node), .disk_stall_chance = 0};
   options.adjust = [this, node](settings::Settings& settings) {
-    settings.node.disk_reserve.value = 0;
+    settings.node.disk_reserve.value = kDiskReserve;
     for (size_t i = 0; i < shape_.nodes; ++i) settings.cluster.peers.push_back(host(i));  // without [tls]
     settings.cluster.spool_max.value = shape_.spool_bytes_max;
     if (shape_.replicas > 0) settings.cluster.seeds = settings.cluster.peers;
@@ -101,6 +102,7 @@ void ClusterSim::add_node(size_t node) {
 void ClusterSim::start(size_t node) {
   if (nodes_[node]->up()) return;
   log_.emplace(world_.now(), host(node) + " starts");
+  if (removed_ == node) set_member(node, true);
   history_.faults.end(Faults::kProcess, bit(node), world_.now());
   nodes_[node]->start();
 }
@@ -238,8 +240,9 @@ void ClusterSim::publish_event() {
 // --- faults
 
 void ClusterSim::inject(NodeFault fault, size_t node, Duration length) {
-  static constexpr const char* kNames[] = {"kill",   "power cut",    "armed kill",   "armed power cut", "stop",
-                                           "freeze", "hanging disk", "failing disk", "isolation",       "lost disk"};
+  static constexpr const char* kNames[] = {"kill",      "power cut", "armed kill",   "armed power cut",
+                                           "stop",      "freeze",    "hanging disk", "failing disk",
+                                           "isolation", "lost disk", "full disk",    "removal"};
   if (fault == NodeFault::lost_disk && !may_lose_disk(node)) fault = NodeFault::power_cut;
   Node& target = *nodes_[node];
   const Instant end = world_.now() + length;
@@ -279,6 +282,17 @@ void ClusterSim::inject(NodeFault fault, size_t node, Duration length) {
         nodes_[node]->fail_disk(DiskFault::none);
         history_.faults.end(Faults::kDisk, bit(node), world_.now());
       });
+    case NodeFault::full_disk:
+      target.fail_disk(DiskFault::full);
+      if (!std::exchange(watches_refusals_, true)) watch_refusals();
+      faults.begin(Faults::kDisk, bit(node), world_.now());
+      return until_healed(length, [this, node] {
+        nodes_[node]->fail_disk(DiskFault::none);
+        history_.faults.end(Faults::kDisk, bit(node), world_.now());
+      });
+    case NodeFault::removal:
+      target.crash(Crash::power_cut);
+      return set_member(node, false);
     case NodeFault::isolation:
       for (size_t other = 0; other < shape_.nodes; ++other)
         if (other != node) inject(WayFault::cut, node, other, length);

@@ -59,6 +59,8 @@ enum class NodeFault : uint8_t {
   failing_disk,
   isolation,  // from the other nodes, but not from clients
   lost_disk,  // with a power cut; only that if the node has the only copy of some data
+  full_disk,
+  removal,  // a power cut, and the node is no member until it starts again
 };
 enum class WayFault : uint8_t { cut, one_way_cut, reset, stalled_connection };
 
@@ -80,7 +82,7 @@ class ClusterSim {
   void inject(WayFault fault, size_t from, size_t to, Duration length);
   void inject(const EtcdModel::Faults& faults, Duration length);
   /// Returns a function that ends the node, and starts it with the present state of its store after a time. The node's
-  /// replica and the hosts of its copies must have no fault meanwhile, because they have the only newer data.
+  /// replica and the hosts of its copies must keep their disks meanwhile, because they have the only newer data.
   std::function<void(Duration)> snapshot(size_t node);
   /// Delays the disk of a node, or one of its connections, so briefly that all promises remain.
   void delay(size_t node);
@@ -136,6 +138,7 @@ class ClusterSim {
   ClusterHistory history_;
   Tally tally_;
   std::vector<uint64_t> refused_;  // by node: messages of its process, at the last look
+  bool watches_refusals_ = history_.small_spools;
   uint64_t fence_timeouts_ = 0;
   bool faulty_ = false;   // a fault was injected since the last healing
   Instant pauses_end_{};  // of freezes and stalls, which heal() cannot end

@@ -481,6 +481,45 @@ TEST_F(FailoverScenario, node_with_a_restored_disk_does_not_overwrite_its_replic
   EXPECT_EQ(sim_->replication(0).counters.disks_restored, 1u);
 }
 
+TEST_F(FailoverScenario, restored_host_waits_for_its_replica) {
+  begin();
+  subscriber_->leave(Ending::disconnected, 10s, "n0");
+  const auto restore = sim_->snapshot(0);
+  send(100, 10ms);
+  wait(1500ms);
+  restore(10ms);
+  sim_->inject(NodeFault::power_cut, 1, 30s);
+  wait(25s);
+  EXPECT_EQ(sim_->replication(0).counters.disks_restored, 1u);
+  sim_->heal();
+  EXPECT_EQ(received(*subscriber_), 100u);
+}
+
+TEST_F(FailoverScenario, restored_replica_waits_for_the_host) {
+  begin();
+  subscriber_->leave(Ending::disconnected, 10s, "n2");
+  wait(1s);
+  const auto restore = sim_->snapshot(1);
+  send(100, 10ms);
+  wait(1500ms);
+  restore(10ms);
+  sim_->inject(NodeFault::power_cut, 0, 40s);
+  wait(35s);
+  EXPECT_EQ(sim_->replication(1).counters.failovers, 0u);
+  sim_->heal();
+  EXPECT_EQ(received(*subscriber_), 100u);
+}
+
+TEST_F(FailoverScenario, node_with_a_full_disk_gives_its_sessions_up) {
+  begin();
+  sim_->inject(NodeFault::full_disk, 0, 1h);
+  subscriber_->leave(Ending::dropped, 5s, "n2");
+  send(100, 100ms);
+  wait(5s);
+  EXPECT_EQ(received(*subscriber_), 100u);
+  EXPECT_NE(sim_->replication(0).journal_fault, "");
+}
+
 TEST_F(FailoverScenario, client_gets_its_session_within_three_seconds_of_an_orderly_stop) {
   begin();
   sim_->inject(NodeFault::stop, 0, 1h);

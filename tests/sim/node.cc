@@ -164,6 +164,7 @@ void Node::fail_disk(DiskFault fault) {
   const bool broken = fault == DiskFault::broken;
   store_.fail_writes = store_.fail_reads = broken;
   files_.unmounted = fault == DiskFault::gone;
+  files_.reports_full = fault == DiskFault::full;
   files_.fault = nullptr;
   if (!broken && fault != DiskFault::unreadable) return;
   files_.fault = [broken](test::FileOp op, const std::string& path) -> std::optional<Error> {

@@ -39,6 +39,7 @@ enum class DiskFault : uint8_t {
   unreadable,  // files cannot be read
   broken,      // every call fails, those of the store as well
   gone,        // the file system is not mounted: nothing is there by name
+  full,        // another program has used the reserve, too
 };
 
 struct NodeOptions {

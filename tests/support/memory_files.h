@@ -78,7 +78,8 @@ class MemoryFiles : public port::Files {
   // --- settings of a test
   std::function<std::optional<Error>(FileOp, const std::string& path)> fault;
   uint64_t capacity = UINT64_MAX;
-  uint32_t user_id = 0;  // of the code under test
+  bool reports_full = false;  // space() has nothing available, but writes succeed
+  uint32_t user_id = 0;       // of the code under test
   uint64_t device = 7;
   bool unmounted = false;     // nothing is there by name, and nothing can be made; open files still work
   bool sync_lies = false;     // File::sync and sync_directory confirm and do nothing
@@ -262,7 +263,7 @@ class MemoryFiles : public port::Files {
   }
   Result<port::DiskSpace> space(const std::string&) override {
     uint64_t u = used();
-    return port::DiskSpace{capacity, capacity > u ? capacity - u : 0};
+    return port::DiskSpace{capacity, capacity > u && !reports_full ? capacity - u : 0};
   }
 
  private:

@@ -96,16 +96,21 @@ std::map<uint64_t, Copies::Copy>::const_iterator Copies::complete(ByteView shard
 
 /// The store has each batch that was acknowledged, but a copy that has just become complete may not be there yet. The
 /// previous one counts then.
-void Copies::on_mark(const std::string&, ByteView shard, port::Peers::Respond respond) const {
+Result<JournalMark> Copies::mark(ByteView shard) const {
   JournalMark newest;
-  const auto scanned = context_.store.scan(keys::kCopy, [&](ByteView key, ByteView value) {
+  PH_TRY(context_.store.scan(keys::kCopy, [&](ByteView key, ByteView value) {
     const auto copy = peer::unpack<CopyRecord>(value);
     const auto number = session::keys::number_in(key, keys::kCopy);
     if (copy && number && copy->complete && copy->shard == shard)
       newest = read_mark(context_.store, copy_prefix(*number)).value_or(JournalMark{});
     return true;
-  });
-  respond(scanned ? peer::pack(newest) : "");
+  }));
+  return newest;
+}
+
+void Copies::on_mark(const std::string&, ByteView shard, port::Peers::Respond respond) const {
+  const Result<JournalMark> newest = mark(shard);
+  respond(newest ? peer::pack(*newest) : "");
 }
 
 std::string Copies::take(const ShardRow& row, port::Task done) {

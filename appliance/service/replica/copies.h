@@ -21,6 +21,8 @@ class Copies {
   /// Serves kMarkService.
   void on_mark(const std::string& from, ByteView shard, port::Peers::Respond respond) const;
 
+  /// Returns the mark of the complete copy in the store, with counts of 0 if there is none. Errors: of the store.
+  Result<JournalMark> mark(ByteView shard) const;
   bool has_complete(const std::string& shard) const { return complete(shard) != copies_.end(); }
   /// Returns CopyRecord::clock_offset_ms of the complete copy, which must exist.
   uint64_t clock_offset_ms(const std::string& shard) const { return complete(shard)->second.clock_offset_ms; }

@@ -1,6 +1,7 @@
 #include "service/replica/failover.h"
 
 #include "base/log.h"
+#include "service/replica/witness.h"
 
 namespace ph::replica {
 namespace {
@@ -165,12 +166,27 @@ void Failover::ask_cores(const Listed& row) {
     if (node.core && node.name != row.host) voters.push_back(node.name);
   open_votes_ = voters.size();
   const auto missing = std::make_shared<size_t>(voters.size() / 2 + 1);
+  const auto on_vote = [this, row, missing](const Result<std::string>& vote) {
+    --open_votes_;
+    const port::Peers::Node* const host = context_.peers->find(row.host);
+    if (vote && *vote == "down" && --*missing == 0 && host && host->down) take(row);
+  };
   for (const std::string& voter : voters)
-    context_.peers->call(voter, kVoteService, row.host, kVoteTimeout, [this, row, missing](Result<std::string> vote) {
-      --open_votes_;
-      const port::Peers::Node* const host = context_.peers->find(row.host);
-      if (vote && *vote == "down" && --*missing == 0 && host && host->down) take(row);
+    ask_witness(context_, voter, row, [this, row, voter, on_vote](std::optional<uint64_t> witnessed) {
+      if (!witnessed || is_outdated(row, *witnessed)) return on_vote("");
+      context_.peers->call(voter, kVoteService, row.host, kVoteTimeout, on_vote);
     });
+}
+
+/// Returns true if this node's disk was restored, and its copy lacks batches. The shard then waits for its host.
+bool Failover::is_outdated(const Listed& row, uint64_t witnessed) {
+  const uint64_t count = copies_.mark(row.name()).value_or(JournalMark{}).count;
+  if (count == 0 || count >= witnessed) return false;
+  if (std::exchange(outdated_term_, row.term) != row.term) {
+    ++context_.counters.disks_restored;
+    log_error("cluster_replica_outdated", {{"shard", row.name()}, {"missing_batches", witnessed - count}});
+  }
+  return true;
 }
 
 void Failover::take(const Listed& row) {

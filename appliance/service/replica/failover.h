@@ -40,6 +40,7 @@ class Failover {
   void step_without_host(const Listed& row);
   bool due(const Listed& row, const port::Peers::Node& host) const;
   void ask_cores(const Listed& row);
+  bool is_outdated(const Listed& row, uint64_t witnessed);
   void take(const Listed& row);
 
   Context& context_;
@@ -50,6 +51,7 @@ class Failover {
   std::map<std::string, Instant> last_up_;   // by member
   std::map<std::string, Instant> removed_;   // by key of a row: since when its node is no member
   Instant last_isolated_{};                  // when this node last reached too few cores for a vote
+  uint64_t outdated_term_ = 0;               // of the last row whose copy was outdated
   size_t open_votes_ = 0;
   size_t next_ = 0;  // rows take turns
 };

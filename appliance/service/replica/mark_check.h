@@ -16,8 +16,8 @@ class MarkCheck {
  public:
   enum class Outcome : uint8_t { open, newest, outdated };
 
-  /// Call regularly until the outcome is `newest`. `count` is that of the host's mark. A replica that is down does not
-  /// count, or its failure would keep the sessions away for ever.
+  /// Call regularly until the outcome is `newest`. `count` is that of the host's mark. A replica that is down counts
+  /// only if a witness proves the journal outdated, or each failure of a replica could keep the sessions away.
   Outcome step(Context& context, const ShardRow& row, uint64_t count);
 
  private:
@@ -27,9 +27,13 @@ class MarkCheck {
   };
 
   void ask(Context& context, const std::string& node, const std::string& shard);
+  bool ask_witnesses(Context& context, const ShardRow& row, uint64_t count);
+  void note_restored(Context& context);
 
   std::map<std::string, Question> questions_;  // by replica
+  std::map<std::string, Question> witnesses_;  // by core
   bool outdated_ = false;
+  bool restored_ = false;
   std::shared_ptr<void> alive_ = std::make_shared<bool>();
 };
 

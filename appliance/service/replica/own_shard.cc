@@ -105,6 +105,10 @@ void OwnShard::store(OwnRecord fresh, port::Task done) {
   });
 }
 
+void OwnShard::announce_stop() {
+  if (const Listed* const row = context_.own_row(context_.name); row && replicas_) replicas_->report(*row);
+}
+
 void OwnShard::describe(Status& out) const {
   out.shard = name();
   out.trouble = "the tables have not confirmed that this node owns its sessions";

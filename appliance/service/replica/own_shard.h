@@ -26,6 +26,8 @@ class OwnShard {
   /// Discards the journal before the tables show the failover, which another node has seen.
   void on_failover(cluster::Hub& hub, uint64_t next_epoch);
   uint64_t epoch() const { return record_.epoch; }
+  /// Sends the last progress to the witnesses.
+  void announce_stop();
   void describe(Status& out) const;
 
  private:

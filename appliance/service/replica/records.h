@@ -5,6 +5,7 @@
 //   the store        j/o                     OwnRecord
 //                    j/h/ number             CopyRecord
 //                    j/c/ number key         one record of that copy of a journal
+//                    j/w/ shard              Progress of another node's journal
 //   a journal        m/z/j                   JournalMark
 //
 // Each change of a row has the revision of the row as its condition.
@@ -26,6 +27,7 @@ inline constexpr ByteView kTakenShard = "shards/taken/";
 inline constexpr ByteView kOwn = "j/o";
 inline constexpr ByteView kCopy = "j/h/";
 inline constexpr ByteView kCopied = "j/c/";
+inline constexpr ByteView kProgress = "j/w/";
 inline constexpr ByteView kMark = "m/z/j";
 }  // namespace keys
 
@@ -95,6 +97,16 @@ struct Append {
 
 /// Request: the name of a shard. Answer: the JournalMark of its complete copy; empty: none.
 inline constexpr const char* kMarkService = "replica.mark";
+
+struct Progress {
+  std::string shard;
+  uint64_t term = 0;
+  uint64_t count = 0;  // of the JournalMark that the host and all replicas in sync have; 0: unknown
+  PH_FIELDS(shard, term, count)
+};
+
+/// Request: the Progress that the sender knows. Answer: the highest one of that term; empty: none.
+inline constexpr const char* kProgressService = "replica.progress";
 
 inline constexpr const char* kAppendService = "replica.append";
 // Its answers. Any other text is the reason why the replica refuses the request at present.

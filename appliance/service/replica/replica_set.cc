@@ -7,7 +7,8 @@
 namespace ph::replica {
 namespace {
 
-constexpr Duration kReplaceAfter = 60s;  // a replica that returns earlier may need no new copy
+constexpr Duration kReplaceAfter = 60s;   // a replica that returns earlier may need no new copy
+constexpr Duration kReportInterval = 1s;  // each report costs each witness a sync
 
 void add_name(Names& names, const std::string& name) {
   if (!contains(names, name)) names.push_back(name);
@@ -50,9 +51,19 @@ std::optional<Instant> ReplicaSet::step(const Listed& row) {
   if (in_sync.size() >= minimum) propose(row, std::move(in_sync));
   log_.require(row.in_sync.size() >= minimum ? std::optional(required) : std::nullopt);
   log_.pump();
+  if (context_.loop.now() >= report_at_) report(row);
   // The lease must end before Failover replaces a silent node, which takes four timeouts.
   const Duration lease = 5 * context_.peers->peer_timeout() / 2;
   return std::min(log_.confirmed(), Instant::max() - lease) + lease;
+}
+
+void ReplicaSet::report(const Listed& row) {
+  if (row.run != run_ || std::exchange(reported_, log_.completed_count()) == log_.completed_count()) return;
+  report_at_ = context_.loop.now() + kReportInterval;
+  for (const port::Peers::Node& node : context_.peers->nodes())
+    if (node.core && node.up)
+      context_.peers->call(node.name, kProgressService, peer::pack(Progress{row.name(), row.term, reported_}),
+                           kReportInterval, [](const Result<std::string>&) {});
 }
 
 void ReplicaSet::begin_term(const Listed& row) {

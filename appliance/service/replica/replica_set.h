@@ -19,6 +19,8 @@ class ReplicaSet {
   std::optional<Instant> step(const Listed& row);
   /// Returns whether the shard has no replica, and cannot get one without a further step.
   bool unreplicated() const { return begun_ && possible_.empty(); }
+  /// Sends the progress of the journal to the witnesses, if it has changed. step() does so at intervals.
+  void report(const Listed& row);
   /// Sets replicas and trouble.
   void describe(const Listed& row, Status& out) const;
 
@@ -43,8 +45,10 @@ class ReplicaSet {
   std::vector<Chosen> chosen_;
   std::string last_candidate_;
   uint64_t revision_ = 0;
-  Names possible_;      // the row's in-sync set, and those of the writes that have its revision as their condition
-  bool wrote_ = false;  // there are such writes
+  Names possible_;         // the row's in-sync set, and those of the writes that have its revision as their condition
+  bool wrote_ = false;     // there are such writes
+  uint64_t reported_ = 0;  // count
+  Instant report_at_{};
 };
 
 }  // namespace ph::replica

@@ -29,7 +29,7 @@ void ReplicatedLog::write(broker::JournalWrite batch) {
     tail_.written = position;
     if (count != 0) mark_->written = count;
     tasks.written();
-    waiting_[tasks.worker].emplace_back(needs, std::move(tasks.done));
+    waiting_[tasks.worker].push_back({needs, count, std::move(tasks.done)});
     complete();
   };
   context_.committer.request_alone(std::move(entries), guarded(alive_, std::move(on_written)));
@@ -41,6 +41,7 @@ std::optional<uint64_t> ReplicatedLog::mark() {
   if (!stored && stored.error().code != ErrorCode("store.damaged")) return std::nullopt;
   const uint64_t count = stored ? stored->count : 0;
   mark_ = {count, count};
+  completed_count_ = count;
   return count;
 }
 
@@ -84,7 +85,10 @@ void ReplicatedLog::complete() {
     completed_ = std::max(completed_, position);
   }
   for (auto& [worker, batches] : waiting_)
-    for (; !batches.empty() && batches.front().first <= completed_; batches.pop_front()) batches.front().second();
+    for (; !batches.empty() && batches.front().position <= completed_; batches.pop_front()) {
+      completed_count_ = std::max(completed_count_, batches.front().count);
+      batches.front().done();
+    }
 }
 
 Instant ReplicatedLog::confirmed() const {

@@ -29,11 +29,19 @@ class ReplicatedLog {
 
   const ReplicaStream& stream(const std::string& node) const { return streams_.at(node); }
   uint64_t completed() const { return completed_; }
+  /// Returns JournalMark::count of the last batch that has completed; 0 before the first copy of a term is complete.
+  uint64_t completed_count() const { return completed_ == 0 ? 0 : completed_count_; }
   /// Returns the earliest ReplicaStream::confirmed() of the required replicas.
   Instant confirmed() const;
   size_t waiting() const;
 
  private:
+  struct Written {
+    uint64_t position = 0;  // that the replicas need
+    uint64_t count = 0;     // of its mark; 0: it has none
+    port::Task done;
+  };
+
   void complete();
   void forget_tail();
 
@@ -44,8 +52,9 @@ class ReplicatedLog {
   size_t tail_bytes_ = 0;
   std::map<std::string, ReplicaStream> streams_;  // by node
   std::optional<Names> required_;
-  uint64_t completed_ = 0;                                                   // position
-  std::map<uint32_t, std::deque<std::pair<uint64_t, port::Task>>> waiting_;  // by worker: written, with their positions
+  uint64_t completed_ = 0;  // position
+  uint64_t completed_count_ = 0;
+  std::map<uint32_t, std::deque<Written>> waiting_;  // by worker
   bool pump_posted_ = false;
   std::shared_ptr<void> alive_ = std::make_shared<bool>();
 };

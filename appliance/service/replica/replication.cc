@@ -69,6 +69,7 @@ Replication::~Replication() = default;
 Result<cluster::ShardStart> Replication::load() {
   PH_TRY(own_.load());
   PH_TRY(copies_.load());
+  PH_TRY(witness_.load());
   context_.read_rows();
   places_ = places();
   return cluster::ShardStart{own_.name(), own_.needs_confirmation(), context_.tables.shared(), places_,
@@ -80,6 +81,7 @@ void Replication::start(cluster::Hub& hub) {
   context_.peers = &hub.peers();
   context_.peers->serve(kAppendService, std::bind_front(&Copies::on_append, &copies_));
   context_.peers->serve(kMarkService, std::bind_front(&Copies::on_mark, &copies_));
+  context_.peers->serve(kProgressService, std::bind_front(&Witness::on_progress, &witness_));
   failover_.emplace(context_, copies_);
   watch_ = context_.tables.watch(std::string(keys::kShards), [this](const table::Keys&) { step(); });
   ticker_->start({}, [this] { step(); });
@@ -87,6 +89,7 @@ void Replication::start(cluster::Hub& hub) {
 
 void Replication::announce_stop() {
   stopping_ = true;
+  own_.announce_stop();
   if (!context_.policy.replicant) failover_->announce_restart();  // a replicant may never return
 }
 
@@ -100,6 +103,7 @@ void Replication::step() {
   step_taken();
   if (!stopping_) step_failover();
   copies_.tick();
+  witness_.tick();
 }
 
 void Replication::step_failover() {

@@ -9,6 +9,7 @@
 #include "service/replica/journal_watch.h"
 #include "service/replica/losses.h"
 #include "service/replica/own_shard.h"
+#include "service/replica/witness.h"
 
 namespace ph::replica {
 
@@ -41,6 +42,7 @@ class Replication {
   Context context_;
   OwnShard own_;
   Copies copies_;
+  Witness witness_{context_};
   JournalWatch journal_watch_{context_};
   std::optional<Failover> failover_;
   std::map<std::string, std::unique_ptr<TakenShard>> taken_;  // by name
