@@ -550,6 +550,11 @@ export const t = {
   ),
   nodeLeft: text("The node has left the cluster", "ノードはクラスターから離脱しました"),
   forceLeave: text("Force leave", "強制離脱"),
+  forceLeaveLoses: (sessions: string, messages: string) =>
+    text(
+      `Lost: ${sessions} sessions, at least ${messages} messages for them, and the node's events without a second copy.`,
+      `失われるもの: セッション ${sessions} 件、それら宛てのメッセージ ${messages} 件以上、コピーのないこのノードのイベント。`,
+    ),
   forceLeaveEffect: text(
     "Only for a node that is gone for good. Its sessions are lost unless they have a replica.",
     "復帰しないノードにのみ使用してください。レプリカのないセッションは失われます。",

@@ -68,6 +68,8 @@ export async function joins(user, seed) {
 
 export async function removesNode(user, label, node) {
   await user.visit("cluster");
-  await user.act(label, nodeRow(user, node));
+  await user.press(label, nodeRow(user, node));
+  if (label === "Force leave") await user.sees("Lost: 0 sessions", user.dialog);
+  await user.submit(label, user.dialog);
   await user.misses(nodeRow(user, node));
 }

@@ -1,5 +1,6 @@
 import type { NodeSummary } from "../../api/overview";
 import { change, escaped } from "../../api/request";
+import { useResource } from "../../api/resource";
 import { Action } from "../../components/dialog";
 import { Checkbox, durationChoices, Field, Select } from "../../components/form";
 import { Card } from "../../components/layout";
@@ -7,6 +8,11 @@ import { Remove } from "../../components/remove";
 import { expiryColumn, nameColumn, Table } from "../../components/table";
 import { t } from "../../texts";
 import { NODE_ROLES, type Invitation, type Membership } from "./status";
+
+interface Loss {
+  sessions: number;
+  messages: number;
+}
 
 export function MembershipActions({ state }: Membership) {
   if (["founding", "joining", "member", "leaving"].includes(state)) return null;
@@ -32,6 +38,12 @@ export function MembershipActions({ state }: Membership) {
   );
 }
 
+function Losses({ node }: { node: string }) {
+  const { data, error } = useResource<{ data: Loss[] }>(escaped`/cluster/${node}/force_leave`);
+  const loss = data?.data[0];
+  return <p>{loss ? t.forceLeaveLoses(String(loss.sessions), String(loss.messages)) : (error ?? t.loading)}</p>;
+}
+
 export function Leave({ node, state }: NodeSummary) {
   const action = { subject: node, kind: "danger", done: t.nodeLeft } as const;
   return state === "away" ? (
@@ -40,7 +52,9 @@ export function Leave({ node, state }: NodeSummary) {
       label={t.forceLeave}
       effect={t.forceLeaveEffect}
       run={() => change("DELETE", escaped`/cluster/${node}/force_leave`)}
-    />
+    >
+      <Losses node={node} />
+    </Action>
   ) : (
     <Action
       {...action}
