@@ -23,7 +23,7 @@ endif()
 set(PH_SANITIZE "" CACHE STRING "comma-separated sanitizers")
 # With sanitizers, clang compiles twice as fast without optimization, so only code that runs for long is optimized.
 set(PH_HOT_OPTIMIZATION "" CACHE STRING "optimization level of the simulators and of the rooms in which tests spend their time")
-set(PH_HOT_ROOMS "^(base|codec|core|port|store|service_(agent|broker|cluster|relay|replica))")
+set(PH_HOT_ROOMS "^(base|codec|core|port|store|service_(agent|broker|cluster|mirror|relay|replica))")
 set(PH_COLD_ROOMS "^core_(migrate|post|security|settings)$")  # exceptions from PH_HOT_ROOMS
 
 find_program(CCACHE ccache)

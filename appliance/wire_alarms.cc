@@ -279,6 +279,15 @@ void Node::add_spool_alarms(std::vector<admin::Alarm>& to) const {
   for (const node::RouteQueue& moved : queues.moved()) add_unreadable(to, *moved.log, "spool " + moved.log->name());
   const node::Receiver* receiver = assembly_->events().receiver();
   if (receiver && receiver->staging()) add_unreadable(to, receiver->staging()->log(), "staged batches");
+  const mirror::Status copies = assembly_->events().copies();
+  for (const auto& [about, text] : copies.missing)
+    add(to, "spool_copy_missing", about, "its events are only on this node's disk: " + text);
+  for (const auto& [about, text] : copies.stranded)
+    add(to, "spool_copy_stranded", about,
+        "this node has the events of the failed node, but cannot deliver them: " + text);
+  if (const uint64_t n = copies.counters.spool_copy_events_damaged)
+    add(to, "spool_copy_damaged", "cluster",
+        "a damaged copy has lost " + counted(n, "event") + " of a failed node. The next start ends this alarm");
   for (const spool::Orphan& o : queues.orphans()) add(to, "spool_orphaned", about_orphan(o), text_of(o));
   agent::Agent* agent = assembly_->events().agent();
   if (agent)

@@ -95,7 +95,7 @@ void Node::warn_of_limits() const {
 Result<> Node::open_ports() {
   const std::string& dir = settings_->node.data_dir;
   PH_TRY(files_.make_directories(dir));
-  for (const char* name : {"spool", "staged", "dead-letters", "files"}) files_.keep_private(dir + "/" + name);
+  for (const char* name : {"spool", "staged", "copies", "dead-letters", "files"}) files_.keep_private(dir + "/" + name);
   PH_ASSIGN(store_, io::LevelStore::open(dir + "/store"));
   const auto membership = members::read_record(files_, dir);  // the membership reports a damaged record
   PH_TRY(host::replace_records(*store_, dir, membership && membership->in_cluster()));

@@ -91,7 +91,9 @@ void Node::fill_routes(admin::Status& s) const {
   }
   std::map<std::pair<std::string, std::string>, uint64_t> retried;
   for (const node::RetryQueue& q : assembly_->events().queues().retries())
-    retried[{q.route, q.target}] = q.source->counters().in;
+    if (const uint64_t in = q.source->counters().in; in > 0)
+      retried[{q.route, q.target}] =
+          in - std::min(in, mirror::events_taken(ports_->store, q.route, q.target).value_or(0));
   for (const settings::Route& r : assembly_->events().settings().routes)
     for (const auto& t : r.to)
       if (auto it = rows.find({r.name, t.name()}); it != rows.end()) {

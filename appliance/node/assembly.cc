@@ -72,7 +72,13 @@ BrokerSide Assembly::broker_side(const BrokerPlane* broker) const {
     if (!broker_) return got({}, false);
     broker_->broker().filters(max, std::move(got));
   };
-  return {broker ? &broker->sink() : nullptr, collect};
+  BrokerSide out{broker ? &broker->sink() : nullptr, collect};
+  out.cluster.copy_required = [this] { return settings_->cluster.replicas_required; };
+  if (!broker || !broker->hub()) return out;
+  out.cluster.peers = &broker->hub()->peers();
+  out.cluster.has_left = [broker] { return broker->has_left(); };
+  out.cluster.quorum_since = [this] { return storage_->tables().quorum_since(); };
+  return out;
 }
 
 port::Peers* Assembly::peers() const {
@@ -91,6 +97,7 @@ std::optional<admin::ClusterView> Assembly::cluster() const {
   out.replicas = std::move(replication.replicas);
   out.replica_trouble = std::move(replication.trouble);
   std::ranges::move(values_of(replication.counters), std::back_inserter(out.numbers));
+  std::ranges::move(values_of(events_->copies().counters), std::back_inserter(out.numbers));
   if (membership()) out.membership = membership()->view();
   out.journal_failed = !replication.journal_fault.empty();
   if (out.journal_failed) out.obstacle = "the journal cannot be written: " + replication.journal_fault;

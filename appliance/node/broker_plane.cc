@@ -108,9 +108,7 @@ Result<std::unique_ptr<BrokerPlane>> BrokerPlane::open(const settings::Settings&
     out->replication_ = std::make_unique<replica::Replication>(
         replica::Context{settings.node.name, replica_policy(settings.cluster), ports.loop, ports.store,
                          storage.committer(), storage.tables(), storage.data_reserve(),
-                         [plane = out.get()] {
-                           return plane->membership_ && plane->membership_->view().phase == members::Phase::left;
-                         }},
+                         [plane = out.get()] { return plane->has_left(); }},
         *out->journal_, storage.id(), out->broker_->budgets().disk());
     PH_ASSIGN(cluster::ShardStart start, out->replication_->load());
     PH_ASSIGN(out->membership_, open_membership(settings, ports, storage, of_hub));
@@ -136,6 +134,10 @@ Result<std::unique_ptr<BrokerPlane>> BrokerPlane::open(const settings::Settings&
   out->clients_ = std::make_unique<admin::ClientsApi>(out->broker_->session_query(), settings.node.name);
   out->messages_ = std::make_unique<admin::MessagesApi>(out->broker_->message_query(), settings.node.name);
   return out;
+}
+
+bool BrokerPlane::has_left() const {
+  return membership_ && membership_->view().phase == members::Phase::left;
 }
 
 Result<Commit> BrokerPlane::prepare(const settings::Settings& fresh, const BrokerTls& tls) {

@@ -58,6 +58,8 @@ class BrokerPlane {
   cluster::Hub* hub() const { return hub_.get(); }                          // null: the node is in no cluster
   replica::Replication* replication() const { return replication_.get(); }  // the same
   members::Membership* membership() const { return membership_.get(); }     // also null without Ports::cluster_host
+  /// Returns true if the node has left its cluster by the operator's command.
+  bool has_left() const;
   const broker::OverloadOptions& overload() const { return overload_; }
   /// Returns null if the node is in no cluster.
   const tables::ExclusiveTable* exclusive() const { return exclusive_.get(); }

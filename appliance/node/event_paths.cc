@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "node/mirrored_logs.h"
 #include "node/options.h"
 #include "node/queue_decisions.h"
 
@@ -69,7 +70,8 @@ void EventPaths::open_tap() {
     const settings::Route& route = settings_.routes[i];
     const RouteQueue& queue = queues_->routes()[i];
     to.push_back({route.name, route.category, queue.log.get(), [&queue] { return queue.full(); },
-                  [this] { return storage_.data_reserve().room(); }, route.ack == settings::Ack::far});
+                  [this] { return storage_.data_reserve().room(); }, route.ack == settings::Ack::far,
+                  route.spool.copies > 1});
   }
   tap_ = std::make_unique<relay::Tap>(storage_.id(), std::move(to), interest_->match_topics(), ports_.loop,
                                       storage_.committer(), seen_.get());
@@ -99,6 +101,7 @@ relay::SelfTestSource* EventPaths::self_test(const std::string& route, const std
 }
 
 Result<> EventPaths::connect(const BrokerSide& broker, EventTls tls) {
+  PH_ASSIGN(copies_, open_spool_copies(settings_, ports_, storage_, *queues_, broker.cluster));
   open_self_tests();
   std::vector<port::EventSource*> from = sources();
   for (const auto& s : self_tests_) from.push_back(s.get());
@@ -143,6 +146,7 @@ Result<> EventPaths::connect(const BrokerSide& broker, EventTls tls) {
 void EventPaths::disconnect() {
   receiver_.reset();
   targets_ = std::make_unique<Targets>(settings_);
+  copies_.reset();
 }
 
 Result<> EventPaths::start() {
@@ -156,10 +160,12 @@ Result<> EventPaths::start() {
 void EventPaths::finish() {
   targets_->finish();
   if (receiver_) receiver_->stop();
+  if (copies_) copies_->announce_stop();
 }
 
 void EventPaths::stop(port::Task done) {
   targets_->stop();
+  if (copies_) copies_->stop();
   const auto sources = queues_->used_sources();
   const auto left = std::make_shared<size_t>(1 + sources.size());
   const auto ended = [left, done = std::make_shared<port::Task>(std::move(done))] {
@@ -171,7 +177,8 @@ void EventPaths::stop(port::Task done) {
 
 bool EventPaths::ended() const {
   const auto committing = [](const commit::Participant* p) { return p->committing(); };
-  return !targets_->settling() && !(tap_ && tap_->writing()) && std::ranges::none_of(participants(), committing);
+  return !targets_->settling() && !(tap_ && tap_->writing()) && !(copies_ && copies_->writing()) &&
+         std::ranges::none_of(participants(), committing);
 }
 
 std::vector<port::EventSource*> EventPaths::sources() const {

@@ -19,6 +19,7 @@
 #include "node/storage.h"
 #include "node/targets.h"
 #include "service/agent/agent.h"
+#include "service/mirror/spool_copies.h"
 #include "service/relay/seen_events.h"
 #include "service/relay/self_test_source.h"
 #include "service/relay/tap.h"
@@ -30,6 +31,7 @@ namespace ph::node {
 struct BrokerSide {
   port::MessageSink* sink = nullptr;  // null: the node has no broker
   Interest::CollectFilters collect_filters;
+  mirror::Cluster cluster;
 };
 
 class EventPaths {
@@ -73,6 +75,7 @@ class EventPaths {
   Interest& interest() const { return *interest_; }
   const Targets& targets() const { return *targets_; }
   Receiver* receiver() const { return receiver_.get(); }  // null: accepts no events from other nodes
+  mirror::Status copies() const { return copies_ ? copies_->status() : mirror::Status{storage_.mirror_totals()}; }
   relay::SelfTestSource* self_test(const std::string& route, const std::string& target) const;
 
  private:
@@ -95,6 +98,7 @@ class EventPaths {
   std::unique_ptr<Interest> interest_;
   std::unique_ptr<relay::Tap> tap_;
   std::vector<std::unique_ptr<relay::SelfTestSource>> self_tests_;
+  std::unique_ptr<mirror::SpoolCopies> copies_;
   std::unique_ptr<Targets> targets_;
   std::unique_ptr<Receiver> receiver_;
 };

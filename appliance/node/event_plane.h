@@ -88,6 +88,7 @@ class EventPlane {
   Interest& interest() const { return paths_->interest(); }
   const Targets& targets() const { return paths_->targets(); }
   Receiver* receiver() const { return paths_->receiver(); }  // null: accepts no events from other nodes
+  mirror::Status copies() const { return paths_->copies(); }
   /// Null if the target has no marked events.
   relay::SelfTestSource* self_test(const std::string& route, const std::string& target) const {
     return paths_->self_test(route, target);

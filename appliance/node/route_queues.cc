@@ -200,11 +200,16 @@ std::vector<spool::LogSource*> RouteQueues::used_sources() const {
   return out;
 }
 
-spool::SegmentLog* RouteQueues::retry_log(const std::string& route, const std::string& target) const {
+const RetryQueue* RouteQueues::retry_queue(const std::string& route, const std::string& target) const {
   for (const auto* queues : {&retries_, &received_})
     for (const RetryQueue& q : *queues)
-      if (q.route == route && q.target == target) return q.log.get();
+      if (q.route == route && q.target == target) return &q;
   return nullptr;
+}
+
+spool::SegmentLog* RouteQueues::retry_log(const std::string& route, const std::string& target) const {
+  const RetryQueue* const queue = retry_queue(route, target);
+  return queue ? queue->log.get() : nullptr;
 }
 
 void RouteQueues::on_far(const std::function<void(const std::string& log, uint64_t sequence)>& reached) const {

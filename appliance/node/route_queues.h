@@ -29,8 +29,8 @@ struct RouteQueue {
   bool full() const;
 };
 
-/// A log with one target: dead letters that an operator retries, which the other targets of the route must not get
-/// again; or messages that an upstream received from its broker.
+/// A log with one target: dead letters that an operator retries and events of a failed node, which the other targets of
+/// the route must not get again; or messages that an upstream received from its broker.
 struct RetryQueue {
   std::string route;
   std::string target;
@@ -62,7 +62,8 @@ class RouteQueues {
   std::vector<spool::LogSource*> sources() const;
   /// Returns the sources without those of empty retry logs, whose cursors have nothing to write.
   std::vector<spool::LogSource*> used_sources() const;
-  /// Returns null if the target is not configured.
+  /// Both return null if the target is not configured.
+  const RetryQueue* retry_queue(const std::string& route, const std::string& target) const;
   spool::SegmentLog* retry_log(const std::string& route, const std::string& target) const;
   /// Calls `reached` with a log's name and the sequence below which all of its records are durable at the end of every
   /// path: at once, if it is known, and whenever it grows.

@@ -12,6 +12,7 @@
 #include "core/link/reports.h"
 #include "core/settings/settings.h"
 #include "node/ports.h"
+#include "service/mirror/status.h"
 #include "store/commit/committer.h"
 #include "store/commit/disk_reserve.h"
 #include "store/dead_letter/dead_letters.h"
@@ -39,6 +40,8 @@ class Storage {
   void set_disk_reserve(Bytes reserve);
   /// Returns the reports of links. They are only in memory, but outlive a change of the settings.
   link::Reports& reports() { return reports_; }
+  /// Returns the totals of mirrored spools, for which the same holds.
+  mirror::Counters& mirror_totals() { return mirror_totals_; }
 
  private:
   Storage(const settings::Node& settings, const Ports& ports);
@@ -51,6 +54,7 @@ class Storage {
   uint64_t reserve_bytes_;
   NodeId id_;
   link::Reports reports_;
+  mirror::Counters mirror_totals_;
   Reserves reserves_;
   commit::DiskReserve* data_reserve_ = nullptr;
   std::unique_ptr<commit::Committer> committer_;

@@ -1,4 +1,4 @@
-"""tools/dev bench replicas: the cost of a replica and the time of a failover, with three cores on loopback."""
+"""tools/dev bench replicas: the cost of a replica and of the copy of a spool, and the time of a failover, with three cores on loopback."""
 import argparse
 import contextlib
 import os
@@ -23,11 +23,11 @@ AT_ONCE = 200  # connections
 
 
 @contextlib.contextmanager
-def cores(options, replicas):
+def cores(options, replicas, **tables):
     with tempfile.TemporaryDirectory(prefix="posthouse-bench-", dir="/var/tmp") as folder:
         net = Net(options.program, pathlib.Path(folder), random.Random())
         try:
-            yield Cluster(net, "abc", etcd=True, broker=BROKER, cluster={"replicas": replicas}).start()
+            yield Cluster(net, "abc", etcd=True, broker=BROKER, cluster={"replicas": replicas}, **tables).start()
         finally:
             net.end()
 
@@ -40,10 +40,10 @@ def resident_mib(pid):
     return int(re.search(r"VmRSS:\s*(\d+)", pathlib.Path(f"/proc/{pid}/status").read_text())[1]) / 1024
 
 
-def measure(options, cluster):
+def measure(options, cluster, persistent=True):
     """Returns the CPU time of all nodes per message, the rate, and the p99 of the latency."""
     before = [cpu_seconds(node) for node in cluster]
-    run = run_load(options, cluster.nodes[0], cluster.nodes[0], "publishers=50 window=16 persistent=1")
+    run = run_load(options, cluster.nodes[0], cluster.nodes[0], f"publishers=50 window=16 persistent={persistent:d}")
     used = [cpu_seconds(node) - seconds for node, seconds in zip(cluster, before)]
     return 1e6 / run["per_cpu_second"] * sum(used) / used[0], run["delivered_per_s"], run["p99_us"] / 1000
 
@@ -57,6 +57,19 @@ def messages(options):
     for replicas, rows in enumerate(zip(*runs)):
         cost, rate, p99 = map(statistics.median, zip(*rows))
         print(f"  replicas = {replicas}: {cost:5.1f} us of CPU on all nodes, {rate:7,.0f} messages/s, p99 {p99:.1f} ms")
+
+
+def events(options):
+    print(f"QoS 1 into the spool of an upstream that is away, and to a subscriber, 64 bytes, median of {options.runs} alternating runs")
+
+    def spooling(copies):
+        return cores(options, 1, upstream=[{"name": "far", "addresses": ["127.0.0.1:1"], "tls": False}],
+                     route=[{"name": "all", "topics": ["#"], "to": ["far"], "spool": {"copies": copies}}])
+    with spooling(1) as one, spooling(2) as two:
+        runs = [(measure(options, one, False), measure(options, two, False)) for _ in range(options.runs)]
+    for copies, rows in enumerate(zip(*runs), 1):
+        cost, rate, p99 = map(statistics.median, zip(*rows))
+        print(f"  copies = {copies}: {cost:5.1f} us of CPU on all nodes, {rate:7,.0f} events/s, p99 {p99:.1f} ms")
 
 
 def add_sessions(node, count):
@@ -86,7 +99,7 @@ def failover(options):
 
 
 def main():
-    parts = {part.__name__: part for part in (messages, failover)}
+    parts = {part.__name__: part for part in (messages, events, failover)}
     parser = argparse.ArgumentParser(prog="tools/dev bench replicas", description=__doc__)
     parser.add_argument("--only", choices=parts)
     parser.add_argument("--program", default=TREE / "build/release/posthouse")

@@ -441,6 +441,13 @@ class Check {  // Large class: one function per table
                  std::string("`ack = \"far\"` and `spool.") + (drops ? "on_full = \"drop_...\"" : "expire_after") +
                      "` contradict each other",
                  "dropped events never arrive, so their source files would wait forever");
+    const bool files_only = r.topics.empty() && r.to.size() == 1 && r.to.front().kind == Target::Kind::files;
+    if (r.spool.copies > 1 && files_only)
+      out_.error(at.inner("spool").place("copies"), "`spool.copies` needs a spool, and this route has none",
+                 "its events go straight into the files of this node");
+    else if (r.spool.copies > 1 && !s_.cluster.enabled())
+      out_.warning(at.inner("spool").place("copies"), "`spool.copies` needs a cluster",
+                   "events have one copy, and the alarm spool_copy_missing is raised");
     if (drops && !r.spool.size_max)
       out_.error(at.inner("spool").place("on_full"),
                  "`spool.on_full` needs `spool.size_max`: without it there is no limit");

@@ -370,6 +370,10 @@ const Table<Spool>& spool_table() {
               "files wait where they are. drop_oldest, drop_newest: events for an upstream are dropped "
               "and counted, and its receiver gets a gap marker; targets on this node still block.")
               .formerly("full"),
+          integer(
+              "copies", &Spool::copies, 1, 2,
+              "Number of nodes that store an event from the network before it is acknowledged. With 2, another core "
+              "of the cluster has a copy, and delivers it if this node fails. Source files are not copied."),
       });
   return table;
 }

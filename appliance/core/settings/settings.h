@@ -59,6 +59,7 @@ struct Spool {
   std::optional<Bytes> size_max;
   std::optional<Duration> expire_after;
   OnFull on_full = OnFull::block;
+  uint32_t copies = 1;
   bool operator==(const Spool&) const = default;
 };
 struct Target {

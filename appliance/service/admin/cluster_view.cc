@@ -80,9 +80,12 @@ void ClusterAlarms::add(const ClusterView& view, Instant now, WallTime wall, std
     to.push_back({"node_unready", "cluster", view.obstacle});
   for (const MetricValue& number : view.numbers) {
     if (number.key == "disks_restored" && number.value > 0)
-      to.push_back({"disk_restored", "cluster",
-                    "this node has started with an older state of its disk. Its sessions continue from their replica; "
-                    "events that it had spooled after that state are lost. The next start ends this alarm"});
+      to.push_back(
+          {"disk_restored", "cluster",
+           "this node has started with an older state of its disk. Sessions continue from the newer copy, and wait "
+           "while its node is down; "
+           "events that it had spooled after that state are lost, unless their route has spool.copies = 2. "
+           "The next start ends this alarm"});
     if (number.key == "orphaned_records" && number.value > 0)
       to.push_back({"cluster_spool_orphaned", "cluster",
                     "messages wait for a node that is not in cluster.peers; the log line cluster_spool_without_peer "

@@ -103,6 +103,8 @@ std::vector<std::string> policies(const settings::Route& r, SampleKind kind) {
   std::vector<std::string> out;
   out.emplace_back(r.ack == settings::Ack::far ? "ack: when every target's far end has it"
                                                : "ack: when the next node, for MQTT this one, has it on disk");
+  if (r.spool.copies > 1 && kind != SampleKind::file)
+    out.emplace_back("copies: 2, so this node acknowledges when another core has it on disk, too");
   using settings::OnFull;
   if (r.spool.size_max) {
     std::string text = fmt::format("size_max: {} bytes a target; on_full: ", r.spool.size_max->value);
@@ -181,6 +183,7 @@ std::string to_json(const Explanation& e) {
                      {"to", json::value_from(targets(r))},
                      {"stream", e.stream[i]},
                      {"ack", r.ack == settings::Ack::far ? "far" : "local"},
+                     {"copies", r.spool.copies},
                      {"size_max_bytes", r.spool.size_max ? json::value(r.spool.size_max->value) : json::value(nullptr)},
                      {"on_full", full == settings::OnFull::block         ? "block"
                                  : full == settings::OnFull::drop_oldest ? "drop_oldest"

@@ -107,7 +107,9 @@ void BridgeQueue::write(bridge::Received message) {
                        if (!*alive) return;
                        if (outcome) {
                          ++stats_.stored;
-                         return finished(message);
+                         return committer_.copies().wait([alive, finished, message = std::move(message)] {
+                           if (*alive) finished(message);
+                         });
                        }
                        log_warn("bridge_queue_waits",
                                 {{"upstream", options_.name}, {"error", outcome.error().to_string()}});

@@ -250,16 +250,25 @@ void Intake::committed(const std::shared_ptr<Arrival>& arrival, const Result<>& 
     if (arrival->done) arrival->done(false);
     return;
   }
-  if (arrival->done) arrival->done(true);
-  streams_->commit(key, arrival->fresh);
   if (options_.seen) options_.seen->durable(placed.marks);
+  committer_.copies().wait([this, alive = alive_, arrival] {
+    if (*alive) acknowledge(*arrival);
+  });
+}
+
+void Intake::acknowledge(Arrival& arrival) {
+  PlacedEvents& placed = arrival.placed;
+  const link::StreamKey& key = placed.key;
+  const auto& client = arrival.client;
+  if (arrival.done) arrival.done(true);
+  streams_->commit(key, arrival.fresh);
   for (GapSeen& gap : placed.gaps) {
     if (gaps_.size() == kGapsShown) gaps_.pop_front();
     gaps_.push_back(std::move(gap));
   }
   if (client) {
-    client->acknowledge(key.stream, ack_of(*arrival));
-    client->consumed(arrival->frame_bytes);
+    client->acknowledge(key.stream, ack_of(arrival));
+    client->consumed(arrival.frame_bytes);
   }
   // Checked after the commit, so that events in flight are kept; the limit is exceeded by at most one window.
   for (size_t i = 0; i < options_.routes.size(); ++i) {
@@ -294,8 +303,11 @@ void Intake::hold(const link::StreamKey& key, HoldReasons reasons) {
 }
 
 void Intake::after_writes(port::Task task) {
-  committer_.request({}, {}, [alive = alive_, task = std::move(task)](const Result<>&) mutable {
-    if (*alive) task();
+  committer_.request({}, {}, [this, alive = alive_, task = std::move(task)](const Result<>&) mutable {
+    if (!*alive) return;
+    committer_.copies().wait([alive, task = std::move(task)]() mutable {
+      if (*alive) task();
+    });
   });
 }
 

@@ -53,9 +53,9 @@ class Intake : public commit::Participant {
   Result<> load();
 
   std::string peer_of(const NodeId& sender) const { return placer_.peer_of(sender); }
-  /// Returns true while events of the stream are written.
-  bool writing(const link::StreamKey& key) const { return streams_->writing(key); }
-  /// Runs `task` when all present and waiting writes are durable or have failed.
+  /// Returns true while events of the stream are written, or may lack the copy of their spool.
+  bool writing(const link::StreamKey& key) const { return streams_->writing(key) || !committer_.copies().open(); }
+  /// Runs `task` when all present and waiting writes are acknowledged or have failed.
   void after_writes(port::Task task);
   /// Adds a session that sends the stream; other connections of the sender may do so too. Creates no state for an
   /// unknown stream: its first events do that.
@@ -115,6 +115,7 @@ class Intake : public commit::Participant {
   bool enter(const std::shared_ptr<Arrival>& arrival, const link::Events& events,
              std::vector<Result<event::Block>>& decoded);
   void committed(const std::shared_ptr<Arrival>& arrival, const Result<>& outcome);
+  void acknowledge(Arrival& arrival);
   link::Ack ack_of(const Arrival& arrival) const;
   std::optional<HoldReasons> block_reason(const link::Events& events, std::vector<Result<event::Block>>& decoded) const;
   std::string full_queue(size_t route) const;

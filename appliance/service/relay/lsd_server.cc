@@ -454,7 +454,10 @@ void LsdServer::append_pieces(spool::SegmentLog& log, const event::Block& block,
 void LsdServer::committed(const std::shared_ptr<Request>& request, const Result<>& outcome) {
   totals_.committed(request->counted, request->direct, outcome.has_value());
   if (!outcome) log_error("lsd_request_not_durable", {{"error", outcome.error().to_string()}});
-  if (auto session = request->session.lock()) session->written(outcome);
+  const auto answer = [alive = alive_, request, outcome] {
+    if (auto session = request->session.lock(); session && *alive) session->written(outcome);
+  };
+  outcome ? committer_.copies().wait(answer) : answer();
 }
 
 }  // namespace ph::relay

@@ -81,8 +81,10 @@ void Tap::take(port::Message message, port::WriteBatch with, std::move_only_func
   waiting->parts = 1;  // the commit; one more for each far route
   std::vector<commit::Participant*> needs;
   FarParts far;
+  bool copied = false;
   for (size_t i : matching) {
     TapRoute& route = routes_[i];
+    copied = copied || (route.copied && block.qos > 0);
     block.category = route.category;
     uint64_t sequence = route.log->append(Slice(event::encode(block)), 1, block.accepted_at);
     needs.push_back(route.log);
@@ -97,14 +99,15 @@ void Tap::take(port::Message message, port::WriteBatch with, std::move_only_func
   waiting_bytes_ += bytes;
   ++writing_;
   committer_.request(std::move(needs), std::move(with),
-                     [this, alive = alive_, waiting, bytes, far = std::move(far)](const Result<>& outcome) {
+                     [this, alive = alive_, waiting, bytes, copied, far = std::move(far)](const Result<>& outcome) {
                        if (!*alive) return;
                        waiting_bytes_ -= bytes;
                        --writing_;
                        ++(outcome ? counters_.events : counters_.refused);
                        if (!outcome)
                          for (const auto& [route, sequence] : far) forget_far(*route, sequence, waiting, outcome);
-                       waiting->part_done(outcome);
+                       if (!outcome || !copied) return waiting->part_done(outcome);
+                       committer_.copies().wait([waiting] { waiting->part_done({}); });
                      });
 }
 
@@ -145,13 +148,15 @@ bool Tap::pass_on(event::Block block, const std::string& topic, const std::strin
       std::move(needs), std::move(entries),
       [this, alive = alive_, marks, count = takers.size(), done = std::move(done)](const Result<>& outcome) mutable {
         if (!*alive) return;
-        if (outcome) {
-          seen_->durable(*marks);
-          counters_.passed_on += count;
-        } else {
+        if (!outcome) {
           seen_->undo(*marks);
+          return done(outcome);
         }
-        done(outcome);
+        seen_->durable(*marks);
+        counters_.passed_on += count;
+        committer_.copies().wait([alive, done = std::move(done)]() mutable {
+          if (*alive) done({});
+        });
       });
   return true;
 }

@@ -1,6 +1,6 @@
 // Tap: turns local publishes into events. A publish that matches the topics of a route is appended to the spool of that
-// route. Its PUBACK waits for the group commit (`local`) or for the end of the path (`far`). Broker workers call it
-// through the TapGate (tap_gate.h); all members are for the event plane's loop.
+// route. Its PUBACK waits for the group commit and the copy of the spool (`local`), or for the end of the path (`far`).
+// Broker workers call it through the TapGate (tap_gate.h); all members are for the event plane's loop.
 //
 // Messages that an {mqtt} target publishes are offered to the routes as well: pass_on(). They keep their identity and
 // hop list, so that they never return in a mesh of sites, and no route of this node stores an event twice.
@@ -31,6 +31,7 @@ struct TapRoute {
   std::function<bool()> full;
   std::function<bool()> room = [] { return true; };  // space on the disk of the log: DiskReserve::room()
   bool far = false;
+  bool copied = false;  // spool.copies = 2
 };
 
 struct TapCounters {

@@ -27,6 +27,7 @@
 #include "base/result.h"
 #include "port/keyed_store.h"
 #include "port/loop.h"
+#include "store/commit/copy_barrier.h"
 #include "store/commit/disk_reserve.h"
 
 namespace ph::commit {
@@ -80,6 +81,8 @@ class Committer {
   /// Requests a commit of `entries` that depend on no file and no other entry. They are written even if the rest of
   /// their group fails. `done` runs when they are durable, in the order of the requests.
   void request_alone(port::WriteBatch entries, std::move_only_function<void()> done);
+  /// Returns the barrier that the acknowledgement of a durable event has to pass.
+  CopyBarrier& copies() { return copies_; }
   /// Returns true while a group is written.
   bool busy() const { return busy_; }
   uint64_t groups() const { return groups_; }
@@ -106,6 +109,7 @@ class Committer {
   port::DiskQueue& disk_;
   port::KeyedStore& store_;
   DiskReserve* store_reserve_;
+  CopyBarrier copies_;
   std::vector<Participant*> dirty_;
   std::vector<Request> requests_;
   bool busy_ = false;

@@ -39,6 +39,12 @@ void LogRetention::reported(const std::string& target, uint64_t settled, RangeLi
   apply();
 }
 
+std::map<std::string, RangeList> LogRetention::unneeded() const {
+  std::map<std::string, RangeList> out;
+  for (const auto& [name, t] : targets_) (out[name] = t.skipped).emplace_back(0, t.settled.value_or(0));
+  return out;
+}
+
 void LogRetention::apply() {
   if (targets_.empty()) return;
   uint64_t below = UINT64_MAX;

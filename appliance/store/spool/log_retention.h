@@ -25,6 +25,8 @@ class LogRetention {
 
   /// `target` durably needs nothing below `settled`, nor of the ranges `skipped` above it.
   void reported(const std::string& target, uint64_t settled, std::vector<std::pair<uint64_t, uint64_t>> skipped);
+  /// Returns for each target the ranges that it durably needs no more.
+  std::map<std::string, std::vector<std::pair<uint64_t, uint64_t>>> unneeded() const;
   void far_reported(const std::string& target, uint64_t far);
   /// Called with the sequence below which every target reported the end of the way: at first when all have reported,
   /// then whenever it grows.

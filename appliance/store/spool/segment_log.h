@@ -126,6 +126,8 @@ class SegmentLog : public commit::Participant {
   /// No target needs [first, last), although older records are needed, and this is durable. Deletes whole segments in
   /// it.
   virtual void release_range(uint64_t first, uint64_t last) = 0;
+  /// Returns true if release_range() has covered [first, last), so that missing records there are no damage.
+  virtual bool released(uint64_t first, uint64_t last) const = 0;
   virtual SpoolStats stats() const = 0;
   /// Bytes from `sequence` to the durable end, by segment sizes: for queued_bytes and quotas.
   virtual uint64_t bytes_from(uint64_t sequence) const = 0;

@@ -81,8 +81,7 @@ class LogImpl final : public SegmentLog {
   Result<> check_directory();
   /// Makes the next record begin a new segment.
   void seal();
-  /// Returns true if all of [first, last) was released, so that missing records are no damage.
-  bool released(uint64_t first, uint64_t last) const { return contains(released_, first, last); }
+  bool released(uint64_t first, uint64_t last) const override { return contains(released_, first, last); }
 
  private:
   struct Pending {

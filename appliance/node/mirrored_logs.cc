@@ -1,0 +1,57 @@
+#include "node/mirrored_logs.h"
+
+#include <algorithm>
+
+#include "node/bridge_options.h"
+
+namespace ph::node {
+namespace {
+
+constexpr uint64_t kCopySegmentBytes = uint64_t{8} << 20;  // a holder deletes whole segments
+
+std::vector<mirror::MirroredLog> mirrored_logs(const settings::Settings& settings, const RouteQueues& queues) {
+  std::vector<mirror::MirroredLog> out;
+  bool taps = false;
+  for (size_t i = 0; i < settings.routes.size(); ++i) {
+    const settings::Route& route = settings.routes[i];
+    const RouteQueue& queue = queues.routes()[i];
+    if (route.spool.copies < 2 || !queue.log) continue;
+    taps = taps || !route.topics.empty();
+    out.push_back({route.name, queue.log.get(), queue.retention.get()});
+    for (const RetryQueue& retry : queues.retries())
+      if (retry.route == route.name) out.push_back({route.name, retry.log.get(), retry.retention.get(), false});
+  }
+  // A message of a foreign broker is acknowledged before it reaches a route.
+  for (const settings::Upstream& upstream : settings.upstreams)
+    for (const RetryQueue& queue : queues.received())
+      if (taps && !upstream.mqtt.subscriptions.empty() && queue.route == received_name(upstream.name))
+        out.push_back({queue.route, queue.log.get(), queue.retention.get()});
+  return out;
+}
+
+/// Returns true if the servers of an upstream may store an event twice when two nodes send it.
+bool keeps_duplicates(const settings::Settings& settings, const std::string& target) {
+  const auto upstream = std::ranges::find(settings.upstreams, target, &settings::Upstream::name);
+  return upstream != settings.upstreams.end() &&
+         (upstream->protocol != settings::Protocol::link || upstream->addresses.size() > 1);
+}
+
+}  // namespace
+
+Result<std::unique_ptr<mirror::SpoolCopies>> open_spool_copies(const settings::Settings& settings, const Ports& ports,
+                                                               Storage& storage, const RouteQueues& queues,
+                                                               mirror::Cluster cluster) {
+  const auto inbox = [&settings, &queues](const std::string& route, const std::string& target) {
+    std::optional<mirror::Inbox> out;
+    if (const RetryQueue* const queue = queues.retry_queue(route, target))
+      out = {queue->log.get(), keeps_duplicates(settings, target) ? queue->source.get() : nullptr};
+    return out;
+  };
+  return mirror::SpoolCopies::open(
+      {std::move(cluster), ports.loop, ports.disk, ports.files, ports.store, storage.committer(),
+       storage.data_reserve(), settings.node.data_dir + "/copies",
+       std::min(kCopySegmentBytes, ports.machine.segment_bytes), inbox, storage.mirror_totals()},
+      mirrored_logs(settings, queues));
+}
+
+}  // namespace ph::node

@@ -1,0 +1,81 @@
+// Mirror: keeps a copy of one log of this node on another core, its holder. It sends only durable records, and reads
+// them from the log, so a new holder gets the backlog in the same way as new events.
+#pragma once
+
+#include <memory>
+
+#include "service/mirror/context.h"
+#include "service/mirror/runs.h"
+#include "store/spool/log_retention.h"
+
+namespace ph::mirror {
+
+struct MirroredLog {
+  std::string route;
+  spool::SegmentLog* log = nullptr;
+  const spool::LogRetention* retention = nullptr;
+  bool acknowledges = true;  // senders wait for the copy
+};
+
+class Mirror final : public commit::CopyBarrier::Log {
+ public:
+  /// Begins a run. Errors: of the store.
+  static Result<std::unique_ptr<Mirror>> open(Context& context, MirroredLog from);
+  Mirror(Context& context, MirroredLog from, Runs runs);
+
+  uint64_t durable_end() const override { return from_.log->durable_end(); }
+  bool covers(uint64_t end) const override;
+
+  /// Call regularly.
+  void step();
+  /// Asks the holder to wait longer before a takeover.
+  void announce_stop();
+  /// Returns the answer of kCheckService.
+  const char* verdict(const Tip& tip) const;
+
+  const MirroredLog& from() const { return from_; }
+  /// Returns the reason why events of the log have one copy; empty if they have two.
+  std::string trouble() const;
+
+ private:
+  enum class State : uint8_t { closed, opening, open };
+
+  bool has_candidate() const;
+  void choose_holder();
+  void watch_progress();
+  std::vector<Target> targets() const;
+  void pump();
+  void on_opened(const Result<std::string>& answer);
+  bool read_entries(const link::RangeSet& settled, Append& request);
+  void send(Append request);
+  void on_stored(uint64_t end, size_t bytes);
+  void close(std::string reason);
+
+  Context& context_;
+  const MirroredLog from_;
+  Runs runs_;
+  const std::shared_ptr<void> watch_;
+  uint64_t sent_max_;  // end of the records that any holder may have got from this run
+  bool stops_ = false;
+
+  std::string holder_;  // empty: none has been chosen yet
+  std::optional<Instant> failing_since_;
+  std::string fault_;
+  Instant retry_at_{};
+
+  State state_ = State::closed;
+  std::shared_ptr<void> calls_ = std::make_shared<bool>();
+  Tip sent_;             // after the last request
+  bool begins_ = false;  // the holder has not got the first request of the copy
+  std::vector<Target> sent_targets_;
+  Instant heartbeat_at_{};
+  size_t unanswered_ = 0;
+  std::unique_ptr<spool::SegmentLog::Cursor> cursor_;
+
+  uint64_t copied_;  // end of the records that the holder has on disk, or that no target needs
+  uint64_t goal_;    // durable_end() at `goal_since_`
+  Instant goal_since_;
+  bool lags_ = false;  // the copy has not reached the goal in time
+};
+
+}  // namespace ph::mirror
