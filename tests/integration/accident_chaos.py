@@ -16,6 +16,7 @@ import time
 
 from faketime import shifted_clock
 from replicated_chaos import ReplicatedChaos
+from waiting import wait_until
 
 DISK_SIZE = "600m"  # the log of etcd needs 128 MB
 CLOCKS = ("+0", "+0", "+10m", "-10m")
@@ -49,7 +50,7 @@ class AccidentChaos(ReplicatedChaos):
 
     def restore_disk(self, node, other):
         self.restart(node, other)
-        snapshot = shutil.copytree(node.data, node.folder / "snapshot")
+        snapshot = shutil.copytree(node.data, node.folder / "snapshot", ignore=shutil.ignore_patterns("*:0"))  # sockets of etcd
         node.start(60)
         self.cluster.wait_members().wait_replicas()
         time.sleep(2)  # the snapshot lacks the messages of this time
@@ -73,6 +74,8 @@ class AccidentChaos(ReplicatedChaos):
         time.sleep(self.random.choice(self.pauses))
         (node.data / "ballast").unlink()
         self.cluster.wait_members().wait_replicas()
+        # The store opens its files again up to a second after the space has returned.
+        wait_until(lambda: all(alarm["code"] != "disk_full" for alarm in node.status()["alarms"]), 60, "the end of disk_full")
         for device, earlier in refused.items():
             self.figures["refused during a full disk"] += len(device.refused) - earlier
             del device.refused[earlier:]
