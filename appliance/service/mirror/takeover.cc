@@ -1,6 +1,7 @@
 #include "service/mirror/takeover.h"
 
 #include "base/guarded.h"
+#include "base/limits.h"
 #include "base/log.h"
 
 namespace ph::mirror {
