@@ -194,6 +194,11 @@ void print_cluster(const json::object& view, std::string& out) {
 Result<std::string> cluster_of_status(std::string_view status) {
   PH_ASSIGN(const json::object root, parse_answer(status));
   const json::value* view = root.if_contains("cluster");
+  // The document of a node that waits to start has no parts, and an alarm with the cause.
+  const json::value* alarms = root.if_contains("alarms");
+  if (!view && !root.contains("mqtt") && alarms && alarms->is_array() && !alarms->get_array().empty())
+    return fail("admin.no_cluster",
+                "the node is in no cluster, or it waits to start; `posthouse status` shows its alarms");
   if (!view)
     return fail("admin.no_cluster",
                 "the node is in no cluster: [cluster] had no role, seeds, dns or peers at its start");

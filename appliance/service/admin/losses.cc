@@ -24,7 +24,7 @@ boost::json::array losses_array(const std::vector<members::Loss>& losses) {
 std::string loss_text(const boost::json::object& loss) {
   return fmt::format(
       "node {}: {} without a replica and their queues, at least {} on the way to them, and all events that wait on its "
-      "disk without a second copy",
+      "disk without a copy on a remaining node",
       printable(text_field(loss, "node")), counted(number_field(loss, "sessions"), "session"),
       counted(number_field(loss, "messages"), "message"));
 }

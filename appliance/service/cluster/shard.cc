@@ -220,8 +220,8 @@ void Shard::check_readiness() {
 void Shard::describe(Status& out) {
   out.ready = context_.shared.ready;
   if (const uint32_t node = out.ready || !context_.links.enabled() ? kNoNode : missing_table(); node != kNoNode)
-    out.obstacle =
-        "the routes of " + context_.name(node) + " are missing; start that node, or remove it from the cluster";
+    out.obstacle = "the routes of " + context_.name(node) +
+                   " are missing; start that node and its replicas, or remove it from the cluster";
   else if (!out.ready)
     out.obstacle = "the tables of the cluster have not confirmed this node";
   out.owns_sessions = context_.shared.owns_sessions(context_.loop.now());
