@@ -1,27 +1,25 @@
 #include "service/admin/drain.h"
 
-#include <cmath>
+#include <algorithm>
 
 namespace ph::admin {
 
 void Drain::note(uint64_t backlog, Instant now) {
-  if (at_ && now > *at_) {
-    const double past = std::chrono::duration<double>(now - *at_).count();
-    const double pace = (static_cast<double>(backlog_) - static_cast<double>(backlog)) / past;
-    const double old = std::exp2(-past / std::chrono::duration<double>(kSettleTime).count());
-    pace_ = pace_ ? *pace_ * old + pace * (1 - old) : pace;
-  }
-  // The rate without waiting events does not apply to the next queue.
-  if (backlog == 0 && backlog_ == 0) pace_.reset();
-  at_ = now;
-  backlog_ = backlog;
+  // The rate of an earlier queue does not apply to the next one.
+  if (!samples_.empty() && samples_.back().backlog == 0) samples_.clear();
+  samples_.push_back({now, backlog});
+  while (now - samples_.front().at > kWindow) samples_.pop_front();
 }
 
 std::optional<double> Drain::seconds() const {
-  if (!at_) return std::nullopt;
-  if (backlog_ == 0) return 0;
-  if (!pace_ || *pace_ <= 0) return std::nullopt;
-  return static_cast<double>(backlog_) / *pace_;
+  if (samples_.empty()) return std::nullopt;
+  const Sample& last = samples_.back();
+  if (last.backlog == 0) return 0;
+  const Sample& peak = *std::ranges::max_element(samples_, {}, &Sample::backlog);
+  const Sample& from = last.at - peak.at >= kPeakAgeMin ? peak : samples_.front();
+  if (from.backlog <= last.backlog) return std::nullopt;
+  return static_cast<double>(last.backlog) / static_cast<double>(from.backlog - last.backlog) *
+         std::chrono::duration<double>(last.at - from.at).count();
 }
 
 }  // namespace ph::admin

@@ -1,8 +1,9 @@
-// Drain: estimates the time until a queue is empty, from its rate in the last half minute. The owner of the queue takes
-// the samples. They are in memory only, so a node that has just started has no estimate.
+// Drain: estimates the time until a queue is empty, from its decrease since its peak in the last minute. The owner of
+// the queue takes the samples. They are in memory only, so a node that has just started has no estimate.
 #pragma once
 
 #include <cstdint>
+#include <deque>
 #include <optional>
 
 #include "base/time.h"
@@ -11,7 +12,8 @@ namespace ph::admin {
 
 class Drain {
  public:
-  static constexpr Duration kSettleTime = std::chrono::seconds(15);  // after this time, half of a new rate is included
+  static constexpr Duration kWindow = 60s;
+  static constexpr Duration kPeakAgeMin = 6s;  // a younger peak may be one of many in a queue that grows
 
   /// `backlog`: bytes that wait now.
   void note(uint64_t backlog, Instant now);
@@ -19,9 +21,11 @@ class Drain {
   std::optional<double> seconds() const;
 
  private:
-  std::optional<Instant> at_;
-  uint64_t backlog_ = 0;
-  std::optional<double> pace_;  // bytes a second by which it becomes less
+  struct Sample {
+    Instant at;
+    uint64_t backlog = 0;
+  };
+  std::deque<Sample> samples_;  // oldest first
 };
 
 }  // namespace ph::admin

@@ -36,6 +36,14 @@ TEST(Drain, it_follows_a_change_of_pace) {
   EXPECT_NEAR(*drain.seconds(), static_cast<double>(left) / 1000, static_cast<double>(left) / 1000 * 0.02);
 }
 
+TEST(Drain, a_single_large_append_has_an_estimate_after_15_seconds) {
+  Drain drain;
+  for (int s = 0; s < 100; s += 2) drain.note(100, kStart + s * 1s);
+  for (uint64_t s = 0; s < 15; s += 2) drain.note(8'000'000 - s / 3 * 3 * 32'768, kStart + (100 + s) * 1s);
+  ASSERT_TRUE(drain.seconds());
+  EXPECT_NEAR(*drain.seconds(), 230, 50);
+}
+
 TEST(Drain, an_empty_queue_takes_no_time_and_a_new_one_is_not_judged_by_the_last) {
   Drain drain;
   drain.note(1000, kStart);
