@@ -467,7 +467,6 @@ void Socket::look_at_output() {
 }
 
 void Socket::writable() {
-  if (phase_ == Phase::connecting) return connect_answered();
   if (phase_ == Phase::handshaking) return handshake_soon();
   mark_dirty();
 }

@@ -122,11 +122,9 @@ class Socket final : public EventTarget, public std::enable_shared_from_this<Soc
   void look_at_output();
   uint64_t output_progress() const;
 
-  void resolve();
-  void try_next_address();
+  void dial();
   void try_local();
   void connect_failed(Error why);
-  void connect_answered();
   void connected();
   void secure(const port::TlsContext& context, bool server, const std::string& server_name);
   void handshake_soon();

@@ -10,6 +10,7 @@
 
 #include "base/log.h"
 #include "io/clock.h"
+#include "io/dialer.h"
 #include "io/net_error.h"
 #include "io/socket.h"
 #include "io/socket_address.h"
@@ -18,7 +19,6 @@ namespace ph::io {
 namespace {
 
 using asio::ip::tcp;
-using boost::system::error_code;
 
 // A peer that vanished is noticed after 60 s + 6 * 10 s, if the protocol above has no faster way.
 constexpr int kKeepIdleSeconds = 60;
@@ -38,10 +38,8 @@ struct Socket::Attempt {
   Attempt(port::Endpoint address, port::ConnectOptions how) : to(std::move(address)), options(std::move(how)) {}
   port::Endpoint to;
   port::ConnectOptions options;
-  std::vector<tcp::endpoint> addresses;
-  size_t tried = 0;  // addresses begun with; the attempt that is under way has this number
-  Instant give_up;
-  Error last{port::net_errors::failed, "no address", 0};
+  Instant give_up;  // of a Unix socket
+  std::shared_ptr<Dialer> dialer;
 };
 
 Socket::Socket(LoopState& loop) : loop_(loop) {}
@@ -58,28 +56,22 @@ std::unique_ptr<port::Connection> Socket::connect(const port::Endpoint& to, port
   attempt_ = std::make_unique<Attempt>(to, std::move(options));
   attempt_->give_up = steady_now() + attempt_->options.connect_timeout;
   loop_.post([self = shared_from_this()] {
-    if (self->phase_ == Phase::connecting) self->resolve();
+    if (self->phase_ == Phase::connecting) self->dial();
   });
   return handle;
 }
 
-void Socket::resolve() {
+void Socket::dial() {
   Attempt& a = *attempt_;
   if (a.to.is_local()) return try_local();
-  error_code not_numeric;
-  auto address = asio::ip::make_address(a.to.host, not_numeric);
-  if (!not_numeric) {
-    a.addresses.emplace_back(address, a.to.port);
-    return try_next_address();
-  }
-  set_deadline(a.options.connect_timeout);
-  a.last = Error{port::net_errors::timeout, a.to.to_string() + ": looking up the name", 0};
-  loop_.resolver->resolve(a.to.host, [self = shared_from_this()](const Result<Addresses>& found) {
-    if (self->phase_ != Phase::connecting) return;
-    if (!found) return self->connect_failed(found.error());
-    for (const auto& each : *found) self->attempt_->addresses.emplace_back(each, self->attempt_->to.port);
-    self->try_next_address();
+  a.dialer = std::make_shared<Dialer>(loop_, a.to, a.options, [this](Result<Dialer::Dialed> dialed) {
+    const auto self = shared_from_this();
+    if (!dialed) return connect_failed(std::move(dialed).error());
+    descriptor_ = dialed->descriptor;
+    peer_.address = std::move(dialed->address);
+    connected();
   });
+  std::shared_ptr(a.dialer)->start();  // a failure ends the attempt
 }
 
 /// The kernel connects a Unix socket at once or not at all.
@@ -94,58 +86,12 @@ void Socket::try_local() {
   opened();
 }
 
-void Socket::try_next_address() {
-  Attempt& a = *attempt_;
-  if (a.to.is_local()) return try_local();
-  while (true) {
-    Duration left = a.give_up - steady_now();
-    if (a.tried == a.addresses.size() || left <= Duration::zero()) return connect_failed(a.last);
-    const tcp::endpoint& to = a.addresses[a.tried++];
-    close_descriptor();
-    descriptor_ = ::socket(to.protocol().family(), SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-    if (descriptor_ < 0) {
-      a.last = net_error(address_text(to), errno);
-      continue;
-    }
-    if (::connect(descriptor_, to.data(), static_cast<socklen_t>(to.size())) != 0 && errno != EINPROGRESS &&
-        errno != EINTR) {
-      a.last = net_error(address_text(to), errno);
-      continue;
-    }
-    a.last = Error{port::net_errors::timeout, address_text(to) + ": no answer", 0};
-    // Each address gets its share, so that one that swallows packets leaves time for the others.
-    set_deadline(left / static_cast<Duration::rep>(a.addresses.size() - a.tried + 1));
-    return wait_writable();
-  }
-}
-
-void Socket::connect_answered() {
-  int refused = 0;
-  socklen_t size = sizeof refused;
-  if (::getsockopt(descriptor_, SOL_SOCKET, SO_ERROR, &refused, &size) != 0) refused = errno;
-  if (refused == 0) return connected();
-  attempt_->last = net_error(address_text(attempt_->addresses[attempt_->tried - 1]), refused);
-  try_next_address();
-}
-
 void Socket::connect_failed(Error why) {
   loop_.counters.connect_failures.add();
   finish(std::move(why));
 }
 
 void Socket::connected() {
-  const auto there = end_of(descriptor_, ::getpeername);
-  if (there && there == end_of(descriptor_, ::getsockname)) {
-    // Connecting to a free port of the ephemeral range on this very host can meet itself (simultaneous open).
-    attempt_->last = net_error(address_text(*there), ECONNREFUSED);
-    return try_next_address();
-  }
-  if (!there) {
-    attempt_->last = net_error(peer_.address, ENOTCONN);
-    return try_next_address();
-  }
-  peer_.address = address_text(*there);
-  set_stream_options(descriptor_);
   if (!attempt_->options.tls) return opened();
   auto options = std::move(attempt_->options);
   secure(*options.tls, false, options.server_name.empty() ? attempt_->to.host : options.server_name);
@@ -329,7 +275,7 @@ void Socket::set_opening_deadline() {
 void Socket::deadline_passed() {
   switch (phase_) {
     case Phase::connecting:
-      try_next_address();
+      try_local();
       break;
     case Phase::announcing:
       finish(Error{port::net_errors::proxy, peer_.address + ": the PROXY header took too long", 0});

@@ -116,6 +116,12 @@ Result<> TlsMaterial::configure(mbedtls_ssl_config* config, const TlsOptions& op
   if (server && options.peer == PeerCertificate::none) verify = MBEDTLS_SSL_VERIFY_NONE;
   mbedtls_ssl_conf_authmode(config, verify);
   if (!server && options.resumes) mbed::accept_tickets(config);
+  if (!server && !options.alpn.empty()) {
+    alpn_ = options.alpn;
+    alpn_list_[0] = alpn_.c_str();
+    code = mbedtls_ssl_conf_alpn_protocols(config, alpn_list_.data());
+    if (code != 0) return fail(tls_errors::unsupported, mbed::reason(code));
+  }
   if (!server) return {};
   if (psk_) {
     mbedtls_ssl_conf_psk_cb(config, &TlsSession::find_psk, const_cast<TlsMaterial*>(this));

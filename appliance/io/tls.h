@@ -46,6 +46,7 @@ struct TlsOptions {
   bool clock_floor = false;         // see TlsMaterial::apply_clock_floor()
   /// Of a client: resume sessions. Only for nodes, because some other servers fail a handshake that offers a session.
   bool resumes = false;
+  std::string alpn{};  // of a client: the name of the protocol that it offers (RFC 7301); empty: none
 };
 
 class TlsMaterial;

@@ -5,6 +5,7 @@
 // Internal to this room; owned by a Socket, used on its loop.
 #pragma once
 
+#include <array>
 #include <memory>
 #include <optional>
 #include <string>
@@ -58,6 +59,8 @@ class TlsMaterial {
   mbed::Config client_;
   std::shared_ptr<const security::PskKeys> psk_;
   std::vector<int> suites_;  // server_ and client_ point to it
+  std::string alpn_;
+  std::array<const char*, 2> alpn_list_{};  // client_ points to it
   bool has_ca_ = false;
   bool asks_for_certificates_ = false;  // of clients
   bool has_certificate_ = false;

@@ -49,8 +49,8 @@ inline constexpr ErrorCode failed{"net.failed"};      // other system errors
 inline constexpr ErrorCode bad_address{"net.bad_address"};  // parse_endpoint
 inline constexpr ErrorCode tls{"net.tls"};                  // handshake or record refused; reason in the detail
 inline constexpr ErrorCode websocket{"net.websocket"};      // upgrade or frame refused; reason in the detail
-inline constexpr ErrorCode proxy{"net.proxy"};              // no acceptable PROXY header
-inline constexpr ErrorCode stalled{"net.stalled"};          // the peer took no output for kOutputStallTimeout
+inline constexpr ErrorCode proxy{"net.proxy"};      // no acceptable PROXY header, or the proxy made no connection
+inline constexpr ErrorCode stalled{"net.stalled"};  // the peer took no output for kOutputStallTimeout
 }  // namespace net_errors
 
 /// Returns the cause of a failed connection for operators: "connection refused". The detail of the error begins with an
@@ -144,10 +144,20 @@ enum class CertificateField : uint8_t { common_name, dns, email, uri };
 /// Credentials of a connection; io/ defines it. Null: plain TCP.
 class TlsContext;
 
+/// An HTTP proxy that connects to the peer on request (CONNECT). It also looks up the name of the peer.
+struct Proxy {
+  Endpoint at;
+  std::string authorization;  // the value of the field Proxy-Authorization; empty: none
+  bool operator==(const Proxy&) const = default;
+};
+
+inline constexpr Duration kLookupTimeout = 15s;  // of a name; enough for two dead name servers
+
 struct ConnectOptions {
   std::shared_ptr<TlsContext> tls;
-  std::string server_name;  // name that the peer's certificate must have; default: the host
-  Duration connect_timeout = std::chrono::seconds(1);
+  std::string server_name;                             // name that the peer's certificate must have; default: the host
+  Duration connect_timeout = std::chrono::seconds(1);  // for each address of a name, without its lookup
+  std::optional<Proxy> proxy{};
 };
 
 struct ListenOptions {

@@ -28,17 +28,20 @@ class Client::Line final : public port::ConnectionHandler {
     parser_ = new_parser();
     request.keep_alive = to.keep > Duration::zero();
     text_ = to_text(request, to.endpoint.is_local() ? "localhost" : to.endpoint.to_string());
-    wait();
+    timer_->cancel();
+    if (open_ || to.connect_timeout == Duration::zero() || !to.extend) wait();
     if (open_) return connection_->send(Slice(std::exchange(text_, {})));
     port::ConnectOptions options;
     options.connect_timeout = to.connect_timeout > Duration::zero() ? to.connect_timeout : to.timeout;
     options.tls = to.tls;
+    options.proxy = to.proxy;
     options.server_name = to.server_name;
     connection_ = owner_.network_.connect(to.endpoint, std::move(options), *this);
   }
 
   bool serves(const Destination& to) const {
-    return to.endpoint == to_.endpoint && to.tls == to_.tls && to.server_name == to_.server_name;
+    return to.endpoint == to_.endpoint && to.tls == to_.tls && to.server_name == to_.server_name &&
+           to.proxy == to_.proxy;
   }
   bool reusable() const { return open_ && reusable_; }
   /// Waits for the next request.
@@ -49,6 +52,7 @@ class Client::Line final : public port::ConnectionHandler {
 
   void on_open(port::Connection& connection) override {
     open_ = true;
+    if (!timer_->pending()) wait();  // the connection had timeouts of its own
     connection.send(Slice(std::exchange(text_, {})));
   }
 

@@ -39,6 +39,7 @@ struct Destination {
   /// The timeout begins again while the server takes bytes of the request: for long requests over slow links.
   bool extend = false;
   Duration keep{};  // time for which an unused connection stays open; zero: it is closed after the response
+  std::optional<port::Proxy> proxy{};
 };
 
 class Client {

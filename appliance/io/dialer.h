@@ -1,0 +1,65 @@
+// Dialer: makes the TCP connection of an outgoing Socket, directly or through an HTTP proxy. Private to this room.
+//
+// The addresses of a name are tried as RFC 8305 describes: the families alternate, the next attempt begins after
+// kAttemptDelay or at a failure, and earlier attempts stay open. The first connection wins.
+//
+// Limits: port::kLookupTimeout for the name, connect_timeout after the beginning of the last attempt, and
+// LoopState::handshake_timeout for the response of a proxy.
+#pragma once
+
+#include <boost/asio/ip/tcp.hpp>
+#include <functional>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "io/loop_state.h"
+#include "port/network.h"
+
+namespace ph::io {
+
+class Dialer final : public std::enable_shared_from_this<Dialer> {
+ public:
+  static constexpr Duration kAttemptDelay = 250ms;
+  static constexpr size_t kProxyHeadMax = 16UL * 1024;
+
+  struct Dialed {
+    int descriptor = -1;  // belongs to the receiver
+    std::string address;  // of the peer
+  };
+  using Done = std::move_only_function<void(Result<Dialed> outcome)>;
+
+  Dialer(LoopState& loop, port::Endpoint to, const port::ConnectOptions& options, Done done);
+  ~Dialer();
+  Dialer(const Dialer&) = delete;
+  Dialer& operator=(const Dialer&) = delete;
+
+  /// `done` runs once, perhaps inside this call, unless the dialer is destroyed before.
+  void start();
+
+ private:
+  struct Try;
+  void dial(const Addresses& addresses);
+  void try_next();
+  void answered(Try& attempt);
+  void give_up(Try& attempt, Error why);
+  void close(Try& attempt);
+  void ask_proxy(Try& attempt);
+  void read_proxy(Try& attempt);
+  void proxy_failed(const std::string& reason);
+  void finish(Try* winner);
+
+  LoopState& loop_;
+  const port::Endpoint to_;
+  const std::optional<port::Proxy> proxy_;
+  const Duration timeout_;
+  Done done_;
+  LoopTimer timer_;
+  std::vector<boost::asio::ip::tcp::endpoint> untried_;  // the next one is the last
+  std::vector<std::shared_ptr<Try>> open_;
+  Error last_{port::net_errors::failed, "no address", 0};
+  bool asked_ = false;  // the proxy
+  std::string head_;    // of its response
+};
+
+}  // namespace ph::io
