@@ -16,6 +16,7 @@
 #include "core/settings/server_url.h"
 #include "io/config_file.h"
 #include "io/loop.h"
+#include "node/proxy.h"
 #include "service/admin/json_text.h"
 #include "service/admin/list_text.h"
 #include "wire_node.h"
@@ -84,7 +85,9 @@ class ConnectionProbe final : public port::ConnectionHandler {
 /// Begins to connect to the receiver at `address`.
 void start_probe(ConnectionProbe& probe, const settings::Upstream& upstream, const std::string& address,
                  const TlsContexts& tls, port::Network& network) {
-  port::ConnectOptions options{.server_name = upstream.server_name, .connect_timeout = upstream.connect_timeout};
+  port::ConnectOptions options{.server_name = upstream.server_name,
+                               .connect_timeout = upstream.connect_timeout,
+                               .proxy = node::proxy_of(upstream)};
   const auto use_tls = [&](const TlsUse& use) {
     if (const auto found = tls.find(use); found != tls.end()) options.tls = found->second;
   };
@@ -111,7 +114,7 @@ Result<boost::json::array> try_receivers(const settings::Settings& settings) {
       longest = std::max(longest, upstream.connect_timeout);
     }
   const auto done = [&] { return std::ranges::all_of(probes, [](const auto& probe) { return probe->done(); }); };
-  loop.run_until(done, longest + io::kHandshakeTimeout + kRefusalTime);
+  loop.run_until(done, port::kLookupTimeout + longest + 3 * io::kHandshakeTimeout + kRefusalTime);
   boost::json::array rows;
   for (const auto& probe : probes) rows.push_back(probe->row());
   return rows;

@@ -211,6 +211,10 @@ void Node::add_store_alarms(std::vector<admin::Alarm>& to) const {
         "the disk has no room for more dead letters, and their sources wait; drop some (posthouse dead-letter) "
         "or "
         "free space: they leave twice node.disk_reserve to events");
+  for (const auto& [route, letters] : assembly_->storage().dead_letters().recent_letters())
+    add(to, "dead_letters", "route " + route,
+        "a target has refused events: " + counted(letters, "dead letter") +
+            "; `posthouse dead-letter list` shows the reasons, and `retry` or `drop` ends this alarm");
   if (const uint64_t letters = assembly_->storage().dead_letters().deleted())
     add(to, "dead_letters_deleted", settings_->node.data_dir + "/dead-letters",
         counted(letters, "dead letter") +
@@ -341,6 +345,11 @@ void Node::add_link_alarms(std::vector<admin::Alarm>& to) const {
     for (const link::ReceiverStatus& r : s.receivers)
       if (r.state == link::ReceiverState::ready && !r.pause_reason.empty())
         add(to, "upstream_refuses", "upstream " + s.name, r.address + ": " + r.pause_reason);
+    std::string clashes;
+    for (const std::string& clash : s.name_clashes) clashes += clash + "; ";
+    if (!clashes.empty())
+      add(to, "category_names_clash", "upstream " + s.name,
+          clashes + "rename a category, or create the longer name at the server");
   }
   if (const auto kept = assembly_->events().seen().short_memory())
     add(to, "seen_forgotten_early", "event identities",

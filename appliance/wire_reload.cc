@@ -47,7 +47,8 @@ Result<> add_upstream(const settings::Upstream& upstream, TlsContexts& to) {
   PH_ASSIGN(to[use], io::make_tls_client({.ca_file = login.ca,
                                           .certificate_file = login.cert,
                                           .key_file = login.key,
-                                          .ca_may_have_others = login.ca == settings::kSystemAuthorities}));
+                                          .ca_may_have_others = login.ca == settings::kSystemAuthorities,
+                                          .alpn = upstream.mqtt.alpn}));
   return {};
 }
 

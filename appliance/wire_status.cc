@@ -115,7 +115,7 @@ std::vector<admin::RouteRow> Node::routes() const {
 /// Samples the queues, because estimates and stalls need earlier values.
 void Node::watch_routes() {
   worker_lag_.measure(worker_loops_, loop_.now());
-  for (const auto& [route, target, c, drain, retried] : routes()) {
+  for (const auto& [route, target, c, drain, retried, looped] : routes()) {
     RouteWatch& watch = watches_[{route, target}];
     watch.drain.note(c.queued_bytes + c.unread_bytes, loop_.now());
     watch.stall.note(c.oldest_unacked.has_value(), c.delivered + c.dropped + c.dead_lettered, loop_.now());
@@ -128,6 +128,9 @@ void Node::fill_upstreams(admin::Status& s) const {
     admin::UpstreamRow& row = s.upstreams.emplace_back(from.name);
     row.wanted_filters = assembly_->events().interest().remote().filters_of(from.name);
     admin::append(row.numbers, from);
+    for (admin::RouteRow& route : s.routes)
+      for (const auto& [name, events] : from.looped_by_route)
+        if (route.target == from.name && route.route == name) route.looped += events;
     for (size_t i = 0; i < from.receivers.size(); ++i) {
       const link::ReceiverStatus& r = from.receivers[i];
       row.receivers.push_back({r.address, from.peers[i], std::string(state_name(r)), r.last_error, r.pause_reason, {}});

@@ -1,11 +1,38 @@
 #include "node/bridge_options.h"
 
+#include <algorithm>
 #include <chrono>
 
+#include "core/security/acl.h"
 #include "core/settings/server_url.h"
+#include "node/proxy.h"
 #include "service/relay/mqtt_target.h"
 
 namespace ph::node {
+namespace {
+
+/// Returns the filters without those that another one covers, because a broker may send a message once for each filter.
+std::vector<bridge::Subscription> widest_filters(const std::vector<settings::UpstreamSubscription>& all) {
+  const auto covers = [](const std::string& wide, const std::string& narrow) {
+    return wide == narrow || (!wide.starts_with("$share/") && security::covers(wide, narrow));
+  };
+  std::vector<bridge::Subscription> out;
+  for (const settings::UpstreamSubscription& s : all) {
+    bridge::Subscription next{s.filter, static_cast<uint8_t>(s.qos)};
+    const auto wider = std::ranges::find_if(out, [&](const auto& other) { return covers(other.filter, s.filter); });
+    if (wider != out.end()) {
+      wider->qos = std::max(wider->qos, next.qos);
+      continue;
+    }
+    for (const bridge::Subscription& other : out)
+      if (covers(s.filter, other.filter)) next.qos = std::max(next.qos, other.qos);
+    std::erase_if(out, [&](const auto& other) { return covers(s.filter, other.filter); });
+    out.push_back(std::move(next));
+  }
+  return out;
+}
+
+}  // namespace
 
 Result<relay::MqttUpstreamOptions> mqtt_upstream_options(const settings::Settings& settings,
                                                          const settings::Upstream& from, const NodeId& broker) {
@@ -30,8 +57,13 @@ Result<relay::MqttUpstreamOptions> mqtt_upstream_options(const settings::Setting
   out.client.session_expiry =
       static_cast<uint32_t>(std::chrono::duration_cast<std::chrono::seconds>(mqtt.session_expiry).count());
   out.client.response_timeout = from.request_timeout;
-  for (const settings::UpstreamSubscription& s : mqtt.subscriptions)
-    out.client.subscriptions.push_back({s.filter, static_cast<uint8_t>(s.qos)});
+  out.client.subscriptions = widest_filters(mqtt.subscriptions);
+  out.client.clean_session = mqtt.clean_session;
+  if (mqtt.state_remote) out.client.state_topic = relay::fill_node(mqtt.state_topic, node.site, node.name);
+  out.client.in_flight_max = mqtt.inflight_max;
+  if (mqtt.packet_max) out.client.send_packet_max = mqtt.packet_max->value;
+  out.client.retain = mqtt.retain;
+  out.proxy = proxy_of(from);
   for (const settings::Route& route : settings.routes)
     for (const settings::Target& target : route.to) {
       if (target.kind != settings::Target::Kind::upstream || target.text != from.name) continue;
@@ -40,6 +72,7 @@ Result<relay::MqttUpstreamOptions> mqtt_upstream_options(const settings::Setting
       messages.strip = target.strip;
       messages.site = node.site;
       messages.broker = broker;
+      messages.qos_max = static_cast<uint8_t>(target.qos_max.value_or(2));
       if (mqtt.qos) messages.qos = static_cast<uint8_t>(*mqtt.qos);
     }
   return out;

@@ -136,9 +136,9 @@ Result<> EventPaths::connect(const BrokerSide& broker, EventTls tls) {
                                          .incarnation = incarnation_}));
   }
   // Now that all that wait for it exist: a queue reports at once what a crash may have kept from them.
-  queues_->on_far([this](const std::string& log, uint64_t sequence) {
-    if (receiver_) receiver_->far_reached(log, sequence);
-    tap_->far_reached(log, sequence);
+  queues_->on_far([this](const std::string& log, link::Range records) {
+    if (receiver_) receiver_->far_reached(log, records);
+    tap_->far_reached(log, records);
   });
   return {};
 }

@@ -2,6 +2,7 @@
 
 #include "core/security/base64.h"
 #include "core/settings/server_url.h"
+#include "node/proxy.h"
 
 namespace ph::node {
 namespace {
@@ -55,6 +56,7 @@ Result<relay::HttpUpstreamOptions> http_upstream_options(const settings::Setting
   out.batch_bytes = from.http.batch_max.value;
   out.batch_interval = from.http.batch_interval;
   out.connect_timeout = from.connect_timeout;
+  out.proxy = proxy_of(from);
   out.request_timeout = from.request_timeout;
   out.gzip = from.compress == settings::LinkCompress::gzip;
   return out;

@@ -139,8 +139,8 @@ void Receiver::set_peers(const settings::Receiver& from) {
   if (peers_) peers_->configure(peer_rules(from));
 }
 
-void Receiver::far_reached(const std::string& log, uint64_t sequence) {
-  if (intake_) intake_->far_reached(log, sequence);
+void Receiver::far_reached(const std::string& log, link::Range records) {
+  if (intake_) intake_->far_reached(log, records);
 }
 
 std::vector<commit::Participant*> Receiver::participants() {

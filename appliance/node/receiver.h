@@ -47,7 +47,7 @@ class Receiver {
   /// Applies a changed list of peers.
   void set_peers(const settings::Receiver& from);
   /// Records of a log below `sequence` are durable at the end of every path.
-  void far_reached(const std::string& log, uint64_t sequence);
+  void far_reached(const std::string& log, link::Range records);
   /// The topics that this node subscribes to at its peers may have changed.
   void interest_changed();
 

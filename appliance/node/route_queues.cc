@@ -212,11 +212,12 @@ spool::SegmentLog* RouteQueues::retry_log(const std::string& route, const std::s
   return queue ? queue->log.get() : nullptr;
 }
 
-void RouteQueues::on_far(const std::function<void(const std::string& log, uint64_t sequence)>& reached) const {
+void RouteQueues::on_far(const std::function<void(const std::string& log, link::Range records)>& reached) const {
   for (const auto* queues : {&routes_, &moved_})
     for (const RouteQueue& q : *queues)
       if (q.retention)
-        q.retention->on_far([reached, name = q.log->name()](uint64_t sequence) { reached(name, sequence); });
+        q.retention->on_far(
+            [reached, name = q.log->name()](uint64_t first, uint64_t last) { reached(name, {first, last}); });
 }
 
 }  // namespace ph::node

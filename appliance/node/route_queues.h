@@ -67,7 +67,7 @@ class RouteQueues {
   spool::SegmentLog* retry_log(const std::string& route, const std::string& target) const;
   /// Calls `reached` with a log's name and the sequence below which all of its records are durable at the end of every
   /// path: at once, if it is known, and whenever it grows.
-  void on_far(const std::function<void(const std::string& log, uint64_t sequence)>& reached) const;
+  void on_far(const std::function<void(const std::string& log, link::Range records)>& reached) const;
 
  private:
   Result<> open_route(const settings::Route& route);

@@ -5,6 +5,7 @@
 
 #include "node/bridge_options.h"
 #include "node/http_upstream_options.h"
+#include "node/proxy.h"
 #include "service/relay/lsd_upstream.h"
 #include "service/relay/mqtt_upstream.h"
 
@@ -109,6 +110,7 @@ Result<> Targets::open_link_upstream(const settings::Upstream& from, const Targe
     options.rate = [schedule = from.rate](WallTime now) { return schedule.at(local_minute(now)); };
   options.window_bytes = from.window_max.value;
   options.connect_timeout = from.connect_timeout;
+  options.proxy = proxy_of(from);
   options.request_timeout = from.request_timeout;
   options.resume_timeout = from.resume_timeout;
   port::KeyedStore& store = context.ports.store;
@@ -137,6 +139,7 @@ Result<> Targets::open_lsd_upstream(const settings::Upstream& from, const Target
   options.connections = from.connections;
   options.window_bytes = from.window_max.value;
   options.connect_timeout = from.connect_timeout;
+  options.proxy = proxy_of(from);
   options.request_timeout = from.request_timeout;
   options.gzip = from.compress == settings::LinkCompress::gzip;
   for (const auto& r : settings_.routes)
@@ -171,6 +174,17 @@ Result<> Targets::open_mqtt_upstream(const settings::Upstream& from, const Targe
     }
     return out;
   };
+  if (from.rate.bounded())
+    options.rate = [schedule = from.rate](WallTime now) {
+      return bridge::Rate{schedule.hours.empty() ? schedule.otherwise : schedule.at(local_minute(now)),
+                          schedule.in_messages};
+    };
+  if (context.broker && !from.mqtt.state_topic.empty())
+    options.on_state = [&sink = *context.broker, topic = relay::fill_node(from.mqtt.state_topic, settings_.node.site,
+                                                                          settings_.node.name)](bool connected) {
+      sink.publish({.topic = topic, .payload = Slice(std::string(connected ? "1" : "0")), .qos = 1, .retain = true},
+                   [](const Result<>&) {});
+    };
   std::unique_ptr<relay::BridgeQueue> queue;
   for (const RetryQueue& q : context.queues.received()) {
     if (q.route != received_name(from.name) || !context.broker) continue;

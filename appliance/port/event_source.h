@@ -120,6 +120,9 @@ class EventSource {
   virtual WriteBatch advance_entries(StreamId stream, uint64_t settled, uint64_t events) = 0;
   /// Reports that all positions below `far` are durable at the end of the path.
   virtual void far_advanced(StreamId stream, uint64_t far) = 0;
+  /// Reports that [first, last) is durable at the end of its path, while earlier positions wait for other targets
+  /// there. The source does not store this; the receivers report it again after a restart.
+  virtual void far_ahead(StreamId /*stream*/, uint64_t /*first*/, uint64_t /*last*/) {}
   /// Reports that the receiver rejected a block permanently, or some of its lines: `block`, which is encoded, then has
   /// only these lines. The source writes it to the dead letters before its cursor passes [first, last). The source
   /// counts its events; they are not part of advanced()'s `events`.

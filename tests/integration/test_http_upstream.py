@@ -153,3 +153,41 @@ def test_a_relay_keeps_only_the_refused_lines_as_dead_letters(net, hooks):
     assert done.returncode == 0, done.stderr
     wait_until(lambda: hook.requests, 20, "not sent again")
     assert accepted() == b"bad\n"
+
+
+def test_a_stack_trace_in_a_json_log_costs_only_its_lines(net, clickhouse):
+    clickhouse.query("CREATE TABLE logs (n UInt32) ENGINE = Log")
+    edge = edge_to(net, f"http://127.0.0.1:{clickhouse.port}/?query=INSERT+INTO+logs+FORMAT+JSONEachRow")
+    net.start()
+    good = [b'{"n": %d}\n' % n for n in range(200)]
+    writers.append(edge.source_dir / "app/a.log", b"".join(good[:100] + [b"  at Main.run(Main.java:1)\n"] * 100 + good[100:]))
+    wait_until(lambda: edge.route("all")["dead_lettered"] == 100, 60, lambda: edge.route("all"))
+    assert sorted(map(int, clickhouse.query("SELECT n FROM logs").split())) == list(range(200))
+
+    def alarms():
+        return [alarm["code"] for alarm in edge.status()["alarms"]]
+
+    wait_until(lambda: alarms() == ["dead_letters"], 20, alarms)
+    time.sleep(3)  # younger letters cannot be dropped
+    done = edge.command("dead-letter", "drop", "--route", "all", "--all", "-c", str(edge.config_path))
+    assert done.returncode == 0, done.stderr
+    wait_until(lambda: not alarms(), 20, alarms)
+
+
+def test_an_idle_server_is_healthy(net, hooks):
+    hook = hooks(lambda _: (200, b""))
+    edge = edge_to(net, hook.url())
+    net.start()
+    wait_until(lambda: edge.status()["upstreams"][0]["receivers"][0]["state"] == "ready", 20, "the state ready")
+    assert edge.command("selftest", "-c", str(edge.config_path)).returncode == 0
+    assert not hook.requests
+
+
+def test_categories_with_the_same_name_in_a_query_are_separated(net, hooks):
+    hook = hooks(lambda _: (200, b""))
+    edge = edge_to(net, hook.url("/?query=INSERT+INTO+{category}"))
+    net.start()
+    for category in ("заказы", "оплаты"):
+        writers.append(edge.source_dir / category / "a.log", b"one\n")
+    wait_until(lambda: len({request.path for request in hook.requests}) == 2, 20, lambda: hook.requests)
+    wait_until(lambda: [alarm["code"] for alarm in edge.status()["alarms"]] == ["category_names_clash"], 20, "the alarm")

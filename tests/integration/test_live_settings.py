@@ -132,6 +132,9 @@ class Everything:
             "upstream.cert": at_server("mqtt", port, "cert", cert, ca=ca, key=key),
             "upstream.key": at_server("mqtt", port, "key", key, ca=ca, cert=cert),
             "upstream.bridge_flag": at_server("mqtt", port, "bridge_flag", True, mqtt_version="3.1.1"),
+            **{f"upstream.{name}": at_server("mqtt", port, name, value) for name, value in {
+                "inflight_max": 5, "packet_max": "128KiB", "clean_session": True, "retain": False, "alpn": "mqtt",
+                "state_topic": "gw/state", "state_remote": False}.items()},
             "upstream.labels": at_server("http", port, "labels", ["env=production"], format="loki"),
             **{f"upstream.subscribe.{name}": subscription(port, name) for name in ("filter", "qos", "topic", "strip")},
             "node.data_dir": str(folder / "other"),

@@ -1,6 +1,7 @@
 """Configurations of config/recipes.md, with only addresses and directories replaced."""
 import pathlib
 import re
+import subprocess
 import tomllib
 
 import mqtt
@@ -14,6 +15,16 @@ RECIPES = pathlib.Path(__file__).resolve().parents[2] / "config/recipes.md"
 def configurations(title):
     section = RECIPES.read_text().split(f"\n## {title}\n")[1].split("\n## ")[0]
     return re.findall(r"```toml\n(.*?)```", section, re.DOTALL)
+
+
+def test_the_configurations_for_clouds_are_valid(program, tmp_path):
+    cert, key = Authority(program, tmp_path / "pki").issue("aws")
+    (tmp_path / "azure.token").write_text("token\n")
+    (tmp_path / "azure.token").chmod(0o600)
+    for text in configurations("Send to AWS IoT or Azure"):
+        text = text.replace("/etc/posthouse/aws.crt", str(cert)).replace("/etc/posthouse/aws.key", str(key))
+        done = subprocess.run([program, "config", "check"], input=text.replace("/etc/posthouse", str(tmp_path)), capture_output=True, text=True)
+        assert done.returncode == 0, done.stderr
 
 
 def test_bridge_two_nodes(net, program, tmp_path):

@@ -147,6 +147,8 @@ class SenderScript {
              ", duplicates " + n(e->duplicates);
     if (const auto* e = std::get_if<fx::FarAdvanced>(&effect))
       return "stream " + n(e->stream.value) + " far " + n(e->far);
+    if (const auto* e = std::get_if<fx::FarAhead>(&effect))
+      return "stream " + n(e->stream.value) + " far ahead " + range(e->first, e->last);
     if (const auto* e = std::get_if<fx::Rejected>(&effect))
       return "stream " + n(e->stream.value) + " rejected " + range(e->first, e->last) + ": " + e->reason;
     if (const auto* e = std::get_if<fx::ReroutedUnasked>(&effect)) return "rerouted unasked " + n(e->events);

@@ -56,8 +56,11 @@ def check_features(features, formats, keys, releases):
         where = f"{FEATURES}: feature `{row['name']}`"
         if row.get("since") not in releases or "restricts_access" not in row or not (row.get("key") or row.get("format")):
             faults.append(f"{where} needs a version of {TABLE} as .since, .restricts_access, and .key or .format")
+        parent = row.get("key", "").rpartition(".")[0]
+        inner = [row["key"]] if keys.get(parent, "").startswith("array") else []  # of the tables in an array
         faults += [f"{where}: there is no {member} {row[member]}"
-                   for member, known in (("key", keys), ("format", formats)) if row.get(member) and row[member] not in known]
+                   for member, known in (("key", [*keys, *inner]), ("format", formats))
+                   if row.get(member) and row[member] not in known]
     return faults
 
 

@@ -177,6 +177,13 @@ Block cut(const Block& block, uint64_t first, uint64_t last) {
   return part;
 }
 
+Located locate_lines(const Block& block, uint64_t first, uint64_t last, size_t offset, size_t size) {
+  Slice encoded(encode(cut(block, block.id.first + offset, block.id.first + offset + size)));
+  // Positions of a file are bytes. A record of a queue has one position for all of its lines.
+  if (last - first != block.id.last - block.id.first) return {first, last, std::move(encoded)};
+  return {first + offset, first + offset + size, std::move(encoded)};
+}
+
 Result<std::string> with_hop(ByteView encoded, std::string_view site) {
   ByteView payload;
   PH_ASSIGN(Head head, decode_head(encoded, payload));

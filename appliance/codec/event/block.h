@@ -109,6 +109,15 @@ void join(const Parts& parts, std::string& out);
 /// atomic() blocks.
 Block cut(const Block& block, uint64_t first, uint64_t last);
 
+/// An encoded block with its positions in the stream of a source.
+struct Located {
+  uint64_t first = 0;
+  uint64_t last = 0;
+  Slice encoded;
+};
+/// Returns the lines at `offset` in the payload of a block that has the positions [first, last) in a source.
+Located locate_lines(const Block& block, uint64_t first, uint64_t last, size_t offset, size_t size);
+
 /// Returns the encoded block with `site` appended to its hop list. Errors: event.malformed; event.hop_limit if the list
 /// is full.
 Result<std::string> with_hop(ByteView encoded, std::string_view site);

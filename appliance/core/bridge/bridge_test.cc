@@ -28,7 +28,7 @@ void save(Outbox& outbox) {
 /// Sends all that may leave, and returns the packet ids.
 std::vector<uint16_t> publish(Outbox& outbox, size_t in_flight_max = 100) {
   std::vector<uint16_t> out;
-  outbox.send_messages(in_flight_max, [&](const Message&, uint16_t id, uint8_t, bool) {
+  outbox.send_messages({.messages = in_flight_max}, [&](const Message&, uint16_t id, uint8_t, bool) {
     out.push_back(id);
     return Outbox::Sent::yes;
   });
@@ -84,6 +84,23 @@ TEST(Outbox, sends_the_message_for_which_accepted_ones_wait) {
   outbox.received(1, {}, false);
   save(outbox);
   EXPECT_THAT(release(outbox), ElementsAre(1, 2, 3));
+}
+
+TEST(Outbox, releases_the_messages_of_a_stream_in_their_order) {
+  Outbox outbox;
+  outbox.connected(true);
+  outbox.add(StreamId{1}, {0, 0}, 2, messages(1));
+  outbox.add(StreamId{1}, {1, 0}, 2, messages(1));
+  outbox.add(StreamId{2}, {0, 0}, 2, messages(1));
+  save(outbox);
+  ASSERT_THAT(publish(outbox), ElementsAre(1, 2, 3));
+  outbox.received(2, {}, false);
+  outbox.received(3, {}, false);
+  save(outbox);
+  EXPECT_THAT(release(outbox), ElementsAre(3));
+  outbox.received(1, {}, false);
+  save(outbox);
+  EXPECT_THAT(release(outbox), ElementsAre(1, 2));
 }
 
 TEST(Outbox, counts_repetitions_if_the_broker_has_no_qos_2) {
@@ -242,6 +259,7 @@ TEST(Client, has_a_connection_in_this_order) {
   EXPECT_THAT(s.take(), ElementsAre("connect"));
   s.receive(mqtt::Connack{});
   EXPECT_THAT(s.take(), ElementsAre("subscribe"));
+  s.receive(mqtt::Suback{Outbox::kPacketIdMax + 1, {mqtt::ReasonCode::granted_qos_2}, {}});
   s.receive(mqtt::Publish{.topic = "a", .payload = "x", .packet_id = 5, .qos = 2});
   EXPECT_THAT(s.take(), ElementsAre("-> store a"));
   s.receive(mqtt::Publish{.topic = "a", .payload = "x", .packet_id = 5, .qos = 2, .dup = true});
@@ -310,6 +328,24 @@ TEST(Client, trusts_no_session_that_may_have_begun_without_an_answer) {
   EXPECT_THAT(s.take(), ElementsAre("publish"));
   s.receive(mqtt::Publish{.topic = "b", .payload = "x", .packet_id = 5, .qos = 2});
   EXPECT_THAT(s.take(), ElementsAre("-> store b"));
+}
+
+TEST(Client, waits_for_an_acknowledgement_while_a_long_message_is_on_its_way) {
+  Script s({.client_id = "gw"});
+  s.client.start(s.now);
+  s.client.opened({}, s.now);
+  s.receive(mqtt::Connack{});
+  std::vector<Message> one = messages(1);
+  one[0].payload = Slice(std::string(500'000, 'x'));
+  s.client.outbox().add(StreamId{1}, {0, 0}, 1, std::move(one));
+  s.take();
+  for (uint64_t seconds = 15; seconds <= 480; seconds += 15) {
+    s.client.transmitted(seconds * 1000, s.now + 15s);
+    s.pass(15s);
+    ASSERT_EQ(s.client.state(), Client::State::ready) << seconds;
+  }
+  s.pass(15s);
+  EXPECT_EQ(s.client.state(), Client::State::idle);
 }
 
 TEST(Client, says_why_a_broker_refuses) {

@@ -16,11 +16,13 @@ using mqtt::Version;
 constexpr char kRecordVersion = 1;
 constexpr uint16_t kSubscribeId = Outbox::kPacketIdMax + 1;
 constexpr uint16_t kUnsubscribeId = Outbox::kPacketIdMax + 2;
+constexpr uint16_t kStateId = Outbox::kPacketIdMax + 3;
 constexpr Duration kRefusedPause = 1s;
-constexpr unsigned kAttemptsMax = 10;   // for refusals without a clear reason
-constexpr unsigned kLossesAlone = 3;    // connections lost without an acknowledgement: then one message at a time
-constexpr unsigned kLossesRefused = 8;  // then the message is the cause
-constexpr size_t kTextMax = 200;        // of a broker's text
+constexpr uint64_t kProgressMin = 4096;  // bytes of a long packet between two looks
+constexpr Duration kBriefWaitMin = 3s;
+constexpr unsigned kBriefStrikesMax = 8;
+constexpr unsigned kStrikesShown = 3;
+constexpr size_t kTextMax = 200;  // of a broker's text
 
 /// Returns true if another attempt with the same message can succeed.
 bool is_temporary(ReasonCode reason) {
@@ -33,9 +35,37 @@ bool is_unclear(ReasonCode reason) {
   return reason == ReasonCode::unspecified_error || reason == ReasonCode::implementation_specific_error;
 }
 
+/// Returns true if the reason of a DISCONNECT can be a property of the last message.
+bool is_about_message(ReasonCode reason) {
+  return reason == ReasonCode::not_authorized || reason == ReasonCode::topic_name_invalid ||
+         reason == ReasonCode::packet_too_large || reason == ReasonCode::payload_format_invalid;
+}
+
+/// Returns true if the reason of a DISCONNECT cannot be a property of a packet.
+bool is_about_connection(ReasonCode reason) {
+  return reason == ReasonCode::server_busy || reason == ReasonCode::server_shutting_down ||
+         reason == ReasonCode::keep_alive_timeout || reason == ReasonCode::session_taken_over ||
+         reason == ReasonCode::use_another_server || reason == ReasonCode::server_moved ||
+         reason == ReasonCode::maximum_connect_time || reason == ReasonCode::connection_rate_exceeded;
+}
+
+/// Also accepts a refusal whose reason code or properties the specification does not allow there. Mosquitto answers an
+/// oversize message with such a code.
+std::expected<mqtt::Packet, ReasonCode> decode_leniently(const mqtt::Frame& frame, Version version) {
+  auto packet = mqtt::decode(frame, version);
+  const bool is_ack = frame.type == PacketType::puback || frame.type == PacketType::pubrec;
+  if (packet || !is_ack || frame.body.size() < 3) return packet;
+  const auto byte = [&frame](size_t at) { return static_cast<uint8_t>(frame.body[at]); };
+  const auto reason = static_cast<ReasonCode>(byte(2));
+  if (!mqtt::is_error(reason)) return packet;
+  const bool known = is_about_message(reason) || is_temporary(reason);
+  return mqtt::Ack{
+      frame.type, static_cast<uint16_t>(byte(0) << 8 | byte(1)), known ? reason : ReasonCode::unspecified_error, {}};
+}
+
 std::string_view hint(ReasonCode reason) {
   if (reason == ReasonCode::session_taken_over) return "another client uses the same client id";
-  if (reason == ReasonCode::unsupported_protocol_version) return "try another `mqtt_version`, or `bridge_flag = false`";
+  if (reason == ReasonCode::unsupported_protocol_version) return "try another `mqtt_version`";
   return {};
 }
 
@@ -52,7 +82,10 @@ std::string describe(ReasonCode reason, const mqtt::Properties& properties) {
   return out;
 }
 
-Client::Client(ClientOptions options, Random& random) : options_(std::move(options)), random_(random) {
+Client::Client(ClientOptions options, Random& random)
+    : options_(std::move(options)),
+      random_(random),
+      bridge_flag_(options_.bridge_flag && options_.version != Version::v5) {
   for (const Subscription& s : options_.subscriptions) filters_.insert(s.filter);
 }
 
@@ -95,11 +128,18 @@ void Client::record_written(Instant now) {
 // --- connection
 
 void Client::start(Instant now) {
+  if (!options_.state_topic.empty()) greeting_.add({Greeting::Kind::state, options_.state_topic});
+  for (const std::string& filter : filters_)
+    if (std::ranges::find(options_.subscriptions, filter, &Subscription::filter) == options_.subscriptions.end())
+      greeting_.add({Greeting::Kind::unsubscribe, filter});
+  for (const Subscription& s : options_.subscriptions) greeting_.add({Greeting::Kind::subscribe, s.filter, s.qos});
   retry_at_ = now;
   tick(now);
 }
 
 void Client::stop() {
+  if (state_ == State::ready && !options_.state_topic.empty())  // DISCONNECT discards the will
+    send_packet(mqtt::Publish{.topic = options_.state_topic, .payload = "0", .retain = retain_available_});
   if (state_ == State::preparing || state_ == State::ready) send_packet(mqtt::Disconnect{});
   state_ = State::idle;
   retry_at_ = Instant::max();
@@ -108,18 +148,21 @@ void Client::stop() {
 void Client::opened(const Login& login, Instant now) {
   mqtt::Connect connect;
   connect.version = options_.version;
-  connect.bridge = options_.bridge_flag && options_.version != Version::v5;
-  connect.clean_start = !has_session_;
+  connect.bridge = bridge_flag_.set();
+  connect.clean_start = options_.clean_session || !has_session_;
+  if (!options_.state_topic.empty())
+    connect.will = {.topic = options_.state_topic, .payload = "0", .qos = 1, .retain = options_.retain};
   connect.client_id = options_.client_id;
   const auto seconds = std::chrono::duration_cast<std::chrono::seconds>(options_.keep_alive).count();
   connect.keep_alive = static_cast<uint16_t>(std::min<int64_t>(seconds, UINT16_MAX));
   if (login.username) connect.username = *login.username;
   if (login.password) connect.password = *login.password;
-  connect.properties.session_expiry = options_.session_expiry;
+  connect.properties.session_expiry = options_.clean_session ? 0 : options_.session_expiry;
   connect.properties.receive_maximum = kReceiveMax;
   connect.properties.maximum_packet_size = static_cast<uint32_t>(options_.packet_max);
   std::string bytes;
   encode(connect, bytes);
+  skipped_ = 0;
   send(std::move(bytes));
   ++unanswered_;
   state_ = State::handshaking;
@@ -127,32 +170,80 @@ void Client::opened(const Login& login, Instant now) {
   step_by_ = now + options_.response_timeout;
 }
 
-void Client::closed(const std::string& reason, Instant now) {
+void Client::closed(const std::string& reason, Instant now, bool by_peer) {
+  end(reason, by_peer ? Cause::packet : Cause::other, now);
+}
+
+void Client::fail(std::string reason, Instant now, Cause cause) {
   if (state_ == State::idle) return;
-  state_ = State::idle;
-  look_for_poison(reason);
+  end(reason, cause, now);
+  effects_.push_back(effect::Disconnect{std::move(reason)});
+}
+
+void Client::end(const std::string& reason, Cause cause, Instant now) {
+  const State before = std::exchange(state_, State::idle);
+  if (before == State::idle) return;
+  if (before == State::handshaking && cause != Cause::other) bridge_flag_.unanswered();
+  const bool blamed = before == State::ready && blame(reason, cause, now);
+  awaited_.clear();
   if (connected_at_ && now - *connected_at_ >= kStableAfter) failures_ = 0;
   connected_at_.reset();
+  if (blamed) {
+    retry_at_ = now + suspects_.pause();
+    return;
+  }
   Duration wait = limits::kProbeMin;
   for (unsigned i = 0; i < failures_ && wait < limits::kProbeMax; ++i) wait *= 2;
   ++failures_;
   retry_at_ = now + random_.jitter(std::min(wait, limits::kProbeMax));
 }
 
-/// Some brokers close the connection instead of refusing a message. If that happens again and again before any
-/// acknowledgement, messages are sent alone, and finally the first one is refused, so that it does not hold the others.
-void Client::look_for_poison(const std::string& reason) {
-  if (outbox_.in_flight() == 0 || !published_here_) return;
-  if (++losses_ < kLossesRefused) return;
-  losses_ = 0;
-  ++stats_.refused;
-  outbox_.refuse_first("the broker closes the connection when it gets this message: " + reason);
+/// Ends a connection in order, and begins the next one at once.
+void Client::connect_again(Instant now) {
+  send_packet(mqtt::Disconnect{});
+  effects_.push_back(effect::Disconnect{});
+  state_ = State::idle;
+  retry_at_ = now;
 }
 
-void Client::fail(std::string reason, Instant now) {
-  if (state_ == State::idle) return;
-  closed(reason, now);
-  effects_.push_back(effect::Disconnect{std::move(reason)});
+/// Some brokers close the connection instead of refusing a packet. Returns true if a message may be the cause.
+bool Client::blame(const std::string& reason, Cause cause, Instant now) {
+  // A broker that has answered later messages on this connection has ignored the earlier ones.
+  const auto answered = [this](const Awaited& packet) { return !outbox_.awaits(packet.id); };
+  const auto end = std::ranges::find_if(awaited_.rbegin(), awaited_.rend(), answered).base();
+  for (auto packet = awaited_.begin(); packet != end && cause == Cause::silence; ++packet)
+    suspects_.ignored(packet->id);
+  std::erase_if(awaited_, answered);
+  if (!awaited_.empty()) pace_.slow_down();
+  if (cause == Cause::other) return false;
+  if (cause != Cause::silence && greeting_.in_flight()) {
+    greeting_.lost(awaited_.empty(), now);
+    return false;
+  }
+  if (cause == Cause::silence && awaited_.size() > 1) pace_.exceeded(now);
+  const auto oldest = std::ranges::find_if(awaited_, [this](const Awaited& a) { return outbox_.unaccepted(a.id); });
+  if (oldest == awaited_.end()) return false;
+  strike({.id = oldest->id, .alone = awaited_.size() == 1, .specific = cause == Cause::message},
+         cause == Cause::silence ? reason : "the broker closes the connection when it gets this message: " + reason,
+         now);
+  return true;
+}
+
+void Client::strike(const Suspects::Strike& strike, const std::string& reason, Instant now) {
+  const Message* const message = outbox_.unaccepted(strike.id);
+  if (message && suspects_.strikes_in_row() >= kStrikesShown)
+    trouble_ = "no message is accepted; the last one had the topic " + printable(message->topic.substr(0, kTextMax)) +
+               ": " + reason;
+  if (!suspects_.strike(strike, now)) return;
+  ++stats_.refused;
+  trouble_.clear();
+  outbox_.give_up(strike.id, reason);
+}
+
+std::string Client::trouble() const {
+  const std::string greeting = greeting_.trouble();
+  if (outbox_.messages() == 0 || trouble_.empty()) return greeting;
+  return greeting.empty() ? trouble_ : trouble_ + "; " + greeting;
 }
 
 Instant Client::deadline() const {
@@ -168,14 +259,36 @@ Instant Client::deadline() const {
       break;
   }
   const Instant ping = ping_at_ ? *ping_at_ + options_.response_timeout / 2 : ping_due();
-  return paused_until_ > Instant{} ? std::min(ping, paused_until_) : ping;
+  return std::min({ping, answer_due(), pump_at_, greeting_.due()});
+}
+
+/// Returns the time by which the broker must answer the oldest packet.
+Instant Client::answer_due() const {
+  const Instant greeting = greeting_.in_flight() ? greeting_.sent_at() + options_.response_timeout : Instant::max();
+  if (awaited_.empty()) return greeting;
+  // A suspect needs several attempts, during which the other messages wait. The usual latency limits each of them.
+  const bool brief = !suspects_.empty() && suspects_.strikes_in_row() < kBriefStrikesMax && latency_ &&
+                     awaited_.front().bytes < kProgressMin;
+  const Duration limit = brief ? std::max(kBriefWaitMin, 10 * *latency_) : options_.response_timeout;
+  return std::min(greeting, waits_since_ + std::min(limit, options_.response_timeout));
+}
+
+/// The time for an answer begins again while the packet itself is on its way.
+void Client::transmitted(uint64_t bytes, Instant now) {
+  if (awaited_.empty() || awaited_.front().bytes < kProgressMin) return;
+  const uint64_t moved = bytes - transmitted_.value_or(bytes);
+  if (transmitted_ && moved < kProgressMin) return;
+  transmitted_ = bytes;
+  if (moved == 0) return;
+  awaited_.front().bytes -= std::min(moved, awaited_.front().bytes);
+  waits_since_ = now;
+  if (ping_at_) ping_at_ = now;
 }
 
 /// Returns when the next PINGREQ is due: to keep the connection, or because acknowledgements take long.
 Instant Client::ping_due() const {
   Instant due = keep_alive_ > Duration::zero() ? sent_at_ + keep_alive_ : Instant::max();
-  if (outbox_.in_flight() > 0)
-    due = std::min(due, std::max(received_at_, waits_since_) + options_.response_timeout / 2);
+  if (!awaited_.empty()) due = std::min(due, std::max(received_at_, waits_since_) + options_.response_timeout / 2);
   return due;
 }
 
@@ -184,24 +297,31 @@ void Client::tick(Instant now) {
   switch (state_) {
     case State::idle:
       state_ = State::connecting;
-      published_here_ = false;
       effects_.push_back(effect::Connect{});
       return;
     case State::connecting:
       return;
     case State::handshaking:
     case State::preparing:
-      return fail("the broker did not answer CONNECT", now);
+      return fail("the broker did not answer CONNECT", now, Cause::silence);
     case State::ready:
       break;
   }
-  if (paused_until_ > Instant{} && paused_until_ <= now) {
-    paused_until_ = {};
-    pump(now);
-  }
   if (ping_at_ && *ping_at_ + options_.response_timeout / 2 <= now)
     return fail("the broker did not answer PINGREQ", now);
+  if (greeting_.in_flight() && greeting_.sent_at() + options_.response_timeout <= now) {
+    greeting_.lost(true, now);
+    return fail("the broker did not answer a subscription or the state message", now);
+  }
+  if (answer_due() <= now) {
+    ++stats_.timeouts;
+    trouble_ = "the broker does not acknowledge messages";
+    return fail("the broker did not acknowledge a message in time", now, Cause::silence);
+  }
+  pump(now);
   if (ping_at_ || ping_due() > now) return;
+  if (!awaited_.empty() && now - waits_since_ >= options_.response_timeout / 2)
+    trouble_ = "the broker does not acknowledge messages";
   ping_at_ = now;
   sent_at_ = now;
   send_packet(mqtt::Pingreq{});
@@ -212,68 +332,104 @@ std::pair<size_t, size_t> Client::receive(ByteView bytes, Instant now) {
   received_at_ = now;
   ping_at_.reset();
   while (state_ != State::idle && taken < bytes.size()) {
-    const auto framed = mqtt::next_frame(bytes.substr(taken), options_.packet_max);
-    if (!framed) {
-      fail("invalid packet of the broker: " + std::string(name(framed.error())), now);
-      break;
+    const ByteView rest = bytes.substr(taken);
+    if (skipped_ > 0) {
+      const size_t part = std::min(skipped_, rest.size());
+      skipped_ -= part;
+      taken += part;
+      continue;
     }
-    if (!framed->frame) return {taken, framed->wanted};
-    taken += framed->frame->size;
-    on_frame(*framed->frame, now);
+    const auto framed = mqtt::next_frame(rest, options_.packet_max);
+    if (framed && !framed->frame) return {taken, framed->wanted};
+    const auto packet = framed ? decode_leniently(*framed->frame, options_.version) : std::unexpected(framed.error());
+    if (packet) {
+      taken += framed->frame->size;
+      on_packet(*packet, framed->frame->type, now);
+    } else if (const auto missing = skip_publish(rest); !missing) {
+      const std::string what(framed ? name(framed->frame->type) : "packet");
+      fail("invalid " + what + " of the broker: " + std::string(name(packet.error())), now,
+           state_ == State::handshaking ? Cause::packet : Cause::other);
+    } else if (*missing > 0) {
+      return {taken, *missing};
+    }
   }
   pump(now);
   return {bytes.size(), 0};
 }
 
-void Client::on_frame(const mqtt::Frame& frame, Instant now) {
-  auto packet = mqtt::decode(frame, options_.version);
-  if (!packet)
-    return fail("invalid " + std::string(name(frame.type)) + " of the broker: " + std::string(name(packet.error())),
-                now);
-  if (state_ == State::handshaking) {
-    if (const auto* connack = std::get_if<mqtt::Connack>(&*packet)) return on_connack(*connack, now);
-    return fail(std::string(name(frame.type)) + " instead of CONNACK", now);
+/// Acknowledges and drops a PUBLISH that is too long or invalid, because the broker would repeat it on each connection.
+/// Returns 0, or the number of bytes that contain its packet id if `bytes` is shorter; nullopt for another packet.
+std::optional<size_t> Client::skip_publish(ByteView bytes) {
+  const auto byte = [bytes](size_t at) -> size_t { return static_cast<uint8_t>(bytes[at]); };
+  const size_t qos = (byte(0) >> 1) & 3;
+  if (state_ == State::handshaking || byte(0) >> 4 != static_cast<size_t>(PacketType::publish) || qos == 3)
+    return std::nullopt;
+  Reader length(bytes.substr(1, 4));
+  const size_t body_size = length.varint();
+  if (!length.ok() || body_size < 2) return std::nullopt;
+  size_t body = 2;
+  while (byte(body - 1) & 0x80) ++body;
+  if (bytes.size() < body + 2) return body + 2;
+  const size_t id_at = body + 2 + (byte(body) << 8 | byte(body + 1));
+  if (qos > 0) {
+    if (id_at + 2 > body + body_size) return std::nullopt;
+    if (bytes.size() < id_at + 2) return id_at + 2;
+    const auto id = static_cast<uint16_t>(byte(id_at) << 8 | byte(id_at + 1));
+    if (id == 0) return std::nullopt;
+    send_ack(qos == 1 ? PacketType::puback : PacketType::pubrec, id, ReasonCode::implementation_specific_error);
   }
-  if (const auto* publish = std::get_if<mqtt::Publish>(&*packet)) return on_publish(*publish, now);
-  if (const auto* ack = std::get_if<mqtt::Ack>(&*packet)) return on_ack(*ack, now);
-  if (const auto* suback = std::get_if<mqtt::Suback>(&*packet)) return on_suback(*suback);
-  if (const auto* unsuback = std::get_if<mqtt::Unsuback>(&*packet)) return on_unsuback(*unsuback);
-  if (const auto* end = std::get_if<mqtt::Disconnect>(&*packet))
-    return fail("the broker closed: " + describe(end->reason, end->properties), now);
-  if (!std::holds_alternative<mqtt::Pingresp>(*packet)) fail("unexpected " + std::string(name(frame.type)), now);
+  ++stats_.unreadable;
+  skipped_ = body + body_size;
+  return 0;
+}
+
+void Client::on_packet(const mqtt::Packet& packet, PacketType type, Instant now) {
+  if (state_ == State::handshaking) {
+    if (const auto* connack = std::get_if<mqtt::Connack>(&packet)) return on_connack(*connack, now);
+    return fail(std::string(name(type)) + " instead of CONNACK", now);
+  }
+  if (const auto* publish = std::get_if<mqtt::Publish>(&packet)) return on_publish(*publish, now);
+  if (const auto* ack = std::get_if<mqtt::Ack>(&packet)) return on_ack(*ack, now);
+  if (const auto* suback = std::get_if<mqtt::Suback>(&packet))
+    return on_greeted(Greeting::Kind::subscribe, suback->reasons);
+  if (std::holds_alternative<mqtt::Unsuback>(packet)) return on_greeted(Greeting::Kind::unsubscribe, {});
+  if (const auto* disconnect = std::get_if<mqtt::Disconnect>(&packet)) return on_disconnect(*disconnect, now);
+  if (!std::holds_alternative<mqtt::Pingresp>(packet)) fail("unexpected " + std::string(name(type)), now);
+}
+
+void Client::on_disconnect(const mqtt::Disconnect& packet, Instant now) {
+  const ReasonCode reason = packet.reason;
+  const bool too_fast = reason == ReasonCode::message_rate_too_high || reason == ReasonCode::quota_exceeded;
+  if (too_fast) pace_.exceeded(now);
+  fail("the broker closed: " + describe(reason, packet.properties), now,
+       too_fast || is_about_connection(reason) ? Cause::other
+       : is_about_message(reason)              ? Cause::message
+                                               : Cause::packet);
 }
 
 void Client::on_connack(const mqtt::Connack& packet, Instant now) {
   if (mqtt::is_error(packet.reason)) {
     --unanswered_;
+    if (packet.reason == ReasonCode::unsupported_protocol_version) bridge_flag_.refused();
     return fail("refused: " + describe(packet.reason, packet.properties), now);
   }
   const mqtt::Properties& p = packet.properties;
   if (p.maximum_qos.value_or(2) == 0) return fail("the broker accepts only QoS 0, with which events can be lost", now);
+  if (!bridge_flag_.accepted()) return connect_again(now);
   doubtful_ = std::exchange(unanswered_, 0U) > 1 && packet.session_present;
-  const bool first = !has_session_;
-  if (first) {
-    has_session_ = true;
-    ++revision_;
-  }
-  if (first && options_.version != Version::v5) {
-    // A clean session of version 3 ends with its connection. It has deleted an older one, so the next can be kept.
-    send_packet(mqtt::Disconnect{});
-    effects_.push_back(effect::Disconnect{});
-    state_ = State::idle;
-    retry_at_ = now;
-    return;
-  }
+  const bool first = options_.clean_session || !has_session_;
+  if (std::exchange(has_session_, !options_.clean_session) != !options_.clean_session) ++revision_;
+  // A clean session of version 3 ends with its connection. It has deleted an older one, so the next can be kept.
+  if (first && has_session_ && options_.version != Version::v5) return connect_again(now);
   keep_alive_ = p.server_keep_alive ? std::chrono::seconds(*p.server_keep_alive) : options_.keep_alive;
-  in_flight_max_ = options_.version == Version::v5
-                       ? std::min<size_t>(p.receive_maximum.value_or(UINT16_MAX), kInFlightMax)
-                       : kInFlightMaxV3;
-  send_packet_max_ = p.maximum_packet_size.value_or(UINT32_MAX);
+  in_flight_max_ =
+      std::min<size_t>(options_.in_flight_max.value_or(options_.version == Version::v5 ? kInFlightMax : kInFlightMaxV3),
+                       p.receive_maximum.value_or(UINT16_MAX));
+  send_packet_max_ = std::min<size_t>(p.maximum_packet_size.value_or(UINT32_MAX), options_.send_packet_max);
   qos_max_ = p.maximum_qos.value_or(2);
-  retain_available_ = p.retain_available.value_or(1) != 0;
+  retain_available_ = options_.retain && p.retain_available.value_or(1) != 0;
   aliases_max_ = std::min<size_t>(p.topic_alias_maximum.value_or(0), kAliasesMax);
   aliases_.clear();
-  trouble_.clear();
   paused_until_ = {};
   ++connection_;
   connected_at_ = now;
@@ -293,40 +449,36 @@ void Client::prepared(Instant now) {
   if (state_ != State::preparing || resetting_ || saved_ != revision_) return;
   state_ = State::ready;
   step_by_ = Instant::max();
-  subscribe();
+  greeting_.begin();
   pump(now);
 }
 
-void Client::subscribe() {
+void Client::greet(Instant now) {
+  const std::vector<Greeting::Step> steps = greeting_.take(now);
+  if (steps.empty()) return;
   mqtt::Unsubscribe unsubscribe{.packet_id = kUnsubscribeId};
   mqtt::Subscribe subscribe{.packet_id = kSubscribeId};
-  for (const Subscription& s : options_.subscriptions) {
-    mqtt::Filter& filter = subscribe.filters.emplace_back(s.filter, s.qos);
-    filter.no_local = !mqtt::shared_filter(s.filter);
+  for (const Greeting::Step& step : steps) {
+    unsubscribe.filters.push_back(step.text);
+    mqtt::Filter& filter = subscribe.filters.emplace_back(step.text, step.qos);
+    filter.no_local = !mqtt::shared_filter(step.text);
     filter.retain_as_published = true;
     filter.retain_handling = 1;  // retained messages only if the subscription is new
   }
-  for (const std::string& filter : filters_)
-    if (std::ranges::find(options_.subscriptions, filter, &Subscription::filter) == options_.subscriptions.end())
-      unsubscribe.filters.push_back(filter);
-  if (!unsubscribe.filters.empty()) send_packet(unsubscribe);
-  if (!subscribe.filters.empty()) send_packet(subscribe);
+  switch (steps.front().kind) {
+    case Greeting::Kind::state:
+      return send_packet(mqtt::Publish{
+          .topic = steps.front().text, .payload = "1", .packet_id = kStateId, .qos = 1, .retain = retain_available_});
+    case Greeting::Kind::unsubscribe:
+      return send_packet(unsubscribe);
+    case Greeting::Kind::subscribe:
+      return send_packet(subscribe);
+  }
 }
 
-void Client::on_suback(const mqtt::Suback& packet) {
-  std::string refused;
-  for (size_t i = 0; i < std::min(packet.reasons.size(), options_.subscriptions.size()); ++i)
-    if (mqtt::is_error(packet.reasons[i]))
-      refused += (refused.empty() ? "" : "; ") + std::string("subscription to ") +
-                 printable(options_.subscriptions[i].filter) + " refused: " + std::string(name(packet.reasons[i]));
-  if (!refused.empty()) trouble_ = std::move(refused);  // a broker may repeat its SUBACK, so the text must not grow
-}
-
-void Client::on_unsuback(const mqtt::Unsuback&) {
-  const auto gone = std::erase_if(filters_, [this](const std::string& filter) {
-    return std::ranges::find(options_.subscriptions, filter, &Subscription::filter) == options_.subscriptions.end();
-  });
-  if (gone > 0) ++revision_;
+void Client::on_greeted(Greeting::Kind kind, const std::vector<ReasonCode>& reasons) {
+  for (const Greeting::Step& step : greeting_.answered(kind, reasons))
+    if (kind == Greeting::Kind::unsubscribe) revision_ += filters_.erase(step.text);
 }
 
 // --- messages of the broker
@@ -380,15 +532,45 @@ void Client::reset_done(Instant now) {
 // --- our messages
 
 void Client::pump(Instant now) {
+  pump_at_ = Instant::max();
   if (state_ != State::ready) return;
-  outbox_.send_releases([this](uint16_t id) { send_ack(PacketType::pubrel, id); });
-  if (finishing_ || paused_until_ > now) return;
-  const bool idle = outbox_.in_flight() == 0;
-  outbox_.send_messages(losses_ >= kLossesAlone ? 1 : in_flight_max_,
-                        [this, now](const Message& message, uint16_t id, uint8_t qos, bool again) {
-                          return publish(message, id, qos, again, now);
-                        });
-  if (idle) waits_since_ = now;
+  greet(now);
+  if (greeting_.holds_messages()) return;
+  outbox_.send_releases([this, now](uint16_t id) {
+    send_ack(PacketType::pubrel, id);
+    await(id, 0, now);
+  });
+  if (finishing_) return;
+  if (paused_until_ > now) {
+    pump_at_ = paused_until_;
+    return;
+  }
+  Outbox::Window window{.messages = std::min(in_flight_max_, pace_.window()),
+                        .unknown = options_.version != Version::v5 && !options_.in_flight_max};
+  suspects_.prune();
+  if (!suspects_.empty()) {
+    if (!awaited_.empty()) return;
+    window.only = suspects_.choose(now);
+    if (window.only == 0 && suspects_.retry_at() > now) pump_at_ = suspects_.retry_at();
+    if (window.only == 0) return;
+    // With QoS 2, a message that overtakes a suspect would occupy a place at the broker until the verdict. A broker of
+    // version 3 without a free place acknowledges the suspect and drops it.
+    uint16_t oldest = 0;
+    outbox_.for_each_unsent([&oldest](uint16_t id, const Message&) { oldest = oldest == 0 ? id : oldest; });
+    if (options_.version != Version::v5 && window.only != oldest) outbox_.lower_qos(window.only);
+  }
+  outbox_.send_messages(window, [this, now](const Message& message, uint16_t id, uint8_t qos, bool again) {
+    return publish(message, id, qos, again, now);
+  });
+  if (window.only != 0 && !outbox_.unaccepted(window.only)) pump_at_ = now;  // it was too large
+}
+
+void Client::await(uint16_t id, size_t bytes, Instant now) {
+  if (awaited_.empty()) {
+    waits_since_ = now;
+    transmitted_.reset();
+  }
+  awaited_.push_back({id, bytes});
 }
 
 Outbox::Sent Client::publish(const Message& message, uint16_t id, uint8_t qos, bool again, Instant now) {
@@ -401,8 +583,18 @@ Outbox::Sent Client::publish(const Message& message, uint16_t id, uint8_t qos, b
   head.message_expiry = message.expiry;
   head.properties = message.properties;
   head.payload_size = message.payload.size();
-  if (publish_size(head, options_.version) > send_packet_max_) return Outbox::Sent::too_large;
-  if (aliases_max_ > 0) {
+  const size_t size = publish_size(head, options_.version);
+  if (size > send_packet_max_) {
+    ++stats_.refused;
+    return Outbox::Sent::too_large;
+  }
+  if (const Instant due = pace_.due(now); due > now) {
+    pump_at_ = due;
+    return Outbox::Sent::later;
+  }
+  pace_.sent(size, now);
+  constexpr size_t kAliasBytes = 4;  // the property, and a longer length
+  if (aliases_max_ > 0 && size + kAliasBytes <= send_packet_max_) {
     const auto alias = aliases_.find(message.topic);
     if (alias != aliases_.end()) {
       head.topic_alias = alias->second;
@@ -416,7 +608,7 @@ Outbox::Sent Client::publish(const Message& message, uint16_t id, uint8_t qos, b
   encode_publish_head(head, options_.version, bytes);
   send(std::move(bytes), message.payload);
   sent_at_ = now;
-  published_here_ = true;
+  await(id, size, now);
   ++stats_.published;
   return Outbox::Sent::yes;
 }
@@ -431,31 +623,43 @@ void Client::on_ack(const mqtt::Ack& packet, Instant now) {
     effects_.push_back(effect::Release{id});
     return;
   }
-  if (packet.type == PacketType::pubcomp) return outbox_.completed(id);
-  std::string refusal;
-  bool temporary = false;
+  if (id == kStateId) return on_greeted(Greeting::Kind::state, {packet.reason});
   // Some brokers refuse a repeated message because they have it.
   const bool has_it = packet.type == PacketType::pubrec && packet.reason == ReasonCode::packet_identifier_in_use &&
                       outbox_.repeated(id);
-  if (mqtt::is_error(packet.reason) && !has_it) {
-    refusal = describe(packet.reason, packet.properties);
-    // One attempt is all messages that are refused before the next pause ends.
-    temporary = is_temporary(packet.reason) &&
-                !(is_unclear(packet.reason) && paused_until_ <= now && ++attempts_ >= kAttemptsMax);
-    if (temporary) {
-      paused_until_ = now + kRefusedPause;
-      trouble_ = "messages refused: " + refusal;
-    } else {
-      ++stats_.refused;
-    }
+  if (packet.type == PacketType::pubcomp) {
+    outbox_.completed(id);
+  } else if (mqtt::is_error(packet.reason) && !has_it) {
+    on_refusal(packet, now);
+  } else if (outbox_.awaits(id)) {
+    // A message that fails several times and is then accepted may have met a limit of the rate.
+    if (suspects_.accepted(id, now)) pace_.exceeded(now);
+    pace_.acknowledged(now);
+    packet.type == PacketType::puback ? outbox_.acknowledged(id, {}, false) : outbox_.received(id, {}, false);
   }
-  if (!temporary) attempts_ = 0;
-  if (refusal.empty() && trouble_.starts_with("messages refused")) trouble_.clear();
-  losses_ = 0;
-  if (packet.type == PacketType::puback)
-    outbox_.acknowledged(id, refusal, temporary);
-  else
-    outbox_.received(id, refusal, temporary);
+  while (!awaited_.empty() && !outbox_.awaits(awaited_.front().id)) {
+    awaited_.pop_front();
+    latency_ = std::max(now - waits_since_, latency_.value_or(Duration::zero()) * 15 / 16);
+    transmitted_.reset();
+    waits_since_ = now;
+    if (!mqtt::is_error(packet.reason)) trouble_.clear();
+  }
+}
+
+void Client::on_refusal(const mqtt::Ack& packet, Instant now) {
+  const uint16_t id = packet.packet_id;
+  if (!outbox_.awaits(id)) return;
+  const std::string reason = describe(packet.reason, packet.properties);
+  const bool temporary = is_temporary(packet.reason);
+  outbox_.acknowledged(id, reason, temporary);
+  if (!temporary) {
+    ++stats_.refused;
+    return;
+  }
+  pace_.slow_down();
+  trouble_ = "messages refused: " + reason;
+  if (is_unclear(packet.reason)) strike({.id = id, .alone = true}, reason, now);
+  paused_until_ = now + (is_unclear(packet.reason) ? suspects_.pause() : kRefusedPause);
 }
 
 // --- output

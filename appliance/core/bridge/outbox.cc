@@ -1,6 +1,7 @@
 #include "core/bridge/outbox.h"
 
 #include <algorithm>
+#include <set>
 #include <utility>
 
 #include "base/result.h"
@@ -9,6 +10,7 @@ namespace ph::bridge {
 namespace {
 
 constexpr uint8_t kAbandoned = 4;
+constexpr unsigned kLostReleasesMax = 3;
 
 size_t size_of(const Message& m) {
   return m.topic.size() + m.properties.size() + m.payload.size();
@@ -46,6 +48,12 @@ void Outbox::save(std::string& record, bool clean) {
     }
     run->in_record = true;
     run->accepted_saved = run->accepted;
+  }
+  for (const auto& [first, refused] : refused_) {
+    put_fixed<uint64_t>(record, first.first.value);
+    for (const uint64_t n : {first.second.position, first.second.part, refused.last.position, refused.last.part})
+      put_varint(record, n);
+    put_sized(record, refused.reason);
   }
 }
 
@@ -99,6 +107,12 @@ bool Outbox::load(Reader& record) {
     next_id_ = std::max(next_id_, static_cast<uint16_t>(id + count));
     runs_.emplace(run->number, std::move(run));
   }
+  while (record.ok() && !record.at_end()) {
+    const StreamId stream{record.fixed<uint64_t>()};
+    const Place first{record.varint(), record.varint()}, last{record.varint(), record.varint()};
+    refused_[{stream, first}] = {last, std::string(record.sized())};
+  }
+  if (!record.ok()) *this = Outbox();
   return record.ok();
 }
 
@@ -109,7 +123,7 @@ Outbox::Run* Outbox::find(uint64_t number) {
   return it == runs_.end() ? nullptr : it->second.get();
 }
 
-std::optional<Outbox::Slot> Outbox::find_id(uint16_t id) {
+std::optional<Outbox::Slot> Outbox::find_id(uint16_t id) const {
   auto it = by_id_.upper_bound(id);
   if (it == by_id_.begin()) return std::nullopt;
   Run* run = (--it)->second;
@@ -171,11 +185,13 @@ bool Outbox::fill(uint64_t number, std::vector<Message> messages) {
   --unfilled_;
   missing_ -= run->states.size() - run->done;
   run->messages = std::move(messages);
-  for (size_t i = 0; i < run->states.size(); ++i)
+  for (size_t i = 0; i < run->states.size(); ++i) {
+    if (i < run->accepted && !run->refused.contains(i)) overtake(*run, i);
     if (run->states[i] == State::done)
       run->messages[i] = {};
     else
       bytes_ += size_of(run->messages[i]);
+  }
   for (const auto& [index, reason] : std::map(run->refused)) report_refusal(*run, index, reason);
   if (run->done == run->states.size()) events_.push_back({RunEvent::Kind::settled, number});
   return true;
@@ -198,9 +214,24 @@ void Outbox::abandon(uint64_t number) {
   if (run->done == run->states.size()) erase(number);
 }
 
-void Outbox::forget(uint64_t number, const Place& next) {
-  if (const Run* run = find(number)) complete_[run->stream] = next;
+/// After a crash the source may return the messages again, without having stored their dead letters.
+void Outbox::forget(uint64_t number, const Place& next, const std::function<Place(size_t)>& places) {
+  const Run* const run = find(number);
+  if (!run) return;
+  complete_[run->stream] = next;
+  Refused* open = nullptr;
+  for (const auto& [index, reason] : run->refused) {
+    if (!open || !run->refused.contains(index - 1) || open->reason != reason)
+      open = &refused_[{run->stream, places(index)}];
+    *open = {places(index), reason};
+  }
   erase(number);
+}
+
+const std::string* Outbox::refusal(StreamId stream, const Place& place) const {
+  auto it = refused_.upper_bound({stream, place});
+  if (it == refused_.begin() || (--it)->first.first != stream || it->second.last < place) return nullptr;
+  return &it->second.reason;
 }
 
 Place Outbox::complete(StreamId stream) const {
@@ -211,10 +242,12 @@ Place Outbox::complete(StreamId stream) const {
 void Outbox::passed(StreamId stream, uint64_t position) {
   const auto it = complete_.find(stream);
   if (it != complete_.end() && it->second <= Place{position, 0}) complete_.erase(it);
+  std::erase_if(refused_, [&](const auto& r) { return r.first.first == stream && r.second.last.position < position; });
 }
 
 void Outbox::keep_streams(const std::function<bool(StreamId)>& exists) {
   std::erase_if(complete_, [&](const auto& entry) { return !exists(entry.first); });
+  std::erase_if(refused_, [&](const auto& entry) { return !exists(entry.first.first); });
 }
 
 void Outbox::erase(uint64_t number) {
@@ -250,13 +283,18 @@ void Outbox::connected(bool session_present, bool doubtful, uint8_t qos_max) {
     // If the session is the former one after all, the broker recognizes messages that are marked as repeated.
     if (!session_present || (doubtful && !run->abandoned))
       session_lost(*run, session_present ? State::again : State::waiting, uncertain);
-    for (State& state : run->states) {
+    // A broker without QoS 2 also closes the connection at PUBREL.
+    for (const auto& [index, reason] : run->refused)
+      if (run->states[index] == State::releasing && !run->abandoned && ++run->lost_releases >= kLostReleasesMax)
+        finish(*run, index);
+    for (size_t i = 0; i < run->states.size(); ++i) {
+      State& state = run->states[i];
       if (state == State::releasing) state = State::accepted;
       if (state != State::sent) continue;
       state = State::again;
       --in_flight_;
       // With QoS 2, the broker recognizes a message by its packet id.
-      if (run->qos == 1 || qos_max == 1) ++uncertain;
+      if (run->qos == 1 || qos_max == 1 || (run->filled && run->messages[i].qos_max == 1)) ++uncertain;
     }
     if (uncertain == 0) continue;
     run->counting = true;
@@ -287,57 +325,94 @@ void Outbox::session_lost(Run& run, State next, uint64_t& uncertain) {
   changed_ = true;
 }
 
+/// A broker may deliver a message at its release, so the releases of a stream keep its order.
 void Outbox::send_releases(const std::function<void(uint16_t)>& release) {
+  std::set<StreamId> with_gap;
   for (const auto& [number, run] : runs_) {
-    if (run->qos == 1 && !run->abandoned) continue;
+    if (!run->abandoned && (run->qos == 1 || with_gap.contains(run->stream))) continue;
     for (size_t i = 0; i < run->releasable; ++i) {
       if (run->states[i] != State::accepted) continue;
       run->states[i] = State::releasing;
       release(static_cast<uint16_t>(run->id + i));
     }
+    if (!run->abandoned && run->releasable < run->states.size()) with_gap.insert(run->stream);
   }
 }
 
-/// Returns true if the broker has accepted all messages in flight, and each waits for an earlier one of its run,
-/// without which it is not released.
-bool Outbox::waits_for_earlier() const {
-  for (const auto& [number, run] : runs_)
+/// If the broker has accepted all messages in flight, and each waits for an earlier one, without which it is not
+/// released: returns the number of their last run. Otherwise returns 0.
+uint64_t Outbox::waits_for_earlier() const {
+  std::set<StreamId> with_gap;
+  uint64_t last = 0;
+  for (const auto& [number, run] : runs_) {
+    const size_t free = with_gap.contains(run->stream) && !run->abandoned ? 0 : run->accepted;
     for (size_t i = 0; i < run->states.size(); ++i) {
       const State state = run->states[i];
-      if (state == State::sent || state == State::releasing || (state == State::accepted && i < run->accepted))
-        return false;
+      if (state == State::sent || state == State::releasing || (state == State::accepted && i < free)) return 0;
+      if (state == State::accepted) last = number;
     }
+    if (run->qos == 2 && run->accepted < run->states.size()) with_gap.insert(run->stream);
+  }
+  return last;
+}
+
+void Outbox::send_messages(const Window& window, const Publish& publish) {
+  for (const auto& [number, run] : runs_) {
+    if (!run->filled || run->abandoned || run->done == run->states.size()) continue;
+    if (run->counting || !run->sendable) return;  // later messages must not overtake these
+    for (size_t i = run->accepted; i < run->states.size(); ++i) {
+      const State state = run->states[i];
+      if (state == State::waiting && run->messages[i].skipped)
+        finish(*run, i);
+      else if ((state == State::waiting || state == State::again) && !send_message(*run, i, window, publish))
+        return;
+    }
+  }
+}
+
+/// Returns false if later messages must wait.
+bool Outbox::send_message(Run& run, size_t index, const Window& window, const Publish& publish) {
+  const auto id = static_cast<uint16_t>(run.id + index);
+  const Message& message = run.messages[index];
+  if (window.only != 0 && id != window.only && !message.skipped) return true;
+  const uint8_t qos = std::min(run.qos, message.qos_max);
+  const bool full = in_flight_ >= (window.unknown && (qos == 2 || last_qos_ == 2) ? 1 : window.messages);
+  if (full && waits_for_earlier() < (window.only != 0 ? 1 : run.number)) return false;
+  const bool again = run.states[index] == State::again;
+  const Sent sent = message.skipped ? Sent::yes : publish(message, id, qos, again);
+  if (sent == Sent::later) return false;
+  ++in_flight_;
+  run.states[index] = State::sent;
+  run.repeated[index] = again;
+  if (message.skipped) {
+    received(id, {}, false);  // the broker may have it; with QoS 2 its packet id has to be released
+  } else if (sent == Sent::too_large) {
+    refuse(run, index, "packet_too_large", false);
+  } else {
+    last_qos_ = qos;
+  }
   return true;
 }
 
-void Outbox::send_messages(size_t in_flight_max, const Publish& publish) {
-  if (in_flight_ >= in_flight_max && waits_for_earlier()) in_flight_max = in_flight_ + 1;
-  std::vector<uint64_t> numbers;  // a refusal may erase a run
-  for (const auto& [number, run] : runs_)
-    if (run->done < run->states.size()) numbers.push_back(number);
-  for (const uint64_t number : numbers) {
-    Run* run = find(number);
-    if (!run->filled || run->counting || run->abandoned || !run->sendable) continue;
-    for (size_t i = run->accepted; i < run->states.size(); ++i) {
-      const State state = run->states[i];
-      if (state != State::waiting && state != State::again) continue;
-      if (run->messages[i].skipped && state == State::waiting) {
-        finish(*run, i);
-        continue;
-      }
-      if (in_flight_ >= in_flight_max) return;
-      const auto id = static_cast<uint16_t>(run->id + i);
-      ++in_flight_;
-      run->states[i] = State::sent;
-      run->repeated[i] = state == State::again;
-      if (run->messages[i].skipped) {
-        // The broker may have it; with QoS 2 its packet id has to be released.
-        run->qos == 1 ? acknowledged(id, {}, false) : received(id, {}, false);
-        continue;
-      }
-      if (publish(run->messages[i], id, run->qos, state == State::again) == Sent::too_large)
-        refuse(*run, i, "packet_too_large", false);
-    }
+void Outbox::for_each_unsent(const std::function<void(uint16_t, const Message&)>& visit) const {
+  for (const auto& [number, run] : runs_) {
+    if (!run->filled || run->abandoned || run->done == run->states.size()) continue;
+    if (run->counting || !run->sendable) return;
+    for (size_t i = run->accepted; i < run->states.size(); ++i)
+      if (run->states[i] <= State::again && !run->messages[i].skipped)
+        visit(static_cast<uint16_t>(run->id + i), run->messages[i]);
+  }
+}
+
+/// The broker has accepted this message. Earlier ones of its topic that still follow must not replace it as the
+/// retained message.
+void Outbox::overtake(const Run& run, size_t index) {
+  if (!run.filled || !run.messages[index].retain || run.messages[index].skipped) return;
+  for (const auto& [number, earlier] : runs_) {
+    if (number > run.number) return;
+    const size_t end = number == run.number ? index : earlier->messages.size();
+    for (size_t i = earlier->accepted; i < end; ++i)
+      if (earlier->messages[i].topic == run.messages[index].topic) earlier->messages[i].retain = false;
   }
 }
 
@@ -388,6 +463,7 @@ void Outbox::acknowledged(uint16_t id, const std::string& refusal, bool temporar
   const auto place = find_id(id);
   if (!place || place->run->states[place->index] != State::sent) return;
   if (!refusal.empty()) return refuse(*place->run, place->index, refusal, temporary);
+  overtake(*place->run, place->index);
   finish(*place->run, place->index);
 }
 
@@ -395,25 +471,43 @@ void Outbox::received(uint16_t id, const std::string& refusal, bool temporary) {
   const auto place = find_id(id);
   if (!place || place->run->states[place->index] != State::sent) return;
   if (!refusal.empty()) return refuse(*place->run, place->index, refusal, temporary);
+  overtake(*place->run, place->index);
   if (place->run->qos == 1) return finish(*place->run, place->index);
   place->run->states[place->index] = State::accepted;
   move_prefix(*place->run);
 }
 
-void Outbox::refuse_first(const std::string& reason) {
-  for (const auto& [number, run] : runs_) {
-    const auto sent = std::ranges::find(run->states, State::sent);
-    if (sent == run->states.end() || !run->filled) continue;
-    const auto index = static_cast<size_t>(sent - run->states.begin());
-    if (run->qos == 1) return refuse(*run, index, reason, false);
-    // The broker may have it after all, so its packet id has to be released.
-    report_refusal(*run, index, reason);
-    *sent = State::accepted;
-    return move_prefix(*run);
-  }
+const Message* Outbox::unaccepted(uint16_t id) const {
+  const auto place = find_id(id);
+  if (!place || !place->run->filled || place->run->states[place->index] > State::sent) return nullptr;
+  const Message& message = place->run->messages[place->index];
+  return message.skipped ? nullptr : &message;
 }
 
-bool Outbox::repeated(uint16_t id) {
+bool Outbox::awaits(uint16_t id) const {
+  const auto place = find_id(id);
+  const State state = place ? place->run->states[place->index] : State::done;
+  return state == State::sent || state == State::releasing;
+}
+
+void Outbox::lower_qos(uint16_t id) {
+  const std::optional<Slot> slot = find_id(id);
+  if (!slot || slot->run->qos == 1 || std::exchange(slot->run->messages[slot->index].qos_max, uint8_t{1}) == 1) return;
+  slot->run->counting = true;
+  events_.push_back({RunEvent::Kind::uncertain, slot->run->number, 0, 1});
+}
+
+void Outbox::give_up(uint16_t id, const std::string& reason) {
+  const auto [run, index] = find_id(id).value();
+  if (run->states[index] != State::sent || std::min(run->qos, run->messages[index].qos_max) == 1)
+    return refuse(*run, index, reason, false);
+  // The broker may have it after all, so its packet id has to be released.
+  report_refusal(*run, index, reason);
+  run->states[index] = State::accepted;
+  move_prefix(*run);
+}
+
+bool Outbox::repeated(uint16_t id) const {
   const auto place = find_id(id);
   return place && place->run->repeated[place->index];
 }

@@ -11,7 +11,9 @@
 // Record (integers varint unless noted): number of streams, each: u64 stream, position and part behind its complete
 // messages; number of runs, each: u64 stream, position and part of the first message, u8 QoS, with bit 2 for an
 // abandoned run, first packet id, number of messages, acknowledged prefix, messages ever sent; number of refused
-// messages in the prefix, each: index, sized reason.
+// messages in the prefix, each: index, sized reason. Up to the end of the record, for refused messages before the
+// complete place: u64 stream, position and part of the first and of the last one, sized reason. Version 0.1.0 ignores
+// these.
 #pragma once
 
 #include <cstdint>
@@ -36,6 +38,7 @@ struct Message {
   std::optional<uint32_t> expiry;  // seconds that are left
   std::string properties;          // encoded MQTT 5 properties, as in event::Block
   bool skipped = false;            // is not published, but keeps its place in the run
+  uint8_t qos_max = 2;             // a run of an earlier process may have a higher QoS than the settings allow now
 };
 
 /// Place of a message in its stream: the position of its block and, if further messages have the same position, the
@@ -95,8 +98,11 @@ class Outbox {
   bool fill(uint64_t run, std::vector<Message> messages);
   /// Removes a run whose messages the source does not return again.
   void abandon(uint64_t run);
-  /// All messages of the stream before `next` are complete; the run is the last of them.
-  void forget(uint64_t run, const Place& next);
+  /// All messages of the stream before `next` are complete; the run is the last of them. `places`: of its messages;
+  /// needed only if the broker has refused one.
+  void forget(uint64_t run, const Place& next, const std::function<Place(size_t message)>& places = {});
+  /// Returns the reason if the broker has refused this complete message; otherwise null.
+  const std::string* refusal(StreamId stream, const Place& place) const;
   /// Returns the place behind the complete messages of a stream; the source may return them again after a restart.
   Place complete(StreamId stream) const;
   /// The source has stored its cursor at `position`.
@@ -111,19 +117,34 @@ class Outbox {
   void connected(bool session_present, bool doubtful = false, uint8_t qos_max = 2);
   /// Calls `release` with the packet id of each message that the broker may release now.
   void send_releases(const std::function<void(uint16_t id)>& release);
-  enum class Sent : uint8_t { yes, too_large };
+  enum class Sent : uint8_t { yes, too_large, later };
   using Publish = std::function<Sent(const Message& message, uint16_t id, uint8_t qos, bool again)>;
-  /// Calls `publish` for further messages until `in_flight_max` of them are not acknowledged.
-  void send_messages(size_t in_flight_max, const Publish& publish);
+  struct Window {
+    size_t messages = 1;  // in flight
+    /// The limit of the broker is unknown, and the broker may drop a message above it and still acknowledge it. A
+    /// message with QoS 2 is then the only one in flight.
+    bool unknown = false;
+    uint16_t only = 0;  // the packet id of the only message to send; 0: all
+  };
+  /// Calls `publish` for further messages, in their order, until the window is full or it returns Sent::later.
+  void send_messages(const Window& window, const Publish& publish);
+  /// Visits the messages that send_messages() can publish now, in their order.
+  void for_each_unsent(const std::function<void(uint16_t id, const Message& message)>& visit) const;
   /// PUBACK, PUBREC and PUBCOMP. `refusal`: empty, or the reason why the broker did not accept the message; a temporary
   /// one is sent again. Unknown packet ids are ignored.
   void acknowledged(uint16_t id, const std::string& refusal, bool temporary);
   void received(uint16_t id, const std::string& refusal, bool temporary);
   void completed(uint16_t id);
   /// Returns true if the last PUBLISH of this message repeated an earlier one.
-  bool repeated(uint16_t id);
-  /// Refuses the oldest message that was sent and not acknowledged.
-  void refuse_first(const std::string& reason);
+  bool repeated(uint16_t id) const;
+  /// Returns the message if the broker has neither accepted nor permanently refused it; otherwise null.
+  const Message* unaccepted(uint16_t id) const;
+  /// Returns true if the broker owes an answer for this packet id.
+  bool awaits(uint16_t id) const;
+  /// Sends such a message with QoS 1 from now on. It counts as uncertain, because a restart would repeat it.
+  void lower_qos(uint16_t id);
+  /// Refuses a message for which unaccepted() is not null.
+  void give_up(uint16_t id, const std::string& reason);
 
   std::vector<RunEvent> take_events() { return std::exchange(events_, {}); }
   size_t in_flight() const { return in_flight_; }
@@ -147,6 +168,7 @@ class Outbox {
     bool filled = true;
     bool counting = false;
     bool abandoned = false;
+    unsigned lost_releases = 0;             // connections that ended after the PUBREL of a refused message
     std::map<size_t, std::string> refused;  // reasons, until the source has stored them with its cursor
     std::vector<State> states;
     std::vector<bool> repeated;     // see repeated()
@@ -156,11 +178,18 @@ class Outbox {
     Run* run = nullptr;
     size_t index = 0;
   };
+  /// Consecutive refused messages of a run that is forgotten.
+  struct Refused {
+    Place last;
+    std::string reason;
+  };
 
   Run* find(uint64_t number);
-  std::optional<Slot> find_id(uint16_t id);
+  std::optional<Slot> find_id(uint16_t id) const;
   uint16_t free_ids(size_t count);
-  bool waits_for_earlier() const;
+  uint64_t waits_for_earlier() const;
+  bool send_message(Run& run, size_t index, const Window& window, const Publish& publish);
+  void overtake(const Run& run, size_t index);
   void move_prefix(Run& run);
   void finish(Run& run, size_t index);
   void refuse(Run& run, size_t index, const std::string& reason, bool temporary);
@@ -171,6 +200,8 @@ class Outbox {
   std::map<uint64_t, std::unique_ptr<Run>> runs_;  // by number
   std::map<uint16_t, Run*> by_id_;                 // by first packet id
   std::map<StreamId, Place> complete_;
+  std::map<std::pair<StreamId, Place>, Refused> refused_;  // by the first message; until the cursor has passed them
+  uint8_t last_qos_ = 2;                                   // of the last published message
   uint64_t next_run_ = 1;
   uint16_t next_id_ = 1;
   bool changed_ = false;

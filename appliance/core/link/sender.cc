@@ -46,7 +46,7 @@ SourceIndex SenderCore::add_source(std::vector<SenderStream> streams, bool wants
   PH_ASSERT(!started_, "sources are added before start()");
   SourceIndex index = sources_.size();
   sources_.emplace_back().wants_far = wants_far;
-  for (const SenderStream& s : streams) open(index, s);
+  for (const SenderStream& s : streams) open(index, s).stored = true;
   return index;
 }
 
@@ -160,7 +160,10 @@ void SenderCore::on(ReceiverIndex r, const Ack& ack) {
   peers_[r].retry_delay = options_.probe_min;
   for (const Reject& reject : ack.rejects) note_reject(*s, reject);
   for (const Span& span : ack.accepted) cover(*s, span.first, span.last);
-  for (const Span& span : ack.far) s->far_acked.add(span.first, span.last);
+  for (const Span& span : ack.far) {
+    s->far_acked.add(span.first, span.last);
+    s->far_unreported.add(span.first, span.last);
+  }
   for (uint64_t attempt : ack.staged) staged(r, *s, attempt);
   s->duplicates += ack.duplicates;
   mark_dirty(*s);

@@ -160,6 +160,13 @@ struct FarAdvanced {
   StreamId stream;
   uint64_t far;
 };
+/// The positions [first, last) are durable at the end of their path, although earlier ones are not.
+struct FarAhead {
+  SourceIndex source;
+  StreamId stream;
+  uint64_t first;
+  uint64_t last;
+};
 /// An encoded block, with its positions, that the receiver rejected permanently. Precedes the Advanced that includes
 /// it.
 struct Rejected {
@@ -207,8 +214,8 @@ struct CapacityAvailable {};
 }  // namespace effect
 using SenderEffect =
     std::variant<effect::Connect, effect::Disconnect, effect::Send, effect::WillUse, effect::Found, effect::Advanced,
-                 effect::FarAdvanced, effect::Rejected, effect::ReroutedUnasked, effect::Own, effect::Renew,
-                 effect::Parked, effect::Released, effect::CapacityAvailable>;
+                 effect::FarAdvanced, effect::FarAhead, effect::Rejected, effect::ReroutedUnasked, effect::Own,
+                 effect::Renew, effect::Parked, effect::Released, effect::CapacityAvailable>;
 
 enum class ReceiverState : uint8_t { idle, connecting, resuming, ready };
 

@@ -43,7 +43,8 @@ void SenderCore::connected(ReceiverIndex receiver, const Hello& hello, Instant n
 }
 
 /// Sends RESUME for every stream for which the receiver was used. This also informs the receiver about the current
-/// connection and settled position of streams without uncertain batches.
+/// connection and settled position of streams without uncertain batches. Each receiver is also asked for the streams of
+/// an earlier process: if the disk is an old copy, it does not list the receivers that were used after it.
 void SenderCore::ask(ReceiverIndex r) {
   SenderPeer& peer = peers_[r];
   peer.asked.clear();
@@ -58,7 +59,7 @@ void SenderCore::ask(ReceiverIndex r) {
     resume.streams.clear();
   };
   for (auto& [id, s] : streams_) {
-    if (s.use[r].state != ReceiverProgress::State::durable) continue;
+    if (s.use[r].state != ReceiverProgress::State::durable && !s.stored) continue;
     resume.streams.push_back({id, settled_to_report(s), sources_[s.source].wants_far ? s.far : 0});
     if (resume.streams.size() == kResumeStreams) send_it();
   }
@@ -131,7 +132,10 @@ bool SenderCore::resume_stream(ReceiverIndex r, SenderQueue& s, const Resumed::S
   for (const Reject& reject : reported.rejects) note_reject(s, reject);
   cover(s, 0, reported.settled);
   for (const Span& span : reported.accepted) cover(s, span.first, span.last);
-  for (const Span& span : reported.far) s.far_acked.add(span.first, std::min(span.last, below));
+  for (const Span& span : reported.far) {
+    s.far_acked.add(span.first, std::min(span.last, below));
+    s.far_unreported.add(span.first, std::min(span.last, below));
+  }
   resolve(r, s);
   if (options_.strict) resume_owned(r, s, reported);
   mark_dirty(s);

@@ -97,9 +97,11 @@ struct SenderQueue {  // Large class: the record of a stream
   uint64_t settled = 0;
   uint64_t next = 0;      // end of the last batch offered
   uint64_t assigned = 0;  // SenderStream::assigned
+  bool stored = false;    // by an earlier process
   uint64_t far = 0;
   RangeSet acked;  // above settled, including positions from RESUMED that are not offered yet
   RangeSet far_acked;
+  RangeSet far_unreported;                   // of far_acked: not yet in an effect
   RangeSet rejected;                         // above settled, reported as Rejected
   std::map<uint64_t, Reject> early_rejects;  // from RESUMED, not offered yet
   /// Rejects that receivers must continue to report: first position -> the time when they were settled.

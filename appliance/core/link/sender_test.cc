@@ -494,7 +494,7 @@ TEST(Sender, far_acknowledgements_release_in_order_and_never_past_settled) {
   s.received(1, Ack{StreamId{1}, {{20, 30}}, {{20, 30}}, 0, {}});
   EXPECT_EQ(s.take(), "");
   s.received(0, Ack{StreamId{1}, {{0, 20}}, {{0, 10}}, 0, {}});
-  EXPECT_EQ(s.take(), "stream 1 settled 30, events 3, duplicates 0\nstream 1 far 10\n");
+  EXPECT_EQ(s.take(), "stream 1 settled 30, events 3, duplicates 0\nstream 1 far 10\nstream 1 far ahead [20,30)\n");
   s.received(0, Ack{StreamId{1}, {}, {{10, 20}}, 0, {}});
   EXPECT_EQ(s.take(), "stream 1 far 30\n");
   s.offer(1, 30, 40);

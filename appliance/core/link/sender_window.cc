@@ -306,6 +306,12 @@ void SenderCore::advance(SenderQueue& s) {
     s.far_acked.forget_below(far);
     if (sources_[s.source].wants_far) effects_.emplace_back(effect::FarAdvanced{s.source, s.id, far});
   }
+  if (!s.far_unreported.empty()) {
+    if (sources_[s.source].wants_far)
+      for (const Range& r : s.far_unreported.within(s.far, s.settled))
+        effects_.emplace_back(effect::FarAhead{s.source, s.id, r.first, r.last});
+    s.far_unreported.forget_below(s.settled);
+  }
   if (s.closing && s.batches.empty()) send_close(s);
 }
 

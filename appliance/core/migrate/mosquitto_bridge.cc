@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <array>
 
+#include "core/security/acl.h"
+
 namespace ph::migrate {
 namespace {
 
@@ -70,6 +72,24 @@ class BridgeWriter {
     if (const auto seconds = o_.number("keepalive_interval"); seconds && *seconds > 0)
       to_.key("keep_alive", "\"" + std::to_string(std::min<int64_t>(*seconds, 65'535)) + "s\"");
     if (!o_.flag("try_private", true) && !v5) to_.key("bridge_flag", "false");
+    if (tls) first("alpn", {"bridge_alpn"});
+    if (o_.flag("cleansession", false)) to_.key("clean_session", "true");
+    if (!o_.flag("bridge_outgoing_retain", true)) to_.key("retain", "false");
+    if (const auto bytes = o_.number("bridge_max_packet_size"); bytes && *bytes > 0)
+      to_.key("packet_max", "\"" + std::to_string(std::clamp<int64_t>(*bytes, 64, 256 << 20)) + "B\"");
+    state();
+  }
+
+  /// Mosquitto publishes the state of a bridge unless it is turned off.
+  void state() {
+    std::string topic = o_.text("notification_topic"), id = o_.text("remote_clientid");
+    const bool local_only = o_.flag("notifications_local_only", false);
+    if (!o_.flag("notifications", true)) return;
+    if (id.empty()) id = o_.text("clientid");
+    if (id.empty() || id.find_first_of("+#{/") != id.npos) id = "{node}-" + name_;
+    if (topic.empty()) topic = "$SYS/broker/connection/" + id + "/state";
+    to_.key("state_topic", toml_text(topic));
+    if (local_only) to_.key("state_remote", "false");
   }
 
   /// Writes the value of the first option that is set.
@@ -109,23 +129,35 @@ class BridgeWriter {
     for (const auto& [key, value] : renamed(topic, topic.remote, topic.local)) to_.key(key, value);
   }
 
-  /// Filters with equal targets share a route, so that a message that fits several of them is sent once.
+  /// Filters with equal targets share a route, so that a message that fits several of them is sent once. Overlapping
+  /// ones get the lower of their limits of the QoS. QoS 0 becomes 1, because it can lose events.
   void routes(const std::vector<SharedTopic>& topics) {
-    std::vector<std::pair<std::string, std::vector<std::string>>> found;  // target, filters
+    struct Found {
+      std::string target;
+      std::vector<std::string> filters{};
+      bool qos_2 = false;
+    };
+    std::vector<Found> found;
     for (const SharedTopic& t : topics) {
       if (!t.outgoing()) continue;
       std::string target = "{ upstream = " + toml_text(name_);
       for (const auto& [key, value] : renamed(t, t.local, t.remote)) target += ", " + key + " = " + value;
-      target += " }";
-      const auto known = std::ranges::find(found, target, &std::pair<std::string, std::vector<std::string>>::first);
-      (known == found.end() ? found.emplace_back(target, std::vector<std::string>()).second : known->second)
-          .push_back(t.local + t.pattern);
+      const bool qos_2 = t.qos == "2";
+      const auto known = std::ranges::find_if(found, [&](const Found& f) {
+        const auto overlaps = [&](const std::string& filter) {
+          return security::intersects(filter, t.local + t.pattern);
+        };
+        return f.target == target && (f.qos_2 == qos_2 || std::ranges::any_of(f.filters, overlaps));
+      });
+      Found& route = known == found.end() ? found.emplace_back(Found{.target = target, .qos_2 = qos_2}) : *known;
+      route.filters.push_back(t.local + t.pattern);
+      route.qos_2 = route.qos_2 && qos_2;
     }
     for (size_t i = 0; i < found.size(); ++i) {
       to_.table("[[route]]");
       to_.key("name", toml_text(name_ + (i == 0 ? "" : "-" + std::to_string(i + 1))));
-      to_.key("topics", toml_list(found[i].second));
-      to_.key("to", "[" + found[i].first + "]");
+      to_.key("topics", toml_list(found[i].filters));
+      to_.key("to", "[" + found[i].target + (found[i].qos_2 ? "" : ", qos_max = 1") + " }]");
     }
   }
 

@@ -186,10 +186,21 @@ topic "" in 0 clock hq/time
   EXPECT_THAT(t, HasSubstr("filter = \"site1/commands/#\"\nqos = 1\ntopic = \"{topic}\"\nstrip = \"site1/\"\n"));
   EXPECT_THAT(t, HasSubstr("filter = \"hq/time\"\nqos = 0\ntopic = \"clock\"\n"));
   EXPECT_THAT(t, HasSubstr("[[route]]\nname = \"to-hq\"\ntopics = [\"alerts/#\", \"state/+\"]\n"
-                           "to = [{ upstream = \"to-hq\" }]\n"));
+                           "to = [{ upstream = \"to-hq\", qos_max = 1 }]\n"));
   EXPECT_THAT(t, HasSubstr("topics = [\"local/#\"]\n"
                            "to = [{ upstream = \"to-hq\", topic = \"site1/{topic}\", strip = \"local/\" }]\n"));
   EXPECT_THAT(t, HasSubstr("connection to hq: start_type lazy: the bridge is always connected"));
+}
+
+TEST(MigrateMosquitto, the_limits_and_the_state_of_a_bridge_are_converted) {
+  const std::string bridge = "connection aws\naddress iot.example:443\nbridge_cafile /etc/ca.crt\ntopic a out\n";
+  EXPECT_THAT(
+      toml_of(bridge + "bridge_alpn x-amzn-mqtt-ca\ncleansession true\nbridge_outgoing_retain false\n"
+                       "bridge_max_packet_size 131072\nnotification_topic gw/up\nnotifications_local_only true\n"),
+      HasSubstr("alpn = \"x-amzn-mqtt-ca\"\nclean_session = true\nretain = false\npacket_max = \"131072B\"\n"
+                "state_topic = \"gw/up\"\nstate_remote = false\n"));
+  EXPECT_THAT(toml_of(bridge + "remote_clientid gw\n"), HasSubstr("state_topic = \"$SYS/broker/connection/gw/state\""));
+  EXPECT_THAT(toml_of(bridge + "notifications false\n"), testing::Not(HasSubstr("state_topic")));
 }
 
 TEST(MigrateMosquitto, errors_name_file_and_line) {

@@ -19,6 +19,11 @@ constexpr size_t kReasonMax = 200;
 /// query or table, such as UNKNOWN_FORMAT, are not among them: they would move all events to the dead letters.
 constexpr int kClickHouseDataErrors[] = {6,  25,  26,  27,  32,  33,  38,  41,  53,  69,
                                          72, 117, 130, 131, 321, 349, 376, 441, 467, 469};
+/// Error codes of ClickHouse for a lack of resources or of replicas, ascending. 252 is "too many parts".
+constexpr int kClickHouseBusyErrors[] = {201, 202, 203, 225, 242, 243, 252, 285, 286, 439, 745, 999};
+/// Those for timeouts and the memory limit, which a large request can also cause, ascending.
+constexpr int kClickHouseUnansweredErrors[] = {159, 209, 210, 241, 319};
+constexpr std::string_view kLokiTooOld[] = {"timestamp too old", "entry too far behind", "entry out of order"};
 
 Outcome outcome_of(int status) {
   switch (status) {
@@ -33,6 +38,9 @@ Outcome outcome_of(int status) {
     case 429:
     case 503:
       return Outcome::busy;
+    case 502:
+    case 504:
+      return Outcome::unanswered;
     default:
       return status < 200 || status >= 500 ? Outcome::failed : status < 300 ? Outcome::accepted : Outcome::denied;
   }
@@ -49,6 +57,15 @@ int clickhouse_error(const http::Response& response) {
   int number = 0;
   std::from_chars(code.data(), code.data() + code.size(), number);
   return number;
+}
+
+Outcome clickhouse_outcome(const http::Response& response, Outcome otherwise) {
+  const int code = clickhouse_error(response);
+  if (code == 252 && response.body.contains("Too many partitions")) return Outcome::too_large;  // in one INSERT
+  if (std::ranges::binary_search(kClickHouseBusyErrors, code)) return Outcome::busy;
+  if (std::ranges::binary_search(kClickHouseUnansweredErrors, code)) return Outcome::unanswered;
+  return response.status == 500 && std::ranges::binary_search(kClickHouseDataErrors, code) ? Outcome::refused
+                                                                                           : otherwise;
 }
 
 std::string reason_of(int status, ByteView text) {
@@ -84,14 +101,13 @@ void read_item(const json::value& item, uint64_t place, Answer& to) {
   to.faults.push_back({place, outcome, reason_of(code, text)});
 }
 
-/// Makes the outcome of the request of those of its events if none was stored.
+/// Makes the outcome of the request of those of its events if none was stored, unless all were refused.
 void summarize(uint64_t events, Answer& to) {
   if (to.faults.size() < events || to.faults.empty()) return;
   const auto other = std::ranges::find_if(to.faults, [](const EventFault& f) { return f.outcome != Outcome::refused; });
-  if (other == to.faults.end() && events <= kRefusalsMax) return;
-  const EventFault& fault = other == to.faults.end() ? to.faults.front() : *other;
-  to.outcome = fault.outcome == Outcome::refused ? Outcome::denied : fault.outcome;
-  to.reason = fault.reason;
+  if (other == to.faults.end()) return;
+  to.outcome = other->outcome;
+  to.reason = other->reason;
   to.faults.clear();
 }
 
@@ -147,8 +163,9 @@ Answer read_answer(Format format, const http::Response& response, uint64_t event
     if (format == Format::elasticsearch) read_bulk(response, events, out);
     return out;
   }
-  if (response.status == 500 && std::ranges::binary_search(kClickHouseDataErrors, clickhouse_error(response)))
-    out.outcome = Outcome::refused;
+  out.outcome = clickhouse_outcome(response, out.outcome);
+  out.too_old = format == Format::loki && response.status == 400 &&
+                std::ranges::any_of(kLokiTooOld, [&](std::string_view text) { return response.body.contains(text); });
   ByteView text = response.body;
   if (const ByteView place = response.fields.single("Location"); response.status < 400 && !place.empty()) text = place;
   out.reason = reason_of(response.status, text);

@@ -6,9 +6,10 @@
 // | 413 | too_large: the request is divided |
 // | 400, 409, 422 | refused: the request is divided until the events that the server refuses are found |
 // | 500 with an error code of ClickHouse for unreadable data | refused, because some versions do not send 400 |
-// | 408, 425, 429, 503 | busy: sent again later |
+// | 408, 425, 429, 503; an error code of ClickHouse for overload | busy: the same request is sent again later |
+// | 502, 504; no response | unanswered: like busy, but the server may have the events |
 // | 3xx and other 4xx | denied: the address or the login is wrong, or the server lacks a table or index |
-// | other 5xx | failed: the reason may be the server, also one behind a proxy, or one of the events |
+// | other 5xx | failed: the reason may be the server or one of the events |
 #pragma once
 
 #include <cstdint>
@@ -21,7 +22,7 @@
 
 namespace ph::post {
 
-enum class Outcome : uint8_t { accepted, too_large, refused, busy, denied, failed };
+enum class Outcome : uint8_t { accepted, too_large, refused, busy, unanswered, denied, failed };
 
 /// An event that the server did not store, although it accepted the request.
 struct EventFault {
@@ -35,11 +36,12 @@ struct Answer {
   std::string reason;  // "HTTP 429 Too Many Requests: ..."
   std::optional<Duration> retry_after;
   std::vector<EventFault> faults;  // ascending; only if accepted
+  bool too_old = false;            // Loki has refused events because of their time
   uint64_t duplicates = 0;         // events that the server had already
 };
 
 inline constexpr Duration kRetryAfterMax = std::chrono::minutes(10);
-/// If a server refuses more events without accepting one, the reason is the configuration: the events are kept.
+/// If a server refuses more events without accepting one, the reason may be the configuration: they are kept.
 inline constexpr size_t kRefusalsMax = 20;
 
 /// `events`: number of events in the request. `now` is for a Retry-After with a date.

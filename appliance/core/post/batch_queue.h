@@ -21,7 +21,7 @@ namespace ph::post {
 class BatchQueue {
  public:
   static constexpr Duration kRefillMax = 30s;    // since the last event of a restored batch arrived
-  static constexpr size_t kUnsettledMax = 64;    // batches that wait for an older one; more: has_room() is false
+  static constexpr size_t kUnsettledMax = 1024;  // batches that wait for an older one; more: has_room() is false
   static constexpr size_t kEntriesMax = 10'000;  // of a batch
 
   /// A batch is complete with `bytes_max` bytes or kEntriesMax blocks, or `delay` after its first event. `random` must

@@ -89,6 +89,13 @@ bool is_json(ByteView text) {
   return !failed;
 }
 
+void append_query_name(std::string& out, std::string_view value) {
+  for (const char c : value) {
+    const bool word = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9');
+    out.push_back(word || (c == '-' && !out.ends_with('-')) ? c : '_');
+  }
+}
+
 std::string fill(std::string_view text, const Values& values, const auto& write) {
   const std::pair<std::string_view, std::string_view> words[] = {
       {"{category}", values.category}, {"{site}", values.site}, {"{node}", values.node}, {"{batch}", values.batch}};
@@ -98,7 +105,7 @@ std::string fill(std::string_view text, const Values& values, const auto& write)
     if (word == std::end(words)) {
       out.push_back(text[at++]);
     } else {
-      write(out, word->second, at);
+      write(out, word->second);
       at += word->first.size();
     }
   }
@@ -150,22 +157,23 @@ Slice message_text(const event::Block& message, Format format) {
   return Slice(std::move(out));
 }
 
+std::string query_name(std::string_view value) {
+  std::string out;
+  append_query_name(out, value);
+  return out;
+}
+
 std::string fill_target(std::string_view target, const Values& values) {
   const size_t query = std::min(target.find('?'), target.size());
-  return fill(target, values, [query](std::string& out, std::string_view value, size_t at) {
-    if (at < query) {
-      out.append(http::percent_encode(value));
-      return;
-    }
-    for (const char c : value) {
-      const bool word = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9');
-      out.push_back(word || (c == '-' && !out.ends_with('-')) ? c : '_');
-    }
-  });
+  Values names = values;
+  if (!values.query_category.empty()) names.category = values.query_category;
+  return fill(target.substr(0, query), values,
+              [](std::string& out, std::string_view value) { out.append(http::percent_encode(value)); }) +
+         fill(target.substr(query), names, append_query_name);
 }
 
 std::string fill_field(std::string_view value, const Values& values) {
-  return fill(value, values, [](std::string& out, std::string_view part, size_t) { out.append(part); });
+  return fill(value, values, [](std::string& out, std::string_view part) { out.append(part); });
 }
 
 }  // namespace ph::post

@@ -39,9 +39,12 @@ struct Values {
   std::string_view site;
   std::string_view node;
   std::string_view batch;
+  std::string_view query_category = {};  // the name of the category in a query, if it is not query_name()
 };
-/// Returns the path and query of an address. Values are percent-encoded in the path. In the query, where a category can
-/// become a part of SQL, only letters, digits and single '-' stay; other characters become '_'.
+/// Returns a value for a query, where it can become a part of SQL. Only letters, digits and single '-' stay; other
+/// characters become '_'.
+std::string query_name(std::string_view value);
+/// Returns the path and query of an address. Values are percent-encoded in the path, and query names in the query.
 std::string fill_target(std::string_view target, const Values& values);
 std::string fill_field(std::string_view value, const Values& values);
 

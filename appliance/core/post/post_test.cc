@@ -327,11 +327,11 @@ Answer answer(int status, const std::string& body = {}, Format format = Format::
 }
 
 TEST(PostAnswer, depends_on_the_status) {
-  const std::map<int, Outcome> expected = {{200, Outcome::accepted},  {204, Outcome::accepted}, {301, Outcome::denied},
-                                           {400, Outcome::refused},   {401, Outcome::denied},   {404, Outcome::denied},
-                                           {413, Outcome::too_large}, {422, Outcome::refused},  {429, Outcome::busy},
-                                           {500, Outcome::failed},    {502, Outcome::failed},   {503, Outcome::busy},
-                                           {504, Outcome::failed}};
+  const std::map<int, Outcome> expected = {
+      {200, Outcome::accepted},  {204, Outcome::accepted}, {301, Outcome::denied},     {400, Outcome::refused},
+      {401, Outcome::denied},    {404, Outcome::denied},   {413, Outcome::too_large},  {422, Outcome::refused},
+      {429, Outcome::busy},      {500, Outcome::failed},   {502, Outcome::unanswered}, {503, Outcome::busy},
+      {504, Outcome::unanswered}};
   for (const auto& [status, outcome] : expected) EXPECT_EQ(answer(status).outcome, outcome) << status;
   EXPECT_EQ(answer(429, "slow\tdown\n").reason, "HTTP 429 Too Many Requests: slow\\x09down");
 }
@@ -346,9 +346,12 @@ TEST(PostAnswer, of_clickhouse_refuses_data_that_it_cannot_parse) {
   EXPECT_EQ(outcome("117", "Code: 241. DB::Exception: x"), Outcome::refused) << "the field counts";
   EXPECT_EQ(outcome("", "Code: 27, e.displayText() = DB::Exception: Cannot parse input"), Outcome::refused);
   EXPECT_EQ(outcome("", "Code: 27. DB::Exception: Cannot parse input"), Outcome::refused);
-  EXPECT_EQ(outcome("241", ""), Outcome::failed) << "no memory: the server can accept the data later";
+  EXPECT_EQ(outcome("241", ""), Outcome::unanswered) << "no memory: the server can accept the data later";
   EXPECT_EQ(outcome("73", ""), Outcome::failed) << "an unknown format is a fault of the address";
-  EXPECT_EQ(outcome("", "Code: 241, e.displayText() = DB::Exception: Memory limit"), Outcome::failed);
+  EXPECT_EQ(outcome("", "Code: 241, e.displayText() = DB::Exception: Memory limit"), Outcome::unanswered);
+  EXPECT_EQ(outcome("252", "Too many parts (300)"), Outcome::busy);
+  EXPECT_EQ(outcome("252", "Too many partitions for single INSERT block"), Outcome::too_large);
+  EXPECT_EQ(outcome("49", "Logical error"), Outcome::failed);
   for (const char* other : {"Code: 27", "Code: DB::Exception", "27"}) EXPECT_EQ(outcome("", other), Outcome::failed);
 }
 
@@ -395,10 +398,10 @@ TEST(PostAnswer, without_a_stored_event_is_a_failure) {
     EXPECT_EQ(answer(200, other, Format::elasticsearch, 2).outcome, Outcome::failed) << other;
   std::string refused;
   for (size_t i = 0; i <= kRefusalsMax; ++i) refused += std::string(i ? "," : "") + R"({"create":{"status":400}})";
-  EXPECT_EQ(
-      answer(200, R"({"errors":true,"items":[)" + refused + "]}", Format::elasticsearch, kRefusalsMax + 1).outcome,
-      Outcome::denied)
-      << "the configuration is wrong, not each event";
+  EXPECT_EQ(answer(200, R"({"errors":true,"items":[)" + refused + "]}", Format::elasticsearch, kRefusalsMax + 1)
+                .faults.size(),
+            kRefusalsMax + 1)
+      << "the upstream decides whether they become dead letters";
 }
 
 }  // namespace

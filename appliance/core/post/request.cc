@@ -82,33 +82,51 @@ std::vector<Request> requests_of(const Batch& batch, bool by_category) {
   return out;
 }
 
+Request slice(const Request& request, uint64_t first, uint64_t last) {
+  if (last - first == request.events) return request;
+  Request out;
+  out.category = request.category;
+  uint64_t place = 0;
+  for (Piece piece : request.pieces) {
+    const uint64_t begin = std::exchange(place, place + piece.events);
+    if (place <= first) continue;
+    if (begin >= last) break;
+    const uint64_t skipped = first - std::min(first, begin), kept = std::min(place, last) - begin - skipped;
+    if (kept < piece.events) {
+      const ByteView text = piece.entry->text.view();
+      for (uint64_t n = skipped; n > 0; --n) piece.offset = text.find('\n', piece.offset) + 1;
+      size_t end = piece.offset;
+      for (uint64_t n = kept; n > 0; --n) end = text.find('\n', end) + 1;
+      piece.size = end - piece.offset;
+      piece.events = kept;
+      piece.time_ns += static_cast<int64_t>(skipped);
+    }
+    append(out, piece);
+  }
+  out.id = id_of_part(request.id, out);
+  return out;
+}
+
 std::pair<Request, Request> halves(const Request& request) {
   PH_ASSERT(request.events > 1, "one event cannot be divided");
+  return {slice(request, 0, request.events / 2), slice(request, request.events / 2, request.events)};
+}
+
+std::set<ByteView> categories_of(const Request& request) {
+  std::set<ByteView> out;
+  for (const Piece& piece : request.pieces) out.insert(piece.entry->block.category);
+  return out;
+}
+
+std::pair<Request, Request> partition(const Request& request, const std::set<ByteView>& categories) {
   std::pair<Request, Request> out;
-  out.first.category = out.second.category = request.category;
-  const uint64_t half = request.events / 2;
-  for (const Piece& piece : request.pieces) {
-    if (out.first.events + piece.events <= half) {
-      append(out.first, piece);
-    } else if (out.first.events == half) {
-      append(out.second, piece);
-    } else {
-      Piece before = piece, after = piece;
-      const ByteView text = piece.entry->text.view();
-      size_t middle = piece.offset;
-      before.events = half - out.first.events;
-      for (uint64_t n = before.events; n > 0; --n) middle = text.find('\n', middle) + 1;
-      before.size = middle - piece.offset;
-      after.offset = middle;
-      after.size = piece.size - before.size;
-      after.events = piece.events - before.events;
-      after.time_ns += static_cast<int64_t>(before.events);
-      append(out.first, before);
-      append(out.second, after);
-    }
+  for (const Piece& piece : request.pieces)
+    append(categories.contains(piece.entry->block.category) ? out.first : out.second, piece);
+  for (Request* part : {&out.first, &out.second}) {
+    std::string names = request.id;
+    for (const ByteView category : categories_of(*part)) put_sized(names, category);
+    part->id = request.id.substr(0, 32) + "-" + hash_of(names);
   }
-  out.first.id = id_of_part(request.id, out.first);
-  out.second.id = id_of_part(request.id, out.second);
   return out;
 }
 
@@ -130,11 +148,7 @@ RefusedBlock refused_block(const Piece& piece) {
   const Entry& entry = *piece.entry;
   const event::Block& block = entry.block;
   if (piece.events == block.events) return {entry.first, entry.last, entry.encoded};
-  const event::Block part = event::cut(block, piece.position(), piece.position() + piece.size);
-  // Positions of a file are bytes. A record of a queue has one position for all of its lines.
-  const bool bytes = entry.last - entry.first == block.id.last - block.id.first;
-  const uint64_t first = entry.first + (bytes ? piece.offset : 0);
-  return {first, bytes ? first + piece.size : entry.last, Slice(event::encode(part))};
+  return event::locate_lines(block, entry.first, entry.last, piece.offset, piece.size);
 }
 
 }  // namespace ph::post

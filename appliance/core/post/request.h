@@ -4,6 +4,7 @@
 #pragma once
 
 #include <cstdint>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -37,6 +38,14 @@ struct Request {
 /// Returns the requests of a complete batch, which must outlive them.
 std::vector<Request> requests_of(const Batch& batch, bool by_category);
 
+/// Returns the events at the places [first, last) of a request, with an id of their own unless these are all.
+Request slice(const Request& request, uint64_t first, uint64_t last);
+
+/// Returns the categories of the events.
+std::set<ByteView> categories_of(const Request& request);
+/// Divides a request into the events of `categories` and the others, with ids of their own. Both must exist.
+std::pair<Request, Request> partition(const Request& request, const std::set<ByteView>& categories);
+
 /// Divides a request with at least two events into two with ids of their own.
 std::pair<Request, Request> halves(const Request& request);
 
@@ -44,11 +53,7 @@ std::pair<Request, Request> halves(const Request& request);
 Request selection(const Request& request, const std::vector<uint64_t>& places);
 
 /// An event or several as a block, for the dead letters of their source.
-struct RefusedBlock {
-  uint64_t first = 0;
-  uint64_t last = 0;
-  Slice encoded;
-};
+using RefusedBlock = event::Located;
 RefusedBlock refused_block(const Piece& piece);
 
 /// Calls visit(piece) for each event, in order; the piece has one event.

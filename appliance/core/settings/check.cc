@@ -488,10 +488,11 @@ class Check {  // Large class: one function per table
     used_.insert(wanted);
     std::vector<std::string_view> known;
     for (const Upstream& u : s_.upstreams) {
-      if (u.name == wanted && (!target.topic.empty() || !target.strip.empty())) {
-        if (!target.topic.empty()) check_topic_template(target.topic, place, out_);
+      if (u.name == wanted && (!target.topic.empty() || !target.strip.empty() || target.qos_max)) {
+        if (!target.topic.empty()) check_topic_template(target.topic, place, out_, true);
         if (u.protocol != Protocol::mqtt)
-          out_.error(place, "`topic` and `strip` are for upstreams with `protocol = \"mqtt\"`");
+          out_.error(place, std::string(target.qos_max ? "`qos_max` is" : "`topic` and `strip` are") +
+                                " for upstreams with `protocol = \"mqtt\"`");
       }
       // The missing name may belong to an upstream with an unreadable name.
       if (u.name == wanted || u.name.empty()) return;
@@ -508,11 +509,21 @@ class Check {  // Large class: one function per table
     if (check_topic_template(text, place, out_) && s_.listeners.empty())
       out_.warning(place, "this route publishes to MQTT, but there is no [[listener]] for subscribers");
   }
+  bool makes_lines(const Target& target) const {
+    if (target.kind != Target::Kind::upstream) return target.kind == Target::Kind::files;
+    const auto upstream = std::ranges::find(s_.upstreams, target.text, &Upstream::name);
+    return upstream == s_.upstreams.end() || upstream->protocol == Protocol::http ||
+           upstream->protocol == Protocol::lsd;
+  }
   void category_of(Route& r, const At& at) {
     if (at.has("category") && r.topics.empty())
       out_.error(at.place("category"), "`category` is for routes with `topics`; events from files and peers have one");
     if (at.has("format") && r.topics.empty())
       out_.error(at.place("format"), "`format` is for routes with `topics`; lines are never converted");
+    else if (r.format == MessageFormat::json &&
+             std::ranges::none_of(r.to, [this](const Target& t) { return makes_lines(t); }))
+      out_.warning(at.place("format"), "`format` has no effect, because no target of this route makes lines",
+                   "the node that writes the files decides: set `format` in its [[receiver.category]]");
     if (r.category.empty()) r.category = r.name;
     if (auto fault = event::category_fault(r.category); !fault.empty() && at.has("category"))
       out_.error(at.place("category"),

@@ -34,6 +34,19 @@ void check_subscription(const UpstreamSubscription& s, const At& at, Diagnostics
   check_topic_template(s.topic, at.place("topic"), out);
 }
 
+void check_state_and_alpn(const Upstream& upstream, const At& at, Diagnostics& out) {
+  const MqttUpstream& m = upstream.mqtt;
+  if (m.alpn.size() > UINT8_MAX || !std::ranges::all_of(m.alpn, [](char c) { return c > ' ' && c < 0x7F; }))
+    out.error(at.place("alpn"), "`alpn` is a name of at most 255 printable ASCII characters");
+  else if (!m.alpn.empty() && !upstream.tls.value_or(false))
+    out.error(at.place("alpn"), "`alpn` needs an address with TLS");
+  if (m.state_topic.empty()) return;
+  if (m.state_topic.contains("{topic}") || m.state_topic.contains("{category}") || m.state_topic.contains("{origin}"))
+    out.error(at.place("state_topic"), "`state_topic` can contain only {site} and {node}");
+  else
+    check_topic_template(m.state_topic, at.place("state_topic"), out, true);
+}
+
 }  // namespace
 
 std::vector<Key<MqttUpstream>> mqtt_upstream_keys() {
@@ -56,11 +69,36 @@ std::vector<Key<MqttUpstream>> mqtt_upstream_keys() {
               "broker keeps the session. Default: the QoS of each message, but at least 1.")
           .like("2"),
       flag("bridge_flag", &MqttUpstream::bridge_flag,
-           "With mqtt_version = \"3.1.1\": connect as a bridge, so that Mosquitto and posthouse do not return the "
-           "node's "
-           "own messages. Other brokers may refuse this. Version 5 has an option for it. Default: true if a published "
-           "topic can match a filter of [[upstream.subscribe]].")
+           "With mqtt_version = \"3.1.1\": connect as a bridge, so that Mosquitto and posthouse keep the retain flag "
+           "and do not return the "
+           "node's own messages. The node connects without the flag if the broker refuses it. Default: true with "
+           "[[upstream.subscribe]] or state_topic.")
           .like("true"),
+      integer(
+          "inflight_max", &MqttUpstream::inflight_max, 1, 1000,
+          "With protocol = \"mqtt\": messages without an acknowledgement. A broker may drop those above its own limit. "
+          "Default with version 5: the limit that the broker announces. With 3.1.1: 16 with QoS 1, and one with QoS 2.")
+          .like("20"),
+      size("packet_max", &MqttUpstream::packet_max, Bytes{64}, 256_MiB,
+           "With protocol = \"mqtt\": longer messages become dead letters without an attempt. Default: the limit that "
+           "the broker announces.")
+          .like("\"128KiB\""),
+      flag("clean_session", &MqttUpstream::clean_session,
+           "With protocol = \"mqtt\": begin a new session with each connection. The broker then keeps no messages for "
+           "this node "
+           "during an outage, and messages with QoS 2 can arrive twice."),
+      flag("retain", &MqttUpstream::retain,
+           "With protocol = \"mqtt\": false removes the retain flag from published messages."),
+      text("alpn", &MqttUpstream::alpn,
+           "With protocol = \"mqtt\": name of the protocol in the TLS handshake, which AWS IoT needs on port 443.")
+          .like("\"x-amzn-mqtt-ca\""),
+      text("state_topic", &MqttUpstream::state_topic,
+           "With protocol = \"mqtt\": topic of a retained message on this node and at the broker: \"1\" while the "
+           "bridge is connected, "
+           "otherwise \"0\". It may contain {site} and {node}.")
+          .like("\"gateways/{node}/state\""),
+      flag("state_remote", &MqttUpstream::state_remote,
+           "With state_topic: false publishes the state only on this node."),
   };
 }
 
@@ -92,26 +130,26 @@ void check_mqtt_upstream(const Settings& settings, Upstream& upstream, const At&
   if (v5 && at.has("bridge_flag"))
     out.error(at.place("bridge_flag"), "`bridge_flag` is for `mqtt_version = \"3.1.1\"`", "version 5 needs none");
   const std::vector<std::string> published = published_filters(settings, upstream);
-  std::string echoed;
+  check_state_and_alpn(upstream, at, out);
   for (size_t i = 0; i < m.subscriptions.size(); ++i) {
     const UpstreamSubscription& s = m.subscriptions[i];
     const ByteView filter = security::subject_of(s.filter);
     const At row = at.row("subscribe", i);
     check_subscription(s, row, out);
-    for (size_t j = 0; j < i; ++j)
-      if (security::intersects(security::subject_of(m.subscriptions[j].filter), filter))
-        out.error(row.place("filter"),
-                  in_quotes(s.filter) + " overlaps with the filter " + in_quotes(m.subscriptions[j].filter),
-                  "a broker may send a message for each of them");
+    for (size_t j = 0; j < i; ++j) {
+      const std::string& other = m.subscriptions[j].filter;
+      const bool nested = security::covers(other, s.filter) || security::covers(s.filter, other);
+      if (!nested && security::intersects(security::subject_of(other), filter))
+        out.warning(row.place("filter"), in_quotes(s.filter) + " overlaps with the filter " + in_quotes(other),
+                    "a broker may send a message once for each of them");
+    }
     const auto echo = std::ranges::find_if(published, [&](const auto& p) { return security::intersects(p, filter); });
-    if (echo == published.end()) continue;
-    echoed = *echo;
-    if (!v5 && !m.bridge_flag.value_or(true))
-      out.error(row.place("filter"),
-                in_quotes(s.filter) + " matches topics that this node publishes there (" + in_quotes(echoed) + ")",
-                "without `bridge_flag` the broker would return them; use topics that do not overlap");
+    if (echo != published.end() && !v5 && !m.bridge_flag.value_or(true))
+      out.warning(row.place("filter"),
+                  in_quotes(s.filter) + " matches topics that this node publishes there (" + in_quotes(*echo) + ")",
+                  "without `bridge_flag` the broker returns each of these messages once");
   }
-  if (!m.bridge_flag) m.bridge_flag = !v5 && !echoed.empty();
+  if (!m.bridge_flag) m.bridge_flag = !v5 && (!m.subscriptions.empty() || !m.state_topic.empty());
 }
 
 }  // namespace ph::settings

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "base/time.h"
+#include "core/settings/units.h"
 
 namespace ph::settings {
 
@@ -28,6 +29,13 @@ struct MqttUpstream {
   Duration session_expiry = std::chrono::hours(24 * 7);
   std::optional<uint32_t> qos;
   std::optional<bool> bridge_flag;  // always set after parse() if the protocol is mqtt
+  std::optional<uint32_t> inflight_max;
+  std::optional<Bytes> packet_max;
+  bool clean_session = false;
+  bool retain = true;
+  std::string alpn;
+  std::string state_topic;
+  bool state_remote = true;
   std::vector<UpstreamSubscription> subscriptions;
   bool operator==(const MqttUpstream&) const = default;
 };

@@ -1,5 +1,7 @@
 #include "core/settings/rate.h"
 
+#include <algorithm>
+#include <charconv>
 #include <string>
 
 #include "core/settings/key.h"
@@ -8,6 +10,7 @@ namespace ph::settings {
 namespace {
 
 constexpr uint32_t kMinutesOfDay = 24 * 60;
+constexpr std::string_view kMessagesUnit = "msg/s";
 constexpr std::string_view kHoursShape =
     "write \"8MiB/s\", or { \"08:00-18:00\" = \"1MiB/s\", default = \"unlimited\" }; \"off\" sends nothing";
 
@@ -30,6 +33,17 @@ bool read_one(const Value& value, const Field& field, std::optional<uint64_t>& i
   if (value.is(Value::Kind::string) && value.text == "off") {
     into = 0;
     return true;
+  }
+  if (value.is(Value::Kind::string) && value.text.ends_with(kMessagesUnit)) {
+    uint32_t count = 0;
+    const char* const end = value.text.data() + value.text.size();
+    const std::string_view unit(std::from_chars(value.text.data(), end, count).ptr, end);
+    if (count > 0 && unit.substr(unit.starts_with(' ') ? 1 : 0) == kMessagesUnit) {
+      into = count;
+      return true;
+    }
+    field.error(value.place, field.name() + " must be a whole number of messages above 0", "write \"100msg/s\"");
+    return false;
   }
   auto rate = read_rate(value, field);
   if (!rate) return false;
@@ -54,8 +68,9 @@ std::optional<uint64_t> RateSchedule::at(uint32_t minute) const {
 }
 
 std::string write_rate_schedule(const RateSchedule& from) {
-  const auto rate = [](const std::optional<uint64_t>& value) {
+  const auto rate = [&from](const std::optional<uint64_t>& value) {
     if (!value) return in_quotes("unlimited");
+    if (*value > 0 && from.in_messages) return in_quotes(std::to_string(*value).append(kMessagesUnit));
     return *value == 0 ? in_quotes("off") : in_quotes(format_size({*value}) + "/s");
   };
   if (from.hours.empty()) return from.otherwise ? rate(from.otherwise) : std::string();
@@ -70,6 +85,11 @@ std::string write_rate_schedule(const RateSchedule& from) {
 }
 
 void read_rate_schedule(const Value& value, const Field& field, RateSchedule& into) {
+  const auto in_messages = [](const Value& v) { return v.text.ends_with(kMessagesUnit); };
+  into.in_messages = in_messages(value) || std::ranges::any_of(value.entries, in_messages, &Entry::value);
+  for (const Entry& e : value.entries)
+    if (into.in_messages && !in_messages(e.value) && e.value.text != "off" && e.value.text != "unlimited")
+      field.error(e.value.place, field.name() + " has rates in bytes and in messages", "use one unit");
   if (!value.is(Value::Kind::table)) {
     read_one(value, field, into.otherwise);
     return;

@@ -24,6 +24,7 @@ struct RateSchedule {
   };
   std::vector<Hours> hours;           // without overlaps
   std::optional<uint64_t> otherwise;  // at all other times
+  bool in_messages = false;           // the unit of all rates: "100msg/s"
 
   bool bounded() const { return otherwise || !hours.empty(); }
   std::optional<uint64_t> at(uint32_t minute) const;

@@ -254,7 +254,9 @@ void read_target_table(const Value& value, const Field& field, Target& target) {
   const Entry* upstream = value.find("upstream");
   const Entry* topic = value.find("topic");
   const Entry* strip = value.find("strip");
-  if ((!mqtt && !upstream) || value.entries.size() != (mqtt ? 1U : 1U + (topic ? 1 : 0) + (strip ? 1 : 0))) {
+  const Entry* qos_max = value.find("qos_max");
+  if ((!mqtt && !upstream) ||
+      value.entries.size() != (mqtt ? 1U : 1U + (topic ? 1 : 0) + (strip ? 1 : 0) + (qos_max ? 1 : 0))) {
     field.error(
         value.place,
         "a target is an upstream's name, \"files\", { mqtt = \"topic template\" } or { upstream = \"name\", topic "
@@ -268,6 +270,7 @@ void read_target_table(const Value& value, const Field& field, Target& target) {
   if (to.expect(named, Value::Kind::string, mqtt ? "a topic template" : "an upstream's name")) target.text = named.text;
   if (topic && to.expect(topic->value, Value::Kind::string, "a topic template")) target.topic = topic->value.text;
   if (strip && to.expect(strip->value, Value::Kind::string, "a text")) target.strip = strip->value.text;
+  if (qos_max) target.qos_max = read_integer(qos_max->value, {field.table, "to.qos_max", field.out}, 1, 2);
 }
 
 void read_target(const Value& value, const Field& field, Route& row) {
@@ -280,10 +283,11 @@ void read_target(const Value& value, const Field& field, Route& row) {
 
 std::string write_target(const Target& target) {
   if (target.kind == Target::Kind::mqtt) return "{ mqtt = " + in_quotes(target.text) + " }";
-  if (target.topic.empty() && target.strip.empty()) return in_quotes(target.name());
+  if (target.topic.empty() && target.strip.empty() && !target.qos_max) return in_quotes(target.name());
   return "{ upstream = " + in_quotes(target.text) +
          (target.topic.empty() ? "" : ", topic = " + in_quotes(target.topic)) +
-         (target.strip.empty() ? "" : ", strip = " + in_quotes(target.strip)) + " }";
+         (target.strip.empty() ? "" : ", strip = " + in_quotes(target.strip)) +
+         (target.qos_max ? ", qos_max = " + std::to_string(*target.qos_max) : "") + " }";
 }
 
 Key<Route> to_key() {
@@ -294,7 +298,7 @@ Key<Route> to_key() {
       "Targets: names of upstreams, \"files\", or { mqtt = \"topic template\" } with {topic}, "
       "{category}, {origin} (site where the event entered), {site} and {node} (of this node). An upstream "
       "with protocol = \"mqtt\" may have a template, too: { upstream = \"hq\", topic = \"site1/{topic}\", strip = "
-      "\"sensors/\" }, where strip is removed from the beginning of the topic. "
+      "\"sensors/\" }, where strip is removed from the beginning of the topic. qos_max = 1 there lowers QoS 2. "
       "Each target has its own position in the queue and does not delay the others.",
       [](Route& row, const Value& v, const Field& f) {
         if (!f.expect(v, Value::Kind::array, "an array of targets")) return;

@@ -4,6 +4,7 @@
 #include <utility>
 #include <vector>
 
+#include "core/settings/proxy.h"
 #include "core/settings/server_url.h"
 #include "core/settings/tree.h"
 
@@ -18,6 +19,7 @@ std::string marked(std::string_view name, const std::string& text) {
   const std::string mark(kSecretMark);
   if (std::ranges::find(kSecretKeys, name) != std::end(kSecretKeys)) return mark;
   if (name == "upstream.headers") return text.substr(0, text.find(':')) + ": " + mark;
+  if (name == "upstream.proxy") return without_login(text);
   const size_t scheme = text.find("://");
   const bool is_url = name.starts_with("upstream.addresses") || name == "system.proxy" || name.ends_with(".url");
   if (!is_url || scheme == text.npos) return text;
@@ -42,7 +44,7 @@ std::string marked_text(Value table, const std::string& path) {
 /// Returns the keys that select the server of an upstream as text.
 std::string server_text(const Value& row) {
   Value keys;
-  for (const char* key : {"protocol", "addresses", "server_name"})
+  for (const char* key : {"protocol", "addresses", "server_name", "proxy"})
     if (const Entry* e = row.find(key)) keys.entries.push_back(*e);
   return marked_text(std::move(keys), "upstream");
 }

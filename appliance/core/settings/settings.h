@@ -68,6 +68,7 @@ struct Target {
   std::string text;   // upstream: its name; mqtt: the topic template
   std::string topic;  // topic template for an upstream with protocol mqtt; empty: the message's own topic
   std::string strip;  // text that is removed from the beginning of the message's topic before
+  std::optional<uint32_t> qos_max{};  // for an upstream with protocol mqtt
   /// Returns the name in metrics, cursors and status: the upstream's name, "files", or "mqtt:" and the template.
   std::string name() const { return kind == Kind::files ? "files" : kind == Kind::mqtt ? "mqtt:" + text : text; }
   bool operator==(const Target&) const = default;

@@ -13,7 +13,7 @@ constexpr size_t kTemplateMax = 4096;
 
 }  // namespace
 
-bool check_topic_template(const std::string& text, Place place, Diagnostics& out) {
+bool check_topic_template(const std::string& text, Place place, Diagnostics& out, bool foreign) {
   std::string topic;
   for (size_t i = 0; i < text.size();) {
     if (text[i] != '{') {
@@ -31,7 +31,8 @@ bool check_topic_template(const std::string& text, Place place, Diagnostics& out
     topic += 'x';
     i += word.size();
   }
-  if (text.size() > kTemplateMax || !mqtt::utf8_valid(topic) || !mqtt::topic_valid(topic) || topic.starts_with('$'))
+  if (text.size() > kTemplateMax || !mqtt::utf8_valid(topic) || !mqtt::topic_valid(topic) ||
+      (topic.starts_with('$') && !foreign))
     out.error(place, in_quotes(text.substr(0, 80)) + " does not make a topic that can be published to");
   return true;
 }

@@ -7,8 +7,9 @@
 
 namespace ph::settings {
 
-/// Reports a template that does not make a topic. Returns false if it has an unknown word.
-bool check_topic_template(const std::string& text, Place place, Diagnostics& out);
+/// Reports a template that does not make a topic. Returns false if it has an unknown word. `foreign`: the topic is
+/// for another broker, where it may begin with '$'.
+bool check_topic_template(const std::string& text, Place place, Diagnostics& out, bool foreign = false);
 
 /// Returns a filter that matches every topic that the template makes of topics that match `filter`. `strip`: prefix
 /// that is removed before.

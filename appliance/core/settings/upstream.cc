@@ -8,6 +8,7 @@
 #include "core/settings/address.h"
 #include "core/settings/key.h"
 #include "core/settings/mqtt_upstream_keys.h"
+#include "core/settings/proxy.h"
 #include "core/settings/rows.h"
 #include "core/settings/server_url.h"
 
@@ -108,11 +109,29 @@ Key<Upstream> rate_key() {
   return {"rate",
           "rate or table",
           "\"8MiB/s\", { \"HH:MM-HH:MM\" = \"1MiB/s\", default = \"unlimited\" }",
-          "Maximum bytes per second over all receivers. A table sets it by local time of day; \"off\" "
-          "sends no events.",
+          "With protocol = \"link\" or \"mqtt\": maximum bytes per second over all receivers. A table sets it by local "
+          "time of day; \"off\" "
+          "sends no events. With protocol = \"mqtt\" also messages per second: \"100msg/s\".",
           [](Upstream& row, const Value& v, const Field& f) { read_rate_schedule(v, f, row.rate); },
           [](const Upstream& row) { return write_rate_schedule(row.rate); },
           "\"8MiB/s\"",
+          false};
+}
+
+Key<Upstream> upstream_proxy_key() {
+  return {"proxy",
+          "string",
+          "",
+          "HTTP proxy that makes the connections (CONNECT): \"http://host:port\" or "
+          "\"http://user:password@host:port\". TLS goes through it to the receiver.",
+          [](Upstream& row, const Value& v, const Field& f) {
+            if (!f.expect(v, Value::Kind::string, "a URL")) return;
+            if (const auto url = parse_proxy_url(v.text); !url && !v.text.empty())
+              return f.error(v.place, f.name() + " " + url.error());
+            row.proxy = v.text;
+          },
+          [](const Upstream& row) { return row.proxy.empty() ? std::string() : in_quotes(without_login(row.proxy)); },
+          "\"http://proxy.example:3128\"",
           false};
 }
 
@@ -147,7 +166,9 @@ std::vector<Key<Upstream>> link_keys() {
               "If a category has a backlog of old files: number of batches from its newest file for "
               "each batch from older files. 0: strictly oldest first.")
           .formerly("live_share"),
-      duration("connect_timeout", &Upstream::connect_timeout, 100ms, 60s, "Timeout for making a connection."),
+      duration("connect_timeout", &Upstream::connect_timeout, 100ms, 60s,
+               "Timeout for the connection to each address of a name. The lookup of the name has 15 s in addition."),
+      upstream_proxy_key(),
       duration("request_timeout", &Upstream::request_timeout, 1s, std::chrono::hours(1),
                "Timeout without progress after which the events of a receiver go to another one."),
       duration("resume_timeout", &Upstream::resume_timeout, 100ms, std::chrono::hours(1),
@@ -247,7 +268,7 @@ const std::vector<KeyUse>& key_uses() {
   using enum Protocol;
   static const std::vector<KeyUse> uses = {
       {"balance", {link}},
-      {"rate", {link}},
+      {"rate", {link, mqtt}},
       {"window_max", {link, lsd, mqtt}},
       {"resume_timeout", {link}},
       {"dedup", {link}},
@@ -268,6 +289,13 @@ const std::vector<KeyUse>& key_uses() {
       {"session_expiry", {mqtt}},
       {"qos", {mqtt}},
       {"bridge_flag", {mqtt}},
+      {"inflight_max", {mqtt}},
+      {"packet_max", {mqtt}},
+      {"clean_session", {mqtt}},
+      {"retain", {mqtt}},
+      {"alpn", {mqtt}},
+      {"state_topic", {mqtt}},
+      {"state_remote", {mqtt}},
       {"subscribe", {mqtt}},
       {"format", {http}},
       {"headers", {http}},
@@ -279,6 +307,9 @@ const std::vector<KeyUse>& key_uses() {
 }
 
 void check_key_uses(const Upstream& upstream, const At& at, Diagnostics& out) {
+  if (upstream.rate.in_messages && upstream.protocol == Protocol::link)
+    out.error(at.place("rate"), "a `rate` in messages is for `protocol = \"mqtt\"`",
+              "write bytes per second: \"8MiB/s\"");
   for (const KeyUse& use : key_uses()) {
     if (!at.has(use.key) || std::ranges::find(use.protocols, upstream.protocol) != use.protocols.end()) continue;
     std::string names;

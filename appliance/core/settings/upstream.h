@@ -66,6 +66,7 @@ struct Upstream {
   LinkCompress compress = LinkCompress::automatic;
   uint32_t live_ratio = 3;  // batches of new events for each batch of a backlog
   Duration connect_timeout = 1s;
+  std::string proxy;  // URL (proxy.h); empty: none
   Duration request_timeout = limits::kRequestTimeout;
   Duration resume_timeout = limits::kResumeTimeout;
   Dedup dedup = Dedup::fast;

@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "core/settings/parse.h"
+#include "core/settings/proxy.h"
 #include "core/settings/schema.h"
 #include "core/settings/server_url.h"
 #include "core/settings/topic_template.h"
@@ -61,8 +62,6 @@ TEST(MqttUpstream, needs_urls_and_tls) {
   EXPECT_THAT(errors_of("addresses = [\"hq:1883\"]"), HasSubstr("must begin with mqtt://, mqtts://, ws:// or wss://"));
   EXPECT_THAT(errors_of("addresses = [\"mqtt://hq\"]"), HasSubstr("would be used without TLS; write mqtts://"));
   EXPECT_THAT(errors_of("addresses = [\"mqtt://127.0.0.1\"]\ncert = \"/a\""), HasSubstr("given together"));
-  EXPECT_THAT(errors_of("addresses = [\"mqtts://hq\"]\nrate = \"1MiB/s\""),
-              HasSubstr("`upstream.rate` is for `protocol = \"link\"` alone"));
   EXPECT_EQ(bridge("addresses = [\"mqtt://hq\"]\ninsecure_plain = true").tls, false);
 }
 
@@ -71,12 +70,45 @@ TEST(MqttUpstream, returns_no_messages_to_their_sender) {
   const std::string all = "[[upstream.subscribe]]\nfilter = \"#\"";
   EXPECT_EQ(bridge("addresses = [\"mqtts://hq\"]\n" + all).mqtt.bridge_flag, false) << "version 5 has an option";
   EXPECT_EQ(bridge(old + all).mqtt.bridge_flag, true);
-  EXPECT_EQ(bridge(old + "[[upstream.subscribe]]\nfilter = \"commands/#\"").mqtt.bridge_flag, false);
+  EXPECT_EQ(bridge(old + "[[upstream.subscribe]]\nfilter = \"commands/#\"").mqtt.bridge_flag, true)
+      << "it keeps the retain flag";
+  EXPECT_EQ(bridge(old).mqtt.bridge_flag, false);
+  bridge(old + "bridge_flag = false\n" + all);
   EXPECT_THAT(errors_of(old + "bridge_flag = false\n" + all),
               HasSubstr("\"#\" matches topics that this node publishes there (\"site1/a/#\")"));
   bridge(old + "bridge_flag = false\n[[upstream.subscribe]]\nfilter = \"commands/#\"");
-  EXPECT_THAT(errors_of("addresses = [\"mqtts://hq\"]\n[[upstream.subscribe]]\nfilter = \"a/+\"\n" + all),
-              HasSubstr("overlaps with the filter \"a/+\""));
+}
+
+TEST(MqttUpstream, filters_may_overlap) {
+  const std::string first =
+      "addresses = [\"mqtts://hq\"]\n[[upstream.subscribe]]\nfilter = \"in/+\"\n[[upstream.subscribe]]\n";
+  EXPECT_THAT(errors_of(first + "filter = \"in/#\""), testing::Not(HasSubstr("overlaps")));
+  EXPECT_THAT(errors_of(first + "filter = \"+/b\""), HasSubstr("overlaps with the filter \"in/+\""));
+  EXPECT_EQ(bridge(first + "filter = \"+/b\"").mqtt.subscriptions.size(), 2U);
+}
+
+TEST(MqttUpstream, a_rate_has_one_unit) {
+  const std::string rate = "addresses = [\"mqtts://hq\"]\nrate = ";
+  EXPECT_FALSE(bridge(rate + "\"1MiB/s\"").rate.in_messages);
+  EXPECT_EQ(write_rate_schedule(bridge(rate + "\"100 msg/s\"").rate), "\"100msg/s\"");
+  EXPECT_TRUE(bridge(rate + R"({ "08:00-09:00" = "off", default = "5msg/s" })").rate.in_messages);
+  EXPECT_THAT(errors_of(rate + R"({ "08:00-09:00" = "1MiB/s", default = "5msg/s" })"), HasSubstr("use one unit"));
+  for (const char* wrong : {"0msg/s", "1.5msg/s", "msg/s", "-1msg/s", "99999999999msg/s"})
+    EXPECT_THAT(errors_of(rate + "\"" + wrong + "\""), HasSubstr("a whole number of messages")) << wrong;
+}
+
+TEST(Proxy, has_a_login_that_no_message_shows) {
+  const auto url = parse_proxy_url("http://gw:p%40ss@[::1]:3128/");
+  ASSERT_TRUE(url);
+  EXPECT_EQ(url->at, (HostPort{"::1", 3128}));
+  EXPECT_EQ(url->authorization, "Basic Z3c6cEBzcw==");
+  for (const char* wrong :
+       {"gw:word@proxy:1", "https://gw:word@proxy", "http://gw:word%@proxy", "http://gw:word@proxy/x"}) {
+    const std::string errors = errors_of("addresses = [\"mqtts://hq\"]\nproxy = \"" + std::string(wrong) + "\"");
+    EXPECT_THAT(errors, HasSubstr("error: `proxy`"));
+    EXPECT_THAT(errors, testing::Not(HasSubstr("word")));
+    EXPECT_THAT(without_login(wrong), testing::Not(HasSubstr("word")));
+  }
 }
 
 TEST(MqttUpstream, is_written_as_it_was_read) {

@@ -28,6 +28,15 @@ constexpr Feature kFeatures[] = {
      .since = "0.2.0",
      .key = "cluster.imbalance_connections_min",
      .restricts_access = false},
+    {.name = "proxy of an upstream", .since = "0.2.0", .key = "upstream.proxy", .restricts_access = false},
+    {.name = "options of MQTT bridges", .since = "0.2.0", .key = "upstream.inflight_max", .restricts_access = false},
+    {.name = "options of MQTT bridges", .since = "0.2.0", .key = "upstream.packet_max", .restricts_access = false},
+    {.name = "options of MQTT bridges", .since = "0.2.0", .key = "upstream.clean_session", .restricts_access = false},
+    {.name = "options of MQTT bridges", .since = "0.2.0", .key = "upstream.retain", .restricts_access = false},
+    {.name = "options of MQTT bridges", .since = "0.2.0", .key = "upstream.alpn", .restricts_access = false},
+    {.name = "options of MQTT bridges", .since = "0.2.0", .key = "upstream.state_topic", .restricts_access = false},
+    {.name = "options of MQTT bridges", .since = "0.2.0", .key = "upstream.state_remote", .restricts_access = false},
+    {.name = "options of MQTT bridges", .since = "0.2.0", .key = "route.to.qos_max", .restricts_access = false},
 };
 
 /// Returns true if the key at `path` below `at` exists, and has `value` unless that is empty. Searches each element of

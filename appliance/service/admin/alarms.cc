@@ -20,7 +20,8 @@ constexpr std::string_view kWarnings[] = {"streams_held",         "requests_held
                                           "seen_forgotten_early", "certificate_expires",  "descriptors_exhausted",
                                           "receiver_unreachable", "dead_letters_deleted", "store_keys_restored",
                                           "store_replayed",       "clock_unsynchronized", "configuration_not_applied",
-                                          "cluster_clock_offset", "node_evacuating",      "cluster_imbalanced"};
+                                          "cluster_clock_offset", "node_evacuating",      "cluster_imbalanced",
+                                          "dead_letters",         "category_names_clash"};
 
 bool one_of(std::string_view code, std::span<const std::string_view> codes) {
   return std::ranges::find(codes, code) != codes.end();

@@ -26,6 +26,7 @@ json::object route(const RouteRow& row, WallTime now) {
   json::object out{{"route", row.route}, {"target", row.target}};
   for (const auto& metric : port::TargetCounters::kMetrics) out[metric.key] = c.*metric.member;
   out["retried"] = row.retried;
+  out["looped"] = row.looped;
   out["waiting_bytes"] = c.queued_bytes + c.unread_bytes;
   out["oldest_unacked_seconds"] = lag_seconds(row, now);
   out["drain_seconds"] = row.drain_seconds ? json::value(*row.drain_seconds) : json::value(nullptr);
@@ -176,7 +177,7 @@ void print_alarms(const json::object& root, std::string& out) {
 }  // namespace
 
 std::string pause_text(std::string_view reason, std::string_view node) {
-  return fmt::format("paused: {} at {}", reason, node);
+  return node.empty() ? fmt::format("paused: {}", reason) : fmt::format("paused: {} at {}", reason, node);
 }
 
 double lag_seconds(const RouteRow& row, WallTime now) {

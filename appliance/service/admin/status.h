@@ -55,6 +55,7 @@ struct RouteRow {
   port::TargetCounters counters;
   std::optional<double> drain_seconds;  // until nothing waits, at the present pace; nullopt: unknown, or it grows
   uint64_t retried = 0;  // events of dead letters that were sent again; the counters have them as new events, too
+  uint64_t looped = 0;   // delivered events that were not sent because they came from the target; since the start
 };
 
 /// Returns the age of the oldest event that is not delivered; 0 if there is none.

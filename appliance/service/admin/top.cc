@@ -156,7 +156,9 @@ Result<TopFrame> TopView::frame(std::string_view document, Instant now, TopSize 
     const std::string name = text_field(route, "route"), target = text_field(route, "target");
     const std::string key = name + '\n' + target;
     const auto arrived = rate(key + "\nin", number_field(route, "in"));
-    const auto delivered = rate(key + "\nout", number_field(route, "delivered"));
+    auto delivered = rate(key + "\nout", number_field(route, "delivered"));
+    if (const auto looped = rate(key + "\nlooped", number_field(route, "looped")); delivered && looped)
+      delivered = std::max(0.0, *delivered - *looped);
     const uint64_t bytes = number_field(route, "queued_bytes") + number_field(route, "unread_bytes");
     const double lag = real_field(route, "oldest_unacked_seconds");
     const json::value* const drain = route.if_contains("drain_seconds");

@@ -187,6 +187,14 @@ void AgentSource::settle(Cursor& c, uint64_t settled, uint64_t events, uint64_t 
   if (std::exchange(c.at_hole, false) && has_data(c)) ready(c);
 }
 
+/// Version 0.1.0 stored no far position without ack = "far", so the ledger writes such cursors again.
+std::vector<port::OpenStream> AgentSource::open_streams() {
+  streams_.each([this](Cursor& c) {
+    if (!wants_far() && c.stored_far < c.stored_settled && !c.receivers.empty()) parts_.ledger->touch(c);
+  });
+  return streams_.open();
+}
+
 void AgentSource::advanced(StreamId stream, uint64_t settled, uint64_t events, uint64_t duplicates) {
   if (Cursor* c = streams_.find(stream)) settle(*c, settled, events, duplicates);
 }

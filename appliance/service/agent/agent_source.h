@@ -29,7 +29,7 @@ class AgentSource : public port::EventSource {
   const std::string& route() const override { return route_; }
   const std::string& target() const override { return target_.name; }
   bool wants_far() const override { return target_.wants_far; }
-  std::vector<port::OpenStream> open_streams() override { return streams_.open(); }
+  std::vector<port::OpenStream> open_streams() override;
   std::optional<port::Batch> next(size_t bytes_max) override;
   void on_ready(port::Task ready) override { on_ready_ = std::move(ready); }
   void will_use(StreamId stream, const std::string& receiver, port::Task durable) override;

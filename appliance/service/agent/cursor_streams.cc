@@ -40,7 +40,10 @@ std::vector<port::OpenStream> CursorStreams::open() const {
   each([&](const Cursor& c) {
     for (const Past& p : c.past)
       out.push_back({p.record.stream, p.record.until, p.far, UINT64_MAX, p.record.receivers});
-    if (!c.receivers.empty() || (wants_far_ && c.far < c.settled))
+    // No receiver has a stream that was never sent, unless the disk is an old copy.
+    if (c.receivers.empty() && c.settled == 0 && c.sent_before == 0 && c.generation->stored)
+      out.push_back({c.stream, 0, 0, 0, {}});
+    else if (!c.receivers.empty() || (wants_far_ && c.far < c.settled))
       out.push_back({c.stream, c.settled, std::max(c.far, c.far_own), assigned(c), c.receivers});
   });
   std::ranges::sort(out, {}, &port::OpenStream::stream);

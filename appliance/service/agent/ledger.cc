@@ -112,8 +112,9 @@ GenerationRecord Ledger::record_of(const Generation& g) {
 }
 
 CursorRecord Ledger::record_of(const Cursor& c) {
-  CursorRecord record{c.stream,    c.settled, c.far, std::max(c.read, c.settled), c.end, c.window,
-                      c.receivers, c.asked,   {}};
+  // A later ack = "far" must not wait for events that were settled without it.
+  const uint64_t far = c.source->wants_far() ? c.far : c.settled;
+  CursorRecord record{c.stream, c.settled, far, std::max(c.read, c.settled), c.end, c.window, c.receivers, c.asked, {}};
   for (const Past& p : c.past) record.past.push_back(p.record);
   return record;
 }
@@ -143,7 +144,7 @@ void Ledger::build(Flush& f) {
     CursorRecord record = record_of(*c);
     if (held && c->stored_settled <= c->settled) {
       record.settled = c->stored_settled;
-      record.far = std::min(c->far, c->stored_settled);
+      record.far = std::min(record.far, c->stored_settled);
       record.window = c->stored_window;
     }
     f.batch.put(cursor_key(g.id, c->source->target()), encode(record));

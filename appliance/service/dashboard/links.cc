@@ -27,7 +27,7 @@ void describe_upstream(const admin::UpstreamRow& upstream, RouteReport& to) {
     else if (r.state != "ready")
       causes.emplace(RouteState::connecting, "");
     else if (!r.pause_reason.empty() && to.waiting_bytes > 0)
-      causes.emplace(RouteState::paused, r.pause_reason + " at " + r.node);
+      causes.emplace(RouteState::paused, r.pause_reason + " at " + receiver.node);
     else
       causes.emplace(RouteState::ready, "");
   }
@@ -118,17 +118,21 @@ double Rates::of(const std::string& name) const {
 std::vector<RouteReport> route_reports(const admin::Status& status, Rates& rates, Instant now) {
   const auto key = [](const admin::RouteRow& row) { return row.route + "\n" + row.target; };
   Rates::Counters delivered;
-  for (const admin::RouteRow& row : status.routes) delivered[key(row)] = row.counters.delivered;
+  for (const admin::RouteRow& row : status.routes) {
+    delivered[key(row)] = row.counters.delivered;
+    delivered[key(row) + "\nlooped"] = row.looped;
+  }
   rates.sample(std::move(delivered), now);
   std::vector<RouteReport> out;
   for (const admin::RouteRow& row : status.routes) {
     const auto upstream = std::ranges::find(status.upstreams, row.target, &admin::UpstreamRow::name);
     if (upstream == status.upstreams.end()) continue;
+    const double sent = std::max(0.0, rates.of(key(row)) - rates.of(key(row) + "\nlooped"));
     out.push_back({.route = row.route,
                    .upstream = row.target,
                    .waiting_bytes = row.counters.queued_bytes + row.counters.unread_bytes,
                    .waiting_events = row.counters.queued,
-                   .events_a_minute = static_cast<uint64_t>(std::round(rates.of(key(row)) * 60)),
+                   .events_a_minute = static_cast<uint64_t>(std::round(sent * 60)),
                    .lag_ms = to_ms(admin::lag_seconds(row, status.now))});
     // The estimate is older than the other numbers: 0 may be from a time without a backlog.
     if (row.drain_seconds && (*row.drain_seconds > 0 || out.back().waiting_bytes == 0))

@@ -157,8 +157,12 @@ void EventPlacer::place(const event::Block& block, const Slice& encoded, link::R
   if (auto fault = event::category_fault(block.category); !fault.empty())
     return reject(placed, at, block.events, std::string(fault));
   const NodeId& sender = placed.key.sender;
-  if (options_.peers && !options_.peers->may_send(sender, block.category))
-    return reject(placed, at, block.events, "its sender may not send this category");
+  if (options_.peers && !options_.peers->may_send(sender, block.category)) {
+    event::Block test = block;
+    test.category = event::is_self_test(block) ? options_.peers->test_category(sender, block.category) : "";
+    if (test.category.empty()) return reject(placed, at, block.events, "its sender may not send this category");
+    return place_unseen(test, Slice(event::encode(test)), at, placed);
+  }
   if (!block.gap && options_.peers && !options_.peers->may_relay(sender, block.id.origin))
     return adopt(block, encoded, at, placed);
   place_unseen(block, encoded, at, placed);

@@ -109,7 +109,7 @@ TEST_F(HostilePeerTest, a_stream_with_too_many_far_ranges_is_held_until_its_even
   EXPECT_EQ(client.last<link::Hold>()->reason, "too many events wait for the end of their path");
   settle(3s);
   EXPECT_FALSE(client.last<link::Release>());
-  intake->far_reached("default", log->durable_end());
+  intake->far_reached("default", {0, log->durable_end()});
   settle(3s);
   ASSERT_TRUE(client.last<link::Release>());
   send_pair(4, 1);

@@ -3,20 +3,24 @@
 // - Each source has its own batches (post_queue.h). The boundaries of a batch are on disk before its first
 //   request. Requests have the field Idempotency-Key, whose value is the same when the same events are sent again, also
 //   after a crash. Delivery is at least once; a server that compares the values stores each event once.
-// - Responses decide about events (core/post/answer.h). Refused events become dead letters. If a server refuses several
-//   events in one request, the request is divided until the refused ones are found.
+// - Responses decide about events (core/post/answer.h). A refused request is divided until the refused events are found
+//   (core/post/sieve.h), first by category. They become dead letters. Later events of the category wait only during the
+//   ordered phase of the sieve.
+// - After post::kRefusalsMax dead letters without an accepted event, a refusal needs a proof that the server works: it
+//   must have accepted events since it first refused the request. Otherwise a wrong configuration, such as a wrong
+//   path, would move the backlog to the dead letters. Events without that proof are kept and sent again slowly.
 // - Servers are tried in the order of the configuration. A failed one is tried again after 100 ms, doubling up to 10 s,
-//   or when it asks for it (Retry-After).
+//   or when it asks for it (Retry-After). A server without requests gets a connection each kProbeInterval.
+// - A busy or silent server gets the same request again, and later events wait for it. After kLongPatience without a
+//   response, a later request is sometimes tried in its place.
 // - If a request fails while others succeed, the reason may be one of its events, for example a line that the server
-//   cannot process. The request is then divided, too. An event that fails alone for kPatience becomes a dead letter, so
-//   that it does not block the events behind it. If the server lacks the table of a category, later events of the
-//   category follow without this delay, until the server accepts one.
-// - After post::kRefusalsMax refused events without an accepted one, the server counts as failed. Otherwise a wrong
-//   configuration, such as a wrong path, would move all events of the upstream to the dead letters, where an operator
-//   would have to retry them.
+//   cannot process. The request is divided after kPatience. An event that fails alone for kPatience becomes a dead
+//   letter. If the server lacks the table of a category, later events of the category follow without this delay, until
+//   the server accepts one.
 //
 // Store: u/post/<name>/<u64 key number>: the boundaries of a batch (core/post/batch.h), until its events are settled.
-// Memory: for each source, connections + 2 batches and their requests, and up to 16 batches that fail.
+// Memory: for each source, connections + 2 batches and their requests, up to 16 batches that fail, and kHeldBytesMax of
+// batches with refused events.
 #pragma once
 
 #include <functional>
@@ -29,8 +33,11 @@
 #include <vector>
 
 #include "core/post/answer.h"
+#include "core/post/sieve.h"
 #include "service/http/client.h"
+#include "service/relay/category_names.h"
 #include "service/relay/post_queue.h"
+#include "service/relay/server_probe.h"
 #include "service/relay/server_upstream.h"
 #include "store/commit/committer.h"
 
@@ -58,6 +65,7 @@ struct HttpUpstreamOptions {
   Duration connect_timeout = 1s;
   Duration request_timeout = limits::kRequestTimeout;
   bool gzip = false;
+  std::optional<port::Proxy> proxy{};
 };
 
 struct HttpUpstreamStats {
@@ -79,6 +87,9 @@ class HttpUpstream final : public ServerUpstream {
  public:
   static constexpr size_t kResponseMax = 16 * 1024 * 1024;
   static constexpr Duration kPatience = 1min;
+  static constexpr Duration kLongPatience = 10min;
+  static constexpr Duration kProbeInterval = 1min;
+  static constexpr size_t kHeldBytesMax = 64UL * 1024 * 1024;
   static constexpr Duration kKeepConnection = 10s;
 
   HttpUpstream(HttpUpstreamOptions options, port::Loop& loop, port::Network& network, port::KeyedStore& store,
@@ -95,6 +106,7 @@ class HttpUpstream final : public ServerUpstream {
  private:
   struct Delivery;
   struct Post;
+  struct Sifting;
   struct Server {
     bool ready = false;
     Instant not_before{};
@@ -102,6 +114,8 @@ class HttpUpstream final : public ServerUpstream {
     uint64_t failures = 0;
     uint64_t attempts = 0;
     std::string last_error;
+    Instant probe_at{};
+    std::unique_ptr<ServerProbe> probe;
   };
 
   void restore();
@@ -114,13 +128,19 @@ class HttpUpstream final : public ServerUpstream {
   port::Task waited(Delivery& delivery);
   void count_again(Delivery& delivery);
   void dispatch();
+  void hold_back();
   Post* next_post(Instant now);
+  Sifting* next_sifting(Instant now);
+  void probe(size_t server);
   void send(Post& post, size_t server);
   void answered(Post& post, const Result<http::Response>& response);
   void accepted(Post& post, const post::Answer& answer);
-  void refused(Post& post, const std::string& reason);
+  void refused(Post& post, const post::Answer& answer);
+  bool may_reject(uint64_t proofs_before, uint64_t events) const;
+  void keep_refused(size_t server, const std::string& reason);
   void failed(Post& post, const post::Answer& answer);
-  void divide(Post& post);
+  void divide(Post& post, std::pair<post::Request, post::Request> parts);
+  void leave_sieve(Post& post);
   void reject(Delivery& delivery, const post::Piece& piece, const std::string& reason);
   void server_failed(size_t server, const std::string& reason, Duration wait = {});
   void end(Post& post);
@@ -128,6 +148,7 @@ class HttpUpstream final : public ServerUpstream {
 
   HttpUpstreamOptions options_;
   port::Loop& loop_;
+  port::Network& network_;
   port::KeyedStore& store_;
   commit::Committer& committer_;
   http::Client client_;
@@ -136,9 +157,16 @@ class HttpUpstream final : public ServerUpstream {
   std::vector<Server> servers_;
   std::list<Delivery> deliveries_;  // batches with requests
   std::list<Post> posts_;           // requests without a final response
+  std::list<Sifting> siftings_;
+  std::optional<CategoryNames> names_;  // if a query contains the category
+  bool sieve_turn_ = false;
   size_t in_flight_ = 0;
   size_t next_queue_ = 0;
-  size_t refusals_ = 0;           // refused events since the last accepted request
+  uint64_t proofs_ = 0;           // requests of which the server has stored events
+  uint64_t rejected_ = 0;         // dead letters since the last proof
+  uint64_t refusals_ = 0;         // refused requests since the last proof
+  Instant refusing_since_{};      // the first of them
+  Instant unproven_at_{};         // the next request with refused events that lack a proof
   std::set<std::string> denied_;  // categories with dead letters because the server lacks their table
   uint64_t last_number_ = 0;
   port::WriteBatch obsolete_;  // removes store entries with the next write

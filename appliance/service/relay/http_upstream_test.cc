@@ -4,8 +4,8 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "codec/http/parser.h"
 #include "codec/lsd/frames.h"
+#include "support/foreign_server.h"
 #include "support/line_source.h"
 #include "support/manual_loop.h"
 #include "support/memory_files.h"
@@ -23,59 +23,7 @@ using testing::UnorderedElementsAre;
 const port::Endpoint kFirstServer{"127.0.0.1", 8123};
 const port::Endpoint kSecondServer{"127.0.0.1", 8124};
 
-class PostServer {
- public:
-  PostServer(port::Network& network, const port::Endpoint& at) {
-    listener_ = network
-                    .listen(at, {},
-                            [this](std::unique_ptr<port::Connection>&& c) -> port::ConnectionHandler* {
-                              return sessions_.emplace_back(std::make_unique<Session>(*this, std::move(c))).get();
-                            })
-                    .value();
-  }
-
-  /// Status 0: the connection ends without a response.
-  std::function<http::Response(const http::Request&)> respond = [](const http::Request&) { return http::Response{}; };
-  std::vector<http::Request> requests;
-  std::string accepted;  // bodies with a status of 200
-
-  size_t connections() const { return sessions_.size(); }
-  std::vector<std::string> ids() const {
-    std::vector<std::string> out;
-    for (const http::Request& r : requests) out.emplace_back(r.fields.single("Idempotency-Key"));
-    return out;
-  }
-
- private:
-  class Session : public port::ConnectionHandler {
-   public:
-    Session(PostServer& server, std::unique_ptr<port::Connection> connection)
-        : server_(server), connection_(std::move(connection)) {}
-    void on_open(port::Connection&) override {}
-    port::Consumed on_data(port::Connection&, ByteView bytes) override {
-      size_t taken = 0;
-      for (size_t n = 1; n > 0 && !parser_.complete(); taken += n) n = parser_.parse(bytes.substr(taken)).value();
-      if (parser_.complete()) answer(std::exchange(parser_, http::RequestParser(kHeadMax, kBodyMax)).message());
-      return {taken, 0};
-    }
-    void on_close(port::Connection&, const Error&) override { connection_.reset(); }
-
-   private:
-    static constexpr size_t kHeadMax = 8192, kBodyMax = 1 << 24;
-    void answer(const http::Request& request) {
-      server_.requests.push_back(request);
-      const http::Response response = server_.respond(request);
-      if (response.status == 200) server_.accepted += request.body;
-      if (response.status == 0) return connection_.reset();
-      connection_->send_copy(http::head_text(response, response.body.size()) + response.body);
-    }
-    PostServer& server_;
-    std::unique_ptr<port::Connection> connection_;
-    http::RequestParser parser_{kHeadMax, kBodyMax};
-  };
-  std::vector<std::unique_ptr<Session>> sessions_;
-  std::unique_ptr<port::Listener> listener_;
-};
+using PostServer = test::ForeignServer;
 
 struct HttpUpstreamTest : testing::Test {
   test::ManualLoop loop;
@@ -96,6 +44,22 @@ struct HttpUpstreamTest : testing::Test {
   void settle(Duration by = 2s) {
     for (int i = 0; i < 40; ++i) loop.advance(by / 40);
   }
+  /// Lets each request take `latency`.
+  void run_slowly(PostServer& server, Duration time, Duration latency = 5ms) {
+    server.delay(loop, latency);
+    for (; time > Duration::zero(); time -= latency) loop.advance(latency);
+  }
+  static std::string lines(const std::string& word, int count) {
+    std::string out;
+    for (int i = 0; i < count; ++i) out += (i > 0 ? "\n" : "") + word + " " + std::to_string(i);
+    return out;
+  }
+  uint64_t dead_lines() const {
+    uint64_t sum = 0;
+    for (const test::LineSource::Letter& letter : source.letters) sum += count_newlines(letter.payload);
+    return sum;
+  }
+  static http::Response refuse_bad(const http::Request& r) { return {.status = r.body.contains("bad") ? 400 : 200}; }
   link::ReceiverStatus receiver(size_t at = 0) const { return upstream->status().receivers.at(at); }
   ~HttpUpstreamTest() override { upstream.reset(); }
 };
@@ -167,7 +131,7 @@ TEST_F(HttpUpstreamTest, the_same_events_have_the_same_id_after_a_crash) {
 
 TEST_F(HttpUpstreamTest, batches_behind_a_failing_one_keep_their_ids_after_a_crash_and_a_long_delay) {
   PostServer server(network, kFirstServer);
-  server.respond = [](const http::Request& r) { return http::Response{.status = r.body == "0\n" ? 503 : 200}; };
+  server.respond = [](const http::Request& r) { return http::Response{.status = r.body == "0\n" ? 500 : 200}; };
   start();
   for (int i = 0; i < 8; ++i) {  // a batch each
     source.add(1, "a", std::to_string(i));
@@ -462,6 +426,197 @@ TEST_F(HttpUpstreamTest, a_category_without_a_table_that_keeps_producing_does_no
   add_both();
   EXPECT_EQ(source.letters.size(), before) << "a new fault may be short";
   EXPECT_EQ(source.settled_at[1], 210u);
+}
+
+TEST_F(HttpUpstreamTest, the_lines_around_a_stack_trace_keep_their_order) {
+  PostServer server(network, kFirstServer);
+  server.respond = refuse_bad;
+  source.add(1, "a", lines("bad", 100) + "\n" + lines("good", 100));
+  start();
+  run_slowly(server, 1100ms);
+  source.add(1, "a", "last");
+  run_slowly(server, 4s);
+  EXPECT_EQ(server.accepted, lines("good", 100) + "\nlast\n");
+  EXPECT_EQ(dead_lines(), 100u);
+  EXPECT_EQ(source.delivered, 101u);
+}
+
+TEST_F(HttpUpstreamTest, a_long_run_of_refused_lines_delays_later_ones_shortly_and_other_categories_not_at_all) {
+  PostServer server(network, kFirstServer);
+  server.respond = refuse_bad;
+  options.batch_bytes = 32UL * 1024;
+  options.batch_interval = 100ms;
+  for (int i = 0; i < 10; ++i) source.add(1, "a", lines("bad", 1000) + (i == 9 ? "\ngood" : ""));
+  source.add(2, "b", "other");
+  start();
+  run_slowly(server, 400ms);
+  EXPECT_EQ(server.accepted, "other\n");
+  source.add(1, "a", "later");
+  source.add(2, "b", "second");
+  run_slowly(server, 400ms);
+  EXPECT_EQ(server.accepted, "other\nsecond\n");
+  run_slowly(server, 15s);
+  EXPECT_THAT(server.accepted, HasSubstr("good\n"));
+  EXPECT_THAT(server.accepted, HasSubstr("later\n"));
+  run_slowly(server, 3min);
+  EXPECT_EQ(dead_lines(), 10'000u);
+  EXPECT_EQ(source.delivered, 4u);
+}
+
+TEST_F(HttpUpstreamTest, good_lines_between_two_long_runs_of_refused_ones_are_found) {
+  PostServer server(network, kFirstServer);
+  server.respond = refuse_bad;
+  source.add(1, "a", lines("bad", 10'000) + "\n" + lines("good", 100) + "\n" + lines("bad", 3000));
+  start();
+  run_slowly(server, 30s, 20ms);
+  EXPECT_EQ(count_newlines(server.accepted), 100u);
+}
+
+TEST_F(HttpUpstreamTest, one_accepted_request_is_enough_to_find_the_cause_of_a_failing_one) {
+  PostServer server(network, kFirstServer);
+  server.respond = [](const http::Request& r) { return http::Response{.status = r.body.contains("bomb") ? 500 : 200}; };
+  source.add(1, "a", "one\nbomb\ntwo");
+  start();
+  settle(3s);
+  source.add(1, "a", "later");
+  for (int i = 0; i < 100; ++i) settle();
+  EXPECT_EQ(source.delivered, 3u);
+  EXPECT_THAT(source.letters, ElementsAre(test::LineSource::Letter{4, 9, "bomb\n"}));
+}
+
+TEST_F(HttpUpstreamTest, a_corrected_server_gets_the_backlog_that_it_has_refused) {
+  PostServer server(network, kFirstServer);
+  server.respond = [](const http::Request&) { return http::Response{.status = 400}; };
+  start();
+  for (int i = 0; i < 20; ++i) {
+    source.add(1, "a", lines("line", 500));
+    run_slowly(server, 15s);
+  }
+  EXPECT_LT(server.requests.size(), 4000u);
+  server.respond = [](const http::Request&) { return http::Response{}; };
+  run_slowly(server, 30s);
+  EXPECT_EQ(dead_lines(), post::kRefusalsMax);
+  EXPECT_EQ(source.delivered, 10'000 - post::kRefusalsMax);
+  EXPECT_EQ(receiver().state, link::ReceiverState::ready);
+}
+
+TEST_F(HttpUpstreamTest, a_backlog_that_is_too_old_for_loki_needs_few_requests) {
+  PostServer server(network, kFirstServer);
+  options.body.format = post::Format::loki;
+  server.respond = [](const http::Request& r) {
+    if (!r.body.contains("old")) return http::Response{};
+    return http::Response{.status = 400, .body = "entry for stream '{}' has timestamp too old: 2020-01-01T00:00:00Z"};
+  };
+  source.add(1, "a", lines("old", 50'000) + "\nnew");
+  start();
+  run_slowly(server, 10s);
+  EXPECT_EQ(dead_lines(), 50'000u);
+  EXPECT_EQ(source.delivered, 1u);
+  EXPECT_LT(server.requests.size(), 600u);
+}
+
+TEST_F(HttpUpstreamTest, documents_that_elasticsearch_refuses_all_wait_for_a_proof_and_delay_no_others) {
+  PostServer server(network, kFirstServer);
+  options.body.format = post::Format::elasticsearch;
+  server.respond = [](const http::Request& r) {
+    std::string items;
+    for (size_t n = count_newlines(r.body) / 2; n > 0; --n) items += R"(,{"create":{"status":400}})";
+    if (!r.body.contains("bad")) return http::Response{.body = R"({"errors":false})"};
+    return http::Response{.body = R"({"errors":true,"items":[)" + items.substr(1) + "]}"};
+  };
+  source.add(1, "a", lines("bad", 100));
+  start();
+  settle(60s);
+  EXPECT_THAT(source.letters, IsEmpty());
+  source.add(1, "a", "good");
+  settle(3s);
+  EXPECT_EQ(dead_lines(), 100u);
+  EXPECT_EQ(source.delivered, 1u);
+}
+
+TEST_F(HttpUpstreamTest, an_overloaded_server_gets_the_same_request_again_before_all_later_ones) {
+  PostServer server(network, kFirstServer);
+  start();
+  const http::Response parts{.status = 500, .body = "Code: 252, e.displayText() = DB::Exception: Too many parts (300)"};
+  for (const http::Response& overload : {http::Response{.status = 504}, http::Response{.status = 0}, parts}) {
+    server.requests.clear();
+    server.accepted.clear();
+    server.respond = [&](const http::Request&) { return server.requests.size() <= 12 ? overload : http::Response{}; };
+    source.add(1, "a", lines("line", 100));
+    settle(3s);
+    source.add(1, "a", "later");
+    settle(3min);
+    EXPECT_EQ(server.accepted, lines("line", 100) + "\nlater\n");
+    const std::vector<std::string> ids = server.ids();
+    EXPECT_EQ(std::ranges::count(ids, ids.front()), 13);
+    EXPECT_EQ(ids.size(), 14u);
+  }
+}
+
+TEST_F(HttpUpstreamTest, an_overloaded_table_delays_only_its_own_category) {
+  PostServer server(network, kFirstServer);
+  options.servers.front().target = "/{category}";
+  server.respond = [](const http::Request& r) { return http::Response{.status = r.target == "/slow" ? 503 : 200}; };
+  start();
+  for (int i = 0; i < 30; ++i) {
+    source.add(1, "slow", std::to_string(i));
+    source.add(2, "quick", "x");
+    settle(3s);
+  }
+  EXPECT_GE(count_newlines(server.accepted), 29u);
+  server.respond = [](const http::Request&) { return http::Response{}; };
+  settle(30s);
+  std::erase(server.accepted, 'x');
+  std::erase(server.accepted, '\n');
+  EXPECT_EQ(server.accepted, "01234567891011121314151617181920212223242526272829");
+}
+
+TEST_F(HttpUpstreamTest, an_event_that_is_never_answered_does_not_block_the_others_for_ever) {
+  PostServer server(network, kFirstServer);
+  server.respond = [](const http::Request& r) { return http::Response{.status = r.body.contains("bomb") ? 0 : 200}; };
+  source.add(1, "a", "one\nbomb\ntwo");
+  start();
+  for (int i = 0; i < 240; ++i) {
+    settle(5s);
+    source.add(2, "b", "later");
+  }
+  settle(5s);
+  EXPECT_THAT(source.letters, ElementsAre(test::LineSource::Letter{4, 9, "bomb\n"}));
+  EXPECT_EQ(source.delivered, 242u);
+}
+
+TEST_F(HttpUpstreamTest, two_categories_never_share_a_name_in_a_query) {
+  PostServer server(network, kFirstServer);
+  options.servers.front().target = "/?table={category}";
+  start();
+  source.add(1, "app.v2", "one");
+  settle();
+  upstream.reset();
+  start();
+  source.add(2, "app_v2", "two");
+  source.add(1, "app.v2", "three");
+  settle();
+  std::map<std::string, std::string> targets;
+  for (const http::Request& r : server.requests) targets[r.body] = r.target;
+  EXPECT_EQ(targets["one\n"], "/?table=app_v2");
+  EXPECT_EQ(targets["three\n"], "/?table=app_v2");
+  EXPECT_THAT(targets["two\n"], testing::MatchesRegex("/.table=app_v2_[0-9a-f]{16}"));
+  EXPECT_THAT(upstream->status().name_clashes, ElementsAre(HasSubstr("app_v2 belongs to \"app.v2\"")));
+}
+
+TEST_F(HttpUpstreamTest, an_idle_server_is_ready_while_it_accepts_connections) {
+  start();
+  settle();
+  EXPECT_EQ(receiver().state, link::ReceiverState::idle);
+  EXPECT_EQ(receiver().last_error, "connection refused");
+  {
+    const PostServer server(network, kFirstServer);
+    settle(15s);
+    EXPECT_EQ(receiver().state, link::ReceiverState::ready);
+    EXPECT_THAT(server.requests, IsEmpty());
+  }
+  settle(70s);
+  EXPECT_EQ(receiver().state, link::ReceiverState::idle);
 }
 
 }  // namespace

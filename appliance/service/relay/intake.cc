@@ -148,8 +148,13 @@ bool Intake::enter(const std::shared_ptr<Arrival>& arrival, const link::Events& 
     ++index;
   });
   for (const link::Reject& r : placed.rejects) streams_->reject(key, r.first, r.last, r.reason);
-  if (placed.wants_far)
+  if (placed.wants_far) {
     for (const link::Range& r : placed.durable_end_here) streams_->far(key, r.first, r.last);
+  } else {
+    // If the sender changes to ack = "far", it must not wait for events that it has sent without.
+    streams_->far(key, 0, events.settled);
+    for (const link::Range& r : arrival->fresh) streams_->far(key, r.first, r.last);
+  }
   totals_.add(placed.counted, placed.direct, !arrival->fresh.empty());
   if (!arrival->fresh.empty()) {
     streams_->stage(key, arrival->fresh);
@@ -316,7 +321,8 @@ void Intake::arm_retry() {
   retry_->start(kRetryAfter, [this] {
     sessions_.release([this](const HoldReasons& reasons) { return exists(reasons); });
     if (sessions_.held_streams() > 0) arm_retry();
-    for (const auto& [route, sequence] : far_acks_.take_failed()) far_reached(route, sequence);
+    for (const auto& [route, failed] : far_acks_.take_failed())
+      for (const link::Range& records : failed.list()) far_reached(route, records);
   });
 }
 
@@ -335,8 +341,8 @@ void Intake::forget(const link::StreamKey& key) {
   if (streams_->close(key)) dirty(key);
 }
 
-void Intake::far_reached(const std::string& route, uint64_t sequence) {
-  PendingFarAcks::Reached reached = far_acks_.reached(route, sequence);
+void Intake::far_reached(const std::string& route, link::Range records) {
+  PendingFarAcks::Reached reached = far_acks_.reached(route, records);
   if (reached.removals.empty()) return;
   // Closed streams need no acknowledgement. Known positions do: they may be from a failed commit, whose acknowledgement
   // was not sent.
@@ -346,13 +352,13 @@ void Intake::far_reached(const std::string& route, uint64_t sequence) {
     dirty(key);
   }
   committer_.request({}, std::move(reached.removals),
-                     [this, alive = alive_, route, sequence, acks = std::move(reached.acks)](const Result<>& outcome) {
+                     [this, alive = alive_, route, records, acks = std::move(reached.acks)](const Result<>& outcome) {
                        if (!*alive) return;
                        if (!outcome) {
-                         far_acks_.failed(route, sequence);
+                         far_acks_.failed(route, records);
                          return arm_retry();
                        }
-                       far_acks_.sent(route, sequence);
+                       far_acks_.sent(route, records);
                        for (const auto& [key, ack] : acks)
                          if (auto client = sessions_.any(key)) client->acknowledge(key.stream, ack);
                      });

@@ -94,9 +94,9 @@ class Intake : public commit::Participant {
   void publish(const link::StreamKey& key, const std::string& peer_site, const link::Events& events,
                port::WriteBatch with, std::move_only_function<void(bool)> done);
 
-  /// Records of the route below `sequence` are durable at the end of the path. Informs the senders with ack = "far"
+  /// These records of the route are durable at the end of the path. Informs the senders with ack = "far"
   /// after this is durable here. Call it at the start as well, for messages that a crash prevented.
-  void far_reached(const std::string& route, uint64_t sequence);
+  void far_reached(const std::string& route, link::Range records);
 
   /// Counts only durable events.
   const IntakeCounters& counters() const { return totals_.durable(); }

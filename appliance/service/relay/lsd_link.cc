@@ -8,8 +8,9 @@ namespace ph::relay {
 void LsdUpstream::Link::open() {
   open_ = false;
   ++up_.addresses_[address_].connects;
-  connection_ = up_.network_.connect(up_.options_.addresses[address_].endpoint,
-                                     {.connect_timeout = up_.options_.connect_timeout}, *this);
+  connection_ =
+      up_.network_.connect(up_.options_.addresses[address_].endpoint,
+                           {.connect_timeout = up_.options_.connect_timeout, .proxy = up_.options_.proxy}, *this);
 }
 
 void LsdUpstream::Link::close() {

@@ -43,6 +43,7 @@ struct LsdUpstreamOptions {
   size_t connections = 4;  // to each address
   size_t window_bytes = limits::kWindowDefault;
   Duration connect_timeout = 1s;
+  std::optional<port::Proxy> proxy{};
   Duration request_timeout = limits::kRequestTimeout;
   bool gzip = false;
   std::vector<std::string> json_routes;  // routes whose MQTT messages become JSON lines

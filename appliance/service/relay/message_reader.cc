@@ -10,7 +10,7 @@ namespace ph::relay {
 void MessageReader::add(const port::Batch& batch) {
   for_each_block(batch.packed, batch.first, batch.last, [this](uint64_t first, uint64_t last, const Slice& encoded) {
     Piece& piece = blocks_.emplace_back();
-    piece.source = std::make_shared<Source>(first, last, 0, encoded, false);
+    piece.source = std::make_shared<Source>(first, last, 0, encoded);
     auto block = event::decode(encoded);
     if (!block) {
       piece.fault = block.error().to_string();
@@ -19,7 +19,8 @@ void MessageReader::add(const port::Batch& batch) {
     piece.source->events = block->gap ? 0 : block->events;
     piece.block = std::move(*block);
     piece.topic = topic_of(*piece.block);
-    piece.fault = publish_fault(*piece.block, piece.topic);
+    const std::string_view fault = publish_fault(*piece.block, piece.topic);
+    if (fault != kReservedTopic) piece.fault = fault;  // the other broker decides about its own topics
   });
 }
 
@@ -42,6 +43,7 @@ std::optional<MessageReader::Item> MessageReader::next(WallTime now) {
   } else {
     item = piece.block->kind == event::BlockKind::message ? message(piece, now) : line(piece);
     item.has_message = true;
+    item.qos = item.message.qos_max = std::min(item.qos, options_.qos_max);
     if (!piece.fault.empty()) {
       item.fault = piece.fault;
       item.message.skipped = true;
@@ -81,6 +83,8 @@ MessageReader::Item MessageReader::line(Piece& piece) const {
   item.qos = options_.qos.value_or(1);
   item.message.topic = piece.topic;
   item.message.payload = piece.block->payload.sub(piece.offset, end - piece.offset);
+  item.offset = piece.offset;
+  item.size = std::min(end + 1, lines.size()) - piece.offset;
   piece.offset = end + 1;
   ++piece.part;
   item.ends_block = piece.offset >= lines.size();

@@ -20,6 +20,7 @@ struct MessageReaderOptions {
   std::string site;               // of this node
   std::optional<uint8_t> qos;     // nullopt: of each message, at least 1
   NodeId broker;                  // origin of the broker's own messages, which are not returned to it
+  uint8_t qos_max = 2;
 };
 
 class MessageReader {
@@ -30,13 +31,19 @@ class MessageReader {
     uint64_t last = 0;
     uint64_t events = 0;  // 0 for gaps
     Slice encoded;
-    bool refused = false;  // reported to the source as rejected or expired
+    uint64_t refused = 0;  // events that were reported to the source as rejected or expired
+    bool closed = false;   // the whole block was reported
   };
-  struct Item {
+  /// The place of a message in its block.
+  struct Origin {
     std::shared_ptr<Source> block;
+    bridge::Place place;
+    size_t offset = 0;  // of a line in the payload
+    size_t size = 0;    // of a line, with its newline; 0: the message is the whole block
+  };
+  struct Item : Origin {
     bool ends_block = false;
     bool has_message = false;  // a block without messages has one item without a message
-    bridge::Place place;
     uint8_t qos = 1;
     bridge::Message message;
     std::string fault;     // why the message cannot be published; it is then skipped

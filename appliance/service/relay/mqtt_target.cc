@@ -26,8 +26,8 @@ uint64_t identity_hash(const event::EventId& id) {
 std::string_view publish_fault(const event::Block& block, std::string_view topic) {
   if (!mqtt::topic_valid(topic) || !mqtt::utf8_valid(topic) || topic.size() > UINT16_MAX || block.qos > 2)
     return "mqtt.bad_topic";
-  if (topic == "$SYS" || topic.starts_with("$SYS/")) return "mqtt.reserved_topic";  // only the broker publishes there
-  return mqtt::forwardable(block.properties) ? "" : "mqtt.bad_properties";
+  if (!mqtt::forwardable(block.properties)) return "mqtt.bad_properties";
+  return topic == "$SYS" || topic.starts_with("$SYS/") ? kReservedTopic : "";  // only the broker publishes there
 }
 
 std::optional<uint64_t> remaining_expiry(const event::Block& block, WallTime now) {

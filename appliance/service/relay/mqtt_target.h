@@ -35,6 +35,7 @@ std::string fill_node(std::string topic_template, std::string_view site, std::st
 
 /// Returns why the event cannot be published under the topic; empty if it can. A peer may have sent anything.
 std::string_view publish_fault(const event::Block& block, std::string_view topic);
+inline constexpr std::string_view kReservedTopic = "mqtt.reserved_topic";
 /// Returns the seconds that are left until the message expires, plus one; 0 if it never expires, nullopt if it has.
 std::optional<uint64_t> remaining_expiry(const event::Block& block, WallTime now);
 

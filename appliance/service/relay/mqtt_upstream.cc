@@ -120,6 +120,7 @@ void MqttUpstream::stop() {
     if (const auto* send = std::get_if<bridge::effect::Send>(&effect); send && connection_)
       connection_->send_copy(send->bytes);
   if (connection_) connection_->close(kLastPackets);
+  if (options_.on_state && announced_ == true) options_.on_state(false);
   port::WriteBatch entries;
   entries.put(record_key(options_.name), client_.record(true));
   committer_.request_alone(std::move(entries), [] {});
@@ -137,6 +138,8 @@ void MqttUpstream::soon() {
 
 void MqttUpstream::pump() {
   const Instant now = loop_.now();
+  if (options_.rate) client_.set_rate(options_.rate(loop_.wall_now()));
+  if (connection_ && client_.deadline() <= now) client_.transmitted(connection_->bytes_acked(), now);
   client_.tick(now);
   const bool more = !finishing_ && pull();
   client_.pump(now);
@@ -150,7 +153,9 @@ void MqttUpstream::pump() {
   note_state();
   write_record();
   if (more) soon();
-  timer_->start(std::max(client_.deadline() - now, Duration::zero()), [this] { pump(); });
+  const Instant due = options_.rate ? std::min(client_.deadline(), now + 1s) : client_.deadline();
+  if (due == Instant::max()) return timer_->cancel();
+  timer_->start(std::max(due, now) - now, [this] { pump(); });
 }
 
 // --- from the sources
@@ -206,23 +211,28 @@ bool MqttUpstream::fill(Stream& stream) {
     if (!item) break;
     take(stream, std::move(*item));
   }
-  returned_ += stream.reader->take_returned();
+  if (const uint64_t returned = stream.reader->take_returned()) returned_[sources_[stream.source]->route()] += returned;
   close_passage(stream);
   return stream.reader->empty();
 }
 
 void MqttUpstream::take(Stream& stream, MessageReader::Item item) {
   MessageReader::Source& block = *item.block;
-  if (!item.fault.empty()) refuse(stream, block, item.fault);
-  if (item.expired && !std::exchange(block.refused, true))
-    sources_[stream.source]->expired(stream.id, block.first, block.last);
   // Complete messages come again if the cursor was not stored before a restart.
   const bool wanted = item.has_message && item.place >= client_.outbox().complete(stream.id);
+  if (!item.fault.empty()) refuse(stream, {.block = item.block}, item.fault);
+  if (const std::string* refusal =
+          item.has_message && !wanted ? client_.outbox().refusal(stream.id, item.place) : nullptr)
+    refuse(stream, item, *refusal);
+  if (item.expired && !std::exchange(block.closed, true)) {
+    block.refused = block.events;
+    sources_[stream.source]->expired(stream.id, block.first, block.last);
+  }
   if (wanted) {
     begin_passage(stream, item);
     if (stream.messages.empty()) stream.first = item.place;
     stream.messages.push_back(std::move(item.message));
-    stream.open.of_messages.push_back(item.block);
+    stream.open.origins.push_back(item);
   }
   if (item.has_message) stream.open.next = {item.place.position, item.place.part + 1};
   if (item.ends_block) {
@@ -272,9 +282,19 @@ void MqttUpstream::close_passage(Stream& stream) {
   if (stream.passages.back().settled) settle(stream);
 }
 
-void MqttUpstream::refuse(const Stream& stream, MessageReader::Source& block, const std::string& reason) {
-  if (std::exchange(block.refused, true)) return;
-  sources_[stream.source]->rejected(stream.id, block.first, block.last, block.encoded, reason);
+void MqttUpstream::refuse(const Stream& stream, const MessageReader::Origin& message, const std::string& reason) {
+  MessageReader::Source& block = *message.block;
+  port::EventSource& source = *sources_[stream.source];
+  if (block.closed) return;
+  const auto whole = event::decode(block.encoded);
+  if (!whole || whole->atomic() || message.size == 0 || block.events <= 1) {
+    block.closed = true;
+    block.refused = block.events;
+    return source.rejected(stream.id, block.first, block.last, block.encoded, reason);
+  }
+  ++block.refused;
+  const event::Located line = event::locate_lines(*whole, block.first, block.last, message.offset, message.size);
+  source.rejected(stream.id, line.first, line.last, line.encoded, reason);
 }
 
 /// Moves the cursor behind all blocks whose messages are complete.
@@ -284,12 +304,12 @@ void MqttUpstream::settle(Stream& stream) {
     const Passage passage = std::move(stream.passages.front());
     stream.passages.pop_front();
     if (passage.run != 0) {
-      client_.outbox().forget(passage.run, passage.next);
+      client_.outbox().forget(passage.run, passage.next, [&](size_t i) { return passage.origins[i].place; });
       runs_.erase(passage.run);
     }
     if (passage.blocks.empty()) continue;
     uint64_t events = 0;
-    for (const auto& block : passage.blocks) events += block->refused ? 0 : block->events;
+    for (const auto& block : passage.blocks) events += block->events - block->refused;
     source.advanced(stream.id, passage.position, events, 0);
     if (source.wants_far()) source.far_advanced(stream.id, passage.position);
     cursors_[stream.source][stream.id] = passage.position;
@@ -324,7 +344,7 @@ void MqttUpstream::apply(const bridge::RunEvent& event) {
   const auto passage = std::ranges::find(stream.passages, event.run, &Passage::run);
   if (passage == stream.passages.end()) return;
   if (event.kind == bridge::RunEvent::Kind::refused) {
-    refuse(stream, *passage->of_messages.at(event.message), event.reason);
+    refuse(stream, passage->origins.at(event.message), event.reason);
     return;
   }
   passage->settled = true;
@@ -379,7 +399,8 @@ void MqttUpstream::connect() {
   }
   port::ConnectOptions how{.tls = broker.tls ? options_.tls : nullptr,
                            .server_name = options_.server_name,
-                           .connect_timeout = options_.connect_timeout};
+                           .connect_timeout = options_.connect_timeout,
+                           .proxy = options_.proxy};
   port::ConnectionHandler& handler = *this;
   if (broker.websocket_path.empty())
     connection_ = network_.connect(broker.endpoint, std::move(how), handler);
@@ -405,7 +426,7 @@ void MqttUpstream::on_close(port::Connection& connection, const Error& why) {
   dead_ = std::move(connection_);
   const std::string cause = port::connection_cause(why);
   connection_failed(cause);
-  client_.closed(cause, loop_.now());
+  client_.closed(cause, loop_.now(), why.code == port::net_errors::closed || why.code == port::net_errors::reset);
   soon();
 }
 
@@ -426,6 +447,10 @@ void MqttUpstream::note_state() {
   if (ready && !was_ready_)
     log_info("upstream_connected", {{"upstream", options_.name}, {"address", options_.brokers[broker_].url}});
   was_ready_ = ready;
+  if (options_.on_state && std::exchange(announced_, ready) != ready) options_.on_state(ready);
+  if (const uint64_t unreadable = client_.stats().unreadable;
+      std::exchange(unreadable_logged_, unreadable) != unreadable)
+    log_warn("bridge_message_unreadable", {{"upstream", options_.name}, {"effect", "the message is dropped"}});
 }
 
 void MqttUpstream::write_record() {
@@ -448,7 +473,8 @@ UpstreamStatus MqttUpstream::status() const {
   const bridge::Outbox& outbox = client_.outbox();
   s.unacked_events = outbox.messages();
   s.unacked_bytes = outbox.bytes();
-  s.looped = returned_;
+  s.looped_by_route.assign(returned_.begin(), returned_.end());
+  for (const auto& [route, events] : returned_) s.looped += events;
   for (size_t i = 0; i < brokers_.size(); ++i) {
     link::ReceiverStatus& r = s.receivers.emplace_back();
     r.address = options_.brokers[i].url;

@@ -42,11 +42,16 @@ struct MqttUpstreamOptions {
   std::shared_ptr<port::TlsContext> tls;
   std::string server_name;
   Duration connect_timeout = 1s;
+  std::optional<port::Proxy> proxy;
   size_t window_bytes = limits::kWindowDefault;
   bridge::ClientOptions client;
   /// Returns the credentials for the next connection. Errors: file.*
   std::function<Result<bridge::Login>()> login = [] { return bridge::Login{}; };
   std::map<std::string, MessageReaderOptions> messages;  // by route
+  /// Returns the present rate; it is asked at least once a second. Null: no limit.
+  std::function<bridge::Rate(WallTime)> rate;
+  /// Runs at the start, and when the bridge has connected or disconnected. May be null.
+  std::function<void(bool connected)> on_state;
 };
 
 // Large class: one state machine for the sessions of an upstream.
@@ -77,7 +82,7 @@ class MqttUpstream final : public ServerUpstream, private port::ConnectionHandle
     bridge::Place next;                                          // place behind it
     uint64_t position = 0;                                       // behind the last block that ends in it; 0: none does
     std::vector<std::shared_ptr<MessageReader::Source>> blocks;  // that end in it
-    std::vector<std::shared_ptr<MessageReader::Source>> of_messages;  // block of each message
+    std::vector<MessageReader::Origin> origins;                  // of the messages
   };
   struct Stream {
     StreamId id;
@@ -112,7 +117,7 @@ class MqttUpstream final : public ServerUpstream, private port::ConnectionHandle
   void take(Stream& stream, MessageReader::Item item);
   void begin_passage(Stream& stream, const MessageReader::Item& item);
   void close_passage(Stream& stream);
-  void refuse(const Stream& stream, MessageReader::Source& block, const std::string& reason);
+  void refuse(const Stream& stream, const MessageReader::Origin& message, const std::string& reason);
   void apply(bridge::Effect& effect);
   void apply(const bridge::RunEvent& event);
   void settle(Stream& stream);
@@ -138,7 +143,9 @@ class MqttUpstream final : public ServerUpstream, private port::ConnectionHandle
   std::vector<std::map<StreamId, uint64_t>> cursors_;  // by source: not yet stored
   std::vector<bool> persisting_;
   size_t next_source_ = 0;
-  uint64_t returned_ = 0;
+  std::map<std::string, uint64_t> returned_;  // by route
+  uint64_t unreadable_logged_ = 0;
+  std::optional<bool> announced_;  // to on_state
 
   std::vector<BrokerState> brokers_;
   size_t broker_ = 0;  // the present one

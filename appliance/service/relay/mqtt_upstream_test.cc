@@ -7,12 +7,15 @@
 #include <algorithm>
 #include <deque>
 #include <map>
+#include <set>
 
 #include "base/log.h"
 #include "service/relay/packed.h"
 #include "store/spool/log_source.h"
+#include "support/foreign_broker.h"
 #include "support/line_source.h"
 #include "support/manual_loop.h"
+#include "support/memory_dead_letters.h"
 #include "support/memory_files.h"
 #include "support/memory_network.h"
 #include "support/memory_store.h"
@@ -21,166 +24,12 @@
 namespace ph::relay {
 namespace {
 
-using mqtt::PacketType;
+using Reaction = test::ForeignBroker::Reaction;
 using testing::ElementsAre;
 using testing::HasSubstr;
 
 const port::Endpoint kBrokerAddress{"broker", 1883};
 const NodeId kHere = *NodeId::from_bytes("0123456789abcdef");
-
-/// A broker that keeps the session of one client in memory.
-class ForeignBroker {
- public:
-  explicit ForeignBroker(port::Network& network) : network_(network) { listen(); }
-
-  void listen() {
-    listener_ = network_
-                    .listen(kBrokerAddress, {},
-                            [this](std::unique_ptr<port::Connection>&& c) {
-                              return clients_.emplace_back(std::make_unique<ClientEnd>(*this, std::move(c))).get();
-                            })
-                    .value();
-  }
-  void cut() {
-    if (current_) current_->connection.reset();
-    current_ = nullptr;
-  }
-  void forget_session() {
-    cut();
-    has_session_ = false;
-    received_.clear();
-    sent_.clear();
-    next_id_ = 1;
-  }
-  /// Sends a message to the subscriber, as soon as it is connected and until it is acknowledged.
-  void publish(std::string topic, std::string payload, uint8_t qos) {
-    const uint16_t id = next_id_++;
-    sent_.push_back({id, std::move(topic), std::move(payload), qos, false, false});
-    if (current_ && subscribed_) send(sent_.back());
-  }
-
-  std::vector<std::string> delivered;  // "topic payload"
-  std::vector<std::string> unsubscribed;
-  std::function<mqtt::ReasonCode(const mqtt::Publish&)> answer = [](const auto&) { return mqtt::ReasonCode::success; };
-  mqtt::Connack connack;
-  size_t connects = 0;
-  size_t unacknowledged() const { return sent_.size(); }
-  bool connected() const { return current_ != nullptr; }
-
- private:
-  struct ClientEnd : port::ConnectionHandler {
-    ClientEnd(ForeignBroker& broker, std::unique_ptr<port::Connection> c) : owner(broker), connection(std::move(c)) {}
-    void on_open(port::Connection&) override {}
-    port::Consumed on_data(port::Connection&, ByteView bytes) override {
-      size_t taken = 0;
-      while (connection) {
-        const auto framed = mqtt::next_frame(bytes.substr(taken), 1 << 20).value();
-        if (!framed.frame) return {taken, framed.wanted};
-        taken += framed.frame->size;
-        owner.on_packet(*this, mqtt::decode(*framed.frame, mqtt::Version::v5).value());
-      }
-      return {bytes.size(), 0};
-    }
-    void on_close(port::Connection&, const Error&) override {
-      if (owner.current_ == this) owner.current_ = nullptr;
-      connection.reset();
-    }
-    ForeignBroker& owner;
-    std::unique_ptr<port::Connection> connection;
-  };
-  struct Sent {
-    uint16_t id;
-    std::string topic, payload;
-    uint8_t qos;
-    bool again;
-    bool released;
-  };
-
-  template <class Packet>
-  void send_packet(const Packet& packet) {
-    std::string bytes;
-    encode(packet, mqtt::Version::v5, bytes);
-    if (current_) current_->connection->send_copy(bytes);
-  }
-  void send(Sent& m) {
-    if (m.released) return send_packet(mqtt::Ack{PacketType::pubrel, m.id, {}, {}});
-    send_packet(mqtt::Publish{.topic = m.topic, .payload = m.payload, .packet_id = m.id, .qos = m.qos, .dup = m.again});
-    m.again = true;
-  }
-  void on_packet(ClientEnd& from, const mqtt::Packet& packet) {
-    if (const auto* connect = std::get_if<mqtt::Connect>(&packet)) return on_connect(from, *connect);
-    if (&from != current_) return;
-    if (const auto* publish = std::get_if<mqtt::Publish>(&packet)) {
-      on_publish(*publish);
-    } else if (const auto* ack = std::get_if<mqtt::Ack>(&packet)) {
-      on_ack(*ack);
-    } else if (const auto* subscribe = std::get_if<mqtt::Subscribe>(&packet)) {
-      send_packet(mqtt::Suback{
-          subscribe->packet_id, std::vector(subscribe->filters.size(), mqtt::ReasonCode::granted_qos_2), {}});
-      subscribed_ = true;
-      for (Sent& m : sent_) send(m);
-    } else if (const auto* end = std::get_if<mqtt::Unsubscribe>(&packet)) {
-      for (const ByteView filter : end->filters) unsubscribed.emplace_back(filter);
-      send_packet(mqtt::Unsuback{end->packet_id, std::vector(end->filters.size(), mqtt::ReasonCode::success), {}});
-    } else if (std::holds_alternative<mqtt::Pingreq>(packet)) {
-      send_packet(mqtt::Pingresp{});
-    }
-  }
-  void on_connect(ClientEnd& from, const mqtt::Connect& connect) {
-    ++connects;
-    if (connect.clean_start) {
-      has_session_ = false;
-      received_.clear();
-    }
-    current_ = &from;
-    subscribed_ = false;
-    mqtt::Connack answer_to_it = connack;
-    answer_to_it.session_present = std::exchange(has_session_, true);
-    send_packet(answer_to_it);
-  }
-  void on_publish(const mqtt::Publish& m) {
-    const mqtt::ReasonCode reason = answer(m);
-    std::string text = std::string(m.topic) + " " + std::string(m.payload);
-    if (m.qos == 1) {
-      if (!mqtt::is_error(reason)) delivered.push_back(std::move(text));
-      return send_packet(mqtt::Ack{PacketType::puback, m.packet_id, reason, {}});
-    }
-    if (!mqtt::is_error(reason)) received_.try_emplace(m.packet_id, std::move(text));
-    send_packet(mqtt::Ack{PacketType::pubrec, m.packet_id, reason, {}});
-  }
-  void on_ack(const mqtt::Ack& ack) {
-    if (ack.type == PacketType::pubrel) {
-      if (const auto it = received_.find(ack.packet_id); it != received_.end()) {
-        delivered.push_back(std::move(it->second));
-        received_.erase(it);
-      }
-      return send_packet(mqtt::Ack{PacketType::pubcomp, ack.packet_id, {}, {}});
-    }
-    const auto it = std::ranges::find(sent_, ack.packet_id, &Sent::id);
-    if (it == sent_.end()) return;
-    if (ack.type != PacketType::pubrec) return static_cast<void>(sent_.erase(it));
-    it->released = true;
-    send(*it);
-  }
-
-  port::Network& network_;
-  std::unique_ptr<port::Listener> listener_;
-  std::vector<std::unique_ptr<ClientEnd>> clients_;
-  ClientEnd* current_ = nullptr;
-  bool has_session_ = false;
-  bool subscribed_ = false;
-  std::map<uint16_t, std::string> received_;  // QoS 2, not released
-  std::deque<Sent> sent_;
-  uint16_t next_id_ = 1;
-};
-
-struct NoDeadLetters final : port::DeadLetters {
-  Result<> append(const std::vector<port::DeadLetter>& more) override {
-    letters.insert(letters.end(), more.begin(), more.end());
-    return {};
-  }
-  std::vector<port::DeadLetter> letters;
-};
 
 struct MqttUpstreamTest : testing::Test {
   test::ManualLoop loop;
@@ -191,8 +40,8 @@ struct MqttUpstreamTest : testing::Test {
   test::MemoryNetwork network{fabric, loop};
   test::PlainCrypto crypto;
   Random random{7};
-  NoDeadLetters dead;
-  ForeignBroker broker{network};
+  test::MemoryDeadLetters dead;
+  test::ForeignBroker broker{network, loop, kBrokerAddress};
   MqttUpstreamOptions options;
   uint64_t appended = 0;
   bool room = true;  // for received messages
@@ -240,13 +89,14 @@ struct MqttUpstreamTest : testing::Test {
     loop.run_posted();
   }
   ~MqttUpstreamTest() override { kill(); }
-  void append(size_t count, uint8_t qos = 1, const std::string& topic = "t") {
+  void append(size_t count, uint8_t qos = 1, const std::string& topic = "t", bool retain = false) {
     for (size_t i = 0; i < count; ++i) {
       event::Block b;
       b.kind = event::BlockKind::message;
       b.category = "c";
       b.topic = topic;
       b.qos = qos;
+      b.retain = retain;
       b.events = 1;
       b.id = {kHere, StreamId{1}, appended, appended + 1};
       b.payload = Slice(std::to_string(appended++));
@@ -254,6 +104,28 @@ struct MqttUpstreamTest : testing::Test {
       log->append(Slice(event::encode(b)), 1, b.accepted_at);
     }
     committer->touch(*log);
+  }
+  void append_lines(const std::string& lines) {
+    event::Block b;
+    b.category = "c";
+    b.events = count_newlines(lines);
+    b.id = {kHere, StreamId{2}, 0, lines.size()};
+    b.payload = Slice(std::string(lines));
+    b.accepted_at = loop.wall_now();
+    log->append(Slice(event::encode(b)), b.events, b.accepted_at);
+    committer->touch(*log);
+  }
+  /// Returns the first arrival of each message.
+  std::vector<std::string> arrivals() const {
+    std::set<std::string> seen;
+    std::vector<std::string> out;
+    for (const std::string& m : broker.delivered)
+      if (seen.insert(m).second) out.push_back(m);
+    return out;
+  }
+  /// Passes the time in steps that are shorter than all pauses of the bridge.
+  void run_finely(Duration time) {
+    for (; time > Duration::zero(); time -= 5ms) loop.advance(5ms);
   }
   void run(Duration time = 5s) {
     for (int i = 0; i < 100; ++i) loop.advance(time / 100);
@@ -628,6 +500,251 @@ TEST_F(MqttUpstreamTest, messages_of_the_broker_are_not_returned_to_it) {
   EXPECT_EQ(broker.delivered, expected(1));
   EXPECT_EQ(source->counters().queued, 0U);
   EXPECT_EQ(upstream->status().looped, 1U);
+}
+
+// --- brokers with limits that they do not announce
+
+TEST_F(MqttUpstreamTest, version_3_has_one_message_with_qos_2_in_flight) {
+  options.client.version = mqtt::Version::v311;
+  broker.limits.unreleased_max = 1;
+  start();
+  for (int i = 0; i < 20; ++i) append(5, i % 3 == 0 ? 1 : 2);
+  run_finely(5s);
+  EXPECT_EQ(broker.delivered, expected(100));
+}
+
+TEST_F(MqttUpstreamTest, retained_values_keep_their_order_over_a_lost_connection) {
+  broker.react = [](const mqtt::Publish& m) { return m.payload == "1" && !m.dup ? Reaction::close : Reaction::accept; };
+  start();
+  append(2, 1, "t", true);
+  while (broker.connects == 0 || broker.connected()) loop.advance(1ms);
+  append(2, 1, "t", true);
+  run();
+  EXPECT_EQ(arrivals(), expected(4));
+  EXPECT_EQ(broker.retained["site1/t"], "3");
+}
+
+TEST_F(MqttUpstreamTest, a_delayed_message_does_not_replace_a_newer_retained_value) {
+  bool refused = false;
+  broker.answer = [&](const mqtt::Publish&) {
+    return std::exchange(refused, true) ? mqtt::ReasonCode::success : mqtt::ReasonCode::quota_exceeded;
+  };
+  start();
+  append(3, 1, "t", true);
+  run();
+  EXPECT_EQ(broker.delivered.size(), 3U);
+  EXPECT_EQ(broker.retained["site1/t"], "2");
+}
+
+TEST_F(MqttUpstreamTest, missing_acknowledgements_end_the_connection_and_lower_the_rate) {
+  broker.limits.per_second = 100;
+  start();
+  append(300);
+  run_finely(20s);
+  EXPECT_EQ(broker.delivered.size(), 100U);
+  EXPECT_THAT(upstream->status().receivers[0].pause_reason, HasSubstr("does not acknowledge"));
+  run_finely(15s);
+  EXPECT_EQ(broker.delivered, expected(300));
+  EXPECT_EQ(broker.connects, 2U);
+  EXPECT_EQ(upstream->status().receivers[0].pause_reason, "");
+}
+
+TEST_F(MqttUpstreamTest, a_rate_in_messages_or_bytes_is_spread_evenly) {
+  bridge::Rate rate{.per_second = 100, .messages = true};
+  options.rate = [&rate](WallTime) { return rate; };
+  broker.limits.per_second = 100;
+  start();
+  append(300);
+  run_finely(3200ms);
+  EXPECT_EQ(broker.delivered, expected(300));
+  rate = {.per_second = 0};
+  append(100);
+  run_finely(40s);
+  EXPECT_EQ(broker.delivered.size(), 300U);
+  rate = {.per_second = 170};  // a packet has 17 bytes
+  run_finely(6s);
+  EXPECT_NEAR(static_cast<double>(broker.delivered.size()), 355, 7);
+  EXPECT_EQ(broker.connects, 1U);
+}
+
+TEST_F(MqttUpstreamTest, a_message_that_ends_the_connection_costs_only_itself) {
+  options.client.version = mqtt::Version::v311;
+  broker.react = [](const mqtt::Publish& m) { return m.topic.contains("no/") ? Reaction::close : Reaction::accept; };
+  start();
+  std::vector<std::string> good;
+  for (int i = 0; i < 200; ++i) {
+    if (i % 10 != 9) good.push_back("site1/t " + std::to_string(i));
+    append(1, 1, i % 10 == 9 ? "no/" + std::to_string(i) : "t");
+  }
+  run_finely(20s);
+  EXPECT_EQ(arrivals(), good);
+  EXPECT_EQ(source->counters().dead_lettered, 20U);
+  EXPECT_EQ(source->counters().delivered, 180U);
+}
+
+TEST_F(MqttUpstreamTest, messages_that_the_broker_ignores_between_accepted_ones_become_dead_letters) {
+  broker.react = [](const mqtt::Publish& m) { return m.payload.ends_with('5') ? Reaction::ignore : Reaction::accept; };
+  start();
+  append(20);
+  run_finely(70s);
+  EXPECT_EQ(source->counters().delivered, 18U);
+  EXPECT_EQ(source->counters().dead_lettered, 2U);
+}
+
+TEST_F(MqttUpstreamTest, a_broker_that_closes_above_its_rate_causes_no_dead_letters) {
+  std::deque<Instant> recent;
+  broker.react = [&](const mqtt::Publish&) {
+    while (!recent.empty() && loop.now() - recent.front() >= 1s) recent.pop_front();
+    if (recent.size() == 10) return Reaction::refuse;
+    recent.push_back(loop.now());
+    return Reaction::accept;
+  };
+  options.client.version = mqtt::Version::v311;
+  start();
+  append(150);
+  run_finely(60s);
+  EXPECT_EQ(source->counters().delivered, 150U);
+  EXPECT_LT(broker.connects, 100U);
+}
+
+TEST_F(MqttUpstreamTest, a_connection_that_breaks_at_each_message_blames_none) {
+  bool broken = true;
+  broker.react = [&](const mqtt::Publish&) { return broken ? Reaction::close : Reaction::accept; };
+  start();
+  append(10);
+  run_finely(10min);
+  EXPECT_THAT(upstream->status().receivers[0].last_error, HasSubstr("closed"));
+  EXPECT_LT(broker.connects, 200U);
+  broken = false;
+  run_finely(1min);
+  EXPECT_EQ(arrivals().size(), 10U);
+  EXPECT_TRUE(dead.letters.empty());
+}
+
+TEST_F(MqttUpstreamTest, a_broker_that_fails_for_every_message_makes_no_dead_letters) {
+  broker.answer = [](const mqtt::Publish&) { return mqtt::ReasonCode::unspecified_error; };
+  start();
+  append(20);
+  run_finely(5min);
+  EXPECT_TRUE(dead.letters.empty());
+  broker.answer = [](const mqtt::Publish& m) {
+    return m.payload == "7" ? mqtt::ReasonCode::unspecified_error : mqtt::ReasonCode::success;
+  };
+  run_finely(1min);
+  EXPECT_EQ(broker.delivered.size(), 19U);
+  EXPECT_EQ(dead.letters.size(), 1U);
+}
+
+TEST_F(MqttUpstreamTest, a_lower_qos_also_applies_to_the_messages_of_an_earlier_process) {
+  broker.react = [](const mqtt::Publish& m) { return m.qos == 2 ? Reaction::close : Reaction::accept; };
+  start();
+  append(10, 2);
+  run();
+  kill();
+  options.messages["r"].qos_max = 1;
+  start();
+  run();
+  EXPECT_EQ(broker.delivered, expected(10));
+}
+
+TEST_F(MqttUpstreamTest, a_refused_line_is_the_only_dead_letter_of_its_block_also_over_a_restart) {
+  options.client.send_packet_max = 100;
+  bool full = true;
+  broker.answer = [&](const mqtt::Publish& m) {
+    return full && m.payload == "290" ? mqtt::ReasonCode::quota_exceeded : mqtt::ReasonCode::success;
+  };
+  std::string lines;
+  const std::string oversize = std::string(200, 'x') + "\n";
+  for (int i = 0; i < 300; ++i) lines += i == 50 ? oversize : std::to_string(i) + "\n";
+  start();
+  append_lines(lines);
+  run();
+  kill();
+  full = false;
+  start();
+  run();
+  EXPECT_EQ(arrivals().size(), 299U);
+  EXPECT_EQ(source->counters().delivered, 299U);
+  EXPECT_EQ(source->counters().dead_lettered, 1U);
+  ASSERT_FALSE(dead.letters.empty());
+  for (const port::DeadLetter& letter : dead.letters) EXPECT_EQ(event::decode(letter.block)->payload.view(), oversize);
+}
+
+TEST_F(MqttUpstreamTest, subscribes_to_as_many_filters_at_a_time_as_the_broker_allows) {
+  for (int i = 0; i < 9; ++i) options.client.subscriptions.push_back({"f" + std::to_string(i), 1});
+  for (const size_t allowed : {8, 3}) {
+    broker.limits.filters_max = allowed;
+    broker.subscriptions.clear();
+    start();
+    append(1);
+    run();
+    EXPECT_EQ(broker.subscriptions.size(), 9U);
+    EXPECT_EQ(arrivals(), expected(appended));
+    kill();
+  }
+}
+
+TEST_F(MqttUpstreamTest, a_filter_that_ends_the_connection_does_not_stop_the_bridge) {
+  options.client.subscriptions = {{"a", 1}, {"secret", 1}, {"b", 1}};
+  broker.limits.forbidden_filter = "secret";
+  start();
+  append(10);
+  run_finely(10s);
+  EXPECT_EQ(arrivals(), expected(10));
+  EXPECT_THAT(broker.subscriptions, ElementsAre("a", "b"));
+  EXPECT_THAT(upstream->status().receivers[0].pause_reason, HasSubstr("subscription to secret refused"));
+  broker.limits.forbidden_filter.clear();
+  run_finely(30s);
+  EXPECT_EQ(broker.subscriptions.size(), 3U);
+  EXPECT_EQ(upstream->status().receivers[0].pause_reason, "");
+}
+
+TEST_F(MqttUpstreamTest, connects_without_the_bridge_flag_if_the_broker_does_not_know_it) {
+  options.client.version = mqtt::Version::v311;
+  options.client.bridge_flag = true;
+  for (const Reaction reaction : {Reaction::accept, Reaction::refuse, Reaction::close}) {
+    broker.limits.bridge_flag = reaction;
+    start();
+    append(1);
+    run();
+    EXPECT_EQ(arrivals(), expected(appended));
+    EXPECT_EQ(broker.is_bridge, reaction == Reaction::accept);
+    kill();
+  }
+}
+
+TEST_F(MqttUpstreamTest, an_unreadable_message_of_the_broker_is_dropped_and_counted) {
+  options.client.subscriptions = {{"#", 2}};
+  options.client.packet_max = 1000;
+  fabric.chunk_max = 3;
+  start();
+  broker.publish("a", std::string(5000, 'x'), 1);
+  broker.publish("a/\xFF", "1", 2);
+  broker.publish("a", "2", 1);
+  run();
+  EXPECT_THAT(stored(), ElementsAre("hq/a 2"));
+  EXPECT_EQ(broker.unacknowledged(), 0U);
+  EXPECT_EQ(broker.connects, 1U);
+}
+
+TEST_F(MqttUpstreamTest, the_state_topic_follows_the_connection) {
+  std::vector<bool> local;
+  options.on_state = [&local](bool connected) { local.push_back(connected); };
+  options.client.state_topic = "gw/state";
+  options.client.clean_session = true;
+  start();
+  run();
+  EXPECT_EQ(broker.retained["gw/state"], "1");
+  EXPECT_TRUE(broker.is_clean);
+  broker.cut();
+  EXPECT_EQ(broker.retained["gw/state"], "0");
+  run();
+  EXPECT_EQ(broker.retained["gw/state"], "1");
+  EXPECT_TRUE(broker.is_clean);
+  upstream->stop();
+  run();
+  EXPECT_EQ(broker.retained["gw/state"], "0");
+  EXPECT_THAT(local, ElementsAre(false, true, false, true, false));
 }
 
 }  // namespace

@@ -6,6 +6,7 @@
 #include "base/coding.h"
 #include "base/log.h"
 #include "base/mask.h"
+#include "codec/event/self_test.h"
 
 namespace ph::relay {
 namespace {
@@ -152,6 +153,19 @@ bool Peers::may_relay(const NodeId& sender, const NodeId& origin) const {
   return std::ranges::any_of(it->second.rule->relays, [&](const std::string& mask) {
     return mask == "*" || (!name.empty() && mask_matches(mask, name)) || (mask.size() == 32 && mask == origin.hex());
   });
+}
+
+std::string Peers::test_category(const NodeId& sender, std::string category) const {
+  const auto it = owners_.find(sender);
+  const size_t word = category.find(event::kSelfTest);
+  if (it == owners_.end() || !it->second.rule || word == category.npos) return {};
+  category.replace(word, event::kSelfTest.size(), "*");
+  for (std::string allowed : it->second.rule->categories) {
+    for (size_t star = allowed.find('*'); star != allowed.npos; star = allowed.find('*'))
+      allowed.replace(star, 1, event::kSelfTest);
+    if (mask_matches(category, allowed) && event::category_fault(allowed).empty()) return allowed;
+  }
+  return {};
 }
 
 bool Peers::may_send(const NodeId& sender, std::string_view category) const {

@@ -54,6 +54,9 @@ class Peers {
   /// Returns true if events of `origin` keep their identity when `sender` relays them.
   bool may_relay(const NodeId& sender, const NodeId& origin) const;
   bool may_send(const NodeId& sender, std::string_view category) const;
+  /// A self-test has the word "self-test" in its category where its route has a wildcard. Returns a category of that
+  /// route which the sender may send; empty if there is none.
+  std::string test_category(const NodeId& sender, std::string category) const;
   /// Returns the certificate name that owns the id; empty if none does.
   std::string_view owner(const NodeId& node) const;
   /// Returns the names of the certificates that were recently refused because they have no role. A name leaves the list

@@ -26,10 +26,6 @@ bool decode_far(ByteView value, link::StreamKey& key, link::Range& range) {
   return true;
 }
 
-void raise(uint64_t& value, uint64_t to) {
-  value = std::max(value, to);
-}
-
 }  // namespace
 
 void PendingFarAcks::put(const std::string& route, uint64_t sequence, const link::StreamKey& key, link::Range range,
@@ -43,11 +39,11 @@ void PendingFarAcks::put(const std::string& route, uint64_t sequence, const link
   entries.put(far_key(route, sequence), value);
 }
 
-PendingFarAcks::Reached PendingFarAcks::reached(const std::string& route, uint64_t sequence) {
+PendingFarAcks::Reached PendingFarAcks::reached(const std::string& route, link::Range records) {
   Reached out;
-  const std::string end = far_key(route, sequence);
+  const std::string end = far_key(route, records.last);
   // Not from the beginning: the store would walk over all that was removed since it was compacted.
-  const std::string begin = far_key(route, sent_[route]);
+  const std::string begin = far_key(route, std::max(sent_[route], records.first));
   auto scanned = store_.scan_from(std::string(kPrefix) + route + "/", begin, [&](ByteView key, ByteView value) {
     if (key >= end) return false;
     link::StreamKey stream;
@@ -64,12 +60,8 @@ PendingFarAcks::Reached PendingFarAcks::reached(const std::string& route, uint64
   return out;
 }
 
-void PendingFarAcks::sent(const std::string& route, uint64_t sequence) {
-  raise(sent_[route], sequence);
-}
-
-void PendingFarAcks::failed(const std::string& route, uint64_t sequence) {
-  raise(failed_[route], sequence);
+void PendingFarAcks::sent(const std::string& route, link::Range records) {
+  if (records.first == 0) sent_[route] = std::max(sent_[route], records.last);
 }
 
 }  // namespace ph::relay

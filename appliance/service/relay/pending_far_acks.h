@@ -32,18 +32,18 @@ class PendingFarAcks {
     std::map<link::StreamKey, link::Ack> acks;
     port::WriteBatch removals;
   };
-  /// Returns the acknowledgements for records of the route below `sequence`. The caller writes the removals, sends the
+  /// Returns the acknowledgements for these records of the route. The caller writes the removals, sends the
   /// acknowledgements and calls sent(); or failed(), if the write failed.
-  Reached reached(const std::string& route, uint64_t sequence);
-  void sent(const std::string& route, uint64_t sequence);
-  void failed(const std::string& route, uint64_t sequence);
-  /// Returns the routes with a failed write, each with its sequence.
-  std::map<std::string, uint64_t> take_failed() { return std::exchange(failed_, {}); }
+  Reached reached(const std::string& route, link::Range records);
+  void sent(const std::string& route, link::Range records);
+  void failed(const std::string& route, link::Range records) { failed_[route].add(records.first, records.last); }
+  /// Returns the routes with a failed write, each with its records.
+  std::map<std::string, link::RangeSet> take_failed() { return std::exchange(failed_, {}); }
 
  private:
   port::KeyedStore& store_;
   std::map<std::string, uint64_t> sent_;  // by route: all senders are informed below this sequence
-  std::map<std::string, uint64_t> failed_;
+  std::map<std::string, link::RangeSet> failed_;
 };
 
 }  // namespace ph::relay

@@ -531,10 +531,10 @@ TEST_F(RelayTest, far_acknowledgements_come_with_the_files_or_from_behind_the_lo
   settle();
   EXPECT_EQ(stored.delivered, 2u);
   EXPECT_EQ(stored.far, 0u);
-  intake->far_reached("default", log->first_sequence() + 1);
+  intake->far_reached("default", {0, log->first_sequence() + 1});
   settle();
   EXPECT_EQ(stored.far, 4u);
-  intake->far_reached("default", log->durable_end());
+  intake->far_reached("default", {0, log->durable_end()});
   settle();
   EXPECT_EQ(stored.far, 8u);
 }
@@ -552,7 +552,7 @@ TEST_F(RelayTest, a_far_acknowledgement_whose_commit_failed_is_told_later) {
   start_upstream(source);
   settle();
   committer->touch(fails);
-  intake->far_reached("default", log->durable_end());
+  intake->far_reached("default", {0, log->durable_end()});
   settle(100ms);
   EXPECT_TRUE(fails.failed);
   EXPECT_EQ(source.far, 0u);
@@ -572,7 +572,7 @@ TEST_F(RelayTest, a_far_acknowledgement_that_a_crash_kept_back_is_told_at_the_st
   EXPECT_EQ(source.far, 0u);
   spool::LogRetention retention(*log, {"fra"});
   retention.far_reported("fra", log->durable_end());  // reports stored events before a listener exists
-  retention.on_far([this](uint64_t sequence) { intake->far_reached("default", sequence); });
+  retention.on_far([this](uint64_t first, uint64_t last) { intake->far_reached("default", {first, last}); });
   settle();
   EXPECT_EQ(source.far, 4u);
 }

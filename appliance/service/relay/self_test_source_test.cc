@@ -72,7 +72,7 @@ TEST_F(SelfTestTest, has_not_arrived_before_the_end_of_the_path_has_it) {
   const auto record = cursor->next().value();
   ASSERT_TRUE(record);
   EXPECT_EQ(event::decode(record->block).value().category, "clicks");
-  intake->far_reached("default", log->durable_end());
+  intake->far_reached("default", {0, log->durable_end()});
   settle();
   ASSERT_TRUE(outcome);
   EXPECT_TRUE(outcome->arrived);

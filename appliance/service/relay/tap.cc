@@ -177,7 +177,7 @@ bool Tap::is_far(const std::string& route, uint64_t sequence) const {
   const auto known = std::ranges::find(routes_, route, &TapRoute::name);
   if (known == routes_.end() || !known->far || sequence >= known->log->durable_end()) return false;
   const auto reached = far_done_.find(route);
-  return reached == far_done_.end() || sequence >= reached->second;
+  return reached == far_done_.end() || !reached->second.contains(sequence, sequence + 1);
 }
 
 void Tap::continue_far(FarWaits waits) {
@@ -205,14 +205,15 @@ void Tap::resume_far(const std::string& waits_for, port::Task done) {
   waiting->part_done({});
 }
 
-void Tap::far_reached(const std::string& route, uint64_t sequence) {
-  far_done_[route] = std::max(far_done_[route], sequence);
+void Tap::far_reached(const std::string& route, link::Range records) {
+  far_done_[route].add(records.first, records.last);
   auto it = far_.find(route);
   if (it == far_.end()) return;
   auto& waiting = it->second;
-  while (!waiting.empty() && waiting.begin()->first < sequence) {
-    auto who = waiting.begin()->second;
-    waiting.erase(waiting.begin());
+  for (auto next = waiting.lower_bound(records.first); next != waiting.end() && next->first < records.last;
+       next = waiting.lower_bound(records.first)) {
+    auto who = next->second;
+    waiting.erase(next);
     who->part_done({});
   }
 }

@@ -76,8 +76,8 @@ class Tap {
   /// Ignores routes that no longer exist, and sequences that a log never had.
   void resume_far(const std::string& waits_for, port::Task done);
 
-  /// Records of a route below `sequence` are durable at the end of the path.
-  void far_reached(const std::string& route, uint64_t sequence);
+  /// These records of a route are durable at the end of the path.
+  void far_reached(const std::string& route, link::Range records);
   const TapCounters& counters() const { return counters_; }
 
   /// A publish that waits for its routes.
@@ -113,9 +113,9 @@ class Tap {
   commit::Committer& committer_;
   SeenEvents* seen_;
   FarWaits far_;
-  std::map<std::string, uint64_t> far_done_;  // by route: the last far_reached()
-  size_t writing_ = 0;                        // messages
-  size_t waiting_bytes_ = 0;                  // of these
+  std::map<std::string, link::RangeSet> far_done_;  // by route: the records of far_reached()
+  size_t writing_ = 0;                              // messages
+  size_t waiting_bytes_ = 0;                        // of these
   TapCounters counters_;
   std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
 };

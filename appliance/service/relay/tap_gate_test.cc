@@ -76,14 +76,14 @@ TEST_F(TapGateTest, publishers_that_wait_for_the_end_of_the_path_get_their_answe
   open("a", true);
   publish("a");
   publish("a");
-  tap->far_reached("r", log->durable_end() - 1);
+  tap->far_reached("r", {0, log->durable_end() - 1});
   EXPECT_EQ(accepted, 1);
   gate.close();
   Tap::FarWaits waits = tap->release_far();
   open("a", true);
   tap->continue_far(std::move(waits));
   EXPECT_EQ(accepted, 1);
-  tap->far_reached("r", log->durable_end());
+  tap->far_reached("r", {0, log->durable_end()});
   EXPECT_EQ(accepted, 2);
   publish("a");
   gate.close();

@@ -62,9 +62,9 @@ TEST_F(TapTest, what_waits_for_a_far_end_waits_on_after_a_restart) {
   resume(waits_for("k/1"));
   resume(waits_for("k/2"));
   EXPECT_EQ(answered, 0);
-  tap->far_reached("r", log->durable_end() - 1);
+  tap->far_reached("r", {0, log->durable_end() - 1});
   EXPECT_EQ(answered, 1);
-  tap->far_reached("r", log->durable_end());
+  tap->far_reached("r", {0, log->durable_end()});
   EXPECT_EQ(answered, 2);
   resume(waits_for("k/2"));
   EXPECT_EQ(answered, 3) << "it was there before it was asked for";

@@ -41,12 +41,11 @@ class Upstream::Link : public port::ConnectionHandler {
     acked_at_report_ = 0;
     ++attempt_;
     const auto& address = up_.address(index_);
-    handshake_->start(limits::kHandshakeTimeout,
-                      [this] { fail("no answer: connected, but no HELLO within the handshake timeout"); });
     connection_ = up_.network_.connect(address.endpoint,
                                        {.tls = up_.options_.tls,
                                         .server_name = up_.options_.server_name,
-                                        .connect_timeout = up_.options_.connect_timeout},
+                                        .connect_timeout = up_.options_.connect_timeout,
+                                        .proxy = up_.options_.proxy},
                                        *this);
   }
   void close() {
@@ -87,6 +86,8 @@ class Upstream::Link : public port::ConnectionHandler {
   // --- port::ConnectionHandler
   void on_open(port::Connection&) override {
     opened_ = true;
+    handshake_->start(limits::kHandshakeTimeout,
+                      [this] { fail("no answer: connected, but no HELLO within the handshake timeout"); });
     up_.sender_->reached(index_);
     send(link::encode(link::Hello{.node = up_.options_.self,
                                   .name = up_.options_.node_name,
@@ -217,6 +218,7 @@ Upstream::Upstream(UpstreamOptions options, port::Loop& loop, port::Network& net
       sources_(std::move(sources)),
       timer_(loop.make_timer()),
       rate_timer_(loop.make_timer()),
+      looped_(sources_.size()),
       ready_(sources_.size(), true) {
   link::SenderOptions sender;
   for (const auto& a : options_.addresses) sender.receivers.push_back({a.endpoint.to_string(), a.weight});
@@ -250,9 +252,20 @@ Upstream::~Upstream() {
 
 void Upstream::start() {
   stopped_ = false;
+  const auto configured = [this](const std::string& receiver) {
+    return std::ranges::any_of(options_.addresses, [&](const auto& a) { return a.endpoint.to_string() == receiver; });
+  };
   for (size_t i = 0; i < sources_.size(); ++i) {
     std::vector<link::SenderStream> streams;
     for (auto& s : sources_[i]->open_streams()) {
+      if (sources_[i]->wants_far() && s.far < s.settled && !s.receivers.empty() &&
+          std::ranges::none_of(s.receivers, configured)) {
+        log_warn("far_acknowledgements_given_up", {{"upstream", options_.name},
+                                                   {"route", sources_[i]->route()},
+                                                   {"reason", "the receivers of the events are no longer configured"}});
+        s.far = s.settled;
+        sources_[i]->far_advanced(s.stream, s.far);
+      }
       auto& known = streams.emplace_back(s.stream, s.settled, s.far, s.assigned, std::move(s.receivers));
       if (!options_.range_owners) continue;
       known.owned = options_.range_owners->owned(s.stream);
@@ -320,7 +333,7 @@ void Upstream::pull() {
         ready_[i] = false;
         continue;
       }
-      *batch = without_loops(std::move(*batch), sites(), looped_);
+      *batch = without_loops(std::move(*batch), sites(), looped_[i]);
       sender_->offer(i, {batch->stream, batch->first, batch->last, batch->events, std::move(batch->packed)},
                      loop_.now());
       apply_effects();
@@ -358,6 +371,8 @@ void Upstream::apply(link::SenderEffect& effect) {
     if (options_.range_owners) options_.range_owners->passed(a->stream, a->settled);
   } else if (auto* f = std::get_if<fx::FarAdvanced>(&effect)) {
     sources_[f->source]->far_advanced(f->stream, f->far);
+  } else if (auto* ahead = std::get_if<fx::FarAhead>(&effect)) {
+    sources_[ahead->source]->far_ahead(ahead->stream, ahead->first, ahead->last);
   } else if (auto* c = std::get_if<fx::Connect>(&effect)) {
     links_[c->receiver]->open();
   } else if (auto* d = std::get_if<fx::Disconnect>(&effect)) {
@@ -477,7 +492,10 @@ UpstreamStatus Upstream::status() const {
   s.away_owners = sender_->away_owners();
   s.given_up_batches = sender_->given_up_batches();
   s.renewed = renewed_;
-  s.looped = looped_;
+  for (size_t i = 0; i < sources_.size(); ++i) {
+    s.looped += looped_[i];
+    if (looped_[i] > 0) s.looped_by_route.emplace_back(sources_[i]->route(), looped_[i]);
+  }
   return s;
 }
 

@@ -42,6 +42,7 @@ struct UpstreamOptions {
   Duration request_timeout = limits::kRequestTimeout;
   Duration resume_timeout = limits::kResumeTimeout;
   Duration connect_timeout = 1s;
+  std::optional<port::Proxy> proxy;
   std::unique_ptr<RangeOwners> range_owners;  // dedup = "strict"; loaded
   Duration strict_give_up = Duration::max();
   NodeId self;
@@ -57,7 +58,9 @@ struct UpstreamStatus {
   std::vector<link::ReceiverStatus> receivers;
   std::vector<std::string> peers;  // node name of each receiver, from its latest HELLO
   std::vector<link::AwayOwner> away_owners;
-  std::vector<std::string> sites;  // as `peers`; empty for other protocols than link
+  std::vector<std::string> sites;                                 // as `peers`; empty for other protocols than link
+  std::vector<std::pair<std::string, uint64_t>> looped_by_route;  // a route can have several entries
+  std::vector<std::string> name_clashes;                          // of categories in the address of an HTTP server
   uint64_t unacked_events = 0;
   uint64_t unacked_bytes = 0;
   uint64_t stranded_batches = 0;  // strict
@@ -127,8 +130,8 @@ class Upstream {
   std::unique_ptr<port::Timer> rate_timer_;
   size_t next_source_ = 0;
   uint64_t renewed_ = 0;
-  uint64_t looped_ = 0;
-  std::vector<bool> ready_;  // sources that may have events
+  std::vector<uint64_t> looped_;  // by source
+  std::vector<bool> ready_;       // sources that may have events
   bool pump_posted_ = false;
   bool finishing_ = false;
   bool stopped_ = true;

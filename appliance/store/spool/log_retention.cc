@@ -29,6 +29,7 @@ void LogRetention::set_targets(std::vector<std::string> targets) {
   for (std::string& t : targets) targets_[std::move(t)];
   apply();
   apply_far();
+  report_ahead(0, UINT64_MAX);
 }
 
 void LogRetention::reported(const std::string& target, uint64_t settled, RangeList skipped) {
@@ -64,13 +65,41 @@ void LogRetention::apply() {
 void LogRetention::far_reported(const std::string& target, uint64_t far) {
   auto it = targets_.find(target);
   if (it == targets_.end()) return;
-  it->second.far = far;
+  const uint64_t before = std::exchange(it->second.far, far).value_or(0);
+  it->second.ahead.forget_below(far);
   apply_far();
+  report_ahead(before, far);
 }
 
-void LogRetention::on_far(std::function<void(uint64_t)> far) {
+void LogRetention::far_ahead(const std::string& target, uint64_t first, uint64_t last) {
+  auto it = targets_.find(target);
+  if (it == targets_.end()) return;
+  it->second.ahead.add(first, last);
+  report_ahead(first, last);
+}
+
+/// Reports the parts of [first, last) above the common prefix that are complete for every target.
+void LogRetention::report_ahead(uint64_t first, uint64_t last) {
+  first = std::max(first, far_.value_or(0));
+  if (!on_far_ || targets_.empty() || first >= last) return;
+  std::vector<link::Range> complete{{first, last}};
+  for (const auto& [name, t] : targets_) {
+    const uint64_t far = t.far.value_or(0);
+    std::vector<link::Range> kept;
+    for (const link::Range& r : complete) {
+      if (r.first < far) kept.push_back({r.first, std::min(r.last, far)});
+      if (r.last <= far) continue;
+      for (const link::Range& part : t.ahead.within(std::max(r.first, far), r.last)) kept.push_back(part);
+    }
+    complete = std::move(kept);
+  }
+  for (const link::Range& r : complete) on_far_(r.first, r.last);
+}
+
+void LogRetention::on_far(Far far) {
   on_far_ = std::move(far);
-  if (far_ && on_far_) on_far_(*far_);
+  if (far_ && on_far_) on_far_(0, *far_);
+  report_ahead(0, UINT64_MAX);
 }
 
 void LogRetention::apply_far() {
@@ -82,7 +111,7 @@ void LogRetention::apply_far() {
   }
   if (far_ && far <= *far_) return;
   far_ = far;
-  if (on_far_) on_far_(far);
+  if (on_far_) on_far_(0, far);
 }
 
 }  // namespace ph::spool

@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "core/link/range_set.h"
 #include "store/spool/segment_log.h"
 
 namespace ph::spool {
@@ -28,21 +29,26 @@ class LogRetention {
   /// Returns for each target the ranges that it durably needs no more.
   std::map<std::string, std::vector<std::pair<uint64_t, uint64_t>>> unneeded() const;
   void far_reported(const std::string& target, uint64_t far);
-  /// Called with the sequence below which every target reported the end of the way: at first when all have reported,
-  /// then whenever it grows.
-  void on_far(std::function<void(uint64_t)> far);
+  /// The records [first, last) have reached the end of the path behind `target`, before earlier ones.
+  void far_ahead(const std::string& target, uint64_t first, uint64_t last);
+  /// Called with the records that have reached the end of the path behind every target. `first` is 0 when all targets
+  /// have reported, and whenever that prefix grows.
+  using Far = std::function<void(uint64_t first, uint64_t last)>;
+  void on_far(Far far);
 
  private:
   struct Target {
     std::optional<uint64_t> settled;
     std::vector<std::pair<uint64_t, uint64_t>> skipped;
     std::optional<uint64_t> far;
+    link::RangeSet ahead;  // above `far`; the receivers limit their number (link::ReceiverStreams::far_full())
   };
   void apply();
   void apply_far();
+  void report_ahead(uint64_t first, uint64_t last);
   SegmentLog& log_;
   std::map<std::string, Target> targets_;
-  std::function<void(uint64_t)> on_far_;
+  Far on_far_;
   std::optional<uint64_t> far_;
 };
 

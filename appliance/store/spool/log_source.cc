@@ -60,6 +60,8 @@ Result<> LogSource::load() {
   PH_TRY(letters_.load(queue_.settled()));
   watch_ = log_.watch([this] { apply_limits(); });
   persisted(true, queue_.entry());
+  for (const port::OpenStream& s : open_streams())
+    if (!options_.wants_far && s.far < s.settled) far_advanced(s.stream, s.settled);
   report_far();
   changed(limits_.begin(!stream_.receivers().empty()));  // the bound, or `keep`, may be another one than before
   return {};
@@ -70,7 +72,8 @@ std::vector<port::OpenStream> LogSource::open_streams() {
   open.stream = stream_.id();
   open.settled = queue_.settled();
   open.far = stream_.far();
-  open.assigned = log_.durable_end();
+  // A receiver is on disk before it gets the first record.
+  open.assigned = stream_.receivers().empty() ? open.settled : log_.durable_end();
   open.receivers.assign(stream_.receivers().begin(), stream_.receivers().end());
   std::vector<port::OpenStream> all{open};
   for (const LateRange& r : queue_.late().ranges()) all.push_back({r.stream, r.settled, r.far, r.last, open.receivers});
@@ -119,6 +122,7 @@ void LogSource::advanced(StreamId stream, uint64_t settled, uint64_t, uint64_t d
   PH_ASSERT(!local_, "a source is moved in one way");
   if (!move(stream, settled)) return;
   queue_.count_duplicates(duplicates);
+  if (!options_.wants_far) far_advanced(stream, settled);  // a later ack = "far" must not wait for these events
   changed(Write::later);
 }
 
@@ -135,6 +139,15 @@ void LogSource::far_advanced(StreamId stream, uint64_t far) {
   if (stream == stream_.id()) stream_.far_advanced(far);
   report_far();
   changed(Write::later);
+}
+
+/// The main stream has only gaps in the place of late ranges.
+void LogSource::far_ahead(StreamId stream, uint64_t first, uint64_t last) {
+  link::RangeSet late;
+  for (const LateRange& r : queue_.late().ranges())
+    if (r.far < r.last && r.stream != stream) late.add(r.far, r.last);
+  if (stream != stream_.id() && !queue_.late().has(stream)) return;
+  for (const link::Range& r : late.missing(first, last)) retention_.far_ahead(options_.target, r.first, r.last);
 }
 
 /// Reports the position below which all events are durable at the end of their path, late ranges included.

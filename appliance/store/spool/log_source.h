@@ -61,6 +61,7 @@ class LogSource final : public port::EventSource {
   void advanced(StreamId stream, uint64_t settled, uint64_t events, uint64_t duplicates) override;
   port::WriteBatch advance_entries(StreamId stream, uint64_t settled, uint64_t events) override;
   void far_advanced(StreamId stream, uint64_t far) override;
+  void far_ahead(StreamId stream, uint64_t first, uint64_t last) override;
   void rejected(StreamId stream, uint64_t first, uint64_t last, Slice block, const std::string& reason) override;
   void expired(StreamId stream, uint64_t first, uint64_t last) override;
   void rerouted_unasked(uint64_t events, port::Task durable) override;

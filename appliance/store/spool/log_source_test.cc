@@ -328,7 +328,7 @@ TEST_F(LogSourceTest, far_is_the_least_of_all_targets_and_outlives_a_restart) {
   start();
   append(10);
   std::vector<uint64_t> told;
-  retention->on_far([&](uint64_t far) { told.push_back(far); });
+  retention->on_far([&](uint64_t, uint64_t far) { told.push_back(far); });
   std::vector<port::Batch> fra, ams;
   pull(100'000, &fra, "fra");
   pull(100'000, &ams, "ams");
@@ -340,8 +340,23 @@ TEST_F(LogSourceTest, far_is_the_least_of_all_targets_and_outlives_a_restart) {
   power_cut();
   EXPECT_EQ(source("fra").open_streams()[0].far, 8u);
   told.clear();
-  retention->on_far([&](uint64_t far) { told.push_back(far); });
+  retention->on_far([&](uint64_t, uint64_t far) { told.push_back(far); });
   EXPECT_EQ(told, (std::vector<uint64_t>{5}));
+}
+
+TEST_F(LogSourceTest, records_are_far_before_earlier_ones_when_all_targets_have_reported_them) {
+  targets = {"ams", "fra"};
+  start();
+  append(10);
+  std::vector<link::Range> reported;
+  retention->on_far([&](uint64_t first, uint64_t last) { reported.push_back({first, last}); });
+  reported.clear();
+  const StreamId fra = source("fra").open_streams()[0].stream, ams = source("ams").open_streams()[0].stream;
+  source("fra").far_ahead(fra, 3, 8);
+  EXPECT_TRUE(reported.empty());
+  source("ams").far_ahead(ams, 7, 9);
+  source("ams").far_advanced(ams, 5);
+  EXPECT_EQ(reported, (std::vector<link::Range>{{7, 8}, {3, 5}}));
 }
 
 // Random steps and crashes compared with a model: every event is sent in order, none is skipped, the sums are correct,
