@@ -353,6 +353,7 @@ TEST_F(FailoverScenario, messages_in_transit_reach_the_session_once) {
   send(90, 20ms);
   sim_->fabric().cut("n0", "n2");  // n0 and its replica get ten messages that n2 will send again
   send(10, 50ms);
+  sim_->fabric().reset_between("n0", "n2");  // otherwise the kernel of n0 would still send the acknowledgements
   sim_->inject(NodeFault::kill, 0, 1h);
   sim_->fabric().heal("n0", "n2");
   subscriber_->leave(Ending::dropped, 0s, "n1");
@@ -417,6 +418,18 @@ TEST_F(FailoverScenario, removed_replica_does_not_take_over) {
   subscriber_->leave(Ending::disconnected, 30s);
   sim_->inject(WayFault::cut, 0, 1, 1h);
   send(50, 100ms);
+  sim_->inject(NodeFault::kill, 0, 1h);
+  wait(20s);
+  EXPECT_EQ(failovers(1), 0u);
+}
+
+TEST_F(FailoverScenario, removed_replica_does_not_take_over_although_the_witnesses_know_no_later_batch) {
+  begin();
+  subscriber_->leave(Ending::disconnected, 1min);
+  wait(3s);
+  sim_->inject(WayFault::cut, 0, 1, 1h);
+  wait(20s);
+  ASSERT_EQ(sim_->replication(0).counters.replicas_missing, 1u);
   sim_->inject(NodeFault::kill, 0, 1h);
   wait(20s);
   EXPECT_EQ(failovers(1), 0u);
