@@ -73,6 +73,7 @@ struct HttpUpstream::Post {
   unsigned splits = 0;
   uint64_t accepted_before = 0;          // number of accepted requests at the last attempt
   std::string reason;                    // of the last failure
+  std::set<ByteView> categories{};       // of the request, once hold_back() has needed them
   Sifting* sifting = nullptr;            // of which it is the present part
   bool holds = false;                    // the server was busy or silent: later events wait for this request
   bool overtaken = false;                // the server has accepted other requests between its last two attempts
@@ -301,7 +302,8 @@ void HttpUpstream::hold_back() {
     post.passable = by_category_ && (post.held ? holder->second->overtaken : post.holds && post.overtaken);
     if (post.holds || *post.delivery->waits > 0) holders.try_emplace({queue, post.request.category}, &post);
     if (sifted.empty() || post.held || post.sifting || post.tried_at != Instant{}) continue;
-    std::set<ByteView> waiting = post::categories_of(post.request);
+    if (post.categories.empty()) post.categories = post::categories_of(post.request);
+    std::set<ByteView> waiting = post.categories;
     const size_t free = std::erase_if(waiting, [&](ByteView category) {
       const auto first = sifted.find({queue, category});
       return first == sifted.end() || first->second > post.delivery->batch.number;
@@ -309,8 +311,7 @@ void HttpUpstream::hold_back() {
     if (waiting.empty()) continue;
     // An earlier process may have sent a restored batch under the id of the whole.
     if (free > 0 && !post.delivery->batch.restored) divide(post, post::partition(post.request, waiting));
-    for (const ByteView category : post::categories_of(post.request))
-      sifted.try_emplace({queue, category}, post.delivery->batch.number);
+    for (const ByteView category : post.categories) sifted.try_emplace({queue, category}, post.delivery->batch.number);
     post.held = post.passable = true;
   }
 }
