@@ -82,6 +82,8 @@ Result<std::unique_ptr<spool::SegmentLog>> RouteQueues::open_log(const std::stri
 Result<std::unique_ptr<spool::LogSource>> RouteQueues::open_source(spool::LogSourceOptions options,
                                                                    spool::SegmentLog& log,
                                                                    spool::LogRetention& retention) {
+  const auto upstream = std::ranges::find(settings_.upstreams, options.target, &settings::Upstream::name);
+  options.link = upstream != settings_.upstreams.end() && upstream->protocol == settings::Protocol::link;
   return spool::LogSource::open(std::move(options), log, retention, ports_.loop, ports_.disk, ports_.store,
                                 storage_.dead_letters());
 }

@@ -106,3 +106,34 @@ def test_a_restored_disk_from_before_the_first_connection_loses_no_new_event(net
     send(15, 30)
     for category in ("messages", "clicks"):
         wait_until(lambda name=category: len(set(readers.lines_so_far(far.events_dir, name))) == 45, 20, category)
+
+
+def test_a_restored_disk_is_noticed_after_new_events_and_another_restart(net):
+    far = net.receiver("far")
+    edge = net.node("edge", listener=True, upstreams={"next": [far.link]},
+                    routes=[{"name": "messages", "topics": ["#"], "to": ["next"]}])
+    data = edge.tables["node"]["data_dir"]
+
+    def send(numbers):
+        client = mqtt.Client(edge.mqtt_port)
+        for number in numbers:
+            client.publish("m", writers.line("a", number)[:-1], 1)
+        client.close()
+
+    net.start()
+    send(range(5))
+    edge.wait_idle()
+    edge.stop()
+    copy = shutil.copytree(data, f"{data}.copy")
+    edge.start()
+    send(range(5, 15))
+    edge.wait_idle()
+    net.stop()
+    shutil.rmtree(data)
+    shutil.copytree(copy, data)
+    edge.start()
+    send(range(15, 45))
+    edge.restart()
+    far.start()
+    edge.wait_idle()
+    readers.check_once([readers.lines(far.events_dir, "messages")], {"a": 45})

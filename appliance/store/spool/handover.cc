@@ -26,7 +26,7 @@ Result<> rename_entries(port::KeyedStore& store, const std::string& from, const 
     batch.remove(from + name);
     if (to && keep) batch.put(*to + name, value);
   };
-  for (const char* name : {"cursor", "waited", "stream", "left", "route"}) {
+  for (const char* name : {"cursor", "waited", "stream", "unconfirmed", "left", "route"}) {
     PH_ASSIGN(auto value, store.get(from + name));
     // `left` and `route` are about the old target.
     if (value) take(name, *value, std::string_view(name) != "left" && std::string_view(name) != "route");

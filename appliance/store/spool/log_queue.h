@@ -32,6 +32,7 @@ struct LogSourceOptions {
   Overflow overflow = Overflow::keep_all;
   uint64_t bytes_max = 0;        // without events in flight; only with an overflow that drops
   std::optional<Duration> keep;  // events that waited longer, while the node ran, are dropped
+  bool link = false;             // the target compares OpenStream::assigned with a receiver before it calls next()
 };
 
 /// When a changed entry must be written.

@@ -5,6 +5,7 @@
 #include <iterator>
 #include <utility>
 
+#include "base/coding.h"
 #include "base/log.h"
 #include "codec/event/block.h"
 #include "store/spool/segment_format.h"
@@ -56,6 +57,15 @@ Result<> LogSource::load() {
   if (waited && options_.keep && !limits_.load_ages(*waited))
     log_warn("spool_ages_lost", {{"route", options_.route}, {"target", options_.target}});
   if (waited && !options_.keep) batch.remove(key("waited"));
+  PH_ASSIGN(const auto unconfirmed, store_.get(key("unconfirmed")));
+  if (options_.link && !stream_.receivers().empty()) {
+    unconfirmed_ = unconfirmed ? Reader(*unconfirmed).varint() : log_.durable_end();
+    std::string value;
+    put_varint(value, *unconfirmed_);
+    batch.put(key("unconfirmed"), value);
+  } else if (unconfirmed) {
+    batch.remove(key("unconfirmed"));
+  }
   PH_TRY(store_.write(batch, false));
   PH_TRY(letters_.load(queue_.settled()));
   watch_ = log_.watch([this] { apply_limits(); });
@@ -73,7 +83,7 @@ std::vector<port::OpenStream> LogSource::open_streams() {
   open.settled = queue_.settled();
   open.far = stream_.far();
   // A receiver is on disk before it gets the first record.
-  open.assigned = stream_.receivers().empty() ? open.settled : log_.durable_end();
+  open.assigned = stream_.receivers().empty() ? open.settled : unconfirmed_.value_or(log_.durable_end());
   open.receivers.assign(stream_.receivers().begin(), stream_.receivers().end());
   std::vector<port::OpenStream> all{open};
   for (const LateRange& r : queue_.late().ranges()) all.push_back({r.stream, r.settled, r.far, r.last, open.receivers});
@@ -82,11 +92,28 @@ std::vector<port::OpenStream> LogSource::open_streams() {
 
 std::optional<port::Batch> LogSource::next(size_t bytes_max) {
   waiting_ = true;
-  if (renewing_ || letters_.full()) return std::nullopt;
+  if (unconfirmed_ && !renewing_) confirm();
+  if (renewing_ || unconfirmed_ || letters_.full()) return std::nullopt;
   LogQueue::Pulled pulled = queue_.next(stream_.id(), bytes_max, local_);
   waiting_ = !pulled.batch;
   changed(pulled.write);
   return std::move(pulled.batch);
+}
+
+void LogSource::confirm() {
+  if (std::exchange(confirming_, true)) return;
+  auto removed = std::make_shared<bool>(false);
+  port::WriteBatch batch;
+  batch.remove(key("unconfirmed"));
+  disk_.run([removed, batch = std::move(batch), &store = store_] { *removed = store.write(batch, true).has_value(); },
+            [this, alive = alive_, removed] {
+              if (!*alive) return;
+              // A full disk must not stop the delivery that frees it. The entry then causes at most a renewal.
+              if (!*removed)
+                log_warn("spool_confirmation_not_written", {{"route", options_.route}, {"target", options_.target}});
+              unconfirmed_.reset();
+              wake();
+            });
 }
 
 void LogSource::wake() {

@@ -10,6 +10,10 @@
 // its cursor, minus the number at its beginning, minus dropped and dead-lettered events. No counter exists only in
 // memory, and a start needs no scan.
 //
+// A restored disk is noticed when a receiver has more positions than the log had at the start. New records would hide
+// that after another restart. The store entry `unconfirmed` (varint) keeps that end of the log until a receiver has
+// been asked; no record leaves before the entry is removed.
+//
 // The cursor moves in one of two ways, never both:
 //   advanced()         an upstream: the cursor is written within persist_after, in one synced batch with the counters
 //   advance_entries()  a sink of this node: it commits the cursor with its data. This source then only reads the stored
@@ -87,6 +91,7 @@ class LogSource final : public port::EventSource {
   std::optional<uint64_t> set_outcome(StreamId stream, uint64_t first, uint64_t last, const Outcome& outcome);
   void apply_limits();
   void wake();
+  void confirm();
   void report_settled(const CursorEntry& entry);
   void report_far();
   void changed(Write write);
@@ -109,6 +114,8 @@ class LogSource final : public port::EventSource {
   std::move_only_function<void(StreamId)> closed_;
   std::unique_ptr<port::Timer> persist_timer_;
 
+  std::optional<uint64_t> unconfirmed_;
+  bool confirming_ = false;
   bool local_ = false;     // moved by advance_entries()
   bool renewing_ = false;  // the new stream id is not durable yet
   bool waiting_ = true;    // next() had nothing
