@@ -52,8 +52,12 @@ def expect_once(cluster, far, count, category="sensors"):
     assert sorted(map(int, readers.lines(far.events_dir, category))) == list(range(count))
 
 
-def wait_taken(node, events):
-    wait_status(lambda: node.view()["spool_copy_events_taken"] >= events, node.view)
+def wait_taken(cluster, events):
+    """Returns the holder, which is the core that the owner has reached first."""
+    def holders():
+        return [node for node in cluster.running() if node.view()["spool_copy_events_taken"] >= events]
+    wait_status(holders, cluster.describe)
+    return holders()[0]
 
 
 def wait_copied(node):
@@ -62,10 +66,10 @@ def wait_copied(node):
 
 def test_a_backlog_survives_its_core(site, device):
     cluster, far = site()
-    a, b, c = cluster
+    a = cluster.nodes[0]
     publish(device, a, range(100_000))
     lose(a)
-    wait_taken(b, 100_000)
+    b = wait_taken(cluster, 100_000)
     assert (b.route("sensors")["queued"], b.route("sensors")["retried"]) == (100_000, 0)
     expect_once(cluster, far.start(), 100_000)
     assert b.route("sensors")["maybe_duplicate"] == 0
@@ -91,10 +95,10 @@ def test_batches_in_flight_arrive_once(site, device, request):
 
 def test_the_events_of_a_takeover_survive_the_next_core(site, device):
     cluster, far = site(etcd=False)
-    a, b, c = cluster
+    a = cluster.nodes[0]
     publish(device, a, range(2000))
     lose(a)
-    wait_taken(b, 2000)
+    b = wait_taken(cluster, 2000)
     wait_status(lambda: b.view()["spool_copy_sent_bytes"] > 0, b.view)  # one request has all events
     lose(b)
     expect_once(cluster, far.start(), 2000)
@@ -124,7 +128,7 @@ def test_a_restored_disk_loses_no_event(site, device):
     snapshot.rename(a.data)
     cluster.start()
     publish(device, a, range(600, 1600))  # these get the positions of the lost events
-    wait_taken(cluster.nodes[1], 600)
+    wait_taken(cluster, 600)
     expect_once(cluster, far.start(), 1600)
 
 
@@ -153,7 +157,7 @@ def test_only_the_target_that_lacks_an_event_gets_it_again(site, device, request
     request.addfinalizer(server.stop)
     cluster, far = site(etcd=False, route={"to": ["fra", "lsd"]},
                         upstreams=[{"name": "lsd", "protocol": "lsd", "addresses": [server.address]}])
-    a, b, c = cluster
+    a = cluster.nodes[0]
     publish(device, a, range(500))
     wait_until(lambda: a.route("sensors", "lsd")["delivered"] == 500, 60)
     a.restart()  # the cursor is on disk now
@@ -161,7 +165,7 @@ def test_only_the_target_that_lacks_an_event_gets_it_again(site, device, request
     server.stop()
     publish(device, a, range(500, 600))
     lose(a)
-    wait_taken(b, 700)
+    b = wait_taken(cluster, 700)
     wait_status(lambda: b.route("sensors", "lsd")["maybe_duplicate"] == b.route("sensors", "lsd")["in"] == 100, b.status)
     assert b.route("sensors", "fra")["in"] == 600
 
