@@ -218,7 +218,7 @@ bool Client::blame(const std::string& reason, Cause cause, Instant now) {
   if (cause == Cause::other) return false;
   if (cause != Cause::silence && greeting_.in_flight()) {
     greeting_.lost(awaited_.empty(), now);
-    return false;
+    return !awaited_.empty();
   }
   if (cause == Cause::silence && awaited_.size() > 1) pace_.exceeded(now);
   const auto oldest = std::ranges::find_if(awaited_, [this](const Awaited& a) { return outbox_.unaccepted(a.id); });
@@ -535,7 +535,7 @@ void Client::pump(Instant now) {
   pump_at_ = Instant::max();
   if (state_ != State::ready) return;
   greet(now);
-  if (greeting_.holds_messages()) return;
+  if (greeting_.holds_messages() || (greeting_.in_flight() && !suspects_.empty())) return;
   outbox_.send_releases([this, now](uint16_t id) {
     send_ack(PacketType::pubrel, id);
     await(id, 0, now);

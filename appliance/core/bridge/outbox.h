@@ -63,7 +63,7 @@ struct RunEvent {
   std::string reason;
 };
 
-class Outbox {
+class Outbox {  // Large class: the record, the sources and the broker all change the states of the same runs
  public:
   static constexpr size_t kRunsMax = 112;  // and as many of an earlier process
   static constexpr size_t kRunMessagesMax = 128;

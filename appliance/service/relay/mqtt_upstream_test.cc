@@ -582,6 +582,17 @@ TEST_F(MqttUpstreamTest, a_message_that_ends_the_connection_costs_only_itself) {
   EXPECT_EQ(source->counters().delivered, 180U);
 }
 
+TEST_F(MqttUpstreamTest, bad_messages_in_a_row_cause_no_back_off_beside_subscriptions) {
+  options.client.subscriptions = {{"a", 1}};
+  broker.react = [](const mqtt::Publish& m) { return m.topic.contains("no/") ? Reaction::close : Reaction::accept; };
+  start();
+  for (int i = 0; i < 20; ++i) append(1, 1, "no/" + std::to_string(i));
+  append(180);
+  run_finely(20s);
+  EXPECT_EQ(arrivals(), expected(200, 20));
+  EXPECT_EQ(source->counters().dead_lettered, 20U);
+}
+
 TEST_F(MqttUpstreamTest, messages_that_the_broker_ignores_between_accepted_ones_become_dead_letters) {
   broker.react = [](const mqtt::Publish& m) { return m.payload.ends_with('5') ? Reaction::ignore : Reaction::accept; };
   start();
