@@ -32,5 +32,14 @@ TEST(LinkRows, an_unreachable_upstream_has_its_cause_and_no_lag_of_zero) {
   EXPECT_TRUE(links.rows[0].at("cause") == "dc1:3706: refused" && links.rows[0].at("lag_seconds").is_null());
 }
 
+TEST(LinkRows, the_rate_omits_looped_events) {
+  admin::Status status{.routes = {{"logs", "dc"}}, .upstreams = {{.name = "dc"}}};
+  Rates rates;
+  route_reports(status, rates, Instant{});
+  status.routes[0].counters.delivered = 100;
+  status.routes[0].looped = 90;
+  EXPECT_EQ(route_reports(status, rates, Instant{1min}).at(0).events_a_minute, 10u);
+}
+
 }  // namespace
 }  // namespace ph::dashboard
