@@ -33,7 +33,8 @@ std::expected<ProxyUrl, std::string> parse_proxy_url(std::string_view text) {
 std::string without_login(std::string_view url) {
   const size_t at = url.rfind('@');
   if (at == url.npos) return std::string(url);
-  return std::string(url.starts_with(kProxyScheme) ? kProxyScheme : "").append(kSecretMark).append(url.substr(at));
+  const bool has_scheme = url.starts_with(kProxyScheme) || url.starts_with("https://");
+  return std::string(url.substr(0, has_scheme ? url.find("//") + 2 : 0)).append(kSecretMark).append(url.substr(at));
 }
 
 }  // namespace ph::settings

@@ -2,6 +2,7 @@
 #include "core/settings/system.h"
 
 #include "core/settings/key.h"
+#include "core/settings/proxy.h"
 #include "core/settings/rows.h"
 #include "core/settings/schema.h"
 
@@ -10,11 +11,7 @@ namespace {
 
 Key<System> proxy_key() {
   Key<System> key = text("proxy", &System::proxy, "HTTP proxy for the download of updates.");
-  key.show = [plain = key.show](const System& row) {  // a user name and password end with '@'
-    const size_t at = row.proxy.rfind('@');
-    if (at == std::string::npos) return plain(row);
-    return in_quotes(row.proxy.substr(0, row.proxy.find(':')) + "://(secret)" + row.proxy.substr(at));
-  };
+  key.show = [](const System& row) { return row.proxy.empty() ? std::string() : in_quotes(without_login(row.proxy)); };
   return key;
 }
 
