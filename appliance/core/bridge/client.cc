@@ -555,9 +555,11 @@ void Client::pump(Instant now) {
     if (window.only == 0) return;
     // With QoS 2, a message that overtakes a suspect would occupy a place at the broker until the verdict. A broker of
     // version 3 without a free place acknowledges the suspect and drops it.
-    uint16_t oldest = 0;
-    outbox_.for_each_unsent([&oldest](uint16_t id, const Message&) { oldest = oldest == 0 ? id : oldest; });
-    if (options_.version != Version::v5 && window.only != oldest) outbox_.lower_qos(window.only);
+    if (options_.version != Version::v5) {
+      uint16_t oldest = 0;
+      outbox_.for_each_unsent([&oldest](uint16_t id, const Message&) { oldest = oldest == 0 ? id : oldest; });
+      if (window.only != oldest) outbox_.lower_qos(window.only);
+    }
   }
   outbox_.send_messages(window, [this, now](const Message& message, uint16_t id, uint8_t qos, bool again) {
     return publish(message, id, qos, again, now);

@@ -41,9 +41,10 @@ void Sieve::accepted(Instant now) {
   good_ = adjacent ? Part{std::min(good_.first, present_.first), std::max(good_.last, present_.last)} : present_;
   refusals_ = 0;
   accepted_at_ = now;
-  // The server works, so the parked events get their verdict. They precede all others of the ordered phase.
-  if (phase_ == Phase::ordered) parts_.insert(parts_.begin(), parked_.begin(), parked_.end());
-  if (phase_ == Phase::ordered) parked_.clear();
+  if (phase_ != Phase::ordered) return;
+  // The server works, so the parked events get their verdict. They precede all other parts.
+  parts_.insert(parts_.begin(), parked_.begin(), parked_.end());
+  parked_.clear();
 }
 
 void Sieve::refused(bool content, Instant now) {

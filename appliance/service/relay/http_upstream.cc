@@ -71,7 +71,7 @@ struct HttpUpstream::Post {
   bool answered = false;    // a server had it, and it has failed: its events may be the reason
   unsigned suspicions = 0;  // failures since the server has accepted another request
   unsigned splits = 0;
-  uint64_t accepted_before = 0;          // number of accepted requests at the last attempt
+  uint64_t accepted_before = 0;          // proofs_ at the last attempt
   std::string reason;                    // of the last failure
   std::set<ByteView> categories{};       // of the request, once hold_back() has needed them
   Sifting* sifting = nullptr;            // of which it is the present part
