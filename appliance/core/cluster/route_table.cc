@@ -55,6 +55,8 @@ uint32_t RouteTable::number_of(ByteView name) const {
 void RouteTable::set_name(uint32_t number, std::string name) {
   if (number == size()) nodes_.emplace_back();
   nodes_[number].name = std::move(name);
+  for (auto& generation : ended_)
+    std::erase_if(generation, [&](const auto& ended) { return ended.second.last_node == number; });
   for (auto& [key, client] : clients_) {
     if (client.last_node == number) client.last_node = kNoNode;
     for (SessionRow* row : client.rows)
@@ -187,15 +189,30 @@ void RouteTable::index_session(SessionRow& session, const peer::Row& row) {
     static_cast<peer::SessionValue&>(session) = *peer::unpack<peer::SessionValue>(row.value);
     session.to_node = session.moved() ? number_of(session.to) : kNoNode;
     session.durable = row.durable;
-    session.client_ = &clients_[session.key];
+    session.client_ = &add_client(session.key);
     session.client_->rows.push_back(&session);
     at.present += !session.moved();
     at.durable += session.durable;
     at.online += session.online;
   }
-  if (before && before->rows.empty()) clients_.erase(old_key);
+  if (before && before->rows.empty()) remove_client(old_key);
   changed_.push_back(session.key);
   update_groups(session);
+}
+
+ClientRows& RouteTable::add_client(const std::string& key) {
+  ClientRows& client = clients_[key];
+  for (auto& generation : ended_)
+    if (const auto ended = generation.extract(key)) static_cast<LastDelivery&>(client) = ended.mapped();
+  return client;
+}
+
+void RouteTable::remove_client(const std::string& key) {
+  constexpr size_t kGenerationSize = 4096;
+  const auto client = clients_.extract(key);
+  if (client.mapped().last_node == kNoNode || client.mapped().last_node == kSelf) return;
+  if (ended_[0].size() >= kGenerationSize) ended_[1] = std::exchange(ended_[0], {});
+  ended_[0][key] = client.mapped();
 }
 
 void RouteTable::update_groups(const SessionRow& session) {

@@ -62,12 +62,15 @@ struct Location {
   uint64_t stamp = 0;
 };
 
-/// The rows with one session key.
-struct ClientRows {
-  std::vector<SessionRow*> rows;
-  // The node to which this node has last sent a message for the key, and the stamp of the session then.
+/// The node to which this node has last sent a message for a session key, and the stamp of the session then.
+struct LastDelivery {
   uint32_t last_node = kNoNode;
   uint64_t last_stamp = 0;
+};
+
+/// The rows with one session key.
+struct ClientRows : LastDelivery {
+  std::vector<SessionRow*> rows;
 };
 
 /// The rows of one node.
@@ -174,6 +177,8 @@ class RouteTable {
   void index_subscription(SessionRow& session, ByteView filter, const NodeRows::Value& value, bool add);
   void index_member(BySession& routes, ByteView group, const Subscriber& member, bool add);
   void index_session(SessionRow& session, const peer::Row& row);
+  ClientRows& add_client(const std::string& key);
+  void remove_client(const std::string& key);
   Group* find_group(ByteView group);
   void update_groups(const SessionRow& session);
   Location latest(const ClientRows* client, ByteView owner, bool follow) const;
@@ -183,6 +188,8 @@ class RouteTable {
   FilterSummary& summary_;
   std::deque<NodeRows> nodes_;
   std::unordered_map<std::string, ClientRows> clients_;  // by key
+  // Two generations of keys without rows. A message for an ended session can reach the next one, which needs a fence.
+  std::unordered_map<std::string, LastDelivery> ended_[2];
   topics::FilterIndex<Routes> index_;
   std::vector<std::string> changed_;
   uint64_t last_handle_ = 0;
