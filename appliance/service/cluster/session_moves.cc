@@ -14,6 +14,7 @@ constexpr Duration kTakeoverTimeout = 2s;      // of a CONNECT that only ends th
 constexpr Duration kStaleRowTime = 250ms;      // a row may belong to a session that has just ended
 constexpr Duration kSessionAbsenceMax = 5min;  // enough for a reboot or a failover
 constexpr Duration kMoveRetry = 500ms;
+constexpr Duration kClockNoise = 50ms;          // a smaller offset may be an error of its measurement
 constexpr size_t kIdleExaminedMax = 16 * 1024;  // rows in one turn
 
 }  // namespace
@@ -51,6 +52,12 @@ uint64_t SessionMoves::next_stamp(const std::string& key) {
   uint64_t latest = 0;
   if (const ClientRows* const client = context_.table.find_client(key))
     for (const SessionRow* row : client->rows) latest = std::max({latest, row->stamp, row->next_stamp});
+  // A node may lack the row of a CONNECT on a peer a moment ago, so all nodes use the clock that is furthest ahead.
+  const WallTime now = context_.loop.wall_now();
+  for (uint32_t node = 1; node < context_.peers.size(); ++node)
+    if (context_.peers[node].up() && context_.clock_ahead(node) > kClockNoise)
+      context_.shared.clock.observe(
+          HybridClock::at(std::chrono::floor<WallTime::duration>(now + context_.clock_ahead(node))), now);
   return std::max(context_.stamp(), context_.shared.clock.after(latest));
 }
 
