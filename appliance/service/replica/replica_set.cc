@@ -40,9 +40,13 @@ std::optional<Instant> ReplicaSet::step(const Listed& row) {
     const bool listed = contains(row.in_sync, replica.node);
     replica.was_in_sync |= listed;
     if (!replica.silent_since) replica.silent_since = context_.loop.now();
-    if (!stream.answers()) continue;
+    if (!stream.answers()) {
+      replica.returned_at = log_.completed();
+      continue;
+    }
     replica.silent_since.reset();
-    if (listed ? stream.copies_long() : stream.stored() == 0) continue;
+    // Batches wait for a replica outside the row only when it has stored its backlog.
+    if (listed ? stream.copies_long() : stream.stored() == 0 || stream.stored() < replica.returned_at) continue;
     add_name(required, replica.node);
     if (listed || stream.stored() >= log_.completed()) in_sync.push_back(replica.node);
   }

@@ -29,6 +29,7 @@ class ReplicaSet {
     std::string node;
     bool was_in_sync = false;
     std::optional<Instant> silent_since;
+    uint64_t returned_at = 0;  // completed position of the log when the replica was last silent
   };
 
   void begin_term(const Listed& row);
