@@ -14,6 +14,7 @@ constexpr Duration kCheckRetry = 200ms;
 constexpr Duration kCheckTimeout = 1500ms;
 constexpr Duration kSilenceMin = 1500ms;
 constexpr Duration kBulkTimeout = 10s;  // for a page of a snapshot or upload, and for a large revision
+constexpr Duration kPageTimeout = 4s;   // first attempt: the node has no tables while it waits for a lost call
 constexpr size_t kTargetsMax = 8;
 constexpr size_t kRecentBytesMax = 4UL * 1024 * 1024;
 
@@ -159,7 +160,11 @@ Result<std::vector<port::TableRevision>> Follower::revisions_after(uint64_t afte
 
 void Follower::read_snapshot(const std::string& from, uint64_t revision) {
   if (revision == 0) snapshot_.clear();
-  engine_->page(from, revision, kBulkTimeout, guarded(alive_, [this](Result<port::TablePage> page) {
+  const Instant asked = loop_.now();
+  const Duration timeout = pages_are_slow_ ? kBulkTimeout : kPageTimeout;
+  engine_->page(from, revision, timeout, guarded(alive_, [this, asked](Result<port::TablePage> page) {
+                  // After a timeout, the next attempt uses the other limit.
+                  if (loop_.now() - asked >= kPageTimeout) pages_are_slow_ = page || !pages_are_slow_;
                   if (!page) return retry(page.error().detail);
                   for (auto& row : page->rows) snapshot_.insert(snapshot_.end(), std::move(row));
                   if (!page->more) return on_snapshot(page->revision);

@@ -64,7 +64,8 @@ class Follower {
   std::optional<Instant> confirmed_;  // the copy has all writes that were committed before this time
   std::optional<Instant> quorum_since_;
   Instant progress_{};  // the watch was opened, or delivered a revision
-  Duration patience_;   // with a silent watch
+  bool pages_are_slow_ = false;
+  Duration patience_;  // with a silent watch
   std::string trouble_ = "no response yet";
   std::deque<port::TableRevision> recent_;  // all revisions after `recent_after_`, for replicants
   uint64_t recent_after_;
