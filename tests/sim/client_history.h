@@ -80,6 +80,7 @@ struct ClientHistory {
   std::vector<Publication> published;
   std::vector<Receipt> received;
   std::set<uint16_t> awaiting_release;       // packet ids
+  std::set<uint16_t> of_ended_session;       // those among them that were open when the client ended its session
   std::vector<std::string> protocol_errors;  // of the broker
 
   std::string will_token(size_t visit) const { return options.name + ".will" + std::to_string(visit); }

@@ -333,6 +333,9 @@ Excuse Excuses::overtaking(const ClientHistory& publisher, const ClientHistory& 
   const bool moved = std::popcount(to) > 1, disturbed = faults_.any(Faults::kAny, from | to, time);
   const bool unconfirmed = first.acknowledged > second.first_sent || !run_.waits_for_peers;
   if (std::popcount(from) > 1 && (disturbed || moved || unconfirmed)) return &limit::kPublisherMoved;
+  // A failover moves the publisher from the stand-in, which has the spools, to the next shard of its node.
+  if (disturbed && faults_.struck(Faults::kFailover, from, {first.first_sent, second.first_sent}))
+    return &limit::kPublisherFailover;
   if (first.sent > 1 && first_copy_failed(publisher, subscriber, earlier)) return &limit::kFirstCopy;
   if (first.qos == 0 && first.first_visit != second.first_visit &&
       faults_.calm(from, first.first_sent) + kDelayMax > second.first_sent)

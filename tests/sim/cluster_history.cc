@@ -127,7 +127,8 @@ class Checks {
         fail("session lost: {} at {}", client.options.name, seconds_text(v.accepted));
       exists = v.ending != Ending::session_ended;
     }
-    if (!client.received.empty() && broken("PUBREL", client.awaiting_release.empty(), excuses_.missing_release(client)))
+    const bool released = client.awaiting_release == client.of_ended_session;
+    if (!client.received.empty() && broken("PUBREL", released, excuses_.missing_release(client)))
       fail("no PUBREL: for {} with packet id {}", client.options.name, *client.awaiting_release.begin());
   }
 

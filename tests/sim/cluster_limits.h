@@ -63,6 +63,8 @@ inline constexpr Limit kLateMessage{"message delayed past its session", "cluster
                                     "A message that a fault has delayed"};
 inline constexpr Limit kPublisherMoved{"publisher changes its node", "cluster/docs/moves.md",
                                        "the publisher changes its node while the old one has a backlog"};
+inline constexpr Limit kPublisherFailover{"publisher's node fails over", "cluster/docs/moves.md",
+                                          "the publisher's node fails over with a backlog"};
 inline constexpr Limit kFirstCopy{"first copy refused or unrouted", "cluster/docs/moves.md",
                                   "its first copy was refused"};
 inline constexpr Limit kOldConnection{"QoS 0 of an earlier connection", "cluster/docs/moves.md",

@@ -37,7 +37,10 @@ void MqttClient::leave(Ending how, Duration away, std::string host) {
   if (state_ != State::ready && how != Ending::timeout) how = Ending::dropped;
   if (how == Ending::disconnected || how == Ending::session_ended) {
     mqtt::Disconnect disconnect;
-    if (how == Ending::session_ended) disconnect.properties.session_expiry = 0;
+    if (how == Ending::session_ended) {
+      disconnect.properties.session_expiry = 0;
+      history_.of_ended_session = history_.awaiting_release;
+    }
     send(disconnect);
   }
   if (how != Ending::dropped && how != Ending::timeout) left_open_.push_back(std::move(socket_));
@@ -127,6 +130,7 @@ void MqttClient::on_connack(const mqtt::Connack& connack) {
   if (!connack.session_present) {
     subscribed_ = false;
     history_.awaiting_release.clear();
+    history_.of_ended_session.clear();
     std::erase_if(unacknowledged_, [](const Outgoing& message) { return message.released; });
     for (Outgoing& message : unacknowledged_) message.id = 0;
   }
@@ -178,6 +182,7 @@ void MqttClient::send_publish(const Outgoing& message, bool dup) {
 void MqttClient::on_ack(const mqtt::Ack& ack) {
   if (ack.type == mqtt::PacketType::pubrel) {
     history_.awaiting_release.erase(ack.packet_id);
+    history_.of_ended_session.erase(ack.packet_id);
     return send_ack(mqtt::PacketType::pubcomp, ack.packet_id);
   }
   const auto message = std::ranges::find(unacknowledged_, ack.packet_id, &Outgoing::id);
