@@ -137,7 +137,9 @@ void add_member_verbs(CLI::App& group, int& code) {
     return give_up_members(o, "DELETE", http::percent_encode(o.name) + "/force_leave", "", "removed " + o.name);
   });
   force->add_option("name", options->name, "node.name of that node")->required();
-  force->footer("Its sessions are lost unless they have a replica. It stays out until its name is invited again.");
+  force->footer(
+      "Its sessions are lost unless they have a replica. It stays out until its name is invited again. "
+      "Without a quorum, use `cluster recover`.");
   CLI::App* const recover =
       add("recover", "make this stopped node the only core, after the majority of the cores is lost", recover_cluster);
   recover->footer(

@@ -6,6 +6,8 @@
 
 #include "base/log.h"
 #include "io/level_store.h"
+#include "io/tls.h"
+#include "service/admin/alarms_api.h"
 #include "service/admin/health_api.h"
 #include "service/admin/status.h"
 
@@ -39,10 +41,29 @@ Result<> WaitingStart::listen() {
   admin::add_waiting_routes(api_routes_, [this] { return status_document(); });
   api_ = std::make_unique<http::Server>(loop_, api_routes_, http::trust_local_user);
   PH_TRY(api_->listen(loop_, {settings_.api.socket, 0}));
+  add_alarm_routes(api_routes_, alarms_);
+  if (const auto listens = listen_for_health_checks(); !listens)
+    log_warn("api_not_served", {{"error", listens.error().to_string()}});
   // Ready as systemd means it: its start has a time limit, and this may take days.
   host::notify_ready("waits to start");
   watchdog_ = std::make_unique<host::Watchdog>(loop_, std::vector<port::Loop*>{});
   return {};
+}
+
+/// The API keys are in the store, so the network gets only the reason.
+Result<> WaitingStart::listen_for_health_checks() {
+  if (settings_.api.bind.empty()) return {};
+  PH_ASSIGN(const port::Endpoint at, port::parse_endpoint(settings_.api.bind));
+  port::ListenOptions options;
+  if (settings_.tls && settings_.api.tls.value_or(false)) {
+    PH_ASSIGN(options.tls, io::make_tls_server({.certificate_file = settings_.tls->cert,
+                                                .key_file = settings_.tls->key,
+                                                .peer = io::PeerCertificate::none}));
+  }
+  admin::add_waiting_health(health_routes_);
+  health_ = std::make_unique<http::Server>(
+      loop_, health_routes_, [](const http::Request&, const port::Peer&, const auto& done) { done(http::Caller{}); });
+  return health_->listen(loop_, at, std::move(options));
 }
 
 bool WaitingStart::wait(const Error& why) {

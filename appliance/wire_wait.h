@@ -23,7 +23,7 @@ class WaitingStart {
   static constexpr Duration kRetry = 1s;
 
   explicit WaitingStart(const settings::Settings& settings);
-  /// Answers at the API's socket while the start waits. Errors: net.*.
+  /// Answers at the API's socket and address while the start waits. Errors: net.*.
   Result<> listen();
   /// Waits because of `why`. False: the process is to end.
   bool wait(const Error& why);
@@ -31,6 +31,7 @@ class WaitingStart {
   bool stopping();
 
  private:
+  Result<> listen_for_health_checks();
   std::string status_document() const;
 
   const settings::Settings& settings_;
@@ -39,8 +40,8 @@ class WaitingStart {
   Instant started_;
   bool stopping_ = false;
   admin::Alarms alarms_;
-  http::Router api_routes_;
-  std::unique_ptr<http::Server> api_;
+  http::Router api_routes_, health_routes_;
+  std::unique_ptr<http::Server> api_, health_;
   std::unique_ptr<host::Watchdog> watchdog_;
 };
 

@@ -2,6 +2,8 @@
 import json
 import subprocess
 import time
+import urllib.error
+import urllib.request
 
 import link
 import pytest
@@ -44,6 +46,24 @@ def test_a_first_start_on_a_full_disk(net, small_disk):
     net.wait_drained()
     readers.check_once([readers.lines(far.events_dir, "clicks")], {"s": 100})
     net.stop()
+
+
+def test_the_health_check_has_the_reason_of_the_wait(net, small_disk):
+    address = f"127.0.0.1:{net.ports.take()}"
+    node = net.node("gw", listener=True, api={"bind": address})
+    small_disk(node.data, "32m")
+    fill(node.data / "ballast")
+    node.launch()
+    wait_until(lambda: "disk_full" in alarm_codes(node), 20, node.log)
+    with pytest.raises(urllib.error.HTTPError) as refusal:
+        urllib.request.urlopen(f"http://{address}/readyz", timeout=patience(10))
+    assert refusal.value.code == 503 and b"disk is full" in refusal.value.read()
+    listed = subprocess.run([str(node.program), "alarms", "list", "--socket", str(node.folder / "api.sock")],
+                            capture_output=True, text=True, timeout=patience(10))
+    assert "disk_full" in listed.stdout, listed
+    (node.data / "ballast").unlink()
+    node.wait_ready(5)
+    assert urllib.request.urlopen(f"http://{address}/readyz", timeout=patience(10)).status == 200
 
 
 def test_a_restart_on_a_full_disk_loses_nothing(net, small_disk):

@@ -75,6 +75,15 @@ void add_health_routes(http::Router& router, Health health) {
                .shape = http::Shape::text}});
 }
 
+void add_waiting_health(http::Router& router) {
+  const std::string reason =
+      error_json("STARTING", "the node waits to start, because its disk is full, failing or damaged");
+  router.add({"GET", "/livez", Role::anyone, [](const ExchangePtr& e) { e->respond(200, R"({"status":"alive"})"); }});
+  for (const char* path : {"/readyz", "/status", "/api/v5/load_rebalance/availability_check"})
+    router.add({"GET", path, Role::anyone, [reason](const ExchangePtr& e) { e->respond(503, reason); }});
+  router.set_fallback(http::error_response(503, "STARTING", "the node waits to start"));
+}
+
 void add_waiting_routes(http::Router& router, const std::function<std::string()>& status) {
   static constexpr const char* kCode = "STARTING";
   static constexpr const char* kMessage = "the node waits to start";

@@ -28,5 +28,7 @@ void add_health_routes(http::Router& router, Health health);
 /// Adds the routes of a node that waits to start, for its Unix socket. /api/v5/status has the document of `status`. All
 /// other paths respond with 503 and an error, and /status has the members of both.
 void add_waiting_routes(http::Router& router, const std::function<std::string()>& status);
+/// Adds the health checks of such a node for callers without credentials.
+void add_waiting_health(http::Router& router);
 
 }  // namespace ph::admin
