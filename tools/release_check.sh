@@ -42,7 +42,7 @@ run_step() {
       ;;
     package) tools/dev package --try ;;
     debian-*) tools/debian.sh "${1#debian-}" readme ;;
-    races) tools/dev test --preset tsan --target posthouse '^integration\.cluster_' ;;
+    races) tools/dev test --preset tsan --target posthouse --target delay_proxy '^integration\.cluster_' ;;
     fuzz) tools/dev fuzz 10 ;;
     long) tools/dev test --full --label 'integration|spec|interop' ;;
     image-x86-64)
