@@ -8,6 +8,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -43,6 +44,8 @@ struct OpenStream {
   uint64_t assigned = UINT64_MAX;  // end of all positions ever returned. A receiver with a higher one proves that the
                                    // disk of this node was restored from an older copy. UINT64_MAX: unknown
   std::vector<std::string> receivers;  // addresses that may have events above `settled`; ask them first
+  std::map<std::string, uint64_t>
+      assigned_at{};  // replaces `assigned` for receivers that earlier runs have not reached
 };
 
 /// Counters of a route and target, in events unless noted. in = delivered + dropped + dead_lettered + queued.
@@ -106,6 +109,8 @@ class EventSource {
   /// Call before the first part of `stream` is sent to `receiver`. `durable` runs when this is on disk; send nothing of
   /// the stream to that receiver earlier. After a crash, the source lists the receiver in OpenStream::receivers.
   virtual void will_use(StreamId stream, const std::string& receiver, Task durable) = 0;
+  /// Call when a receiver has reported its positions of all streams, before the next call of next().
+  virtual void answered(const std::string& /*receiver*/) {}
 
   /// Reports that a receiver has had [first, last) of a batch without events since an earlier run. Call it before the
   /// advanced() that passes the batch.

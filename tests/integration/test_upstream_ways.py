@@ -137,3 +137,58 @@ def test_a_restored_disk_is_noticed_after_new_events_and_another_restart(net):
     far.start()
     edge.wait_idle()
     readers.check_once([readers.lines(far.events_dir, "messages")], {"a": 45})
+
+
+def test_a_restored_source_file_may_grow_before_the_node_starts(net):
+    far = net.receiver("far")
+    edge = net.edge("edge", [far], agent={"mode": "tail"})
+    data, log = edge.tables["node"]["data_dir"], edge.source_dir / "clicks/a.log"
+    net.start()
+    for first, count in ((0, 5), (5, 10)):
+        writers.append_lines(log, "a", first, count)
+        wait_until(lambda end=first + count: edge.total("delivered") == end, 20, "the first events")
+        edge.stop()
+        if first == 0:
+            copy = shutil.copytree(data, f"{data}.copy")
+            edge.start()
+    os.truncate(log, 5 * writers.LINE_BYTES)
+    shutil.rmtree(data)
+    shutil.copytree(copy, data)
+    writers.append_lines(log, "a", 15, 30)
+    edge.start()
+    wait_until(lambda: len(set(readers.lines_so_far(far.events_dir, "clicks"))) == 45, 20, "all lines")
+    readers.check_once([readers.lines(far.events_dir, "clicks")], {"a": 45})
+
+
+def test_a_restored_disk_is_noticed_by_a_receiver_that_returns_after_another_one(net):
+    first, second = net.receiver("first"), net.receiver("second")
+    edge = net.node("edge", listener=True, upstreams={"next": [first.link, second.link]},
+                    routes=[{"name": "messages", "topics": ["#"], "to": ["next"]}])
+    data = edge.tables["node"]["data_dir"]
+
+    def send(numbers):
+        client = mqtt.Client(edge.mqtt_port)
+        for number in numbers:
+            client.publish("m", writers.line("a", number)[:-1], 1)
+        client.close()
+
+    def deliver_to(receiver, numbers):
+        receiver.start()
+        edge.start()
+        send(numbers)
+        edge.wait_idle()
+        edge.stop()
+        receiver.stop()
+
+    deliver_to(first, range(3))
+    deliver_to(second, range(3, 5))
+    copy = shutil.copytree(data, f"{data}.copy")
+    deliver_to(first, range(5, 15))
+    shutil.rmtree(data)
+    shutil.copytree(copy, data)
+    deliver_to(second, range(15, 17))
+    edge.start()
+    send(range(17, 45))
+    edge.stop()
+    deliver_to(first, [])
+    readers.check_once([readers.lines(r.events_dir, "messages") for r in (first, second)], {"a": 45})

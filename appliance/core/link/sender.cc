@@ -69,6 +69,7 @@ SenderQueue& SenderCore::open(SourceIndex source, const SenderStream& stream) {
       if (peers_[r].place != place) break;
       s.use[r].state = ReceiverProgress::State::durable;
       s.use[r].unasked = true;
+      if (stream.assigned_at.contains(address)) s.use[r].assigned = stream.assigned_at.at(address);
     }
   }
   if (options_.strict) load_range_owners(s, stream);

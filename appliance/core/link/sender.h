@@ -36,6 +36,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -119,6 +120,7 @@ struct SenderStream {
   std::vector<std::string> receivers;
   std::vector<SenderOwned> owned;  // strict
   uint64_t published = 0;          // strict: lower positions are published, even if the cursor of the source is older
+  std::map<std::string, uint64_t> assigned_at{};  // by address: a lower `assigned` for this receiver
 };
 
 namespace effect {
@@ -311,6 +313,7 @@ class Sender {
   virtual std::vector<SenderEffect> take_effects() = 0;
 
   virtual std::vector<ReceiverStatus> receivers() const = 0;
+  virtual ReceiverState state(ReceiverIndex receiver) const = 0;
   virtual uint64_t unacked_events() const = 0;
   virtual uint64_t unacked_bytes() const = 0;
   /// Strict: number of batches whose owner is no longer configured. They wait for it until strict_give_up or give_up().

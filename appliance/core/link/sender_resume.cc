@@ -102,7 +102,7 @@ bool SenderCore::resume_stream(ReceiverIndex r, SenderQueue& s, const Resumed::S
   if (!std::all_of(reported.accepted.begin(), reported.accepted.end(), known) ||
       !std::all_of(reported.rejects.begin(), reported.rejects.end(), known))
     return false;
-  uint64_t possible = std::max(s.assigned, s.settled);
+  uint64_t possible = std::max(std::min(s.assigned, use.assigned), s.settled);
   for (size_t other = 0; other < peers_.size(); ++other)  // one node may have several addresses
     if (peers_[other].node == peers_[r].node) possible = std::max(possible, s.use[other].sent_below);
   if (renewed_.contains(s.id)) {  // kept only for its far acknowledgements

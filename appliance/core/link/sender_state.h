@@ -77,6 +77,7 @@ struct ReceiverProgress {
   uint32_t hold_epoch = 0;            // number of HOLDs on this connection
   uint64_t uncertain = 0;             // batches with this receiver among `maybe`
   uint64_t sent_below = 0;            // end of the positions that this run sent to it
+  uint64_t assigned = UINT64_MAX;     // SenderStream::assigned_at
   uint64_t known_below = 0;           // end of the positions in its RESUMED
 };
 
@@ -220,6 +221,7 @@ class SenderCore final : public Sender {  // Large class: one state machine for 
   Instant deadline() const override;
   std::vector<SenderEffect> take_effects() override;
   std::vector<ReceiverStatus> receivers() const override;
+  ReceiverState state(ReceiverIndex r) const override { return peers_[r].state; }
   uint64_t unacked_events() const override { return unacked_events_; }
   uint64_t unacked_bytes() const override { return unacked_bytes_; }
   uint64_t stranded_batches() const override;

@@ -8,6 +8,7 @@
 #include "service/agent/agent_source.h"
 #include "service/agent/generation_table.h"
 #include "service/agent/ledger.h"
+#include "service/agent/reserved_positions.h"
 #include "service/agent/retirement.h"
 #include "service/agent/scan.h"
 #include "service/agent/source_reader.h"
@@ -211,7 +212,7 @@ void AgentImpl::stop(port::Task done) {
   // The next start needs the generations that are in flight now.
   table_.each([this](Generation& g) {
     for (auto& c : g.cursors)
-      if (c->read != c->settled) ledger_.touch(*c);
+      if (release_positions(*c) || c->read != c->settled) ledger_.touch(*c);
   });
   // After the dead letters whose write has begun: the cursors of their targets are not stored before. Otherwise the
   // next start would send their events again, in other blocks, and the letters would be written once more.

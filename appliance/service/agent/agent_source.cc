@@ -119,6 +119,7 @@ std::optional<port::Batch> AgentSource::next(size_t bytes_max) {
 port::Batch AgentSource::hand_out(Cursor& c, SourceReader::Read read) {
   port::Batch& batch = read.batch;
   c.read = batch.last;
+  c.sent_below = std::max(c.sent_below, c.read);
   c.read_window = read.window;
   c.in_oversize = read.in_oversize;
   c.handed.push_back({batch.last, read.window, parts_.loop.wall_now(), batch.events});
@@ -269,7 +270,7 @@ void AgentSource::renew_cursor(Cursor& c) {
   let_go(c);
   streams_.renew(c, parts_.loop.random());
   c.again = false;  // the planned entries have the previous stream
-  c.reserved = c.asked = 0;
+  c.reserved = c.asked = c.sent_below = 0;
   c.read_when_asked = c.settled;
   c.reserving = false;
   queued_events_ -= std::min(c.queued_events, queued_events_);

@@ -6,11 +6,12 @@
 namespace ph::agent {
 namespace {
 
-/// Returns the end of the positions that can have been returned: the end of the file. If a receiver has a higher one,
-/// the disk of this node was restored from an older copy. For a file that was not found yet, only an old size is known.
+/// Returns the end of the positions that can have been returned. If a receiver has a higher one, the disk of this node
+/// was restored from an older copy. For a file that was not found yet, only an old size is known.
 uint64_t assigned(const Cursor& c) {
   if (c.end) return c.lost ? std::max(*c.end, c.reserved) : *c.end;
-  return c.generation->verified ? std::max(c.generation->size, c.read) : std::max(c.reserved, c.read);
+  if (!c.generation->verified) return std::max(c.reserved, c.read);
+  return std::max(c.reserved == 0 ? c.generation->size : std::min(c.generation->size, c.reserved), c.read);
 }
 
 }  // namespace

@@ -95,6 +95,8 @@ struct Cursor {  // Large class: the record of a target's progress
   uint64_t reserved = 0;  // durable
   uint64_t asked = 0;     // of the record written last; at or behind reserved
   uint64_t read_when_asked = 0;
+  uint64_t sent_below = 0;      // end of the positions that this run has handed out, or an earlier one has reserved
+  bool stopped = false;         // nothing more is reserved
   bool reserving = false;       // a write was asked for
   std::vector<Past> past;       // streams before the present one, ascending
   uint64_t far_own = 0;         // of the present stream, which begins where the last past one ended

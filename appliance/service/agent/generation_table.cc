@@ -92,7 +92,7 @@ Generation& GenerationTable::load(GenerationRecord record, std::map<std::string,
       c->end = r.end;
       c->window = c->stored_window = r.window;
       c->receivers = std::move(r.receivers);
-      c->reserved = c->asked = r.reserved;
+      c->reserved = c->asked = c->sent_below = r.reserved;
       c->read_when_asked = r.settled;
       uint64_t far = c->far;
       for (PastStream& p : r.past) {

@@ -10,11 +10,20 @@ constexpr uint64_t kReserveMax = 16 * 1024 * 1024;  // reserved beyond the minim
 }  // namespace
 
 void reserve_positions(Cursor& c, uint64_t step_max) {
+  if (c.stopped) return;
   if (c.receivers.empty()) return;  // nothing leaves before will_use(), and that comes here
   uint64_t ahead = 2 * step_max;
   ahead += std::min<uint64_t>(2 * (c.read - std::min(c.read, c.read_when_asked)), kReserveMax);
   c.read_when_asked = c.read;
   c.asked = std::max(c.asked, c.read + ahead);
+}
+
+bool release_positions(Cursor& c) {
+  c.stopped = true;
+  const uint64_t sent = std::max({c.sent_below, c.read, uint64_t{1}});  // 0 stands for an unknown end
+  if (c.asked <= sent) return false;
+  c.asked = sent;
+  return true;
 }
 
 bool may_send(const Cursor& c, uint64_t step_max) {

@@ -13,6 +13,9 @@ namespace ph::agent {
 /// Sets the end of the positions that may be sent once the cursor's record, which is about to be written, is durable.
 /// `step_max`: no read takes the cursor further.
 void reserve_positions(Cursor& c, uint64_t step_max);
+/// Reduces the reservation to the positions that were sent, at a stop. The next run then notices a restored disk at any
+/// later position of a receiver. Returns true if the record has to be written.
+bool release_positions(Cursor& c);
 /// Returns true if the next events of the cursor may be sent.
 bool may_send(const Cursor& c, uint64_t step_max);
 

@@ -166,7 +166,12 @@ class Upstream::Link : public port::ConnectionHandler {
         up_.options_.remote_interest->update(up_.options_.name, address(), *interest);
       return;
     } else {
+      const bool resumed = std::holds_alternative<link::Resumed>(frame);
       up_.sender_->received(index_, frame, up_.loop_.now());
+      if (resumed && up_.sender_->state(index_) == link::ReceiverState::ready) {
+        up_.apply_effects();  // a source gets the renewal first
+        for (port::EventSource* source : up_.sources_) source->answered(address());
+      }
     }
     up_.soon();
   }
@@ -267,6 +272,7 @@ void Upstream::start() {
         sources_[i]->far_advanced(s.stream, s.far);
       }
       auto& known = streams.emplace_back(s.stream, s.settled, s.far, s.assigned, std::move(s.receivers));
+      known.assigned_at = std::move(s.assigned_at);
       if (!options_.range_owners) continue;
       known.owned = options_.range_owners->owned(s.stream);
       known.published = options_.range_owners->published(s.stream);

@@ -58,14 +58,14 @@ Result<> LogSource::load() {
     log_warn("spool_ages_lost", {{"route", options_.route}, {"target", options_.target}});
   if (waited && !options_.keep) batch.remove(key("waited"));
   PH_ASSIGN(const auto unconfirmed, store_.get(key("unconfirmed")));
-  if (options_.link && !stream_.receivers().empty()) {
-    unconfirmed_ = unconfirmed ? Reader(*unconfirmed).varint() : log_.durable_end();
-    std::string value;
-    put_varint(value, *unconfirmed_);
-    batch.put(key("unconfirmed"), value);
-  } else if (unconfirmed) {
-    batch.remove(key("unconfirmed"));
+  if (options_.link)
+    for (const std::string& receiver : stream_.receivers()) unconfirmed_[receiver] = log_.durable_end();
+  for (Reader in(unconfirmed ? ByteView(*unconfirmed) : ByteView()); in.ok() && !in.at_end();) {
+    const auto it = unconfirmed_.find(std::string(in.sized()));
+    const uint64_t end = in.varint();
+    if (in.ok() && it != unconfirmed_.end()) it->second = end;
   }
+  if (unconfirmed || !unconfirmed_.empty()) write_unconfirmed(batch);
   PH_TRY(store_.write(batch, false));
   PH_TRY(letters_.load(queue_.settled()));
   watch_ = log_.watch([this] { apply_limits(); });
@@ -83,7 +83,8 @@ std::vector<port::OpenStream> LogSource::open_streams() {
   open.settled = queue_.settled();
   open.far = stream_.far();
   // A receiver is on disk before it gets the first record.
-  open.assigned = stream_.receivers().empty() ? open.settled : unconfirmed_.value_or(log_.durable_end());
+  open.assigned = stream_.receivers().empty() ? open.settled : log_.durable_end();
+  open.assigned_at = unconfirmed_;
   open.receivers.assign(stream_.receivers().begin(), stream_.receivers().end());
   std::vector<port::OpenStream> all{open};
   for (const LateRange& r : queue_.late().ranges()) all.push_back({r.stream, r.settled, r.far, r.last, open.receivers});
@@ -92,26 +93,39 @@ std::vector<port::OpenStream> LogSource::open_streams() {
 
 std::optional<port::Batch> LogSource::next(size_t bytes_max) {
   waiting_ = true;
-  if (unconfirmed_ && !renewing_) confirm();
-  if (renewing_ || unconfirmed_ || letters_.full()) return std::nullopt;
+  if (renewing_ || confirming_ > 0 || letters_.full()) return std::nullopt;
   LogQueue::Pulled pulled = queue_.next(stream_.id(), bytes_max, local_);
   waiting_ = !pulled.batch;
   changed(pulled.write);
   return std::move(pulled.batch);
 }
 
-void LogSource::confirm() {
-  if (std::exchange(confirming_, true)) return;
+void LogSource::write_unconfirmed(port::WriteBatch& batch) const {
+  std::string value;
+  for (const auto& [receiver, end] : unconfirmed_) {
+    put_sized(value, receiver);
+    put_varint(value, end);
+  }
+  if (value.empty())
+    batch.remove(key("unconfirmed"));
+  else
+    batch.put(key("unconfirmed"), value);
+}
+
+void LogSource::answered(const std::string& receiver) {
+  if (renewing_ || unconfirmed_.erase(receiver) == 0) return;
+  ++confirming_;
   auto removed = std::make_shared<bool>(false);
   port::WriteBatch batch;
-  batch.remove(key("unconfirmed"));
+  write_unconfirmed(batch);
   disk_.run([removed, batch = std::move(batch), &store = store_] { *removed = store.write(batch, true).has_value(); },
             [this, alive = alive_, removed] {
               if (!*alive) return;
               // A full disk must not stop the delivery that frees it. The entry then causes at most a renewal.
               if (!*removed)
                 log_warn("spool_confirmation_not_written", {{"route", options_.route}, {"target", options_.target}});
-              unconfirmed_.reset();
+              --confirming_;
+              waiting_ = true;
               wake();
             });
 }
@@ -237,6 +251,7 @@ void LogSource::renew(StreamId stream) {
   queue_.rewind();
   stream_.renew([this] {
     renewing_ = false;
+    while (!unconfirmed_.empty()) answered(std::string(unconfirmed_.begin()->first));  // no receiver has the new stream
     waiting_ = true;
     wake();
   });

@@ -11,8 +11,8 @@
 // memory, and a start needs no scan.
 //
 // A restored disk is noticed when a receiver has more positions than the log had at the start. New records would hide
-// that after another restart. The store entry `unconfirmed` (varint) keeps that end of the log until a receiver has
-// been asked; no record leaves before the entry is removed.
+// that after another restart. The store entry `unconfirmed` (for each receiver: sized address, varint) keeps that end
+// of the log until the receiver has answered. No record leaves while the entry is being changed.
 //
 // The cursor moves in one of two ways, never both:
 //   advanced()         an upstream: the cursor is written within persist_after, in one synced batch with the counters
@@ -62,6 +62,7 @@ class LogSource final : public port::EventSource {
   std::optional<port::Batch> next(size_t bytes_max) override;
   void on_ready(port::Task ready) override { ready_ = std::move(ready); }
   void will_use(StreamId stream, const std::string& receiver, port::Task durable) override;
+  void answered(const std::string& receiver) override;
   void advanced(StreamId stream, uint64_t settled, uint64_t events, uint64_t duplicates) override;
   port::WriteBatch advance_entries(StreamId stream, uint64_t settled, uint64_t events) override;
   void far_advanced(StreamId stream, uint64_t far) override;
@@ -91,7 +92,7 @@ class LogSource final : public port::EventSource {
   std::optional<uint64_t> set_outcome(StreamId stream, uint64_t first, uint64_t last, const Outcome& outcome);
   void apply_limits();
   void wake();
-  void confirm();
+  void write_unconfirmed(port::WriteBatch& batch) const;
   void report_settled(const CursorEntry& entry);
   void report_far();
   void changed(Write write);
@@ -114,11 +115,11 @@ class LogSource final : public port::EventSource {
   std::move_only_function<void(StreamId)> closed_;
   std::unique_ptr<port::Timer> persist_timer_;
 
-  std::optional<uint64_t> unconfirmed_;
-  bool confirming_ = false;
-  bool local_ = false;     // moved by advance_entries()
-  bool renewing_ = false;  // the new stream id is not durable yet
-  bool waiting_ = true;    // next() had nothing
+  std::map<std::string, uint64_t> unconfirmed_;  // by receiver
+  size_t confirming_ = 0;                        // open writes
+  bool local_ = false;                           // moved by advance_entries()
+  bool renewing_ = false;                        // the new stream id is not durable yet
+  bool waiting_ = true;                          // next() had nothing
   bool woken_ = false;
   bool dirty_ = false;
   bool persisting_ = false;
