@@ -34,6 +34,12 @@ TEST(ClusterSeeds, keep_all_promises) {
   run_seeds(false);
 }
 
+// In this run, two nodes pass messages to each other for two seconds, because each one has a stale row of the other.
+TEST(ClusterSeeds, a_loop_between_stale_tables_loses_no_message) {
+  const RunningSeed seed(kClusterCommand, 4913);
+  EXPECT_EQ(run_cluster_seed(4913, false).failures, "");
+}
+
 TEST(FailoverSeeds, keep_all_promises) {
   run_seeds(true);
 }

@@ -9,7 +9,8 @@ constexpr Duration kFenceTimeout = 4s;                  // without progress of t
 constexpr size_t kHeldBytesMax = size_t{64} << 20;      // above, all fences end
 constexpr uint64_t kSpoolExcess = uint64_t{256} << 20;  // for messages that cannot be refused, such as wills
 constexpr size_t kRecipientsMax = 4096;                 // of one record
-constexpr uint8_t kHopsMax = 250;                       // ends a loop between nodes whose tables differ
+constexpr uint8_t kHopsMax = 64;     // then a delivery is in a loop between nodes whose tables differ,
+constexpr Duration kLoopPause = 1s;  // and waits so long for the tables
 
 size_t held_weight(const broker::Delivery& delivery) {
   return sizeof(delivery) + delivery.message->bytes();
@@ -122,7 +123,7 @@ void Forwarder::place(broker::Delivery delivery, const broker::PublishCompletion
     held_bytes_ += held_weight(delivery);
     ++context_.counters.held;
     // The move of a locked session waits for the acknowledgements of its own messages, so they must not wait for it.
-    const bool waits = ack && context_.options.policy.waits_for_peers && !step.hold->locked &&
+    const bool waits = ack && context_.options.policy.waits_for_peers && !step.hold->locked && step.hold->fence &&
                        context_.peers[step.hold->fence->node].up() &&
                        context_.loop.now() - step.hold->fence->began < PeerQueue::kAckTimeout;
     return step.hold->items.push_back({std::move(delivery), waits ? hold_with_timeout(ack) : nullptr});
@@ -225,7 +226,13 @@ Forwarder::Step Forwarder::next_step(peer::Recipient& recipient) {
   if (hold && hold->locked) return {hold};
   ClientRows* const client = context_.table.find_client(recipient.key);
   const Location to = context_.table.next_hop(client, recipient.owner);
-  if (!to.row || to.row->clean_stamp > recipient.stamp || (to.node != kSelf && recipient.hops >= kHopsMax)) return {};
+  if (!to.row || to.row->clean_stamp > recipient.stamp) return {};
+  if (to.node != kSelf && recipient.hops >= kHopsMax) {
+    recipient.hops = 2;  // as for any forwarded delivery
+    Hold& paused = holds_[recipient.key];
+    if (!paused.retry_at) paused.retry_at = context_.loop.now() + kLoopPause;
+    return {&paused};
+  }
 
   // A recipient with a later stamp has passed the old node already: the fence comes after it.
   if (recipient.hops == 0 || recipient.stamp < client->last_stamp) {
@@ -266,6 +273,7 @@ void Forwarder::set_locked(const std::string& key, bool locked) {
 /// Dispatches the held items again, in their order. Those that still have to wait return to the hold.
 void Forwarder::release(const std::string& key) {
   const auto it = holds_.find(key);
+  it->second.retry_at.reset();
   if (it->second.locked) return;
   std::vector<Held> items = std::exchange(it->second.items, {});
   if (!it->second.fence) holds_.erase(it);
@@ -316,8 +324,9 @@ void Forwarder::tick() {
   const Instant now = context_.loop.now();
   for (; !ack_timeouts_.empty() && ack_timeouts_.front().first <= now; ack_timeouts_.pop_front())
     ack_timeouts_.front().second();
-  std::vector<std::string> late;
+  std::vector<std::string> late, paused;
   for (auto& [key, hold] : holds_) {
+    if (hold.retry_at && now >= *hold.retry_at) paused.push_back(key);
     if (!hold.fence) continue;
     OpenFence& fence = *hold.fence;
     const uint64_t acknowledged = std::min(queues_[fence.node].acknowledged(), fence.position);
@@ -327,6 +336,8 @@ void Forwarder::tick() {
   }
   context_.counters.fence_timeouts += late.size();
   for (const std::string& key : late) end_fence(key, kNoNode, 0);
+  for (const std::string& key : paused)
+    if (holds_.contains(key)) release(key);
 }
 
 }  // namespace ph::cluster

@@ -79,6 +79,7 @@ class Forwarder {
   struct Hold {
     bool locked = false;
     std::optional<OpenFence> fence;
+    std::optional<Instant> retry_at;  // of deliveries that were in a loop
     std::vector<Held> items;
 
     void release_acks() {
