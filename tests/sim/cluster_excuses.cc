@@ -348,6 +348,13 @@ Excuse Excuses::overtaking(const ClientHistory& publisher, const ClientHistory& 
     return &limit::kLateMessage;
   if (!moved || !subscriber.options.durable) return nullptr;
   if (split(subscriber, time)) return &limit::kMerge;
+  // The session has left a node and returned there between the two messages, or just before them.
+  for (size_t i = 2; i < subscriber.visits.size(); ++i) {
+    const Visit &left = subscriber.visits[i - 2], &away = subscriber.visits[i - 1], &back = subscriber.visits[i];
+    if (left.host == back.host && away.host != back.host && away.began + kRowDelay > first.first_sent &&
+        back.began < second.first_sent && second.first_sent < back.began + kRowDelay)
+      return &limit::kReturn;
+  }
   if (!disturbed) return nullptr;
   if (faults_.struck(Faults::kCrash, from | to, time)) return &limit::kRestartInMove;
   // The fence has begun after the first message, and has ended before the second one arrived.
@@ -395,6 +402,7 @@ Excuse Excuses::lost_will(const ClientHistory& client, size_t visit) const {
   };
   if (concurrent(visit + 1) || (concurrent(visit) && v.reason == mqtt::ReasonCode::session_taken_over))
     return &limit::kLaterConnect;
+  if (v.reason == mqtt::ReasonCode::session_taken_over && split(client, {v.ended, v.ended})) return &limit::kMergedWill;
   if (!faults_.struck(Faults::kCrash, node, will)) return nullptr;
   return first_of(
       {{faults_.struck(Faults::kCrash, node, {v.began, faults_.calm(node, v.accepted, kWritesWait) + kCommitMax}),

@@ -72,6 +72,8 @@ inline constexpr Limit kOldConnection{"QoS 0 of an earlier connection", "cluster
 inline constexpr Limit kFenceTimeout{"fence timeout", "cluster/docs/moves.md", "the old way makes no progress for 4 s"};
 inline constexpr Limit kRestartInMove{"restart during a move", "cluster/docs/moves.md",
                                       "a node restarts during the move"};
+inline constexpr Limit kReturn{"return to the same node", "cluster/docs/moves.md",
+                               "the session returns to A before C has seen it leave"};
 inline constexpr Limit kNoFence{"no fence", "cluster/docs/moves.md", "is not up any more, so that C sends no fence"};
 inline constexpr Limit kDisconnect{"DISCONNECT not stored", "broker/docs/durability.md",
                                    "or that its will was published"};
