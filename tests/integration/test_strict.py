@@ -52,8 +52,9 @@ def test_nothing_is_lost_and_nothing_published_twice(net, rng, full):
     assert most > 0, "nothing was ever in flight"
     assert edge.total("maybe_duplicate") == 0
     for one in far:
-        # The edge is drained when one receiver has published; the others receive the decision after that.
-        wait_until(lambda one=one: one.status()["receiver"]["staged_batches"] == 0, 20, "something stays staged")
+        # The edge is drained when one receiver has published; the others receive the decision after that. If
+        # the stream has closed meanwhile, they drop its batches within two minutes.
+        wait_until(lambda one=one: one.status()["receiver"]["staged_batches"] == 0, 140, "something stays staged")
         assert one.status()["receiver"]["staged_lost"] == 0
     edge.balanced()
     net.stop()

@@ -67,7 +67,8 @@ Staging::Staging(std::unique_ptr<spool::SegmentLog> log, uint64_t bytes_max, Int
       committer_(committer),
       shares_(kBatchesMax / 2, bytes_max / 2, *log_, loop),
       retry_(loop.make_timer()),
-      sweep_(loop.make_timer()) {}
+      sweep_(loop.make_timer()),
+      look_(loop.make_timer()) {}
 
 Staging::~Staging() {
   *alive_ = false;
@@ -102,6 +103,7 @@ Result<> Staging::load() {
   log_->release_below(kept_.empty() ? log_->durable_end() : *kept_.begin());
   for (uint64_t sequence : kept_) release_around(sequence + 1);
   sweep_->start(kSweepInterval, [this] { sweep(); });
+  look_regularly();
   return {};
 }
 
@@ -130,8 +132,14 @@ void Staging::sweep() {
   }
   if (!heard.empty()) committer_.request_alone(std::move(heard), [] {});
   for (const link::StreamKey& key : silent) sweep(key, "silent");
-  drop_abandoned();
   sweep_->start(kSweepInterval, [this] { sweep(); });
+}
+
+void Staging::look_regularly() {
+  look_->start(kAskedAfter, [this] {
+    if (!streams_.empty()) drop_abandoned();
+    look_regularly();
+  });
 }
 
 void Staging::sweep(const link::StreamKey& key, std::string_view why) {

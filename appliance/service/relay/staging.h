@@ -130,6 +130,7 @@ class Staging {
   int64_t now_seconds() const;
   void sweep();
   void sweep(const link::StreamKey& key, std::string_view why);
+  void look_regularly();
   void drop_abandoned();
 
   std::unique_ptr<spool::SegmentLog> log_;
@@ -148,6 +149,7 @@ class Staging {
   std::set<std::tuple<link::StreamKey, uint64_t, uint64_t>> again_;
   std::unique_ptr<port::Timer> retry_;
   std::unique_ptr<port::Timer> sweep_;
+  std::unique_ptr<port::Timer> look_;
   std::function<Senders()> asked_;
   Instant look_at_{};
   StagingStats stats_;
