@@ -189,7 +189,8 @@ TEST_F(NodeFiles, a_request_keeps_its_names_and_another_implementation_accepts_i
   const std::string request = ask();
   write_file(dir / "csr", request);
   const std::string shown = shell("openssl req -noout -verify -text -in " + (dir / "csr"));
-  EXPECT_TRUE(contains(shown, "verify OK") && contains(shown, "CN = edge-1")) << shown;
+  EXPECT_TRUE(contains(shown, "verify OK") && (contains(shown, "CN = edge-1") || contains(shown, "CN=edge-1")))
+      << shown;
   EXPECT_TRUE(
       contains(shown, "DNS:edge-1, DNS:edge.example.org, IP Address:10.0.0.1, IP Address:2001:DB8:0:0:0:0:0:1"));
   write_file(dir / "crt", certificate_for(request));

@@ -133,6 +133,7 @@ def test_two_cores_serve_everything_acknowledged_after_a_power_cut(make_five, de
     devices = [device(node, node.name, ["t/#"]) for node in cluster]
     add_user(cluster.nodes[3], "operator")
     cluster.wait_agreed(routes=5)
+    cluster.wait_replicas()  # a session without one waits for its core
     with TableWriter(cluster) as writer:
         wait_until(lambda: writer.removed, 60)
         for one in devices:

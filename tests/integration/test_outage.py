@@ -160,7 +160,8 @@ def test_s7_the_default_configuration_waits_as_long_as_it_takes(net, full):
     assert max(gaps) < 13, gaps
     if full:
         capped = gaps[-6:]
-        assert min(capped) > 4 and len({round(gap, 1) for gap in capped}) > 1, f"no cap or no jitter: {gaps}"
+        # A delay is between a third of the cap of 10 s and the cap (core/link/sender_resume.cc).
+        assert min(capped) > 3.3 and len({round(gap, 1) for gap in capped}) > 1, f"no cap or no jitter: {gaps}"
     far.start()
     wait_until(lambda: far.total("delivered") == 1000, 20)
     net.wait_drained()
