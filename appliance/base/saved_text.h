@@ -1,0 +1,23 @@
+// Text as editors and shells save it: with a byte order mark, in UTF-16, or with the line ends of old Macs.
+#pragma once
+
+#include <string>
+
+#include "base/result.h"
+
+namespace ph {
+
+inline constexpr ErrorCode kBadText{"file.bad_text"};
+
+/// Returns the text in UTF-8, without byte order marks at the beginning of lines. A text without any "\n" gets it for
+/// each "\r". Errors: file.bad_text for UTF-32, damaged UTF-16 and zero bytes.
+Result<std::string> decode_text(std::string bytes);
+
+/// Returns a secret without the newlines at its end. A secret can be any bytes, so only a byte order mark makes it
+/// text.
+std::string decode_secret(std::string bytes);
+
+/// Returns the text without spaces, tabs and "\r" at both ends.
+std::string_view without_blanks(std::string_view text);
+
+}  // namespace ph
