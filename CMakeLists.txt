@@ -62,7 +62,6 @@ if(CMAKE_INTERPROCEDURAL_OPTIMIZATION AND CMAKE_CXX_COMPILER_ID STREQUAL GNU AND
   add_link_options(-mstringop-strategy=libcall -fno-plt)
 endif()
 if(PH_SANITIZE)
-  add_compile_definitions(PH_SANITIZED)
   add_compile_options(-fsanitize=${PH_SANITIZE} -fno-sanitize-recover=all)
   add_link_options(-fsanitize=${PH_SANITIZE})
 endif()
@@ -127,7 +126,7 @@ set(PH_USES_core_migrate Boost::headers ph_core_security)  # which has Boost.JSO
 set(PH_USES_core_post Boost::headers ph_core_security)  # which has Boost.JSON compiled
 set(PH_USES_codec_lsd PkgConfig::ZLIB)
 set(PH_USES_io Boost::headers leveldb::leveldb ${MBEDTLS_LIBRARY} ${MBEDX509_LIBRARY} ${MBEDCRYPTO_LIBRARY}
-               resolv PkgConfig::LIBCRYPTO PkgConfig::ZSTD PkgConfig::ZLIB)
+               crypt resolv PkgConfig::LIBCRYPTO PkgConfig::ZSTD PkgConfig::ZLIB)
 set(PH_USES_store_access ph_store_table)
 set(PH_USES_service_tables Boost::headers ph_service_http)
 set(PH_USES_store_spool ph_store_commit)

@@ -8,25 +8,19 @@
 #include <algorithm>
 #include <boost/json.hpp>
 #include <cstdio>
-#include <fstream>
 #include <iostream>
 #include <memory>
-#include <set>
-#include <sstream>
 
-#include "base/counted.h"
-#include "base/printable.h"
+#include "base/saved_text.h"
 #include "cli.h"
+#include "cli_import.h"
 #include "cli_node.h"
-#include "core/migrate/mosquitto_access.h"
 #include "core/security/saslprep.h"
 #include "core/settings/units.h"
 #include "io/clock.h"
-#include "io/config_file.h"
 #include "io/crypto.h"
 #include "service/admin/access_api.h"
 #include "service/admin/api_login.h"
-#include "service/admin/json_field.h"
 #include "service/admin/json_text.h"
 #include "service/admin/list_text.h"
 #include "service/broker/credentials.h"
@@ -36,8 +30,7 @@ namespace ph::cli {
 namespace {
 
 constexpr ErrorCode kBadInput{"cli.bad_input"};
-constexpr size_t kImportBytes = 512UL * 1024;  // of one request
-constexpr size_t kPasswordMax = 65'535;        // maximum of CONNECT
+constexpr size_t kPasswordMax = 65'535;  // maximum of CONNECT
 
 /// Values of the verbs' options. A process runs one verb.
 struct AccessOptions : NodeOptions {
@@ -68,7 +61,12 @@ int list(const AccessOptions& o, std::string_view path, ToText to_text) {
 
 std::string first_line(std::istream& in) {
   std::string line;
-  std::getline(in, line);
+  for (char c = 0; line.size() <= 4 * kPasswordMax && in.get(c);) {
+    line += c;
+    const bool utf16 = line.starts_with("\xFF\xFE");
+    if (utf16 ? line.size() % 2 == 0 && line.ends_with(std::string_view("\n\0", 2)) : c == '\n') break;
+  }
+  line = decode_secret(std::move(line));
   if (line.ends_with('\r')) line.pop_back();
   return line;
 }
@@ -124,52 +122,6 @@ int put_user(const AccessOptions& o, bool fresh) {
                         "changed " + o.name);
 }
 
-/// Returns the names in a list of users.
-std::set<std::string> user_names(std::string_view document) {
-  std::set<std::string> out;
-  boost::system::error_code failed;
-  const boost::json::value users = boost::json::parse(document, failed);
-  if (!failed && users.is_object())
-    admin::for_each_object(users.get_object(), "data",
-                           [&](const boost::json::object& user) { out.insert(admin::text_field(user, "user_id")); });
-  return out;
-}
-
-/// A Mosquitto password file, in requests that the API takes: each is all or none.
-int import_users(const AccessOptions& o) {
-  std::ifstream in(o.file, std::ios::binary);
-  if (!in && o.file != "-") return report_error(kInvalid, {kBadInput, o.file + ": cannot be read"});
-  std::stringstream text;
-  text << (o.file == "-" ? std::cin.rdbuf() : in.rdbuf());
-  auto entries = security::parse_password_file(text.str());
-  if (!entries) return report_error(kInvalid, {entries.error().code, o.file + ": " + entries.error().detail});
-  int code = kDone;
-  const auto before = ask_node(o, {.target = std::string(admin::kUsersPath)}, code);
-  if (!before) return code;
-  const std::set<std::string> known = user_names(*before);
-  const auto replaced = static_cast<size_t>(
-      std::ranges::count_if(*entries, [&](const auto& entry) { return known.contains(entry.first); }));
-  size_t imported = 0;
-  std::vector<std::pair<std::string, security::User>> group;
-  size_t bytes = 0;
-  for (size_t i = 0; i < entries->size(); ++i) {
-    auto& [name, hash] = (*entries)[i];
-    bytes += name.size() * 6 + 400;  // as JSON, at most
-    group.emplace_back(std::move(name), security::User{std::move(hash), {}, false});
-    if (bytes < kImportBytes && i + 1 < entries->size()) continue;
-    if (!ask_node(o, {"POST", std::string(admin::kImportPath), admin::users_json(group)}, code)) {
-      if (imported)
-        fmt::print(stderr, "posthouse: imported {} of {} before\n", imported, counted(entries->size(), "user"));
-      return code;
-    }
-    imported += std::exchange(group, {}).size();
-    bytes = 0;
-  }
-  return print_done(
-      o, fmt::format(R"({{"imported":{},"added":{},"replaced":{}}})", imported, imported - replaced, replaced),
-      fmt::format("imported {}: {} added, {} replaced", counted(imported, "user"), imported - replaced, replaced));
-}
-
 // --- rules and bans
 
 int add_rule(const AccessOptions& o) {
@@ -193,32 +145,6 @@ int add_rule(const AccessOptions& o) {
   int code = kDone;
   const auto answer = ask_node(o, {"POST", std::string(admin::kRulesPath), admin::rule_json(rule)}, code);
   return answer ? print_done(o, *answer, "added rule " + admin::new_rule_id(*answer)) : code;
-}
-
-/// Adds the rules of a Mosquitto ACL file, one after the other.
-int import_rules(const AccessOptions& o) {
-  const auto text = io::read_config_text(o.file);
-  if (!text) return report_error(kInvalid, text.error());
-  const auto acl = migrate::read_mosquitto_acl(*text);
-  if (!acl) return report_error(kInvalid, {acl.error().code, o.file + ": " + acl.error().detail});
-  migrate::TomlOutput converted("Mosquitto");
-  converted.lines("[[listener]]\nname = \"any\"\nbind = \"127.0.0.1:1883\"\n");  // a configuration needs a component
-  migrate::write_rules(*acl, converted);
-  const settings::Outcome outcome = settings::parse(converted.text(), io::host_name());
-  if (!outcome.settings) return std::fputs(outcome.to_string("(rules)").c_str(), stderr), kInvalid;
-  std::istringstream lines(converted.text());
-  for (std::string line; std::getline(lines, line);)
-    if (line.starts_with("# ")) fmt::print(stderr, "{}\n", printable(line));
-  size_t imported = 0;
-  for (const security::Rule& rule : outcome.settings->broker.access.rules) {
-    int code = kDone;
-    if (!ask_node(o, {"POST", std::string(admin::kRulesPath), admin::rule_json(rule)}, code)) {
-      if (imported) fmt::print(stderr, "posthouse: imported {} before\n", counted(imported, "rule"));
-      return code;
-    }
-    ++imported;
-  }
-  return print_done(o, fmt::format(R"({{"imported":{}}})", imported), "imported " + counted(imported, "rule"));
 }
 
 /// EMQX's names, and shorter ones.
@@ -309,8 +235,9 @@ void add_users(CLI::App& app, const SharedOptions& o, int& code) {
   removal_verb(*users, o, "remove a user; its clients are disconnected", code, remove)
       ->add_option("NAME", o->name, "user name")
       ->required();
-  verb(*users, o, "import", "add or replace the users of a Mosquitto password file", code, import_users)
-      ->add_option("FILE", o->file, "password file, - for standard input")
+  verb(*users, o, "import", "add or replace the users of a Mosquitto password file, or of EMQX's CSV or JSON", code,
+       [](const AccessOptions& x) { return import_users(x, x.file); })
+      ->add_option("FILE", o->file, "file of at most 64 MiB, - for standard input")
       ->required();
   CLI::App* hash =
       users->add_subcommand("hash", "print the hash of a password, for password_hash in the configuration");
@@ -339,9 +266,12 @@ void add_acl(CLI::App& app, const SharedOptions& o, int& code) {
   add->add_option("--user", o->user, "only for this user");
   add->add_option("--client", o->client, "only for this client id");
   add->add_option("--address", o->address, "only for this address or network");
-  CLI::App* import = verb(*acl, o, "import", "add the rules of a Mosquitto ACL file", code, import_rules);
-  import->add_option("FILE", o->file, "ACL file, - for standard input")->required();
-  import->footer("Mosquitto denies what no rule allows. For the same, set `no_match = \"deny\"` in [broker.authz].");
+  CLI::App* import = verb(*acl, o, "import", "add the rules of a Mosquitto ACL file", code,
+                          [](const AccessOptions& x) { return import_rules(x, x.file); });
+  import->add_option("FILE", o->file, "ACL file of at most 64 MiB, - for standard input")->required();
+  import->footer(
+      "Mosquitto denies what no rule allows. For the same, set `no_match = \"deny\"` and `reads = \"delivery\"` in "
+      "[broker.authz].");
   const auto remove = [](const AccessOptions& x) {
     return change(x, "DELETE", std::string(admin::kRulesPath) + "/" + http::percent_encode(x.id), {},
                   "removed rule " + x.id);

@@ -131,7 +131,10 @@ Result<> name_files(const json::object& manifest, std::vector<host::BackupFile>&
 Result<ReadBackup> read_backup(const BackupOptions& o, int descriptor) {
   ReadBackup out;
   host::BodyReader body = host::BodyReader::of_file(descriptor, kBackupMax);
+  size_t file_bytes = 0;
   const auto take = [&](const std::string& name, std::string bytes) -> Result<> {
+    if (!name.starts_with("records/") && (file_bytes += bytes.size()) > 2 * host::kNodeFilesMax)
+      return fail(host::archive_errors::damaged, "its files are larger than those of any backup");
     if (name == "posthouse.toml") out.files.configuration = std::move(bytes);
     if (name.starts_with("files/")) out.files.files.push_back({{}, 0640, std::move(bytes)});
     if (!name.starts_with("records/")) return {};

@@ -8,6 +8,7 @@
 #include <memory>
 #include <optional>
 
+#include "base/saved_text.h"
 #include "cli.h"
 #include "cli_config_check.h"
 #include "cli_helper.h"
@@ -66,7 +67,8 @@ host::HelperAnswer perform_change(Change& change, host::HelperRequest& request) 
   host::ChangeOptions options;
   if (std::string wrong = read_options(request, options); !wrong.empty()) return {kInvalid, wrong, {}};
   if (request.action == "config-rollback") return change.rollback(revision, options);
-  const auto text = request.body.read_all();
+  auto text = request.body.read_all();
+  if (text) text = decode_text(std::move(*text));
   if (!text) return {kInvalid, text.error().to_string(), {}};
   return request.action == "config-diff" ? change.diff(*text) : change.apply(*text, options);
 }

@@ -96,7 +96,7 @@ void start_probe(ConnectionProbe& probe, const settings::Upstream& upstream, con
     return probe.start(network, address, options);
   }
   const auto url = settings::parse_server_url(address, {"mqtt", "mqtts", "ws", "wss", "http", "https"});
-  if (url && url->tls()) use_tls({.by = TlsUse::By::upstream, .upstream = upstream.name});
+  if (url && url->tls()) use_tls({.by = TlsUse::By::upstream, .name = upstream.name});
   probe.start(network, url ? url->address : address, options);
 }
 

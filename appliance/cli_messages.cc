@@ -18,6 +18,7 @@
 #include "core/security/base64.h"
 #include "core/settings/paths.h"
 #include "io/loop.h"
+#include "io/text_file.h"
 #include "service/admin/json_text.h"
 
 namespace ph::cli {
@@ -83,6 +84,8 @@ class LocalClient final : public port::ConnectionHandler {
     return std::unexpected(*ended_);
   }
 
+  size_t packet_max() const { return packet_max_; }
+
   void disconnect() {
     send(mqtt::Disconnect{});
     connection_->close();
@@ -137,7 +140,10 @@ class LocalClient final : public port::ConnectionHandler {
     if (!ended_) ended_ = why;
   }
 
-  void on(const mqtt::Connack& p) { response_ = p.reason; }
+  void on(const mqtt::Connack& p) {
+    response_ = p.reason;
+    packet_max_ = p.properties.maximum_packet_size.value_or(kPacketMax);
+  }
   void on(const mqtt::Suback& p) {
     response_ = mqtt::ReasonCode::success;
     for (const mqtt::ReasonCode reason : p.reasons)
@@ -182,6 +188,7 @@ class LocalClient final : public port::ConnectionHandler {
   std::optional<mqtt::ReasonCode> response_;
   mqtt::ReasonCode matched_ = mqtt::ReasonCode::success;  // of a PUBREC
   std::optional<Error> ended_;
+  size_t packet_max_ = kPacketMax;  // of the broker
   bool pings_ = false;
 };
 
@@ -205,25 +212,27 @@ bool output_closed() {
   return ::poll(&output, 1, 0) > 0 && (output.revents & (POLLERR | POLLHUP)) != 0;
 }
 
-std::string read_standard_input() {
-  std::string out;
-  char part[64 * 1024];
-  while (const size_t size = std::fread(part, 1, sizeof part, stdin)) out.append(part, size);
-  return out;
-}
-
 int publish(const MessageOptions& o) {
   if (!mqtt::topic_valid(o.topic) || !mqtt::utf8_valid(o.topic))
     return report_error(kInvalid, {kBadMessage, fmt::format("'{}' is not a valid topic", o.topic)});
   const auto socket = socket_of(o.socket, o.config);
   if (!socket) return kInvalid;
-  const std::string payload = o.payload ? *o.payload : read_standard_input();
+  // The broker names its limit in CONNACK, and the input may take longer than a connection may be silent.
+  size_t payload_max = kPacketMax;
+  if (!o.payload) {
+    LocalClient probe;
+    if (const auto connected = connect_to(probe, *socket); !connected) return report_failure(o, connected.error());
+    payload_max = probe.packet_max();
+    probe.disconnect();
+  }
+  const Result<std::string> payload = o.payload ? *o.payload : io::read_bytes("-", payload_max);
+  if (!payload) return report_error(kInvalid, {payload.error().code, payload.error().detail + " (broker.packet_max)"});
   LocalClient client;
   if (const auto connected = connect_to(client, *socket); !connected) return report_failure(o, connected.error());
   auto matched = mqtt::ReasonCode::success;
   const uint64_t count = o.count.value_or(1);
   for (uint64_t i = 0; i < count; ++i) {
-    const auto reason = client.publish(o.topic, payload, static_cast<uint8_t>(o.qos), o.retain);
+    const auto reason = client.publish(o.topic, *payload, static_cast<uint8_t>(o.qos), o.retain);
     if (!reason) return report_failure(o, reason.error());
     if (mqtt::is_error(*reason))
       return report_failure(o, {kRefusedByBroker, fmt::format("'{}': {}", o.topic, mqtt::name(*reason))});

@@ -15,15 +15,14 @@
 #include "core/migrate/lsd.h"
 #include "core/migrate/mosquitto.h"
 #include "core/settings/schema.h"
-#include "host/helper/durable_file.h"
 #include "io/config_file.h"
 #include "io/posix_files.h"
+#include "io/text_file.h"
+#include "io/tls.h"
 #include "wire_lsd_import.h"
 
 namespace ph::cli {
 namespace {
-
-constexpr size_t kFileMax = 64 * 1024 * 1024;
 
 struct MigrateOptions {
   std::string lsd_conf;
@@ -34,11 +33,16 @@ struct MigrateOptions {
 };
 
 Result<std::string> read_whole(const std::string& path) {
-  return host::read_file(path, kFileMax);
+  return io::read_text(path);
 }
 
 /// Prints a converted configuration if the node accepts it. Otherwise prints each error with its line.
 int print_converted(const std::string& toml, size_t notes, const std::string& program) {
+  if (toml.size() > settings::kDocumentMax)
+    return report_error(kInvalid,
+                        {"migrate.not_accepted",
+                         "nothing was written, because a configuration has at most 4 MiB; convert with empty files "
+                         "of users and rules, then use `posthouse users import` and `posthouse acl import`"});
   const settings::Outcome parsed = settings::parse(toml, io::host_name());
   if (parsed.settings) {
     std::fputs(toml.c_str(), stdout);
@@ -120,17 +124,30 @@ int migrate_lsd(const MigrateOptions& o) {
   return print_converted(converted->toml, converted->notes, "LSD");
 }
 
+/// Prints a configuration with disabled parts, even if the node would not accept the rest alone.
+int print_incomplete(const migrate::MosquittoConverted& converted) {
+  std::fputs(converted.toml.c_str(), stdout);
+  for (const std::string& fault : converted.faults) fmt::print(stderr, "{}\n", printable(fault));
+  return report_error(kFailed,
+                      {"migrate.incomplete",
+                       "the listeners and bridges that these lines affect are written as comments, marked DISABLED"});
+}
+
 int migrate_mosquitto(const std::string& path) {
-  const migrate::MosquittoFiles files{.read = read_whole,
-                                      .list = [](const std::string& directory) -> Result<std::vector<std::string>> {
-                                        PH_ASSIGN(const auto entries, io::PosixFiles().list(directory));
-                                        std::vector<std::string> names;
-                                        for (const port::DirectoryEntry& entry : entries) names.push_back(entry.name);
-                                        return names;
-                                      }};
+  const migrate::MosquittoFiles files{
+      .read = read_whole,
+      .list = [](const std::string& directory) -> Result<std::vector<std::string>> {
+        PH_ASSIGN(const auto entries, io::PosixFiles().list(directory));
+        std::vector<std::string> names;
+        for (const port::DirectoryEntry& entry : entries) names.push_back(entry.name);
+        return names;
+      },
+      .lacks_root = [](const std::string& file) { return !io::has_root_certificate(file).value_or(true); },
+      .tls13 = io::tls13_available()};
   const auto converted = migrate::convert_mosquitto(path, files);
   if (!converted) return report_error(kInvalid, converted.error());
-  const int code = print_converted(converted->toml, converted->notes, "Mosquitto");
+  const int code = converted->faults.empty() ? print_converted(converted->toml, converted->notes, "Mosquitto")
+                                             : print_incomplete(*converted);
   for (const std::string& user : converted->new_passwords)
     fmt::print(stderr, "posthouse: the user {} needs a new password: posthouse users add\n", printable(user));
   return code;

@@ -19,6 +19,8 @@
 #include "io/config_file.h"
 #include "io/pki.h"
 #include "io/pki_files.h"
+#include "io/pki_revocation.h"
+#include "service/admin/text_table.h"
 
 namespace ph::cli {
 namespace {
@@ -26,6 +28,7 @@ namespace {
 struct PkiOptions {
   std::string directory, name, file = "-", role = "node", config;
   std::vector<std::string> dns, ip;
+  io::PkiRevocation revocation;
   bool renew = false, replace_authorities = false, json = false;
 
   port::CertificateRole certificate_role() const {
@@ -66,6 +69,38 @@ int sign(const PkiOptions& o) {
   names.insert(names.end(), made->names.ip.begin(), made->names.ip.end());
   fmt::print(stderr, "signed, role {}: {}\n", o.role, fmt::join(names, ", "));
   return kDone;
+}
+
+int print_certificates(const PkiOptions& o, const Result<std::vector<io::PkiEntry>>& entries,
+                       const std::string& footer) {
+  if (!entries) return report_error(kFailed, entries.error());
+  boost::json::array rows;
+  admin::TextTable table({"name", "role", "serial", "until", "state"});
+  for (const io::PkiEntry& e : *entries) {
+    const std::string role = e.role == port::CertificateRole::node     ? "node"
+                             : e.role == port::CertificateRole::client ? "client"
+                                                                       : "";
+    rows.push_back(boost::json::object{
+        {"name", e.name}, {"role", role}, {"serial", e.serial}, {"until", e.until}, {"revoked", e.revoked}});
+    table.add({e.name, role, e.serial, e.until, e.revoked ? "revoked" : "issued"});
+  }
+  std::string text = table.empty() ? "no certificates\n" : "";
+  if (!table.empty()) table.print(text, 5);
+  if (o.json)
+    print_json(boost::json::serialize(
+        boost::json::object{{"data", std::move(rows)}, {"crl", io::pki_list_file(o.directory)}}));
+  else
+    fmt::print("{}{}", text, footer);
+  return kDone;
+}
+
+int revoke(const PkiOptions& o) {
+  const io::PkiRevocation& r = o.revocation;
+  if (int{!r.name.empty()} + int{!r.certificate_file.empty()} + int{!r.serial.empty()} != 1)
+    return report_error(kInvalid, {"cli.bad_input", "give one of NAME, --cert and --serial"});
+  return print_certificates(
+      o, io::pki_revoke(o.directory, r),
+      "Copy " + io::pki_list_file(o.directory) + " to each node, name it in `crl` of [tls], and reload the node.\n");
 }
 
 struct ConfiguredNode {
@@ -205,6 +240,19 @@ void add_authority_verbs(CLI::App& pki, const std::shared_ptr<PkiOptions>& o, in
   add_role(*sub);
   sub->add_option("--name", o->name, "refuse the request if its common name is another one");
   sub->callback([o, &code] { code = sign(*o); });
+
+  sub = pki.add_subcommand("list", "list the certificates of the authority");
+  sub->add_option("DIR", o->directory, "directory of the authority")->required();
+  sub->add_flag("--json", o->json, "print JSON");
+  sub->callback([o, &code] { code = print_certificates(*o, io::pki_list(o->directory), ""); });
+
+  sub = pki.add_subcommand("revoke", "add certificates to the revocation list DIR/ca.crl");
+  sub->add_option("DIR", o->directory, "directory of the authority")->required();
+  sub->add_option("NAME", o->revocation.name, "all certificates with this name in `pki list`");
+  sub->add_option("--cert", o->revocation.certificate_file, "the certificate in this file");
+  sub->add_option("--serial", o->revocation.serial, "the certificate with this serial number, in hexadecimal");
+  sub->add_flag("--json", o->json, "print JSON");
+  sub->callback([o, &code] { code = revoke(*o); });
 }
 
 void add_node_verbs(CLI::App& pki, const std::shared_ptr<PkiOptions>& o, int& code) {

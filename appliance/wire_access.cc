@@ -1,32 +1,13 @@
 // Reads the files with users and keys that the configuration names.
 #include <algorithm>
-#include <cerrno>
-#include <fstream>
 
 #include "base/log.h"
 #include "core/security/base64.h"
+#include "io/text_file.h"
 #include "wire_node.h"
 
 namespace ph {
 namespace {
-
-constexpr int64_t kPasswordFileMax = 64LL * 1024 * 1024;
-
-/// Follows symbolic links: secrets are often mounted behind some.
-Result<std::string> read_whole(const std::string& path) {
-  std::ifstream in(path, std::ios::binary | std::ios::ate);
-  if (!in) return fail_errno(port::file_errors::failed, path, errno);
-  const auto size = static_cast<int64_t>(in.tellg());
-  if (size < 0 || size > kPasswordFileMax)
-    return fail(port::file_errors::failed,
-                path + ": not a file of at most " + std::to_string(kPasswordFileMax) + " bytes");
-  std::string text(static_cast<size_t>(size), '\0');
-  in.seekg(0);
-  in.read(text.data(), size);
-  if (in.bad()) return fail(port::file_errors::failed, path + ": cannot be read");
-  text.resize(static_cast<size_t>(in.gcount()));
-  return text;
-}
 
 Result<std::vector<security::JwtKey>> jwt_keys(const settings::Jwt& from) {
   using security::JwtKey;
@@ -40,16 +21,16 @@ Result<std::vector<security::JwtKey>> jwt_keys(const settings::Jwt& from) {
   };
   if (!from.secret.empty()) PH_TRY(add_secret(from.secret));
   if (!from.secret_file.empty()) {
-    PH_ASSIGN(std::string secret, read_whole(from.secret_file));
+    PH_ASSIGN(std::string secret, io::read_secret(from.secret_file));
     PH_TRY(add_secret(std::move(secret)));
   }
   if (!from.public_key_file.empty()) {
-    PH_ASSIGN(const std::string pem, read_whole(from.public_key_file));
+    PH_ASSIGN(const std::string pem, io::read_text(from.public_key_file));
     PH_ASSIGN(const JwtKey::Kind kind, io::public_key_kind(pem, from.public_key_file));
     out.push_back({kind, std::nullopt, pem});
   }
   if (!from.jwks_file.empty()) {
-    PH_ASSIGN(const std::string text, read_whole(from.jwks_file));
+    PH_ASSIGN(const std::string text, io::read_text(from.jwks_file));
     auto keys = security::parse_jwks(text);
     if (!keys) return fail(keys.error().code, from.jwks_file + ": " + keys.error().detail);
     for (JwtKey& key : *keys) out.push_back(std::move(key));
@@ -57,41 +38,41 @@ Result<std::vector<security::JwtKey>> jwt_keys(const settings::Jwt& from) {
   return out;
 }
 
-}  // namespace
-
-Result<std::string> read_secret(const std::string& path) {
-  PH_ASSIGN(std::string secret, read_whole(path));
-  while (secret.ends_with('\n') || secret.ends_with('\r')) secret.pop_back();
-  return secret;
+/// A user that stands in the configuration itself counts before one of a password file.
+Result<> add_users(const std::string& file, security::Users& to) {
+  if (file.empty()) return {};
+  PH_ASSIGN(const std::string text, io::read_text(file));
+  auto entries = security::parse_password_file(text);
+  if (!entries) return fail(security::errors::bad_file, file + ": " + entries.error().detail);
+  for (auto& [name, hash] : *entries) to.emplace(std::move(name), security::User{std::move(hash), {}, false});
+  return {};
 }
 
-/// A user that stands in the file itself counts before one of the password file.
+}  // namespace
+
 Result<node::AccessMaterial> read_access(const settings::Access& from) {
   node::AccessMaterial out = node::access_material(from);
-  security::PolicyData& data = out.policy;
-  if (!from.authn.password_file.empty()) {
-    PH_ASSIGN(const std::string text, read_whole(from.authn.password_file));
-    auto entries = security::parse_password_file(text);
-    if (!entries) return fail(security::errors::bad_file, from.authn.password_file + ": " + entries.error().detail);
-    for (auto& [name, hash] : *entries) data.users.emplace(std::move(name), security::User{std::move(hash), {}, false});
-  }
+  PH_TRY(add_users(from.authn.password_file, out.policy.users));
+  for (size_t i = 0; i < from.realms.size(); ++i)
+    PH_TRY(add_users(from.realms[i].password_file, out.policy.realms[i].users));
   if (from.jwt) {
     broker::TokenOptions tokens;
     PH_ASSIGN(tokens.keys, jwt_keys(*from.jwt));
     tokens.claims = {from.jwt->username_claim, from.jwt->acl_claim_name};
+    tokens.audience = from.jwt->audience;
+    tokens.issuer = from.jwt->issuer;
+    if (from.jwt->key_set) out.key_set = {*from.jwt->key_set, from.jwt->jwks_refresh};
     out.tokens = std::make_shared<const broker::TokenOptions>(std::move(tokens));
   }
   return out;
 }
 
-Result<std::shared_ptr<const security::PskKeys>> read_psk(const settings::Settings& from) {
-  const settings::Access& access = from.broker.access;
-  std::shared_ptr<const security::PskKeys> none;
-  if (!std::ranges::any_of(from.listeners, [](const auto& l) { return l.psk; })) return none;
+Result<std::shared_ptr<const security::PskKeys>> read_psk(const settings::Access& access, const std::string& realm) {
   security::PskKeys keys;
-  for (const auto& row : access.psk_identities) keys.emplace(row.identity, row.key);
-  if (access.psk) {
-    PH_ASSIGN(const std::string text, read_whole(access.psk->file));
+  for (const auto& row : access.psk_identities)
+    if (row.realm == realm) keys.emplace(row.identity, row.key);
+  if (access.psk && realm.empty()) {
+    PH_ASSIGN(const std::string text, io::read_text(access.psk->file));
     auto more = security::parse_psk_file(text);
     if (!more) return fail(more.error().code, access.psk->file + ": " + more.error().detail);
     const auto weak =

@@ -1,5 +1,6 @@
 // Alarms of the node: collected from every part once a second, and for each status document.
 #include <algorithm>
+#include <set>
 
 #include "base/counted.h"
 #include "base/json_text.h"
@@ -102,12 +103,24 @@ std::string text_of(const std::string& upstream, const link::AwayOwner& owner) {
 }
 
 /// Without a valid certificate no peer and no MQTT client with TLS can connect.
-void add_certificate_alarm(std::vector<admin::Alarm>& to, const port::TlsContext& tls, WallTime now) {
-  const auto expires = tls.expires();
-  if (!expires || *expires > now + io::kExpiryNotice) return;
-  add(to, "certificate_expires", tls.options().certificate_file,
-      std::string(*expires <= now ? "expired" : "expires") + " at " + admin::rfc3339(*expires) +
-          "; issue a new certificate and reload the node");
+void add_tls_alarms(std::vector<admin::Alarm>& to, const TlsContexts& contexts, WallTime now) {
+  std::set<std::string> files;
+  const auto when = [&](WallTime at) {
+    return std::string(at <= now ? "expired" : "expires") + " at " + admin::rfc3339(at);
+  };
+  for (const auto& [use, tls] : contexts) {
+    if (use.by != TlsUse::By::links && use.by != TlsUse::By::listeners) continue;
+    const auto expires = tls->expires();
+    if (expires && *expires <= now + io::kExpiryNotice && files.insert(tls->options().certificate_file).second)
+      add(to, "certificate_expires", tls->options().certificate_file,
+          when(*expires) + "; issue a new certificate and reload the node");
+    for (const io::ExpiringList& list : tls->expiring_lists(now))
+      if (files.insert(list.file).second)
+        add(to, list.at <= now ? "revocation_list_expired" : "revocation_list_expires", list.file,
+            when(list.at) +
+                ", and from then on no certificate of its authority can connect; install a new list and reload the "
+                "node");
+  }
 }
 
 /// The text ends with the table that admits the certificate, unless its name would be a mask or is not printable.
@@ -153,8 +166,9 @@ void Node::update_alarms() {
                          store.trouble() + ")"});
   add_encryption_alarm(wrong, *settings_);
   add_machine_alarms(wrong);
-  if (const auto links = tls_.find(TlsUse{}); links != tls_.end())
-    add_certificate_alarm(wrong, *links->second, loop_.wall_now());
+  add_tls_alarms(wrong, tls_, loop_.wall_now());
+  if (const auto trouble = assembly_->access().key_set_trouble(); !trouble.empty())
+    add(wrong, "jwks_unreachable", "broker.jwt", trouble + "; tokens are checked with the last keys that were read");
   alarms_.update(std::move(wrong), loop_.wall_now());
 }
 

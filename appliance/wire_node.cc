@@ -13,6 +13,7 @@
 #include "io/descriptor_limit.h"
 #include "io/inotify.h"
 #include "io/process_memory.h"
+#include "io/text_file.h"
 #include "service/members/record_file.h"
 
 namespace ph {
@@ -106,7 +107,7 @@ Result<> Node::open_ports() {
     return std::unique_ptr<port::Watcher>(std::move(watcher));
   };
   ports_.emplace(node::Ports{loop_, loop_, *disk_, files_, *store_, crypto_, make_watcher, this_machine(files_), {}});
-  ports_->read_secret = read_secret;
+  ports_->read_secret = io::read_secret;
   ports_->cluster_host = cluster_host_.get();
   if (node::needs_broker(*settings_)) open_broker_ports();
   return {};

@@ -46,18 +46,20 @@ node::Machine this_machine(port::Files& files);
 
 /// Connections that share a TLS context.
 struct TlsUse {
-  enum class By : uint8_t { links, listeners, authentication_server, authorization_server, api, upstream, etcd };
+  enum class By : uint8_t {
+    links,
+    listeners,
+    authentication_server,
+    authorization_server,
+    api,
+    upstream,
+    etcd,
+    key_set
+  };
   By by = By::links;
-  std::string upstream;  // its name; only for By::upstream
-  // Of listeners:
-  settings::ClientCertificate clients = settings::ClientCertificate::none;
-  bool certificate = false;  // of [tls]
-  bool psk = false;
+  std::string name{};  // of the upstream or listener
 
-  static TlsUse of(const settings::Listener& from) {
-    return {
-        By::listeners, {}, from.tls ? from.client_certificate : settings::ClientCertificate::none, from.tls, from.psk};
-  }
+  static TlsUse of(const settings::Listener& from) { return {By::listeners, from.name}; }
   auto operator<=>(const TlsUse&) const = default;
 };
 using TlsContexts = std::map<TlsUse, std::shared_ptr<port::TlsContext>>;
@@ -66,10 +68,8 @@ Result<TlsContexts> read_tls(const settings::Settings& from);
 
 /// Returns the users, rules and keys of the configuration, with the content of the files that it names.
 Result<node::AccessMaterial> read_access(const settings::Access& from);
-/// Returns the content of a file with one secret, without the newline at its end. Errors: file.*
-Result<std::string> read_secret(const std::string& path);
-/// Returns null if no listener uses pre-shared keys.
-Result<std::shared_ptr<const security::PskKeys>> read_psk(const settings::Settings& from);
+/// Returns the pre-shared keys of a realm.
+Result<std::shared_ptr<const security::PskKeys>> read_psk(const settings::Access& from, const std::string& realm);
 
 /// Returns how many connections all listeners and the receiver may have at once.
 uint64_t connections_max(const settings::Settings& settings);

@@ -28,7 +28,33 @@ io::TlsOptions tls_options(const settings::Tls& from) {
           .key_file = from.key,
           .crl_file = from.crl,
           .clock_floor = from.clock == settings::TlsClock::floor,
-          .resumes = true};
+          .resumes = true,
+          .strict = true};
+}
+
+/// The files of a listener replace those of [tls], except that both revocation lists apply.
+Result<> add_listener(const settings::Listener& listener, const settings::Settings& from, TlsContexts& to) {
+  if (!listener.tls && !listener.psk) return {};
+  io::TlsOptions options;
+  options.peer = io::PeerCertificate::none;
+  if (listener.tls) {
+    if (from.tls) options = tls_options(*from.tls);
+    if (!listener.ca.empty()) options.ca_file = listener.ca;
+    if (!listener.cert.empty())
+      std::tie(options.certificate_file, options.key_file) = std::tie(listener.cert, listener.key);
+    options.required_crl_file = listener.crl;
+    options.peer = options.ca_file.empty() ? io::PeerCertificate::none : peer_certificate(listener.client_certificate);
+    // A bundle of the system can serve to complete the chain.
+    options.ca_may_have_others =
+        options.peer == io::PeerCertificate::none && options.ca_file == settings::kSystemAuthorities;
+  }
+  options.strict = listener.tls_profile == settings::TlsProfile::strict;
+  options.tls13_only = listener.tls_version_min == settings::TlsVersion::v13;
+  if (listener.psk) {
+    PH_ASSIGN(options.psk, read_psk(from.broker.access, listener.realm));
+  }
+  PH_ASSIGN(to[TlsUse::of(listener)], io::make_tls_server(options));
+  return {};
 }
 
 Result<> add_server(const std::optional<settings::HttpServer>& server, TlsUse::By by, TlsContexts& to) {
@@ -43,7 +69,7 @@ Result<> add_server(const std::optional<settings::HttpServer>& server, TlsUse::B
 Result<> add_upstream(const settings::Upstream& upstream, TlsContexts& to) {
   if (!settings::has_servers(upstream.protocol) || !upstream.tls.value_or(false)) return {};
   const settings::ServerLogin& login = upstream.login;
-  const TlsUse use{.by = TlsUse::By::upstream, .upstream = upstream.name};
+  const TlsUse use{.by = TlsUse::By::upstream, .name = upstream.name};
   PH_ASSIGN(to[use], io::make_tls_client({.ca_file = login.ca,
                                           .certificate_file = login.cert,
                                           .key_file = login.key,
@@ -85,16 +111,7 @@ Result<TlsContexts> read_tls(const settings::Settings& from) {
   if (from.tls) {
     PH_ASSIGN(out[{}], port::TlsContext::load(tls_options(*from.tls)));
   }
-  PH_ASSIGN(const auto keys, read_psk(from));
-  for (const settings::Listener& listener : from.listeners) {
-    const TlsUse use = TlsUse::of(listener);
-    if ((!use.certificate && !use.psk) || out.contains(use)) continue;
-    io::TlsOptions options;
-    if (use.certificate && from.tls) options = tls_options(*from.tls);
-    options.peer = peer_certificate(use.clients);
-    if (use.psk) options.psk = keys;
-    PH_ASSIGN(out[use], io::make_tls_server(options));
-  }
+  for (const settings::Listener& listener : from.listeners) PH_TRY(add_listener(listener, from, out));
   if (from.tls && from.api.tls.value_or(false)) {
     io::TlsOptions options = tls_options(*from.tls);
     options.peer = io::PeerCertificate::none;
@@ -102,6 +119,7 @@ Result<TlsContexts> read_tls(const settings::Settings& from) {
   }
   PH_TRY(add_server(from.broker.access.http, TlsUse::By::authentication_server, out));
   PH_TRY(add_server(from.broker.access.http_authz, TlsUse::By::authorization_server, out));
+  if (const auto& jwt = from.broker.access.jwt) PH_TRY(add_server(jwt->key_set, TlsUse::By::key_set, out));
   for (const settings::Upstream& upstream : from.upstreams) PH_TRY(add_upstream(upstream, out));
   PH_TRY(add_etcd(from.cluster.store, out));
   return out;
@@ -114,9 +132,10 @@ Result<node::Material> Node::read_material(const settings::Settings& from, const
   };
   node::Material out;
   PH_ASSIGN(out.access, read_access(from.broker.access));
+  if (out.access.key_set) out.access.key_set->tls = context({.by = TlsUse::By::key_set});
   out.event_tls.links = context({});
   for (const auto& [use, of_upstream] : tls)
-    if (use.by == TlsUse::By::upstream) out.event_tls.upstreams[use.upstream] = of_upstream;
+    if (use.by == TlsUse::By::upstream) out.event_tls.upstreams[use.name] = of_upstream;
   out.broker_tls = {[context](const settings::Listener& listener) { return context(TlsUse::of(listener)); },
                     context({.by = TlsUse::By::authentication_server}),
                     context({.by = TlsUse::By::authorization_server}), context({}), context({.by = TlsUse::By::etcd})};
@@ -151,6 +170,9 @@ Result<> Node::reload(settings::Settings fresh, std::string queue_decisions) {
   }
   for (const auto& [use, context] : read) used[use]->use(context->options(), context->material());
   tls_ = std::move(used);
+  loop_.check_tls_peers();
+  for (const auto& other : std::span(worker_loops_).first(worker_threads_.size()))
+    other->post([loop = other.get()] { loop->check_tls_peers(); });
   probes_->set_log_level(next->log.level);
   settings_ = next;
   warn_of_limits();

@@ -1,41 +1,18 @@
 #include "io/config_file.h"
 
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
-#include <cerrno>
-#include <fstream>
-#include <iostream>
 
 #include "core/settings/document.h"
 #include "io/config_files.h"
 #include "io/config_places.h"
-#include "port/files.h"
+#include "io/text_file.h"
 
 namespace ph::io {
-namespace {
-
-std::string read_some(std::istream& in) {
-  std::string text(settings::kDocumentMax + 1, '\0');
-  in.read(text.data(), static_cast<std::streamsize>(text.size()));
-  text.resize(static_cast<size_t>(in.gcount()));
-  return text;
-}
-
-}  // namespace
 
 Result<std::string> read_config_text(const std::string& path) {
-  if (path == "-") return read_some(std::cin);
-  struct stat info{};
-  if (stat(path.c_str(), &info) != 0)
-    return fail_errno(errno == ENOENT ? port::file_errors::not_found : port::file_errors::failed, path, errno);
-  if (S_ISDIR(info.st_mode)) return fail_errno(port::file_errors::failed, path, EISDIR);
-  std::ifstream in(path, std::ios::binary);
-  if (!in) return fail_errno(port::file_errors::denied, path, EACCES);
-  std::string text = read_some(in);
-  if (in.bad()) return fail_errno(port::file_errors::failed, path, EIO);
-  return text;
+  return read_text(path, settings::kDocumentMax);
 }
 
 std::string host_name() {

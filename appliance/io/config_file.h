@@ -8,8 +8,7 @@
 
 namespace ph::io {
 
-/// The text of a file; "-" reads standard input. At most a little over settings::kDocumentMax is read, which is enough
-/// for parse() to refuse it. Errors: file.*
+/// Returns the text of a file of at most settings::kDocumentMax bytes (text_file.h).
 Result<std::string> read_config_text(const std::string& path);
 
 /// This machine's name without its domain; "localhost" if it has none.

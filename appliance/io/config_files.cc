@@ -7,7 +7,6 @@
 #include <algorithm>
 #include <cerrno>
 #include <cstring>
-#include <fstream>
 
 #include "core/security/base64.h"
 #include "core/security/jwt.h"
@@ -15,6 +14,7 @@
 #include "core/security/psk.h"
 #include "io/clock.h"
 #include "io/crypto.h"
+#include "io/text_file.h"
 #include "io/tls.h"
 #include "io/tls_session.h"
 
@@ -25,8 +25,6 @@ using settings::Diagnostic;
 using settings::NamedFile;
 using settings::Severity;
 using Kind = NamedFile::Kind;
-
-constexpr size_t kFileMax = 64UL << 20;
 
 std::string date_of(WallTime t) {
   const std::chrono::year_month_day day(std::chrono::floor<std::chrono::days>(t));
@@ -47,6 +45,8 @@ class FileCheck {
     }
     if (outcome_.settings)
       for (const settings::Upstream& upstream : outcome_.settings->upstreams) client_certificate(upstream.login);
+    if (outcome_.settings && tls_there && sound_)
+      for (const settings::Listener& listener : outcome_.settings->listeners) listener_files(listener);
     // Its four files as they are used: together.
     if (!outcome_.settings || !outcome_.settings->tls || !tls_there || !sound_) return;
     const settings::Tls& tls = *outcome_.settings->tls;
@@ -55,6 +55,7 @@ class FileCheck {
     if (!read) return add(Severity::error, place_of(tls.key), read.error().detail);
     node_name((*read)->common_name(), tls.cert);
     expiry((*read)->expires(), tls.cert);
+    expiring_lists(**read);
   }
 
  private:
@@ -86,6 +87,23 @@ class FileCheck {
     const auto read = port::TlsContext::read({.certificate_file = login.cert, .key_file = login.key});
     if (!read) return add(Severity::error, place_of(login.key), read.error().detail);
     expiry((*read)->expires(), login.cert);
+  }
+  void listener_files(const settings::Listener& l) {
+    if (l.tls_version_min == settings::TlsVersion::v13 && !tls13_available())
+      add(Severity::error, {},
+          "listener " + l.name + ": `tls_version_min = \"1.3\"` needs mbedTLS 3.6, which this build does not have");
+    if (l.cert.empty() && l.crl.empty()) return;
+    const auto read = port::TlsContext::read({.certificate_file = l.cert, .key_file = l.key, .crl_file = l.crl});
+    if (!read) return add(Severity::error, place_of(l.cert.empty() ? l.crl : l.key), read.error().detail);
+    expiry((*read)->expires(), l.cert);
+    expiring_lists(**read);
+  }
+  void expiring_lists(const TlsMaterial& material) {
+    for (const ExpiringList& list : material.expiring_lists(wall_now()))
+      add(Severity::warning, place_of(list.file),
+          list.file + ": the revocation list " + (list.at <= wall_now() ? "expired" : "expires") + " on " +
+              date_of(list.at),
+          "all certificates of its authority are refused from then on; install a new list");
   }
   void expiry(std::optional<WallTime> at, const std::string& file) {
     if (!at || *at > wall_now() + kExpiryNotice) return;
@@ -120,16 +138,14 @@ class FileCheck {
   }
 
   void content(const NamedFile& file) {
-    std::ifstream in(file.path, std::ios::binary);
-    std::string text(kFileMax + 1, '\0');
-    in.read(text.data(), static_cast<std::streamsize>(text.size()));
-    text.resize(static_cast<size_t>(std::max<std::streamsize>(in.gcount(), 0)));
-    if (text.size() > kFileMax) return add(Severity::error, file.place, file.path + ": longer than 64 MiB");
-    const std::string fault = fault_of(file, text);
+    const bool secret = file.kind == Kind::jwt_secret || file.kind == Kind::server_secret;
+    const bool binary = of_tls(file) || file.kind == Kind::server_certificate || file.kind == Kind::server_key;
+    const auto text = secret ? read_secret(file.path) : binary ? read_bytes(file.path) : read_text(file.path);
+    const std::string fault = text ? fault_of(file, *text) : text.error().detail;
     if (!fault.empty())
       add(Severity::error, file.place, fault.starts_with(file.path) ? fault : file.path + ": " + fault);
   }
-  std::string fault_of(const NamedFile& file, std::string text) const {
+  std::string fault_of(const NamedFile& file, const std::string& text) const {
     auto why = [](const auto& result) { return result ? std::string() : result.error().detail; };
     switch (file.kind) {
       case Kind::passwords:
@@ -141,7 +157,6 @@ class FileCheck {
       case Kind::jwt_key:
         return why(public_key_kind(text, file.path));
       case Kind::jwt_secret: {
-        while (text.ends_with('\n') || text.ends_with('\r')) text.pop_back();
         const auto& jwt = outcome_.settings ? outcome_.settings->broker.access.jwt : std::nullopt;
         const bool decoded = !jwt || !jwt->secret_base64 || !security::base64_decode(text).value_or("").empty();
         return text.empty() ? "the secret is empty"

@@ -1,5 +1,7 @@
 #include "io/crypto.h"
 
+#include <crypt.h>
+#include <fmt/format.h>
 #include <mbedtls/md.h>
 #include <mbedtls/pk.h>
 #include <mbedtls/pkcs5.h>
@@ -97,6 +99,14 @@ std::string MbedCrypto::pbkdf2(port::Hash hash, ByteView password, ByteView salt
 #endif
   PH_ASSERT(failed == 0, "hashing does not fail");
   return out;
+}
+
+std::string MbedCrypto::bcrypt(ByteView password, ByteView salt, uint32_t cost) const {
+  constexpr size_t kUsedBytes = 72;
+  const std::string setting = fmt::format("$2b${:02}${}", cost, salt), phrase(password.substr(0, kUsedBytes));
+  const auto state = std::make_unique<crypt_data>();
+  const char* const made = ::crypt_rn(phrase.c_str(), setting.c_str(), state.get(), sizeof *state);
+  return made && !password.contains('\0') ? made + setting.size() : "";
 }
 
 bool MbedCrypto::verify_rsa(port::Hash hash, ByteView key, ByteView data, ByteView signature) const {

@@ -290,6 +290,10 @@ void IoLoop::set_handshake_timeout(Duration timeout) {
 void IoLoop::set_output_timeout(Duration timeout) {
   state_->output_timeout = timeout;
 }
+void IoLoop::check_tls_peers() {
+  const auto all = state_->secured;  // a socket that closes leaves the map
+  for (const auto& [socket, context] : all) socket->check_tls_peer(*context);
+}
 LoopState& IoLoop::state() {
   return *state_;
 }

@@ -59,7 +59,8 @@ struct LoopCounters {  // Large class: one member per metric
   Counter tls_by_mbedtls;
   Counter handshake_failures;
   Counter clients_refused_by_tls;  // the part of them on accepted sockets whose peer had sent data
-  Counter upgrades;                // WebSocket, completed
+  Counter tls_peers_closed;
+  Counter upgrades;  // WebSocket, completed
   Counter upgrade_failures;
   Counter websocket_faults;               // open ones that broke the protocol
   Counter proxy_failures;                 // no acceptable PROXY header
@@ -105,6 +106,8 @@ struct LoopCounters {  // Large class: one member per metric
       {&Self::handshake_failures, "tls_failures", {"tls_handshake_failures_total", "Failed TLS handshakes."}},
       PH_METRIC(clients_refused_by_tls, {"tls_clients_refused_total",
                                          "Failed TLS handshakes of accepted connections whose peer had sent data."}),
+      PH_METRIC(tls_peers_closed,
+                {"tls_peers_closed_total", "TLS connections closed because a reload refuses their peer."}),
       {&Self::upgrades, "websocket_upgrades", {"websocket_upgrades_total", "Accepted WebSocket connections."}},
       {&Self::upgrade_failures,
        "websocket_refused",
@@ -156,6 +159,9 @@ class IoLoop final : public port::Loop, public port::Network {
 
   /// Time after which a connection is closed if its peer takes no output; default port::kOutputStallTimeout.
   void set_output_timeout(Duration timeout);
+
+  /// Closes the TLS connections that the present files of their contexts would refuse. Call it on the loop.
+  void check_tls_peers();
 
   const LoopCounters& counters() const;
   /// For this room's other files.

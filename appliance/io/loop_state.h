@@ -70,8 +70,9 @@ struct LoopState {
   // kPlainBufferBytes: decrypted content of read_buffer; created when first needed
   std::unique_ptr<char[]> plain_buffer;
   TimerQueue timers;
-  std::unordered_map<Socket*, std::shared_ptr<Socket>> opening;  // accepted sockets without a handle
-  std::vector<std::shared_ptr<void>> closed;                     // released at the end of the iteration
+  std::unordered_map<Socket*, std::shared_ptr<port::TlsContext>> secured;  // sockets with TLS
+  std::unordered_map<Socket*, std::shared_ptr<Socket>> opening;            // accepted sockets without a handle
+  std::vector<std::shared_ptr<void>> closed;                               // released at the end of the iteration
   // Those that have begun go first: of more clients than can be served within the timeout, some get through then, and
   // the work done for them is not lost. One step in kNewEvery is kept for new ones.
   FairQueue<const void*, std::shared_ptr<Socket>> handshakes_begun;

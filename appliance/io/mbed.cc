@@ -120,12 +120,34 @@ std::string reason(int code) {
   return text;
 }
 
-int parse_key_file(mbedtls_pk_context* key, const char* path, [[maybe_unused]] Generator& generator) {
+std::string serial_text(const mbedtls_x509_buf& serial) {
+  ByteView bytes = view(serial);
+  while (bytes.size() > 1 && bytes[0] == 0) bytes.remove_prefix(1);
+  return to_hex(bytes);
+}
+
+int parse_key(mbedtls_pk_context* key, ByteView der, [[maybe_unused]] Generator& generator) {
+  const auto* bytes = reinterpret_cast<const unsigned char*>(der.data());
 #if MBEDTLS_VERSION_MAJOR >= 3
-  return mbedtls_pk_parse_keyfile(key, path, nullptr, mbedtls_ctr_drbg_random, generator.get());
+  return mbedtls_pk_parse_key(key, bytes, der.size(), nullptr, 0, mbedtls_ctr_drbg_random, generator.get());
 #else
-  return mbedtls_pk_parse_keyfile(key, path, nullptr);
+  return mbedtls_pk_parse_key(key, bytes, der.size(), nullptr, 0);
 #endif
+}
+
+int sign_sha256(mbedtls_pk_context* key, ByteView digest, std::string& signature, Generator& generator) {
+  const auto* hash = reinterpret_cast<const unsigned char*>(digest.data());
+  unsigned char out[MBEDTLS_PK_SIGNATURE_MAX_SIZE];
+  size_t size = 0;
+#if MBEDTLS_VERSION_MAJOR >= 3
+  const int code = mbedtls_pk_sign(key, MBEDTLS_MD_SHA256, hash, digest.size(), out, sizeof out, &size,
+                                   mbedtls_ctr_drbg_random, generator.get());
+#else
+  const int code = mbedtls_pk_sign(key, MBEDTLS_MD_SHA256, hash, digest.size(), out, &size, mbedtls_ctr_drbg_random,
+                                   generator.get());
+#endif
+  signature.assign(reinterpret_cast<const char*>(out), size);
+  return code;
 }
 
 int check_pair(mbedtls_x509_crt* certificate, mbedtls_pk_context* key, [[maybe_unused]] Generator& generator) {
@@ -206,9 +228,15 @@ void forbid_tickets([[maybe_unused]] mbedtls_ssl_config* config) {
 #endif
 }
 
-std::vector<int> suites(bool aes_first, bool psk_first) {
+std::vector<int> suites(bool aes_first, bool psk_first, bool strict) {
+  const auto recommended = [](std::string_view name) {
+    if (name.starts_with("TLS1-3-")) return !name.contains("-CCM");
+    if (name.starts_with("TLS-ECDHE-PSK-")) return name.contains("-CHACHA20-");
+    return name.starts_with("TLS-ECDHE-") && name.contains("-WITH-AES-") && name.contains("-GCM-");
+  };
   std::vector<int> out;
-  for (const int* suite = mbedtls_ssl_list_ciphersuites(); *suite != 0; ++suite) out.push_back(*suite);
+  for (const int* suite = mbedtls_ssl_list_ciphersuites(); *suite != 0; ++suite)
+    if (!strict || recommended(mbedtls_ssl_get_ciphersuite_name(*suite))) out.push_back(*suite);
   std::ranges::stable_sort(out, std::greater(), [&](int suite) {
     const std::string_view name = mbedtls_ssl_get_ciphersuite_name(suite);
     const bool tls13 = name.starts_with("TLS1-3-");
@@ -221,6 +249,13 @@ std::vector<int> suites(bool aes_first, bool psk_first) {
 }
 
 void set_groups(mbedtls_ssl_config* config) {
+  static const mbedtls_x509_crt_profile kProfile = [] {
+    mbedtls_x509_crt_profile out = mbedtls_x509_crt_profile_default;
+    out.allowed_curves &=
+        ~uint32_t{MBEDTLS_X509_ID_FLAG(MBEDTLS_ECP_DP_SECP192R1) | MBEDTLS_X509_ID_FLAG(MBEDTLS_ECP_DP_SECP192K1)};
+    return out;
+  }();
+  mbedtls_ssl_conf_cert_profile(config, &kProfile);
 #if MBEDTLS_VERSION_MAJOR >= 3
   // P-256 has constant tables, so its key exchange takes a quarter less time than that of X25519.
   static constexpr uint16_t kGroups[] = {
@@ -233,7 +268,8 @@ void set_groups(mbedtls_ssl_config* config) {
   static const auto kCurves = [] {
     std::vector<mbedtls_ecp_group_id> out = {MBEDTLS_ECP_DP_CURVE25519, MBEDTLS_ECP_DP_SECP256R1};
     for (const mbedtls_ecp_group_id* id = mbedtls_ecp_grp_id_list(); *id != MBEDTLS_ECP_DP_NONE; ++id)
-      if (*id != out[0] && *id != out[1]) out.push_back(*id);
+      if (*id != out[0] && *id != out[1] && mbedtls_ecp_curve_info_from_grp_id(*id)->bit_size >= 224)
+        out.push_back(*id);
     out.push_back(MBEDTLS_ECP_DP_NONE);
     return out;
   }();
@@ -308,7 +344,6 @@ int alert_received(const mbedtls_ssl_context* ssl) {
 }
 
 std::string subject_part(const mbedtls_x509_crt* certificate, ByteView attribute) {
-  auto view = [](const mbedtls_x509_buf& b) { return ByteView(reinterpret_cast<const char*>(b.p), b.len); };
   for (const mbedtls_x509_name* part = &certificate->subject; part; part = part->next)
     if (view(part->oid) == attribute) return std::string(view(part->val));
   return {};

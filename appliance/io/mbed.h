@@ -74,8 +74,16 @@ void initialize();
 /// "X509 - Certificate verification failed, e.g. CRL, CA or signature check failed"
 std::string reason(int code);
 
-/// Reads a PEM or DER key without password. 0 or an mbedTLS code.
-int parse_key_file(mbedtls_pk_context* key, const char* path, Generator& generator);
+inline ByteView view(const mbedtls_x509_buf& part) {
+  return {reinterpret_cast<const char*>(part.p), part.len};
+}
+/// Returns a serial number in lower-case hexadecimal, without the zero bytes at its beginning.
+std::string serial_text(const mbedtls_x509_buf& serial);
+
+/// Reads a key in DER. 0 or an mbedTLS code.
+int parse_key(mbedtls_pk_context* key, ByteView der, Generator& generator);
+/// Signs a digest of SHA-256. 0 or an mbedTLS code.
+int sign_sha256(mbedtls_pk_context* key, ByteView digest, std::string& signature, Generator& generator);
 /// 0 when `key` is the private key of `certificate`.
 int check_pair(mbedtls_x509_crt* certificate, mbedtls_pk_context* key, Generator& generator);
 /// Lets an elliptic key keep the tables with which it signs or verifies, if its certificate allows no key agreement.
@@ -103,10 +111,12 @@ size_t write_ticket(Tickets& tickets, const mbedtls_ssl_session* session, std::s
 void forbid_tickets(mbedtls_ssl_config* config);
 /// Returns all cipher suites in the library's order, with two changes. `aes_first`: AES-GCM with an ephemeral elliptic
 /// key precedes the others, 128 bits before 256. `psk_first`: pre-shared keys precede even these, because a client that
-/// offers them has a key, and would otherwise have no identity. Ends with 0.
-std::vector<int> suites(bool aes_first, bool psk_first);
+/// offers them has a key, and would otherwise have no identity. `strict`: only those of RFC 9325, 4.2 and 4.3, and the
+/// one for pre-shared keys with the same properties. Ends with 0.
+std::vector<int> suites(bool aes_first, bool psk_first, bool strict);
 /// Sets the groups for key exchange, the fastest one first. Omits the finite-field groups of TLS 1.3: with ffdhe8192,
-/// one ClientHello of any peer would block the loop for more than a second.
+/// one ClientHello of any peer would block the loop for more than a second. Refuses curves below 224 bits, also in
+/// certificates.
 void set_groups(mbedtls_ssl_config* config);
 
 /// Key material, which is erased with the object.

@@ -14,6 +14,7 @@
 
 #include "io/clock.h"
 #include "io/mbed.h"
+#include "io/pem_files.h"
 #include "io/pki_request.h"
 #include "io/posix_files.h"
 #include "io/random_seed.h"
@@ -98,28 +99,6 @@ Result<std::string> sign(const Subject& subject, mbedtls_pk_context* subject_key
   return std::string(reinterpret_cast<const char*>(pem.data()));
 }
 
-/// Creates `path` with these bytes, on disk; never replaces a file.
-Result<> write_new(const std::string& path, std::string_view bytes, mode_t mode) {
-  int descriptor = ::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, mode);
-  if (descriptor < 0) {
-    if (errno == EEXIST) return fail(pki_errors::exists, path + " is there already", EEXIST);
-    return fail_errno(pki_errors::failed, path, errno);
-  }
-  bool ok = ::fchmod(descriptor, mode) == 0;  // independent of the umask
-  while (ok && !bytes.empty()) {
-    ssize_t put = ::write(descriptor, bytes.data(), bytes.size());
-    if (put < 0 && errno == EINTR) continue;
-    ok = put > 0;
-    if (ok) bytes.remove_prefix(static_cast<size_t>(put));
-  }
-  ok = ok && ::fsync(descriptor) == 0;
-  int os_error = errno;
-  ::close(descriptor);
-  if (ok) return {};
-  (void)::unlink(path.c_str());
-  return fail_errno(pki_errors::failed, path, os_error);
-}
-
 /// Key and certificate as two files that are both there, or neither.
 Result<PkiIssued> store(const std::string& directory, const std::string& name, mbedtls_pk_context* key,
                         const std::string& certificate) {
@@ -152,20 +131,13 @@ Result<Certified> certify(const std::string& directory, const PkiRequest& reques
   PH_TRY(check_common_name(request.name));
   Subject subject;
   PH_ASSIGN(subject.alternative_names, der_alternative_names(request));
-  mbed::Certificates authority;
-  std::string ca_file = directory + "/ca.crt";
-  std::string ca_key_file = directory + "/ca.key";
-  if (int code = mbedtls_x509_crt_parse_file(authority.get(), ca_file.c_str()))
-    return fail(pki_errors::bad_ca, ca_file + ": " + mbed::reason(code));
-  mbed::Key authority_key;
-  if (int code = mbed::parse_key_file(authority_key.get(), ca_key_file.c_str(), generator))
-    return fail(pki_errors::bad_ca, ca_key_file + ": " + mbed::reason(code));
-  if (mbed::check_pair(authority.get(), authority_key.get(), generator) != 0)
-    return fail(pki_errors::bad_ca, ca_key_file + " is not the key of " + ca_file);
+  Authority files;
+  PH_TRY(files.read(directory, generator));
+  mbed::Certificates& authority = files.certificate;
 
   char issuer[512];
   int size = mbedtls_x509_dn_gets(issuer, sizeof issuer, &authority->subject);
-  if (size < 0) return fail(pki_errors::bad_ca, ca_file + ": " + mbed::reason(size));
+  if (size < 0) return fail(pki_errors::bad_ca, directory + "/ca.crt: " + mbed::reason(size));
   subject.issuer = issuer;
   subject.serves = request.role != port::CertificateRole::client;
   const std::string unit = request.role == port::CertificateRole::none ? ""
@@ -175,12 +147,59 @@ Result<Certified> certify(const std::string& directory, const PkiRequest& reques
   subject.from = to_text(validity.from);
   subject.until = std::min(to_text(validity.until), to_text(authority->valid_to));
   Certified out;
-  PH_ASSIGN(out.certificate, sign(subject, key, authority_key.get(), generator));
+  PH_ASSIGN(out.certificate, sign(subject, key, files.key.get(), generator));
   PH_ASSIGN(out.authority, to_pem(authority.get()));
   return out;
 }
 
+/// Keeps a copy, so that the certificate can be revoked by its name.
+Result<> record(const std::string& directory, const std::string& certificate) {
+  mbed::Certificates parsed;
+  if (int code = mbedtls_x509_crt_parse(parsed.get(), reinterpret_cast<const unsigned char*>(certificate.c_str()),
+                                        certificate.size() + 1))
+    return pki_failed("certificate", code);
+  const std::string folder = directory + "/issued";
+  if (::mkdir(folder.c_str(), 0755) != 0 && errno != EEXIST) return fail_errno(pki_errors::failed, folder, errno);
+  PH_TRY(write_new(folder + "/" + mbed::serial_text(parsed->serial) + ".crt", certificate, 0644));
+  PH_TRY(PosixFiles().sync_directory(folder));
+  return PosixFiles().sync_directory(directory);
+}
+
 }  // namespace
+
+Result<> write_new(const std::string& path, std::string_view bytes, mode_t mode) {
+  int descriptor = ::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, mode);
+  if (descriptor < 0) {
+    if (errno == EEXIST) return fail(pki_errors::exists, path + " is there already", EEXIST);
+    return fail_errno(pki_errors::failed, path, errno);
+  }
+  bool ok = ::fchmod(descriptor, mode) == 0;  // independent of the umask
+  while (ok && !bytes.empty()) {
+    ssize_t put = ::write(descriptor, bytes.data(), bytes.size());
+    if (put < 0 && errno == EINTR) continue;
+    ok = put > 0;
+    if (ok) bytes.remove_prefix(static_cast<size_t>(put));
+  }
+  ok = ok && ::fsync(descriptor) == 0;
+  int os_error = errno;
+  ::close(descriptor);
+  if (ok) return {};
+  (void)::unlink(path.c_str());
+  return fail_errno(pki_errors::failed, path, os_error);
+}
+
+Result<> Authority::read_certificate(const std::string& directory) {
+  const auto read = read_certificates(directory + "/ca.crt", certificate);
+  return read ? read : fail(pki_errors::bad_ca, read.error().detail);
+}
+
+Result<> Authority::read(const std::string& directory, mbed::Generator& generator) {
+  PH_TRY(read_certificate(directory));
+  if (const auto read = read_key(directory + "/ca.key", key, generator); !read)
+    return fail(pki_errors::bad_ca, read.error().detail);
+  if (mbed::check_pair(certificate.get(), key.get(), generator) == 0) return {};
+  return fail(pki_errors::bad_ca, directory + "/ca.key is not the key of " + directory + "/ca.crt");
+}
 
 Result<PkiIssued> pki_init(const std::string& directory) {
   WallTime now = wall_now();
@@ -212,7 +231,9 @@ Result<PkiIssued> pki_issue(const std::string& directory, const PkiRequest& requ
   mbed::Key key;
   PH_TRY(make_key(key.get(), generator));
   PH_ASSIGN(const Certified made, certify(directory, request, validity, key.get(), generator));
-  return store(directory, request.name, key.get(), made.certificate);
+  PH_ASSIGN(PkiIssued issued, store(directory, request.name, key.get(), made.certificate));
+  PH_TRY(record(directory, made.certificate));
+  return issued;
 }
 
 Result<PkiSigned> pki_sign(const std::string& directory, std::string_view request, port::CertificateRole role,
@@ -227,6 +248,7 @@ Result<PkiSigned> pki_sign(const std::string& directory, std::string_view reques
   const WallTime now = wall_now();
   PH_ASSIGN(const Certified made,
             certify(directory, out.names, {now - kClockTolerance, now + kLeafValidity}, &parsed->pk, generator));
+  PH_TRY(record(directory, made.certificate));
   out.certificates = made.certificate + made.authority;
   return out;
 }

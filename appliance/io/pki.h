@@ -62,8 +62,8 @@ struct PkiSigned {
 };
 
 /// Signs a request (PKCS #10, PEM) with the CA of `directory`. The key stays with its owner. The certificate has the
-/// names of the request and the given role. Nothing is stored. If `name` is not empty, a request with another common
-/// name is refused.
+/// names of the request and the given role. The authority records it (pki_revocation.h). If `name` is not empty, a
+/// request with another common name is refused.
 Result<PkiSigned> pki_sign(const std::string& directory, std::string_view request, port::CertificateRole role,
                            const std::string& name);
 

@@ -17,7 +17,9 @@
 #include <map>
 
 #include "base/bytes.h"
+#include "base/saved_text.h"
 #include "io/mbed.h"
+#include "io/pem_files.h"
 #include "io/pki_request.h"
 #include "io/posix_files.h"
 #include "io/random_seed.h"
@@ -160,10 +162,6 @@ Result<> replace_together(const std::string& directory, const Contents& next) {
   return {};
 }
 
-std::string time_text(const mbedtls_x509_time& t) {
-  return fmt::format("{:04}-{:02}-{:02}T{:02}:{:02}:{:02}Z", t.year, t.mon, t.day, t.hour, t.min, t.sec);
-}
-
 bool same(const mbedtls_x509_buf& a, const mbedtls_x509_buf& b) {
   return ByteView(reinterpret_cast<const char*>(a.p), a.len) == ByteView(reinterpret_cast<const char*>(b.p), b.len);
 }
@@ -171,7 +169,7 @@ bool same(const mbedtls_x509_buf& a, const mbedtls_x509_buf& b) {
 Result<> parse(std::string_view pem, mbed::Certificates& into) {
   mbed::initialize();
   if (pem.size() > kPkiInstallMax) return fail(pki_errors::failed, "the certificates are longer than 64 KiB");
-  const std::string text(pem);  // the parser takes PEM with its closing 0
+  PH_ASSIGN(const std::string text, decode_text(std::string(pem)));  // the parser takes PEM with its closing 0
   if (int code =
           mbedtls_x509_crt_parse(into.get(), reinterpret_cast<const unsigned char*>(text.c_str()), text.size() + 1))
     return fail(pki_errors::failed, code < 0 ? "no certificate (PEM): " + mbed::reason(code)
@@ -289,8 +287,8 @@ Result<PkiRequested> pki_request(const PkiPlace& place, const std::vector<std::s
   mbed::Generator generator;
   mbed::Key key;
   if (exists(out.key_file)) {
-    if (int code = mbed::parse_key_file(key.get(), out.key_file.c_str(), generator))
-      return fail(pki_errors::failed, out.key_file + ": " + mbed::reason(code));
+    if (const auto read = read_key(out.key_file, key, generator); !read)
+      return fail(pki_errors::failed, read.error().detail);
   } else {
     PH_TRY(make_key(key.get(), generator));
     out.created = true;
@@ -326,8 +324,8 @@ Result<PkiCertificate> pki_install(const PkiPlace& place, std::string_view pem, 
   for (const std::string& candidate : {place.key + std::string(kRenewed), place.key}) {
     if (bundle.leaf || !exists(candidate)) continue;
     mbed::Key key;
-    if (int code = mbed::parse_key_file(key.get(), candidate.c_str(), generator))
-      return fail(pki_errors::failed, candidate + ": " + mbed::reason(code));
+    if (const auto read = read_key(candidate, key, generator); !read)
+      return fail(pki_errors::failed, read.error().detail);
     PH_ASSIGN(bundle, sort(certificates, key, generator));
     key_file = candidate;
   }

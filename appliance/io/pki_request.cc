@@ -1,6 +1,7 @@
 #include "io/pki_request.h"
 
 #include <arpa/inet.h>
+#include <fmt/format.h>
 #include <mbedtls/asn1.h>
 #include <mbedtls/md.h>
 #include <mbedtls/oid.h>
@@ -8,6 +9,8 @@
 
 #include <algorithm>
 #include <array>
+#include <bit>
+#include <ctime>
 #include <optional>
 
 namespace ph::io {
@@ -176,16 +179,29 @@ std::string der(char tag, std::string_view content) {
   size_t size = content.size();
   if (size < 0x80) {
     out.push_back(static_cast<char>(size));
-  } else if (size < 0x100) {
-    out.push_back(static_cast<char>(0x81));
-    out.push_back(static_cast<char>(size));
   } else {
-    out.push_back(static_cast<char>(0x82));
-    out.push_back(static_cast<char>(size >> 8));
-    out.push_back(static_cast<char>(size));
+    const int bytes = (static_cast<int>(std::bit_width(size)) + 7) / 8;
+    out.push_back(static_cast<char>(0x80 | bytes));
+    for (int i = bytes; i-- > 0;) out.push_back(static_cast<char>(size >> 8 * i));
   }
   out += content;
   return out;
+}
+
+std::string der_time(const mbedtls_x509_time& t) {
+  const std::string text = fmt::format("{:04}{:02}{:02}{:02}{:02}{:02}Z", t.year, t.mon, t.day, t.hour, t.min, t.sec);
+  return t.year < 2050 ? der(0x17, text.substr(2)) : der(0x18, text);
+}
+
+std::string der_time(WallTime time) {
+  const std::time_t seconds = to_unix_ms(time) / 1000;
+  std::tm t{};
+  ::gmtime_r(&seconds, &t);
+  return der_time(mbedtls_x509_time{t.tm_year + 1900, t.tm_mon + 1, t.tm_mday, t.tm_hour, t.tm_min, t.tm_sec});
+}
+
+std::string time_text(const mbedtls_x509_time& t) {
+  return fmt::format("{:04}-{:02}-{:02}T{:02}:{:02}:{:02}Z", t.year, t.mon, t.day, t.hour, t.min, t.sec);
 }
 
 Result<std::string> der_alternative_names(const PkiRequest& request) {

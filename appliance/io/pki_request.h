@@ -1,6 +1,8 @@
 // Certificate requests (PKCS #10, RFC 2986), and the common parts of requests and certificates. Private to this room.
 #pragma once
 
+#include <sys/types.h>
+
 #include <string>
 #include <string_view>
 
@@ -14,9 +16,26 @@ inline constexpr size_t kPkiPemMax = 16 * 1024;  // one key, request or certific
 
 /// Returns the error for a code of mbedTLS; `action` is the failed action.
 std::unexpected<Error> pki_failed(std::string_view action, int code);
-/// Returns one DER element: tag, length, content of at most 64 KiB.
+/// Returns one DER element: tag, length, content.
 std::string der(char tag, std::string_view content);
-inline constexpr char kDerSequence = 0x30, kDerObjectId = 0x06;
+inline constexpr char kDerSequence = 0x30, kDerObjectId = 0x06, kDerInteger = 0x02;
+/// Returns a time in the form that RFC 5280 4.1.2.5 requires for its year.
+std::string der_time(const mbedtls_x509_time& time);
+std::string der_time(WallTime time);
+/// Returns a time in RFC 3339.
+std::string time_text(const mbedtls_x509_time& time);
+/// Creates `path` with these bytes, on disk; never replaces a file.
+Result<> write_new(const std::string& path, std::string_view bytes, mode_t mode);
+
+/// The files ca.crt and ca.key of a directory. Errors: pki.bad_ca.
+struct Authority {
+  Result<> read_certificate(const std::string& directory);
+  Result<> read(const std::string& directory, mbed::Generator& generator);
+
+  mbed::Certificates certificate;
+  mbed::Key key;
+};
+
 /// Returns the subjectAltName extension with the name and the further names of `names` (RFC 5280 4.2.1.6). mbedTLS 2.28
 /// cannot write it.
 Result<std::string> der_alternative_names(const PkiRequest& names);

@@ -5,26 +5,10 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <cerrno>
 #include <charconv>
 #include <cstdlib>
-#include <cstring>
 #include <fstream>
 #include <string>
-
-#if !__GLIBC_PREREQ(2, 41) && !defined(PH_SANITIZED)
-/// Replaces calloc() of older glibc, which bypasses the thread's cache and locks an arena. mbedTLS calls it for each
-/// intermediate number of a handshake.
-extern "C" [[gnu::used]] void* calloc(size_t count, size_t size) noexcept {
-  size_t bytes = 0;
-  if (__builtin_mul_overflow(count, size, &bytes)) {
-    errno = ENOMEM;
-    return nullptr;
-  }
-  void* volatile block = std::malloc(bytes);  // without volatile, the compiler would merge both calls into calloc()
-  return block ? std::memset(block, 0, bytes) : nullptr;
-}
-#endif
 
 namespace ph::io {
 

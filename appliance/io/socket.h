@@ -93,6 +93,8 @@ class Socket final : public EventTarget, public std::enable_shared_from_this<Soc
   void on_event(uint32_t events) override;
   void write_now();
   void handshake_now();
+  /// Closes the connection if its context would refuse the peer now.
+  void check_tls_peer(const port::TlsContext& context);
   /// The listener's Admission serves this connection now. False: the peer has gone.
   bool admitted();
 
@@ -126,7 +128,7 @@ class Socket final : public EventTarget, public std::enable_shared_from_this<Soc
   void try_local();
   void connect_failed(Error why);
   void connected();
-  void secure(const port::TlsContext& context, bool server, const std::string& server_name);
+  void secure(const std::shared_ptr<port::TlsContext>& context, bool server, const std::string& server_name);
   void handshake_soon();
   void handshake_failed(std::string_view why);
   void log_failed_handshake(std::string_view why);

@@ -98,7 +98,7 @@ bool Socket::authenticated(ByteView name) {
 
 void Socket::serve(std::string rest) {
   if (!listener_->options.tls) return stream_ready(std::move(rest));
-  secure(*listener_->options.tls, true, {});
+  secure(listener_->options.tls, true, {});
   if (phase_ != Phase::handshaking || rest.empty()) return;
   has_input_ = true;
   tls_->feed(rest);

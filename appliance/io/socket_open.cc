@@ -94,7 +94,7 @@ void Socket::connect_failed(Error why) {
 void Socket::connected() {
   if (!attempt_->options.tls) return opened();
   auto options = std::move(attempt_->options);
-  secure(*options.tls, false, options.server_name.empty() ? attempt_->to.host : options.server_name);
+  secure(options.tls, false, options.server_name.empty() ? attempt_->to.host : options.server_name);
 }
 
 void set_stream_options(int descriptor) {
@@ -121,13 +121,14 @@ void Socket::accepted(int descriptor, port::Peer from, std::shared_ptr<ListenerS
   if (!handle_ && phase_ != Phase::closed) loop_.opening.emplace(this, shared_from_this());
 }
 
-void Socket::secure(const port::TlsContext& context, bool server, const std::string& server_name) {
-  auto session = TlsSession::make(context.material(), server, server_name, descriptor_);
+void Socket::secure(const std::shared_ptr<port::TlsContext>& context, bool server, const std::string& server_name) {
+  auto session = TlsSession::make(context->material(), server, server_name, descriptor_);
   if (!session) {
     loop_.counters.handshake_failures.add();
     return finish(std::move(session).error());
   }
   tls_ = std::move(*session);
+  loop_.secured.emplace(this, context);
   if (!server) tls_->resume_with(peer_.address);
   if (!loop_.plain_buffer) loop_.plain_buffer = std::make_unique_for_overwrite<char[]>(kPlainBufferBytes);
   attempt_.reset();
@@ -188,6 +189,7 @@ void Socket::handshake_now() {
   if (sent == 0) set_option(descriptor_, IPPROTO_TCP, TCP_QUICKACK, 1);
   switch (outcome) {
     case TlsSession::Outcome::ok:
+      if (const char* why = tls_->refusal_by(*loop_.secured.at(this))) return handshake_failed(why);  // after a reload
       loop_.counters.handshakes.add();
       if (tls_->resumed()) loop_.counters.tls_resumed.add();
       (tls_->uses_libcrypto() ? loop_.counters.tls_by_libcrypto : loop_.counters.tls_by_mbedtls).add();
@@ -209,6 +211,14 @@ void Socket::handshake_now() {
       handshake_failed(tls_->failure());
       break;
   }
+}
+
+void Socket::check_tls_peer(const port::TlsContext& context) {
+  const char* const why = phase_ == Phase::upgrading || phase_ == Phase::open ? tls_->refusal_by(context) : nullptr;
+  if (!why) return;
+  loop_.counters.tls_peers_closed.add();
+  log_warn("tls_peer_closed", {{"peer", peer_.address}, {"name", peer_.certificate_name}, {"reason", why}});
+  finish_later(Error{port::net_errors::tls, peer_.address + ": " + why, 0});
 }
 
 /// Logs a failed handshake of an accepted connection, because it may be a misconfigured node, which learns little from
@@ -317,6 +327,7 @@ void Socket::release() {
     loop_.closed.push_back(std::move(self));
   }
   place_.leave();
+  if (tls_) loop_.secured.erase(this);
   tls_.reset();
   if (output_) loop_.return_output(std::move(output_));
   if (websocket_ && websocket_->staged) loop_.return_output(std::move(websocket_->staged));

@@ -4,7 +4,10 @@
 #include <chrono>
 #include <span>
 
+#include "base/hash.h"
 #include "base/log.h"
+#include "io/clock.h"
+#include "io/pem_files.h"
 #include "io/tls_session.h"
 
 namespace ph::io {
@@ -21,14 +24,31 @@ bool covers(const mbedtls_x509_crl& list, const mbedtls_x509_crt& certificate) {
   return std::ranges::equal(issuer(list), issuer(certificate));
 }
 
-std::unexpected<Error> bad_file(const std::string& path, int code) {
-  return fail(tls_errors::bad_file, path + ": " + mbed::reason(code));
+bool is_root(const mbedtls_x509_crt& certificate) {
+  return mbed::view(certificate.subject_raw) == mbed::view(certificate.issuer_raw);
+}
+
+/// A renewed certificate of an authority has the same hash.
+uint64_t anchor_hash(const mbedtls_x509_crt& authority) {
+  return fnv1a(mbed::view(authority.pk_raw), fnv1a(mbed::view(authority.subject_raw)));
+}
+
+uint64_t serial_hash(const mbedtls_x509_buf& issuer, const mbedtls_x509_buf& serial) {
+  return fnv1a(mbed::view(serial), fnv1a(mbed::view(issuer)));
 }
 
 }  // namespace
 
 bool tls13_available() {
   return mbed::kHasTls13;
+}
+
+Result<bool> has_root_certificate(const std::string& path) {
+  mbed::Certificates all;
+  PH_TRY(read_certificates(path, all));
+  for (const mbedtls_x509_crt* each = all.get(); each; each = each->next)
+    if (is_root(*each)) return true;
+  return false;
 }
 
 Result<std::shared_ptr<port::TlsContext>> make_tls_server(const TlsOptions& options) {
@@ -54,7 +74,9 @@ Result<std::shared_ptr<const TlsMaterial>> TlsMaterial::load(const TlsOptions& o
   auto material = std::make_shared<TlsMaterial>();
   material->psk_ = options.psk;
   material->asks_for_certificates_ = options.peer != PeerCertificate::none;
-  material->suites_ = mbed::suites(has_aes_instructions(), options.psk != nullptr);
+  material->suites_ = mbed::suites(has_aes_instructions(), options.psk != nullptr, options.strict);
+  material->requires_certificates_ = options.peer == PeerCertificate::required;
+  material->tls13_only_ = options.tls13_only;
   if (options.resumes) material->saved_sessions_ = std::make_unique<SavedTlsSessions>();
   PH_TRY(material->read_files(options));
   PH_TRY(material->configure(material->server_.get(), options, true));
@@ -64,27 +86,19 @@ Result<std::shared_ptr<const TlsMaterial>> TlsMaterial::load(const TlsOptions& o
 
 Result<> TlsMaterial::read_files(const TlsOptions& options) {
   if (!options.ca_file.empty()) {
-    // A positive code counts certificates that could not be read: none may be missing unnoticed.
-    int code = mbedtls_x509_crt_parse_file(authorities_.get(), options.ca_file.c_str());
-    if (code > 0 && !options.ca_may_have_others)
-      return fail(tls_errors::bad_file, options.ca_file + ": a certificate in it is damaged");
-    if (code < 0) return bad_file(options.ca_file, code);
-    for (mbedtls_x509_crt* ca = authorities_.get(); ca; ca = ca->next) mbed::keep_signing_tables(ca, &ca->pk);
+    PH_TRY(read_certificates(options.ca_file, authorities_, options.ca_may_have_others));
+    for (mbedtls_x509_crt* ca = authorities_.get(); ca; ca = ca->next) {
+      anchors_.insert(anchor_hash(*ca));
+      mbed::keep_signing_tables(ca, &ca->pk);
+    }
     has_ca_ = true;
   }
-  if (!options.crl_file.empty()) {
-    if (int code = mbedtls_x509_crl_parse_file(revoked_.get(), options.crl_file.c_str()); code != 0)
-      return bad_file(options.crl_file, code);
-    for (const mbedtls_x509_crl* list = revoked_.get(); list && list->raw.p; list = list->next)
-      if (mbedtls_x509_time_is_past(&list->next_update))
-        log_warn("revocation_list_expired", {{"file", options.crl_file}, {"effect", "certificates are refused"}});
-  }
+  PH_TRY(read_lists(options.crl_file, false));
+  PH_TRY(read_lists(options.required_crl_file, true));
   if (!options.certificate_file.empty()) {
-    int code = mbedtls_x509_crt_parse_file(own_.get(), options.certificate_file.c_str());
-    if (code > 0) return fail(tls_errors::bad_file, options.certificate_file + ": a certificate in it is damaged");
-    if (code < 0) return bad_file(options.certificate_file, code);
-    code = mbed::parse_key_file(key_.get(), options.key_file.c_str(), generator_);
-    if (code != 0) return bad_file(options.key_file, code);
+    PH_TRY(read_certificates(options.certificate_file, own_));
+    PH_TRY(read_key(options.key_file, key_, generator_));
+    if (has_ca_ && !options.ca_may_have_others) complete_chain();
     if (mbed::check_pair(own_.get(), key_.get(), generator_) != 0)
       return fail(tls_errors::mismatch, options.key_file + " is not the key of " + options.certificate_file);
     mbed::keep_signing_tables(own_.get(), key_.get());
@@ -96,6 +110,34 @@ Result<> TlsMaterial::read_files(const TlsOptions& options) {
   return {};
 }
 
+Result<> TlsMaterial::read_lists(const std::string& file, bool required) {
+  if (file.empty()) return {};
+  PH_TRY(read_revocation_lists(file, revoked_));
+  const mbedtls_x509_crl* list = revoked_.get();
+  for (size_t before = lists_.size(); before > 0; --before) list = list->next;
+  for (; list; list = list->next) {
+    lists_.push_back({file, to_seconds(list->this_update), to_seconds(list->next_update)});
+    if (required) required_issuers_.insert(fnv1a(mbed::view(list->issuer_raw)));
+    for (const mbedtls_x509_crl_entry* entry = &list->entry; entry && entry->serial.len > 0; entry = entry->next)
+      revoked_certificates_.insert(serial_hash(list->issuer_raw, entry->serial));
+    if (mbedtls_x509_time_is_past(&list->next_update))
+      log_warn("revocation_list_expired", {{"file", file}, {"effect", "certificates are refused"}});
+  }
+  return {};
+}
+
+/// Appends the intermediate certificates that only the file of the authorities has, as OpenSSL does.
+void TlsMaterial::complete_chain() {
+  mbedtls_x509_crt* last = own_.get();
+  for (int depth = 0; depth < MBEDTLS_X509_MAX_INTERMEDIATE_CA; ++depth) {
+    while (last->next) last = last->next;
+    const mbedtls_x509_crt* issuer = authorities_.get();
+    while (issuer && mbed::view(issuer->subject_raw) != mbed::view(last->issuer_raw)) issuer = issuer->next;
+    if (!issuer || is_root(*issuer) || mbedtls_x509_crt_parse_der(own_.get(), issuer->raw.p, issuer->raw.len) != 0)
+      return;
+  }
+}
+
 Result<> TlsMaterial::configure(mbedtls_ssl_config* config, const TlsOptions& options, bool server) {
   int code = mbedtls_ssl_config_defaults(config, server ? MBEDTLS_SSL_IS_SERVER : MBEDTLS_SSL_IS_CLIENT,
                                          MBEDTLS_SSL_TRANSPORT_STREAM, MBEDTLS_SSL_PRESET_DEFAULT);
@@ -105,7 +147,7 @@ Result<> TlsMaterial::configure(mbedtls_ssl_config* config, const TlsOptions& op
   mbedtls_ssl_conf_ciphersuites(config, suites_.data());
   mbed::set_groups(config);
   mbed::export_secrets(config);
-  mbedtls_x509_crl* revoked = options.crl_file.empty() ? nullptr : revoked_.get();
+  mbedtls_x509_crl* revoked = lists_.empty() ? nullptr : revoked_.get();
   if (has_ca_) mbedtls_ssl_conf_ca_chain(config, authorities_.get(), revoked);
   if (has_certificate_) {
     code = mbedtls_ssl_conf_own_cert(config, own_.get(), key_.get());
@@ -150,6 +192,43 @@ std::chrono::sys_seconds TlsMaterial::verified_until(const mbedtls_x509_crt& cer
   return until;
 }
 
+void TlsMaterial::note(const mbedtls_x509_crt& certificate, int depth, TlsPeer& peer, uint32_t& flags) const {
+  if (peer.certificates.empty()) peer.anchor = anchor_hash(certificate);
+  peer.certificates.push_back(serial_hash(certificate.issuer_raw, certificate.serial));
+  peer.valid_until = std::min(peer.valid_until, to_seconds(certificate.valid_to));
+  if (depth > 0) return;
+  peer.issuer = fnv1a(mbed::view(certificate.issuer_raw));
+  if (!required_issuers_.empty() && !required_issuers_.contains(peer.issuer) && flags == 0)
+    flags |= MBEDTLS_X509_BADCERT_OTHER;
+}
+
+const char* TlsMaterial::refusal_of(const TlsPeer& peer, int suite, const security::PskKeys::value_type* psk) const {
+  if (!std::ranges::count(suites_, suite) || (tls13_only_ && !peer.tls13))
+    return "the cipher is not permitted any more";
+  if (psk) {
+    const bool same = psk_ && psk_->contains(psk->first) && psk_->at(psk->first) == psk->second;
+    return same ? nullptr : "the pre-shared key was removed or changed";
+  }
+  if (peer.certificates.empty())
+    return requires_certificates_ || !has_certificate_ ? "the peer has no certificate or key" : nullptr;
+  if (std::ranges::any_of(peer.certificates, [&](uint64_t hash) { return revoked_certificates_.contains(hash); }))
+    return "the peer's certificate is revoked";
+  if (!anchors_.contains(peer.anchor) || (!required_issuers_.empty() && !required_issuers_.contains(peer.issuer)))
+    return "the peer's CA is not trusted any more";
+  return peer.valid_until < std::chrono::floor<std::chrono::seconds>(wall_now()) ? "the peer's certificate has expired"
+                                                                                 : nullptr;
+}
+
+std::vector<ExpiringList> TlsMaterial::expiring_lists(WallTime now) const {
+  std::vector<ExpiringList> out;
+  for (const ListTimes& list : lists_)
+    if (list.until - std::chrono::floor<std::chrono::seconds>(now) <=
+        std::min<std::chrono::seconds>(
+            kExpiryNotice, std::max<std::chrono::seconds>((list.until - list.from) / 3, std::chrono::days(1))))
+      out.push_back({list.file, list.until});
+  return out;
+}
+
 }  // namespace ph::io
 
 // --- TlsContext
@@ -189,6 +268,10 @@ io::TlsOptions TlsContext::options() const {
 
 std::optional<WallTime> TlsContext::expires() const {
   return material()->expires();
+}
+
+std::vector<io::ExpiringList> TlsContext::expiring_lists(WallTime now) const {
+  return material()->expiring_lists(now);
 }
 
 std::shared_ptr<const io::TlsMaterial> TlsContext::material() const {

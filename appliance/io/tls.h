@@ -1,5 +1,6 @@
 // TlsContext: this node's credentials and trusted authorities, for any number of connections and listeners of all
 // threads. Read from PEM files; reload() reads them again, and later connections use the new ones.
+// IoLoop::check_tls_peers() closes the open connections that they would refuse.
 //
 // TLS 1.2, and 1.3 with mbedTLS 3.6. A connection with a context is encrypted, and its peer is verified before
 // on_open(). A client always checks the server's chain and name (a DNS name, or an address in the certificate's
@@ -14,6 +15,7 @@
 #include <mutex>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "base/result.h"
 #include "base/time.h"
@@ -46,13 +48,24 @@ struct TlsOptions {
   bool clock_floor = false;         // see TlsMaterial::apply_clock_floor()
   /// Of a client: resume sessions. Only for nodes, because some other servers fail a handshake that offers a session.
   bool resumes = false;
-  std::string alpn{};  // of a client: the name of the protocol that it offers (RFC 7301); empty: none
+  std::string alpn{};   // of a client: the name of the protocol that it offers (RFC 7301); empty: none
+  bool strict = false;  // only the cipher suites of RFC 9325
+  /// As `crl_file`, and in addition to it. A peer is refused unless this file has a list of its authority.
+  std::string required_crl_file{};
+};
+
+/// A revocation list that expires soon, or has expired.
+struct ExpiringList {
+  std::string file;
+  WallTime at;
 };
 
 class TlsMaterial;
 
 /// Returns true if this build supports TLS 1.3.
 bool tls13_available();
+/// Returns whether a file has the certificate of a root, which has signed itself. Errors: tls.bad_file.
+Result<bool> has_root_certificate(const std::string& path);
 
 /// Create a context for servers or clients. Missing files are reported now, not at the first connection.
 Result<std::shared_ptr<port::TlsContext>> make_tls_server(const TlsOptions& options);
@@ -77,6 +90,8 @@ class TlsContext {
   io::TlsOptions options() const;
   /// When the own certificate expires; nullopt without one.
   std::optional<WallTime> expires() const;
+  /// Returns the lists within kExpiryNotice of their end. A list that is renewed often counts in its last third.
+  std::vector<io::ExpiringList> expiring_lists(WallTime now) const;
   /// Returns the present credentials, for connections of this room.
   std::shared_ptr<const io::TlsMaterial> material() const;
 

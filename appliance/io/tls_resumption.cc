@@ -29,6 +29,9 @@ std::string encode_tls_peer(const TlsPeer& peer) {
   put_fixed(out, static_cast<uint8_t>(peer.role));
   put_fixed<uint8_t>(out, peer.tls13 ? 1 : 0);
   put_fixed<int64_t>(out, peer.resumable_until.time_since_epoch().count());
+  put_fixed<int64_t>(out, peer.valid_until.time_since_epoch().count());
+  for (const uint64_t hash : {peer.anchor, peer.issuer}) put_fixed(out, hash);
+  for (const uint64_t hash : peer.certificates) put_fixed(out, hash);
   return out;
 }
 
@@ -39,6 +42,10 @@ TlsPeer decode_tls_peer(ByteView authentic) {
   peer.role = static_cast<port::CertificateRole>(in.fixed<uint8_t>());
   peer.tls13 = in.fixed<uint8_t>() != 0;
   peer.resumable_until += std::chrono::seconds(in.fixed<int64_t>());
+  peer.valid_until = std::chrono::sys_seconds(std::chrono::seconds(in.fixed<int64_t>()));
+  peer.anchor = in.fixed<uint64_t>();
+  peer.issuer = in.fixed<uint64_t>();
+  while (in.ok() && !in.at_end()) peer.certificates.push_back(in.fixed<uint64_t>());
   return peer;
 }
 

@@ -16,6 +16,7 @@
 #include <optional>
 #include <span>
 #include <string>
+#include <vector>
 
 #include "io/mbed.h"
 #include "port/network.h"
@@ -32,6 +33,11 @@ struct TlsPeer {
   bool tls13 = false;
   /// Not later than the end of any certificate or revocation list that the verification has used.
   std::chrono::sys_seconds resumable_until{};
+  // The verified path, as hashes, for TlsMaterial::refusal_of().
+  uint64_t anchor = 0;  // of the trusted authority
+  uint64_t issuer = 0;  // of the peer's own certificate
+  std::vector<uint64_t> certificates;
+  std::chrono::sys_seconds valid_until = std::chrono::sys_seconds::max();
 };
 
 class TlsTickets {

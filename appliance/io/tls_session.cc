@@ -33,6 +33,7 @@ std::string verify_failure(uint32_t flags, const std::string& expected_name) {
   if (flags & MBEDTLS_X509_BADCERT_REVOKED) return "the peer's certificate is revoked";
   if (flags & MBEDTLS_X509_BADCRL_EXPIRED) return "the revocation list of the peer's CA has expired";
   if (flags & MBEDTLS_X509_BADCRL_FUTURE) return "the revocation list of the peer's CA is not valid yet";
+  if (flags & MBEDTLS_X509_BADCERT_OTHER) return "the listener has no revocation list of the peer's CA";
   if (flags & MBEDTLS_X509_BADCERT_NOT_TRUSTED) return "the peer's certificate was issued by a different CA";
   if (flags & MBEDTLS_X509_BADCERT_CN_MISMATCH) return "the peer's certificate is not for \"" + expected_name + "\"";
   char text[256];
@@ -158,6 +159,7 @@ int TlsSession::check_certificate(void* session, mbedtls_x509_crt* certificate, 
       !mbed::names_address(certificate, self.library_->expected_address))
     *flags |= MBEDTLS_X509_BADCERT_CN_MISMATCH;
   TlsPeer& peer = self.peer_;
+  self.material_->note(*certificate, depth, peer, *flags);
   peer.resumable_until = std::min(peer.resumable_until, self.material_->verified_until(*certificate));
   self.library_->path_length = std::max(self.library_->path_length, depth + 1);
   if (*flags != 0) self.suspect_chain_ = true;
@@ -304,6 +306,11 @@ std::string TlsSession::describe(int code) const {
   if (code == MBEDTLS_ERR_SSL_NO_CLIENT_CERTIFICATE) return verify_failure(MBEDTLS_X509_BADCERT_MISSING, {});
   uint32_t flags = mbedtls_ssl_get_verify_result(ssl());
   if (flags != 0 && flags != kNotVerified) return verify_failure(flags, library_->expected_name);
+  const int module_error = -(-code & 0x7F80);
+  if (module_error == MBEDTLS_ERR_PK_UNKNOWN_PK_ALG || module_error == MBEDTLS_ERR_X509_UNKNOWN_SIG_ALG)
+    return "the peer's certificate has an algorithm that mbedTLS cannot use, such as Ed25519";
+  if (module_error == MBEDTLS_ERR_X509_INVALID_EXTENSIONS)
+    return "a certificate of the peer has an extension that mbedTLS cannot check, such as critical name constraints";
   return mbed::reason(code);
 }
 
@@ -335,10 +342,17 @@ void TlsSession::establish() {
   // In TLS 1.3, mbedTLS may look an identity up and then continue with the certificate, without a proof of the key.
   if (connection.tls13 ? library_->handshake.full : !connection.suite.contains("-PSK-")) psk_identity_.clear();
   library_->unknown_identity = false;
+  suite_ = mbedtls_ssl_get_ciphersuite_id(mbedtls_ssl_get_ciphersuite(ssl()));
   const bool saves = !library_->save_as.empty();
   if (saves && !peer_.tls13) save_session();
   records_ = TlsRecords::make(connection, library_->handshake.secrets);
   if (records_ && !(saves && peer_.tls13)) library_.reset();
+}
+
+const char* TlsSession::refusal_by(const port::TlsContext& context) const {
+  const auto present = context.material();
+  if (present == material_) return nullptr;
+  return present->refusal_of(peer_, suite_, psk_identity_.empty() ? nullptr : &*material_->psk()->find(psk_identity_));
 }
 
 TlsSession::Outcome TlsSession::read(char* into, size_t size, size_t& got) {

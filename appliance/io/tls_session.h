@@ -9,6 +9,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <unordered_set>
 #include <vector>
 
 #include "io/mbed.h"
@@ -37,6 +38,12 @@ class TlsMaterial {
   void apply_clock_floor(const mbedtls_x509_crt& certificate, uint32_t& flags) const;
   /// Returns the end of a peer's certificate, or of its issuer's revocation list if that is earlier.
   std::chrono::sys_seconds verified_until(const mbedtls_x509_crt& certificate) const;
+  /// Adds a certificate of a verified path to `peer`; the authority comes first. Corrects the verification `flags`.
+  void note(const mbedtls_x509_crt& certificate, int depth, TlsPeer& peer, uint32_t& flags) const;
+  /// Returns why this material would refuse a connection that other material has accepted; null: it would not. An
+  /// expired revocation list is no reason here. `psk`: identity and key of a client with a pre-shared key.
+  const char* refusal_of(const TlsPeer& peer, int suite, const security::PskKeys::value_type* psk) const;
+  std::vector<ExpiringList> expiring_lists(WallTime now) const;
   /// Returns null unless TlsOptions::resumes is set.
   SavedTlsSessions* saved_sessions() const { return saved_sessions_.get(); }
   /// The common name of the own certificate; empty without one.
@@ -45,7 +52,14 @@ class TlsMaterial {
   }
 
  private:
+  struct ListTimes {
+    std::string file;
+    std::chrono::sys_seconds from, until;
+  };
+
   Result<> read_files(const TlsOptions& options);
+  Result<> read_lists(const std::string& file, bool required);
+  void complete_chain();
   Result<> configure(mbedtls_ssl_config* config, const TlsOptions& options, bool server);
 
   mbed::Generator generator_;
@@ -61,6 +75,11 @@ class TlsMaterial {
   std::vector<int> suites_;  // server_ and client_ point to it
   std::string alpn_;
   std::array<const char*, 2> alpn_list_{};  // client_ points to it
+  std::vector<ListTimes> lists_;
+  std::unordered_set<uint64_t> anchors_, revoked_certificates_;  // as in TlsPeer
+  std::unordered_set<uint64_t> required_issuers_;                // of TlsOptions::required_crl_file
+  bool requires_certificates_ = false;
+  bool tls13_only_ = false;
   bool has_ca_ = false;
   bool asks_for_certificates_ = false;  // of clients
   bool has_certificate_ = false;
@@ -116,6 +135,9 @@ class TlsSession {
   bool uses_libcrypto() const { return records_ != nullptr; }
   /// Identity of the client's pre-shared key; empty without one. Valid after the handshake.
   const std::string& psk_identity() const { return psk_identity_; }
+  /// Returns why the present material of a context would refuse this connection; null: it would not. Valid after the
+  /// handshake.
+  const char* refusal_by(const port::TlsContext& context) const;
   /// Ciphertext bytes sent since the last call.
   size_t take_sent() { return std::exchange(sent_, 0); }
 
@@ -167,6 +189,7 @@ class TlsSession {
   size_t sent_ = 0;
   int descriptor_;
   int os_error_ = 0;
+  int suite_ = 0;
   bool resumed_ = false;
   bool suspect_chain_ = false;
   bool input_ended_ = false;

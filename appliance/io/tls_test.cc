@@ -10,6 +10,7 @@
 
 #include "io/clock.h"
 #include "io/mbed.h"
+#include "io/pem_files.h"
 #include "io/pki.h"
 #include "io/test_files.h"
 #include "io/test_network.h"
@@ -237,7 +238,7 @@ TEST_F(Tls, a_key_with_the_generator_table_accepts_only_its_own_signatures) {
   ASSERT_NE(mbedtls_pk_ec(certificate->pk)->grp.T, nullptr);
   for (const std::string signer : {"client", "server"}) {
     mbed::Key key;
-    ASSERT_EQ(mbed::parse_key_file(key.get(), (folder + "/" + signer + ".key").c_str(), generator), 0);
+    ASSERT_TRUE(read_key(folder + "/" + signer + ".key", key, generator));
     unsigned char hash[32] = {7}, signature[MBEDTLS_PK_SIGNATURE_MAX_SIZE];
     size_t size = 0;
     ASSERT_EQ(mbedtls_ecdsa_write_signature(mbedtls_pk_ec(*key.get()), MBEDTLS_MD_SHA256, hash, sizeof hash, signature,

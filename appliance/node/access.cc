@@ -4,17 +4,20 @@
 
 namespace ph::node {
 
-AccessMaterial access_material(const settings::Access& from) {
-  AccessMaterial out;
-  out.policy.no_match = from.authz.no_match;
-  out.policy.deny_action = from.authz.on_deny;
-  out.policy.default_rules = from.authz.default_rules;
-  out.policy.rules = from.rules;
-  for (const auto& u : from.users) out.policy.users.emplace(u.username, security::User{u.hash, {}, u.superuser});
+namespace {
+
+security::PolicyData policy_of(const settings::Access& from, const settings::Authz& authz, const std::string& realm) {
+  security::PolicyData out;
+  static_cast<security::PolicyOptions&>(out) = {authz.default_rules, authz.no_match, authz.on_deny, authz.reads,
+                                                authz.rules_see_mountpoint};
+  out.realm = realm;
+  for (const security::Rule& rule : from.rules)
+    if (rule.realm == realm) out.rules.push_back(rule);
+  for (const auto& u : from.users)
+    if (u.realm == realm)
+      out.users.emplace(u.username, security::User{u.hash, {}, u.superuser, u.disabled, u.client_id});
   return out;
 }
-
-namespace {
 
 /// Returns a function that hashes passwords on the threads of the broker's logins.
 admin::AccessApi::MakeUser user_maker(const Ports& ports) {
@@ -32,9 +35,16 @@ admin::AccessApi::MakeUser user_maker(const Ports& ports) {
 
 }  // namespace
 
+AccessMaterial access_material(const settings::Access& from) {
+  AccessMaterial out{policy_of(from, from.authz, {}), nullptr};
+  for (const settings::Realm& realm : from.realms) out.policy.realms.push_back(policy_of(from, realm, realm.name));
+  return out;
+}
+
 std::unique_ptr<Access> Access::open(AccessMaterial material, const Ports& ports, table::TableStore& tables) {
   std::unique_ptr<Access> out(new Access);
-  out->tokens_ = std::move(material.tokens);
+  out->key_set_ = std::make_unique<KeySet>(ports, [access = out.get()] { access->publish_tokens(); });
+  out->set_tokens(material);
   const auto changed = [access = out.get()](const security::PolicyPtr& policy) {
     access->policy_ = policy;
     if (access->broker_) access->broker_->set_policy(policy);
@@ -47,10 +57,25 @@ std::unique_ptr<Access> Access::open(AccessMaterial material, const Ports& ports
   return out;
 }
 
+void Access::set_tokens(AccessMaterial& material) {
+  configured_tokens_ = std::move(material.tokens);
+  key_set_->configure(std::move(material.key_set));
+  publish_tokens();
+}
+
+void Access::publish_tokens() {
+  tokens_ = configured_tokens_;
+  if (tokens_ && !key_set_->keys().empty()) {
+    auto all = std::make_shared<broker::TokenOptions>(*tokens_);
+    all->keys.insert(all->keys.end(), key_set_->keys().begin(), key_set_->keys().end());
+    tokens_ = std::move(all);
+  }
+  if (broker_) broker_->set_tokens(tokens_);
+}
+
 Commit Access::prepare(AccessMaterial material) {
   return [this, material = std::move(material)]() mutable {
-    tokens_ = std::move(material.tokens);
-    if (broker_) broker_->set_tokens(tokens_);
+    set_tokens(material);
     store_->configure(std::move(material.policy));
   };
 }

@@ -8,6 +8,7 @@
 #include "core/security/policy.h"
 #include "core/settings/settings.h"
 #include "node/commit.h"
+#include "node/key_set.h"
 #include "node/ports.h"
 #include "service/admin/access_api.h"
 #include "service/admin/api_login.h"
@@ -21,6 +22,7 @@ namespace ph::node {
 struct AccessMaterial {
   security::PolicyData policy;
   broker::TokenOptionsPtr tokens;  // null: tokens are refused
+  std::optional<KeySetOptions> key_set{};
 };
 
 /// Returns the users and rules that stand in the settings themselves.
@@ -37,6 +39,7 @@ class Access {
 
   const security::PolicyPtr& policy() const { return policy_; }
   const broker::TokenOptionsPtr& tokens() const { return tokens_; }
+  const std::string& key_set_trouble() const { return key_set_->trouble(); }
   access::AccessStore& store() { return *store_; }
   const access::AccessStore& store() const { return *store_; }
   admin::AccessApi& api() { return *api_; }
@@ -44,9 +47,13 @@ class Access {
 
  private:
   Access() = default;
+  void set_tokens(AccessMaterial& material);
+  void publish_tokens();
 
   security::PolicyPtr policy_;
-  broker::TokenOptionsPtr tokens_;
+  broker::TokenOptionsPtr configured_tokens_;
+  broker::TokenOptionsPtr tokens_;  // with the keys of key_set_
+  std::unique_ptr<KeySet> key_set_;
   broker::Broker* broker_ = nullptr;
   std::unique_ptr<access::AccessStore> store_;
   std::unique_ptr<admin::AccessApi> api_;

@@ -21,6 +21,9 @@ class Crypto {
   /// Returns PBKDF2 (RFC 8018) with HMAC of the hash, as many bytes as the hash has. It is slow on purpose: never call
   /// it on an event loop.
   virtual std::string pbkdf2(Hash hash, ByteView password, ByteView salt, uint32_t iterations) const = 0;
+  /// Returns the 31 characters of the digest of bcrypt; empty if the password has a zero byte. `salt`: its 22
+  /// characters. It is as slow as pbkdf2().
+  virtual std::string bcrypt(ByteView password, ByteView salt, uint32_t cost) const = 0;
   /// Returns true if `signature` of `data` is valid for the public key (PEM, or SubjectPublicKeyInfo in DER). RSA uses
   /// PKCS #1 1.5. For elliptic curves the signature is r and s, each as long as the curve's order, as in JWT (RFC 7518
   /// 3.4).

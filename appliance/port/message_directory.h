@@ -42,7 +42,8 @@ class MessageDirectory {
   virtual void retained_message(const std::string& topic, std::function<void(std::optional<RetainedRow>)> answer) = 0;
   /// Publishes a message with all rights. Like those of clients it becomes an event of the routes that match its topic.
   /// The answer comes when it is as durable as its receivers require: whether there are any. Errors: broker.busy, and
-  /// those of MessageTap; the message was then not published. Requires a valid topic.
+  /// those of MessageTap; the message was then not published. Requires a valid topic. A message for later
+  /// (codec/mqtt/delayed_topic.h) is answered when it is stored, and counts as received.
   virtual void publish(Message message, std::function<void(Result<bool> received)> answer) = 0;
 };
 

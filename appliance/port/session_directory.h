@@ -76,6 +76,17 @@ struct SubscriptionChoice {
   std::optional<std::string> filter;  // exactly this one, with the mountpoint
   std::optional<std::string> topic;   // filters that match this topic
   std::optional<uint8_t> qos;
+  std::optional<std::string> share_group = {};
+};
+
+/// A subscription that an operator makes or ends for a client.
+struct SubscriptionChange {
+  std::string filter;  // as the client would write it
+  bool end = false;
+  uint8_t qos = 0;
+  bool no_local = false;
+  bool retain_as_published = false;
+  uint8_t retain_handling = 0;
 };
 
 struct SubscriptionRow {
@@ -110,6 +121,10 @@ class SessionDirectory {
   /// Closes the connections of a client id. Sessions stay as after any other end of their connection. Answers with the
   /// number of connections.
   virtual void disconnect(const std::string& client_id, std::function<void(uint64_t closed)> answer) = 0;
+  /// Changes the subscriptions of a connected client, within its rules and limits. Answers when messages follow the
+  /// change, with the reason code of MQTT 5 of a change that was refused, or 0; nullopt: the client is not connected.
+  virtual void change_subscriptions(const std::string& client_id, std::vector<SubscriptionChange> changes,
+                                    std::function<void(std::optional<uint8_t> refusal)> answer) = 0;
 };
 
 }  // namespace ph::port

@@ -62,10 +62,11 @@ def styles(folder):
     yield f"pid_file /run/mosquitto.pid\npersistence true\nlog_dest syslog\ninclude_dir {folder}/conf.d\n", 'bind = ":1883"'
     yield (f"per_listener_settings true\nlistener 1883 127.0.0.1\nallow_anonymous true\nlistener 8883\n"
            f"password_file {passwd}\nacl_file {acl}\ncafile /none/ca.crt\ncertfile /none/node.crt\nkeyfile /none/node.key\n"
-           f"require_certificate true\n"), 'topics = ["#", "$SYS/#"]'
+           f"require_certificate true\n"), 'realm = "realm-2"'
     yield f"port 1884\nallow_anonymous true\nacl_file {acl}\nmax_inflight_messages 0\n", 'topics = ["users/%u/inbox"]'
+    (folder / "dynamic.json").write_text('{"defaultACLAccess": {"subscribe": true}}')
     yield ("listener 9001\nprotocol websockets\nlistener 1883\nmount_point site/\nmax_connections -1\n"
-           "plugin /usr/lib/mosquitto_dynamic_security.so\nplugin_opt_config_file /etc/dynamic-security.json\n"), "[broker.authz]"
+           f"plugin /usr/lib/mosquitto_dynamic_security.so\nplugin_opt_config_file {folder}/dynamic.json\n"), 'reads = "both"'
     yield ("listener 1883\nallow_anonymous true\nconnection cloud.example\naddresses a.example:8883 b.example:8883\n"
            "bridge_cafile /none/ca.crt\nbridge_certfile /none/gw.crt\nbridge_keyfile /none/gw.key\ncleansession false\n"
            "topic telemetry/# out 1 \"\" site1/\ntopic commands/# in 2 \"\" site1/\n"), 'protocol = "mqtt"'
@@ -113,6 +114,15 @@ def test_nothing_is_written_for_a_configuration_that_cannot_be_used(program, tmp
     path.write_text("listener 1883\npassword_file /none/passwd\n")
     done = migrate(program, path)
     assert (done.returncode, done.stdout) == (2, "") and "/none/passwd" in done.stderr
+
+
+def test_a_restriction_without_an_equivalent_is_an_error_and_the_other_listeners_stay(program, tmp_path):
+    path = tmp_path / "mosquitto.conf"
+    path.write_text("per_listener_settings true\nlistener 1883\nplugin x.so\nlistener 1884\nallow_anonymous true\n")
+    done = migrate(program, path)
+    assert done.returncode == 1 and f"{path}:3: plugin" in done.stderr
+    assert re.findall("^bind = .*", done.stdout, re.M) == ['bind = ":1884"']
+    checked(program, done.stdout, tmp_path)
 
 
 def test_users_without_a_usable_hash_are_named(program, tmp_path):

@@ -164,7 +164,7 @@ def test_openssl_reads_the_alert_for_a_certificate_with_an_unknown_critical_exte
         of.recv(1)
 
 
-def test_a_revoked_client_is_refused_from_the_reload_on_and_nobody_is_dropped(gateway, authority):
+def test_a_revoked_client_is_closed_at_the_reload_and_the_others_stay(gateway, authority):
     authority.write_crl()
     node = gateway(tls={"crl": authority.crl})
     alice, bob = authority.issue("alice"), authority.issue("bob")
@@ -177,8 +177,9 @@ def test_a_revoked_client_is_refused_from_the_reload_on_and_nobody_is_dropped(ga
     assert "configuration_reloaded" in reload(node)
     assert not publish(node, authority, name="bob")[0]
     assert publish(node, authority, name="alice")[0]
-    assert all(alive(one) for one in connected)
-    assert counters(node)["connections"] == 2
+    read_all(connected[1])
+    assert alive(connected[0])
+    assert counters(node)["tls_peers_closed"] == 1
 
 
 def test_an_expired_revocation_list_refuses_certificates_and_is_told(gateway, authority):

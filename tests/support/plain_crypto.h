@@ -22,6 +22,9 @@ class PlainCrypto : public port::Crypto {
     last_iterations = iterations;
     return spread(hash, std::to_string(iterations) + ":" + std::to_string(salt.size()) + std::string(salt), password);
   }
+  std::string bcrypt(ByteView password, ByteView salt, uint32_t cost) const override {
+    return pbkdf2(port::Hash::sha256, password, salt, cost);
+  }
   bool verify_rsa(port::Hash hash, ByteView key, ByteView data, ByteView signature) const override {
     return signature == hmac(hash, key, data);
   }

@@ -1,9 +1,13 @@
 #include "core/migrate/mosquitto_access.h"
 
 #include <algorithm>
-#include <set>
+#include <unordered_map>
 
-#include "core/security/acl.h"
+#include "base/saved_text.h"
+#include "base/utf8.h"
+#include "codec/mqtt/text.h"
+#include "core/migrate/mosquitto_config.h"
+#include "core/security/password.h"
 
 namespace ph::migrate {
 namespace {
@@ -14,22 +18,12 @@ Result<> for_each_line(std::string_view text, const Take& take) {
   for (size_t number = 1; !text.empty(); ++number) {
     std::string_view line = text.substr(0, text.find('\n'));
     text.remove_prefix(std::min(line.size() + 1, text.size()));
-    if (line.starts_with('#')) continue;
-    while (!line.empty() && (line.back() == ' ' || line.back() == '\t' || line.back() == '\r')) line.remove_suffix(1);
-    line.remove_prefix(std::min(line.find_first_not_of(' '), line.size()));
-    if (line.empty()) continue;
+    line = without_blanks(line);
+    if (line.empty() || line.starts_with('#')) continue;
     if (const std::string fault = take(line); !fault.empty())
       return fail(errors::malformed, "line " + std::to_string(number) + ": " + fault);
   }
   return {};
-}
-
-/// Removes the first word from the line and returns it.
-std::string_view next_word(std::string_view& line) {
-  const std::string_view word = line.substr(0, line.find(' '));
-  line.remove_prefix(word.size());
-  line.remove_prefix(std::min(line.find_first_not_of(' '), line.size()));
-  return word;
 }
 
 std::vector<std::string>* filters_of(MosquittoTopics& topics, std::string_view permission) {
@@ -39,92 +33,65 @@ std::vector<std::string>* filters_of(MosquittoTopics& topics, std::string_view p
   return permission == "readwrite" ? &topics.readwrite : nullptr;
 }
 
-/// Returns an error text if Mosquitto refuses the line.
+/// Returns an error text if Mosquitto refuses the line, or reads it otherwise than it looks.
 std::string add_topic(MosquittoTopics& topics, std::string_view rest) {
-  const std::string_view first = next_word(rest);
+  const bool tab = rest.find('\t') < rest.find(' ');
+  const std::string_view first = take_word(rest);
   if (first.empty()) return "no topic";
+  if (tab)
+    return "a tab follows \"" + std::string(beginning(first, 64)) +
+           "\", which makes it part of the topic; write a space";
   std::vector<std::string>* filters = rest.empty() ? &topics.readwrite : filters_of(topics, first);
-  if (!filters) return "\"" + std::string(first) + "\" is not read, write, readwrite or deny";
-  filters->emplace_back(rest.empty() ? first : rest);
+  if (!filters) return "\"" + std::string(beginning(first, 64)) + "\" is not read, write, readwrite or deny";
+  const std::string& filter = filters->emplace_back(rest.empty() ? first : rest);
+  if (filter.size() > UINT16_MAX || !mqtt::filter_valid(filter))
+    return "\"" + std::string(beginning(filter, 64)) + "\" is no topic filter" +
+           (filter.contains(" #") ? "; a comment needs its own line" : "");
   return {};
 }
 
-// --- rules
+void add_topics(const MosquittoTopics& topics, RuleList::Filter kind, RuleList& to) {
+  using security::Action, security::Permission;
+  for (const std::string& filter : topics.deny) to.add(Permission::deny, Action::all, filter, kind);
+  for (const std::string& filter : topics.read) to.add(Permission::allow, Action::subscribe, filter, kind);
+  for (const std::string& filter : topics.write) to.add(Permission::allow, Action::publish, filter, kind);
+  for (const std::string& filter : topics.readwrite) to.add(Permission::allow, Action::all, filter, kind);
+}
 
-class RuleWriter {
- public:
-  explicit RuleWriter(TomlOutput& to) : to_(to) {}
-
-  /// `subject`: the line of the rule with its client; empty for all clients.
-  void write(const MosquittoTopics& topics, const std::string& subject, bool pattern) {
-    const MosquittoTopics usable{kept(topics.deny, pattern), kept(topics.read, pattern), kept(topics.write, pattern),
-                                 kept(topics.readwrite, pattern)};
-    rules("deny", "all", subject, usable.deny);
-    note_refused_subscriptions(usable);
-    rules("allow", "subscribe", subject, usable.read);
-    rules("allow", "publish", subject, usable.write);
-    rules("allow", "all", subject, usable.readwrite);
+ConvertedRules rules_of_acl(const MosquittoAcl& acl, bool for_api) {
+  RuleList out(for_api, false);
+  for (const auto& [name, topics] : acl.users) {
+    out.begin(name);
+    add_topics(topics, RuleList::Filter::plain, out);
   }
-
- private:
-  /// Returns the filters that mean the same in a rule of the node.
-  std::vector<std::string> kept(const std::vector<std::string>& filters, bool pattern) {
-    std::vector<std::string> out;
-    for (const std::string& filter : filters) {
-      const auto rule = security::parse_topic_rule(filter);
-      if (!rule || rule->exact || security::subject_of(filter).size() != filter.size())
-        to_.note("the topic " + toml_text(filter) + " cannot stand in a rule and is left out");
-      else if (rule->placeholders && !pattern)
-        to_.note("the `topic` line with " + toml_text(filter) +
-                 " is left out: Mosquitto replaces %c and %u in `pattern` lines only");
-      else
-        out.push_back(filter);
-    }
-    return out;
-  }
-
-  void rules(std::string_view permission, std::string_view action, const std::string& subject,
-             const std::vector<std::string>& filters) {
-    for (size_t i = 0; i < filters.size(); i += security::kRuleTopicsMax) {
-      const size_t end = std::min(i + security::kRuleTopicsMax, filters.size());
-      to_.table("[[broker.acl]]");
-      to_.key("permission", toml_text(permission));
-      to_.key("action", toml_text(action));
-      if (!subject.empty()) to_.line(subject);
-      to_.key("topics",
-              toml_list({filters.begin() + static_cast<ptrdiff_t>(i), filters.begin() + static_cast<ptrdiff_t>(end)}));
-    }
-  }
-
-  /// A deny rule refuses each subscription that includes one of its topics; Mosquitto withholds the messages.
-  void note_refused_subscriptions(const MosquittoTopics& topics) {
-    for (const auto* readable : {&topics.read, &topics.readwrite})
-      for (const std::string& filter : *readable) {
-        const auto denied = std::ranges::find_if(topics.deny, [&](const std::string& deny) {
-          return security::intersects(deny, filter) && !security::covers(deny, filter);
-        });
-        if (denied != topics.deny.end())
-          to_.note("a subscription to " + toml_text(filter) + " is refused, because it includes " + toml_text(*denied) +
-                   "; subscribe to narrower filters");
-      }
-  }
-
-  TomlOutput& to_;
-};
+  out.begin(std::nullopt);
+  const MosquittoTopics& patterns = acl.patterns;
+  if (!for_api && patterns.read.size() + patterns.write.size() + patterns.readwrite.size() > 0)
+    out.add({.permission = security::Permission::deny, .name_has = "+#"});  // Mosquitto gives such clients no pattern
+  add_topics(patterns, RuleList::Filter::pattern, out);
+  return out.take();
+}
 
 }  // namespace
 
-std::vector<MosquittoUser> read_mosquitto_passwords(std::string_view text) {
+std::vector<MosquittoUser> read_mosquitto_passwords(std::string_view text, bool keys) {
   std::vector<MosquittoUser> out;
-  std::set<std::string, std::less<>> seen;
+  std::unordered_map<std::string, size_t> places;
   static_cast<void>(for_each_line(text, [&](std::string_view line) {
     const size_t colon = line.find(':');
     if (colon == line.npos || colon == 0) return std::string();
-    MosquittoUser user{std::string(line.substr(0, colon)), std::string(line.substr(colon + 1)), {}};
-    if (!seen.insert(user.name).second) return std::string();
-    if (const auto hash = security::parse_password_hash(user.hash); !hash) user.fault = hash.error().detail;
+    const std::string_view rest = line.substr(colon + 1);
+    MosquittoUser user{std::string(without_blanks(line.substr(0, colon))),
+                       std::string(without_blanks(rest.substr(0, rest.find(':')))),
+                       {}};
+    if (const auto hash = security::parse_password_hash(user.hash); !hash && !keys) user.fault = hash.error().detail;
     if (!security::username_valid(user.name)) user.fault = "the name is not valid here";
-    out.push_back(std::move(user));
+    const auto [place, fresh] = places.emplace(user.name, out.size());
+    if (fresh)
+      out.push_back(std::move(user));
+    else if (user.fault.empty() &&
+             out[place->second].hash != user.hash)  // the line that Mosquitto uses depends on its version
+      out[place->second].fault = "the file has this name twice";
     return std::string();
   }));
   return out;
@@ -133,29 +100,31 @@ std::vector<MosquittoUser> read_mosquitto_passwords(std::string_view text) {
 Result<MosquittoAcl> read_mosquitto_acl(std::string_view text) {
   MosquittoAcl out;
   std::string user;
-  const auto topics_of = [&out](const std::string& name) -> MosquittoTopics& {
-    const auto found = std::ranges::find(out.users, name, &std::pair<std::string, MosquittoTopics>::first);
-    return found == out.users.end() ? out.users.emplace_back(name, MosquittoTopics{}).second : found->second;
-  };
+  std::unordered_map<std::string, size_t> places;
   PH_TRY(for_each_line(text, [&](std::string_view line) -> std::string {
-    const std::string_view kind = next_word(line);
-    if (kind == "topic") return add_topic(topics_of(user), line);
+    if (!is_utf8(line)) return "it is not UTF-8";
+    const std::string_view kind = take_word(line);
+    if (kind == "topic") {
+      const auto [place, fresh] = places.try_emplace(user, out.users.size());
+      if (fresh && out.users.size() == security::kRulesMax)
+        return "more than " + std::to_string(security::kRulesMax) + " users have rules";
+      if (fresh) out.users.emplace_back(user, MosquittoTopics{});
+      return add_topic(out.users[place->second].second, line);
+    }
     if (kind == "pattern") return add_topic(out.patterns, line);
-    if (kind != "user") return "\"" + std::string(kind) + "\" is not topic, user or pattern";
+    if (kind != "user") return "\"" + std::string(beginning(kind, 64)) + "\" is not topic, user or pattern";
     user = line;
     return user.empty() ? "`user` without a name" : "";
   }));
   return out;
 }
 
-void write_rules(const MosquittoAcl& acl, TomlOutput& to) {
-  RuleWriter rules(to);
-  for (const auto& [name, topics] : acl.users)
-    if (name.empty() || security::username_valid(name))
-      rules.write(topics, "username = " + toml_text(name), false);
-    else
-      to.note("rules of the user " + toml_text(name) + " are left out: no user can have this name");
-  rules.write(acl.patterns, {}, true);
+ConvertedRules rules_for_config(const MosquittoAcl& acl) {
+  return rules_of_acl(acl, false);
+}
+
+ConvertedRules rules_for_api(const MosquittoAcl& acl) {
+  return rules_of_acl(acl, true);
 }
 
 }  // namespace ph::migrate

@@ -13,8 +13,8 @@
 #include <utility>
 #include <vector>
 
+#include "core/migrate/rule_list.h"
 #include "core/migrate/toml_output.h"
-#include "core/security/password.h"
 
 namespace ph::migrate {
 
@@ -22,9 +22,11 @@ struct MosquittoUser {
   std::string name;
   std::string hash;
   std::string fault;  // why the hash cannot be imported; empty: it can
+  bool disabled = false;
+  std::string client_id{};  // if not empty, the only one that the user may have
 };
-/// Returns the users that Mosquitto accepts: the first one of each name.
-std::vector<MosquittoUser> read_mosquitto_passwords(std::string_view text);
+/// Returns each name once. `keys`: the file has pre-shared keys in the place of hashes.
+std::vector<MosquittoUser> read_mosquitto_passwords(std::string_view text, bool keys = false);
 
 /// Filters by their permission.
 struct MosquittoTopics {
@@ -38,7 +40,8 @@ struct MosquittoAcl {
 /// Errors: migrate.malformed with the line.
 Result<MosquittoAcl> read_mosquitto_acl(std::string_view text);
 
-/// Writes the rules as tables [[broker.acl]], with a note for each difference.
-void write_rules(const MosquittoAcl& acl, TomlOutput& to);
+/// Both return rules for no_match = "deny" and reads = "delivery".
+ConvertedRules rules_for_config(const MosquittoAcl& acl);
+ConvertedRules rules_for_api(const MosquittoAcl& acl);
 
 }  // namespace ph::migrate

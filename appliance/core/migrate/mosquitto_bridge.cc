@@ -17,11 +17,11 @@ struct SharedTopic {
 SharedTopic parse_topic(std::string_view line) {
   SharedTopic out;
   for (std::string* part : {&out.pattern, &out.direction, &out.qos, &out.local, &out.remote}) {
-    line.remove_prefix(std::min(line.find_first_not_of(" \t"), line.size()));
-    const std::string_view word = line.substr(0, line.find_first_of(" \t"));
-    line.remove_prefix(word.size());
+    if (part != &out.pattern && line.starts_with('#')) break;
+    const std::string_view word = take_word(line);
     if (!word.empty()) *part = word == "\"\"" ? std::string_view() : word;
   }
+  for (char& c : out.direction) c = static_cast<char>(c | 0x20);  // lower case
   return out;
 }
 
@@ -37,21 +37,47 @@ std::string name_of(const std::string& bridge) {
 
 class BridgeWriter {
  public:
-  BridgeWriter(MosquittoBridge& bridge, TomlOutput& to) : o_(bridge.options), to_(to), name_(name_of(bridge.name)) {}
+  explicit BridgeWriter(const MosquittoBridge& bridge)
+      : o_(bridge.options), name_(name_of(bridge.name)), faults_(bridge.faults) {}
 
-  void write() {
+  std::vector<std::string> write(TomlOutput& to) {
     std::vector<SharedTopic> topics;
-    for (const std::string& line : o_.all("topic")) topics.push_back(parse_topic(line));
+    for (const MosquittoOption& o : o_.rows) {
+      if (o.name != "topic") continue;
+      const SharedTopic& t = topics.emplace_back(parse_topic(o.value));
+      if ((t.direction != "in" && t.direction != "out" && t.direction != "both") ||
+          (t.qos != "0" && t.qos != "1" && t.qos != "2"))
+        faults_.push_back(o.about("the direction is in, out or both, and the QoS 0, 1 or 2"));
+    }
     upstream();
+    std::ranges::move(o_.differences(to_), std::back_inserter(faults_));
     for (const SharedTopic& t : topics)
       if (t.incoming()) subscription(t);
     routes(topics);
+    to.append(to_, faults_);
+    return std::move(faults_);
   }
 
  private:
+  /// Returns whether the bridge uses TLS.
+  bool check_encryption() {
+    const auto refuse = [this](std::string_view option, std::string_view why) {
+      if (o_.has(option)) faults_.push_back(o_.find(option)->about(why));
+    };
+    const bool trusts = o_.has("bridge_cafile") || o_.flag("bridge_tls_use_os_certs", false);
+    if (!trusts)
+      for (const char* option : {"bridge_capath", "bridge_certfile", "bridge_keyfile"})
+        refuse(option, "TLS needs a `bridge_cafile` with the authorities of the broker");
+    if (o_.has("bridge_cafile") && o_.flag("bridge_tls_use_os_certs", false))
+      to_.note("only the authorities in `ca` are trusted, not those of the system");
+    if (const std::string version = o_.text("bridge_tls_version"); version != "tlsv1.1" && version != "tlsv1.2")
+      refuse("bridge_tls_version", "a bridge also accepts TLS 1.2");
+    return trusts || o_.has("bridge_capath") || o_.has("bridge_certfile") || o_.has("bridge_psk");
+  }
+
   void upstream() {
-    const bool tls = o_.has("bridge_cafile") || o_.has("bridge_capath");
     to_.table("[[upstream]]");
+    const bool tls = check_encryption();
     to_.key("name", toml_text(name_));
     to_.key("protocol", "\"mqtt\"");
     std::vector<std::string> brokers = addresses(tls ? "mqtts://" : "mqtt://");
@@ -102,13 +128,12 @@ class BridgeWriter {
 
   std::vector<std::string> addresses(const std::string& scheme) {
     std::vector<std::string> out;
-    for (const char* option : {"address", "addresses"})
-      for (const std::string& line : o_.all(option))
-        for (std::string_view rest = line; !rest.empty();) {
-          const std::string word(rest.substr(0, rest.find(' ')));
-          rest.remove_prefix(std::min(word.size() + 1, rest.size()));
-          if (!word.empty()) out.push_back(scheme + word + (word.find(':') == word.npos ? ":1883" : ""));
-        }
+    for (const MosquittoOption& o : o_.rows)
+      for (std::string_view rest = o.value;
+           (o.name == "address" || o.name == "addresses") && !rest.empty() && !rest.starts_with('#');) {
+        const std::string word(take_word(rest));
+        out.push_back(scheme + word + (word.contains(':') ? "" : ":1883"));
+      }
     return out;
   }
 
@@ -161,15 +186,16 @@ class BridgeWriter {
     }
   }
 
-  MosquittoOptions& o_;
-  TomlOutput& to_;
+  const MosquittoOptions& o_;
+  TomlOutput to_{"Mosquitto"};
   const std::string name_;
+  std::vector<std::string> faults_;
 };
 
 }  // namespace
 
-void write_bridge(MosquittoBridge& bridge, TomlOutput& to) {
-  BridgeWriter(bridge, to).write();
+std::vector<std::string> write_bridge(const MosquittoBridge& bridge, TomlOutput& to) {
+  return BridgeWriter(bridge).write(to);
 }
 
 }  // namespace ph::migrate

@@ -10,6 +10,7 @@
 
 namespace ph::migrate {
 
-void write_bridge(MosquittoBridge& bridge, TomlOutput& to);
+/// Returns the reasons for which the bridge is written as a comment.
+std::vector<std::string> write_bridge(const MosquittoBridge& bridge, TomlOutput& to);
 
 }  // namespace ph::migrate

@@ -28,4 +28,16 @@ void TomlOutput::note(std::string_view text) {
   line("# " + program_ + ": " + printable(text));
 }
 
+void TomlOutput::append(const TomlOutput& part, const std::vector<std::string>& against) {
+  notes_ += part.notes_;
+  if (against.empty()) return lines(part.text_);
+  line("");
+  for (const std::string& reason : against) note("DISABLED: " + reason);
+  for (std::string_view rest = part.text_; !rest.empty();) {
+    const std::string_view row = rest.substr(0, rest.find('\n'));
+    rest.remove_prefix(row.size() + 1);
+    if (!row.empty()) text_.append(row.starts_with('#') ? "" : "# ").append(row).append("\n");
+  }
+}
+
 }  // namespace ph::migrate

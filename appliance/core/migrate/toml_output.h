@@ -33,6 +33,8 @@ class TomlOutput {
     text_.append(name).append(" = ").append(value).append("\n");
   }
   void note(std::string_view text);
+  /// Appends the tables of `part`. With a reason against them, they become comments.
+  void append(const TomlOutput& part, const std::vector<std::string>& against);
 
   const std::string& text() const { return text_; }
   size_t notes() const { return notes_; }

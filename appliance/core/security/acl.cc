@@ -82,6 +82,8 @@ std::string to_string(const TopicRule& topic) {
 
 bool Rule::concerns(const Identity& who) const {
   if (username && *username != who.username.value_or(std::string())) return false;
+  if (!name_has.empty() && (who.client_id + who.username.value_or("")).find_first_of(name_has) == name_has.npos)
+    return false;
   if (client_id && *client_id != who.client_id) return false;
   return !address || (who.address && address->contains(*who.address));
 }

@@ -24,7 +24,7 @@ inline constexpr size_t kRulesMax = 100'000;
 inline constexpr size_t kRuleTopicsMax = 256;
 
 enum class Permission : uint8_t { allow, deny };
-enum class Action : uint8_t { publish, subscribe, all };
+enum class Action : uint8_t { publish, subscribe, all, receive };
 
 /// Identity of an authenticated client.
 struct Identity {
@@ -32,6 +32,7 @@ struct Identity {
   std::optional<std::string> username;  // verified; nullopt: anonymous
   std::optional<Address> address;
   bool local = false;  // connected by a listener that only this machine reaches
+  std::string mountpoint{};
 };
 
 /// A filter of a rule, as written but without "eq ".
@@ -53,6 +54,10 @@ struct Rule {
   std::optional<std::string> client_id;
   std::optional<Network> address;
   std::vector<TopicRule> topics;  // empty: every topic
+  // Only in the configuration:
+  std::string name_has{};  // if not empty, the client id or the user name must have one of these characters
+  bool literal = false;    // the topics have no "eq " and no placeholders
+  std::string realm{};
 
   bool operator==(const Rule&) const = default;
   bool concerns(const Identity& who) const;

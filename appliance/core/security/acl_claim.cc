@@ -24,6 +24,13 @@ bool add_topics(const json::value& from, Rule& rule) {
   return true;
 }
 
+/// Returns whether a rule has a member that this broker does not evaluate, except for EMQX's values without effect.
+bool has_further_condition(const json::object& rule) {
+  const json::value *qos = rule.if_contains("qos"), *retain = rule.if_contains("retain");
+  return !unknown_member(rule, {"permission", "action", "topic", "topics", "qos", "retain"}).empty() ||
+         (qos && *qos != json::value(json::array{0, 1, 2})) || (retain && *retain != "all");
+}
+
 bool read_rule(const json::value& from, std::vector<Rule>& out) {
   if (!from.is_object()) return false;
   const json::object& o = from.get_object();
@@ -32,6 +39,7 @@ bool read_rule(const json::value& from, std::vector<Rule>& out) {
   const std::string action = text_field(o, "action").value_or("all");
   if (permission != "allow" && permission != "deny") return false;
   rule.permission = permission == "allow" ? Permission::allow : Permission::deny;
+  if (rule.permission == Permission::allow && has_further_condition(o)) return false;
   if (action != "publish" && action != "subscribe" && action != "all") return false;
   rule.action = action == "publish" ? Action::publish : action == "subscribe" ? Action::subscribe : Action::all;
   for (std::string_view key : {"topic", "topics"})

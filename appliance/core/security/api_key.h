@@ -23,8 +23,9 @@ struct ApiKey {
   std::string description;
   WallTime created_at{};
   std::optional<WallTime> expires_at;
+  bool enabled = true;
 
-  bool valid_at(WallTime now) const { return !expires_at || now < *expires_at; }
+  bool valid_at(WallTime now) const { return enabled && (!expires_at || now < *expires_at); }
   bool operator==(const ApiKey&) const = default;
 };
 

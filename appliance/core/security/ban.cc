@@ -38,62 +38,52 @@ std::string check_ban(Ban& ban) {
   return {};
 }
 
-BanList::BanList(std::vector<Ban> bans) : bans_(std::move(bans)) {
-  for (size_t i = 0; i < bans_.size(); ++i) {
-    const Ban& ban = bans_[i];
-    switch (ban.by) {
-      case BanBy::client_id:
-        client_ids_[ban.who] = i;
-        break;
-      case BanBy::username:
-        usernames_[ban.who] = i;
-        break;
-      case BanBy::address:
-        addresses_[ban.who] = i;
-        break;
-      case BanBy::network:
-        if (const auto network = parse_network(ban.who)) networks_.emplace_back(*network, i);
-        break;
-      case BanBy::client_id_pattern:
-        client_id_patterns_.push_back(i);
-        break;
-      case BanBy::username_pattern:
-        username_patterns_.push_back(i);
-        break;
-    }
-  }
+BanList::BanList(const std::vector<Ban>& bans) {
+  for (const Ban& ban : bans) set(ban.by, ban.who, &ban);
 }
 
-const Ban* BanList::live(const std::map<std::string, size_t, std::less<>>& in, ByteView key, const Identity& who,
-                         WallTime now) const {
-  const auto it = in.find(key);
-  if (it == in.end()) return nullptr;
-  const Ban& ban = bans_[it->second];
-  if (ban.from && !(who.address && ban.from->contains(*who.address))) return nullptr;
-  return !ban.until || now < *ban.until ? &ban : nullptr;
+void BanList::set(BanBy by, const std::string& who, const Ban* ban) {
+  if (!ban) return bans_.erase({by, who});
+  bans_.set({by, who}, {*ban, by == BanBy::network ? parse_network(who) : std::nullopt});
+}
+
+std::vector<Ban> BanList::all() const {
+  std::vector<Ban> out;
+  bans_.visit_from({}, [&](const auto&, const Entry& entry) { return out.push_back(entry.ban), true; });
+  return out;
 }
 
 const Ban* BanList::find(const Identity& who, std::optional<ByteView> claimed_username, WallTime now) const {
   if (bans_.empty()) return nullptr;
-  if (const Ban* ban = live(client_ids_, who.client_id, who, now)) return ban;
-  auto by_mask = [&](const std::vector<size_t>& among, ByteView text) -> const Ban* {
-    for (size_t i : among)
-      if (mask_matches(bans_[i].who, text) && (!bans_[i].until || now < *bans_[i].until)) return &bans_[i];
-    return nullptr;
+  const Ban* found = nullptr;
+  const auto consider = [&](const Ban& ban) {
+    const bool elsewhere = ban.from && !(who.address && ban.from->contains(*who.address));
+    if (!found && !elsewhere && (!ban.until || now < *ban.until)) found = &ban;
   };
-  if (const Ban* ban = by_mask(client_id_patterns_, who.client_id)) return ban;
+  const auto by_name = [&](BanBy by, ByteView name) {
+    if (const Entry* const entry = bans_.find(std::pair(by, std::string(name)))) consider(entry->ban);
+  };
+  const auto by_pattern = [&](BanBy by, ByteView name) {
+    bans_.visit_from({by, {}}, [&](const auto& key, const Entry& entry) {
+      if (found || key.first != by) return false;
+      if (by == BanBy::network ? entry.network && entry.network->contains(*who.address)
+                               : mask_matches(key.second, name))
+        consider(entry.ban);
+      return true;
+    });
+  };
+  by_name(BanBy::client_id, who.client_id);
+  by_pattern(BanBy::client_id_pattern, who.client_id);
   for (const auto& username :
        {who.username ? std::optional<ByteView>(*who.username) : std::nullopt, claimed_username}) {
     if (!username) continue;
-    if (const Ban* ban = live(usernames_, *username, who, now)) return ban;
-    if (const Ban* ban = by_mask(username_patterns_, *username)) return ban;
+    by_name(BanBy::username, *username);
+    by_pattern(BanBy::username_pattern, *username);
   }
-  if (!who.address) return nullptr;
-  if (!addresses_.empty())
-    if (const Ban* ban = live(addresses_, who.address->to_string(), who, now)) return ban;
-  for (const auto& [network, i] : networks_)
-    if (network.contains(*who.address) && (!bans_[i].until || now < *bans_[i].until)) return &bans_[i];
-  return nullptr;
+  if (!who.address) return found;
+  by_name(BanBy::address, who.address->to_string());
+  by_pattern(BanBy::network, {});
+  return found;
 }
 
 }  // namespace ph::security

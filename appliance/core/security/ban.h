@@ -1,13 +1,13 @@
-// Bans of clients, by identity and with an end. A BanList is part of a Policy: immutable, checked at CONNECT.
+// Bans of clients, by identity and with an end. A BanList is part of a Policy, and is checked at CONNECT.
 #pragma once
 
 #include <cstdint>
-#include <map>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "base/bytes.h"
+#include "base/shared_map.h"
 #include "base/time.h"
 #include "core/security/acl.h"
 
@@ -42,20 +42,21 @@ std::string check_ban(Ban& ban);
 class BanList {
  public:
   BanList() = default;
-  explicit BanList(std::vector<Ban> bans);
+  explicit BanList(const std::vector<Ban>& bans);
 
   /// Returns the ban that applies to this client now, or null. `claimed_username` is from CONNECT and not verified.
   const Ban* find(const Identity& who, std::optional<ByteView> claimed_username, WallTime now) const;
-  const std::vector<Ban>& all() const { return bans_; }
+  std::vector<Ban> all() const;
+  /// Replaces the ban of this kind and name; null removes it.
+  void set(BanBy by, const std::string& who, const Ban* ban);
 
  private:
-  const Ban* live(const std::map<std::string, size_t, std::less<>>& in, ByteView key, const Identity& who,
-                  WallTime now) const;
+  struct Entry {
+    Ban ban;
+    std::optional<Network> network;  // of BanBy::network
+  };
 
-  std::vector<Ban> bans_;
-  std::map<std::string, size_t, std::less<>> client_ids_, usernames_, addresses_;
-  std::vector<std::pair<Network, size_t>> networks_;
-  std::vector<size_t> client_id_patterns_, username_patterns_;
+  SharedMap<std::pair<BanBy, std::string>, Entry> bans_;
 };
 
 }  // namespace ph::security

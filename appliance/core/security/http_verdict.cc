@@ -1,5 +1,6 @@
 #include "core/security/http_verdict.h"
 
+#include <algorithm>
 #include <boost/json.hpp>
 
 #include "codec/mqtt/text.h"
@@ -28,6 +29,10 @@ HttpVerdict parse_body(ByteView body) {
     out.broken = result->get_string() != "ignore";
   const json::value* superuser = o.if_contains("is_superuser");
   out.superuser = superuser && superuser->is_bool() && superuser->get_bool();
+  if (const json::value* end = o.if_contains("expire_at"); end && !end->is_null()) {
+    if (!end->is_int64()) return {HttpVerdict::Result::deny, {}, false, false};
+    out.expires = std::clamp<int64_t>(end->get_int64(), 0, UINT32_MAX);
+  }
   // Rules that cannot be read must not turn into none.
   if (const json::value* acl = o.if_contains("acl"); acl && !read_acl_claim(*acl, out.rules))
     return {HttpVerdict::Result::deny, {}, false, false};

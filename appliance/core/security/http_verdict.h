@@ -14,7 +14,8 @@ struct HttpVerdict {
   Result result = Result::ignore;
   std::vector<Rule> rules;
   bool superuser = false;
-  bool broken = false;  // "ignore" because it was no answer
+  bool broken = false;               // "ignore" because it was no answer
+  std::optional<int64_t> expires{};  // seconds since the epoch
 };
 
 /// Reads a response. 204 allows; other status codes than 200, and a body that is no verdict, are "ignore".

@@ -1,6 +1,7 @@
 // Reads fields of JSON objects.
 #pragma once
 
+#include <algorithm>
 #include <boost/json.hpp>
 #include <optional>
 #include <string>
@@ -13,6 +14,15 @@ inline std::optional<std::string> text_field(const boost::json::object& from, st
   const boost::json::value* v = from.if_contains(key);
   if (!v || !v->is_string()) return std::nullopt;
   return std::string(v->get_string());
+}
+
+/// Returns the name of a member that is not among `known`; empty if there is none. A request that grants rights is
+/// refused then, because the member could be meant to restrict them.
+inline std::string unknown_member(const boost::json::object& from, std::initializer_list<std::string_view> known) {
+  for (const auto& member : from)
+    if (std::ranges::find(known, std::string_view(member.key())) == known.end())
+      return member.key().empty() ? "\"\"" : std::string(member.key());
+  return {};
 }
 
 }  // namespace ph::security

@@ -133,6 +133,10 @@ Result<Jwt> parse_jwt(ByteView token, const JwtClaimNames& names) {
   out.signature = std::move(*signature);
   if (!read_date(*claims, "exp", out.expires) || !read_date(*claims, "nbf", out.not_before))
     return bad_jwt("a date cannot be read");
+  out.issuer = text_field(*claims, "iss").value_or("");
+  if (const json::value* audience = claims->if_contains("aud"))
+    for (const json::value& each : audience->is_array() ? audience->get_array() : json::array(1, *audience))
+      if (each.is_string()) out.audiences.emplace_back(each.get_string());
   out.username = text_field(*claims, names.username);
   if (!out.username) out.username = text_field(*claims, "sub");
   if (const json::value* acl = claims->if_contains(names.acl); acl && !read_acl_claim(*acl, out.rules))

@@ -2,7 +2,8 @@
 // caller verifies signatures with port::Crypto.
 //
 // HS256, HS384 and HS512 go with a secret, RS256 with an RSA key, ES256 with a P-256 key; a key is never used for
-// another family than its own, and "none" is no algorithm. Claims that count: exp, nbf, the user's name, and `acl`:
+// another family than its own, and "none" is no algorithm. Claims that count: exp, nbf, aud, iss, the user's name, and
+// `acl`:
 //   {"pub": ["t/#"], "sub": [...], "all": [...]}                                    topics that are allowed
 //   [{"permission": "deny", "action": "publish", "topic": "t/#" or "topics": [...]}, ...]   rules, in order
 #pragma once
@@ -41,6 +42,8 @@ struct Jwt {
   std::optional<int64_t> expires, not_before;  // seconds since the epoch
   std::optional<std::string> username;
   std::vector<Rule> rules;
+  std::vector<std::string> audiences;
+  std::string issuer;
 };
 /// Whether a password is meant as a token: three parts, the first a JSON object that names an algorithm.
 bool looks_like_jwt(ByteView text);

@@ -27,14 +27,56 @@ ByteView next_part(ByteView& text) {
   return part;
 }
 
+struct SaltedScheme {
+  PasswordHash::Scheme scheme;
+  std::string_view prefix;
+  size_t digest_bytes;
+};
+constexpr SaltedScheme kSaltedSchemes[] = {{PasswordHash::Scheme::salted_sha1, "$sha1$", 20},
+                                           {PasswordHash::Scheme::salted_sha256, "$sha256$", 32},
+                                           {PasswordHash::Scheme::salted_sha512, "$sha512$", 64}};
+
+Result<PasswordHash> parse_salted(const SaltedScheme& kind, ByteView text) {
+  const auto salt = base64_decode(next_part(text)), digest = base64_decode(text);
+  if (!salt || salt->size() > kSaltMax || !digest || digest->size() != kind.digest_bytes)
+    return fail(errors::bad_hash, "the salt or the digest cannot be read");
+  return PasswordHash{kind.scheme, 0, *salt, *digest};
+}
+
+Result<PasswordHash> parse_bcrypt(ByteView text) {
+  constexpr size_t kDigestSize = 31;
+  const auto cost = parse_count(next_part(text));
+  if (!cost || *cost < 4 || *cost > kBcryptCostMax)
+    return fail(errors::bad_hash, "the cost of bcrypt must be 4 to " + std::to_string(kBcryptCostMax));
+  if (text.size() != kBcryptSaltSize + kDigestSize ||
+      text.find_first_not_of("./ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789") != text.npos)
+    return fail(errors::bad_hash, "a hash of bcrypt has 60 characters");
+  return PasswordHash{PasswordHash::Scheme::bcrypt, *cost, std::string(text.substr(0, kBcryptSaltSize)),
+                      std::string(text.substr(kBcryptSaltSize))};
+}
+
 }  // namespace
 
+std::string_view PasswordHash::algorithm() const {
+  constexpr std::string_view kAlgorithmNames[] = {"sha512",      "pbkdf2_sha512", "bcrypt",
+                                                  "salted_sha1", "salted_sha256", "salted_sha512"};
+  return kAlgorithmNames[static_cast<size_t>(scheme)];
+}
+
 std::string PasswordHash::to_string() const {
+  if (scheme == Scheme::bcrypt)
+    return (iterations < 10 ? "$2b$0" : "$2b$") + std::to_string(iterations) + "$" + salt + digest;
   const std::string tail = base64_encode(salt) + "$" + base64_encode(digest);
+  for (const SaltedScheme& kind : kSaltedSchemes)
+    if (scheme == kind.scheme) return std::string(kind.prefix) + tail;
   return scheme == Scheme::sha512 ? "$6$" + tail : "$7$" + std::to_string(iterations) + "$" + tail;
 }
 
 Result<PasswordHash> parse_password_hash(ByteView text) {
+  if (text.starts_with("$2a$") || text.starts_with("$2b$") || text.starts_with("$2y$"))
+    return parse_bcrypt(text.substr(4));
+  for (const SaltedScheme& kind : kSaltedSchemes)
+    if (text.starts_with(kind.prefix)) return parse_salted(kind, text.substr(kind.prefix.size()));
   PasswordHash out;
   if (text.starts_with("$7$")) {
     text.remove_prefix(3);
@@ -48,7 +90,7 @@ Result<PasswordHash> parse_password_hash(ByteView text) {
     out.scheme = PasswordHash::Scheme::sha512;
     out.iterations = 0;
   } else {
-    return fail(errors::bad_hash, "a hash begins with $7$ or $6$");
+    return fail(errors::bad_hash, "a hash begins with $7$ or $6$, or is one of bcrypt");
   }
   const auto salt = base64_decode(next_part(text));
   if (!salt || salt->empty() || salt->size() > kSaltMax) return fail(errors::bad_hash, "the salt cannot be read");

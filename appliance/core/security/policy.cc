@@ -20,53 +20,85 @@ const std::vector<Rule>& default_rules(bool local) {
   return local ? local_rules : remote_rules;
 }
 
-Policy::Policy(PolicyData data) : data_(std::move(data)), bans_(data_.bans) {
-  for (const auto& [name, user] : data_.users) ++costs_[{user.hash.scheme, user.hash.iterations}];
-  for (uint32_t i = 0; i < data_.rules.size(); ++i) {
-    const Rule& rule = data_.rules[i];
-    asks_addresses_ = asks_addresses_ || rule.address;
-    if (rule.username)
-      by_username_[*rule.username].push_back(i);
-    else if (rule.client_id)
-      by_client_id_[*rule.client_id].push_back(i);
-    else
-      general_.push_back(i);
+// NOLINTNEXTLINE(misc-no-recursion): realms have no realms
+Policy::Policy(const PolicyData& data) : options_(data), bans_(data.bans) {
+  for (const auto& [name, user] : data.users) set_user(name, &user);
+  for (size_t place = 0; place < data.rules.size(); ++place) set_rule(place, &data.rules[place]);
+  std::map<std::string, PolicyPtr> realms;
+  for (const PolicyData& realm : data.realms) realms[realm.realm] = std::make_shared<Policy>(realm);
+  realms_ = std::make_shared<const decltype(realms)>(std::move(realms));
+}
+
+const PolicyPtr& realm_of(const PolicyPtr& policy, const std::string& realm) {
+  static const PolicyPtr kClosed = [] {
+    PolicyData data;
+    data.no_match = Permission::deny;
+    data.reads = Reads::delivery;
+    return std::make_shared<const Policy>(data);
+  }();
+  if (!policy || realm.empty()) return policy;
+  const auto found = policy->realms().find(realm);
+  return found == policy->realms().end() ? kClosed : found->second;
+}
+
+void Policy::set_user(const std::string& name, const User* user) {
+  if (const User* const before = users_.find(name)) {
+    const auto cost = costs_.find({before->hash.scheme, before->hash.iterations});
+    if (--cost->second == 0) costs_.erase(cost);
   }
+  if (!user) return users_.erase(name);
+  ++costs_[{user->hash.scheme, user->hash.iterations}];
+  users_.set(name, *user);
 }
 
-bool Policy::same_rules(const Policy& other) const {
-  return data_.rules == other.data_.rules && data_.default_rules == other.data_.default_rules &&
-         data_.no_match == other.data_.no_match;
+Policy::RuleKey Policy::key_of(const Rule& rule, uint64_t place) {
+  if (rule.username) return {Subject::username, *rule.username, place};
+  return {rule.client_id ? Subject::client_id : Subject::all, rule.client_id.value_or(""), place};
 }
 
-const User* Policy::user(ByteView name) const {
-  const auto it = data_.users.find(name);
-  return it == data_.users.end() ? nullptr : &it->second;
+void Policy::set_rule(uint64_t place, const Rule* rule) {
+  if (const Rule* const before = rules_.find(place)) {
+    address_rules_ -= before->address.has_value();
+    by_subject_.erase(key_of(*before, place));
+  }
+  if (!rule) return rules_.erase(place);
+  address_rules_ += rule->address.has_value();
+  rules_.set(place, *rule);
+  by_subject_.set(key_of(*rule, place), rules_.find(place));
+}
+
+bool Policy::same_rights(const Policy& other) const {
+  return options_ == other.options_ && users_.same_as(other.users_) && rules_.same_as(other.rules_) &&
+         realms_ == other.realms_;
 }
 
 PasswordHash Policy::decoy(uint64_t draw) const {
-  size_t left = draw % data_.users.size();
+  size_t left = draw % users_.size();
   auto cost = costs_.begin();
   for (; left >= cost->second; ++cost) left -= cost->second;
   PasswordHash out;
   std::tie(out.scheme, out.iterations) = cost->first;
-  out.salt.assign(kSaltBytes, '\0');
+  out.salt.assign(out.scheme == PasswordHash::Scheme::bcrypt ? kBcryptSaltSize : kSaltBytes, '.');
+  out.digest = "none";
   return out;
 }
 
 std::vector<const Rule*> Policy::rules_of(const Identity& who) const {
-  if (data_.rules.empty()) return {};
-  std::vector<uint32_t> places = general_;
-  auto add = [&](const Index& from, const std::string& key) {
-    if (const auto it = from.find(key); it != from.end())
-      places.insert(places.end(), it->second.begin(), it->second.end());
+  if (rules_.empty()) return {};
+  std::vector<std::pair<uint64_t, const Rule*>> found;
+  const auto add = [&](Subject subject, const std::string& name) {
+    by_subject_.visit_from({subject, name, 0}, [&](const RuleKey& key, const Rule* rule) {
+      if (std::get<0>(key) != subject || std::get<1>(key) != name) return false;
+      if (rule->concerns(who)) found.emplace_back(std::get<2>(key), rule);
+      return true;
+    });
   };
-  add(by_username_, who.username.value_or(std::string()));
-  add(by_client_id_, who.client_id);
-  std::sort(places.begin(), places.end());
+  add(Subject::all, {});
+  add(Subject::username, who.username.value_or(std::string()));
+  add(Subject::client_id, who.client_id);
+  std::ranges::sort(found);
   std::vector<const Rule*> out;
-  for (uint32_t place : places)
-    if (data_.rules[place].concerns(who)) out.push_back(&data_.rules[place]);
+  for (const auto& [place, rule] : found) out.push_back(rule);
   return out;
 }
 
@@ -126,7 +158,7 @@ std::span<const Access::Line> Access::default_lines() const {
     return out;
   };
   static const std::vector<Line> kLocal = lines_of(true), kRemote = lines_of(false);
-  if (!policy_->data().default_rules) return {};
+  if (!policy_->options().default_rules) return {};
   return who_.local ? kLocal : kRemote;
 }
 
@@ -143,28 +175,35 @@ std::optional<bool> Access::ordinary_publish_answer() const {
 }
 
 /// Returns the result of the first matching line.
-std::optional<bool> Access::first_fit(ByteView topic, Action action, std::span<const Line> lines) {
+std::optional<bool> Access::first_fit(ByteView topic, Action action, std::span<const Line> lines) const {
+  const bool by_subscribe = action == Action::receive && policy_->options().reads == Reads::delivery;
   for (const Line& line : lines) {
-    if (line.action != action && line.action != Action::all) continue;
+    if (line.action != action && line.action != Action::all && !(by_subscribe && line.action == Action::subscribe))
+      continue;
     bool fits = line.every;
     if (!fits && line.exact)
       fits = line.filter == topic;
     else if (!fits)
-      fits = action == Action::publish || line.permission == Permission::allow ? covers(line.filter, topic)
-                                                                               : intersects(line.filter, topic);
+      fits = action != Action::subscribe || line.permission == Permission::allow ? covers(line.filter, topic)
+                                                                                 : intersects(line.filter, topic);
     if (fits) return line.permission == Permission::allow;
   }
   return std::nullopt;
 }
 
+std::optional<bool> Access::own_fit(ByteView topic, Action action) const {
+  if (who_.mountpoint.empty() || !policy_->options().rules_see_mountpoint) return first_fit(topic, action, lines_);
+  return first_fit(who_.mountpoint + std::string(topic), action, lines_);
+}
+
 bool Access::decide(ByteView topic, Action action) const {
-  if (const auto own = first_fit(topic, action, lines_)) return *own;
+  if (const auto own = own_fit(topic, action)) return *own;
   return first_fit(topic, action, default_lines()).value_or(policy_->no_match() == Permission::allow);
 }
 
 Ruling Access::ruling(ByteView topic, Action action) const {
   if (superuser_) return Ruling::allow;
-  const auto fit = first_fit(subject_of(topic), action, lines_);
+  const auto fit = own_fit(subject_of(topic), action);
   return !fit ? Ruling::open : *fit ? Ruling::allow : Ruling::deny;
 }
 
@@ -180,7 +219,29 @@ bool Access::may_publish(ByteView topic) {
 }
 
 bool Access::may_subscribe(ByteView filter) const {
-  return superuser_ || decide(subject_of(filter), Action::subscribe);
+  if (superuser_) return true;
+  const ByteView subject = subject_of(filter);
+  const bool plain = subject.size() == filter.size();
+  const Reads reads = policy_->options().reads;
+  if (reads == Reads::subscription) return decide(subject, Action::subscribe);
+  if (reads == Reads::both)
+    return decide(filter, Action::subscribe) && (plain || ruling(filter, Action::subscribe) != Ruling::deny);
+  // A member of a group, or the owner of a filter, would take messages that nobody gets then.
+  if (!plain)
+    return decide(subject, Action::receive) && std::ranges::none_of(lines_, [&](const Line& line) {
+             const bool reading = line.action != Action::publish && line.permission == Permission::deny && !line.every;
+             return reading &&
+                    intersects(line.filter,
+                               (policy_->options().rules_see_mountpoint ? who_.mountpoint : "") + std::string(subject));
+           });
+  for (const Line& line : lines_)
+    if (line.exact && line.action != Action::publish && line.filter == filter)
+      return line.permission == Permission::allow;
+  return true;
+}
+
+bool Access::may_receive(ByteView topic) const {
+  return superuser_ || policy_->options().reads == Reads::subscription || decide(topic, Action::receive);
 }
 
 }  // namespace ph::security

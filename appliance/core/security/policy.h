@@ -10,10 +10,12 @@
 #include <optional>
 #include <span>
 #include <string>
+#include <tuple>
 #include <unordered_map>
 #include <utility>
 #include <vector>
 
+#include "base/shared_map.h"
 #include "core/security/acl.h"
 #include "core/security/ban.h"
 #include "core/security/password.h"
@@ -25,6 +27,11 @@ struct User {
   PasswordHash hash;
   std::optional<ScramSecret> scram;  // made together with the hash; nullopt: an imported one
   bool superuser = false;            // no rule is asked
+  // Only in the configuration:
+  bool disabled = false;
+  std::string client_id{};  // if not empty, the only one that the user may have
+
+  bool admits(ByteView id) const { return !disabled && (client_id.empty() || client_id == id); }
   bool operator==(const User&) const = default;
 };
 using Users = std::map<std::string, User, std::less<>>;
@@ -33,49 +40,83 @@ using Users = std::map<std::string, User, std::less<>>;
 /// otherwise the message is dropped and counted.
 enum class DenyAction : uint8_t { ignore, disconnect };
 
-struct PolicyData {
-  Users users;
-  std::vector<Rule> rules;    // asked in this order
-  bool default_rules = true;  // behind them: deny $SYS/# and subscriptions to # and +/#; local clients may subscribe
+/// How the rules decide about reading.
+enum class Reads : uint8_t {
+  subscription,  // once, for the filter
+  delivery,      // for the topic of each message; a subscription may be wider than the rules
+  both,          // rules of the action "subscribe" for the filter as it is written, those of "receive" for each message
+};
+
+struct PolicyOptions {
+  bool default_rules =
+      true;  // behind all others: deny $SYS/# and subscriptions to # and +/#; local clients may subscribe
   Permission no_match = Permission::allow;
   DenyAction deny_action = DenyAction::ignore;
+  Reads reads = Reads::subscription;
+  bool rules_see_mountpoint = false;
+  bool operator==(const PolicyOptions&) const = default;
+};
+
+struct PolicyData : PolicyOptions {
+  Users users;
+  std::vector<Rule> rules;  // asked in this order
   std::vector<Ban> bans;
+  std::string realm;               // empty: that of the listeners without a realm,
+  std::vector<PolicyData> realms;  // which alone has the others, and the bans of all
 };
 
 /// Returns the rules behind all others. Administrators debug with `mosquitto_sub -t '#'` on the machine itself, so
 /// local clients may subscribe to everything.
 const std::vector<Rule>& default_rules(bool local);
 
+class Policy;
+using PolicyPtr = std::shared_ptr<const Policy>;
+
+/// A copy shares its entries with the original, so a change of one entry costs O(log n).
 class Policy {
  public:
-  explicit Policy(PolicyData data);
+  explicit Policy(const PolicyData& data);
 
-  const User* user(ByteView name) const;
+  // --- changes of a copy. Null removes the entry.
+  void set_user(const std::string& name, const User* user);
+  /// `place`: the rule follows all with a lower one. The rules of PolicyData have the places from 0 on.
+  void set_rule(uint64_t place, const Rule* rule);
+  void set_ban(BanBy by, const std::string& who, const Ban* ban) { bans_.set(by, who, ban); }
+
+  const User* user(ByteView name) const { return users_.find(name); }
   /// Returns a hash that no password matches, as expensive as the hash of the user that `draw` selects. Comparing the
   /// password of an unknown user with it hides from response times which users exist. Requires has_users().
   PasswordHash decoy(uint64_t draw) const;
-  bool has_users() const { return !data_.users.empty(); }
+  bool has_users() const { return !users_.empty(); }
   const BanList& bans() const { return bans_; }
-  Permission no_match() const { return data_.no_match; }
-  DenyAction deny_action() const { return data_.deny_action; }
-  const PolicyData& data() const { return data_; }
+  Permission no_match() const { return options_.no_match; }
+  DenyAction deny_action() const { return options_.deny_action; }
+  const PolicyOptions& options() const { return options_; }
   /// Some rule is for clients of certain addresses.
-  bool asks_addresses() const { return asks_addresses_; }
-  /// Returns true if both policies allow the same requests to the same users.
-  bool same_rules(const Policy& other) const;
+  bool asks_addresses() const { return address_rules_ > 0; }
+  /// Returns true if the policies can differ only in their bans.
+  bool same_rights(const Policy& other) const;
   /// Returns the rules that concern this client, in order, without the default ones.
   std::vector<const Rule*> rules_of(const Identity& who) const;
+  const std::map<std::string, PolicyPtr>& realms() const { return *realms_; }
 
  private:
-  using Index = std::unordered_map<std::string, std::vector<uint32_t>>;
-  PolicyData data_;
-  BanList bans_;
+  enum class Subject : uint8_t { all, username, client_id };
+  using RuleKey = std::tuple<Subject, std::string, uint64_t>;  // the last part is the place
+  static RuleKey key_of(const Rule& rule, uint64_t place);
+
+  PolicyOptions options_;
+  SharedMap<std::string, User> users_;
   std::map<std::pair<PasswordHash::Scheme, uint32_t>, size_t> costs_;  // users by scheme and iterations of their hash
-  std::vector<uint32_t> general_;                                      // places in data_.rules
-  Index by_username_, by_client_id_;
-  bool asks_addresses_ = false;
+  SharedMap<uint64_t, Rule> rules_;                                    // by place
+  SharedMap<RuleKey, const Rule*> by_subject_;
+  size_t address_rules_ = 0;
+  BanList bans_;
+  std::shared_ptr<const std::map<std::string, PolicyPtr>> realms_;
 };
-using PolicyPtr = std::shared_ptr<const Policy>;
+
+/// Returns the users and rules for the listeners of a realm. An unknown realm has no users, and permits nothing.
+const PolicyPtr& realm_of(const PolicyPtr& policy, const std::string& realm);
 
 /// Result of a client's own rules; open: no rule matches.
 enum class Ruling : uint8_t { allow, deny, open };
@@ -89,6 +130,8 @@ class Access {
 
   bool may_publish(ByteView topic);
   bool may_subscribe(ByteView filter) const;
+  /// Returns whether a message may go to the client. Always true if the policy checks only subscriptions.
+  bool may_receive(ByteView topic) const;
   /// Evaluates only the rules, without the default ones and no_match.
   Ruling ruling(ByteView topic, Action action) const;
   /// Applies another policy, when it is another one.
@@ -115,8 +158,9 @@ class Access {
   void compile();
   void add_lines(const Rule& rule);
   bool decide(ByteView topic, Action action) const;
+  std::optional<bool> own_fit(ByteView topic, Action action) const;
   std::span<const Line> default_lines() const;
-  static std::optional<bool> first_fit(ByteView topic, Action action, std::span<const Line> lines);
+  std::optional<bool> first_fit(ByteView topic, Action action, std::span<const Line> lines) const;
   std::optional<bool> ordinary_publish_answer() const;
 
   PolicyPtr policy_;

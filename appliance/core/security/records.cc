@@ -7,6 +7,7 @@ namespace {
 
 constexpr uint8_t kVersion = 1;
 constexpr uint8_t kSuperuser = 1;
+constexpr uint8_t kDisabledKey = 0x80;
 enum WhoBits : uint8_t { kUsername = 1, kClientId = 2, kAddress = 4 };
 
 Result<> check_version(Reader& in) {
@@ -148,7 +149,7 @@ Result<Ban> decode_ban(std::string_view key, ByteView bytes) {
 std::string encode(const ApiKey& key) {
   std::string out;
   put_fixed<uint8_t>(out, kVersion);
-  put_fixed<uint8_t>(out, static_cast<uint8_t>(key.role));
+  put_fixed<uint8_t>(out, static_cast<uint8_t>(key.role) | (key.enabled ? 0 : kDisabledKey));
   put_sized(out, key.digest);
   put_sized(out, key.description);
   put_varint(out, static_cast<uint64_t>(to_unix_ms(key.created_at)));
@@ -160,7 +161,9 @@ Result<ApiKey> decode_api_key(ByteView bytes) {
   Reader in(bytes);
   PH_TRY(check_version(in));
   ApiKey out;
-  const auto role = in.fixed<uint8_t>();
+  auto role = in.fixed<uint8_t>();
+  out.enabled = (role & kDisabledKey) == 0;
+  role &= static_cast<uint8_t>(~kDisabledKey);
   out.digest = in.sized();
   out.description = in.sized();
   out.created_at = from_unix_ms(static_cast<int64_t>(in.varint()));

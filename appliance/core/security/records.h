@@ -9,7 +9,8 @@
 //   x/b/<u8 kind><who>       u8 version = 1; text reason; text author; milliseconds at; milliseconds until + 1, or 0;
 //                            text network to which it is limited (optional)
 //   x/k/<name>               u8 version = 1; u8 role; text digest of the secret; text description; milliseconds of the
-//                            creation; milliseconds of the end + 1, or 0
+//                            creation; milliseconds of the end + 1, or 0. The role of a disabled key has the bit 0x80,
+//                            so that version 0.1.0 ignores this key
 //
 // Records of a newer version and unreadable records are ignored: the reader keeps and reports them.
 #pragma once

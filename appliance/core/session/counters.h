@@ -28,7 +28,7 @@ struct Counters {  // Large class: one member per metric
   Counter malformed, refused, takeovers, keep_alive_timeouts, slow_consumers, closed_for_memory, redirected, moves;
   Counter logins_failed, logins_expired, connects_shed, banned, sessions_evicted, sessions_denied;
   Counter refused_login, refused_banned, refused_quota, refused_busy, refused_invalid;  // sum: refused
-  Counter publish_denied, subscribe_denied, http_unreachable, abandoned;
+  Counter publish_denied, subscribe_denied, receive_denied, http_unreachable, abandoned;
   Counter flapping, connections_over_rate, throttled, overloads;
 
   Counter dropped_queue_full;  // first QoS 0, then the oldest
@@ -109,6 +109,7 @@ struct Counters {  // Large class: one member per metric
       PH_METRIC(sessions_denied, {"mqtt_sessions_denied_total",
                                   "CONNECT packets refused because another user owns the session of the client id."}),
       PH_METRIC(publish_denied, kAuthorizationDenied, "publish"),
+      PH_METRIC(receive_denied, kAuthorizationDenied, "receive"),
       PH_METRIC(subscribe_denied, kAuthorizationDenied, "subscribe"),
       PH_METRIC(http_unreachable,
                 {"mqtt_http_checks_failed_total", "Logins and access checks that no HTTP server answered."}),

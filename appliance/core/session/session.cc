@@ -76,6 +76,12 @@ bool Session::congested() {
   return true;
 }
 
+bool Session::withheld(const Outgoing& message) {
+  if (!context_->may_receive || context_->may_receive(*this, output_, message.view().topic)) return false;
+  context_->counters.receive_denied.add();
+  return true;
+}
+
 bool Session::fits(const Outgoing& message, const Copy& copy, Instant now) {
   // The size of a packet is only computed where it can matter.
   if (attachment_.packet_max == 0xFFFFFFFF) return true;
@@ -115,6 +121,7 @@ void Session::write(Outgoing& message, const Copy& copy, Instant now) {
 }
 
 void Session::deliver(Outgoing& message, Copy copy, Instant now, bool hold) {
+  if (withheld(message)) return;
   copy.qos = std::min(copy.qos, message.view().qos);
   if (!output_) return enqueue(message, copy, now);
   if (copy.qos == 0) {
@@ -299,7 +306,7 @@ void Session::move_on(Instant now) {
     --mqueue_qos0_;
     context_->outgoing.reset(std::move(q.message));
     const Copy copy{0, q.retain, false, 0, q.subscription_ids};
-    if (fits(context_->outgoing, copy, now)) write(context_->outgoing, copy, now);
+    if (!withheld(context_->outgoing) && fits(context_->outgoing, copy, now)) write(context_->outgoing, copy, now);
   }
 }
 
@@ -334,7 +341,7 @@ void Session::send_inflight(Entry& entry, Instant now) {
   context_->outgoing.reset(entry.message);
   const Copy copy{entry.qos, entry.retain, entry.sent, entry.packet_id, entry.subscription_ids};
   entry.sent = true;
-  if (fits(context_->outgoing, copy, now)) return write(context_->outgoing, copy, now);
+  if (!withheld(context_->outgoing) && fits(context_->outgoing, copy, now)) return write(context_->outgoing, copy, now);
   if (entry.sequence != 0) keeper().remove(uid_, entry.sequence, entry.message->number);
   if (durable()) keeper().touch(*this);
   flight_bytes_ -= bytes_of(entry.message);

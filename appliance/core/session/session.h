@@ -14,6 +14,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -40,12 +41,17 @@ struct SessionLimits : QueueLimits {
   size_t output_soft = limits::kMqttOutputBudget;  // unsent bytes above which QoS 0 is dropped and the rest queued
 };
 
+class Session;
+
 /// Limits and services that the sessions of a worker share.
 struct SessionContext {
   SessionLimits limits;
   Counters counters;
   Outgoing outgoing;         // for messages that come out of queues
   Keeper* keeper = nullptr;  // null: nothing is durable
+  /// Is asked before a message is queued, and before it is sent. `output` is null while the client is offline. Without
+  /// the function, a session gets all messages of its subscriptions.
+  std::function<bool(const Session& session, const Output* output, ByteView topic)> may_receive{};
 };
 
 struct SessionRecord;
@@ -266,6 +272,7 @@ class Session {  // Large class: one protocol state machine
   void erase_inflight(size_t index, Instant now);
   void send_inflight(Entry& entry, Instant now);
   void send_pubrel(uint16_t packet_id, ReasonCode reason);
+  bool withheld(const Outgoing& message);
   bool fits(const Outgoing& message, const Copy& copy, Instant now);
   void write(Outgoing& message, const Copy& copy, Instant now);
   size_t mount_size(ByteView topic) const;

@@ -16,14 +16,22 @@ namespace {
 using security::Permission;
 using security::Rule;
 
+template <class Row>
+Key<Row> realm_key(std::string Row::* member) {
+  return text("realm", member, "Name of a [[broker.realm]]. Default: for the listeners without a realm.")
+      .like("\"plant\"");
+}
+
 const Table<Authn>& authn_table() {
   static const Table<Authn> table(
       "broker.authn", false, "Authentication of MQTT clients.",
       {
-          methods_key<Authn>("order", &Authn::order,
-                             "Order of authentication methods. The first method that has an entry for the client "
-                             "decides. A client without an entry in any method is refused, unless it sends no "
-                             "credentials and its listener allows anonymous clients."),
+          methods_key<Authn>(
+              "order", &Authn::order,
+              "Order of authentication methods. The first method that has an entry for the client "
+              "decides. A client without an entry in any method is refused, unless it sends no "
+              "credentials and its listener allows anonymous clients. unverified: accepts each user name "
+              "without a password, as an open listener of Mosquitto does; the rules of this name apply."),
           text("password_file", &Authn::password_file,
                "File of users in the format of mosquitto_passwd, one \"user:hash\" per line. Read at "
                "start.")
@@ -70,6 +78,7 @@ const Table<PskIdentity>& psk_identity_table() {
                            },
                            shown(&PskIdentity::key), "\"4f1c0e6b4a0f1d7a9c7e0d5b3a2f8e61\"", true}
               .secret(),
+          realm_key(&PskIdentity::realm),
       });
   return table;
 }
@@ -90,6 +99,17 @@ const Table<Jwt>& jwt_table() {
           text("public_key_file", &Jwt::public_key_file, "PEM file with an RSA or P-256 public key.")
               .like("\"/etc/posthouse/jwt.pem\""),
           text("jwks_file", &Jwt::jwks_file, "File with a JSON Web Key Set.").like("\"/etc/posthouse/jwks.json\""),
+          text("jwks_url", &Jwt::jwks_url,
+               "URL of a JSON Web Key Set. The node stores the last set, and uses it while the server is unreachable.")
+              .like("\"https://login.example/.well-known/jwks.json\""),
+          text("jwks_ca", &Jwt::jwks_ca, "With https: file with the certificates of trusted authorities (PEM)."),
+          duration<Jwt, Duration>(
+              "jwks_refresh", &Jwt::jwks_refresh, 1s, std::chrono::hours(24),
+              "Interval at which jwks_url is read. Clients whose key has left the set are disconnected."),
+          text("audience", &Jwt::audience, "Accept only tokens that have this value in the claim `aud`.")
+              .like("\"mqtt\""),
+          text("issuer", &Jwt::issuer, "Accept only tokens whose claim `iss` is this value.")
+              .like("\"https://login.example/\""),
           text("username_claim", &Jwt::username_claim,
                "Claim that contains the user name. If it is missing, `sub` is used."),
           text("acl_claim_name", &Jwt::acl_claim_name, "Claim that contains the rules."),
@@ -195,46 +215,82 @@ const Table<AccessUser>& user_table() {
                                                    " bytes without ':' and control characters");
                           },
                           shown(&AccessUser::username), "\"meter-17\"", true},
-          Key<AccessUser>{
-              "password_hash", "string", "", "Hash of the password, from `posthouse users hash` or mosquitto_passwd.",
-              [](AccessUser& row, const Value& v, const Field& f) {
-                if (!f.expect(v, Value::Kind::string, "a string")) return;
-                auto hash = security::parse_password_hash(v.text);
-                if (hash)
-                  row.hash = std::move(*hash);
-                else
-                  f.error(v.place, f.name() + ": " + hash.error().detail, "`posthouse users hash` makes one");
-              },
-              shown(&AccessUser::username),
-              "\"$7$101$o4dgZgVJerBsRgyn$/"
-              "cfFqlOl85wtP8VWDyV5o1lNf0y9E83Si+VVwAwEyetTnmFqcVmNdhEhtz7MGpApT1q5mJ3LCKiDr7mkoRdTXg==\"",
-              true}
+          Key<AccessUser>{"password_hash", "string", "",
+                          "Hash of the password, from `posthouse users hash` or mosquitto_passwd, or of bcrypt.",
+                          [](AccessUser& row, const Value& v, const Field& f) {
+                            if (!f.expect(v, Value::Kind::string, "a string")) return;
+                            auto hash = security::parse_password_hash(v.text);
+                            if (hash)
+                              row.hash = std::move(*hash);
+                            else
+                              f.error(v.place, f.name() + ": " + hash.error().detail,
+                                      "`posthouse users hash` makes one");
+                          },
+                          shown(&AccessUser::username),
+                          "\"$7$101$o4dgZgVJerBsRgyn$/"
+                          "cfFqlOl85wtP8VWDyV5o1lNf0y9E83Si+VVwAwEyetTnmFqcVmNdhEhtz7MGpApT1q5mJ3LCKiDr7mkoRdTXg==\"",
+                          true}
               .secret(),
           flag("is_superuser", &AccessUser::superuser, "Allow everything without evaluating rules."),
+          flag("disabled", &AccessUser::disabled, "Refuse each login of this user."),
+          text("clientid", &AccessUser::client_id, "Refuse the user with any other client id.").like("\"meter-17\""),
+          realm_key(&AccessUser::realm),
       });
   return table;
 }
 
+/// Returns the keys that [broker.authz] and [[broker.realm]] share.
+template <class Row>
+std::vector<Key<Row>> authz_keys() {
+  using security::Reads;
+  return {
+      choice<Row, Permission, Permission>("no_match", &Authz::no_match,
+                                          {{"allow", Permission::allow}, {"deny", Permission::deny}},
+                                          "Result for requests that match no rule."),
+      choice<Row, security::DenyAction, security::DenyAction>(
+          "on_deny", &Authz::on_deny,
+          {{"ignore", security::DenyAction::ignore}, {"disconnect", security::DenyAction::disconnect}},
+          "Handling of a PUBLISH that is not allowed. ignore: drop and count it; clients of version "
+          "5 get reason code 0x87. disconnect: also disconnect the client.")
+          .formerly("deny_action"),
+      flag<Row, bool>("default_rules", &Authz::default_rules,
+                      "Add default rules after all others: deny $SYS/#, and subscriptions to # and +/#. Clients "
+                      "of a listener that is bound to a loopback address and has no proxy_protocol may "
+                      "subscribe to them, so that `mosquitto_sub -t '#'` works on the machine itself. If a web "
+                      "server on this machine forwards clients to such a listener, deny these filters in a "
+                      "broker.acl table."),
+      choice<Row, Reads, Reads>(
+          "reads", &Authz::reads,
+          {{"subscription", Reads::subscription}, {"delivery", Reads::delivery}, {"both", Reads::both}},
+          "How the rules decide about reading. subscription: a filter is refused if it includes a forbidden topic. "
+          "delivery: as in Mosquitto's ACL file, a client may subscribe to #, and gets only the topics that it may "
+          "read; a shared subscription must stay within these. both: rules with the action \"subscribe\" decide "
+          "about the filter, and those with \"receive\" about each message."),
+      flag<Row, bool>("rules_see_mountpoint", &Authz::rules_see_mountpoint,
+                      "Compare rules with topics that have the listener's mountpoint, as Mosquitto does."),
+  };
+}
+
 const Table<Authz>& authz_table() {
-  static const Table<Authz> table(
-      "broker.authz", false, "Authorization of requests that match no rule.",
-      {
-          choice<Authz, Permission, Permission>("no_match", &Authz::no_match,
-                                                {{"allow", Permission::allow}, {"deny", Permission::deny}},
-                                                "Result for requests that match no rule."),
-          choice<Authz, security::DenyAction, security::DenyAction>(
-              "on_deny", &Authz::on_deny,
-              {{"ignore", security::DenyAction::ignore}, {"disconnect", security::DenyAction::disconnect}},
-              "Handling of a PUBLISH that is not allowed. ignore: drop and count it; clients of version "
-              "5 get reason code 0x87. disconnect: also disconnect the client.")
-              .formerly("deny_action"),
-          flag("default_rules", &Authz::default_rules,
-               "Add default rules after all others: deny $SYS/#, and subscriptions to # and +/#. Clients "
-               "of a listener that is bound to a loopback address and has no proxy_protocol may "
-               "subscribe to them, so that `mosquitto_sub -t '#'` works on the machine itself. If a web "
-               "server on this machine forwards clients to such a listener, deny these filters in a "
-               "broker.acl table."),
-      });
+  static const Table<Authz> table("broker.authz", false, "Authorization of requests that match no rule.",
+                                  authz_keys<Authz>());
+  return table;
+}
+
+const Table<Realm>& realm_table() {
+  static const Table<Realm> table(
+      "broker.realm", true,
+      "Separate users, pre-shared keys and rules for the listeners with this `realm`. Those of `posthouse users` and "
+      "`posthouse acl` do not apply there; bans do. A client can resume its session at a listener of another realm, so "
+      "`reads` must be \"delivery\" or \"both\" here and in [broker.authz].",
+      [] {
+        std::vector<Key<Realm>> keys = authz_keys<Realm>();
+        keys.insert(keys.begin(),
+                    {text("name", &Realm::name, "Name of the realm.").needed().like("\"plant\""),
+                     text("password_file", &Realm::password_file, "File of its users, as in [broker.authn].")
+                         .like("\"/etc/posthouse/plant.passwd\"")});
+        return keys;
+      }());
   return table;
 }
 
@@ -280,12 +336,7 @@ Key<Rule> topics_key() {
               f.error(v.place, f.name() + " is empty", "without the key the rule is for every topic");
             for (const Value& item : v.items) {
               if (!f.expect(item, Value::Kind::string, "an array of strings only")) continue;
-              const ByteView subject = security::subject_of(item.text);
-              if (subject.size() != item.text.size())
-                f.error(
-                    item.place, f.name() + ": " + in_quotes(item.text.substr(0, 80)) + " fits nothing",
-                    "rules see the topic itself: write " + in_quotes(subject.empty() ? "#" : subject.substr(0, 80)));
-              else if (auto topic = security::parse_topic_rule(item.text))
+              if (auto topic = security::parse_topic_rule(item.text))
                 row.topics.push_back(std::move(*topic));
               else
                 f.error(item.place, f.name() + ": " + in_quotes(item.text.substr(0, 80)) + " is no topic filter");
@@ -315,16 +366,23 @@ const Table<Rule>& rule_table() {
                                                {{"allow", Permission::allow}, {"deny", Permission::deny}},
                                                "Allow or deny the request.")
               .needed(),
-          choice<Rule, security::Action, security::Action>("action", &Rule::action,
-                                                           {{"publish", security::Action::publish},
-                                                            {"subscribe", security::Action::subscribe},
-                                                            {"all", security::Action::all}},
-                                                           "Type of requests that the rule applies to."),
+          choice<Rule, security::Action, security::Action>(
+              "action", &Rule::action,
+              {{"publish", security::Action::publish},
+               {"subscribe", security::Action::subscribe},
+               {"all", security::Action::all},
+               {"receive", security::Action::receive}},
+              "Type of requests that the rule applies to. receive: the delivery of a message, see broker.authz.reads."),
           subject_key("username", &Rule::username,
                       "Apply the rule only to this user; \"\": only to clients without a user name.", "\"meter-17\""),
           subject_key("clientid", &Rule::client_id, "Apply the rule only to this client id.", "\"meter-17\""),
           address_key(),
+          text("name_has", &Rule::name_has,
+               "Apply the rule only to clients whose id or user name has one of these characters.")
+              .like("\"+#\""),
           topics_key(),
+          flag("literal", &Rule::literal, "Take the topics as they are written, without \"eq\" and placeholders."),
+          realm_key(&Rule::realm),
       });
   return table;
 }
@@ -361,11 +419,65 @@ const Table<OverloadProtection>& overload_table() {
   return table;
 }
 
-void check_jwt(const Value& table, const Jwt& jwt, Diagnostics& out) {
+/// Applies `literal`, and reports the parts of a rule that could never fit.
+void check_rule(const Value& table, Rule& rule, security::Reads reads, Diagnostics& out) {
+  if (rule.literal)
+    for (security::TopicRule& topic : rule.topics) topic = {security::to_string(topic)};
+  if (rule.action == security::Action::receive && reads == security::Reads::subscription)
+    out.error(table.place, "a rule with `action = \"receive\"` has no effect with `reads = \"subscription\"`",
+              "set `reads` in [broker.authz], or write \"subscribe\"");
+  const Entry* const topics = table.find("topics");
+  if (!topics || (reads == security::Reads::both && rule.action == security::Action::subscribe)) return;
+  for (const Value& item : topics->value.items)
+    if (const ByteView subject = security::subject_of(item.text); subject.size() != item.text.size())
+      out.error(item.place, "`broker.acl.topics`: " + in_quotes(item.text.substr(0, 80)) + " fits nothing",
+                "rules see the topic itself: write " + in_quotes(subject.empty() ? "#" : subject.substr(0, 80)));
+}
+
+void check_realms(const Value& broker, Access& access, Diagnostics& out) {
+  const auto row = [&](std::string_view table, size_t i) -> const Value& { return broker.find(table)->value.items[i]; };
+  const auto authz_of = [&](const std::string& realm, const Value& user) -> const Authz& {
+    const auto found = std::ranges::find(access.realms, realm, &Realm::name);
+    if (found == access.realms.end() && !realm.empty())
+      out.error(user.place, "no [[broker.realm]] has the name " + in_quotes(realm));
+    return found == access.realms.end() ? access.authz : *found;
+  };
+  for (size_t i = 0; i < access.rules.size(); ++i)
+    check_rule(row("acl", i), access.rules[i], authz_of(access.rules[i].realm, row("acl", i)).reads, out);
+  for (size_t i = 0; i < access.users.size(); ++i) authz_of(access.users[i].realm, row("user", i));
+  for (size_t i = 0; i < access.psk_identities.size(); ++i)
+    authz_of(access.psk_identities[i].realm, row("psk_identity", i));
+  const auto once = [](const Authz& authz) { return authz.reads == security::Reads::subscription; };
+  std::set<std::string_view> names{""};
+  for (size_t i = 0; i < access.realms.size(); ++i) {
+    if (!names.insert(access.realms[i].name).second)
+      out.error(row("realm", i).place, "the name of this realm is empty or there already");
+    if (once(access.realms[i]) || (i == 0 && once(access.authz)))
+      out.error(row("realm", i).place, "realms need `reads = \"delivery\"` or \"both\", also in [broker.authz]",
+                "otherwise a client could get the messages of its session at a listener with other rules");
+  }
+  if (access.http_authz && !once(access.authz))
+    out.error(broker.find("http_authz")->place, "[broker.http_authz] needs `reads = \"subscription\"`, and no realms",
+              "the server is not asked about each delivery");
+}
+
+void check_jwt(const Value& table, Jwt& jwt, Diagnostics& out) {
   auto place = [&](std::string_view key) {
     const Entry* e = table.find(key);
     return e ? e->value.place : table.place;
   };
+  if (jwt.audience.empty() || jwt.issuer.empty())
+    out.warning(table.place,
+                std::string("[broker.jwt] has no `") + (jwt.audience.empty() ? "audience" : "issuer") + "`",
+                "tokens that the same key has signed for other applications are accepted; set `audience` and `issuer`");
+  if (const auto url = parse_server_url(jwt.jwks_url, {"http", "https"})) {
+    jwt.key_set = {
+        .url = jwt.jwks_url, .tls = url->tls(), .address = url->address, .path = url->path, .ca = jwt.jwks_ca};
+    if (!url->tls())
+      out.warning(place("jwks_url"), "`jwks_url` does not use TLS", "a host on the way could add its own key");
+  } else if (!jwt.jwks_url.empty()) {
+    out.error(place("jwks_url"), "`broker.jwt.jwks_url`: " + url.error());
+  }
   if (!jwt.secret.empty() && !jwt.secret_file.empty())
     out.error(place("secret_file"), "`secret` and `secret_file` are both there", "leave one of them out");
   if (jwt.secret_base64 && jwt.secret.empty() && jwt.secret_file.empty())
@@ -382,10 +494,10 @@ void check_jwt(const Value& table, const Jwt& jwt, Diagnostics& out) {
 template <class Row>
 void report_duplicates(const Value& broker, std::string_view table, std::string_view what, const std::vector<Row>& rows,
                        std::string Row::* name, Diagnostics& out) {
-  std::set<std::string_view> seen;
+  std::set<std::pair<std::string_view, std::string_view>> seen;
   const Entry* written = broker.find(table);
   for (size_t i = 0; i < rows.size(); ++i)
-    if (const std::string& called = rows[i].*name; !called.empty() && !seen.insert(called).second)
+    if (const std::string& called = rows[i].*name; !called.empty() && !seen.emplace(rows[i].realm, called).second)
       out.error(written->value.items[i].place, std::string(what) + in_quotes(called) + " is there already");
 }
 
@@ -394,7 +506,7 @@ void report_duplicates(const Value& broker, std::string_view table, std::string_
 std::vector<TableInfo> access_tables() {
   return {authn_table().info(), psk_table().info(),        psk_identity_table().info(), jwt_table().info(),
           http_table().info(),  http_authz_table().info(), user_table().info(),         authz_table().info(),
-          rule_table().info(),  flapping_table().info(),   overload_table().info()};
+          realm_table().info(), rule_table().info(),       flapping_table().info(),     overload_table().info()};
 }
 
 void write_access(const Access& from, std::string& out) {
@@ -406,6 +518,7 @@ void write_access(const Access& from, std::string& out) {
   http_authz_table().write(from.http_authz, out);
   user_table().write(from.users, out);
   authz_table().write(from.authz, out);
+  realm_table().write(from.realms, out);
   rule_table().write(from.rules, out);
   flapping_table().write(from.flapping, out);
   overload_table().write(from.overload, out);
@@ -418,8 +531,10 @@ void read_access(const Value& broker, Access& into, Diagnostics& out) {
   if (const Value* t = table_at(broker, "jwt", "broker.jwt", out)) {
     Jwt& jwt = into.jwt.emplace();
     jwt_table().read(*t, jwt, out);
-    if (jwt.secret.empty() && jwt.secret_file.empty() && jwt.public_key_file.empty() && jwt.jwks_file.empty())
-      out.error(t->place, "[broker.jwt] has no key", "give it secret, secret_file, public_key_file or jwks_file");
+    if (jwt.secret.empty() && jwt.secret_file.empty() && jwt.public_key_file.empty() && jwt.jwks_file.empty() &&
+        jwt.jwks_url.empty())
+      out.error(t->place, "[broker.jwt] has no key",
+                "give it secret, secret_file, public_key_file, jwks_file or jwks_url");
     check_jwt(*t, jwt, out);
   }
   if (const Value* t = table_at(broker, "http", "broker.http", out)) http_table().read(*t, into.http.emplace(), out);
@@ -432,6 +547,8 @@ void read_access(const Value& broker, Access& into, Diagnostics& out) {
     overload_table().read(*t, into.overload, out);
   read_rows(broker, "user", user_table(), into.users, out);
   read_rows(broker, "acl", rule_table(), into.rules, out);
+  read_rows(broker, "realm", realm_table(), into.realms, out);
+  check_realms(broker, into, out);
   report_duplicates(broker, "user", "the user ", into.users, &AccessUser::username, out);
   report_duplicates(broker, "psk_identity", "the identity ", into.psk_identities, &PskIdentity::identity, out);
 }

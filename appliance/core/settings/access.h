@@ -20,7 +20,7 @@ namespace ph::settings {
 struct TableInfo;
 
 /// Authentication methods. Authn::order has the order in which they are tried.
-enum class AuthMethod : uint8_t { users, certificate, jwt, http, psk };
+enum class AuthMethod : uint8_t { users, certificate, jwt, http, psk, unverified };
 enum class CertificateAs : uint8_t { none, username, clientid };
 enum class CertificateField : uint8_t { cn, dns, email, uri };
 
@@ -33,11 +33,22 @@ struct AccessUser {
   std::string username;
   security::PasswordHash hash;
   bool superuser = false;
+  bool disabled = false;
+  std::string client_id{};
+  std::string realm{};
 };
 struct Authz {
   security::Permission no_match = security::Permission::allow;
   security::DenyAction on_deny = security::DenyAction::ignore;
   bool default_rules = true;
+  security::Reads reads = security::Reads::subscription;
+  bool rules_see_mountpoint = false;
+};
+/// Users and rules of their own, for the listeners that name the realm.
+struct Realm : Authz {
+  Realm() { reads = security::Reads::delivery; }
+  std::string name;
+  std::string password_file;  // empty: none
 };
 /// Pre-shared keys of TLS.
 struct Psk {
@@ -46,16 +57,7 @@ struct Psk {
 struct PskIdentity {
   std::string identity;
   std::string key;  // its bytes
-};
-/// Keys that can verify tokens. Each key that is not empty is used.
-struct Jwt {
-  std::string secret;
-  bool secret_base64 = false;
-  std::string secret_file;
-  std::string public_key_file;
-  std::string jwks_file;
-  std::string username_claim = "username";
-  std::string acl_claim_name = "acl";
+  std::string realm{};
 };
 /// Debian's file of the certificate authorities that browsers trust.
 inline constexpr std::string_view kSystemAuthorities = "/etc/ssl/certs/ca-certificates.crt";
@@ -68,6 +70,21 @@ struct HttpServer {
   Duration request_timeout = 5s;
   uint32_t requests_max = 256;
   std::string ca{kSystemAuthorities};
+};
+/// Keys that can verify tokens. Each key that is not empty is used.
+struct Jwt {
+  std::string secret;
+  bool secret_base64 = false;
+  std::string secret_file;
+  std::string public_key_file;
+  std::string jwks_file;
+  std::string username_claim = "username";
+  std::string acl_claim_name = "acl";
+  std::string audience, issuer;  // empty: any
+  std::string jwks_url;
+  std::string jwks_ca{kSystemAuthorities};
+  Duration jwks_refresh = std::chrono::minutes(5);
+  std::optional<HttpServer> key_set;  // from jwks_url and jwks_ca
 };
 struct HttpAuthn : HttpServer {};
 enum class OnFailure : uint8_t { deny, ignore };
@@ -96,23 +113,16 @@ struct Access {
   std::optional<HttpAuthz> http_authz;
   FlappingDetect flapping;
   OverloadProtection overload;
+  std::vector<Realm> realms;
   std::vector<AccessUser> users;
   std::vector<security::Rule> rules;
 };
 
 /// The tables inside [broker], for the schema.
 std::vector<TableInfo> access_tables();
-inline constexpr std::string_view kAccessInner[] = {"authn",
-                                                    "psk",
-                                                    "psk_identity",
-                                                    "http",
-                                                    "http_authz",
-                                                    "jwt",
-                                                    "user",
-                                                    "authz",
-                                                    "acl",
-                                                    "flapping_detect",
-                                                    "overload_protection"};
+inline constexpr std::string_view kAccessInner[] = {
+    "authn", "psk",   "psk_identity", "http", "http_authz",      "jwt",
+    "user",  "authz", "realm",        "acl",  "flapping_detect", "overload_protection"};
 void write_access(const Access& from, std::string& out);
 void read_access(const Value& broker, Access& into, Diagnostics& out);
 

@@ -69,6 +69,9 @@ bool HostPort::excludes(const HostPort& other) const {
 
 std::expected<HostPort, std::string> parse_host_port(std::string_view text, bool to_listen) {
   const std::string shown = "\"" + std::string(text.substr(0, 80)) + "\"";
+  if (const size_t scheme = text.find("://"); scheme != text.npos)
+    return std::unexpected(shown + " is a URL; write host:port without \"" +
+                           std::string(text.substr(0, std::min<size_t>(scheme + 3, 16))) + "\"");
   HostPort out;
   std::string_view port;
   const bool six = text.starts_with('[');

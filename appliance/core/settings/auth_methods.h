@@ -11,7 +11,8 @@
 
 namespace ph::settings {
 
-inline const std::vector<std::string_view> kAuthMethodNames = {"users", "certificate", "jwt", "http", "psk"};
+inline const std::vector<std::string_view> kAuthMethodNames = {"users", "certificate", "jwt",
+                                                               "http",  "psk",         "unverified"};
 
 /// `Member` is vector<AuthMethod> or an optional one.
 template <class Row, class Member>

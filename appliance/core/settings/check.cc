@@ -224,7 +224,7 @@ class Check {  // Large class: one function per table
       websocket(l, at);
       if (l.client_certificate == ClientCertificate::required && !l.tls)
         out_.error(at.place("client_certificate"), "`client_certificate = \"required\"` needs `tls = true`");
-      if (l.tls && !s_.tls) out_.error(at.place("tls"), "`tls = true` needs a [tls] table with ca, cert and key");
+      listener_access(l, at);
       if (l.psk && s_.broker.access.psk_identities.empty() && !s_.broker.access.psk)
         out_.error(at.place("psk"), "`psk = true` needs keys", "give them in [broker.psk] or [[broker.psk_identity]]");
       if (l.certificate_field != CertificateField::cn && l.certificate_as == CertificateAs::none)
@@ -314,6 +314,24 @@ class Check {  // Large class: one function per table
       if (slash == rest.npos) break;
       rest.remove_prefix(slash + 1);
     }
+  }
+  /// A key that restricts access must have an effect.
+  void listener_access(const Listener& l, const At& at) {
+    if (l.tls && !s_.tls && l.cert.empty())
+      out_.error(at.place("tls"), "`tls = true` needs a [tls] table with ca, cert and key",
+                 "or `cert` and `key` in this table");
+    if (l.cert.empty() != l.key.empty())
+      out_.error(at.place(l.cert.empty() ? "key" : "cert"), "`cert` and `key` belong together");
+    for (const auto& [key, path] : {std::pair("ca", &l.ca), {"cert", &l.cert}, {"key", &l.key}, {"crl", &l.crl}})
+      if (!path->empty() && !l.tls) out_.error(at.place(key), "`" + std::string(key) + "` needs `tls = true`");
+    if (!l.tls && !l.psk && (l.tls_profile == TlsProfile::strict || l.tls_version_min == TlsVersion::v13))
+      out_.error(at.place(l.tls_profile == TlsProfile::strict ? "tls_profile" : "tls_version_min"),
+                 "this key needs `tls = true` or `psk = true`");
+    const bool verifies = l.client_certificate == ClientCertificate::required || !l.crl.empty();
+    if (l.tls && verifies && l.ca.empty() && !s_.tls && !l.cert.empty())
+      out_.error(at.place("tls"), "the certificates of clients need `ca`, or a [tls] table");
+    if (!l.realm.empty() && std::ranges::count(s_.broker.access.realms, l.realm, &Realm::name) == 0)
+      out_.error(at.place("realm"), "no [[broker.realm]] has the name " + in_quotes(l.realm));
   }
   void websocket(const Listener& l, const At& at) {
     const bool ws = l.protocol == ListenerProtocol::ws;

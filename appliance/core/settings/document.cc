@@ -5,6 +5,10 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/printable.h"
+#include "base/saved_text.h"
+#include "base/utf8.h"
+
 namespace ph::settings {
 namespace {
 
@@ -131,6 +135,28 @@ Value convert(const toml::node& node, uint32_t line_offset) {
   return out;
 }
 
+/// Returns the usual cause and remedy for a statement that is no TOML; empty if there is none.
+std::string typing_fault(std::string_view statement) {
+  for (const std::string_view quote : {"\u201C", "\u201D", "\u201E", "\u2018", "\u2019"})
+    if (statement.contains(quote))
+      return "the line has curly quotes, as word processors write them; replace them by \"";
+  if (statement.contains("\u00A0"))
+    return "the line has a no-break space, as web pages have them; replace it by a space";
+  if (!is_utf8(statement)) return "the line is not in UTF-8; save the file as UTF-8";
+  const size_t equals = statement.find('=');
+  if (equals == statement.npos) return {};
+  const std::string_view value =
+      without_blanks(statement.substr(equals + 1, statement.find_first_of("#\n", equals) - equals - 1));
+  if (value == "True" || value == "TRUE" || value == "False" || value == "FALSE")
+    return "write true and false in lower case";
+  if (value.starts_with('"') && value.contains('\\'))
+    return "a backslash in \"...\" begins an escape; write the text in '...'";
+  if (value.empty() || value.size() > 80 || value.find_first_of("\"'[{") != value.npos ||
+      value.find_first_not_of("0123456789+-_") == value.npos)
+    return {};
+  return "a text, size or duration needs quotes: write \"" + printable(value) + "\"";
+}
+
 class Builder {
  public:
   Builder(std::string_view text, Diagnostics& out) : text_(text), out_(out) { current_ = {&root_}; }
@@ -195,7 +221,8 @@ class Builder {
         table = inner;
       }
     } catch (const toml::parse_error& e) {
-      out_.error(place_of(e.source(), line), "this table header cannot be read: " + std::string(e.description()));
+      out_.error(place_of(e.source(), line), "this table header cannot be read: " + std::string(e.description()),
+                 typing_fault(text_.substr(at, end - at)));
       path = guess_path(at, end, line);
     }
     enter(path, array, {line + 1, static_cast<uint32_t>(first - at) + 1});
@@ -276,7 +303,10 @@ class Builder {
     } catch (const toml::parse_error& e) {
       Place place = place_of(e.source(), line);
       if (e.description().find("not representable") != std::string_view::npos) to_begin_of_number(place);
-      out_.error(place, std::string(e.description()));
+      if (std::string fault = typing_fault(text_.substr(at, extent.end - at)); !fault.empty())
+        out_.error(place, std::move(fault), "TOML reports: " + std::string(e.description()));
+      else
+        out_.error(place, std::string(e.description()));
       note_broken(at, line);
       return extent.whole ? extent.end : resume_after(at, place.line);
     }

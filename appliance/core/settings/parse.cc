@@ -69,9 +69,21 @@ std::vector<NamedFile> named_files(const Value& root) {
             {{"ca", Kind::authorities}, {"cert", Kind::certificate}, {"key", Kind::key}, {"crl", Kind::revocations}},
             out);
   add_files(root, "broker.authn", {{"password_file", Kind::passwords}}, out);
+  if (const Value* listeners = table_at(root, "listener"))
+    for (const Value& row : listeners->items)
+      add_files(
+          &row,
+          {{"ca", Kind::authorities}, {"cert", Kind::certificate}, {"key", Kind::key}, {"crl", Kind::revocations}},
+          out);
+  if (const Value* realms = table_at(root, "broker.realm"))
+    for (const Value& row : realms->items) add_files(&row, {{"password_file", Kind::passwords}}, out);
   add_files(root, "broker.psk", {{"file", Kind::psk}}, out);
   add_files(root, "broker.jwt",
-            {{"secret_file", Kind::jwt_secret}, {"public_key_file", Kind::jwt_key}, {"jwks_file", Kind::jwks}}, out);
+            {{"secret_file", Kind::jwt_secret},
+             {"public_key_file", Kind::jwt_key},
+             {"jwks_file", Kind::jwks},
+             {"jwks_ca", Kind::authorities}},
+            out);
   add_files(root, "broker.http", {{"ca", Kind::authorities}}, out);
   add_files(root, "broker.http_authz", {{"ca", Kind::authorities}}, out);
   add_files(root, "cluster.store",

@@ -9,6 +9,7 @@
 #include "core/settings/auth_methods.h"
 #include "core/settings/broker.h"
 #include "core/settings/key.h"
+#include "core/settings/listener.h"
 #include "core/settings/rows.h"
 
 namespace ph::settings {
@@ -382,80 +383,6 @@ const Table<Spool>& spool_table() {
   return table;
 }
 
-const Table<Listener>& listener_table() {
-  static const Table<Listener> table(
-      "listener", true, "Address for MQTT clients.",
-      {
-          text("name", &Listener::name, "Name in logs and status. Default: the address.").like("\"mqtt\""),
-          text("bind", &Listener::bind, "Address: \"host:port\" or \"[::]:port\".").needed().like("\"127.0.0.1:1883\""),
-          choice<Listener, ListenerProtocol, ListenerProtocol>(
-              "protocol", &Listener::protocol, {{"mqtt", ListenerProtocol::mqtt}, {"ws", ListenerProtocol::ws}},
-              "MQTT over TCP or over WebSocket."),
-          text("path", &Listener::path,
-               "URL path of the WebSocket. Clients must request it with subprotocol \"mqtt\"."),
-          texts("origins", &Listener::origins,
-                "For WebSocket: web origins that browsers may connect from, \"https://app.example\" or "
-                "\"https://*.example:8443\". Clients that send no Origin header are accepted. Default: any "
-                "origin.")
-              .like("[\"https://dashboard.example\"]"),
-          flag("tls", &Listener::tls, "Use TLS with the certificate of [tls]."),
-          choice<Listener, ClientCertificate, ClientCertificate>(
-              "client_certificate", &Listener::client_certificate,
-              {{"none", ClientCertificate::none},
-               {"optional", ClientCertificate::optional},
-               {"required", ClientCertificate::required}},
-              "With TLS: request a certificate from clients. A certificate that a client presents must "
-              "be valid."),
-          flag("psk", &Listener::psk,
-               "Use TLS with the pre-shared keys of [broker.psk] and [[broker.psk_identity]]. The "
-               "identity becomes the user name. With `tls = true` clients may use the certificate "
-               "instead; otherwise no certificate is needed."),
-          flag("proxy_protocol", &Listener::proxy_protocol,
-               "Every connection begins with a PROXY header (version 1 or 2) from a load balancer, which "
-               "contains the client's address. Only load balancers may reach this listener, because any "
-               "client that can connect can claim any address."),
-          flag("allow_anonymous", &Listener::allow_anonymous,
-               "Accept clients without a user name. Default: only on loopback addresses without "
-               "proxy_protocol.")
-              .like("true"),
-          integer("connections_max", &Listener::connections_max, 1, 1'000'000,
-                  "Maximum number of connections over all workers. Further ones are refused."),
-          methods_key<Listener>("authn", &Listener::authn, "Overrides broker.authn.order."),
-          choice<Listener, CertificateAs, CertificateAs>(
-              "certificate_as", &Listener::certificate_as,
-              {{"none", CertificateAs::none},
-               {"username", CertificateAs::username},
-               {"clientid", CertificateAs::clientid}},
-              "Use the name in a client's verified certificate as its user name, which then needs no "
-              "password, or as its client id."),
-          choice<Listener, CertificateField, CertificateField>(
-              "certificate_field", &Listener::certificate_field,
-              {{"cn", CertificateField::cn},
-               {"dns", CertificateField::dns},
-               {"email", CertificateField::email},
-               {"uri", CertificateField::uri}},
-              "Name to use for certificate_as: the CN of the subject, or the first DNS name, email "
-              "address or URI of the alternative names."),
-          integer("connect_rate_max", &Listener::connect_rate_max, 0, 1'000'000,
-                  "Maximum number of new connections per second. Further ones are closed. 0: no limit.")
-              .formerly("max_conn_rate"),
-          integer("messages_rate", &Listener::messages_rate, 0, 1'000'000'000,
-                  "Maximum number of messages per second from each client. Faster clients are throttled; no "
-                  "message is lost. 0: no limit."),
-          byte_rate("bytes_rate", &Listener::bytes_rate,
-                    "Maximum bytes per second from each client. Faster clients are throttled."),
-          integer("messages_rate_total", &Listener::messages_rate_total, 0, 1'000'000'000,
-                  "Maximum number of messages per second from all clients together. 0: no limit."),
-          byte_rate("bytes_rate_total", &Listener::bytes_rate_total,
-                    "Maximum bytes per second from all clients together."),
-          text("mountpoint", &Listener::mountpoint,
-               "Prefix of all topics of this listener's clients. Clients do not see the prefix or any "
-               "topic outside of it. %c is the client id, %u the user name.")
-              .like("\"tenants/a/\""),
-      });
-  return table;
-}
-
 const Table<Tls>& tls_table() {
   static const Table<Tls> table(
       "tls", false, "Certificate of this node. Other nodes must have a certificate of the same authority.",
@@ -469,8 +396,9 @@ const Table<Tls>& tls_table() {
           text("key", &Tls::key, "File with the private key (PEM).").needed().like("\"/etc/posthouse/tls/node.key\""),
           text("crl", &Tls::crl,
                "File with the revocation lists of the authorities (PEM). If a list has expired, all "
-               "certificates of its authority are refused. SIGHUP reads this file and the three above "
-               "again without dropping connections.")
+               "certificates of its authority are refused; an alarm precedes that. SIGHUP reads this file and the "
+               "three above "
+               "again, and closes only the connections that they would refuse.")
               .like("\"/etc/posthouse/tls/ca.crl\""),
           choice<Tls, TlsClock, TlsClock>(
               "clock", &Tls::clock, {{"strict", TlsClock::strict}, {"floor", TlsClock::floor}},

@@ -13,6 +13,7 @@ constexpr std::string_view kNodeKeys[] = {
     "node", "system", "tls", "api", "cluster.store",
     "agent.dir", "agent.mode", "agent.include", "agent.exclude", "agent.journal", "agent.category",
     "receiver.dir", "receiver.link", "receiver.lsd", "listener.bind",
+    "listener.ca", "listener.cert", "listener.key", "listener.crl", "broker.realm.password_file", "broker.jwt.jwks_ca",
     "upstream.ca", "upstream.cert", "upstream.key", "upstream.client_id",
     "broker.authn.password_file", "broker.psk.file", "broker.http.ca", "broker.http_authz.ca",
     "broker.jwt.secret_file", "broker.jwt.public_key_file", "broker.jwt.jwks_file",

@@ -89,6 +89,8 @@ struct Route {
 
 enum class ListenerProtocol : uint8_t { mqtt, ws };
 enum class ClientCertificate : uint8_t { none, optional, required };
+enum class TlsProfile : uint8_t { compatible, strict };
+enum class TlsVersion : uint8_t { v12, v13 };
 struct Listener {
   std::string name;
   std::string bind;
@@ -110,6 +112,13 @@ struct Listener {
   uint32_t messages_rate_total = 0;
   std::optional<Bytes> bytes_rate_total;
   std::string mountpoint;
+  std::string ca, cert, key, crl;  // empty: those of [tls]
+  TlsProfile tls_profile = TlsProfile::compatible;
+  TlsVersion tls_version_min = TlsVersion::v12;
+  std::string realm;  // empty: none
+  std::string clientid_prefix;
+  bool allow_empty_clientid = true;
+  bool username_as_clientid = false;
 };
 
 enum class TlsClock : uint8_t { strict, floor };

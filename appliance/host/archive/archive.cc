@@ -12,6 +12,9 @@ namespace {
 
 namespace json = boost::json;
 
+constexpr size_t kArchiveEntriesMax = 65'536;
+constexpr uint64_t kManifestMax = 16UL << 20;
+
 std::string sha256(std::string_view bytes) {
   return to_hex(io::MbedCrypto().digest(port::Hash::sha256, bytes));
 }
@@ -31,6 +34,15 @@ Result<std::string> read_bytes(BodyReader& from, uint64_t size) {
     out.resize(at + n);
   }
   return out;
+}
+
+/// Reads to the end, so that the process that writes the archive does not fail.
+Result<> skip_rest(BodyReader& from) {
+  std::string piece(1 << 16, '\0');
+  for (;;) {
+    PH_ASSIGN(const size_t n, from.read(piece));
+    if (n == 0) return {};
+  }
 }
 
 Result<json::object> check_manifest(std::string_view kind, const std::string& text,
@@ -90,12 +102,14 @@ Result<json::object> read_archive(std::string_view kind, BodyReader& from,
     const auto entry = tar::parse_header(block);
     if (!entry) return damaged(entry.error().detail);
     if (!*entry) return damaged("it has no manifest");
-    if ((*entry)->size > kArchiveEntryMax) return damaged((*entry)->name + " is too large");
+    if (sums.size() == kArchiveEntriesMax) return damaged("it has too many entries");
+    if ((*entry)->size > ((*entry)->name == kManifest ? kManifestMax : kArchiveEntryMax))
+      return damaged((*entry)->name + " is too large");
     PH_ASSIGN(std::string bytes, read_bytes(from, (*entry)->size));
     PH_TRY(read_bytes(from, tar::padding((*entry)->size)));
     if ((*entry)->name == kManifest) {
       PH_ASSIGN(json::object manifest, check_manifest(kind, bytes, sums));
-      PH_TRY(from.read_all());  // so that the process that writes it does not fail
+      PH_TRY(skip_rest(from));
       return manifest;
     }
     if (!sums.emplace((*entry)->name, sha256(bytes)).second) return damaged((*entry)->name + " occurs twice");

@@ -46,7 +46,7 @@ bool is_inner_path(std::string_view path) {
 
 Result<NodeFiles> read_node_files(const std::string& path, bool private_keys) {
   NodeFiles out;
-  PH_ASSIGN(const std::string text, read_file(path, settings::kDocumentMax));
+  PH_ASSIGN(const std::string text, io::read_config_text(path));
   out.configuration = io::with_stored_keys(text);
   const settings::Outcome outcome = settings::parse(out.configuration, io::host_name());
   if (!outcome.settings) return fail(kBadConfiguration, path + ": `posthouse config check` lists the errors");

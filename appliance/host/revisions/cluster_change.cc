@@ -14,6 +14,7 @@
 #include "io/api_client.h"
 #include "io/clock.h"
 #include "io/cluster_keys_file.h"
+#include "io/config_file.h"
 #include "service/admin/config_api.h"
 #include "service/admin/json_field.h"
 #include "service/admin/status.h"
@@ -89,7 +90,7 @@ HelperAnswer with_file(HelperAnswer cluster, const HelperAnswer& file) {
 }  // namespace
 
 std::optional<ClusterChange> ClusterChange::find(const std::string& path, ConfigChange& file) {
-  const auto node = find_node({read_file(path, settings::kDocumentMax).value_or(std::string())});
+  const auto node = find_node({io::read_config_text(path).value_or(std::string())});
   if (!node) return std::nullopt;
   ClusterChange out(node->socket, file);
   HelperAnswer state = out.ask("GET", "/document");

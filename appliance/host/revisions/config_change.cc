@@ -135,7 +135,7 @@ Result<RevisionLog> ConfigChange::open(Duration wait) const {
 
 /// Returns an empty text if there is no configuration.
 std::string ConfigChange::read_current() const {
-  return read_file(file_, settings::kDocumentMax).value_or(std::string());
+  return io::read_config_text(file_).value_or(std::string());
 }
 
 /// Stores the configuration as a revision if it was written by other means, so that its text is never lost.

@@ -17,6 +17,7 @@
 #include "host/helper/durable_file.h"
 #include "host/revisions/features.h"
 #include "io/clock.h"
+#include "io/config_file.h"
 #include "port/files.h"
 
 namespace ph::host {
@@ -154,7 +155,7 @@ const Revision* RevisionLog::find(uint64_t number) const {
 
 Result<std::string> RevisionLog::text(uint64_t number) const {
   if (!find(number)) return fail(revision_errors::unknown, "there is no revision " + std::to_string(number));
-  return read_file(path_of(number), settings::kDocumentMax);
+  return io::read_config_text(path_of(number));
 }
 
 Result<uint64_t> RevisionLog::add(std::string_view text, Revision revision) {

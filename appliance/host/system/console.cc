@@ -22,6 +22,7 @@
 #include "host/helper/durable_file.h"
 #include "host/system/places.h"
 #include "host/system/status_page.h"
+#include "io/config_file.h"
 
 extern char** environ;
 
@@ -159,7 +160,7 @@ class Console {
       (v6 ? own.gateway6 : own.gateway) = ask("Gateway; empty for none: ");
       if (const std::string server = ask("Name server; empty for none: "); !server.empty()) dns = {server};
     }
-    const auto current = read_file(options_.configuration, settings::kDocumentMax);
+    const auto current = io::read_config_text(options_.configuration);
     std::string changed;
     std::string fault = current ? change_network(*current, own, dns, changed) : current.error().to_string();
     if (!fault.empty()) {

@@ -14,6 +14,7 @@
 #include "host/helper/durable_file.h"
 #include "host/system/firewall.h"
 #include "host/system/places.h"
+#include "io/config_file.h"
 #include "io/posix_files.h"
 #include "service/members/record_file.h"
 
@@ -187,7 +188,7 @@ Result<FileChanges> write_files(const std::string& root, const std::vector<Syste
 Result<> apply_system(const std::string& configuration_file) {
   const bool applied = ::access(std::string(kApplied).c_str(), F_OK) == 0;
   Steps steps;
-  auto text = read_file(configuration_file, settings::kDocumentMax);
+  auto text = io::read_config_text(configuration_file);
   if (!text) steps.fail(text.error().to_string());
   const MachinePlan plan = plan_machine(text ? *text : std::string(), read_local_state(""));
   if (!plan.fault.empty() && applied) return fail(system_errors::invalid, "nothing was changed\n" + plan.fault);
@@ -214,7 +215,7 @@ Result<> follow_members(const std::string& configuration_file) {
   std::string parsed, loaded;
   std::optional<settings::Settings> settings;
   for (uint64_t round = 0;; ++round, std::this_thread::sleep_for(1s)) {
-    PH_ASSIGN(std::string text, read_file(configuration_file, settings::kDocumentMax));
+    PH_ASSIGN(std::string text, io::read_config_text(configuration_file));
     if (text != parsed) settings = settings::parse(text, std::string(kDefaultHostname)).settings;
     parsed = std::move(text);
     if (!settings) continue;

@@ -17,8 +17,10 @@
 #include "host/helper/descriptor.h"
 #include "host/helper/durable_file.h"
 #include "host/system/places.h"
+#include "io/config_file.h"
 #include "io/config_files.h"
 #include "io/crypto.h"
+#include "io/text_file.h"
 #include "io/tls.h"
 #include "port/files.h"
 
@@ -101,9 +103,8 @@ class Provision {
     std::string all;
     for (const std::string& name : names)
       all += name + "\n" +
-             hex(io::MbedCrypto().digest(
-                 port::Hash::sha256,
-                 read_file(source.directory + "/" + name, settings::kDocumentMax).value_or(std::string()))) +
+             hex(io::MbedCrypto().digest(port::Hash::sha256,
+                                         io::read_config_text(source.directory + "/" + name).value_or(std::string()))) +
              "\n";
     return hex(io::MbedCrypto().digest(port::Hash::sha256, all));
   }
@@ -111,7 +112,7 @@ class Provision {
   /// The file from the first source that has it. An empty file counts as missing.
   std::optional<Found> find(std::string_view name, size_t bytes_max) {
     for (const SettingsSource* source : due_) {
-      auto text = read_file(path(*source, name), bytes_max);
+      auto text = io::read_text(path(*source, name), bytes_max);
       if (text && !text->empty()) return Found{source, std::move(*text)};
       if (!text && text.error().code != port::file_errors::not_found)
         error(source->name + ": " + text.error().to_string());
@@ -154,7 +155,7 @@ class Provision {
     }
     error(found->source->name + ": posthouse.toml is invalid, the default configuration is used\n" +
           outcome.to_string("posthouse.toml"));
-    const auto fallback = read_file(root_ + std::string(kDefaultConfiguration), settings::kDocumentMax);
+    const auto fallback = io::read_config_text(root_ + std::string(kDefaultConfiguration));
     if (!fallback) return;
     const std::string machine = system ? settings::sections_of(text, "system") : std::string();
     const std::string joined = settings::without_sections(*fallback, "system") + "\n" + machine;
@@ -163,7 +164,7 @@ class Provision {
   }
   void default_configuration() {
     if (std::filesystem::exists(root_ + std::string(kConfiguration))) return;
-    const auto fallback = read_file(root_ + std::string(kDefaultConfiguration), settings::kDocumentMax);
+    const auto fallback = io::read_config_text(root_ + std::string(kDefaultConfiguration));
     if (fallback)
       store(kConfiguration, *fallback, 0640);
     else
@@ -292,7 +293,7 @@ ProvisioningReport provision(const std::string& root, const std::vector<Settings
 
 std::optional<settings::System> system_in(const std::vector<SettingsSource>& sources) {
   for (const SettingsSource& source : sources)
-    if (const auto text = read_file(path(source, "posthouse.toml"), settings::kDocumentMax); text && !text->empty())
+    if (const auto text = io::read_config_text(path(source, "posthouse.toml")); text && !text->empty())
       return settings::parse_system(plain_text(*text));
   return std::nullopt;
 }

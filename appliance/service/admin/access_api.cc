@@ -4,10 +4,12 @@
 #include <boost/json.hpp>
 
 #include "core/security/json_field.h"
+#include "core/security/user_file.h"
 #include "service/admin/change_response.h"
 #include "service/admin/error_json.h"
 #include "service/admin/json_text.h"
 #include "service/admin/list_page.h"
+#include "service/admin/user_import.h"
 
 namespace ph::admin {
 namespace {
@@ -20,7 +22,8 @@ using security::Rule;
 using security::User;
 
 constexpr int64_t kUnixSecondsMax = 253'402'300'799;  // the end of the year 9999
-constexpr std::string_view kActions[] = {"publish", "subscribe", "all"};
+constexpr std::string_view kActions[] = {"publish", "subscribe", "all",
+                                         "receive"};  // the last one only in the configuration
 
 void bad(const http::ExchangePtr& exchange, std::string_view why) {
   exchange->respond(400, error_json("BAD_REQUEST", why));
@@ -43,7 +46,7 @@ std::string text_or(const json::object& from, std::string_view key, std::string_
 json::object shown(std::string_view name, const User& user, std::string_view origin) {
   return {{"user_id", name},
           {"is_superuser", user.superuser},
-          {"algorithm", user.hash.scheme == security::PasswordHash::Scheme::sha512 ? "sha512" : "pbkdf2_sha512"},
+          {"algorithm", user.hash.algorithm()},
           {"iterations", user.hash.iterations},
           {"scram", user.scram.has_value()},
           {"origin", origin}};
@@ -55,24 +58,6 @@ json::object sent(std::string_view name, const User& user) {
   return out;
 }
 
-/// A user out of a request; the error is for its sender.
-std::expected<User, std::string> read_user(const json::object& from) {
-  User out;
-  const auto hash = security::text_field(from, "password_hash");
-  if (!hash) return std::unexpected("password_hash is missing");
-  auto parsed = security::parse_password_hash(*hash);
-  if (!parsed) return std::unexpected("password_hash: " + parsed.error().detail);
-  out.hash = std::move(*parsed);
-  if (const auto scram = security::text_field(from, "scram")) {
-    out.scram = security::parse_scram_secret(*scram);
-    if (!out.scram) return std::unexpected("scram cannot be read");
-  }
-  const json::value* superuser = from.if_contains("is_superuser");
-  if (superuser && !superuser->is_bool()) return std::unexpected("is_superuser must be true or false");
-  out.superuser = superuser && superuser->get_bool();
-  return out;
-}
-
 // --- rules
 
 json::object shown(const Rule& rule) {
@@ -81,6 +66,8 @@ json::object shown(const Rule& rule) {
   if (rule.username) out["username"] = *rule.username;
   if (rule.client_id) out["clientid"] = *rule.client_id;
   if (rule.address) out["ipaddress"] = security::to_string(*rule.address);
+  if (!rule.name_has.empty()) out["name_has"] = rule.name_has;
+  if (rule.literal) out["literal"] = true;
   json::array topics;
   for (const auto& t : rule.topics) topics.emplace_back(security::to_string(t));
   out["topics"] = std::move(topics);
@@ -103,7 +90,8 @@ std::expected<Rule, std::string> read_rule(const json::object& from) {
   out.permission = permission == "allow" ? Permission::allow : Permission::deny;
   const std::string action = text_or(from, "action", "all");
   const auto* known = std::find(std::begin(kActions), std::end(kActions), action);
-  if (known == std::end(kActions)) return std::unexpected("action must be publish, subscribe or all");
+  if (known == std::end(kActions) || action == "receive")
+    return std::unexpected("action must be publish, subscribe or all");
   out.action = static_cast<security::Action>(known - std::begin(kActions));
   out.username = security::text_field(from, "username");
   out.client_id = security::text_field(from, "clientid");
@@ -184,7 +172,8 @@ void AccessApi::add_user_routes(http::Router& router) {
                                       {"is_superuser", "boolean", "Whether no access rule applies."}};
   router.get(users, [this](const ExchangePtr& e) { list_users(e); },
              {.summary = "Lists the users of the MQTT broker.",
-              .query = rows_query(),
+              .query = rows_query({{"like_user_id", "string", "Part of the user name."},
+                                   {"is_superuser", "boolean", "Only superusers, or only the others."}}),
               .response = row,
               .shape = http::Shape::page});
   router.get(users + "/{name}", [this](const ExchangePtr& e) { show_user(e); },
@@ -204,10 +193,18 @@ void AccessApi::add_user_routes(http::Router& router) {
   router.add({"POST",
               std::string(kImportPath),
               Role::administrator,
-              [this](const ExchangePtr& e) { import_users(e); },
-              {.summary = "Adds or replaces several users, all or none.",
+              [this](const ExchangePtr& e) { import_users(e, store_, make_user_); },
+              {.summary = "Adds or replaces several users, all or none. The body may also be EMQX's array, or its CSV "
+                          "or JSON file in a form.",
+               .query = {{"type", "string", "\"plain\" or \"hash\". Not needed: the columns decide."}},
                .body = {{"users", "array", "", body}},
-               .response = {{"imported", "integer", "Number of users."}}}});
+               .response = {{"imported", "integer", "Number of users."},
+                            {"total", "integer", "The same."},
+                            {"success", "integer", "The same."},
+                            {"override", "integer", "Number of replaced users."},
+                            {"skipped", "integer", "Always 0."},
+                            {"failed", "integer", "Always 0."}}},
+              kImportBodyMax});
   router.add({"DELETE",
               users + "/{name}",
               Role::administrator,
@@ -226,6 +223,8 @@ void AccessApi::add_rule_routes(http::Router& router) {
                                             {"topics", "array", "Topic filters; none: all topics."}};
   std::vector<http::Property> row = body;
   row.push_back({"id", "integer", "Of a rule that was added by the API."});
+  row.push_back({"name_has", "string", "As in [[broker.acl]]."});
+  row.push_back({"literal", "boolean", "As in [[broker.acl]]."});
   row.push_back({"origin", "string",
                  "\"config\", \"api\" or \"default\". Default rules do not limit subscriptions of local clients."});
   router.get(rules, [this](const ExchangePtr& e) { list_rules(e); },
@@ -282,10 +281,18 @@ void AccessApi::add_ban_routes(http::Router& router) {
 }
 
 void AccessApi::list_users(const http::ExchangePtr& exchange) {
+  const std::string *const part = exchange->query().find("like_user_id"), *const superuser =
+                                                                              exchange->query().find("is_superuser");
+  if (superuser && *superuser != "true" && *superuser != "false")
+    return bad(exchange, "is_superuser must be true or false");
   json::array data;
-  for (const auto& [id, user] : store_.users()) data.push_back(shown(id, user, "api"));
+  const auto add = [&](const std::string& id, const User& user, std::string_view origin) {
+    if ((!part || id.contains(*part)) && (!superuser || user.superuser == (*superuser == "true")))
+      data.push_back(shown(id, user, origin));
+  };
+  for (const auto& [id, user] : store_.users()) add(id, user, "api");
   for (const auto& [id, user] : store_.configured().users)
-    if (!store_.users().contains(id)) data.push_back(shown(id, user, "config"));
+    if (!store_.users().contains(id)) add(id, user, "config");
   respond_rows(exchange, std::move(data));
 }
 
@@ -301,19 +308,11 @@ void AccessApi::show_user(const http::ExchangePtr& exchange) {
 void AccessApi::read_user_of(const http::ExchangePtr& exchange, std::function<void(std::string name, User user)> then) {
   const auto object = parse_object(exchange->body());
   if (!object) return bad(exchange, "the body must be a JSON object");
-  const std::string name = text_or(*object, "user_id");
-  auto password = security::text_field(*object, "password");
-  if (!password) {
-    auto user = read_user(*object);
-    if (!user) return bad(exchange, user.error());
-    return then(name, std::move(*user));
-  }
-  const json::value* const superuser = object->if_contains("is_superuser");
-  if (superuser && !superuser->is_bool()) return bad(exchange, "is_superuser must be true or false");
-  if (object->contains("password_hash")) return bad(exchange, "password and password_hash exclude each other");
-  if (password->empty() || password->size() > UINT16_MAX) return bad(exchange, "a password has 1 to 65535 bytes");
-  const bool begun = make_user_(std::move(*password), superuser && superuser->get_bool(),
-                                [then, name](User user) { then(name, std::move(user)); });
+  auto read = security::read_user_object(*object);
+  if (!read) return bad(exchange, read.error().detail);
+  if (!read->password) return then(read->name, std::move(read->user));
+  const bool begun = make_user_(std::move(*read->password), read->user.superuser,
+                                [then, name = read->name](User user) { then(name, std::move(user)); });
   if (!begun) exchange->respond(503, error_json("BUSY", "too many passwords wait for their hash"));
 }
 
@@ -330,21 +329,6 @@ void AccessApi::change_user(const http::ExchangePtr& exchange) {
     std::string changed = json_text(shown(name, user, "api"));
     store_.change_user(name, user, respond_to_change(exchange, 200, std::move(changed)));
   });
-}
-
-void AccessApi::import_users(const http::ExchangePtr& exchange) {
-  const auto object = parse_object(exchange->body());
-  const json::value* list = object ? object->if_contains("users") : nullptr;
-  if (!list || !list->is_array()) return bad(exchange, "the body must be {\"users\": [...]}");
-  security::Users users;
-  for (const json::value& v : list->get_array()) {
-    if (!v.is_object()) return bad(exchange, "users must be objects");
-    auto user = read_user(v.get_object());
-    if (!user) return bad(exchange, user.error());
-    users.insert_or_assign(text_or(v.get_object(), "user_id"), std::move(*user));
-  }
-  std::string done = json_text(json::object{{"imported", users.size()}});
-  store_.import_users(std::move(users), respond_to_change(exchange, 200, std::move(done)));
 }
 
 void AccessApi::list_rules(const http::ExchangePtr& exchange) {

@@ -3,7 +3,7 @@
 //
 //   GET, POST        /api/v5/authentication/password_based:built_in_database/users
 //   PUT, DELETE      .../users/<name>
-//   POST             .../import_users          all or none; users that exist are replaced
+//   POST             .../import_users          all or none; users that exist are replaced (user_import.h)
 //   GET, POST        /api/v5/authorization/sources/built_in_database/rules
 //   DELETE           .../rules/<id>
 //   GET, POST        /api/v5/banned
@@ -52,7 +52,6 @@ class AccessApi {
   void show_user(const http::ExchangePtr& exchange);
   void add_user(const http::ExchangePtr& exchange);
   void change_user(const http::ExchangePtr& exchange);
-  void import_users(const http::ExchangePtr& exchange);
   void list_rules(const http::ExchangePtr& exchange);
   void add_rule(const http::ExchangePtr& exchange);
   void remove_rule(const http::ExchangePtr& exchange);

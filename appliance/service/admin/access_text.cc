@@ -89,10 +89,14 @@ Result<std::string> clients_text(std::string_view document) {
 }
 
 Result<std::string> api_keys_text(std::string_view document) {
-  return list_text(
-      document,
-      {{"name", "name"}, {"role", "role"}, {"created_at", "created"}, {"expired_at", "until"}, {"desc", "description"}},
-      "no API keys");
+  return list_text(document,
+                   {{"name", "name"},
+                    {"role", "role"},
+                    {"created_at", "created"},
+                    {"expired_at", "until"},
+                    {"enable", "enabled"},
+                    {"desc", "description"}},
+                   "no API keys");
 }
 
 Result<std::string> users_text(std::string_view document) {

@@ -16,12 +16,12 @@ namespace {
 constexpr std::string_view kCritical[] = {"disk_full",         "store_write_failed", "group_commit_failed",
                                           "files_not_written", "node_id_twice",      "cluster_spool_full",
                                           "memory_short",      "node_unready"};
-constexpr std::string_view kWarnings[] = {"streams_held",         "requests_held",        "stream_renewed",
-                                          "seen_forgotten_early", "certificate_expires",  "descriptors_exhausted",
-                                          "receiver_unreachable", "dead_letters_deleted", "store_keys_restored",
-                                          "store_replayed",       "clock_unsynchronized", "configuration_not_applied",
-                                          "cluster_clock_offset", "node_evacuating",      "cluster_imbalanced",
-                                          "dead_letters",         "category_names_clash"};
+constexpr std::string_view kWarnings[] = {
+    "streams_held",         "requests_held",           "stream_renewed",       "seen_forgotten_early",
+    "certificate_expires",  "descriptors_exhausted",   "receiver_unreachable", "dead_letters_deleted",
+    "store_keys_restored",  "store_replayed",          "clock_unsynchronized", "configuration_not_applied",
+    "cluster_clock_offset", "node_evacuating",         "cluster_imbalanced",   "dead_letters",
+    "category_names_clash", "revocation_list_expires", "jwks_unreachable"};
 
 bool one_of(std::string_view code, std::span<const std::string_view> codes) {
   return std::ranges::find(codes, code) != codes.end();

@@ -40,6 +40,8 @@ constexpr Column<NamedKey> kKeyColumns[] = {
      [](const NamedKey& k) {
        return json::value(k.second.expires_at ? rfc3339(*k.second.expires_at) : std::string("infinity"));
      }},
+    {"enable", "boolean", "Whether the key is accepted.",
+     [](const NamedKey& k) { return json::value(k.second.enabled); }},
 };
 
 void refuse_key(const http::ExchangePtr& exchange, int status, std::string_view code, std::string_view why) {
@@ -62,23 +64,30 @@ ByteView credentials(const http::Request& request, ByteView scheme) {
   return field.substr(scheme.size() + 1);
 }
 
-/// Reads a key out of a request; the error is for its sender.
-std::expected<ApiKey, std::string_view> read_key(const json::object& from, WallTime now) {
-  ApiKey out;
-  out.created_at = now;
-  const auto text = [&](std::string_view name, std::string other) {
-    return security::text_field(from, name).value_or(std::move(other));
-  };
-  const std::string role = text("role", "administrator");
-  if (role != "administrator" && role != "viewer") return std::unexpected("role is administrator or viewer");
-  out.role = role == "viewer" ? Role::viewer : Role::administrator;
-  out.description = text("desc", "");
-  const std::string expires = text("expired_at", "infinity");
-  if (expires == "infinity") return out;
-  out.expires_at = parse_rfc3339(expires);
-  if (!out.expires_at || *out.expires_at <= now)
-    return std::unexpected("expired_at is infinity or a coming time like 2026-11-30T09:00:00Z");
-  return out;
+/// Applies the members of a request to a key. A member that was ignored could leave the key with more rights than its
+/// sender expects, so only those that EMQX returns for information are.
+Result<> read_key(const json::object& from, WallTime now, ApiKey& key) {
+  const auto invalid = [](std::string why) { return fail(access::errors::invalid, std::move(why)); };
+  const std::string unknown = security::unknown_member(
+      from, {"name", "role", "desc", "expired_at", "enable", "api_key", "expired", "created_at", "extra"});
+  if (!unknown.empty()) return invalid("a key has name, role, desc, expired_at and enable, but no " + unknown);
+  if (const json::value* const enable = from.if_contains("enable")) {
+    if (!enable->is_bool()) return invalid("enable is true or false");
+    key.enabled = enable->get_bool();
+  }
+  if (const json::value* const role = from.if_contains("role")) {
+    if (*role != "administrator" && *role != "viewer") return invalid("role is administrator or viewer");
+    key.role = *role == "viewer" ? Role::viewer : Role::administrator;
+  }
+  key.description = security::text_field(from, "desc").value_or(key.description);
+  const json::value* const end = from.if_contains("expired_at");
+  if (!end) return {};
+  key.expires_at.reset();
+  if (end->is_null() || *end == "infinity") return {};
+  if (end->is_string()) key.expires_at = parse_rfc3339(std::string_view(end->get_string()));
+  if (!key.expires_at || *key.expires_at <= now)
+    return invalid("expired_at is infinity or a coming time like 2026-11-30T09:00:00Z");
+  return {};
 }
 
 }  // namespace
@@ -128,16 +137,24 @@ void ApiLogin::add_routes(http::Router& router) {
   auto with_secret = fields_of(kKeyColumns);
   with_secret.push_back({"api_key", "string", "Name of the key."});
   with_secret.push_back({"api_secret", "string", "Secret of the key. No later response has it."});
+  const std::vector<http::Property> body = {
+      {"name", "string", "Name of the key."},
+      {"role", "string", "\"administrator\" (default) or \"viewer\"."},
+      {"desc", "string", "Description."},
+      {"expired_at", "string", "End of the key; default \"infinity\"."},
+      {"enable", "boolean", "false: the key is refused until this is changed. Default: true."}};
+  router.add({"PUT",
+              keys + "/{name}",
+              Role::administrator,
+              [this](const ExchangePtr& e) { change_key(e); },
+              {.summary = "Changes the members of an API key that the request has.",
+               .body = body,
+               .response = fields_of(kKeyColumns)}});
   router.add({"POST",
               keys,
               Role::administrator,
               [this](const ExchangePtr& e) { add_key(e); },
-              {.summary = "Creates an API key.",
-               .body = {{"name", "string", "Name of the key."},
-                        {"role", "string", "\"administrator\" (default) or \"viewer\"."},
-                        {"desc", "string", "Description."},
-                        {"expired_at", "string", "End of the key; default \"infinity\"."}},
-               .response = std::move(with_secret)}});
+              {.summary = "Creates an API key.", .body = body, .response = std::move(with_secret)}});
   router.add({"GET",
               keys + "/{name}",
               Role::administrator,
@@ -231,17 +248,34 @@ void ApiLogin::add_key(const http::ExchangePtr& exchange) {
   boost::system::error_code failed;
   const json::value parsed = json::parse(exchange->body(), failed);
   if (failed || !parsed.is_object()) return refuse_key(exchange, 400, "BAD_REQUEST", "the body must be a JSON object");
-  auto key = read_key(parsed.get_object(), loop_.wall_now());
-  if (!key) return refuse_key(exchange, 400, "BAD_REQUEST", key.error());
+  ApiKey key{.role = Role::administrator, .created_at = loop_.wall_now()};
+  if (const auto read = read_key(parsed.get_object(), key.created_at, key); !read)
+    return refuse_key(exchange, 400, "BAD_REQUEST", read.error().detail);
   const std::string name = security::text_field(parsed.get_object(), "name").value_or("");
   const std::string secret = security::base64url_encode(crypto_.random(kSecretBytes));
-  key->digest = crypto_.digest(port::Hash::sha256, secret);
-  json::object made = row_json(kKeyColumns, NamedKey{name, *key});
+  key.digest = crypto_.digest(port::Hash::sha256, secret);
+  json::object made = row_json(kKeyColumns, NamedKey{name, key});
   made["api_key"] = name;
   made["api_secret"] = secret;
-  keys_.add(name, std::move(*key), [exchange, made = std::move(made)](Result<> outcome) {
+  keys_.add(name, std::move(key), [exchange, made = std::move(made)](Result<> outcome) {
     if (!outcome) return respond_to_change(exchange, 200, "")(std::move(outcome));
     respond_secret(exchange, made);
+  });
+}
+
+void ApiLogin::change_key(const http::ExchangePtr& exchange) {
+  boost::system::error_code failed;
+  const json::value parsed = json::parse(exchange->body(), failed);
+  if (failed || !parsed.is_object()) return refuse_key(exchange, 400, "BAD_REQUEST", "the body must be a JSON object");
+  const std::string& name = exchange->parameter("name");
+  const auto changed = std::make_shared<std::string>();
+  const auto edit = [parsed, name, changed, now = loop_.wall_now()](ApiKey& key) -> Result<> {
+    PH_TRY(read_key(parsed.get_object(), now, key));
+    *changed = json_text(row_json(kKeyColumns, NamedKey{name, key}));
+    return {};
+  };
+  keys_.change(name, edit, [exchange, changed](Result<> outcome) {
+    respond_to_change(exchange, 200, *changed)(std::move(outcome));
   });
 }
 

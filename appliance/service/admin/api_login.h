@@ -9,7 +9,7 @@
 //   POST          /api/v5/login            {"username": name of a key, "password": secret} returns {"token", ...}
 //   POST          /api/v5/logout           ends the token of the request
 //   GET, POST     /api/v5/api_key          the keys; a new one, whose secret only this response has
-//   GET, DELETE   /api/v5/api_key/<name>
+//   GET, PUT, DELETE  /api/v5/api_key/<name>
 #pragma once
 
 #include <string>
@@ -59,6 +59,7 @@ class ApiLogin {
   void log_in(const http::ExchangePtr& exchange);
   void list_keys(const http::ExchangePtr& exchange) const;
   void add_key(const http::ExchangePtr& exchange);
+  void change_key(const http::ExchangePtr& exchange);
 
   port::Loop& loop_;
   const port::Crypto& crypto_;

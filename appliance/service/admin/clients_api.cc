@@ -11,6 +11,7 @@
 #include "service/admin/json_text.h"
 #include "service/admin/list_page.h"
 #include "service/admin/status.h"
+#include "service/admin/subscribe_api.h"
 
 namespace ph::admin {
 namespace {
@@ -125,6 +126,7 @@ std::string_view choose(SubscriptionChoice& choice, std::string_view key, std::s
   if (key == "clientid") choice.client_id = std::move(value);
   if (key == "topic") choice.filter = std::move(value);
   if (key == "match_topic") choice.topic = std::move(value);
+  if (key == "share_group") choice.share_group = std::move(value);
   if (key != "qos") return {};
   if (value.size() != 1 || value[0] < '0' || value[0] > '2') return "qos is 0, 1 or 2";
   choice.qos = static_cast<uint8_t>(value[0] - '0');
@@ -197,10 +199,12 @@ void ClientsApi::add_routes(http::Router& router) {
                                    {"clientid", "string", "Client id."},
                                    {"topic", "string", "Topic filter, exactly."},
                                    {"match_topic", "string", "Topic that the filters match."},
+                                   {"share_group", "string", "Group of shared subscriptions."},
                                    {"qos", "integer", "Maximum QoS."}}),
               .response = subscription,
               .shape = http::Shape::page});
   add_removals(router);
+  add_subscribe_routes(router, sessions_, node_);
 }
 
 void ClientsApi::add_removals(http::Router& router) {
@@ -276,7 +280,7 @@ void ClientsApi::show(const http::ExchangePtr& exchange) {
 void ClientsApi::list_subscriptions(const http::ExchangePtr& exchange) {
   const auto choice = read_choice<SubscriptionChoice>(exchange->query());
   if (!choice) return refuse_request(exchange, choice.error());
-  const bool filtered = !choice->client_id && (choice->filter || choice->topic || choice->qos);
+  const bool filtered = !choice->client_id && (choice->filter || choice->topic || choice->qos || choice->share_group);
   const auto read = [&](const port::ListPage& page, std::function<void(const port::SubscriptionList&)> answer) {
     sessions_.subscriptions(*choice, page, std::move(answer));
   };

@@ -39,6 +39,10 @@ struct Api final : port::SessionDirectory {
     asked.push_back({{client_id}, {}, {}});
     answer(removed);
   }
+  void change_subscriptions(const std::string&, std::vector<port::SubscriptionChange>,
+                            std::function<void(std::optional<uint8_t>)> answer) override {
+    answer(std::nullopt);
+  }
 
   bool slow = false;
   std::vector<std::function<void(port::SessionList)>> waiting;

@@ -35,6 +35,10 @@ constexpr ClusterRule kClusterRules[] = {
     {"GET", "/api/v5/clients/{clientid}/mqueue_messages", Merge::any},
     {"DELETE", "/api/v5/clients/{clientid}", Merge::any},
     {"POST", "/api/v5/clients/{clientid}/disconnect", Merge::any},
+    {"POST", "/api/v5/clients/{clientid}/subscribe", Merge::any},
+    {"POST", "/api/v5/clients/{clientid}/subscribe/bulk", Merge::any},
+    {"POST", "/api/v5/clients/{clientid}/unsubscribe", Merge::any},
+    {"POST", "/api/v5/clients/{clientid}/unsubscribe/bulk", Merge::any},
     {"POST", "/api/v5/clients/kickout/bulk", Merge::any},
     {"POST", "/api/v5/clients/remove", Merge::sum},
     {"GET", "/api/v5/subscriptions", Merge::page},
@@ -44,6 +48,8 @@ constexpr ClusterRule kClusterRules[] = {
     {"DELETE", "/api/v5/alarms", Merge::any},
     {"GET", "/api/v5/stats", Merge::sum},
     {"GET", "/api/v5/metrics", Merge::sum},
+    {"GET", "/api/v5/monitor_current", Merge::sum},
+    {"GET", "/api/v5/monitor_current/nodes/{node}", Merge::named},
     {"GET", "/api/v5/nodes", Merge::nodes},
     {"GET", "/api/v5/nodes/{node}", Merge::named_or_local},
     {"GET", "/api/v5/nodes/{node}/stats", Merge::named},
@@ -70,7 +76,7 @@ void add_document(json::value& sum, json::value& part) {
     if (member.value().is_array()) add_document(member.value(), part.get_object()[key]);
     if (!member.value().is_number()) continue;
     const uint64_t a = number_field(sum.get_object(), key), b = number_field(part.get_object(), key);
-    member.value() = key.starts_with("retained.") ? std::max(a, b) : a + b;  // each node has all retained messages
+    member.value() = key.starts_with("retained") ? std::max(a, b) : a + b;  // each node has all retained messages
   }
 }
 

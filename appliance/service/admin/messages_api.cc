@@ -6,6 +6,7 @@
 #include <boost/json.hpp>
 #include <memory>
 
+#include "codec/mqtt/delayed_topic.h"
 #include "codec/mqtt/properties.h"
 #include "codec/mqtt/text.h"
 #include "core/security/base64.h"
@@ -41,7 +42,7 @@ constexpr Column<RetainedRow> kRetainedColumns[] = {
 
 const std::vector<http::Property>& message_members() {
   static const std::vector<http::Property> all = {
-      {"topic", "string", "Topic, with the mountpoint."},
+      {"topic", "string", "Topic, with the mountpoint. $delayed/SECONDS/TOPIC publishes it later."},
       {"payload", "string", "Payload."},
       {"payload_encoding", "string", "\"plain\" (default) or \"base64\"."},
       {"qos", "integer", "Default: 0."},
@@ -130,7 +131,13 @@ std::expected<port::Message, std::string_view> read_message(const json::value& f
   out.topic = security::text_field(object, "topic").value_or("");
   if (!mqtt::topic_valid(out.topic) || !mqtt::utf8_valid(out.topic) || out.topic.size() > UINT16_MAX)
     return std::unexpected("topic is no valid topic");
-  if (is_reserved(out.topic)) return std::unexpected("this topic belongs to the broker");
+  if (out.topic.starts_with(mqtt::kDelayedPrefix)) {
+    const auto delayed = mqtt::delayed_topic(out.topic);
+    if (!delayed || delayed->topic.starts_with('$'))
+      return std::unexpected("a message for later has the topic $delayed/SECONDS/TOPIC");
+  } else if (is_reserved(out.topic)) {
+    return std::unexpected("this topic belongs to the broker");
+  }
   auto payload = security::text_field(object, "payload");
   if (!payload) return std::unexpected("payload is a text");
   const std::string encoding = security::text_field(object, "payload_encoding").value_or("plain");

@@ -54,6 +54,22 @@ constexpr NamedCounter kMetrics[] = {
 };
 constexpr std::string_view kDropped = "messages.dropped";
 
+constexpr NamedCounter kMonitored[] = {
+    {"connections", &Counters::sessions, "Sessions, online and offline."},
+    {"live_connections", &Counters::clients, "Connected clients."},
+    {"subscriptions", &Counters::subscriptions, "Subscriptions."},
+    {"retained_msg_count", &Counters::retained, "Retained messages."},
+};
+constexpr const char* kRates[] = {"received_msg_rate", "sent_msg_rate", "dropped_msg_rate"};
+constexpr uint64_t kRateSeconds = 10;
+
+uint64_t messages_dropped(const Counters& counters) {
+  uint64_t out = 0;
+  for (const auto& metric : Counters::kMetrics)
+    if (metric.family == session::kMessagesDropped) out += counters.*metric.member;
+  return out;
+}
+
 std::vector<Property> stats_members() {
   std::vector<Property> out;
   for (const NamedCounter& stat : kStats) {
@@ -120,12 +136,17 @@ void NodeApi::sample() {
   const Counters now = parts_.broker();
   for (const NamedCounter& stat : kStats)
     highest_.*stat.member = std::max((highest_.*stat.member).get(), (now.*stat.member).get());
+  const uint64_t second = parts_.uptime_seconds();
+  if (!traffic_.empty() && traffic_.back().second == second) return;
+  traffic_.push_back({second, {now.messages_in.get(), now.messages_out.get(), messages_dropped(now)}});
+  if (traffic_.size() > kRateSeconds + 1) traffic_.pop_front();
 }
 
 void NodeApi::add_routes(http::Router& router) {
   add_node_routes(router);
   add_numbers(router, "stats", stats_members(), [this](const ExchangePtr&) { return stats_json(); });
   add_numbers(router, "metrics", metrics_members(), [this](const ExchangePtr&) { return metrics_json(); });
+  add_monitor_routes(router);
   add_listener_routes(router);
   add_status_routes(router);
 }
@@ -243,12 +264,35 @@ std::string NodeApi::stats_json() {
 std::string NodeApi::metrics_json() const {
   const Counters now = parts_.broker();
   json::object out{{"node", parts_.node}};
-  uint64_t dropped = 0;
-  for (const auto& metric : Counters::kMetrics)
-    if (metric.family == session::kMessagesDropped) dropped += now.*metric.member;
-  out[kDropped] = dropped;
+  out[kDropped] = messages_dropped(now);
   for (const NamedCounter& metric : kMetrics) out[metric.name] = (now.*metric.member).get();
   return json_text(out);
+}
+
+void NodeApi::add_monitor_routes(http::Router& router) {
+  std::vector<Property> members;
+  for (const NamedCounter& each : kMonitored)
+    members.push_back({std::string(each.name), "integer", std::string(each.help)});
+  for (const char* rate : kRates) members.push_back({rate, "integer", "Messages per second, the mean of 10 s."});
+  const auto respond = [this](const ExchangePtr& e) {
+    sample();
+    const Counters now = parts_.broker();
+    json::object out;
+    for (const NamedCounter& each : kMonitored) out[each.name] = (now.*each.member).get();
+    const Traffic &first = traffic_.front(), &last = traffic_.back();
+    for (size_t i = 0; i < std::size(kRates); ++i)
+      out[kRates[i]] = (last.messages[i] - std::min(first.messages[i], last.messages[i])) /
+                       std::max<uint64_t>(last.second - first.second, 1);
+    e->respond(200, json_text(out));
+  };
+  router.get("/api/v5/monitor_current", respond,
+             {.summary = "Returns clients and message rates of the cluster.", .response = members});
+  router.get("/api/v5/monitor_current/nodes/{node}",
+             [this, respond](const ExchangePtr& e) {
+               if (e->parameter("node") == parts_.node) return respond(e);
+               e->respond(404, error_json("NOT_FOUND", "no node has this name"));
+             },
+             {.summary = "Returns clients and message rates of one node.", .response = members});
 }
 
 // --- listeners

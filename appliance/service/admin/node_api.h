@@ -3,12 +3,14 @@
 // With EMQX's paths and field names:
 //   GET /api/v5/nodes, /nodes/<node>, /nodes/<node>/stats, /nodes/<node>/metrics, /cluster
 //   GET /api/v5/stats, /metrics            an array with this node; ?aggregate=true: the object alone
+//   GET /api/v5/monitor_current, /monitor_current/nodes/<node>
 //   GET /api/v5/listeners, /listeners/<id>
 // This product's own, each a part of the status document (status.h):
 //   GET /api/v5/status, /routes, /upstreams, /spool, /receiver, /audit
 #pragma once
 
 #include <array>
+#include <deque>
 #include <functional>
 #include <string>
 #include <vector>
@@ -50,13 +52,14 @@ class NodeApi {
 
   /// Requires that this object outlives the router's requests.
   void add_routes(http::Router& router);
-  /// Notes the maxima that /stats has. Call it regularly.
+  /// Notes the maxima that /stats has, and the counters for the rates. Call it each second.
   void sample();
 
  private:
   using Maker = std::function<std::string(const http::ExchangePtr& exchange)>;
   void add_node_routes(http::Router& router);
   void add_numbers(http::Router& router, const std::string& name, std::vector<http::Property> members, Maker make);
+  void add_monitor_routes(http::Router& router);
   void add_listener_routes(http::Router& router);
   void add_status_routes(http::Router& router);
   /// Adds a route below /nodes/<node>, with 404 for other nodes.
@@ -69,6 +72,11 @@ class NodeApi {
 
   const Parts parts_;
   session::Counters highest_;  // since the start
+  struct Traffic {
+    uint64_t second = 0;                 // of the uptime
+    std::array<uint64_t, 3> messages{};  // received, sent, dropped
+  };
+  std::deque<Traffic> traffic_;  // of the last seconds
 };
 
 }  // namespace ph::admin

@@ -128,10 +128,10 @@ std::string tap_text(std::string_view line) {
   std::string out;
   if (const uint64_t skipped = number_field(event, "skipped")) out = counted(skipped, "event") + " skipped\n";
   if (!event.contains("category")) return out;
-  const std::string topic = text_field(event, "topic");
+  const std::string topic = printable(text_field(event, "topic"));
   const std::string payload = text_field(event, "payload");
-  out += text_field(event, "at") + " " + text_field(event, "category") + (topic.empty() ? "" : " " + topic) + ": " +
-         payload;
+  out += text_field(event, "at") + " " + printable(text_field(event, "category")) + (topic.empty() ? "" : " " + topic) +
+         ": " + payload;
   const uint64_t bytes = number_field(event, "payload_bytes");
   if (bytes > RouteTap::kPayloadMax) out += "... (" + std::to_string(bytes) + " bytes)";
   return out;

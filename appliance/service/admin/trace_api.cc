@@ -5,6 +5,7 @@
 #include "base/counted.h"
 #include "base/json_text.h"
 #include "base/log.h"
+#include "base/printable.h"
 #include "core/security/address.h"
 #include "service/admin/access_api.h"
 #include "service/admin/json_field.h"
@@ -106,14 +107,17 @@ std::string trace_text(std::string_view line) {
   if (packet.empty()) return {};
   std::string out;
   if (const uint64_t skipped = number_field(from, "skipped")) out = counted(skipped, "packet") + " skipped\n";
-  out += text_field(from, "at") + " " + text_field(from, "clientid") +
+  out += text_field(from, "at") + " " + printable(text_field(from, "clientid")) +
          (text_field(from, "from") == "client" ? " > " : " < ") + packet;
   const json::value* fields = from.if_contains("fields");
   if (!fields || !fields->is_array()) return out;
   for (const json::value& field : fields->get_array())
     if (field.is_array() && field.get_array().size() == 2 && field.get_array()[0].is_string() &&
         field.get_array()[1].is_string())
-      out.append(" ").append(field.get_array()[0].get_string()).append("=").append(field.get_array()[1].get_string());
+      out.append(" ")
+          .append(field.get_array()[0].get_string())
+          .append("=")
+          .append(printable(std::string_view(field.get_array()[1].get_string())));
   return out;
 }
 

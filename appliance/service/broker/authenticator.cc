@@ -3,11 +3,21 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/hash.h"
 #include "service/broker/credentials.h"
 
 namespace ph::broker {
 
 using mqtt::ReasonCode;
+
+namespace {
+
+/// Returns 0 for null.
+uint64_t key_hash(const security::JwtKey* key) {
+  return key ? fnv1a(key->key) | 1 : 0;
+}
+
+}  // namespace
 
 Authenticator::Authenticator(const BrokerOptions& options, port::Loop& loop, port::Network& network,
                              session::Counters& counters, LoginGuard& guard)
@@ -17,9 +27,28 @@ Authenticator::Authenticator(const BrokerOptions& options, port::Loop& loop, por
       counters_(counters),
       guard_(guard),
       http_(loop, network),
-      policy_(options.security.policy),
-      tokens_(options.security.tokens) {
+      policy_(options.security.policy) {
   if (crypto_) secret_ = crypto_->random(32);
+  set_tokens(options.security.tokens);
+}
+
+void Authenticator::set_tokens(TokenOptionsPtr tokens) {
+  tokens_ = std::move(tokens);
+  token_keys_.clear();
+  if (!tokens_) return;
+  for (const security::JwtKey& key : tokens_->keys) token_keys_.insert(key_hash(&key));
+}
+
+bool Authenticator::still_accepts(const LoginProof& proof, const ListenerOptions& listener,
+                                  const std::optional<security::Address>& address) const {
+  if (proof.realm != listener.realm) return false;
+  if (!proof.method) return listener.anonymous_allowed(address);
+  if (std::ranges::count(order(listener), *proof.method) == 0) return false;
+  if (proof.method == AuthMethod::certificate) return listener.certificate_as != CertificateAs::none;
+  if (proof.method == AuthMethod::http) return !options_.security.http.endpoint.host.empty();
+  if (proof.method == AuthMethod::unverified) return listener.anonymous_allowed(address);
+  return proof.method != AuthMethod::jwt ||
+         (token_keys_.contains(proof.key) && tokens_->accepts(proof.audiences, proof.issuer));
 }
 
 void Authenticator::check(uint64_t connection, Login&& login, Done done) {
@@ -33,6 +62,7 @@ void Authenticator::check(uint64_t connection, Login&& login, Done done) {
   attempt->login = std::move(login);
   attempt->done = std::move(done);
   attempt->begun = loop_.now();
+  attempt->realm = attempt->login.listener->realm;
   if (crypto_ && attempt->login.password)
     attempt->pair = guard_.pair(attempt->login.source, attempt->login.username.value_or(attempt->login.client_id));
   go_on(attempt);
@@ -51,11 +81,23 @@ void Authenticator::cancel(uint64_t connection) {
 
 void Authenticator::answer(const AttemptPtr& attempt, Verdict&& verdict) {
   attempts_.erase(attempt->connection);
+  verdict.proof.method = attempt->method;
+  verdict.proof.realm = attempt->realm;
   std::exchange(attempt->done, nullptr)(attempt->login, std::move(verdict));
 }
 
 const std::vector<AuthMethod>& Authenticator::order(const ListenerOptions& listener) const {
   return listener.authn ? *listener.authn : options_.security.order;
+}
+
+bool Authenticator::rights_from_others() const {
+  return tokens_ || !options_.security.http.endpoint.host.empty();
+}
+
+bool Authenticator::trusts_names() const {
+  return std::ranges::any_of(options_.listeners, [this](const ListenerOptions& listener) {
+    return std::ranges::count(order(listener), AuthMethod::unverified) > 0;
+  });
 }
 
 bool Authenticator::uses_users(const ListenerOptions& listener) const {
@@ -71,7 +113,10 @@ void Authenticator::go_on(const AttemptPtr& attempt) {
 }
 
 bool Authenticator::try_method(AuthMethod method, const AttemptPtr& attempt) {
+  attempt->method = method;
   switch (method) {
+    case AuthMethod::unverified:
+      return try_unverified(attempt);
     case AuthMethod::users:
       return try_users(attempt);
     case AuthMethod::certificate:
@@ -88,6 +133,7 @@ bool Authenticator::try_method(AuthMethod method, const AttemptPtr& attempt) {
 
 void Authenticator::nobody_knows(const AttemptPtr& attempt) {
   const Login& login = attempt->login;
+  attempt->method.reset();
   if (attempt->any_knew && (login.username || login.password))
     return refuse(attempt,
                   attempt->unreachable ? ReasonCode::server_unavailable : ReasonCode::bad_user_name_or_password);
@@ -97,11 +143,11 @@ void Authenticator::nobody_knows(const AttemptPtr& attempt) {
 
 void Authenticator::refuse(const AttemptPtr& attempt, ReasonCode reason) {
   if (reason == ReasonCode::bad_user_name_or_password && !attempt->pair.empty() && !attempt->counted) {
-    if (std::exchange(attempt->unknown, false) && policy_->has_users()) {
+    if (std::exchange(attempt->unknown, false) && policy_of(*attempt)->has_users()) {
       // The first bytes of the pair's key always select the same hash for a name.
       uint64_t draw = 0;
       for (const char c : attempt->pair.substr(0, sizeof draw)) draw = draw << 8 | static_cast<unsigned char>(c);
-      return check_password(attempt, policy_->decoy(draw), [this, attempt](Checked checked) {
+      return check_password(attempt, policy_of(*attempt)->decoy(draw), [this, attempt](Checked checked) {
         return checked == Checked::limited ? refuse_limited(attempt)
                                            : refuse(attempt, ReasonCode::bad_user_name_or_password);
       });
@@ -141,20 +187,32 @@ bool Authenticator::try_psk(const AttemptPtr& attempt) {
 void Authenticator::accept_name(const AttemptPtr& attempt, const std::string& username) {
   Verdict verdict;
   verdict.username = username;
-  const security::User* user = policy_ ? policy_->user(username) : nullptr;
+  const security::User* user = policy_ ? policy_of(*attempt)->user(username) : nullptr;
   verdict.superuser = user && user->superuser;
   verdict.local_user = user != nullptr;
   answer(attempt, std::move(verdict));
 }
 
+/// Such a client proves no more than an anonymous one, so the listener has to allow those.
+bool Authenticator::try_unverified(const AttemptPtr& attempt) {
+  const Login& login = attempt->login;
+  if (login.username.value_or("").empty() || !login.listener->anonymous_allowed(login.address)) return true;
+  Verdict verdict;
+  verdict.username = login.username;
+  answer(attempt, std::move(verdict));
+  return false;
+}
+
 // --- users
 
 bool Authenticator::try_users(const AttemptPtr& attempt) {
-  if (!policy_ || !policy_->has_users() || !crypto_) return true;
-  attempt->any_knew = true;
+  if (!policy_ || !policy_of(*attempt)->has_users() || !crypto_) return true;
   const Login& login = attempt->login;
+  // Some libraries always send both fields. An empty name is none, as in Mosquitto.
+  if (login.username == "" && login.listener->anonymous_allowed(login.address)) return true;
+  attempt->any_knew = true;
   if (!login.username) return true;
-  const security::User* user = policy_->user(*login.username);
+  const security::User* user = policy_of(*attempt)->user(*login.username);
   if (!user) {
     attempt->unknown = true;
     return true;
@@ -172,7 +230,7 @@ bool Authenticator::try_users(const AttemptPtr& attempt) {
   check_password(attempt, user->hash, [this, attempt, hash = user->hash](Checked checked) {
     if (checked == Checked::limited) return refuse_limited(attempt);
     // The user may have gone, or have another password, by now.
-    const security::User* now = policy_->user(*attempt->login.username);
+    const security::User* now = policy_of(*attempt)->user(*attempt->login.username);
     if (checked == Checked::wrong || !now || now->hash != hash)
       return refuse(attempt, ReasonCode::bad_user_name_or_password);
     remember(*attempt->login.username, *attempt->login.password, hash);
@@ -247,7 +305,9 @@ bool Authenticator::try_http(const AttemptPtr& attempt) {
 void Authenticator::on_http(const AttemptPtr& attempt, security::HttpVerdict verdict) {
   using Result = security::HttpVerdict::Result;
   attempt->question = 0;
-  if (verdict.result == Result::deny) return refuse(attempt, ReasonCode::bad_user_name_or_password);
+  const auto end = verdict.expires.transform([](int64_t seconds) { return from_unix_ms(seconds * 1000); });
+  if (verdict.result == Result::deny || (end && *end <= loop_.wall_now()))
+    return refuse(attempt, ReasonCode::bad_user_name_or_password);
   if (verdict.result != Result::allow) {
     if (verdict.result == Result::unreachable) {
       counters_.http_unreachable.add();
@@ -258,6 +318,7 @@ void Authenticator::on_http(const AttemptPtr& attempt, security::HttpVerdict ver
   Verdict out;
   out.username = attempt->login.username;
   out.superuser = verdict.superuser;
+  out.expires = end;
   out.claims = std::move(verdict.rules);
   if (!attempt->pair.empty()) guard_.succeeded(attempt->pair);
   answer(attempt, std::move(out));
@@ -266,7 +327,7 @@ void Authenticator::on_http(const AttemptPtr& attempt, security::HttpVerdict ver
 // --- tokens
 
 bool Authenticator::try_jwt(const AttemptPtr& attempt) {
-  if (!tokens_ || tokens_->keys.empty() || !crypto_) return true;
+  if (!tokens_ || !crypto_) return true;
   attempt->any_knew = true;
   const Login& login = attempt->login;
   if (!login.password || !security::looks_like_jwt(*login.password)) return true;
@@ -276,20 +337,23 @@ bool Authenticator::try_jwt(const AttemptPtr& attempt) {
     return false;
   }
   if (token->algorithm <= security::JwtAlgorithm::hs512) {
-    const bool right = token_signed(*crypto_, *token, tokens_->keys);
-    finish_jwt(attempt, std::move(*token), right);
+    const uint64_t key = key_hash(token_signer(*crypto_, *token, tokens_->keys));
+    finish_jwt(attempt, std::move(*token), key);
     return false;
   }
   auto shared = std::make_shared<security::Jwt>(std::move(*token));
-  auto right = std::make_shared<bool>(false);
+  auto key = std::make_shared<uint64_t>(0);
   run_job(
       attempt,
-      [crypto = crypto_, tokens = tokens_, shared, right] { *right = token_signed(*crypto, *shared, tokens->keys); },
-      [this, attempt, shared, right] { finish_jwt(attempt, std::move(*shared), *right); });
+      [crypto = crypto_, tokens = tokens_, shared, key] {
+        *key = key_hash(token_signer(*crypto, *shared, tokens->keys));
+      },
+      [this, attempt, shared, key] { finish_jwt(attempt, std::move(*shared), *key); });
   return false;
 }
 
-void Authenticator::finish_jwt(const AttemptPtr& attempt, security::Jwt token, bool right) {
+void Authenticator::finish_jwt(const AttemptPtr& attempt, security::Jwt token, uint64_t key) {
+  const bool right = token_keys_.contains(key) && tokens_->accepts(token.audiences, token.issuer);
   const auto at = [](int64_t seconds) { return from_unix_ms(seconds * 1000); };
   const WallTime now = loop_.wall_now();
   const bool over = token.expires && at(*token.expires) <= now;
@@ -298,6 +362,7 @@ void Authenticator::finish_jwt(const AttemptPtr& attempt, security::Jwt token, b
   Verdict verdict;
   verdict.username = std::move(token.username);
   verdict.claims = std::move(token.rules);
+  verdict.proof = {{}, {}, key, std::move(token.audiences), std::move(token.issuer)};
   if (token.expires) verdict.expires = at(*token.expires);
   answer(attempt, std::move(verdict));
 }

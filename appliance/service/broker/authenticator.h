@@ -22,6 +22,7 @@
 #include <optional>
 #include <string>
 #include <unordered_map>
+#include <unordered_set>
 #include <vector>
 
 #include "core/security/policy.h"
@@ -44,6 +45,17 @@ struct Login {
   std::shared_ptr<const ListenerOptions> listener;
 };
 
+/// How a client has logged in, so that a reload can check it again.
+struct LoginProof {
+  std::optional<AuthMethod> method;  // nullopt: anonymous
+  std::string realm;
+  // Of a token:
+  uint64_t key = 0;  // hash of the key that has signed it
+  std::vector<std::string> audiences{};
+  std::string issuer{};
+  bool operator==(const LoginProof&) const = default;
+};
+
 struct Verdict {
   mqtt::ReasonCode reason = mqtt::ReasonCode::success;
   std::optional<std::string> username;   // verified
@@ -52,6 +64,7 @@ struct Verdict {
   bool local_user = false;             // `username` is a user of the policy, and no other's word for one
   std::vector<security::Rule> claims;  // that came with the credentials
   std::optional<WallTime> expires;     // of the credentials: the client is put out then
+  LoginProof proof;
 };
 
 class Authenticator {
@@ -67,13 +80,16 @@ class Authenticator {
   /// The client has gone.
   void cancel(uint64_t connection);
   void set_policy(security::PolicyPtr policy) { policy_ = std::move(policy); }
-  void set_tokens(TokenOptionsPtr tokens) { tokens_ = std::move(tokens); }
+  void set_tokens(TokenOptionsPtr tokens);
+  /// Returns whether the listener and the keys for tokens still accept a login.
+  bool still_accepts(const LoginProof& proof, const ListenerOptions& listener,
+                     const std::optional<security::Address>& address) const;
   /// Whether this listener's clients may be users of the policy.
   bool uses_users(const ListenerOptions& listener) const;
   /// Whether there are clients whose rights come with their credentials, from a token or a server.
-  bool rights_from_others() const {
-    return (tokens_ && !tokens_->keys.empty()) || !options_.security.http.endpoint.host.empty();
-  }
+  bool rights_from_others() const;
+  /// Whether the owner of an anonymous session may have had the rights of a user name.
+  bool trusts_names() const;
   LoginGuard& guard() { return guard_; }
 
  private:
@@ -82,14 +98,16 @@ class Authenticator {
     Login login;
     Done done;  // null after the answer
     Instant begun{};
-    std::string pair;               // LoginGuard::pair(); empty: there is no password
-    bool counted = false;           // a failure of it is in the guard
-    bool unknown = false;           // the policy has no user of that name
-    uint64_t question = 0;          // to an HTTP server, while it is open
-    std::atomic<bool> gone{false};  // the client is
-    size_t next = 0;                // method
-    bool unreachable = false;       // a method that may have an entry for the client did not respond
-    bool any_knew = false;          // a method could have known the client
+    std::string pair;                  // LoginGuard::pair(); empty: there is no password
+    bool counted = false;              // a failure of it is in the guard
+    bool unknown = false;              // the policy has no user of that name
+    uint64_t question = 0;             // to an HTTP server, while it is open
+    std::atomic<bool> gone{false};     // the client is
+    size_t next = 0;                   // method
+    std::optional<AuthMethod> method;  // that decides
+    std::string realm;                 // of the listener when the attempt began
+    bool unreachable = false;          // a method that may have an entry for the client did not respond
+    bool any_knew = false;             // a method could have known the client
   };
   using AttemptPtr = std::shared_ptr<Attempt>;
   struct Verified {
@@ -98,17 +116,19 @@ class Authenticator {
   };
 
   const std::vector<AuthMethod>& order(const ListenerOptions& listener) const;
+  const security::PolicyPtr& policy_of(const Attempt& attempt) const { return realm_of(policy_, attempt.realm); }
   void go_on(const AttemptPtr& attempt);
   /// Returns true if the method has no entry for the client. Otherwise the result is set now or later.
   bool try_method(AuthMethod method, const AttemptPtr& attempt);
   bool try_certificate(const AttemptPtr& attempt);
   bool try_psk(const AttemptPtr& attempt);
   void accept_name(const AttemptPtr& attempt, const std::string& username);
+  bool try_unverified(const AttemptPtr& attempt);
   bool try_users(const AttemptPtr& attempt);
   bool try_http(const AttemptPtr& attempt);
   void on_http(const AttemptPtr& attempt, security::HttpVerdict verdict);
   bool try_jwt(const AttemptPtr& attempt);
-  void finish_jwt(const AttemptPtr& attempt, security::Jwt token, bool right);
+  void finish_jwt(const AttemptPtr& attempt, security::Jwt token, uint64_t key);
   enum class Checked : uint8_t { right, wrong, limited };
   /// Compares the password with the hash on the pool, unless the pair has failed too often by then.
   void check_password(const AttemptPtr& attempt, const security::PasswordHash& hash,
@@ -130,7 +150,8 @@ class Authenticator {
   HttpCheck http_;
   security::PolicyPtr policy_;
   TokenOptionsPtr tokens_;
-  std::string secret_;  // of the verified passwords' digests
+  std::unordered_set<uint64_t> token_keys_;  // their hashes
+  std::string secret_;                       // of the verified passwords' digests
   std::unordered_map<std::string, Verified> verified_;
   std::unordered_map<uint64_t, AttemptPtr> attempts_;  // that have no answer yet, by connection
 };

@@ -53,6 +53,7 @@ struct ClientWill {
   std::optional<Instant> due;                // when it is published, if the client stays away
   std::shared_ptr<security::Access> access;  // rights of the client that left it, after its connection ended; or null
   bool local_user = false;                   // ClientConnection::local_user of that client
+  std::string realm;                         // of its listener
   bool stored = false;                       // the journal has a record of it
   size_t bytes = 0;                          // as counted in Counters::will_bytes
   session::Charge charge;

@@ -17,8 +17,8 @@ namespace {
 /// Returns the topic of a PUBLISH to which the rules apply; nullopt: it is refused without them.
 std::optional<ByteView> without_delay(ByteView topic) {
   if (topic.starts_with("$SYS/")) return std::nullopt;
-  if (!topic.starts_with(kDelayedPrefix)) return topic;
-  const auto delayed = delayed_topic(topic);
+  if (!topic.starts_with(mqtt::kDelayedPrefix)) return topic;
+  const auto delayed = mqtt::delayed_topic(topic);
   return delayed ? std::optional(delayed->topic) : std::nullopt;
 }
 
@@ -37,8 +37,31 @@ ClientAccess::ClientAccess(WorkerContext& context, port::Network& network, Conne
     : context_(context),
       connections_(connections),
       authenticator_(authenticator),
-      authorizer_(context.options.security.authorizer, context.loop, network, context.counters),
-      policy_(context.options.security.policy) {}
+      authorizer_(context.options.security.authorizer, context.loop, network, context.counters) {
+  set_policy(context.options.security.policy);
+}
+
+void ClientAccess::set_policy(security::PolicyPtr policy) {
+  policy_ = std::move(policy);
+  absent_access_.clear();
+  context_.sessions.may_receive = nullptr;
+  if (policy_ && policy_->options().reads != security::Reads::subscription)
+    context_.sessions.may_receive = std::bind_front(&ClientAccess::may_receive, this);
+}
+
+bool ClientAccess::may_receive(const session::Session& session, const session::Output* output, ByteView topic) {
+  topic = without(session.owner().mountpoint, topic);
+  if (output) {
+    const auto& access = static_cast<const ClientConnection*>(output)->access;
+    return !access || access->may_receive(topic);
+  }
+  // If the rights of an offline client are not certain, the message waits for the check at its next connection.
+  if (session.owner().kind == session::Owner::Kind::operators || may_have_other_rights(session.owner().username))
+    return true;
+  return in_any_realm(publisher_of(session), [&](security::Access& access) {
+    return access.policy()->asks_addresses() || access.may_receive(topic);
+  });
+}
 
 const security::Ban* ClientAccess::ban_of(const security::Identity& client, std::optional<ByteView> claimed) const {
   return policy_ ? policy_->bans().find(client, claimed, context_.loop.wall_now()) : nullptr;
@@ -164,37 +187,43 @@ void ClientAccess::when_will_decided(ClientConnection& connection, const session
 
 // --- absent clients
 
-/// Returns the present rights of the client, valid until the next call; null: it is banned.
-security::Access* ClientAccess::access_of(const session::Publisher& absent) {
-  if (!absent_access_ || absent_ != absent) {
+/// Returns whether ask(rights) is true for the present rights of the client in some realm.
+template <class Ask>
+bool ClientAccess::in_any_realm(const session::Publisher& absent, const Ask& ask) {
+  if (absent_access_.empty() || absent_ != absent) {
     // The default rules depend on the listener. If it may have been a loopback one, its permissions remain.
     security::Identity identity{absent.client_id, std::nullopt, security::address_of_peer(absent.address),
-                                std::ranges::any_of(context_.options.listeners, &ListenerOptions::loopback_only)};
+                                std::ranges::any_of(context_.options.listeners, &ListenerOptions::loopback_only),
+                                absent.mountpoint};
     if (!absent.username.empty()) identity.username = absent.username;
     absent_ = absent;
-    absent_access_ = std::make_unique<security::Access>(policy_, std::move(identity), false);
+    absent_access_.clear();
+    const auto add = [&](const security::PolicyPtr& policy) {
+      const security::User* const user = policy->user(absent.username);
+      absent_access_.push_back(std::make_unique<security::Access>(policy, identity, user && user->superuser));
+    };
+    add(policy_);
+    for (const auto& [name, realm] : policy_->realms()) add(realm);
   }
-  if (ban_of(absent_access_->who())) return nullptr;
-  const security::User* user = policy_->user(absent.username);
-  absent_access_->follow(policy_, user && user->superuser);
-  return absent_access_.get();
+  return std::ranges::any_of(absent_access_, [&](const auto& access) { return ask(*access); });
 }
 
 /// Returns whether absent clients may have had rights from a token or a server.
-bool ClientAccess::may_have_other_rights() const {
-  return authorizer_.on() || authenticator_.rights_from_others();
+bool ClientAccess::may_have_other_rights(ByteView username) const {
+  return authorizer_.on() || authenticator_.rights_from_others() || (username.empty() && authenticator_.trusts_names());
 }
 
 bool ClientAccess::may_publish(const session::Publisher& absent, ByteView topic) {
   if (!policy_ || absent.client_id.empty()) return true;
-  security::Access* const access = access_of(absent);
-  if (!access) return false;
-  if (policy_->asks_addresses() && !access->who().address) return true;
   topic = without(absent.mountpoint, topic);
-  const Ruling ruling = access->ruling(topic, Action::publish);
-  if (ruling != Ruling::open) return ruling == Ruling::allow;
-  if (topic == bridge_state_topic(absent.client_id)) return true;  // allowed together with the bridge
-  return may_have_other_rights() || access->may_publish(topic);
+  return in_any_realm(absent, [&](security::Access& access) {
+    if (ban_of(access.who())) return false;
+    if (access.policy()->asks_addresses() && !access.who().address) return true;
+    const Ruling ruling = access.ruling(topic, Action::publish);
+    if (ruling != Ruling::open) return ruling == Ruling::allow;
+    if (topic == bridge_state_topic(absent.client_id)) return true;  // allowed together with the bridge
+    return may_have_other_rights(absent.username) || access.may_publish(topic);
+  });
 }
 
 /// The will of a client that is banned or was deleted is not published.
@@ -204,28 +233,29 @@ bool ClientAccess::may_publish_will(Client& client, const session::Message& will
   const std::shared_ptr<security::Access> access = std::exchange(client.will.access, nullptr);
   if (!access) return may_publish(publisher_of(session), will.topic);
   if (ban_of(access->who())) return false;
-  const auto superuser = superuser_now(*access, client.will.local_user);
+  const auto superuser = superuser_now(*access, client.will.local_user, client.will.realm);
   if (!superuser) return false;
-  access->follow(policy_, *superuser);
+  access->follow(realm_of(policy_, client.will.realm), *superuser);
   const ByteView topic = without(session.owner().mountpoint, will.topic);
   return authorizer_.on() ? access->ruling(topic, Action::publish) != Ruling::deny : access->may_publish(topic);
 }
 
-std::optional<bool> ClientAccess::superuser_now(const security::Access& access, bool local_user) const {
+std::optional<bool> ClientAccess::superuser_now(const security::Access& access, bool local_user,
+                                                const std::string& realm) const {
   if (!local_user) return access.superuser();
-  const security::User* user = policy_->user(*access.who().username);
-  return user ? std::optional(user->superuser) : std::nullopt;
+  const security::User* user = realm_of(policy_, realm)->user(*access.who().username);
+  return user && !user->disabled ? std::optional(user->superuser) : std::nullopt;
 }
 
 bool ClientAccess::may_keep_subscription(const Client& offline, ByteView filter) {
   const session::Session& session = *offline.session;
-  const security::Access* const access = access_of(publisher_of(session));
-  // A banned client keeps its subscriptions, because bans end; until then it cannot connect.
-  if (!access || context_.names.auto_subscribed(session, filter)) return true;
+  if (context_.names.auto_subscribed(session, filter)) return true;
   const std::string inner = unmounted(session.owner().mountpoint, filter);
-  const Ruling ruling = access->ruling(inner, Action::subscribe);
-  if (ruling != Ruling::open) return ruling == Ruling::allow;
-  return may_have_other_rights() || access->may_subscribe(inner);
+  return in_any_realm(publisher_of(session), [&](const security::Access& access) {
+    // A banned client keeps its subscriptions, because bans end; until then it cannot connect.
+    if (ban_of(access.who()) || access.policy()->asks_addresses() || access.may_subscribe(inner)) return true;
+    return may_have_other_rights(session.owner().username) && access.ruling(inner, Action::subscribe) == Ruling::open;
+  });
 }
 
 }  // namespace ph::broker

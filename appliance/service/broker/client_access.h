@@ -7,7 +7,8 @@
 // Wills, delayed messages and the subscriptions of offline sessions outlive the connection. The rights of a client that
 // left a will are kept with the will. Of all other absent clients only client id, user name, mountpoint and, for
 // delayed messages, the address are known. Where these do not suffice (rules with addresses, rights from a token or a
-// server), a right that was granted before remains, unless a rule forbids it.
+// server), a right that was granted before remains, unless a rule forbids it. Their realm is unknown, too, so
+// each realm can grant a right.
 #pragma once
 
 #include <functional>
@@ -28,7 +29,7 @@ class ClientAccess {
 
   /// Null: there is no policy, and every client may do everything.
   const security::PolicyPtr& policy() const { return policy_; }
-  void set_policy(security::PolicyPtr policy) { policy_ = std::move(policy); }
+  void set_policy(security::PolicyPtr policy);
   /// Returns the ban of a client; null: none. `claimed`: user name that is not verified yet.
   const security::Ban* ban_of(const security::Identity& client, std::optional<ByteView> claimed = {}) const;
 
@@ -54,7 +55,7 @@ class ClientAccess {
   bool may_publish_will(Client& client, const session::Message& will);
   bool may_keep_subscription(const Client& offline, ByteView filter);
   /// Returns nullopt if the client was a user of the policy that does not exist any more.
-  std::optional<bool> superuser_now(const security::Access& access, bool local_user) const;
+  std::optional<bool> superuser_now(const security::Access& access, bool local_user, const std::string& realm) const;
 
  private:
   using Questions = std::vector<security::AccessQuestion>;
@@ -63,16 +64,18 @@ class ClientAccess {
   bool allowed(const ClientConnection& connection, const security::AccessQuestion& question) const;
   bool ask_first(ClientConnection& connection, Questions questions);
   void ask_one(ClientConnection& connection, std::shared_ptr<Questions> questions, size_t next);
-  security::Access* access_of(const session::Publisher& absent);
-  bool may_have_other_rights() const;
+  template <class Ask>
+  bool in_any_realm(const session::Publisher& absent, const Ask& ask);
+  bool may_receive(const session::Session& session, const session::Output* output, ByteView topic);
+  bool may_have_other_rights(ByteView username) const;
 
   WorkerContext& context_;
   Connections& connections_;
   const Authenticator& authenticator_;
   HttpAuthorizer authorizer_;
   security::PolicyPtr policy_;
-  session::Publisher absent_;  // the absent client that was asked about last, and its rights
-  std::unique_ptr<security::Access> absent_access_;
+  session::Publisher absent_;  // the absent client that was asked about last, and its rights in each realm
+  std::vector<std::unique_ptr<security::Access>> absent_access_;
 };
 
 }  // namespace ph::broker

@@ -19,6 +19,7 @@ namespace ph::broker {
 
 class Worker;
 struct Client;
+struct LoginProof;
 struct ScramExchange;
 
 /// QoS 1 and 2 messages of a client that other workers have not handled yet (backpressure.h).
@@ -58,6 +59,7 @@ class ClientConnection final : public port::ConnectionHandler, public session::C
   bool lingers = false;                      // the first close() is ignored
   bool local_user = false;                   // it is a user of the policy; if the user is deleted, it is disconnected
   std::unique_ptr<ConnectionTrace> trace;    // null: no operator traces this client
+  std::shared_ptr<const LoginProof> proof;   // null before the login
   std::unique_ptr<ScramExchange> scram;      // an enhanced authentication at work
   std::unique_ptr<Decisions> decisions;      // of an HTTP server about its packets; null: no server was asked
   std::shared_ptr<security::Access> access;  // its rights; null: no limits, or it is still connecting

@@ -19,9 +19,15 @@ std::string exclusive_or(ByteView a, ByteView b) {
 }  // namespace
 
 std::string password_digest(const port::Crypto& crypto, const security::PasswordHash& like, ByteView password) {
-  if (like.scheme == security::PasswordHash::Scheme::sha512)
-    return crypto.digest(Hash::sha512, std::string(password) + like.salt);
-  return crypto.pbkdf2(Hash::sha512, password, like.salt, like.iterations);
+  using enum security::PasswordHash::Scheme;
+  if (like.scheme == pbkdf2_sha512) return crypto.pbkdf2(Hash::sha512, password, like.salt, like.iterations);
+  if (like.scheme == bcrypt) return crypto.bcrypt(password, like.salt, like.iterations);
+  const Hash hash = like.scheme == salted_sha1     ? Hash::sha1
+                    : like.scheme == salted_sha256 ? Hash::sha256
+                                                   : Hash::sha512;
+  std::string digest = crypto.digest(hash, std::string(password) + like.salt);
+  if (like.scheme == sha512 || security::equal_secrets(digest, like.digest)) return digest;
+  return crypto.digest(hash, like.salt + std::string(password));  // the files of EMQX do not have the place of the salt
 }
 
 security::User make_user(const port::Crypto& crypto, ByteView password, uint32_t iterations, bool superuser) {
@@ -47,7 +53,8 @@ bool scram_proof_right(const port::Crypto& crypto, const security::ScramSecret& 
   return security::equal_secrets(crypto.digest(Hash::sha256, exclusive_or(proof, signature)), secret.stored_key);
 }
 
-bool token_signed(const port::Crypto& crypto, const security::Jwt& token, const std::vector<security::JwtKey>& keys) {
+const security::JwtKey* token_signer(const port::Crypto& crypto, const security::Jwt& token,
+                                     const std::vector<security::JwtKey>& keys) {
   const Hash hash = token.algorithm == security::JwtAlgorithm::hs384   ? Hash::sha384
                     : token.algorithm == security::JwtAlgorithm::hs512 ? Hash::sha512
                                                                        : Hash::sha256;
@@ -55,17 +62,17 @@ bool token_signed(const port::Crypto& crypto, const security::Jwt& token, const 
     if (!key.fits(token)) continue;
     switch (key.kind) {
       case security::JwtKey::Kind::secret:
-        if (security::equal_secrets(crypto.hmac(hash, key.key, token.signed_text), token.signature)) return true;
+        if (security::equal_secrets(crypto.hmac(hash, key.key, token.signed_text), token.signature)) return &key;
         break;
       case security::JwtKey::Kind::rsa:
-        if (crypto.verify_rsa(hash, key.key, token.signed_text, token.signature)) return true;
+        if (crypto.verify_rsa(hash, key.key, token.signed_text, token.signature)) return &key;
         break;
       case security::JwtKey::Kind::p256:
-        if (crypto.verify_ecdsa(hash, key.key, token.signed_text, token.signature)) return true;
+        if (crypto.verify_ecdsa(hash, key.key, token.signed_text, token.signature)) return &key;
         break;
     }
   }
-  return false;
+  return nullptr;
 }
 
 std::string scram_server_final(const port::Crypto& crypto, const security::ScramSecret& secret, ByteView auth_message) {

@@ -24,7 +24,8 @@ bool scram_proof_right(const port::Crypto& crypto, const security::ScramSecret& 
 /// Returns "v=...", which shows to the client that the server has the stored form of its password.
 std::string scram_server_final(const port::Crypto& crypto, const security::ScramSecret& secret, ByteView auth_message);
 
-/// Whether one of the keys that fit has signed the token. For RSA and elliptic curves some milliseconds a key.
-bool token_signed(const port::Crypto& crypto, const security::Jwt& token, const std::vector<security::JwtKey>& keys);
+/// Returns the key that has signed the token; null: none. For RSA and elliptic curves some milliseconds a key.
+const security::JwtKey* token_signer(const port::Crypto& crypto, const security::Jwt& token,
+                                     const std::vector<security::JwtKey>& keys);
 
 }  // namespace ph::broker

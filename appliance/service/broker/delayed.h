@@ -12,14 +12,13 @@
 #include <utility>
 
 #include "base/time.h"
+#include "codec/mqtt/delayed_topic.h"
 #include "core/session/records.h"
 
 namespace ph::broker {
 
 class DelayedStore {
  public:
-  static constexpr uint32_t kSecondsMax = 4'294'967;  // 49 days and some
-
   DelayedStore(size_t messages_max, size_t bytes_max) : messages_max_(messages_max), bytes_max_(bytes_max) {}
 
   void set_limits(size_t messages_max, size_t bytes_max) {
@@ -74,25 +73,5 @@ class DelayedStore {
   size_t messages_ = 0;
   size_t bytes_ = 0;
 };
-
-/// The parts of "$delayed/<seconds>/<topic>".
-struct DelayedTopic {
-  uint32_t seconds = 0;
-  ByteView topic;
-};
-inline constexpr ByteView kDelayedPrefix = "$delayed/";
-/// nullopt: it begins like one, but seconds or topic are missing or out of range.
-inline std::optional<DelayedTopic> delayed_topic(ByteView topic) {
-  ByteView rest = topic.substr(kDelayedPrefix.size());
-  uint64_t seconds = 0;
-  size_t digits = 0;
-  while (digits < rest.size() && rest[digits] >= '0' && rest[digits] <= '9' && digits < 8)
-    seconds = seconds * 10 + static_cast<uint64_t>(rest[digits++] - '0');
-  if (digits == 0 || digits == rest.size() || rest[digits] != '/' || seconds > DelayedStore::kSecondsMax)
-    return std::nullopt;
-  rest.remove_prefix(digits + 1);
-  if (rest.empty()) return std::nullopt;
-  return DelayedTopic{static_cast<uint32_t>(seconds), rest};
-}
 
 }  // namespace ph::broker

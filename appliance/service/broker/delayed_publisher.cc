@@ -30,21 +30,10 @@ std::optional<mqtt::ReasonCode> DelayedPublisher::put_off(ClientConnection& conn
   const session::Session& publisher = *connection.client->session;
   const session::Publisher from{publisher.client_id(), publisher.owner().username, publisher.owner().mountpoint,
                                 connection.peer().address};
-  const size_t bytes = view.topic.size() + view.payload.size() + view.properties.size() + from.bytes();
-  const auto budget = context_.budgets.of(context_.options.quota_name(publisher.owner(), publisher.client_id()));
+  if (!keep(view, seconds, from, publisher.owner())) return mqtt::ReasonCode::quota_exceeded;
   DurableSessions* const durable = context_.durable.get();
-  if (context_.sum(&session::Counters::delayed) >= context_.options.delayed_max || !budget->memory.fits(bytes) ||
-      (durable && !budget->disk.fits(bytes)) || !store_.fits(bytes)) {
-    context_.counters.limit_delayed.add();
-    return mqtt::ReasonCode::quota_exceeded;
-  }
-  view.received += std::chrono::seconds(seconds);  // its expiry begins when it is published
-  outgoing_.reset(view);
-  const session::MessagePtr message = outgoing_.share();
-  store_.add(view.received, {message, seconds, false, from, charge(budget, bytes)});
-  context_.counters.delayed.add();
   if (!durable) return mqtt::ReasonCode::success;
-  durable->put_off(message, {false, view.received, seconds, from});
+  const size_t bytes = view.topic.size() + view.payload.size() + view.properties.size() + from.bytes();
   if (durable->waits()) durable->after(durable->turn(), [charge = pauses_.charge_journal(connection, bytes)] {});
   if (view.qos == 2 && publisher.durable()) durable->inbound(publisher.uid(), packet_id, true);
   if (view.qos == 0 || !durable->waits()) return mqtt::ReasonCode::success;
@@ -53,6 +42,32 @@ std::optional<mqtt::ReasonCode> DelayedPublisher::put_off(ClientConnection& conn
     results_.finish(key, result);
   });
   return std::nullopt;
+}
+
+void DelayedPublisher::put_off(session::MessageView view, uint32_t seconds, std::function<void(Result<bool>)> done) {
+  if (!keep(view, seconds, {}, {})) return done(fail(errors::busy, "too many messages wait for later"));
+  if (!context_.durable || !context_.durable->waits()) return done(true);
+  context_.durable->after(context_.durable->turn(), [done = std::move(done)] { done(true); });
+}
+
+/// Returns false if a limit is reached.
+bool DelayedPublisher::keep(session::MessageView view, uint32_t seconds, const session::Publisher& from,
+                            const session::Owner& owner) {
+  const size_t bytes = view.topic.size() + view.payload.size() + view.properties.size() + from.bytes();
+  const auto budget = context_.budgets.of(context_.options.quota_name(owner, from.client_id));
+  DurableSessions* const durable = context_.durable.get();
+  if (context_.sum(&session::Counters::delayed) >= context_.options.delayed_max || !budget->memory.fits(bytes) ||
+      (durable && !budget->disk.fits(bytes)) || !store_.fits(bytes)) {
+    context_.counters.limit_delayed.add();
+    return false;
+  }
+  view.received += std::chrono::seconds(seconds);  // its expiry begins when it is published
+  outgoing_.reset(view);
+  const session::MessagePtr message = outgoing_.share();
+  store_.add(view.received, {message, seconds, false, from, charge(budget, bytes)});
+  context_.counters.delayed.add();
+  if (durable) durable->put_off(message, {false, view.received, seconds, from});
+  return true;
 }
 
 /// Charges a user with a delayed message, which is in memory and with a journal also on disk.

@@ -27,6 +27,8 @@ class DelayedPublisher {
   /// Stores a message of a client. Returns the answer to its PUBLISH; nullopt: it follows when the message is on disk.
   std::optional<mqtt::ReasonCode> put_off(ClientConnection& connection, uint16_t packet_id, session::MessageView view,
                                           uint32_t seconds);
+  /// Stores a message of an operator, to which no access rule applies. `done` is called when it is on disk.
+  void put_off(session::MessageView view, uint32_t seconds, std::function<void(Result<bool>)> done);
   /// Call when the options have changed.
   void set_limits() { store_.set_limits(context_.options.delayed_max, context_.options.delayed_bytes_max); }
   /// Publishes the messages that are due. Call regularly.
@@ -40,6 +42,7 @@ class DelayedPublisher {
   void restored_done(uint64_t number) { context_.durable->delayed_done(number, true); }
 
  private:
+  bool keep(session::MessageView view, uint32_t seconds, const session::Publisher& from, const session::Owner& owner);
   std::shared_ptr<DelayedStore::Charges> charge(const session::UserBudgetPtr& user, uint64_t bytes);
   bool publish(DelayedStore::Entry entry, Instant now);
   void tap(DelayedStore::Entry entry);

@@ -40,6 +40,7 @@ std::string random_id(const port::Crypto* crypto, Random& random) {
 /// Returns the identity that a verdict has established. The mountpoint is not known yet.
 session::Owner owner_of(const Verdict& verdict, const ListenerOptions& listener) {
   using Kind = session::Owner::Kind;
+  if (verdict.proof.method == AuthMethod::unverified) return {Kind::anonymous, {}, {}};
   if (verdict.username) return {Kind::user, *verdict.username, {}};
   if (listener.for_operators) return {Kind::operators, {}, {}};
   return {verdict.client_id ? Kind::certificate : Kind::anonymous, {}, {}};
@@ -67,6 +68,11 @@ void Logins::on_connect(ClientConnection& connection, const mqtt::Connect& conne
     context_.counters.connects_shed.add();
     return connection.channel().refuse(ReasonCode::server_busy);
   }
+  const ListenerOptions& listener = *connection.listener;
+  if (connect.client_id.empty() && !listener.allow_empty_clientid)
+    return connection.channel().refuse(ReasonCode::client_identifier_not_valid);
+  if (!connect.client_id.starts_with(listener.clientid_prefix))
+    return connection.channel().refuse(ReasonCode::not_authorized);
   if (connect.client_id.empty()) {
     pending.assigned = true;
     pending.client_id = "auto-" + to_hex(random_id(context_.options.security.crypto, context_.loop.random()));
@@ -119,15 +125,40 @@ void Logins::authenticate(ClientConnection& connection, const mqtt::Connect& con
       });
 }
 
+/// Applies the keys of the listener and the user to a login that a method has accepted.
+ReasonCode Logins::check_names(const Login& login, Verdict& verdict) const {
+  const ListenerOptions& listener = *login.listener;
+  if (listener.for_operators) return ReasonCode::success;
+  if (!authenticator_.still_accepts(verdict.proof, listener, login.address))
+    return ReasonCode::not_authorized;  // a reload
+  if (listener.username_as_clientid) {
+    const std::string name = verdict.username.value_or("");
+    if (name.empty() || name.size() > context_.options.channel.client_id_max) return ReasonCode::not_authorized;
+    verdict.client_id = name;
+  }
+  if (!verdict.local_user) return ReasonCode::success;
+  const security::User* const user = realm_of(access_.policy(), listener.realm)->user(*verdict.username);
+  return user && user->admits(verdict.client_id.value_or(login.client_id)) ? ReasonCode::success
+                                                                           : ReasonCode::not_authorized;
+}
+
+/// Most clients have the proof of the client before them, and share it.
+std::shared_ptr<const LoginProof> Logins::shared_proof(const LoginProof& proof) {
+  if (!last_proof_ || *last_proof_ != proof) last_proof_ = std::make_shared<const LoginProof>(proof);
+  return last_proof_;
+}
+
 void Logins::admit(uint64_t ticket, PendingConnect&& pending, const Login& login, Verdict&& verdict) {
   ClientConnection* const connection = connections_.find(ticket);
   if (!connection || !connection->channel().opening()) return;  // the client left while its password was checked
   auto refuse = [connection](ReasonCode reason) { connection->channel().refuse(reason); };
+  if (!is_error(verdict.reason)) verdict.reason = check_names(login, verdict);
   if (is_error(verdict.reason)) {
     log_refused_login(login.peer, login.client_id, login.username.value_or(""), name(verdict.reason));
     return refuse(verdict.reason);
   }
-  if (!connection->authenticated(verdict.username)) return refuse(ReasonCode::quota_exceeded);
+  const bool verified = verdict.proof.method != AuthMethod::unverified;
+  if (!connection->authenticated(verified ? verdict.username : std::nullopt)) return refuse(ReasonCode::quota_exceeded);
   if (verdict.client_id) {
     pending.assigned = *verdict.client_id != pending.client_id;
     pending.client_id = *verdict.client_id;
@@ -137,6 +168,7 @@ void Logins::admit(uint64_t ticket, PendingConnect&& pending, const Login& login
   if (verdict.username && !verdict.username->empty() && !security::name_valid(*verdict.username))
     return refuse(ReasonCode::bad_user_name_or_password);
   connection->local_user = verdict.local_user;
+  connection->proof = shared_proof(verdict.proof);
   pending.owner = owner_of(verdict, *connection->listener);
   pending.address = login.source;
   // Version 5 has no bridge bit; a will that is the client's own bridge state identifies a bridge.
@@ -165,13 +197,14 @@ void Logins::check_access(ClientConnection& connection, PendingConnect&& pending
     return claims_.connect(ticket, std::move(pending));
   }
   security::Identity identity{pending.client_id, std::move(verdict.username), login.address,
-                              login.listener->loopback_only()};
+                              login.listener->loopback_only(), connection.mountpoint};
   // Bans may have changed, and the names are verified only now.
   if (access_.ban_of(identity, login.username)) {
     return refuse_banned(connection, login);
   }
-  connection.access = std::make_unique<security::Access>(access_.policy(), std::move(identity), verdict.superuser,
-                                                         std::move(verdict.claims));
+  connection.access =
+      std::make_unique<security::Access>(realm_of(access_.policy(), verdict.proof.realm), std::move(identity),
+                                         verdict.superuser, std::move(verdict.claims));
   if (!rename_will(connection, pending)) return refuse_will(connection);
   if (!pending.will) return claims_.connect(ticket, std::move(pending));
   const session::MessagePtr will = pending.will->message;

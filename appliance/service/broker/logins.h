@@ -40,6 +40,8 @@ class Logins {
 
  private:
   void authenticate(ClientConnection& connection, const mqtt::Connect& connect, PendingConnect&& pending);
+  mqtt::ReasonCode check_names(const Login& login, Verdict& verdict) const;
+  std::shared_ptr<const LoginProof> shared_proof(const LoginProof& proof);
   void admit(uint64_t ticket, PendingConnect&& pending, const Login& login, Verdict&& verdict);
   void check_access(ClientConnection& connection, PendingConnect&& pending, const Login& login, Verdict&& verdict);
   bool rename_will(ClientConnection& connection, PendingConnect& pending) const;
@@ -61,6 +63,7 @@ class Logins {
   std::unordered_map<uint64_t, std::pair<PendingConnect, Login>> scram_;  // by connection, between AUTH packets
   security::Flapping flapping_;                                           // of the client ids with this home
   Instant flapping_sweep_{};                                              // time of the next sweep
+  std::shared_ptr<const LoginProof> last_proof_;
 };
 
 }  // namespace ph::broker

@@ -66,7 +66,8 @@ void Logins::begin_scram(ClientConnection& connection, const mqtt::Properties& p
 /// Returns false if the message is malformed, or if this user has failed too often from this address.
 bool Logins::start_scram(ClientConnection& connection, ByteView message) {
   LoginGuard& guard = authenticator_.guard();
-  connection.scram = begin(*context_.options.security.crypto, *access_.policy(), message, guard.secret());
+  connection.scram = begin(*context_.options.security.crypto, *realm_of(access_.policy(), connection.listener->realm),
+                           message, guard.secret());
   if (!connection.scram) return false;
   const std::string source = security::network_of_peer(connection.peer().address);
   connection.scram->pair = guard.pair(source, connection.scram->first.username);
@@ -109,12 +110,13 @@ void Logins::finish_scram(ClientConnection& connection, ByteView message) {
   auto& [pending, login] = node.mapped();
   pending.auth_data = std::move(*last);
   // The user may have been deleted or changed since the first message.
-  const security::User* user = access_.policy()->user(exchange->first.username);
+  const security::User* user = realm_of(access_.policy(), connection.listener->realm)->user(exchange->first.username);
   if (!user || user->scram != exchange->secret) return refuse_scram(connection);
   Verdict verdict;
   verdict.username = exchange->first.username;
   verdict.superuser = user->superuser;
   verdict.local_user = true;
+  verdict.proof = {AuthMethod::users, connection.listener->realm};
   admit(connection.id(), std::move(pending), login, std::move(verdict));
 }
 

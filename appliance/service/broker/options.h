@@ -1,6 +1,7 @@
 // Broker options and statistics.
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <atomic>
 #include <cstdint>
@@ -69,6 +70,12 @@ struct OverloadOptions {
 struct TokenOptions {
   std::vector<security::JwtKey> keys;
   security::JwtClaimNames claims;
+  std::string audience{}, issuer{};  // empty: any
+
+  bool accepts(const std::vector<std::string>& audiences, const std::string& token_issuer) const {
+    return (audience.empty() || std::ranges::count(audiences, audience) > 0) &&
+           (issuer.empty() || issuer == token_issuer);
+  }
 };
 using TokenOptionsPtr = std::shared_ptr<const TokenOptions>;
 

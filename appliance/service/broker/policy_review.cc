@@ -27,7 +27,7 @@ void PolicyReview::set_policy(const security::PolicyPtr& policy) {
     else
       unauthorized.push_back(id);
   }
-  if (!before || before->data().users != policy->data().users || !before->same_rules(*policy)) review_offline();
+  if (!before || !before->same_rights(*policy)) review_offline();
   for (uint64_t id : unauthorized)
     if (ClientConnection* const connection = connections_.find(id)) disconnect(*connection);
 }
@@ -38,13 +38,39 @@ bool PolicyReview::still_authorized(const ClientConnection& connection) const {
   if (access_.ban_of(access.who())) return false;
   if (!connection.local_user) return true;
   const security::User* before = access.policy()->user(*access.who().username);
-  const security::User* after = access_.policy()->user(*access.who().username);
-  return !before || (after && after->hash == before->hash);
+  const security::User* after = realm_of(access_.policy(), connection.proof->realm)->user(*access.who().username);
+  return !before || (after && after->hash == before->hash && after->admits(access.who().client_id));
+}
+
+void PolicyReview::review_logins() {
+  std::vector<uint64_t> refused;
+  for (const auto& [id, connection] : connections_.all())
+    if (!connection->listener->for_operators && !still_accepted(*connection)) refused.push_back(id);
+  for (const uint64_t id : refused)
+    if (ClientConnection* const connection = connections_.find(id)) {
+      log_info("client_disconnected_by_reload",
+               {{"address", connection->peer().address}, {"listener", connection->listener->name}});
+      connection->channel().kick(ReasonCode::not_authorized);
+    }
+}
+
+bool PolicyReview::still_accepted(const ClientConnection& connection) const {
+  const ListenerOptions& listener = *connection.listener;
+  if ((listener.tls || listener.psk) && listener.tls_context && !connection.peer().encrypted) return false;
+  if (!connection.proof) return true;
+  if (!authenticator_.still_accepts(*connection.proof, listener, security::address_of_peer(connection.peer().address)))
+    return false;
+  if (!connection.access) return true;
+  const security::Identity& who = connection.access->who();
+  if (listener.username_as_clientid) return who.username == who.client_id;
+  return listener.certificate_as == CertificateAs::clientid || who.client_id.starts_with(listener.clientid_prefix);
 }
 
 void PolicyReview::review(ClientConnection& connection) {
   security::Access& access = *connection.access;
-  access.follow(access_.policy(), access_.superuser_now(access, connection.local_user).value_or(access.superuser()));
+  const std::string& realm = connection.proof->realm;
+  access.follow(realm_of(access_.policy(), realm),
+                access_.superuser_now(access, connection.local_user, realm).value_or(access.superuser()));
   if (!connection.client) return;
   subscriptions_.drop_denied(connection);
   session::Session& session = *connection.client->session;

@@ -85,8 +85,8 @@ std::optional<ReasonCode> PublishHandler::rename(ClientConnection& connection, s
     return v5 ? ReasonCode::not_authorized : ReasonCode::success;
   };
   if (const auto refused = check_owner(view.topic)) return refused;
-  if (view.topic.starts_with(kDelayedPrefix)) {
-    const auto delayed = delayed_topic(view.topic);
+  if (view.topic.starts_with(mqtt::kDelayedPrefix)) {
+    const auto delayed = mqtt::delayed_topic(view.topic);
     if (!delayed || delayed->topic.starts_with('$')) return ReasonCode::topic_name_invalid;
     view.topic = delayed->topic;
     delay = delayed->seconds;
@@ -106,7 +106,7 @@ std::optional<ReasonCode> PublishHandler::check_access(ClientConnection& connect
   if (access_.may_publish(connection, topic, view.qos, view.retain)) return std::nullopt;
   context_.counters.publish_denied.add();
   log_debug("publish_denied", {{"client_id", connection.access->who().client_id}, {"topic", topic}});
-  if (access_.policy()->deny_action() == security::DenyAction::disconnect) {
+  if (connection.access->policy()->deny_action() == security::DenyAction::disconnect) {
     connection.channel().kick(ReasonCode::not_authorized);
     return ReasonCode::not_authorized;
   }
@@ -208,6 +208,12 @@ void PublishHandler::publish(std::shared_ptr<session::Message> message, std::fun
   if (context_.hub && !context_.hub->state.ready)
     return done(fail(errors::busy, "the routes of other nodes are missing"));
   message->received = context_.loop.now();
+  if (const auto delayed =
+          message->topic.starts_with(mqtt::kDelayedPrefix) ? mqtt::delayed_topic(message->topic) : std::nullopt) {
+    session::MessageView view = message->view();
+    view.topic = delayed->topic;
+    return delayed_.put_off(view, delayed->seconds, std::move(done));
+  }
   if (context_.durable) message->number = context_.durable->next();
   if (lacks_disk(message->view(), nullptr)) {
     context_.counters.limit_disk_full.add();

@@ -77,9 +77,9 @@ bool chosen(const std::string& filter, const session::Subscription& subscription
             const port::SubscriptionChoice& choice) {
   if (choice.filter && filter != *choice.filter) return false;
   if (choice.qos && subscription.qos != *choice.qos) return false;
-  if (!choice.topic) return true;
   const auto shared = mqtt::shared_filter(filter);
-  return mqtt::matches(shared ? shared->filter : ByteView(filter), *choice.topic);
+  if (choice.share_group && (!shared || shared->group != *choice.share_group)) return false;
+  return !choice.topic || mqtt::matches(shared ? shared->filter : ByteView(filter), *choice.topic);
 }
 
 port::ConnectionRow row_of(const ClientConnection& connection, const session::Clock& clock) {

@@ -33,6 +33,15 @@ void evict_clients(Worker& worker, uint64_t count) {
   for (ClientConnection* c : chosen) c->channel().kick(mqtt::ReasonCode::use_another_server, server_reference);
 }
 
+std::vector<ClientConnection*> connections_of(Worker& worker, const std::string& client_id) {
+  port::SessionChoice choice;
+  choice.client_ids = {client_id};
+  choice.connected = true;
+  std::vector<ClientConnection*> out;
+  for (const Client* c : find_sessions(worker.context(), choice)) out.push_back(c->connection);
+  return out;
+}
+
 }  // namespace
 
 template <class Part, class Read>
@@ -124,15 +133,29 @@ void SessionQuery::remove(const port::SessionChoice& choice, std::function<void(
 void SessionQuery::disconnect(const std::string& client_id, std::function<void(uint64_t closed)> answer) {
   change_all(
       [client_id](Worker& worker, const std::shared_ptr<void>&) {
-        port::SessionChoice choice;
-        choice.client_ids = {client_id};
-        choice.connected = true;
-        std::vector<ClientConnection*> open;  // first all of them, because a session may end with its connection
-        for (const Client* c : find_sessions(worker.context(), choice)) open.push_back(c->connection);
+        const auto open =
+            connections_of(worker, client_id);  // first all of them, because a session may end with its connection
         for (ClientConnection* c : open) c->channel().kick(mqtt::ReasonCode::administrative_action);
         return open.size();
       },
       std::move(answer));
+}
+
+void SessionQuery::change_subscriptions(const std::string& client_id, std::vector<port::SubscriptionChange> changes,
+                                        std::function<void(std::optional<uint8_t> refusal)> answer) {
+  const auto refusal = std::make_shared<std::atomic<uint8_t>>(0);
+  change_all(
+      [client_id, changes = std::move(changes), refusal](Worker& worker, const std::shared_ptr<void>& done) {
+        const auto open = connections_of(worker, client_id);
+        for (ClientConnection* c : open)
+          for (const port::SubscriptionChange& change : changes)
+            if (const auto reason = worker.subscriptions().apply(*c, change, [done] {}); is_error(reason))
+              *refusal = static_cast<uint8_t>(reason);
+        return open.size();
+      },
+      [refusal, answer = std::move(answer)](uint64_t clients) {
+        answer(clients == 0 ? std::nullopt : std::optional(refusal->load()));
+      });
 }
 
 void SessionQuery::redirect(const std::optional<std::string>& server_reference) {

@@ -27,6 +27,8 @@ class SessionQuery final : public port::SessionDirectory, public port::ClientIns
                      std::function<void(port::SubscriptionList)> answer) override;
   void remove(const port::SessionChoice& choice, std::function<void(uint64_t removed)> answer) override;
   void disconnect(const std::string& client_id, std::function<void(uint64_t closed)> answer) override;
+  void change_subscriptions(const std::string& client_id, std::vector<port::SubscriptionChange> changes,
+                            std::function<void(std::optional<uint8_t> refusal)> answer) override;
   void top_clients(std::function<void(std::vector<port::ClientTraffic>)> answer) override;
   void messages(const std::string& client_id, bool in_flight,
                 std::function<void(std::optional<port::QueuedMessages>)> answer) override;

@@ -126,6 +126,7 @@ void Sessions::on_disconnect(ClientConnection& connection, const session::Channe
   if (session.will() && !silent) {
     client.will.access = connection.access;
     client.will.local_user = connection.local_user;
+    client.will.realm = connection.proof ? connection.proof->realm : std::string();
     const uint32_t delay = session.will()->delay;
     if (waits)
       client.will.due = context_.loop.now();

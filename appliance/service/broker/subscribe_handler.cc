@@ -104,13 +104,36 @@ void SubscribeHandler::subscribe_all(PendingSubscribe& pending) {
     subscriber->channel().suback(packet_id, std::move(reasons));
     offers_.add(*subscriber->client, std::move(retained));
   };
-  if (context_.hub)
-    acknowledge = [this, then = std::move(acknowledge)]() mutable { context_.hub->when_known(std::move(then)); };
-  if (!client.session->durable()) return context_.mail.when_routes_known(std::move(acknowledge));
-  context_.mail.when_routes_known(
-      [this, turn = context_.durable->turn(), acknowledge = std::move(acknowledge)]() mutable {
-        context_.durable->after(turn, std::move(acknowledge));
-      });
+  when_subscribed(client, std::move(acknowledge));
+}
+
+/// Calls `then` when no message can miss the client's new subscriptions.
+void SubscribeHandler::when_subscribed(const Client& client, port::Task then) {
+  if (context_.hub) then = [this, last = std::move(then)]() mutable { context_.hub->when_known(std::move(last)); };
+  if (!client.session->durable()) return context_.mail.when_routes_known(std::move(then));
+  context_.mail.when_routes_known([this, turn = context_.durable->turn(), then = std::move(then)]() mutable {
+    context_.durable->after(turn, std::move(then));
+  });
+}
+
+ReasonCode SubscribeHandler::apply(ClientConnection& connection, const port::SubscriptionChange& change,
+                                   port::Task done) {
+  Client& client = *connection.client;
+  const std::string filter = context_.names.filter(connection, change.filter);
+  if (change.end) {
+    auto& subscriptions = client.session->subscriptions();
+    if (const auto it = subscriptions.find(filter); it != subscriptions.end()) unsubscribe(client, it);
+  } else {
+    if (exclusive_filter(filter)) return ReasonCode::topic_filter_invalid;
+    if (connection.access && !access_.may_keep_subscription(connection, filter)) return ReasonCode::not_authorized;
+    const Subscribed result =
+        subscribe(client, {filter, change.qos, change.no_local, change.retain_as_published, change.retain_handling}, 0);
+    if (is_error(result.reason)) return result.reason;
+    store(client, *result.place);
+    if (gets_retained(change.retain_handling, result.fresh, filter)) offer_retained(connection.id(), {filter});
+  }
+  when_subscribed(client, std::move(done));
+  return ReasonCode::success;
 }
 
 std::vector<std::string> SubscribeHandler::auto_subscribe(ClientConnection& connection) {

@@ -11,6 +11,7 @@
 #include <string>
 #include <vector>
 
+#include "port/session_directory.h"
 #include "service/broker/client_access.h"
 #include "service/broker/connections.h"
 #include "service/broker/retained_offer.h"
@@ -30,6 +31,8 @@ class SubscribeHandler {
   void on_unsubscribe(ClientConnection& connection, const mqtt::Unsubscribe& packet);
   /// Makes the configured subscriptions of a new client. Returns the filters whose retained messages it gets.
   std::vector<std::string> auto_subscribe(ClientConnection& connection);
+  /// Makes the change of an operator. Unless it is refused, `done` is called when all workers and nodes have it.
+  mqtt::ReasonCode apply(ClientConnection& connection, const port::SubscriptionChange& change, port::Task done);
   /// Sends the retained messages of these filters when all workers have the subscriptions.
   void offer_retained(uint64_t connection, std::vector<std::string> filters);
   SubscriptionMap::iterator unsubscribe(Client& client, SubscriptionMap::iterator it);
@@ -64,6 +67,7 @@ class SubscribeHandler {
     SubscriptionMap::const_iterator place{};  // valid if it was granted
   };
   void subscribe_all(PendingSubscribe& pending);
+  void when_subscribed(const Client& client, port::Task then);
   void give_back(const PendingSubscribe::Row& row, uint64_t uid);
   Subscribed subscribe(Client& client, const mqtt::Filter& filter, uint32_t id);
   bool admit_pattern(ByteView filter);

@@ -83,6 +83,7 @@ void Worker::set_options(const BrokerOptions& fresh, const std::vector<port::End
   }
   if (const auto open = listeners_.listen(at, true); !open)
     log_error("listener_not_opened", {{"worker", context_.index}, {"error", open.error().to_string()}});
+  policy_.review_logins();
   overload_.restart();
   sys_.start();
 }

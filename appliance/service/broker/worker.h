@@ -66,7 +66,10 @@ class Worker final : public JournalMember, private WorkerMail::Owner {
   void set_options(const BrokerOptions& fresh, const std::vector<port::Endpoint>& at);
   /// Publishes a message of the event plane. `done` runs on any thread when every session has it.
   void publish_event(const session::MessagePtr& message, port::Task done);
-  void set_tokens(TokenOptionsPtr tokens) { authenticator_.set_tokens(std::move(tokens)); }
+  void set_tokens(TokenOptionsPtr tokens) {
+    authenticator_.set_tokens(std::move(tokens));
+    policy_.review_logins();
+  }
   /// Call when the connection has closed.
   void remove(const ClientConnection& connection);
 

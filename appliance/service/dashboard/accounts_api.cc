@@ -1,6 +1,7 @@
 #include "service/dashboard/accounts_api.h"
 
 #include "base/log.h"
+#include "core/security/json_field.h"
 #include "service/admin/api_login.h"
 #include "service/admin/change_response.h"
 #include "service/admin/columns.h"
@@ -26,11 +27,20 @@ std::optional<Role> role_in(const json::object& body) {
   return std::nullopt;
 }
 
+/// Refuses a request with a member that could be meant to restrict the account.
+bool check_account_members(const ExchangePtr& exchange, const json::object& body) {
+  const std::string unknown =
+      security::unknown_member(body, {"username", "password", "role", "description", "created_at"});
+  if (!unknown.empty())
+    refuse(exchange, 400, "BAD_REQUEST", "an account has username, password and role, but no " + unknown);
+  return unknown.empty();
+}
+
 void add_account(const ExchangePtr& exchange, Accounts& accounts, Passwords& passwords, WallTime now) {
   const json::object body = parse_object(exchange->body());
   const std::string name = text_field(body, "username");
   const auto role = role_in(body);
-  if (!check_account_name(exchange, name)) return;
+  if (!check_account_members(exchange, body) || !check_account_name(exchange, name)) return;
   if (!role) return refuse(exchange, 400, "BAD_REQUEST", "role is administrator or viewer");
   passwords.hash(exchange, text_field(body, "password"), [=, &accounts](const PasswordHash& hash) {
     change_account(exchange, accounts, name, [=](std::optional<Account>& account) -> Result<> {
@@ -54,6 +64,7 @@ void edit_account(const ExchangePtr& exchange, Accounts& accounts, std::function
 void put_account(const ExchangePtr& exchange, Accounts& accounts, Passwords& passwords) {
   const json::object body = parse_object(exchange->body());
   const auto role = role_in(body);
+  if (!check_account_members(exchange, body)) return;
   if (!role && (body.contains("role") || !body.contains("password")))
     return refuse(exchange, 400, "BAD_REQUEST", "a password is needed, or the role administrator or viewer");
   const auto apply = [=, &accounts](const std::optional<PasswordHash>& hash) {

@@ -27,10 +27,14 @@ AccessStore::AccessStore(port::Loop& loop, table::TableStore& tables, security::
   for (const auto& [key, row] : tables_.scan(table::kRecordPrefix)) read(key);
   watch_ = tables_.watch(std::string(table::kRecordPrefix), [this](const table::Keys& keys) {
     bool any = false;
-    for (const std::string& key : keys) any |= read(key);
-    if (any) publish();
+    for (const std::string& key : keys) {
+      if (!read(key)) continue;
+      apply(key);
+      any = true;
+    }
+    if (any) changed_(std::make_shared<security::Policy>(*policy_));
   });
-  publish();
+  rebuild();
   remove_expired_bans();
 }
 
@@ -67,15 +71,33 @@ bool AccessStore::read(const std::string& key) {
 
 void AccessStore::configure(security::PolicyData configured) {
   configured_ = std::move(configured);
-  publish();
+  rebuild();
 }
 
-void AccessStore::publish() {
-  security::PolicyData data = configured_;
-  for (const auto& [name, user] : users_) data.users.insert_or_assign(name, user);
-  for (const auto& [id, rule] : rules_) data.rules.push_back(rule);
-  for (const auto& [key, ban] : bans_) data.bans.push_back(ban);
-  changed_(std::make_shared<security::Policy>(std::move(data)));
+/// Copies the entry of a row into the policy.
+void AccessStore::apply(const std::string& key) {
+  const auto entry = [](const auto& records, const auto& id) {
+    const auto found = records.find(id);
+    return found == records.end() ? nullptr : &found->second;
+  };
+  if (key.starts_with(security::kUserPrefix)) {
+    const std::string name = key.substr(security::kUserPrefix.size());
+    policy_->set_user(name, users_.contains(name) ? entry(users_, name) : entry(configured_.users, name));
+  } else if (const auto id = security::rule_id(key)) {
+    policy_->set_rule(configured_.rules.size() + *id, entry(rules_, *id));
+  } else if (key.starts_with(security::kBanPrefix) && key.size() > security::kBanPrefix.size()) {
+    const Bans::key_type ban(static_cast<security::BanBy>(key[security::kBanPrefix.size()]),
+                             key.substr(security::kBanPrefix.size() + 1));
+    policy_->set_ban(ban.first, ban.second, entry(bans_, ban));
+  }
+}
+
+void AccessStore::rebuild() {
+  policy_.emplace(configured_);
+  for (const auto& [name, user] : users_) policy_->set_user(name, &user);
+  for (const auto& [id, rule] : rules_) policy_->set_rule(configured_.rules.size() + id, &rule);
+  for (const auto& [key, ban] : bans_) policy_->set_ban(key.first, key.second, &ban);
+  changed_(std::make_shared<security::Policy>(*policy_));
 }
 
 size_t AccessStore::changes_max() const {
@@ -181,7 +203,7 @@ void AccessStore::add_ban(security::Ban ban, Done done) {
     if (bans_.size() >= security::kBansMax) return fail(errors::full, "too many bans");
     if (ban.by >= security::BanBy::network) {
       size_t same = 0;
-      for (const auto& [key, other] : bans_) same += other.by == ban.by;
+      for (auto it = bans_.lower_bound({ban.by, {}}); it != bans_.end() && it->second.by == ban.by; ++it) ++same;
       if (same >= security::kBanPatternsMax) return fail(errors::full, "too many bans of this kind");
     }
     return replace_row(tables_, security::ban_key(ban.by, ban.who), encode(ban));

@@ -4,8 +4,8 @@
 // change is unfinished, unless the loop has ended.
 //
 // Limits: security::kUsersMax, kRulesMax, kBansMax in total; further entries are refused ("access.full"). Expired bans
-// are removed once a minute. A new policy is a copy of all entries, which takes some milliseconds for 100,000 users; an
-// import therefore uses as few changes as possible.
+// are removed once a minute. A new policy shares the unchanged entries with the previous one. The tables have
+// nothing for a realm, except for the bans.
 #pragma once
 
 #include <cstdint>
@@ -67,7 +67,8 @@ class AccessStore {
 
  private:
   bool read(const std::string& key);
-  void publish();
+  void apply(const std::string& key);
+  void rebuild();
   size_t changes_max() const;
   void replace_user(const std::string& name, const std::optional<std::string>& record, Done done);
   void import_rest(security::Users users, size_t imported, Done done);
@@ -77,6 +78,7 @@ class AccessStore {
   table::TableStore& tables_;
   security::PolicyData configured_;
   std::function<void(const security::PolicyPtr&)> changed_;
+  std::optional<security::Policy> policy_;
   security::Users users_;
   std::map<uint64_t, security::Rule> rules_;
   Bans bans_;

@@ -103,8 +103,8 @@ TEST_F(AccessStoreTest, rules_keep_their_order_and_ids_are_not_used_again) {
   open();
   add("d");
   EXPECT_GT(ids[3], ids[2]);
-  ASSERT_EQ(policy_->data().rules.size(), 3U);
-  EXPECT_EQ(policy_->data().rules[2].topics[0].filter, "d");
+  ASSERT_EQ(policy_->rules_of({}).size(), 3U);
+  EXPECT_EQ(policy_->rules_of({})[2]->topics[0].filter, "d");
 }
 
 TEST_F(AccessStoreTest, bans_end_by_themselves) {

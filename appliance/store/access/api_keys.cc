@@ -42,6 +42,17 @@ void ApiKeys::add(std::string name, security::ApiKey key, Done done) {
   tables_.update(std::move(plan), std::move(done));
 }
 
+void ApiKeys::change(const std::string& name, std::function<Result<>(security::ApiKey&)> edit, Done done) {
+  auto plan = [this, name, edit = std::move(edit)]() -> Result<table::Transaction> {
+    if (!keys_.contains(name)) return fail(errors::not_found, "API key " + name);
+    security::ApiKey key = keys_.at(name);
+    PH_TRY(edit(key));
+    if (key.description.size() > security::kApiKeyTextMax) return fail(errors::invalid, "the description is too long");
+    return replace_row(tables_, security::api_key_key(name), encode(key));
+  };
+  tables_.update(std::move(plan), std::move(done));
+}
+
 void ApiKeys::remove(const std::string& name, Done done) {
   auto plan = [this, name]() -> Result<table::Transaction> {
     if (!keys_.contains(name)) return fail(errors::not_found, "API key " + name);

@@ -24,11 +24,13 @@ class ApiKeys {
 
   /// Errors: access.exists, access.full, access.invalid, and those of the store.
   void add(std::string name, security::ApiKey key, Done done);
+  /// `edit` changes a copy of the present key, or returns an error.
+  void change(const std::string& name, std::function<Result<>(security::ApiKey&)> edit, Done done);
   /// Errors: access.not_found, and those of the store.
   void remove(const std::string& name, Done done);
 
   const Keys& all() const { return keys_; }
-  /// Returns null if there is no such key, or if it has expired.
+  /// Returns null if there is no such key, or if it is disabled or has expired.
   const security::ApiKey* find(ByteView name) const;
 
  private:

@@ -1,0 +1,177 @@
+#include "core/migrate/mosquitto_options.h"
+
+#include <algorithm>
+#include <ranges>
+#include <set>
+
+namespace ph::migrate {
+
+const MosquittoOptionKind* mosquitto_option(std::string_view name) {
+  using enum MosquittoOptionKind::Scope;
+  using enum MosquittoOptionKind::Form;
+  using enum MosquittoOptionKind::Effect;
+  static constexpr MosquittoOptionKind kAll[] = {
+      {"accept_protocol_versions", listener, line},
+      {"acl_file", access, text},
+      {"address", bridge, line},
+      {"addresses", bridge, line},
+      {"allow_anonymous", access, flag},
+      {"allow_duplicate_messages", global, flag},
+      {"allow_zero_length_clientid", access, flag},
+      {"auth_plugin_deny_special_chars", global, flag, none},
+      {"auto_id_prefix", access, text, differs, "auto-", "assigned client ids have another prefix"},
+      {"autosave_interval", global, number, none},
+      {"autosave_on_changes", global, flag, none},
+      {"bind_address", listener, text},
+      {"bind_interface", listener, text, restricts, "", "write the address of the interface into `bind`"},
+      {"bridge_alpn", bridge, text},
+      {"bridge_attempt_unsubscribe", bridge, flag, none},
+      {"bridge_bind_address", bridge, text, differs, "", "the system chooses the address"},
+      {"bridge_cafile", bridge, text},
+      {"bridge_capath", bridge, text, differs, "",
+       "put the certificates of this directory into one file and name it in `ca`"},
+      {"bridge_certfile", bridge, text},
+      {"bridge_ciphers", bridge, text, restricts, "", "the suites of a bridge cannot be chosen"},
+      {"bridge_ciphers_tls1.3", bridge, text, restricts, "", "the suites of TLS 1.3 cannot be chosen"},
+      {"bridge_identity", bridge, text, restricts, "",
+       "bridges have no pre-shared keys; use a certificate or a password with TLS"},
+      {"bridge_insecure", bridge, flag, differs, "false",
+       "the name of the broker is always checked; see `server_name`"},
+      {"bridge_keyfile", bridge, text},
+      {"bridge_max_packet_size", bridge, number},
+      {"bridge_max_topic_alias", bridge, number, none},
+      {"bridge_outgoing_retain", bridge, flag},
+      {"bridge_protocol_version", bridge, word},
+      {"bridge_psk", bridge, text, restricts, "",
+       "bridges have no pre-shared keys; use a certificate or a password with TLS"},
+      {"bridge_receive_maximum", bridge, number, none},
+      {"bridge_reload_type", bridge, word, none},
+      {"bridge_require_ocsp", bridge, flag, restricts, "false", "OCSP is not supported"},
+      {"bridge_session_expiry_interval", bridge, number, none},
+      {"bridge_tcp_keepalive", bridge, line, none},
+      {"bridge_tcp_user_timeout", bridge, number, none},
+      {"bridge_tls_use_os_certs", bridge, flag},
+      {"bridge_tls_version", bridge, text},
+      {"cafile", listener, text},
+      {"capath", listener, text, differs, "",
+       "put the certificates of this directory into one file and name it in `ca`"},
+      {"certfile", listener, text},
+      {"check_retain_source", global, flag, none},
+      {"ciphers", listener, text},
+      {"ciphers_tls1.3", listener, text},
+      {"cleansession", bridge, flag},
+      {"clientid", bridge, text},
+      {"clientid_prefixes", global, text},
+      {"connection_messages", global, flag, none},
+      {"crlfile", listener, text},
+      {"dhparamfile", listener, text, none},
+      {"disable_client_cert_date_checks", listener, flag, differs, "false",
+       "the dates of certificates are always checked"},
+      {"enable_control_api", global, flag, differs, "false", "$CONTROL has no meaning; use the HTTP API"},
+      {"enable_proxy_protocol", listener, number},
+      {"global_max_clients", global, number, differs, "-1", "only each listener has a limit: connections_max"},
+      {"global_max_connections", global, number, differs, "-1", "only each listener has a limit: connections_max"},
+      {"http_dir", listener, text, differs, "", "files are not served"},
+      {"idle_timeout", bridge, number, none},
+      {"keepalive_interval", bridge, number},
+      {"keyfile", listener, text},
+      {"listener_allow_anonymous", listener, flag},
+      {"listener_auto_id_prefix", listener, text, differs, "auto-", "assigned client ids have another prefix"},
+      {"local_cleansession", bridge, flag, none},
+      {"local_clientid", bridge, text, none},
+      {"local_password", bridge, text, none},
+      {"local_username", bridge, text, differs, "",
+       "messages of the bridge have no local user, and no rules apply to them"},
+      {"log_dest", global, line, none},
+      {"log_facility", global, number, none},
+      {"log_timestamp", global, flag, none},
+      {"log_timestamp_format", global, text, none},
+      {"log_type", global, word, none},
+      {"max_connections", listener, number},
+      {"max_inflight_bytes", global, number, differs, "0", "only the number of messages in flight has a limit"},
+      {"max_inflight_messages", global, number},
+      {"max_keepalive", global, number},
+      {"max_packet_size", global, number},
+      {"max_qos", listener, number},
+      {"max_queued_bytes", global, number},
+      {"max_queued_messages", global, number},
+      {"max_topic_alias", listener, number},
+      {"max_topic_alias_broker", listener, number, none},
+      {"maximum_qos", listener, number},
+      {"memory_limit", global, number},
+      {"message_size_limit", global, number},
+      {"mount_point", listener, text},
+      {"notification_topic", bridge, text},
+      {"notifications", bridge, flag},
+      {"notifications_local_only", bridge, flag},
+      {"packet_buffer_size", global, number, none},
+      {"password", bridge, text},
+      {"password_file", access, text},
+      {"persistence", global, flag, none},
+      {"persistence_file", global, text, none},
+      {"persistence_location", global, text, none},
+      {"persistent_client_expiration", global, word},
+      {"pid_file", global, text, none},
+      {"port", listener, number},
+      {"protocol", listener, word},
+      {"proxy_protocol_v2_require_tls", listener, flag, restricts, "false",
+       "the TLS fields of a PROXY header are not read"},
+      {"psk_file", access, text},
+      {"psk_hint", listener, text},
+      {"queue_qos0_messages", global, flag, differs, "false", "QoS 0 messages are not stored for offline clients"},
+      {"remote_clientid", bridge, text},
+      {"remote_password", bridge, text},
+      {"remote_username", bridge, text},
+      {"require_certificate", listener, flag},
+      {"restart_timeout", bridge, line, none},
+      {"retain_available", global, flag},
+      {"retain_expiry_interval", global, number, none},
+      {"retained_persistence", global, flag, none},
+      {"retry_interval", global, number, none},
+      {"round_robin", bridge, flag, none},
+      {"set_tcp_nodelay", global, flag, none},
+      {"socket_domain", listener, word},
+      {"start_type", bridge, word, differs, "automatic", "the bridge is always connected"},
+      {"store_clean_interval", global, number, none},
+      {"sys_interval", global, number},
+      {"threshold", bridge, number, none},
+      {"tls_engine", listener, text, restricts, "", "the key must be in a file"},
+      {"tls_engine_kpass_sha1", listener, text, none},
+      {"tls_keyform", listener, text, restricts, "pem", "the key must be in a file"},
+      {"tls_version", listener, text},
+      {"topic", bridge, line},
+      {"try_private", bridge, flag},
+      {"upgrade_outgoing_qos", global, flag, differs, "false", "the QoS of a message is never raised"},
+      {"use_identity_as_username", listener, flag},
+      {"use_subject_as_username", listener, flag, restricts, "false",
+       "the user name can be the common name, but not the whole subject: see `certificate_as`"},
+      {"use_username_as_clientid", listener, flag},
+      {"user", global, text, none},
+      {"username", bridge, text},
+      {"websockets_headers_size", global, number, none},
+      {"websockets_log_level", global, number, none},
+      {"websockets_origin", listener, line},
+  };
+  const auto* const found = std::ranges::find(kAll, name, &MosquittoOptionKind::name);
+  return found == std::end(kAll) ? nullptr : found;
+}
+
+bool includes_strict_suites(std::string_view ciphers) {
+  static const std::set<std::string_view> kWeak = {"aNULL", "eNULL", "NULL", "LOW", "MEDIUM", "EXP", "EXPORT",
+                                                   "SSLv2", "SSLv3", "MD5",  "RC4", "3DES",   "DES", "SRP",
+                                                   "DSS",   "SHA1",  "kRSA", "ADH", "PSK"};
+  std::set<std::string_view> missing = {"ECDHE-ECDSA-AES128-GCM-SHA256", "ECDHE-ECDSA-AES256-GCM-SHA384",
+                                        "ECDHE-RSA-AES128-GCM-SHA256", "ECDHE-RSA-AES256-GCM-SHA384"};
+  while (!ciphers.empty()) {
+    const std::string_view word = ciphers.substr(0, ciphers.find_first_of(":, "));
+    ciphers.remove_prefix(std::min(word.size() + 1, ciphers.size()));
+    if ((word.starts_with('!') || word.starts_with('-')) && !kWeak.contains(word.substr(1))) return false;
+    if (word.contains('@') && word != "@STRENGTH") return false;
+    if (word == "DEFAULT" || word == "HIGH" || word == "ALL" || word == "ECDHE+AESGCM" || word == "EECDH+AESGCM")
+      missing.clear();
+    missing.erase(word);
+  }
+  return missing.empty();
+}
+
+}  // namespace ph::migrate

@@ -1,0 +1,210 @@
+#include "core/security/user_file.h"
+
+#include <algorithm>
+#include <boost/json.hpp>
+#include <set>
+
+#include "base/printable.h"
+#include "base/saved_text.h"
+#include "core/security/json_field.h"
+
+namespace ph::security {
+namespace {
+
+namespace json = boost::json;
+using Cells = std::vector<std::string>;
+
+std::unexpected<Error> bad_user(std::string why) {
+  return fail(errors::bad_file, std::move(why));
+}
+
+std::string lower_case(ByteView text) {
+  std::string out(text);
+  for (char& c : out) c = c >= 'A' && c <= 'Z' ? static_cast<char>(c + 32) : c;
+  return out;
+}
+
+Result<PasswordHash> foreign_hash(const std::string& text, const std::string& salt) {
+  using enum PasswordHash::Scheme;
+  if (text.starts_with('$')) return parse_password_hash(text);
+  PasswordHash out{text.size() == 40 ? salted_sha1 : text.size() == 64 ? salted_sha256 : salted_sha512, 0, salt, {}};
+  const bool hexadecimal = std::ranges::all_of(text, [](char c) { return hex_digit(c) >= 0; });
+  if (!hexadecimal || (out.scheme == salted_sha512 && text.size() != 2 * kDigestBytes))
+    return bad_user("it begins with $7$, $6$ or $2 (bcrypt), or is SHA-1, SHA-256 or SHA-512 in hexadecimal");
+  if (salt.size() > kSaltMax) return bad_user("the salt is longer than " + std::to_string(kSaltMax) + " bytes");
+  for (size_t i = 0; i < text.size(); i += 2)
+    out.digest += static_cast<char>(hex_digit(text[i]) << 4 | hex_digit(text[i + 1]));
+  return out;
+}
+
+class UserList {
+ public:
+  /// `where`: such as "line 3".
+  Result<> add(const std::string& where, Result<ImportedUser> read) {
+    const auto refuse = [&](const std::string& why) { return bad_user(where + ": " + why); };
+    if (!read) return refuse(read.error().detail);
+    if (!username_valid(read->name))
+      return refuse("user_id needs 1 to 1024 bytes of UTF-8 without ':' and control characters");
+    if (!names_.insert(read->name).second) return refuse("the user " + printable(read->name) + " is there already");
+    if (users_.size() >= kUsersMax) return refuse("more than " + std::to_string(kUsersMax) + " users");
+    users_.push_back(std::move(*read));
+    return {};
+  }
+  std::vector<ImportedUser> take() { return std::move(users_); }
+
+ private:
+  std::set<std::string> names_;
+  std::vector<ImportedUser> users_;
+};
+
+// --- CSV
+
+/// Removes one row from the text.
+Result<Cells> take_row(ByteView& text, char separator) {
+  constexpr size_t kCellsMax = 16'384;  // of a spreadsheet
+  Cells out;
+  for (char end = separator; end == separator;) {
+    if (out.size() == kCellsMax) return bad_user("the row has too many cells");
+    std::string& cell = out.emplace_back();
+    text.remove_prefix(std::min(text.find_first_not_of(' '), text.size()));
+    for (bool again = false; text.starts_with('"'); again = true) {  // "" is a quote
+      const size_t close = text.find('"', 1);
+      if (close == text.npos) return bad_user("a quote is not closed");
+      cell.append(again ? "\"" : "").append(text.substr(1, close - 1));
+      text.remove_prefix(close + 1);
+    }
+    const size_t size = std::min(text.find_first_of(std::string{separator, '\n'}), text.size());
+    cell.append(without_blanks(text.substr(0, size)));
+    end = size < text.size() ? text[size] : '\n';
+    text.remove_prefix(std::min(size + 1, text.size()));
+  }
+  return out;
+}
+
+struct CsvHead {
+  Cells names;
+  char separator = ',';
+  ByteView rows;
+  size_t line = 0;
+};
+
+std::optional<CsvHead> find_head(ByteView text) {
+  constexpr size_t kTitleLinesMax = 32;
+  for (size_t line = 1; line <= kTitleLinesMax && !text.empty(); ++line) {
+    const ByteView first = text.substr(0, text.find('\n'));
+    text.remove_prefix(std::min(first.size() + 1, text.size()));
+    for (const char separator : {',', ';', '\t', '|'}) {
+      ByteView rest = first;
+      Cells names = take_row(rest, separator).value_or(Cells{});
+      for (std::string& name : names) {
+        name = lower_case(name);
+        std::ranges::replace(name, ' ', '_');
+      }
+      if (names.size() > 1 && std::ranges::count(names, "user_id") > 0) return CsvHead{names, separator, text, line};
+    }
+  }
+  return std::nullopt;
+}
+
+Result<ImportedUser> user_of_row(const Cells& names, const Cells& cells) {
+  json::object row;
+  for (size_t i = 0; i < cells.size(); ++i) {
+    if (cells[i].empty()) continue;
+    if (i >= names.size() || names[i].empty())
+      return bad_user("cell " + std::to_string(i + 1) + " has no column in the head");
+    if (!row.emplace(names[i], cells[i]).second) return bad_user("the head has " + printable(names[i]) + " twice");
+  }
+  if (const auto flag = text_field(row, "is_superuser")) {
+    const std::string word = lower_case(*flag);
+    if (word == "true" || word == "1" || word == "false" || word == "0")
+      row["is_superuser"] = word == "true" || word == "1";
+  }
+  return read_user_object(row);
+}
+
+Result<> read_csv(CsvHead head, UserList& into) {
+  for (size_t line = head.line + 1; !head.rows.empty();) {
+    const std::string where = "line " + std::to_string(line);
+    const ByteView before = head.rows;
+    const auto cells = take_row(head.rows, head.separator);
+    line += static_cast<size_t>(std::ranges::count(before.substr(0, before.size() - head.rows.size()), '\n'));
+    if (!cells) return bad_user(where + ": " + cells.error().detail);
+    if (!std::ranges::all_of(*cells, &std::string::empty)) PH_TRY(into.add(where, user_of_row(head.names, *cells)));
+  }
+  return {};
+}
+
+// --- JSON
+
+Result<> read_json(ByteView text, UserList& into) {
+  boost::system::error_code failed;
+  json::parse_options options;
+  options.allow_comments = options.allow_trailing_commas = true;
+  json::stream_parser parser({}, options);
+  const size_t used = parser.write(text, failed);
+  if (!failed) parser.finish(failed);
+  if (failed)
+    return bad_user("line " + std::to_string(1 + std::ranges::count(text.substr(0, used), '\n')) +
+                    ": no valid JSON: " + failed.message());
+  const json::value document = parser.release();
+  const json::value* list = &document;
+  for (const char* name : {"users", "data"})
+    if (const json::value* inner = document.is_object() ? document.get_object().if_contains(name) : nullptr)
+      list = inner;
+  if (!list->is_array()) return bad_user("the JSON must be an array of users");
+  size_t number = 0;
+  for (const json::value& each : list->get_array())
+    PH_TRY(into.add("user " + std::to_string(++number),
+                    each.is_object() ? read_user_object(each.get_object()) : bad_user("it is no object")));
+  return {};
+}
+
+}  // namespace
+
+Result<ImportedUser> read_user_object(const json::object& from) {
+  const std::string unknown = unknown_member(from, {"user_id", "password", "password_hash", "salt", "is_superuser",
+                                                    "scram", "algorithm", "iterations", "origin"});
+  if (!unknown.empty()) return bad_user("a user has no `" + printable(unknown) + "`");
+  for (const char* name : {"user_id", "password", "password_hash", "salt"})
+    if (from.contains(name) && !text_field(from, name) && !from.at(name).is_null())
+      return bad_user(std::string(name) + " must be a text");
+  ImportedUser out{text_field(from, "user_id").value_or(""), {}, text_field(from, "password")};
+  const json::value* const superuser = from.if_contains("is_superuser");
+  if (superuser && !superuser->is_bool()) return bad_user("is_superuser must be true or false");
+  out.user.superuser = superuser && superuser->get_bool();
+  const auto hash = text_field(from, "password_hash");
+  if (out.password) {
+    if (hash) return bad_user("password and password_hash exclude each other");
+    if (out.password->empty() || out.password->size() > UINT16_MAX) return bad_user("a password has 1 to 65535 bytes");
+    return out;
+  }
+  if (!hash) return bad_user("password_hash is missing");
+  auto parsed = foreign_hash(*hash, text_field(from, "salt").value_or(""));
+  if (!parsed) return bad_user("password_hash: " + parsed.error().detail);
+  out.user.hash = std::move(*parsed);
+  if (const auto scram = text_field(from, "scram")) {
+    out.user.scram = parse_scram_secret(*scram);
+    if (!out.user.scram) return bad_user("scram cannot be read");
+  }
+  return out;
+}
+
+Result<std::vector<ImportedUser>> parse_user_file(ByteView text) {
+  UserList list;
+  const ByteView begin = text.substr(std::min(text.find_first_not_of(" \t\r\n"), text.size()));
+  auto entries = parse_password_file(text);
+  if (entries) {
+    for (auto& [name, hash] : *entries) PH_TRY(list.add(name, ImportedUser{name, {std::move(hash), {}, false}}));
+  } else if (begin.starts_with('[') || begin.starts_with('{')) {
+    PH_TRY(read_json(text, list));
+  } else if (auto head = find_head(text)) {
+    PH_TRY(read_csv(std::move(*head), list));
+  } else {
+    return bad_user(entries.error().detail + (text.contains(':') ? "" : "; a CSV file needs a head with user_id"));
+  }
+  std::vector<ImportedUser> out = list.take();
+  if (out.empty()) return bad_user("it has no users");
+  return out;
+}
+
+}  // namespace ph::security

@@ -1,0 +1,11 @@
+// The keys of [[listener]].
+#pragma once
+
+#include "core/settings/key.h"
+#include "core/settings/settings.h"
+
+namespace ph::settings {
+
+const Table<Listener>& listener_table();
+
+}  // namespace ph::settings
