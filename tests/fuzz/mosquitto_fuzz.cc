@@ -5,6 +5,7 @@
 
 #include "core/migrate/mosquitto.h"
 #include "core/migrate/mosquitto_access.h"
+#include "core/migrate/mosquitto_dynsec.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   using namespace ph;
@@ -14,7 +15,8 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
                                         return std::vector<std::string>{"a.conf"};
                                       }};
   static_cast<void>(migrate::convert_mosquitto("mosquitto.conf", files));
-  static_cast<void>(migrate::read_mosquitto_acl(text));
+  if (const auto acl = migrate::read_mosquitto_acl(text)) migrate::rules_for_api(*acl), migrate::rules_for_config(*acl);
+  static_cast<void>(migrate::read_dynamic_security(text));
   static_cast<void>(migrate::read_mosquitto_passwords(text));
   return 0;
 }
