@@ -273,6 +273,8 @@ Excuse Excuses::uncounted(Nodes from, Nodes to, const Publication& m) const {
   for (const Interval& crash : faults_.intervals(Faults::kProcess, from))
     if (waits.overlaps({crash.from, faults_.calm(from | to, crash.until)})) return &limit::kUncounted;
   if (m.qos < 2 || !faults_.struck(Faults::kFailover, from | to, waits)) return nullptr;
+  if (m.sent > 1 && faults_.struck(Faults::kFailover, from, waits) && faults_.struck(Faults::kFailover, to, waits))
+    return &limit::kTwoFailovers;
   for (Nodes node = 1; node <= run_.nodes; node <<= 1)
     for (const Interval& stand_in : faults_.intervals(Faults::kStandIn, node))
       if (stand_in.overlaps(waits) &&

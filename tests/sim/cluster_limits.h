@@ -53,6 +53,8 @@ inline constexpr Limit kUncounted{"counter lost in a crash", "cluster/docs/READM
                                   "lost uncounted if the publisher's node dies"};
 inline constexpr Limit kStandInCounter{"counter of a stand-in", "replica/docs/failover.md",
                                        "if the successor crashes before"};
+inline constexpr Limit kTwoFailovers{"counter in two failovers", "replica/docs/failover.md",
+                                     "the memory sessions of a second node that has failed over"};
 inline constexpr Limit kAtLeastOnce{"QoS 1 repeats", "broker/docs/durability.md",
                                     "QoS 1 is sent at once, because it may repeat"};
 inline constexpr Limit kEventCopies{"event of several nodes", "cluster/docs/routing.md",

@@ -431,7 +431,11 @@ std::vector<std::string> EventPlane::run() {
   if (shape_.tight_disks) world_.after(1s, nullptr, [this] { tight_disk(); });
   if (shape_.disk_faults) world_.after(1s, nullptr, [this] { failing_disk(); });
   loading_ = true;
-  if (shape_.reloads) world_.after(1s, nullptr, [this] { reload(); });
+  if (shape_.reloads)
+    world_.after(1s, nullptr, [this] {
+      for (const auto& [name, node] : nodes()) node->reload();  // the later ones are drawn, and may miss a node
+      reload();
+    });
   if (shape_.forgets) world_.after(1s, nullptr, [this] { give_up(); });
   for (const Instant end = world_.now() + shape_.load + 5s; world_.now() < end && complaints_.empty();) {
     world_.run_for(1s);
