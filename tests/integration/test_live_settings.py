@@ -1,5 +1,5 @@
 """Every key of the configuration reference is changed in a running node by SIGHUP. The node then uses the new value,
-except for keys that need a restart by the reference, and no client is disconnected."""
+except for keys that need a restart by the reference, and a client is disconnected only if the node now refuses it."""
 import asyncio
 import copy
 import http.client
@@ -10,10 +10,10 @@ import signal
 import subprocess
 import tomllib
 
-import mqtt
 import pytest
 import toml_text
 from crowd import Crowd
+from mqtt_wire import CONNACK, alive, connect_packet, open_tcp, read
 from node import UnixConnection
 from test_tls import Authority
 from waiting import patience, wait_until
@@ -78,6 +78,19 @@ def subscription(port, key):
     return edit
 
 
+def in_realm(key, value):
+    """Returns a change that adds a realm, and sets the key. Realms exclude [broker.http_authz]."""
+    def edit(tables):
+        del tables["broker"]["http_authz"]
+        tables["broker"].update(authz={"reads": "delivery"}, realm=[{"name": "plant"}])
+        path, name = key.rsplit(".", 1)
+        if path == "listener":  # the client of the first listener would be disconnected
+            tables["listener"].insert(0, {"bind": "127.0.0.2:" + tables["listener"][0]["bind"].split(":")[1]})
+        table_at(tables, path)[name] = value
+        return value
+    return edit
+
+
 class Everything:
     """A node with each table of the reference; the first row of each array is the one that changes."""
 
@@ -94,6 +107,7 @@ class Everything:
             (folder / name).write_text("correct horse battery staple\n")
         (folder / "jwks.json").write_text('{"keys": [{"kty": "oct", "k": "c2VjcmV0"}]}')
         subprocess.run(["openssl", "pkey", "-in", str(key), "-pubout", "-out", str(folder / "jwt.pem")], check=True)
+        self.has_tls13 = b"libmbedtls.so.14" not in net.program.read_bytes()  # mbedTLS 2.28
         self.copies = {}
         for path in (authority.ca, cert, key, authority.crl):
             self.copies[path] = folder / f"copy-{path.name}"
@@ -164,6 +178,16 @@ class Everything:
             "listener.certificate_as": {"certificate_as": "username", "tls": True},
             "listener.certificate_field": {"certificate_field": "dns", "certificate_as": "username", "tls": True},
             "listener.mountpoint": "tenants/b/",
+            "listener.tls_profile": {"tls_profile": "strict", "tls": True},
+            "listener.tls_version_min": {"tls_version_min": "1.3" if self.has_tls13 else "1.2", "tls": True},
+            **{f"listener.{name}": {"tls": True, **{one: str(path) for one, path in tls.items()}} for name in tls},
+            **{key: in_realm(key, value) for key, value in {
+                **dict.fromkeys(("listener.realm", "broker.user.realm", "broker.psk_identity.realm", "broker.acl.realm"), "plant"),
+                "broker.authz.reads": "both", "broker.realm.name": "other", "broker.realm.password_file": str(folder / "users2"),
+                "broker.realm.no_match": "deny", "broker.realm.on_deny": "disconnect", "broker.realm.default_rules": False,
+                "broker.realm.reads": "both", "broker.realm.rules_see_mountpoint": True}.items()},
+            "broker.jwt.jwks_url": f"http://127.0.0.1:{self.port()}/keys",
+            "broker.jwt.jwks_ca": str(tls["ca"]),
             **{f"tls.{key}": str(self.copies[path]) for key, path in tls.items()},
             "api.socket": str(self.node.folder / "api2.sock"),
             "api.bind": f"127.0.0.1:{self.port()}",
@@ -243,18 +267,33 @@ def reload(node, tables, api):
     return report().get("error"), tomllib.loads(api.get("/api/v5/configs"))
 
 
+def session(port):
+    client = open_tcp(port)
+    client.sendall(connect_packet("stays"))
+    assert read(client, 4) == CONNACK
+    return client
+
+
+def answers(client):
+    try:
+        return alive(client) and alive(client)  # the worker may get the reload after the first ping
+    except ConnectionError:
+        return False
+
+
 def test_each_key(everything):
     node = everything.node
     keys = reference(node.command("config", "reference").stdout)
     node.start()
     api = Api(node)
-    client = mqtt.Client(node.mqtt_port, "stays")
-    known, wrong = everything.changes(), []
+    client = None
+    known, wrong, disconnecting = everything.changes(), [], set()
     for key, (facts, example) in keys.items():
         path, name = key.rsplit(".", 1)
         if path.startswith("system"):  # for the machine, not for the node
             continue
         error, before = reload(node, node.tables, api)
+        client = client or session(node.mqtt_port)
         old = table_at(before, path).get(name)
         new = known[key] if key in known else example if old is None else another(facts, old)
         tables, new = change(node.tables, key, new)
@@ -262,10 +301,14 @@ def test_each_key(everything):
         expected = old if NEEDS_RESTART in facts else SECRETS.get(key, new)
         if error or refused or table_at(after, path).get(name) != expected:
             wrong.append((key, new, error or refused, table_at(after, path).get(name)))
+        if not answers(client):
+            disconnecting.add(key)
+            client = None
     assert not wrong, "\n".join(map(str, wrong))
-    client.publish("alive", b"", 1)
-    client.close()
-    assert node.status()["mqtt"]["connections_in"] == 1, "no client had to connect again"
+    with_tls = "tls psk tls_profile tls_version_min ca cert key crl client_certificate certificate_as certificate_field"
+    for_logins = "allow_anonymous proxy_protocol clientid_prefix username_as_clientid"  # a proxy ends anonymous logins
+    refusing = {f"listener.{name}" for name in f"{with_tls} {for_logins}".split()}
+    assert not disconnecting ^ refusing, str(disconnecting ^ refusing)
     node.stop()
 
 
@@ -277,7 +320,7 @@ SECTIONS = [
     "broker.mqueue_messages_max", "broker.durability", "broker.shared_strategy", "broker.rewrite.to",
     "broker.auto_subscribe.qos", "broker.authn.order", "broker.psk.file", "broker.psk_identity.key",
     "broker.jwt.secret_file", "broker.http.url", "broker.http_authz.url", "broker.user.username",
-    "broker.authz.no_match", "broker.acl.username", "broker.flapping_detect.enable",
+    "broker.authz.no_match", "broker.realm.name", "broker.acl.username", "broker.flapping_detect.enable",
     "broker.overload_protection.memory_max", "cluster.ack_policy"]
 
 

@@ -134,7 +134,7 @@ def test_alternative_names_become_user_name_or_client_id(gateway, program, tmp_p
 
 # --- reload
 
-def test_users_and_keys_are_read_again_and_nobody_is_dropped(gateway, subscribe, tmp_path):  # noqa: F811
+def test_users_and_keys_are_read_again_and_clients_with_old_ones_are_dropped(gateway, subscribe, tmp_path):  # noqa: F811
     users, keys, secret = tmp_path / "passwd", tmp_path / "psk", tmp_path / "secret"
     passwd(users, {"ann": "a", "bob": "b"})
     secret.write_text("one\n")
@@ -146,15 +146,13 @@ def test_users_and_keys_are_read_again_and_nobody_is_dropped(gateway, subscribe,
     users.write_text(f"ann:{hash_of(tmp_path, 'ann2', 'a')}\n" + users.read_text())
     secret.write_text("two\n")
     assert "configuration_reloaded" in reload(node)
-    # Ann's hash is another one: she has to log in again, and does; Bob is gone; a client with a token stays.
+    # Ann's hash is another one: she has to log in again, and does; Bob is gone, and so is the key of the token.
     assert pub(node, "t/1", "carol:c", message="new")[0] == 0
     assert refused(pub(node, "t/1", "bob:b"))
-    told.wait("t/1 new")
-    assert not bob.has("t/1 new")
+    wait_until(lambda: told.process.poll() is not None, SECONDS, told.text)
+    assert not bob.has("t/1 new") and not told.has("t/1 new")
     assert refused(pub(node, "t/1", "x:" + token({"sub": "s", "exp": time.time() + 600}, hs(b"one"), "HS256")))
     assert pub(node, "t/1", "x:" + token({"sub": "s", "exp": time.time() + 600}, hs(b"two"), "HS256"), message="newer")[0] == 0
-    told.wait("t/1 newer")
-    assert told.text().count("sending CONNECT") == 1
     ann.end()
     # A file that is wrong changes nothing.
     good = users.read_text()
@@ -166,10 +164,10 @@ def test_users_and_keys_are_read_again_and_nobody_is_dropped(gateway, subscribe,
 
 def test_pre_shared_keys_are_read_again(gateway, subscribe, tmp_path):  # noqa: F811
     file = tmp_path / "psk"
-    file.write_text(f"a:{KEY}\nb:{KEY}\n")
+    file.write_text(f"a:{KEY}\nb:{KEY}\nd:{KEY}\n")
     node = gateway({"psk": {"file": file}}, {"psk": True, "allow_anonymous": False})
-    sub = subscribe(node, "t", more=psk("a"))
-    file.write_text(f"a:{OTHER}\nc:{KEY}\n")
+    changed, removed, sub = (subscribe(node, "t", more=psk(identity)) for identity in "abd")
+    file.write_text(f"a:{OTHER}\nc:{KEY}\nd:{KEY}\n")
     assert "configuration_reloaded" in reload(node)
     assert pub(node, "t", None, "5", 1, "1", *psk("c"))[0] == 0
     sub.wait("t 1")
@@ -178,6 +176,7 @@ def test_pre_shared_keys_are_read_again(gateway, subscribe, tmp_path):  # noqa: 
         assert pub(node, "t", None, "5", 1, "2", *psk(identity, key))[0] != 0
     assert pub(node, "t", None, "5", 1, "3", *psk("a", OTHER))[0] == 0
     sub.wait("t 3")
+    assert not changed.has("t 3") and not removed.has("t 3")
 
 
 def test_users_and_rules_of_the_file_are_live(gateway, subscribe, tmp_path):  # noqa: F811

@@ -64,15 +64,16 @@ def test_a_revoked_gateway_stops_sending_at_the_reload(program, net, authority):
         return set(readers.lines(center.events_dir, "clicks"))
     send("before")
     wait_until(lambda: len(arrived()) == 2, 30, arrived)
+    ends = [edge.log().count("upstream_disconnected") for edge in edges]  # an edge may start before the center
     pki(program, "revoke", authority.folder, "stolen")
     center.tables["tls"]["crl"] = authority.crl
     center.write_config()
     assert "configuration_reloaded" in reload(center)
-    edges[0].wait_log("upstream_disconnected")
+    wait_until(lambda: edges[0].log().count("upstream_disconnected") > ends[0], 30, edges[0].log)
     send("after")
     wait_until(lambda: b"honest after" in arrived(), 30, arrived)
     holds_for(lambda: b"stolen after" not in arrived(), 1)
-    assert "upstream_disconnected" not in edges[1].log()
+    assert edges[1].log().count("upstream_disconnected") == ends[1]
 
 
 def test_a_sender_leaves_a_revoked_receiver(program, net, authority):  # noqa: F811

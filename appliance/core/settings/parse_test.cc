@@ -594,6 +594,10 @@ TEST(Reference, is_valid_as_it_is_and_with_every_setting_switched_on) {
     ASSERT_NE(one_of_two, std::string::npos);
     all.insert(one_of_two + 1, "#");
   }
+  all.replace(all.find("\ntls = false"), 12, "\ntls = true");  // for the certificate of the listener
+  // Realms exclude [broker.http_authz].
+  all = without_sections(all, "broker.realm");
+  for (size_t key = all.find("\nrealm = "); key != all.npos; key = all.find("\nrealm = ")) all.insert(key + 1, "#");
   // The upstream has the default protocol, and no keys of others.
   all = without_sections(all, "upstream.subscribe");
   const size_t begin = all.find("\n[[upstream]]\n"), end = all.find("\n[", begin + 2);

@@ -67,7 +67,7 @@ TEST_F(AccessApiTest, users_live_through_their_verbs) {
   EXPECT_EQ(ask("DELETE", users("/a%20b")), "204 ");
   EXPECT_EQ(ask("DELETE", users("/a%20b")).substr(0, 3), "404");
   EXPECT_EQ(ask("POST", std::string(kImportPath), "{\"users\":[" + user("x") + "," + user("y") + "]}"),
-            "200 {\"imported\":2}");
+            R"(200 {"imported":2,"total":2,"success":2,"override":0,"skipped":0,"failed":0})");
   EXPECT_EQ(ask("POST", std::string(kImportPath), "{\"users\":[" + user("z") + "," + user("a:b") + "]}").substr(0, 3),
             "400");
   EXPECT_FALSE(store_.users().contains("z"));

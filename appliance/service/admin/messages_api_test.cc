@@ -112,7 +112,7 @@ TEST_F(MessagesApiTest, publishes_nothing_of_an_invalid_request) {
                             R"({"topic":"a/#","payload":""})",
                             R"({"topic":"","payload":""})",
                             R"({"topic":"$SYS/x","payload":""})",
-                            R"({"topic":"$delayed/5/x","payload":""})",
+                            R"({"topic":"$delayed/5/$SYS/x","payload":""})",
                             R"({"topic":"t","payload":"","qos":3})",
                             R"({"topic":"t","payload":"","qos":"1"})",
                             R"({"topic":"t","payload":"","retain":1})",

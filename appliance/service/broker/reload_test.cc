@@ -136,13 +136,17 @@ TEST_P(BrokerReload, options_of_a_listener_change_for_its_clients) {
   connect("id=a");
   MqttClient& a = *last;
   options.listeners[0].messages_rate = 10;
-  options.listeners[0].allow_anonymous = false;
   ASSERT_TRUE(reload());
-  EXPECT_THAT(connect("id=b"), HasSubstr("not_authorized"));
   for (int i = 1; i <= 30; ++i) a.send("publish topic=t payload=x");
   rig().run();
   EXPECT_GE(rig().broker->stats().throttled, 1U);
   EXPECT_FALSE(a.closed());
+  connect("id=anonymous");
+  MqttClient& anonymous = *last;
+  options.listeners[0].allow_anonymous = false;
+  ASSERT_TRUE(reload());
+  EXPECT_THAT(connect("id=b"), HasSubstr("not_authorized"));
+  EXPECT_TRUE(anonymous.closed());
 }
 
 TEST_P(BrokerReload, an_address_in_use_changes_nothing) {
