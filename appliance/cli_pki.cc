@@ -98,8 +98,11 @@ int revoke(const PkiOptions& o) {
   const io::PkiRevocation& r = o.revocation;
   if (int{!r.name.empty()} + int{!r.certificate_file.empty()} + int{!r.serial.empty()} != 1)
     return report_error(kInvalid, {"cli.bad_input", "give one of NAME, --cert and --serial"});
+  const auto revoked = io::pki_revoke(o.directory, r);
+  if (revoked && revoked->front().name.empty())
+    fmt::print(stderr, "note: the authority has no record of this serial number; check that it is the right one\n");
   return print_certificates(
-      o, io::pki_revoke(o.directory, r),
+      o, revoked,
       "Copy " + io::pki_list_file(o.directory) + " to each node, name it in `crl` of [tls], and reload the node.\n");
 }
 

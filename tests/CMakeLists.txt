@@ -90,6 +90,7 @@ if(PH_TESTS)
   # One ctest entry per file of scripts, or several that run side by side (PH_PART in conftest.py). These tests mostly wait for
   # processes, so each takes one slot. This list has the longest files, which ctest starts before the others.
   set(parts_of_integration.access 2)
+  set(parts_of_integration.mosquitto_differential 3)
   set(parts_of_integration.agent_modes 1)
   set(parts_of_integration.agent_rotation 5)
   set(parts_of_integration.cluster_members 3)

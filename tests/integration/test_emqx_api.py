@@ -27,7 +27,8 @@ def test_a_disabled_key_is_refused_until_it_is_enabled(served):  # noqa: F811
 
 
 def test_a_field_that_could_restrict_rights_is_never_ignored(served):  # noqa: F811
-    for field in ({"enable": "false"}, {"role": "publisher"}, {"role": ["viewer"]}, {"expired_at": 1}, {"scopes": ["read"]}):
+    for field in ({"enable": "false"}, {"role": "publisher"}, {"role": ["viewer"]}, {"expired_at": 1}, {"scopes": ["read"]},
+                  {"expired": True}):
         assert served.api.ask("POST", "/api/v5/api_key", {"name": "k", **field})[0] == 400, field
     for field in ({"enable": False}, {"expire_at": 1}, {"is_superuser": "false"}):
         user = {"user_id": "u", "password": "p", **field}

@@ -200,6 +200,9 @@ def test_clients_get_the_same_answers_from_both_brokers(net, tmp_path):
         logins = [("ann", None), ("ann", "wrong"), ("bob", None), ("old", "o"), ("old", "x"), ("nobody", "x"), ("", None)]
         for user, password in logins:
             assert (theirs.login(user, password) == 0) == (ours.login(user, password) == 0), user
+        ann = ours.client("ann", "prefixes")
+        assert ann.subscribe([("$queue/plant/a", 0), ("$exclusive/plant/a", 0), ("$share/g/plant/a", 0)]) == [128, 128, 0]
+        ann.close()
         expected = theirs.published(["ann", "bob", ""])
         assert len(expected) > 5 and expected == ours.published(["ann", "bob", ""])
         for user, filters in {"ann": ["plant/a/#", "commands/#", "devices/ann-1/state", "devices/ann-1/last"],

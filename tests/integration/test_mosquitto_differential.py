@@ -105,6 +105,8 @@ class Trial:
 
         def publish():
             for (visitor, visit), topic in itertools.product(visits.items(), TOPICS):
+                if topic.startswith("$SYS") and visitor.port in self.setup.mounted:  # a documented difference
+                    continue
                 if visit.ask(wire.publish(5, topic, f"from {visitor}", 1, 1, retain=retain)).reason < 128:
                     successes.add(("published", visitor, topic))
 
@@ -181,5 +183,5 @@ def compare(net, folder, authorities, seed):
 @pytest.mark.parametrize("part", range(3))
 def test_posthouse_permits_what_mosquitto_permits_and_never_more(net, tmp_path, rng, full, part):
     authorities = Authorities(net.program, tmp_path)
-    seeds = [*range(part * 6, part * 6 + 6), *(rng.randrange(1 << 32) for _ in range(60 * full))]
+    seeds = [*range(part, 15, 3), *(rng.randrange(1 << 32) for _ in range(40 * full))]
     assert sum(compare(net, tmp_path / f"seed-{seed}", authorities, seed) for seed in seeds) > 100

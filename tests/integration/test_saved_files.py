@@ -85,6 +85,15 @@ def test_a_deny_rule_behind_four_mebibytes_is_imported(gateway, tmp_path):  # no
     assert try_connect(node, "c").subscribe(["secret", "other"]) == [0x87, 0]
 
 
+def test_a_deny_rule_that_a_present_rule_would_overrule_is_refused(gateway):  # noqa: F811
+    node, first = gateway(), b"user ann\ntopic a/#\ntopic deny a/old\n"
+    for _ in range(2):
+        verb(node, "acl", "import", "-", given=first)
+    assert "`deny a/new` would have no effect" in verb(node, "acl", "import", "-", given=first + b"topic deny a/new\n", code=2)
+    assert "no-break space" in verb(node, "acl", "import", "-", given="topic deny\u00a0a\n".encode(), code=2)
+    assert "not UTF-8" in verb(node, "users", "import", "-", given=b"user_id;password\nu;p\xe4\n", code=2)
+
+
 @pytest.mark.parametrize("words", [["users", "import", "-"], ["acl", "import", "-"], ["publish", "t"], ["restore"],
                                    ["users", "add", "x", "--stdin"]])
 def test_an_endless_input_is_refused(gateway, words):  # noqa: F811

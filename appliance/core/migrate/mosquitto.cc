@@ -79,6 +79,11 @@ class MosquittoConverter {
     toml_.table("[broker]");
     const std::string expiry = o.text("persistent_client_expiration");
     toml_.key("session_expiry", "\"" + std::to_string(expiry.empty() ? kDaysMax : days(expiry)) + "d\"");
+    toml_.note(
+        "a session belongs to its user: others are refused with its client id until `posthouse clients remove` ends "
+        "it");
+    toml_.key("delayed_max", "0");
+    toml_.note("with a higher number, clients could publish to TOPIC through $delayed/SECONDS/TOPIC");
     if (o.flag("allow_duplicate_messages", true)) toml_.key("overlapping_subscriptions", "\"each\"");
     count(o, "max_inflight_messages", "inflight_max", 65'535);
     count(o, "max_queued_messages", "mqueue_messages_max", 10'000'000);
@@ -111,7 +116,7 @@ class MosquittoConverter {
     toml_.key("packet_max", most == 0 ? "\"1MiB\"" : bytes(std::clamp(most, kPacketMin, kPacketMax)));
     if (most == 0) toml_.note("packets had no limit; clients that send larger ones are disconnected");
     if (payload > 0)
-      toml_.note("`message_size_limit` becomes a limit of the whole packet, with room for topic and properties");
+      toml_.note("`message_size_limit` becomes a limit of the whole packet, with 64 KiB more for topic and properties");
   }
 
   void of_all_listeners(std::string_view option, std::string_view key, int64_t most) {

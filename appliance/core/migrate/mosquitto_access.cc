@@ -38,6 +38,8 @@ std::string add_topic(MosquittoTopics& topics, std::string_view rest) {
   const bool tab = rest.find('\t') < rest.find(' ');
   const std::string_view first = take_word(rest);
   if (first.empty()) return "no topic";
+  if (first.contains("\xC2\xA0"))
+    return "it has a no-break space (U+00A0), which is part of the topic; write a plain space";
   if (tab)
     return "a tab follows \"" + std::string(beginning(first, 64)) +
            "\", which makes it part of the topic; write a space";

@@ -133,6 +133,14 @@ void write_realm(const MosquittoRealm& realm, bool alone, TomlOutput& to) {
   for (const std::string& note : realm.rules.notes) to.note(note);
   if (restricted && !dynamic)
     to.note("a shared subscription is refused if it includes a topic that the client may not read");
+  if (restricted) {
+    to.note("a client is refused if it may not publish its will; Mosquitto drops the will later");
+    write_rule({.permission = security::Permission::deny,
+                .action = security::Action::subscribe,
+                .topics = {{"$queue/#"}, {"$exclusive/#"}}},
+               realm, to);
+    to.note("without this rule, these prefixes would subscribe to the topics behind them");
+  }
   for (const security::Rule& rule : realm.rules.rules) write_rule(rule, realm, to);
   // Without a rule, a bridge may publish its state.
   if (restricted)

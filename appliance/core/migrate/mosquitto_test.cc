@@ -76,7 +76,7 @@ use_identity_as_username true
   EXPECT_THAT(t, HasSubstr("bind = \":9001\"\nprotocol = \"ws\"\npath = \"/mqtt\"\n"));
   EXPECT_THAT(t, HasSubstr("mountpoint = \"web/\"\n"));
   EXPECT_THAT(t, HasSubstr("bind = \"[::1]:1884\"\n"));
-  EXPECT_THAT(t, HasSubstr("the listener at the Unix socket 0 /run/mosquitto.sock has no equivalent"));
+  EXPECT_THAT(t, HasSubstr("the listener at the Unix socket /run/mosquitto.sock has no equivalent"));
   EXPECT_THAT(t, HasSubstr("client_certificate = \"required\"\ncertificate_as = \"username\"\n"));
   EXPECT_THAT(t, HasSubstr("ca = \"/etc/ca.crt\"\ncert = \"/etc/node.crt\"\nkey = \"/etc/node.key\"\n"));
 }

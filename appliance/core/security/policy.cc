@@ -226,6 +226,11 @@ bool Access::may_subscribe(ByteView filter) const {
   if (reads == Reads::subscription) return decide(subject, Action::subscribe);
   if (reads == Reads::both)
     return decide(filter, Action::subscribe) && (plain || ruling(filter, Action::subscribe) != Ruling::deny);
+  const auto denies_prefix = [&](const Line& line) {
+    return line.action == Action::subscribe && line.permission == Permission::deny && !line.every &&
+           covers(line.filter, filter);
+  };
+  if (!plain && std::ranges::any_of(lines_, denies_prefix)) return false;
   // A member of a group, or the owner of a filter, would take messages that nobody gets then.
   if (!plain)
     return decide(subject, Action::receive) && std::ranges::none_of(lines_, [&](const Line& line) {

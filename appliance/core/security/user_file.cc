@@ -6,6 +6,7 @@
 
 #include "base/printable.h"
 #include "base/saved_text.h"
+#include "base/utf8.h"
 #include "core/security/json_field.h"
 
 namespace ph::security {
@@ -176,9 +177,10 @@ Result<ImportedUser> read_user_object(const json::object& from) {
   if (out.password) {
     if (hash) return bad_user("password and password_hash exclude each other");
     if (out.password->empty() || out.password->size() > UINT16_MAX) return bad_user("a password has 1 to 65535 bytes");
+    if (!is_utf8(*out.password)) return bad_user("the password is not UTF-8; save the file as \"CSV UTF-8\"");
     return out;
   }
-  if (!hash) return bad_user("password_hash is missing");
+  if (!hash) return bad_user("password or password_hash is missing");
   auto parsed = foreign_hash(*hash, text_field(from, "salt").value_or(""));
   if (!parsed) return bad_user("password_hash: " + parsed.error().detail);
   out.user.hash = std::move(*parsed);

@@ -427,7 +427,9 @@ void check_rule(const Value& table, Rule& rule, security::Reads reads, Diagnosti
     out.error(table.place, "a rule with `action = \"receive\"` has no effect with `reads = \"subscription\"`",
               "set `reads` in [broker.authz], or write \"subscribe\"");
   const Entry* const topics = table.find("topics");
-  if (!topics || (reads == security::Reads::both && rule.action == security::Action::subscribe)) return;
+  const bool sees_prefix =
+      reads == security::Reads::both || (reads == security::Reads::delivery && rule.permission == Permission::deny);
+  if (!topics || (sees_prefix && rule.action == security::Action::subscribe)) return;
   for (const Value& item : topics->value.items)
     if (const ByteView subject = security::subject_of(item.text); subject.size() != item.text.size())
       out.error(item.place, "`broker.acl.topics`: " + in_quotes(item.text.substr(0, 80)) + " fits nothing",

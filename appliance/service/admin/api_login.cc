@@ -71,6 +71,8 @@ Result<> read_key(const json::object& from, WallTime now, ApiKey& key) {
   const std::string unknown = security::unknown_member(
       from, {"name", "role", "desc", "expired_at", "enable", "api_key", "expired", "created_at", "extra"});
   if (!unknown.empty()) return invalid("a key has name, role, desc, expired_at and enable, but no " + unknown);
+  if (from.contains("expired") && from.at("expired") == true)
+    return invalid("a key cannot be set to expired; use enable or expired_at");
   if (const json::value* const enable = from.if_contains("enable")) {
     if (!enable->is_bool()) return invalid("enable is true or false");
     key.enabled = enable->get_bool();
