@@ -104,6 +104,9 @@ def test_a_node_without_a_quorum_uses_its_own_timer_and_its_stored_copy(make_clu
     cluster.heal()
     wait_states(a, a="current", b="current", c="current")
     assert (limit_of(c), history(c)) == (11, ["applied"])
+    # The cut was a failover of c, after which it needs new tables of the others.
+    c.wait_log("(?s)cluster_shard_replaced.*cluster_node_ready", 60)
+    cluster.wait_replicas()
     for node in cluster:
         node.kill()
     c.start(60)
