@@ -67,7 +67,7 @@ def test_users_of_emqx_are_imported(gateway, tmp_path):  # noqa: F811
                             check=True).stdout
     files = {"csv": f"Users of plant 1;;;\n;;;\nuser_id;password_hash;salt;is_superuser\n\nb;{bcrypt};;FALSE\n;;;\n"
                     f"s;{hashlib.sha256(b'saltone').hexdigest()};salt;FALSE\n",
-             "json": json.dumps([{"user_id": "p", "password": "one", "is_superuser": False}], indent=2)}
+             "json": json.dumps([{"user_id": "p", "password": "one", "is_superuser": False, "remarks": "hall 2"}], indent=2)}
     for name, text in files.items():
         (tmp_path / name).write_bytes(FORMS["windows"](text))
         verb(node, "users", "import", tmp_path / name)

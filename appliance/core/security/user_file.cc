@@ -163,8 +163,10 @@ Result<> read_json(ByteView text, UserList& into) {
 }  // namespace
 
 Result<ImportedUser> read_user_object(const json::object& from) {
-  const std::string unknown = unknown_member(from, {"user_id", "password", "password_hash", "salt", "is_superuser",
-                                                    "scram", "algorithm", "iterations", "origin"});
+  const std::string unknown = unknown_member(
+      from,
+      {"user_id", "password", "password_hash", "salt", "is_superuser", "scram", "algorithm", "iterations", "origin",
+       /* free text: */ "comment", "comments", "description", "note", "notes", "remark", "remarks"});
   if (!unknown.empty()) return bad_user("a user has no `" + printable(unknown) + "`");
   for (const char* name : {"user_id", "password", "password_hash", "salt"})
     if (from.contains(name) && !text_field(from, name) && !from.at(name).is_null())
