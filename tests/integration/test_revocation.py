@@ -7,6 +7,7 @@ import pytest
 import readers
 import writers
 from mqtt_wire import alive, client_context, open_tls, read_all
+from old_certificate import issue_without_role
 from test_api import Api, add_key
 from test_tls import authority, gateway, publish, reload, session  # noqa: F401
 from waiting import holds_for, patience, wait_until
@@ -74,6 +75,23 @@ def test_a_revoked_gateway_stops_sending_at_the_reload(program, net, authority):
     wait_until(lambda: b"honest after" in arrived(), 30, arrived)
     holds_for(lambda: b"stolen after" not in arrived(), 1)
     assert edges[1].log().count("upstream_disconnected") == ends[1]
+
+
+def test_a_link_ends_with_the_table_that_admitted_its_certificate(net, authority):  # noqa: F811
+    center = net.node("center", receiver={"peer": [{"name": "edge"}]}, routes=[{"name": "all", "to": ["files"]}],
+                      tls=tls_of(authority, "center"))
+    issue_without_role(authority.folder, "edge")
+    net.edge("edge", [center], tls={"ca": authority.ca, **{key: authority.folder / f"edge.{end}" for key, end in
+                                                           (("cert", "crt"), ("key", "key"))}})
+    net.start()
+    center.wait_log("link_session_opened", 30)
+    reload(center)
+    holds_for(lambda: "link_peer_refused" not in center.log(), 1.5)
+    del center.tables["receiver"]["peer"]
+    center.write_config()
+    reload(center)
+    center.wait_log("link_peer_refused.*has no role")
+    wait_until(lambda: center.status()["receiver"]["connections"] == 0, 20)
 
 
 def test_a_sender_leaves_a_revoked_receiver(program, net, authority):  # noqa: F811

@@ -123,7 +123,8 @@ class LinkServer::Session : public port::ConnectionHandler,
   /// Returns true if the connection is no longer busy, which frees its share of the memory for others.
   bool became_idle(Instant now) { return !closing_ && memory_->look(*this, now); }
   void check_time(Instant now) {
-    if (closing_) return;
+    const Peers* const peers = server_.options_.peers;
+    if (closing_ || (ready_ && peers && peers->revision() != rules_revision_ && !keeps_node_id())) return;
     if (std::exchange(interest_due_, false)) send_interest();
     if (!ready_ && now - opened_ > limits::kHandshakeTimeout) {
       ++server_.stats_.handshake_timeouts;
@@ -302,10 +303,12 @@ class LinkServer::Session : public port::ConnectionHandler,
   }
 
   /// Claims the node id again if further ids of the same certificate have displaced it: the rights and limits of a peer
-  /// depend on the owner of its id. Returns false if the id belongs to another certificate now.
+  /// depend on the owner of its id. Returns false if the id belongs to another certificate now, or new rules refuse it.
   bool keeps_node_id() {
     Peers* peers = server_.options_.peers;
-    if (!peers || closing_ || peers->owner(hello_.node) == connection_->peer().certificate_name) return true;
+    if (!peers || closing_) return true;
+    const bool same_rules = std::exchange(rules_revision_, peers->revision()) == peers->revision();
+    if (same_rules && peers->owner(hello_.node) == connection_->peer().certificate_name) return true;
     const std::string reason = peers->refusal(hello_.node, connection_->peer());
     if (!reason.empty()) refuse(reason);
     return reason.empty();
@@ -453,6 +456,7 @@ class LinkServer::Session : public port::ConnectionHandler,
   std::shared_ptr<link::ReceiverMemory> memory_;
   std::unique_ptr<port::Connection> connection_;
   link::Hello hello_;
+  uint64_t rules_revision_ = 0;  // of Peers, at the last check
   uint64_t target_ = 0;
   Instant opened_ = server_.loop_.now();
   Instant last_input_;

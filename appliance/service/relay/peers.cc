@@ -61,6 +61,7 @@ Result<> Peers::load() {
 
 void Peers::configure(std::vector<PeerRule> rules) {
   rules_ = std::move(rules);
+  ++revision_;
   for (auto& [node, owner] : owners_) owner.rule = rule_of(owner.name);
   std::erase_if(without_role_, [this](const auto& refused) { return named(refused.first); });
 }

@@ -48,6 +48,8 @@ class Peers {
   Result<> load();
   /// Replaces the rules. They apply to connected peers from their next event on.
   void configure(std::vector<PeerRule> rules);
+  /// Changes with the rules. An open link must then ask refusal() again.
+  uint64_t revision() const { return revision_; }
 
   /// Returns the reason why a peer may not open a link with this node id; empty if it may. The peer then owns the id.
   std::string refusal(const NodeId& node, const port::Peer& peer);
@@ -76,6 +78,7 @@ class Peers {
   void remove_oldest(const NodeId& kept, const std::string& name, port::WriteBatch& entries);
 
   std::vector<PeerRule> rules_;
+  uint64_t revision_ = 0;
   port::Loop& loop_;
   port::KeyedStore& store_;
   commit::Committer& committer_;
