@@ -129,7 +129,7 @@ def test_a_partition_loses_no_message_and_no_write(make_five, device, sides, sec
 
 @long_form
 def test_two_cores_serve_everything_acknowledged_after_a_power_cut(make_five, device, rng):
-    cluster = make_five()
+    cluster = make_five(peer_timeout=None)  # after a start, a core that was never reached counts as silent
     devices = [device(node, node.name, ["t/#"]) for node in cluster]
     add_user(cluster.nodes[3], "operator")
     cluster.wait_agreed(routes=5)

@@ -336,7 +336,8 @@ Excuse Excuses::overtaking(const ClientHistory& publisher, const ClientHistory& 
   const bool unconfirmed = first.acknowledged > second.first_sent || !run_.waits_for_peers;
   if (std::popcount(from) > 1 && (disturbed || moved || unconfirmed)) return &limit::kPublisherMoved;
   // A failover moves the publisher from the stand-in, which has the spools, to the next shard of its node.
-  if (disturbed && faults_.struck(Faults::kFailover, from, {first.first_sent, second.first_sent}))
+  const Instant last_copy = second.sent > 1 ? std::min(second.acknowledged, later.receipt.at) : second.first_sent;
+  if (disturbed && faults_.struck(Faults::kFailover, from, {first.first_sent, last_copy}))
     return &limit::kPublisherFailover;
   if (first.sent > 1 && first_copy_failed(publisher, subscriber, earlier)) return &limit::kFirstCopy;
   if (first.qos == 0 && first.first_visit != second.first_visit &&
