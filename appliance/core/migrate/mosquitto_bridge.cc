@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 
+#include "base/ascii.h"
 #include "core/security/acl.h"
 
 namespace ph::migrate {
@@ -21,7 +22,7 @@ SharedTopic parse_topic(std::string_view line) {
     const std::string_view word = take_word(line);
     if (!word.empty()) *part = word == "\"\"" ? std::string_view() : word;
   }
-  for (char& c : out.direction) c = static_cast<char>(c | 0x20);  // lower case
+  out.direction = ascii_lower(out.direction);
   return out;
 }
 

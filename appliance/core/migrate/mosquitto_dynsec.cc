@@ -5,6 +5,7 @@
 #include <map>
 #include <set>
 
+#include "base/ascii.h"
 #include "codec/mqtt/text.h"
 #include "core/security/json_field.h"
 #include "core/security/password.h"
@@ -16,12 +17,6 @@ namespace json = boost::json;
 using security::Action;
 using security::Permission;
 
-std::string folded(std::string_view text) {
-  std::string out(text);
-  for (char& c : out) c = c >= 'A' && c <= 'Z' ? static_cast<char>(c + 32) : c;
-  return out;
-}
-
 /// Makes all names of members lower-case, because the plugin ignores their case. The first of two stays.
 void fold_names(json::value& value) {
   if (json::array* const items = value.if_array()) std::ranges::for_each(*items, fold_names);
@@ -29,7 +24,7 @@ void fold_names(json::value& value) {
   json::object out;
   for (auto& member : value.get_object()) {
     fold_names(member.value());
-    out.emplace(folded(member.key()), std::move(member.value()));
+    out.emplace(ascii_lower(member.key()), std::move(member.value()));
   }
   value = std::move(out);
 }
@@ -137,7 +132,8 @@ class DynsecReader {
     std::vector<const json::object*> entries;
     std::set<std::pair<std::string, std::string>> seen;
     for (const json::object* entry : objects_in(role, "acls"))
-      if (seen.emplace(folded(text_in(*entry, "acltype")), text_in(*entry, "topic")).second) entries.push_back(entry);
+      if (seen.emplace(ascii_lower(text_in(*entry, "acltype")), text_in(*entry, "topic")).second)
+        entries.push_back(entry);
     std::ranges::stable_sort(entries, {}, [](const json::object* e) { return -number_in(*e, "priority", 0); });
     constexpr std::pair<std::string_view, Action> kTypes[] = {{"publishclientsend", Action::publish},
                                                               {"publishclientreceive", Action::receive},
@@ -145,9 +141,9 @@ class DynsecReader {
                                                               {"subscribepattern", Action::subscribe}};
     for (const auto& [type, action] : kTypes)
       for (const json::object* entry : entries)
-        if (folded(text_in(*entry, "acltype")) == type) add_entry(*entry, action, type == "subscribeliteral");
+        if (ascii_lower(text_in(*entry, "acltype")) == type) add_entry(*entry, action, type == "subscribeliteral");
     for (const json::object* entry : entries)
-      if (folded(text_in(*entry, "acltype")).starts_with("unsubscribe") && !is_true(*entry, "allow"))
+      if (ascii_lower(text_in(*entry, "acltype")).starts_with("unsubscribe") && !is_true(*entry, "allow"))
         rules_.note("each client may unsubscribe");
   }
 

@@ -4,6 +4,7 @@
 #include <boost/json.hpp>
 #include <set>
 
+#include "base/ascii.h"
 #include "base/printable.h"
 #include "base/saved_text.h"
 #include "base/utf8.h"
@@ -17,12 +18,6 @@ using Cells = std::vector<std::string>;
 
 std::unexpected<Error> bad_user(std::string why) {
   return fail(errors::bad_file, std::move(why));
-}
-
-std::string lower_case(ByteView text) {
-  std::string out(text);
-  for (char& c : out) c = c >= 'A' && c <= 'Z' ? static_cast<char>(c + 32) : c;
-  return out;
 }
 
 Result<PasswordHash> foreign_hash(const std::string& text, const std::string& salt) {
@@ -98,7 +93,7 @@ std::optional<CsvHead> find_head(ByteView text) {
       ByteView rest = first;
       Cells names = take_row(rest, separator).value_or(Cells{});
       for (std::string& name : names) {
-        name = lower_case(name);
+        name = ascii_lower(name);
         std::ranges::replace(name, ' ', '_');
       }
       if (names.size() > 1 && std::ranges::count(names, "user_id") > 0) return CsvHead{names, separator, text, line};
@@ -116,7 +111,7 @@ Result<ImportedUser> user_of_row(const Cells& names, const Cells& cells) {
     if (!row.emplace(names[i], cells[i]).second) return bad_user("the head has " + printable(names[i]) + " twice");
   }
   if (const auto flag = text_field(row, "is_superuser")) {
-    const std::string word = lower_case(*flag);
+    const std::string word = ascii_lower(*flag);
     if (word == "true" || word == "1" || word == "false" || word == "0")
       row["is_superuser"] = word == "true" || word == "1";
   }
