@@ -29,7 +29,8 @@ void KeySet::configure(std::optional<KeySetOptions> options) {
     trouble_.clear();
   }
   if (!options_) return;
-  if (const auto stored = ports_.store.get(kStoredKeySet); !same_server && stored && *stored) {
+  if (same_server) return request();
+  if (const auto stored = ports_.store.get(kStoredKeySet); stored && *stored) {
     Reader in(**stored);
     if (in.sized() == options_->server.url && !use(std::string(in.rest()))) log_warn("jwks_copy_damaged", {});
   }

@@ -46,7 +46,7 @@ class Receiver {
   void stop();
   /// Applies a changed list of peers.
   void set_peers(const settings::Receiver& from);
-  /// Records of a log below `sequence` are durable at the end of every path.
+  /// These records of a log are durable at the end of every path.
   void far_reached(const std::string& log, link::Range records);
   /// The topics that this node subscribes to at its peers may have changed.
   void interest_changed();

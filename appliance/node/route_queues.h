@@ -65,8 +65,8 @@ class RouteQueues {
   /// Both return null if the target is not configured.
   const RetryQueue* retry_queue(const std::string& route, const std::string& target) const;
   spool::SegmentLog* retry_log(const std::string& route, const std::string& target) const;
-  /// Calls `reached` with a log's name and the sequence below which all of its records are durable at the end of every
-  /// path: at once, if it is known, and whenever it grows.
+  /// Calls `reached` with a log's name and a range of its records that are durable at the end of every path: at once
+  /// for the known ones, and whenever further ones are.
   void on_far(const std::function<void(const std::string& log, link::Range records)>& reached) const;
 
  private:
