@@ -127,6 +127,7 @@ class Checks {
         fail("session lost: {} at {}", client.options.name, seconds_text(v.accepted));
       exists = v.ending != Ending::session_ended;
     }
+    // A clean start discards the unfinished QoS 2 exchanges of the session [MQTT-3.1.2-4].
     const bool released = client.awaiting_release == client.of_ended_session;
     if (!client.received.empty() && broken("PUBREL", released, excuses_.missing_release(client)))
       fail("no PUBREL: for {} with packet id {}", client.options.name, *client.awaiting_release.begin());
