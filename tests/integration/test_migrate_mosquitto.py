@@ -78,7 +78,7 @@ def start_mosquitto(folder, name, text):
     conf.write_text(text + "user root\n")
     with open(log, "wb") as out:
         process = subprocess.Popen(["mosquitto", "-c", str(conf)], stdout=out, stderr=out)
-    wait_until(lambda: re.search("running|Opening ipv4", log.read_text()), 20)
+    wait_until(lambda: " running" in log.read_text(), 20, log.read_text)  # "Opening" is logged before the socket listens
     return process
 
 
