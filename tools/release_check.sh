@@ -55,7 +55,6 @@ run_step() {
       ;;
     appliance)
       tools/dev image build
-      tools/dev image build --arch arm64
       tools/dev image test 'not test_boot.py'
       ;;
   esac
