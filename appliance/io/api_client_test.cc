@@ -10,11 +10,11 @@
 
 #include "io/pki.h"
 #include "io/socket_address.h"
-#include "io/test_files.h"
-#include "io/test_network.h"
 #include "io/tls.h"
 #include "service/http/client.h"
 #include "service/http/server.h"
+#include "support/test_files.h"
+#include "support/test_network.h"
 
 namespace ph::io {
 namespace {

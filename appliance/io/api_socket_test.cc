@@ -6,7 +6,7 @@
 #include <filesystem>
 
 #include "io/loop.h"
-#include "io/test_files.h"
+#include "support/test_files.h"
 
 namespace ph::io {
 namespace {

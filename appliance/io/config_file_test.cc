@@ -9,7 +9,7 @@
 
 #include "io/clock.h"
 #include "io/pki.h"
-#include "io/test_files.h"
+#include "support/test_files.h"
 
 namespace ph::io {
 namespace {

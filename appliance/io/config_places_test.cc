@@ -9,7 +9,7 @@
 #include <cstring>
 #include <filesystem>
 
-#include "io/test_files.h"
+#include "support/test_files.h"
 
 namespace ph::io {
 namespace {

@@ -9,7 +9,7 @@
 #include <thread>
 
 #include "io/descriptor.h"
-#include "io/test_network.h"
+#include "support/test_network.h"
 
 namespace ph::io {
 namespace {

@@ -10,7 +10,7 @@
 #include <thread>
 
 #include "base/coding.h"
-#include "io/test_files.h"
+#include "support/test_files.h"
 
 namespace ph::io {
 namespace {

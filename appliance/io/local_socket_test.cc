@@ -6,8 +6,8 @@
 #include <unistd.h>
 
 #include "io/socket_address.h"
-#include "io/test_files.h"
-#include "io/test_network.h"
+#include "support/test_files.h"
+#include "support/test_network.h"
 
 namespace ph::io {
 namespace {

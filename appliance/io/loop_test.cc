@@ -12,7 +12,7 @@
 #include "io/clock.h"
 #include "io/disk_queue.h"
 #include "io/signals.h"
-#include "io/test_network.h"
+#include "support/test_network.h"
 
 namespace ph::io {
 namespace {

@@ -10,8 +10,8 @@
 
 #include "io/loop.h"
 #include "io/peer_budget.h"
-#include "io/raw_client.h"
-#include "io/test_network.h"
+#include "support/raw_client.h"
+#include "support/test_network.h"
 
 namespace ph::io {
 namespace {

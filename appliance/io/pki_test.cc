@@ -8,8 +8,8 @@
 
 #include "io/clock.h"
 #include "io/pki_files.h"
-#include "io/test_files.h"
 #include "support/file_mode.h"
+#include "support/test_files.h"
 
 namespace ph::io {
 namespace {

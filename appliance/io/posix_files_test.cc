@@ -11,9 +11,9 @@
 #include <csignal>
 
 #include "io/inotify.h"
-#include "io/test_files.h"
-#include "io/test_network.h"
 #include "support/file_mode.h"
+#include "support/test_files.h"
+#include "support/test_network.h"
 
 namespace ph::io {
 namespace {

@@ -6,7 +6,7 @@
 #include <thread>
 
 #include "io/loop_state.h"
-#include "io/test_network.h"
+#include "support/test_network.h"
 
 namespace ph::io {
 namespace {

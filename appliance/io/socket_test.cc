@@ -16,9 +16,9 @@
 #include <algorithm>
 
 #include "io/loop.h"
-#include "io/raw_client.h"
 #include "io/socket.h"
-#include "io/test_network.h"
+#include "support/raw_client.h"
+#include "support/test_network.h"
 
 namespace ph::io {
 namespace {

@@ -8,7 +8,7 @@
 
 #include "base/coding.h"
 #include "io/level_store.h"
-#include "io/test_files.h"
+#include "support/test_files.h"
 
 namespace ph::io {
 namespace {

@@ -6,7 +6,7 @@
 #include <tuple>
 #include <vector>
 
-#include "io/test_network.h"
+#include "support/test_network.h"
 
 namespace ph::io {
 

@@ -12,8 +12,8 @@
 #include "io/mbed.h"
 #include "io/pem_files.h"
 #include "io/pki.h"
-#include "io/test_files.h"
-#include "io/test_network.h"
+#include "support/test_files.h"
+#include "support/test_network.h"
 
 namespace ph::io {
 namespace {

@@ -5,9 +5,9 @@
 #include <gtest/gtest.h>
 
 #include "io/pki.h"
-#include "io/test_files.h"
-#include "io/test_network.h"
 #include "io/tls.h"
+#include "support/test_files.h"
+#include "support/test_network.h"
 
 namespace ph::io {
 namespace {

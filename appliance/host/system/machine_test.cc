@@ -8,7 +8,7 @@
 
 #include "host/helper/durable_file.h"
 #include "host/system/places.h"
-#include "io/test_files.h"
+#include "support/test_files.h"
 
 namespace ph::host {
 namespace {

@@ -9,7 +9,7 @@
 #include "host/system/first_boot.h"
 #include "host/system/places.h"
 #include "io/pki.h"
-#include "io/test_files.h"
+#include "support/test_files.h"
 
 namespace ph::host {
 namespace {

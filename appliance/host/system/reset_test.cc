@@ -7,7 +7,7 @@
 #include "host/system/clock.h"
 #include "host/system/places.h"
 #include "io/clock.h"
-#include "io/test_files.h"
+#include "support/test_files.h"
 
 namespace ph::host {
 namespace {

@@ -9,7 +9,7 @@
 #include <thread>
 
 #include "host/helper/command.h"
-#include "io/test_files.h"
+#include "support/test_files.h"
 
 namespace ph::host {
 namespace {

@@ -1,6 +1,6 @@
 #include "host/update/copy.h"
 
-#include "host/update/test_machine.h"
+#include "support/test_machine.h"
 
 namespace ph::update {
 namespace {

@@ -1,7 +1,7 @@
 #include "host/update/data_partition.h"
 
 #include "host/update/recovery_key.h"
-#include "host/update/test_machine.h"
+#include "support/test_machine.h"
 
 namespace ph::update {
 namespace {

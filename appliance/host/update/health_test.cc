@@ -1,7 +1,7 @@
 #include "host/update/health.h"
 
 #include "host/update/boot_files.h"
-#include "host/update/test_machine.h"
+#include "support/test_machine.h"
 
 namespace ph::update {
 namespace {

@@ -9,7 +9,7 @@
 #include "host/update/actions.h"
 #include "host/update/boot_files.h"
 #include "host/update/client.h"
-#include "host/update/test_machine.h"
+#include "support/test_machine.h"
 
 namespace ph::update {
 namespace {

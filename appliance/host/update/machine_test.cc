@@ -5,7 +5,7 @@
 #include <filesystem>
 
 #include "host/update/update_file.h"
-#include "io/test_files.h"
+#include "support/test_files.h"
 
 namespace ph::update {
 namespace {

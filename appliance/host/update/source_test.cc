@@ -7,8 +7,8 @@
 #include <thread>
 
 #include "host/update/feed.h"
-#include "host/update/test_machine.h"
 #include "io/clock.h"
+#include "support/test_machine.h"
 
 namespace ph::update {
 namespace {

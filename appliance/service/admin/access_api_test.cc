@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "service/admin/api_fixture.h"
+#include "support/api_fixture.h"
 #include "support/manual_loop.h"
 #include "support/memory_store.h"
 

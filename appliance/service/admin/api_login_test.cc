@@ -5,7 +5,7 @@
 
 #include "core/security/base64.h"
 #include "service/admin/access_api.h"
-#include "service/admin/api_fixture.h"
+#include "support/api_fixture.h"
 #include "support/manual_loop.h"
 #include "support/memory_store.h"
 #include "support/plain_crypto.h"

@@ -3,8 +3,8 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "service/admin/api_fixture.h"
 #include "service/admin/list_page.h"
+#include "support/api_fixture.h"
 
 namespace ph::admin {
 namespace {

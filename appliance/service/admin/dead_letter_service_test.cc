@@ -6,7 +6,7 @@
 
 #include "base/log.h"
 #include "codec/event/block.h"
-#include "service/admin/api_fixture.h"
+#include "support/api_fixture.h"
 #include "support/manual_loop.h"
 #include "support/memory_files.h"
 #include "support/memory_store.h"

@@ -3,7 +3,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "service/admin/api_fixture.h"
+#include "support/api_fixture.h"
 #include "support/manual_loop.h"
 
 namespace ph::admin {

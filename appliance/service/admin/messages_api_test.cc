@@ -4,7 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "codec/mqtt/properties.h"
-#include "service/admin/api_fixture.h"
+#include "support/api_fixture.h"
 
 namespace ph::admin {
 namespace {

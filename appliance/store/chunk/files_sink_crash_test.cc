@@ -4,7 +4,7 @@
 
 #include <map>
 
-#include "store/chunk/sink_fixture.h"
+#include "support/sink_fixture.h"
 
 namespace ph::chunk {
 namespace {

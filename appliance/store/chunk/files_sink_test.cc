@@ -8,7 +8,7 @@
 #include "base/coding.h"
 #include "store/chunk/category_entry.h"
 #include "store/chunk/disk_files.h"
-#include "store/chunk/sink_fixture.h"
+#include "support/sink_fixture.h"
 
 namespace ph::chunk {
 namespace {

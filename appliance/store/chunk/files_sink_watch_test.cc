@@ -2,7 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "store/chunk/sink_fixture.h"
+#include "support/sink_fixture.h"
 
 namespace ph::chunk {
 namespace {

@@ -5,7 +5,7 @@
 #include <gtest/gtest.h>
 
 #include "base/coding.h"
-#include "store/chunk/sink_fixture.h"
+#include "support/sink_fixture.h"
 
 namespace ph::chunk {
 namespace {

@@ -2,8 +2,8 @@
 
 #include <gtest/gtest.h>
 
-#include "store/spool/log_source_fixture.h"
 #include "store/spool/orphans.h"
+#include "support/log_source_fixture.h"
 
 namespace ph::spool {
 namespace {

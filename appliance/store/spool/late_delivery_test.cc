@@ -3,7 +3,7 @@
 #include "store/spool/late_delivery.h"
 
 #include "codec/event/passed_over.h"
-#include "store/spool/log_source_fixture.h"
+#include "support/log_source_fixture.h"
 
 namespace ph::spool {
 namespace {

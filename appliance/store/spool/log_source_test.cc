@@ -1,4 +1,4 @@
-#include "store/spool/log_source_fixture.h"
+#include "support/log_source_fixture.h"
 
 namespace ph::spool {
 

@@ -14,7 +14,7 @@
 #include "host/helper/command.h"
 #include "host/update/install.h"
 #include "host/update/versions.h"
-#include "io/test_files.h"
+#include "support/test_files.h"
 
 namespace ph::update {
 
