@@ -125,8 +125,8 @@ set(PH_USES_core_security Boost::headers)
 set(PH_USES_core_migrate Boost::headers ph_core_security)  # which has Boost.JSON compiled
 set(PH_USES_core_post Boost::headers ph_core_security)  # which has Boost.JSON compiled
 set(PH_USES_codec_lsd PkgConfig::ZLIB)
-set(PH_USES_io Boost::headers leveldb::leveldb ${MBEDTLS_LIBRARY} ${MBEDX509_LIBRARY} ${MBEDCRYPTO_LIBRARY}
-               crypt resolv PkgConfig::LIBCRYPTO PkgConfig::ZSTD PkgConfig::ZLIB)
+set(PH_USES_io Boost::headers leveldb::leveldb resolv PkgConfig::ZSTD PkgConfig::ZLIB ph_io_tls)
+set(PH_USES_io_tls ${MBEDTLS_LIBRARY} ${MBEDX509_LIBRARY} ${MBEDCRYPTO_LIBRARY} crypt PkgConfig::LIBCRYPTO ph_io)
 set(PH_USES_store_access ph_store_table)
 set(PH_USES_service_tables Boost::headers ph_service_http)
 set(PH_USES_store_spool ph_store_commit)

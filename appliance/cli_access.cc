@@ -18,7 +18,7 @@
 #include "core/security/saslprep.h"
 #include "core/settings/units.h"
 #include "io/clock.h"
-#include "io/crypto.h"
+#include "io/tls/crypto.h"
 #include "service/admin/access_api.h"
 #include "service/admin/api_login.h"
 #include "service/admin/json_text.h"

@@ -18,7 +18,7 @@
 #include "io/config_file.h"
 #include "io/posix_files.h"
 #include "io/text_file.h"
-#include "io/tls.h"
+#include "io/tls/tls.h"
 #include "wire_lsd_import.h"
 
 namespace ph::cli {

@@ -17,9 +17,9 @@
 #include "cli_helper.h"
 #include "cli_node.h"
 #include "io/config_file.h"
-#include "io/pki.h"
-#include "io/pki_files.h"
-#include "io/pki_revocation.h"
+#include "io/tls/pki.h"
+#include "io/tls/pki_files.h"
+#include "io/tls/pki_revocation.h"
 #include "service/admin/text_table.h"
 
 namespace ph::cli {

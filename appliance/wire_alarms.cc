@@ -9,7 +9,7 @@
 #include "io/config_file.h"
 #include "io/descriptor_limit.h"
 #include "io/encryption.h"
-#include "io/tls.h"
+#include "io/tls/tls.h"
 #include "service/admin/access_api.h"
 #include "service/admin/alarms_api.h"
 #include "wire_node.h"

@@ -8,7 +8,7 @@
 #include "host/update/machine.h"
 #include "host/update/versions.h"
 #include "io/config_file.h"
-#include "io/pki_files.h"
+#include "io/tls/pki_files.h"
 #include "service/dashboard/browser.h"
 #include "service/dashboard/categories_api.h"
 #include "service/dashboard/pages.h"

@@ -6,7 +6,7 @@
 
 #include "base/log.h"
 #include "io/level_store.h"
-#include "io/tls.h"
+#include "io/tls/tls.h"
 #include "service/admin/alarms_api.h"
 #include "service/admin/health_api.h"
 #include "service/admin/status.h"

@@ -8,9 +8,9 @@
 
 #include <thread>
 
-#include "io/pki.h"
 #include "io/socket_address.h"
-#include "io/tls.h"
+#include "io/tls/pki.h"
+#include "io/tls/tls.h"
 #include "service/http/client.h"
 #include "service/http/server.h"
 #include "support/test_files.h"

@@ -8,7 +8,7 @@
 #include <fstream>
 
 #include "io/clock.h"
-#include "io/pki.h"
+#include "io/tls/pki.h"
 #include "support/test_files.h"
 
 namespace ph::io {

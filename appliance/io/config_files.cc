@@ -13,10 +13,10 @@
 #include "core/security/password.h"
 #include "core/security/psk.h"
 #include "io/clock.h"
-#include "io/crypto.h"
 #include "io/text_file.h"
-#include "io/tls.h"
-#include "io/tls_session.h"
+#include "io/tls/crypto.h"
+#include "io/tls/tls.h"
+#include "io/tls/tls_session.h"
 
 namespace ph::io {
 namespace {

@@ -13,7 +13,7 @@
 #include "io/loop_state.h"
 #include "io/random_seed.h"
 #include "io/socket.h"
-#include "io/tls.h"
+#include "io/tls/tls.h"
 
 namespace ph::io {
 namespace {

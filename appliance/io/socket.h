@@ -23,7 +23,7 @@
 #include "base/limits.h"
 #include "io/admission.h"
 #include "io/loop_state.h"
-#include "io/tls_session.h"
+#include "io/tls/tls_session.h"
 #include "io/websocket.h"
 #include "port/network.h"
 

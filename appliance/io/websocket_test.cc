@@ -4,8 +4,8 @@
 
 #include <gtest/gtest.h>
 
-#include "io/pki.h"
-#include "io/tls.h"
+#include "io/tls/pki.h"
+#include "io/tls/tls.h"
 #include "support/test_files.h"
 #include "support/test_network.h"
 

@@ -17,7 +17,7 @@
 #include "codec/mqtt/packet.h"
 #include "io/descriptor_limit.h"
 #include "io/loop.h"
-#include "io/tls.h"
+#include "io/tls/tls.h"
 
 namespace {
 

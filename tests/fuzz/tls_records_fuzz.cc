@@ -6,7 +6,7 @@
 #include <cstring>
 #include <string>
 
-#include "io/tls_records.h"
+#include "io/tls/tls_records.h"
 
 namespace ph::io {
 

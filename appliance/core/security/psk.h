@@ -1,6 +1,6 @@
 // Pre-shared keys of TLS (RFC 4279), and files in the format of Mosquitto's psk_file: a line "<identity>:<key>" for
-// each, with the key in hexadecimal. Empty lines and lines that begin with '#' are ignored. Pure; io/tls.cc uses the
-// keys in handshakes.
+// each, with the key in hexadecimal. Empty lines and lines that begin with '#' are ignored. Pure; io/tls/tls.cc uses
+// the keys in handshakes.
 #pragma once
 
 #include <map>

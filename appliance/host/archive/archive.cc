@@ -4,7 +4,7 @@
 
 #include "codec/tar/tar.h"
 #include "io/clock.h"
-#include "io/crypto.h"
+#include "io/tls/crypto.h"
 #include "service/admin/json_field.h"
 
 namespace ph::host {

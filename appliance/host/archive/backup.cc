@@ -16,7 +16,7 @@
 #include "host/helper/durable_file.h"
 #include "io/cluster_keys_file.h"
 #include "io/config_file.h"
-#include "io/pki.h"
+#include "io/tls/pki.h"
 #include "port/files.h"
 #include "service/admin/json_field.h"
 

@@ -19,9 +19,9 @@
 #include "host/system/places.h"
 #include "io/config_file.h"
 #include "io/config_files.h"
-#include "io/crypto.h"
 #include "io/text_file.h"
-#include "io/tls.h"
+#include "io/tls/crypto.h"
+#include "io/tls/tls.h"
 #include "port/files.h"
 
 namespace ph::host {

@@ -8,7 +8,7 @@
 
 #include "host/system/first_boot.h"
 #include "host/system/places.h"
-#include "io/pki.h"
+#include "io/tls/pki.h"
 #include "support/test_files.h"
 
 namespace ph::host {

@@ -18,7 +18,7 @@
 #include "host/system/reset.h"
 #include "io/api_client.h"
 #include "io/config_file.h"
-#include "io/crypto.h"
+#include "io/tls/crypto.h"
 #include "service/dashboard/paths.h"
 
 namespace ph::host {

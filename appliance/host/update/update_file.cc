@@ -3,7 +3,7 @@
 #include <boost/json.hpp>
 
 #include "host/update/version.h"
-#include "io/crypto.h"
+#include "io/tls/crypto.h"
 
 namespace ph::update {
 namespace {

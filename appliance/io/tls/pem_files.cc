@@ -1,11 +1,11 @@
-#include "io/pem_files.h"
+#include "io/tls/pem_files.h"
 
 #include <algorithm>
 
 #include "base/saved_text.h"
 #include "core/security/base64.h"
 #include "io/text_file.h"
-#include "io/tls.h"
+#include "io/tls/tls.h"
 
 namespace ph::io {
 namespace {

@@ -18,7 +18,7 @@
 #include <string>
 #include <vector>
 
-#include "io/mbed.h"
+#include "io/tls/mbed.h"
 #include "port/network.h"
 
 namespace ph::io {

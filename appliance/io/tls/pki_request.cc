@@ -1,4 +1,4 @@
-#include "io/pki_request.h"
+#include "io/tls/pki_request.h"
 
 #include <arpa/inet.h>
 #include <fmt/format.h>

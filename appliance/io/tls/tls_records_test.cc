@@ -1,5 +1,5 @@
 // The record layer against damaged and hostile input. tests/integration/test_tls_records.py compares it with OpenSSL.
-#include "io/tls_records.h"
+#include "io/tls/tls_records.h"
 
 #include <gtest/gtest.h>
 

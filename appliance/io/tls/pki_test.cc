@@ -1,4 +1,4 @@
-#include "io/pki.h"
+#include "io/tls/pki.h"
 
 #include <gtest/gtest.h>
 #include <sys/stat.h>
@@ -7,7 +7,7 @@
 #include <set>
 
 #include "io/clock.h"
-#include "io/pki_files.h"
+#include "io/tls/pki_files.h"
 #include "support/file_mode.h"
 #include "support/test_files.h"
 

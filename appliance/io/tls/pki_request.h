@@ -7,8 +7,8 @@
 #include <string_view>
 
 #include "base/result.h"
-#include "io/mbed.h"
-#include "io/pki.h"
+#include "io/tls/mbed.h"
+#include "io/tls/pki.h"
 
 namespace ph::io {
 

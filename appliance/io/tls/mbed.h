@@ -172,7 +172,7 @@ inline constexpr ByteView kCommonName{"\x55\x04\x03", 3}, kOrganization{"\x55\x0
     kOrganizationalUnit{"\x55\x04\x0B", 3};
 /// Returns the first value of an attribute of the subject; empty without one.
 std::string subject_part(const mbedtls_x509_crt* certificate, ByteView attribute);
-/// Returns the role that the subject names, see io/pki.h.
+/// Returns the role that the subject names, see io/tls/pki.h.
 port::CertificateRole role(const mbedtls_x509_crt* certificate);
 /// Kinds of GeneralName, RFC 5280 4.2.1.6.
 inline constexpr int kNameEmail = 1, kNameDns = 2, kNameUri = 6, kNameAddress = 7;

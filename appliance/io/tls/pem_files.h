@@ -5,7 +5,7 @@
 #include <string>
 
 #include "base/result.h"
-#include "io/mbed.h"
+#include "io/tls/mbed.h"
 
 namespace ph::io {
 

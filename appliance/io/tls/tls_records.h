@@ -13,8 +13,8 @@
 #include <optional>
 #include <string>
 
-#include "io/aead.h"
-#include "io/mbed.h"
+#include "io/tls/aead.h"
+#include "io/tls/mbed.h"
 
 namespace ph::io {
 

@@ -1,4 +1,4 @@
-#include "io/pki.h"
+#include "io/tls/pki.h"
 
 #include <fcntl.h>
 #include <mbedtls/oid.h>
@@ -13,11 +13,11 @@
 #include <cstring>
 
 #include "io/clock.h"
-#include "io/mbed.h"
-#include "io/pem_files.h"
-#include "io/pki_request.h"
 #include "io/posix_files.h"
 #include "io/random_seed.h"
+#include "io/tls/mbed.h"
+#include "io/tls/pem_files.h"
+#include "io/tls/pki_request.h"
 
 namespace ph::io {
 namespace {

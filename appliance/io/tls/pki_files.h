@@ -16,7 +16,7 @@
 #include <vector>
 
 #include "base/result.h"
-#include "io/pki.h"
+#include "io/tls/pki.h"
 
 namespace ph::io {
 

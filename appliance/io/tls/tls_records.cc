@@ -1,4 +1,4 @@
-#include "io/tls_records.h"
+#include "io/tls/tls_records.h"
 
 #include <mbedtls/md.h>
 

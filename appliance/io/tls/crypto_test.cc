@@ -1,4 +1,4 @@
-#include "io/crypto.h"
+#include "io/tls/crypto.h"
 
 #include <gtest/gtest.h>
 

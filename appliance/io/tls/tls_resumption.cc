@@ -1,4 +1,4 @@
-#include "io/tls_resumption.h"
+#include "io/tls/tls_resumption.h"
 
 #include <algorithm>
 

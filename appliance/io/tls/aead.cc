@@ -1,4 +1,4 @@
-#include "io/aead.h"
+#include "io/tls/aead.h"
 
 #include <openssl/crypto.h>
 #include <openssl/evp.h>

@@ -1,4 +1,4 @@
-#include "io/pki_files.h"
+#include "io/tls/pki_files.h"
 
 #include <arpa/inet.h>
 #include <fcntl.h>
@@ -18,11 +18,11 @@
 
 #include "base/bytes.h"
 #include "base/saved_text.h"
-#include "io/mbed.h"
-#include "io/pem_files.h"
-#include "io/pki_request.h"
 #include "io/posix_files.h"
 #include "io/random_seed.h"
+#include "io/tls/mbed.h"
+#include "io/tls/pem_files.h"
+#include "io/tls/pki_request.h"
 
 namespace ph::io {
 namespace {

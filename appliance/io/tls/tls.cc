@@ -1,4 +1,4 @@
-#include "io/tls.h"
+#include "io/tls/tls.h"
 
 #include <algorithm>
 #include <chrono>
@@ -7,8 +7,8 @@
 #include "base/hash.h"
 #include "base/log.h"
 #include "io/clock.h"
-#include "io/pem_files.h"
-#include "io/tls_session.h"
+#include "io/tls/pem_files.h"
+#include "io/tls/tls_session.h"
 
 namespace ph::io {
 namespace {

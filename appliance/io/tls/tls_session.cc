@@ -1,4 +1,4 @@
-#include "io/tls_session.h"
+#include "io/tls/tls_session.h"
 
 #include <arpa/inet.h>
 #include <sys/socket.h>

@@ -1,4 +1,4 @@
-#include "io/mbed.h"
+#include "io/tls/mbed.h"
 
 #include <mbedtls/bignum.h>
 #include <mbedtls/ecdsa.h>

@@ -1,5 +1,5 @@
 // TLS under the same Connection interface: handshakes that succeed, and each way in which they must not.
-#include "io/tls.h"
+#include "io/tls/tls.h"
 
 #include <arpa/inet.h>
 #include <gtest/gtest.h>
@@ -9,9 +9,9 @@
 #include <cstdio>
 
 #include "io/clock.h"
-#include "io/mbed.h"
-#include "io/pem_files.h"
-#include "io/pki.h"
+#include "io/tls/mbed.h"
+#include "io/tls/pem_files.h"
+#include "io/tls/pki.h"
 #include "support/test_files.h"
 #include "support/test_network.h"
 

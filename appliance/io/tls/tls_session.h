@@ -12,10 +12,10 @@
 #include <unordered_set>
 #include <vector>
 
-#include "io/mbed.h"
-#include "io/tls.h"
-#include "io/tls_records.h"
-#include "io/tls_resumption.h"
+#include "io/tls/mbed.h"
+#include "io/tls/tls.h"
+#include "io/tls/tls_records.h"
+#include "io/tls/tls_resumption.h"
 #include "port/network.h"
 
 namespace ph::io {

@@ -1,4 +1,4 @@
-#include "io/pki_revocation.h"
+#include "io/tls/pki_revocation.h"
 
 #include <fcntl.h>
 #include <fmt/format.h>
@@ -12,11 +12,11 @@
 
 #include "core/security/base64.h"
 #include "io/clock.h"
-#include "io/crypto.h"
 #include "io/descriptor.h"
-#include "io/pem_files.h"
-#include "io/pki_request.h"
 #include "io/posix_files.h"
+#include "io/tls/crypto.h"
+#include "io/tls/pem_files.h"
+#include "io/tls/pki_request.h"
 
 namespace ph::io {
 namespace {

@@ -1,4 +1,4 @@
-#include "io/crypto.h"
+#include "io/tls/crypto.h"
 
 #include <crypt.h>
 #include <fmt/format.h>
@@ -7,9 +7,9 @@
 #include <mbedtls/pkcs5.h>
 
 #include "base/result.h"
-#include "io/mbed.h"
 #include "io/random_seed.h"
-#include "io/tls.h"
+#include "io/tls/mbed.h"
+#include "io/tls/tls.h"
 
 namespace ph::io {
 namespace {

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "io/pki.h"
+#include "io/tls/pki.h"
 
 namespace ph::io {
 
