@@ -12,7 +12,7 @@ DOCUMENT = re.compile(r"(?<![\w./:*{}-])[\w./-]*\w\.md\b")
 HEADER = re.compile(r"\|\s*step\s*\|\s*function\s*\|\s*file\s*\|")
 LINK = re.compile(r"\]\(([^)]+)\)")
 FUNCTION = re.compile(r"`([\w:~]+)`")
-FLOOR = re.compile(r"\| \d `(\w+)/` \| ([^|]*) \|")
+FLOOR = re.compile(r"\| \d+ `(\w+)/` \| ([^|]*) \|")
 
 
 def missing_documents(root, names):

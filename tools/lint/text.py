@@ -4,7 +4,7 @@ import re
 
 BAD_NAMES = re.compile(r"(?:^|[/_.-])(?:utils?|helpers?|common|managers?|misc)(?=[/_.-]|$)", re.I)
 # The root helper is a process of the product: these names state what the files belong to.
-ROOT_HELPER = re.compile(r"^(?:appliance/host/helper/(?:helper)?|appliance/cli_helper\.|firmware/systemd/posthouse-helper[.@])")
+ROOT_HELPER = re.compile(r"^(?:appliance/host/helper/(?:helper)?|appliance/cli/helper\.|firmware/systemd/posthouse-helper[.@])")
 GOOD_CPP = re.compile(r"^[a-z0-9]+(?:_[a-z0-9]+)*\.(?:h|cc)$")
 # Split into two literals, so that this file passes its own check.
 MACHINE_PATH = re.compile("/" + r"work/|/home/[a-z]|/root/[.\w]")

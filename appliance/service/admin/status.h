@@ -1,5 +1,5 @@
-// Status: the state of a node as plain values, for `posthouse status`, `--json` and the HTTP API. wire_status.cc fills
-// it from the services. Other programs read the fields of the JSON document, so their names stay stable.
+// Status: the state of a node as plain values, for `posthouse status`, `--json` and the HTTP API. daemon/status.cc
+// fills it from the services. Other programs read the fields of the JSON document, so their names stay stable.
 #pragma once
 
 #include <cstdint>

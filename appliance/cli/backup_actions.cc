@@ -1,0 +1,176 @@
+// The actions of `posthouse backup` and `posthouse restore`, performed as root: they read and replace the files of the
+// configuration, and exchange records with the node.
+#include <fcntl.h>
+#include <sys/mman.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <filesystem>
+
+#include "cli/backup.h"
+#include "cli/cli.h"
+#include "cli/config.h"
+#include "core/security/base64.h"
+#include "core/settings/parse.h"
+#include "host/archive/archive.h"
+#include "host/archive/backup.h"
+#include "host/archive/records.h"
+#include "host/revisions/cluster_change.h"
+#include "io/api_client.h"
+#include "io/config_file.h"
+#include "io/stopped_store.h"
+#include "service/admin/access_api.h"
+#include "service/admin/json_field.h"
+
+namespace ph::cli {
+namespace {
+
+constexpr Duration kPageTimeout = 60s;
+
+host::HelperAnswer failure_of(int exit, const Error& error) {
+  return {exit, error.to_string(), {}};
+}
+
+// --- files
+
+host::HelperAnswer read_files(const std::string& config, const host::HelperRequest& request) {
+  const auto files = host::read_node_files(config, request.flag("private_keys"));
+  return files ? host::HelperAnswer{kDone, {}, host::to_json(*files)} : failure_of(kFailed, files.error());
+}
+
+/// Writes the files, then applies the configuration. If the node does not start with it, everything is taken back.
+/// `service`: as of systemd_service().
+host::HelperAnswer replace_files(const std::string& config, const std::string& service, host::HelperRequest& request) {
+  const auto body = request.body.read_all();
+  if (!body) return failure_of(kInvalid, body.error());
+  boost::system::error_code failed;
+  const boost::json::value document = boost::json::parse(*body, failed);
+  if (failed || !document.is_object()) return {kInvalid, "the request is not JSON", {}};
+  const auto files = host::node_files_of(document.get_object());
+  if (!files) return failure_of(kInvalid, files.error());
+  host::ChangeOptions options;
+  if (const std::string wrong = read_confirm(request.text("confirm"), options); !wrong.empty())
+    return {kInvalid, wrong, {}};
+  const std::string directory = std::filesystem::absolute(config).parent_path().string();
+  host::FileChange change(directory);
+  bool temporary = false;
+  Result<> written = change.write(files->files);
+  if (const auto settings = settings::parse(files->configuration, io::host_name()).settings; written && settings) {
+    const auto made = host::make_temporary_certificate(*settings, directory);
+    if (!made) written = std::unexpected(made.error());
+    temporary = made.value_or(false);
+  }
+  if (!written) {
+    change.take_back();
+    return failure_of(kFailed, written.error());
+  }
+  const auto systemd = host::systemd_service(service);
+  host::ConfigChange file(config, host::running_version(PH_VERSION), *systemd);
+  host::HelperAnswer answer = file.apply(files->configuration, options);
+  if (answer.exit != kDone)
+    change.take_back();
+  else if (auto log = host::ClusterChange::find(config, file); log && !log->shared())
+    answer.text += "\n" + log->rollback(0, options).text;  // the backup also replaces the changes of the API
+  answer.document["temporary_certificate"] = answer.exit == kDone && temporary;
+  return answer;
+}
+
+// --- records
+
+/// Sends a request to the node of the configuration. The node answers root and its own user.
+Result<std::string> ask_node(const settings::Settings& settings, http::Request request) {
+  request.target = std::string(host::kBackupPath) + request.target;
+  auto answer = io::ask_api(settings.api.socket, std::move(request), kPageTimeout);
+  if (!answer) return std::unexpected(answer.error());
+  if (answer->status >= 300) return fail(kBackupFailed, admin::error_text(answer->body));
+  return std::move(answer->body);
+}
+
+/// Reads a page from the disk of a stopped node, in a process of its own, because it continues as the owner of the
+/// store.
+Result<std::string> read_stopped(const std::string& data_dir, const std::string& from) {
+  const host::Descriptor result(::memfd_create("posthouse", MFD_CLOEXEC));
+  const pid_t child = ::fork();
+  if (child < 0) return fail_errno(kBackupFailed, "fork", errno);
+  if (child == 0) {
+    const auto page = [&]() -> Result<std::string> {
+      PH_ASSIGN(const auto store, io::open_stopped_store(data_dir));
+      PH_ASSIGN(const host::RecordsPage records, host::read_records(*store, from));
+      return host::encode(records);
+    }();
+    const std::string text = page ? *page : page.error().to_string();
+    const bool written = ::pwrite(result.get(), text.data(), text.size(), 0) == static_cast<ssize_t>(text.size());
+    ::_exit(page && written ? 0 : 1);
+  }
+  int status = 0;
+  while (::waitpid(child, &status, 0) < 0 && errno == EINTR) {
+  }
+  PH_ASSIGN(std::string text, host::BodyReader::of_file(result.get(), host::kArchiveEntryMax).read_all());
+  if (status != 0) return fail(kBackupFailed, "the node does not answer, and its data cannot be read: " + text);
+  return text;
+}
+
+host::HelperAnswer read_page(const std::string& config, const host::HelperRequest& request) {
+  const auto settings = load_settings(config);
+  if (!settings) return {kInvalid, "the configuration is not valid", {}};
+  const std::string from = request.text("from");
+  const auto key = host::key_of_hex(from);
+  if (!key) return {kInvalid, "this is not a key", {}};
+  auto page = ask_node(*settings, {.target = "?from=" + from});
+  if (!page && page.error().code == io::api_errors::unreachable) page = read_stopped(settings->node.data_dir, *key);
+  if (!page) return failure_of(kFailed, page.error());
+  return {kDone, {}, {{"page", security::base64_encode(*page)}}};
+}
+
+host::HelperAnswer keep_page(const std::string& config, host::HelperRequest& request) {
+  const auto settings = load_settings(config);
+  if (!settings) return {kInvalid, "the configuration is not valid", {}};
+  auto records = request.body.read_all();
+  if (!records) return failure_of(kInvalid, records.error());
+  const std::string number = std::to_string(admin::number_field(request.arguments, "number"));
+  const auto kept = ask_node(*settings, {.method = "POST", .target = "/pages/" + number, .body = std::move(*records)});
+  if (!kept && kept.error().code == io::api_errors::unreachable)
+    return {kFailed, "start the node first, with any configuration: " + kept.error().detail, {}};
+  if (!kept && kept.error().code == kBackupFailed)
+    return {kFailed, kept.error().detail, {}};  // the caller adds the code
+  return kept ? host::HelperAnswer{} : failure_of(kFailed, kept.error());
+}
+
+/// Lets the node use the kept pages, and restarts it.
+host::HelperAnswer use_pages(const std::string& config, const std::string& service,
+                             const host::HelperRequest& request) {
+  const auto settings = load_settings(config);
+  if (!settings) return {kInvalid, "the configuration is not valid", {}};
+  if (request.flag("records"))
+    if (const auto used = ask_node(*settings, {.method = "POST", .target = "/restore"}); !used)
+      return {kFailed,
+              "the configuration is restored, but users, rules and messages are not; repeat the command: " +
+                  used.error().to_string(),
+              {}};
+  const auto done = host::systemd_service(service)->restart();
+  if (done) return {};
+  return {kFailed, "restart the node to complete the restore; the attempt has failed: " + done.error().to_string(), {}};
+}
+
+}  // namespace
+
+void add_backup_actions(host::HelperActions& actions, const std::string& service) {
+  const std::string config = service.empty() ? kServiceConfiguration : service;
+  using host::HelperRequest;
+  using host::Progress;
+  actions.add("backup.files", 0,
+              [config](HelperRequest& request, const Progress&) { return read_files(config, request); });
+  actions.add("backup.page", 0,
+              [config](HelperRequest& request, const Progress&) { return read_page(config, request); });
+  actions.add("restore.page", host::kArchiveEntryMax,
+              [config](HelperRequest& request, const Progress&) { return keep_page(config, request); });
+  actions.add("restore.files", 2 * host::kNodeFilesMax, [config, service](HelperRequest& request, const Progress&) {
+    return replace_files(config, service, request);
+  });
+  actions.add("restore.records", 0, [config, service](HelperRequest& request, const Progress&) {
+    return use_pages(config, service, request);
+  });
+}
+
+}  // namespace ph::cli

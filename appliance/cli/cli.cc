@@ -1,0 +1,150 @@
+#include "cli/cli.h"
+
+#include <fmt/core.h>
+
+#include <cstdio>
+#include <filesystem>
+
+#include "base/counted.h"
+#include "base/log.h"
+#include "base/printable.h"
+#include "core/settings/difference.h"
+#include "core/settings/schema.h"
+#include "daemon/bus.h"
+#include "daemon/config.h"
+#include "daemon/daemon.h"
+#include "daemon/wait.h"
+#include "host/notify.h"
+#include "host/revisions/running_node.h"
+#include "io/api_socket.h"
+#include "io/cluster_keys_file.h"
+#include "io/config_file.h"
+#include "io/descriptor_limit.h"
+#include "io/signals.h"
+#include "port/files.h"
+
+namespace ph::cli {
+
+int report_error(int code, const Error& error) {
+  const std::string line = fmt::format("posthouse: {}\n", printable(error.to_string()));
+  std::fputs(log_lines(line, host::journald_reads_stderr()).c_str(), stderr);
+  return code;
+}
+
+namespace {
+
+constexpr ErrorCode kReloadRefused{"config.reload_refused"};
+
+/// Returns the text of queues.json beside the configuration; empty: there is none.
+std::string queue_decisions(const std::string& config) {
+  const auto text = io::read_config_text((std::filesystem::path(config).parent_path() / "queues.json").string());
+  if (!text && text.error().code != port::file_errors::not_found)
+    log_error("queue_decisions_unreadable", {{"error", text.error().to_string()}});
+  return text.value_or(std::string());
+}
+
+/// Applies the file as it is now to the running node. `text` is the configuration that the node was started with; keys
+/// that cannot change while it runs keep their values, and each reload names them again.
+Result<> reload_file(const std::string& path, const std::string& text, NodeConfig& sources) {
+  if (path == "-") return fail(kReloadRefused, "the configuration came from standard input");
+  PH_ASSIGN(const std::string fresh, io::read_config_text(path));
+  settings::Outcome outcome = settings::parse(fresh, io::host_name());
+  for (const auto& d : outcome.diagnostics) log_warn("configuration_diagnosed", {{"diagnostic", d.to_string(path)}});
+  if (!outcome.settings)
+    return fail(kReloadRefused, fmt::format("{} has {}", path, counted(outcome.errors(), "error")));
+  PH_TRY(sources.reload_file(fresh, queue_decisions(path)));
+  const auto started = settings::parse(text, io::host_name()).settings;
+  const std::string used = started ? settings::write_settings(*started) : std::string();
+  std::string waiting;
+  for (const std::string& key : settings::restart_keys(used, *outcome.settings))
+    waiting += (waiting.empty() ? "" : ", ") + key;
+  if (!waiting.empty()) log_warn("reload_needs_restart", {{"changed", waiting}});
+  return {};
+}
+
+/// Applies the file. After an error nothing has changed, unless only the event plane failed: then agent, receiver,
+/// upstreams and routes keep their settings, and the other sections are new. The status has the result, and `done` gets
+/// the error; empty: none.
+void reload(const std::string& path, const std::string& text, Daemon& node, NodeConfig& sources,
+            const std::function<void(std::string)>& done = {}) {
+  host::notify_reloading(node.loop().now());
+  const auto end = [path, &node, done](const Result<>& outcome, std::string_view effect) {
+    if (outcome)
+      log_info("configuration_reloaded", {{"file", path}});
+    else
+      log_error("reload_refused", {{"error", outcome.error().to_string()}, {"effect", effect}});
+    node.note_reload(outcome ? std::string() : outcome.error().to_string());
+    host::notify_reloaded();
+    if (done) done(outcome ? std::string() : outcome.error().to_string());
+  };
+  if (const auto begun = reload_file(path, text, sources); !begun) return end(begun, "nothing changed");
+  node.when_reloaded(
+      [end](const Result<>& outcome) { end(outcome, "agent, receiver, upstreams and routes keep their settings"); });
+}
+
+/// The settings in `text`, or everything that is wrong with them on standard error.
+std::optional<settings::Settings> parse(const std::string& text, const std::string& path) {
+  settings::Outcome outcome = settings::parse(text, io::host_name());
+  std::fputs(log_lines(outcome.to_string(path), host::journald_reads_stderr()).c_str(), stderr);
+  return std::move(outcome.settings);
+}
+
+}  // namespace
+
+std::optional<settings::Settings> load_settings(const std::string& given) {
+  const std::string path = given.empty() ? default_config() : given;
+  const auto text = io::read_config_text(path);
+  if (!text) {
+    report_error(kInvalid, text.error());
+    return std::nullopt;
+  }
+  std::fputs(settings::parse(*text, io::host_name()).to_string(path).c_str(), stderr);
+  return host::settings_in(*text);
+}
+
+int run(const std::string& config) {
+  io::ignore_signals();
+  io::raise_descriptor_limit();
+  auto text = io::read_config_text(config);
+  if (!text) return report_error(kInvalid, text.error());
+  auto settings = parse(*text, config);
+  if (!settings) return kInvalid;
+  const auto stored = io::read_position(*text);
+  const auto start = stored.value_or(config::Position{});
+  if (start.used != 0)
+    settings = settings::parse(start.overlay.over(*text), io::host_name()).settings.value_or(*settings);
+  settings->api.socket = io::api_socket_to_serve(*settings);
+  io::reserve_descriptors(connections_max(*settings) + io::kDescriptorReserve);
+  log_configure(settings->log.level, host::journald_reads_stderr());
+  if (!stored)
+    log_error("cluster_keys_ignored",
+              {{"error", stored.error().to_string()}, {"effect", "the node starts with its file"}});
+  std::unique_ptr<Daemon> node;
+  std::unique_ptr<WaitingStart> waiting;
+  for (;;) {
+    node = std::make_unique<Daemon>(*settings, queue_decisions(config));
+    auto opened = node->open();
+    if (opened) break;
+    node.reset();
+    if (!may_wait(opened.error())) return report_error(kFailed, opened.error());
+    if (!waiting) {
+      waiting = std::make_unique<WaitingStart>(*settings);
+      if (auto listens = waiting->listen(); !listens) return report_error(kFailed, listens.error());
+    }
+    if (!waiting->wait(opened.error())) return kDone;
+  }
+  if (waiting && waiting->stopping()) return kDone;
+  waiting.reset();  // its socket is the node's now
+  io::link_api_socket(*settings);
+  if (auto listens = node->open_api(); !listens) return report_error(kFailed, listens.error());
+  NodeConfig sources(*node, *text, start);
+  io::Signals signals(node->loop(), [&node](int) { node->stop(); }, [&] { reload(config, *text, *node, sources); });
+  {
+    const BusObject bus(*node, [&](BusObject::Reloaded done) { reload(config, *text, *node, sources, done); });
+    node->run();
+  }
+  if (node->failure()) return report_error(kFailed, *node->failure());
+  return kDone;
+}
+
+}  // namespace ph::cli

@@ -1,0 +1,142 @@
+#include "cli/ssh.h"
+
+#include <unistd.h>
+
+#include <CLI/CLI.hpp>
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <cstdlib>
+#include <string_view>
+
+#include "cli/cli.h"
+#include "host/helper/words.h"
+
+namespace ph::cli {
+namespace {
+
+constexpr const char* kMark = "POSTHOUSE_SSH";
+constexpr ErrorCode kSshFailed{"ssh.failed"};
+
+/// Verbs that are available over SSH; a new one is not, until it is added here. A verb of a group is "GROUP VERB"; a
+/// group without an entry of this kind has all its verbs. The others of `spool` open the store of a stopped node, which
+/// administrators may not read.
+constexpr std::string_view kVerbs[] = {"accounts",
+                                       "acl",
+                                       "alarms",
+                                       "api-keys",
+                                       "audit",
+                                       "backup",
+                                       "ban",
+                                       "clients",
+                                       "cluster",
+                                       "config",
+                                       "console",
+                                       "dead-letter",
+                                       "image",
+                                       "log",
+                                       "pki",
+                                       "pki install",
+                                       "pki request",
+                                       "pki show",
+                                       "publish",
+                                       "rebalance",
+                                       "reset",
+                                       "restore",
+                                       "retained",
+                                       "route",
+                                       "selftest",
+                                       "spool",
+                                       "spool dead-letter",
+                                       "status",
+                                       "subscribe",
+                                       "subscriptions",
+                                       "support",
+                                       "system",
+                                       "system add-key",
+                                       "system show",
+                                       "system recovery-key",
+                                       "system reboot",
+                                       "system poweroff",
+                                       "tap",
+                                       "top",
+                                       "topics",
+                                       "trace",
+                                       "upstream",
+                                       "users"};
+constexpr std::array<std::string_view, 3> kOptionsRefused = {"--config", "--socket", "--boot"};
+/// Names of arguments that are files or directories of the gateway.
+constexpr std::array<std::string_view, 3> kFileArguments = {"FILE", "DIR", "LSD_CONF"};
+
+template <class List>
+bool contains(const List& list, std::string_view item) {
+  return std::ranges::find(list, item) != std::ranges::end(list);
+}
+
+bool is_available(const std::string& group, const std::string& verb) {
+  if (group.empty()) return contains(kVerbs, verb) || verb == "version";
+  const bool some_only = std::ranges::any_of(kVerbs, [&](std::string_view v) { return v.starts_with(group + " "); });
+  return !some_only || contains(kVerbs, group + " " + verb);
+}
+
+std::string no_file(const std::string& value) {
+  if (value == "-" || value.starts_with("https://")) return {};
+  return "files of the gateway are not available over SSH; use - and standard input";
+}
+
+void restrict_options(CLI::App& verb) {
+  for (CLI::Option* option : verb.get_options()) {
+    const auto has_name = [option](std::string_view name) { return option->check_name(std::string(name)); };
+    if (std::ranges::any_of(kOptionsRefused, has_name))
+      verb.remove_option(option);
+    else if (std::ranges::any_of(kFileArguments, has_name))
+      option->check(no_file);
+  }
+}
+
+void restrict_verbs(CLI::App& app, const std::string& group) {
+  for (CLI::App* verb : app.get_subcommands(std::function<bool(CLI::App*)>())) {
+    if (!is_available(group, verb->get_name())) {
+      app.remove_subcommand(verb);
+      continue;
+    }
+    restrict_options(*verb);
+    restrict_verbs(*verb, group.empty() ? verb->get_name() : group + " " + verb->get_name());
+  }
+}
+
+/// Runs this program with the words of the client's command. Returns only on failure.
+int run_words(std::vector<std::string> words) {
+  if (!words.empty() && words.front() == "posthouse") words.erase(words.begin());
+  if (words.empty()) words = {"console"};
+  words.insert(words.begin(), "posthouse");
+  std::vector<std::string> environment = {std::string(kMark) + "=1", "PATH=/usr/sbin:/usr/bin:/sbin:/bin"};
+  for (const char* name : {"TERM", "LANG", "SSH_CONNECTION"})
+    if (const char* value = std::getenv(name)) environment.push_back(std::string(name) + "=" + value);
+  const auto pointers = [](std::vector<std::string>& from) {
+    std::vector<char*> out;
+    for (std::string& s : from) out.push_back(s.data());
+    out.push_back(nullptr);
+    return out;
+  };
+  ::execve("/proc/self/exe", pointers(words).data(), pointers(environment).data());
+  return report_error(kFailed, fail_errno(kSshFailed, "posthouse", errno).error());
+}
+
+}  // namespace
+
+void add_ssh_verb(CLI::App& app, int& code) {
+  CLI::App* ssh = app.add_subcommand("ssh", "run the command of an SSH client; forced command of sshd");
+  ssh->group("");
+  ssh->callback([&code] {
+    const char* command = std::getenv("SSH_ORIGINAL_COMMAND");
+    const auto words = host::split_words(command ? command : "");
+    code = words ? run_words(*words) : report_error(kInvalid, words.error());
+  });
+}
+
+void restrict_to_ssh(CLI::App& app) {
+  if (std::getenv(kMark)) restrict_verbs(app, {});
+}
+
+}  // namespace ph::cli

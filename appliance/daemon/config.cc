@@ -1,0 +1,154 @@
+#include "daemon/config.h"
+
+#include <fmt/core.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "base/join.h"
+#include "base/log.h"
+#include "core/settings/difference.h"
+#include "core/settings/scope.h"
+#include "core/settings/tree.h"
+#include "host/helper/durable_file.h"
+#include "host/revisions/queues.h"
+#include "io/cluster_keys_file.h"
+#include "io/config_file.h"
+#include "io/config_files.h"
+
+namespace ph {
+namespace {
+
+/// Returns the settings, or the errors without their places: the operator has not seen the merged text.
+Result<settings::Settings> valid_settings(settings::Outcome outcome) {
+  std::vector<std::string> messages;
+  for (const settings::Diagnostic& d : outcome.diagnostics)
+    if (d.severity == settings::Severity::error) messages.push_back(d.message);
+  if (!outcome.settings || !messages.empty()) return fail(config::errors::invalid, join_texts(messages, "; "));
+  return std::move(*outcome.settings);
+}
+
+/// Returns the decisions that name queues of this node. The others are for other nodes or revisions.
+host::QueueDecision own_decisions(const std::vector<host::Queue>& queues, const config::QueueDecisions& all,
+                                  const settings::Settings& fresh) {
+  host::QueueDecision out;
+  const auto add_fitting = [&](const std::vector<std::string>& from, std::vector<std::string>& to) {
+    for (const std::string& decision : from) {
+      to.push_back(decision);
+      if (!host::plan_queues(queues, out, fresh)) to.pop_back();
+    }
+  };
+  add_fitting(all.moves, out.moves);
+  add_fitting(all.drops, out.drops);
+  return out;
+}
+
+}  // namespace
+
+NodeConfig::NodeConfig(Daemon& node, std::string file, const config::Position& start)
+    : node_(node),
+      name_(node.assembly().settings()->node.name),
+      file_(std::move(file)),
+      overlay_(start.overlay),
+      applier_(node.loop(), node.assembly().storage().tables(), *this, start),
+      coordinator_(node.loop(), node.assembly().storage().tables(), node.assembly().peers(), *this, applier_),
+      api_(node.assembly().storage().tables(), *this, applier_, coordinator_) {
+  api_.add_routes(node.api_routes());
+  node.set_config_alarms([this](std::vector<admin::Alarm>& to) { add_alarms(to); });
+  compare_with_file(false);
+  if (node.assembly().peers() && (joins() || node.assembly().storage().tables().shared())) {
+    node.assembly().broker()->broker().hold_listeners();
+    applier_.when_caught_up([&node] { node.open_listeners(); });
+  }
+}
+
+Result<> NodeConfig::reload_file(std::string file, std::string queue_decisions) {
+  PH_ASSIGN(settings::Settings fresh, valid_settings(settings::parse(overlay_.over(file), io::host_name())));
+  PH_TRY(node_.reload(std::move(fresh), std::move(queue_decisions)));
+  const bool edited = !overlay_.keys.empty() && settings::cluster_keys(file) != settings::cluster_keys(file_);
+  file_ = std::move(file);
+  compare_with_file(edited || !conflict_.empty());
+  applier_.retry();
+  return {};
+}
+
+/// Reports keys of the file or of the overlay that have no effect. `edited`: the operator has changed cluster keys in
+/// the file, and probably expects an effect.
+void NodeConfig::compare_with_file(bool edited) {
+  conflict_.clear();
+  if (overlay_.keys.empty()) return;
+  if (!overlay_.applies_to(file_)) {
+    conflict_ = fmt::format(
+        "posthouse.toml replaces revision {0}, which was made for another file; choose with "
+        "`posthouse config rollback {0}` or, for the file, `posthouse config rollback 0`",
+        applier_.position().used);
+    return;
+  }
+  const std::string keys =
+      join_texts(settings::differences(settings::write_tree(settings::read_tree(file_)), overlay_.over(file_)));
+  if (keys.empty()) return;
+  log_info("configuration_file_overridden", {{"revision", applier_.position().used}, {"keys", keys}});
+  if (edited) conflict_ = "cluster keys in posthouse.toml have no effect until `posthouse config apply`: " + keys;
+}
+
+void NodeConfig::add_alarms(std::vector<admin::Alarm>& to) const {
+  if (const auto& failure = applier_.failure())
+    to.push_back({"configuration_failed", "configuration",
+                  failure->text + "; remove the cause, or use `posthouse config skip` or `fast-forward`"});
+  if (!conflict_.empty()) to.push_back({"configuration_not_applied", "cluster keys", conflict_});
+}
+
+Result<NodeConfig::Checked> NodeConfig::prepare(const Step& step) const {
+  settings::Outcome outcome = settings::parse(step.overlay.over(file_), io::host_name());
+  io::check_files(outcome);
+  PH_ASSIGN(settings::Settings fresh, valid_settings(std::move(outcome)));
+  if (node_.assembly().events().changing())  // its queues are unknown meanwhile
+    return fail(config::errors::unavailable, "the node is applying another change of its routes");
+  std::vector<host::Queue> queues;
+  for (const admin::RouteRow& row : node_.routes())
+    queues.push_back({row.route, row.target, row.counters.queued, row.counters.unread_bytes});
+  host::remove_read(queues, fresh);
+  PH_ASSIGN(const host::QueuePlan plan, host::plan_queues(queues, own_decisions(queues, step.queues, fresh), fresh));
+  for (const host::Queue& queue : plan.undecided)
+    if (queue.events + queue.unread_bytes > 0 && !step.reverts)
+      return fail(config::errors::events_waiting,
+                  fmt::format("unsent events of {0} would have no reader; choose --move-queued {0}=NEW_TARGET or "
+                              "--drop-queued {0}",
+                              queue.name()));
+  if (plan.moves.empty() && plan.drops.empty()) return Checked{std::move(fresh), {}};
+  return Checked{std::move(fresh), host::queues_document(std::to_string(node_.loop().random().next()), plan)};
+}
+
+Result<> NodeConfig::check(const Step& step) const {
+  PH_TRY(prepare(step));
+  return {};
+}
+
+void NodeConfig::apply(const Step& step, table::Done done) {
+  if (node_.stopping()) return;  // the next start applies it
+  auto checked = prepare(step);
+  if (!checked) return done(std::unexpected(std::move(checked).error()));
+  if (auto begun = node_.reload(std::move(checked->settings), std::move(checked->queue_decisions)); !begun)
+    return done(std::move(begun));
+  node_.when_reloaded(
+      [this, before = std::exchange(overlay_, step.overlay), done = std::move(done)](const Result<>& outcome) mutable {
+        if (!outcome) {  // only the event plane has its previous settings again
+          overlay_ = std::move(before);
+          if (const auto back = reload_file(file_, {}); !back) node_.note_reload(back.error().to_string());
+        }
+        done(outcome);
+      });
+}
+
+void NodeConfig::store(const config::Position& position, port::Task done) {
+  compare_with_file(false);
+  // After a failure the next start begins with an older revision and catches up.
+  const auto write = [path = io::cluster_keys_path(*node_.assembly().settings()), bytes = config::encode(position)] {
+    if (const auto stored = host::replace_file(path, bytes, {0600, ::geteuid(), ::getegid()}); !stored)
+      log_error("configuration_not_stored", {{"error", stored.error().to_string()}});
+  };
+  node_.disk().run(write, std::move(done));
+}
+
+}  // namespace ph

@@ -1,0 +1,253 @@
+#include "daemon/daemon.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+
+#include "base/limits.h"
+#include "base/log.h"
+#include "host/notify.h"
+#include "host/update/versions.h"
+#include "io/clock.h"
+#include "io/config_file.h"
+#include "io/descriptor_limit.h"
+#include "io/inotify.h"
+#include "io/process_memory.h"
+#include "io/text_file.h"
+#include "service/members/record_file.h"
+
+namespace ph {
+namespace {
+
+constexpr size_t kHashThreads = 2;          // for passwords
+constexpr size_t kHashesWaitingMax = 2048;  // of one address half of them; further CONNECTs are refused as busy
+
+/// Returns an id of the present boot: a file that shrank over a reboot lost its end in a power cut.
+std::string boot_id(port::Files& files) {
+  std::string id(36, '\0');
+  auto file = files.open("/proc/sys/kernel/random/boot_id", port::OpenMode::read);
+  if (!file) return {};
+  auto size = (*file)->read_at(0, id.data(), id.size());
+  id.resize(size.value_or(0));
+  return id;
+}
+
+/// As trust_local_user(), but root and the user of this process may also read secrets.
+void trust_owner(const http::Request& request, const port::Peer& peer, const std::function<void(http::Caller)>& done) {
+  if (!peer.user || (*peer.user != 0 && *peer.user != ::geteuid())) return http::trust_local_user(request, peer, done);
+  done({http::Role::owner, peer.address});
+}
+
+/// Counts the dead letters of earlier runs, one file in each job, so that commits run between them.
+void count_dead_letters(port::DiskQueue& disk, dead_letter::DeadLetterFiles& letters) {
+  const auto more = std::make_shared<bool>(false);
+  disk.run([&letters, more] { *more = letters.count_next_file(); },
+           [&disk, &letters, more] {
+             if (*more) count_dead_letters(disk, letters);
+           });
+}
+
+}  // namespace
+
+node::Machine this_machine(port::Files& files) {
+  return {.boot_id = boot_id(files), .descriptor_share = io::descriptor_share(SIZE_MAX)};
+}
+
+Daemon::Daemon(settings::Settings settings, std::string queue_decisions)
+    : settings_(std::make_shared<const settings::Settings>(std::move(settings))),
+      queue_decisions_(std::move(queue_decisions)) {}
+
+Daemon::~Daemon() {
+  // After a failed open(), too: the loops of the broker stop before the objects that they use are destroyed.
+  for (auto& l : worker_loops_) l->stop();
+  for (auto& t : worker_threads_)
+    if (t.joinable()) t.join();
+  // Jobs of the disk thread refer to objects that are destroyed before it.
+  if (disk_) disk_->finish();
+}
+
+Result<> Daemon::open() {
+  started_ = loop_.now();
+  PH_TRY(open_ports());
+  PH_ASSIGN(tls_, read_tls(*settings_));
+  PH_ASSIGN(node::Material material, read_material(*settings_, tls_));
+  material.queue_decisions = queue_decisions_;
+  PH_ASSIGN(assembly_, node::Assembly::open(settings_, *ports_, std::move(material)));
+  warn_of_limits();
+  return {};
+}
+
+uint64_t connections_max(const settings::Settings& settings) {
+  uint64_t most = settings.receiver && !settings.receiver->link.empty() ? settings.receiver->connections_max : 0;
+  for (const auto& l : settings.listeners) most += l.connections_max;
+  return most;
+}
+
+/// Warns if the system does not permit limits of the configuration.
+void Daemon::warn_of_limits() const {
+  const uint64_t wanted = connections_max(*settings_);
+  const size_t limit = io::descriptor_limit();
+  if (limit == 0 || wanted < io::descriptor_ceiling()) return;
+  log_warn("descriptor_limit_low", {{"descriptors_max", limit},
+                                    {"connections_max", wanted},
+                                    {"effect", "fewer connections than configured; raise LimitNOFILE"}});
+}
+
+Result<> Daemon::open_ports() {
+  const std::string& dir = settings_->node.data_dir;
+  PH_TRY(files_.make_directories(dir));
+  for (const char* name : {"spool", "staged", "copies", "dead-letters", "files"}) files_.keep_private(dir + "/" + name);
+  PH_ASSIGN(store_, io::LevelStore::open(dir + "/store"));
+  const auto membership = members::read_record(files_, dir);  // the membership reports a damaged record
+  PH_TRY(host::replace_records(*store_, dir, membership && membership->in_cluster()));
+  disk_ = std::make_unique<io::IoDiskQueue>(loop_);
+  PH_TRY(lock_directories(*settings_));
+  const auto make_watcher = [this](port::WatchFn watch) -> Result<std::unique_ptr<port::Watcher>> {
+    PH_ASSIGN(auto watcher, io::IoWatcher::make(loop_, std::move(watch)));
+    return std::unique_ptr<port::Watcher>(std::move(watcher));
+  };
+  ports_.emplace(node::Ports{loop_, loop_, *disk_, files_, *store_, crypto_, make_watcher, this_machine(files_), {}});
+  ports_->read_secret = io::read_secret;
+  ports_->cluster_host = cluster_host_.get();
+  if (node::needs_broker(*settings_)) open_broker_ports();
+  return {};
+}
+
+void Daemon::open_broker_ports() {
+  const unsigned workers =
+      settings_->broker.workers ? settings_->broker.workers : std::max(1u, std::thread::hardware_concurrency());
+  const auto add_loop = [this] {
+    auto& loop = worker_loops_.emplace_back(std::make_unique<io::IoLoop>());
+    return broker::WorkerPlace{loop.get(), loop.get()};
+  };
+  const bool clustered = settings_->cluster.enabled();
+  for (unsigned i = 0; i < std::min(workers, clustered ? settings::kClusterWorkersMax : 64u); ++i)
+    ports_->broker.workers.push_back(add_loop());
+  if (clustered) ports_->broker.hub = add_loop();
+  jobs_ = std::make_unique<io::IoJobPool>(kHashThreads, kHashesWaitingMax);
+  compaction_ = std::make_unique<StoreCompaction>(*store_, loop_);
+  ports_->broker.jobs = jobs_.get();
+  ports_->broker.memory_bytes = io::memory_size();
+  ports_->broker.version = PH_VERSION;
+  ports_->broker.run_workers = [this] {
+    run_workers();
+    watch_loops();
+  };
+  ports_->broker.resident_bytes = io::resident_bytes;
+  ports_->broker.release_memory = io::release_memory;
+  ports_->broker.compact_store = [this](ByteView prefix, port::Task done) {
+    compaction_->run(prefix, std::move(done));
+  };
+}
+
+void Daemon::run_workers() {
+  for (auto& l : worker_loops_)
+    worker_threads_.emplace_back([loop = l.get()] {
+      io::prepare_heap();
+      loop->run();
+    });
+}
+
+void Daemon::watch_loops() {
+  std::vector<port::Loop*> workers;
+  for (auto& l : worker_loops_) workers.push_back(l.get());
+  watchdog_ = std::make_unique<host::Watchdog>(loop_, std::move(workers));
+}
+
+Result<> Daemon::lock_directories(const settings::Settings& from) {
+  const auto lock = [this](const std::string& directory, const std::string& use) -> Result<> {
+    if (locks_.contains(directory)) return {};
+    PH_ASSIGN(locks_[directory], io::DirectoryLock::take(directory, use));
+    return {};
+  };
+  if (from.receiver && !from.receiver->dir.empty() && !locks_.contains(from.receiver->dir)) {
+    files_.share(from.receiver->dir);
+    PH_TRY(files_.make_directories(from.receiver->dir));
+    PH_TRY(lock(from.receiver->dir, "receiver.dir"));
+  }
+  return from.agent ? lock(from.agent->dir, "agent.dir") : Result<>();
+}
+
+void Daemon::unlock_unused() {
+  const settings::Settings& used = *settings_;
+  std::erase_if(locks_, [&](const auto& lock) {
+    return !(used.receiver && used.receiver->dir == lock.first) && !(used.agent && used.agent->dir == lock.first);
+  });
+}
+
+Result<std::unique_ptr<http::Server>> Daemon::serve_api(const std::string& socket) {
+  auto out = std::make_unique<http::Server>(loop_, api_routes_, trust_owner);
+  PH_TRY(out->listen(loop_, {socket, 0}));
+  return out;
+}
+
+/// Call when there is a broker, and again when a reload has made the first one.
+void Daemon::serve_clients_api() {
+  node::BrokerPlane* const broker = assembly_->broker();
+  if (!broker) return;
+  broker->clients().add_routes(api_routes_);
+  broker->messages().add_routes(api_routes_);
+}
+
+void Daemon::run() {
+  if (node::BrokerPlane* broker = assembly_->broker()) {
+    if (auto ok = broker->broker().start(); !ok) {
+      log_error("broker_start_failed", {{"error", ok.error().to_string()}});
+      failed_ = ok.error();
+      return;
+    }
+  }
+  run_workers();
+  if (auto ok = assembly_->events().start(); !ok) failed_ = ok.error();
+  alarm_timer_ = loop_.make_timer();
+  if (io::is_appliance())
+    if (const auto versions = update::Versions::load("/var/lib/posthouse-system"); versions.failed_update())
+      failed_update_ = versions.failed_update()->version;
+  alarm_history_ = std::make_unique<admin::AlarmHistory>(alarms_, *store_, assembly_->storage().committer());
+  alarm_history_->load(loop_.wall_now());
+  alarms_.on_change([this](const admin::Alarm& alarm) { publish_alarm(alarm); });
+  watch_alarms();
+  route_timer_ = loop_.make_timer();
+  watch_routes();
+  count_dead_letters(*disk_, assembly_->storage().dead_letters());
+  if (!failed_)
+    log_info(
+        "posthouse_ready",
+        {{"node", settings_->node.name}, {"site", settings_->node.site}, {"node_id", assembly_->storage().id().hex()}});
+  if (!failed_) {
+    host::notify_ready("node " + settings_->node.name + " at site " + settings_->node.site);
+    watch_loops();
+  }
+  if (!failed_) loop_.run_until([this] { return stopping_; }, std::chrono::hours(24 * 36500));
+  shut_down();
+}
+
+void Daemon::open_listeners() {
+  if (stopping_) return;
+  if (const auto opened = assembly_->broker()->broker().open_listeners(loop_); !opened) {
+    failed_ = opened.error();
+    stopping_ = true;
+  }
+}
+
+void Daemon::stop() {
+  loop_.post([this] { stopping_ = true; });
+}
+
+void Daemon::shut_down() {
+  log_info("posthouse_stopping", {});
+  host::notify_stopping();
+  alarm_history_->save(loop_.now(), true);
+  std::optional<bool> clean;
+  assembly_->stop([&clean](bool all_written) { clean = all_written; });
+  loop_.run_until([&clean] { return clean.has_value(); }, std::chrono::minutes(1));
+  watchdog_.reset();
+  alarm_timer_.reset();
+  route_timer_.reset();
+  for (auto& l : worker_loops_) l->stop();
+  for (auto& t : worker_threads_) t.join();
+  worker_threads_.clear();
+  log_info("posthouse_stopped", {{"clean", clean.value_or(false)}});
+}
+
+}  // namespace ph

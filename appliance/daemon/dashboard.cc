@@ -1,0 +1,191 @@
+#include "daemon/dashboard.h"
+
+#include <cstdlib>
+
+#include "codec/lsd/frames.h"
+#include "core/settings/paths.h"
+#include "host/helper/durable_file.h"
+#include "host/update/machine.h"
+#include "host/update/versions.h"
+#include "io/config_file.h"
+#include "io/tls/pki_files.h"
+#include "service/dashboard/browser.h"
+#include "service/dashboard/categories_api.h"
+#include "service/dashboard/pages.h"
+
+namespace ph {
+namespace {
+
+constexpr size_t kDashboardFileMax = 16UL * 1024 * 1024;
+constexpr Duration kNodeRateInterval = 2s;
+
+constexpr std::pair<const char*, Counter session::Counters::*> kBrokerRates[] = {
+    {"messages_in_rate", &session::Counters::messages_in},
+    {"messages_out_rate", &session::Counters::messages_out},
+    {"bytes_in_rate", &session::Counters::bytes_in},
+    {"bytes_out_rate", &session::Counters::bytes_out}};
+constexpr const char* kEventRate = "events_in_rate";
+
+/// Developers of the dashboard set the variable to the output of Vite, and need not link the program after a change.
+std::optional<std::string> read_dashboard_file(const std::string& path) {
+  if (const char* const folder = std::getenv("POSTHOUSE_DASHBOARD_DIR")) {
+    const auto text = host::read_file(std::string(folder) + "/" + path, kDashboardFileMax);
+    return text ? std::optional(lsd::gzip(*text)) : std::nullopt;
+  }
+  const std::string_view embedded = dashboard_file(path);
+  return embedded.empty() ? std::nullopt : std::optional(std::string(embedded));
+}
+
+std::vector<std::string> known_hosts(const settings::Settings& from) {
+  std::vector<std::string> out = from.api.hosts;
+  out.insert(out.end(), {from.node.name, io::host_name()});
+  if (const auto at = port::parse_endpoint(from.api.bind)) out.push_back(at->host);
+  if (!from.tls) return out;
+  if (const auto certificate = io::pki_read(io::read_config_text(from.tls->cert).value_or("")))
+    out.insert(out.end(), certificate->names.begin(), certificate->names.end());
+  return out;
+}
+
+void add_appliance_versions(const update::Machine& machine, dashboard::MachineView& to) {
+  const auto versions = update::Versions::load(machine.state);
+  for (const update::VersionRecord& r : versions.records())
+    to.updates.insert(to.updates.begin(), {r.version, std::string(update::to_string(r.state)), r.changed_at});
+  const bool updated =
+      !to.updates.empty() && to.updates[0].state == "installed" && to.updates[0].version != machine.version;
+  for (const std::string& version :
+       {machine.version, updated ? to.updates[0].version : update::other_version(machine)}) {
+    const auto last = std::ranges::find(to.updates, version, &dashboard::MachineView::Version::version);
+    to.slots.push_back({.version = version,
+                        .state = last != to.updates.end() ? last->state
+                                 : version.empty()        ? "empty"
+                                                          : "installed",
+                        .running = to.slots.empty()});
+  }
+}
+
+}  // namespace
+
+bool Dashboard::LazyJobs::run(const std::string& source, port::Task job, port::Loop& loop, port::Task done) {
+  if (!pool_) pool_.emplace(1, waiting_max_);
+  return pool_->run(source, std::move(job), loop, std::move(done));
+}
+
+Dashboard::Dashboard(Parts parts)
+    : parts_(std::move(parts)),
+      login_(in_use().node.name, parts_.ports.loop, parts_.ports.crypto, hashes_, parts_.assembly.storage().tables()),
+      overview_(overview_parts(), parts_.ports.loop),
+      streams_(parts_.ports.loop, overview_, parts_.assembly.storage().tables(),
+               [this](const http::Exchange& exchange) { return still_permitted(exchange); }),
+      rate_timer_(parts_.ports.loop.make_timer()),
+      report_timer_(parts_.ports.loop.make_timer()) {
+  rate_timer_->start({}, [this] { sample_rates(); });
+  report_timer_->start({}, [this] { report_links(); });
+}
+
+void Dashboard::add_routes(http::Router& router) {
+  const node::Ports& ports = parts_.ports;
+  login_.add_routes(router, [this] { return !in_use().api.bind.empty(); });
+  streams_.add_routes(router);
+  dashboard::add_page_routes(router, read_dashboard_file);
+  dashboard::add_mqtt_route(router, ports.network, streams_, [this] {
+    return parts_.assembly.broker() ? settings::websocket_socket(in_use().api.socket) : "";
+  });
+  dashboard::add_log_route(router);
+  dashboard::add_queue_routes(router, [this] { return inspector(); });
+  dashboard::add_machine_route(router, [this] { return machine(); });
+  dashboard::add_category_routes(router, ports.loop, scans_, ports.files,
+                                 [this] { return in_use().receiver ? in_use().receiver->dir : ""; });
+}
+
+// --- callers
+
+std::optional<http::Response> Dashboard::screen(const http::Request& request, const port::Peer& peer,
+                                                const http::Route& route) {
+  if (hosts_of_ != parts_.assembly.settings()) {
+    hosts_of_ = parts_.assembly.settings();
+    hosts_ = known_hosts(*hosts_of_);
+  }
+  if (auto refused = dashboard::refuse_foreign(request, hosts_)) return refused;
+  return login_.refuse_forged(request, peer, route);
+}
+
+void Dashboard::identify(const http::Request& request, const port::Peer& peer, std::function<void(http::Caller)> done) {
+  if (!dashboard::session_token(request, peer).empty()) return login_.identify(request, peer, std::move(done));
+  done(parts_.assembly.access().api_login().identify(request, peer));
+}
+
+bool Dashboard::still_permitted(const http::Exchange& exchange) {
+  if (exchange.peer().user || login_.account(exchange)) return true;
+  return parts_.assembly.access().api_login().identify(exchange.request(), exchange.peer()).role != http::Role::anyone;
+}
+
+// --- data
+
+port::ClientInspector* Dashboard::inspector() const {
+  node::BrokerPlane* const plane = parts_.assembly.broker();
+  return plane ? &plane->broker().session_query() : nullptr;
+}
+
+dashboard::Overview::Parts Dashboard::overview_parts() {
+  port::Peers* const peers = parts_.assembly.peers();
+  return {.node = in_use().node.name,
+          .cluster = peers ? in_use().cluster.name : "",
+          .summarize = [this](std::function<void(std::string)> done) { summarize(std::move(done)); },
+          .has_quorum = [this] { return parts_.assembly.storage().tables().current(); },
+          .peers = peers};
+}
+
+void Dashboard::summarize(std::function<void(std::string)> done) {
+  auto finish = [this, done = std::move(done)](const std::vector<port::ClientTraffic>& clients) {
+    auto facts = dashboard::node_facts(parts_.status());
+    facts["appliance"] = io::is_appliance();
+    facts[kEventRate] = node_rates_.of(kEventRate);
+    for (const auto& [name, member] : kBrokerRates) facts[name] = node_rates_.of(name);
+    done(dashboard::encode_summary(std::move(facts), clients,
+                                   parts_.assembly.storage().reports().list(parts_.ports.loop.now())));
+  };
+  if (!inspector()) return finish({});
+  inspector()->top_clients(std::move(finish));
+}
+
+dashboard::MachineView Dashboard::machine() const {
+  const admin::Status status = parts_.status();
+  dashboard::MachineView out{
+      .appliance = io::is_appliance(), .version = status.version, .certificates = status.certificates_expire};
+  for (const auto& [directory, bytes] : status.disk_free_bytes)
+    if (const auto space = parts_.ports.files.space(directory)) out.disks[directory] = *space;
+  if (const auto found = update::find_machine()) add_appliance_versions(*found, out);
+  return out;
+}
+
+void Dashboard::sample_rates() {
+  rate_timer_->start(kNodeRateInterval, [this] { sample_rates(); });
+  dashboard::Rates::Counters counters;
+  if (node::BrokerPlane* const plane = parts_.assembly.broker()) {
+    const session::Counters stats = plane->broker().stats();
+    for (const auto& [name, member] : kBrokerRates) counters[name] = (stats.*member).get();
+  }
+  const node::Receiver* const receiver = parts_.assembly.events().receiver();
+  if (receiver && receiver->intake()) counters[kEventRate] += receiver->intake()->counters().events;
+  if (receiver && receiver->lsd_server()) counters[kEventRate] += receiver->lsd_server()->stats().events;
+  node_rates_.sample(std::move(counters), parts_.ports.loop.now());
+}
+
+void Dashboard::report_links() {
+  report_timer_->start(link::kReportInterval, [this] { report_links(); });
+  if (parts_.assembly.events().changing()) return;
+  port::Loop& loop = parts_.ports.loop;
+  node::Storage& storage = parts_.assembly.storage();
+  admin::Status status{.now = loop.wall_now()};
+  parts_.fill_links(status);
+  storage.reports().set_own({.origin = storage.id(),
+                             .name = in_use().node.name,
+                             .site = in_use().node.site,
+                             .serial = loop.random().next(),
+                             .routes = dashboard::route_reports(status, route_rates_, loop.now())},
+                            loop.now());
+  storage.reports().expire(loop.now());
+  for (const auto& upstream : parts_.assembly.events().targets().upstreams()) upstream->report(storage.reports());
+}
+
+}  // namespace ph

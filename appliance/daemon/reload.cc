@@ -1,0 +1,202 @@
+// Certificates, keys and other files of the configuration, and their reload.
+#include <span>
+#include <utility>
+
+#include "base/log.h"
+#include "core/settings/schema.h"
+#include "daemon/daemon.h"
+#include "io/api_socket.h"
+
+namespace ph {
+namespace {
+
+io::PeerCertificate peer_certificate(settings::ClientCertificate from) {
+  switch (from) {
+    case settings::ClientCertificate::none:
+      return io::PeerCertificate::none;
+    case settings::ClientCertificate::optional:
+      return io::PeerCertificate::optional;
+    case settings::ClientCertificate::required:
+      return io::PeerCertificate::required;
+  }
+  return io::PeerCertificate::required;
+}
+
+io::TlsOptions tls_options(const settings::Tls& from) {
+  return {.ca_file = from.ca,
+          .certificate_file = from.cert,
+          .key_file = from.key,
+          .crl_file = from.crl,
+          .clock_floor = from.clock == settings::TlsClock::floor,
+          .resumes = true,
+          .strict = true};
+}
+
+/// The files of a listener replace those of [tls], except that both revocation lists apply.
+Result<> add_listener(const settings::Listener& listener, const settings::Settings& from, TlsContexts& to) {
+  if (!listener.tls && !listener.psk) return {};
+  io::TlsOptions options;
+  options.peer = io::PeerCertificate::none;
+  if (listener.tls) {
+    if (from.tls) options = tls_options(*from.tls);
+    if (!listener.ca.empty()) options.ca_file = listener.ca;
+    if (!listener.cert.empty())
+      std::tie(options.certificate_file, options.key_file) = std::tie(listener.cert, listener.key);
+    options.required_crl_file = listener.crl;
+    options.peer = options.ca_file.empty() ? io::PeerCertificate::none : peer_certificate(listener.client_certificate);
+    // A bundle of the system can serve to complete the chain.
+    options.ca_may_have_others =
+        options.peer == io::PeerCertificate::none && options.ca_file == settings::kSystemAuthorities;
+  }
+  options.strict = listener.tls_profile == settings::TlsProfile::strict;
+  options.tls13_only = listener.tls_version_min == settings::TlsVersion::v13;
+  if (listener.psk) {
+    PH_ASSIGN(options.psk, read_psk(from.broker.access, listener.realm));
+  }
+  PH_ASSIGN(to[TlsUse::of(listener)], io::make_tls_server(options));
+  return {};
+}
+
+Result<> add_server(const std::optional<settings::HttpServer>& server, TlsUse::By by, TlsContexts& to) {
+  if (!server || !server->tls) return {};
+  io::TlsOptions options;
+  options.ca_file = server->ca;
+  options.ca_may_have_others = server->ca == settings::kSystemAuthorities;
+  PH_ASSIGN(to[{.by = by}], io::make_tls_client(options));
+  return {};
+}
+
+Result<> add_upstream(const settings::Upstream& upstream, TlsContexts& to) {
+  if (!settings::has_servers(upstream.protocol) || !upstream.tls.value_or(false)) return {};
+  const settings::ServerLogin& login = upstream.login;
+  const TlsUse use{.by = TlsUse::By::upstream, .name = upstream.name};
+  PH_ASSIGN(to[use], io::make_tls_client({.ca_file = login.ca,
+                                          .certificate_file = login.cert,
+                                          .key_file = login.key,
+                                          .ca_may_have_others = login.ca == settings::kSystemAuthorities,
+                                          .alpn = upstream.mqtt.alpn}));
+  return {};
+}
+
+Result<> add_etcd(const settings::ClusterStore& store, TlsContexts& to) {
+  if (store.endpoints.empty() || !store.endpoints.front().starts_with("https")) return {};
+  PH_ASSIGN(to[{.by = TlsUse::By::etcd}],
+            io::make_tls_client({.ca_file = store.ca.empty() ? std::string(settings::kSystemAuthorities) : store.ca,
+                                 .certificate_file = store.cert,
+                                 .key_file = store.key,
+                                 .ca_may_have_others = store.ca.empty()}));
+  return {};
+}
+
+/// Runs `done` on `home` when the other loops have run all tasks that were posted to them so far.
+void after_posted_tasks(std::span<const std::unique_ptr<io::IoLoop>> others, port::Loop& home, port::Task done) {
+  if (others.empty()) return done();
+  struct Waiting {
+    size_t missing;
+    port::Task done;
+  };
+  const auto waiting = std::make_shared<Waiting>(others.size(), std::move(done));  // used on `home` only
+  for (const auto& other : others)
+    other->post([waiting, &home] {
+      home.post([waiting] {
+        if (--waiting->missing == 0) std::exchange(waiting->done, nullptr)();
+      });
+    });
+}
+
+}  // namespace
+
+Result<TlsContexts> read_tls(const settings::Settings& from) {
+  TlsContexts out;
+  if (from.tls) {
+    PH_ASSIGN(out[{}], port::TlsContext::load(tls_options(*from.tls)));
+  }
+  for (const settings::Listener& listener : from.listeners) PH_TRY(add_listener(listener, from, out));
+  if (from.tls && from.api.tls.value_or(false)) {
+    io::TlsOptions options = tls_options(*from.tls);
+    options.peer = io::PeerCertificate::none;
+    PH_ASSIGN(out[{.by = TlsUse::By::api}], io::make_tls_server(options));
+  }
+  PH_TRY(add_server(from.broker.access.http, TlsUse::By::authentication_server, out));
+  PH_TRY(add_server(from.broker.access.http_authz, TlsUse::By::authorization_server, out));
+  if (const auto& jwt = from.broker.access.jwt) PH_TRY(add_server(jwt->key_set, TlsUse::By::key_set, out));
+  for (const settings::Upstream& upstream : from.upstreams) PH_TRY(add_upstream(upstream, out));
+  PH_TRY(add_etcd(from.cluster.store, out));
+  return out;
+}
+
+Result<node::Material> Daemon::read_material(const settings::Settings& from, const TlsContexts& tls) const {
+  const auto context = [tls](const TlsUse& use) {
+    const auto it = tls.find(use);
+    return it == tls.end() ? nullptr : it->second;
+  };
+  node::Material out;
+  PH_ASSIGN(out.access, read_access(from.broker.access));
+  if (out.access.key_set) out.access.key_set->tls = context({.by = TlsUse::By::key_set});
+  out.event_tls.links = context({});
+  for (const auto& [use, of_upstream] : tls)
+    if (use.by == TlsUse::By::upstream) out.event_tls.upstreams[use.name] = of_upstream;
+  out.broker_tls = {[context](const settings::Listener& listener) { return context(TlsUse::of(listener)); },
+                    context({.by = TlsUse::By::authentication_server}),
+                    context({.by = TlsUse::By::authorization_server}), context({}), context({.by = TlsUse::By::etcd})};
+  return out;
+}
+
+Result<> Daemon::reload(settings::Settings fresh, std::string queue_decisions) {
+  settings::keep_fixed(*settings_, fresh);
+  fresh.api.socket = io::api_socket_to_serve(fresh);
+  const auto next = std::make_shared<const settings::Settings>(std::move(fresh));
+  PH_ASSIGN(const TlsContexts read, read_tls(*next));
+  // Contexts in use stay, so that connections and listeners need not change with every certificate.
+  TlsContexts used = read;
+  for (auto& [use, context] : used)
+    if (const auto old = tls_.find(use); old != tls_.end()) context = old->second;
+  PH_ASSIGN(node::Material material, read_material(*next, used));
+  material.queue_decisions = std::move(queue_decisions);
+  std::unique_ptr<http::Server> api;
+  if (next->api.socket != settings_->api.socket) {
+    PH_ASSIGN(api, serve_api(next->api.socket));
+  }
+  const bool had_broker = assembly_->broker() != nullptr;
+  if (node::needs_broker(*next) && worker_loops_.empty()) open_broker_ports();
+  if (auto applied = apply(next, std::move(material), used); !applied) {
+    when_reloaded([](const Result<>&) {});  // unlocks the directories that only these settings name
+    return applied;
+  }
+  if (!had_broker) serve_clients_api();
+  if (api) {
+    api_ = std::move(api);
+    io::link_api_socket(*next);
+  }
+  for (const auto& [use, context] : read) used[use]->use(context->options(), context->material());
+  tls_ = std::move(used);
+  loop_.check_tls_peers();
+  for (const auto& other : std::span(worker_loops_).first(worker_threads_.size()))
+    other->post([loop = other.get()] { loop->check_tls_peers(); });
+  probes_->set_log_level(next->log.level);
+  settings_ = next;
+  warn_of_limits();
+  return {};
+}
+
+/// Applies settings whose files are read. After an error, directories of these settings may be locked.
+Result<> Daemon::apply(const node::SettingsPtr& next, node::Material material, const TlsContexts& tls) {
+  PH_TRY(lock_directories(*next));
+  PH_TRY(move_network_api(settings_->api, next->api, tls));
+  auto applied = assembly_->apply(next, std::move(material));
+  if (applied) return {};
+  if (auto back = move_network_api(next->api, settings_->api, tls_); !back)
+    log_error("api_not_served", {{"error", back.error().to_string()}});
+  return applied;
+}
+
+void Daemon::when_reloaded(std::move_only_function<void(const Result<>&)> done) {
+  assembly_->events().when_settled([this, done = std::move(done)](const Result<>& outcome) mutable {
+    settings_ = assembly_->settings();
+    unlock_unused();
+    after_posted_tasks(std::span(worker_loops_).first(worker_threads_.size()), loop_,
+                       [done = std::move(done), outcome]() mutable { done(outcome); });
+  });
+}
+
+}  // namespace ph
