@@ -34,6 +34,10 @@
 
 #include "core/post/answer.h"
 #include "core/post/sieve.h"
+#include "port/event_source.h"
+#include "port/keyed_store.h"
+#include "port/loop.h"
+#include "port/network.h"
 #include "service/http/client.h"
 #include "service/relay/category_names.h"
 #include "service/relay/post_queue.h"

@@ -29,6 +29,7 @@
 
 #include "base/metrics.h"
 #include "port/event_source.h"
+#include "port/keyed_store.h"
 #include "port/loop.h"
 #include "port/network.h"
 #include "service/relay/lsd_request.h"
@@ -39,7 +40,7 @@ namespace ph::relay {
 
 struct LsdUpstreamOptions {
   std::string name;
-  std::vector<UpstreamOptions::Address> addresses;
+  std::vector<UpstreamAddress> addresses;
   size_t connections = 4;  // to each address
   size_t window_bytes = limits::kWindowDefault;
   Duration connect_timeout = 1s;

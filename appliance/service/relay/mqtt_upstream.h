@@ -21,6 +21,7 @@
 #include "core/bridge/client.h"
 #include "port/crypto.h"
 #include "port/event_source.h"
+#include "port/keyed_store.h"
 #include "port/loop.h"
 #include "port/network.h"
 #include "service/relay/bridge_queue.h"

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "base/metric_values.h"
-#include "service/relay/upstream.h"
+#include "service/relay/upstream_status.h"
 
 namespace ph::relay {
 
