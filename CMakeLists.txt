@@ -23,8 +23,8 @@ endif()
 set(PH_SANITIZE "" CACHE STRING "comma-separated sanitizers")
 # With sanitizers, clang compiles twice as fast without optimization, so only code that runs for long is optimized.
 set(PH_HOT_OPTIMIZATION "" CACHE STRING "optimization level of the simulators and of the rooms in which tests spend their time")
-set(PH_HOT_ROOMS "^(base|codec|core|port|store|service_(agent|broker|cluster|mirror|relay|replica))")
-set(PH_COLD_ROOMS "^core_(migrate|post|security|settings)$")  # exceptions from PH_HOT_ROOMS
+set(PH_HOT_ROOMS "^(base|codec|core|port|store|service_(agent|bridge|broker|cluster|events|http_output|link|lsd|mirror|replica))")
+set(PH_COLD_ROOMS "^core_(http_output|migrate|security|settings)$")  # exceptions from PH_HOT_ROOMS
 
 find_program(CCACHE ccache)
 if(CCACHE)
@@ -123,7 +123,7 @@ set(PH_USES_core_agent PkgConfig::RE2)
 set(PH_USES_core_settings tomlplusplus::tomlplusplus PkgConfig::RE2 ph_core_security)  # for the rules of access in the file
 set(PH_USES_core_security Boost::headers)
 set(PH_USES_core_migrate Boost::headers ph_core_security)  # which has Boost.JSON compiled
-set(PH_USES_core_post Boost::headers ph_core_security)  # which has Boost.JSON compiled
+set(PH_USES_core_http_output Boost::headers ph_core_security)  # which has Boost.JSON compiled
 set(PH_USES_codec_lsd PkgConfig::ZLIB)
 set(PH_USES_io Boost::headers leveldb::leveldb resolv PkgConfig::ZSTD PkgConfig::ZLIB ph_io_tls)
 set(PH_USES_io_tls ${MBEDTLS_LIBRARY} ${MBEDX509_LIBRARY} ${MBEDCRYPTO_LIBRARY} crypt PkgConfig::LIBCRYPTO ph_io)
@@ -137,7 +137,10 @@ set(PH_USES_service_replica ph_service_cluster)
 set(PH_USES_core_cluster ph_core_mqtt_topics)
 set(PH_USES_service_dashboard ph_service_admin)
 set(PH_USES_service_members Boost::headers ph_service_http)
-set(PH_USES_service_relay ph_service_http)
+set(PH_USES_service_bridge ph_service_events)
+set(PH_USES_service_http_output ph_service_events ph_service_http)
+set(PH_USES_service_link ph_service_events)
+set(PH_USES_service_lsd ph_service_events)
 set(PH_USES_node Boost::headers)
 # commit: the room that other store rooms may use
 set(PH_USES_store_chunk ph_store_commit PkgConfig::ZSTD PkgConfig::ZLIB)

@@ -15,7 +15,7 @@
 
 namespace ph {
 
-/// Sends marked events over all routes (service/relay/docs/self_test.md).
+/// Sends marked events over all routes (service/link/docs/self_test.md).
 class SelfTests {
  public:
   /// Returns why a target accepts no events; empty: unknown.

@@ -6,7 +6,7 @@
 #include "core/security/acl.h"
 #include "core/settings/server_url.h"
 #include "node/proxy.h"
-#include "service/relay/mqtt_target.h"
+#include "service/events/mqtt_target.h"
 
 namespace ph::node {
 namespace {

@@ -4,8 +4,8 @@
 #include <string>
 
 #include "core/settings/settings.h"
-#include "service/relay/bridge_queue.h"
-#include "service/relay/mqtt_upstream.h"
+#include "service/bridge/bridge_queue.h"
+#include "service/bridge/mqtt_upstream.h"
 
 namespace ph::node {
 

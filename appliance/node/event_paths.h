@@ -19,10 +19,10 @@
 #include "node/storage.h"
 #include "node/targets.h"
 #include "service/agent/agent.h"
+#include "service/events/seen_events.h"
+#include "service/events/tap.h"
+#include "service/link/self_test_source.h"
 #include "service/mirror/spool_copies.h"
-#include "service/relay/seen_events.h"
-#include "service/relay/self_test_source.h"
-#include "service/relay/tap.h"
 #include "store/chunk/files_sink.h"
 
 namespace ph::node {

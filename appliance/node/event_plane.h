@@ -23,7 +23,7 @@
 #include "node/ports.h"
 #include "node/storage.h"
 #include "service/admin/dead_letter_service.h"
-#include "service/relay/tap_gate.h"
+#include "service/events/tap_gate.h"
 
 namespace ph::node {
 

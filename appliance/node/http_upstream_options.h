@@ -3,7 +3,7 @@
 
 #include "core/settings/settings.h"
 #include "node/ports.h"
-#include "service/relay/http_upstream.h"
+#include "service/http_output/http_upstream.h"
 
 namespace ph::node {
 

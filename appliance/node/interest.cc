@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "base/limits.h"
-#include "service/relay/mqtt_target.h"
+#include "service/events/mqtt_target.h"
 
 namespace ph::node {
 namespace {

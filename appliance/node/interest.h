@@ -13,9 +13,9 @@
 #include "core/event_routes/route_table.h"
 #include "core/settings/settings.h"
 #include "node/ports.h"
-#include "service/relay/local_interest.h"
-#include "service/relay/remote_interest.h"
-#include "service/relay/tap.h"
+#include "service/events/tap.h"
+#include "service/link/local_interest.h"
+#include "service/link/remote_interest.h"
 #include "store/commit/committer.h"
 
 namespace ph::node {

@@ -6,7 +6,7 @@
 #include "base/log.h"
 #include "core/agent/records.h"
 #include "service/admin/dead_letter_service.h"
-#include "service/relay/range_owners.h"
+#include "service/link/range_owners.h"
 #include "store/spool/handover.h"
 
 namespace ph::node {

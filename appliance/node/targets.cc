@@ -6,8 +6,8 @@
 #include "node/bridge_options.h"
 #include "node/http_upstream_options.h"
 #include "node/proxy.h"
-#include "service/relay/lsd_upstream.h"
-#include "service/relay/mqtt_upstream.h"
+#include "service/bridge/mqtt_upstream.h"
+#include "service/lsd/lsd_upstream.h"
 
 namespace ph::node {
 namespace {

@@ -14,11 +14,11 @@
 #include "node/storage.h"
 #include "port/event_source.h"
 #include "port/message_sink.h"
-#include "service/relay/files_target.h"
-#include "service/relay/mqtt_target.h"
-#include "service/relay/server_upstream.h"
-#include "service/relay/tap.h"
-#include "service/relay/upstream.h"
+#include "service/events/files_target.h"
+#include "service/events/mqtt_target.h"
+#include "service/events/server_upstream.h"
+#include "service/events/tap.h"
+#include "service/link/upstream.h"
 
 namespace ph::node {
 

@@ -24,7 +24,7 @@
 #include "io/descriptor_limit.h"
 #include "io/loop.h"
 #include "port/event_source.h"
-#include "service/relay/upstream.h"
+#include "service/link/upstream.h"
 
 namespace ph {
 namespace {

@@ -7,8 +7,8 @@
 #include <cstdlib>
 
 #include "base/log.h"
-#include "service/relay/link_server.h"
-#include "service/relay/upstream.h"
+#include "service/link/link_server.h"
+#include "service/link/upstream.h"
 #include "support/manual_loop.h"
 #include "support/memory_files.h"
 #include "support/memory_network.h"

@@ -6,7 +6,7 @@
 
 #include "base/json_text.h"
 #include "base/result.h"
-#include "core/post/answer.h"
+#include "core/http_output/answer.h"
 
 using namespace ph;
 

@@ -18,7 +18,7 @@
 #include "service/agent/agent.h"
 #include "service/broker/broker.h"
 #include "service/cluster/status.h"
-#include "service/relay/intake.h"
+#include "service/link/intake.h"
 #include "service/replica/status.h"
 #include "sim/network.h"
 #include "sim/world.h"

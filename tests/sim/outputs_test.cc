@@ -10,8 +10,8 @@
 #include <string>
 #include <vector>
 
-#include "service/relay/http_upstream.h"
-#include "service/relay/mqtt_upstream.h"
+#include "service/bridge/mqtt_upstream.h"
+#include "service/http_output/http_upstream.h"
 #include "sim/network.h"
 #include "sim/seeds.h"
 #include "store/spool/log_source.h"

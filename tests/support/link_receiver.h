@@ -9,7 +9,7 @@
 
 #include "base/coding.h"
 #include "codec/event/block.h"
-#include "service/relay/link_server.h"
+#include "service/link/link_server.h"
 #include "support/manual_loop.h"
 #include "support/memory_files.h"
 #include "support/memory_network.h"

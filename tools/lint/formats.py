@@ -12,7 +12,7 @@ REFERENCE = "config/posthouse.toml"
 RECORDINGS = "tests/golden/previous"
 CONSTANT = re.compile(r"^(?:inline )?constexpr (?:u?int\d*_t|char|int) (k\w*(?:Version|Format)) = (\d+);", re.M)
 # No formats of stored data: update files, and the protocol between nodes, which both sides agree on.
-WITHOUT_FORMATS = ("appliance/host/", "appliance/codec/peer/frames.", "appliance/service/relay/handshake.h")
+WITHOUT_FORMATS = ("appliance/host/", "appliance/codec/peer/frames.", "appliance/service/link/handshake.h")
 
 
 def order(version):

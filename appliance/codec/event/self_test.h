@@ -1,4 +1,4 @@
-// The mark of events that test a path (service/relay/docs/self_test.md): a gap block with this reason and no events.
+// The mark of events that test a path (service/link/docs/self_test.md): a gap block with this reason and no events.
 // Nodes pass it on like an event and write it to no output, so consumers never get it.
 #pragma once
 

@@ -1,7 +1,7 @@
 // Client: the state of this node as a client of an MQTT broker. Pure: events, bytes and the time go in, effects come
 // out.
 //
-// The driver (service/relay/mqtt_upstream.cc) carries out the effects in their order. It writes record() whenever
+// The driver (service/bridge/mqtt_upstream.cc) carries out the effects in their order. It writes record() whenever
 // record_due() returns true, and calls record_written() when that is on disk. Messages wait for it (outbox.h).
 //
 // The session at the broker survives connections: the client id is fixed, and clean start is used only until the record

@@ -1,5 +1,5 @@
 // ReceiverMemory: distributes the memory for received events over the connections of a receiver. Pure; the link server
-// drives it (service/relay/link_server.h) and sends the granted credit. docs/credit.md has the reasons.
+// drives it (service/link/link_server.h) and sends the granted credit. docs/credit.md has the reasons.
 //
 // One budget for all connections limits two amounts:
 // - credit: bytes that a sender may send before earlier ones are processed. Busy senders, which need more as shown by

@@ -1,6 +1,6 @@
 // Sender: the sending side of the link. Pure. It keeps the window of unacknowledged batches of one upstream over all
 // receivers, distributes batches, decides which receivers must be asked before a batch is sent again, and settles each
-// stream. The driver (service/relay) executes the effects in order: persist, then send, then apply.
+// stream. The driver (service/link) executes the effects in order: persist, then send, then apply.
 //
 // Rules:
 // - The state of a receiver is a set of ranges. A batch is acknowledged when ranges of ACK or RESUMED cover it.

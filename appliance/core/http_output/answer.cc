@@ -1,0 +1,177 @@
+#include "core/http_output/answer.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <boost/json.hpp>
+#include <charconv>
+
+#include "base/printable.h"
+
+namespace ph::post {
+namespace {
+
+namespace json = boost::json;
+
+constexpr size_t kReasonMax = 200;
+/// Error codes of ClickHouse for data that it cannot parse or that does not fit its column, ascending. Codes of a wrong
+/// query or table, such as UNKNOWN_FORMAT, are not among them: they would move all events to the dead letters.
+constexpr int kClickHouseDataErrors[] = {6,  25,  26,  27,  32,  33,  38,  41,  53,  69,
+                                         72, 117, 130, 131, 321, 349, 376, 441, 467, 469};
+/// Error codes of ClickHouse for a lack of resources or of replicas, ascending. 252 is "too many parts".
+constexpr int kClickHouseBusyErrors[] = {201, 202, 203, 225, 242, 243, 252, 285, 286, 439, 745, 999};
+/// Those for timeouts and the memory limit, which a large request can also cause, ascending.
+constexpr int kClickHouseUnansweredErrors[] = {159, 209, 210, 241, 319};
+constexpr std::string_view kLokiTooOld[] = {"timestamp too old", "entry too far behind", "entry out of order"};
+
+Outcome outcome_of(int status) {
+  switch (status) {
+    case 413:
+      return Outcome::too_large;
+    case 400:
+    case 409:
+    case 422:
+      return Outcome::refused;
+    case 408:
+    case 425:
+    case 429:
+    case 503:
+      return Outcome::busy;
+    case 502:
+    case 504:
+      return Outcome::unanswered;
+    default:
+      return status < 200 || status >= 500 ? Outcome::failed : status < 300 ? Outcome::accepted : Outcome::denied;
+  }
+}
+
+/// Returns ClickHouse's error code in a response; 0: there is none. Old versions have it only in the body:
+/// "Code: 27, e.displayText() = DB::Exception: Cannot parse input".
+int clickhouse_error(const http::Response& response) {
+  constexpr std::string_view kPrefix = "Code: ";
+  ByteView code = response.fields.single("X-ClickHouse-Exception-Code");
+  const ByteView body = response.body;
+  if (code.empty() && body.starts_with(kPrefix) && body.find("DB::Exception") != body.npos)
+    code = body.substr(kPrefix.size());
+  int number = 0;
+  std::from_chars(code.data(), code.data() + code.size(), number);
+  return number;
+}
+
+Outcome clickhouse_outcome(const http::Response& response, Outcome otherwise) {
+  const int code = clickhouse_error(response);
+  if (code == 252 && response.body.contains("Too many partitions")) return Outcome::too_large;  // in one INSERT
+  if (std::ranges::binary_search(kClickHouseBusyErrors, code)) return Outcome::busy;
+  if (std::ranges::binary_search(kClickHouseUnansweredErrors, code)) return Outcome::unanswered;
+  return response.status == 500 && std::ranges::binary_search(kClickHouseDataErrors, code) ? Outcome::refused
+                                                                                           : otherwise;
+}
+
+std::string reason_of(int status, ByteView text) {
+  const std::string_view phrase = http::reason_phrase(status);
+  std::string out = fmt::format("HTTP {}{}{}", status, phrase.empty() ? "" : " ", phrase);
+  while (!text.empty() && (text.back() == '\n' || text.back() == ' ')) text.remove_suffix(1);
+  if (!text.empty()) out += ": " + printable(text.substr(0, kReasonMax));
+  return out;
+}
+
+const json::value* find(const json::value* in, std::string_view key) {
+  return in && in->is_object() ? in->get_object().if_contains(key) : nullptr;
+}
+
+/// Reads the result of one action: {"create": {"status": 400, "error": {"type": ..., "reason": ...}}}.
+void read_item(const json::value& item, uint64_t place, Answer& to) {
+  const json::value* action =
+      item.is_object() && !item.get_object().empty() ? &item.get_object().begin()->value() : nullptr;
+  const json::value* status = find(action, "status");
+  const int code = status && status->is_int64() ? static_cast<int>(status->get_int64()) : 0;
+  if (code == 409) {  // version_conflict_engine_exception: a document with this _id exists
+    ++to.duplicates;
+    return;
+  }
+  Outcome outcome = outcome_of(code);
+  if (outcome == Outcome::accepted) return;
+  if (outcome == Outcome::too_large) outcome = Outcome::refused;
+  const json::value* error = find(action, "error");
+  std::string text;
+  for (const char* key : {"type", "reason"})
+    if (const json::value* part = find(error, key); part && part->is_string())
+      text += (text.empty() ? "" : ": ") + std::string(part->get_string());
+  to.faults.push_back({place, outcome, reason_of(code, text)});
+}
+
+/// Makes the outcome of the request of those of its events if none was stored, unless all were refused.
+void summarize(uint64_t events, Answer& to) {
+  if (to.faults.size() < events || to.faults.empty()) return;
+  const auto other = std::ranges::find_if(to.faults, [](const EventFault& f) { return f.outcome != Outcome::refused; });
+  if (other == to.faults.end()) return;
+  to.outcome = other->outcome;
+  to.reason = other->reason;
+  to.faults.clear();
+}
+
+/// A response of the bulk API has status 200 even if no event was stored.
+void read_bulk(const http::Response& response, uint64_t events, Answer& to) {
+  boost::system::error_code failed;
+  json::monotonic_resource memory;
+  const json::value body = json::parse(response.body, failed, &memory);
+  const json::value* errors = failed ? nullptr : find(&body, "errors");
+  const json::value* items = failed ? nullptr : find(&body, "items");
+  if (errors && errors->is_bool() && !errors->get_bool()) return;
+  if (!errors || !items || !items->is_array() || items->get_array().size() != events) {
+    to.outcome = Outcome::failed;
+    to.reason = "the response is not one of the bulk API: " + reason_of(response.status, response.body);
+    return;
+  }
+  uint64_t place = 0;
+  for (const json::value& item : items->get_array()) read_item(item, place++, to);
+  summarize(events, to);
+}
+
+}  // namespace
+
+std::optional<Duration> parse_retry_after(ByteView value, WallTime now) {
+  const auto number = [&value](size_t at, size_t size) -> int64_t {
+    int64_t n = -1;
+    const ByteView digits = value.substr(std::min(at, value.size()), size);
+    const auto [end, failed] = std::from_chars(digits.data(), digits.data() + digits.size(), n);
+    return failed == std::errc() && end == digits.data() + digits.size() ? n : -1;
+  };
+  const auto bounded = [](int64_t seconds) {
+    return std::min<Duration>(std::chrono::seconds(std::clamp<int64_t>(seconds, 0, 1'000'000)), kRetryAfterMax);
+  };
+  if (const int64_t seconds = number(0, value.size()); seconds >= 0) return bounded(seconds);
+  // "Wed, 21 Oct 2015 07:28:00 GMT"
+  static constexpr std::array<std::string_view, 12> kMonths = {"Jan", "Feb", "Mar", "Apr", "May", "Jun",
+                                                               "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"};
+  if (value.size() != 29 || !value.ends_with(" GMT")) return std::nullopt;
+  const auto month = std::ranges::find(kMonths, value.substr(8, 3));
+  const std::chrono::year_month_day date(std::chrono::year(static_cast<int>(number(12, 4))),
+                                         std::chrono::month(static_cast<unsigned>(month - kMonths.begin() + 1)),
+                                         std::chrono::day(static_cast<unsigned>(number(5, 2))));
+  const int64_t hours = number(17, 2), minutes = number(20, 2), seconds = number(23, 2);
+  if (!date.ok() || hours < 0 || minutes < 0 || seconds < 0) return std::nullopt;
+  const WallTime at = std::chrono::sys_days(date) + std::chrono::seconds(hours * 3600 + minutes * 60 + seconds);
+  return bounded(std::chrono::duration_cast<std::chrono::seconds>(at - now).count());
+}
+
+Answer read_answer(Format format, const http::Response& response, uint64_t events, WallTime now) {
+  Answer out;
+  out.outcome = outcome_of(response.status);
+  if (out.outcome == Outcome::accepted) {
+    if (format == Format::elasticsearch) read_bulk(response, events, out);
+    return out;
+  }
+  out.outcome = clickhouse_outcome(response, out.outcome);
+  out.too_old = format == Format::loki && response.status == 400 &&
+                std::ranges::any_of(kLokiTooOld, [&](std::string_view text) { return response.body.contains(text); });
+  ByteView text = response.body;
+  if (const ByteView place = response.fields.single("Location"); response.status < 400 && !place.empty()) text = place;
+  out.reason = reason_of(response.status, text);
+  if (const ByteView after = response.fields.single("Retry-After"); !after.empty())
+    out.retry_after = parse_retry_after(after, now);
+  return out;
+}
+
+}  // namespace ph::post

@@ -1,0 +1,154 @@
+#include "core/http_output/batch_queue.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace ph::post {
+namespace {
+
+/// Orders the entries in the same way in each run, since requests and times depend on the order.
+void sort_entries(Batch& batch) {
+  std::ranges::stable_sort(batch.entries, {}, [](const Entry& e) { return std::pair(e.stream, e.first); });
+}
+
+}  // namespace
+
+void BatchQueue::restore(Batch batch, Instant now) {
+  refilled_at_ = now;
+  ++incomplete_;
+  batches_.push_back(std::make_unique<Batch>(std::move(batch)));
+}
+
+bool BatchQueue::full() const {
+  return open_ && (open_->bytes >= bytes_max_ || open_->entries.size() >= kEntriesMax);
+}
+
+bool BatchQueue::has_room() const {
+  if (unsettled() >= kUnsettledMax || full()) return false;
+  return std::ranges::none_of(batches_, [](const auto& b) { return !b->taken && b->complete(); });
+}
+
+void BatchQueue::extend_refill(Instant now) {
+  if (unsettled() < kUnsettledMax || batches_.front()->taken) refilled_at_ = now;
+}
+
+/// Returns the restored batch to which the front of the entry belongs.
+Batch* BatchQueue::filling(const Entry& entry) const {
+  if (incomplete_ == 0) return nullptr;
+  for (const auto& batch : batches_) {
+    const auto part = batch->parts.find(entry.stream);
+    if (batch->taken || part == batch->parts.end()) continue;
+    if (part->second.filled <= entry.first && entry.first < part->second.last) return batch.get();
+  }
+  return nullptr;
+}
+
+void BatchQueue::add(Entry entry, Instant now) {
+  while (Batch* restored = filling(entry)) {
+    refilled_at_ = now;
+    Part& part = restored->parts[entry.stream];
+    if (entry.last <= part.last) return put(*restored, std::move(entry));
+    auto halves = cut(entry, part.last);
+    if (!halves) {  // the lines end elsewhere than before: they are new events
+      end_stream(entry.stream);
+      break;
+    }
+    put(*restored, std::move(halves->first));
+    entry = std::move(halves->second);
+  }
+  if (open_ && open_->bytes > 0 && open_->bytes + entry.encoded.size() > bytes_max_) close_open();
+  if (!open_) {
+    open_ = std::make_unique<Batch>();
+    open_->id = random_.node_id().hex();
+    opened_at_ = now;
+  }
+  open_->parts.try_emplace(entry.stream, Part{entry.first, entry.first, entry.first});
+  open_->parts[entry.stream].last = entry.last;
+  if (const auto end = given_up_.find(entry.stream); end != given_up_.end() && !entry.block.gap) {
+    if (entry.first < end->second)
+      open_->repeated += entry.block.events;
+    else
+      given_up_.erase(end);
+  }
+  put(*open_, std::move(entry));
+}
+
+void BatchQueue::put(Batch& batch, Entry entry) {
+  Part& part = batch.parts[entry.stream];
+  part.filled = entry.last;
+  if (entry.block.gap) return;
+  if (batch.entries.empty() && !batch.restored) batch.at = entry.block.accepted_at;
+  part.events += entry.block.events;
+  batch.bytes += entry.encoded.size();
+  batch.entries.push_back(std::move(entry));
+}
+
+/// Events of the stream that still come go to new batches, which are behind all restored ones. Therefore no restored
+/// batch may get later events of the stream: its settlement would pass the earlier ones.
+void BatchQueue::end_stream(StreamId stream) {
+  if (incomplete_ == 0) return;
+  for (const auto& batch : batches_)
+    if (const auto part = batch->parts.find(stream); !batch->taken && part != batch->parts.end()) {
+      if (part->second.filled < part->second.last) given_up_[stream] = part->second.last;
+      part->second.last = part->second.filled;
+    }
+}
+
+/// Completes a restored batch, perhaps without the events that did not come.
+void BatchQueue::complete_restored(Batch& batch) {
+  for (const auto& [stream, part] : batch.parts)
+    if (part.filled < part.last) end_stream(stream);
+  std::erase_if(batch.parts, [](const auto& part) { return part.second.first == part.second.last; });
+  sort_entries(batch);
+  --incomplete_;
+}
+
+void BatchQueue::close_open() {
+  sort_entries(*open_);
+  batches_.push_back(std::move(open_));
+}
+
+Batch* BatchQueue::take(Instant now) {
+  if (open_ && (full() || now >= opened_at_ + delay_) &&
+      std::ranges::all_of(batches_, [](const auto& b) { return b->taken || !b->complete(); }))
+    close_open();
+  for (const auto& batch : batches_) {
+    if (batch->taken) continue;
+    if (!batch->complete() && now < refilled_at_ + kRefillMax) continue;
+    if (batch->restored) complete_restored(*batch);
+    batch->taken = true;
+    return batch.get();
+  }
+  return nullptr;
+}
+
+Instant BatchQueue::due() const {
+  Instant due = open_ ? opened_at_ + delay_ : Instant::max();
+  if (incomplete_ > 0) due = std::min(due, refilled_at_ + kRefillMax);
+  return due;
+}
+
+std::unique_ptr<Batch> BatchQueue::pop_finished() {
+  if (batches_.empty() || !batches_.front()->finished) return nullptr;
+  auto out = std::move(batches_.front());
+  batches_.pop_front();
+  return out;
+}
+
+uint64_t BatchQueue::events() const {
+  uint64_t sum = 0;
+  const auto add = [&sum](const Batch& batch) {
+    for (const auto& [stream, part] : batch.parts) sum += batch.finished ? 0 : part.events;
+  };
+  for (const auto& batch : batches_) add(*batch);
+  if (open_) add(*open_);
+  return sum;
+}
+
+uint64_t BatchQueue::bytes() const {
+  uint64_t sum = open_ ? open_->bytes : 0;
+  for (const auto& batch : batches_) sum += batch->finished ? 0 : batch->bytes;
+  return sum;
+}
+
+}  // namespace ph::post

@@ -1,0 +1,70 @@
+// BatchQueue: forms batches of the events of one source, and returns them in order when they are finished, so that the
+// cursor of a stream never passes an event that is still to be sent.
+//
+// Driver: restore() the stored batches, then add() events while has_room(). take() returns the next batch to post. Set
+// `finished` when no event of it is left to send, and settle the batches that pop_finished() returns.
+//
+// A restored batch is complete when the source has returned its events again. Later batches do not wait for it. If its
+// events do not come within kRefillMax, because their files were deleted, the batch is posted without them. Call
+// extend_refill() while the source has events for which there is no room.
+#pragma once
+
+#include <deque>
+#include <map>
+#include <memory>
+
+#include "base/random.h"
+#include "core/http_output/batch.h"
+
+namespace ph::post {
+
+class BatchQueue {
+ public:
+  static constexpr Duration kRefillMax = 30s;    // since the last event of a restored batch arrived
+  static constexpr size_t kUnsettledMax = 1024;  // batches that wait for an older one; more: has_room() is false
+  static constexpr size_t kEntriesMax = 10'000;  // of a batch
+
+  /// A batch is complete with `bytes_max` bytes or kEntriesMax blocks, or `delay` after its first event. `random` must
+  /// outlive the queue.
+  BatchQueue(size_t bytes_max, Duration delay, Random& random)
+      : bytes_max_(bytes_max), delay_(delay), random_(random) {}
+
+  /// Adds a stored batch behind those before it. Call it before add(). `parts` must be above the settled positions.
+  void restore(Batch batch, Instant now);
+  bool has_room() const;
+  /// Gives the restored batches kRefillMax again. No effect if there is no room because of the oldest of them.
+  void extend_refill(Instant now);
+  void add(Entry entry, Instant now);
+  /// The stream returns no more events.
+  void end_stream(StreamId stream);
+  /// Returns a batch to post; null if none is complete. It stays valid until pop_finished() returns it.
+  Batch* take(Instant now);
+  /// Returns the time at which take() may have a batch without a further event.
+  Instant due() const;
+  /// Returns the oldest batch if it is finished; otherwise null.
+  std::unique_ptr<Batch> pop_finished();
+
+  /// Returns the number of batches that are not settled, without restored ones that still wait for their events.
+  size_t unsettled() const { return batches_.size() - incomplete_; }
+  uint64_t events() const;  // not finished
+  uint64_t bytes() const;
+
+ private:
+  bool full() const;
+  Batch* filling(const Entry& entry) const;
+  void put(Batch& batch, Entry entry);
+  void complete_restored(Batch& batch);
+  void close_open();
+
+  const size_t bytes_max_;
+  const Duration delay_;
+  Random& random_;
+  std::deque<std::unique_ptr<Batch>> batches_;
+  std::unique_ptr<Batch> open_;  // being formed
+  Instant opened_at_{};
+  size_t incomplete_ = 0;  // restored batches
+  Instant refilled_at_{};
+  std::map<StreamId, uint64_t> given_up_;  // ends of restored batches that were posted without their events
+};
+
+}  // namespace ph::post

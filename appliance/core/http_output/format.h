@@ -1,0 +1,51 @@
+// Bodies of requests that carry events, and the values that addresses and header fields can contain. Pure.
+//
+//   lines          each event as a line, for ClickHouse, Vector and others
+//   loki           JSON of Loki's push API. Labels: category, site, and those of the configuration. Times are unique
+//                  nanoseconds that stay the same when a batch is sent again, so Loki drops repeated events.
+//   elasticsearch  actions of the bulk API (also OpenSearch). Each event creates a document with the identity of the
+//                  event as _id, so the server refuses repeated events. Fields: @timestamp, message, category, site,
+//                  and topic for MQTT messages
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "core/http_output/request.h"
+
+namespace ph::post {
+
+enum class Format : uint8_t { lines, loki, elasticsearch };
+
+struct BodyOptions {
+  Format format = Format::lines;
+  std::string site;                                         // of events that entered at this node
+  std::vector<std::pair<std::string, std::string>> labels;  // loki: of all events
+};
+
+std::string body_of(const Request& request, const BodyOptions& options);
+std::string_view content_type(Format format);
+
+/// Returns the text of an MQTT message for `format`. Lines cannot contain a newline. In JSON documents it is white
+/// space and becomes a space. In other payloads it is written as `\n`, and a backslash as `\\`.
+Slice message_text(const event::Block& message, Format format);
+
+/// Values for {category}, {site}, {node} and {batch}.
+struct Values {
+  std::string_view category;
+  std::string_view site;
+  std::string_view node;
+  std::string_view batch;
+  std::string_view query_category = {};  // the name of the category in a query, if it is not query_name()
+};
+/// Returns a value for a query, where it can become a part of SQL. Only letters, digits and single '-' stay; other
+/// characters become '_'.
+std::string query_name(std::string_view value);
+/// Returns the path and query of an address. Values are percent-encoded in the path, and query names in the query.
+std::string fill_target(std::string_view target, const Values& values);
+std::string fill_field(std::string_view value, const Values& values);
+
+}  // namespace ph::post

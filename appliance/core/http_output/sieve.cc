@@ -1,0 +1,94 @@
+#include "core/http_output/sieve.h"
+
+#include <algorithm>
+#include <functional>
+#include <utility>
+
+namespace ph::post {
+namespace {
+
+constexpr unsigned kOrderedRefusalsMin = 24;  // enough to find one bad event, however slow the server is
+constexpr uint64_t kSinglesMax = 8;           // in the last phase, most events of such a small part are bad
+
+ByteView first_hop(const Piece& piece) {
+  return piece.entry->block.hops.empty() ? ByteView() : ByteView(piece.entry->block.hops.front());
+}
+
+}  // namespace
+
+Sieve::Sieve(Request request, Phase phase, Instant now)
+    : request_(std::move(request)), phase_(phase), present_{0, request_.events}, accepted_at_(now) {}
+
+Request Sieve::take() {
+  if (phase_ == Phase::rest && good_.size() > 0) {
+    // Good events are seldom alone, so the neighbours of an accepted part come next.
+    const auto next =
+        std::ranges::find_if(parts_, [this](const Part& p) { return p.last == good_.first || p.first == good_.last; });
+    if (next == parts_.end())
+      good_ = {};
+    else
+      std::rotate(parts_.begin(), next, std::next(next));
+  }
+  std::deque<Part>& from = parts_.empty() ? parked_ : parts_;
+  const bool last = phase_ == Phase::edge;
+  present_ = last ? from.back() : from.front();
+  last ? from.pop_back() : from.pop_front();
+  return slice(request_, present_.first, present_.last);
+}
+
+void Sieve::accepted(Instant now) {
+  const bool adjacent = good_.size() > 0 && (present_.last == good_.first || present_.first == good_.last);
+  good_ = adjacent ? Part{std::min(good_.first, present_.first), std::max(good_.last, present_.last)} : present_;
+  refusals_ = 0;
+  accepted_at_ = now;
+  if (phase_ != Phase::ordered) return;
+  // The server works, so the parked events get their verdict. They precede all other parts.
+  parts_.insert(parts_.begin(), parked_.begin(), parked_.end());
+  parked_.clear();
+}
+
+void Sieve::refused(bool content, Instant now) {
+  if (present_.size() > 1) divide();
+  if (!content && present_.size() > 1) return;
+  ++refusals_;
+  const bool long_run =
+      refusals_ >= kOrderedRefusalsMax || (refusals_ >= kOrderedRefusalsMin && now - accepted_at_ >= kOrderedTimeMax);
+  if (phase_ == Phase::ordered && long_run && !parts_.empty()) {
+    phase_ = Phase::edge;
+  } else if (present_.size() == 1 && (phase_ == Phase::edge || parts_.empty())) {
+    phase_ = Phase::rest;
+    std::ranges::stable_sort(parts_, std::greater(), &Part::size);
+  }
+}
+
+void Sieve::divide() {
+  const Part left{present_.first, present_.first + present_.size() / 2}, right{left.last, present_.last};
+  if (phase_ == Phase::rest && present_.size() <= kSinglesMax)
+    for (uint64_t place = present_.last; place > present_.first; --place) parts_.push_front({place - 1, place});
+  else
+    parts_.insert(phase_ == Phase::ordered ? parts_.begin() : parts_.end(), {left, right});
+}
+
+void Sieve::park(Instant now) {
+  parked_.push_back(present_);
+  refused(true, now);
+}
+
+std::vector<Piece> Sieve::take_older() {
+  const Piece limit = slice(request_, present_.first, present_.last).pieces.front();
+  const auto is_older = [&limit](const Piece& piece) {
+    return first_hop(piece) == first_hop(limit) &&
+           piece.time_ns + static_cast<int64_t>(piece.events) <= limit.time_ns + 1;
+  };
+  std::vector<Piece> out;
+  std::erase_if(parts_, [&](const Part& part) {
+    if (part.first > present_.first) return false;
+    const Request events = slice(request_, part.first, part.last);
+    if (!std::ranges::all_of(events.pieces, is_older)) return false;
+    out.insert(out.end(), events.pieces.begin(), events.pieces.end());
+    return true;
+  });
+  return out;
+}
+
+}  // namespace ph::post

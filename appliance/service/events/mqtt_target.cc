@@ -1,0 +1,282 @@
+#include "service/events/mqtt_target.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/hash.h"
+#include "base/log.h"
+#include "codec/mqtt/properties.h"
+#include "codec/mqtt/text.h"
+#include "service/events/packed.h"
+
+namespace ph::relay {
+namespace {
+
+void append_value(std::string& out, std::string_view value) {
+  for (char c : value) out += (c == '+' || c == '#' || c == '\0') ? '_' : c;
+}
+
+uint64_t identity_hash(const event::EventId& id) {
+  if (id.origin.is_zero()) return 0;
+  return mix_bits(mix_bits(fnv1a(id.origin.bytes()) + id.stream.value) + id.first);
+}
+
+}  // namespace
+
+std::string_view publish_fault(const event::Block& block, std::string_view topic) {
+  if (!mqtt::topic_valid(topic) || !mqtt::utf8_valid(topic) || topic.size() > UINT16_MAX || block.qos > 2)
+    return "mqtt.bad_topic";
+  if (!mqtt::forwardable(block.properties)) return "mqtt.bad_properties";
+  return topic == "$SYS" || topic.starts_with("$SYS/") ? kReservedTopic : "";  // only the broker publishes there
+}
+
+std::optional<uint64_t> remaining_expiry(const event::Block& block, WallTime now) {
+  if (block.expiry_seconds_plus_one == 0) return 0;
+  uint64_t total = block.expiry_seconds_plus_one - 1;
+  int64_t spent = std::max<int64_t>(0, (to_unix_ms(now) - to_unix_ms(block.accepted_at)) / 1000);
+  if (static_cast<uint64_t>(spent) >= total) return std::nullopt;
+  return total - static_cast<uint64_t>(spent) + 1;
+}
+
+std::string fill_node(std::string text, std::string_view site, std::string_view node) {
+  for (auto [word, value] : {std::pair{std::string_view("{site}"), site}, {std::string_view("{node}"), node}})
+    for (size_t at = text.find(word); at != text.npos; at = text.find(word, at + value.size()))
+      text.replace(at, word.size(), value);
+  return text;
+}
+
+std::string fill_topic(std::string_view topic_template, std::string_view topic, std::string_view category,
+                       std::string_view origin) {
+  std::string out;
+  while (!topic_template.empty()) {
+    if (topic_template.starts_with("{topic}")) {
+      append_value(out, topic.empty() ? category : topic);
+      topic_template.remove_prefix(7);
+    } else if (topic_template.starts_with("{category}")) {
+      append_value(out, category);
+      topic_template.remove_prefix(10);
+    } else if (topic_template.starts_with("{origin}")) {
+      append_value(out, origin);
+      topic_template.remove_prefix(8);
+    } else {
+      out += topic_template.front();
+      topic_template.remove_prefix(1);
+    }
+  }
+  return out;
+}
+
+MqttTarget::MqttTarget(std::string topic_template, port::EventSource& source, port::MessageSink& sink, port::Loop& loop,
+                       Tap* tap, std::string site)
+    : template_(std::move(topic_template)),
+      source_(source),
+      sink_(sink),
+      loop_(loop),
+      tap_(tap),
+      site_(std::move(site)),
+      retry_(loop.make_timer()) {}
+
+MqttTarget::~MqttTarget() {
+  *alive_ = false;
+  source_.on_ready([] {});
+}
+
+void MqttTarget::start() {
+  // Events below the cursor are at the end of their path, even if a crash prevented the record of that.
+  for (const port::OpenStream& open : source_.open_streams()) source_.far_advanced(open.stream, open.settled);
+  source_.on_ready([this] { soon(); });
+  source_.on_closed([](StreamId) {});
+  soon();
+}
+
+void MqttTarget::stop() {
+  finishing_ = stopped_ = true;
+  retry_->cancel();
+}
+
+void MqttTarget::soon() {
+  if (posted_) return;
+  posted_ = true;
+  loop_.post([this, alive = alive_] {
+    if (!*alive) return;
+    posted_ = false;
+    pump();
+  });
+}
+
+void MqttTarget::pump() {
+  if (finishing_ || batch_ || settling_ >= kSettlingMax) return;
+  batch_ = source_.next(kBatchBytes);
+  if (!batch_) return;
+  if (!sink_.remembers() || begun_ == batch_->stream) return publish_batch();
+  begun_ = batch_->stream;
+  settle(batch_->first, 0, [this] { publish_batch(); });
+}
+
+void MqttTarget::publish_batch() {
+  unpack();
+  next_slice();
+}
+
+/// Commits the cursor at `upto`, which is answered.
+void MqttTarget::settle(uint64_t upto, uint64_t events, port::Task then) {
+  ++settling_;
+  const StreamId stream = batch_->stream;
+  sink_.settle(stream, upto, source_.advance_entries(stream, upto, events),
+               [this, alive = alive_, stream, upto, then = std::move(then)]() mutable {
+                 if (!*alive) return;
+                 --settling_;
+                 source_.far_advanced(stream, upto);
+                 if (!stopped_) then();
+               });
+}
+
+void MqttTarget::unpack() {
+  for_each_block(batch_->packed, batch_->first, batch_->last, [&](uint64_t first, uint64_t last, const Slice& encoded) {
+    auto block = event::decode(encoded);
+    std::string fault = block ? "" : block.error().to_string();
+    std::string topic;
+    if (block && block->gap) return;
+    if (block) {
+      topic = fill_topic(template_, block->topic, block->category,
+                         block->hops.empty() ? std::string_view(site_) : block->hops.front());
+      fault = publish_fault(*block, topic);
+    }
+    if (!fault.empty()) {
+      batch_->events -= block ? block->events : 0;
+      return source_.rejected(batch_->stream, first, last, encoded, fault);
+    }
+    pieces_.push_back({first, last, std::move(*block), std::move(topic)});
+  });
+}
+
+void MqttTarget::next_slice() {
+  slice_.clear();
+  while (slice_.size() < kSliceMessages && !pieces_.empty()) take_from(pieces_.front());
+  if (slice_.empty()) return batch_published();
+  pass_on_slice();
+}
+
+/// Adds a message, or as many lines as have room; the piece goes with its last one.
+void MqttTarget::take_from(Piece& piece) {
+  event::Block& block = piece.block;
+  if (block.kind == event::BlockKind::message) {
+    if (auto expiry = remaining_expiry(block, loop_.wall_now())) {
+      pass_on(piece, block.id, block.payload);
+      slice_.push_back({std::move(piece.topic),
+                        block.payload,
+                        block.qos,
+                        block.retain,
+                        *expiry,
+                        block.properties,
+                        {},
+                        batch_->stream,
+                        piece.first,
+                        0,
+                        identity_hash(block.id)});
+    } else {
+      batch_->events -= block.events;
+      source_.expired(batch_->stream, piece.first, piece.last);
+    }
+    return pieces_.pop_front();
+  }
+  const ByteView lines = block.payload.view();
+  while (piece.offset < lines.size()) {
+    if (slice_.size() == kSliceMessages) return;
+    const size_t end = std::min(lines.find('\n', piece.offset), lines.size());
+    event::EventId id = block.id;
+    if (!block.atomic()) {
+      id.first += piece.offset;
+      id.last = block.id.first + end + 1;
+    }
+    pass_on(piece, id, block.payload.sub(piece.offset, end - piece.offset));
+    const auto [position, part] = piece.place();
+    slice_.push_back({piece.topic,
+                      block.payload.sub(piece.offset, end - piece.offset),
+                      1,
+                      false,
+                      0,
+                      {},
+                      {},
+                      batch_->stream,
+                      position,
+                      part,
+                      identity_hash(id)});
+    piece.offset = end + 1;
+  }
+  pieces_.pop_front();
+}
+
+void MqttTarget::pass_on(const Piece& piece, event::EventId id, Slice payload) {
+  if (!tap_ || !tap_->matches(piece.topic)) return;
+  event::Block one = piece.block;
+  one.newline_added = one.truncated = one.piece = false;
+  one.id = id;
+  one.events = 1;
+  if (one.kind == event::BlockKind::lines) one.qos = 1;
+  one.payload = std::move(payload);
+  passing_.push_back({std::move(one), piece.topic});
+}
+
+/// Offers the slice to the node's own routes first, durably. The events are then complete whenever the cursor is
+/// committed, and events that a full spool refuses are not delivered twice here.
+void MqttTarget::pass_on_slice() {
+  if (passing_.empty()) return publish_slice();
+  std::vector<PassedOn> now = std::exchange(passing_, {});
+  outstanding_ = now.size();
+  for (PassedOn& p : now) {
+    auto again = std::make_shared<PassedOn>(p);
+    const bool taken = tap_->pass_on(std::move(p.block), p.topic, source_.route(),
+                                     [this, alive = alive_, again](const Result<>& outcome) {
+                                       if (!*alive) return;
+                                       if (!outcome) passing_.push_back(std::move(*again));
+                                       passed_on();
+                                     });
+    if (!taken) passed_on();
+  }
+}
+
+void MqttTarget::passed_on() {
+  if (--outstanding_ > 0 || stopped_) return;
+  if (passing_.empty()) return publish_slice();
+  wait_and([this] { pass_on_slice(); });
+}
+
+void MqttTarget::wait_and(port::Task then) {
+  log_warn("mqtt_target_waits", {{"route", source_.route()}});
+  retry_->start(kRetryAfter, std::move(then));
+}
+
+/// Publishes the whole slice at once, so that the broker distributes it in one iteration. Messages that the broker
+/// refuses are tried again after all others of the slice: they lose their order, but are never lost.
+void MqttTarget::publish_slice() {
+  outstanding_ = slice_.size();
+  for (size_t i = 0; i < slice_.size(); ++i)
+    sink_.publish(slice_[i], [this, alive = alive_, i](const Result<>& outcome) {
+      if (*alive) answered(i, outcome);
+    });
+}
+
+void MqttTarget::answered(size_t index, const Result<>& outcome) {
+  if (!outcome) refused_.push_back(index);
+  if (--outstanding_ > 0 || stopped_) return;
+  if (refused_.empty()) return next_slice();
+  std::ranges::sort(refused_);
+  std::vector<port::Message> again;
+  for (size_t i : std::exchange(refused_, {})) again.push_back(std::move(slice_[i]));
+  slice_ = std::move(again);
+  wait_and([this] { publish_slice(); });
+}
+
+void MqttTarget::batch_published() {
+  if (sink_.remembers()) {
+    settle(batch_->last, batch_->events, [this] { soon(); });
+  } else {
+    source_.advanced(batch_->stream, batch_->last, batch_->events, 0);
+    source_.far_advanced(batch_->stream, batch_->last);
+  }
+  batch_.reset();
+  soon();
+}
+
+}  // namespace ph::relay

@@ -1,0 +1,119 @@
+// MqttTarget: publishes events to the MQTT subscribers of this node: `to = [{ mqtt = "events/{category}" }]`. A message
+// keeps its payload, QoS, retain flag, properties and remaining expiry; a line becomes a QoS 1 message. The cursor
+// moves when the messages are in the queues of the sessions. Each message has its position in the source's stream.
+// Durable sessions store it until the commit that moves the cursor, so that no message is delivered twice after a
+// crash. Other sessions get messages at least once.
+//
+// Back-pressure: at most kSliceMessages are in flight to the broker, and the next ones follow when all of them are
+// confirmed. The broker confirms later while the queue of a subscriber that keeps reading is over half full
+// (port::MessageSink). Published messages are also offered to this node's routes with topics (Tap::pass_on), and the
+// cursor waits for these. Expired messages are reported to the source as dropped, invalid ones as rejected; they do not
+// stop the route.
+#pragma once
+
+#include <deque>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "codec/event/block.h"
+#include "port/event_source.h"
+#include "port/loop.h"
+#include "port/message_sink.h"
+#include "service/events/tap.h"
+
+namespace ph::relay {
+
+/// Replaces {topic}, {category} and {origin}, the site where the event entered. The {topic} of a line is its category.
+/// Replaces wildcards and NUL in the values by '_', because topic names cannot contain them.
+std::string fill_topic(std::string_view topic_template, std::string_view topic, std::string_view category,
+                       std::string_view origin = {});
+/// Replaces {site} and {node} of this node.
+std::string fill_node(std::string topic_template, std::string_view site, std::string_view node);
+
+/// Returns why the event cannot be published under the topic; empty if it can. A peer may have sent anything.
+std::string_view publish_fault(const event::Block& block, std::string_view topic);
+inline constexpr std::string_view kReservedTopic = "mqtt.reserved_topic";
+/// Returns the seconds that are left until the message expires, plus one; 0 if it never expires, nullopt if it has.
+std::optional<uint64_t> remaining_expiry(const event::Block& block, WallTime now);
+
+class MqttTarget {
+ public:
+  static constexpr size_t kBatchBytes = 64 * 1024;
+  static constexpr size_t kSliceMessages = 256;
+  static constexpr size_t kSettlingMax = 8;
+  static constexpr Duration kRetryAfter = std::chrono::seconds(1);
+
+  /// `tap` is null if no route of the node has topics. `site` is the site of this node, for events that have passed no
+  /// other one.
+  MqttTarget(std::string topic_template, port::EventSource& source, port::MessageSink& sink, port::Loop& loop,
+             Tap* tap = nullptr, std::string site = {});
+  ~MqttTarget();
+  void start();
+  /// Takes no more events. Those that it has are published until stop(): see drained().
+  void finish() { finishing_ = true; }
+  bool drained() const { return !batch_ && settling_ == 0; }
+  /// Publishes nothing more. Subscribers without a durable session get the messages of an unfinished batch again.
+  void stop();
+  /// Returns true while a cursor is committed.
+  bool settling() const { return settling_ > 0; }
+
+ private:
+  /// A block of batch_ that is not completely published.
+  struct Piece {
+    uint64_t first = 0;
+    uint64_t last = 0;
+    event::Block block;
+    std::string topic;
+    size_t offset = 0;  // lines: offset of the next one
+    /// Returns the position of the next line. Lines of a file have separate positions; others share the position of
+    /// their block.
+    std::pair<uint64_t, uint64_t> place() const {
+      const bool own = last - first >= block.payload.size();
+      return own ? std::pair(first + offset, uint64_t{0}) : std::pair(first, uint64_t{offset});
+    }
+  };
+
+  void soon();
+  void pump();
+  void unpack();
+  void next_slice();
+  void take_from(Piece& piece);
+  void pass_on(const Piece& piece, event::EventId id, Slice payload);
+  void pass_on_slice();
+  void passed_on();
+  void wait_and(port::Task then);
+  void publish_batch();
+  void settle(uint64_t upto, uint64_t events, port::Task then);
+  void publish_slice();
+  void answered(size_t index, const Result<>& outcome);
+  void batch_published();
+
+  std::string template_;
+  port::EventSource& source_;
+  port::MessageSink& sink_;
+  port::Loop& loop_;
+  Tap* tap_;
+  std::string site_;
+  std::optional<port::Batch> batch_;
+  std::deque<Piece> pieces_;          // of batch_, in order, without those in slice_
+  std::vector<port::Message> slice_;  // messages that the broker is accepting
+  std::vector<size_t> refused_;       // refused ones of the slice, to be offered again
+  struct PassedOn {
+    event::Block block;
+    std::string topic;
+  };
+  std::vector<PassedOn> passing_;  // for the node's routes, before the slice is published
+  size_t outstanding_ = 0;
+  StreamId begun_;       // the stream whose first position here is on disk, so that it has the same name after a crash
+  size_t settling_ = 0;  // commits of the cursor in progress
+  std::unique_ptr<port::Timer> retry_;
+  bool posted_ = false;
+  bool finishing_ = false;
+  bool stopped_ = false;
+  std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
+};
+
+}  // namespace ph::relay

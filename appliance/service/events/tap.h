@@ -1,0 +1,123 @@
+// Tap: turns local publishes into events. A publish that matches the topics of a route is appended to the spool of that
+// route. Its PUBACK waits for the group commit and the copy of the spool (`local`), or for the end of the path (`far`).
+// Broker workers call it through the TapGate (tap_gate.h); all members are for the event plane's loop.
+//
+// Messages that an {mqtt} target publishes are offered to the routes as well: pass_on(). They keep their identity and
+// hop list, so that they never return in a mesh of sites, and no route of this node stores an event twice.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "base/limits.h"
+#include "base/metrics.h"
+#include "codec/event/block.h"
+#include "port/loop.h"
+#include "port/message_sink.h"
+#include "service/events/seen_events.h"
+#include "store/commit/committer.h"
+#include "store/spool/segment_log.h"
+
+namespace ph::relay {
+
+struct TapRoute {
+  std::string name;
+  std::string category;  // of the created events
+  spool::SegmentLog* log = nullptr;
+  std::function<bool()> full;
+  std::function<bool()> room = [] { return true; };  // space on the disk of the log: DiskReserve::room()
+  bool far = false;
+  bool copied = false;  // spool.copies = 2
+};
+
+struct TapCounters {
+  uint64_t events = 0;   // durable
+  uint64_t refused = 0;  // spool full or disk failed: nothing stored
+  uint64_t shed = 0;     // part of tap_refused
+  uint64_t passed_on = 0;
+
+  using Self = TapCounters;
+  static constexpr Metric<Self> kMetrics[] = {
+      {&Self::events, "tapped", {"tap_events_total", "MQTT messages stored as events, counted for each route."}},
+      {&Self::refused,
+       "tap_refused",
+       {"tap_refused_total", "MQTT messages refused because a spool was full or the disk failed."}},
+      {&Self::shed, "tap_shed", {"tap_shed_total", "QoS 0 messages refused because the disk was too slow."}},
+      PH_METRIC(passed_on, {"tap_passed_on_total", "Events published under a topic that another route stored again."}),
+  };
+};
+static_assert(all_declared<TapCounters>());
+
+class Tap {
+ public:
+  static constexpr size_t kMessageMax = limits::kFrameMax - 64 * 1024;  // with topic and properties
+  // returns indexes into routes; thread-safe
+  using Match = std::function<std::vector<size_t>(std::string_view topic)>;
+  /// `seen` is needed only for pass_on().
+  Tap(NodeId self, std::vector<TapRoute> routes, Match match, port::Loop& loop, commit::Committer& committer,
+      SeenEvents* seen = nullptr);
+  ~Tap();
+
+  bool matches(std::string_view topic) const { return !match_(topic).empty(); }
+  /// See port::MessageTap.
+  void take(port::Message message, port::WriteBatch with, std::move_only_function<void(Result<>)> done);
+
+  /// An event of `route` is published under `topic` on this node. All other routes that match the topic and do not have
+  /// the event store it. `block` is the event as a message with its own topic. Returns false, without calling `done`,
+  /// if there is none. Otherwise `done` runs when the event is durable in their spools, or with an error; nothing was
+  /// stored then, so retry.
+  bool pass_on(event::Block block, const std::string& topic, const std::string& route,
+               std::move_only_function<void(Result<>)> done);
+  /// Waits for the state that take() wrote under a far_key: varint number of routes, each: sized name, varint sequence.
+  /// Ignores routes that no longer exist, and sequences that a log never had.
+  void resume_far(const std::string& waits_for, port::Task done);
+
+  /// These records of a route are durable at the end of the path.
+  void far_reached(const std::string& route, link::Range records);
+  const TapCounters& counters() const { return counters_; }
+
+  /// A publish that waits for its routes.
+  struct Waiting {
+    std::move_only_function<void(Result<>)> done;
+    size_t parts = 0;
+    Result<> outcome;
+    void part_done(const Result<>& part);
+  };
+  /// By route and sequence: the publishes that wait for the end of the path.
+  using FarWaits = std::map<std::string, std::multimap<uint64_t, std::shared_ptr<Waiting>>>;
+
+  /// Returns true while messages are being written. Their publishers get no answer if the tap is destroyed.
+  bool writing() const { return writing_ > 0; }
+  /// Passes the waiting publishes on to the next tap, before this one is destroyed.
+  FarWaits release_far() { return std::exchange(far_, {}); }
+  /// Continues to wait for publishes of an earlier tap. Publishes of a route that no longer exists, or no longer has
+  /// ack = "far", are answered at once.
+  void continue_far(FarWaits waits);
+
+ private:
+  void forget_far(const std::string& route, uint64_t sequence, const std::shared_ptr<Waiting>& waiting,
+                  const Result<>& why);
+  bool is_far(const std::string& route, uint64_t sequence) const;
+
+  NodeId self_;
+  // random per process: event ids are (self, ingress, number), assigned before the event is copied to routes
+  StreamId ingress_;
+  uint64_t next_number_ = 0;
+  std::vector<TapRoute> routes_;
+  Match match_;
+  port::Loop& loop_;
+  commit::Committer& committer_;
+  SeenEvents* seen_;
+  FarWaits far_;
+  std::map<std::string, link::RangeSet> far_done_;  // by route: the records of far_reached()
+  size_t writing_ = 0;                              // messages
+  size_t waiting_bytes_ = 0;                        // of these
+  TapCounters counters_;
+  std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
+};
+
+}  // namespace ph::relay

@@ -1,0 +1,380 @@
+#include "service/link/intake.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/log.h"
+#include "codec/event/block.h"
+#include "codec/event/self_test.h"
+#include "service/events/loop_stop.h"
+#include "service/events/packed.h"
+
+namespace ph::relay {
+namespace {
+
+constexpr std::string_view kCountersKey = "c/receiver";
+constexpr size_t kDecodedKept = 16;  // blocks
+constexpr Duration kSweepInterval = std::chrono::hours(1);
+constexpr std::string_view kDiskFull = "disk full";
+constexpr std::string_view kFarRangesFull = "too many events wait for the end of their path";
+
+}  // namespace
+
+std::string hold_reason(const Error& failure) {
+  if (failure.code == port::file_errors::no_space) return std::string(kDiskFull);
+  return "events cannot be stored (" + std::string(failure.code.name()) + ")";
+}
+
+/// One EVENTS frame on its way through a commit.
+struct Intake::Arrival {
+  PlacedEvents placed;
+  std::shared_ptr<IntakeClient> client;  // alive until consumed() was called
+  uint64_t frame_bytes = 0;
+  link::Range whole;
+  std::vector<link::Range> fresh;
+  std::move_only_function<void(bool)> done;  // of publish()
+};
+
+Intake::Intake(IntakeOptions options, port::Loop& loop, port::KeyedStore& store, commit::Committer& committer,
+               chunk::FilesSink* sink)
+    : options_(std::move(options)),
+      loop_(loop),
+      store_(store),
+      committer_(committer),
+      sink_(sink),
+      placer_(options_, loop, sink),
+      streams_(link::ReceiverStreams::make(options_.far_ranges_max)),
+      totals_(std::string(kCountersKey), options_.routes),
+      far_acks_(store),
+      retry_(loop.make_timer()),
+      sweep_(loop.make_timer()) {}
+
+Intake::~Intake() {
+  *alive_ = false;
+}
+
+Result<> Intake::load() {
+  Result<> loaded;
+  PH_TRY(store_.scan("r/", [&](ByteView key, ByteView value) {
+    if (key.starts_with(PendingFarAcks::kPrefix)) return true;
+    const auto sender = NodeId::from_bytes(key.substr(2).substr(0, 16));
+    loaded = streams_->load(key, value, sender ? peer_of(*sender) : "");
+    if (loaded || loaded.error().code != link::errors::malformed) return loaded.has_value();
+    log_error("stream_record_damaged", {{"key", to_hex(key)}, {"error", loaded.error().to_string()}});
+    loaded = {};
+    return true;
+  }));
+  PH_TRY(std::move(loaded));
+  PH_TRY(totals_.load(store_));
+  sweep_->start(kSweepInterval, [this] { sweep_idle(); });
+  return {};
+}
+
+link::Resumed::Stream Intake::resume(const link::StreamKey& key, uint64_t settled, std::weak_ptr<IntakeClient> client) {
+  if (auto alive = client.lock(); alive && (streams_->known(key) || sessions_.held(key))) sessions_.attach(key, alive);
+  return streams_->resume(key, settled);
+}
+
+bool Intake::take(const link::StreamKey& key, const std::string& peer_site, const link::Events& events,
+                  uint64_t frame_bytes, const std::shared_ptr<IntakeClient>& client) {
+  if (!open_to(key, events, client)) {
+    client->consumed(frame_bytes);
+    return true;
+  }
+  auto arrival = std::make_shared<Arrival>();
+  arrival->placed.key = key;
+  arrival->placed.peer_site = peer_site;
+  arrival->client = client;
+  arrival->frame_bytes = frame_bytes;
+
+  // events.packed is shared by everything below until the commit.
+  if (!for_each_block(events.packed, events.first, events.last, [](uint64_t, uint64_t, const Slice&) {})) {
+    log_warn("link_events_malformed", {{"sender", key.sender.hex()}, {"first", events.first}, {"last", events.last}});
+    return false;
+  }
+  std::vector<Result<event::Block>> decoded;
+  if (held_back(key, events, decoded)) {
+    client->consumed(frame_bytes);
+    return true;
+  }
+  return enter(arrival, events, decoded);
+}
+
+void Intake::publish(const link::StreamKey& key, const std::string& peer_site, const link::Events& events,
+                     port::WriteBatch with, std::move_only_function<void(bool)> done) {
+  std::vector<Result<event::Block>> decoded;
+  if (held_back(key, events, decoded)) return done(false);
+  auto arrival = std::make_shared<Arrival>();
+  arrival->placed.key = key;
+  arrival->placed.peer_site = peer_site;
+  arrival->placed.entries = std::move(with);
+  arrival->client = sessions_.any(key);
+  arrival->done = std::move(done);
+  if (!enter(arrival, events, decoded)) arrival->done(false);
+}
+
+/// Holds the stream if nothing of the frame may be taken now.
+bool Intake::held_back(const link::StreamKey& key, const link::Events& events,
+                       std::vector<Result<event::Block>>& decoded) {
+  auto why = block_reason(events, decoded);
+  if (!why && events.wants_far) {
+    streams_->far(key, 0, events.far);  // joins ranges, so that there may be room again
+    if (std::string peer = peer_of(key.sender); streams_->far_full(peer))
+      why = HoldReasons{.text = std::string(kFarRangesFull), .far_full = std::move(peer)};
+  }
+  if (!why) return false;
+  hold(key, std::move(*why));
+  return true;
+}
+
+/// From here on an arrival is part of the next commit. False: too many holes or streams.
+bool Intake::enter(const std::shared_ptr<Arrival>& arrival, const link::Events& events,
+                   std::vector<Result<event::Block>>& decoded) {
+  PlacedEvents& placed = arrival->placed;
+  const link::StreamKey& key = placed.key;
+  placed.wants_far = events.wants_far;
+  arrival->whole = {events.first, events.last};
+  if (!streams_->open_for(peer_of(key.sender), key)) return false;
+  streams_->far(key, 0, events.far);
+  auto fresh = streams_->admit(key, events.settled, events.first, events.last);
+  if (!fresh) return false;
+  arrival->fresh = std::move(*fresh);
+  if (!arrival->fresh.empty()) closing_.erase(key);  // the sender has not yet recorded that it closed the stream
+  size_t index = 0;
+  for_each_block(events.packed, events.first, events.last, [&](uint64_t first, uint64_t last, const Slice& block) {
+    bool known = index < decoded.size();
+    placer_.place_new({first, last}, block, known ? std::move(decoded[index]) : event::decode(block), arrival->fresh,
+                      placed);
+    ++index;
+  });
+  for (const link::Reject& r : placed.rejects) streams_->reject(key, r.first, r.last, r.reason);
+  if (placed.wants_far) {
+    for (const link::Range& r : placed.durable_end_here) streams_->far(key, r.first, r.last);
+  } else {
+    // If the sender changes to ack = "far", it must not wait for events that it has sent without.
+    streams_->far(key, 0, events.settled);
+    for (const link::Range& r : arrival->fresh) streams_->far(key, r.first, r.last);
+  }
+  totals_.add(placed.counted, placed.direct, !arrival->fresh.empty());
+  if (!arrival->fresh.empty()) {
+    streams_->stage(key, arrival->fresh);
+    dirty(key);
+  }
+  if (options_.seen) options_.seen->put(placed.marks, placed.entries);
+  committer_.request(placed.needs, std::move(placed.entries), [this, alive = alive_, arrival](const Result<>& outcome) {
+    if (*alive) committed(arrival, outcome);
+  });
+  return true;
+}
+
+bool Intake::has(const link::StreamKey& key, uint64_t first, uint64_t last) const {
+  const auto held = streams_->held(key, first, last);
+  return held.size() == 1 && held[0].first == first && held[0].last == last;
+}
+
+void Intake::hold_for_retry(const link::StreamKey& key, std::string_view reason) {
+  hold(key, {.text = std::string(reason), .logs = true, .files = true});
+}
+
+std::string Intake::full_queue(size_t route) const {
+  return "queue of route " + options_.routes[route].name + " full";
+}
+
+/// Returns the reason why no event of the frame can be stored now: a full disk, or a blocked category. Also returns the
+/// first decoded blocks, because decoding reads each byte and an agent's frame is a single block.
+std::optional<HoldReasons> Intake::block_reason(const link::Events& events,
+                                                std::vector<Result<event::Block>>& decoded) const {
+  std::optional<HoldReasons> found;
+  const bool any_full = std::ranges::any_of(options_.routes, [](const IntakeRoute& r) { return r.log && r.full(); });
+  if (!sink_ && !any_full) {  // then every route has a log
+    HoldReasons reasons{.text = std::string(kDiskFull), .logs = true};
+    if (exists(reasons)) found = std::move(reasons);
+    return found;
+  }
+  for_each_block(events.packed, events.first, events.last, [&](uint64_t, uint64_t, const Slice& encoded) {
+    if (found) return;
+    auto block = event::decode(encoded);
+    if (block && !placer_.looped(*block)) {
+      const size_t route = options_.route_of(block->category);
+      const bool logged = options_.routes[route].log;
+      HoldReasons reasons{.text = std::string(kDiskFull), .logs = logged, .files = !logged};
+      const bool waits = !block->gap || event::is_self_test(*block);
+      const auto blocked = logged || !waits ? std::string_view() : sink_->block_reason(block->category);
+      if (any_full && logged && waits && options_.routes[route].full()) {
+        found = HoldReasons{.text = full_queue(route), .route = route};
+      } else if (!blocked.empty()) {
+        reasons.blocked = block->category;
+        reasons.text = "category " + block->category + ": " + std::string(blocked);
+        found = std::move(reasons);
+      } else if (exists(reasons)) {
+        found = std::move(reasons);
+      }
+    }
+    if (decoded.size() < kDecodedKept) decoded.push_back(std::move(block));
+  });
+  return found;
+}
+
+/// Returns true while one of the reasons exists.
+bool Intake::exists(const HoldReasons& reasons) const {
+  if (reasons.route != SIZE_MAX && options_.routes[reasons.route].full()) return true;
+  if (reasons.logs && !options_.room()) return true;
+  if (!reasons.far_full.empty() && streams_->far_full(reasons.far_full)) return true;
+  if (!sink_) return false;
+  return (reasons.files && !sink_->room()) ||
+         (!reasons.blocked.empty() && !sink_->block_reason(reasons.blocked).empty());
+}
+
+void Intake::dirty(const link::StreamKey& key) {
+  dirty_.insert(key);
+  committer_.touch(*this);
+}
+
+void Intake::begin(port::WriteBatch& entries) {
+  WallTime now = loop_.wall_now();
+  for (const link::StreamKey& key : std::exchange(dirty_, {})) {
+    if (streams_->known(key))
+      entries.put(link::store_key(key), streams_->value(key, now));
+    else
+      entries.remove(link::store_key(key));
+  }
+  totals_.put(entries);
+}
+
+void Intake::committed(const std::shared_ptr<Arrival>& arrival, const Result<>& outcome) {
+  PlacedEvents& placed = arrival->placed;
+  const link::StreamKey& key = placed.key;
+  const auto& client = arrival->client;
+  totals_.committed(placed.counted, placed.direct, outcome.has_value());
+  if (!outcome) {
+    streams_->abandon(key, arrival->fresh);
+    if (options_.seen) options_.seen->undo(placed.marks);
+    log_warn("intake_not_durable", {{"error", outcome.error().to_string()}});
+    hold(key, {.text = hold_reason(outcome.error()), .logs = true, .files = true});
+    if (client) client->consumed(arrival->frame_bytes);
+    if (arrival->done) arrival->done(false);
+    return;
+  }
+  if (options_.seen) options_.seen->durable(placed.marks);
+  committer_.copies().wait([this, alive = alive_, arrival] {
+    if (*alive) acknowledge(*arrival);
+  });
+}
+
+void Intake::acknowledge(Arrival& arrival) {
+  PlacedEvents& placed = arrival.placed;
+  const link::StreamKey& key = placed.key;
+  const auto& client = arrival.client;
+  if (arrival.done) arrival.done(true);
+  streams_->commit(key, arrival.fresh);
+  for (GapSeen& gap : placed.gaps) {
+    if (gaps_.size() == kGapsShown) gaps_.pop_front();
+    gaps_.push_back(std::move(gap));
+  }
+  if (client) {
+    client->acknowledge(key.stream, ack_of(arrival));
+    client->consumed(arrival.frame_bytes);
+  }
+  // Checked after the commit, so that events in flight are kept; the limit is exceeded by at most one window.
+  for (size_t i = 0; i < options_.routes.size(); ++i) {
+    const IntakeRoute& r = options_.routes[i];
+    if (r.log && std::ranges::find(placed.needs, r.log) != placed.needs.end() && r.full())
+      hold(key, {.text = full_queue(i), .route = i});
+  }
+}
+
+link::Ack Intake::ack_of(const Arrival& arrival) const {
+  const PlacedEvents& placed = arrival.placed;
+  link::Ack ack;
+  ack.stream = placed.key.stream;
+  // A part that another group admitted and lost is not ours to acknowledge.
+  for (const link::Range& r : streams_->held(placed.key, arrival.whole.first, arrival.whole.last))
+    ack.accepted.push_back({r.first, r.last});
+  ack.duplicates = placed.counted.duplicates;
+  ack.rejects = placed.rejects;
+  if (placed.wants_far)
+    for (const link::Range& r : streams_->far_held(placed.key, arrival.whole.first, arrival.whole.last))
+      ack.far.push_back({r.first, r.last});
+  return ack;
+}
+
+/// Holds the stream until none of the reasons exists.
+void Intake::hold(const link::StreamKey& key, HoldReasons reasons) {
+  arm_retry();
+  const uint64_t serial = sessions_.hold(key, std::move(reasons));
+  if (serial == 0) return;
+  if (!streams_->writing(key)) return sessions_.send_hold(key, serial);
+  after_writes([this, key, serial] { sessions_.send_hold(key, serial); });
+}
+
+void Intake::after_writes(port::Task task) {
+  committer_.request({}, {}, [this, alive = alive_, task = std::move(task)](const Result<>&) mutable {
+    if (!*alive) return;
+    committer_.copies().wait([alive, task = std::move(task)]() mutable {
+      if (*alive) task();
+    });
+  });
+}
+
+void Intake::arm_retry() {
+  if (retry_->pending()) return;
+  retry_->start(kRetryAfter, [this] {
+    sessions_.release([this](const HoldReasons& reasons) { return exists(reasons); });
+    if (sessions_.held_streams() > 0) arm_retry();
+    for (const auto& [route, failed] : far_acks_.take_failed())
+      for (const link::Range& records : failed.list()) far_reached(route, records);
+  });
+}
+
+bool Intake::close(const link::StreamKey& key, const std::shared_ptr<IntakeClient>& client) {
+  if (!sessions_.detach(key, client)) {
+    closing_.try_emplace(key, loop_.now());
+    return false;
+  }
+  forget(key);
+  return true;
+}
+
+void Intake::forget(const link::StreamKey& key) {
+  sessions_.forget(key);
+  closing_.erase(key);
+  if (streams_->close(key)) dirty(key);
+}
+
+void Intake::far_reached(const std::string& route, link::Range records) {
+  PendingFarAcks::Reached reached = far_acks_.reached(route, records);
+  if (reached.removals.empty()) return;
+  // Closed streams need no acknowledgement. Known positions do: they may be from a failed commit, whose acknowledgement
+  // was not sent.
+  std::erase_if(reached.acks, [this](const auto& of) { return !streams_->known(of.first); });
+  for (const auto& [key, ack] : reached.acks) {
+    for (const auto& range : ack.far) streams_->far(key, range.first, range.last);
+    dirty(key);
+  }
+  committer_.request({}, std::move(reached.removals),
+                     [this, alive = alive_, route, records, acks = std::move(reached.acks)](const Result<>& outcome) {
+                       if (!*alive) return;
+                       if (!outcome) {
+                         far_acks_.failed(route, records);
+                         return arm_retry();
+                       }
+                       far_acks_.sent(route, records);
+                       for (const auto& [key, ack] : acks)
+                         if (auto client = sessions_.any(key)) client->acknowledge(key.stream, ack);
+                     });
+}
+
+void Intake::sweep_idle() {
+  auto before = loop_.wall_now() - std::chrono::duration_cast<std::chrono::milliseconds>(options_.stream_ttl);
+  for (const link::StreamKey& key : streams_->idle_since(before)) {
+    if (has_session(key)) continue;
+    log_info("stream_forgotten", {{"sender", key.sender.hex()}, {"stream", key.stream.value}});
+    forget(key);
+  }
+  for (const auto& [key, since] : std::map(closing_))
+    if ((!has_session(key) || loop_.now() - since >= kClosingFor) && !streams_->writing(key)) forget(key);
+  sessions_.sweep();
+  sweep_->start(kSweepInterval, [this] { sweep_idle(); });
+}
+
+}  // namespace ph::relay

@@ -1,0 +1,508 @@
+#include "service/link/upstream.h"
+
+#include <algorithm>
+#include <functional>
+
+#include <utility>
+#include "base/limits.h"
+#include "base/log.h"
+#include "service/events/loop_stop.h"
+#include "service/link/handshake.h"
+
+namespace ph::relay {
+namespace {
+
+// Reports of other nodes in one interval: at most this size, and this part of a link that is limited or full.
+constexpr uint64_t kRelayedReportsMax = 256UL * 1024;
+constexpr uint64_t kRelayedReportsShare = 20;
+constexpr std::string_view kWrongPort = "; is this a posthouse link port, and does it use TLS?";
+
+/// Returns true if the bytes begin with an alert of TLS (RFC 8446 5.1), by which a server refuses input without TLS. No
+/// link frame does, because its fifth byte is the version 1.
+bool is_tls_alert(ByteView bytes) {
+  return bytes.size() >= 5 && bytes[0] == 21 && bytes[1] == 3 && bytes[3] == 0 && bytes[4] == 2;
+}
+
+}  // namespace
+
+/// One connection slot of an address: the connection of the moment, and the frames on it.
+class Upstream::Link : public port::ConnectionHandler {
+ public:
+  Link(Upstream& up, size_t index)
+      : up_(up),
+        index_(index),
+        channel_(std::hash<std::string>{}(up.options_.name + '\n' + up.address(index).endpoint.to_string() + '\n' +
+                                          std::to_string(index % up.options_.connections))),
+        handshake_(up.loop_.make_timer()) {}
+
+  void open() {
+    opened_ = hello_received_ = false;
+    goodbye_.clear();
+    acked_at_report_ = 0;
+    ++attempt_;
+    const auto& address = up_.address(index_);
+    connection_ = up_.network_.connect(address.endpoint,
+                                       {.tls = up_.options_.tls,
+                                        .server_name = up_.options_.server_name,
+                                        .connect_timeout = up_.options_.connect_timeout,
+                                        .proxy = up_.options_.proxy},
+                                       *this);
+  }
+  void close() {
+    handshake_->cancel();
+    connection_.reset();
+    up_.choose_asker(place());
+  }
+  void send(link::Encoded&& frame, bool answer = false) {
+    if (!connection_) return;
+    if (answer) return connection_->answer(frame.head);
+    send_frame(*connection_, std::move(frame));
+  }
+  /// Logs why a connection ended, or could not be opened. A receiver that stays unreachable is logged once for each
+  /// cause.
+  void log_end(const std::string& reason) {
+    if (!hello_received_ && reason == logged_) return;
+    logged_ = reason;
+    log_warn("upstream_disconnected", {{"upstream", up_.options_.name}, {"address", address()}, {"reason", reason}});
+  }
+  const std::string& peer_name() const { return peer_name_; }
+  /// Returns true if the peer can send its subscription filters.
+  bool supports_interest() const { return connection_ && hello_received_ && supports_interest_; }
+  void ask_interest() {
+    const std::set<std::string>& asks = up_.options_.asks;
+    send(link::encode(link::InterestAsk{{asks.begin(), asks.end()}}));
+  }
+  const std::string& peer_site() const { return peer_site_; }  // from its latest HELLO; empty: never connected
+  /// Returns false if the connection cannot carry reports.
+  bool report(const link::Reports& reports, uint64_t relayed_max) {
+    if (!connection_ || !hello_received_ || !supports_reports_) return false;
+    const uint64_t before = std::exchange(acked_at_report_, connection_->bytes_acked());
+    const uint64_t moved = acked_at_report_ - before;
+    if (connection_->unsent_bytes() > 0) relayed_max = std::min(relayed_max, moved / kRelayedReportsShare);
+    connection_->send_copy(reports.frames(peer_node_, relayed_max, last_reported_, up_.loop_.now()));
+    return true;
+  }
+
+  // --- port::ConnectionHandler
+  void on_open(port::Connection&) override {
+    opened_ = true;
+    handshake_->start(limits::kHandshakeTimeout,
+                      [this] { fail("no answer: connected, but no HELLO within the handshake timeout"); });
+    up_.sender_->reached(index_);
+    send(link::encode(link::Hello{.node = up_.options_.self,
+                                  .name = up_.options_.node_name,
+                                  .site = up_.options_.site,
+                                  .target = up_.options_.name,
+                                  .incarnation = up_.options_.incarnation,
+                                  .channel = channel_,
+                                  .attempt = attempt_,
+                                  .wall_time = up_.loop_.wall_now()}));
+  }
+  port::Consumed on_data(port::Connection&, ByteView bytes) override {
+    size_t taken = 0;
+    while (connection_) {
+      if (connection_->answers_full()) return {taken, 0};
+      if (!hello_received_ && is_tls_alert(bytes.substr(taken))) {
+        fail("the receiver uses TLS, and this upstream does not (upstream.tls)");
+        break;
+      }
+      auto decoded = link::decode(bytes.substr(taken));
+      if (!decoded) {
+        fail(hello_received_ ? decoded.error().to_string() : "the peer sent no HELLO" + std::string(kWrongPort));
+        break;
+      }
+      if (decoded->consumed == 0) return {taken, decoded->wanted};
+      taken += decoded->consumed;
+      if (auto* frame = std::get_if<link::Frame>(&decoded->frame)) on_frame(*frame);
+    }
+    return {bytes.size(), 0};
+  }
+  void on_close(port::Connection&, const Error& why) override {
+    if (!connection_) return;  // fail() was faster and reports itself
+    handshake_->cancel();
+    dead_ = std::move(connection_);  // destroyed by the next open() or with us: not from inside its own callback
+    up_.choose_asker(place());
+    const std::string cause = goodbye_.empty() ? cause_of(why) : goodbye_;
+    log_end(cause);
+    up_.sender_->disconnected(index_, cause, up_.loop_.now());
+    up_.soon();
+  }
+
+ private:
+  std::string cause_of(const Error& why) const {
+    const bool closed = why.code == port::net_errors::closed || why.code == port::net_errors::reset;
+    if (!opened_ || hello_received_ || !closed) return port::connection_cause(why);
+    return "the peer closed the connection at once" + std::string(kWrongPort);
+  }
+
+  void on_frame(link::Frame& frame) {
+    if (auto* refuse = std::get_if<link::Refuse>(&frame)) return fail("refused: " + refuse->reason);
+    if (auto* bye = std::get_if<link::Goodbye>(&frame)) goodbye_ = "the receiver closed the connection: " + bye->reason;
+    if (auto* hello = std::get_if<link::Hello>(&frame)) {
+      if (hello_received_) return fail("a second HELLO");
+      if (auto reason = handshake_fault(*hello, connection_->peer(), up_.options_.self); !reason.empty()) {
+        send(link::encode(link::Refuse{reason}));
+        return fail(reason);
+      }
+      hello_received_ = true;
+      peer_name_ = hello->name;
+      peer_site_ = hello->site;
+      peer_node_ = hello->node;
+      supports_reports_ = hello->features & link::features::report;
+      supports_interest_ = hello->features & link::features::interest;
+      if (up_.options_.remote_interest)
+        up_.options_.remote_interest->connected(up_.options_.name, address(), peer_site_, supports_interest_);
+      handshake_->cancel();
+      log_info("upstream_connected", {{"upstream", up_.options_.name},
+                                      {"address", up_.address(index_).endpoint.to_string()},
+                                      {"node", hello->name},
+                                      {"site", hello->site}});
+      up_.sender_->connected(index_, *hello, up_.loop_.now());
+      up_.choose_asker(place());
+    } else if (!hello_received_) {
+      return fail("a frame before HELLO");
+    } else if (auto* interest = std::get_if<link::Interest>(&frame)) {
+      if (up_.options_.remote_interest && up_.askers_[place()] == index_)
+        up_.options_.remote_interest->update(up_.options_.name, address(), *interest);
+      return;
+    } else {
+      const bool resumed = std::holds_alternative<link::Resumed>(frame);
+      up_.sender_->received(index_, frame, up_.loop_.now());
+      if (resumed && up_.sender_->state(index_) == link::ReceiverState::ready) {
+        up_.apply_effects();  // a source gets the renewal first
+        for (port::EventSource* source : up_.sources_) source->answered(address());
+      }
+    }
+    up_.soon();
+  }
+
+  size_t place() const { return index_ / up_.options_.connections; }
+  std::string address() const { return up_.address(index_).endpoint.to_string(); }
+
+  void fail(std::string reason) {
+    if (!connection_) return;
+    log_end(reason);
+    handshake_->cancel();
+    // Closed with a short linger, so that a REFUSE is still sent. Later frames of the peer are ignored.
+    connection_->close(Duration::zero());
+    dead_ = std::move(connection_);
+    up_.choose_asker(place());
+    up_.loop_.post([this, alive = up_.alive_, reason = std::move(reason)] {
+      if (!*alive) return;
+      dead_.reset();
+      up_.sender_->disconnected(index_, reason, up_.loop_.now());
+      up_.soon();
+    });
+  }
+
+  Upstream& up_;
+  size_t index_;
+  uint64_t channel_;
+  uint64_t attempt_ = 0;
+  std::unique_ptr<port::Connection> connection_;
+  std::unique_ptr<port::Connection> dead_;
+  std::unique_ptr<port::Timer> handshake_;
+  bool opened_ = false;
+  bool hello_received_ = false;
+  std::string peer_name_;
+  std::string peer_site_;
+  NodeId peer_node_;
+  bool supports_interest_ = false;
+  bool supports_reports_ = false;
+  NodeId last_reported_;  // origin
+  uint64_t acked_at_report_ = 0;
+  std::string goodbye_;
+  std::string logged_;  // the latest reason in the log
+};
+
+Upstream::Upstream(UpstreamOptions options, port::Loop& loop, port::Network& network,
+                   std::vector<port::EventSource*> sources)
+    : options_(std::move(options)),
+      loop_(loop),
+      network_(network),
+      sources_(std::move(sources)),
+      timer_(loop.make_timer()),
+      rate_timer_(loop.make_timer()),
+      looped_(sources_.size()),
+      ready_(sources_.size(), true) {
+  link::SenderOptions sender;
+  for (const auto& a : options_.addresses) sender.receivers.push_back({a.endpoint.to_string(), a.weight});
+  options_.connections = std::max<size_t>(1, options_.connections);
+  sender.connections = options_.connections;
+  sender.compress = options_.compress;
+  sender.hash = options_.hash;
+  sender.window_bytes = options_.window_bytes;
+  sender.request_timeout = options_.request_timeout;
+  sender.resume_timeout = options_.resume_timeout;
+  sender.strict = options_.range_owners != nullptr;
+  sender.strict_before = options_.range_owners && options_.range_owners->strict_before();
+  sender.strict_give_up = options_.strict_give_up;
+  sender_ = link::Sender::make(std::move(sender), loop_.random());
+  for (size_t i = 0; i < options_.addresses.size() * options_.connections; ++i)
+    links_.push_back(std::make_unique<Link>(*this, i));
+  askers_.resize(options_.addresses.size(), SIZE_MAX);
+}
+
+const UpstreamOptions::Address& Upstream::address(size_t receiver) const {
+  return options_.addresses[receiver / options_.connections];
+}
+
+Upstream::~Upstream() {
+  *alive_ = false;
+  for (port::EventSource* s : sources_) {
+    s->on_ready([] {});
+    s->on_closed([](StreamId) {});
+  }
+}
+
+void Upstream::start() {
+  stopped_ = false;
+  const auto configured = [this](const std::string& receiver) {
+    return std::ranges::any_of(options_.addresses, [&](const auto& a) { return a.endpoint.to_string() == receiver; });
+  };
+  for (size_t i = 0; i < sources_.size(); ++i) {
+    std::vector<link::SenderStream> streams;
+    for (auto& s : sources_[i]->open_streams()) {
+      if (sources_[i]->wants_far() && s.far < s.settled && !s.receivers.empty() &&
+          std::ranges::none_of(s.receivers, configured)) {
+        log_warn("far_acknowledgements_given_up", {{"upstream", options_.name},
+                                                   {"route", sources_[i]->route()},
+                                                   {"reason", "the receivers of the events are no longer configured"}});
+        s.far = s.settled;
+        sources_[i]->far_advanced(s.stream, s.far);
+      }
+      auto& known = streams.emplace_back(s.stream, s.settled, s.far, s.assigned, std::move(s.receivers));
+      known.assigned_at = std::move(s.assigned_at);
+      if (!options_.range_owners) continue;
+      known.owned = options_.range_owners->owned(s.stream);
+      known.published = options_.range_owners->published(s.stream);
+    }
+    size_t index = sender_->add_source(std::move(streams), sources_[i]->wants_far());
+    PH_ASSERT(index == i, "sources are numbered in order");
+    sources_[i]->on_ready([this, i] {
+      ready_[i] = true;
+      soon();
+    });
+    sources_[i]->on_closed([this](StreamId stream) {
+      sender_->close_stream(stream);
+      if (options_.range_owners) options_.range_owners->forget(stream);
+      soon();
+    });
+  }
+  watch_rate();  // the rate is known before anything leaves
+  sender_->start(loop_.now());
+  soon();
+}
+
+bool Upstream::drained() const {
+  return std::ranges::none_of(sender_->receivers(), [](const auto& r) { return r.in_flight_batches > 0; });
+}
+
+void Upstream::stop() {
+  stopped_ = true;
+  timer_->cancel();
+  rate_timer_->cancel();
+  for (auto& l : links_) l->close();
+}
+
+void Upstream::soon() {
+  if (pump_posted_ || stopped_) return;
+  pump_posted_ = true;
+  loop_.post([this, alive = alive_] {
+    if (!*alive) return;
+    pump_posted_ = false;
+    if (!stopped_) pump();
+  });
+}
+
+void Upstream::pump() {
+  Instant now = loop_.now();
+  if (sender_->deadline() <= now) sender_->tick(now);
+  apply_effects();
+  if (!finishing_) pull();
+  apply_effects();
+  rearm();
+}
+
+void Upstream::pull() {
+  // A turn moves a bounded amount, so that the loop gets to its sockets between.
+  constexpr int kBatchesPerTurn = 16;
+  for (int moved = 0; moved < kBatchesPerTurn;) {
+    if (sender_->room() == 0) return;
+    size_t tried = 0;
+    for (; tried < sources_.size(); ++tried) {
+      size_t i = next_source_++ % sources_.size();
+      size_t room = ready_[i] ? sender_->room(i) : 0;
+      if (room == 0) continue;
+      auto batch = sources_[i]->next(std::min(room, sender_->batch_bytes()));
+      if (!batch) {
+        ready_[i] = false;
+        continue;
+      }
+      *batch = without_loops(std::move(*batch), sites(), looped_[i]);
+      sender_->offer(i, {batch->stream, batch->first, batch->last, batch->events, std::move(batch->packed)},
+                     loop_.now());
+      apply_effects();
+      ++moved;
+      break;
+    }
+    if (tried == sources_.size()) return;
+  }
+  soon();
+}
+
+/// Returns the sites at which sent events can arrive; empty while one of the receivers is unknown.
+std::vector<std::string> Upstream::sites() const {
+  std::vector<std::string> out;
+  for (const auto& l : links_) {
+    if (l->peer_site().empty()) return {};
+    if (std::ranges::find(out, l->peer_site()) == out.end()) out.push_back(l->peer_site());
+  }
+  return out;
+}
+
+void Upstream::apply_effects() {
+  for (auto effects = sender_->take_effects(); !effects.empty(); effects = sender_->take_effects())
+    for (auto& e : effects) apply(e);
+}
+
+void Upstream::apply(link::SenderEffect& effect) {
+  namespace fx = link::effect;
+  if (auto* e = std::get_if<fx::Send>(&effect)) {
+    links_[e->receiver]->send(std::move(e->frame), e->answer);
+  } else if (auto* found = std::get_if<fx::Found>(&effect)) {
+    sources_[found->source]->found(found->stream, found->first, found->last);
+  } else if (auto* a = std::get_if<fx::Advanced>(&effect)) {
+    sources_[a->source]->advanced(a->stream, a->settled, a->events, a->duplicates);
+    if (options_.range_owners) options_.range_owners->passed(a->stream, a->settled);
+  } else if (auto* f = std::get_if<fx::FarAdvanced>(&effect)) {
+    sources_[f->source]->far_advanced(f->stream, f->far);
+  } else if (auto* ahead = std::get_if<fx::FarAhead>(&effect)) {
+    sources_[ahead->source]->far_ahead(ahead->stream, ahead->first, ahead->last);
+  } else if (auto* c = std::get_if<fx::Connect>(&effect)) {
+    links_[c->receiver]->open();
+  } else if (auto* d = std::get_if<fx::Disconnect>(&effect)) {
+    links_[d->receiver]->log_end(d->reason);
+    links_[d->receiver]->close();
+  } else if (auto* w = std::get_if<fx::WillUse>(&effect)) {
+    sources_[w->source]->will_use(w->stream, address(w->receiver).endpoint.to_string(), [this, alive = alive_, w = *w] {
+      if (!*alive) return;
+      sender_->durable(w.source, w.stream, w.receiver, loop_.now());
+      soon();
+    });
+  } else if (auto* r = std::get_if<fx::Rejected>(&effect)) {
+    sources_[r->source]->rejected(r->stream, r->first, r->last, r->block, r->reason);
+  } else if (auto* u = std::get_if<fx::ReroutedUnasked>(&effect)) {
+    sources_[u->source]->rerouted_unasked(u->events, [this, alive = alive_, u = *u] {
+      if (!*alive) return;
+      sender_->counted(u.source, u.stream, loop_.now());
+      soon();
+    });
+  } else if (auto* n = std::get_if<fx::Renew>(&effect)) {
+    ++renewed_;
+    if (options_.range_owners) options_.range_owners->forget(n->stream);
+    sources_[n->source]->renew(n->stream);
+    ready_[n->source] = true;
+    soon();
+  } else if (auto* o = std::get_if<fx::Own>(&effect)) {
+    options_.range_owners->own(o->stream, {o->first, o->last, o->attempt, address(o->receiver).endpoint.to_string()},
+                               [this, alive = alive_, o = *o] {
+                                 if (!*alive) return;
+                                 sender_->owned(o.source, o.stream, o.first, o.attempt, loop_.now());
+                                 soon();
+                               });
+  } else if (auto* p = std::get_if<fx::Parked>(&effect)) {
+    if (sender_->still_parked(p->stream, p->from) && sources_[p->source]->take_back(p->stream, p->from))
+      sender_->taken_back(p->stream, p->from, loop_.now());
+  } else if (auto* b = std::get_if<fx::Released>(&effect)) {
+    sources_[b->source]->resume(b->stream);
+  } else if (std::holds_alternative<fx::CapacityAvailable>(effect)) {
+    soon();
+  }
+}
+
+void Upstream::rearm() {
+  Instant due = sender_->deadline();
+  if (due == Instant::max()) return timer_->cancel();
+  timer_->start(std::max(due - loop_.now(), Duration::zero()), [this] { pump(); });
+}
+
+void Upstream::watch_rate() {
+  if (!options_.rate) return;
+  sender_->set_rate(options_.rate(loop_.wall_now()), loop_.now());
+  soon();
+  rate_timer_->start(1s, [this] { watch_rate(); });
+}
+
+void Upstream::ask(const std::set<std::string>& categories) {
+  const size_t before = options_.asks.size();
+  options_.asks.insert(categories.begin(), categories.end());
+  if (options_.asks.size() == before) return;
+  for (size_t place = 0; place < askers_.size(); ++place) {
+    const size_t asker = askers_[place];
+    if (asker != SIZE_MAX && links_[asker]->supports_interest())
+      links_[asker]->ask_interest();
+    else
+      choose_asker(place);
+  }
+}
+
+void Upstream::report(const link::Reports& reports) {
+  uint64_t relayed_max = kRelayedReportsMax;
+  if (const auto rate = options_.rate ? options_.rate(loop_.wall_now()) : std::nullopt)
+    relayed_max = std::min<uint64_t>(
+        relayed_max, *rate / kRelayedReportsShare * (link::kReportInterval / 1s) / options_.addresses.size());
+  for (size_t first = 0; first < links_.size(); first += options_.connections)
+    for (size_t i = first; i < first + options_.connections; ++i)
+      if (links_[i]->report(reports, relayed_max)) break;
+}
+
+void Upstream::choose_asker(size_t place) {
+  if (stopped_ || options_.asks.empty()) return;
+  size_t& asker = askers_[place];
+  if (asker != SIZE_MAX && links_[asker]->supports_interest()) return;
+  asker = SIZE_MAX;
+  for (size_t i = place * options_.connections; i < (place + 1) * options_.connections; ++i) {
+    if (!links_[i]->supports_interest()) continue;
+    asker = i;
+    return links_[i]->ask_interest();
+  }
+}
+
+void Upstream::give_up(const std::string& receiver, std::move_only_function<void(uint64_t batches)> done) {
+  if (!options_.range_owners) return done(0);
+  // On disk first: a restart in between must not wait for it again, nor forget that copies may come to be.
+  options_.range_owners->give_up(receiver, [this, alive = alive_, receiver, done = std::move(done)]() mutable {
+    if (!*alive) return;
+    const uint64_t batches = sender_->give_up(receiver, loop_.now());
+    log_warn("strict_owner_given_up", {{"upstream", options_.name},
+                                       {"receiver", receiver},
+                                       {"batches", batches},
+                                       {"effect", "they go to others, and may be published twice"}});
+    soon();
+    done(batches);
+  });
+}
+
+UpstreamStatus Upstream::status() const {
+  UpstreamStatus s;
+  s.name = options_.name;
+  s.receivers = sender_->receivers();
+  for (const auto& l : links_) {
+    s.peers.push_back(l->peer_name());
+    s.sites.push_back(l->peer_site());
+  }
+  s.unacked_events = sender_->unacked_events();
+  s.unacked_bytes = sender_->unacked_bytes();
+  s.stranded_batches = sender_->stranded_batches();
+  s.away_owners = sender_->away_owners();
+  s.given_up_batches = sender_->given_up_batches();
+  s.renewed = renewed_;
+  for (size_t i = 0; i < sources_.size(); ++i) {
+    s.looped += looped_[i];
+    if (looped_[i] > 0) s.looped_by_route.emplace_back(sources_[i]->route(), looped_[i]);
+  }
+  return s;
+}
+
+}  // namespace ph::relay

@@ -1,0 +1,108 @@
+// Upstream: drives one core/link Sender with real connections. It pulls batches from its sources while the window has
+// room, executes the effects of the core in order, and reports progress to the sources. Owned by the event plane's
+// loop.
+//
+// Each address has one or several connections (Link). The sources are those of all routes with this upstream. They are
+// pulled in turn, so a long backlog delays a quiet source by at most one batch.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "core/link/reports.h"
+#include "core/link/sender.h"
+#include "port/event_source.h"
+#include "port/loop.h"
+#include "port/network.h"
+#include "service/events/upstream_status.h"
+#include "service/link/range_owners.h"
+#include "service/link/remote_interest.h"
+
+namespace ph::relay {
+
+struct UpstreamOptions {
+  std::string name;
+  using Address = UpstreamAddress;
+  std::vector<Address> addresses;
+  std::shared_ptr<port::TlsContext> tls;
+  std::string server_name;  // expected name in the peers' certificates; empty: the host of each address
+  size_t connections = 1;   // to each address
+  link::Compress compress = link::Compress::none;
+  std::optional<link::HashRule> hash;  // nullopt: in turns
+  size_t window_bytes = limits::kWindowDefault;
+  /// Returns the current limit in bytes per second over all receivers. Null or nullopt: no limit. Called every second.
+  std::function<std::optional<uint64_t>(WallTime)> rate;
+  Duration request_timeout = limits::kRequestTimeout;
+  Duration resume_timeout = limits::kResumeTimeout;
+  Duration connect_timeout = 1s;
+  std::optional<port::Proxy> proxy;
+  std::unique_ptr<RangeOwners> range_owners;  // dedup = "strict"; loaded
+  Duration strict_give_up = Duration::max();
+  NodeId self;
+  std::string node_name;
+  std::string site;
+  uint64_t incarnation = 0;
+  RemoteInterest* remote_interest = nullptr;  // Receives the subscription filters that the remote node announces.
+  std::set<std::string> asks;                 // categories for which filters are requested
+};
+
+class Upstream {
+ public:
+  Upstream(UpstreamOptions options, port::Loop& loop, port::Network& network, std::vector<port::EventSource*> sources);
+  ~Upstream();
+  void start();
+  /// Pulls no more events. Events in flight can still be acknowledged: wait for drained() if there is time, so that no
+  /// event is uncertain after the next start.
+  void finish() { finishing_ = true; }
+  bool drained() const;
+  /// Closes the connections. Unacknowledged events are checked with RESUME after the next start.
+  void stop();
+  const std::string& name() const { return options_.name; }
+  UpstreamStatus status() const;
+  /// Strict: stops waiting for receivers at this address, unless they are connected. `done` gets the number of batches
+  /// that now go elsewhere, after that is on disk.
+  void give_up(const std::string& receiver, std::move_only_function<void(uint64_t batches)> done);
+  /// Requests the filters for these categories as well.
+  void ask(const std::set<std::string>& categories);
+  /// Sends reports on one connection to each receiver. Call it each link::kReportInterval.
+  void report(const link::Reports& reports);
+
+ private:
+  class Link;
+  void pump();
+  void pull();
+  void apply_effects();
+  void apply(link::SenderEffect& effect);
+  void rearm();
+  void watch_rate();
+  const UpstreamOptions::Address& address(size_t receiver) const;
+  void soon();
+  std::vector<std::string> sites() const;
+  void choose_asker(size_t place);
+
+  UpstreamOptions options_;
+  port::Loop& loop_;
+  port::Network& network_;
+  std::vector<port::EventSource*> sources_;
+  std::unique_ptr<link::Sender> sender_;
+  std::vector<std::unique_ptr<Link>> links_;
+  /// By address: the connection that requests filters; SIZE_MAX: none. Responses on several connections would have no
+  /// defined order.
+  std::vector<size_t> askers_;
+  std::unique_ptr<port::Timer> timer_;
+  std::unique_ptr<port::Timer> rate_timer_;
+  size_t next_source_ = 0;
+  uint64_t renewed_ = 0;
+  std::vector<uint64_t> looped_;  // by source
+  std::vector<bool> ready_;       // sources that may have events
+  bool pump_posted_ = false;
+  bool finishing_ = false;
+  bool stopped_ = true;
+  std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
+};
+
+}  // namespace ph::relay
