@@ -17,9 +17,9 @@
 #include "daemon/daemon.h"
 #include "io/config_file.h"
 #include "io/loop.h"
-#include "node/proxy.h"
 #include "service/admin/json_text.h"
 #include "service/admin/list_text.h"
+#include "service/events/proxy.h"
 
 namespace ph::cli {
 namespace {
@@ -87,7 +87,7 @@ void start_probe(ConnectionProbe& probe, const settings::Upstream& upstream, con
                  const TlsContexts& tls, port::Network& network) {
   port::ConnectOptions options{.server_name = upstream.server_name,
                                .connect_timeout = upstream.connect_timeout,
-                               .proxy = node::proxy_of(upstream)};
+                               .proxy = relay::proxy_of(upstream)};
   const auto use_tls = [&](const TlsUse& use) {
     if (const auto found = tls.find(use); found != tls.end()) options.tls = found->second;
   };

@@ -35,16 +35,6 @@ void add(std::vector<admin::Alarm>& to, std::string_view code, std::string about
   to.push_back({std::string(code), std::move(about), std::move(text), {}});
 }
 
-/// Of the receivers that were tried, each failed and none is ready: at the start an answer is still awaited.
-bool unreachable(const std::vector<link::ReceiverStatus>& receivers) {
-  bool failed = false;
-  for (const auto& r : receivers) {
-    if (r.state == link::ReceiverState::ready || (r.connects > 0 && r.failures == 0)) return false;
-    failed |= r.failures > 0;
-  }
-  return failed;
-}
-
 void add_unreadable(std::vector<admin::Alarm>& to, const spool::SegmentLog& log, const std::string& about) {
   const spool::SpoolStats stats = log.stats();
   if (stats.unreadable == 0) return;
@@ -70,14 +60,6 @@ std::string reasons(const relay::UpstreamStatus& upstream) {
   return out;
 }
 
-/// Names the receivers that failed while others of the upstream take its events.
-void add_unreachable_receivers(std::vector<admin::Alarm>& to, const relay::UpstreamStatus& s) {
-  for (const link::ReceiverStatus& r : s.receivers)
-    if (r.state != link::ReceiverState::ready && r.failures > 0)
-      add(to, "receiver_unreachable", "upstream " + s.name + ", receiver " + r.address,
-          r.last_error + "; the other receivers take its events");
-}
-
 std::string about_orphan(const spool::Orphan& o) {
   return "spool " + o.route + (o.target.empty() ? "" : " for " + o.target);
 }
@@ -88,18 +70,6 @@ std::string text_of(const spool::Orphan& o) {
   if (o.records > 0) much = counted(o.records, "record") + ", " + much;
   return "acknowledged events wait there (" + much + ")" +
          (o.target.empty() ? ", and no configured route reads them" : " for a target that the route no longer has");
-}
-
-/// Names the way out: this waits for as long as it takes.
-std::string text_of(const std::string& upstream, const link::AwayOwner& owner) {
-  std::string streams;
-  for (const StreamId id : owner.streams) streams += (streams.empty() ? "" : ", ") + std::to_string(id.value);
-  return counted(owner.batches, "batch") + " (streams " + streams +
-         (owner.streams.size() == link::kAwayStreamsShown ? " and maybe others" : "") +
-         ") may have been published there, " +
-         (owner.configured ? "and it is unreachable" : "and it is no longer configured") +
-         ". No other receiver gets them until it responds. If it will not return: posthouse upstream forget " +
-         upstream + " " + owner.address;
 }
 
 /// Without a valid certificate no peer and no MQTT client with TLS can connect.
@@ -121,19 +91,6 @@ void add_tls_alarms(std::vector<admin::Alarm>& to, const TlsContexts& contexts, 
                 ", and from then on no certificate of its authority can connect; install a new list and reload the "
                 "node");
   }
-}
-
-/// The text ends with the table that admits the certificate, unless its name would be a mask or is not printable.
-void add_role_alarm(std::vector<admin::Alarm>& to, const std::string& name) {
-  std::string text =
-      "links are refused, and the events wait at their sender, because the certificate has no role. If it belongs to a "
-      "node, issue a new one with `posthouse pki issue --role node`";
-  if (!name.contains('*') && printable(name) == name) {
-    text +=
-        ", or reload this node with the following table at the end of its configuration\n[[receiver.peer]]\nname = ";
-    append_json_string(text, name);  // also a string of TOML
-  }
-  add(to, "peer_without_role", "certificate " + name, std::move(text));
 }
 
 /// The appliance encrypts the data partition only when it makes it.
@@ -296,7 +253,7 @@ void Daemon::add_spool_alarms(std::vector<admin::Alarm>& to) const {
     for (const node::RetryQueue& q : *logs) add_unreadable(to, *q.log, "spool " + q.log->name());
   for (const node::RouteQueue& moved : queues.moved()) add_unreadable(to, *moved.log, "spool " + moved.log->name());
   const node::Receiver* receiver = assembly_->events().receiver();
-  if (receiver && receiver->staging()) add_unreadable(to, receiver->staging()->log(), "staged batches");
+  if (receiver && receiver->link_input()) add_unreadable(to, receiver->link_input()->staging().log(), "staged batches");
   const mirror::Status copies = assembly_->events().copies();
   for (const auto& [about, text] : copies.missing)
     add(to, "spool_copy_missing", about, "its events are only on this node's disk: " + text);
@@ -326,64 +283,27 @@ void Daemon::add_spool_alarms(std::vector<admin::Alarm>& to) const {
 }
 
 void Daemon::add_link_alarms(std::vector<admin::Alarm>& to) const {
-  const node::Receiver* receiver = assembly_->events().receiver();
-  const relay::LinkServer* links = receiver ? receiver->link_server() : nullptr;
-  const relay::LsdServer* lsd = receiver ? receiver->lsd_server() : nullptr;
-  if (links)
-    for (const relay::DuplicateNodeId& t : links->duplicates())
-      add(to, "node_id_twice", "node " + t.node.hex(),
-          t.one + " and " + t.other + " have the same node id and take each other's place: was a data_dir copied?");
-  if (links && links->peers())
-    for (const std::string& name : links->peers()->without_role()) add_role_alarm(to, name);
-  if (const std::string peers = receiver && receiver->shares() ? receiver->shares()->refused() : ""; !peers.empty())
-    add(to, "peer_categories_refused", "receiver.dir",
-        "new categories of " + peers + " go to dead letters there, because these peers have brought " +
-            std::to_string(*assembly_->events().settings().receiver->peer_categories_max) +
-            "; remove directories of old ones, or raise receiver.peer_categories_max");
-  for (const auto& u : assembly_->events().targets().upstreams()) {
-    relay::UpstreamStatus s = u->status();
-    for (const link::AwayOwner& owner : s.away_owners)
-      add(to, "upstream_strict_waits", "upstream " + s.name + ", receiver " + owner.address, text_of(s.name, owner));
-    if (unreachable(s.receivers))
+  relay::Conditions conditions;
+  if (const node::Receiver* receiver = assembly_->events().receiver())
+    for (const auto& input : receiver->inputs()) input->add_conditions(conditions);
+  for (const relay::UpstreamOutput* upstream : assembly_->events().targets().upstreams()) {
+    const relay::UpstreamStatus s = upstream->status();
+    if (s.unreachable())
       add(to, "upstream_unreachable", "upstream " + s.name, "no receiver reachable (" + reasons(s) + ")");
-    else
-      add_unreachable_receivers(to, s);
-    if (s.renewed)
-      add(to, "stream_renewed", "upstream " + s.name,
-          counted(s.renewed, "stream") + ": a receiver had more events than this node, which was rolled back");
+    upstream->add_conditions(s, conditions);
   }
-  for (const auto& u : assembly_->events().targets().servers()) {
-    relay::UpstreamStatus s = u->status();
-    if (unreachable(s.receivers))
-      add(to, "upstream_unreachable", "upstream " + s.name, "no receiver reachable (" + reasons(s) + ")");
-    for (const link::ReceiverStatus& r : s.receivers)
-      if (r.state == link::ReceiverState::ready && !r.pause_reason.empty())
-        add(to, "upstream_refuses", "upstream " + s.name, r.address + ": " + r.pause_reason);
-    std::string clashes;
-    for (const std::string& clash : s.name_clashes) clashes += clash + "; ";
-    if (!clashes.empty())
-      add(to, "category_names_clash", "upstream " + s.name,
-          clashes + "rename a category, or create the longer name at the server");
-  }
+  for (relay::Condition& c : conditions) add(to, c.code, std::move(c.about), std::move(c.text));
   if (const auto kept = assembly_->events().seen().short_memory())
     add(to, "seen_forgotten_early", "event identities",
         std::to_string(assembly_->events().seen().ended_early()) +
             " times there were more events than can be told apart for seven days; one "
             "that comes by a second way more than " +
             std::to_string(*kept / 1h) + " hours after the first is delivered twice");
-  if (uint64_t held = lsd ? lsd->stats().held : 0)
-    add(to, "requests_held", "receiver.lsd", counted(held, "request") + " waiting for room");
-  if (const link::PauseReasons held = links ? receiver->intake()->sessions().pause_reasons() : link::PauseReasons();
-      held.total() > 0)
-    add(to, "streams_held", "receiver", counted(held.total(), "stream") + " paused: " + held.to_string());
 }
 
 /// Returns why a target accepts no events, if the target knows it.
 std::string Daemon::cause_of_stall(const std::string& target) const {
-  const node::Targets& targets = assembly_->events().targets();
-  for (const auto& u : targets.upstreams())
-    if (u->name() == target) return reasons(u->status());
-  for (const auto& u : targets.servers())
+  for (const relay::UpstreamOutput* u : assembly_->events().targets().upstreams())
     if (const relay::UpstreamStatus s = u->status(); s.name == target) return reasons(s);
   chunk::FilesSink* files = assembly_->events().files();
   if (!files || target != "files") return {};

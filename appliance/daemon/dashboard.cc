@@ -165,9 +165,8 @@ void Dashboard::sample_rates() {
     const session::Counters stats = plane->broker().stats();
     for (const auto& [name, member] : kBrokerRates) counters[name] = (stats.*member).get();
   }
-  const node::Receiver* const receiver = parts_.assembly.events().receiver();
-  if (receiver && receiver->intake()) counters[kEventRate] += receiver->intake()->counters().events;
-  if (receiver && receiver->lsd_server()) counters[kEventRate] += receiver->lsd_server()->stats().events;
+  if (const node::Receiver* const receiver = parts_.assembly.events().receiver())
+    for (const auto& input : receiver->inputs()) counters[kEventRate] += input->events();
   node_rates_.sample(std::move(counters), parts_.ports.loop.now());
 }
 
@@ -185,7 +184,7 @@ void Dashboard::report_links() {
                              .routes = dashboard::route_reports(status, route_rates_, loop.now())},
                             loop.now());
   storage.reports().expire(loop.now());
-  for (const auto& upstream : parts_.assembly.events().targets().upstreams()) upstream->report(storage.reports());
+  for (const auto& upstream : parts_.assembly.events().targets().links()) upstream->report(storage.reports());
 }
 
 }  // namespace ph

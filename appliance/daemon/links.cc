@@ -12,7 +12,7 @@ void Daemon::forget_receiver(const http::ExchangePtr& exchange) {
   };
   auto asked = admin::parse_forget_receiver(exchange->body());
   if (!asked) return refuse(400, "BAD_REQUEST", asked.error().to_string());
-  const auto& upstreams = assembly_->events().targets().upstreams();
+  const auto& upstreams = assembly_->events().targets().links();
   auto upstream = std::ranges::find(upstreams, asked->upstream, [](const auto& u) { return u->name(); });
   if (upstream == upstreams.end())
     return refuse(404, "NOT_FOUND", "no upstream of the link is called " + asked->upstream);

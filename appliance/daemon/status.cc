@@ -79,16 +79,13 @@ void Daemon::fill_routes(admin::Status& s) const {
   std::map<std::pair<std::string, std::string>, port::TargetCounters> rows;
   for (const port::EventSource* source : assembly_->events().sources())
     add(rows[{source->route(), source->target()}], source->counters());
-  std::map<std::string, relay::IntakeCounters> direct;
-  const node::Receiver* receiver = assembly_->events().receiver();
-  if (receiver && receiver->intake()) direct = receiver->intake()->direct_counters();
-  if (receiver && receiver->lsd_server())
-    for (const auto& [route, c] : receiver->lsd_server()->direct_counters()) direct[route].events += c.events;
-  for (const auto& [route, c] : direct) {
-    port::TargetCounters more;
-    more.in = more.delivered = c.events;
-    add(rows[{route, "files"}], more);
-  }
+  if (const node::Receiver* receiver = assembly_->events().receiver())
+    for (const auto& input : receiver->inputs())
+      for (const auto& [route, c] : input->direct_counters()) {
+        port::TargetCounters more;
+        more.in = more.delivered = c.events;
+        add(rows[{route, "files"}], more);
+      }
   std::map<std::pair<std::string, std::string>, uint64_t> retried;
   for (const node::RetryQueue& q : assembly_->events().queues().retries())
     if (const uint64_t in = q.source->counters().in; in > 0)
@@ -143,8 +140,7 @@ void Daemon::fill_upstreams(admin::Status& s) const {
     }
     return row;
   };
-  for (const auto& u : assembly_->events().targets().upstreams()) add_row(u->status());
-  for (const auto& u : assembly_->events().targets().servers())
+  for (const relay::UpstreamOutput* u : assembly_->events().targets().upstreams())
     admin::append(add_row(u->status()).numbers, u->metrics());
 }
 
@@ -173,8 +169,8 @@ void Daemon::fill_spools(admin::Status& s) const {
     s.dead_letters.push_back({route, waiting, {}, letters[route]});
     admin::append(s.dead_letters.back().numbers, c);
   }
-  if (assembly_->events().receiver() && assembly_->events().receiver()->intake())
-    for (const relay::GapSeen& g : assembly_->events().receiver()->intake()->gaps())
+  if (assembly_->events().receiver() && assembly_->events().receiver()->link_input())
+    for (const relay::GapSeen& g : assembly_->events().receiver()->link_input()->intake().gaps())
       s.gaps.push_back({g.sender.hex(), g.stream.value, g.range.first, g.range.last, g.events, g.reason, g.at});
 }
 
@@ -209,8 +205,7 @@ void Daemon::fill_services(admin::Status& s) const {
     admin::append(s.agent.emplace(), stats);
     for (const auto& f : stats.staying) s.kept_files.push_back({f.path, f.reason});
   }
-  if (const node::Receiver* receiver = assembly_->events().receiver();
-      receiver && (receiver->intake() || receiver->lsd_server()))
+  if (const node::Receiver* receiver = assembly_->events().receiver(); receiver && !receiver->inputs().empty())
     fill_receiver(*receiver, s.receiver.emplace());
   if (const chunk::FilesSink* files = assembly_->events().files()) admin::append(s.files.emplace(), files->stats());
   if (const node::BrokerPlane* plane = assembly_->broker()) {
@@ -234,29 +229,7 @@ void Daemon::fill_services(admin::Status& s) const {
 }
 
 void Daemon::fill_receiver(const node::Receiver& receiver, admin::Numbers& to) const {
-  if (const relay::Intake* intake = receiver.intake()) {
-    admin::append(to, intake->counters());
-    admin::append(to, receiver.link_server()->stats());
-    admin::append(to, receiver.staging()->stats());
-    const relay::SeenEvents& seen = assembly_->events().seen();
-    to.push_back(
-        {"adopted",
-         {"receiver_adopted_total", "Events stored as events of their sender, because it may not relay their origin."},
-         {},
-         intake->adopted()});
-    to.push_back({"streams", {"receiver_streams", "Streams of all senders."}, {}, intake->streams()});
-    to.push_back({"held_streams",
-                  {"receiver_paused_streams", "Streams whose events are not accepted now."},
-                  {},
-                  intake->sessions().held_streams()});
-    to.push_back({"seen_pages", {"seen_events_pages", "Pages of the identities of events."}, {}, seen.pages()});
-    to.push_back(
-        {"seen_forgotten_early",
-         {"seen_events_forgotten_early_total", "Pages deleted before the seven days because there were too many."},
-         {},
-         seen.ended_early()});
-  }
-  if (const relay::LsdServer* lsd = receiver.lsd_server()) admin::append(to, lsd->stats());
+  for (const auto& input : receiver.inputs()) admin::append(to, input->metrics());
   // `network` has all counters of this loop. Upstreams use it as well, so only some belong to the receiver.
   using Counters = io::LoopCounters;
   static constexpr Counter Counters::* kOfReceiver[] = {&Counters::answer_pauses, &Counters::outputs_stalled,

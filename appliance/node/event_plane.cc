@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "base/log.h"
+#include "core/settings/inputs.h"
 #include "node/options.h"
 
 namespace ph::node {
@@ -89,17 +90,15 @@ Result<> EventPlane::check(const settings::Settings& fresh) const {
   }
   if (!fresh.receiver) return {};
   if (!fresh.receiver->dir.empty()) PH_TRY(ports_.files.make_directories(fresh.receiver->dir));
-  const std::optional<settings::Receiver>& now = plan_.settings->receiver;
-  for (const auto& address : {&settings::Receiver::link, &settings::Receiver::lsd}) {
-    const std::string& text = *fresh.receiver.*address;
-    if (text.empty()) continue;
-    PH_ASSIGN(const port::Endpoint at, port::parse_endpoint(text));
+  const std::vector<settings::InputAddress> now = settings::input_addresses(*plan_.settings);
+  for (const settings::InputAddress& input : settings::input_addresses(fresh)) {
+    PH_ASSIGN(const port::Endpoint at, port::parse_endpoint(input.address));
     // An address with a port of the present listeners is free once these are closed.
-    const auto used = [&](const std::string& other) {
-      const auto endpoint = port::parse_endpoint(other);
+    const auto used = [&](const settings::InputAddress& other) {
+      const auto endpoint = port::parse_endpoint(other.address);
       return endpoint && endpoint->port == at.port;
     };
-    if (now && (used(now->link) || used(now->lsd))) continue;
+    if (std::ranges::any_of(now, used)) continue;
     PH_TRY(ports_.network.listen(at, {}, [](std::unique_ptr<port::Connection>&&) { return nullptr; }));
   }
   return {};

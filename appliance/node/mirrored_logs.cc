@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "node/bridge_options.h"
+#include "service/bridge/options.h"
 
 namespace ph::node {
 namespace {
@@ -24,7 +24,7 @@ std::vector<mirror::MirroredLog> mirrored_logs(const settings::Settings& setting
   // A message of a foreign broker is acknowledged before it reaches a route.
   for (const settings::Upstream& upstream : settings.upstreams)
     for (const RetryQueue& queue : queues.received())
-      if (taps && !upstream.mqtt.subscriptions.empty() && queue.route == received_name(upstream.name))
+      if (taps && !upstream.mqtt.subscriptions.empty() && queue.route == relay::received_name(upstream.name))
         out.push_back({queue.route, queue.log.get(), queue.retention.get()});
   return out;
 }

@@ -17,6 +17,7 @@
 #include "port/network.h"
 #include "service/agent/agent.h"
 #include "service/broker/broker.h"
+#include "service/events/read_secret.h"
 
 namespace ph::node {
 
@@ -45,9 +46,7 @@ struct BrokerPorts {
   std::function<void(ByteView prefix, port::Task done)> compact_store = [](ByteView, port::Task) {};
 };
 
-/// Returns the content of a small file that contains a secret. Follows symbolic links, because secrets are often
-/// mounted behind some. Errors: file.*
-using ReadSecret = std::function<Result<std::string>(const std::string& path)>;
+using relay::ReadSecret;
 
 /// Credentials for connections of the event plane.
 struct EventTls {

@@ -2,16 +2,15 @@
 
 #include <algorithm>
 
-#include "base/limits.h"
+#include "service/lsd/options.h"
 
 namespace ph::node {
 namespace {
 
-std::vector<relay::PeerRule> peer_rules(const settings::Receiver& from) {
-  std::vector<relay::PeerRule> out;
-  for (const settings::Peer& p : from.peers) out.push_back({p.name, p.node_id, p.categories, p.relays});
-  return out;
-}
+/// The protocols of other products. The link has no row, because it also carries subscriptions and reports.
+constexpr relay::OpenInputs kInputProtocols[] = {
+    relay::open_lsd_input,
+};
 
 /// Returns true if the targets of the route distinguish categories. MQTT topics without {category} do not.
 bool distinguishes_categories(const settings::Route& route) {
@@ -40,118 +39,62 @@ std::function<size_t(std::string_view category)> route_of(const ReceiverContext&
   return [&routes = context.routes](std::string_view category) { return routes.of_category(category).value_or(0); };
 }
 
-std::function<bool()> room(const ReceiverContext& context) {
-  return [&reserve = context.storage.data_reserve()] { return reserve.room(); };
-}
-
 }  // namespace
 
 Result<std::unique_ptr<Receiver>> Receiver::open(const ReceiverContext& context) {
+  const Ports& ports = context.ports;
+  const relay::InputContext of_inputs{.settings = context.settings,
+                                      .self = context.storage.id(),
+                                      .routes = intake_routes(context),
+                                      .route_of = route_of(context),
+                                      .room = [&reserve = context.storage.data_reserve()] { return reserve.room(); },
+                                      .loop = ports.loop,
+                                      .network = ports.network,
+                                      .store = ports.store,
+                                      .committer = context.storage.committer(),
+                                      .files = context.files};
   std::unique_ptr<Receiver> out(new Receiver);
-  if (!context.settings.receiver->link.empty()) PH_TRY(out->open_link(context));
-  if (!context.settings.receiver->lsd.empty()) PH_TRY(out->open_lsd(context));
+  if (!context.settings.receiver->link.empty()) {
+    PH_ASSIGN(auto link, relay::LinkInput::open(of_inputs, {.files = ports.files,
+                                                            .seen = context.seen,
+                                                            .reports = context.storage.reports(),
+                                                            .interest = context.interest,
+                                                            .tls = context.tls,
+                                                            .incarnation = context.incarnation,
+                                                            .segment_bytes = ports.machine.segment_bytes}));
+    out->link_ = link.get();
+    out->inputs_.push_back(std::move(link));
+  }
+  for (const relay::OpenInputs open_inputs : kInputProtocols) PH_TRY(open_inputs(of_inputs, out->inputs_));
   return out;
 }
 
-Result<> Receiver::open_link(const ReceiverContext& context) {
-  const settings::Receiver& from = *context.settings.receiver;
-  const Ports& ports = context.ports;
-  commit::Committer& committer = context.storage.committer();
-  const bool tls = from.tls.value_or(false);
-  if (tls) {
-    peers_ = std::make_unique<relay::Peers>(peer_rules(from), ports.loop, ports.store, committer);
-    PH_TRY(peers_->load());
-  }
-  if (context.files) {
-    shares_ =
-        std::make_unique<relay::CategoryShares>(*from.peer_categories_max, *context.files, ports.loop, ports.store);
-    PH_TRY(shares_->load());
-  }
-  relay::IntakeOptions intake{.self = context.storage.id(),
-                              .site = context.settings.node.site,
-                              .routes = intake_routes(context),
-                              .route_of = route_of(context),
-                              .room = room(context),
-                              .stream_ttl = from.stream_ttl,
-                              .seen = &context.seen,
-                              .shares = shares_.get(),
-                              .peers = peers_.get()};
-  intake_ = std::make_unique<relay::Intake>(std::move(intake), ports.loop, ports.store, committer, context.files);
-  PH_TRY(intake_->load());
-  PH_TRY(open_staging(context));
-  PH_ASSIGN(port::Endpoint at, port::parse_endpoint(from.link));
-  relay::LinkServerOptions server{.bind = at,
-                                  .tls = tls ? context.tls : nullptr,
-                                  .self = context.storage.id(),
-                                  .name = context.settings.node.name,
-                                  .site = context.settings.node.site,
-                                  .incarnation = context.incarnation,
-                                  .connections_max = from.connections_max,
-                                  .memory = from.memory_max.value,
-                                  .local_interest = context.interest,
-                                  .peers = peers_.get(),
-                                  .reports = &context.storage.reports()};
-  link_server_ =
-      std::make_unique<relay::LinkServer>(std::move(server), ports.loop, ports.network, *intake_, staging_.get());
-  return {};
-}
-
-Result<> Receiver::open_staging(const ReceiverContext& context) {
-  const settings::Receiver& from = *context.settings.receiver;
-  const Ports& ports = context.ports;
-  const uint64_t bytes_max = from.staging_max.value;
-  spool::SegmentLogOptions options{.name = "@staged", .directory = context.settings.node.data_dir + "/staged"};
-  options.segment_bytes =
-      std::min(std::clamp<uint64_t>(bytes_max / 64, 64 * 1024, limits::kSegmentBytes), ports.machine.segment_bytes);
-  PH_ASSIGN(auto log, spool::SegmentLog::open(std::move(options), ports.files, ports.store, ports.loop.random()));
-  staging_ = std::make_unique<relay::Staging>(std::move(log), bytes_max, *intake_, ports.loop, ports.store,
-                                              context.storage.committer(), from.stream_ttl);
-  return staging_->load();
-}
-
-Result<> Receiver::open_lsd(const ReceiverContext& context) {
-  const settings::Receiver& from = *context.settings.receiver;
-  const Ports& ports = context.ports;
-  PH_ASSIGN(port::Endpoint at, port::parse_endpoint(from.lsd));
-  relay::LsdServerOptions options{.bind = at,
-                                  .self = context.storage.id(),
-                                  .routes = intake_routes(context),
-                                  .route_of = route_of(context),
-                                  .connections_max = from.connections_max,
-                                  .room = room(context)};
-  lsd_server_ = std::make_unique<relay::LsdServer>(std::move(options), ports.loop, ports.network, ports.store,
-                                                   context.storage.committer(), context.files);
-  return lsd_server_->load();
-}
-
 Result<> Receiver::start() {
-  if (link_server_) PH_TRY(link_server_->start());
-  if (lsd_server_) PH_TRY(lsd_server_->start());
+  for (const auto& input : inputs_) PH_TRY(input->start());
   return {};
 }
 
 void Receiver::stop() {
-  if (link_server_) link_server_->stop();
-  if (lsd_server_) lsd_server_->stop();
+  for (const auto& input : inputs_) input->stop();
 }
 
 void Receiver::set_peers(const settings::Receiver& from) {
-  if (peers_) peers_->configure(peer_rules(from));
+  if (link_) link_->set_peers(from);
 }
 
 void Receiver::far_reached(const std::string& log, link::Range records) {
-  if (intake_) intake_->far_reached(log, records);
+  if (link_) link_->intake().far_reached(log, records);
 }
 
 std::vector<commit::Participant*> Receiver::participants() {
   std::vector<commit::Participant*> out;
-  if (intake_) out.push_back(intake_.get());
-  if (staging_) out.push_back(&staging_->log());
+  for (const auto& input : inputs_)
+    for (commit::Participant* participant : input->participants()) out.push_back(participant);
   return out;
 }
 
 void Receiver::interest_changed() {
-  if (link_server_) link_server_->interest_changed();
+  if (link_) link_->server().interest_changed();
 }
 
 }  // namespace ph::node

@@ -1,4 +1,5 @@
-// Receiver: the side of a node that accepts events from other nodes, by both link protocols. Event plane's loop.
+// Receiver: the side of a node that accepts events from the network. It owns the inputs of all protocols.
+// Event plane's loop.
 #pragma once
 
 #include <memory>
@@ -11,13 +12,9 @@
 #include "node/ports.h"
 #include "node/route_queues.h"
 #include "node/storage.h"
+#include "service/events/input.h"
 #include "service/events/seen_events.h"
-#include "service/link/category_shares.h"
-#include "service/link/intake.h"
-#include "service/link/link_server.h"
-#include "service/link/peers.h"
-#include "service/link/staging.h"
-#include "service/lsd/lsd_server.h"
+#include "service/link/link_input.h"
 #include "store/chunk/files_sink.h"
 
 namespace ph::node {
@@ -54,26 +51,15 @@ class Receiver {
   /// Everything that takes part in group commits.
   std::vector<commit::Participant*> participants();
 
-  // Each is null if the settings have no listener of its protocol.
-  const relay::Intake* intake() const { return intake_.get(); }
-  const relay::Staging* staging() const { return staging_.get(); }
-  const relay::LinkServer* link_server() const { return link_server_.get(); }
-  const relay::LsdServer* lsd_server() const { return lsd_server_.get(); }
-  /// Null without a directory for received files.
-  const relay::CategoryShares* shares() const { return shares_.get(); }
+  const relay::Inputs& inputs() const { return inputs_; }
+  /// Returns one of inputs(); null if the settings have no `receiver.link`.
+  const relay::LinkInput* link_input() const { return link_; }
 
  private:
   Receiver() = default;
-  Result<> open_link(const ReceiverContext& context);
-  Result<> open_staging(const ReceiverContext& context);
-  Result<> open_lsd(const ReceiverContext& context);
 
-  std::unique_ptr<relay::Peers> peers_;  // null: links without TLS
-  std::unique_ptr<relay::CategoryShares> shares_;
-  std::unique_ptr<relay::Intake> intake_;
-  std::unique_ptr<relay::Staging> staging_;
-  std::unique_ptr<relay::LinkServer> link_server_;
-  std::unique_ptr<relay::LsdServer> lsd_server_;
+  relay::Inputs inputs_;
+  relay::LinkInput* link_ = nullptr;
 };
 
 }  // namespace ph::node

@@ -3,8 +3,9 @@
 #include <algorithm>
 
 #include "base/limits.h"
-#include "node/bridge_options.h"
+#include "core/settings/inputs.h"
 #include "service/admin/dead_letter_service.h"
+#include "service/bridge/options.h"
 #include "store/spool/handover.h"
 
 namespace ph::node {
@@ -62,7 +63,7 @@ Result<std::unique_ptr<RouteQueues>> RouteQueues::open(const settings::Settings&
 /// agent are their own queue.
 bool RouteQueues::needs_log(const settings::Route& route) const {
   if (!route.topics.empty()) return true;
-  const bool from_peers = settings_.receiver && (has_link_ || !settings_.receiver->lsd.empty());
+  const bool from_peers = !settings::input_addresses(settings_).empty();
   const bool files_only = route.to.size() == 1 && route.to[0].kind == settings::Target::Kind::files;
   return from_peers && !files_only;
 }
@@ -138,7 +139,7 @@ Result<> RouteQueues::open_retry(const std::string& route, const std::string& ta
 
 Result<> RouteQueues::open_received(const settings::Upstream& upstream) {
   const settings::Target target{.kind = settings::Target::Kind::mqtt, .text = "{topic}", .topic = {}, .strip = {}};
-  const std::string name = received_name(upstream.name);
+  const std::string name = relay::received_name(upstream.name);
   PH_ASSIGN(received_.emplace_back(),
             open_queue(name, {.reserve = &storage_.data_reserve()}, name, target.name(), false));
   return {};

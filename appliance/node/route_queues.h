@@ -50,7 +50,7 @@ class RouteQueues {
   /// In the order of the configured routes.
   const std::vector<RouteQueue>& routes() const { return routes_; }
   const std::vector<RetryQueue>& retries() const { return retries_; }
-  /// Messages that MQTT upstreams received. Their route is received_name() of the upstream (bridge_options.h).
+  /// Messages that MQTT upstreams received. Their route is relay::received_name() of the upstream.
   const std::vector<RetryQueue>& received() const { return received_; }
   /// Logs of routes that are no longer configured.
   const std::vector<RouteQueue>& moved() const { return moved_; }

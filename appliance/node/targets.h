@@ -14,9 +14,7 @@
 #include "node/storage.h"
 #include "port/event_source.h"
 #include "port/message_sink.h"
-#include "service/events/files_target.h"
-#include "service/events/mqtt_target.h"
-#include "service/events/server_upstream.h"
+#include "service/events/output.h"
 #include "service/events/tap.h"
 #include "service/link/upstream.h"
 
@@ -56,23 +54,19 @@ class Targets {
 
   /// Asks an upstream, by its place in the settings, which topics of these categories it subscribes to.
   void ask(size_t upstream, const std::set<std::string>& categories);
-  const std::vector<std::unique_ptr<relay::Upstream>>& upstreams() const { return upstreams_; }
-  /// Returns the upstreams with servers of other products.
-  const std::vector<std::unique_ptr<relay::ServerUpstream>>& servers() const { return servers_; }
+  /// Returns the upstreams of all protocols, those of the link first.
+  const std::vector<relay::UpstreamOutput*>& upstreams() const { return upstreams_; }
+  const std::vector<relay::Upstream*>& links() const { return links_; }
 
  private:
   void open_mqtt(const TargetsContext& context);
-  Result<> open_upstream(const settings::Upstream& from, const TargetsContext& context);
-  Result<> open_link_upstream(const settings::Upstream& from, const TargetsContext& context);
-  Result<> open_lsd_upstream(const settings::Upstream& from, const TargetsContext& context);
-  Result<> open_mqtt_upstream(const settings::Upstream& from, const TargetsContext& context);
-  Result<> open_http_upstream(const settings::Upstream& from, const TargetsContext& context);
+  Result<> open_link(const settings::Upstream& from, const TargetsContext& context);
+  Result<> open_server(const settings::Upstream& from, const TargetsContext& context);
 
   const settings::Settings& settings_;
-  std::vector<std::unique_ptr<relay::FilesTarget>> files_;
-  std::vector<std::unique_ptr<relay::MqttTarget>> mqtt_;
-  std::vector<std::unique_ptr<relay::Upstream>> upstreams_;
-  std::vector<std::unique_ptr<relay::ServerUpstream>> servers_;
+  std::vector<std::unique_ptr<relay::Output>> outputs_;  // the upstreams are the last ones
+  std::vector<relay::UpstreamOutput*> upstreams_;
+  std::vector<relay::Upstream*> links_;
 };
 
 }  // namespace ph::node

@@ -1,4 +1,4 @@
-// Many agents in one process: the product's own senders (service/relay's Upstream) over real connections, with sources
+// Many agents in one process: the product's own senders (service/link's Upstream) over real connections, with sources
 // that make up lines. For `tools/dev bench link` and for case L2.
 //
 //   link_load HOST:PORT [agents=1000] [event=625] [categories=8] [window=BYTES]

@@ -1,4 +1,4 @@
-// The receivers of the link simulation: they use ReceiverStreams like LinkServer and Intake of service/relay, with a
+// The receivers of the link simulation: they use ReceiverStreams like LinkServer and Intake of service/link, with a
 // group commit that takes time, fails and is interrupted by crashes. See link_sim.h.
 #include <algorithm>
 

@@ -1,4 +1,4 @@
-// The sending node of the link simulation: it behaves like Upstream of service/relay and a source, with a store that
+// The sending node of the link simulation: it behaves like Upstream of service/link and a source, with a store that
 // loses unwritten data. See link_sim.h.
 #include <algorithm>
 

@@ -47,7 +47,10 @@ struct Node::Running {
   bool stopping = false;
 
   node::EventPlane& events() const { return assembly->events(); }
-  const relay::Intake* intake() const { return events().receiver() ? events().receiver()->intake() : nullptr; }
+  const relay::LinkInput* link_input() const {
+    return events().receiver() ? events().receiver()->link_input() : nullptr;
+  }
+  const relay::Intake* intake() const { return link_input() ? &link_input()->intake() : nullptr; }
 };
 
 class Node::Watcher final : public port::Watcher {
@@ -208,7 +211,7 @@ bool Node::frozen() const {
 
 void Node::give_up(const std::string& address) {
   if (!running_) return;
-  for (auto& u : running_->events().targets().upstreams()) u->give_up(address, [](uint64_t) {});
+  for (auto& u : running_->events().targets().links()) u->give_up(address, [](uint64_t) {});
 }
 
 void Node::reload() {
@@ -359,7 +362,7 @@ void Node::restore_store(const port::WriteBatch& snapshot) {
 bool Node::idle() const {
   if (running_->events().changing()) return false;
   if (running_->assembly->storage().committer().busy() || running_->disk->waiting() > 0) return false;
-  for (const auto& u : running_->events().targets().upstreams())
+  for (const auto& u : running_->events().targets().links())
     if (u->status().unacked_events > 0) return false;
   for (const Row& row : rows())
     if (row.counters.queued > 0 || row.counters.unread_bytes > 0) return false;
@@ -383,18 +386,18 @@ std::string Node::describe() const {
   const chunk::FilesSink* files = running_->events().files();
   if (files && !files->stats().alarm.empty()) out += "\n  files: " + files->stats().alarm;
   if (running_->intake()) {
-    const node::Receiver& receiver = *running_->events().receiver();
-    const auto s = receiver.link_server()->stats();
+    const relay::LinkInput& input = *running_->link_input();
+    const auto s = input.server().stats();
     out += "\n  links: " + std::to_string(s.connections) + " open, " + std::to_string(s.protocol_errors) +
-           " protocol errors, " + std::to_string(receiver.intake()->sessions().held_streams()) + " streams held";
-    const auto g = receiver.staging()->stats();
+           " protocol errors, " + std::to_string(input.intake().sessions().held_streams()) + " streams held";
+    const auto g = input.staging().stats();
     out += "\n  staged: " + std::to_string(g.batches) + " batches, " + std::to_string(g.bytes) + " bytes, " +
            std::to_string(g.lost) + " lost";
   }
   const auto taken = intake();
   out += "\n  intake: events " + std::to_string(taken.events) + " duplicates " + std::to_string(taken.duplicates) +
          " rejected " + std::to_string(taken.rejected) + " looped " + std::to_string(taken.looped);
-  for (const auto& u : running_->events().targets().upstreams()) {
+  for (const auto& u : running_->events().targets().links()) {
     const auto s = u->status();
     out += "\n  upstream " + s.name + ": unacked " + std::to_string(s.unacked_events);
     for (const auto& receiver : s.receivers)

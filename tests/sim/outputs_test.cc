@@ -37,13 +37,13 @@ struct OutputProcess {
   std::unique_ptr<commit::Committer> committer;
   std::unique_ptr<spool::LogRetention> retention;
   std::unique_ptr<spool::LogSource> source;
-  std::unique_ptr<relay::ServerUpstream> upstream;
+  std::unique_ptr<relay::UpstreamOutput> upstream;
 };
 
 /// The gateway, the network and the host of the peer. An event is the text "<number>" or "<number> bad".
 class OutputWorld {
  public:
-  using Open = std::function<std::unique_ptr<relay::ServerUpstream>(OutputProcess&, port::KeyedStore&)>;
+  using Open = std::function<std::unique_ptr<relay::UpstreamOutput>(OutputProcess&, port::KeyedStore&)>;
 
   explicit OutputWorld(uint64_t seed) : world(seed), loop(world, std::make_shared<Process>(), seed) {
     files_.make_directories("/data").value();

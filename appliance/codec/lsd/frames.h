@@ -1,5 +1,5 @@
 // Frames of the LSD protocol in both directions. Pure functions between bytes and values, used by
-// service/relay/lsd_server and service/relay/lsd_upstream.
+// service/lsd.
 //
 // Byte layout. Every frame:
 //   u32 BE  length: 4 + bytes of the body, 4..16,777,216; other values end the connection without a response

@@ -1,5 +1,5 @@
 // ReceiverStreams: the state of each stream at a receiver: the settled position, and above it the ranges that are
-// accepted, durable at the end of the path (far), or rejected. Pure. The driver (service/relay/intake) commits this
+// accepted, durable at the end of the path (far), or rejected. Pure. The driver (service/link/intake) commits this
 // state in one batch with the data.
 //
 // States of a range: admitted (in the group being written) -> accepted (commit succeeded) -> deleted below settled. A

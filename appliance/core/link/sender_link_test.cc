@@ -21,7 +21,7 @@ struct Way {
   Instant free_at{};
 };
 
-/// A source of lines that is pulled like in service/relay/upstream, and receivers that commit at once.
+/// A source of lines that is pulled like in service/link/upstream, and receivers that commit at once.
 class Links : public SenderScript {
  public:
   static constexpr uint64_t kLine = 1000;

@@ -11,6 +11,7 @@
 #include "codec/mqtt/text.h"
 #include "core/settings/address.h"
 #include "core/settings/at.h"
+#include "core/settings/inputs.h"
 #include "core/settings/key.h"
 #include "core/settings/paths.h"
 #include "core/settings/server_url.h"
@@ -167,7 +168,7 @@ class Check {  // Large class: one function per table
     Receiver& r = *s_.receiver;
     const At at = root_.inner("receiver");
     if (!r.peer_categories_max) r.peer_categories_max = std::max(1U, r.categories_max / 2);
-    if (!at.has("link") && !at.has("lsd") && !at.has("dir"))
+    if (!at.has("dir") && std::ranges::none_of(kInputKeys, [&](const InputKey& input) { return at.has(input.key); }))
       out_.error(at.place("link"), "[receiver] does nothing",
                  "give it `link` (an address to listen at), `dir`, or both");
     if (!r.dir.empty()) absolute(r.dir, at.place("dir"), "receiver.dir");
@@ -180,8 +181,11 @@ class Check {  // Large class: one function per table
     if (!r.link.empty()) endpoint(r.link, at.place("link"), "receiver.link", true);
     if (!r.link.empty()) links.push_back(r.link);
     transport(r.tls, r.insecure_plain, links, at, "link", "receiver");
-    if (!r.lsd.empty() && endpoint(r.lsd, at.place("lsd"), "receiver.lsd", true))
-      plain_only(r.insecure_plain, {r.lsd}, at.place("lsd"), "receiver.lsd");
+    for (const InputKey& input : kInputKeys) {
+      const std::string &address = r.*input.address, key = "receiver." + std::string(input.key);
+      if (!input.has_tls && !address.empty() && endpoint(address, at.place(input.key), key, true))
+        plain_only(r.insecure_plain, {address}, at.place(input.key), key);
+    }
     for (size_t i = 0; i < r.categories.size(); ++i)
       for (size_t m = 0; m < r.categories[i].match.size(); ++m)
         mask(r.categories[i].match[m], at.row("category", i).item("match", m), "receiver.category.match");
@@ -558,7 +562,7 @@ class Check {  // Large class: one function per table
       else
         first = i;
     }
-    const bool takes = s_.agent || (s_.receiver && (!s_.receiver->link.empty() || !s_.receiver->lsd.empty()));
+    const bool takes = s_.agent || !input_addresses(s_).empty();
     if (first || !takes || (root_.has("route") && root_.value("route")->is(Value::Kind::broken))) return;
     out_.error(root_.inner(s_.agent ? "agent" : "receiver").place(""),
                std::string(s_.agent ? "[agent]" : "[receiver]") + " needs a default route",

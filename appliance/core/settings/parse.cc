@@ -6,6 +6,7 @@
 #include "core/settings/check.h"
 #include "core/settings/document.h"
 #include "core/settings/hazards.h"
+#include "core/settings/inputs.h"
 #include "core/settings/schema.h"
 #include "core/settings/tree.h"
 
@@ -105,8 +106,7 @@ std::vector<NamedPlace> named_places(const Value& root) {
   add(table_at(root, "agent"), "agent", "dir", Kind::folder);
   const Value* receiver = table_at(root, "receiver");
   add(receiver, "receiver", "dir", Kind::folder);
-  add(receiver, "receiver", "link", Kind::address);
-  add(receiver, "receiver", "lsd", Kind::address);
+  for (const InputKey& input : kInputKeys) add(receiver, "receiver", input.key, Kind::address);
   if (table_at(root, "cluster.peers") || table_at(root, "cluster.seeds") || table_at(root, "cluster.dns") ||
       table_at(root, "cluster.role"))
     for (const char* key : {"bind", "messages_bind"}) add(table_at(root, "cluster"), "cluster", key, Kind::address);

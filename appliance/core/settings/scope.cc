@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/settings/inputs.h"
 #include "core/settings/tree.h"
 
 namespace ph::settings {
@@ -12,7 +13,7 @@ namespace {
 constexpr std::string_view kNodeKeys[] = {
     "node", "system", "tls", "api", "cluster.store",
     "agent.dir", "agent.mode", "agent.include", "agent.exclude", "agent.journal", "agent.category",
-    "receiver.dir", "receiver.link", "receiver.lsd", "listener.bind",
+    "receiver.dir", "listener.bind",
     "listener.ca", "listener.cert", "listener.key", "listener.crl", "broker.realm.password_file", "broker.jwt.jwks_ca",
     "upstream.ca", "upstream.cert", "upstream.key", "upstream.client_id",
     "broker.authn.password_file", "broker.psk.file", "broker.http.ca", "broker.http_authz.ca",
@@ -83,6 +84,7 @@ Value add_node_keys(Value table, const Value& file, const std::string& path) {
 
 bool is_node_key(std::string_view name) {
   if (const KeyInfo* key = find_key(name); key && !key->live) return true;
+  if (is_input_key(name)) return true;
   return std::ranges::any_of(kNodeKeys, [&](std::string_view listed) {
     return name.starts_with(listed) && (name.size() == listed.size() || name[listed.size()] == '.');
   });

@@ -4,8 +4,8 @@
 #include <boost/json.hpp>
 #include <optional>
 
-#include "node/bridge_options.h"
 #include "service/admin/json_field.h"
+#include "service/bridge/options.h"
 
 namespace ph::host {
 namespace {
@@ -25,7 +25,7 @@ bool has_target(const settings::Route& route, std::string_view target) {
 /// upstream.
 bool is_received(const Queue& queue, const settings::Settings& settings) {
   return std::ranges::any_of(settings.upstreams, [&](const settings::Upstream& u) {
-    return u.protocol == settings::Protocol::mqtt && queue.route == node::received_name(u.name);
+    return u.protocol == settings::Protocol::mqtt && queue.route == relay::received_name(u.name);
   });
 }
 

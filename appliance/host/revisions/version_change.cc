@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "core/settings/difference.h"
+#include "core/settings/inputs.h"
 #include "host/revisions/refusal.h"
 
 namespace ph::host {
@@ -15,7 +16,7 @@ namespace {
 // clang-format off
 constexpr std::string_view kAccessKeys[] = {
     "listener", "tls", "api", "system.admin_keys",
-    "receiver.link", "receiver.lsd", "receiver.tls", "receiver.insecure_plain", "receiver.peer",
+    "receiver.tls", "receiver.insecure_plain", "receiver.peer",
     "broker.authn", "broker.authz", "broker.acl", "broker.user", "broker.psk", "broker.jwt", "broker.http",
     "broker.flapping_detect"};
 // clang-format on
@@ -23,6 +24,7 @@ constexpr std::string_view kAccessKeys[] = {
 /// Returns true if a name from settings::differences() is one of kAccessKeys, a part of it, or the table above it.
 bool decides_access(std::string_view name) {
   if (name.starts_with("[[")) name.remove_prefix(2);
+  if (settings::is_input_key(name.substr(0, name.find_first_of(" :=")))) return true;
   return std::ranges::any_of(
       kAccessKeys, [&](std::string_view key) { return name.starts_with(key) || name == key.substr(0, key.find('.')); });
 }

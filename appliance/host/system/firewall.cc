@@ -7,6 +7,7 @@
 
 #include "core/security/address.h"
 #include "core/settings/address.h"
+#include "core/settings/inputs.h"
 #include "host/helper/command.h"
 
 namespace ph::host {
@@ -81,10 +82,8 @@ std::string rules_of(const Opening& o) {
 std::vector<Opening> openings(const settings::Settings& settings, const members::Record& membership) {
   std::vector<Opening> out;
   for (const settings::Listener& l : settings.listeners) open_port("listener", l.bind, out);
-  if (settings.receiver) {
-    open_port("link", settings.receiver->link, out);
-    open_port("LSD", settings.receiver->lsd, out);
-  }
+  for (const settings::InputAddress& input : settings::input_addresses(settings))
+    open_port(std::string(input.protocol), input.address, out);
   if (settings.cluster.enabled()) open_cluster(settings, membership, out);
   open_port("API", settings.api.bind, out);
   return out;

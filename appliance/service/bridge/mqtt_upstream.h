@@ -26,7 +26,7 @@
 #include "port/network.h"
 #include "service/bridge/bridge_queue.h"
 #include "service/bridge/message_reader.h"
-#include "service/events/server_upstream.h"
+#include "service/events/output.h"
 #include "store/commit/committer.h"
 
 namespace ph::relay {
@@ -56,7 +56,7 @@ struct MqttUpstreamOptions {
 };
 
 // Large class: one state machine for the sessions of an upstream.
-class MqttUpstream final : public ServerUpstream, private port::ConnectionHandler {
+class MqttUpstream final : public UpstreamOutput, private port::ConnectionHandler {
  public:
   static constexpr size_t kBatchBytes = 64 * 1024;
 

@@ -13,25 +13,26 @@
 
 #include "port/event_source.h"
 #include "port/loop.h"
+#include "service/events/output.h"
 #include "store/chunk/files_sink.h"
 #include "store/commit/committer.h"
 
 namespace ph::relay {
 
-class FilesTarget {
+class FilesTarget final : public Output {
  public:
   static constexpr size_t kGroupBytes = 1024 * 1024;  // maximum size of one commit
   static constexpr size_t kWaitingBytes = 1024 * 1024;
   static constexpr Duration kRetryAfter = std::chrono::seconds(1);
 
   FilesTarget(port::EventSource& source, chunk::FilesSink& sink, commit::Committer& committer, port::Loop& loop);
-  ~FilesTarget();
-  void start();
+  ~FilesTarget() override;
+  void start() override;
   /// Takes no more events. Those that it has are written until stop(): see drained().
-  void finish() { finishing_ = true; }
-  bool drained() const { return group_.empty(); }
+  void finish() override { finishing_ = true; }
+  bool drained() const override { return group_.empty(); }
   /// Repeats no failed commit any more. A group that is being written stays complete.
-  void stop();
+  void stop() override;
 
  private:
   void pump();

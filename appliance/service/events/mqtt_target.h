@@ -22,6 +22,7 @@
 #include "port/event_source.h"
 #include "port/loop.h"
 #include "port/message_sink.h"
+#include "service/events/output.h"
 #include "service/events/tap.h"
 
 namespace ph::relay {
@@ -39,7 +40,7 @@ inline constexpr std::string_view kReservedTopic = "mqtt.reserved_topic";
 /// Returns the seconds that are left until the message expires, plus one; 0 if it never expires, nullopt if it has.
 std::optional<uint64_t> remaining_expiry(const event::Block& block, WallTime now);
 
-class MqttTarget {
+class MqttTarget final : public Output {
  public:
   static constexpr size_t kBatchBytes = 64 * 1024;
   static constexpr size_t kSliceMessages = 256;
@@ -50,15 +51,15 @@ class MqttTarget {
   /// other one.
   MqttTarget(std::string topic_template, port::EventSource& source, port::MessageSink& sink, port::Loop& loop,
              Tap* tap = nullptr, std::string site = {});
-  ~MqttTarget();
-  void start();
+  ~MqttTarget() override;
+  void start() override;
   /// Takes no more events. Those that it has are published until stop(): see drained().
-  void finish() { finishing_ = true; }
-  bool drained() const { return !batch_ && settling_ == 0; }
+  void finish() override { finishing_ = true; }
+  bool drained() const override { return !batch_ && settling_ == 0; }
   /// Publishes nothing more. Subscribers without a durable session get the messages of an unfinished batch again.
-  void stop();
+  void stop() override;
   /// Returns true while a cursor is committed.
-  bool settling() const { return settling_ > 0; }
+  bool settling() const override { return settling_ > 0; }
 
  private:
   /// A block of batch_ that is not completely published.

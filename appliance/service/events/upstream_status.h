@@ -32,6 +32,16 @@ struct UpstreamStatus {
   uint64_t renewed = 0;
   uint64_t looped = 0;
 
+  /// Returns true if each receiver that was tried has failed, and none is ready. At the start an answer is awaited.
+  bool unreachable() const {
+    bool failed = false;
+    for (const link::ReceiverStatus& r : receivers) {
+      if (r.state == link::ReceiverState::ready || (r.connects > 0 && r.failures == 0)) return false;
+      failed |= r.failures > 0;
+    }
+    return failed;
+  }
+
   using Self = UpstreamStatus;
   static constexpr Metric<Self> kMetrics[] = {
       PH_METRIC(unacked_events,

@@ -40,8 +40,8 @@
 #include "port/keyed_store.h"
 #include "port/loop.h"
 #include "port/network.h"
+#include "service/events/output.h"
 #include "service/events/server_probe.h"
-#include "service/events/server_upstream.h"
 #include "service/http/client.h"
 #include "service/http_output/category_names.h"
 #include "service/http_output/post_queue.h"
@@ -89,7 +89,7 @@ struct HttpUpstreamStats {
   };
 };
 static_assert(all_declared<HttpUpstreamStats>());
-class HttpUpstream final : public ServerUpstream {
+class HttpUpstream final : public UpstreamOutput {
  public:
   static constexpr size_t kResponseMax = 16 * 1024 * 1024;
   static constexpr Duration kPatience = 1min;

@@ -4,6 +4,7 @@
 #include <functional>
 
 #include <utility>
+#include "base/counted.h"
 #include "base/limits.h"
 #include "base/log.h"
 #include "service/events/loop_stop.h"
@@ -503,6 +504,37 @@ UpstreamStatus Upstream::status() const {
     if (looped_[i] > 0) s.looped_by_route.emplace_back(sources_[i]->route(), looped_[i]);
   }
   return s;
+}
+
+namespace {
+
+/// Names the way out: this waits for as long as it takes.
+std::string away_owner_text(const std::string& upstream, const link::AwayOwner& owner) {
+  std::string streams;
+  for (const StreamId id : owner.streams) streams += (streams.empty() ? "" : ", ") + std::to_string(id.value);
+  return counted(owner.batches, "batch") + " (streams " + streams +
+         (owner.streams.size() == link::kAwayStreamsShown ? " and maybe others" : "") +
+         ") may have been published there, " +
+         (owner.configured ? "and it is unreachable" : "and it is no longer configured") +
+         ". No other receiver gets them until it responds. If it will not return: posthouse upstream forget " +
+         upstream + " " + owner.address;
+}
+
+}  // namespace
+
+void Upstream::add_conditions(const UpstreamStatus& now, Conditions& to) const {
+  const std::string about = "upstream " + now.name;
+  for (const link::AwayOwner& owner : now.away_owners)
+    to.push_back({"upstream_strict_waits", about + ", receiver " + owner.address, away_owner_text(now.name, owner)});
+  if (!now.unreachable())
+    for (const link::ReceiverStatus& r : now.receivers)
+      if (r.state != link::ReceiverState::ready && r.failures > 0)
+        to.push_back({"receiver_unreachable", about + ", receiver " + r.address,
+                      r.last_error + "; the other receivers take its events"});
+  if (now.renewed)
+    to.push_back(
+        {"stream_renewed", about,
+         counted(now.renewed, "stream") + ": a receiver had more events than this node, which was rolled back"});
 }
 
 }  // namespace ph::relay

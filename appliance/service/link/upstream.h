@@ -18,7 +18,7 @@
 #include "port/event_source.h"
 #include "port/loop.h"
 #include "port/network.h"
-#include "service/events/upstream_status.h"
+#include "service/events/output.h"
 #include "service/link/range_owners.h"
 #include "service/link/remote_interest.h"
 
@@ -50,19 +50,20 @@ struct UpstreamOptions {
   std::set<std::string> asks;                 // categories for which filters are requested
 };
 
-class Upstream {
+class Upstream final : public UpstreamOutput {
  public:
   Upstream(UpstreamOptions options, port::Loop& loop, port::Network& network, std::vector<port::EventSource*> sources);
-  ~Upstream();
-  void start();
+  ~Upstream() override;
+  void start() override;
   /// Pulls no more events. Events in flight can still be acknowledged: wait for drained() if there is time, so that no
   /// event is uncertain after the next start.
-  void finish() { finishing_ = true; }
-  bool drained() const;
+  void finish() override { finishing_ = true; }
+  bool drained() const override;
   /// Closes the connections. Unacknowledged events are checked with RESUME after the next start.
-  void stop();
+  void stop() override;
   const std::string& name() const { return options_.name; }
-  UpstreamStatus status() const;
+  UpstreamStatus status() const override;
+  void add_conditions(const UpstreamStatus& now, Conditions& to) const override;
   /// Strict: stops waiting for receivers at this address, unless they are connected. `done` gets the number of batches
   /// that now go elsewhere, after that is on disk.
   void give_up(const std::string& receiver, std::move_only_function<void(uint64_t batches)> done);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/counted.h"
 #include "base/log.h"
 #include "codec/event/block.h"
 #include "codec/lsd/frames.h"
@@ -458,6 +459,11 @@ void LsdServer::committed(const std::shared_ptr<Request>& request, const Result<
     if (auto session = request->session.lock(); session && *alive) session->written(outcome);
   };
   outcome ? committer_.copies().wait(answer) : answer();
+}
+
+void LsdServer::add_conditions(Conditions& to) const {
+  if (const uint64_t held = stats().held)
+    to.push_back({"requests_held", "receiver.lsd", counted(held, "request") + " waiting for room"});
 }
 
 }  // namespace ph::relay

@@ -30,6 +30,7 @@
 #include "port/loop.h"
 #include "port/network.h"
 #include "service/events/frame_room.h"
+#include "service/events/input.h"
 #include "service/events/intake_totals.h"
 #include "store/chunk/files_sink.h"
 #include "store/commit/committer.h"
@@ -82,7 +83,7 @@ struct LsdServerStats {
   };
 };
 static_assert(all_declared<LsdServerStats>());
-class LsdServer {
+class LsdServer final : public Input {
  public:
   static constexpr size_t kSmallFrame = 256 * 1024;
   static constexpr size_t kFramesBytes = 32 * 1024 * 1024;
@@ -94,16 +95,18 @@ class LsdServer {
 
   LsdServer(LsdServerOptions options, port::Loop& loop, port::Network& network, port::KeyedStore& store,
             commit::Committer& committer, chunk::FilesSink* sink);
-  ~LsdServer();
+  ~LsdServer() override;
   /// Reads the counters. Errors: of the store.
   Result<> load();
-  Result<> start();
+  Result<> start() override;
   /// Accepts no new connections, and responds "Server is shutting down" to requests that are not being written.
-  void stop();
+  void stop() override;
   port::Endpoint local() const;
   LsdServerStats stats() const;
-  /// Durable counters of routes whose only target is files: in == delivered.
-  std::map<std::string, IntakeCounters> direct_counters() const { return totals_.direct(); }
+  uint64_t events() const override { return stats().events; }
+  std::map<std::string, IntakeCounters> direct_counters() const override { return totals_.direct(); }
+  std::vector<MetricValue> metrics() const override { return values_of(stats()); }
+  void add_conditions(Conditions& to) const override;
 
  private:
   class Session;

@@ -32,7 +32,7 @@
 #include "port/keyed_store.h"
 #include "port/loop.h"
 #include "port/network.h"
-#include "service/events/server_upstream.h"
+#include "service/events/output.h"
 #include "service/lsd/lsd_request.h"
 #include "store/commit/committer.h"
 
@@ -65,7 +65,7 @@ struct LsdUpstreamStats {
 };
 static_assert(all_declared<LsdUpstreamStats>());
 // Large class: one state machine for all receivers.
-class LsdUpstream final : public ServerUpstream {
+class LsdUpstream final : public UpstreamOutput {
  public:
   static constexpr size_t kBatchBytes = 256 * 1024;
   static constexpr size_t kRequestBytes = 4 * 1024 * 1024 - 64 * 1024;  // as large as those of LSD clients

@@ -1,10 +1,11 @@
-#include "node/http_upstream_options.h"
+#include "service/http_output/options.h"
 
 #include "core/security/base64.h"
 #include "core/settings/server_url.h"
-#include "node/proxy.h"
+#include "service/events/proxy.h"
+#include "service/http_output/http_upstream.h"
 
-namespace ph::node {
+namespace ph::relay {
 namespace {
 
 static_assert(static_cast<int>(settings::PostFormat::loki) == static_cast<int>(post::Format::loki));
@@ -27,12 +28,9 @@ std::function<Result<std::string>()> authorization(const settings::ServerLogin& 
   };
 }
 
-}  // namespace
-
-Result<relay::HttpUpstreamOptions> http_upstream_options(const settings::Settings& settings,
-                                                         const settings::Upstream& from,
-                                                         const ReadSecret& read_secret) {
-  relay::HttpUpstreamOptions out;
+Result<HttpUpstreamOptions> http_upstream_options(const settings::Settings& settings, const settings::Upstream& from,
+                                                  const ReadSecret& read_secret) {
+  HttpUpstreamOptions out;
   out.name = from.name;
   for (const settings::Address& address : from.addresses) {
     const auto url = settings::parse_server_url(address.address, {"http", "https"});
@@ -62,4 +60,14 @@ Result<relay::HttpUpstreamOptions> http_upstream_options(const settings::Setting
   return out;
 }
 
-}  // namespace ph::node
+}  // namespace
+
+Result<std::unique_ptr<UpstreamOutput>> open_http_output(const OutputContext& context) {
+  const settings::Upstream& from = context.upstream;
+  PH_ASSIGN(HttpUpstreamOptions options, http_upstream_options(context.settings, from, context.read_secret));
+  options.tls = context.tls;
+  return std::make_unique<HttpUpstream>(std::move(options), context.loop, context.network, context.store,
+                                        context.committer, context.sources);
+}
+
+}  // namespace ph::relay

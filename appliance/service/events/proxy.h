@@ -7,7 +7,7 @@
 #include "core/settings/upstream.h"
 #include "port/network.h"
 
-namespace ph::node {
+namespace ph::relay {
 
 /// Requires checked settings. Returns nullopt if the upstream has no proxy.
 inline std::optional<port::Proxy> proxy_of(const settings::Upstream& upstream) {
@@ -16,4 +16,4 @@ inline std::optional<port::Proxy> proxy_of(const settings::Upstream& upstream) {
   return port::Proxy{{url->at.host, url->at.port}, url->authorization};
 }
 
-}  // namespace ph::node
+}  // namespace ph::relay

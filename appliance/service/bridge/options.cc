@@ -1,14 +1,16 @@
-#include "node/bridge_options.h"
+#include "service/bridge/options.h"
 
 #include <algorithm>
 #include <chrono>
 
 #include "core/security/acl.h"
 #include "core/settings/server_url.h"
-#include "node/proxy.h"
+#include "service/bridge/bridge_queue.h"
+#include "service/bridge/mqtt_upstream.h"
 #include "service/events/mqtt_target.h"
+#include "service/events/proxy.h"
 
-namespace ph::node {
+namespace ph::relay {
 namespace {
 
 /// Returns the filters without those that another one covers, because a broker may send a message once for each filter.
@@ -32,13 +34,11 @@ std::vector<bridge::Subscription> widest_filters(const std::vector<settings::Ups
   return out;
 }
 
-}  // namespace
-
-Result<relay::MqttUpstreamOptions> mqtt_upstream_options(const settings::Settings& settings,
-                                                         const settings::Upstream& from, const NodeId& broker) {
+Result<MqttUpstreamOptions> mqtt_upstream_options(const settings::Settings& settings, const settings::Upstream& from,
+                                                  const NodeId& broker) {
   const settings::Node& node = settings.node;
   const settings::MqttUpstream& mqtt = from.mqtt;
-  relay::MqttUpstreamOptions out;
+  MqttUpstreamOptions out;
   out.name = from.name;
   for (const settings::Address& a : from.addresses) {
     const auto url = settings::parse_server_url(a.address, {"mqtt", "mqtts", "ws", "wss"});
@@ -59,7 +59,7 @@ Result<relay::MqttUpstreamOptions> mqtt_upstream_options(const settings::Setting
   out.client.response_timeout = from.request_timeout;
   out.client.subscriptions = widest_filters(mqtt.subscriptions);
   out.client.clean_session = mqtt.clean_session;
-  if (mqtt.state_remote) out.client.state_topic = relay::fill_node(mqtt.state_topic, node.site, node.name);
+  if (mqtt.state_remote) out.client.state_topic = fill_node(mqtt.state_topic, node.site, node.name);
   out.client.in_flight_max = mqtt.inflight_max;
   if (mqtt.packet_max) out.client.send_packet_max = mqtt.packet_max->value;
   out.client.retain = mqtt.retain;
@@ -67,8 +67,8 @@ Result<relay::MqttUpstreamOptions> mqtt_upstream_options(const settings::Setting
   for (const settings::Route& route : settings.routes)
     for (const settings::Target& target : route.to) {
       if (target.kind != settings::Target::Kind::upstream || target.text != from.name) continue;
-      relay::MessageReaderOptions& messages = out.messages[route.name];
-      messages.topic = relay::fill_node(target.topic.empty() ? "{topic}" : target.topic, node.site, node.name);
+      MessageReaderOptions& messages = out.messages[route.name];
+      messages.topic = fill_node(target.topic.empty() ? "{topic}" : target.topic, node.site, node.name);
       messages.strip = target.strip;
       messages.site = node.site;
       messages.broker = broker;
@@ -78,16 +78,57 @@ Result<relay::MqttUpstreamOptions> mqtt_upstream_options(const settings::Setting
   return out;
 }
 
-relay::BridgeQueueOptions bridge_queue_options(const settings::Settings& settings, const settings::Upstream& from,
-                                               const NodeId& broker) {
+BridgeQueueOptions bridge_queue_options(const settings::Settings& settings, const settings::Upstream& from,
+                                        const NodeId& broker) {
   const settings::Node& node = settings.node;
-  relay::BridgeQueueOptions out;
+  BridgeQueueOptions out;
   out.name = from.name;
   out.broker = broker;
   out.site = node.site;
   for (const settings::UpstreamSubscription& s : from.mqtt.subscriptions)
-    out.topics.push_back({s.filter, relay::fill_node(s.topic, node.site, node.name), s.strip});
+    out.topics.push_back({s.filter, fill_node(s.topic, node.site, node.name), s.strip});
   return out;
 }
 
-}  // namespace ph::node
+}  // namespace
+
+Result<std::unique_ptr<UpstreamOutput>> open_bridge_output(const OutputContext& context) {
+  const settings::Upstream& from = context.upstream;
+  const NodeId broker = broker_id(context.self, from.name);
+  PH_ASSIGN(MqttUpstreamOptions options, mqtt_upstream_options(context.settings, from, broker));
+  options.tls = context.tls;
+  options.login = [login = from.login, read = context.read_secret]() -> Result<bridge::Login> {
+    bridge::Login out;
+    if (!login.username.empty()) out.username = login.username;
+    if (!login.password.text.empty()) out.password = login.password.text;
+    if (!login.password.file.empty()) {
+      PH_ASSIGN(out.password, read(login.password.file));
+    }
+    return out;
+  };
+  if (from.rate.bounded())
+    options.rate = [schedule = from.rate](WallTime now) {
+      return bridge::Rate{schedule.hours.empty() ? schedule.otherwise : schedule.at(local_minute(now)),
+                          schedule.in_messages};
+    };
+  if (context.broker && !from.mqtt.state_topic.empty())
+    options.on_state = [&sink = *context.broker, topic = fill_node(from.mqtt.state_topic, context.settings.node.site,
+                                                                   context.settings.node.name)](bool connected) {
+      sink.publish({.topic = topic, .payload = Slice(std::string(connected ? "1" : "0")), .qos = 1, .retain = true},
+                   [](const Result<>&) {});
+    };
+  std::unique_ptr<BridgeQueue> queue;
+  if (context.received.log && context.broker) {
+    BridgeQueueOptions received = bridge_queue_options(context.settings, from, broker);
+    received.room = context.received.room;
+    received.waiting_bytes = context.received.waiting_bytes;
+    queue = std::make_unique<BridgeQueue>(std::move(received), *context.received.log, context.loop, context.store,
+                                          context.committer);
+  }
+  auto upstream = std::make_unique<MqttUpstream>(std::move(options), context.loop, context.network, context.store,
+                                                 context.committer, context.crypto, context.sources, std::move(queue));
+  PH_TRY(upstream->load());
+  return upstream;
+}
+
+}  // namespace ph::relay

@@ -1,0 +1,65 @@
+#include "service/link/options.h"
+
+#include <optional>
+#include <utility>
+
+#include "service/events/proxy.h"
+
+namespace ph::relay {
+namespace {
+
+static_assert(static_cast<int>(settings::LinkCompress::automatic) == static_cast<int>(link::Compress::automatic));
+
+std::optional<link::HashRule> hash_rule(const settings::Balance& from) {
+  using By = link::HashRule::By;
+  switch (from.by) {
+    case settings::Balance::By::round_robin:
+      return std::nullopt;
+    case settings::Balance::By::hash_prefix:
+      return link::HashRule{By::prefix, from.text, 0};
+    case settings::Balance::By::hash_regex:
+      return link::HashRule{By::regex, from.text, 0};
+    case settings::Balance::By::hash_topic_level:
+      return link::HashRule{By::topic_level, {}, from.level};
+  }
+  return std::nullopt;
+}
+
+}  // namespace
+
+Result<std::unique_ptr<Upstream>> open_link_output(const OutputContext& context, uint64_t incarnation,
+                                                   RemoteInterest& interest, std::set<std::string> asks) {
+  const settings::Upstream& from = context.upstream;
+  UpstreamOptions options;
+  options.name = from.name;
+  PH_ASSIGN(options.addresses, addresses_of(from));
+  options.tls = context.tls;
+  options.server_name = from.server_name;
+  options.connections = from.connections;
+  options.compress = static_cast<link::Compress>(from.compress);
+  options.hash = hash_rule(from.balance);
+  if (from.rate.bounded())
+    options.rate = [schedule = from.rate](WallTime now) { return schedule.at(local_minute(now)); };
+  options.window_bytes = from.window_max.value;
+  options.connect_timeout = from.connect_timeout;
+  options.proxy = proxy_of(from);
+  options.request_timeout = from.request_timeout;
+  options.resume_timeout = from.resume_timeout;
+  port::KeyedStore& store = context.store;
+  if (from.dedup == settings::Dedup::strict) {
+    options.range_owners = std::make_unique<RangeOwners>(from.name, store, context.committer);
+    options.strict_give_up = from.strict_give_up.value_or(Duration::max());
+    PH_TRY(options.range_owners->load());
+  } else {
+    PH_TRY(RangeOwners::forget_all(from.name, store));
+  }
+  options.self = context.self;
+  options.node_name = context.settings.node.name;
+  options.site = context.settings.node.site;
+  options.incarnation = incarnation;
+  options.remote_interest = &interest;
+  options.asks = std::move(asks);
+  return std::make_unique<Upstream>(std::move(options), context.loop, context.network, context.sources);
+}
+
+}  // namespace ph::relay
