@@ -73,7 +73,7 @@ void reload(const std::string& path, const std::string& text, Daemon& node, Node
       log_info("configuration_reloaded", {{"file", path}});
     else
       log_error("reload_refused", {{"error", outcome.error().to_string()}, {"effect", effect}});
-    node.note_reload(outcome ? std::string() : outcome.error().to_string());
+    node.monitor().note_reload(outcome ? std::string() : outcome.error().to_string());
     host::notify_reloaded();
     if (done) done(outcome ? std::string() : outcome.error().to_string());
   };

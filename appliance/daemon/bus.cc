@@ -39,13 +39,13 @@ BusObject::~BusObject() {
 void BusObject::publish() {
   host::BusState state{.ready = !node_.stopping()};
   host::DrainOutcome waiting;
-  for (const admin::RouteRow& row : node_.routes()) {
+  for (const admin::RouteRow& row : node_.monitor().routes().rows()) {
     state.lag_seconds =
         std::max(state.lag_seconds, static_cast<uint64_t>(admin::lag_seconds(row, node_.loop().wall_now())));
     waiting.events += row.counters.queued;
     waiting.unread_bytes += row.counters.unread_bytes;
   }
-  for (const admin::Alarm& a : node_.alarms().list())
+  for (const admin::Alarm& a : node_.monitor().alarms().list())
     state.alarms.push_back(
         {a.code, std::string(admin::name(admin::severity_of(a.code))), printable(a.about), printable(a.text)});
   bus_->update(std::move(state));

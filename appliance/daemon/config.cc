@@ -55,7 +55,7 @@ NodeConfig::NodeConfig(Daemon& node, std::string file, const config::Position& s
       coordinator_(node.loop(), node.assembly().storage().tables(), node.assembly().peers(), *this, applier_),
       api_(node.assembly().storage().tables(), *this, applier_, coordinator_) {
   api_.add_routes(node.api_routes());
-  node.set_config_alarms([this](std::vector<admin::Alarm>& to) { add_alarms(to); });
+  node.monitor().set_config_alarms([this](std::vector<admin::Alarm>& to) { add_alarms(to); });
   compare_with_file(false);
   if (node.assembly().peers() && (joins() || node.assembly().storage().tables().shared())) {
     node.assembly().broker()->broker().hold_listeners();
@@ -106,7 +106,7 @@ Result<NodeConfig::Checked> NodeConfig::prepare(const Step& step) const {
   if (node_.assembly().events().changing())  // its queues are unknown meanwhile
     return fail(config::errors::unavailable, "the node is applying another change of its routes");
   std::vector<host::Queue> queues;
-  for (const admin::RouteRow& row : node_.routes())
+  for (const admin::RouteRow& row : node_.monitor().routes().rows())
     queues.push_back({row.route, row.target, row.counters.queued, row.counters.unread_bytes});
   host::remove_read(queues, fresh);
   PH_ASSIGN(const host::QueuePlan plan, host::plan_queues(queues, own_decisions(queues, step.queues, fresh), fresh));
@@ -135,7 +135,7 @@ void NodeConfig::apply(const Step& step, table::Done done) {
       [this, before = std::exchange(overlay_, step.overlay), done = std::move(done)](const Result<>& outcome) mutable {
         if (!outcome) {  // only the event plane has its previous settings again
           overlay_ = std::move(before);
-          if (const auto back = reload_file(file_, {}); !back) node_.note_reload(back.error().to_string());
+          if (const auto back = reload_file(file_, {}); !back) node_.monitor().note_reload(back.error().to_string());
         }
         done(outcome);
       });

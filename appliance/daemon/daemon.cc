@@ -1,13 +1,10 @@
 #include "daemon/daemon.h"
 
-#include <unistd.h>
-
 #include <algorithm>
 
 #include "base/limits.h"
 #include "base/log.h"
 #include "host/notify.h"
-#include "host/update/versions.h"
 #include "io/clock.h"
 #include "io/config_file.h"
 #include "io/descriptor_limit.h"
@@ -30,12 +27,6 @@ std::string boot_id(port::Files& files) {
   auto size = (*file)->read_at(0, id.data(), id.size());
   id.resize(size.value_or(0));
   return id;
-}
-
-/// As trust_local_user(), but root and the user of this process may also read secrets.
-void trust_owner(const http::Request& request, const port::Peer& peer, const std::function<void(http::Caller)>& done) {
-  if (!peer.user || (*peer.user != 0 && *peer.user != ::geteuid())) return http::trust_local_user(request, peer, done);
-  done({http::Role::owner, peer.address});
 }
 
 /// Counts the dead letters of earlier runs, one file in each job, so that commits run between them.
@@ -67,14 +58,22 @@ Daemon::~Daemon() {
 }
 
 Result<> Daemon::open() {
-  started_ = loop_.now();
+  const Instant started = loop_.now();
   PH_TRY(open_ports());
   PH_ASSIGN(tls_, read_tls(*settings_));
   PH_ASSIGN(node::Material material, read_material(*settings_, tls_));
   material.queue_decisions = queue_decisions_;
   PH_ASSIGN(assembly_, node::Assembly::open(settings_, *ports_, std::move(material)));
+  monitor_ = std::make_unique<Monitor>(
+      Monitor::Parts{*assembly_, *ports_, loop_, worker_loops_, *store_, tls_, stopping_, started});
   warn_of_limits();
   return {};
+}
+
+Result<> Daemon::open_api() {
+  api_ = std::make_unique<Api>(
+      Api::Parts{*assembly_, *ports_, *store_, *monitor_, [this] { return stopping_ || failed_; }});
+  return api_->open(tls_);
 }
 
 uint64_t connections_max(const settings::Settings& settings) {
@@ -175,20 +174,6 @@ void Daemon::unlock_unused() {
   });
 }
 
-Result<std::unique_ptr<http::Server>> Daemon::serve_api(const std::string& socket) {
-  auto out = std::make_unique<http::Server>(loop_, api_routes_, trust_owner);
-  PH_TRY(out->listen(loop_, {socket, 0}));
-  return out;
-}
-
-/// Call when there is a broker, and again when a reload has made the first one.
-void Daemon::serve_clients_api() {
-  node::BrokerPlane* const broker = assembly_->broker();
-  if (!broker) return;
-  broker->clients().add_routes(api_routes_);
-  broker->messages().add_routes(api_routes_);
-}
-
 void Daemon::run() {
   if (node::BrokerPlane* broker = assembly_->broker()) {
     if (auto ok = broker->broker().start(); !ok) {
@@ -199,16 +184,7 @@ void Daemon::run() {
   }
   run_workers();
   if (auto ok = assembly_->events().start(); !ok) failed_ = ok.error();
-  alarm_timer_ = loop_.make_timer();
-  if (io::is_appliance())
-    if (const auto versions = update::Versions::load("/var/lib/posthouse-system"); versions.failed_update())
-      failed_update_ = versions.failed_update()->version;
-  alarm_history_ = std::make_unique<admin::AlarmHistory>(alarms_, *store_, assembly_->storage().committer());
-  alarm_history_->load(loop_.wall_now());
-  alarms_.on_change([this](const admin::Alarm& alarm) { publish_alarm(alarm); });
-  watch_alarms();
-  route_timer_ = loop_.make_timer();
-  watch_routes();
+  monitor_->start(api_->for_monitor());
   count_dead_letters(*disk_, assembly_->storage().dead_letters());
   if (!failed_)
     log_info(
@@ -237,13 +213,12 @@ void Daemon::stop() {
 void Daemon::shut_down() {
   log_info("posthouse_stopping", {});
   host::notify_stopping();
-  alarm_history_->save(loop_.now(), true);
+  monitor_->save();
   std::optional<bool> clean;
   assembly_->stop([&clean](bool all_written) { clean = all_written; });
   loop_.run_until([&clean] { return clean.has_value(); }, std::chrono::minutes(1));
   watchdog_.reset();
-  alarm_timer_.reset();
-  route_timer_.reset();
+  monitor_->stop();
   for (auto& l : worker_loops_) l->stop();
   for (auto& t : worker_threads_) t.join();
   worker_threads_.clear();

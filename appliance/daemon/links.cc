@@ -1,18 +1,18 @@
 // The part of the HTTP API that manages upstreams.
 #include <algorithm>
 
-#include "daemon/daemon.h"
+#include "daemon/api.h"
 #include "service/admin/error_json.h"
 #include "service/admin/forget_receiver_api.h"
 
 namespace ph {
-void Daemon::forget_receiver(const http::ExchangePtr& exchange) {
+void Api::forget_receiver(const http::ExchangePtr& exchange) const {
   const auto refuse = [&](int status, std::string_view code, const std::string& message) {
     exchange->respond(status, admin::error_json(code, message));
   };
   auto asked = admin::parse_forget_receiver(exchange->body());
   if (!asked) return refuse(400, "BAD_REQUEST", asked.error().to_string());
-  const auto& upstreams = assembly_->events().targets().links();
+  const auto& upstreams = parts_.assembly.events().targets().links();
   auto upstream = std::ranges::find(upstreams, asked->upstream, [](const auto& u) { return u->name(); });
   if (upstream == upstreams.end())
     return refuse(404, "NOT_FOUND", "no upstream of the link is called " + asked->upstream);

@@ -155,7 +155,7 @@ Result<> Daemon::reload(settings::Settings fresh, std::string queue_decisions) {
   material.queue_decisions = std::move(queue_decisions);
   std::unique_ptr<http::Server> api;
   if (next->api.socket != settings_->api.socket) {
-    PH_ASSIGN(api, serve_api(next->api.socket));
+    PH_ASSIGN(api, api_->serve_socket(next->api.socket));
   }
   const bool had_broker = assembly_->broker() != nullptr;
   if (node::needs_broker(*next) && worker_loops_.empty()) open_broker_ports();
@@ -163,9 +163,9 @@ Result<> Daemon::reload(settings::Settings fresh, std::string queue_decisions) {
     when_reloaded([](const Result<>&) {});  // unlocks the directories that only these settings name
     return applied;
   }
-  if (!had_broker) serve_clients_api();
+  if (!had_broker) api_->add_broker_routes();
   if (api) {
-    api_ = std::move(api);
+    api_->use_socket(std::move(api));
     io::link_api_socket(*next);
   }
   for (const auto& [use, context] : read) used[use]->use(context->options(), context->material());
@@ -173,7 +173,7 @@ Result<> Daemon::reload(settings::Settings fresh, std::string queue_decisions) {
   loop_.check_tls_peers();
   for (const auto& other : std::span(worker_loops_).first(worker_threads_.size()))
     other->post([loop = other.get()] { loop->check_tls_peers(); });
-  probes_->set_log_level(next->log.level);
+  api_->set_log_level(next->log.level);
   settings_ = next;
   warn_of_limits();
   return {};
@@ -182,10 +182,10 @@ Result<> Daemon::reload(settings::Settings fresh, std::string queue_decisions) {
 /// Applies settings whose files are read. After an error, directories of these settings may be locked.
 Result<> Daemon::apply(const node::SettingsPtr& next, node::Material material, const TlsContexts& tls) {
   PH_TRY(lock_directories(*next));
-  PH_TRY(move_network_api(settings_->api, next->api, tls));
+  PH_TRY(api_->move_listener(settings_->api, next->api, tls_, tls));
   auto applied = assembly_->apply(next, std::move(material));
   if (applied) return {};
-  if (auto back = move_network_api(next->api, settings_->api, tls_); !back)
+  if (auto back = api_->move_listener(next->api, settings_->api, tls_, tls_); !back)
     log_error("api_not_served", {{"error", back.error().to_string()}});
   return applied;
 }

@@ -1,4 +1,4 @@
-// Status: the state of a node as plain values, for `posthouse status`, `--json` and the HTTP API. daemon/status.cc
+// Status: the state of a node as plain values, for `posthouse status`, `--json` and the HTTP API. node/status.cc
 // fills it from the services. Other programs read the fields of the JSON document, so their names stay stable.
 #pragma once
 

@@ -1,0 +1,166 @@
+#include "daemon/monitor.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <map>
+#include <set>
+
+#include "host/update/versions.h"
+#include "io/clock.h"
+#include "io/config_file.h"
+#include "io/descriptor_limit.h"
+#include "io/encryption.h"
+#include "node/status.h"
+#include "service/admin/alarms_api.h"
+
+namespace ph {
+namespace {
+
+constexpr Duration kAlarmInterval = 1s;
+
+/// Returns the certificates and revocation lists of links and listeners that end soon, each file once.
+std::vector<node::MachineFacts::Expiring> expiring_files(const TlsContexts& contexts, WallTime now) {
+  std::vector<node::MachineFacts::Expiring> out;
+  std::set<std::string> files;
+  for (const auto& [use, tls] : contexts) {
+    if (use.by != TlsUse::By::links && use.by != TlsUse::By::listeners) continue;
+    const auto expires = tls->expires();
+    if (expires && *expires <= now + io::kExpiryNotice && files.insert(tls->options().certificate_file).second)
+      out.push_back({tls->options().certificate_file, *expires, false});
+    for (const io::ExpiringList& list : tls->expiring_lists(now))
+      if (files.insert(list.file).second) out.push_back({list.file, list.at, true});
+  }
+  return out;
+}
+
+/// `network` has all counters of the event plane's loop. Upstreams use it as well, so only some belong to the receiver.
+void add_counters_of_receiver(const io::LoopCounters& loop, admin::Numbers& numbers) {
+  using Counters = io::LoopCounters;
+  static constexpr Counter Counters::* kOfReceiver[] = {&Counters::answer_pauses, &Counters::outputs_stalled,
+                                                        &Counters::refused_peer,  &Counters::silent_closed,
+                                                        &Counters::refused_input, &Counters::refused_handshakes};
+  for (const auto& metric : Counters::kMetrics)
+    if (std::ranges::find(kOfReceiver, metric.member) != std::end(kOfReceiver))
+      numbers.push_back({metric.key, kStatusOnly, {}, loop.*metric.member});
+  numbers.push_back({"tls_failures", kStatusOnly, {}, loop.clients_refused_by_tls});
+}
+
+}  // namespace
+
+Monitor::Monitor(const Parts& parts)
+    : parts_(parts),
+      routes_(parts.assembly, parts.ports),
+      rules_(parts.assembly, parts.ports, routes_, parts.started),
+      history_(alarms_, parts.store, parts.assembly.storage().committer()),
+      alarm_timer_(parts.loop.make_timer()),
+      route_timer_(parts.loop.make_timer()) {}
+
+void Monitor::start(OfApi api) {
+  api_ = std::move(api);
+  if (io::is_appliance())
+    if (const auto versions = update::Versions::load("/var/lib/posthouse-system"); versions.failed_update())
+      failed_update_ = versions.failed_update()->version;
+  history_.load(parts_.loop.wall_now());
+  alarms_.on_change([this](const admin::Alarm& alarm) { publish_alarm(alarm); });
+  watch_alarms();
+  watch_routes();
+}
+
+void Monitor::stop() {
+  alarm_timer_->cancel();
+  route_timer_->cancel();
+}
+
+node::MachineFacts Monitor::facts() const {
+  node::MachineFacts out{.expiring = expiring_files(parts_.tls, parts_.loop.wall_now()),
+                         .store_trouble = parts_.store.trouble(),
+                         .store_full = io::store_errors::no_space,
+                         .accept_pauses = parts_.loop.counters().accept_pauses.get(),
+                         .descriptor_limit = io::descriptor_limit(),
+                         .reload_error = reloads_.error,
+                         .rebalancer = api_.rebalancer};
+  for (const io::StoreFinding& finding : parts_.store.findings())
+    out.store_findings.push_back({finding.code, "store", finding.detail});
+  for (const auto& loop : parts_.worker_loops) out.accept_pauses += loop->counters().accept_pauses.get();
+  if (add_config_alarms_) add_config_alarms_(out.of_configuration);
+  if (io::is_appliance())
+    out.appliance = node::MachineFacts::Appliance{
+        io::clock_synchronized(), io::is_encrypted(parts_.assembly.settings()->node.data_dir), failed_update_};
+  return out;
+}
+
+void Monitor::update_alarms() {
+  if (auto present = rules_.check(facts())) alarms_.update(std::move(*present), parts_.loop.wall_now());
+}
+
+void Monitor::watch_alarms() {
+  api_.sample();
+  update_alarms();
+  history_.save(parts_.loop.now());
+  alarm_timer_->start(kAlarmInterval, [this] { watch_alarms(); });
+}
+
+void Monitor::watch_routes() {
+  worker_lag_.measure(parts_.worker_loops, parts_.loop.now());
+  routes_.sample();
+  route_timer_->start(node::RouteWatch::kInterval, [this] { watch_routes(); });
+}
+
+/// Publishes a change below $SYS/, as EMQX does. The broker does not keep the message.
+void Monitor::publish_alarm(const admin::Alarm& alarm) const {
+  const node::BrokerPlane* const broker = parts_.assembly.broker();
+  const settings::Settings& used = *parts_.assembly.settings();
+  if (!broker || parts_.stopping || used.broker.sys_interval == Duration::zero()) return;
+  port::Message message;
+  message.topic = admin::topic_of(alarm, used.node.name);
+  message.payload = Slice(admin::to_json(alarm));
+  broker->sink().publish(std::move(message), [](const Result<>&) {});
+}
+
+admin::Status Monitor::status() {
+  update_alarms();
+  admin::Status s = node::status_of(parts_.assembly, parts_.ports, routes_);
+  s.version = PH_VERSION;
+  s.pid = static_cast<uint64_t>(::getpid());
+  s.uptime_seconds = uptime_seconds();
+  s.reloads = reloads_;
+  s.alarms = alarms_.list();
+  s.clock_synchronized = io::clock_synchronized();
+  s.worker_lag_seconds = worker_lag_.seconds(parts_.loop.now());
+  for (const auto& [use, context] : parts_.tls)
+    if (const auto expires = context ? context->expires() : std::nullopt)
+      s.certificates_expire[context->options().certificate_file] = *expires;
+  add_loop_counters(s);
+  add_server_counters(s);
+  return s;
+}
+
+void Monitor::add_loop_counters(admin::Status& s) const {
+  admin::append(s.network, parts_.loop.counters(), {{"plane", "events"}});
+  if (s.receiver) add_counters_of_receiver(parts_.loop.counters(), *s.receiver);
+  if (!s.mqtt) return;
+  io::LoopCounters workers;
+  for (size_t i = 0; i < parts_.ports.broker.workers.size(); ++i)
+    add_metrics(workers, parts_.worker_loops[i]->counters());
+  admin::append(*s.mqtt, workers, {{"plane", "mqtt"}});
+  if (!parts_.assembly.broker()->hub()) return;
+  std::vector<MetricValue> of_hub = values_of(parts_.worker_loops.back()->counters());
+  for (MetricValue& value : of_hub) value.key = {};  // only metrics: the event plane's loop has these keys
+  admin::append(s.network, of_hub, {{"plane", "cluster"}});
+}
+
+void Monitor::add_server_counters(admin::Status& s) const {
+  static constexpr MetricFamily kRequests{"http_request_duration_seconds", "Time until the response to a request."};
+  http::ServerCounters counters;
+  std::map<const http::Route*, DurationHistogram> requests;
+  for (const http::Server* server : api_.servers ? api_.servers() : std::vector<const http::Server*>()) {
+    add_metrics(counters, server->counters());
+    for (const auto& [route, durations] : server->durations()) requests[route].add(durations);
+  }
+  admin::append(s.network, counters);
+  for (const auto& [route, durations] : requests)
+    s.histograms.push_back({kRequests, {{"method", route->method}, {"path", route->path}}, durations});
+}
+
+}  // namespace ph

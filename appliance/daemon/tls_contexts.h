@@ -1,0 +1,36 @@
+// The TLS contexts of a process, one for each use.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <string>
+
+#include "core/settings/settings.h"
+#include "io/tls/tls.h"
+
+namespace ph {
+
+/// Connections that share a TLS context.
+struct TlsUse {
+  enum class By : uint8_t {
+    links,
+    listeners,
+    authentication_server,
+    authorization_server,
+    api,
+    upstream,
+    etcd,
+    key_set
+  };
+  By by = By::links;
+  std::string name{};  // of the upstream or listener
+
+  static TlsUse of(const settings::Listener& from) { return {By::listeners, from.name}; }
+  auto operator<=>(const TlsUse&) const = default;
+};
+using TlsContexts = std::map<TlsUse, std::shared_ptr<port::TlsContext>>;
+/// Reads the certificates and keys that the settings name. Errors: tls.*, security.*, file.*
+Result<TlsContexts> read_tls(const settings::Settings& from);
+
+}  // namespace ph

@@ -1,0 +1,257 @@
+#include "node/alarm_rules.h"
+
+#include <algorithm>
+#include <map>
+
+#include "base/counted.h"
+#include "service/admin/access_api.h"
+
+namespace ph::node {
+namespace {
+
+constexpr Duration kDryFor = 10s;
+constexpr Duration kStalledAfter = 1min;
+constexpr Duration kPausedAfter = 10s;  // if the cause is known
+constexpr Duration kClockPatience = 5min;
+
+void add(std::vector<admin::Alarm>& to, std::string_view code, std::string about, std::string text) {
+  to.push_back({std::string(code), std::move(about), std::move(text), {}});
+}
+
+void add_unreadable(std::vector<admin::Alarm>& to, const spool::SegmentLog& log, const std::string& about) {
+  const spool::SpoolStats stats = log.stats();
+  if (stats.unreadable == 0) return;
+  add(to, "spool_unreadable", about,
+      counted(stats.unreadable, "segment") +
+          " cannot be read; the events wait until the disk answers: " + stats.read_error);
+}
+
+std::string about_orphan(const spool::Orphan& o) {
+  return "spool " + o.route + (o.target.empty() ? "" : " for " + o.target);
+}
+
+std::string text_of(const spool::Orphan& o) {
+  if (!o.fault.empty()) return "no configured route reads it, and it cannot be told what waits there: " + o.fault;
+  std::string much = counted(o.bytes, "byte");
+  if (o.records > 0) much = counted(o.records, "record") + ", " + much;
+  return "acknowledged events wait there (" + much + ")" +
+         (o.target.empty() ? ", and no configured route reads them" : " for a target that the route no longer has");
+}
+
+/// Without a valid certificate no peer and no MQTT client with TLS can connect.
+void add_expiring(std::vector<admin::Alarm>& to, const MachineFacts::Expiring& one, WallTime now) {
+  const std::string when = std::string(one.at <= now ? "expired" : "expires") + " at " + admin::rfc3339(one.at);
+  if (one.revocation_list)
+    add(to, one.at <= now ? "revocation_list_expired" : "revocation_list_expires", one.file,
+        when +
+            ", and from then on no certificate of its authority can connect; install a new list and reload the node");
+  else
+    add(to, "certificate_expires", one.file, when + "; issue a new certificate and reload the node");
+}
+
+}  // namespace
+
+std::optional<std::vector<admin::Alarm>> AlarmRules::check(const MachineFacts& facts) {
+  if (assembly_.events().changing() && !assembly_.events().waits_for_disk()) return std::nullopt;
+  std::vector<admin::Alarm> to;
+  add_store_alarms(facts, to);
+  add_spool_alarms(to);
+  add_protocol_alarms(to);
+  add_route_alarms(to);
+  add_broker_alarms(facts, to);
+  if (const auto view = assembly_.cluster()) cluster_alarms_.add(*view, loop_.now(), loop_.wall_now(), to);
+  add_descriptor_alarm(facts, to);
+  if (const table::TableStore& store = assembly_.storage().tables();
+      store.shared() && !store.current() && loop_.now() - started_ > table::kCurrentFor)
+    add(to, "no_quorum", "cluster",
+        "users, rules and the configuration cannot be changed and may be out of date; a majority of the cores must run "
+        "and be reachable (" +
+            store.trouble() + ")");
+  add_machine_alarms(facts, to);
+  for (const MachineFacts::Expiring& one : facts.expiring) add_expiring(to, one, loop_.wall_now());
+  if (const auto trouble = assembly_.access().key_set_trouble(); !trouble.empty())
+    add(to, "jwks_unreachable", "broker.jwt", trouble + "; tokens are checked with the last keys that were read");
+  return to;
+}
+
+void AlarmRules::add_machine_alarms(const MachineFacts& facts, std::vector<admin::Alarm>& to) const {
+  const settings::Settings& used = *assembly_.settings();
+  // The appliance encrypts the data partition only when it makes it.
+  const bool encrypts = used.system && used.system->encrypt != settings::DiskEncryption::none;
+  if (encrypts && facts.appliance && !facts.appliance->data_encrypted)
+    add(to, "data_not_encrypted", used.node.data_dir,
+        "system.encrypt is set, but the data partition was made without encryption. `posthouse reset all` deletes all "
+        "data and makes a new one; it needs a TPM 2.0 and an image that was built with --secure-boot");
+  to.insert(to.end(), facts.of_configuration.begin(), facts.of_configuration.end());
+  if (!facts.reload_error.empty())
+    add(to, "configuration_not_applied", "configuration",
+        facts.reload_error + "; the settings that were not applied keep their previous values");
+  if (!facts.appliance) return;
+  if (loop_.now() - started_ > kClockPatience && !facts.appliance->clock_synchronized)
+    add(to, "clock_unsynchronized", "clock", "no time server was reached; check the network and the time servers");
+  if (!facts.appliance->failed_update.empty())
+    add(to, "update_failed", "version " + facts.appliance->failed_update,
+        "this version failed its health check, and the previous one runs again; posthouse image list shows both");
+}
+
+void AlarmRules::add_store_alarms(const MachineFacts& facts, std::vector<admin::Alarm>& to) const {
+  const auto no_space = [&facts](const Error& e) {
+    return e.code == facts.store_full || e.code == port::file_errors::no_space;
+  };
+  const auto code_or_full = [&](const Error& e, std::string_view otherwise) {
+    return no_space(e) ? "disk_full" : otherwise;
+  };
+  for (const relay::Condition& f : facts.store_findings) add(to, f.code, f.about, f.text);
+  const std::optional<Error>& store = facts.store_trouble;
+  if (store) add(to, code_or_full(*store, "store_write_failed"), "store", store->to_string());
+  const commit::Committer& committer = assembly_.storage().committer();
+  // A group that waits for its store write reports the same fault once more.
+  const bool told =
+      std::ranges::any_of(assembly_.storage().reserves(), [](const auto& f) { return !f.second->room(); });
+  if (committer.trouble() && !store && !(told && no_space(*committer.trouble())))
+    add(to, code_or_full(*committer.trouble(), "group_commit_failed"), "files", committer.trouble()->to_string());
+  if (uint64_t n = assembly_.access().store().unreadable())
+    add(to, "access_records_unreadable", "store",
+        "users, rules and bans that are unreadable and do not count: " + std::to_string(n));
+  for (const auto& [device, reserve] : assembly_.storage().reserves())
+    if (!reserve->room()) add(to, "disk_full", reserve->directory(), *reserve->shortage());
+  if (assembly_.storage().dead_letters().waiting())
+    add(to, "dead_letters_wait", assembly_.settings()->node.data_dir + "/dead-letters",
+        "the disk has no room for more dead letters, and their sources wait; drop some (posthouse dead-letter) "
+        "or "
+        "free space: they leave twice node.disk_reserve to events");
+  for (const auto& [route, letters] : assembly_.storage().dead_letters().recent_letters())
+    add(to, "dead_letters", "route " + route,
+        "a target has refused events: " + counted(letters, "dead letter") +
+            "; `posthouse dead-letter list` shows the reasons, and `retry` or `drop` ends this alarm");
+  if (const uint64_t letters = assembly_.storage().dead_letters().deleted())
+    add(to, "dead_letters_deleted", assembly_.settings()->node.data_dir + "/dead-letters",
+        counted(letters, "dead letter") +
+            " deleted since the start, because a route keeps 65 files of 16 MiB; posthouse spool "
+            "dead-letter retries or drops the others");
+  chunk::FilesSink* files = assembly_.events().files();
+  if (!files) return;
+  constexpr size_t kBlockedShown = 20;
+  auto blocked = files->blocked_categories();
+  for (size_t i = 0; i < std::min(blocked.size(), kBlockedShown); ++i)
+    add(to, blocked[i].code, blocked[i].path,
+        blocked[i].text +
+            (i + 1 == kBlockedShown ? "; " + std::to_string(blocked.size() - i - 1) + " more are not listed" : ""));
+  if (std::string why = files->stats().alarm; !why.empty() && !committer.trouble() && !told)
+    add(to, why.find(port::file_errors::no_space.name()) == why.npos ? "files_not_written" : "disk_full",
+        "receiver.dir", why);
+}
+
+/// Accepting paused within the last kDryFor: new clients may have to wait, or are refused.
+void AlarmRules::add_descriptor_alarm(const MachineFacts& facts, std::vector<admin::Alarm>& to) {
+  const uint64_t pauses = facts.accept_pauses;
+  if (pauses != accept_pauses_seen_) accept_paused_at_ = loop_.now();
+  accept_pauses_seen_ = pauses;
+  if (pauses == 0 || loop_.now() - accept_paused_at_ > kDryFor) return;
+  add(to, "descriptors_exhausted", "listeners",
+      "accepting pauses: this process may have " + std::to_string(facts.descriptor_limit) +
+          " files and sockets open, some of which are kept for its own use; raise its limit (LimitNOFILE)");
+}
+
+void AlarmRules::add_broker_alarms(const MachineFacts& facts, std::vector<admin::Alarm>& to) const {
+  const BrokerPlane* broker = assembly_.broker();
+  if (!broker) return;
+  if (facts.rebalancer && facts.rebalancer->is_donor() && facts.rebalancer->order()->evacuation)
+    add(to, "node_evacuating", "mqtt", "the node sends its clients to other nodes until posthouse rebalance stop");
+  if (const auto imbalance = facts.rebalancer ? facts.rebalancer->imbalance() : std::nullopt)
+    add(to, "cluster_imbalanced", "mqtt",
+        "the node has " + counted(imbalance->connections, "connection") + ", and the mean is " +
+            std::to_string(imbalance->mean) + "; run posthouse rebalance start, or set cluster.rebalance = \"auto\"");
+  if (const uint64_t records = broker->journal().stats().damaged_records)
+    add(to, "mqtt_records_damaged", "broker", counted(records, "record") + " of sessions could not be read");
+  if (const auto& limit = broker->overload(); limit.resident_max != 0 && limit.resident_bytes() > limit.short_above())
+    add(to, "memory_short", "mqtt",
+        "the process uses more than 3/4 of " + std::to_string(limit.resident_max >> 20) +
+            " MiB, so clients and messages are refused; raise broker.overload_protection.memory_max, or remove "
+            "sessions or retained messages");
+  if (assembly_.broker()->broker().budgets().disk().free() == 0)
+    add(to, "disk_full", "mqtt",
+        "messages that sessions would store are refused until more than twice node.disk_reserve is free; posthouse "
+        "clients remove deletes sessions with their messages");
+}
+
+void AlarmRules::add_spool_alarms(std::vector<admin::Alarm>& to) const {
+  const RouteQueues& queues = assembly_.events().queues();
+  for (const RouteQueue& queue : queues.routes()) {
+    if (!queue.log) continue;
+    std::string about = "spool " + queue.log->name();
+    add_unreadable(to, *queue.log, about);
+    if (uint64_t n = queue.log->stats().unrepaired)
+      add(to, "records_quarantined", about,
+          "found " + counted(n, "damaged record") + "; posthouse spool repair sets them aside and ends this alarm");
+    if (queue.full()) add(to, "spool_full", about, "intake of this route is stopped");
+  }
+  for (const auto* logs : {&queues.retries(), &queues.received()})
+    for (const RetryQueue& q : *logs) add_unreadable(to, *q.log, "spool " + q.log->name());
+  for (const RouteQueue& moved : queues.moved()) add_unreadable(to, *moved.log, "spool " + moved.log->name());
+  const Receiver* receiver = assembly_.events().receiver();
+  if (receiver && receiver->link_input()) add_unreadable(to, receiver->link_input()->staging().log(), "staged batches");
+  const mirror::Status copies = assembly_.events().copies();
+  for (const auto& [about, text] : copies.missing)
+    add(to, "spool_copy_missing", about, "its events are only on this node's disk: " + text);
+  for (const auto& [about, text] : copies.stranded)
+    add(to, "spool_copy_stranded", about,
+        "this node has the events of the failed node, but cannot deliver them: " + text);
+  if (const uint64_t n = copies.counters.spool_copy_events_damaged)
+    add(to, "spool_copy_damaged", "cluster",
+        "a damaged copy has lost " + counted(n, "event") + " of a failed node. The next start ends this alarm");
+  for (const spool::Orphan& o : queues.orphans()) add(to, "spool_orphaned", about_orphan(o), text_of(o));
+  agent::Agent* agent = assembly_.events().agent();
+  if (agent)
+    for (agent::AgentAlarm& a : agent->alarms()) add(to, a.code, std::move(a.about), std::move(a.text));
+  std::map<std::string, uint64_t> bounds;
+  for (const settings::Route& r : assembly_.events().settings().routes)
+    if (r.spool.size_max) bounds[r.name] = r.spool.size_max->value;
+  if (!agent || bounds.empty()) return;
+  for (const port::EventSource* s : agent->sources()) {
+    auto bound = bounds.find(s->route());
+    if (bound == bounds.end()) continue;
+    const port::TargetCounters c = s->counters();
+    if (c.queued_bytes + c.unread_bytes >= bound->second)
+      add(to, "spool_full", "files of " + s->route() + " for " + s->target(),
+          std::to_string(c.queued_bytes + c.unread_bytes) +
+              " bytes wait in their files, which stay; other targets go on");
+  }
+}
+
+void AlarmRules::add_protocol_alarms(std::vector<admin::Alarm>& to) const {
+  relay::Conditions conditions;
+  if (const Receiver* receiver = assembly_.events().receiver())
+    for (const auto& input : receiver->inputs()) input->add_conditions(conditions);
+  for (const relay::UpstreamOutput* upstream : assembly_.events().targets().upstreams()) {
+    const relay::UpstreamStatus s = upstream->status();
+    if (s.unreachable())
+      add(to, "upstream_unreachable", "upstream " + s.name, "no receiver reachable (" + reasons_of(s) + ")");
+    upstream->add_conditions(s, conditions);
+  }
+  for (relay::Condition& c : conditions) add(to, c.code, std::move(c.about), std::move(c.text));
+  if (const auto kept = assembly_.events().seen().short_memory())
+    add(to, "seen_forgotten_early", "event identities",
+        std::to_string(assembly_.events().seen().ended_early()) +
+            " times there were more events than can be told apart for seven days; one "
+            "that comes by a second way more than " +
+            std::to_string(*kept / 1h) + " hours after the first is delivered twice");
+}
+
+void AlarmRules::add_route_alarms(std::vector<admin::Alarm>& to) const {
+  const auto known = [&to](const std::string& target) {
+    return std::ranges::any_of(
+        to, [&](const admin::Alarm& a) { return a.code == "upstream_unreachable" && a.about == "upstream " + target; });
+  };
+  for (const auto& [route, target, lasting] : routes_.stalled(kPausedAfter)) {
+    if (known(target)) continue;
+    const std::string cause = cause_of_stall(assembly_.events(), target);
+    if (cause.empty() && lasting < kStalledAfter) continue;
+    add(to, "route_stalled", "route " + route + " to " + target,
+        "events wait, and none was delivered for " +
+            (lasting < 1min ? std::to_string(lasting / 1s) + " s" : std::to_string(lasting / 1min) + " min") +
+            (cause.empty() ? "" : ": " + cause));
+  }
+}
+
+}  // namespace ph::node

@@ -1,0 +1,87 @@
+#include "node/route_watch.h"
+
+#include <algorithm>
+
+namespace ph::node {
+namespace {
+
+void add_counters(port::TargetCounters& to, const port::TargetCounters& more) {
+  add_metrics(to, more);
+  if (more.oldest_unacked && (!to.oldest_unacked || *more.oldest_unacked < *to.oldest_unacked))
+    to.oldest_unacked = more.oldest_unacked;
+}
+
+}  // namespace
+
+void RouteWatch::sample() {
+  for (const admin::RouteRow& row : rows()) {
+    const port::TargetCounters& c = row.counters;
+    Watch& watch = watches_[{row.route, row.target}];
+    watch.drain.note(c.queued_bytes + c.unread_bytes, ports_.loop.now());
+    watch.stall.note(c.oldest_unacked.has_value(), c.delivered + c.dropped + c.dead_lettered, ports_.loop.now());
+  }
+}
+
+std::vector<admin::RouteRow> RouteWatch::rows() const {
+  std::vector<admin::RouteRow> out;
+  std::map<std::pair<std::string, std::string>, port::TargetCounters> sums;
+  for (const port::EventSource* source : assembly_.events().sources())
+    add_counters(sums[{source->route(), source->target()}], source->counters());
+  if (const Receiver* receiver = assembly_.events().receiver())
+    for (const auto& input : receiver->inputs())
+      for (const auto& [route, c] : input->direct_counters()) {
+        port::TargetCounters more;
+        more.in = more.delivered = c.events;
+        add_counters(sums[{route, "files"}], more);
+      }
+  std::map<std::pair<std::string, std::string>, uint64_t> retried;
+  for (const RetryQueue& q : assembly_.events().queues().retries())
+    if (const uint64_t in = q.source->counters().in; in > 0)
+      retried[{q.route, q.target}] =
+          in - std::min(in, mirror::events_taken(ports_.store, q.route, q.target).value_or(0));
+  for (const settings::Route& r : assembly_.events().settings().routes)
+    for (const auto& t : r.to)
+      if (auto it = sums.find({r.name, t.name()}); it != sums.end()) {
+        auto watch = watches_.find(it->first);
+        out.push_back({r.name, t.name(), it->second,
+                       watch == watches_.end() ? std::nullopt : watch->second.drain.seconds(), retried[it->first]});
+      }
+  for (const RetryQueue& q : assembly_.events().queues().received())
+    out.push_back({q.route, q.target, q.source->counters(), std::nullopt});
+  return out;
+}
+
+std::vector<RouteWatch::Stalled> RouteWatch::stalled(Duration least) const {
+  std::vector<Stalled> out;
+  for (const auto& [row, watch] : watches_)
+    if (watch.stall.lasting() >= least) out.push_back({row.first, row.second, watch.stall.lasting()});
+  return out;
+}
+
+std::string reasons_of(const relay::UpstreamStatus& upstream) {
+  std::vector<std::string> parts;
+  for (size_t i = 0; i < upstream.receivers.size(); ++i) {
+    const link::ReceiverStatus& r = upstream.receivers[i];
+    const bool ready = r.state == link::ReceiverState::ready;
+    if (ready && r.pause_reason.empty()) continue;
+    std::string part = ready ? admin::pause_text(r.pause_reason, upstream.peers[i])
+                             : r.address + ": " + (r.last_error.empty() ? "not connected" : r.last_error);
+    // Several connections to an address have one cause.
+    if (std::ranges::find(parts, part) == parts.end()) parts.push_back(std::move(part));
+  }
+  std::string out;
+  for (const std::string& part : parts) out += (out.empty() ? "" : "; ") + part;
+  return out;
+}
+
+std::string cause_of_stall(const EventPlane& events, const std::string& target) {
+  for (const relay::UpstreamOutput* u : events.targets().upstreams())
+    if (const relay::UpstreamStatus s = u->status(); s.name == target) return reasons_of(s);
+  chunk::FilesSink* files = events.files();
+  if (!files || target != "files") return {};
+  if (std::string alarm = files->stats().alarm; !alarm.empty()) return alarm;
+  const auto blocked = files->blocked_categories();
+  return blocked.empty() ? std::string() : blocked.front().path + ": " + blocked.front().text;
+}
+
+}  // namespace ph::node

@@ -1,0 +1,149 @@
+#include "node/status.h"
+
+#include <algorithm>
+#include <map>
+
+#include "core/session/session.h"
+
+namespace ph::node {
+namespace {
+
+admin::SpoolRow spool_row(const spool::SegmentLog& log) {
+  admin::SpoolRow row{log.name(), {}};
+  admin::append(row.numbers, log.stats());
+  return row;
+}
+
+std::optional<admin::TablesRow> tables_row(const Assembly& assembly) {
+  const table::TableStore& store = assembly.storage().tables();
+  if (!store.shared()) return std::nullopt;
+  admin::TablesRow row{store.engine() ? store.engine()->source() : "", store.digest(), {}};
+  admin::append(row.numbers, store.counters());
+  if (assembly.broker() && assembly.broker()->exclusive())
+    admin::append(row.numbers, assembly.broker()->exclusive()->counters());
+  return row;
+}
+
+std::string_view state_name(const link::ReceiverStatus& receiver) {
+  switch (receiver.state) {
+    case link::ReceiverState::idle:
+      return receiver.last_error.empty() ? "idle" : "unreachable";
+    case link::ReceiverState::connecting:
+      return receiver.last_error.empty() ? "connecting" : "unreachable";
+    case link::ReceiverState::resuming:
+      return "resuming";
+    case link::ReceiverState::ready:
+      return "ready";
+  }
+  return "?";
+}
+
+void fill_upstreams(const Assembly& assembly, admin::Status& s) {
+  const auto add_row = [&](const relay::UpstreamStatus& from) -> admin::UpstreamRow& {
+    admin::UpstreamRow& row = s.upstreams.emplace_back(from.name);
+    row.wanted_filters = assembly.events().interest().remote().filters_of(from.name);
+    admin::append(row.numbers, from);
+    for (admin::RouteRow& route : s.routes)
+      for (const auto& [name, events] : from.looped_by_route)
+        if (route.target == from.name && route.route == name) route.looped += events;
+    for (size_t i = 0; i < from.receivers.size(); ++i) {
+      const link::ReceiverStatus& r = from.receivers[i];
+      row.receivers.push_back({r.address, from.peers[i], std::string(state_name(r)), r.last_error, r.pause_reason, {}});
+      admin::append(row.receivers.back().numbers, r);
+      if (i < from.sites.size()) row.receivers.back().site = from.sites[i];
+    }
+    for (const link::AwayOwner& owner : from.away_owners) {
+      row.waits_for.push_back({owner.address, owner.configured, owner.batches, {}});
+      for (const StreamId id : owner.streams) row.waits_for.back().streams.push_back(id.value);
+    }
+    return row;
+  };
+  for (const relay::UpstreamOutput* u : assembly.events().targets().upstreams())
+    admin::append(add_row(u->status()).numbers, u->metrics());
+}
+
+/// Stored events, dropped ones, and those that peers dropped.
+void fill_spools(const Assembly& assembly, admin::Status& s) {
+  const RouteQueues& queues = assembly.events().queues();
+  for (const RouteQueue& queue : queues.routes()) {
+    if (queue.log) s.spool.push_back(spool_row(*queue.log));
+  }
+  const auto add_log = [&s](const spool::SegmentLog& log) {
+    if (log.stats().segments > 0) s.spool.push_back(spool_row(log));
+  };
+  for (const auto* logs : {&queues.retries(), &queues.received()})
+    for (const RetryQueue& q : *logs) add_log(*q.log);
+  for (const RouteQueue& moved : queues.moved()) add_log(*moved.log);
+  s.dead_letters_deleted = assembly.storage().dead_letters().deleted();
+  std::map<std::string, uint64_t> refused;  // events by route, including those that were refused again
+  for (const admin::RouteRow& row : s.routes)
+    if (row.counters.dead_lettered > 0) refused[row.route] += row.counters.dead_lettered;
+  auto done = assembly.events().dead_letters().counters();
+  for (const auto& [route, events] : refused) done.try_emplace(route);
+  auto letters = assembly.storage().dead_letters().letters();
+  for (const auto& [route, count] : letters) done.try_emplace(route);
+  for (const auto& [route, c] : done) {
+    const uint64_t waiting = refused[route] - std::min(refused[route], c.retried_events + c.dropped_events);
+    s.dead_letters.push_back({route, waiting, {}, letters[route]});
+    admin::append(s.dead_letters.back().numbers, c);
+  }
+  if (assembly.events().receiver() && assembly.events().receiver()->link_input())
+    for (const relay::GapSeen& g : assembly.events().receiver()->link_input()->intake().gaps())
+      s.gaps.push_back({g.sender.hex(), g.stream.value, g.range.first, g.range.last, g.events, g.reason, g.at});
+}
+
+void fill_services(const Assembly& assembly, admin::Status& s) {
+  EventPlane& events = assembly.events();
+  if (const agent::Agent* agent = events.agent()) {
+    const agent::AgentStats stats = agent->stats();
+    admin::append(s.agent.emplace(), stats);
+    for (const auto& f : stats.staying) s.kept_files.push_back({f.path, f.reason});
+  }
+  if (const Receiver* receiver = events.receiver(); receiver && !receiver->inputs().empty()) {
+    s.receiver.emplace();
+    for (const auto& input : receiver->inputs()) admin::append(*s.receiver, input->metrics());
+  }
+  if (const chunk::FilesSink* files = events.files()) admin::append(s.files.emplace(), files->stats());
+  const BrokerPlane* const plane = assembly.broker();
+  if (!plane) return;
+  admin::append(s.mqtt.emplace(), plane->broker().stats());
+  admin::append(*s.mqtt, plane->journal().stats());
+  if (const relay::LocalInterest* local = events.interest().local())
+    s.mqtt->push_back({"interest_overflows",
+                       {"interest_overflows_total", "Times that clients had more filters than a peer is sent."},
+                       {},
+                       local->overflows()});
+  admin::append(*s.mqtt, events.tap()->counters());
+}
+
+void fill_disks(const Assembly& assembly, const Ports& ports, admin::Status& s) {
+  static constexpr MetricFamily kCommits{"commit_duration_seconds", "Time until a group of events was on disk."};
+  s.histograms.push_back({kCommits, {{"store", "events"}}, assembly.storage().committer().durations()});
+  for (const auto& [device, reserve] : assembly.storage().reserves())
+    if (const auto space = ports.files.space(reserve->directory()))
+      s.disk_free_bytes[reserve->directory()] = space->available;
+}
+
+}  // namespace
+
+void fill_links(const Assembly& assembly, const RouteWatch& routes, admin::Status& s) {
+  s.routes = routes.rows();
+  fill_upstreams(assembly, s);
+}
+
+admin::Status status_of(const Assembly& assembly, const Ports& ports, const RouteWatch& routes) {
+  admin::Status s;
+  s.node = assembly.settings()->node.name;
+  s.site = assembly.settings()->node.site;
+  s.node_id = assembly.storage().id().hex();
+  s.now = ports.loop.wall_now();
+  s.cluster = assembly.cluster();
+  fill_links(assembly, routes, s);
+  fill_spools(assembly, s);
+  s.tables = tables_row(assembly);
+  fill_services(assembly, s);
+  fill_disks(assembly, ports, s);
+  return s;
+}
+
+}  // namespace ph::node
