@@ -2,49 +2,112 @@
 
 #include <fmt/format.h>
 
+#include <array>
+#include <boost/asio/io_context.hpp>
+#include <boost/asio/local/stream_protocol.hpp>
+#include <boost/asio/write.hpp>
 #include <cerrno>
 #include <filesystem>
 #include <optional>
+#include <utility>
 
-#include "io/loop.h"
-#include "service/http/client.h"
+#include "codec/http/parser.h"
+#include "io/socket_address.h"
 
 namespace ph::io {
 namespace {
 
+constexpr size_t kApiHeadMax = 16UL * 1024;
+
 /// Returns the error in terms of the node that does not respond.
-Error api_error(const std::string& path, const Error& why, Duration timeout) {
-  if (why.code == http::client_errors::timeout || why.code == port::net_errors::timeout)
-    return {api_errors::timeout,
-            fmt::format("{}: no response within {} ms", path,
-                        std::chrono::duration_cast<std::chrono::milliseconds>(timeout).count()),
-            ETIMEDOUT};
-  if (why.os_error == ENOENT || why.os_error == ECONNREFUSED)
-    return {api_errors::unreachable, path + ": no process listens there; is posthouse running?", why.os_error};
-  if (why.os_error == EACCES || why.os_error == EPERM)
+Error api_error(const std::string& path, int os_error) {
+  if (os_error == ENOENT || os_error == ECONNREFUSED)
+    return {api_errors::unreachable, path + ": no process listens there; is posthouse running?", os_error};
+  if (os_error == EACCES || os_error == EPERM)
     return {api_errors::denied, path + ": Permission denied: run as root or as a member of group `posthouse`",
-            why.os_error};
-  return {api_errors::failed, why.detail, why.os_error};
+            os_error};
+  return fail_errno(api_errors::failed, path, os_error).error();
 }
 
-constexpr Duration kStreamBound = std::chrono::hours(24 * 36500);
+/// One request on a connection of its own. It reads while it writes, because the node may refuse a long body early.
+class ApiCall {
+ public:
+  using OnPart = std::function<void(ByteView part)>;
+
+  /// Takes the connected `descriptor`.
+  ApiCall(std::string path, int descriptor, OnPart on_part)
+      : path_(std::move(path)),
+        socket_(context_, boost::asio::local::stream_protocol(), descriptor),
+        on_part_(std::move(on_part)) {}
+
+  Result<http::Response> run(const std::string& request, Duration timeout) {
+    boost::asio::async_write(socket_, boost::asio::buffer(request), [](const boost::system::error_code&, size_t) {});
+    read();
+    context_.run_for(timeout);
+    if (!outcome_ && streams()) context_.run();
+    if (outcome_) return std::move(*outcome_);
+    return fail(api_errors::timeout, fmt::format("{}: no response within {} ms", path_, timeout / 1ms), ETIMEDOUT);
+  }
+
+ private:
+  bool streams() { return on_part_ && parser_.has_head() && parser_.message().status == 200; }
+
+  void read() {
+    socket_.async_read_some(boost::asio::buffer(piece_), [this](const boost::system::error_code& failed, size_t size) {
+      input_.append(piece_.data(), size);
+      failed ? ended() : parse();
+      outcome_ ? context_.stop() : read();
+    });
+  }
+
+  void parse() {
+    size_t taken = 0;
+    while (!outcome_) {
+      const auto size = parser_.parse(ByteView(input_).substr(taken));
+      if (!size) {
+        outcome_ = fail(api_errors::failed, path_ + ": the response is too long, or is not HTTP");
+        return;
+      }
+      taken += *size;
+      if (streams()) {
+        parser_.limit_body(UINT64_MAX);
+        on_part_(std::exchange(parser_.message().body, {}));
+      }
+      if (parser_.complete()) outcome_ = std::move(parser_.message());
+      if (*size == 0) break;
+    }
+    input_.erase(0, taken);
+  }
+
+  /// A response without a length ends with its connection.
+  void ended() {
+    if (parser_.end())
+      outcome_ = std::move(parser_.message());
+    else
+      outcome_ = fail(api_errors::failed,
+                      path_ + ": closed " + (parser_.has_head() ? "within the response" : "without a response"));
+  }
+
+  const std::string path_;
+  boost::asio::io_context context_{1};
+  boost::asio::local::stream_protocol::socket socket_;
+  const OnPart on_part_;
+  http::ResponseParser parser_{kApiHeadMax, kApiResponseMax};
+  std::array<char, 65536> piece_{};
+  std::string input_;  // not yet taken by the parser
+  std::optional<Result<http::Response>> outcome_;
+};
 
 Result<http::Response> send_to_api(const std::string& socket_path, http::Request request, Duration timeout,
-                                   std::function<void(ByteView part)> on_part) {
+                                   ApiCall::OnPart on_part) {
   std::error_code failed;
-  const port::Endpoint node{std::filesystem::absolute(socket_path, failed).string(), 0};
-  if (!node.is_local()) return fail(api_errors::failed, "the path of the socket is empty");
-  IoLoop loop;
-  http::Client client(loop, loop);
-  std::optional<Result<http::Response>> out;
+  const std::string path = std::filesystem::absolute(socket_path, failed).string();
+  if (path.empty()) return fail(api_errors::failed, "the path of the socket is empty");
+  const auto descriptor = connect_local(path);
+  if (!descriptor) return std::unexpected(api_error(socket_path, descriptor.error()));
   if (!request.body.empty()) request.fields.add("Content-Type", "application/json");
-  const Duration bound = on_part ? kStreamBound : 2 * timeout;
-  client.send({.endpoint = node, .timeout = timeout, .response_max = kApiResponseMax, .on_part = std::move(on_part)},
-              std::move(request), [&](Result<http::Response> response) { out = std::move(response); });
-  loop.run_until([&] { return out.has_value(); }, bound);
-  PH_ASSERT(out, "the client has a time limit of its own");
-  if (!*out) return std::unexpected(api_error(socket_path, out->error(), timeout));
-  return std::move(*out);
+  request.keep_alive = false;
+  return ApiCall(socket_path, *descriptor, std::move(on_part)).run(http::to_text(request, "localhost"), timeout);
 }
 
 }  // namespace

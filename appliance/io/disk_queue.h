@@ -7,12 +7,13 @@
 #pragma once
 
 #include <atomic>
-#include <condition_variable>
-#include <deque>
-#include <mutex>
-#include <thread>
+#include <memory>
 
 #include "port/loop.h"
+
+namespace boost::asio {
+class thread_pool;
+}
 
 namespace ph::io {
 
@@ -38,20 +39,11 @@ class IoDiskQueue final : public port::DiskQueue {
   uint64_t backlogs() const { return backlogs_.load(std::memory_order_relaxed); }
 
  private:
-  struct Entry {
-    port::Task job;
-    port::Task done;
-  };
-  void work();
-
   port::Loop& loop_;
-  std::mutex mutex_;
-  std::condition_variable more_;
-  std::deque<Entry> entries_;
-  bool ending_ = false;
+  std::atomic<bool> ended_{false};
   std::atomic<size_t> waiting_{0};
   std::atomic<uint64_t> backlogs_{0};
-  std::thread thread_;
+  std::unique_ptr<boost::asio::thread_pool> thread_;
 };
 
 }  // namespace ph::io

@@ -4,21 +4,28 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include <boost/asio/post.hpp>
+#include <boost/asio/thread_pool.hpp>
 #include <utility>
+#include <vector>
 
 namespace ph::io {
 namespace {
 
 constexpr int kNice = 5;
 
+/// Names the calling thread and lowers its priority, once. On Linux a priority belongs to one thread.
+void prepare_job_thread() {
+  thread_local bool prepared = false;
+  if (std::exchange(prepared, true)) return;
+  pthread_setname_np(pthread_self(), "posthouse-jobs");
+  (void)::setpriority(PRIO_PROCESS, static_cast<id_t>(::gettid()), kNice);
+}
+
 }  // namespace
 
-IoJobPool::IoJobPool(size_t threads, size_t waiting_max) : entries_(waiting_max) {
-  for (size_t i = 0; i < threads; ++i) {
-    threads_.emplace_back([this] { work(); });
-    pthread_setname_np(threads_.back().native_handle(), "posthouse-jobs");
-  }
-}
+IoJobPool::IoJobPool(size_t threads, size_t waiting_max)
+    : entries_(waiting_max), threads_(std::make_unique<boost::asio::thread_pool>(threads)) {}
 
 IoJobPool::~IoJobPool() {
   finish();
@@ -31,9 +38,7 @@ void IoJobPool::finish() {
     ending_ = true;
     while (!entries_.empty()) dropped.push_back(entries_.pop());
   }
-  more_.notify_all();
-  for (std::thread& t : threads_) t.join();
-  threads_.clear();
+  threads_->join();
 }
 
 bool IoJobPool::run(const std::string& source, port::Task job, port::Loop& loop, port::Task done) {
@@ -45,25 +50,21 @@ bool IoJobPool::run(const std::string& source, port::Task job, port::Loop& loop,
     }
     waiting_.store(entries_.size(), std::memory_order_relaxed);
   }
-  more_.notify_one();
+  boost::asio::post(*threads_, [this] { run_next(); });
   return true;
 }
 
-void IoJobPool::work() {
-  // Of this thread alone, which is Linux's meaning of it.
-  (void)::setpriority(PRIO_PROCESS, static_cast<id_t>(::gettid()), kNice);
+/// Runs the job whose turn it is, which need not be the one that posted this call.
+void IoJobPool::run_next() {
+  prepare_job_thread();
   std::unique_lock lock(mutex_);
-  while (true) {
-    more_.wait(lock, [this] { return ending_ || !entries_.empty(); });
-    if (ending_) return;
-    Entry entry = entries_.pop();
-    waiting_.store(entries_.size(), std::memory_order_relaxed);
-    lock.unlock();
-    entry.job();
-    entry.job = nullptr;
-    entry.loop->post(std::move(entry.done));
-    lock.lock();
-  }
+  if (ending_) return;
+  Entry entry = entries_.pop();
+  waiting_.store(entries_.size(), std::memory_order_relaxed);
+  lock.unlock();
+  entry.job();
+  entry.job = nullptr;
+  entry.loop->post(std::move(entry.done));
 }
 
 }  // namespace ph::io

@@ -6,14 +6,16 @@
 #pragma once
 
 #include <atomic>
-#include <condition_variable>
 #include <cstdint>
+#include <memory>
 #include <mutex>
-#include <thread>
-#include <vector>
 
 #include "io/fair_queue.h"
 #include "port/crypto.h"
+
+namespace boost::asio {
+class thread_pool;
+}
 
 namespace ph::io {
 
@@ -38,15 +40,14 @@ class IoJobPool final : public port::JobPool {
     port::Loop* loop = nullptr;
     port::Task done;
   };
-  void work();
+  void run_next();
 
   std::mutex mutex_;
-  std::condition_variable more_;
   FairQueue<std::string, Entry> entries_;
   bool ending_ = false;
   std::atomic<size_t> waiting_{0};
   std::atomic<uint64_t> refused_{0};
-  std::vector<std::thread> threads_;
+  std::unique_ptr<boost::asio::thread_pool> threads_;
 };
 
 }  // namespace ph::io
