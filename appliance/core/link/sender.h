@@ -27,7 +27,7 @@
 //   within each connection.
 // - With a configured rate, frames are sent only within SendRate. Resent batches count.
 // - Only hop acknowledgements affect the health of receivers and the window; far acknowledgements only release sources.
-// - Strict (sender_strict.cc): receivers only stage batches. One owner of each range is recorded durably (Own, owned())
+// - Strict (sender_strict.h): receivers only stage batches. One owner of each range is recorded durably (Own, owned())
 //   before this receiver alone publishes it. Staged batches of a lost receiver therefore go elsewhere at once, but the
 //   sender waits for owners.
 // - A batch is cut to the credit of its receiver. Only blocks that cannot be cut may exceed it.

@@ -1,97 +1,57 @@
-// Sender: distribution in turns. Streams with pending batches take turns; each batch goes to the next receiver in turn
-// that can take it.
-#include <algorithm>
+#include "core/link/sender_balance.h"
 
-#include "core/link/sender_state.h"
+#include <algorithm>
+#include <utility>
 
 namespace ph::link {
 
-void SenderCore::activate(SenderQueue& s) {
-  if (s.pending.empty()) return;
-  Turns::Receivers takers = takers_of(s);
-  const bool any = std::ranges::find(takers, true) != takers.end();
-  any ? turns_.add(s.turn, std::move(takers)) : turns_.remove(s.turn);
-  count_waiting(s, any);
+void SenderDispatch::await_resumes() {
+  resume_until_ = state_.now + state_.options.resume_timeout;
 }
 
-/// Records whether the pending batches of the stream only wait for room at a receiver.
-void SenderCore::count_waiting(SenderQueue& s, bool counts) {
-  if (std::exchange(s.waiting_counts, counts) == counts) return;
-  waiting_ = counts ? waiting_ + s.pending_charge : waiting_ - s.pending_charge;
+void SenderDispatch::check_resumes() {
+  if (resume_over_ || state_.now < resume_until_) return;
+  resume_over_ = true;
+  schedule_.activate_all();
 }
 
-/// Returns the receivers that may take batches of the stream, with or without room.
-Turns::Receivers SenderCore::takers_of(const SenderQueue& s) const {
-  Turns::Receivers takers(peers_.size());
-  const bool owners_known = keys_ && s.owned_at == owners_epoch_;
-  for (size_t r = 0; r < peers_.size(); ++r) {
-    const auto runs = owners_known ? s.owned.find(r) : s.owned.end();
-    const bool none_of_it = owners_known && (runs == s.owned.end() || runs->second.empty());
-    takers[r] = peers_[r].state == ReceiverState::ready && !s.use[r].held && !none_of_it;
-  }
-  return takers;
-}
-
-void SenderCore::activate_all() {
-  for (auto& [id, s] : streams_) activate(s);
+Instant SenderDispatch::dispatch_due() const {
+  const Instant due = resume_over_ ? Instant::max() : resume_until_;
+  return schedule_.turns().empty() ? due : std::min(due, flow_.limit().opens_at(state_.now));
 }
 
 /// Returns true if a receiver that an earlier run used for the stream has not answered RESUME yet.
-bool SenderCore::waits_for_resume(const SenderQueue& s) const {
+bool SenderDispatch::waits_for_resume(const SenderQueue& s) const {
   if (s.unasked == 0) return false;
   if (!resume_over_) return true;
-  for (size_t r = 0; r < peers_.size(); ++r)
-    if (s.use[r].unasked && peers_[r].state == ReceiverState::resuming) return true;
+  for (size_t r = 0; r < state_.peers.size(); ++r)
+    if (s.use[r].unasked && state_.peers[r].state == ReceiverState::resuming) return true;
   return false;
 }
 
-void SenderCore::pump() {
+void SenderDispatch::pump() {
   size_t vain = 0;  // consecutive streams without a sent batch
-  while (vain <= turns_.size() && rate_.open(now_)) {
-    const uint64_t weights = working_weight();
-    SenderQueue* s = turns_.next([&](ReceiverIndex r) { return has_room(peers_[r], weights); });
+  while (vain <= schedule_.turns().size() && flow_.limit().open(state_.now)) {
+    const uint64_t weights = flow_.working_weight();
+    SenderQueue* s = schedule_.turns().next([&](ReceiverIndex r) { return flow_.has_room(state_.peers[r], weights); });
     if (!s) break;
     if (s->pending.empty() || s->counting || waits_for_resume(*s)) {
-      count_waiting(*s, false);
+      schedule_.count_waiting(*s, false);
       continue;
     }
-    vain = (keys_ ? pump_hashed(*s) : pump_in_turns(*s)) ? 0 : vain + 1;
+    vain = (state_.options.hash ? pump_hashed(*s) : pump_in_turns(*s)) ? 0 : vain + 1;
   }
-  for (size_t r = 0; r < peers_.size(); ++r)
-    if (peers_[r].state == ReceiverState::ready && !has_credit(peers_[r]) && turns_.waits_for(r)) send_need(r);
-}
-
-/// Returns the total weight of the active receivers.
-uint64_t SenderCore::working_weight() const {
-  uint64_t weights = 0;
-  for (const SenderPeer& peer : peers_)
-    if (peer.state == ReceiverState::ready && (peer.sent < peer.credit || !peer.in_flight.empty()))
-      weights += peer.options.weight;
-  return weights;
-}
-
-/// Returns the maximum of unacknowledged bytes to the receiver. Bytes that wait for a slow link delay all later ones,
-/// so a link gets only as many as it transmits in a short time (pace.h). With several active receivers, each has at
-/// most its weighted share of the window.
-size_t SenderCore::flight_max(const SenderPeer& peer, uint64_t weights) const {
-  const size_t share =
-      keys_ || weights == 0 ? options_.window_bytes : options_.window_bytes * peer.options.weight / weights;
-  const size_t most = peer.pace.flight_bytes();
-  if (most >= share) return share;
-  return !peer.in_flight.empty() && peer.pace.pause(now_) ? 0 : most;
-}
-
-/// Returns true if the receiver can take a batch now.
-bool SenderCore::has_room(const SenderPeer& peer, uint64_t weights) const {
-  if (peer.state != ReceiverState::ready || !has_credit(peer)) return false;
-  return peer.in_flight.empty() || peer.in_flight_bytes < flight_max(peer, weights);
+  for (size_t r = 0; r < state_.peers.size(); ++r)
+    if (state_.peers[r].state == ReceiverState::ready && !flow_.has_credit(state_.peers[r]) &&
+        schedule_.turns().waits_for(r))
+      flow_.send_need(r);
 }
 
 /// Returns true if a batch was sent.
-bool SenderCore::pump_in_turns(SenderQueue& s) {
+bool SenderDispatch::pump_in_turns(SenderQueue& s) {
   OutboundBatch& b = s.batches.at(*s.pending.begin());
   if (b.ordinal - s.batches.begin()->second.ordinal >= kSpanMax) {  // advance() activates it again
-    count_waiting(s, false);
+    schedule_.count_waiting(s, false);
     return false;
   }
   if (count_copies(s, b)) return false;  // counted() activates it again
@@ -100,22 +60,22 @@ bool SenderCore::pump_in_turns(SenderQueue& s) {
   // durable(), RELEASE or a receiver that becomes ready activates it again
   if (picked == Pick::stream_waits) return false;
   if (picked == Pick::found) {
-    cut_to_fit(b, peers_[chosen]);
+    flow_.cut_to_fit(b, state_.peers[chosen]);
     launch(b, chosen);
   }
-  activate(s);
+  schedule_.activate(s);
   return picked == Pick::found;
 }
 
-SenderCore::Pick SenderCore::pick(SenderQueue& s, ReceiverIndex& chosen) {
-  const uint64_t weights = working_weight();
+SenderDispatch::Pick SenderDispatch::pick(SenderQueue& s, ReceiverIndex& chosen) {
+  const uint64_t weights = flow_.working_weight();
   bool full = false;
   std::vector<ReceiverIndex> candidates, durable;
-  for (size_t r = 0; r < peers_.size(); ++r) {
-    const SenderPeer& peer = peers_[r];
+  for (size_t r = 0; r < state_.peers.size(); ++r) {
+    const SenderPeer& peer = state_.peers[r];
     if (peer.state != ReceiverState::ready || s.use[r].held) continue;
-    if (!has_room(peer, weights)) {
-      if (!has_credit(peer)) send_need(r);
+    if (!flow_.has_room(peer, weights)) {
+      if (!flow_.has_credit(peer)) flow_.send_need(r);
       full = true;
       continue;
     }
@@ -144,42 +104,106 @@ SenderCore::Pick SenderCore::pick(SenderQueue& s, ReceiverIndex& chosen) {
 }
 
 /// One record of WillUse covers all connections to an address.
-void SenderCore::request_use(SenderQueue& s, ReceiverIndex r) {
-  for (size_t other = 0; other < peers_.size(); ++other)
-    if (peers_[other].place == peers_[r].place) s.use[other].state = ReceiverProgress::State::requested;
-  effects_.emplace_back(effect::WillUse{s.source, s.id, r});
+void SenderDispatch::request_use(SenderQueue& s, ReceiverIndex r) {
+  for (size_t other = 0; other < state_.peers.size(); ++other)
+    if (state_.peers[other].place == state_.peers[r].place) s.use[other].state = ReceiverProgress::State::requested;
+  state_.effects.emplace_back(effect::WillUse{s.source, s.id, r});
 }
 
 /// Smooth weighted round robin: each candidate gains its weight, and the one with the highest sum is chosen and reduced
 /// by the total.
-std::optional<ReceiverIndex> SenderCore::next_turn(const std::vector<ReceiverIndex>& candidates) {
+std::optional<ReceiverIndex> SenderDispatch::next_turn(const std::vector<ReceiverIndex>& candidates) {
   if (candidates.empty()) return std::nullopt;
   int64_t total = 0;
   ReceiverIndex richest = candidates.front();
   for (ReceiverIndex r : candidates) {
-    SenderPeer& peer = peers_[r];
+    SenderPeer& peer = state_.peers[r];
     peer.turn += peer.options.weight;
     total += peer.options.weight;
-    if (peer.turn > peers_[richest].turn) richest = r;
+    if (peer.turn > state_.peers[richest].turn) richest = r;
   }
-  peers_[richest].turn -= total;
+  state_.peers[richest].turn -= total;
   return richest;
 }
 
+/// Returns true if a batch was sent.
+bool SenderDispatch::pump_hashed(SenderQueue& s) {
+  if (s.owned_at != partitions_.epoch()) find_owners(s);
+  bool launched = false, crowded = false;
+  for (auto& [r, runs] : s.owned) {
+    if (runs.empty() || r == kNoReceiver) continue;
+    const SenderPeer& peer = state_.peers[r];
+    if (peer.state != ReceiverState::ready || s.use[r].held) continue;  // a change of this activates the stream
+    if (s.use[r].state != ReceiverProgress::State::durable) {
+      if (s.use[r].state == ReceiverProgress::State::unused) request_use(s, r);
+      continue;  // durable() activates it again
+    }
+    OutboundBatch* next = SenderPartitions::next_run(s, r, runs);
+    if (!next) continue;  // advance() or the end of its fence activates it again
+    OutboundBatch& b = *next;
+    if (!flow_.has_room(peer, 0) || !flow_.limit().open(state_.now)) {
+      if (!flow_.has_credit(peer)) flow_.send_need(r);
+      crowded = true;
+      continue;
+    }
+    if (count_copies(s, b)) return launched;  // counted() activates it again
+    flow_.cut_to_fit(b, peer);
+    launch(b, r);
+    launched = true;
+  }
+  if (launched || crowded)
+    schedule_.activate(s);
+  else
+    schedule_.count_waiting(s, false);
+  return launched;
+}
+
+/// Assigns all pending runs to the current owners. Runs whose keys now have different owners, or of which only some are
+/// fenced, are cut again.
+void SenderDispatch::find_owners(SenderQueue& s) {
+  s.owned_at = partitions_.epoch();
+  s.owned.clear();
+  const std::vector<uint64_t> pending(s.pending.begin(), s.pending.end());
+  for (uint64_t first : pending) {
+    OutboundBatch& b = s.batches.at(first);
+    if (partitions_.fits_owner(s, b)) {
+      s.owned[b.owner].insert(first);
+      continue;
+    }
+    std::vector<OutboundBatch> pieces;
+    for (Run& run : partitions_.runs_apart(b)) {
+      OutboundBatch& piece = pieces.emplace_back();
+      piece.first = run.first;
+      piece.last = run.last;
+      piece.events = run.events;
+      piece.packed = std::move(run.packed);
+      piece.owner = run.owner;
+      piece.owned_at = partitions_.epoch();
+      piece.partitions = std::move(run.partitions);
+      if (b.rejected_events) piece.rejected_events = SenderWindow::refused_events(s, piece);
+    }
+    window_.replace(b, std::move(pieces));
+  }
+  // Pieces have the ordinal of their original batch. Renumber them, because each can be a hole at a receiver.
+  s.next_ordinal = 0;
+  for (auto& [first, b] : s.batches) b.ordinal = s.next_ordinal++;
+}
+
 /// Returns the number of receivers that may have the batch already; each one is a possible additional copy.
-uint32_t SenderCore::copies(const OutboundBatch& b) const {
+uint32_t SenderDispatch::copies(const OutboundBatch& b) const {
   const SenderQueue& s = *b.stream;
-  const bool unknown = s.unasked > 0 && b.first < s.assigned && !(options_.strict && options_.strict_before);
+  const bool unknown =
+      s.unasked > 0 && b.first < s.assigned && !(state_.options.strict && state_.options.strict_before);
   return static_cast<uint32_t>(b.maybe.size()) + (unknown ? 1 : 0) + (s.given_up.intersects(b.first, b.last) ? 1 : 0);
 }
 
 /// Returns true if the stream must wait for counted(). Counts all pending batches at once, each copy once, but only
 /// when a receiver can take them: until then the receivers that may have them can return and answer RESUME.
-bool SenderCore::count_copies(SenderQueue& s, const OutboundBatch& next) {
+bool SenderDispatch::count_copies(SenderQueue& s, const OutboundBatch& next) {
   if (copies(next) <= next.counted) return false;
   bool taker = false;
-  for (size_t r = 0; r < peers_.size(); ++r)
-    taker |= peers_[r].state == ReceiverState::ready && !s.use[r].held && has_credit(peers_[r]);
+  for (size_t r = 0; r < state_.peers.size(); ++r)
+    taker |= state_.peers[r].state == ReceiverState::ready && !s.use[r].held && flow_.has_credit(state_.peers[r]);
   if (!taker) return false;
   uint64_t events = 0;
   for (uint64_t first : s.pending) {
@@ -190,41 +214,41 @@ bool SenderCore::count_copies(SenderQueue& s, const OutboundBatch& next) {
     b.counted = now;
   }
   s.counting = true;
-  effects_.emplace_back(effect::ReroutedUnasked{s.source, s.id, events});
+  state_.effects.emplace_back(effect::ReroutedUnasked{s.source, s.id, events});
   return true;
 }
 
-void SenderCore::launch(OutboundBatch& b, ReceiverIndex r) {
+void SenderDispatch::launch(OutboundBatch& b, ReceiverIndex r) {
   SenderQueue& s = *b.stream;
-  SenderPeer& peer = peers_[r];
+  SenderPeer& peer = state_.peers[r];
   ReceiverProgress& use = s.use[r];
   PH_ASSERT(copies(b) <= b.counted, "a further copy is counted before it can come to be");
-  no_longer_pending(b);
-  if (peer.in_flight.empty()) peer.progress_at = now_;
-  fence(b, r);
+  window_.no_longer_pending(b);
+  if (peer.in_flight.empty()) peer.progress_at = state_.now;
+  partitions_.fence(b, r);
   b.at = r;
   b.flight = next_flight_++;
-  report_found(b);
+  window_.report_found(b);
   b.sent = true;
   peer.in_flight.emplace_hint(peer.in_flight.end(), b.flight, &b);
-  b.departure = peer.pace.sent(b.size, peer.in_flight_bytes, now_);
+  b.departure = peer.pace.sent(b.size, peer.in_flight_bytes, state_.now);
   peer.in_flight_bytes += b.size;
   use.sent_below = std::max(use.sent_below, b.last);
-  Slice compact = compressed(b, peer);
+  Slice compact = flow_.compressed(b, peer);
   Encoded frame = encode(Events{.stream = s.id,
-                                .settled = settled_to_report(s),
+                                .settled = window_.settled_to_report(s),
                                 .hold_epoch = use.hold_epoch,
                                 .first = b.first,
                                 .last = b.last,
                                 .events = b.events,
                                 .codec = compact.empty() ? codecs::none : codecs::zstd,
-                                .wants_far = sources_[s.source].wants_far,
+                                .wants_far = state_.sources[s.source].wants_far,
                                 .packed = compact.empty() ? b.packed : compact,
-                                .far = sources_[s.source].wants_far ? s.far : 0,
-                                .attempt = options_.strict ? attempt_base_ + b.flight : 0});
-  rate_.take(frame.size(), now_);
+                                .far = state_.sources[s.source].wants_far ? s.far : 0,
+                                .attempt = range_owners_.attempt_of(b)});
+  flow_.limit().take(frame.size(), state_.now);
   peer.sent += compact.empty() ? frame.size() : frame.size() - compact.size() + b.packed.size();
-  effects_.emplace_back(effect::Send{r, std::move(frame)});
+  state_.effects.emplace_back(effect::Send{r, std::move(frame)});
 }
 
 }  // namespace ph::link

@@ -1,12 +1,15 @@
-// State and private functions of Sender. Only for core/link/sender*.cc.
+// The records of a Sender: batches, streams and connections. Only for core/link/sender*. These objects change them.
+// Each has its own state, and calls only those above it:
 //
-//   sender.cc          inputs: frames, connections, time; effects
-//   sender_window.cc   batches: offered, covered, cut, acknowledged, settled
-//   sender_balance.cc  distributes pending batches to ready receivers in turns; sends them
-//   sender_hash.cc     distributes batches by a hash: runs, their owners, fences
-//   sender_pace.cc     amounts: room, credit, length of batches, rate, compression
-//   sender_resume.cc   connections: connecting, RESUME, lost and resolved batches
-//   sender_strict.cc   strict: owners of staged ranges, publish and discard
+//   sender_hash.h      SenderPartitions   owners of the keys of a hash, and fences
+//   sender_parking.h   SenderParking      held streams
+//   sender_strict.h    SenderRangeOwners  strict: owners of staged ranges, publish and discard
+//   sender_schedule.h  SenderSchedule     streams that wait for a receiver
+//   sender_window.h    SenderWindow       batches: offered, covered, cut, acknowledged, settled
+//   sender_pace.h      SenderFlow         amounts: room, credit, length of batches, rate, compression
+//   sender_balance.h   SenderDispatch     chooses the receiver of each pending batch, and sends it
+//   sender_resume.h    SenderConnections  connecting, RESUME, timeouts, lost and resolved batches
+//   sender.cc          SenderCore         the inputs: frames, connections, time
 //
 // States of a batch:
 //   pending     to be sent; no receiver is known to have it
@@ -24,7 +27,6 @@
 #include <set>
 #include <unordered_map>
 
-#include "codec/link/compression.h"
 #include "core/link/pace.h"
 #include "core/link/pause_reasons.h"
 #include "core/link/range_set.h"
@@ -58,7 +60,7 @@ struct OutboundBatch {
   std::vector<ReceiverIndex> maybe;
   // with a hash:
   ReceiverIndex owner = kNoReceiver;
-  uint64_t owned_at = 0;             // the SenderCore::owners_epoch_ for which `owner` is valid; 0: not determined
+  uint64_t owned_at = 0;             // the SenderPartitions::epoch() for which `owner` is valid; 0: not determined
   std::vector<uint16_t> partitions;  // of its keys
   bool fenced = false;               // counted in the fences of its stream
   uint32_t counted = 0;              // additional copies that ReroutedUnasked has counted
@@ -119,12 +121,12 @@ struct SenderQueue {  // Large class: the record of a stream
     uint32_t runs = 0;
   };
   std::unordered_map<uint16_t, Fence> fences;
-  uint64_t owned_at = 0;                      // the owners_epoch_ for which all pending runs are valid
+  uint64_t owned_at = 0;                      // the epoch for which all pending runs are valid
   std::map<uint64_t, OutboundBatch> batches;  // by first position; without gaps from settled on
   std::set<uint64_t> pending;                 // first positions
   size_t pending_charge = 0;
-  size_t parked = 0;                            // the part of pending_charge that is counted in SenderCore::parked_
-  bool waiting_counts = false;                  // pending_charge is counted in SenderCore::waiting_
+  size_t parked = 0;                            // the part of pending_charge that is counted in SenderParking::parked()
+  bool waiting_counts = false;                  // pending_charge is counted in SenderSchedule::waiting()
   std::map<uint64_t, RangeOwner> range_owners;  // strict, by first position; they do not overlap
   std::set<uint64_t> waiting;                   // strict: first positions of batches that wait for an owner
   RangeSet given_up;                            // strict: ranges whose lost owner may have published them
@@ -135,12 +137,12 @@ struct SenderQueue {  // Large class: the record of a stream
   ReceiverIndex intended = kNoReceiver;  // its turn was used to request WillUse
   bool counting = false;                 // ReroutedUnasked is not on disk yet
   size_t holders = 0;                    // receivers that hold it (HOLD)
-  bool dirty = false;                    // in dirty_
+  bool dirty = false;                    // waits for SenderWindow::advance_changed()
   bool closing = false;
   bool stretched = false;               // counted in its source's `stretched`
   bool taken_back = false;              // its source waits for Released
   std::optional<uint64_t> parked_from;  // as reported to the source
-  bool parking = false;                 // in parking_
+  bool parking = false;                 // waits for SenderParking::count_parked()
   Turns::Place turn{*this};
   bool stretches() const { return batches.size() >= kSpanMax; }
 };
@@ -195,193 +197,21 @@ struct SenderSource {
   bool starving = true;  // room() was 0 at the last check
 };
 
-class SenderCore final : public Sender {  // Large class: one state machine for all receivers
- public:
-  SenderCore(SenderOptions options, Random& random);
+/// The records that all parts of a sender share.
+struct SenderState {
+  SenderState(SenderOptions given, Random& randomness);
 
-  SourceIndex add_source(std::vector<SenderStream> streams, bool wants_far) override;
-  void start(Instant now) override;
-  void reached(ReceiverIndex receiver) override { peers_[receiver].reached = true; }
-  void connected(ReceiverIndex receiver, const Hello& peer, Instant now) override;
-  void disconnected(ReceiverIndex receiver, std::string reason, Instant now) override;
-  void received(ReceiverIndex receiver, const Frame& frame, Instant now) override;
-  void durable(SourceIndex source, StreamId stream, ReceiverIndex receiver, Instant now) override;
-  void counted(SourceIndex source, StreamId stream, Instant now) override;
-  bool still_parked(StreamId stream, uint64_t from) override;
-  void taken_back(StreamId stream, uint64_t from, Instant now) override;
-  void owned(SourceIndex source, StreamId stream, uint64_t first, uint64_t attempt, Instant now) override;
-  void stored(SourceIndex source, StreamId stream, uint64_t settled, Instant now) override;
-  size_t room() const override;
-  size_t room(SourceIndex source) const override;
-  size_t batch_bytes() const override;
-  void set_rate(std::optional<uint64_t> rate, Instant now) override;
-  void offer(SourceIndex source, SenderBatch batch, Instant now) override;
-  void close_stream(StreamId stream) override;
-  void tick(Instant now) override;
-  Instant deadline() const override;
-  std::vector<SenderEffect> take_effects() override;
-  std::vector<ReceiverStatus> receivers() const override;
-  ReceiverState state(ReceiverIndex r) const override { return peers_[r].state; }
-  uint64_t unacked_events() const override { return unacked_events_; }
-  uint64_t unacked_bytes() const override { return unacked_bytes_; }
-  uint64_t stranded_batches() const override;
-  std::vector<AwayOwner> away_owners() const override;
-  uint64_t give_up(const std::string& address, Instant now) override;
-  uint64_t given_up_batches() const override { return given_up_batches_; }
-
- private:
-  // sender.cc
-  void finish();
-  void send(ReceiverIndex r, const Frame& frame);
   SenderQueue* find(StreamId stream);
-  SenderQueue& open(SourceIndex source, const SenderStream& stream);
-  void on(ReceiverIndex r, const Ack& ack);
-  void on(ReceiverIndex r, const Hold& hold);
-  void on(ReceiverIndex r, const Release& release);
-  void check_answers(ReceiverIndex r);
-  bool awaits_answer(ReceiverIndex r) const;
-  Instant answer_due(const SenderPeer& peer) const;
-  uint64_t known_below(ReceiverIndex r, const SenderQueue& s) const;
-
-  // sender_window.cc
-  void add_batch(SenderQueue& s, SenderBatch&& batch);
-  void begin(OutboundBatch& b);
-  OutboundBatch& add_run(SenderQueue& s, SenderBatch&& batch);
-  static uint64_t refused_events(const SenderQueue& s, const OutboundBatch& b);
-  void replace(OutboundBatch& b, std::vector<OutboundBatch>&& pieces);
-  void add_oversize(SenderQueue& s, const SenderBatch& batch);
-  void cover(SenderQueue& s, uint64_t first, uint64_t last);
-  void acknowledge(OutboundBatch& b);
-  void report_found(const OutboundBatch& b);
-  void make_pending(OutboundBatch& b);
-  bool split(OutboundBatch& b);
-  void no_longer_pending(OutboundBatch& b);
-  void take_from_flight(OutboundBatch& b);
-  /// Removes it from the unacknowledged batches.
-  void uncount(const OutboundBatch& b);
-  void forget_maybe(OutboundBatch& b);
-  void note_reject(SenderQueue& s, const Reject& reject);
-  void report_reject(OutboundBatch& b, uint64_t first, uint64_t last, const std::string& reason);
-  void advance(SenderQueue& s);
-  uint64_t settled_to_report(SenderQueue& s) const;
-  void mark_dirty(SenderQueue& s);
-  void forget_batches(SenderQueue& s);
-  void drop_stream(SenderQueue& s);
-  void send_close(SenderQueue& s);
-
-  // sender_balance.cc
-  bool pump_in_turns(SenderQueue& s);
-  enum class Pick : uint8_t { found, stream_waits, receivers_full };
-  void activate(SenderQueue& s);
-  void activate_all();
-  void pump();
-  Turns::Receivers takers_of(const SenderQueue& s) const;
-  void count_waiting(SenderQueue& s, bool counts);
-  void change_pending(SenderQueue& s, const OutboundBatch& b, bool pending);
-  uint64_t working_weight() const;
-  size_t flight_max(const SenderPeer& peer, uint64_t weights) const;
-  bool has_room(const SenderPeer& peer, uint64_t weights) const;
-  Pick pick(SenderQueue& s, ReceiverIndex& chosen);
-  void request_use(SenderQueue& s, ReceiverIndex r);
-  std::optional<ReceiverIndex> next_turn(const std::vector<ReceiverIndex>& candidates);
-  uint32_t copies(const OutboundBatch& b) const;
-  bool count_copies(SenderQueue& s, const OutboundBatch& next);
-  void launch(OutboundBatch& b, ReceiverIndex r);
-  bool waits_for_resume(const SenderQueue& s) const;
-
-  // sender_hash.cc
-  void add_hashed(SenderQueue& s, SenderBatch&& batch);
-  bool pump_hashed(SenderQueue& s);
-  void find_owners(SenderQueue& s);
-  bool fits_owner(const SenderQueue& s, OutboundBatch& b) const;  // also updates `b` if it does
-  OutboundBatch* next_run(SenderQueue& s, ReceiverIndex r, const std::set<uint64_t>& runs);
-  bool fenced_off(const SenderQueue& s, const OutboundBatch& b, ReceiverIndex r) const;
-  bool fenced_apart(const SenderQueue& s, uint16_t partition) const;
-  void fence(OutboundBatch& b, ReceiverIndex r);
-  void unfence(OutboundBatch& b);
-  void watch_presence();
-
-  // sender_pace.cc
-  Slice compressed(const OutboundBatch& b, SenderPeer& peer);
-  bool has_credit(const SenderPeer& peer) const { return peer.sent + options_.frame_min <= peer.credit; }
-  void cut_to_fit(OutboundBatch& b, const SenderPeer& peer);
-  void send_need(ReceiverIndex r);
-  void on(ReceiverIndex r, const Credit& credit);
-  void count_parked();
-  void look_at_parking(SenderQueue& s);
-  void look_at_all_parking();
+  void send(ReceiverIndex r, const Frame& frame);
   bool any_ready() const;
-  bool is_held(const SenderQueue& s) const;
-  void park(SenderQueue& s);
-  void release(SenderQueue& s);
 
-  // sender_resume.cc
-  void connect(ReceiverIndex r);
-  void ask(ReceiverIndex r);
-  void on(ReceiverIndex r, const Resumed& resumed);
-  bool resume_stream(ReceiverIndex r, SenderQueue& s, const Resumed::Stream& reported);
-  void resolve(ReceiverIndex r, SenderQueue& s);
-  bool may_go_elsewhere(const OutboundBatch& b) const;
-  void drop(ReceiverIndex r, std::string reason);
-  void lost(ReceiverIndex r, std::string reason);
-  void forget_connection(ReceiverIndex r);
-  Duration longest_delay(const SenderPeer& peer) const;
-  void expire(ReceiverIndex r);
-
-  // sender_strict.cc
-  void load_range_owners(SenderQueue& s, const SenderStream& stream);
-  static std::vector<SenderBatch> parts_by_range_owner(const SenderQueue& s, SenderBatch&& batch);
-  void wait_for_range_owner(OutboundBatch& b);
-  void staged(ReceiverIndex r, SenderQueue& s, uint64_t attempt);
-  void publish_owned(ReceiverIndex r);
-  void publish(SenderQueue& s, RangeOwner& range_owner);
-  void discard(ReceiverIndex r, StreamId stream, uint64_t attempt);
-  std::map<uint64_t, RangeOwner>::iterator remove_range_owner(SenderQueue& s,
-                                                              std::map<uint64_t, RangeOwner>::iterator it);
-  void remove_range_owners(SenderQueue& s);
-  bool has_range_owner(const SenderQueue& s, uint64_t first, uint64_t last) const;
-  bool publishes(const OutboundBatch& b, ReceiverIndex r) const;
-  void settle_range_owners(SenderQueue& s);
-  void release_waiting(SenderQueue& s);
-  void resume_owned(ReceiverIndex r, SenderQueue& s, const Resumed::Stream& reported);
-  void lose_range_owners(ReceiverIndex r);
-  void lose_staged(ReceiverIndex r);
-  void give_up_range_owners();
-  template <class Gone>
-  uint64_t give_up_if(Gone gone);
-  bool is_away(ReceiverIndex r) const;
-  void flush_decisions();
-
-  SenderOptions options_;
-  Random& random_;
-  Instant now_{};
-  bool started_ = false;
-  Instant resume_until_{};
-  bool resume_over_ = false;
-  std::vector<SenderSource> sources_;
-  std::vector<SenderPeer> peers_;
-  std::map<StreamId, SenderQueue> streams_;
-  std::set<StreamId> renewed_;
-  std::set<StreamId> held_streams_;
-  Turns turns_;  // streams with pending batches that may be sendable
-  std::vector<StreamId> dirty_;
-  uint64_t next_flight_ = 1;
-  uint64_t attempt_base_;  // attempt = base + flight; random, so that runs do not share numbers
-  Instant started_at_{};
-  std::map<std::pair<ReceiverIndex, StreamId>, Decide> decisions_;  // of the current input
-  uint64_t given_up_batches_ = 0;
-  uint64_t unacked_events_ = 0;
-  uint64_t unacked_bytes_ = 0;
-  size_t charged_ = 0;
-  SendRate rate_;
-  Compressor compressor_;
-  std::unique_ptr<KeyFinder> keys_;  // with a hash
-  std::unique_ptr<Owners> owners_;
-  uint64_t owners_epoch_ = 1;
-  size_t parked_ = 0;
-  size_t waiting_ = 0;             // pending bytes of streams that some receiver may take
-  std::vector<StreamId> parking_;  // streams for the next count_parked()
-  std::vector<SenderEffect> effects_;
+  SenderOptions options;
+  Random& random;
+  Instant now{};  // of the current input
+  std::vector<SenderSource> sources;
+  std::vector<SenderPeer> peers;
+  std::map<StreamId, SenderQueue> streams;
+  std::vector<SenderEffect> effects;
 };
 
 }  // namespace ph::link

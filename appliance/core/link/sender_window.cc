@@ -1,15 +1,15 @@
-// Sender: the window. Batches are offered, covered by acknowledgements, cut if only a part is covered, and settled in
-// order.
+#include "core/link/sender_window.h"
+
 #include <algorithm>
+#include <utility>
 
 #include "core/link/packed.h"
-#include "core/link/sender_state.h"
 
 namespace ph::link {
 
-void SenderCore::add_batch(SenderQueue& s, SenderBatch&& batch) {
-  for (SenderBatch& part : parts_by_range_owner(s, std::move(batch))) {
-    if (keys_)
+void SenderWindow::add_batch(SenderQueue& s, SenderBatch&& batch) {
+  for (SenderBatch& part : SenderRangeOwners::parts_by_range_owner(s, std::move(batch))) {
+    if (state_.options.hash)
       add_hashed(s, std::move(part));
     else
       begin(add_run(s, std::move(part)));
@@ -17,18 +17,18 @@ void SenderCore::add_batch(SenderQueue& s, SenderBatch&& batch) {
 }
 
 /// Sets the state of a newly registered batch.
-void SenderCore::begin(OutboundBatch& b) {
+void SenderWindow::begin(OutboundBatch& b) {
   SenderQueue& s = *b.stream;
   if (s.acked.contains(b.first, b.last))
     acknowledge(b);
-  else if (has_range_owner(s, b.first, b.last))
+  else if (SenderRangeOwners::has_range_owner(s, b.first, b.last))
     wait_for_range_owner(b);
   else
     make_pending(b);
 }
 
 /// Registers a batch, or a run of it, as the last one of the stream.
-OutboundBatch& SenderCore::add_run(SenderQueue& s, SenderBatch&& batch) {
+OutboundBatch& SenderWindow::add_run(SenderQueue& s, SenderBatch&& batch) {
   auto [it, fresh] = s.batches.try_emplace(batch.first);
   PH_ASSERT(fresh, "batches of a stream do not overlap");
   OutboundBatch& b = it->second;
@@ -44,7 +44,7 @@ OutboundBatch& SenderCore::add_run(SenderQueue& s, SenderBatch&& batch) {
   charged_ += b.charge();
   if (!s.stretched && s.stretches()) {
     s.stretched = true;
-    ++sources_[s.source].stretched;
+    ++state_.sources[s.source].stretched;
   }
   for (auto early = s.early_rejects.begin(); early != s.early_rejects.end() && early->first < b.last;) {
     const Reject& reject = early->second;
@@ -54,8 +54,17 @@ OutboundBatch& SenderCore::add_run(SenderQueue& s, SenderBatch&& batch) {
   return b;
 }
 
-/// Adds a batch that exceeds the maximum frame size block by block. A block that exceeds it alone is rejected here.
-void SenderCore::add_oversize(SenderQueue& s, const SenderBatch& batch) {
+void SenderWindow::add_hashed(SenderQueue& s, SenderBatch&& batch) {
+  for (Run& run : partitions_.runs_of(batch)) {
+    OutboundBatch& b = add_run(s, {batch.stream, run.first, run.last, run.events, std::move(run.packed)});
+    b.owner = run.owner;
+    b.owned_at = partitions_.epoch();
+    b.partitions = std::move(run.partitions);
+    begin(b);
+  }
+}
+
+void SenderWindow::add_oversize(SenderQueue& s, const SenderBatch& batch) {
   std::vector<PlacedBlock> blocks = blocks_within(batch.packed, batch.first, batch.last, batch.first, batch.last);
   PH_ASSERT(!blocks.empty() && blocks.back().last == batch.last, "a source packs whole blocks");
   for (PlacedBlock& block : blocks) {
@@ -69,8 +78,25 @@ void SenderCore::add_oversize(SenderQueue& s, const SenderBatch& batch) {
   }
 }
 
-/// Records that a receiver has [first, last) on disk, and acknowledges the batches that are now covered.
-void SenderCore::cover(SenderQueue& s, uint64_t first, uint64_t last) {
+/// Makes the batch wait for its range owner. Events with the same keys go to no receiver meanwhile.
+void SenderWindow::wait_for_range_owner(OutboundBatch& b) {
+  b.stream->waiting.insert(b.first);
+  partitions_.fence(b, kNoReceiver);
+}
+
+void SenderWindow::release_waiting(SenderQueue& s) {
+  std::vector<OutboundBatch*> free;
+  for (uint64_t first : s.waiting) {
+    OutboundBatch& b = s.batches.at(first);
+    if (!SenderRangeOwners::has_range_owner(s, b.first, b.last)) free.push_back(&b);
+  }
+  for (OutboundBatch* b : free) {
+    s.waiting.erase(b->first);
+    make_pending(*b);
+  }
+}
+
+void SenderWindow::cover(SenderQueue& s, uint64_t first, uint64_t last) {
   first = std::max(first, s.settled);
   if (first >= last) return;
   s.acked.add(first, last);
@@ -85,22 +111,23 @@ void SenderCore::cover(SenderQueue& s, uint64_t first, uint64_t last) {
     else if (b.pending)
       split(b);
   }
-  if (!s.range_owners.empty()) settle_range_owners(s);
+  if (s.range_owners.empty()) return;
+  range_owners_.settle_range_owners(s);
+  release_waiting(s);
 }
 
-/// Reports which part of a gap receivers have, before this run sends it. Its source counts the rest as dropped.
-void SenderCore::report_found(const OutboundBatch& b) {
+void SenderWindow::report_found(const OutboundBatch& b) {
   if (b.sent || b.events > 0) return;
   for (const Range& r : b.stream->acked.within(b.first, b.last))
-    effects_.emplace_back(effect::Found{b.stream->source, b.stream->id, r.first, r.last});
+    state_.effects.emplace_back(effect::Found{b.stream->source, b.stream->id, r.first, r.last});
 }
 
-void SenderCore::acknowledge(OutboundBatch& b) {
+void SenderWindow::acknowledge(OutboundBatch& b) {
   SenderQueue& s = *b.stream;
   report_found(b);
   if (b.at != kNoReceiver) {
-    peers_[b.at].acked_flight = std::max(peers_[b.at].acked_flight, b.flight);
-    peers_[b.at].pace.acked(b.departure, b.size, now_);
+    state_.peers[b.at].acked_flight = std::max(state_.peers[b.at].acked_flight, b.flight);
+    state_.peers[b.at].pace.acked(b.departure, b.size, state_.now);
   }
   take_from_flight(b);
   no_longer_pending(b);
@@ -114,62 +141,64 @@ void SenderCore::acknowledge(OutboundBatch& b) {
   mark_dirty(s);
 }
 
-void SenderCore::uncount(const OutboundBatch& b) {
+void SenderWindow::uncount(const OutboundBatch& b) {
   unacked_events_ -= b.events;
   unacked_bytes_ -= b.size;
   charged_ -= b.charge();
 }
 
-void SenderCore::take_from_flight(OutboundBatch& b) {
+void SenderWindow::take_from_flight(OutboundBatch& b) {
   if (b.at == kNoReceiver) return;
-  SenderPeer& peer = peers_[b.at];
+  SenderPeer& peer = state_.peers[b.at];
   peer.in_flight.erase(b.flight);
   peer.in_flight_bytes -= b.size;
   b.at = kNoReceiver;
 }
 
-void SenderCore::no_longer_pending(OutboundBatch& b) {
+void SenderWindow::no_longer_pending(OutboundBatch& b) {
   if (!b.pending) return;
   b.pending = false;
   b.stream->pending.erase(b.first);
-  if (keys_) b.stream->owned[b.owner].erase(b.first);
+  if (state_.options.hash) b.stream->owned[b.owner].erase(b.first);
   change_pending(*b.stream, b, false);
 }
 
-/// Adds the batch to the stream's pending bytes, or subtracts it.
-void SenderCore::change_pending(SenderQueue& s, const OutboundBatch& b, bool pending) {
-  for (size_t* sum : {&s.pending_charge, s.waiting_counts ? &waiting_ : nullptr})
-    if (sum) *sum = pending ? *sum + b.charge() : *sum - b.charge();
-  look_at_parking(s);
+void SenderWindow::change_pending(SenderQueue& s, const OutboundBatch& b, bool pending) {
+  schedule_.count_pending(s, b, pending);
+  parking_.look_at_parking(s);
 }
 
-void SenderCore::forget_maybe(OutboundBatch& b) {
+void SenderWindow::forget_maybe(OutboundBatch& b) {
   for (ReceiverIndex r : b.maybe) {
     --b.stream->use[r].uncertain;
-    --peers_[r].uncertain;
+    --state_.peers[r].uncertain;
   }
   b.maybe.clear();
 }
 
-void SenderCore::make_pending(OutboundBatch& b) {
+void SenderWindow::unfence(OutboundBatch& b) {
+  if (partitions_.remove_fence(b)) schedule_.activate(*b.stream);
+}
+
+void SenderWindow::make_pending(OutboundBatch& b) {
   if (b.acked || b.pending) return;
   SenderQueue& s = *b.stream;
   unfence(b);
   b.pending = true;
   s.pending.insert(b.first);
   change_pending(s, b, true);
-  if (keys_) {
+  if (state_.options.hash) {
     s.owned[b.owner].insert(b.first);
-    if (b.owned_at != owners_epoch_) s.owned_at = 0;
+    if (b.owned_at != partitions_.epoch()) s.owned_at = 0;
   }
   if (s.acked.intersects(b.first, b.last)) split(b);
-  activate(s);
+  schedule_.activate(s);
 }
 
 /// Cuts a pending batch of which a part is covered, so that only the rest is sent, possibly to a receiver without that
 /// part. Returns false if it cannot be cut there: the batch is then sent whole, and a receiver that has a part skips
 /// it.
-bool SenderCore::split(OutboundBatch& b) {
+bool SenderWindow::split(OutboundBatch& b) {
   SenderQueue& s = *b.stream;
   std::vector<OutboundBatch> pieces;
   uint64_t at = b.first, events = 0;
@@ -196,7 +225,7 @@ bool SenderCore::split(OutboundBatch& b) {
   return true;
 }
 
-uint64_t SenderCore::refused_events(const SenderQueue& s, const OutboundBatch& b) {
+uint64_t SenderWindow::refused_events(const SenderQueue& s, const OutboundBatch& b) {
   uint64_t events = 0;
   for (const Range& refused : s.rejected.within(b.first, b.last))
     for (const PlacedBlock& block : blocks_within(b.packed, b.first, b.last, refused.first, refused.last))
@@ -204,8 +233,7 @@ uint64_t SenderCore::refused_events(const SenderQueue& s, const OutboundBatch& b
   return std::min(events, b.events);
 }
 
-/// Replaces a pending batch by pieces of it. Pieces marked as acked are covered.
-void SenderCore::replace(OutboundBatch& b, std::vector<OutboundBatch>&& pieces) {
+void SenderWindow::replace(OutboundBatch& b, std::vector<OutboundBatch>&& pieces) {
   SenderQueue& s = *b.stream;
   no_longer_pending(b);
   uncount(b);
@@ -223,7 +251,7 @@ void SenderCore::replace(OutboundBatch& b, std::vector<OutboundBatch>&& pieces) 
     piece.sent = whole.sent;
     for (ReceiverIndex r : piece.maybe) {
       ++s.use[r].uncertain;
-      ++peers_[r].uncertain;
+      ++state_.peers[r].uncertain;
     }
     kept = std::move(piece);
     unacked_events_ += kept.events;
@@ -235,13 +263,32 @@ void SenderCore::replace(OutboundBatch& b, std::vector<OutboundBatch>&& pieces) 
       kept.pending = true;
       s.pending.insert(kept.first);
       change_pending(s, kept, true);
-      if (keys_) s.owned[kept.owner].insert(kept.first);
-      if (kept.owned_at != owners_epoch_) s.owned_at = 0;
+      if (state_.options.hash) s.owned[kept.owner].insert(kept.first);
+      if (kept.owned_at != partitions_.epoch()) s.owned_at = 0;
     }
   }
 }
 
-void SenderCore::note_reject(SenderQueue& s, const Reject& reject) {
+void SenderWindow::take_back(StreamId stream, uint64_t from) {
+  SenderQueue* s = state_.find(stream);
+  PH_ASSERT(s && s->parked_from == from, "what is taken back was asked for");
+  s->taken_back = true;
+  for (auto it = s->batches.lower_bound(from); it != s->batches.end(); it = s->batches.erase(it)) {
+    OutboundBatch& b = it->second;
+    PH_ASSERT(b.pending && b.maybe.empty(), "what is taken back is nowhere");
+    no_longer_pending(b);
+    unfence(b);
+    uncount(b);
+  }
+  s->next = from;
+  s->next_ordinal = s->batches.empty() ? 0 : s->batches.rbegin()->second.ordinal + 1;
+  if (s->stretched && !s->stretches()) {
+    s->stretched = false;
+    --state_.sources[s->source].stretched;
+  }
+}
+
+void SenderWindow::note_reject(SenderQueue& s, const Reject& reject) {
   uint64_t first = std::max(reject.first, s.settled);
   for (const Range& part : s.rejected.missing(first, std::max(first, reject.last))) {
     auto it = s.batches.upper_bound(part.first);
@@ -259,25 +306,33 @@ void SenderCore::note_reject(SenderQueue& s, const Reject& reject) {
   cover(s, reject.first, reject.last);
 }
 
-void SenderCore::report_reject(OutboundBatch& b, uint64_t first, uint64_t last, const std::string& reason) {
+void SenderWindow::report_reject(OutboundBatch& b, uint64_t first, uint64_t last, const std::string& reason) {
   SenderQueue& s = *b.stream;
   for (PlacedBlock& block : blocks_within(b.packed, b.first, b.last, first, last)) {
     if (s.rejected.intersects(block.first, block.last)) continue;
     s.rejected.add(block.first, block.last);
     s.lingering[block.first] = {block.last, std::nullopt};
     b.rejected_events = std::min(b.events, b.rejected_events + block.events);
-    effects_.emplace_back(effect::Rejected{s.source, s.id, block.first, block.last, std::move(block.block), reason});
+    state_.effects.emplace_back(
+        effect::Rejected{s.source, s.id, block.first, block.last, std::move(block.block), reason});
   }
 }
 
-void SenderCore::mark_dirty(SenderQueue& s) {
+void SenderWindow::mark_dirty(SenderQueue& s) {
   if (s.dirty) return;
   s.dirty = true;
   dirty_.push_back(s.id);
 }
 
+void SenderWindow::advance_changed() {
+  std::vector<StreamId> dirty;
+  dirty.swap(dirty_);
+  for (StreamId id : dirty)
+    if (SenderQueue* s = state_.find(id)) advance(*s);
+}
+
 /// Advances `settled` over the acknowledged prefix and reports it, once for all batches of an input.
-void SenderCore::advance(SenderQueue& s) {
+void SenderWindow::advance(SenderQueue& s) {
   s.dirty = false;
   uint64_t before = s.settled, events = 0;
   while (!s.batches.empty()) {
@@ -293,54 +348,51 @@ void SenderCore::advance(SenderQueue& s) {
     s.given_up.forget_below(s.settled);
     uint64_t duplicates = std::min(s.duplicates, events);
     s.duplicates -= duplicates;
-    effects_.emplace_back(effect::Advanced{s.source, s.id, s.settled, events, duplicates});
+    state_.effects.emplace_back(effect::Advanced{s.source, s.id, s.settled, events, duplicates});
     if (s.stretched && !s.stretches()) {
       s.stretched = false;
-      --sources_[s.source].stretched;
+      --state_.sources[s.source].stretched;
     }
-    if (!s.pending.empty()) activate(s);  // it may have been too far above settled
+    if (!s.pending.empty()) schedule_.activate(s);  // it may have been too far above settled
   }
   uint64_t far = std::min(s.settled, s.far_acked.contiguous_from(s.far));
   if (far > s.far) {
     s.far = far;
     s.far_acked.forget_below(far);
-    if (sources_[s.source].wants_far) effects_.emplace_back(effect::FarAdvanced{s.source, s.id, far});
+    if (state_.sources[s.source].wants_far) state_.effects.emplace_back(effect::FarAdvanced{s.source, s.id, far});
   }
   if (!s.far_unreported.empty()) {
-    if (sources_[s.source].wants_far)
+    if (state_.sources[s.source].wants_far)
       for (const Range& r : s.far_unreported.within(s.far, s.settled))
-        effects_.emplace_back(effect::FarAhead{s.source, s.id, r.first, r.last});
+        state_.effects.emplace_back(effect::FarAhead{s.source, s.id, r.first, r.last});
     s.far_unreported.forget_below(s.settled);
   }
   if (s.closing && s.batches.empty()) send_close(s);
 }
 
-/// Returns the `settled` value for receivers.
-uint64_t SenderCore::settled_to_report(SenderQueue& s) const {
+uint64_t SenderWindow::settled_to_report(SenderQueue& s) const {
   for (auto& [first, reject] : s.lingering) {
     if (reject.last > s.settled || reject.settled_at) break;
-    reject.settled_at = now_;
+    reject.settled_at = state_.now;
   }
-  while (!options_.confirms_stored && !s.lingering.empty()) {
+  while (!state_.options.confirms_stored && !s.lingering.empty()) {
     const auto& oldest = s.lingering.begin()->second;
-    if (!oldest.settled_at || now_ < *oldest.settled_at + options_.reject_linger) break;
+    if (!oldest.settled_at || state_.now < *oldest.settled_at + state_.options.reject_linger) break;
     s.lingering.erase(s.lingering.begin());
   }
   return s.lingering.empty() ? s.settled : std::min(s.settled, s.lingering.begin()->first);
 }
 
-/// Sends CLOSE on every connection, even if it was not used for the stream. A receiver deletes the stream when all
-/// connections of this node have sent it. A connection with a pending RESUME for the stream gets it after the response.
-void SenderCore::send_close(SenderQueue& s) {
-  for (size_t r = 0; r < peers_.size(); ++r) {
-    const ReceiverState state = peers_[r].state;
+void SenderWindow::send_close(SenderQueue& s) {
+  for (size_t r = 0; r < state_.peers.size(); ++r) {
+    const ReceiverState state = state_.peers[r].state;
     if (state == ReceiverState::ready || (state == ReceiverState::resuming && !s.use[r].asked))
-      send(r, CloseStream{s.id});
+      state_.send(r, CloseStream{s.id});
   }
   drop_stream(s);
 }
 
-void SenderCore::forget_batches(SenderQueue& s) {
+void SenderWindow::forget_batches(SenderQueue& s) {
   for (auto& [first, b] : s.batches) {
     if (b.acked) continue;
     take_from_flight(b);
@@ -350,22 +402,18 @@ void SenderCore::forget_batches(SenderQueue& s) {
     uncount(b);
   }
   s.batches.clear();
-  remove_range_owners(s);
+  range_owners_.remove_range_owners(s);
   s.acked.clear();
   s.early_rejects.clear();
   s.next = s.settled;
-  if (std::exchange(s.stretched, false)) --sources_[s.source].stretched;
+  if (std::exchange(s.stretched, false)) --state_.sources[s.source].stretched;
 }
 
-void SenderCore::drop_stream(SenderQueue& s) {
+void SenderWindow::drop_stream(SenderQueue& s) {
   forget_batches(s);
-  for (size_t r = 0; r < peers_.size(); ++r) peers_[r].held.remove(s.use[r].held);
-  held_streams_.erase(s.id);
-  parked_ -= s.parked;
-  sources_[s.source].parked -= s.parked;
-  turns_.remove(s.turn);
-  count_waiting(s, false);
-  streams_.erase(s.id);
+  parking_.forget_holds(s);
+  schedule_.unschedule(s);
+  state_.streams.erase(s.id);
 }
 
 }  // namespace ph::link

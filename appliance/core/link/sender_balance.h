@@ -1,0 +1,60 @@
+// SenderDispatch: sends pending batches. Streams take turns; a batch goes to the next receiver in turn that can take
+// it, or with a hash to its owner.
+#pragma once
+
+#include <optional>
+#include <vector>
+
+#include "core/link/sender_hash.h"
+#include "core/link/sender_pace.h"
+#include "core/link/sender_schedule.h"
+#include "core/link/sender_state.h"
+#include "core/link/sender_strict.h"
+#include "core/link/sender_window.h"
+
+namespace ph::link {
+
+class SenderDispatch {
+ public:
+  SenderDispatch(SenderState& state, SenderPartitions& partitions, SenderRangeOwners& range_owners,
+                 SenderSchedule& schedule, SenderWindow& window, SenderFlow& flow)
+      : state_(state),
+        partitions_(partitions),
+        range_owners_(range_owners),
+        schedule_(schedule),
+        window_(window),
+        flow_(flow) {}
+
+  /// Begins the wait for the receivers that an earlier run has used.
+  void await_resumes();
+  /// Ends that wait after resume_timeout.
+  void check_resumes();
+  /// Returns the next time at which waiting batches may be sent without an input.
+  Instant dispatch_due() const;
+  void pump();
+
+ private:
+  enum class Pick : uint8_t { found, stream_waits, receivers_full };
+  bool waits_for_resume(const SenderQueue& s) const;
+  bool pump_in_turns(SenderQueue& s);
+  Pick pick(SenderQueue& s, ReceiverIndex& chosen);
+  void request_use(SenderQueue& s, ReceiverIndex r);
+  std::optional<ReceiverIndex> next_turn(const std::vector<ReceiverIndex>& candidates);
+  bool pump_hashed(SenderQueue& s);
+  void find_owners(SenderQueue& s);
+  uint32_t copies(const OutboundBatch& b) const;
+  bool count_copies(SenderQueue& s, const OutboundBatch& next);
+  void launch(OutboundBatch& b, ReceiverIndex r);
+
+  SenderState& state_;
+  SenderPartitions& partitions_;
+  SenderRangeOwners& range_owners_;
+  SenderSchedule& schedule_;
+  SenderWindow& window_;
+  SenderFlow& flow_;
+  Instant resume_until_{};
+  bool resume_over_ = false;
+  uint64_t next_flight_ = 1;
+};
+
+}  // namespace ph::link
