@@ -1,17 +1,22 @@
 #include "cli/alarms.h"
 
+#include <fmt/core.h>
+
 #include <CLI/CLI.hpp>
+#include <boost/json.hpp>
 #include <memory>
 
 #include "cli/cli.h"
 #include "cli/node.h"
 #include "service/admin/alarms.h"
+#include "service/admin/json_text.h"
 
 namespace ph::cli {
 namespace {
 
 struct AlarmOptions : NodeOptions {
   bool history = false;
+  std::string code;
 };
 
 int list_alarms(const AlarmOptions& o) {
@@ -21,17 +26,40 @@ int list_alarms(const AlarmOptions& o) {
   return alarms ? print_document(o, *alarms, admin::alarms_text) : code;
 }
 
+/// Prints the rows of the table of alarms; all of them if `code` is empty. It needs no node.
+int explain_alarms(const std::string& code, bool json) {
+  if (!code.empty() && !admin::find_alarm_kind(code))
+    return report_error(kInvalid,
+                        {"cli.bad_input", "no alarm has the code " + code + "; `posthouse alarms explain` lists all"});
+  boost::json::array rows;
+  std::string text;
+  for (const admin::AlarmKind& kind : admin::alarm_kinds()) {
+    if (!code.empty() && kind.code != code) continue;
+    const std::string_view severity = admin::name(kind.severity);
+    rows.push_back(boost::json::object{
+        {"code", kind.code}, {"severity", severity}, {"cause", kind.cause}, {"remedy", kind.remedy}});
+    text += fmt::format("{}{} {}\n  cause:  {}\n  remedy: {}\n", text.empty() ? "" : "\n", severity, kind.code,
+                        kind.cause, kind.remedy);
+  }
+  json ? print_json(admin::json_text({{"data", std::move(rows)}})) : print_text(text);
+  return kDone;
+}
+
 }  // namespace
 
 void add_alarm_verbs(CLI::App& app, int& code) {
   CLI::App* alarms = app.add_subcommand("alarms", "conditions that an operator must handle");
   alarms->require_subcommand(1);
   auto o = std::make_shared<AlarmOptions>();
-  CLI::App* sub = alarms->add_subcommand("list", "show the active alarms with their causes");
+  CLI::App* sub = alarms->add_subcommand("list", "show the active alarms with their causes and remedies");
   sub->add_flag("--history", o->history, "include alarms that ended since the start of the node");
   add_node_options(*sub, *o);
   add_node_choice(*sub, *o);
   sub->callback([o, &code] { code = list_alarms(*o); });
+  CLI::App* explain = alarms->add_subcommand("explain", "show the cause and the remedy of an alarm code, or of all");
+  explain->add_option("CODE", o->code, "such as disk_full");
+  explain->add_flag("--json", o->json, "print JSON");
+  explain->callback([o, &code] { code = explain_alarms(o->code, o->json); });
 }
 
 }  // namespace ph::cli

@@ -56,7 +56,7 @@ def test_the_table_of_the_alarm_admits_a_certificate_without_a_role(net):
     assert (alarm["about"], tomllib.loads(table)) == ("certificate gw-17", {"receiver": {"peer": [{"name": "gw-17"}]}})
     assert f"\n{table}\n" in verb(far, "status")
     assert far.total("in") == 0
-    printed = verb(far, "alarms", "list").split("\n\n")[1]
+    printed = verb(far, "alarms", "list").split("\n\n")[-1]
     assert printed == table + "\n"
     with open(far.config_path, "a") as config:
         config.write(printed)

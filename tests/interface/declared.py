@@ -9,7 +9,7 @@ OPTION = re.compile(r"^  (?P<names>[\w,-]+)(?P<value> (?:TEXT|U?INT|FLOAT)(?::\{
                     r"(?:(?:=| \[)(?P<default>[^\s\]]+)\]?)?)?(?P<many> \.\.\.)?(?P<required> REQUIRED)?", re.M)
 TABLE = re.compile(r"#\[\[?([\w.]+)\]\]?")
 # The first argument of an alarm is its code: add(to, "code", ...), to.push_back({"code", ...}), found("code", ...).
-ALARM_SOURCE = re.compile(r"\b(?:Alarm|AgentAlarm|BlockedCategory|Obstacle|StoreFinding)\b|alarms_\.update")
+ALARM_SOURCE = re.compile(r"\b(?:Alarm|AgentAlarm|Conditions|BlockedCategory|Obstacle|StoreFinding)\b|alarms_\.update")
 ALARM_START = re.compile(r'\badd\(\s*to,|\bfound\(|\b(?:to|out|wrong)\.push_back\(\s*\{|alarms_\.update\(\{\{|\breturn \{(?=")')
 FIRST_ARGUMENT = re.compile(r"(?:[^,()]|\([^()]*(?:\([^()]*\)[^()]*)*\))*")
 # The values of these labels come from the scenario or the machine.
@@ -94,13 +94,19 @@ def add_keys(probe, sources):
             add_key(probe.listing, f"{table}.{old}", facts)
 
 
-def add_alarm_codes(listing, sources):
-    """No scenario can raise every alarm, so the codes come from the sources."""
+def alarm_codes(sources):
+    """No scenario can raise every alarm, so the codes come from the sources that raise them."""
+    codes = set()
     for path in sorted(sources.glob("appliance/**/*.cc")):
         code = "" if path.name.endswith("_test.cc") else path.read_text()
         for start in ALARM_START.finditer(code) if ALARM_SOURCE.search(code) else []:
-            for name in re.findall(r'"([a-z]+(?:_[a-z]+)+)"', FIRST_ARGUMENT.match(code, start.end())[0]):
-                listing.add(f"alarm {name}")
+            codes.update(re.findall(r'"([a-z]+(?:_[a-z]+)+)"', FIRST_ARGUMENT.match(code, start.end())[0]))
+    return codes
+
+
+def add_alarm_codes(listing, sources):
+    for name in alarm_codes(sources):
+        listing.add(f"alarm {name}")
 
 
 def add_schema(listing, prefix, schema, path=""):

@@ -268,6 +268,7 @@ export const t = {
   warning: text("Warning", "警告"),
   critical: text("Critical", "重大"),
   alarm: text("Alarm", "アラーム"),
+  remedy: text("Remedy", "対処"),
   severity: text("Severity", "重大度"),
   clearHistory: text("Clear history", "履歴を消去"),
   clearHistoryEffect: text("The alarms that have ended are deleted.", "終了したアラームを削除します。"),

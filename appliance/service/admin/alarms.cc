@@ -2,7 +2,7 @@
 
 #include <algorithm>
 #include <boost/json.hpp>
-#include <span>
+#include <set>
 
 #include "base/log.h"
 #include "base/printable.h"
@@ -11,33 +11,6 @@
 #include "service/admin/text_table.h"
 
 namespace ph::admin {
-namespace {
-
-constexpr std::string_view kCritical[] = {"disk_full",         "store_write_failed", "group_commit_failed",
-                                          "files_not_written", "node_id_twice",      "cluster_spool_full",
-                                          "memory_short",      "node_unready"};
-constexpr std::string_view kWarnings[] = {
-    "streams_held",         "requests_held",           "stream_renewed",       "seen_forgotten_early",
-    "certificate_expires",  "descriptors_exhausted",   "receiver_unreachable", "dead_letters_deleted",
-    "store_keys_restored",  "store_replayed",          "clock_unsynchronized", "configuration_not_applied",
-    "cluster_clock_offset", "node_evacuating",         "cluster_imbalanced",   "dead_letters",
-    "category_names_clash", "revocation_list_expires", "jwks_unreachable"};
-
-bool one_of(std::string_view code, std::span<const std::string_view> codes) {
-  return std::ranges::find(codes, code) != codes.end();
-}
-
-}  // namespace
-
-std::string_view name(Severity severity) {
-  constexpr std::string_view kNames[] = {"warning", "error", "critical"};
-  return kNames[static_cast<size_t>(severity)];
-}
-
-Severity severity_of(std::string_view code) {
-  if (one_of(code, kCritical)) return Severity::critical;
-  return one_of(code, kWarnings) ? Severity::warning : Severity::error;
-}
 
 const Alarm* Alarms::find(const std::vector<Alarm>& in, const Alarm& what) const {
   auto it = std::ranges::find_if(in, [&](const Alarm& a) { return a.code == what.code && a.about == what.about; });
@@ -96,7 +69,8 @@ Result<std::string> alarms_text(std::string_view document) {
   const boost::json::value* data = !ec && parsed.is_object() ? parsed.get_object().if_contains("data") : nullptr;
   if (!data || !data->is_array()) return fail(errors::malformed, "the node's answer is not a list of alarms");
   TextTable table({"severity", "code", "about", "since", "until", "cause"});
-  std::string tables;
+  std::string remedies, tables;
+  std::set<std::string> explained;
   for (const boost::json::value& v : data->get_array()) {
     if (!v.is_object()) continue;
     const boost::json::object& a = v.get_object();
@@ -104,13 +78,16 @@ Result<std::string> alarms_text(std::string_view document) {
     std::string text = text_field(a, "text");
     if (const std::string lines = take_table(text_field(a, "code"), text); !lines.empty() && until.empty())
       tables += "\n" + (node.empty() ? "" : "# node " + printable(node) + "\n") + lines;
+    if (const std::string code = text_field(a, "code");
+        until.empty() && !remedy_of(code).empty() && explained.insert(code).second)
+      remedies += code + ": " + std::string(remedy_of(code)) + "\n";
     table.add({text_field(a, "severity"), text_field(a, "code"), text_field(a, "about"), text_field(a, "since_at"),
                until.empty() ? "now" : until, (node.empty() ? "" : "node " + node + ": ") + text});
   }
   if (table.empty()) return std::string("no alarms\n");
   std::string out;
   table.print(out, 6);
-  return out + tables;
+  return out + (remedies.empty() ? "" : "\n") + remedies + tables;
 }
 
 }  // namespace ph::admin

@@ -14,17 +14,9 @@
 
 #include "base/result.h"
 #include "base/time.h"
+#include "service/admin/alarm_kinds.h"
 
 namespace ph::admin {
-
-enum class Severity : uint8_t {
-  warning,
-  error,     // an operator must act
-  critical,  // intake stopped, or data is at risk
-};
-std::string_view name(Severity severity);
-/// Returns the severity of an alarm code. The codes are a contract, listed in alarms.cc.
-Severity severity_of(std::string_view code);
 
 struct Alarm {
   std::string code;

@@ -29,6 +29,7 @@ constexpr Column<Alarm> kAlarmColumns[] = {
     {"message", "string", "The same as `text`.", [](const Alarm& a) { return value(a.text); }},
     {"activate_at", "string", "The same as `since_at`.", [](const Alarm& a) { return value(rfc3339(a.since)); }},
     {"deactivate_at", "string?", "The same as `until_at`.", end_of},
+    {"remedy", "string", "Steps for the operator.", [](const Alarm& a) { return value(remedy_of(a.code)); }},
 };
 
 /// Returns a parameter that is "true" or "false"; nullopt: it has another value.

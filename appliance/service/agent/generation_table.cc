@@ -177,7 +177,7 @@ void GenerationTable::add_alarms(std::vector<AgentAlarm>& to) const {
     to.push_back({"source_orphaned", "target " + target,
                   std::to_string(kept.bytes) + " bytes in " + counted(kept.files, "source file") +
                       " wait for a target that their route no longer has. The files are kept: configure "
-                      "the target again, or delete the files that `posthouse status` lists for it"});
+                      "the target again, or delete the files that `posthouse status --verbose` lists for it"});
 }
 
 Generation& GenerationTable::create(Place place, const port::FileStat& stat) {

@@ -15,6 +15,7 @@ interface Alarm {
   severity: "warning" | "error" | "critical";
   about: string;
   text: string;
+  remedy?: string;
   since_at: string;
   until_at: string | null;
 }
@@ -32,6 +33,7 @@ const COLUMNS: Column<Alarm>[] = [
       <>
         <strong>{row.code}</strong>
         <small>{printable(`${row.about}: ${row.text}`)}</small>
+        {row.remedy && !row.until_at && <small>{`${t.remedy}: ${printable(row.remedy)}`}</small>}
       </>
     ),
   },

@@ -1,0 +1,250 @@
+#include "service/admin/alarm_kinds.h"
+
+#include <algorithm>
+
+namespace ph::admin {
+namespace {
+
+constexpr AlarmKind kAlarmKinds[] = {
+    {"access_records_unreadable", Severity::error,
+     "Stored users, rules or bans are damaged, or were written by a newer version. They have no effect.",
+     "Compare `posthouse users list`, `posthouse acl list` and `posthouse ban list` with your records, and add the "
+     "missing entries again."},
+    {"categories_full", Severity::error,
+     "The receiver has receiver.categories_max categories. Events of new ones become dead letters at their senders.",
+     "Remove the directories of old categories, or raise receiver.categories_max. Then run `posthouse dead-letter "
+     "retry --all` on the senders."},
+    {"categories_refused", Severity::error,
+     "A local user has begun more categories within a day than agent.owner_categories_max permits. Its new files are "
+     "not read.",
+     "Correct the producer that invents categories, or raise agent.owner_categories_max."},
+    {"category_blocked", Severity::error,
+     "The place of a category in receiver.dir holds another file, or the node may not write there. Its events wait or "
+     "go beside it.",
+     "Remove the entry that the alarm names, or give the node the right to write there."},
+    {"category_names_clash", Severity::warning,
+     "Two categories get the same name in the address of an HTTP server, so the second one has a suffix.",
+     "Rename a category, or create the name with the suffix at the server."},
+    {"certificate_expires", Severity::warning,
+     "The certificate of the node or of a listener expires soon, or has expired. Then no peer or client with TLS can "
+     "connect.",
+     "Install a new one: `posthouse pki request --renew`, `posthouse pki sign` at the authority, `posthouse pki "
+     "install`."},
+    {"clock_unsynchronized", Severity::warning,
+     "The appliance has reached no time server for five minutes since its start. Certificates may seem invalid.",
+     "Check that the time servers are reachable on UDP port 123, or name your own in [system]."},
+    {"cluster_clock_offset", Severity::warning,
+     "The clocks of two nodes differ, so an older retained message can replace a newer one.",
+     "Synchronize both machines with a time server."},
+    {"cluster_imbalanced", Severity::warning,
+     "This node has had many more connections than the mean of the cluster for a while.",
+     "Run `posthouse rebalance start`, or set cluster.rebalance to \"auto\"."},
+    {"cluster_not_joined", Severity::error, "The node is no member of its cluster, and serves no client.",
+     "Start the seeds, or run `posthouse cluster invite` on a member. `posthouse cluster status` has the answer of "
+     "each seed."},
+    {"cluster_partition", Severity::error,
+     "Some nodes are unreachable or not yet in sync, so routes and retained messages may differ.",
+     "Restore the network between the nodes that `posthouse cluster status` names. The tables then merge by "
+     "themselves."},
+    {"cluster_peer_down", Severity::error, "Another node of the cluster is down or unreachable.",
+     "Start it, or open the ports 4370 and 5370 to it. If it will not return, run `posthouse cluster force-leave`."},
+    {"cluster_spool_full", Severity::critical,
+     "The queue for an absent node is full. Messages for its durable sessions are refused.",
+     "Bring the node back, raise cluster.spool_max, or give it up with `posthouse cluster force-leave`."},
+    {"cluster_spool_orphaned", Severity::error, "Messages wait for a node that is no longer in cluster.peers.",
+     "Add the node to cluster.peers again, under its old name, until its queue is empty."},
+    {"configuration_failed", Severity::error,
+     "A revision of the cluster's configuration fails on this node. Later revisions wait.",
+     "Remove the cause, and the node tries again. Or pass the revision with `posthouse config skip` or `posthouse "
+     "config fast-forward`."},
+    {"configuration_not_applied", Severity::warning,
+     "A reload was refused, or cluster keys in posthouse.toml have no effect.",
+     "Correct the errors that `posthouse config check` prints, and run `posthouse config apply`."},
+    {"data_not_encrypted", Severity::error,
+     "system.encrypt is set, but the data partition was made without encryption.",
+     "Remove the key. Or use a TPM 2.0 and a signed image, and run `posthouse reset all`, which deletes all data."},
+    {"dead_letters", Severity::warning, "A target has refused events permanently.",
+     "`posthouse dead-letter list` shows the reasons. Remove them and run `posthouse dead-letter retry --all`, or give "
+     "the events up with `posthouse dead-letter remove`."},
+    {"dead_letters_deleted", Severity::warning,
+     "A route had more dead letters than it keeps, so the oldest ones were deleted.",
+     "Retry or remove the others; `posthouse dead-letter list` shows them. The next start ends this alarm."},
+    {"dead_letters_wait", Severity::error, "The disk has no room for more dead letters, so their sources wait.",
+     "Free space, or run `posthouse dead-letter remove`."},
+    {"descriptors_exhausted", Severity::warning,
+     "The process has as many open files and sockets as it may have. New connections wait.",
+     "Raise LimitNOFILE of posthouse.service, and restart the node."},
+    {"disk_failing", Severity::error,
+     "The disk returns read errors, so the node cannot start. It tries again each second.",
+     "Check the disk and its cable; the kernel's log has the errors. Delete nothing: the data may be intact."},
+    {"disk_full", Severity::critical,
+     "A file system has reached node.disk_reserve. The node keeps all acknowledged data, and accepts no more.",
+     "Free space, or let the queues drain. To prevent it, set receiver.retain_size and route.spool.size_max."},
+    {"disk_restored", Severity::error,
+     "The node has started from an older copy of its disk. Sessions continue from their replica.",
+     "Make sure that the node with the replica runs. Events that this node had queued after the copy are lost unless "
+     "route.spool.copies is 2. The next start ends this alarm."},
+    {"etcd_failed", Severity::error,
+     "The etcd member of this core does not run, or its version does not suit the cluster.",
+     "Install the package etcd-server in the version that the alarm names. The node restarts etcd by itself."},
+    {"etcd_quota", Severity::error,
+     "The database of etcd is nearly full. At its quota, users, rules and configuration cannot be changed.",
+     "Raise cluster.store.quota on all cores, and restart them one at a time."},
+    {"file_unreadable", Severity::error, "The agent cannot read a source file or directory. Its events wait.",
+     "Make it readable for the user of the node, or check the disk."},
+    {"files_not_deleted", Severity::error,
+     "The agent may not rename or delete delivered source files, so they fill the disk.",
+     "Let the group posthouse-spool write to the directory. Outside /var/spool/posthouse, add it to ReadWritePaths of "
+     "posthouse.service."},
+    {"files_not_written", Severity::critical, "Received events cannot be written to receiver.dir. Their senders wait.",
+     "Check that the directory is mounted and writable for the node. The node continues by itself."},
+    {"group_commit_failed", Severity::critical,
+     "A file of events cannot be written or synced. The node acknowledges none of its events.",
+     "Check the disk and the rights of the file that the alarm names. The node continues by itself."},
+    {"jwks_unreachable", Severity::warning,
+     "The node cannot read broker.jwt.jwks_url. It checks tokens with the stored keys, so tokens of new keys are "
+     "refused.",
+     "Check the URL, the network and broker.jwt.jwks_ca."},
+    {"member_given_up", Severity::error, "An operator has removed a node together with data that only this node had.",
+     "`posthouse audit` lists the lost data. The alarm ends after a day."},
+    {"memory_short", Severity::critical,
+     "The process uses more than three quarters of its memory limit. Clients and messages are refused.",
+     "Add memory, raise broker.overload_protection.memory_max, or run `posthouse clients remove` or `posthouse "
+     "retained remove`."},
+    {"mqtt_records_damaged", Severity::error,
+     "Stored sessions or messages could not be read at the start. Each costs only that record.",
+     "Check the disk, and let the affected clients subscribe again. The log names the records."},
+    {"no_quorum", Severity::error,
+     "The node reaches no majority of the cores. Users, rules and configuration cannot be changed.",
+     "Start the missing cores, or open port 6370 between them. If most of them are lost for good, run `posthouse "
+     "cluster recover`."},
+    {"node_evacuating", Severity::warning, "The node sends its clients to other nodes, and accepts none.",
+     "After the maintenance, run `posthouse rebalance stop`."},
+    {"node_id_twice", Severity::critical,
+     "Two senders have the same node id, because a data directory or a disk was copied. They take each other's "
+     "connection.",
+     "Stop one of them. When its queues are empty, delete its node.data_dir, or run `posthouse reset state` on an "
+     "appliance."},
+    {"node_unready", Severity::critical,
+     "The node lacks the routes of another node, or cannot write its journal. It acknowledges no messages.",
+     "Start the node that `posthouse cluster status` names, or remove it with `posthouse cluster force-leave`. For the "
+     "journal, free space or repair the disk."},
+    {"peer_categories_refused", Severity::error,
+     "A sender has brought receiver.peer_categories_max categories. Its new ones become dead letters there.",
+     "Remove the directories of its old categories, or raise receiver.peer_categories_max."},
+    {"peer_without_role", Severity::error,
+     "A sender's certificate has no role, so its links are refused. Its events wait.",
+     "If it is one of your nodes, add the table that the alarm prints, or issue it a certificate with `posthouse pki "
+     "issue --role node`."},
+    {"quota_used_up", Severity::error,
+     "The received files have reached their quota. New events wait at their senders, or become dead letters.",
+     "Let the consumers delete chunks, raise the quota, or set receiver.retain_size."},
+    {"receiver_unreachable", Severity::warning, "One receiver of an upstream fails. The others take its events.",
+     "Start that receiver, or remove its address from the upstream."},
+    {"records_quarantined", Severity::error,
+     "A spool has damaged records. Their events are counted as lost, and the others are delivered.",
+     "Check the disk. Stop the node, and run `posthouse spool repair`."},
+    {"replicas_missing", Severity::error,
+     "The durable sessions of this node have fewer replicas than configured, so a lost disk could lose them.",
+     "Start the missing cores; `posthouse cluster status` names them."},
+    {"requests_held", Severity::warning, "Requests of LSD clients wait, because a disk or a spool is full.",
+     "Handle the alarm disk_full or spool_full of this node."},
+    {"revocation_list_expired", Severity::error,
+     "A revocation list has expired. No certificate of its authority can connect.",
+     "Install a new list, and reload the node."},
+    {"revocation_list_expires", Severity::warning, "A revocation list expires soon.",
+     "Install a new list, and reload the node."},
+    {"route_stalled", Severity::error, "Events wait for a target, and it accepts none.",
+     "Remove the cause that the alarm names. Without a cause, `posthouse selftest` shows where events stop."},
+    {"seen_forgotten_early", Severity::warning,
+     "The node has had more events than it can distinguish for seven days. A late copy on a second path is stored "
+     "twice.",
+     "No step is needed if each event has one path. Otherwise keep the backlog of each path below the time that the "
+     "alarm names."},
+    {"source_orphaned", Severity::error, "Source files wait for a target that their route no longer has.",
+     "Configure the target again, or delete the files that `posthouse status --verbose` lists."},
+    {"source_refused", Severity::error,
+     "A source file is private, and does not belong to a producer. The agent does not read it.",
+     "If it has events, give it the group posthouse-spool or make it readable for all. Otherwise move it away."},
+    {"spool_copy_damaged", Severity::error,
+     "The copy of a failed node's spool is damaged. The events of the damaged part are lost.",
+     "Check the disk. If the failed node returns with its disk, it sends these events. The next start ends this "
+     "alarm."},
+    {"spool_copy_missing", Severity::error,
+     "No other core has a copy of a spool with route.spool.copies = 2. Its events are only on this disk.",
+     "Start the other cores, and check their free space."},
+    {"spool_copy_stranded", Severity::error, "This node has the events of a failed node, but cannot deliver them.",
+     "Give this node the route and the target that the alarm names."},
+    {"spool_full", Severity::error,
+     "A queue has reached route.spool.size_max. The route accepts no events, or its source files pile up.",
+     "Restore the target that `posthouse status` shows as waiting, or raise route.spool.size_max."},
+    {"spool_orphaned", Severity::error, "Acknowledged events wait for a route or target that is no longer configured.",
+     "Configure it again, or decide with `posthouse config apply --move-queued` or `--drop-queued`."},
+    {"spool_unreadable", Severity::error, "The disk returns read errors for a spool. Its events wait.",
+     "Check the disk and its cable. If it stays unreadable, stop the node and run `posthouse spool repair "
+     "--give-up-unreadable`."},
+    {"store_damaged", Severity::error,
+     "The store has damage that its journal cannot repair. The node accepts and sends nothing that depends on it.",
+     "Stop the node, keep a copy of node.data_dir, and replace the disk. Move its directories store and store.journal "
+     "away, then start the node and run `posthouse restore`. Sessions are lost, and events can arrive twice."},
+    {"store_journal_damaged", Severity::error,
+     "The second copy of the store's last changes was damaged. The store itself is complete.",
+     "Check the disk. The next start ends this alarm."},
+    {"store_keys_restored", Severity::warning,
+     "The store lacked recent changes, and got them back from its journal. Nothing is lost.",
+     "Check the disk. The next start ends this alarm."},
+    {"store_log_damaged", Severity::error,
+     "The log of the store was damaged, and its journal has replaced it. Nothing is lost.",
+     "Check the disk. The next start ends this alarm."},
+    {"store_write_failed", Severity::critical,
+     "The store cannot be written. The node acknowledges nothing that needs it, and repeats the write.",
+     "Check that node.data_dir is mounted and writable; the kernel's log has errors of the disk. The node continues by "
+     "itself."},
+    {"stream_renewed", Severity::warning,
+     "This node has started from an older copy of its disk, so a receiver had more of its events. Some can arrive "
+     "twice.",
+     "No step is needed after a planned restore. The next start ends this alarm."},
+    {"streams_held", Severity::warning, "This receiver has paused streams of its senders. Their events wait there.",
+     "Remove the reason that the alarm names: a full disk, spool or quota, or a blocked category."},
+    {"update_failed", Severity::error,
+     "A new version of the appliance has failed its health check, and the previous one runs again.",
+     "Collect the cause with `posthouse support`, then install a corrected version with `posthouse image update`."},
+    {"upstream_refuses", Severity::error,
+     "A server is reachable, but refuses the events or the login. The events wait.",
+     "Correct the login, the rights or the table at the server, as the alarm describes."},
+    {"upstream_strict_waits", Severity::error,
+     "A receiver that may have published some events is away. With dedup = \"strict\", no other receiver gets them.",
+     "Start that receiver. If it will not return, run `posthouse upstream forget`; its events can then arrive twice."},
+    {"upstream_unreachable", Severity::error, "No receiver of an upstream is reachable. The events wait on this node.",
+     "Start the receiver, or correct the address, the firewall or the certificate. `posthouse config check --connect` "
+     "tries each address."},
+};
+static_assert(std::ranges::is_sorted(kAlarmKinds, {}, &AlarmKind::code));
+
+}  // namespace
+
+std::string_view name(Severity severity) {
+  constexpr std::string_view kNames[] = {"warning", "error", "critical"};
+  return kNames[static_cast<size_t>(severity)];
+}
+
+std::span<const AlarmKind> alarm_kinds() {
+  return kAlarmKinds;
+}
+
+const AlarmKind* find_alarm_kind(std::string_view code) {
+  const auto* const found = std::ranges::lower_bound(kAlarmKinds, code, {}, &AlarmKind::code);
+  return found != std::end(kAlarmKinds) && found->code == code ? found : nullptr;
+}
+
+Severity severity_of(std::string_view code) {
+  const AlarmKind* const kind = find_alarm_kind(code);
+  return kind ? kind->severity : Severity::error;
+}
+
+std::string_view remedy_of(std::string_view code) {
+  const AlarmKind* const kind = find_alarm_kind(code);
+  return kind ? kind->remedy : std::string_view();
+}
+
+}  // namespace ph::admin
