@@ -13,6 +13,7 @@
 #include "cli/clients.h"
 #include "cli/cluster.h"
 #include "cli/config.h"
+#include "cli/help.h"
 #include "cli/helper.h"
 #include "cli/image.h"
 #include "cli/journal.h"
@@ -83,6 +84,7 @@ int main(int argc, char** argv) {
 
   cli::accept_node_options(app);
   cli::restrict_to_ssh(app);
+  cli::group_verbs_in_help(app);
   try {
     app.parse(argc, argv);
   } catch (const CLI::ParseError& e) {

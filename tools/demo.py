@@ -403,7 +403,7 @@ def main(arguments):
     if arguments == ["status"]:
         for name in NAMES:
             print(f"--- {name}", flush=True)
-            subprocess.run([PROGRAM, "status", "-c", DEMO / name / "posthouse.toml"])
+            subprocess.run([PROGRAM, "status", "--verbose", "-c", DEMO / name / "posthouse.toml"])
         return 0
     if len(arguments) == 2 and arguments[0] in ("stop", "start"):
         if arguments[1] not in NAMES:

@@ -15,6 +15,7 @@
 #include "service/admin/json_field.h"
 #include "service/admin/json_text.h"
 #include "service/admin/status.h"
+#include "service/admin/status_summary.h"
 #include "service/dashboard/paths.h"
 
 namespace ph::cli {
@@ -23,7 +24,7 @@ namespace {
 constexpr Duration kWatchInterval = 2s;
 
 struct StatusOptions : NodeOptions {
-  bool watch = false, all = false, check = false;
+  bool watch = false, verbose = false, all = false, check = false;
   std::string lag = "60s";
 };
 
@@ -34,12 +35,15 @@ std::optional<std::string> ask_status(const StatusOptions& o, int& code) {
 int print_status(const StatusOptions& o, std::string_view document) {
   const ToText with_zeros = [](std::string_view from) { return admin::to_text(from, true); };
   const ToText without = [](std::string_view from) { return admin::to_text(from); };
-  const int code = print_document(o, document, o.all ? with_zeros : without);
+  const int code = print_document(o, document, o.all ? with_zeros : o.verbose ? without : admin::status_summary);
+  if (o.json || !o.on_node.empty()) return code;
+  const auto address = try_node(o, {.target = std::string(dashboard::kAddressPath)});
+  if (!address || address->status != 200) return code;
+  fmt::print("\ndashboard: {}\n", printable(address->body));
   // The setup code is a secret. It is not in the document, which goes to monitoring programs and support bundles.
-  const auto response = o.json ? std::nullopt : try_node(o, {.target = std::string(dashboard::kSetupCodePath)});
+  const auto response = try_node(o, {.target = std::string(dashboard::kSetupCodePath)});
   if (const std::string setup = response ? dashboard::setup_code_in(*response) : ""; !setup.empty())
-    fmt::print("\ndashboard setup code: {} (open api.bind in a browser, and create the first administrator)\n",
-               printable(setup));
+    fmt::print("dashboard setup code: {} (open the dashboard, and create the first administrator)\n", printable(setup));
   return code;
 }
 
@@ -103,12 +107,14 @@ int show_status(const StatusOptions& o) {
 }  // namespace
 
 void add_status_verbs(CLI::App& app, int& code) {
-  CLI::App* status = app.add_subcommand("status", "show routes, upstreams, queues and alarms of the running node");
+  CLI::App* status =
+      app.add_subcommand("status", "show whether the node is healthy, which events wait, and the next step");
   auto o = std::make_shared<StatusOptions>();
   add_node_options(*status, *o);
   add_node_choice(*status, *o);
   auto* watch = status->add_flag("--watch", o->watch, "print the status again every two seconds");
-  status->add_flag("--all", o->all, "also print counters that are 0");
+  status->add_flag("-v,--verbose", o->verbose, "print all routes, upstreams, queues, kept files and counters");
+  status->add_flag("--all", o->all, "as --verbose, and also counters that are 0");
   auto* check = status->add_flag("--check", o->check, "only check the node, for monitoring programs")->excludes(watch);
   status->add_option("--lag", o->lag, "with --check: maximum age of an event that is not delivered")
       ->needs(check)

@@ -9,9 +9,11 @@
 #include "host/update/versions.h"
 #include "io/config_file.h"
 #include "io/tls/pki_files.h"
+#include "service/admin/error_json.h"
 #include "service/dashboard/browser.h"
 #include "service/dashboard/categories_api.h"
 #include "service/dashboard/pages.h"
+#include "service/dashboard/paths.h"
 
 namespace ph {
 namespace {
@@ -44,6 +46,16 @@ std::vector<std::string> known_hosts(const settings::Settings& from) {
   if (const auto certificate = io::pki_read(io::read_config_text(from.tls->cert).value_or("")))
     out.insert(out.end(), certificate->names.begin(), certificate->names.end());
   return out;
+}
+
+/// For a listener on all addresses, the URL has the first name of `api.hosts`, or else the host name.
+void respond_address(const http::ExchangePtr& exchange, const settings::Api& api) {
+  auto at = port::parse_endpoint(api.bind);
+  if (api.bind.empty() || !at) return exchange->respond(404, admin::error_json("NOT_FOUND", "api.bind is not set"));
+  if (at->host.empty() || at->host == "0.0.0.0" || at->host == "::")
+    at->host = api.hosts.empty() ? io::host_name() : api.hosts.front();
+  exchange->respond(http::Response{.body = (api.tls.value_or(false) ? "https://" : "http://") + at->to_string() + "/",
+                                   .fields = {{"Content-Type", "text/plain"}}});
 }
 
 void add_appliance_versions(const update::Machine& machine, dashboard::MachineView& to) {
@@ -85,6 +97,8 @@ Dashboard::Dashboard(Parts parts)
 void Dashboard::add_routes(http::Router& router) {
   const node::Ports& ports = parts_.ports;
   login_.add_routes(router, [this] { return !in_use().api.bind.empty(); });
+  router.get(std::string(dashboard::kAddressPath),
+             [this](const http::ExchangePtr& e) { respond_address(e, in_use().api); }, {.listed = false});
   streams_.add_routes(router);
   dashboard::add_page_routes(router, read_dashboard_file);
   dashboard::add_mqtt_route(router, ports.network, streams_, [this] {

@@ -113,7 +113,7 @@ def test_the_edge_shows_each_cause_for_which_nothing_arrives(open_net, small_dis
                 if not re.search(cause, found.get((code, about), ""))]
     wait_until(lambda: not missing(), 60, lambda: f"no alarm with the cause of {missing()}:\n{json.dumps(alarms(edge), indent=1)}")
 
-    shown = subprocess.run([edge.program, "status", "-c", edge.config_path], capture_output=True, text=True,
+    shown = subprocess.run([edge.program, "status", "--verbose", "-c", edge.config_path], capture_output=True, text=True,
                            timeout=patience(30)).stdout
     assert re.search(r"quota +\S+ +dc1 +ready .*paused: category quota: quota exceeded at dc1", shown), shown
     assert re.search(r"refused +\S+ +unreachable .*connection refused", shown), shown

@@ -48,9 +48,10 @@ def test_each_view_shows_an_absent_node_until_it_is_back(make_cluster):
     a, b, c = cluster = make_cluster("abc", api=PLAIN_API, cluster={"name": "plant"}).start()
     api = Api(a.ports["api"], add_key(a, "ops", "viewer"))
     c.kill()
-    for words in (["cluster", "status"], ["status"]):
+    for words in (["cluster", "status"], ["status", "--verbose"]):
         eventually(lambda words=words: ask(a, *words).stdout, lambda text: "cluster plant: 2 of 3 nodes up" in text and re.search(
             r"c is down for \d+ s: connection refused; other nodes do not reach it either", text))
+    assert "\ncluster: 2 of 3 nodes up\n" in ask(a, "status").stdout
     view = json.loads(ask(a, "cluster", "status", "--json").stdout)
     assert view.keys() == a.view().keys() | {"schema"}
     assert [view["peers"][1][key] for key in ("name", "state", "in_sync")] == ["c", "down", False]

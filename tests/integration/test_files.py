@@ -159,7 +159,7 @@ def test_f6_another_users_file_is_never_deleted_without_the_right_to_prove(open_
     kept = wait_until(lambda: edge.status().get("kept_files"), 15, lambda: edge.status())
     assert any(row["reason"] for row in kept), kept
     holds_for(lambda: has_inode(edge.source_dir, inode), 3)
-    assert "no proof" in edge.command("status", "-c", str(edge.config_path)).stdout
+    assert "no proof" in edge.command("status", "--verbose", "-c", str(edge.config_path)).stdout
     net.stop()
 
 
@@ -363,7 +363,7 @@ def test_something_in_a_categorys_place_holds_it_and_nothing_else(net):
     agent = edge.status()["agent"]
     assert agent["held_lanes"] == 3 and agent["taken_back_bytes"] >= 3 * len(b"held\n"), agent
     assert far.status()["receiver"]["rejected"] == 0
-    assert str(stray[0]) in far.command("status", "-c", str(far.config_path)).stdout
+    assert str(stray[0]) in far.command("status", "--verbose", "-c", str(far.config_path)).stdout
     far.restart()
     wait_until(lambda: str(stray[3]) in blocked(far), 10, "so it is after a restart")
     for path in stray[:3]:

@@ -15,7 +15,8 @@ def output(program, *arguments, given=None):
 def verbs(program, *path):
     """The commands that --help lists."""
     text = output(program, *path, "--help")
-    return re.findall(r"^  ([a-z][a-z-]*)[ ,]", text.partition("\nSubcommands:\n")[2], re.M)
+    lists = re.findall(r"^(?!Options|Positionals)[A-Z][\w ]+:\n((?: .*\n)+)", text, re.M)
+    return re.findall(r"^  ([a-z][a-z-]*)[ ,]", "".join(lists), re.M)
 
 
 def test_the_manual_has_every_verb_and_no_fault(program):
@@ -40,7 +41,7 @@ def test_bash_completes_verbs_options_and_values(program, tmp_path):
         test = 'source "$1"; shift; COMP_WORDS=("$@"); COMP_CWORD=$(($# - 1)); _posthouse; echo "${COMPREPLY[@]}"'
         return output("bash", "-uc", test, "-", str(script), "posthouse", *words).split()
 
-    assert complete("") == verbs(program)
+    assert sorted(complete("")) == sorted(verbs(program))
     assert complete("pki", "is") == ["issue"]
     assert complete("pki", "issue", "--role", "") == ["node", "client"]
     assert complete("pki", "issue", "--role", "node", "--r") == ["--role"]

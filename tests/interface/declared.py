@@ -7,6 +7,8 @@ HIDDEN_VERBS = {"": ["manual", "completion", "helper", "ssh", "firstboot", "heal
 # An option in the help of CLI11. Version 2.1 prints a default as `=VALUE`, later versions as ` [VALUE]`.
 OPTION = re.compile(r"^  (?P<names>[\w,-]+)(?P<value> (?:TEXT|U?INT|FLOAT)(?::\{(?P<choices>[^}]*)\}|:\w+ in \[[^\]]*\])?"
                     r"(?:(?:=| \[)(?P<default>[^\s\]]+)\]?)?)?(?P<many> \.\.\.)?(?P<required> REQUIRED)?", re.M)
+# "Subcommands", or the title of a task.
+VERB_TITLES = r"(?!Options|Positionals)[A-Z][\w ]+"
 TABLE = re.compile(r"#\[\[?([\w.]+)\]\]?")
 # The first argument of an alarm is its code: add(to, "code", ...), to.push_back({"code", ...}), found("code", ...).
 ALARM_SOURCE = re.compile(r"\b(?:Alarm|AgentAlarm|Conditions|BlockedCategory|Obstacle|StoreFinding)\b|alarms_\.update")
@@ -18,8 +20,7 @@ FREE_LABELS = {"code", "method", "node", "path", "peer", "receiver", "route", "s
 
 
 def section(help_text, title):
-    found = re.search(rf"^{title}:\n((?: .*\n)+)", help_text, re.M)
-    return found[1] if found else ""
+    return "".join(re.findall(rf"^{title}:\n((?: .*\n)+)", help_text, re.M))
 
 
 def add_verbs(probe, path=(), parent_help=None):
@@ -38,7 +39,7 @@ def add_verbs(probe, path=(), parent_help=None):
         add_values(listing, f"{verb}: argument {number}", argument)
     for count in range(sum(bool(argument["required"]) for argument in arguments), len(arguments) + 1):
         listing.add(f"{verb}: takes {count} arguments")
-    names = [name for line in re.findall(r"^  ([\w-]+(?:, ?[\w-]+)*)", section(text, "Subcommands"), re.M)
+    names = [name for line in re.findall(r"^  ([\w-]+(?:, ?[\w-]+)*)", section(text, VERB_TITLES), re.M)
              for name in re.split(", ?", line)]
     for name in dict.fromkeys(names + HIDDEN_VERBS.get(" ".join(path), [])):
         add_verbs(probe, (*path, name), text)

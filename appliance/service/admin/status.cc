@@ -8,6 +8,7 @@
 #include "service/admin/json_field.h"
 #include "service/admin/json_text.h"
 #include "service/admin/status_json.h"
+#include "service/admin/status_summary.h"
 #include "service/admin/text_table.h"
 
 namespace ph::admin {
@@ -65,14 +66,6 @@ json::array gaps(const Status& s) {
                                {"reason", g.reason},
                                {"at_ms", to_unix_ms(g.at)}});
   return out;
-}
-
-std::string human_seconds(double seconds) {
-  if (seconds < 60) return fmt::format("{:.1f} s", seconds);
-  auto whole = static_cast<uint64_t>(seconds);
-  if (whole < 3600) return fmt::format("{} min {} s", whole / 60, whole % 60);
-  if (whole < 86400) return fmt::format("{} h {} min", whole / 3600, whole / 60 % 60);
-  return fmt::format("{} d {} h", whole / 86400, whole / 3600 % 24);
 }
 
 void print_routes(const json::object& root, std::string& out) {
@@ -161,19 +154,6 @@ void print_numbers(const json::object& root, std::string_view key, bool zeros, s
   out += "\n";
 }
 
-/// The times are those of the node's own clock, like the time of the document.
-void print_alarms(const json::object& root, std::string& out) {
-  for_each_object(root, "alarms", [&](const json::object& a) {
-    std::string since;
-    if (uint64_t now = number_field(root, "time_ms"), then = number_field(a, "since_ms"); then && now >= then)
-      since = fmt::format(", for {}", human_seconds(static_cast<double>(now - then) / 1000));
-    std::string text = text_field(a, "text");
-    const std::string table = take_table(text_field(a, "code"), text);
-    out += fmt::format("ALARM {} {}: {}{}\n{}", text_field(a, "code"), printable(text_field(a, "about")),
-                       printable(text), since, table);
-  });
-}
-
 }  // namespace
 
 std::string pause_text(std::string_view reason, std::string_view node) {
@@ -238,11 +218,8 @@ Result<std::string> to_text(std::string_view document, bool zeros) {
   json::value parsed = json::parse(document, ec);
   if (ec || !parsed.is_object()) return fail(errors::malformed, "the daemon's answer is not a JSON object");
   const json::object& root = parsed.get_object();
-  std::string out = fmt::format("node {}  site {}  up {}  version {}  pid {}\n", printable(text_field(root, "node")),
-                                printable(text_field(root, "site")),
-                                human_seconds(static_cast<double>(number_field(root, "uptime_seconds"))),
-                                text_field(root, "version"), number_field(root, "pid"));
-  print_alarms(root, out);
+  std::string out = status_head(root);
+  for_each_object(root, "alarms", [&](const json::object& a) { out += alarm_lines(root, a); });
   if (const json::value* view = root.if_contains("cluster"); view && view->is_object()) {
     out += "\n";
     print_cluster(view->get_object(), out);
