@@ -4,11 +4,14 @@
 #include <fmt/ranges.h>
 
 #include <CLI/CLI.hpp>
+#include <boost/json.hpp>
 #include <cstdio>
 #include <functional>
 #include <string>
 #include <string_view>
 #include <vector>
+
+#include "cli/help.h"
 
 namespace ph::cli {
 namespace {
@@ -42,6 +45,14 @@ std::vector<std::string> names(const CLI::Option& option) {
   for (const std::string& name : option.get_snames()) out.push_back("-" + name);
   for (const std::string& name : option.get_lnames()) out.push_back("--" + name);
   return out;
+}
+
+std::string usage_of(const CLI::App& command, std::string path) {
+  for (const CLI::Option* argument : options(command, true)) {
+    const std::string name = argument->get_name(true) + (argument->get_items_expected_max() > 1 ? "..." : "");
+    path += argument->get_required() ? " " + name : " [" + name + "]";
+  }
+  return path;
 }
 
 // --- manual page, see man(7)
@@ -94,12 +105,7 @@ std::string option_text(const CLI::Option& option) {
 void add_command(const CLI::App& command, const std::string& path, std::string& out) {
   const std::vector<const CLI::App*> subs = commands(command);
   if (subs.empty()) {
-    std::string usage = path;
-    for (const CLI::Option* argument : options(command, true)) {
-      const std::string name = argument->get_name(true) + (argument->get_items_expected_max() > 1 ? "..." : "");
-      usage += argument->get_required() ? " " + name : " [" + name + "]";
-    }
-    out += ".SS \"" + troff(usage) + "\"\n" + troff(command.get_description()) + "\n";
+    out += ".SS \"" + troff(usage_of(command, path)) + "\"\n" + troff(command.get_description()) + "\n";
     if (!command.get_aliases().empty())
       out += troff(fmt::format("Other names: {}.", fmt::join(command.get_aliases(), ", "))) + "\n";
     for (const bool positional : {true, false})
@@ -125,6 +131,7 @@ std::string manual(const CLI::App& app) {
       ".TP\n/run/posthouse/api.sock, mqtt.sock\nHTTP API and MQTT broker for members of the group posthouse, without a "
       "password.\n"
       ".TP\n/var/spool/posthouse\nSource files of local producers, one directory for each category.\n"
+      ".TP\n/usr/share/doc/posthouse/docs\nThe manual: recipes, guarantees, access, cluster, alarms and more.\n"
       ".SH ENVIRONMENT\n"
       ".TP\nPOSTHOUSE_CONFIG\nConfiguration that commands use without --config.\n"
       ".TP\nNO_COLOR\nPrint no colours, also on a terminal.\n"
@@ -133,6 +140,38 @@ std::string manual(const CLI::App& app) {
       "further codes list them.\n"
       ".SH SEE ALSO\nsystemctl(1), journalctl(1), mosquitto_pub(1)\n";
   return out;
+}
+
+// --- the commands as data, for docs/reference/commands.md
+
+void add_command_rows(const CLI::App& command, const std::string& path, std::string_view group,
+                      boost::json::array& to) {
+  const std::vector<const CLI::App*> subs = commands(command);
+  for (const CLI::App* sub : subs) add_command_rows(*sub, path + " " + sub->get_name(), group, to);
+  if (!subs.empty()) return;
+  boost::json::array rows;
+  for (const bool positional : {true, false})
+    for (const CLI::Option* option : options(command, positional))
+      if (option != command.get_help_ptr())
+        rows.push_back(boost::json::object{
+            {"names", boost::json::value_from(positional ? std::vector{option->get_name(true)} : names(*option))},
+            {"value", !positional && takes_value(*option) ? value_name(*option) : ""},
+            {"default", option->get_default_str()},
+            {"description", option->get_description()}});
+  to.push_back(boost::json::object{{"group", group},
+                                   {"verb", path},
+                                   {"usage", usage_of(command, path)},
+                                   {"aliases", boost::json::value_from(command.get_aliases())},
+                                   {"description", command.get_description()},
+                                   {"options", std::move(rows)},
+                                   {"notes", command.get_footer()}});
+}
+
+std::string commands_json(const CLI::App& app) {
+  boost::json::array rows;
+  for (const VerbGroup& group : verb_groups(app))
+    for (const CLI::App* verb : group.verbs) add_command_rows(*verb, verb->get_name(), group.title, rows);
+  return boost::json::serialize(rows) + "\n";
 }
 
 // --- completion
@@ -205,6 +244,7 @@ void add_manual_verbs(CLI::App& app, int& code) {
     return verb;
   };
   add(app, "manual", "print the manual page", manual)->group("");
+  add(app, "commands", "print all commands as JSON", commands_json)->group("");
   CLI::App* completion = app.add_subcommand("completion", "print the completion for a shell")->group("");
   completion->require_subcommand(1);
   add(*completion, "bash", "for bash", bash_completion);

@@ -459,6 +459,7 @@ std::vector<std::string> EventPlane::run() {
   check_files();
   if (complaints_.empty()) check_accounts();
   if (complaints_.empty()) check_sources_gone();
+  if (complaints_.empty()) check_alarms_ended();
   return complaints_;
 }
 

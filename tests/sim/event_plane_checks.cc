@@ -1,6 +1,7 @@
 // The checks of event_plane.h, with the bytes on the nodes' disks and their counters.
 #include <algorithm>
 
+#include "node/alarm_rules.h"
 #include "sim/event_plane.h"
 
 namespace ph::sim {
@@ -221,6 +222,13 @@ void EventPlane::check_sources_gone() {
   };
   if (!world_.run_until([&] { return left().empty(); }, std::chrono::minutes(3), 1s))
     complain("sources that are delivered are not deleted:" + left());
+}
+
+void EventPlane::check_alarms_ended() {
+  for (const auto& [name, node] : nodes_)
+    for (const admin::Alarm& alarm : node->alarms({}))
+      if (!admin::find_alarm_kind(alarm.code) || admin::severity_of(alarm.code) == admin::Severity::critical)
+        complain(name + " is at rest, and has the alarm " + alarm.code + ": " + alarm.text);
 }
 
 }  // namespace ph::sim

@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <optional>
 
+#include "node/alarm_rules.h"
 #include "node/assembly.h"
+#include "node/status.h"
 #include "service/cluster/hub.h"
 #include "service/replica/replication.h"
 #include "support/plain_crypto.h"
@@ -44,6 +46,8 @@ struct Node::Running {
   std::unique_ptr<Jobs> jobs;
   std::optional<node::Ports> ports;
   std::unique_ptr<node::Assembly> assembly;
+  std::optional<node::RouteWatch> routes;
+  std::optional<node::AlarmRules> rules;
   bool stopping = false;
 
   node::EventPlane& events() const { return assembly->events(); }
@@ -127,7 +131,11 @@ void Node::start() {
   } catch (const test::SimulatedCrash&) {
     return died(armed_);
   }
-  if (opened) return;
+  if (opened) {
+    r.routes.emplace(*r.assembly, *r.ports);
+    r.rules.emplace(*r.assembly, *r.ports, *r.routes, r.loop->now());
+    return;
+  }
   ++failed_starts;
   last_failure = opened.error().to_string();
   died(Crash::kill);
@@ -357,6 +365,15 @@ port::WriteBatch Node::snapshot_store() {
 void Node::restore_store(const port::WriteBatch& snapshot) {
   lose_store();
   store_.write(snapshot, true).value();
+}
+
+std::vector<admin::Alarm> Node::alarms(const node::MachineFacts& facts) {
+  running_->routes->sample();
+  return running_->rules->check(facts).value_or(std::vector<admin::Alarm>());
+}
+
+admin::Status Node::status() const {
+  return node::status_of(*running_->assembly, *running_->ports, *running_->routes);
 }
 
 bool Node::idle() const {

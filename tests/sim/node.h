@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "core/settings/parse.h"
+#include "service/admin/status.h"
 #include "service/agent/agent.h"
 #include "service/broker/broker.h"
 #include "service/cluster/status.h"
@@ -27,7 +28,8 @@
 
 namespace ph::node {
 class Assembly;
-}
+struct MachineFacts;
+}  // namespace ph::node
 
 namespace ph::sim {
 
@@ -118,6 +120,10 @@ class Node {
   std::map<std::string, relay::IntakeCounters> direct() const;
   agent::AgentStats agent() const;
   bool has_agent() const { return settings_.agent.has_value(); }
+  /// Samples the routes, and returns the present alarms. Requires up().
+  std::vector<admin::Alarm> alarms(const node::MachineFacts& facts);
+  /// Requires up().
+  admin::Status status() const;
   /// Nothing queued, unread or on its way. Requires up().
   bool idle() const;
   /// For messages of failed checks.
