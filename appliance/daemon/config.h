@@ -1,5 +1,5 @@
 // NodeConfig: joins the two sources of a running node's settings, posthouse.toml and the configuration log
-// (service/config/docs/README.md). Event plane's loop. Construct it before Daemon::run(), and destroy it afterwards.
+// (docs/configuration.md). Event plane's loop. Construct it before Daemon::run(), and destroy it afterwards.
 #pragma once
 
 #include <string>

@@ -1,4 +1,4 @@
-// The memory of this process as the kernel counts it, for the limit of the broker (service/broker/docs/memory.md) and
+// The memory of this process as the kernel counts it, for the limit of the broker (docs/sizing.md) and
 // for the API.
 // Threads: any.
 #pragma once

@@ -11,7 +11,7 @@
 namespace ph::node {
 namespace {
 
-/// Divides the memory limit of the process (service/broker/docs/memory.md).
+/// Divides the memory limit of the process (docs/sizing.md).
 void limit_memory(const settings::OverloadProtection& from, const BrokerPorts& ports, broker::BrokerOptions& out) {
   const uint64_t limit = from.memory_max ? from.memory_max->value : ports.memory_bytes / 2;
   if (limit == 0) return;

@@ -1,4 +1,4 @@
-"""One configuration for a cluster (appliance/service/config/docs/README.md)."""
+"""One configuration for a cluster (docs/configuration.md)."""
 import re
 
 import pytest

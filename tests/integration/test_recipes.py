@@ -1,4 +1,4 @@
-"""Configurations of config/recipes.md, with only addresses and directories replaced."""
+"""Configurations of docs/recipes.md, with only addresses and directories replaced."""
 import pathlib
 import re
 import subprocess
@@ -9,7 +9,7 @@ from node import Node
 from test_tls import Authority
 from waiting import wait_until
 
-RECIPES = pathlib.Path(__file__).resolve().parents[2] / "config/recipes.md"
+RECIPES = pathlib.Path(__file__).resolve().parents[2] / "docs/recipes.md"
 
 
 def configurations(title):

@@ -1,4 +1,4 @@
-// Roster: the membership table of a cluster, and the rules that change it (service/members/docs/membership.md). Pure.
+// Roster: the membership table of a cluster, and the rules that change it (docs/membership.md). Pure.
 //
 // The whole roster is one row of the regular tables, so each rule checks and changes it in one compare-and-set. After
 // an error, the caller discards the roster that it has passed.

@@ -1,4 +1,4 @@
-// Scope: each key belongs to the cluster or to the node (service/config/docs/README.md). Node keys are paths, addresses
+// Scope: each key belongs to the cluster or to the node (docs/configuration.md). Node keys are paths, addresses
 // to listen on, properties of the machine, and all keys that need a restart. Only posthouse.toml sets them. Pure.
 #pragma once
 

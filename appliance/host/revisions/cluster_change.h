@@ -1,5 +1,5 @@
 // ClusterChange: the verbs of ConfigChange for a node whose cluster keys come from the configuration log
-// (service/config/docs/README.md). It sends cluster keys to the API of the running node, and passes node keys to
+// (docs/configuration.md). It sends cluster keys to the API of the running node, and passes node keys to
 // ConfigChange. Exit codes are those of ConfigChange.
 #pragma once
 

@@ -1,5 +1,5 @@
 // ConfigApi: edits the cluster keys of the configuration over HTTP, also on a single node
-// (service/config/docs/README.md). Only administrators may use it, and no response contains a secret.
+// (docs/configuration.md). Only administrators may use it, and no response contains a secret.
 #pragma once
 
 #include <boost/json/object.hpp>

@@ -3,7 +3,7 @@
 //
 // Out: messages are published in the order of their streams. QoS 1 loses nothing, QoS 2 delivers once: packet ids and
 // their places are on disk before a message leaves (core/bridge/outbox.h). Messages that the broker refuses permanently
-// go to the dead letters. docs/mqtt_bridge.md lists what a broker can lose. In: received messages are appended to a
+// go to the dead letters. docs/bridge.md lists what a broker can lose. In: received messages are appended to a
 // queue on disk (BridgeQueue), then acknowledged. An MqttTarget publishes them from there.
 //
 // Store: u/mqtt/<name>/out: the record of bridge::Client.

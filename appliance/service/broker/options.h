@@ -58,7 +58,7 @@ struct ListenerOptions : settings::Listener {
 /// An overloaded worker refuses CONNECT as busy and drops QoS 0 messages, so that its other clients are served in time.
 struct OverloadOptions {
   Duration lag_max = Duration::zero();           // of a worker's loop; zero: not measured
-  uint64_t resident_max = 0;                     // of the process (docs/memory.md); zero: not measured
+  uint64_t resident_max = 0;                     // of the process (docs/sizing.md); zero: not measured
   std::function<uint64_t()> resident_bytes;      // any thread; required with resident_max
   std::function<void()> release_memory = [] {};  // any thread; returns free memory to the system
 

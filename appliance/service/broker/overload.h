@@ -1,5 +1,5 @@
 // OverloadMonitor: sets WorkerContext::overloaded while the worker's loop is late or memory is short, and keeps the
-// process below its memory limit (docs/memory.md). Each worker measures for itself, because it can allocate memory
+// process below its memory limit (docs/sizing.md). Each worker measures for itself, because it can allocate memory
 // while other threads do not run.
 #pragma once
 

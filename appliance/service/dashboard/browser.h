@@ -1,4 +1,4 @@
-// The rules for requests of browsers: Host, Origin, cookies, and the fields of all responses (docs/security.md). Pure.
+// The rules for requests of browsers: Host, Origin, cookies, and the fields of all responses (docs/dashboard.md). Pure.
 #pragma once
 
 #include <optional>

@@ -1,4 +1,4 @@
-// Login: identifies the people who use the dashboard by their session cookie (docs/security.md). Loop only; destroy it
+// Login: identifies the people who use the dashboard by their session cookie (docs/dashboard.md). Loop only; destroy it
 // after the loop has stopped.
 //
 //   GET    /api/v5/dashboard/session    {"state": "setup" | "login" | "active", ...}; needs no credentials

@@ -1,4 +1,4 @@
-// Sessions: the logins to the dashboard (docs/security.md). They are a regular table, so a session is valid on all
+// Sessions: the logins to the dashboard (docs/dashboard.md). They are a regular table, so a session is valid on all
 // nodes. A change takes effect on this node at once and waits in memory until the table has it, so operators can log in
 // and out without a quorum, or with a full disk. Loop only.
 //
