@@ -147,7 +147,8 @@ void EventPlane::proceed() {
   }
   if (step_ == Step::none) return;
   if (ports_.loop.now() - began_ > kChangeMax && (next_ || !waiting_.empty())) {
-    outcome_ = fail(kDiskHangs, "the disk does not respond; the previous settings stay in use");
+    // If the new settings have failed and the previous ones cannot be opened either, that error is the cause.
+    if (outcome_) outcome_ = fail(kDiskHangs, "the disk does not respond; the previous settings stay in use");
     next_.reset();
     report(outcome_);
   }

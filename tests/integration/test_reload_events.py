@@ -100,3 +100,16 @@ def test_events_flow_through_reloads(net, full):
     for one in (watcher, client):
         one.close()
     net.stop()
+
+
+def test_a_reload_names_its_error_when_the_previous_settings_fail_too(net):
+    edge = net.edge("edge", [net.receiver("far")], agent={"mode": None})
+    edge.start()
+    (edge.source_dir / ".posthouse").rename(edge.source_dir / "foreign")  # now the directory is another program's
+    edge.tables = changed(edge.tables, {"route": {"name": "other"}})
+    edge.write_config()
+    edge.process.send_signal(signal.SIGHUP)
+    assert "agent.unmarked" in wait_until(lambda: edge.status()["configuration"]["error"], 60)
+    (edge.source_dir / "foreign").rename(edge.source_dir / ".posthouse")
+    wait_until(lambda: edge.status()["routes"], 30, "the previous settings are in use again")
+    edge.stop()
