@@ -164,6 +164,16 @@ def test_large_classes(tmp_path):
                                   "// Large class: one member per key.\nstruct Options " + body.format(members))
     # Definitions do not count again.
     (tmp_path / "a.cc").write_text("".join(f"void Functions::f{i}(int b) {{}}\n" for i in range(41)))
-    large, justified = classes.large(tmp_path, classes.Tags(tmp_path, ["a.h", "a.cc"]))
-    assert large == ["a.h:1: Members has 0 functions and 26 data members", "a.h:29: Functions has 41 functions and 0 data members"]
-    assert justified == [f"a.h:{29 + 43 + 5}: Options has 0 functions and 26 data members"]
+    (tmp_path / "appliance").mkdir()
+
+    def faults(record):
+        (tmp_path / classes.RECORD).write_text(record)
+        return classes.check(tmp_path, classes.Tags(tmp_path, ["a.h", "a.cc"]))
+
+    assert sorted(faults("")) == ["a.h:1: Members has 0 functions and 26 data members; at most 40 and 25: split it",
+                                  "a.h:29: Functions has 41 functions and 0 data members; at most 40 and 25: split it",
+                                  "a.h:77: Options has 0 functions and 26 data members; at most 40 and 25: split it"]
+    record = "Members = { members = 26 }\nOptions = { members = 26 }\n"
+    assert faults(record + "Functions = { functions = 41 }") == []
+    assert "lower its entry" in faults(record + "Functions = { functions = 42 }")[0]
+    assert "Small is no large class" in faults(record + "Functions = { functions = 41 }\nSmall = { members = 26 }")[0]

@@ -34,6 +34,10 @@ OLD = {
     ".gitignore": "/build/\n__pycache__/\nnode_modules\n",
     "ARCHITECTURE.md": "| 0 `base/` |  | all |\n\n| step | function | file |\n| --- | --- | --- |\n"
                        "| 1 | `none` | [old.cc](appliance/base/old.cc) |\n",
+    "README.md": "[rooms](ARCHITECTURE.md), [verbs](docs/reference/commands.md)\n",
+    "docs/reference/commands.md": "",
+    "config/posthouse.toml": "",
+    "appliance/large_classes.toml": "",
     "appliance/floors.toml": 'floors = ["base"]\nedge = []\nheader = []\nclock = { allow = [] }\n',
     "CMakeLists.txt": """cmake_minimum_required(VERSION 3.25)
 project(small LANGUAGES CXX)

@@ -3,11 +3,13 @@
   floors and headers   includes follow appliance/floors.toml
   clocks, names, text  conventions that have a pattern
   documents            every named Markdown file exists; ARCHITECTURE.md names functions that exist
+  manual               the README reaches each page; each link, verb, flag and key in a page exists
+  classes              a class above the limits has its size in appliance/large_classes.toml, and does not grow
   disk formats         a version writes only formats that the release before it reads
   language             comments and documents name their subject: at most 3 vague words per 1,000 in a changed file
   format               clang-format-19 on every C++ file; Prettier and strict tsc on the whole dashboard
   linters              on new files (new_files.py): clang-tidy-19 (--all: on all), flake8, mypy, shellcheck and ESLint
-Files, functions and classes over the aim are reported and do not fail. A missing program is a fault. successes.py caches the
+Files and functions over the aim are reported and do not fail. A missing program is a fault. successes.py caches the
 checks that passed.
 """
 import argparse
@@ -26,6 +28,7 @@ import floors
 import formats
 import language
 import linter
+import manual
 import new_files
 import python_lint
 import scripts
@@ -77,15 +80,11 @@ def check_structure(files, cpp, all_lengths):
     except linter.CannotCheck as error:
         return [], [str(error)]
     tags = classes.Tags(ROOT, cpp)
-    large, justified = classes.large(ROOT, tags)
-    notes = []
-    for what, lines in (("lengths", text.lengths(ROOT, cpp)), ("classes", large)):
-        notes += lines if all_lengths else lines[:5]
-        if len(lines) > 5 and not all_lengths:
-            notes.append(f"{len(lines) - 5} further {what} over the aim (--lengths)")
-    if justified:
-        notes.append(f"{len(justified)} large classes with a written reason")
-    return notes, documents.check(ROOT, files, tags)
+    lengths = text.lengths(ROOT, cpp)
+    notes = lengths if all_lengths else lengths[:5]
+    if len(lengths) > len(notes):
+        notes.append(f"{len(lengths) - len(notes)} further lengths over the aim (--lengths)")
+    return notes, documents.check(ROOT, files, tags) + classes.check(ROOT, tags)
 
 
 def run_linters(files, cpp, asked):
@@ -110,7 +109,7 @@ def main():
     options.add_argument("--no-tidy", action="store_true", help="all checks but clang-tidy")
     options.add_argument("--base", default=os.environ.get("PH_LINT_BASE", ""),
                          help="commit that changes count from, for the check of the language")
-    options.add_argument("--lengths", action="store_true", help="list each file, function and class over the aim")
+    options.add_argument("--lengths", action="store_true", help="list each file and function over the aim")
     options.add_argument("--fix", action="store_true", help="format every file first")
     asked = options.parse_args()
 
@@ -122,7 +121,7 @@ def main():
     with concurrent.futures.ProcessPoolExecutor(min(linter.JOBS, 4)) as pool:
         reports = [pool.submit(language.check, ROOT, files, set(changed_files(asked.base))),
                    pool.submit(check_structure, files, cpp, asked.lengths)]
-        rules = [pool.submit(floors.check, ROOT, cpp), *(pool.submit(rule.check, ROOT, files) for rule in (text, scripts, formats))]
+        rules = [pool.submit(floors.check, ROOT, cpp), *(pool.submit(rule.check, ROOT, files) for rule in (text, scripts, formats, manual))]
         faults += run_linters(files, cpp, asked)
     for rule in rules:
         faults += rule.result()

@@ -1,13 +1,12 @@
-"""Reads the classes and functions of C++ files with universal-ctags, and reports large classes."""
+"""Reads the classes and functions of C++ files with universal-ctags, and checks the sizes of classes."""
 import collections
 import json
 import re
 import subprocess
+import tomllib
 
 FUNCTION_AIM, MEMBER_AIM = 40, 25
-# A comment with this mark in or directly above a class states why it exceeds the aim.
-REASON = re.compile(r"//.*\blarge class: \S", re.I)
-ABOVE = 4  # lines above the class that are searched for the mark
+RECORD = "appliance/large_classes.toml"
 
 
 class Tags:
@@ -43,17 +42,22 @@ class Tags:
         return any(known == function or known.endswith("::" + function) for known in self.functions[name])
 
 
-def large(root, tags):
-    """Returns (notes, reasons): classes above the aim without and with a written reason, the largest first."""
-    notes = {True: [], False: []}
-    for path, (name, first, last) in tags.classes.items():
+def check(root, tags):
+    """Returns a fault for each class above the limits whose size is not the recorded one. So such a class can only shrink."""
+    recorded = tomllib.loads((root / RECORD).read_text())
+    faults = []
+    for path, (name, first, _) in tags.classes.items():
         if name.endswith("_test.cc") or name.startswith("tests/"):
             continue
         functions, members = (len(part) for part in tags.members[path])
-        excess = max(functions / FUNCTION_AIM, members / MEMBER_AIM)
-        if excess <= 1:
-            continue
-        lines = (root / name).read_text(errors="replace").split("\n")[max(0, first - 1 - ABOVE):last]
-        text = f"{name}:{first}: {path.split('::')[-1]} has {functions} functions and {members} data members"
-        notes[any(map(REASON.search, lines))].append((excess, text))
-    return tuple([text for _, text in sorted(notes[given], reverse=True)] for given in (False, True))
+        # A number below the limit is recorded as the limit.
+        size = {"functions": max(functions, FUNCTION_AIM), "members": max(members, MEMBER_AIM)}
+        key = re.sub(r"__anon\w+::|^ph::", "", path)
+        is_large = functions > FUNCTION_AIM or members > MEMBER_AIM
+        allowed = {"functions": FUNCTION_AIM, "members": MEMBER_AIM, **(recorded.pop(key, {}) if is_large else {})}
+        where = f"{name}:{first}: {key} has {functions} functions and {members} data members"
+        if any(size[part] > allowed[part] for part in size):
+            faults.append(f"{where}; at most {allowed['functions']} and {allowed['members']}: split it")
+        elif size != allowed:
+            faults.append(f"{where}; lower its entry in {RECORD}")
+    return faults + [f"{RECORD}:1: {key} is no large class; remove its entry" for key in recorded]
