@@ -21,7 +21,7 @@ build=(g++ cmake ninja-build pkg-config ccache mold "$boost" libmbedtls-dev libs
   libgmock-dev libbenchmark-dev)
 test=(fdisk python3 python3-pytest python3-paho-mqtt mosquitto mosquitto-clients prometheus fail2ban faketime
   procps strace openssl haproxy etcd-server iproute2 git groff-base nftables openssh-client systemd dbus-daemon
-  e2fsprogs mount mtools qemu-utils curl zstd tzdata "${servers[@]}")
+  e2fsprogs mount mtools qemu-utils jq curl zstd tzdata "${servers[@]}")
 interop=()
 command -v npm >/dev/null || interop=(nodejs npm)  # keep a Node.js from another source
 dashboard=(cmake ca-certificates "${interop[@]}")
