@@ -21,7 +21,11 @@ install(FILES dbus/org.posthouse.Gateway1.conf DESTINATION share/dbus-1/system.d
 
 install(FILES ../config/default.toml DESTINATION share/posthouse RENAME posthouse.toml)
 install(FILES ../config/posthouse.toml ../config/edge.toml ../config/relay.toml ../config/datacenter.toml
-        ../config/haproxy.cfg DESTINATION share/doc/posthouse/examples)
+        ../config/haproxy.cfg ../config/monitoring/alerts.yml ../config/monitoring/grafana.json
+        DESTINATION share/doc/posthouse/examples)
+# The manual, with the files that its pages link to. Its links to design notes lead only to the source tree.
+install(FILES ../README.md ../CHANGELOG.md ../SECURITY.md DESTINATION share/doc/posthouse)
+install(DIRECTORY ../docs ../config DESTINATION share/doc/posthouse)
 
 # The program writes its manual page and completion. A build for another architecture is for an image, which has neither.
 if(TARGET posthouse AND NOT CMAKE_CROSSCOMPILING)

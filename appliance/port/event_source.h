@@ -57,8 +57,8 @@ struct TargetCounters {
   uint64_t dropped = 0;          // sum of the following
   uint64_t dropped_expired = 0;  // message expiry passed before delivery
   uint64_t dropped_damaged = 0;  // damaged on disk
-  uint64_t dropped_full = 0;     // route.spool.full = "drop_..."
-  uint64_t dropped_keep = 0;     // waited longer than route.spool.keep
+  uint64_t dropped_full = 0;     // route.spool.on_full = "drop_..."
+  uint64_t dropped_keep = 0;     // waited longer than route.spool.expire_after
   // Source files: truncated or deleted by other programs before they were read; not counted in `in`.
   uint64_t dropped_bytes = 0;
   uint64_t dead_lettered = 0;

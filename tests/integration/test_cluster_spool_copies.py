@@ -8,13 +8,13 @@ import readers
 from cluster import wait_status
 from proxy import DelayProxy
 from test_cluster_members import alarms
-from test_recipes import configurations
+from test_recipes import Recipe
 from test_reload_events import reload
 from waiting import wait_until
 from writers import append
 
 NAMES = ("mq-1", "mq-2", "mq-3")
-OF_CLUSTER, OF_RECEIVER = map(tomllib.loads, configurations("Events that survive a core"))
+OF_CLUSTER, OF_RECEIVER = map(tomllib.loads, Recipe("Events that survive a core").toml)
 
 
 @pytest.fixture

@@ -1,51 +1,233 @@
-"""Configurations of docs/recipes.md, with only addresses and directories replaced."""
+"""Runs the commands of the manual's recipes as they are written, on machines with the layout of the package (machines.py)."""
+import json
+import os
 import pathlib
 import re
+import shutil
 import subprocess
-import tomllib
 
-import mqtt
-from node import Node
+import pytest
+
+import clickhouse
+from machines import Site
 from test_tls import Authority
 from waiting import wait_until
 
-RECIPES = pathlib.Path(__file__).resolve().parents[2] / "docs/recipes.md"
+DOCS = pathlib.Path(__file__).resolve().parents[2] / "docs"
 
 
-def configurations(title):
-    section = RECIPES.read_text().split(f"\n## {title}\n")[1].split("\n## ")[0]
-    return re.findall(r"```toml\n(.*?)```", section, re.DOTALL)
+class Recipe:
+    """The fenced blocks of one section of a page, or of the whole page."""
+
+    def __init__(self, title, page="recipes.md"):
+        text = (DOCS / page).read_text()
+        section = text.split(f"\n## {title}\n")[1].split("\n## ")[0] if title else text
+        self.title, self.blocks = title, {}
+        for language, block in re.findall(r"^```(\w*)\n(.*?)^```$", section, re.M | re.S):
+            self.blocks.setdefault(language, []).append(block)
+        self.scripts = list(self.blocks.get("sh", []))  # that have not run
+        self.toml = self.blocks.get("toml", [])
+
+    def run_next(self, machine):
+        return machine.run(self.scripts.pop(0))
+
+
+@pytest.fixture
+def site(program, tmp_path):
+    if os.geteuid() != 0:
+        pytest.skip("needs root, for the namespaces of the machines")
+    made = Site(program, tmp_path)
+    yield made
+    made.end()
+
+
+@pytest.fixture
+def recipe():
+    """Opens recipes. The test must run all of their commands."""
+    opened = []
+
+    def open_recipe(*place):
+        opened.append(Recipe(*place))
+        return opened[-1]
+    yield open_recipe
+    assert not {one.title: one.scripts for one in opened if one.scripts}
+
+
+def wait_for_output(machine, script, expected):
+    wait_until(lambda: expected in machine.attempt(script).stdout, 60, lambda: str(machine.attempt(script)), step=0.2)
+
+
+def received(machine, category):
+    return sorted(machine.attempt(f"cat /var/lib/posthouse/events/{category}/{category}-*").stdout.splitlines())
+
+
+def test_each_recipe_has_a_test():
+    source = pathlib.Path(__file__).read_text()
+    titles = re.findall(r"^## (.*)", (DOCS / "recipes.md").read_text(), re.M)
+    assert len(titles) >= 10 and [title for title in titles if f'ecipe("{title}")' not in source] == []
+
+
+def test_an_edge_sends_lines_and_messages_to_a_datacenter(site, recipe):
+    fra, edge = site["fra-1"], site["edge-17"]
+    lines = recipe("Edge to datacenter")
+    fra.write("fra-1.toml", lines.toml[0])
+    fra.write("edge-17.toml", lines.toml[1])
+    assert "1 of 1 paths work" in lines.run_next(fra)
+    lines.run_next(edge)
+    wait_until(lambda: received(fra, "clicks"), 60)
+    assert lines.run_next(fra) == "hello\n"
+
+    files = recipe(None, "files.md")
+    files.run_next(edge)
+    wait_until(lambda: len(received(fra, "clicks")) == 2, 60)
+    wait_for_output(fra, "test -s /var/lib/posthouse/events/clicks/clicks_current || echo closed", "closed")
+    assert sum(int(line.split()[0]) for line in files.run_next(fra).splitlines()) == 2 and received(fra, "clicks") == []
+
+    bridge = recipe("Bridge two nodes")
+    fra.write("edge-17.toml", lines.toml[1] + bridge.toml[0])
+    fra.write("fra-1.toml", lines.toml[0] + bridge.toml[1])
+    assert bridge.run_next(fra).endswith("sensors/hall 21.5\n")
+
+    upstream = re.search(r"\[\[upstream\]\].*?\n\n", lines.toml[1], re.S)[0]
+    edge.write("proxy.toml", lines.toml[1].replace(upstream, recipe("Send through a proxy").toml[0]))
+    edge.run("posthouse config check proxy.toml")
+
+    monitoring = recipe("Prometheus", "monitoring.md")
+    fra.write("posthouse.toml", lines.toml[0] + monitoring.toml[0])
+    monitoring.run_next(fra)
+    fra.write("prometheus.yml", "global: { scrape_interval: 1s }\n" + monitoring.blocks["yaml"][0])
+    fra.serve("prometheus --config.file=prometheus.yml --storage.tsdb.path=series --web.listen-address=127.0.0.1:9090", 9090)
+    wait_for_output(fra, "curl -s 'http://127.0.0.1:9090/api/v1/query?query=posthouse_build_info'", '"job":"posthouse"')
+
+
+def test_two_datacenters_get_each_event_once(site, recipe):
+    edges = [f"edge-{number}" for number in range(1, 6)]
+    operator, fra, sin, *_ = (site[name] for name in ("operator", "fra-1", "sin-1", "relay-1", *edges))
+    page = recipe(None, "datacenters.md")
+    for name, text in zip(("edge", "relay-1", "fra-1"), page.toml, strict=True):
+        operator.write(f"{name}.toml", text)
+    assert "1 of 1 paths work" in page.run_next(operator)
+    page.run_next(operator)
+
+    def settled():
+        routes = [route for machine in site.machines.values()
+                  for route in json.loads(machine.run("posthouse status --json"))["routes"]]
+        return not any(route["waiting_bytes"] for route in routes)
+    expected = sorted(f"from {name}" for name in (*edges, "fra-1", "sin-1"))
+    wait_until(lambda: all(len(received(one, "clicks")) >= 7 for one in (fra, sin)) and settled(), 60, step=0.5)
+    output = page.run_next(operator)
+    assert received(fra, "clicks") == received(sin, "clicks") == expected
+    assert output.count("every event is accounted for") == 2
+
+    sin.run("systemctl stop posthouse")
+    site["edge-1"].run("echo late >> /var/spool/posthouse/clicks/2.log")
+    wait_until(lambda: "late" in received(fra, "clicks"), 60)
+    sin.run("systemctl start posthouse")
+    wait_until(lambda: "late" in received(sin, "clicks") and settled(), 60, step=0.5)
+    assert received(fra, "clicks") == received(sin, "clicks") == [*expected, "late"]
+
+
+def test_a_node_continues_where_lsd_has_stopped(site, recipe):
+    host, far = site["app-1"], site["far"]
+    far.write("lsd.toml", '[receiver]\nlsd = "0.0.0.0:3701"\ninsecure_plain = true\ndir = "/var/lib/posthouse/events"\n'
+                          '[[route]]\nname = "all"\nto = ["files"]\n')
+    far.run("posthouse config apply lsd.toml")
+    host.write("/srv/lsd/clicks/1.log", "sent\nnew\n")
+    inode = int(host.run("stat -c %i /srv/lsd/clicks/1.log"))
+    host.write("/var/lib/lsd/offsets.db", json.dumps([{"Ino": inode, "Off": len("sent\n"), "LastFileName": "/srv/lsd/clicks/1.log"}]))
+    host.write("/etc/lsd.conf", json.dumps({"client_config": {
+        "source_dir": "/srv/lsd", "offsets_db": "/var/lib/lsd/offsets.db", "routing": [{"receivers": [{"addr": "far:3701"}]}]}}))
+    steps = recipe("Replace LSD")
+    for _ in range(3):
+        steps.run_next(host)
+    assert wait_until(lambda: received(far, "clicks"), 60) == ["new"]
+
+
+def start_headquarters(site, gateway):
+    """Starts a Mosquitto with TLS, and returns the command that reads the messages of a session there."""
+    hq = site["hq"]
+    hq.run("posthouse pki init ca; posthouse pki issue ca hq --dns hq.example; touch users; mosquitto_passwd -b users gw-17 secret17")
+    hq.write("mosquitto.conf", "user root\npassword_file users\nlistener 8883\ncertfile ca/hq.crt\nkeyfile ca/hq.key\n")
+    hq.serve("mosquitto -c mosquitto.conf", 8883)
+    for folder in ("mosquitto", "posthouse"):
+        gateway.write(f"/etc/{folder}/hq-ca.crt", hq.run("cat ca/ca.crt"))
+    reader = "mosquitto_sub -h hq.example -p 8883 --cafile ca/ca.crt -u gw-17 -P secret17 -i reader -c -q 1 -t 'site1/#' -v"
+    hq.run(reader + " -E")
+    return lambda: hq.run(reader + " -C 1")
+
+
+def test_a_node_replaces_mosquitto_and_its_bridge(site, recipe):
+    gateway = site["gw-17"]
+    read = start_headquarters(site, gateway)
+    steps = recipe("Replace Mosquitto and its bridge")
+    gateway.write("/etc/mosquitto/mosquitto.conf", "listener 1883 127.0.0.1\nallow_anonymous true\n" + steps.blocks["conf"][0])
+    assert "hq.example:8883" in steps.run_next(gateway)
+    converted = gateway.run("cat posthouse.toml")
+    assert [line for line in steps.toml[0].splitlines() if line not in converted] == []
+    gateway.run("mosquitto_pub -t sensors/1 -m 21.5 -q 1")
+    assert read() == "site1/sensors/1 21.5\n"
+
+
+def test_a_node_sends_to_a_foreign_broker(site, recipe):
+    gateway = site["gw-17"]
+    read = start_headquarters(site, gateway)
+    steps = recipe("Send to a foreign broker")
+    gateway.write("posthouse.toml", steps.toml[0])
+    gateway.write("/etc/posthouse/hq.password", "secret17\n")
+    steps.run_next(gateway)
+    assert read() == "site1/sensors/1 21.5\n"
 
 
 def test_the_configurations_for_clouds_are_valid(program, tmp_path):
     cert, key = Authority(program, tmp_path / "pki").issue("aws")
     (tmp_path / "azure.token").write_text("token\n")
     (tmp_path / "azure.token").chmod(0o600)
-    for text in configurations("Send to AWS IoT or Azure"):
+    for text in Recipe("Send to AWS IoT or Azure").toml:
         text = text.replace("/etc/posthouse/aws.crt", str(cert)).replace("/etc/posthouse/aws.key", str(key))
         done = subprocess.run([program, "config", "check"], input=text.replace("/etc/posthouse", str(tmp_path)), capture_output=True, text=True)
         assert done.returncode == 0, done.stderr
 
 
-def test_bridge_two_nodes(net, program, tmp_path):
-    authority, link = Authority(program, tmp_path / "pki"), f"127.0.0.1:{net.ports.take()}"
+@pytest.mark.skipif(not shutil.which("clickhouse-server"), reason="clickhouse-server is not installed")
+def test_lines_arrive_in_clickhouse(site, recipe):
+    host = site["app-1"]
+    host.write("clickhouse.xml", clickhouse.CONFIG.format(folder=host.home, port=8123))
+    host.write("users.xml", clickhouse.USERS)
+    host.serve("clickhouse-server --config-file=clickhouse.xml", 8123)
+    steps = recipe("Send to an HTTP server")
+    host.write("posthouse.toml", steps.toml[0])
+    query = steps.scripts[0].splitlines()[-1]
+    steps.run_next(host)
+    wait_for_output(host, query, "2026-12-23 12:00:00\thello\n")
 
-    def node(name, text):
-        authority.issue(name)
-        for old, new in {"/var/": f"{net.folder}/{name}/", ":1883": f":{net.ports.take()}", "[::]:3706": link, "fra-1.example:3706": link,
-                         "tls/node.": f"tls/{name}.", "/etc/posthouse/tls": str(authority.folder)}.items():
-            text = text.replace(old, new)
-        net.nodes.append(Node(program, net.folder, name, tomllib.loads(text)))
-        return net.nodes[-1].start(60)
 
-    base, bridge = configurations("Edge to datacenter"), configurations("Bridge two nodes")
-    subscriber = mqtt.Client(node("fra-1", base[0] + bridge[1]).mqtt_port)
-    publisher = mqtt.Client(node("edge-17", base[1] + bridge[0]).mqtt_port)
-    subscriber.subscribe("+/hall", 1)
-    for topic in ("lights/hall", "sensors/hall"):
-        publisher.publish(topic, b"21", 1)
-    assert wait_until(subscriber.topics, 60) == ["sensors/hall"]
-    assert subscriber.payloads() == [b"21"]
-    publisher.close()
-    subscriber.close()
-    net.stop()
+def test_three_nodes_are_one_broker_and_keep_two_copies(site, recipe):
+    cores = [site[f"mq-{number}"] for number in (1, 2, 3)]
+    operator, fra = site["operator"], site["fra-1"]
+    broker = recipe("Three nodes as one broker")
+    operator.write("cluster.toml", broker.toml[0])
+    operator.write("password", "correct horse\n")
+    broker.run_next(operator)
+    login = "-h mqtt.example -p 8883 --cafile authority/ca.crt -u meter-17 -P 'correct horse' -t hall"
+    reach = "rm /etc/hosts; (cat $SITE/hosts; echo 10.0.0.{} mqtt.example) > /etc/hosts; "
+    for core in cores:
+        wait_for_output(core, "curl -s --unix-socket /run/posthouse/api.sock -w '%{http_code}' http://node/readyz", "200")
+        wait_for_output(core, "posthouse users list", "meter-17")
+    operator.run(reach.format(2) + f"mosquitto_pub {login} -m 21 -q 1 -r")
+    assert operator.run(reach.format(3) + f"mosquitto_sub {login} -C 1") == "21\n"
+
+    copies = recipe("Events that survive a core")
+    operator.write("cluster.toml", broker.toml[0] + copies.toml[0])
+    operator.write("fra-1.toml", Recipe("Edge to datacenter").toml[0] + copies.toml[1])
+    operator.run("ssh fra-1 posthouse pki request --dns fra-1.example | posthouse pki sign authority | ssh fra-1 posthouse pki install")
+    copies.run_next(operator)
+    assert wait_until(lambda: received(fra, "sensors"), 60) == ["21.5"]
+
+
+def test_a_client_logs_in_with_a_token(site, recipe):
+    broker = site["mq-1"]
+    steps = recipe("Tokens (JWT)", "access.md")
+    broker.write("jwt.toml", steps.toml[0])
+    steps.run_next(broker)
+    assert "230" in broker.run("posthouse retained show meters/meter-17/power")
+    assert broker.attempt("mosquitto_pub -u meter-17 -P a.b.c -t a -m 1").returncode != 0

@@ -144,6 +144,9 @@ class UnitRunner:
             print("\n".join(self.log().splitlines()[-5:]))
             return 0
         verb, unit = arguments
+        if verb == "stop" and unit == "posthouse.service":
+            self.stop()
+            return 0
         if verb == "stop":
             return self.stop_timer(unit.removesuffix(".timer"))
         assert unit == "posthouse.service", arguments

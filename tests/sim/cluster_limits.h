@@ -10,7 +10,7 @@ namespace ph::sim {
 
 struct Limit {
   const char* name;
-  const char* page;  // below appliance/service/
+  const char* page;  // of the manual, or below appliance/service/
   const char* words;
 };
 
@@ -18,7 +18,7 @@ struct Limit {
 using Excuse = const Limit*;
 
 namespace limit {
-inline constexpr Limit kNodeAway{"node away", "cluster/docs/README.md", "is unavailable while its node is away"};
+inline constexpr Limit kNodeAway{"node away", "docs/cluster.md", "is unavailable while its node is away"};
 inline constexpr Limit kDisk{"own disk", "broker/docs/durability.md", "meanwhile nothing is acknowledged"};
 inline constexpr Limit kNoQuorum{"no quorum or required replica", "replica/docs/README.md",
                                  "acknowledgements for durable sessions wait"};
@@ -46,10 +46,10 @@ inline constexpr Limit kMergedWill{"will of a merged session", "cluster/docs/mov
 inline constexpr Limit kClocks{"clocks", "cluster/docs/moves.md",
                                "the clocks of the nodes decide which session is the later one"};
 inline constexpr Limit kCrashInSplit{"crash with two sessions", "cluster/docs/moves.md", "A crash before the merge"};
-inline constexpr Limit kCutOff{"subscription during a fault", "cluster/docs/README.md",
+inline constexpr Limit kCutOff{"subscription during a fault", "docs/cluster.md",
                                "has only the subscriptions from before the cut"};
-inline constexpr Limit kDropped{"dropped for a memory session", "cluster/docs/README.md", "delivered, or counted"};
-inline constexpr Limit kUncounted{"counter lost in a crash", "cluster/docs/README.md",
+inline constexpr Limit kDropped{"dropped for a memory session", "docs/cluster.md", "delivered, or counted"};
+inline constexpr Limit kUncounted{"counter lost in a crash", "docs/cluster.md",
                                   "lost uncounted if the publisher's node dies"};
 inline constexpr Limit kStandInCounter{"counter of a stand-in", "replica/docs/failover.md",
                                        "if the successor crashes before"};
@@ -79,11 +79,11 @@ inline constexpr Limit kReturn{"return to the same node", "cluster/docs/moves.md
 inline constexpr Limit kNoFence{"no fence", "cluster/docs/moves.md", "is not up any more, so that C sends no fence"};
 inline constexpr Limit kDisconnect{"DISCONNECT not stored", "broker/docs/durability.md",
                                    "or that its will was published"};
-inline constexpr Limit kLaterConnect{"will after a later CONNECT", "cluster/docs/README.md",
+inline constexpr Limit kLaterConnect{"will after a later CONNECT", "docs/cluster.md",
                                      "A will is discarded if its client has connected again"};
 inline constexpr Limit kNewWill{"will not stored yet", "broker/docs/durability.md",
                                 "CONNACK does not wait for the will"};
-inline constexpr Limit kRetainedClocks{"clocks of retained messages", "cluster/docs/README.md",
+inline constexpr Limit kRetainedClocks{"clocks of retained messages", "docs/cluster.md",
                                        "The wall clocks decide between concurrent CONNECTs and retained messages"};
 }  // namespace limit
 

@@ -16,5 +16,6 @@ def test_each_limit_has_a_page_and_words():
 @pytest.mark.parametrize("name", LIMITS)
 def test_limit_is_documented_and_used(name):
     page, words = LIMITS[name]
-    assert words in " ".join((TREE / "appliance/service" / page).read_text().split())
+    folder = TREE if page.startswith("docs/") else TREE / "appliance/service"
+    assert words in " ".join((folder / page).read_text().split())
     assert any(re.search(rf"&limit::{name}\b", path.read_text()) for path in (TREE / "tests/sim").glob("cluster_*.cc"))

@@ -19,7 +19,7 @@
 
 namespace ph::spool {
 
-/// `route.spool.full`: handling of events above `bytes_max`, without those in flight.
+/// `route.spool.on_full`: handling of events above `bytes_max`, without those in flight.
 enum class Overflow : uint8_t { keep_all, drop_oldest, drop_newest };
 
 /// Other than keep_all, and a `keep`, are for targets that can be away: not for a source that is moved by

@@ -1,6 +1,6 @@
-// WaitingAges: measures how long events have waited in a log, for `route.spool.keep`. Uses the monotonic clock while
-// the node runs, so that a wrong or jumping wall clock drops no event, and events do not age while the node is off.
-// Owned by a LogSource.
+// WaitingAges: measures how long events have waited in a log, for `route.spool.expire_after`. Uses the monotonic clock
+// while the node runs, so that a wrong or jumping wall clock drops no event, and events do not age while the node is
+// off. Owned by a LogSource.
 //
 // It stores marks {sequence, time}: lower sequences had arrived by then. There is one mark for each kMarksPerKeep'th
 // part of `keep`, so an age is accurate to that part; events are rather kept too long. At most kMarksPerKeep + 2 marks.
