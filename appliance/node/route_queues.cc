@@ -105,6 +105,8 @@ Result<> RouteQueues::open_route(const settings::Route& route) {
   }
   PH_ASSIGN(queue.log, open_log(route.name, std::move(options)));
   queue.retention = std::make_unique<spool::LogRetention>(*queue.log, targets);
+  PH_ASSIGN(const auto lost, spool::find_lost_targets(ports_.files, ports_.store, directory_, route.name, targets));
+  for (const spool::Orphan& orphan : lost) queue.retention->keep(orphan.first, orphan.last);
   for (const auto& t : route.to) {
     spool::LogSourceOptions source{.route = route.name, .target = t.name(), .wants_far = wants_far(route)};
     // A target of this node is never away. While its disk is full, it stops intake.

@@ -1,6 +1,7 @@
 """The relay's spool under damage, and its tools."""
 import json
 import os
+import signal
 
 import pytest
 import readers
@@ -354,3 +355,42 @@ def test_commands_of_root_leave_files_that_the_node_can_open(open_net):
         assert "ermission" not in done.stderr, done
         assert [path for path in node.data.rglob("*") if path.stat().st_uid != 65534] == [], command
     node.start().stop()
+
+
+def test_the_events_of_a_target_that_a_reload_removes_wait_for_its_return(net):
+    fra, sin = net.receiver("fra"), net.receiver("sin")
+    relay = net.node("relay", receiver={"dir": None}, upstreams={"fra": [fra.link], "sin": [sin.link]},
+                     routes=[{"name": "all", "to": ["fra", "sin"], "spool": {"size_max": "1MiB"}}])
+    edge = net.edge("edge", [relay])
+    for node in (fra, relay, edge):
+        node.start()
+
+    def reload(tables):
+        relay.tables = tables
+        relay.write_config()
+        relay.process.send_signal(signal.SIGHUP)
+
+    def send(category, lines, delivered):
+        writers.append_lines(edge.source_dir / category / "1.log", category, 0, lines)
+        wait_until(lambda: relay.route("all", "fra")["delivered"] == delivered, 60, relay.status)
+
+    send("before", 3, 3)
+    both = relay.tables
+    reload({**both, "upstream": both["upstream"][:1], "route": [{**both["route"][0], "to": ["fra"]}]})
+    assert list(wait_until(lambda: orphaned(relay), 30, relay.status)) == ["spool all for sin"]
+    later = 8 * 2**20 // writers.LINE_BYTES
+    send("later", later, 3 + later)
+    wait_until(lambda: relay.spool_bytes() < 4 * 2**20, 30, "only the segments of the waiting events stay")
+    relay.restart()
+    assert list(orphaned(relay)) == ["spool all for sin"]
+
+    sin.start()
+    reload(both)
+    wait_until(lambda: len(relay.status()["routes"]) == 2 and not relay.status()["alarms"], 30, relay.status)
+    send("after", 1, 4 + later)
+    net.wait_drained()
+    readers.check_once([readers.lines(sin.events_dir, "before")], {"before": 3})
+    readers.check_once([readers.lines(sin.events_dir, "after")], {"after": 1})
+    assert not relay.status()["alarms"]
+    relay.balanced()
+    net.stop()

@@ -57,6 +57,10 @@ void LogRetention::apply() {
     own.emplace_back(0, *t.settled);
     unneeded = intersection(unneeded, own);
   }
+  for (const auto& [first, last] : kept_) {
+    below = std::min(below, first);
+    unneeded = intersection(unneeded, {{0, first}, {last, UINT64_MAX}});
+  }
   log_.release_below(below);
   for (const auto& [first, last] : unneeded)
     if (last > below) log_.release_range(std::max(first, below), last);

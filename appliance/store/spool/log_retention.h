@@ -24,6 +24,9 @@ class LogRetention {
   /// A live change of the route. A target that left holds nothing back any more; its cursor stays in the store.
   void set_targets(std::vector<std::string> targets);
 
+  /// Never releases the records [first, last), which wait for a target that the route no longer has.
+  void keep(uint64_t first, uint64_t last) { kept_.emplace_back(first, last); }
+
   /// `target` durably needs nothing below `settled`, nor of the ranges `skipped` above it.
   void reported(const std::string& target, uint64_t settled, std::vector<std::pair<uint64_t, uint64_t>> skipped);
   /// Returns for each target the ranges that it durably needs no more.
@@ -48,6 +51,7 @@ class LogRetention {
   void report_ahead(uint64_t first, uint64_t last);
   SegmentLog& log_;
   std::map<std::string, Target> targets_;
+  std::vector<std::pair<uint64_t, uint64_t>> kept_;
   Far on_far_;
   std::optional<uint64_t> far_;
 };

@@ -33,6 +33,8 @@ void count(const SpoolReport& report, uint64_t from, uint64_t to, Orphan& orphan
   if (report.segments.empty()) return;
   from = std::max({from, report.floor, report.segments.front().first});
   if (from >= to) return;
+  orphan.first = from;
+  orphan.last = to;
   orphan.records = to - from;
   for (const SegmentReport& s : report.segments) {
     if (s.last <= from || s.first >= to) continue;
@@ -120,6 +122,13 @@ Result<std::vector<Orphan>> find_orphans(port::Files& files, port::KeyedStore& s
       if (entry.kind == port::FileKind::directory && !targets.contains(entry.name)) PH_TRY(finder.whole(entry.name));
   }
   for (const auto& [route, configured] : targets) PH_TRY(finder.targets(route, configured));
+  return finder.finish();
+}
+
+Result<std::vector<Orphan>> find_lost_targets(port::Files& files, port::KeyedStore& store, const std::string& directory,
+                                              const std::string& route, const std::vector<std::string>& targets) {
+  Finder finder(files, store, directory);
+  PH_TRY(finder.targets(route, targets));
   return finder.finish();
 }
 
