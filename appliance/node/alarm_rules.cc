@@ -108,7 +108,9 @@ void AlarmRules::add_store_alarms(const MachineFacts& facts, std::vector<admin::
   // A group that waits for its store write reports the same fault once more.
   const bool told =
       std::ranges::any_of(assembly_.storage().reserves(), [](const auto& f) { return !f.second->room(); });
-  if (committer.trouble() && !store && !(told && no_space(*committer.trouble())))
+  // A refusal by a reserve has no error of the system. The reserve reports it, for as long as it lasts.
+  const auto of_reserve = [&](const Error& e) { return no_space(e) && (told || e.os_error == 0); };
+  if (committer.trouble() && !store && !of_reserve(*committer.trouble()))
     add(to, code_or_full(*committer.trouble(), "group_commit_failed"), "files", committer.trouble()->to_string());
   if (uint64_t n = assembly_.access().store().unreadable())
     add(to, "access_records_unreadable", "store",
@@ -118,8 +120,7 @@ void AlarmRules::add_store_alarms(const MachineFacts& facts, std::vector<admin::
   if (assembly_.storage().dead_letters().waiting())
     add(to, "dead_letters_wait", assembly_.settings()->node.data_dir + "/dead-letters",
         "the disk has no room for more dead letters, and their sources wait; drop some (posthouse dead-letter) "
-        "or "
-        "free space: they leave twice node.disk_reserve to events");
+        "or free space: they leave twice node.disk_reserve to events");
   for (const auto& [route, letters] : assembly_.storage().dead_letters().recent_letters())
     add(to, "dead_letters", "route " + route,
         "a target has refused events: " + counted(letters, "dead letter") +
@@ -247,7 +248,7 @@ void AlarmRules::add_route_alarms(std::vector<admin::Alarm>& to) const {
     if (known(target)) continue;
     const std::string cause = cause_of_stall(assembly_.events(), target);
     if (cause.empty() && lasting < kStalledAfter) continue;
-    add(to, "route_stalled", "route " + route + " to " + target,
+    add(to, "route_stalled", ("route " + route).append(" to ").append(target),
         "events wait, and none was delivered for " +
             (lasting < 1min ? std::to_string(lasting / 1s) + " s" : std::to_string(lasting / 1min) + " min") +
             (cause.empty() ? "" : ": " + cause));

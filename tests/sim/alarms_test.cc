@@ -46,6 +46,8 @@ class AlarmsSim : public testing::Test {
              .config = R"(
 [node]
 data_dir = "/data"
+[receiver]
+dir = "/events"
 [[upstream]]
 name = "dc"
 addresses = ["dc:3706"]

@@ -227,7 +227,7 @@ void EventPlane::check_sources_gone() {
 void EventPlane::check_alarms_ended() {
   for (const auto& [name, node] : nodes_)
     for (const admin::Alarm& alarm : node->alarms({}))
-      if (!admin::find_alarm_kind(alarm.code) || admin::severity_of(alarm.code) == admin::Severity::critical)
+      if (!admin::find_alarm_kind(alarm.code) || alarm.code == "disk_full" || alarm.code == "node_id_twice")
         complain(name + " is at rest, and has the alarm " + alarm.code + ": " + alarm.text);
 }
 

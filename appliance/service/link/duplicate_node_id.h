@@ -26,7 +26,7 @@ class DuplicateNodeIdDetector {
   static constexpr size_t kIncarnations = 4;
   static constexpr Duration kRemembered = std::chrono::minutes(2);  // after the last alternation
 
-  /// Records a HELLO. Returns true if another node with this id is active, for the first time in kRemembered.
+  /// Records a new connection. Returns true if another node with this id is active, for the first time in kRemembered.
   bool note(const NodeId& node, uint64_t incarnation, std::string who, Instant now) {
     if (nodes_.size() >= kNodesMax && !nodes_.contains(node)) forget_oldest();
     Heard& heard = nodes_[node];

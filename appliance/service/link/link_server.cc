@@ -368,11 +368,6 @@ class LinkServer::Session : public port::ConnectionHandler,
     target_ = link::target_hash(hello.target);
     ready_ = true;
     introduced_at_ = last_input_;
-    if (server_.duplicates_.note(hello.node, hello.incarnation, hello.name + " at " + peer(), last_input_))
-      log_error("node_id_twice", {{"node_id", hello.node.hex()},
-                                  {"node", hello.name},
-                                  {"peer", peer()},
-                                  {"effect", "two nodes with one id take turns: was a data_dir copied?"}});
     server_.introduced(*this);
     log_info("link_session_opened",
              {{"peer", peer()}, {"node", hello.name}, {"site", hello.site}, {"target", hello.target}});
@@ -393,6 +388,13 @@ class LinkServer::Session : public port::ConnectionHandler,
   /// then nothing more is read, so only one response is in memory.
   void on_resume(const link::Resume& resume) {
     if (resume.streams.size() > kResumeStreamsMax) return protocol_error("RESUME of too many streams at once");
+    // A HELLO can arrive late from a process that has ended. Only one that has read the answer sends RESUME.
+    if (!std::exchange(answered_, true) &&
+        server_.duplicates_.note(hello_.node, hello_.incarnation, hello_.name + " at " + peer(), last_input_))
+      log_error("node_id_twice", {{"node_id", hello_.node.hex()},
+                                  {"node", hello_.name},
+                                  {"peer", peer()},
+                                  {"effect", "two nodes with one id take turns: was a data_dir copied?"}});
     if (std::ranges::none_of(resume.streams, [this](const auto& s) { return writing(s.stream); }))
       return answer_resume(resume);
     resuming_ = true;
@@ -462,7 +464,8 @@ class LinkServer::Session : public port::ConnectionHandler,
   Instant last_input_;
   Instant introduced_at_{};
   bool ready_ = false;
-  bool brought_ = false;  // EVENTS
+  bool answered_ = false;  // our HELLO, with a RESUME
+  bool brought_ = false;   // EVENTS
   bool closing_ = false;
   bool detached_ = false;
   bool account_closed_ = false;

@@ -95,7 +95,7 @@ class SinkImpl final : public FilesSink {
   ChunkCounters chunk_counters_;  // copies, because the writers' counters change on the disk thread
   PlainCounters plain_counters_;
   std::string plain_trouble_;
-  std::string alarm_;
+  std::optional<Error> failure_;  // of the last group with lines
   std::unique_ptr<port::Timer> retry_timer_;
 
   // Disk thread.
@@ -289,9 +289,9 @@ bool SinkImpl::succeed(Group& group) {
   bool links_owed = chunk_writer_.committed();
   bool copies_owed = plain_writer_.committed();
   totals_.add({.chunks = chunk_writer_.counters().chunks - chunk_counters_.chunks});
-  if (group.bytes > 0 && !alarm_.empty()) {
+  if (group.bytes > 0 && failure_) {
     log_info("files_written_again", {{"directory", options_.dir}});
-    alarm_.clear();
+    failure_.reset();
   }
   for (Category* c : group.categories) {
     auto due = c->chunks.rotation_due();
@@ -310,8 +310,8 @@ void SinkImpl::fail_group(Group& group, const Error& error) {
     plain_writer_.failed();
   }
   if (group.bytes > 0) {
-    if (alarm_.empty()) log_error("files_not_written", {{"error", error.to_string()}});
-    alarm_ = error.to_string();
+    if (!failure_) log_error("files_not_written", {{"error", error.to_string()}});
+    failure_ = error;
   }
   for (Category* c : group.categories) {
     c->checked = false;
@@ -373,7 +373,10 @@ FilesSinkStats SinkImpl::stats() const {
   s.displaced = plain_counters_.displaced;
   s.maybe_duplicate = plain_counters_.maybe_duplicate;
   s.damaged_entries = categories_.damaged() + totals_.damaged() + plain_writer_.journal_damaged();
-  s.alarm = alarm_.empty() ? plain_trouble_ : alarm_;
+  // A refusal by the reserve has no error of the system, and ends without a further write.
+  const bool over = !failure_ || (failure_->code == port::file_errors::no_space && failure_->os_error == 0 &&
+                                  options_.reserve && options_.reserve->room());
+  s.alarm = over ? plain_trouble_ : failure_->to_string();
   return s;
 }
 
