@@ -33,6 +33,10 @@ def test_tokens_of_other_applications_are_refused(gateway):  # noqa: F811
             ({"aud": ["wiki", "mqtt"], "iss": "us"}, True), ({"aud": "wiki", "iss": "us"}, False), ({"iss": "us"}, False),
             ({"aud": "mqtt", "iss": "them"}, False), ({"aud": "mqtt"}, False), ({"aud": 5, "iss": "us"}, False)]):
         assert (login(node, signed(**claims), f"c{number}").connack.reason == 0) == accepted, claims
+    login(node, signed(aud="mqtt", iss="us", exp=1), "old")
+    login(node, token({"sub": "s"}, hs(b"other"), "HS256"), "forged")
+    for client, cause in {"c1": "aud lacks", "c3": "iss is not", "old": "it has expired", "forged": "no key"}.items():
+        node.wait_log(f'token_refused .* client_id={client} cause="{cause}')
 
 
 @pytest.fixture

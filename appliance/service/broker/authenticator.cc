@@ -5,6 +5,7 @@
 
 #include "base/hash.h"
 #include "service/broker/credentials.h"
+#include "service/broker/login_log.h"
 
 namespace ph::broker {
 
@@ -333,6 +334,7 @@ bool Authenticator::try_jwt(const AttemptPtr& attempt) {
   if (!login.password || !security::looks_like_jwt(*login.password)) return true;
   auto token = security::parse_jwt(*login.password, tokens_->claims);
   if (!token) {
+    log_refused_token(login.peer, login.client_id, "its algorithm or one of its claims is not supported");
     refuse(attempt, ReasonCode::bad_user_name_or_password);
     return false;
   }
@@ -353,12 +355,22 @@ bool Authenticator::try_jwt(const AttemptPtr& attempt) {
 }
 
 void Authenticator::finish_jwt(const AttemptPtr& attempt, security::Jwt token, uint64_t key) {
-  const bool right = token_keys_.contains(key) && tokens_->accepts(token.audiences, token.issuer);
   const auto at = [](int64_t seconds) { return from_unix_ms(seconds * 1000); };
   const WallTime now = loop_.wall_now();
-  const bool over = token.expires && at(*token.expires) <= now;
-  if (!right || over || (token.not_before && now < at(*token.not_before)))
+  std::string_view fault;
+  if (!token_keys_.contains(key))
+    fault = "no key of broker.jwt has signed it";
+  else if (!tokens_->accepts(token.audiences, token.issuer))
+    fault = tokens_->accepts(token.audiences, tokens_->issuer) ? "iss is not broker.jwt.issuer"
+                                                               : "aud lacks broker.jwt.audience";
+  else if (token.expires && at(*token.expires) <= now)
+    fault = "it has expired";
+  else if (token.not_before && now < at(*token.not_before))
+    fault = "it is not valid yet";
+  if (!fault.empty()) {
+    log_refused_token(attempt->login.peer, attempt->login.client_id, fault);
     return refuse(attempt, ReasonCode::bad_user_name_or_password);
+  }
   Verdict verdict;
   verdict.username = std::move(token.username);
   verdict.claims = std::move(token.rules);

@@ -20,6 +20,11 @@ inline void log_refused_login(const std::string& address, const std::string& cli
                              {"username", beginning(username, kLoggedTextMax)},
                              {"reason", reason}});
 }
+/// The client gets no cause, so the operator needs it here.
+inline void log_refused_token(const std::string& address, const std::string& client_id, std::string_view cause) {
+  log_info("token_refused",
+           {{"address", address}, {"client_id", beginning(client_id, kLoggedTextMax)}, {"cause", cause}});
+}
 inline void log_banned_client(const std::string& address, const std::string& client_id) {
   log_info("client_banned", {{"address", address}, {"client_id", beginning(client_id, kLoggedTextMax)}});
 }
