@@ -64,8 +64,10 @@ TEST(Agent, names_that_are_no_source_files_are_left_alone) {
   EXPECT_NE(reasons.find("longer than 200 bytes"), std::string::npos) << reasons;
   EXPECT_NE(reasons.find("nowhere.log: its category has no route"), std::string::npos) << reasons;
   EXPECT_EQ(b.agent->stats().staying_total, 5u);
-  ASSERT_EQ(b.agent->alarms().size(), 1u);
-  EXPECT_EQ(b.agent->alarms()[0].about, "/spool/link.log") << "a symbolic link";
+  std::vector<std::string> refused;
+  for (const AgentAlarm& alarm : b.agent->alarms()) refused.push_back(alarm.about);
+  EXPECT_EQ(refused, (std::vector<std::string>{"/spool/_big", "/spool/bad\tname", "/spool/link.log",
+                                               "/spool/" + std::string(201, 'n')}));
 }
 
 }  // namespace

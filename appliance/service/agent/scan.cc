@@ -319,7 +319,7 @@ void Scanner::create_fresh() {
 
 void Scanner::create(Fresh& f) {
   if (std::string_view fault = event::category_fault(f.source.category); !fault.empty())
-    return stays(f.directory, f.name, fault);
+    return refuse(f.directory, f.name, fault);
   auto opened = parts_.tree.directory(f.directory);
   if (!opened) return unreadable(f.directory, f.name, opened.error());
   auto around = (*opened)->stat();
@@ -519,7 +519,8 @@ void Scanner::unreadable(const std::string& directory, const std::string& name, 
   if (listed) unreadable_.emplace(std::move(path), error.detail);
 }
 
-/// Excludes a file or directory that could give a user access to foreign files, and raises an alarm.
+/// Excludes a file or directory that could give a user access to foreign files, or that has no valid category, and
+/// raises an alarm.
 void Scanner::refuse(const std::string& directory, const std::string& name, std::string_view reason) {
   stays(directory, name, reason);
   if (refused_.size() < kRefusedMax) refused_.try_emplace(parts_.path(directory, name), reason);
