@@ -44,7 +44,7 @@ constexpr AlarmKind kAlarmKinds[] = {
      "each seed."},
     {"cluster_partition", Severity::error,
      "Some nodes are unreachable or not yet in sync, so routes and retained messages may differ.",
-     "Restore the network between the nodes that `posthouse cluster status` names. The tables then merge by "
+     "Start the nodes that `posthouse cluster status` names, or restore the network to them. The tables then merge by "
      "themselves."},
     {"cluster_peer_down", Severity::error, "Another node of the cluster is down or unreachable.",
      "Start it, or open the ports 4370 and 5370 to it. If it will not return, run `posthouse cluster force-leave`."},
@@ -97,7 +97,7 @@ constexpr AlarmKind kAlarmKinds[] = {
      "Let the group posthouse-spool write to the directory. Outside /var/spool/posthouse, add it to ReadWritePaths of "
      "posthouse.service."},
     {"files_not_written", Severity::critical, "Received events cannot be written to receiver.dir. Their senders wait.",
-     "Check that the directory is mounted and writable for the node. The node continues by itself."},
+     "Check that the directory is mounted and writable for the node. The alarm ends with the next written event."},
     {"group_commit_failed", Severity::critical,
      "A file of events cannot be written or synced. The node acknowledges none of its events.",
      "Check the disk and the rights of the file that the alarm names. The node continues by itself."},
@@ -121,10 +121,10 @@ constexpr AlarmKind kAlarmKinds[] = {
     {"node_evacuating", Severity::warning, "The node sends its clients to other nodes, and accepts none.",
      "After the maintenance, run `posthouse rebalance stop`."},
     {"node_id_twice", Severity::critical,
-     "Two senders have the same node id, because a data directory or a disk was copied. They take each other's "
-     "connection.",
-     "Stop one of them. When its queues are empty, delete its node.data_dir, or run `posthouse reset state` on an "
-     "appliance."},
+     "Two senders of this receiver have the same node id, because a data directory or a disk was copied. They take "
+     "each other's connection.",
+     "Stop the producers of the copy, and wait until its `posthouse status` shows no waiting events. Then stop it and "
+     "delete its node.data_dir, or run `posthouse reset state` on an appliance."},
     {"node_unready", Severity::critical,
      "The node lacks the routes of another node, or cannot write its journal. It acknowledges no messages.",
      "Start the node that `posthouse cluster status` names, or remove it with `posthouse cluster force-leave`. For the "
@@ -164,8 +164,10 @@ constexpr AlarmKind kAlarmKinds[] = {
     {"source_orphaned", Severity::error, "Source files wait for a target that their route no longer has.",
      "Configure the target again, or delete the files that `posthouse status --verbose` lists."},
     {"source_refused", Severity::error,
-     "A source file is private, and does not belong to a producer. The agent does not read it.",
-     "If it has events, give it the group posthouse-spool or make it readable for all. Otherwise move it away."},
+     "The agent does not read an entry of agent.dir: it is private and belongs to no producer, is no regular file, or "
+     "its name is no valid category.",
+     "If it has events, give it the group posthouse-spool, replace the link by the file, or rename it. Otherwise move "
+     "it away."},
     {"spool_copy_damaged", Severity::error,
      "The copy of a failed node's spool is damaged. The events of the damaged part are lost.",
      "Check the disk. If the failed node returns with its disk, it sends these events. The next start ends this "
@@ -179,7 +181,8 @@ constexpr AlarmKind kAlarmKinds[] = {
      "A queue has reached route.spool.size_max. The route accepts no events, or its source files pile up.",
      "Restore the target that `posthouse status` shows as waiting, or raise route.spool.size_max."},
     {"spool_orphaned", Severity::error, "Acknowledged events wait for a route or target that is no longer configured.",
-     "Configure it again, or decide with `posthouse config apply --move-queued` or `--drop-queued`."},
+     "Configure it again, and reload. To remove it with its events, then run `posthouse config apply FILE "
+     "--move-queued ROUTE/TARGET=NEW` or `--drop-queued ROUTE/TARGET`."},
     {"spool_unreadable", Severity::error, "The disk returns read errors for a spool. Its events wait.",
      "Check the disk and its cable. If it stays unreadable, stop the node and run `posthouse spool repair "
      "--give-up-unreadable`."},
