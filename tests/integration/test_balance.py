@@ -52,6 +52,7 @@ def test_l3_one_of_three_receivers_is_killed_with_batches_in_flight(net, rng, fu
     fars = [net.receiver(f"far{n}") for n in range(3)]
     edge = net.edge("edge", fars, upstream={"resume_timeout": "1s"})
     net.start()
+    wait_ready(edge)  # otherwise two receivers can take all lines before the edge has connected to the third
     total = 600_000 if full else 60_000
     producer = writers.Producer(edge.source_dir / "clicks", total, 200_000, rng, 120)
     producer.start()
