@@ -331,7 +331,9 @@ TlsSession::Outcome TlsSession::handshake() {
   if (sent_finished_13 && mbed::is_certificate_error(code)) replace_alert_13(ssl(), secrets, code, unsent_);
   // Mbed TLS 2.28 only closes the connection. With an alert, a peer without TLS can report the cause.
   if (foreign_input_ && reached == Outcome::failed) unsent_.append({21, 3, 1, 0, 2, 2, 10});  // unexpected_message
-  const Outcome sent = transmit();
+  // The ticket of TLS 1.3 stays in unsent_ until the first write. If it went now, a client that sends its data and
+  // closes would reset the connection, and the data would be lost.
+  const Outcome sent = sent_finished_13 && reached == Outcome::ok ? Outcome::ok : transmit();
   if (sent != Outcome::ok && (reached == Outcome::ok || reached == Outcome::want_read)) return sent;
   if (reached == Outcome::ok) establish();
   return reached;
