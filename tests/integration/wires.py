@@ -1,5 +1,7 @@
 """Raw MQTT 3.1.1 and 5 over each of the four transports, with the same bytes, to send data that no correct client
 sends; mqtt_wire.py has the layers themselves."""
+import _ssl
+import ctypes
 import pathlib
 import socket
 import ssl
@@ -83,10 +85,15 @@ class Wire:
         return frame(data) if self.framed else data
 
     def send(self, data):
-        self.socket.sendall(self.encoded(data))
+        self.send_encoded(self.encoded(data))
 
     def send_encoded(self, data):
-        self.socket.sendall(data)
+        try:
+            self.socket.sendall(data)
+        except OSError:
+            # Python 3.13 leaves the error in OpenSSL's queue, and would raise it again for another connection.
+            ctypes.CDLL(getattr(_ssl, "__file__", None)).ERR_clear_error()
+            raise
 
     def _more(self):
         if self.closing:
