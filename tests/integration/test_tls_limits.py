@@ -45,7 +45,8 @@ def send_costly_chain(of):
     tls13_wire.send_tls12_hello(of)
     while tls13_wire.read_record(of)[0] != SERVER_HELLO_DONE:
         pass
-    chain = sized(b"".join(sized(costly_certificate(number)) for number in range(5)))
+    # Two signatures cost about nine times the limit. More would hold the only worker past the deadlines on a busy machine.
+    chain = sized(b"".join(sized(costly_certificate(number)) for number in range(3)))
     of.sendall(b"\x16\3\3" + text(tls13_wire.message(CERTIFICATE, chain)))
 
 
