@@ -22,7 +22,9 @@ def clock(tmp_path):
     class Clock:
         path = tmp_path / "time"
         environment = {"LD_PRELOAD": LIBRARY[0] if LIBRARY else "", "FAKETIME_TIMESTAMP_FILE": str(path),
-                       "FAKETIME_NO_CACHE": "1", "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
+                       "FAKETIME_NO_CACHE": "1", "FAKETIME_DONT_FAKE_MONOTONIC": "1",
+                       # With shared memory, Debian 13's libfaketime waits for its own semaphore if statx() meets a new time.
+                       "FAKETIME_DISABLE_SHM": "1"}
 
         def set(self, text):
             self.path.write_text(text)

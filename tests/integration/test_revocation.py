@@ -169,8 +169,9 @@ def test_old_suites_remain_only_at_compatible_listeners(net, tmp_path):
 
 def test_an_intermediate_certificate_in_the_authorities_completes_the_chain(net, tmp_path):
     key = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
-    openssl(tmp_path, f"req -x509 {key} -keyout root.key -out root.crt -subj /CN=root")
-    openssl(tmp_path, f"req -x509 {key} -keyout middle.key -out middle.crt -subj /CN=middle -CA root.crt -CAkey root.key")
+    signs = f"{key} -addext keyUsage=critical,keyCertSign"  # Python 3.13 refuses an authority without it
+    openssl(tmp_path, f"req -x509 {signs} -keyout root.key -out root.crt -subj /CN=root")
+    openssl(tmp_path, f"req -x509 {signs} -keyout middle.key -out middle.crt -subj /CN=middle -CA root.crt -CAkey root.key")
     openssl(tmp_path, f"req -x509 {key} -keyout leaf.key -out leaf.crt -subj /CN=leaf -CA middle.crt -CAkey middle.key "
                       "-addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:false")
     listener = {"bind": f"127.0.0.1:{net.ports.take()}", "tls": True, "client_certificate": "none", "ca": tmp_path / "middle.crt",

@@ -101,6 +101,7 @@ kill $!; wait $! || true
 """)
     assert "inet 192.0.2.10/24" in said and "inet6 2001:db8::10/64" in said and "mtu 1400" in said, said
     assert "default via 192.0.2.1 dev up0" in said, said
+    said = said.replace("Failed to get cgroup path, ignoring", "")  # systemd 257 in a namespace without cgroups
     assert "Unknown" not in said and "ignoring" not in said, said
 
 

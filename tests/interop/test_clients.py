@@ -45,7 +45,7 @@ class Client:
         self.acked, self.subscribed, self.connected = set(), set(), threading.Event()
         self.connack, self.is_cut = None, False
         args = {} if version == paho.MQTTv5 else {"clean_session": clean}
-        self.c = paho.Client(name, protocol=version, **args)
+        self.c = paho.Client(client_id=name, protocol=version, **args)
         self.version = version
         self.c.on_message = self._message
         self.c.on_connect = self._connect
