@@ -15,6 +15,7 @@ class LsdUpstream::Link : public port::ConnectionHandler {
   /// Fails the request if there was no response and no progress for request_timeout.
   void check_time(Instant now);
 
+  size_t address() const { return address_; }
   bool opening() const { return connection_ && !open_; }
   bool is_open() const { return connection_ && open_; }
   bool free() const { return is_open() && !flight_; }

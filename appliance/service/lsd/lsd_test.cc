@@ -574,6 +574,21 @@ TEST_F(LsdUpstreamTest, a_silent_receiver_loses_its_events_to_another) {
   EXPECT_EQ(source.maybe_duplicate, 1u);
 }
 
+TEST_F(LsdUpstreamTest, idle_receivers_get_requests_in_turn) {
+  Server one(network, kOne), two(network, kTwo);
+  start({kOne, kTwo});
+  settle();
+  source.hold_use = true;  // a new stream waits for the disk, so the upstream looks for a connection twice
+  for (uint64_t stream = 1; stream <= 10; ++stream) {
+    source.add(stream, "c" + std::to_string(stream), "a");
+    settle();
+    source.held.back()();
+    settle();
+  }
+  EXPECT_EQ(one.requests, 5u);
+  EXPECT_EQ(two.requests, 5u);
+}
+
 TEST_F(LsdUpstreamTest, unsolicited_bytes_are_an_error_and_a_closed_idle_connection_comes_back) {
   Server server(network, kOne);
   start({kOne});

@@ -232,7 +232,6 @@ LsdUpstream::Link* LsdUpstream::free_link() {
     best = free;
     least = share;
   }
-  ++next_address_;
   return best;
 }
 
@@ -266,6 +265,7 @@ void LsdUpstream::dispatch() {
       break;
     auto flight = load();
     if (!flight) continue;
+    next_address_ = link->address() + 1;
     link->send(std::move(flight));
   }
   open_links(waits);

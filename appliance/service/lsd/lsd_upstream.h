@@ -156,7 +156,7 @@ class LsdUpstream final : public UpstreamOutput {
   uint64_t held_bytes_ = 0;
   uint64_t held_events_ = 0;
   size_t next_source_ = 0;
-  size_t next_address_ = 0;
+  size_t next_address_ = 0;                // follows the address of the last request, and wins a tie
   bool marking_ = false, marked_ = false;  // the marker in the store: requests may be in flight
   bool pump_posted_ = false;
   bool stopped_ = true;
