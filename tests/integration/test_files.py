@@ -1,9 +1,11 @@
 """Producers' files, as programs and logrotate treat them: cases F1-F9."""
+import contextlib
 import os
 import re
 import shutil
 
 import link
+import plyvel
 import pytest
 import readers
 import writers
@@ -250,6 +252,11 @@ def test_f8_many_short_lives(net, full):
     assert sorted(received(far)) == sorted(b"line %d" % n for n in range(count))
     edge.restart()
     edge.stop()
+    # LevelDB frees the space of deleted records in its own time. The records that are left must not grow with the files.
+    with contextlib.closing(plyvel.DB(str(edge.data / "store"))) as store:
+        keys = list(store.iterator(include_value=False))
+        store.compact_range()
+    assert len(keys) < 20, f"{len(keys)} records are left: {keys[:20]}"
     stores = [path for path in edge.data.rglob("*") if path.is_file() and "spool" not in path.parts]
     journal = sum(path.stat().st_size for path in stores if "store.journal" in path.parts)
     size = sum(path.stat().st_size for path in stores) - journal
