@@ -250,6 +250,7 @@ def test_f8_many_short_lives(net, full):
 
     wait_until(lambda: not left(), 60, lambda: f"{len(left())} files left: {left()[:3]}")
     assert sorted(received(far)) == sorted(b"line %d" % n for n in range(count))
+    wait_until(lambda: edge.status()["agent"]["files"] == 0, 60, "the deletions are synced")
     edge.restart()
     edge.stop()
     # LevelDB frees the space of deleted records in its own time. The records that are left must not grow with the files.
