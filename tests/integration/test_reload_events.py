@@ -104,7 +104,9 @@ def test_events_flow_through_reloads(net, full):
 
 def test_a_reload_names_its_error_when_the_previous_settings_fail_too(net):
     edge = net.edge("edge", [net.receiver("far")], agent={"mode": None})
-    edge.start()
+    net.start()
+    writers.append_lines(edge.source_dir / "clicks/a.log", "a", 0, 1)
+    net.wait_drained()  # until its first delivery, the agent may still make its hidden directory
     (edge.source_dir / ".posthouse").rename(edge.source_dir / "foreign")  # now the directory is another program's
     edge.tables = changed(edge.tables, {"route": {"name": "other"}})
     edge.write_config()
