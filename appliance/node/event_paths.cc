@@ -49,6 +49,7 @@ Result<> EventPaths::open_files() {
   // The directory is made now, so that a failure is reported at the start and not with the first event.
   PH_TRY(ports_.files.make_directories(settings_.receiver->dir));
   chunk::FilesSinkOptions options = files_sink_options(settings_, ports_.machine);
+  options.consumers = &storage_.consumers();
   PH_ASSIGN(options.reserve, storage_.reserve_of(options.dir));
   PH_ASSIGN(files_,
             chunk::FilesSink::open(std::move(options), ports_.loop, ports_.files, ports_.store, storage_.committer()));

@@ -26,6 +26,8 @@ Result<std::unique_ptr<Storage>> Storage::open(const settings::Node& settings, c
       std::make_unique<dead_letter::DeadLetterFiles>(dir + "/dead-letters", ports.files, dead_letter::kFileBytes,
                                                      [reserve](uint64_t bytes) { return reserve->admit_spare(bytes); });
   PH_TRY(out->load_id(dir));
+  out->consumers_ = std::make_unique<chunk::Consumers>(ports.loop, *out->committer_);
+  PH_TRY(out->consumers_->load(ports.store));
   out->tables_ = std::make_unique<table::TableStore>(ports.loop, ports.disk, ports.store);
   PH_TRY(out->tables_->load());
   return out;

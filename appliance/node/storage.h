@@ -1,5 +1,5 @@
 // Storage: the parts that all others need first: the node id, the group commit, the reserve of each file system, the
-// regular tables, and the files of dead letters. It is destroyed last. Event plane's loop.
+// regular tables, the named consumers, and the files of dead letters. It is destroyed last. Event plane's loop.
 //
 // Store key n/id: the 16 bytes of the node id.
 #pragma once
@@ -13,6 +13,7 @@
 #include "core/settings/settings.h"
 #include "node/ports.h"
 #include "service/mirror/status.h"
+#include "store/chunk/consumers.h"
 #include "store/commit/committer.h"
 #include "store/commit/disk_reserve.h"
 #include "store/dead_letter/dead_letters.h"
@@ -30,6 +31,7 @@ class Storage {
   const NodeId& id() const { return id_; }
   commit::Committer& committer() const { return *committer_; }
   dead_letter::DeadLetterFiles& dead_letters() const { return *dead_letters_; }
+  chunk::Consumers& consumers() const { return *consumers_; }
   table::TableStore& tables() const { return *tables_; }
   /// Returns the reserve of the file system with the data directory.
   commit::DiskReserve& data_reserve() const { return *data_reserve_; }
@@ -59,6 +61,7 @@ class Storage {
   commit::DiskReserve* data_reserve_ = nullptr;
   std::unique_ptr<commit::Committer> committer_;
   std::unique_ptr<dead_letter::DeadLetterFiles> dead_letters_;
+  std::unique_ptr<chunk::Consumers> consumers_;
   std::unique_ptr<table::TableStore> tables_;
 };
 

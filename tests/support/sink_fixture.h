@@ -11,6 +11,7 @@
 
 #include "base/log.h"
 #include "store/chunk/chunk_name.h"
+#include "store/chunk/consumers.h"
 #include "store/chunk/files_sink.h"
 #include "store/chunk/unpacked.h"
 #include "support/manual_loop.h"
@@ -47,6 +48,7 @@ class SinkFixture {
   std::unique_ptr<test::ManualDisk> disk;
   std::unique_ptr<commit::Committer> committer;
   std::unique_ptr<commit::DiskReserve> reserve;
+  std::unique_ptr<Consumers> consumers;
   std::unique_ptr<FilesSink> sink;
   uint64_t disk_reserve = 0;  // 0: none
   std::string start_error;
@@ -59,7 +61,10 @@ class SinkFixture {
     committer = std::make_unique<commit::Committer>(*loop, *disk, store);
     if (disk_reserve > 0) reserve = std::make_unique<commit::DiskReserve>(*loop, files, options.dir, disk_reserve);
     options.reserve = reserve.get();
-    auto opened = FilesSink::open(options, *loop, files, store, *committer);
+    consumers = std::make_unique<Consumers>(*loop, *committer);
+    options.consumers = consumers.get();
+    const Result<> loaded = consumers->load(store);
+    auto opened = loaded ? FilesSink::open(options, *loop, files, store, *committer) : std::unexpected(loaded.error());
     start_error = opened ? "" : opened.error().to_string();
     if (opened) sink = std::move(*opened);
     if (opened) loop->run_posted();

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "base/ids.h"
@@ -35,11 +36,19 @@ struct Files {
   uint32_t categories_max = limits::kCategoriesMax;
   std::optional<Duration> retain_age;
   std::optional<Bytes> retain_size;
+  Bytes consumer_lag_max{uint64_t{1} << 30};
   std::optional<Bytes> quota;
   OnQuota on_quota = OnQuota::block;
   Timezone timezone = Timezone::local;
   std::vector<Category> categories;  // the first match applies; without a match: Category{}
   bool operator==(const Files&) const = default;
 };
+
+/// Returns the settings that apply to a category.
+const Category& options_of(const Files& files, std::string_view category);
+
+inline constexpr std::string_view kConsumerNameRule = "1 to 64 letters, digits, dots, hyphens and underscores";
+/// Returns whether a consumer, or its SSH keys, may have this name. The first character is a letter or digit.
+bool is_consumer_name(std::string_view name);
 
 }  // namespace ph::settings

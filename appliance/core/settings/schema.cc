@@ -193,7 +193,7 @@ const Table<Receiver>& receiver_table() {
                    "Time without events after which the deduplication state of a stream is deleted."),
           duration<Receiver, std::optional<Duration>>(
               "retain_age", &Receiver::retain_age, 1s, 3650 * kDay,
-              "Delete closed chunks that are older than this, even if no consumer has read them.")
+              "Delete closed chunks that are older than this, unless a named consumer needs them.")
               .like("\"7d\"")
               .formerly("keep"),
           size<Receiver, std::optional<Bytes>>(
@@ -202,6 +202,10 @@ const Table<Receiver>& receiver_table() {
               "are deleted.")
               .like("\"50GiB\"")
               .formerly("max"),
+          size<Receiver, Bytes>(
+              "consumer_lag_max", &Receiver::consumer_lag_max, 1_MiB, {kTiB.value * 1024},
+              "Size of the newest chunks of each category that stay in spite of retain_age and retain_size, for as "
+              "long as a named consumer has not confirmed them. Half of it raises an alarm."),
           size<Receiver, std::optional<Bytes>>(
               "quota", &Receiver::quota, 1_MiB, {kTiB.value * 1024},
               "Size of all categories together at which on_quota applies to all events.")

@@ -5,7 +5,6 @@
 
 #include "base/limits.h"
 #include "base/log.h"
-#include "base/mask.h"
 #include "codec/event/block.h"
 
 namespace ph::chunk {
@@ -18,11 +17,6 @@ constexpr Duration kRefusalShown = std::chrono::minutes(10);  // as an alarm, af
 constexpr std::string_view kUnread = "the store cannot read which of its lines are committed";
 constexpr std::string_view kFailed = "its files cannot be written, for the reason in the node's log";
 constexpr std::string_view kTooMany = "too many categories";
-
-const CategoryOptions& default_options() {
-  static const CategoryOptions options;
-  return options;
-}
 
 }  // namespace
 
@@ -46,14 +40,6 @@ Result<> Categories::load() {
   PH_TRY(outcome);
   for (const std::string& name : names) get(name);
   return old.empty() ? Result<>() : store_.write(old, false);
-}
-
-const CategoryOptions& Categories::options_of(std::string_view name) const {
-  for (const CategoryOptions& o : options_.categories)
-    if (o.match.empty() ||
-        std::any_of(o.match.begin(), o.match.end(), [&](const std::string& m) { return mask_matches(m, name); }))
-      return o;
-  return default_options();
 }
 
 /// Returns whether nothing is left of the category's files.

@@ -62,7 +62,7 @@ class Categories {
   uint64_t damaged() const { return damaged_; }
 
  private:
-  const CategoryOptions& options_of(std::string_view name) const;
+  const CategoryOptions& options_of(std::string_view name) const { return settings::options_of(options_, name); }
   void restore(Category& c);
   bool gone(const std::string& name) const;
   bool names_are_old(const CategoryEntry& entry) const;

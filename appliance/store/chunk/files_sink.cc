@@ -8,6 +8,7 @@
 #include "base/watchers.h"
 #include "store/chunk/categories.h"
 #include "store/chunk/chunk_writer.h"
+#include "store/chunk/consumers.h"
 #include "store/chunk/message_line.h"
 #include "store/chunk/plain_writer.h"
 #include "store/chunk/rotation_times.h"
@@ -267,7 +268,9 @@ void SinkImpl::finished(const Result<>& outcome) {
   for (size_t i = 0; i < group.categories.size(); ++i) {
     const uint64_t bytes = group.category_bytes[i];
     sizes_.written(*group.categories[i], bytes, outcome.has_value());
-    if (outcome && bytes > 0) group.categories[i]->setback.reset();
+    if (!outcome || bytes == 0) continue;
+    group.categories[i]->setback.reset();
+    if (options_.consumers) options_.consumers->grew(group.categories[i]->chunks.name);
   }
   check_displaced();
   chunk_counters_ = chunk_writer_.counters();

@@ -14,7 +14,7 @@
 // the last result plus the bytes appended since. It can be exceeded by one frame of lines, and by files of other
 // programs.
 //
-// Store keys: f/c/<category> (category_entry.h), f/journal (journal.h), f/totals (sink_totals.h).
+// Store keys: f/c/<category> (category_entry.h), f/journal (journal.h), f/totals (sink_totals.h), e/ (consumers.h).
 #pragma once
 
 #include <functional>
@@ -36,6 +36,8 @@
 
 namespace ph::chunk {
 
+class Consumers;
+
 using settings::FileMode;
 using settings::MessageFormat;
 using settings::OnQuota;
@@ -49,6 +51,7 @@ struct FilesSinkOptions : settings::Files {
   // files of a group that are synced separately; for more, the whole file system is synced
   size_t sync_each_max = 32;
   commit::DiskReserve* reserve = nullptr;  // of the directory's file system; no lines are written to its reserve
+  Consumers* consumers = nullptr;          // null: there are no named ones
 };
 
 struct FilesSinkStats {

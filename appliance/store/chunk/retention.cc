@@ -17,6 +17,17 @@ bool is_closed(const ChunkCategory& c, std::string_view file) {
   return name && c.recovered && c.linked && *name < c.linked;
 }
 
+/// Returns how many of the oldest closed chunks no consumer keeps. `bytes`: of all chunks, including the open one.
+size_t count_free(const std::vector<ClosedChunk>& closed, uint64_t bytes, const KeepRule& rule) {
+  size_t count = 0;
+  for (const ClosedChunk& chunk : closed) {
+    if (rule.needed && chunk.end() > *rule.needed && bytes <= rule.needed_max) break;
+    bytes -= chunk.bytes;
+    ++count;
+  }
+  return count;
+}
+
 }  // namespace
 
 void AgeClock::tick(Instant now, WallTime wall) {
@@ -49,9 +60,10 @@ Result<Holding> Retention::look(const ChunkCategory& c, const KeepRule& rule, co
     found.bytes += stat->size;
     if (!is_closed(c, e.name)) continue;
     found.closed_bytes += stat->size;
-    closed.push_back({e.name, stat->size, stat->modified_ns});
+    closed.push_back({e.name, stat->size, stat->modified_ns, *parse_file_name(c.name, e.name)});
   }
   std::ranges::sort(closed, {}, &ClosedChunk::file);
+  closed.resize(count_free(closed, found.bytes, rule));
   auto next = closed.begin();
   for (; next != closed.end() && found.expired.chunks + found.over_max.chunks < kRemovedPerLook; ++next) {
     const bool old = rule.keep && clock.age_of(next->modified_ns) > *rule.keep;
@@ -59,9 +71,12 @@ Result<Holding> Retention::look(const ChunkCategory& c, const KeepRule& rule, co
     if (!old && !much) break;
     if (!unlink(c, *next)) break;
     (old ? found.expired : found.over_max).add(next->bytes);
+    found.deleted.push_back(next->end());
     found.bytes -= next->bytes;
     found.closed_bytes -= next->bytes;
   }
+  found.closed_bytes = 0;
+  for (auto chunk = next; chunk != closed.end(); ++chunk) found.closed_bytes += chunk->bytes;
   const auto left = static_cast<size_t>(closed.end() - next);
   found.more = left > kOldestMax;
   found.oldest.assign(std::make_move_iterator(next),

@@ -1,6 +1,6 @@
-// Retention: deletes closed chunks by age and by size, the oldest first, even if no consumer has read them. It never
-// deletes the target of `_current` or a later chunk, so never the open one. Owned by the files sink; scans and removals
-// run on the disk thread in its flush(), a few categories with each group.
+// Retention: deletes closed chunks by age and by size, the oldest first. It never deletes the target of `_current` or a
+// later chunk, so never the open one, and keeps the chunks that a named consumer needs, up to a limit. Owned by the
+// files sink; scans and removals run on the disk thread in its flush(), a few categories with each group.
 //
 // The age of a chunk is the time since its last write. A clock that jumps ahead makes no file old: the jump is
 // subtracted for files that were written before it. Only jumps while this process runs are detected.
@@ -13,12 +13,15 @@
 
 #include "base/time.h"
 #include "store/chunk/chunk_writer.h"
+#include "store/chunk/position.h"
 
 namespace ph::chunk {
 
 struct KeepRule {
   std::optional<Duration> keep;
-  std::optional<uint64_t> max;  // bytes of closed chunks
+  std::optional<uint64_t> max;          // bytes of closed chunks
+  std::optional<Position> needed = {};  // of the slowest named consumer
+  uint64_t needed_max = 0;              // bytes of the newest chunks that stay for it
 };
 
 /// Determines the age of a file with a clock that may jump.
@@ -40,6 +43,9 @@ struct ClosedChunk {
   std::string file;
   uint64_t bytes = 0;
   int64_t modified_ns = 0;
+  ChunkName name = {};
+
+  Position end() const { return {name, bytes}; }
 };
 
 struct Removed {
@@ -55,11 +61,12 @@ struct Removed {
 /// Result of a scan.
 struct Holding {
   uint64_t bytes = 0;               // of all chunks that remain
-  uint64_t closed_bytes = 0;        // of those that are closed
-  std::vector<ClosedChunk> oldest;  // closed chunks, at most kOldestMax
-  bool more = false;                // there are further closed chunks
+  uint64_t closed_bytes = 0;        // of those that are closed, and do not stay for a consumer
+  std::vector<ClosedChunk> oldest;  // of these, at most kOldestMax
+  bool more = false;                // there are further ones
   Removed expired;
   Removed over_max;
+  std::vector<Position> deleted;  // ends of the deleted chunks
 };
 
 class Retention {

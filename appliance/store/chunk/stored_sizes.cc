@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/log.h"
+#include "store/chunk/consumers.h"
 
 namespace ph::chunk {
 namespace {
@@ -71,6 +72,7 @@ ScanWork StoredSizes::next_work() {
   work.ages = ages_;
   for (size_t n = 0; n < kScansPerGroup && !to_scan_.empty(); ++n) {
     work.scans.push_back({to_scan_.front()});
+    if (options_.consumers) work.scans.back().needed = options_.consumers->first_needed(to_scan_.front()->chunks.name);
     to_scan_.pop_front();
   }
   for (size_t n = 0; n < kRemovalsPerGroup && !to_remove_.empty(); ++n) {
@@ -82,20 +84,36 @@ ScanWork StoredSizes::next_work() {
 
 void StoredSizes::run(ScanWork& work) {
   for (ScanWork::Scan& s : work.scans) scan(s, work.ages);
-  for (const ScanWork::Removal& r : work.removals)
-    if (uint64_t bytes = retention_.remove(r.category->chunks, r.chunk)) work.over_max.add(bytes);
+  for (ScanWork::Removal& r : work.removals) {
+    r.done = retention_.remove(r.category->chunks, r.chunk) > 0;
+    if (r.done) work.over_max.add(r.chunk.bytes);
+  }
 }
 
 void StoredSizes::scan(ScanWork::Scan& scan, const AgeClock& ages) {
   const Category& c = *scan.category;
   KeepRule rule{c.options->retain_age ? c.options->retain_age : options_.retain_age};
   if (c.options->retain_size) rule.max = c.options->retain_size->value;
+  rule.needed = scan.needed;
+  rule.needed_max = options_.consumer_lag_max.value;
   if (c.has_chunks()) scan.found = retention_.look(c.chunks, rule, ages);
   if (!scan.found || c.options->mode != FileMode::plain) return;
   if (auto stat = files_.stat(c.plain.path()); stat && *stat) scan.found->bytes += (*stat)->size;
 }
 
+void StoredSizes::report_deleted(ScanWork& work) const {
+  const auto report = [this](const Category& c, const Position& end) {
+    if (options_.consumers) options_.consumers->chunk_deleted(c.chunks.name, end);
+  };
+  for (ScanWork::Scan& s : work.scans)
+    if (s.found)
+      for (const Position& end : std::exchange(s.found->deleted, {})) report(*s.category, end);
+  for (const ScanWork::Removal& r : work.removals)
+    if (r.done) report(*r.category, r.chunk.end());
+}
+
 void StoredSizes::finished(ScanWork& work, bool ran) {
+  report_deleted(work);
   for (ScanWork::Scan& s : work.scans) {
     Category& c = *s.category;
     if (!ran) {  // its group failed before it came to that

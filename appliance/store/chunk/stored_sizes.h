@@ -23,11 +23,13 @@ namespace ph::chunk {
 struct ScanWork {
   struct Scan {
     Category* category = nullptr;
+    std::optional<Position> needed = {};
     Result<Holding> found = {};
   };
   struct Removal {
     Category* category = nullptr;
     ClosedChunk chunk;
+    bool done = false;
   };
   std::vector<Scan> scans;
   std::vector<Removal> removals;
@@ -71,6 +73,7 @@ class StoredSizes {
  private:
   bool watched(const Category& c) const;
   void scan(ScanWork::Scan& scan, const AgeClock& ages);
+  void report_deleted(ScanWork& work) const;
   void end_round();
 
   const FilesSinkOptions& options_;

@@ -1,0 +1,146 @@
+#include "store/chunk/chunk_reader.h"
+
+#include <algorithm>
+
+namespace ph::chunk {
+namespace {
+
+constexpr size_t kReadBytesMin = 4096;
+
+/// Appends `size` bytes of the file. Errors: file.*, also if another program has truncated it.
+Result<> append_from(port::File& file, uint64_t offset, size_t size, std::string& to) {
+  const size_t before = to.size();
+  Result<size_t> got;
+  to.resize_and_overwrite(before + size, [&](char* bytes, size_t) {
+    got = file.read_at(offset, bytes + before, size);
+    return before + got.value_or(0);
+  });
+  if (!got) return std::unexpected(std::move(got).error());
+  return *got == size ? Result<>() : fail(port::file_errors::failed, "a chunk was truncated while it was read");
+}
+
+}  // namespace
+
+Result<LineBatch> ChunkReader::next(size_t bytes) {
+  PH_ASSIGN(const CommittedChunks chunks, CommittedChunks::open(place_));
+  if (!range_.follow && !last_) last_ = chunks.end();
+  LineBatch out;
+  for (size_t count = 0; count < kChunksOfBatchMax && !out.at_end; ++count) {
+    PH_ASSIGN(const auto chunk, next_chunk(chunks));
+    out.at_end = !chunk;
+    if (!chunk) break;
+    if (range_.since && chunk->written_at < *range_.since) {
+      move_to(chunk->end());
+      continue;
+    }
+    range_.since.reset();
+    if (out.lines.size() >= bytes) break;
+    PH_TRY(read_chunk(chunks, *chunk, bytes, out));
+    if (at_ < chunk->end()) break;
+  }
+  out.events = count_newlines(out.lines);
+  out.end = at_;
+  return out;
+}
+
+/// Returns the chunk of the position, if it has further bytes, or else the next one in the range.
+Result<std::optional<CommittedChunk>> ChunkReader::next_chunk(const CommittedChunks& chunks) {
+  if (last_ && at_ >= *last_) return std::nullopt;
+  PH_ASSIGN(auto chunk, chunks.first_from(at_.chunk));
+  if (chunk && chunk->end() <= at_) {
+    PH_ASSIGN(chunk, chunks.first_from(next_name(at_.chunk, 0)));
+  }
+  if (!chunk || (last_ && Position{chunk->name} >= *last_)) return std::nullopt;
+  if (range_.until && chunk->name != at_.chunk &&
+      chunk->written_at - std::chrono::ceil<std::chrono::milliseconds>(range_.chunk_interval) > *range_.until)
+    return std::nullopt;
+  if (last_ && chunk->name == last_->chunk) chunk->bytes = std::min(chunk->bytes, last_->offset);
+  return chunk;
+}
+
+Result<> ChunkReader::read_chunk(const CommittedChunks& chunks, const CommittedChunk& chunk, size_t bytes,
+                                 LineBatch& to) {
+  if (chunk.name != at_.chunk) move_to({chunk.name});
+  auto file = chunks.read(chunk);
+  if (!file && file.error().code == port::file_errors::not_found) return {};  // the next batch finds its successor
+  if (!file) return std::unexpected(std::move(file).error());
+  Result<> outcome = compression_of(chunk.file) == Compression::none ? copy_lines(**file, chunk.bytes, bytes, to.lines)
+                                                                     : inflate_lines(**file, chunk, bytes, to.lines);
+  if (outcome || outcome.error().code != errors::damaged) return outcome;
+  to.damaged.push_back(chunk.file);
+  move_to(chunk.end());
+  return {};
+}
+
+Result<> ChunkReader::copy_lines(port::File& file, uint64_t end, size_t bytes, std::string& to) {
+  const size_t before = to.size();
+  size_t step = std::max(bytes - before, kReadBytesMin);
+  for (uint64_t offset = at_.offset; offset < end; step *= 2) {
+    const size_t searched = to.size(), size = std::min<uint64_t>(step, end - offset);
+    PH_TRY(append_from(file, offset, size, to));
+    offset += size;
+    if (const size_t newline = ByteView(to).substr(searched).rfind('\n'); newline != ByteView::npos) {
+      to.resize(searched + newline + 1);
+      at_.offset += to.size() - before;
+      return {};
+    }
+    if (to.size() - before <= kLineMax) continue;
+    to.resize(before);
+    return fail(errors::damaged);
+  }
+  if (to.size() > before) to += '\n';  // a chunk of another program may lack the last one
+  at_.offset = end;
+  return {};
+}
+
+Result<> ChunkReader::inflate_lines(port::File& file, const CommittedChunk& chunk, size_t bytes, std::string& to) {
+  if (!inflation_) {
+    PH_ASSIGN(auto made, Decompressor::make(compression_of(chunk.file)));
+    inflation_ = Inflation{std::move(made), at_.offset, at_.inflated, {}};
+  }
+  Inflation& state = *inflation_;
+  std::string buffer;
+  ByteView input;
+  while (state.in_member || state.consumed < chunk.bytes) {
+    if (input.empty()) {
+      buffer.clear();
+      const uint64_t left = chunk.bytes - std::min(chunk.bytes, state.consumed);
+      PH_TRY(append_from(file, state.consumed, std::min<uint64_t>(left, Decompressor::kStepBytes), buffer));
+      input = buffer;
+    }
+    PH_ASSIGN(const Decompressor::Step step, state.decompressor->step(input, state.rest));
+    if (step.consumed + step.produced == 0 && !step.member_ended) return fail(errors::damaged);  // it ends too early
+    input.remove_prefix(step.consumed);
+    state.consumed += step.consumed;
+    state.in_member = !step.member_ended;
+    take_inflated(to, step.produced);
+    if (state.rest.size() > kLineMax) return fail(errors::damaged);
+    if (step.member_ended && state.rest.empty() && state.skip == 0) at_ = {chunk.name, state.consumed};
+    if (to.size() >= bytes) return {};
+  }
+  if (!state.rest.empty()) to.append(state.rest).push_back('\n');
+  move_to(chunk.end());
+  return {};
+}
+
+/// Moves the whole lines of the output to the batch.
+void ChunkReader::take_inflated(std::string& to, size_t produced) {
+  Inflation& state = *inflation_;
+  const size_t skipped = std::min<uint64_t>(state.skip, produced);
+  state.rest.erase(0, skipped);
+  state.skip -= skipped;
+  const size_t searched = state.rest.size() - (produced - skipped);
+  const size_t newline = ByteView(state.rest).substr(searched).rfind('\n');
+  if (newline == ByteView::npos) return;
+  const size_t size = searched + newline + 1;
+  to.append(state.rest, 0, size);
+  state.rest.erase(0, size);
+  at_.inflated += size;
+}
+
+void ChunkReader::move_to(const Position& position) {
+  at_ = position;
+  inflation_.reset();
+}
+
+}  // namespace ph::chunk

@@ -1,0 +1,195 @@
+// The reader beside the real sink.
+#include "store/chunk/chunk_reader.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include "support/sink_fixture.h"
+
+namespace ph::chunk {
+namespace {
+
+class ChunkReaderTest : public testing::TestWithParam<Compression> {
+ protected:
+  ChunkReaderTest() { use(f); }
+
+  void use(SinkFixture& fixture) const {
+    fixture.options.categories = {{.chunk_max = Bytes{200'000}, .compress = GetParam()}};
+    fixture.restart();
+  }
+  static CategoryPlace place_in(SinkFixture& fixture) {
+    return {fixture.files, fixture.store, fixture.options.dir, "c"};
+  }
+  static LineBatch read_to_end(ChunkReader& reader) {
+    LineBatch all;
+    while (!all.at_end) {
+      const LineBatch batch = reader.next(4096).value();
+      all.lines += batch.lines;
+      all.damaged.insert(all.damaged.end(), batch.damaged.begin(), batch.damaged.end());
+      all.end = batch.end;
+      all.at_end = batch.at_end;
+    }
+    return all;
+  }
+  LineBatch read(const ReadRange& range = {}) {
+    ChunkReader reader(place_in(f), range);
+    return read_to_end(reader);
+  }
+  std::string path_of(uint32_t counter) const {
+    return "/srv/events/c/" + to_file_name("c", {20260713, counter}, GetParam());
+  }
+  /// Writes a chunk at the present time, and waits until it is closed.
+  void write_closed(const std::string& lines) {
+    f.files.clock_ns = std::chrono::nanoseconds(f.loop->wall_now().time_since_epoch()).count();
+    ASSERT_EQ(f.write("c", lines), "ok");
+    f.advance(6s);
+  }
+
+  SinkFixture f;
+};
+
+std::string random_lines(Random& random, size_t count, size_t size_max) {
+  std::string out;
+  for (size_t i = 0; i < count; ++i) {
+    for (size_t n = random.next() % size_max; n > 0; --n) out += static_cast<char>('a' + random.next() % 4);
+    out += '\n';
+  }
+  return out;
+}
+
+TEST_P(ChunkReaderTest, a_new_reader_continues_at_each_position) {
+  Random random(3);
+  std::string written;
+  for (size_t group = 0; group < 12; ++group) {
+    const std::string lines = random_lines(random, group % 4 == 0 ? 900 : 3, group == 5 ? 150'000 : 300);
+    ASSERT_EQ(f.write("c", lines), "ok");
+    written += lines;
+    if (group % 5 == 4) f.advance(24h);
+  }
+  EXPECT_TRUE(read().lines == written);
+  std::string got;
+  size_t batches = 0;
+  for (LineBatch batch; !batch.at_end; ++batches) {
+    const Position before = batch.end;
+    batch = ChunkReader(place_in(f), {.after = before}).next(4096).value();
+    ASSERT_GT(batch.end, before);
+    ASSERT_TRUE(batch.lines.empty() || batch.lines.ends_with('\n'));
+    EXPECT_EQ(batch.events, count_newlines(batch.lines));
+    got += batch.lines;
+  }
+  EXPECT_TRUE(got == written);
+  EXPECT_GT(batches, 10u);
+}
+
+TEST_P(ChunkReaderTest, a_follower_gets_the_open_chunk_up_to_its_committed_size) {
+  ChunkReader follower(place_in(f), {.follow = true}), once(place_in(f), {});
+  EXPECT_EQ(read_to_end(follower).lines, "") << "the category has no directory yet";
+  ASSERT_EQ(f.write("c", "a\n"), "ok");
+  EXPECT_EQ(read_to_end(follower).lines, "a\n");
+  EXPECT_EQ(read_to_end(once).lines, "a\n");
+  f.store.fail_writes = true;
+  ASSERT_EQ(f.write("c", "b\n"), "waiting");
+  EXPECT_EQ(read_to_end(follower).lines, "") << "the file has the line, but a crash would remove it";
+  f.store.fail_writes = false;
+  f.advance(2s);
+  EXPECT_EQ(read_to_end(follower).lines, "b\n");
+  EXPECT_EQ(read_to_end(once).lines, "") << "a range without follow has ended";
+}
+
+TEST_P(ChunkReaderTest, a_consumer_gets_each_committed_line_once_over_power_cuts) {
+  for (uint64_t seed = 1; seed <= 60; ++seed) {
+    SinkFixture node(seed);
+    use(node);
+    Random random(seed);
+    std::string committed, got;
+    Position position;
+    const auto consume = [&] {
+      ChunkReader reader(place_in(node), {.after = position});
+      const LineBatch all = read_to_end(reader);
+      EXPECT_THAT(all.damaged, testing::IsEmpty());
+      got += all.lines;
+      position = all.end;
+    };
+    for (int life = 0; life < 4; ++life) {
+      node.crash_after(1 + random.next() % 25);
+      std::vector<std::string> groups;
+      const size_t first = node.batches();
+      try {
+        while (groups.size() < 5) {
+          node.write("c", groups.emplace_back(random_lines(random, 3, 40)));
+          node.advance(std::chrono::seconds(random.next() % 7));
+        }
+      } catch (const test::SimulatedCrash&) {
+      }
+      node.cut_power();
+      node.no_crash();
+      for (size_t i = 0; i < groups.size(); ++i)
+        if (node.is_stored(first + i)) committed += groups[i];
+      consume();  // before the recovery
+      ASSERT_TRUE(node.start());
+      consume();
+      ASSERT_EQ(got, committed) << "seed " << seed;
+    }
+  }
+}
+
+TEST_P(ChunkReaderTest, times_select_the_chunks_that_can_have_such_lines) {
+  std::vector<WallTime> times;
+  for (const char* line : {"a\n", "b\n", "c\n"}) {
+    times.push_back(f.loop->wall_now());
+    write_closed(line);
+    f.advance(1min);
+  }
+  const auto between = [&](WallTime since, WallTime until) {
+    return read({.since = since, .until = until, .chunk_interval = 5s}).lines;
+  };
+  EXPECT_EQ(between(times[1], times[1]), "b\n");
+  EXPECT_EQ(between(times[0] + 1ms, times[2] - 6s), "b\n");
+  EXPECT_EQ(between(times[0], times[2] - 5s), "a\nb\nc\n");
+  EXPECT_EQ(between(times[2] + 1ms, times[2] + 1h), "");
+}
+
+TEST_P(ChunkReaderTest, deleted_chunks_and_symbolic_links_are_passed_over) {
+  for (const char* line : {"a\n", "b\n", "c\n", "d\n"}) write_closed(line);
+  f.files.unlink(path_of(2)).value();
+  f.files.unlink(path_of(3)).value();
+  f.files.replace_symlink(path_of(1), path_of(3)).value();
+  EXPECT_EQ(read().lines, "a\nd\n");
+}
+
+TEST_P(ChunkReaderTest, a_chunk_without_its_end_does_not_stop_the_reader) {
+  for (const char* lines : {"a\n", "b\n", "c\n"}) write_closed(lines);
+  f.files.inode(path_of(2))->bytes.pop_back();
+  const LineBatch all = read();
+  EXPECT_THAT(all.lines, testing::AnyOf("a\nb\nc\n", "a\nc\n"));
+  EXPECT_EQ(all.damaged.size(), GetParam() == Compression::none ? 0u : 1u);
+}
+
+TEST_P(ChunkReaderTest, a_failed_read_is_an_error_and_no_damage) {
+  write_closed("a\n");
+  f.files.fault = [](test::FileOp op, const std::string& path) {
+    return op == test::FileOp::read ? std::optional(Error{port::file_errors::failed, path}) : std::nullopt;
+  };
+  EXPECT_EQ(ChunkReader(place_in(f), {}).next(4096).error().code, port::file_errors::failed);
+  f.files.fault = nullptr;
+  EXPECT_EQ(read().lines, "a\n");
+}
+
+INSTANTIATE_TEST_SUITE_P(Compressions, ChunkReaderTest, testing::ValuesIn(kCompressions));
+
+TEST(PositionText, reads_only_its_own_texts_and_keeps_their_order) {
+  const NodeId node = Random(1).node_id();
+  const PositionText texts(node, "clicks");
+  const Position early{{20261226, 2}, 0xF, 0x20}, late{{20261226, 2}, 0x10, 0};
+  for (const Position& position : {Position{}, early, late})
+    EXPECT_EQ(texts.read(texts.write(position)).value(), position);
+  const std::string text = texts.write(early);
+  EXPECT_LT(text, texts.write(late));
+  EXPECT_FALSE(PositionText(node, "views").read(text));
+  EXPECT_FALSE(PositionText(Random(2).node_id(), "clicks").read(text));
+  for (size_t size = 0; size < text.size(); ++size) EXPECT_FALSE(texts.read(text.substr(0, size))) << size;
+  EXPECT_FALSE(texts.read(text + "\n"));
+}
+
+}  // namespace
+}  // namespace ph::chunk

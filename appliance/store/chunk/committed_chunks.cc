@@ -1,0 +1,78 @@
+#include "store/chunk/committed_chunks.h"
+
+#include <algorithm>
+
+namespace ph::chunk {
+namespace {
+
+Result<std::unique_ptr<port::Directory>> open_category(const CategoryPlace& place) {
+  PH_ASSIGN(const auto root, place.files.open_directory(place.directory));
+  auto opened = root->open_directory(place.category);
+  if (!opened && opened.error().code == port::file_errors::not_found) return nullptr;
+  return opened;
+}
+
+}  // namespace
+
+/// Reads the link before the entry. With an entry that is older than the link, a closed chunk would seem to end early.
+Result<CommittedChunks> CommittedChunks::open(const CategoryPlace& place) {
+  CommittedChunks out;
+  out.category_ = place.category;
+  const std::string link = place.directory + "/" + place.category + "/" + current_link_name(place.category);
+  if (const auto target = place.files.read_symlink(link))
+    out.linked_ = parse_file_name(place.category, target->substr(target->rfind('/') + 1)).value_or(ChunkName{});
+  PH_ASSIGN(const auto value, place.store.get(category_key(place.category)));
+  if (value) {
+    auto entry = decode_entry(*value);
+    if (!entry && entry.error().code == errors::newer_version) return std::unexpected(std::move(entry).error());
+    if (entry && std::holds_alternative<ChunkEntry>(*entry)) out.stored_ = std::get<ChunkEntry>(std::move(*entry));
+  }
+  PH_ASSIGN(out.directory_, open_category(place));
+  return out;
+}
+
+Result<std::optional<CommittedChunk>> CommittedChunks::find(const std::string& file) const {
+  const auto name = parse_file_name(category_, file);
+  if (!directory_ || !name || !counts(*name)) return std::nullopt;
+  PH_ASSIGN(const auto stat, directory_->stat(file));
+  if (!stat || stat->kind != port::FileKind::regular) return std::nullopt;
+  CommittedChunk out{*name, file, stat->size, from_unix_ms(stat->modified_ns / 1'000'000), *name < linked_};
+  const auto limit = [&](const ChunkMark& mark) {
+    if (mark.name == *name && (!out.closed || mark.file == id_of(*stat))) out.bytes = std::min(out.bytes, mark.size);
+  };
+  limit(stored_.last);
+  std::ranges::for_each(stored_.abandoned, limit);
+  return out;
+}
+
+/// Names have few gaps, so the directory is read only at a new date or behind a removed chunk.
+Result<std::optional<CommittedChunk>> CommittedChunks::first_from(ChunkName name) const {
+  if (!directory_ || !counts(name)) return std::nullopt;
+  for (const Compression how : kCompressions) {
+    PH_ASSIGN(auto found, find(to_file_name(category_, name, how)));
+    if (found) return found;
+  }
+  PH_ASSIGN(const std::vector<std::string> files, files_from(name));
+  for (const std::string& file : files) {
+    PH_ASSIGN(auto found, find(file));
+    if (found) return found;
+  }
+  return std::nullopt;
+}
+
+Result<std::vector<std::string>> CommittedChunks::files_from(ChunkName name) const {
+  std::vector<std::string> out;
+  if (!directory_) return out;
+  PH_ASSIGN(auto entries, directory_->list());
+  for (port::DirectoryEntry& entry : entries)
+    if (const auto own = parse_file_name(category_, entry.name); own && *own >= name && counts(*own))
+      out.push_back(std::move(entry.name));
+  std::ranges::sort(out);
+  return out;
+}
+
+Position CommittedChunks::end() const {
+  return std::max(Position{linked_}, Position{stored_.last.name, stored_.last.size});
+}
+
+}  // namespace ph::chunk
