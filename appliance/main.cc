@@ -13,6 +13,7 @@
 #include "cli/clients.h"
 #include "cli/cluster.h"
 #include "cli/config.h"
+#include "cli/events.h"
 #include "cli/help.h"
 #include "cli/helper.h"
 #include "cli/image.h"
@@ -53,6 +54,7 @@ int main(int argc, char** argv) {
   cli::add_pki_verbs(app, code);
   cli::add_backup_verbs(app, code);
   cli::add_support_verb(app, code);
+  cli::add_events_verbs(app, code);
   cli::add_spool_verbs(app, code);
   cli::add_route_verbs(app, code);
   cli::add_system_verbs(app, code);

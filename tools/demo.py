@@ -281,6 +281,7 @@ In a second terminal:
 
   an event by file       echo hello >> {shown(edge / 'in/clicks')}/$(date +%Y%m%d%H%M).log
     comes out in         {shown(far / 'events/clicks')}/clicks-{time.strftime('%Y-%m-%d')}_NNNNNN
+    as a consumer        {shown(PROGRAM)} events read clicks --consumer demo --follow -c {shown(far / 'posthouse.toml')}
   an event by MQTT       mosquitto_pub -p 18830 -t sensors/room1 -m 21.5 -q 1
     comes out in         {shown(far / 'events/sensors')}/   and at   mosquitto_sub -p 18832 -t 'sensors/#' -v
   let the queue grow     {dev} demo stop relay        and drain    {dev} demo start relay

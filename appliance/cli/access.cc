@@ -38,7 +38,7 @@ struct AccessOptions : NodeOptions {
   bool password_from_input = false, superuser = false;
   uint32_t iterations = security::kIterationsDefault;
   std::string permission, action = "all", user, client, address, id;
-  std::vector<std::string> topics;
+  std::vector<std::string> topics, categories;
   std::string as, who, reason, until, duration;
 };
 using SharedOptions = std::shared_ptr<AccessOptions>;
@@ -302,7 +302,8 @@ void add_ban_verbs(CLI::App& app, const SharedOptions& o, int& code) {
 int add_api_key(const AccessOptions& o) {
   int code = kDone;
   const auto answer = ask_node(
-      o, {"POST", std::string(admin::kApiKeysPath), admin::api_key_json(o.name, o.permission, o.reason)}, code);
+      o, {"POST", std::string(admin::kApiKeysPath), admin::api_key_json(o.name, o.permission, o.reason, o.categories)},
+      code);
   return answer ? print_done(o, *answer, admin::api_secret(*answer)) : code;
 }
 
@@ -312,9 +313,11 @@ void add_api_key_verbs(CLI::App& app, const SharedOptions& o, int& code) {
   verb(*keys, o, "list", "list all keys, without their secrets", code,
        [](const AccessOptions& x) { return list(x, admin::kApiKeysPath, admin::api_keys_text); });
   auto* add = verb(*keys, o, "add", "add a key and print its secret, which is not shown again", code, add_api_key);
-  add->add_option("--role", o->permission, "administrator or viewer")
-      ->check(CLI::IsMember({"administrator", "viewer"}))
+  add->add_option("--role", o->permission, "administrator, viewer or consumer")
+      ->check(CLI::IsMember({"administrator", "viewer", "consumer"}))
       ->default_str("viewer");
+  add->add_option("--category", o->categories, "mask of categories that a consumer may read; may be repeated")
+      ->allow_extra_args(false);
   add->add_option("--reason", o->reason, "free text, shown in `api-keys list`");
   const auto remove = [](const AccessOptions& x) {
     return change(x, "DELETE", std::string(admin::kApiKeysPath) + "/" + http::percent_encode(x.name), {},

@@ -12,7 +12,7 @@ namespace {
 constexpr std::pair<std::string_view, std::string_view> kVerbsByTask[] = {
     {"Set up a node", "run config pki migrate version"},
     {"Watch a node", "status top alarms log support"},
-    {"Follow events", "selftest route tap audit upstream dead-letter spool"},
+    {"Follow events", "events selftest route tap audit upstream dead-letter spool"},
     {"Work with MQTT", "publish subscribe clients subscriptions topics retained trace"},
     {"Control access", "users acl ban accounts api-keys"},
     {"Operate a cluster", "cluster rebalance"},

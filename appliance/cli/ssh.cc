@@ -7,6 +7,7 @@
 #include <array>
 #include <cerrno>
 #include <cstdlib>
+#include <span>
 #include <string_view>
 
 #include "cli/cli.h"
@@ -16,54 +17,37 @@ namespace ph::cli {
 namespace {
 
 constexpr const char* kMark = "POSTHOUSE_SSH";
+constexpr const char* kConsumerName = "POSTHOUSE_SSH_CONSUMER";
+constexpr const char* kConsumerSocket = "POSTHOUSE_SSH_SOCKET";
 constexpr ErrorCode kSshFailed{"ssh.failed"};
 
 /// Verbs that are available over SSH; a new one is not, until it is added here. A verb of a group is "GROUP VERB"; a
 /// group without an entry of this kind has all its verbs. The others of `spool` open the store of a stopped node, which
 /// administrators may not read.
-constexpr std::string_view kVerbs[] = {"accounts",
-                                       "acl",
-                                       "alarms",
-                                       "api-keys",
-                                       "audit",
-                                       "backup",
-                                       "ban",
-                                       "clients",
-                                       "cluster",
-                                       "config",
-                                       "console",
-                                       "dead-letter",
-                                       "image",
-                                       "log",
-                                       "pki",
-                                       "pki install",
-                                       "pki request",
-                                       "pki show",
-                                       "publish",
-                                       "rebalance",
-                                       "reset",
-                                       "restore",
-                                       "retained",
-                                       "route",
-                                       "selftest",
-                                       "spool",
-                                       "spool dead-letter",
-                                       "status",
-                                       "subscribe",
-                                       "subscriptions",
-                                       "support",
-                                       "system",
-                                       "system add-key",
-                                       "system show",
-                                       "system recovery-key",
-                                       "system reboot",
-                                       "system poweroff",
-                                       "tap",
-                                       "top",
-                                       "topics",
-                                       "trace",
-                                       "upstream",
-                                       "users"};
+constexpr std::string_view kVerbs[] = {"accounts",      "acl",
+                                       "alarms",        "api-keys",
+                                       "audit",         "backup",
+                                       "ban",           "clients",
+                                       "cluster",       "config",
+                                       "console",       "dead-letter",
+                                       "events",        "image",
+                                       "log",           "pki",
+                                       "pki install",   "pki request",
+                                       "pki show",      "publish",
+                                       "rebalance",     "reset",
+                                       "restore",       "retained",
+                                       "route",         "selftest",
+                                       "spool",         "spool dead-letter",
+                                       "status",        "subscribe",
+                                       "subscriptions", "support",
+                                       "system",        "system add-key",
+                                       "system show",   "system recovery-key",
+                                       "system reboot", "system poweroff",
+                                       "tap",           "top",
+                                       "topics",        "trace",
+                                       "upstream",      "users"};
+constexpr std::string_view kConsumerVerbs[] = {"events",          "events chunks", "events confirm", "events consumers",
+                                               "events download", "events forget", "events read"};
 constexpr std::array<std::string_view, 3> kOptionsRefused = {"--config", "--socket", "--boot"};
 /// Names of arguments that are files or directories of the gateway.
 constexpr std::array<std::string_view, 3> kFileArguments = {"FILE", "DIR", "LSD_CONF"};
@@ -74,9 +58,11 @@ bool contains(const List& list, std::string_view item) {
 }
 
 bool is_available(const std::string& group, const std::string& verb) {
-  if (group.empty()) return contains(kVerbs, verb) || verb == "version";
-  const bool some_only = std::ranges::any_of(kVerbs, [&](std::string_view v) { return v.starts_with(group + " "); });
-  return !some_only || contains(kVerbs, group + " " + verb);
+  using Verbs = std::span<const std::string_view>;
+  const Verbs verbs = ssh_consumer() ? Verbs(kConsumerVerbs) : Verbs(kVerbs);
+  if (group.empty()) return contains(verbs, verb) || verb == "version";
+  const bool some_only = std::ranges::any_of(verbs, [&](std::string_view v) { return v.starts_with(group + " "); });
+  return !some_only || contains(verbs, group + " " + verb);
 }
 
 std::string no_file(const std::string& value) {
@@ -106,11 +92,16 @@ void restrict_verbs(CLI::App& app, const std::string& group) {
 }
 
 /// Runs this program with the words of the client's command. Returns only on failure.
-int run_words(std::vector<std::string> words) {
+int run_words(std::vector<std::string> words, const SshConsumer& consumer) {
   if (!words.empty() && words.front() == "posthouse") words.erase(words.begin());
+  if (words.empty() && !consumer.name.empty()) words = {"events", "--help"};
   if (words.empty()) words = {"console"};
   words.insert(words.begin(), "posthouse");
   std::vector<std::string> environment = {std::string(kMark) + "=1", "PATH=/usr/sbin:/usr/bin:/sbin:/bin"};
+  if (!consumer.name.empty()) {
+    environment.push_back(std::string(kConsumerName) + "=" + consumer.name);
+    environment.push_back(std::string(kConsumerSocket) + "=" + consumer.socket);
+  }
   for (const char* name : {"TERM", "LANG", "SSH_CONNECTION"})
     if (const char* value = std::getenv(name)) environment.push_back(std::string(name) + "=" + value);
   const auto pointers = [](std::vector<std::string>& from) {
@@ -128,15 +119,28 @@ int run_words(std::vector<std::string> words) {
 void add_ssh_verb(CLI::App& app, int& code) {
   CLI::App* ssh = app.add_subcommand("ssh", "run the command of an SSH client; forced command of sshd");
   ssh->group("");
-  ssh->callback([&code] {
+  const auto consumer = std::make_shared<SshConsumer>();
+  ssh->add_option("--consumer", consumer->name, "name of the [[system.consumer]] with the key");
+  ssh->add_option("--socket", consumer->socket, "socket of the node for consumers");
+  ssh->callback([consumer, &code] {
     const char* command = std::getenv("SSH_ORIGINAL_COMMAND");
     const auto words = host::split_words(command ? command : "");
-    code = words ? run_words(*words) : report_error(kInvalid, words.error());
+    code = words ? run_words(*words, *consumer) : report_error(kInvalid, words.error());
   });
 }
 
+bool over_ssh() {
+  return std::getenv(kMark) != nullptr;
+}
+
+std::optional<SshConsumer> ssh_consumer() {
+  const char* const name = std::getenv(kConsumerName);
+  const char* const socket = std::getenv(kConsumerSocket);
+  return name && socket ? std::optional(SshConsumer{name, socket}) : std::nullopt;
+}
+
 void restrict_to_ssh(CLI::App& app) {
-  if (std::getenv(kMark)) restrict_verbs(app, {});
+  if (over_ssh()) restrict_verbs(app, {});
 }
 
 }  // namespace ph::cli

@@ -1,6 +1,9 @@
-// `posthouse ssh`: the forced command of administrators over SSH. They get the verbs of the command line,
-// but no shell, no file of the gateway and no other configuration or socket.
+// `posthouse ssh`: the forced command of SSH keys. Administrators get the verbs of the command line, and consumers
+// those that read events, but no shell, no file of the gateway and no other configuration or socket.
 #pragma once
+
+#include <optional>
+#include <string>
 
 namespace CLI {
 class App;  // NOLINT(readability-identifier-naming): the library's name
@@ -10,7 +13,17 @@ namespace ph::cli {
 
 void add_ssh_verb(CLI::App& app, int& code);
 
-/// Removes the verbs and options that administrators may not use from the command line, if `posthouse ssh` started this
+/// Returns whether `posthouse ssh` started this process.
+bool over_ssh();
+
+struct SshConsumer {
+  std::string name;  // of its [[system.consumer]]
+  std::string socket;
+};
+/// Returns nullopt unless the key of a consumer started this process.
+std::optional<SshConsumer> ssh_consumer();
+
+/// Removes the verbs and options that the SSH client may not use from the command line, if `posthouse ssh` started this
 /// process. Call it after all verbs are defined.
 void restrict_to_ssh(CLI::App& app);
 

@@ -79,6 +79,8 @@ Result<> Api::open(const TlsContexts& tls) {
                                               [this] { return parts_.assembly.storage().tables().shared(); });
   backup_->add_routes(routes_);
   add_network_routes();
+  consumers_ = std::make_unique<ConsumerApi>(parts_.ports, parts_.assembly, routes_);
+  PH_TRY(serve_consumers(in_use()));
   PH_ASSIGN(socket_, serve_socket(in_use().api.socket));
   PH_ASSIGN(network_, serve_network(in_use().api, tls));
   return {};
@@ -102,6 +104,7 @@ Monitor::OfApi Api::for_monitor() {
     std::vector<const http::Server*> out;
     for (const http::Server* server : {socket_.get(), network_.get()})
       if (server) out.push_back(server);
+    if (consumers_->server()) out.push_back(consumers_->server());
     return out;
   };
   const auto sample = [this] {
@@ -188,7 +191,8 @@ Result<std::unique_ptr<http::Server>> Api::serve_network(const settings::Api& ap
       parts_.ports.loop, routes_, std::bind_front(&Dashboard::identify, dashboard_.get()),
       http::ServerOptions{.requests_a_second = kNetworkRequestRate,
                           .fields = dashboard::security_fields(),
-                          .screen = std::bind_front(&Dashboard::screen, dashboard_.get())});
+                          .screen = std::bind_front(&Dashboard::screen, dashboard_.get()),
+                          .still_permitted = std::bind_front(&Dashboard::still_permitted, dashboard_.get())});
   PH_TRY(out->listen(parts_.ports.network, at, std::move(options)));
   log_info("api_listening", {{"address", out->local().to_string()}, {"tls", api.tls.value_or(false)}});
   return out;

@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "daemon/consumer_api.h"
 #include "daemon/dashboard.h"
 #include "daemon/monitor.h"
 #include "daemon/probes.h"
@@ -47,6 +48,7 @@ class Api {
   /// again, with `tls_before`.
   Result<> move_listener(const settings::Api& from, const settings::Api& to, const TlsContexts& tls_before,
                          const TlsContexts& tls);
+  Result<> serve_consumers(const settings::Settings& settings) { return consumers_->serve(settings); }
   void set_log_level(LogLevel level) { probes_->set_log_level(level); }
 
  private:
@@ -67,6 +69,7 @@ class Api {
   std::unique_ptr<admin::ApiForwarder> forwarder_;
   std::unique_ptr<admin::ClusterApi> cluster_api_;
   std::unique_ptr<admin::Rebalancer> rebalancer_;  // null: the node is in no cluster
+  std::unique_ptr<ConsumerApi> consumers_;
   std::unique_ptr<http::Server> socket_;
   std::unique_ptr<http::Server> network_;  // null: `api.bind` is not set
 };

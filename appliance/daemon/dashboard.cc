@@ -77,11 +77,6 @@ void add_appliance_versions(const update::Machine& machine, dashboard::MachineVi
 
 }  // namespace
 
-bool Dashboard::LazyJobs::run(const std::string& source, port::Task job, port::Loop& loop, port::Task done) {
-  if (!pool_) pool_.emplace(1, waiting_max_);
-  return pool_->run(source, std::move(job), loop, std::move(done));
-}
-
 Dashboard::Dashboard(Parts parts)
     : parts_(std::move(parts)),
       login_(in_use().node.name, parts_.ports.loop, parts_.ports.crypto, hashes_, parts_.assembly.storage().tables()),
@@ -129,8 +124,9 @@ void Dashboard::identify(const http::Request& request, const port::Peer& peer, s
 }
 
 bool Dashboard::still_permitted(const http::Exchange& exchange) {
-  if (exchange.peer().user || login_.account(exchange)) return true;
-  return parts_.assembly.access().api_login().identify(exchange.request(), exchange.peer()).role != http::Role::anyone;
+  if (exchange.peer().user) return true;
+  if (const auto account = login_.account(exchange)) return account->role >= exchange.caller().role;
+  return parts_.assembly.access().api_login().identify(exchange.request(), exchange.peer()).includes(exchange.caller());
 }
 
 // --- data

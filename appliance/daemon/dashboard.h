@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "io/job_pool.h"
+#include "daemon/lazy_jobs.h"
 #include "node/assembly.h"
 #include "service/dashboard/details_api.h"
 #include "service/dashboard/links.h"
@@ -35,22 +35,11 @@ class Dashboard {
   // For http::Server:
   std::optional<http::Response> screen(const http::Request& request, const port::Peer& peer, const http::Route& route);
   void identify(const http::Request& request, const port::Peer& peer, std::function<void(http::Caller)> done);
+  bool still_permitted(const http::Exchange& exchange);
 
  private:
-  /// One thread, which starts with the first job, because most nodes never need it.
-  class LazyJobs final : public port::JobPool {
-   public:
-    explicit LazyJobs(size_t waiting_max) : waiting_max_(waiting_max) {}
-    bool run(const std::string& source, port::Task job, port::Loop& loop, port::Task done) override;
-
-   private:
-    const size_t waiting_max_;
-    std::optional<io::IoJobPool> pool_;
-  };
-
   const settings::Settings& in_use() const { return *parts_.assembly.settings(); }
   port::ClientInspector* inspector() const;
-  bool still_permitted(const http::Exchange& exchange);
   dashboard::Overview::Parts overview_parts();
   void summarize(std::function<void(std::string)> done);
   dashboard::MachineView machine() const;

@@ -157,6 +157,7 @@ Result<> Daemon::reload(settings::Settings fresh, std::string queue_decisions) {
   if (next->api.socket != settings_->api.socket) {
     PH_ASSIGN(api, api_->serve_socket(next->api.socket));
   }
+  PH_TRY(api_->serve_consumers(*next));
   const bool had_broker = assembly_->broker() != nullptr;
   if (node::needs_broker(*next) && worker_loops_.empty()) open_broker_ports();
   if (auto applied = apply(next, std::move(material), used); !applied) {

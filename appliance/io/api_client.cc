@@ -98,8 +98,10 @@ class ApiCall {
   std::optional<Result<http::Response>> outcome_;
 };
 
-Result<http::Response> send_to_api(const std::string& socket_path, http::Request request, Duration timeout,
-                                   ApiCall::OnPart on_part) {
+}  // namespace
+
+Result<http::Response> ask_api(const std::string& socket_path, http::Request request, Duration timeout,
+                               std::function<void(ByteView part)> on_part) {
   std::error_code failed;
   const std::string path = std::filesystem::absolute(socket_path, failed).string();
   if (path.empty()) return fail(api_errors::failed, "the path of the socket is empty");
@@ -110,16 +112,10 @@ Result<http::Response> send_to_api(const std::string& socket_path, http::Request
   return ApiCall(socket_path, *descriptor, std::move(on_part)).run(http::to_text(request, "localhost"), timeout);
 }
 
-}  // namespace
-
-Result<http::Response> ask_api(const std::string& socket_path, http::Request request, Duration timeout) {
-  return send_to_api(socket_path, std::move(request), timeout, {});
-}
-
 Result<http::Response> stream_api(const std::string& socket_path, http::Request request,
                                   const std::function<void(std::string_view line)>& on_line) {
   std::string rest;
-  return send_to_api(socket_path, std::move(request), kApiTimeout, [&](ByteView part) {
+  return ask_api(socket_path, std::move(request), kApiTimeout, [&](ByteView part) {
     rest += part;
     size_t begin = 0;
     for (size_t end = rest.find('\n'); end != rest.npos; end = rest.find('\n', begin)) {

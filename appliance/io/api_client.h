@@ -22,7 +22,9 @@ inline constexpr ErrorCode failed{"http.failed"};
 }  // namespace api_errors
 
 /// Sends a request and waits for the response, at most `timeout` in all. Any response is a result, whatever its status.
-Result<http::Response> ask_api(const std::string& socket_path, http::Request request, Duration timeout = kApiTimeout);
+/// With `on_part`, the body of a response with status 200 goes there as it arrives, and only its head has the timeout.
+Result<http::Response> ask_api(const std::string& socket_path, http::Request request, Duration timeout = kApiTimeout,
+                               std::function<void(ByteView part)> on_part = {});
 
 /// Sends a request, and passes each line of the response as it arrives, until the node ends the response. The timeout
 /// applies to its head. A status other than 200 returns the response with its body.

@@ -5,6 +5,7 @@
 
 #include "base/counted.h"
 #include "service/admin/access_api.h"
+#include "service/admin/text_table.h"
 
 namespace ph::node {
 namespace {
@@ -49,6 +50,22 @@ void add_expiring(std::vector<admin::Alarm>& to, const MachineFacts::Expiring& o
     add(to, "certificate_expires", one.file, when + "; issue a new certificate and reload the node");
 }
 
+void add_consumer_alarms(std::vector<admin::Alarm>& to, const chunk::Consumers& consumers, const settings::Files& files,
+                         WallTime now) {
+  constexpr auto kLossShown = std::chrono::hours(1);
+  for (const auto& [category, named] : consumers.all())
+    for (const auto& [name, consumer] : named) {
+      const std::string about = ("consumer " + name).append(" of ").append(category);
+      if (consumer.lag.bytes > files.consumer_lag_max.value / 2)
+        add(to, "consumer_lagging", about,
+            admin::human_bytes(consumer.lag.bytes) + " are not confirmed; retention keeps at most " +
+                admin::human_bytes(files.consumer_lag_max.value));
+      if (consumer.missed_bytes > 0 && now - consumer.missed_at < kLossShown)
+        add(to, "consumer_missed_events", about,
+            "retention has deleted " + admin::human_bytes(consumer.missed_bytes) + " of unconfirmed events in all");
+    }
+}
+
 }  // namespace
 
 std::optional<std::vector<admin::Alarm>> AlarmRules::check(const MachineFacts& facts) {
@@ -56,6 +73,8 @@ std::optional<std::vector<admin::Alarm>> AlarmRules::check(const MachineFacts& f
   std::vector<admin::Alarm> to;
   add_store_alarms(facts, to);
   add_spool_alarms(to);
+  if (const auto& receiver = assembly_.settings()->receiver; receiver && !receiver->dir.empty())
+    add_consumer_alarms(to, assembly_.storage().consumers(), *receiver, loop_.wall_now());
   add_protocol_alarms(to);
   add_route_alarms(to);
   add_broker_alarms(facts, to);

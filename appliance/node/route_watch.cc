@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "service/consumers/replay_api.h"
+
 namespace ph::node {
 namespace {
 
@@ -34,17 +36,22 @@ std::vector<admin::RouteRow> RouteWatch::rows() const {
         more.in = more.delivered = c.events;
         add_counters(sums[{route, "files"}], more);
       }
-  std::map<std::pair<std::string, std::string>, uint64_t> retried;
-  for (const RetryQueue& q : assembly_.events().queues().retries())
-    if (const uint64_t in = q.source->counters().in; in > 0)
-      retried[{q.route, q.target}] =
-          in - std::min(in, mirror::events_taken(ports_.store, q.route, q.target).value_or(0));
+  std::map<std::pair<std::string, std::string>, uint64_t> retried, replayed;
+  for (const RetryQueue& q : assembly_.events().queues().retries()) {
+    const uint64_t in = q.source->counters().in;
+    if (in == 0) continue;
+    const uint64_t again = std::min(in, consumers::events_replayed(ports_.store, *q.log).value_or(0));
+    const uint64_t taken = mirror::events_taken(ports_.store, q.route, q.target).value_or(0);
+    replayed[{q.route, q.target}] = again;
+    retried[{q.route, q.target}] = in - std::min(in, again + taken);
+  }
   for (const settings::Route& r : assembly_.events().settings().routes)
     for (const auto& t : r.to)
       if (auto it = sums.find({r.name, t.name()}); it != sums.end()) {
         auto watch = watches_.find(it->first);
         out.push_back({r.name, t.name(), it->second,
                        watch == watches_.end() ? std::nullopt : watch->second.drain.seconds(), retried[it->first]});
+        out.back().replayed = replayed[it->first];
       }
   for (const RetryQueue& q : assembly_.events().queues().received())
     out.push_back({q.route, q.target, q.source->counters(), std::nullopt});

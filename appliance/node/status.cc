@@ -4,6 +4,7 @@
 #include <map>
 
 #include "core/session/session.h"
+#include "service/admin/consumer_rows.h"
 
 namespace ph::node {
 namespace {
@@ -103,7 +104,12 @@ void fill_services(const Assembly& assembly, admin::Status& s) {
     s.receiver.emplace();
     for (const auto& input : receiver->inputs()) admin::append(*s.receiver, input->metrics());
   }
-  if (const chunk::FilesSink* files = events.files()) admin::append(s.files.emplace(), files->stats());
+  if (const chunk::FilesSink* files = events.files()) {
+    chunk::Consumers& consumers = assembly.storage().consumers();
+    s.files = admin::FilesRow{{}, admin::consumer_rows(consumers, assembly.storage().id(), s.now)};
+    admin::append(s.files->numbers, files->stats());
+    admin::append(s.files->numbers, consumers.counters());
+  }
   const BrokerPlane* const plane = assembly.broker();
   if (!plane) return;
   admin::append(s.mqtt.emplace(), plane->broker().stats());

@@ -270,10 +270,12 @@ def test_the_api_document_describes_what_the_handlers_do(served):
     assert served.api.ask("POST", USERS, {"user_id": "ops", "password": "secret"})[0] == 201
     (served.events_dir / "clicks").mkdir()
     (served.events_dir / "clicks/clicks-2026-11-30_000001").write_text("line\n")
+    (served.events_dir / "clicks/clicks_current").symlink_to("clicks-2026-11-30_000002")
+    assert served.api.ask("PUT", "/api/v5/events/clicks/consumers/billing", {"position": "end"})[0] == 200
     document = served.api.get("/api-docs")
     assert document["openapi"].startswith("3.1")
     variables = {"clientid": "c1", "name": "ops", "node": "gw", "topic": "t", "id": "tcp:plain", "category": "clicks",
-                 "revision": "0"}
+                 "revision": "0", "chunk": "clicks-2026-11-30_000001", "consumer": "billing"}
     stranger = Api(served.api_port)
     checked = 0
     for path, operations in document["paths"].items():

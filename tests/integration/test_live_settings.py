@@ -120,7 +120,7 @@ class Everything:
             routes=[{"name": "up", "topics": ["up/#"], "to": ["far"]}, {"name": "all", "to": ["files", "other"]}],
             listener=[{"name": "plain", "bind": f"127.0.0.1:{self.port()}"}],
             tls={"ca": authority.ca, "cert": cert, "key": key, "crl": authority.crl},
-            system={"interface": [{"name": "eth0"}]},
+            system={"interface": [{"name": "eth0"}], "consumer": [{"name": "billing", "keys": [], "categories": ["clicks"]}]},
             broker={
                 "rewrite": [{"from": "old/+", "to": "new/{1}"}], "auto_subscribe": [{"filter": "inbox/%c"}],
                 "authn": {"password_file": folder / "users"}, "authz": {}, "jwt": {"secret_file": folder / "jwt.secret"},

@@ -67,6 +67,21 @@ def test_each_recipe_has_a_test():
     assert len(titles) >= 10 and [title for title in titles if f'ecipe("{title}")' not in source] == []
 
 
+def test_consumers_read_confirm_and_use_a_key(site, recipe):
+    page, dc = recipe(None, "consumers.md"), site["dc"]
+    dc.write("posthouse.toml", f"""
+        api = {{ bind = "127.0.0.1:18083" }}
+        agent = {{ dir = "/var/spool/posthouse" }}
+        receiver = {{ dir = "/var/lib/posthouse/events" }}
+        route = [{{ name = "all", to = ["files"] }}]
+        {page.toml[0]}""")
+    dc.run("posthouse config apply posthouse.toml; echo hello > /var/spool/posthouse/clicks.log")
+    wait_for_output(dc, "posthouse events read clicks", "hello")
+    assert [page.run_next(dc) for _ in range(2)] == ["hello\n"] * 2
+    assert "billing" in page.run_next(dc) and dc.run("cat clicks.log") == "hello\n"
+    assert page.run_next(dc) == "hello\n" * 2
+
+
 def test_an_edge_sends_lines_and_messages_to_a_datacenter(site, recipe):
     fra, edge = site["fra-1"], site["edge-17"]
     lines = recipe("Edge to datacenter")

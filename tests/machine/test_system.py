@@ -70,3 +70,34 @@ def test_the_daemon_is_confined(admin):
     shown = admin.machine.run("systemd-analyze security --no-pager posthouse.service | tail -n 1")
     assert float(shown.split(":")[1].split()[0]) <= 2.0, shown
     assert admin.machine.run("systemctl --failed --no-legend --plain") == ""
+
+
+def test_the_key_of_a_consumer_reads_only_its_categories(admin, tmp_path):
+    key = create_key(tmp_path / "billing")
+    stores = BASE + """
+        [receiver]
+        dir = "/var/lib/posthouse/events"
+        [[route]]
+        name = "clicks"
+        topics = ["clicks/#"]
+        category = "clicks"
+        to = ["files"]
+        [[route]]
+        name = "rest"
+        to = ["files"]
+        """
+
+    def ssh(*words, user="consumer"):
+        changed = {admin.key: key, "admin@127.0.0.1": f"{user}@127.0.0.1"}
+        command = [changed.get(word, word) for word in admin.arguments(*words, options=["-S", "none"])]
+        return subprocess.run(command, capture_output=True, text=True, timeout=60)
+
+    public = key.with_suffix(".pub").read_text().strip()
+    apply(admin, stores + f'[[system.consumer]]\nname = "billing"\nkeys = ["{public}"]\ncategories = ["clicks"]\n')
+    assert admin.run("publish", "clicks/1", "hello").returncode == 0
+    admin.machine.wait(lambda: ssh("events", "read", "clicks").stdout == "hello\n", "the event", admin.machine.seconds() + 20)
+    assert ssh("posthouse", "events", "confirm", "clicks", "--consumer", "job", "end").returncode == 0
+    assert [ssh("events", "read", "other").returncode, ssh("status").returncode, ssh("version", user="admin").returncode] == [1, 2, 255]
+    apply(admin, stores)
+    assert ssh("version").returncode == 255
+    apply(admin, BASE)

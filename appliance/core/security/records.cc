@@ -8,6 +8,7 @@ namespace {
 constexpr uint8_t kVersion = 1;
 constexpr uint8_t kSuperuser = 1;
 constexpr uint8_t kDisabledKey = 0x80;
+constexpr uint8_t kViewer = 1, kAdministrator = 2, kConsumer = 4;
 enum WhoBits : uint8_t { kUsername = 1, kClientId = 2, kAddress = 4 };
 
 Result<> check_version(Reader& in) {
@@ -149,11 +150,17 @@ Result<Ban> decode_ban(std::string_view key, ByteView bytes) {
 std::string encode(const ApiKey& key) {
   std::string out;
   put_fixed<uint8_t>(out, kVersion);
-  put_fixed<uint8_t>(out, static_cast<uint8_t>(key.role) | (key.enabled ? 0 : kDisabledKey));
+  const uint8_t role = key.role == ApiRole::administrator ? kAdministrator
+                       : key.role == ApiRole::viewer      ? kViewer
+                                                          : kConsumer;
+  put_fixed<uint8_t>(out, role | (key.enabled ? 0 : kDisabledKey));
   put_sized(out, key.digest);
   put_sized(out, key.description);
   put_varint(out, static_cast<uint64_t>(to_unix_ms(key.created_at)));
   put_varint(out, key.expires_at ? static_cast<uint64_t>(to_unix_ms(*key.expires_at)) + 1 : 0);
+  if (role != kConsumer) return out;
+  put_varint(out, key.categories.size());
+  for (const std::string& mask : key.categories) put_sized(out, mask);
   return out;
 }
 
@@ -168,10 +175,12 @@ Result<ApiKey> decode_api_key(ByteView bytes) {
   out.description = in.sized();
   out.created_at = from_unix_ms(static_cast<int64_t>(in.varint()));
   const uint64_t end = in.varint();
+  const uint64_t categories = role == kConsumer ? in.varint() : 0;
+  if (categories > kApiKeyCategoriesMax) return fail(errors::malformed);
+  for (uint64_t i = 0; i < categories; ++i) out.categories.emplace_back(in.sized());
   if (!in.ok() || !in.at_end() || out.digest.empty()) return fail(errors::malformed);
-  if (role < static_cast<uint8_t>(ApiRole::viewer) || role > static_cast<uint8_t>(ApiRole::administrator))
-    return fail(errors::malformed);
-  out.role = static_cast<ApiRole>(role);
+  if (role != kViewer && role != kAdministrator && role != kConsumer) return fail(errors::malformed);
+  out.role = role == kAdministrator ? ApiRole::administrator : role == kViewer ? ApiRole::viewer : ApiRole::consumer;
   if (end) out.expires_at = from_unix_ms(static_cast<int64_t>(end - 1));
   return out;
 }

@@ -1,4 +1,4 @@
-// The keys of [system] and [[system.interface]].
+// The keys of [system], [[system.interface]] and [[system.consumer]].
 #include "core/settings/system.h"
 
 #include "core/settings/key.h"
@@ -48,7 +48,7 @@ const Table<System>& system_table() {
               "a recovery key. Only the configuration that the first start imports has an effect, and the one that a "
               "start after `posthouse reset all` imports. It needs an image that was built with --secure-boot."),
       },
-      {"interface"});
+      {"interface", "consumer"});
   return table;
 }
 
@@ -93,20 +93,42 @@ const Table<Interface>& interface_table() {
   return table;
 }
 
+const Table<ConsumerKeys>& consumer_keys_table() {
+  static const Table<ConsumerKeys> table(
+      "system.consumer", true,
+      "SSH keys that log in as the user `consumer`. They may read the events of their categories, and nothing else. "
+      "On other machines than the appliance, the node gives these rights to the local user of that name.",
+      {
+          text("name", &ConsumerKeys::name,
+               "Name of these keys. Named consumers belong to the name that uses them first.")
+              .like("\"billing\"")
+              .needed(),
+          texts("keys", &ConsumerKeys::keys, "Public SSH keys; one line each, without options.")
+              .like("[\"ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIB8eHRwbGhkYFxYVFBMSERAPDg0MCwoJCAcGBQQDAgEA billing\"]")
+              .needed(),
+          texts("categories", &ConsumerKeys::categories, "Masks of the categories that they may read.")
+              .like("[\"clicks\", \"payments_*\"]")
+              .needed(),
+      });
+  return table;
+}
+
 }  // namespace
 
 std::vector<TableInfo> system_tables() {
-  return {system_table().info(), interface_table().info()};
+  return {system_table().info(), interface_table().info(), consumer_keys_table().info()};
 }
 
 void write_system(const System& from, std::string& out) {
   system_table().write(from, out);
   interface_table().write(from.interfaces, out);
+  consumer_keys_table().write(from.consumers, out);
 }
 
 void read_system(const Value& table, System& into, Diagnostics& out) {
   system_table().read(table, into, out);
   read_rows(table, "interface", interface_table(), into.interfaces, out);
+  read_rows(table, "consumer", consumer_keys_table(), into.consumers, out);
 }
 
 }  // namespace ph::settings

@@ -39,6 +39,20 @@ struct Interface {
   const std::string& id() const { return name.empty() ? mac : name; }
 };
 
+/// SSH keys that may read events, and nothing else.
+struct ConsumerKeys {
+  std::string name;
+  std::vector<std::string> keys;
+  std::vector<std::string> categories;  // masks
+};
+
+inline constexpr const char* kConsumerUser = "consumer";  // of the machine; these keys log in as this user
+inline constexpr std::string_view kConsumerField = "Posthouse-Consumer";  // of a request: ConsumerKeys::name
+/// Returns the socket at which a node admits that user.
+inline std::string consumer_socket(const std::string& data_dir) {
+  return data_dir + "/consumer.sock";
+}
+
 enum class DiskEncryption : uint8_t { none, tpm2 };
 
 struct System {
@@ -50,6 +64,7 @@ struct System {
   std::vector<std::string> ca_certificates;  // PEM
   DiskEncryption encrypt = DiskEncryption::none;
   std::vector<Interface> interfaces;
+  std::vector<ConsumerKeys> consumers;
 };
 
 std::vector<TableInfo> system_tables();

@@ -5,10 +5,12 @@
 #include <map>
 #include <set>
 
+#include "codec/event/block.h"
 #include "core/security/address.h"
 #include "core/security/base64.h"
 #include "core/settings/address.h"
 #include "core/settings/at.h"
+#include "core/settings/files.h"
 #include "core/settings/key.h"
 #include "core/settings/system.h"
 
@@ -111,6 +113,7 @@ class SystemCheck {
     each("dns", s_.dns, [](const std::string& server) { return dns_fault(server); });
     each("ca_certificates", s_.ca_certificates, [](const std::string& pem) { return pem_fault(pem); });
     proxy();
+    consumers();
     if (s_.interfaces.size() > kInterfacesMax)
       out_.error(at_.place("interface"), "more than " + std::to_string(kInterfacesMax) + " interfaces");
     for (size_t i = 0; i < std::min(s_.interfaces.size(), kInterfacesMax); ++i) identity(i);
@@ -132,6 +135,30 @@ class SystemCheck {
         out_.error(at_.item(key, i), "`system." + std::string(key) + "`: " + text);
       else if (!seen.insert(list[i]).second)
         out_.error(at_.item(key, i), "`system." + std::string(key) + "` has this entry twice");
+    }
+  }
+  /// sshd applies the first line with a key, so a key in two tables would not get the categories of the second.
+  void consumers() {
+    std::set<std::string> names, keys;
+    for (size_t i = 0; i < s_.consumers.size(); ++i) {
+      const ConsumerKeys& own = s_.consumers[i];
+      const At row = at_.row("consumer", i);
+      if (row.has("name") && !is_consumer_name(own.name))
+        out_.error(row.place("name"), "`system.consumer.name` must have " + std::string(kConsumerNameRule));
+      else if (row.has("name") && !names.insert(own.name).second)
+        out_.error(row.place("name"), "two tables of `system.consumer` have the name " + in_quotes(own.name));
+      for (size_t k = 0; k < own.keys.size(); ++k) {
+        const std::string& key = own.keys[k];
+        if (const std::string fault = ssh_key_fault(key); !fault.empty())
+          out_.error(row.item("keys", k), "`system.consumer.keys`: " + fault);
+        else if (!keys.insert(key.substr(0, key.find(' ', key.find(' ') + 1))).second)
+          out_.error(row.item("keys", k), "`system.consumer.keys` has this key twice");
+      }
+      if (row.has("categories") && own.categories.empty())
+        out_.error(row.place("categories"), "`system.consumer.categories` is empty", "[\"*\"] permits all categories");
+      for (size_t k = 0; k < own.categories.size(); ++k)
+        if (const std::string_view fault = event::category_fault(own.categories[k]); !fault.empty())
+          out_.error(row.item("categories", k), "`system.consumer.categories`: " + std::string(fault));
     }
   }
   static std::string dns_fault(const std::string& server) {

@@ -409,6 +409,14 @@ export const t = {
     "This node writes no events to files: receiver.dir is not set.",
     "receiver.dir が未設定のため、このノードはイベントをファイルに書き込みません。",
   ),
+  consumer: text("Consumer", "コンシューマー"),
+  consumers: text("Consumers", "コンシューマー"),
+  consumersHint: text(
+    "Retention keeps the events that a named consumer has not confirmed, up to a limit.",
+    "名前付きコンシューマーが未確認のイベントは、上限まで保持されます。",
+  ),
+  missed: text("Deleted unconfirmed", "未確認のまま削除"),
+  lastConfirmed: text("Last confirmation", "最終確認"),
   categories: text("Categories", "カテゴリー"),
   backlogHint: text(
     "The backlog is the closed chunks that no consumer has removed.",

@@ -1,5 +1,6 @@
 #include "host/system/machine.h"
 
+#include <fmt/core.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -41,7 +42,7 @@ std::vector<std::string> planned_files(const std::string& root) {
     if (const std::string name = entry.path().filename().string(); name.find("-posthouse-") != name.npos)
       out.push_back(std::string(kNetworkDirectory) + "/" + name);
   std::ranges::sort(out);
-  for (const std::string_view path : {kResolvedFile, kTimesyncdFile, kEnvironmentFile, kCaBundle})
+  for (const std::string_view path : {kResolvedFile, kTimesyncdFile, kEnvironmentFile, kCaBundle, kConsumerKeys})
     if (std::filesystem::exists(root + std::string(path), missing)) out.emplace_back(path);
   return out;
 }
@@ -102,6 +103,19 @@ void activate(const FileChanges& changes, const std::vector<std::string>& outdat
     if (changed(file) && is_active(unit)) steps.run({"systemctl", "--no-block", "try-restart", unit});
 }
 
+/// Returns the authorized keys of the user `consumer`. sshd and then a shell read the command, so a path with quotes
+/// admits no key.
+std::string consumer_keys(const settings::System& system, const std::string& data_dir) {
+  std::string out;
+  const std::string socket = settings::consumer_socket(data_dir);
+  if (socket.find_first_of("'\"\\\r\n") != socket.npos) return out;
+  for (const settings::ConsumerKeys& row : system.consumers)
+    for (const std::string& key : row.keys)
+      out += fmt::format("restrict,command=\"/usr/bin/posthouse ssh --consumer {} --socket '{}'\" {}\n", row.name,
+                         socket, key);
+  return out;
+}
+
 /// The node can write this file. If it is invalid, the ports of the cluster are closed.
 members::Record stored_membership(const std::string& data_dir) {
   io::PosixFiles files;
@@ -146,6 +160,8 @@ MachinePlan plan_machine(std::string_view configuration, const LocalState& local
         {std::string(kNetworkDirectory) + "/" + std::string(kImportedNetworkPrefix) + imported.path, imported.text});
   for (SystemFile& file : service_files(system)) plan.files.push_back(std::move(file));
   plan.files.push_back({std::string(kAuthorizedKeys), merged_keys(system.admin_keys, local.authorized_keys)});
+  if (!system.consumers.empty())
+    plan.files.push_back({std::string(kConsumerKeys), consumer_keys(system, settings.node.data_dir)});
   if (!system.ca_certificates.empty()) {
     std::string bundle = local.ca_bundle;
     for (const std::string& certificate : system.ca_certificates) bundle += "\n" + certificate;

@@ -47,6 +47,38 @@ TEST(Machine, accepts_the_keys_of_the_configuration_and_its_own) {
             "ssh-ed25519 A anna\nssh-ed25519 B\nssh-ed25519 C\n");
 }
 
+const std::string kConsumerKey = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIB8eHRwbGhkYFxYVFBMSERAPDg0MCwoJCAcGBQQDAgEA";
+
+std::string consumer_table(const std::string& name, const std::string& key, const std::string& masks = "\"clicks\"") {
+  return "[[system.consumer]]\nname = \"" + name + "\"\nkeys = [\"" + key + "\"]\ncategories = [" + masks + "]\n";
+}
+
+TEST(Machine, gives_the_key_of_a_consumer_only_its_forced_command) {
+  const std::string billing = consumer_table("billing", kConsumerKey);
+  const MachinePlan plan = plan_machine(kNode + billing, {});
+  EXPECT_EQ(
+      text_of(plan, "consumer_keys"),
+      "restrict,command=\"/usr/bin/posthouse ssh --consumer billing --socket '/var/lib/posthouse/consumer.sock'\" " +
+          kConsumerKey + "\n");
+  EXPECT_EQ(text_of(plan, "authorized_keys"), "");
+  EXPECT_EQ(text_of(plan_machine("[node]\ndata_dir = \"/a'b\"\n" + kNode + billing, {}), "consumer_keys"), "");
+}
+
+TEST(Machine, admits_no_consumer_from_a_wrong_table) {
+  const std::pair<std::string, std::string> wrong[] = {
+      {consumer_table("a; sh", kConsumerKey), "`system.consumer.name` must have"},
+      {consumer_table("a", "no-pty " + kConsumerKey), "`system.consumer.keys`"},
+      {consumer_table("a", kConsumerKey, ""), "is empty"},
+      {consumer_table("a", kConsumerKey, "\"a/b\""), "`system.consumer.categories`"},
+      {consumer_table("a", kConsumerKey) + consumer_table("a", kConsumerKey), "two tables"},
+      {consumer_table("a", kConsumerKey) + consumer_table("b", kConsumerKey + " again"), "this key twice"}};
+  for (const auto& [table, fault] : wrong) {
+    const MachinePlan plan = plan_machine(kNode + table, {});
+    EXPECT_THAT(plan.fault, HasSubstr(fault));
+    EXPECT_EQ(text_of(plan, "consumer_keys"), "no file consumer_keys");
+  }
+}
+
 TEST(Machine, adds_authorities_to_those_of_the_system) {
   const MachinePlan plan =
       plan_machine(kNode + "[system]\nca_certificates = [\"-----BEGIN CERTIFICATE-----\\nMAMCAQE=\\n" +

@@ -23,5 +23,6 @@ inline constexpr std::string_view kRecoveryKey = "/var/lib/posthouse-system/reco
 inline constexpr std::string_view kEncryptionFault = "/run/posthouse-system/encryption-fault";
 /// Made at each boot and each change of the configuration.
 inline constexpr std::string_view kAuthorizedKeys = "/run/posthouse-system/authorized_keys";
+inline constexpr std::string_view kConsumerKeys = "/run/posthouse-system/consumer_keys";
 
 }  // namespace ph::host

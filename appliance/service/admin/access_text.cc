@@ -95,7 +95,8 @@ Result<std::string> api_keys_text(std::string_view document) {
                     {"created_at", "created"},
                     {"expired_at", "until"},
                     {"enable", "enabled"},
-                    {"desc", "description"}},
+                    {"desc", "description"},
+                    {"categories", "categories"}},
                    "no API keys");
 }
 

@@ -60,6 +60,13 @@ constexpr AlarmKind kAlarmKinds[] = {
     {"configuration_not_applied", Severity::warning,
      "A reload was refused, or cluster keys in posthouse.toml have no effect.",
      "Correct the errors that `posthouse config check` prints, and run `posthouse config apply`."},
+    {"consumer_lagging", Severity::warning,
+     "A named consumer has not confirmed more than half of receiver.consumer_lag_max. Beyond that size, retention "
+     "deletes its events.",
+     "Start the consumer, raise the limit, or remove the consumer with `posthouse events forget`."},
+    {"consumer_missed_events", Severity::error,
+     "Within the last hour, retention has deleted events that a named consumer had not confirmed.",
+     "Speed up the consumer, or raise receiver.consumer_lag_max."},
     {"data_not_encrypted", Severity::error,
      "system.encrypt is set, but the data partition was made without encryption.",
      "Remove the key. Or use a TPM 2.0 and a signed image, and run `posthouse reset all`, which deletes all data."},

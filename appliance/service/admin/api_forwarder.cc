@@ -16,7 +16,7 @@ constexpr size_t kForwardedBodyMax = size_t{8} << 20;
 
 struct ForwardedRequest {
   std::string method, target, content_type, body;
-  uint8_t role = 0;
+  uint8_t role = 0;  // 1: viewer; 2 or more: administrator
   std::string caller;
   PH_FIELDS(method, target, content_type, body, role, caller)
 };
@@ -52,6 +52,14 @@ NodeResponse unpack_response(const std::string& node, const Result<std::string>&
   return {node, http::error_response(504, "NODE_UNREACHABLE", "the node has not answered (" + cause + ")"), false};
 }
 
+uint8_t forwarded_number(http::Role role) {
+  return role >= http::Role::administrator ? 2 : role == http::Role::viewer ? 1 : 0;
+}
+
+http::Role forwarded_role(uint8_t number) {
+  return number >= 2 ? http::Role::administrator : number == 1 ? http::Role::viewer : http::Role::anyone;
+}
+
 void serve_forwarded(const http::Router& router, const std::string& from, ByteView bytes,
                      port::Peers::Respond respond) {
   auto in = peer::unpack<ForwardedRequest>(bytes);
@@ -63,7 +71,7 @@ void serve_forwarded(const http::Router& router, const std::string& from, ByteVi
                 [reply = std::make_shared<port::Peers::Respond>(std::move(respond))](http::Response response) {
                   (*reply)(pack_response(std::move(response)));
                 },
-                {std::min(static_cast<http::Role>(in->role), http::Role::administrator), in->caller + " via " + from});
+                {forwarded_role(in->role), in->caller + " via " + from});
 }
 
 }  // namespace
@@ -94,7 +102,7 @@ void ApiForwarder::ask(const std::vector<std::string>& nodes, const http::Reques
       std::make_shared<Gathered>(Gathered{std::vector<NodeResponse>(nodes.size()), nodes.size(), std::move(done)});
   const std::string bytes =
       peer::pack(ForwardedRequest{request.method, request.target, std::string(request.fields.single("Content-Type")),
-                                  request.body, static_cast<uint8_t>(caller.role), caller.name});
+                                  request.body, forwarded_number(caller.role), caller.name});
   for (size_t i = 0; i < nodes.size(); ++i) {
     const std::string& node = nodes[i];
     const auto take = [all, i](NodeResponse response) {

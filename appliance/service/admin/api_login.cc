@@ -5,6 +5,7 @@
 
 #include "base/log.h"
 #include "base/utf8.h"
+#include "codec/event/block.h"
 #include "core/security/base64.h"
 #include "core/security/json_field.h"
 #include "core/security/password.h"
@@ -31,8 +32,10 @@ using NamedKey = access::ApiKeys::Keys::value_type;
 constexpr Column<NamedKey> kKeyColumns[] = {
     {"name", "string", "Name of the key: the user name of HTTP Basic authentication.",
      [](const NamedKey& k) { return json::value(k.first); }},
-    {"role", "string", "\"administrator\" or \"viewer\".",
+    {"role", "string", "\"administrator\", \"viewer\" or \"consumer\".",
      [](const NamedKey& k) { return json::value(role_name(k.second.role)); }},
+    {"categories", "array", "Masks of the categories that a consumer may read.",
+     [](const NamedKey& k) { return json::value_from(k.second.categories); }},
     {"desc", "string", "Description.", [](const NamedKey& k) { return json::value(k.second.description); }},
     {"created_at", "string", "Time of creation.",
      [](const NamedKey& k) { return json::value(rfc3339(k.second.created_at)); }},
@@ -64,23 +67,52 @@ ByteView credentials(const http::Request& request, ByteView scheme) {
   return field.substr(scheme.size() + 1);
 }
 
+/// Applies `role` and `categories`.
+Result<> read_rights(const json::object& from, ApiKey& key) {
+  const auto invalid = [](std::string why) { return fail(access::errors::invalid, std::move(why)); };
+  if (const json::value* const role = from.if_contains("role")) {
+    static constexpr Role kRoles[] = {Role::administrator, Role::viewer, Role::consumer};
+    const auto* const named =
+        std::ranges::find_if(kRoles, [role](Role r) { return *role == json::value(role_name(r)); });
+    if (named == std::end(kRoles)) return invalid("role is administrator, viewer or consumer");
+    key.role = *named;
+    if (key.role != Role::consumer) key.categories.clear();
+  }
+  if (const json::value* const categories = from.if_contains("categories")) {
+    const auto is_mask = [](const json::value& v) {
+      return v.is_string() && event::category_fault(v.get_string()).empty();
+    };
+    if (!categories->is_array() || categories->get_array().size() > security::kApiKeyCategoriesMax ||
+        !std::ranges::all_of(categories->get_array(), is_mask))
+      return invalid("categories is an array of at most 100 names of categories, which may contain *");
+    key.categories = json::value_to<std::vector<std::string>>(*categories);
+  }
+  if (key.role == Role::consumer && key.categories.empty()) return invalid("the role consumer needs categories");
+  if (key.role != Role::consumer && !key.categories.empty()) return invalid("only the role consumer has categories");
+  return {};
+}
+
+http::Caller caller_of(const std::string& name, const ApiKey& key) {
+  http::Caller out{key.role, "api key " + name};
+  if (key.role == Role::consumer) out.consumer = {name, key.categories};
+  return out;
+}
+
 /// Applies the members of a request to a key. A member that was ignored could leave the key with more rights than its
 /// sender expects, so only those that EMQX returns for information are.
 Result<> read_key(const json::object& from, WallTime now, ApiKey& key) {
   const auto invalid = [](std::string why) { return fail(access::errors::invalid, std::move(why)); };
-  const std::string unknown = security::unknown_member(
-      from, {"name", "role", "desc", "expired_at", "enable", "api_key", "expired", "created_at", "extra"});
-  if (!unknown.empty()) return invalid("a key has name, role, desc, expired_at and enable, but no " + unknown);
+  const std::string unknown = security::unknown_member(from, {"name", "role", "categories", "desc", "expired_at",
+                                                              "enable", "api_key", "expired", "created_at", "extra"});
+  if (!unknown.empty())
+    return invalid("a key has name, role, categories, desc, expired_at and enable, but no " + unknown);
   if (from.contains("expired") && from.at("expired") == true)
     return invalid("a key cannot be set to expired; use enable or expired_at");
   if (const json::value* const enable = from.if_contains("enable")) {
     if (!enable->is_bool()) return invalid("enable is true or false");
     key.enabled = enable->get_bool();
   }
-  if (const json::value* const role = from.if_contains("role")) {
-    if (*role != "administrator" && *role != "viewer") return invalid("role is administrator or viewer");
-    key.role = *role == "viewer" ? Role::viewer : Role::administrator;
-  }
+  PH_TRY(read_rights(from, key));
   key.description = security::text_field(from, "desc").value_or(key.description);
   const json::value* const end = from.if_contains("expired_at");
   if (!end) return {};
@@ -95,7 +127,7 @@ Result<> read_key(const json::object& from, WallTime now, ApiKey& key) {
 }  // namespace
 
 std::string_view role_name(Role role) {
-  return role == Role::administrator ? "administrator" : "viewer";
+  return role == Role::administrator ? "administrator" : role == Role::consumer ? "consumer" : "viewer";
 }
 
 bool is_foreign_page(const http::Request& request) {
@@ -115,12 +147,12 @@ void ApiLogin::add_routes(http::Router& router) {
               {.summary = "Returns a token for an API key.",
                .body = {{"username", "string", "Name of the key."}, {"password", "string", "Secret of the key."}},
                .response = {{"token", "string", "For `Authorization: Bearer`."},
-                            {"role", "string", "\"administrator\" or \"viewer\"."},
+                            {"role", "string", "\"administrator\", \"viewer\" or \"consumer\"."},
                             {"expires_at", "string", "End of the token."}}},
               kLoginBodyMax});
   router.add({.method = "POST",
               .path = "/api/v5/logout",
-              .role = Role::viewer,
+              .role = Role::consumer,
               .handler =
                   [this](const ExchangePtr& e) {
                     tokens_.erase(crypto_.digest(port::Hash::sha256, credentials(e->request(), "Bearer")));
@@ -141,7 +173,8 @@ void ApiLogin::add_routes(http::Router& router) {
   with_secret.push_back({"api_secret", "string", "Secret of the key. No later response has it."});
   const std::vector<http::Property> body = {
       {"name", "string", "Name of the key."},
-      {"role", "string", "\"administrator\" (default) or \"viewer\"."},
+      {"role", "string", "\"administrator\" (default), \"viewer\" or \"consumer\"."},
+      {"categories", "array", "Masks of the categories that a consumer may read."},
       {"desc", "string", "Description."},
       {"expired_at", "string", "End of the key; default \"infinity\"."},
       {"enable", "boolean", "false: the key is refused until this is changed. Default: true."}};
@@ -194,14 +227,14 @@ http::Caller ApiLogin::check_key(const std::string& name, ByteView secret, const
     return {};
   }
   failures_.succeeded(pair);
-  return {key->role, "api key " + name};
+  return caller_of(name, *key);
 }
 
 http::Caller ApiLogin::check_token(ByteView token, const std::string& source) {
   const auto found = tokens_.find(crypto_.digest(port::Hash::sha256, token));
   const ApiKey* const key =
       found != tokens_.end() && loop_.now() < found->second.expires ? keys_.find(found->second.key) : nullptr;
-  if (key && key->digest == found->second.digest) return {key->role, "api key " + found->second.key};
+  if (key && key->digest == found->second.digest) return caller_of(found->second.key, *key);
   log_debug("token_refused", {{"listener", "api"}, {"address", source}});
   return {};
 }
@@ -283,8 +316,11 @@ void ApiLogin::change_key(const http::ExchangePtr& exchange) {
 
 // --- for the command line
 
-std::string api_key_json(std::string_view name, std::string_view role, std::string_view description) {
-  return json_text(json::object{{"name", name}, {"role", role.empty() ? "viewer" : role}, {"desc", description}});
+std::string api_key_json(std::string_view name, std::string_view role, std::string_view description,
+                         const std::vector<std::string>& categories) {
+  json::object out{{"name", name}, {"role", role.empty() ? "viewer" : role}, {"desc", description}};
+  if (!categories.empty()) out["categories"] = json::value_from(categories);
+  return json_text(out);
 }
 
 std::string api_secret(std::string_view document) {

@@ -27,7 +27,7 @@ namespace ph::admin {
 
 inline constexpr std::string_view kApiKeysPath = "/api/v5/api_key";
 
-/// Returns "administrator" or "viewer".
+/// Returns "administrator", "viewer" or "consumer".
 std::string_view role_name(http::Role role);
 /// Returns whether a web page of another origin sends the request.
 bool is_foreign_page(const http::Request& request);
@@ -71,7 +71,8 @@ class ApiLogin {
 // --- for the command line
 
 /// The body that asks for a new key. An empty role is that of a viewer.
-std::string api_key_json(std::string_view name, std::string_view role, std::string_view description);
+std::string api_key_json(std::string_view name, std::string_view role, std::string_view description,
+                         const std::vector<std::string>& categories = {});
 /// The secret in the response to that.
 std::string api_secret(std::string_view json);
 /// Returns a list of keys as a table. Errors: admin.malformed.

@@ -6,6 +6,7 @@
 #include <boost/json.hpp>
 
 #include "base/counted.h"
+#include "service/admin/consumer_rows.h"
 #include "service/admin/json_field.h"
 #include "service/admin/json_text.h"
 #include "service/admin/losses.h"
@@ -24,6 +25,7 @@ AuditRow row_of(const json::object& from) {
       number_field(from, "delivered"),   number_field(from, "dropped"),   number_field(from, "dead_lettered"),
       number_field(from, "queued"),      number_field(from, "duplicate"), number_field(from, "maybe_duplicate"),
       number_field(from, "unread_bytes")};
+  row.replayed = number_field(from, "replayed");
   const uint64_t again = retried_events(from);
   row.in -= again;
   row.dead_lettered -= again;
@@ -56,6 +58,8 @@ Result<Audit> audit(std::string_view status_json) {
     if (v.is_object()) out.rows.push_back(row_of(v.get_object()));
   if (const json::value* losses = parsed.find_pointer("/cluster/membership/losses", ec); losses && losses->is_array())
     out.losses = losses->get_array();
+  if (const json::value* named = parsed.find_pointer("/consumers", ec); named && named->is_array())
+    out.consumers = named->get_array();
   return out;
 }
 
@@ -76,6 +80,11 @@ std::string to_text(const Audit& audit) {
     if (r.unread_bytes > 0)
       out += fmt::format("route {} to {}: {} in files are not yet read, so not yet counted\n", printable(r.route),
                          printable(r.target), human_bytes(r.unread_bytes));
+  for (const AuditRow& r : audit.rows)
+    if (r.replayed > 0)
+      out += fmt::format("route {} to {}: {} of the events came from a replay\n", printable(r.route),
+                         printable(r.target), r.replayed);
+  out += consumers_table({{"consumers", audit.consumers}}, "consumers");
   for (const json::value& loss : audit.losses)
     if (loss.is_object())
       out += fmt::format("given up at {} with {}\n", printable(text_field(loss.get_object(), "time")),
@@ -97,9 +106,11 @@ std::string to_json(const Audit& audit) {
                                 {"duplicate", r.duplicate},
                                 {"maybe_duplicate", r.maybe_duplicate},
                                 {"unread_bytes", r.unread_bytes},
+                                {"replayed", r.replayed},
                                 {"difference", r.difference},
                                 {"fault", r.fault}});
-  return json_text(json::object{{"sound", audit.sound()}, {"data", std::move(rows)}, {"losses", audit.losses}});
+  return json_text(json::object{
+      {"sound", audit.sound()}, {"data", std::move(rows)}, {"losses", audit.losses}, {"consumers", audit.consumers}});
 }
 
 }  // namespace ph::admin

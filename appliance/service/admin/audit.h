@@ -27,12 +27,14 @@ struct AuditRow {
   uint64_t unread_bytes = 0;  // in source files, so not yet part of `in`
   /// `in` minus all results. Positive: events are missing; negative: there are too many.
   int64_t difference = 0;
-  std::string fault;  // in words; empty: it adds up
+  std::string fault;      // in words; empty: it adds up
+  uint64_t replayed = 0;  // part of `in`
 };
 
 struct Audit {
   std::vector<AuditRow> rows;
-  boost::json::array losses;  // of the cluster (losses.h); an operator has decided on them, so they are no fault
+  boost::json::array losses;     // of the cluster (losses.h); an operator has decided on them, so they are no fault
+  boost::json::array consumers;  // as in the status; chunks have no count of their events, so these are bytes
   bool sound() const;
 };
 

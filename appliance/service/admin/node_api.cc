@@ -326,6 +326,7 @@ void NodeApi::add_status_routes(http::Router& router) {
       {"route", "string", "Name of the route."},
       {"target", "string", "Name of the target."},
       {"retried", "integer", "Events of dead letters that were sent again; `in` counts them twice."},
+      {"replayed", "integer", "Events of chunks that were sent again; part of `in`."},
       {"oldest_unacked_seconds", "number", "Age of the oldest event that is not delivered."},
       {"drain_seconds", "number?", "Time until nothing waits; null: unknown, or never."}};
   for (const auto& metric : port::TargetCounters::kMetrics)
@@ -360,7 +361,8 @@ void NodeApi::add_status_routes(http::Router& router) {
              {.summary = "Checks that each event is counted once.",
               .response = {{"sound", "boolean", "Whether all sums are equal."},
                            {"data", "array", "Sums of each route and target."},
-                           {"losses", "array", "Data that the cluster has given up with removed nodes."}}});
+                           {"losses", "array", "Data that the cluster has given up with removed nodes."},
+                           {"consumers", "array", "Named consumers, as /consumers lists them."}}});
 }
 
 }  // namespace ph::admin

@@ -127,6 +127,21 @@ void add_upstreams(const Status& s, Families& to) {
   }
 }
 
+void add_files(const FilesRow& files, Families& to) {
+  static constexpr MetricFamily kBytes{"consumer_lag_bytes", "Size of the events that a consumer has not confirmed."};
+  static constexpr MetricFamily kSeconds{"consumer_lag_seconds", "Age of the oldest chunk with such events."};
+  static constexpr MetricFamily kMissed{"consumer_missed_bytes_total",
+                                        "Size of the events that retention deleted before a consumer confirmed them."};
+  to.add(files.numbers);
+  for (const MetricFamily& family : {kBytes, kSeconds, kMissed}) to.declare(family);
+  for (const ConsumerRow& row : files.consumers) {
+    const Labels labels = {{"category", row.category}, {"consumer", row.name}};
+    to.add(kBytes, labels, row.lag_bytes);
+    to.add(kSeconds, labels, row.lag_seconds);
+    to.add(kMissed, labels, row.missed_bytes);
+  }
+}
+
 void add_membership(const port::MembershipView& view, Families& to) {
   static constexpr MetricFamily kRefused{"cluster_admissions_refused_total",
                                          "Refused requests for admission and refused etcd connections."};
@@ -202,8 +217,9 @@ std::string to_prometheus(const Status& s) {
     out.add(kDeadLetterEvents, {{"route", row.route}}, row.waiting_events);
   }
   out.add(kDeadLettersDeleted, {}, s.dead_letters_deleted);
-  for (const auto* section : {&s.agent, &s.receiver, &s.files, &s.mqtt})
+  for (const auto* section : {&s.agent, &s.receiver, &s.mqtt})
     if (*section) out.add(**section);
+  if (s.files) add_files(*s.files, out);
   if (s.tables) out.add(s.tables->numbers);
   for (const auto& [path, bytes] : s.disk_free_bytes) out.add(kDiskFree, {{"path", path}}, bytes);
   for (const auto& [path, at] : s.certificates_expire) out.add(kCertificate, {{"path", path}}, to_unix_ms(at) / 1000);

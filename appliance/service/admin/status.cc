@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <boost/json.hpp>
 
+#include "service/admin/consumer_rows.h"
 #include "service/admin/json_field.h"
 #include "service/admin/json_text.h"
 #include "service/admin/status_json.h"
@@ -28,6 +29,7 @@ json::object route(const RouteRow& row, WallTime now) {
   for (const auto& metric : port::TargetCounters::kMetrics) out[metric.key] = c.*metric.member;
   out["retried"] = row.retried;
   out["looped"] = row.looped;
+  out["replayed"] = row.replayed;
   out["waiting_bytes"] = c.queued_bytes + c.unread_bytes;
   out["oldest_unacked_seconds"] = lag_seconds(row, now);
   out["drain_seconds"] = row.drain_seconds ? json::value(*row.drain_seconds) : json::value(nullptr);
@@ -65,6 +67,12 @@ json::array gaps(const Status& s) {
                                {"events", g.events},
                                {"reason", g.reason},
                                {"at_ms", to_unix_ms(g.at)}});
+  return out;
+}
+
+json::array consumers_array(const FilesRow& files) {
+  json::array out;
+  for (const ConsumerRow& row : files.consumers) out.push_back(to_object(row));
   return out;
 }
 
@@ -205,7 +213,8 @@ json::object status_object(const Status& s) {
   if (s.tables)
     root["tables"] = numbers(s.tables->numbers, json::object{{"source", s.tables->source},
                                                              {"digest", fmt::format("{:016x}", s.tables->digest)}});
-  if (s.files) root["files"] = numbers(*s.files);
+  if (s.files) root["files"] = numbers(s.files->numbers);
+  if (s.files) root["consumers"] = consumers_array(*s.files);
   if (s.mqtt) root["mqtt"] = numbers(*s.mqtt);
   if (s.cluster) root["cluster"] = cluster_object(*s.cluster);
   root["network"] = numbers(s.network);
@@ -227,6 +236,7 @@ Result<std::string> to_text(std::string_view document, bool zeros) {
   print_routes(root, out);
   print_upstreams(root, out);
   print_spool(root, out);
+  if (const std::string table = consumers_table(root, "consumers"); !table.empty()) out += "\n" + table;
   for (std::string_view key : {"agent", "receiver", "files", "mqtt", "tables", "network"})
     print_numbers(root, key, zeros, out);
   print_dead_letters(root, out);

@@ -54,8 +54,9 @@ struct RouteRow {
   std::string target;
   port::TargetCounters counters;
   std::optional<double> drain_seconds;  // until nothing waits, at the present pace; nullopt: unknown, or it grows
-  uint64_t retried = 0;  // events of dead letters that were sent again; the counters have them as new events, too
-  uint64_t looped = 0;   // delivered events that were not sent because they came from the target; since the start
+  uint64_t retried = 0;   // events of dead letters that were sent again; the counters have them as new events, too
+  uint64_t looped = 0;    // delivered events that were not sent because they came from the target; since the start
+  uint64_t replayed = 0;  // events of chunks that were sent again; part of the counters
 };
 
 /// Returns the age of the oldest event that is not delivered; 0 if there is none.
@@ -97,6 +98,22 @@ struct SpoolRow {
 struct FileRow {  // a source file that stays although it is delivered, and why
   std::string path;
   std::string reason;
+};
+
+struct ConsumerRow {
+  std::string category;
+  std::string name;
+  std::string position;
+  std::optional<WallTime> confirmed_at;
+  uint64_t lag_bytes = 0;
+  double lag_seconds = 0;
+  uint64_t missed_bytes = 0;
+};
+
+/// The files of received events, and their readers.
+struct FilesRow {
+  Numbers numbers;
+  std::vector<ConsumerRow> consumers;
 };
 
 struct DeadLetterRow {
@@ -148,7 +165,7 @@ struct Status {  // Large class: one member per part of the status document
   std::optional<Numbers> receiver;
   std::vector<GapRow> gaps;  // the latest ones since the start
   std::optional<TablesRow> tables;
-  std::optional<Numbers> files;
+  std::optional<FilesRow> files;
   std::optional<Numbers> mqtt;
   std::optional<ClusterView> cluster;
   std::map<std::string, uint64_t> disk_free_bytes;      // by directory

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "base/mask.h"
 #include "base/result.h"
 
 namespace ph::http {
@@ -22,6 +23,17 @@ Response too_many_response(ByteView code, ByteView message, int wait_seconds) {
 
 Response locked_out_response() {
   return too_many_response("TOO_MANY_FAILURES", "too many failed attempts; try again in some seconds", 5);
+}
+
+bool Caller::may_read(ByteView category) const {
+  const auto matches = [category](const std::string& mask) { return mask_matches(mask, category); };
+  return role >= Role::administrator || (role == Role::consumer && std::ranges::any_of(consumer.categories, matches));
+}
+
+bool Caller::includes(const Caller& other) const {
+  if (other.role != Role::consumer || role >= Role::administrator) return role >= other.role;
+  const auto has = [this](const std::string& mask) { return std::ranges::count(consumer.categories, mask) > 0; };
+  return role == Role::consumer && std::ranges::all_of(other.consumer.categories, has);
 }
 
 Exchange::~Exchange() {
@@ -46,16 +58,26 @@ void Exchange::respond(int status, std::string json) {
 }
 
 void Exchange::begin(ByteView content_type) {
+  begin(Response{.fields = {{"Content-Type", std::string(content_type)}}});
+}
+
+void Exchange::begin(Response head) {
   if (progress_ == Progress::done) return;  // after the timeout of the handler
   PH_ASSERT(progress_ == Progress::none, "a response begins once");
   progress_ = Progress::begun;
-  writer_->begin({.fields = {{"Content-Type", std::string(content_type)}, {"Cache-Control", "no-store"}}});
+  head.fields.add("Cache-Control", "no-store");
+  writer_->begin(std::move(head));
 }
 
 void Exchange::tunnel(port::Network& network, const port::Endpoint& server, ByteView first) {
   if (progress_ != Progress::none) return;
   progress_ = Progress::begun;
   writer_->tunnel(network, server, first);
+}
+
+void Exchange::abort() {
+  if (progress_ == Progress::begun) writer_->abort();
+  progress_ = Progress::done;
 }
 
 void Exchange::end() {

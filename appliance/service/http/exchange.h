@@ -25,6 +25,16 @@ struct Caller {
   Role role = Role::anyone;
   std::string name;         // for logs and limits; of Role::anyone the address
   bool locked_out = false;  // after failed attempts: the request gets 429
+  struct Consumer {
+    std::string name;                     // of its key
+    std::vector<std::string> categories;  // masks
+  };
+  Consumer consumer = {};  // only of Role::consumer
+
+  /// Returns whether the caller may read the events of a category.
+  bool may_read(ByteView category) const;
+  /// Returns whether the caller has all rights of another one.
+  bool includes(const Caller& other) const;
 };
 
 /// Values of the variable segments of a path, decoded.
@@ -40,6 +50,7 @@ class ResponseWriter {
   virtual bool write(ByteView /*bytes*/) { return false; }
   virtual void when_drained(port::Task /*task*/) {}
   virtual void end() {}
+  virtual void abort() {}
   virtual void tunnel(port::Network& /*network*/, const port::Endpoint& /*server*/, ByteView /*first*/) {}
 };
 
@@ -74,12 +85,15 @@ class Exchange {
   /// Begins a response of unknown length. write() sends the next part and returns false when the client is gone, or is
   /// closed because it leaves kStreamUnsentMax bytes unread; a producer that can wait writes again when_drained().
   void begin(ByteView content_type);
+  void begin(Response head);
   bool write(ByteView bytes) { return progress_ == Progress::begun && writer_->write(bytes); }
   void when_drained(port::Task task) {
     if (progress_ == Progress::begun) writer_->when_drained(std::move(task));
   }
   /// Ends the response. The destructor does, too.
   void end();
+  /// Closes the connection instead, so that the client notices that the response is incomplete.
+  void abort();
   /// Connects the client with another server instead of a response. The server gets `first`, then all further bytes.
   /// Requires a peer(). The tunnel ends with the exchange; write({}) returns false if it has ended before.
   void tunnel(port::Network& network, const port::Endpoint& server, ByteView first);

@@ -141,6 +141,7 @@ void ServerConnection::call_handler() {
   Exchange::Parts parts{std::move(request), std::move(match_.parameters), std::move(*query), std::move(caller_),
                         connection_->peer()};
   const auto exchange = std::make_shared<Exchange>(std::move(parts), shared_from_this());
+  exchange_ = exchange;
   // The exchange sends the refusal, so that its late result cannot become the response to a further request.
   start_timer(server_->options_.handler_timeout, [weak = std::weak_ptr(exchange)] {
     if (const ExchangePtr late = weak.lock())
@@ -222,6 +223,21 @@ void ServerConnection::begin(Response head) {
   if (version_ < 11) keep_alive_ = false;  // the end of the connection is the end of the body
   send_head(head, std::nullopt);
   connection_->pause_reading(false);  // or the end of the client would not be noticed
+  if (server_->options_.still_permitted && match_.route->help.listed) watch_rights();
+}
+
+void ServerConnection::watch_rights() {
+  start_timer(std::chrono::seconds(1), [this] {
+    const ExchangePtr exchange = exchange_.lock();
+    if (!exchange || server_->options_.still_permitted(*exchange)) return watch_rights();
+    ++server_->counters_.refused_callers;
+    log_info("http_stream_closed", {{"peer", connection_->peer().address}, {"reason", "its caller has lost rights"}});
+    close(Duration::zero());
+  });
+}
+
+void ServerConnection::abort() {
+  if (progress_ == Progress::streaming) close(Duration::zero());
 }
 
 bool ServerConnection::write(ByteView bytes) {
@@ -233,7 +249,7 @@ bool ServerConnection::write(ByteView bytes) {
     close(Duration::zero());
     return false;
   }
-  connection_->send_copy(version_ < 11 ? std::string(bytes) : chunk_text(bytes));
+  connection_->send(Slice(version_ < 11 ? std::string(bytes) : chunk_text(bytes)));
   return true;
 }
 

@@ -34,6 +34,7 @@ class ServerConnection final : public port::ConnectionHandler,
   bool write(ByteView bytes) override;
   void when_drained(port::Task task) override;
   void end() override;
+  void abort() override;
   void tunnel(port::Network& network, const port::Endpoint& server, ByteView first) override;
 
  private:
@@ -48,6 +49,7 @@ class ServerConnection final : public port::ConnectionHandler,
   void refuse(ParseFault fault);
   void refuse(Response response);
   void finish(bool keep_alive, size_t bytes);
+  void watch_rights();
   void note_duration();
   void send_head(Response& response, std::optional<size_t> length);
   void start_timer(Duration after, port::Task task);
@@ -62,6 +64,7 @@ class ServerConnection final : public port::ConnectionHandler,
   Router::Match match_;
   Instant begun_{};  // the present request
   Caller caller_;
+  std::weak_ptr<Exchange> exchange_;
   std::unique_ptr<port::Timer> timer_;
   port::Task drained_;  // of a producer of parts
   size_t requests_ = 0;

@@ -4,9 +4,9 @@ import { Search } from "../components/filters";
 import { Card, Empty, Loaded } from "../components/layout";
 import { List } from "../components/list";
 import { NodePage, type AtNode } from "../components/nodes";
-import { dateColumn, numberColumn, proseColumn } from "../components/table";
+import { dateColumn, nameColumn, numberColumn, proseColumn, Table } from "../components/table";
 import { Badge, Fact, Name } from "../components/values";
-import { formatBytes, formatNumber, printable } from "../format";
+import { formatBytes, formatDuration, formatNumber, printable } from "../format";
 import { linkTo, queryText, useAddress } from "../state/address";
 import { t } from "../texts";
 
@@ -28,9 +28,19 @@ interface Chunk {
   open: boolean;
 }
 
+interface Consumer {
+  category: string;
+  consumer: string;
+  confirmed_at: string | null;
+  lag_bytes: number;
+  lag_seconds: number;
+  missed_bytes: number;
+}
+
 interface Status {
   receiver?: { connections: number; events: number; duplicates: number; rejected: number; held_streams: number };
   files?: { stored_bytes: number };
+  consumers?: Consumer[];
 }
 
 export const ReceiverPage = () => <NodePage title={t.receiver} hint={t.receiverHint} view={Receiver} />;
@@ -39,7 +49,7 @@ function Receiver({ node }: AtNode) {
   const { category } = useAddress().query;
   return (
     <Loaded from={useResource<Status>(`/status${queryText({ node })}`)}>
-      {({ receiver, files }) => (
+      {({ receiver, files, consumers = [] }) => (
         <>
           {receiver && (
             <dl class="card figures">
@@ -51,10 +61,31 @@ function Receiver({ node }: AtNode) {
             </dl>
           )}
           {!files && <Empty text={t.noReceiver} />}
+          {consumers.length > 0 && !category && <Consumers rows={consumers} />}
           {files && (category ? <Chunks node={node} category={category} /> : <Categories node={node} />)}
         </>
       )}
     </Loaded>
+  );
+}
+
+function Consumers({ rows }: { rows: Consumer[] }) {
+  return (
+    <Card title={t.consumers} hint={t.consumersHint}>
+      <Table<Consumer>
+        rows={rows}
+        identify={(row) => [row.category, row.consumer]}
+        empty={t.noMatch}
+        columns={[
+          nameColumn(t.name, (row) => row.consumer),
+          nameColumn(t.category, (row) => row.category),
+          numberColumn(t.waiting, (row) => row.lag_bytes, formatBytes),
+          numberColumn(t.lag, (row) => (row.lag_bytes > 0 ? row.lag_seconds : null), formatDuration),
+          numberColumn(t.missed, (row) => row.missed_bytes || null, formatBytes),
+          dateColumn(t.lastConfirmed, (row) => row.confirmed_at),
+        ]}
+      />
+    </Card>
   );
 }
 

@@ -11,7 +11,7 @@ import { ExpiryField, expiryOf, ROLE_COLUMN, RoleField } from "./fields";
 
 interface ApiKey {
   name: string;
-  role: Role;
+  role: Role | "consumer";
   desc: string;
   created_at: string;
   expired_at: string;

@@ -10,7 +10,10 @@ export type Origin = "api" | "config" | "default";
 const ORIGINS = { api: t.originApi, config: t.configuration, default: t.default };
 
 export const ORIGIN_COLUMN: Column<{ origin: Origin }> = { title: t.origin, cell: (row) => ORIGINS[row.origin] };
-export const ROLE_COLUMN: Column<{ role: Role }> = { title: t.role, cell: (row) => ROLE_TITLES[row.role] };
+export const ROLE_COLUMN: Column<{ role: Role | "consumer" }> = {
+  title: t.role,
+  cell: ({ role }) => (role === "consumer" ? t.consumer : ROLE_TITLES[role]),
+};
 
 export const RoleField = () => <Select label={t.role} name="role" choices={Object.entries(ROLE_TITLES)} />;
 

@@ -1,0 +1,164 @@
+#include "cli/events.h"
+
+#include <fmt/core.h>
+
+#include <CLI/CLI.hpp>
+#include <boost/json.hpp>
+#include <cerrno>
+#include <cstdio>
+#include <memory>
+
+#include "base/counted.h"
+#include "base/printable.h"
+#include "cli/cli.h"
+#include "cli/events_read.h"
+#include "cli/ssh.h"
+#include "service/admin/consumer_rows.h"
+#include "service/admin/json_field.h"
+#include "service/admin/json_text.h"
+#include "service/admin/list_text.h"
+#include "service/consumers/context.h"
+
+namespace ph::cli {
+namespace {
+
+constexpr ErrorCode kChunkNotWritten{"cli.not_written"};
+
+struct EventsVerbOptions : EventsReadOptions {
+  std::string position, chunk, target, route;
+  size_t limit = 100;
+};
+
+Result<std::string> consumers_text(std::string_view document) {
+  boost::system::error_code failed;
+  const boost::json::value parsed = boost::json::parse(document, failed);
+  if (!parsed.is_object()) return fail(admin::errors::malformed, "the daemon's answer is not a JSON object");
+  const std::string table = admin::consumers_table(parsed.get_object(), "data");
+  return table.empty() ? "no consumers\n" : table;
+}
+
+Result<std::string> chunks_text(std::string_view document) {
+  return admin::list_text(document, {{"name", "chunk"}, {"bytes", "bytes"}, {"written_at", "written"}},
+                          "no closed chunks");
+}
+
+int print_consumers(const EventsVerbOptions& o) {
+  EventsClient client(o);
+  const auto answer = client.send({.target = std::string(consumers::kConsumersPath)});
+  return answer ? print_document(o, *answer, consumers_text) : client.code();
+}
+
+int print_chunks(const EventsVerbOptions& o) {
+  EventsClient client(o);
+  const auto list = read_list(list_target(events_target(o, "/chunks"), {}, o.limit), o.limit,
+                              [&client](http::Request request) { return client.send(std::move(request)); });
+  return list ? print_document(o, *list, chunks_text) : client.code();
+}
+
+int delete_below_category(const EventsVerbOptions& o, const std::string& kind, const std::string& name) {
+  EventsClient client(o);
+  const auto answer = client.send({"DELETE", events_target(o, "/" + kind + "/" + http::percent_encode(name))});
+  return answer ? print_done(o, *answer, "removed " + name) : client.code();
+}
+
+int print_chunk(const EventsVerbOptions& o) {
+  EventsClient client(o);
+  client.send({.target = events_target(o, "/chunks/" + http::percent_encode(o.chunk))},
+              [](ByteView part) { std::fwrite(part.data(), 1, part.size(), stdout); });
+  if (std::fflush(stdout) == 0 && std::ferror(stdout) == 0) return client.code();
+  return report_error(kFailed, fail_errno(kChunkNotWritten, "standard output", errno).error());
+}
+
+int replay_events(const EventsVerbOptions& o) {
+  boost::json::object progress{{"position", ""}, {"events", 0}};
+  std::string line;
+  bool damaged = false;
+  const auto take = [&](ByteView part) {
+    for (const char c : part) {
+      line += c;
+      if (c != '\n') continue;
+      boost::system::error_code failed;
+      const boost::json::value parsed = boost::json::parse(std::exchange(line, {}), failed);
+      if (!parsed.is_object()) continue;
+      const boost::json::object& fields = parsed.get_object();
+      if (fields.contains("position")) progress = fields;
+      damaged = damaged || fields.contains("damaged");
+      if (fields.contains("error") || fields.contains("damaged"))
+        fmt::print(stderr, "posthouse: {}\n", admin::json_text(fields));
+    }
+  };
+  const Parameters query{
+      {"to", o.target}, {"route", o.route}, {"after", o.after}, {"since", o.since}, {"until", o.until}};
+  EventsClient client(o);
+  const bool whole = client.send({"POST", events_target(o, "/replay", query)}, take).has_value();
+  const std::string done = counted(admin::number_field(progress, "events"), "event") + " queued for " + o.target;
+  if (whole) print_done(o, admin::json_text(progress), done);
+  if (const std::string position = admin::text_field(progress, "position"); !whole && !position.empty())
+    fmt::print(stderr, "posthouse: {}; continue with --after {}\n", printable(done), printable(position));
+  return whole && damaged ? kFailed : client.code();
+}
+
+void add_range_options(CLI::App& verb, EventsVerbOptions& o) {
+  verb.add_option("--since", o.since, "earliest time of storing: 2026-11-30T09:00:00Z, or an age like 15m");
+  verb.add_option("--until", o.until, "latest time of storing");
+  verb.add_option("--after", o.after, "begin behind this position");
+}
+
+void add_read_options(CLI::App& read, EventsVerbOptions& o) {
+  // A variable of a script that is not set must not turn a consumer into a reader of everything.
+  CLI::Option* const consumer =
+      read.add_option("--consumer", o.consumer, "begin at the confirmed position of this consumer, which may be new")
+          ->check([](const std::string& name) { return name.empty() ? "the name is empty" : ""; });
+  read.add_flag("-f,--follow", o.follow, "wait for further events");
+  add_range_options(read, o);
+  CLI::Option* const format =
+      read.add_option("--format", o.format,
+                      "batches: a line `POSITION COUNT` precedes each COUNT events; default with --consumer")
+          ->check(CLI::IsMember({"lines", "batches"}))
+          ->excludes("--json");
+  if (over_ssh()) return;
+  read.add_option("--exec", o.command, "run this shell command with each batch as input, and confirm if it succeeds")
+      ->check([](const std::string& command) { return command.empty() ? "the command is empty" : ""; })
+      ->needs(consumer)
+      ->excludes(format);
+}
+
+}  // namespace
+
+void add_events_verbs(CLI::App& app, int& code) {
+  CLI::App* const events = app.add_subcommand("events", "read the events that this node has stored");
+  events->require_subcommand(1);
+  events->footer("Exit: 0 done; 1 failed, or a damaged chunk was skipped; 2 invalid arguments.");
+  const auto o = std::make_shared<EventsVerbOptions>();
+  const auto verb = [&](const std::string& name, const std::string& help, int (*run)(const EventsVerbOptions&)) {
+    CLI::App* const out = events->add_subcommand(name, help);
+    add_client_options(*out, *o);
+    if (name != "consumers") out->add_option("CATEGORY", o->category, "name of the category")->required();
+    out->callback([o, run, &code] { code = run(*o); });
+    return out;
+  };
+  using Options = const EventsVerbOptions&;
+  add_read_options(*verb("read", "print the events of a category", [](Options x) { return read_events(x); }), *o);
+  CLI::App* const confirm =
+      verb("confirm", "advance the position of a consumer", [](Options x) { return confirm_events(x, x.position); });
+  confirm->add_option("POSITION", o->position, "position of the last processed batch, or `end`")->required();
+  verb("consumers", "list the named consumers, with their lag", print_consumers);
+  CLI::App* const forget = verb("forget", "remove a consumer; retention no longer keeps its events",
+                                [](Options x) { return delete_below_category(x, "consumers", x.consumer); });
+  for (CLI::App* const sub : {confirm, forget})
+    sub->add_option("--consumer", o->consumer, "name of the consumer")->required();
+  verb("chunks", "list the closed chunks of a category, oldest first", print_chunks)
+      ->add_option("--limit", o->limit, "maximum number of rows")
+      ->check(CLI::PositiveNumber)
+      ->capture_default_str();
+  for (CLI::App* const sub :
+       {verb("download", "print a closed chunk as it is on the disk", print_chunk),
+        verb("delete", "delete a closed chunk", [](Options x) { return delete_below_category(x, "chunks", x.chunk); })})
+    sub->add_option("CHUNK", o->chunk, "name of the chunk")->required();
+  CLI::App* const replay = verb("replay", "send stored events to a target again", replay_events);
+  add_range_options(*replay, *o);
+  replay->add_option("--to", o->target, "an upstream of a route, or mqtt:TEMPLATE")->required();
+  replay->add_option("--route", o->route, "the route, if several have this target");
+}
+
+}  // namespace ph::cli

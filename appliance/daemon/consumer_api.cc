@@ -1,0 +1,105 @@
+#include "daemon/consumer_api.h"
+
+#include <pwd.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <array>
+#include <cerrno>
+
+#include "service/consumers/chunks_api.h"
+#include "service/consumers/consumers_api.h"
+#include "service/consumers/read_api.h"
+
+namespace ph {
+namespace {
+
+std::optional<uint32_t> id_of_user(const char* name) {
+  passwd entry{};
+  passwd* found = nullptr;
+  std::array<char, 4096> texts{};
+  ::getpwnam_r(name, &entry, texts.data(), texts.size(), &found);
+  return found ? std::optional(found->pw_uid) : std::nullopt;
+}
+
+std::optional<http::Response> refuse_other_routes(const http::Request& /*request*/, const port::Peer& /*peer*/,
+                                                  const http::Route& route) {
+  if (route.role == http::Role::consumer) return std::nullopt;
+  return http::error_response(403, "FORBIDDEN", "the role of this caller does not permit it");
+}
+
+}  // namespace
+
+ConsumerApi::ConsumerApi(const node::Ports& ports, const node::Assembly& assembly, http::Router& router)
+    : ports_(ports),
+      assembly_(assembly),
+      router_(router),
+      context_{ports.loop,
+               jobs_,
+               ports.files,
+               ports.store,
+               assembly.storage().consumers(),
+               assembly.storage().id(),
+               [&assembly]() -> const settings::Files* {
+                 const auto& receiver = assembly.settings()->receiver;
+                 return receiver && !receiver->dir.empty() ? &*receiver : nullptr;
+               }},
+      streams_(context_),
+      meter_(context_) {
+  consumers::add_read_route(router, context_, streams_);
+  consumers::add_consumer_routes(router, context_);
+  consumers::add_chunk_routes(router, context_, streams_);
+  consumers::add_replay_route(
+      router, context_, streams_,
+      {assembly.storage().committer(), [this](const consumers::ReplayTarget& to) { return replay_log(to); }});
+}
+
+Result<> ConsumerApi::serve(const settings::Settings& settings) {
+  if (!settings.system || settings.system->consumers.empty()) return {};
+  ssh_user_ = id_of_user(settings::kConsumerUser);
+  if (server_) return {};
+  const auto authenticate = [this](const http::Request& request, const port::Peer& peer, const auto& done) {
+    done(identify(request, peer));
+  };
+  const auto still_permitted = [this](const http::Exchange& exchange) {
+    return identify(exchange.request(), exchange.peer()).includes(exchange.caller());
+  };
+  auto made = std::make_unique<http::Server>(
+      ports_.loop, router_, authenticate,
+      http::ServerOptions{.screen = refuse_other_routes, .still_permitted = still_permitted});
+  const std::string path = settings::consumer_socket(settings.node.data_dir);
+  PH_TRY(made->listen(ports_.network, {path, 0}));
+  if (::chmod(path.c_str(), 0666) != 0) return fail_errno(port::net_errors::failed, path, errno);
+  server_ = std::move(made);
+  return {};
+}
+
+http::Caller ConsumerApi::identify(const http::Request& request, const port::Peer& peer) const {
+  const auto& system = assembly_.settings()->system;
+  if (!system || !peer.user || (peer.user != ssh_user_ && *peer.user != 0 && *peer.user != ::geteuid())) return {};
+  for (const settings::ConsumerKeys& row : system->consumers)
+    if (row.name == request.fields.single(settings::kConsumerField))
+      return {.role = http::Role::consumer, .name = "ssh key " + row.name, .consumer = {row.name, row.categories}};
+  return {};
+}
+
+Result<spool::SegmentLog*> ConsumerApi::replay_log(const consumers::ReplayTarget& to) const {
+  if (to.target == "files") return fail(consumers::errors::bad_request, "the files of this node have these events");
+  const node::EventPlane& events = assembly_.events();
+  if (events.changing()) return nullptr;
+  const std::vector<settings::Route>& routes = events.settings().routes;
+  const node::RetryQueue* queue = nullptr;
+  for (size_t i = 0; i < routes.size(); ++i) {
+    if (!to.route.empty() && routes[i].name != to.route) continue;
+    const node::RetryQueue* const own = events.queues().retry_queue(routes[i].name, to.target);
+    if (own && (!queue || events.routes().of_category(to.category) == i)) queue = own;
+  }
+  if (!queue)
+    return fail(chunk::consumer_errors::not_found,
+                (to.route.empty() ? "no route" : "no route " + to.route) + " has the target " + to.target);
+  const bool room = queue->source->counters().queued_bytes < consumers::kReplayBacklogMax &&
+                    assembly_.storage().data_reserve().room();
+  return room ? queue->log.get() : nullptr;
+}
+
+}  // namespace ph

@@ -1,0 +1,15 @@
+// The routes for the positions of named consumers.
+//
+//   GET     /api/v5/consumers
+//   PUT     /api/v5/events/{category}/consumers/{consumer}   {"position": text}; the response follows the commit
+//   DELETE  /api/v5/events/{category}/consumers/{consumer}
+#pragma once
+
+#include "service/consumers/context.h"
+
+namespace ph::consumers {
+
+/// `context` must outlive the router's requests.
+void add_consumer_routes(http::Router& router, const Context& context);
+
+}  // namespace ph::consumers

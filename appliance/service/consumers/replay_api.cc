@@ -1,0 +1,164 @@
+#include "service/consumers/replay_api.h"
+
+#include <boost/json.hpp>
+#include <utility>
+
+#include "base/coding.h"
+#include "base/log.h"
+#include "codec/event/block.h"
+#include "service/admin/json_text.h"
+#include "service/consumers/read_api.h"
+
+namespace ph::consumers {
+namespace {
+
+constexpr size_t kBlockHeadMax = 1024;  // with the frame around it
+
+std::string replayed_key(const spool::SegmentLog& log) {
+  return "c/replayed/" + log.name();
+}
+
+/// Returns the size of the whole lines at the front that fill one block, or of one longer line.
+size_t block_size(ByteView lines) {
+  const size_t newline = lines.substr(0, limits::kBlockBytesMax).rfind('\n');
+  return (newline == ByteView::npos ? lines.find('\n') : newline) + 1;
+}
+
+class Replay : public std::enable_shared_from_this<Replay> {
+ public:
+  using Done = std::function<void(Result<Piece>)>;
+
+  Replay(const Context& context, ReplayQueues queues, std::shared_ptr<bool> writing, ReplayTarget target,
+         const chunk::CategoryPlace& place, const chunk::ReadRange& range)
+      : context_(context),
+        queues_(std::move(queues)),
+        writing_(std::move(writing)),
+        target_(std::move(target)),
+        reader_(std::make_shared<chunk::ChunkReader>(place, range)),
+        stream_{context.loop.random().next()} {}
+
+  void next(Done done) {
+    auto go_on = [self = shared_from_this(), done = std::move(done)](Result<chunk::LineBatch> batch) {
+      if (const Result<> begun = self->append(std::move(batch), done); !begun) done(self->failure(begun.error()));
+    };
+    if (held_) return context_.loop.post([go_on, batch = *std::exchange(held_, {})] { go_on(batch); });
+    context_.run<chunk::LineBatch>("replay", [reader = reader_] { return reader->next(kBatchBytesMax); }, go_on);
+  }
+
+ private:
+  Result<> append(Result<chunk::LineBatch> batch, const Done& done) {
+    if (!batch) return std::unexpected(std::move(batch).error());
+    PH_ASSIGN(spool::SegmentLog* const log, queues_.log_of(target_));
+    if (!log || *writing_) {
+      held_ = std::move(*batch);
+      done(piece("\n", Piece::Then::wait));
+      return {};
+    }
+    PH_ASSIGN(const std::vector<event::Block> blocks, blocks_of(Slice(std::move(batch->lines))));
+    PH_ASSIGN(const uint64_t before, events_replayed(context_.store, *log));
+    std::string total;
+    put_varint(total, before + batch->events);
+    port::WriteBatch entries;
+    entries.put(replayed_key(*log), std::move(total));
+    *writing_ = true;
+    for (const event::Block& block : blocks) log->append(Slice(event::encode(block)), block.events, block.accepted_at);
+    queues_.committer.request({log}, std::move(entries),
+                              [self = shared_from_this(), done, read = std::move(*batch)](const Result<>& outcome) {
+                                *self->writing_ = false;
+                                done(outcome ? self->progress(read) : self->failure(outcome.error()));
+                              });
+    return {};
+  }
+
+  Result<std::vector<event::Block>> blocks_of(Slice lines) {
+    std::vector<event::Block> out;
+    while (!lines.empty()) {
+      const size_t size = block_size(lines.view());
+      if (size > limits::kRecordMax - kBlockHeadMax) return fail(errors::conflict, "a line is too long for a record");
+      event::Block& block = out.emplace_back();
+      block.category = target_.category;
+      block.id = {context_.node, stream_, offset_, offset_ + size};
+      block.payload = lines.sub(0, size);
+      block.events = count_newlines(block.payload.view());
+      block.accepted_at = context_.loop.wall_now();
+      offset_ += size;
+      lines = lines.sub(size);
+    }
+    return out;
+  }
+
+  Piece progress(const chunk::LineBatch& batch) {
+    events_ += batch.events;
+    context_.consumers.counters().replayed_events += batch.events;
+    context_.consumers.counters().damaged_chunks += batch.damaged.size();
+    boost::json::object line{{"position", chunk::PositionText(context_.node, target_.category).write(batch.end)},
+                             {"events", events_}};
+    if (!batch.damaged.empty()) line["damaged"] = boost::json::value_from(batch.damaged);
+    if (batch.at_end)
+      log_info("events_replayed", {{"category", target_.category}, {"target", target_.target}, {"events", events_}});
+    return piece(admin::json_text(line) + "\n", batch.at_end ? Piece::Then::end : Piece::Then::more);
+  }
+
+  Result<Piece> failure(const Error& error) {
+    if (!begun_) return std::unexpected(error);
+    return piece(admin::json_text(boost::json::object{{"error", error.to_string()}}) + "\n", Piece::Then::abort);
+  }
+
+  Piece piece(std::string line, Piece::Then then) {
+    Piece out{.prefix = std::move(line), .then = then};
+    if (!std::exchange(begun_, true)) out.head = {.fields = {{"Content-Type", "application/x-ndjson"}}};
+    return out;
+  }
+
+  const Context& context_;
+  const ReplayQueues queues_;
+  const std::shared_ptr<bool> writing_;  // of all replays: the stored total is not current
+  const ReplayTarget target_;
+  const std::shared_ptr<chunk::ChunkReader> reader_;
+  const StreamId stream_;
+  std::optional<chunk::LineBatch> held_;  // for which the log had no room
+  uint64_t offset_ = 0;
+  uint64_t events_ = 0;
+  bool begun_ = false;
+};
+
+Result<> begin_replay(const Context& context, Streams& streams, const ReplayQueues& queues,
+                      const std::shared_ptr<bool>& writing, const http::ExchangePtr& exchange) {
+  PH_ASSIGN(const chunk::CategoryPlace place, context.place_of(*exchange));
+  PH_ASSIGN(const chunk::ReadRange range, context.range_of(*exchange, place.category));
+  const http::Query& query = exchange->query();
+  if (!query.find("to")) return fail(errors::bad_request, "a replay needs a target");
+  if (!query.find("since") && !query.find("after"))
+    return fail(errors::bad_request, "a replay needs a beginning: since or after");
+  ReplayTarget target{place.category, query.find("route") ? *query.find("route") : "", *query.find("to")};
+  PH_TRY(queues.log_of(target));
+  PH_TRY(streams.check_room(*exchange));
+  const auto replay = std::make_shared<Replay>(context, queues, writing, std::move(target), place, range);
+  streams.begin(exchange, [replay](Replay::Done done) { replay->next(std::move(done)); });
+  return {};
+}
+
+}  // namespace
+
+Result<uint64_t> events_replayed(port::KeyedStore& store, const spool::SegmentLog& log) {
+  PH_ASSIGN(const auto value, store.get(replayed_key(log)));
+  return value ? Reader(*value).varint() : 0;
+}
+
+void add_replay_route(http::Router& router, const Context& context, Streams& streams, const ReplayQueues& queues) {
+  const auto writing = std::make_shared<bool>(false);
+  router.add({.method = "POST",
+              .path = std::string(kEventsPath) + "/{category}/replay",
+              .role = http::Role::administrator,
+              .handler = refusing([&context, &streams, queues, writing](const http::ExchangePtr& exchange) {
+                return begin_replay(context, streams, queues, writing, exchange);
+              }),
+              .help = {.summary = "Sends stored events to a target again, and reports the progress as JSON lines.",
+                       .query = range_query({{"to", "string", "A target of a route, as the status has it."},
+                                             {"route", "string", "The route, if several have this target."}}),
+                       .shape = http::Shape::text,
+                       .media = "application/x-ndjson"},
+              .direct_only = true});
+}
+
+}  // namespace ph::consumers
