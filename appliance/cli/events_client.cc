@@ -69,9 +69,11 @@ Result<> EventsClient::open_remote() {
   if (client_) return {};
   const auto url = settings::parse_server_url(options_.url, {"https", "http"});
   if (!url) return fail(kBadRemote, "--url: " + url.error());
-  if (url->path != "/") return fail(kBadRemote, "--url has no path");
+  if (url->path != "/") return fail(kBadRemote, "--url must not have a path");
   if (!url->tls() && !options_.ca_file.empty()) return fail(kBadRemote, "--ca needs a URL with https");
   PH_ASSIGN(const std::string secret, io::read_secret(options_.secret_file));
+  if (secret.empty() || secret.find_first_of(" \t\r\n") != std::string::npos)
+    return fail(kBadRemote, options_.secret_file + ": must have only the secret, in one line without spaces");
   authorization_ = "Basic " + security::base64_encode(options_.key + ":" + secret);
   destination_ = {.timeout = kEventsTimeout, .response_max = io::kApiResponseMax, .keep = kKeepConnection};
   PH_ASSIGN(destination_.endpoint, port::parse_endpoint(url->address));

@@ -81,7 +81,9 @@ class BatchReader {
   }
 
   void warn_of(const boost::json::object& head) {
-    if (head.contains("error")) fmt::print(stderr, "posthouse: {}\n", printable(admin::text_field(head, "error")));
+    for (const char* kind : {"note", "error"})
+      if (head.contains(kind))
+        fmt::print(stderr, "posthouse: {}: {}\n", kind, printable(admin::text_field(head, kind)));
     if (const uint64_t missed = admin::number_field(head, "missed_bytes"); missed > std::exchange(missed_, missed))
       fmt::print(stderr, "posthouse: warning: retention has deleted {} bytes of unconfirmed events\n", missed);
     if (const boost::json::value* const damaged = head.if_contains("damaged")) {

@@ -47,7 +47,7 @@ ConsumerApi::ConsumerApi(const node::Ports& ports, const node::Assembly& assembl
       streams_(context_),
       meter_(context_) {
   consumers::add_read_route(router, context_, streams_);
-  consumers::add_consumer_routes(router, context_);
+  consumers::add_consumer_routes(router, context_, meter_);
   consumers::add_chunk_routes(router, context_, streams_);
   consumers::add_replay_route(
       router, context_, streams_,
@@ -55,9 +55,7 @@ ConsumerApi::ConsumerApi(const node::Ports& ports, const node::Assembly& assembl
 }
 
 Result<> ConsumerApi::serve(const settings::Settings& settings) {
-  if (!settings.system || settings.system->consumers.empty()) return {};
-  ssh_user_ = id_of_user(settings::kConsumerUser);
-  if (server_) return {};
+  if (server_ || !settings.system || settings.system->consumers.empty()) return {};
   const auto authenticate = [this](const http::Request& request, const port::Peer& peer, const auto& done) {
     done(identify(request, peer));
   };
@@ -76,7 +74,8 @@ Result<> ConsumerApi::serve(const settings::Settings& settings) {
 
 http::Caller ConsumerApi::identify(const http::Request& request, const port::Peer& peer) const {
   const auto& system = assembly_.settings()->system;
-  if (!system || !peer.user || (peer.user != ssh_user_ && *peer.user != 0 && *peer.user != ::geteuid())) return {};
+  if (!system || !peer.user) return {};
+  if (*peer.user != 0 && *peer.user != ::geteuid() && peer.user != id_of_user(settings::kConsumerUser)) return {};
   for (const settings::ConsumerKeys& row : system->consumers)
     if (row.name == request.fields.single(settings::kConsumerField))
       return {.role = http::Role::consumer, .name = "ssh key " + row.name, .consumer = {row.name, row.categories}};

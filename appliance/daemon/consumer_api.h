@@ -39,7 +39,6 @@ class ConsumerApi {
   const consumers::Context context_;
   consumers::Streams streams_;
   consumers::LagMeter meter_;
-  std::optional<uint32_t> ssh_user_;
   std::unique_ptr<http::Server> server_;
 };
 

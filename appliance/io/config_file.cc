@@ -37,10 +37,13 @@ Result<settings::Outcome> checked_config(const std::string& path) {
   settings::Outcome outcome = settings::parse(text, host_name());
   check_files(outcome);
   check_places(outcome);
+  const bool consumers = outcome.settings && outcome.settings->system && !outcome.settings->system->consumers.empty();
   if (outcome.system && !is_appliance())
-    outcome.diagnostics.push_back({settings::Severity::warning, *outcome.system,
-                                   "[system] has no effect: this machine does not run the appliance image",
-                                   "configure the machine with the tools of its distribution"});
+    outcome.diagnostics.push_back(
+        {settings::Severity::warning, *outcome.system,
+         "[system] has no effect: this machine does not run the appliance image",
+         consumers ? "only system.consumer applies: the local user `consumer` may read its categories"
+                   : "configure the machine with the tools of its distribution"});
   return outcome;
 }
 

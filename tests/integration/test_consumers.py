@@ -205,6 +205,8 @@ def test_mistakes_are_refused_with_their_reason(net):
             (("confirm", "clicks", "--consumer", "x", position), 2, "another node or category"),
             (("confirm", "views", "--consumer", "x", "9" + position[1:]), 2, "behind the last stored event"),
             (("confirm", "views", "--consumer", "x", position[:-1]), 2, "no position"),
+            (("confirm", "views", "--consumer", "typo", position), 1, "no consumer typo"),
+            (("read", "viewz"), 0, "viewz has no stored events"),
             (("read", "views", "--consumer", "a b"), 2, "letters, digits"),
             (("read", "views", "--consumer", ""), 2, "empty"),
             (("read", "views", "--consumer", "x", "--since", "1h"), 2, "neither since nor until"),
@@ -218,6 +220,8 @@ def test_mistakes_are_refused_with_their_reason(net):
         done = events(node, *arguments)
         assert (done.returncode, done.stdout) == (code, b"") and text in done.stderr.decode(), (arguments, done.stderr)
     assert node.status()["consumers"] == []
+    assert [b"is new" in events(node, "read", "views", "--consumer", "x").stderr for _ in range(2)] == [True, False]
+    assert json.loads(output(node, "consumers", "--json"))["data"][0]["lag_bytes"] == 2
 
 
 def test_a_damaged_chunk_is_reported_and_does_not_stop_the_consumer(net):

@@ -77,7 +77,9 @@ def test_consumers_read_confirm_and_use_a_key(site, recipe):
         {page.toml[0]}""")
     dc.run("posthouse config apply posthouse.toml; echo hello > /var/spool/posthouse/clicks.log")
     wait_for_output(dc, "posthouse events read clicks", "hello")
-    assert [page.run_next(dc) for _ in range(2)] == ["hello\n"] * 2
+    assert page.run_next(dc) == "hello\n"
+    cut = dc.attempt(page.scripts[0].replace("> batches", "| head -c -2 > batches", 1))
+    assert (cut.returncode, cut.stdout) == (1, "") and page.run_next(dc) == "hello\n"
     assert "billing" in page.run_next(dc) and dc.run("cat clicks.log") == "hello\n"
     assert page.run_next(dc) == "hello\n" * 2
 

@@ -99,8 +99,7 @@ const Table<ConsumerKeys>& consumer_keys_table() {
       "SSH keys that log in as the user `consumer`. They may read the events of their categories, and nothing else. "
       "On other machines than the appliance, the node gives these rights to the local user of that name.",
       {
-          text("name", &ConsumerKeys::name,
-               "Name of these keys. Named consumers belong to the name that uses them first.")
+          text("name", &ConsumerKeys::name, "Name of these keys. The named consumers that they make belong to it.")
               .like("\"billing\"")
               .needed(),
           texts("keys", &ConsumerKeys::keys, "Public SSH keys; one line each, without options.")

@@ -40,10 +40,13 @@ Result<> confirm_position(const Context& context, const http::ExchangePtr& excha
   const auto confirm = [&context, exchange, texts, asked, use](const Result<chunk::Position>& end) -> Result<> {
     if (!end) return std::unexpected(end.error());
     const chunk::Consumer* const known = context.consumers.find(use.category, use.name);
+    if (asked && *asked > std::max(*end, known ? known->position : *end))
+      return fail(chunk::errors::bad_position, "the position lies behind the last stored event");
+    if (asked && !known)
+      return fail(chunk::consumer_errors::not_found,
+                  "the category " + use.category + " has no consumer " + use.name + "; its first read makes one");
     const chunk::Position present = known ? known->position : chunk::Position{};
     const chunk::Position position = std::max(asked.value_or(*end), present);
-    if (position > std::max(*end, present))
-      return fail(chunk::errors::bad_position, "the position lies behind the last stored event");
     return context.consumers.confirm(use, position, [exchange, text = texts.write(position)] {
       exchange->respond(200, admin::json_text(boost::json::object{{"position", text}}));
     });
@@ -66,11 +69,13 @@ Result<> remove_consumer(const Context& context, const http::ExchangePtr& exchan
 
 }  // namespace
 
-void add_consumer_routes(http::Router& router, const Context& context) {
+void add_consumer_routes(http::Router& router, const Context& context, LagMeter& meter) {
   router.add({"GET",
               std::string(kConsumersPath),
               http::Role::consumer,
-              [&context](const http::ExchangePtr& exchange) { list_consumers(context, exchange); },
+              [&context, &meter](const http::ExchangePtr& exchange) {
+                meter.measure([&context, exchange] { list_consumers(context, exchange); });
+              },
               {.summary = "Lists the named consumers of this node, with their lag.",
                .query = admin::rows_query(),
                .response = admin::consumer_fields(),

@@ -5,11 +5,11 @@
 //   DELETE  /api/v5/events/{category}/consumers/{consumer}
 #pragma once
 
-#include "service/consumers/context.h"
+#include "service/consumers/lag_meter.h"
 
 namespace ph::consumers {
 
-/// `context` must outlive the router's requests.
-void add_consumer_routes(http::Router& router, const Context& context);
+/// `context` and `meter` must outlive the router's requests.
+void add_consumer_routes(http::Router& router, const Context& context, LagMeter& meter);
 
 }  // namespace ph::consumers

@@ -78,7 +78,7 @@ Result<chunk::ReadRange> Context::range_of(const http::Exchange& exchange, const
   }
   PH_ASSIGN(out.since, time_in(exchange.query(), "since", loop.wall_now()));
   PH_ASSIGN(out.until, time_in(exchange.query(), "until", loop.wall_now()));
-  if (out.since && out.until && *out.since > *out.until) return fail(errors::bad_request, "since lies behind until");
+  if (out.since && out.until && *out.since > *out.until) return fail(errors::bad_request, "since is later than until");
   out.chunk_interval = settings::options_of(*files_in_use(), category).chunk_interval;
   return out;
 }

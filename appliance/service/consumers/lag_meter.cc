@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <map>
+#include <utility>
 #include <vector>
 
 #include "base/log.h"
@@ -39,9 +40,20 @@ Result<Lags> measure_lags(const chunk::CategoryPlace& place, const chunk::Consum
 
 }  // namespace
 
-LagMeter::LagMeter(const Context& context)
-    : context_(context), round_began_(context.loop.now()), timer_(context.loop.make_timer()) {
-  timer_->start({}, [this] { measure_after({}); });
+LagMeter::LagMeter(const Context& context) : context_(context), timer_(context.loop.make_timer()) {
+  timer_->start({}, [this] { begin_round(); });
+}
+
+void LagMeter::measure(port::Task done) {
+  if (of_next_round_.size() >= kWaitingMax) return done();
+  of_next_round_.push_back(std::move(done));
+  if (timer_->pending()) timer_->start({}, [this] { begin_round(); });
+}
+
+void LagMeter::begin_round() {
+  round_began_ = context_.loop.now();
+  of_round_ = std::exchange(of_next_round_, {});
+  measure_after({});
 }
 
 void LagMeter::measure_after(const std::string& previous) {
@@ -49,10 +61,9 @@ void LagMeter::measure_after(const std::string& previous) {
   const auto next = context_.consumers.all().upper_bound(previous);
   if (!in_use || next == context_.consumers.all().end()) {
     const Duration pause = std::min<Duration>(kPause + kIdleShare * (context_.loop.now() - round_began_), 1min);
-    return timer_->start(pause, [this] {
-      round_began_ = context_.loop.now();
-      measure_after({});
-    });
+    timer_->start(of_next_round_.empty() ? pause : Duration::zero(), [this] { begin_round(); });
+    for (port::Task& done : std::exchange(of_round_, {})) done();
+    return;
   }
   const chunk::CategoryPlace place{context_.files, context_.store, in_use->dir, next->first};
   context_.run<Lags>(

@@ -5,6 +5,7 @@
 #include <cstddef>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "service/consumers/context.h"
 
@@ -18,13 +19,21 @@ class LagMeter {
   /// `context` must outlive the meter. Destroy the meter after the loop has stopped.
   explicit LagMeter(const Context& context);
 
+  /// Runs `done` after a round that begins as soon as possible; at once if kWaitingMax callers wait.
+  void measure(port::Task done);
+
  private:
+  static constexpr size_t kWaitingMax = 256;
+
+  void begin_round();
   /// Measures the first category behind `previous`, or ends the round.
   void measure_after(const std::string& previous);
 
   const Context& context_;
-  Instant round_began_;
-  std::unique_ptr<port::Timer> timer_;
+  Instant round_began_{};
+  std::vector<port::Task> of_round_;
+  std::vector<port::Task> of_next_round_;
+  std::unique_ptr<port::Timer> timer_;  // pending between two rounds
 };
 
 }  // namespace ph::consumers

@@ -29,6 +29,7 @@ class Reading : public std::enable_shared_from_this<Reading> {
         category_(place.category),
         options_(std::move(options)),
         follow_(range.follow),
+        new_consumer_(!options_.consumer.empty() && !context.consumers.find(category_, options_.consumer)),
         reader_(std::make_shared<chunk::ChunkReader>(place, range)),
         sent_until_(range.after),
         sent_at_(context.loop.now()),
@@ -55,8 +56,8 @@ class Reading : public std::enable_shared_from_this<Reading> {
  private:
   Piece piece_of(chunk::LineBatch batch) {
     Piece out{.then = !batch.at_end ? Piece::Then::more : follow_ ? Piece::Then::wait : Piece::Then::end};
-    if (!std::exchange(begun_, true))
-      out.head = {.fields = {{"Content-Type", options_.framed ? "application/octet-stream" : "text/plain"}}};
+    const bool first = !std::exchange(begun_, true);
+    if (first) out.head = {.fields = {{"Content-Type", options_.framed ? "application/octet-stream" : "text/plain"}}};
     for (const std::string& file : batch.damaged) log_error("chunk_damaged", {{"category", category_}, {"file", file}});
     context_.consumers.counters().damaged_chunks += batch.damaged.size();
     context_.consumers.counters().read_events += batch.events;
@@ -67,7 +68,19 @@ class Reading : public std::enable_shared_from_this<Reading> {
     } else if (options_.framed && context_.loop.now() - sent_at_ >= kSilenceMax) {
       out.prefix = "\n";
     }
+    if (first && options_.framed) out.prefix.insert(0, notes(batch));
     if (!out.prefix.empty()) sent_at_ = context_.loop.now();
+    return out;
+  }
+
+  /// Returns the lines that reveal a mistyped name.
+  std::string notes(const chunk::LineBatch& first) const {
+    std::string out;
+    const auto add = [&out](const std::string& text) {
+      out += admin::json_text(boost::json::object{{"note", text}}) + "\n";
+    };
+    if (first.at_end && first.end == chunk::Position{}) add("the category " + category_ + " has no stored events");
+    if (new_consumer_) add("the consumer " + options_.consumer + " is new; retention keeps its events from now on");
     return out;
   }
 
@@ -92,6 +105,7 @@ class Reading : public std::enable_shared_from_this<Reading> {
   const std::string category_;
   const ReadOptions options_;
   const bool follow_;
+  const bool new_consumer_;
   const std::shared_ptr<chunk::ChunkReader> reader_;  // used only by one job at a time
   chunk::Position sent_until_;
   Instant sent_at_;

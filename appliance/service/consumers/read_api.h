@@ -6,6 +6,7 @@
 //   {"position": text, "events": n, "bytes": n}   `bytes` of events follow. It may also have "missed_bytes", which
 //                                                 retention deleted before the consumer confirmed them, and "damaged",
 //                                                 the names of chunks with skipped bytes
+//   {"note": text}                                for a person, before the first batch
 //   {"error": text}                               the response ends here
 //   an empty line                                 no event came for kSilenceMax
 #pragma once

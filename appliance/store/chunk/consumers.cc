@@ -78,8 +78,9 @@ Result<> Consumers::check(const Use& use) {
   if (!settings::is_consumer_name(use.name))
     return fail(consumer_errors::invalid, "the name of a consumer has " + std::string(settings::kConsumerNameRule));
   const Consumer* const known = find(use.category, use.name);
-  if (known && !use.owner.empty() && !known->owner.empty() && known->owner != use.owner)
-    return fail(consumer_errors::foreign, "the consumer " + use.name + " belongs to another key");
+  if (known && !use.owner.empty() && known->owner != use.owner)
+    return fail(consumer_errors::foreign,
+                "the consumer " + use.name + " belongs to another key, or to an administrator");
   if (*writes_ < kWritesMax) return {};
   ++counters_.refused_requests;
   return fail(consumer_errors::full, "the disk has not yet stored earlier positions");
@@ -102,14 +103,11 @@ Result<Consumer*> Consumers::claim(const Use& use) {
     }
     log_info("consumer_added", {{"category", use.category}, {"consumer", use.name}});
   }
-  Consumer& out = all_[use.category][use.name];
-  if (out.owner.empty()) out.owner = use.owner;
-  return &out;
+  return &all_[use.category].try_emplace(use.name, Consumer{.owner = use.owner}).first->second;
 }
 
 Result<> Consumers::open(const Use& use, port::Task durable) {
-  const Consumer* const known = find(use.category, use.name);
-  const bool stored = known && (use.owner.empty() || known->owner == use.owner) && *writes_ == 0;
+  const bool stored = find(use.category, use.name) && *writes_ == 0;
   PH_ASSIGN(const Consumer* const consumer, claim(use));
   if (stored)
     loop_.post(std::move(durable));

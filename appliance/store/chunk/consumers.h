@@ -32,7 +32,7 @@ struct Lag {
 
 struct Consumer {
   Position position;
-  std::string owner;  // name of the first key with the role `consumer` that used it; empty: there was none
+  std::string owner;  // name of the key with the role `consumer` that made it; empty: an administrator did
   WallTime confirmed_at{};
   uint64_t missed_bytes = 0;  // that retention deleted before their confirmation
   uint64_t recently_missed_bytes = 0;

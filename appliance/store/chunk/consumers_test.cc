@@ -67,8 +67,9 @@ TEST_F(ConsumersTest, a_confirmation_waits_for_the_disk_also_if_it_changes_nothi
   EXPECT_EQ(durable, 3);
 }
 
-TEST_F(ConsumersTest, a_consumer_belongs_to_its_first_key) {
-  confirm("billing", end_of(1));
+TEST_F(ConsumersTest, a_consumer_belongs_to_its_maker) {
+  confirm("local", end_of(1));
+  EXPECT_EQ(f.consumers->open({"c", "local", "anna"}, [] {}).error().code, consumer_errors::foreign);
   EXPECT_TRUE(f.consumers->open({"c", "billing", "anna"}, [] {}));
   f.loop->run_posted();
   f.restart();
