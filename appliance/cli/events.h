@@ -1,8 +1,8 @@
 // The verbs of `posthouse events`, with which consumers take stored events out of a node (docs/consumers.md).
 #pragma once
 
-namespace CLI {
-class App;  // NOLINT(readability-identifier-naming): the library's name
+namespace CLI {  // NOLINT(readability-identifier-naming): the library's name
+class App;
 }
 
 namespace ph::cli {

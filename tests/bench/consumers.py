@@ -67,7 +67,8 @@ def main():
         for name, rates in zip(commands, zip(*runs)):
             print(f"{name}: {statistics.median(rates):.0f} MB/s ({min(rates):.0f} to {max(rates):.0f})")
         print(f"ratio: {statistics.median(own / cat for own, cat in runs):.2f}")
-        print(f"memory: {idle / MIB:.0f} MiB idle, {stall(node, asked.stalled) / MIB:.0f} MiB with {asked.stalled} stalled readers")
+        stalled = stall(node, asked.stalled)
+        print(f"memory: {idle / MIB:.0f} MiB idle, {stalled / MIB:.0f} MiB with {asked.stalled} stalled readers")
         net.stop()
     finally:
         net.end()

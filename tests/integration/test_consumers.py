@@ -1,5 +1,4 @@
 """`posthouse events`: consumers read stored events on the machine, over HTTP and with the forced command of SSH keys."""
-import base64
 import contextlib
 import datetime
 import json
@@ -169,7 +168,7 @@ def test_a_follower_gets_new_events_over_a_reload_and_notices_the_end_of_the_nod
     node = start(net)
     with running(command_line(node, "read", "clicks", "--follow", "--json")) as follower:
         store(node, b'{"position": "forged"}\n\xff\n')
-        assert json.loads(next_line(follower))["events"] == ['{"position": "forged"}', {"base64": base64.b64encode(b"\xff").decode()}]
+        assert json.loads(next_line(follower))["events"] == ['{"position": "forged"}', {"base64": "/w=="}]
         node.tables["receiver"]["category"][0]["compress"] = "zstd"
         reload(node)
         store(node, b"second\n")
