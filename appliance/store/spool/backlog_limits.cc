@@ -71,13 +71,14 @@ Write BacklogLimits::drop_newest() {
   const uint64_t group_byte = std::max(known_end_byte_, first->end_byte - first->bytes);
   waiting -= std::min(waiting, end_byte - group_byte);
   auto cursor = log_.read_from(from);
-  for (;;) {
+  // The drop begins at the end of the last kept record, because headers of a segment or batch may lie between the two.
+  for (uint64_t kept_end = group_byte;;) {
     auto r = cursor->next();
     if (!r || !*r) return Write::none;  // unreadable records stay; they exceed the limit by one group
-    if (waiting + (*r)->end_byte - group_byte <= options_.bytes_max) continue;
-    return drop({(*r)->first, end, log_.durable_events() - (*r)->events_before, end_byte,
-                 end_byte - ((*r)->end_byte - (*r)->bytes)},
-                &CursorEntry::dropped_full);
+    if (waiting + (*r)->end_byte - group_byte > options_.bytes_max)
+      return drop({(*r)->first, end, log_.durable_events() - (*r)->events_before, end_byte, end_byte - kept_end},
+                  &CursorEntry::dropped_full);
+    kept_end = (*r)->end_byte;
   }
 }
 

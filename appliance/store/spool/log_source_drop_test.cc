@@ -136,6 +136,7 @@ TEST_F(LogSourceTest, drop_newest_keeps_the_oldest_and_what_does_not_fit_of_each
   EXPECT_EQ(source().counters().dropped, c.dropped);
   EXPECT_LE(source().counters().queued_bytes, 8200u) << "an earlier run's drops are known with their bytes";
   append(5);
+  loop.advance(2s);  // a gap is sent after its drop is written
   c = source().counters();
   EXPECT_EQ(c.queued, 3005 - c.dropped);
   balanced();
@@ -169,6 +170,23 @@ TEST_F(LogSourceTest, drop_newest_takes_what_fits_of_a_group) {
   ASSERT_EQ(got.size(), c.queued + 1);
   EXPECT_EQ(got.back(), "gap " + std::to_string(c.dropped));
 }
+
+class LimitOfDropNewest : public LogSourceTest, public testing::WithParamInterface<uint64_t> {};
+
+TEST_P(LimitOfDropNewest, holds_if_a_dropped_group_begins_a_segment) {
+  options.overflow = Overflow::drop_newest;
+  options.bytes_max = GetParam();
+  segment_bytes = 200;
+  start();
+  for (int i = 0; i < 20; ++i) {
+    append(1);
+    loop.run_posted();
+    ASSERT_LE(source().counters().queued_bytes, options.bytes_max);
+  }
+  EXPECT_GT(source().counters().dropped, 0u);
+}
+
+INSTANTIATE_TEST_SUITE_P(Bytes, LimitOfDropNewest, testing::Range<uint64_t>(600, 900, 25));
 
 TEST_F(LogSourceTest, what_waited_longer_than_keep_is_dropped_whatever_the_wall_clock_says) {
   options.keep = 320s;
