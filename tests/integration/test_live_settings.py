@@ -321,7 +321,7 @@ SECTIONS = [
     "broker.auto_subscribe.qos", "broker.authn.order", "broker.psk.file", "broker.psk_identity.key",
     "broker.jwt.secret_file", "broker.http.url", "broker.http_authz.url", "broker.user.username",
     "broker.authz.no_match", "broker.realm.name", "broker.acl.username", "broker.flapping_detect.enable",
-    "broker.overload_protection.memory_max", "cluster.ack_policy"]
+    "broker.overload_protection.memory_max", "cluster.ack_policy", "system.consumer.categories"]
 
 
 def test_each_section_under_load(everything, full):

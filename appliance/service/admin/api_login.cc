@@ -34,8 +34,6 @@ constexpr Column<NamedKey> kKeyColumns[] = {
      [](const NamedKey& k) { return json::value(k.first); }},
     {"role", "string", "\"administrator\", \"viewer\" or \"consumer\".",
      [](const NamedKey& k) { return json::value(role_name(k.second.role)); }},
-    {"categories", "array", "Masks of the categories that a consumer may read.",
-     [](const NamedKey& k) { return json::value_from(k.second.categories); }},
     {"desc", "string", "Description.", [](const NamedKey& k) { return json::value(k.second.description); }},
     {"created_at", "string", "Time of creation.",
      [](const NamedKey& k) { return json::value(rfc3339(k.second.created_at)); }},
@@ -45,6 +43,8 @@ constexpr Column<NamedKey> kKeyColumns[] = {
      }},
     {"enable", "boolean", "Whether the key is accepted.",
      [](const NamedKey& k) { return json::value(k.second.enabled); }},
+    {"categories", "array", "Masks of the categories that a consumer may read.",
+     [](const NamedKey& k) { return json::value_from(k.second.categories); }},
 };
 
 void refuse_key(const http::ExchangePtr& exchange, int status, std::string_view code, std::string_view why) {
