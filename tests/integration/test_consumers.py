@@ -177,6 +177,16 @@ def test_a_follower_gets_new_events_over_a_reload_and_notices_the_end_of_the_nod
         assert follower.wait(patience(30)) == 1
 
 
+def test_a_follower_ends_with_an_error_if_a_reload_moves_the_directory(net):
+    node = start(net)
+    store(node, b"a\n")
+    with running(command_line(node, "read", "clicks", "--follow")) as follower:
+        assert next_line(follower) == b"a\n"
+        node.tables["receiver"]["dir"] = node.folder / "moved"
+        reload(node)
+        assert follower.wait(patience(30)) == 1 and b"a reload has changed" in follower.stderr.read()
+
+
 def test_a_line_that_is_longer_than_a_write_arrives_whole(net):
     node = start(net)
     written = b"a\n" + b"x" * (MIB - 1) + b"\nb\n"

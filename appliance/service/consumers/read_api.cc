@@ -26,6 +26,7 @@ class Reading : public std::enable_shared_from_this<Reading> {
           const chunk::ReadRange& range, ReadOptions options)
       : context_(context),
         caller_(exchange.caller().name),
+        directory_(place.directory),
         category_(place.category),
         options_(std::move(options)),
         follow_(range.follow),
@@ -49,11 +50,20 @@ class Reading : public std::enable_shared_from_this<Reading> {
     context_.run<chunk::LineBatch>(
         caller_, [reader = reader_, bytes = options_.batch_bytes] { return reader->next(bytes); },
         [self = shared_from_this(), done = std::move(done)](Result<chunk::LineBatch> batch) {
+          if (!self->in_place())
+            batch = fail(errors::conflict, "a reload has changed the directory or mode of the category");
           done(batch ? self->piece_of(std::move(*batch)) : self->failure(batch.error()));
         });
   }
 
  private:
+  /// Returns false if new events go to other files, for which a follower would wait in vain.
+  bool in_place() const {
+    const settings::Files* const in_use = context_.files_in_use();
+    return in_use && in_use->dir == directory_ &&
+           settings::options_of(*in_use, category_).mode == settings::FileMode::chunks;
+  }
+
   Piece piece_of(chunk::LineBatch batch) {
     Piece out{.then = !batch.at_end ? Piece::Then::more : follow_ ? Piece::Then::wait : Piece::Then::end};
     const bool first = !std::exchange(begun_, true);
@@ -102,6 +112,7 @@ class Reading : public std::enable_shared_from_this<Reading> {
 
   const Context& context_;
   const std::string caller_;
+  const std::string directory_;
   const std::string category_;
   const ReadOptions options_;
   const bool follow_;
