@@ -87,6 +87,32 @@ TEST(AgentCopy, a_copy_that_goes_while_it_is_looked_at_is_not_taken_for_a_file_o
   }
 }
 
+TEST(AgentCopy, a_rotation_between_the_first_look_and_the_first_read_is_no_drop) {
+  for (const int later : {0, 10}) {
+    Tailing b;
+    b.append("a.log", "");
+    b.start();
+    b.pass(2s);
+    b.append("a.log", numbered("L", 0, 100));
+    bool rotated = false;
+    b.files.fault = [&](test::FileOp op, const std::string& path) -> std::optional<Error> {
+      if (op != test::FileOp::read || path != b.at("a.log") || std::exchange(rotated, true)) return {};
+      copy_over(b, "a.log", "a.log.1");
+      b.files.shrink(path, 0);
+      b.append("a.log", numbered("L", 100, later));
+      return {};
+    };
+    b.pass(20s);
+    EXPECT_TRUE(rotated);
+    copy_over(b, "a.log", "a.log.1");
+    b.pass(4s);
+    b.files.shrink(b.at("a.log"), 0);
+    b.pass(100s);
+    EXPECT_EQ(sorted(b.far().lines), sorted(lines_of("a", numbered("L", 0, 100 + later))));
+    EXPECT_EQ(b.puller().source.counters().dropped_bytes, 0u);
+  }
+}
+
 TEST(AgentCopy, a_copy_over_a_copy_is_known_after_a_restart_and_its_unread_tail_delivered) {
   for (bool killed : {false, true}) {
     Tailing b;

@@ -62,9 +62,15 @@ void Scanner::grow(Generation& g, const port::FileStat& stat) {
   learn(g);
 }
 
-/// Another program may copy and truncate the file before its first byte is read.
+/// Another program may copy and truncate the file before its first byte is read. If that has happened since its size
+/// was seen, no copy can be recognized, and is delivered whole. These bytes then count as never seen, not as dropped.
 void Scanner::learn(Generation& g) {
-  if (g.size > 0 && g.prefix.length() == 0 && parts_.tails(g)) (void)parts_.reader->learn(g);
+  if (g.size == 0 || g.prefix.length() > 0 || !parts_.tails(g) || !parts_.reader->learn(g)) return;
+  const auto file = parts_.reader->file(g);
+  const auto stat = file ? (*file)->stat() : std::unexpected(file.error());
+  if (!stat || stat->size >= g.size) return;
+  g.prefix = {};
+  g.proven = 0;
 }
 
 /// After a restart, an unread copy may have events that were in flight from an original that was truncated in the
