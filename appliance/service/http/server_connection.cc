@@ -109,7 +109,10 @@ void ServerConnection::find_route() {
 
 void ServerConnection::admit(Caller caller) {
   const Role role = match_.route->role;
-  if (caller.role < role) ++server_->counters_.refused_callers;
+  // A viewer ranks above a consumer, but changes nothing except its own login.
+  const bool of_consumers = role == Role::consumer && match_.route->method != "GET" && !match_.route->direct_only;
+  const bool forbidden = caller.role < role || (caller.role == Role::viewer && of_consumers);
+  if (forbidden) ++server_->counters_.refused_callers;
   if (caller.locked_out) return refuse(locked_out_response());
   if (caller.role < role && caller.role == Role::anyone) {
     Response response = error_response(401, "UNAUTHORIZED", "an API key, a token or a session is needed");
@@ -118,7 +121,7 @@ void ServerConnection::admit(Caller caller) {
     if (mode.empty() || mode == "navigate") response.fields.add("WWW-Authenticate", "Basic realm=posthouse");
     return refuse(std::move(response));
   }
-  if (caller.role < role) return refuse(error_response(403, "FORBIDDEN", "the role of this caller does not permit it"));
+  if (forbidden) return refuse(error_response(403, "FORBIDDEN", "the role of this caller does not permit it"));
   if (caller.role != Role::anyone && !connection_->authenticated(caller.name)) {
     ++server_->counters_.refused_connections;
     return refuse(error_response(503, "TOO_MANY_CONNECTIONS", "this caller has most of the connections"));
