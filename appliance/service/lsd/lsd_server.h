@@ -26,10 +26,10 @@
 
 #include "base/limits.h"
 #include "base/metrics.h"
+#include "core/intake/frame_room.h"
 #include "port/keyed_store.h"
 #include "port/loop.h"
 #include "port/network.h"
-#include "service/events/frame_room.h"
 #include "service/events/input.h"
 #include "service/events/intake_totals.h"
 #include "store/chunk/files_sink.h"

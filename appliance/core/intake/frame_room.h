@@ -1,4 +1,4 @@
-// FrameRoom: memory for large frames that are arriving or being written, over all connections of the LSD server. It
+// FrameRoom: memory for large frames that are arriving or being written, over all connections of one server. It
 // counts received bytes, not the announced length, so a frame that never arrives uses no memory. Pure; owned by the
 // server.
 //

@@ -1,4 +1,4 @@
-#include "service/events/frame_room.h"
+#include "core/intake/frame_room.h"
 
 #include <algorithm>
 
