@@ -32,10 +32,12 @@ def link_of(wait_event, name, condition):
 def test_the_lag_of_an_edge_passes_a_relay_and_outlives_the_edge(net):
     dc = datacenter(net)
     relay = net.relay("relay", [dc])
-    edge = net.edge("edge", [relay], upstream={"rate": "32KiB/s"})
+    edge = net.edge("edge", [relay], upstream={"rate": "32KiB/s", "compress": "none"})  # compressed, no backlog would remain
     writers.append_lines(edge.source_dir / "clicks/1.log", "s", 0, 20_000, 1000)
-    net.start()
-    with administrator(dc).stream() as wait_event:
+    admin = administrator(dc.start())
+    relay.start()
+    edge.start()
+    with admin.stream() as wait_event:
         row = link_of(wait_event, "edge", lambda row: row["drain_seconds"] and row["events_rate"] and row["state"] == "ready")
         assert row["waiting_bytes"] > 1_000_000 and row["lag_seconds"] > 1 and not row["member"]
         assert (row["route"], row["upstream"], row["to"]) == ("all", "next", [{"node": "relay", "site": "relay"}])
