@@ -30,6 +30,7 @@ struct EventBatch {
   std::string position;
   uint64_t events = 0;
   std::string lines;
+  std::string end;  // position behind all stored events; empty for a follower
 };
 
 Result<> write_whole(int descriptor, ByteView bytes) {
@@ -74,6 +75,7 @@ class BatchReader {
     const boost::json::object& head = parsed.get_object();
     warn_of(head);
     batch_.position = admin::text_field(head, "position");
+    batch_.end = admin::text_field(head, "end");
     batch_.events = admin::number_field(head, "events");
     batch_.lines.clear();
     left_ = admin::number_field(head, "bytes");
@@ -182,6 +184,7 @@ int run_for_batches(const EventsReadOptions& o) {
   EventBatch batch{o.after, 0, {}};
   BatchReader reader([&batch](const EventBatch& got) { batch = got; });
   const Parameters one{{"batches", "1"}, {"batch_bytes", std::to_string(consumers::kBatchBytesMax)}};
+  std::string end;  // as of the first batch, so that a producer cannot keep the command running
   while (true) {
     const std::string before = batch.position;
     batch.events = 0;
@@ -190,7 +193,8 @@ int run_for_batches(const EventsReadOptions& o) {
     if (batch.events > 0)
       if (const Result<> ran = run_for_batch(o, batch); !ran) return report_error(kFailed, ran.error());
     if (!batch.position.empty() && !client.send(confirmation(o, batch.position))) return client.code();
-    if (batch.events == 0) return reader.incomplete() ? kFailed : kDone;
+    if (end.empty()) end = batch.end;
+    if (batch.events == 0 || (!end.empty() && batch.position >= end)) return reader.incomplete() ? kFailed : kDone;
   }
 }
 

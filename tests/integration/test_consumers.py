@@ -164,6 +164,16 @@ def test_a_command_for_each_batch_misses_nothing_while_it_fails_and_the_node_is_
     assert unconfirmed(node, "job") == b""
 
 
+def test_a_command_for_each_batch_ends_although_each_run_adds_events(net):
+    node = start(net)
+    store(node, b"first\n")
+    count = " ".join(command_line(node, "read", "clicks")) + " | wc -l"
+    script = f"""cat; before=$({count}); echo more >> {node.source_dir}/clicks/a.log
+                 for attempt in $(seq 300); do [ $({count}) -gt $before ] && break; sleep 0.1; done"""
+    assert output(node, "read", "clicks", "--consumer", "job", "--exec", script) == b"first\n"
+    assert unconfirmed(node, "job") == b"more\n"
+
+
 def test_a_follower_gets_new_events_over_a_reload_and_notices_the_end_of_the_node(net):
     node = start(net)
     with running(command_line(node, "read", "clicks", "--follow", "--json")) as follower:

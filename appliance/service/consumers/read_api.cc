@@ -98,6 +98,7 @@ class Reading : public std::enable_shared_from_this<Reading> {
     boost::json::object out{{"position", chunk::PositionText(context_.node, category_).write(batch.end)},
                             {"events", batch.events},
                             {"bytes", batch.lines.size()}};
+    if (const auto& last = reader_->last()) out["end"] = chunk::PositionText(context_.node, category_).write(*last);
     const chunk::Consumer* const named = context_.consumers.find(category_, options_.consumer);
     if (named && named->recently_missed_bytes > 0) out["missed_bytes"] = named->recently_missed_bytes;
     if (!batch.damaged.empty()) out["damaged"] = boost::json::value_from(batch.damaged);

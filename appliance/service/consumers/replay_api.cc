@@ -49,6 +49,7 @@ class Replay : public std::enable_shared_from_this<Replay> {
   Result<> append(Result<chunk::LineBatch> batch, const Done& done) {
     if (!batch) return std::unexpected(std::move(batch).error());
     PH_ASSIGN(spool::SegmentLog* const log, queues_.log_of(target_));
+    if (!log) ++context_.consumers.counters().replay_waits;
     if (!log || *writing_) {
       held_ = std::move(*batch);
       done(piece("\n", Piece::Then::wait));

@@ -47,6 +47,8 @@ class ChunkReader {
   /// Returns the next lines: about `bytes` of them, or one longer line. After an error, use a new reader.
   /// Errors: those of CommittedChunks, chunk.compressor.
   Result<LineBatch> next(size_t bytes);
+  /// Returns the end of the lines that were committed at the first next(); nullopt if the reader follows new ones.
+  const std::optional<Position>& last() const { return last_; }
 
  private:
   /// State in a compressed chunk.

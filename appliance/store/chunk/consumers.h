@@ -44,6 +44,7 @@ struct Consumer {
 struct ConsumerCounters {
   uint64_t read_events = 0;
   uint64_t replayed_events = 0;
+  uint64_t replay_waits = 0;
   uint64_t damaged_chunks = 0;
   uint64_t deleted_chunks = 0;
   uint64_t refused_requests = 0;
@@ -53,6 +54,8 @@ struct ConsumerCounters {
   static constexpr Metric<Self> kMetrics[] = {
       PH_METRIC(read_events, {"consumer_read_events_total", "Events read from chunks for consumers."}),
       PH_METRIC(replayed_events, {"consumer_replayed_events_total", "Events read from chunks for a target."}),
+      PH_METRIC(replay_waits,
+                {"consumer_replay_waits_total", "Times that a replay waited for the queue of its target."}),
       PH_METRIC(damaged_chunks, {"consumer_damaged_chunks_total", "Times that a reader skipped a damaged chunk."}),
       PH_METRIC(deleted_chunks, {"consumer_deleted_chunks_total", "Chunks deleted over the API."}),
       PH_METRIC(refused_requests,
