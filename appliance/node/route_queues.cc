@@ -60,12 +60,13 @@ Result<std::unique_ptr<RouteQueues>> RouteQueues::open(const settings::Settings&
 }
 
 /// Returns whether the route needs a log. Events that go from a peer straight into files need none, and the files of an
-/// agent are their own queue.
-bool RouteQueues::needs_log(const settings::Route& route) const {
+/// agent are their own queue. A route that has lost its last input keeps its log until the events in it are delivered.
+Result<bool> RouteQueues::needs_log(const settings::Route& route) const {
   if (!route.topics.empty()) return true;
-  const bool from_peers = !settings::input_addresses(settings_).empty();
-  const bool files_only = route.to.size() == 1 && route.to[0].kind == settings::Target::Kind::files;
-  return from_peers && !files_only;
+  if (route.to.size() == 1 && route.to[0].kind == settings::Target::Kind::files) return false;
+  if (!settings::input_addresses(settings_).empty()) return true;
+  PH_ASSIGN(const bool drained, spool::drained(ports_.store, route.name));
+  return !drained;
 }
 
 bool RouteQueues::wants_far(const settings::Route& route) const {
@@ -96,7 +97,8 @@ Result<> RouteQueues::open_route(const settings::Route& route) {
     PH_TRY(open_retry(route.name, t.name(), wants_far(route)));
     targets.push_back(t.name());
   }
-  if (!needs_log(route)) return {};
+  PH_ASSIGN(const bool has_log, needs_log(route));
+  if (!has_log) return {};
   spool::SegmentLogOptions options{.reserve = &storage_.data_reserve()};
   if (route.spool.size_max) {
     queue.bytes_max = route.spool.size_max->value;

@@ -79,7 +79,7 @@ class RouteQueues {
   Result<std::unique_ptr<spool::SegmentLog>> open_log(const std::string& name, spool::SegmentLogOptions options = {});
   Result<std::unique_ptr<spool::LogSource>> open_source(spool::LogSourceOptions options, spool::SegmentLog& log,
                                                         spool::LogRetention& retention);
-  bool needs_log(const settings::Route& route) const;
+  Result<bool> needs_log(const settings::Route& route) const;
   bool wants_far(const settings::Route& route) const;
 
   const settings::Settings& settings_;
