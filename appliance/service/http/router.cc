@@ -122,7 +122,7 @@ void Router::dispatch(const Route& route, const ExchangePtr& exchange) const {
 void Router::handle(Request request, std::function<void(Response)> respond, Caller caller) const {
   Match match = find(request.method, path_of(request.target));
   if (!match.route) return respond(refusal(match));
-  if (caller.role < match.route->role)
+  if (!match.route->admits(caller.role))
     return respond(error_response(403, "FORBIDDEN", "the role of this caller does not permit it"));
   auto query = Query::of_target(request.target);
   if (!query) return respond(error_response(400, "BAD_REQUEST", "the query cannot be decoded"));

@@ -56,6 +56,12 @@ struct Route {
   bool forwardable() const {
     return help.listed && !direct_only && (role == Role::viewer || role == Role::administrator);
   }
+  /// Returns whether a caller with this role may use the route. A viewer ranks above a consumer, but changes nothing
+  /// except its own login.
+  bool admits(Role caller) const {
+    const bool changes_consumers = role == Role::consumer && method != "GET" && !direct_only;
+    return caller >= role && !(caller == Role::viewer && changes_consumers);
+  }
   /// Returns the refusal of a query with other parameters than `node` and those of `help`.
   std::optional<Response> refuse_query(const Query& query) const;
 };

@@ -45,15 +45,26 @@ port::ConnectionHandler* Server::accept(std::unique_ptr<port::Connection>&& conn
     return nullptr;
   }
   ++peers_[name].connections;
-  auto made = std::make_shared<ServerConnection>(*this, std::move(connection), name);
+  auto made = std::make_shared<ServerConnection>(*this, ++accepted_, std::move(connection), name);
   ServerConnection* const at = made.get();
-  connections_.emplace(at, std::move(made));
+  connections_.emplace(accepted_, std::move(made));
   return at;
 }
 
 void Server::closed(ServerConnection& connection) {
   --peers_.at(connection.peer_name()).connections;
-  connections_.erase(&connection);
+  release_body(connection);
+  connections_.erase(connection.number());
+}
+
+bool Server::reserve_body(ServerConnection& connection, size_t bytes) {
+  return options_.bodies_max == 0 || bodies_.reserve(connection.number(), connection.peer_name(), bytes);
+}
+
+void Server::release_body(ServerConnection& connection) {
+  if (options_.bodies_max == 0) return;
+  bodies_.release(connection.number());
+  while (const auto next = bodies_.next()) connections_.at(next->first)->go_on(next->second);
 }
 
 bool Server::admit_request(const std::string& peer) {

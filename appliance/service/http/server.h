@@ -19,6 +19,7 @@
 #include "base/histogram.h"
 #include "base/metrics.h"
 #include "base/rate.h"
+#include "core/intake/frame_room.h"
 #include "port/loop.h"
 #include "port/network.h"
 #include "service/http/router.h"
@@ -34,8 +35,9 @@ struct ServerOptions {
   Duration request_timeout = std::chrono::seconds(10);
   Duration handler_timeout = std::chrono::minutes(2);
   uint64_t read_rate_min =
-      16UL * 1024;     // bytes a second at which a client must read its response, after request_timeout
-  Fields fields = {};  // added to each response that does not have them
+      16UL * 1024;        // bytes a second at which a client must read its response, after request_timeout
+  size_t bodies_max = 0;  // bytes of all bodies that arrive or are handled; further ones wait unread. 0: no limit
+  Fields fields = {};     // added to each response that does not have them
   /// Returns the refusal of a request, before its credentials are examined. May be null.
   std::function<std::optional<Response>(const Request& request, const port::Peer& peer, const Route& route)> screen =
       {};
@@ -105,12 +107,17 @@ class Server {
   void closed(ServerConnection& connection);
   /// Counts a request of the peer. Returns false if it has sent too many.
   bool admit_request(const std::string& peer);
+  /// Takes room for the first `bytes` of a body. Returns false if the connection must wait for its go_on().
+  bool reserve_body(ServerConnection& connection, size_t bytes);
+  void release_body(ServerConnection& connection);
 
   port::Loop& loop_;
   const Router& router_;
   const Authenticate authenticate_;
   const ServerOptions options_;
-  std::unordered_map<ServerConnection*, std::shared_ptr<ServerConnection>> connections_;
+  std::unordered_map<uint64_t, std::shared_ptr<ServerConnection>> connections_;  // by number
+  uint64_t accepted_ = 0;
+  relay::FrameRoom bodies_{options_.bodies_max};
   std::unordered_map<std::string, Peer> peers_;  // with connections, or recent requests
   ServerCounters counters_;
   std::map<const Route*, DurationHistogram> durations_;

@@ -6,8 +6,10 @@
 
 namespace ph::http {
 
-ServerConnection::ServerConnection(Server& server, std::unique_ptr<port::Connection> connection, std::string peer_name)
+ServerConnection::ServerConnection(Server& server, uint64_t number, std::unique_ptr<port::Connection> connection,
+                                   std::string peer_name)
     : server_(&server),
+      number_(number),
       connection_(std::move(connection)),
       peer_name_(std::move(peer_name)),
       parser_(server.options_.head_max),
@@ -53,10 +55,28 @@ void ServerConnection::await_request() {
   start_timer(server_->options_.request_timeout, [this] { close(Duration::zero()); });
 }
 
+bool ServerConnection::has_room(size_t bytes) {
+  const size_t wanted = parser_.message().body.size() + bytes;
+  if (!waits_for_room_ && (wanted <= reserved_ || server_->reserve_body(*this, wanted))) {
+    reserved_ = std::max(reserved_, wanted);
+    return true;
+  }
+  waits_for_room_ = true;
+  connection_->pause_reading(true);
+  return false;
+}
+
+void ServerConnection::go_on(size_t bytes) {
+  waits_for_room_ = false;
+  reserved_ = bytes;
+  if (progress_ == Progress::body) connection_->pause_reading(false);
+}
+
 port::Consumed ServerConnection::on_data(port::Connection&, ByteView bytes) {
   const auto self = shared_from_this();
   size_t taken = 0;
   while (progress_ <= Progress::body) {
+    if (progress_ == Progress::body && !has_room(bytes.size() - taken)) break;
     const auto n = parser_.parse(bytes.substr(taken));
     if (!n) {
       refuse(n.error());
@@ -108,13 +128,10 @@ void ServerConnection::find_route() {
 }
 
 void ServerConnection::admit(Caller caller) {
-  const Role role = match_.route->role;
-  // A viewer ranks above a consumer, but changes nothing except its own login.
-  const bool of_consumers = role == Role::consumer && match_.route->method != "GET" && !match_.route->direct_only;
-  const bool forbidden = caller.role < role || (caller.role == Role::viewer && of_consumers);
+  const bool forbidden = !match_.route->admits(caller.role);
   if (forbidden) ++server_->counters_.refused_callers;
   if (caller.locked_out) return refuse(locked_out_response());
-  if (caller.role < role && caller.role == Role::anyone) {
+  if (forbidden && caller.role == Role::anyone) {
     Response response = error_response(401, "UNAUTHORIZED", "an API key, a token or a session is needed");
     // With this field, a browser would open its password dialog in front of the dashboard.
     const ByteView mode = parser_.message().fields.single("Sec-Fetch-Mode");
@@ -157,7 +174,10 @@ void ServerConnection::refuse(ParseFault fault) {
   keep_alive_ = false;
   if (fault != ParseFault::malformed && fault != ParseFault::cut_short) ++server_->counters_.limited_requests;
   if (fault == ParseFault::body_too_long)
-    return refuse(error_response(413, "TOO_LARGE", "the body of the request is too long"));
+    return refuse(error_response(
+        413, "TOO_LARGE",
+        "the body of the request is too long" +
+            (match_.route ? "; the limit is " + std::to_string(match_.route->body_max) + " bytes" : "")));
   if (fault == ParseFault::head_too_long)
     return refuse(error_response(431, "TOO_LARGE", "the head of the request is too long"));
   refuse(error_response(400, "BAD_REQUEST", "this is no HTTP/1.1 request"));
@@ -177,6 +197,8 @@ void ServerConnection::respond(Response response) {
   if (progress_ != Progress::handling) return;
   if (response.status >= 500) ++server_->counters_.failed_requests;
   note_duration();
+  reserved_ = 0;
+  server_->release_body(*this);
   const size_t length = response.body.size();
   send_head(response, length);
   if (!head_only_) connection_->send(Slice(std::move(response.body)));

@@ -16,8 +16,12 @@ class ServerConnection final : public port::ConnectionHandler,
                                public ResponseWriter,
                                public std::enable_shared_from_this<ServerConnection> {
  public:
-  ServerConnection(Server& server, std::unique_ptr<port::Connection> connection, std::string peer_name);
+  ServerConnection(Server& server, uint64_t number, std::unique_ptr<port::Connection> connection,
+                   std::string peer_name);
 
+  uint64_t number() const { return number_; }
+  /// Reads on, with room for the first `bytes` of the body.
+  void go_on(size_t bytes);
   const std::string& peer_name() const { return peer_name_; }
   /// The server is being destroyed.
   void detach();
@@ -41,6 +45,8 @@ class ServerConnection final : public port::ConnectionHandler,
   enum class Progress : uint8_t { head, body, authenticating, handling, writing, streaming, tunnelling, closed };
 
   void await_request();
+  /// Returns false if there is no room for `bytes` more of the body. Reading is paused then.
+  bool has_room(size_t bytes);
   /// Handles the message parts that the parser has returned so far.
   void advance();
   void find_route();
@@ -57,6 +63,7 @@ class ServerConnection final : public port::ConnectionHandler,
   void close(Duration linger);
 
   Server* server_;  // null: destroyed
+  const uint64_t number_;
   std::unique_ptr<port::Connection> connection_;
   std::unique_ptr<Tunnel> tunnel_;
   const std::string peer_name_;
@@ -68,6 +75,8 @@ class ServerConnection final : public port::ConnectionHandler,
   std::unique_ptr<port::Timer> timer_;
   port::Task drained_;  // of a producer of parts
   size_t requests_ = 0;
+  size_t reserved_ = 0;  // room for the body
+  bool waits_for_room_ = false;
   int version_ = 11;
   bool keep_alive_ = false;
   bool head_only_ = false;  // the request was HEAD
