@@ -2,7 +2,7 @@
 # Installs missing Debian packages for building, testing and linting posthouse. Works on Debian 12 and 13, as root or
 # through sudo. It asks dpkg first, so it takes a tenth of a second if no package is missing.
 #   tools/install.sh [build] [dashboard] [test] [interop] [browser] [demo] [lint] [fuzz] [chroot] [package] [image]      (default: all)
-# interop installs MQTT.js, in the versions of tests/interop/package-lock.json, to build/interop.
+# interop installs MQTT.js and the exporters of OpenTelemetry, in the versions of tests/interop/package-lock.json, to build/interop.
 # browser and lint also install the packages of appliance/dashboard/package-lock.json beside that file.
 set -euo pipefail
 
@@ -49,7 +49,7 @@ if ! command -v dpkg-query >/dev/null; then
   exit 1
 fi
 
-# Installs the MQTT client of Node.js, unless build/interop has this version.
+# Installs the clients for Node.js, unless build/interop has these versions.
 node_modules() {
   [[ " ${sets[*]} " == *" interop "* ]] || return 0
   local from to=build/interop
@@ -60,7 +60,7 @@ node_modules() {
   if ! npm ci --prefix "$to" --ignore-scripts --no-audit --no-fund >"$to/npm.log" 2>&1; then
     rm -f "$to/package-lock.json"
     cat "$to/npm.log" >&2
-    echo "tools/install.sh: npm cannot install MQTT.js" >&2
+    echo "tools/install.sh: npm cannot install the packages of tests/interop" >&2
     exit 1
   fi
 }

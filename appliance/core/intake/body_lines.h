@@ -1,0 +1,29 @@
+// Makes lines from the body of a request to the HTTP input. Pure.
+#pragma once
+
+#include <cstdint>
+
+#include "base/bytes.h"
+#include "core/intake/errors.h"
+
+namespace ph::intake {
+
+enum class BodyFormat : uint8_t {
+  lines,   // each line is an event, also an empty one
+  ndjson,  // each line is a JSON value; empty lines are skipped
+  json,    // a sequence of JSON values on any number of lines; each element of an array is an event
+};
+
+/// Returns the format for the value of Content-Type.
+BodyFormat body_format(ByteView content_type);
+
+inline bool has_utf16_mark(ByteView body) {
+  return body.starts_with("\xFF\xFE") || body.starts_with("\xFE\xFF");
+}
+
+/// Returns the events, each with a newline. Removes a byte order mark and the carriage returns of line ends, and
+/// converts UTF-16 with such a mark. JSON keeps its numbers and escapes. The result shares a body that needs no change.
+/// Errors: intake.malformed, intake.too_large.
+Result<Slice> body_lines(Slice body, BodyFormat format, size_t line_max);
+
+}  // namespace ph::intake

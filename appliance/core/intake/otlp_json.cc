@@ -1,0 +1,211 @@
+#include "core/intake/otlp_json.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <boost/json.hpp>
+#include <charconv>
+#include <memory_resource>
+#include <optional>
+#include <protozero/pbf_writer.hpp>
+
+#include "core/security/base64.h"
+
+namespace ph::intake {
+namespace {
+
+namespace json = boost::json;
+
+enum class Proto : uint8_t { request, resource_logs, resource, scope_logs, scope, record, pair, value, array, pairs };
+enum class Form : uint8_t { message, messages, text, flag, integer, fixed32, fixed64, real, hex, base64 };
+
+struct ProtoField {
+  Proto of;
+  std::string_view name;
+  uint32_t number;
+  Form form;
+  Proto inner = Proto::request;  // of a message
+};
+constexpr ProtoField kProtoFields[] = {
+    {Proto::value, "stringValue", 1, Form::text},
+    {Proto::value, "boolValue", 2, Form::flag},
+    {Proto::value, "intValue", 3, Form::integer},
+    {Proto::value, "doubleValue", 4, Form::real},
+    {Proto::value, "arrayValue", 5, Form::message, Proto::array},
+    {Proto::value, "kvlistValue", 6, Form::message, Proto::pairs},
+    {Proto::value, "bytesValue", 7, Form::base64},
+    {Proto::pair, "key", 1, Form::text},
+    {Proto::pair, "value", 2, Form::message, Proto::value},
+    {Proto::array, "values", 1, Form::messages, Proto::value},
+    {Proto::pairs, "values", 1, Form::messages, Proto::pair},
+    {Proto::record, "timeUnixNano", 1, Form::fixed64},
+    {Proto::record, "severityNumber", 2, Form::integer},
+    {Proto::record, "severityText", 3, Form::text},
+    {Proto::record, "body", 5, Form::message, Proto::value},
+    {Proto::record, "attributes", 6, Form::messages, Proto::pair},
+    {Proto::record, "droppedAttributesCount", 7, Form::integer},
+    {Proto::record, "flags", 8, Form::fixed32},
+    {Proto::record, "traceId", 9, Form::hex},
+    {Proto::record, "spanId", 10, Form::hex},
+    {Proto::record, "observedTimeUnixNano", 11, Form::fixed64},
+    {Proto::record, "eventName", 12, Form::text},
+    {Proto::scope, "name", 1, Form::text},
+    {Proto::scope, "version", 2, Form::text},
+    {Proto::scope, "attributes", 3, Form::messages, Proto::pair},
+    {Proto::scope_logs, "scope", 1, Form::message, Proto::scope},
+    {Proto::scope_logs, "logRecords", 2, Form::messages, Proto::record},
+    {Proto::scope_logs, "schemaUrl", 3, Form::text},
+    {Proto::resource, "attributes", 1, Form::messages, Proto::pair},
+    {Proto::resource_logs, "resource", 1, Form::message, Proto::resource},
+    {Proto::resource_logs, "scopeLogs", 2, Form::messages, Proto::scope_logs},
+    {Proto::resource_logs, "schemaUrl", 3, Form::text},
+    {Proto::request, "resourceLogs", 1, Form::messages, Proto::resource_logs},
+};
+
+/// Names that the protocol does not permit. To skip them would acknowledge records that are not stored.
+constexpr std::string_view kWrongNames[] = {"resource_logs", "scope_logs", "log_records", "instrumentationLibraryLogs"};
+
+/// Limits the memory of a parsed document, which can be 30 times the size of its text.
+class DocumentMemory final : public json::memory_resource {
+ public:
+  explicit DocumentMemory(size_t bytes_max) : left_(bytes_max) {}
+
+ private:
+  void* do_allocate(size_t bytes, size_t alignment) override {
+    if (bytes > left_) throw std::bad_alloc();
+    left_ -= bytes;
+    return std::pmr::new_delete_resource()->allocate(bytes, alignment);
+  }
+  void do_deallocate(void* at, size_t bytes, size_t alignment) override {
+    left_ += bytes;
+    std::pmr::new_delete_resource()->deallocate(at, bytes, alignment);
+  }
+  bool do_is_equal(const json::memory_resource& other) const noexcept override { return this == &other; }
+
+  size_t left_;
+};
+
+/// Numbers may be written as text, and 64-bit ones should be.
+template <class Number>
+std::optional<Number> proto_number(const json::value& from) {
+  if (const json::string* text = from.if_string()) {
+    Number number{};
+    const auto [end, fault] = std::from_chars(text->begin(), text->end(), number);
+    return fault == std::errc() && end == text->end() ? std::optional(number) : std::nullopt;
+  }
+  boost::system::error_code failed;
+  const auto number = from.to_number<Number>(failed);
+  return failed ? std::nullopt : std::optional(number);
+}
+
+std::optional<std::string> proto_bytes(const json::value& from, Form form) {
+  if (!from.is_string()) return std::nullopt;
+  std::string text(from.get_string().subview());
+  if (form == Form::text) return text;
+  if (form == Form::base64) {  // either alphabet, with or without padding
+    std::erase(text, '=');
+    std::ranges::replace(text, '+', '-');
+    std::ranges::replace(text, '/', '_');
+    return security::base64url_decode(text);
+  }
+  if (text.size() % 2 != 0 || std::ranges::any_of(text, [](char c) { return hex_digit(c) < 0; })) return std::nullopt;
+  std::string out;
+  for (size_t i = 0; i < text.size(); i += 2)
+    out.push_back(static_cast<char>(hex_digit(text[i]) * 16 + hex_digit(text[i + 1])));
+  return out;
+}
+
+std::unexpected<Error> not_of_form(std::string_view form) {
+  return fail(errors::malformed, fmt::format(" must be {}", form));
+}
+
+template <class Number>
+Result<> add_number(const json::value& from, uint32_t field, protozero::pbf_writer& to,
+                    void (protozero::pbf_writer::*add)(uint32_t, Number)) {
+  const auto number = proto_number<Number>(from);
+  if (!number) return not_of_form("a number in the range of its type");
+  (to.*add)(field, *number);
+  return {};
+}
+
+Result<std::string> proto_message(const json::value& from, Proto type);
+
+Result<> add_proto_message(const json::value& from, const ProtoField& field, protozero::pbf_writer& to) {
+  PH_ASSIGN(const std::string message, proto_message(from, field.inner));
+  to.add_message(field.number, message);
+  return {};
+}
+
+Result<> add_proto_field(const json::value& from, const ProtoField& field, protozero::pbf_writer& to) {
+  using Writer = protozero::pbf_writer;
+  switch (field.form) {
+    case Form::message:
+      return add_proto_message(from, field, to);
+    case Form::messages:
+      if (!from.is_array()) return not_of_form("an array");
+      for (size_t i = 0; i < from.get_array().size(); ++i)
+        if (const auto added = add_proto_message(from.get_array()[i], field, to); !added)
+          return fail(errors::malformed, fmt::format("[{}]{}", i, added.error().detail));
+      return {};
+    case Form::flag:
+      if (!from.is_bool()) return not_of_form("true or false");
+      to.add_bool(field.number, from.get_bool());
+      return {};
+    case Form::integer:
+      return add_number<int64_t>(from, field.number, to, &Writer::add_int64);
+    case Form::fixed32:
+      return add_number<uint32_t>(from, field.number, to, &Writer::add_fixed32);
+    case Form::fixed64:
+      return add_number<uint64_t>(from, field.number, to, &Writer::add_fixed64);
+    case Form::real:
+      return add_number<double>(from, field.number, to, &Writer::add_double);
+    case Form::text:
+    case Form::hex:
+    case Form::base64:
+      break;
+  }
+  const auto bytes = proto_bytes(from, field.form);
+  if (!bytes) return not_of_form(field.form == Form::text ? "a string" : field.form == Form::hex ? "hex" : "base64");
+  to.add_bytes(field.number, *bytes);
+  return {};
+}
+
+Result<std::string> proto_message(const json::value& from, Proto type) {
+  if (!from.is_object()) return not_of_form("an object");
+  std::string out;
+  protozero::pbf_writer to(out);
+  for (const json::key_value_pair& member : from.get_object()) {
+    const std::string_view name = member.key();
+    const auto* const field =
+        std::ranges::find_if(kProtoFields, [&](const ProtoField& f) { return f.of == type && f.name == name; });
+    if (field == std::end(kProtoFields) && std::ranges::find(kWrongNames, name) != std::end(kWrongNames))
+      return fail(errors::malformed, fmt::format(".{} is no name of OTLP 1.0, whose names are like logRecords", name));
+    if (field == std::end(kProtoFields) || member.value().is_null()) continue;
+    if (const auto added = add_proto_field(member.value(), *field, to); !added)
+      return fail(errors::malformed, fmt::format(".{}{}", name, added.error().detail));
+  }
+  return out;
+}
+
+}  // namespace
+
+Result<std::string> otlp_json_to_protobuf(ByteView text) {
+  constexpr size_t kMemoryLeast = 1UL << 20, kMemoryPerByte = 12, kDepthMax = 160;
+  if (text.starts_with("\xEF\xBB\xBF")) text.remove_prefix(3);
+  DocumentMemory memory(kMemoryLeast + kMemoryPerByte * text.size());
+  try {
+    json::parse_options options;
+    options.max_depth = kDepthMax;
+    json::parser parser(&memory, options);
+    parser.reset(&memory);
+    boost::system::error_code failed;
+    const size_t read = parser.write(text, failed);
+    if (failed) return fail(errors::malformed, fmt::format("byte {} is no JSON: {}", read + 1, failed.message()));
+    auto request = proto_message(parser.release(), Proto::request);
+    return request ? std::move(request) : fail(errors::malformed, "body" + request.error().detail);
+  } catch (const std::bad_alloc&) {
+    return fail(errors::too_large, "the JSON has too many values for its size");
+  }
+}
+
+}  // namespace ph::intake

@@ -1,0 +1,308 @@
+// The numbers of fields are those of logs.proto, resource.proto and common.proto in opentelemetry-proto.
+#include "core/intake/otlp_logs.h"
+
+#include <fmt/core.h>
+
+#include <cmath>
+#include <protozero/pbf_reader.hpp>
+#include <protozero/pbf_writer.hpp>
+
+#include "base/json_text.h"
+#include "core/intake/otlp_json.h"
+#include "core/security/base64.h"
+
+namespace ph::intake {
+namespace {
+
+using Wire = protozero::pbf_wire_type;
+
+constexpr int kValueDepthMax = 32;
+
+constexpr uint32_t sized_field(uint32_t number) {
+  return protozero::tag_and_type(number, Wire::length_delimited);
+}
+constexpr uint32_t varint_field(uint32_t number) {
+  return protozero::tag_and_type(number, Wire::varint);
+}
+constexpr uint32_t fixed64_field(uint32_t number) {
+  return protozero::tag_and_type(number, Wire::fixed64);
+}
+
+struct TooDeep : protozero::exception {
+  const char* what() const noexcept override { return "values are nested too deeply"; }
+};
+
+ByteView bytes_of(protozero::pbf_reader& in) {
+  const protozero::data_view view = in.get_view();
+  return {view.data(), view.size()};
+}
+
+/// Visits each text or message with this number. Other fields are skipped, as newer versions of the protocol require.
+template <class Visit>
+void for_each_field(ByteView message, uint32_t number, const Visit& visit) {
+  for (protozero::pbf_reader in(message.data(), message.size()); in.next(number, Wire::length_delimited);)
+    visit(bytes_of(in));
+}
+
+ByteView last_field(ByteView message, uint32_t number) {
+  ByteView out;
+  for_each_field(message, number, [&](ByteView value) { out = value; });
+  return out;
+}
+
+void begin_json_member(std::string& out, ByteView name) {
+  if (out.back() != '{') out.push_back(',');
+  append_json_string(out, name);
+  out.push_back(':');
+}
+
+void append_text_member(std::string& out, ByteView name, ByteView text) {
+  if (text.empty()) return;
+  begin_json_member(out, name);
+  append_json_string(out, text);
+}
+
+void append_number_member(std::string& out, ByteView name, uint64_t number) {
+  if (number == 0) return;
+  begin_json_member(out, name);
+  out += std::to_string(number);
+}
+
+void append_time_member(std::string& out, ByteView name, uint64_t nanoseconds) {
+  constexpr uint64_t kOfMillisecond = 1'000'000;
+  if (nanoseconds == 0) return;
+  std::string text = to_rfc3339(WallTime(std::chrono::milliseconds(nanoseconds / kOfMillisecond)));
+  append_text_member(out, name, text.insert(text.size() - 1, fmt::format("{:06}", nanoseconds % kOfMillisecond)));
+}
+
+void append_any_value(std::string& out, ByteView value, int depth);
+
+/// Appends the KeyValue messages with this number as one object.
+void append_pairs(std::string& out, ByteView message, uint32_t number, int depth) {
+  out.push_back('{');
+  for_each_field(message, number, [&](ByteView pair) {
+    begin_json_member(out, last_field(pair, 1));
+    append_any_value(out, last_field(pair, 2), depth + 1);
+  });
+  out.push_back('}');
+}
+
+void append_pairs_member(std::string& out, ByteView name, ByteView message, uint32_t number) {
+  if (last_field(message, number).data() == nullptr) return;
+  begin_json_member(out, name);
+  append_pairs(out, message, number, 0);
+}
+
+void append_double(std::string& out, double value) {
+  if (std::isfinite(value))
+    out += fmt::format("{}", value);
+  else
+    append_json_string(out, std::isnan(value) ? "NaN" : value > 0 ? "Infinity" : "-Infinity");
+}
+
+/// Returns false, without taking the field, if it is no member of AnyValue.
+bool append_value_field(std::string& out, protozero::pbf_reader& in, int depth) {
+  switch (in.tag_and_type()) {
+    case sized_field(1):
+      append_json_string(out, bytes_of(in));
+      return true;
+    case varint_field(2):
+      out += in.get_uint64() != 0 ? "true" : "false";
+      return true;
+    case varint_field(3):
+      out += std::to_string(in.get_int64());
+      return true;
+    case fixed64_field(4):
+      append_double(out, in.get_double());
+      return true;
+    case sized_field(5):
+      out.push_back('[');
+      for_each_field(bytes_of(in), 1, [&](ByteView element) {
+        if (out.back() != '[') out.push_back(',');
+        append_any_value(out, element, depth + 1);
+      });
+      out.push_back(']');
+      return true;
+    case sized_field(6):
+      append_pairs(out, bytes_of(in), 1, depth);
+      return true;
+    case sized_field(7):
+      append_json_string(out, security::base64_encode(bytes_of(in)));
+      return true;
+    default:
+      return false;
+  }
+}
+
+void append_any_value(std::string& out, ByteView value, int depth) {
+  if (depth > kValueDepthMax) throw TooDeep();
+  for (protozero::pbf_reader in(value.data(), value.size()); in.next(); in.skip())
+    if (append_value_field(out, in, depth)) return;
+  out += "null";
+}
+
+/// The fields of a LogRecord that are numbers.
+struct RecordNumbers {
+  uint64_t time = 0;
+  uint64_t observed_time = 0;
+  uint32_t severity = 0;
+  uint32_t dropped_attributes = 0;
+  uint32_t flags = 0;
+};
+
+RecordNumbers numbers_of(ByteView record) {
+  RecordNumbers out;
+  for (protozero::pbf_reader in(record.data(), record.size()); in.next();) switch (in.tag_and_type()) {
+      case fixed64_field(1):
+        out.time = in.get_fixed64();
+        break;
+      case fixed64_field(11):
+        out.observed_time = in.get_fixed64();
+        break;
+      case varint_field(2):
+        out.severity = in.get_uint32();
+        break;
+      case varint_field(7):
+        out.dropped_attributes = in.get_uint32();
+        break;
+      case protozero::tag_and_type(8, Wire::fixed32):
+        out.flags = in.get_fixed32();
+        break;
+      default:
+        in.skip();
+    }
+  return out;
+}
+
+/// Appends the object of a record without its closing brace.
+void append_record(std::string& out, ByteView record) {
+  const RecordNumbers numbers = numbers_of(record);
+  out.push_back('{');
+  append_time_member(out, "time", numbers.time);
+  append_time_member(out, "observed_time", numbers.observed_time);
+  append_text_member(out, "severity", last_field(record, 3));
+  append_number_member(out, "severity_number", numbers.severity);
+  append_text_member(out, "event_name", last_field(record, 12));
+  begin_json_member(out, "body");
+  append_any_value(out, last_field(record, 5), 0);
+  append_pairs_member(out, "attributes", record, 6);
+  append_number_member(out, "dropped_attributes", numbers.dropped_attributes);
+  append_text_member(out, "trace_id", to_hex(last_field(record, 9)));
+  append_text_member(out, "span_id", to_hex(last_field(record, 10)));
+  append_number_member(out, "flags", numbers.flags);
+}
+
+/// Returns the members of a scope or resource for the end of a line, beginning with a comma; empty if it has none.
+std::string scope_text(ByteView scope_logs) {
+  const ByteView scope = last_field(scope_logs, 1);
+  std::string out = R"(,"scope":{)";
+  append_text_member(out, "name", last_field(scope, 1));
+  append_text_member(out, "version", last_field(scope, 2));
+  append_pairs_member(out, "attributes", scope, 3);
+  append_text_member(out, "schema_url", last_field(scope_logs, 3));
+  return out.back() == '{' ? "" : out + "}";
+}
+
+std::string resource_text(ByteView resource_logs) {
+  std::string out = "}";  // stands for the members of the record
+  append_pairs_member(out, "resource", last_field(resource_logs, 1), 1);
+  append_text_member(out, "resource_schema_url", last_field(resource_logs, 3));
+  return out.substr(1);
+}
+
+std::string text_attribute(ByteView resource, ByteView key) {
+  ByteView out;
+  for_each_field(resource, 1, [&](ByteView pair) {
+    if (last_field(pair, 1) == key) out = last_field(last_field(pair, 2), 1);
+  });
+  return std::string(out);
+}
+
+class LogsReader {
+ public:
+  explicit LogsReader(OtlpLimits limits) : limits_(limits) {}
+
+  Result<OtlpLogs> read(ByteView request) {
+    try {
+      for_each_field(request, 1, [this](ByteView resource_logs) { read_resource(resource_logs); });
+    } catch (const protozero::exception& fault) {
+      return fail(errors::malformed, fmt::format("no valid protobuf after {} records: {}", records_, fault.what()));
+    }
+    if (bytes_ > limits_.bytes_max)
+      return fail(errors::too_large, fmt::format("the lines of the records exceed input.memory_max, which is {} bytes",
+                                                 limits_.bytes_max));
+    return std::move(logs_);
+  }
+
+ private:
+  void read_resource(ByteView resource_logs) {
+    const std::string resource = resource_text(resource_logs);
+    std::string lines;
+    for_each_field(resource_logs, 2, [&](ByteView scope_logs) {
+      const std::string scope = scope_text(scope_logs);
+      for_each_field(scope_logs, 2, [&](ByteView record) { read_record(record, scope, resource, lines); });
+    });
+    if (lines.empty()) return;
+    const ByteView attributes = last_field(resource_logs, 1);
+    logs_.resources.push_back(
+        {text_attribute(attributes, "service.name"), text_attribute(attributes, "host.name"), std::move(lines)});
+    bytes_ += sizeof(OtlpLogs::Resource);
+  }
+
+  void read_record(ByteView record, const std::string& scope, const std::string& resource, std::string& lines) {
+    if (bytes_ > limits_.bytes_max) return;
+    const size_t begin = lines.size();
+    append_record(lines, record);
+    ++records_;
+    if (lines.size() - begin + scope.size() + resource.size() + 1 > limits_.line_max) {
+      lines.resize(begin);
+      ++logs_.too_long;
+      return;
+    }
+    lines.append(scope).append(resource).append("}\n");
+    bytes_ += lines.size() - begin;
+  }
+
+  const OtlpLimits limits_;
+  OtlpLogs logs_;
+  size_t records_ = 0;
+  size_t bytes_ = 0;
+};
+
+}  // namespace
+
+Result<OtlpLogs> read_otlp_logs(ByteView body, OtlpEncoding encoding, OtlpLimits limits) {
+  if (encoding == OtlpEncoding::protobuf) return LogsReader(limits).read(body);
+  PH_ASSIGN(const std::string request, otlp_json_to_protobuf(body));
+  return LogsReader(limits).read(request);
+}
+
+std::string otlp_response(OtlpEncoding encoding, uint64_t rejected, ByteView reason) {
+  std::string out;
+  if (encoding == OtlpEncoding::json) {
+    if (rejected == 0) return "{}";
+    out = fmt::format(R"({{"partialSuccess":{{"rejectedLogRecords":"{}","errorMessage":)", rejected);
+    append_json_string(out, reason);
+    return out + "}}";
+  }
+  if (rejected == 0) return out;
+  std::string partial;
+  protozero::pbf_writer fields(partial);
+  fields.add_uint64(1, rejected);
+  fields.add_string(2, reason.data(), reason.size());
+  protozero::pbf_writer(out).add_message(1, partial);
+  return out;
+}
+
+std::string otlp_status(OtlpEncoding encoding, ByteView message) {
+  std::string out;
+  if (encoding == OtlpEncoding::protobuf) {
+    protozero::pbf_writer(out).add_string(2, message.data(), message.size());
+    return out;
+  }
+  out.push_back('{');
+  append_text_member(out, "message", message);
+  return out + "}";
+}
+
+}  // namespace ph::intake

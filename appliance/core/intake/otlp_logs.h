@@ -1,0 +1,39 @@
+// The logs of OpenTelemetry (OTLP): each record of an ExportLogsServiceRequest becomes one line of JSON, together with
+// its resource and scope. docs/inputs.md lists the members. Pure.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "base/bytes.h"
+#include "core/intake/errors.h"
+
+namespace ph::intake {
+
+enum class OtlpEncoding : uint8_t { protobuf, json };
+
+struct OtlpLogs {
+  struct Resource {
+    std::string service;  // the attributes service.name and host.name
+    std::string host;
+    std::string lines;
+  };
+  std::vector<Resource> resources;  // those with lines
+  uint64_t too_long = 0;            // records without a line
+};
+
+struct OtlpLimits {
+  size_t line_max = 0;
+  size_t bytes_max = 0;  // of all lines: each repeats its resource, so a small request can make many bytes
+};
+
+/// Errors: intake.malformed, intake.too_large.
+Result<OtlpLogs> read_otlp_logs(ByteView body, OtlpEncoding encoding, OtlpLimits limits);
+
+/// Returns an ExportLogsServiceResponse. With `rejected` records it is a partial success.
+std::string otlp_response(OtlpEncoding encoding, uint64_t rejected, ByteView reason);
+/// Returns a google.rpc.Status, which is the body of a refusal.
+std::string otlp_status(OtlpEncoding encoding, ByteView message);
+
+}  // namespace ph::intake

@@ -1,0 +1,44 @@
+// The body of a request to the inputs http and otlp, in each of their formats: an accepted body gives whole lines
+// within the limits, and those of a JSON format are JSON.
+#include <boost/json.hpp>
+#include <cstdint>
+#include <cstdlib>
+#include <string>
+
+#include "core/intake/body_lines.h"
+#include "core/intake/otlp_logs.h"
+
+namespace {
+
+void need(bool holds) {
+  if (!holds) std::abort();
+}
+
+constexpr size_t kLineMax = 2000;
+
+void check(ph::ByteView lines, bool json) {
+  boost::json::parse_options options;
+  options.max_depth = kLineMax;
+  while (!lines.empty()) {
+    const size_t end = lines.find('\n');
+    need(end <= kLineMax);
+    boost::system::error_code failed;
+    if (json) (void)boost::json::parse(lines.substr(0, end), failed, {}, options);
+    need(!failed);
+    lines.remove_prefix(end + 1);
+  }
+}
+
+}  // namespace
+
+extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
+  using ph::intake::BodyFormat, ph::intake::OtlpEncoding;
+  const ph::ByteView body(reinterpret_cast<const char*>(data), size);
+  for (const BodyFormat format : {BodyFormat::lines, BodyFormat::ndjson, BodyFormat::json})
+    if (const auto lines = ph::intake::body_lines(ph::Slice(nullptr, body), format, kLineMax))
+      check(lines->view(), format != BodyFormat::lines);
+  for (const OtlpEncoding encoding : {OtlpEncoding::protobuf, OtlpEncoding::json})
+    if (const auto logs = ph::intake::read_otlp_logs(body, encoding, {kLineMax, 100'000}))
+      for (const auto& resource : logs->resources) check(resource.lines, true);
+  return 0;
+}
