@@ -24,7 +24,8 @@ PROGRAM = pathlib.Path(os.environ.get("POSTHOUSE") or TREE / "build/dev/posthous
 STOP_SECONDS = 10
 HERE = pathlib.Path(os.environ.get("PH_FROM") or TREE).resolve()  # the folder in which tools/dev was called
 NAMES = ("edge", "relay", "datacenter")
-PORTS = {"edge": {"MQTT": 18830}, "relay": {"link": 13701}, "datacenter": {"link": 13702, "MQTT": 18832, "dashboard": 18833}}
+PORTS = {"edge": {"MQTT": 18830, "HTTP": 18880}, "relay": {"link": 13701},
+         "datacenter": {"link": 13702, "MQTT": 18832, "dashboard": 18833}}
 
 CONFIG = {
     "edge": """# An edge node: programs write files or publish; everything goes to the relay.
@@ -40,6 +41,11 @@ mode = "spool"  # files are deleted when they are delivered
 [[listener]]
 name = "mqtt"
 bind = "127.0.0.1:18830"
+
+[[input]]
+name = "web"
+protocol = "http"
+bind = "127.0.0.1:18880"
 
 [[upstream]]
 name = "relay"
@@ -280,6 +286,7 @@ In a browser:            http://127.0.0.1:18833/   {login_hint()}
 In a second terminal:
 
   an event by file       echo hello >> {shown(edge / 'in/clicks')}/$(date +%Y%m%d%H%M).log
+  or by HTTP             curl --data-binary hello http://127.0.0.1:18880/events/clicks
     comes out in         {shown(far / 'events/clicks')}/clicks-{time.strftime('%Y-%m-%d')}_NNNNNN
     as a consumer        {shown(PROGRAM)} events read clicks --consumer demo --follow -c {shown(far / 'posthouse.toml')}
   an event by MQTT       mosquitto_pub -p 18830 -t sensors/room1 -m 21.5 -q 1

@@ -78,6 +78,7 @@ Result<> Daemon::open_api() {
 
 uint64_t connections_max(const settings::Settings& settings) {
   uint64_t most = settings.receiver && !settings.receiver->link.empty() ? settings.receiver->connections_max : 0;
+  for (const auto& input : settings.inputs) most += input.connections_max;
   for (const auto& l : settings.listeners) most += l.connections_max;
   return most;
 }

@@ -1,4 +1,6 @@
 // Certificates, keys and other files of the configuration, and their reload.
+#include <fmt/core.h>
+
 #include <span>
 #include <utility>
 
@@ -6,6 +8,7 @@
 #include "core/settings/schema.h"
 #include "daemon/daemon.h"
 #include "io/api_socket.h"
+#include "io/text_file.h"
 
 namespace ph {
 namespace {
@@ -55,6 +58,31 @@ Result<> add_listener(const settings::Listener& listener, const settings::Settin
   }
   PH_ASSIGN(to[TlsUse::of(listener)], io::make_tls_server(options));
   return {};
+}
+
+Result<> add_input(const settings::LineInput& input, const settings::Settings& from, TlsContexts& to) {
+  if (!input.tls) return {};
+  io::TlsOptions options = from.tls ? tls_options(*from.tls) : io::TlsOptions{};
+  if (!input.cert.empty()) std::tie(options.certificate_file, options.key_file) = std::tie(input.cert, input.key);
+  if (!input.ca.empty()) options.ca_file = input.ca;
+  options.peer = input.ca.empty() ? io::PeerCertificate::none : io::PeerCertificate::required;
+  options.strict = false;  // as at listeners: old devices have only old cipher suites
+  const TlsUse use{.by = TlsUse::By::input, .name = input.name};
+  PH_ASSIGN(to[use], io::make_tls_server(options));
+  return {};
+}
+
+/// Two tokens with one secret would give one sender the rights of the other.
+Result<std::map<std::string, std::string>> read_secrets(const settings::LineInput& input) {
+  std::map<std::string, std::string> out;
+  for (const settings::InputToken& token : input.tokens) {
+    PH_ASSIGN(std::string secret, token.secret.file.empty() ? token.secret.text : io::read_secret(token.secret.file));
+    for (const auto& [name, other] : out)
+      if (other == secret)
+        return fail("input.same_secret", fmt::format("tokens {} and {} of input {}", name, token.name, input.name));
+    out[token.name] = std::move(secret);
+  }
+  return out;
 }
 
 Result<> add_server(const std::optional<settings::HttpServer>& server, TlsUse::By by, TlsContexts& to) {
@@ -121,6 +149,7 @@ Result<TlsContexts> read_tls(const settings::Settings& from) {
   PH_TRY(add_server(from.broker.access.http_authz, TlsUse::By::authorization_server, out));
   if (const auto& jwt = from.broker.access.jwt) PH_TRY(add_server(jwt->key_set, TlsUse::By::key_set, out));
   for (const settings::Upstream& upstream : from.upstreams) PH_TRY(add_upstream(upstream, out));
+  for (const settings::LineInput& input : from.inputs) PH_TRY(add_input(input, from, out));
   PH_TRY(add_etcd(from.cluster.store, out));
   return out;
 }
@@ -136,6 +165,11 @@ Result<node::Material> Daemon::read_material(const settings::Settings& from, con
   out.event_tls.links = context({});
   for (const auto& [use, of_upstream] : tls)
     if (use.by == TlsUse::By::upstream) out.event_tls.upstreams[use.name] = of_upstream;
+  for (const settings::LineInput& input : from.inputs) {
+    relay::InputMaterial& material = out.event_tls.inputs[input.name];
+    material.tls = context({.by = TlsUse::By::input, .name = input.name});
+    PH_ASSIGN(material.secrets, read_secrets(input));
+  }
   out.broker_tls = {[context](const settings::Listener& listener) { return context(TlsUse::of(listener)); },
                     context({.by = TlsUse::By::authentication_server}),
                     context({.by = TlsUse::By::authorization_server}), context({}), context({.by = TlsUse::By::etcd})};

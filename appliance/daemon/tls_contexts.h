@@ -21,10 +21,11 @@ struct TlsUse {
     api,
     upstream,
     etcd,
-    key_set
+    key_set,
+    input
   };
   By by = By::links;
-  std::string name{};  // of the upstream or listener
+  std::string name{};  // of the upstream, listener or input
 
   static TlsUse of(const settings::Listener& from) { return {By::listeners, from.name}; }
   auto operator<=>(const TlsUse&) const = default;

@@ -44,7 +44,10 @@ class FileCheck {
       if (there) content(file);
     }
     if (outcome_.settings)
-      for (const settings::Upstream& upstream : outcome_.settings->upstreams) client_certificate(upstream.login);
+      for (const settings::Upstream& upstream : outcome_.settings->upstreams)
+        certificate_with_key(upstream.login.cert, upstream.login.key);
+    if (outcome_.settings)
+      for (const settings::LineInput& input : outcome_.settings->inputs) certificate_with_key(input.cert, input.key);
     if (outcome_.settings && tls_there && sound_)
       for (const settings::Listener& listener : outcome_.settings->listeners) listener_files(listener);
     // Its four files as they are used: together.
@@ -81,12 +84,12 @@ class FileCheck {
           file + ": the certificate is for \"" + certified + "\", but `node.name` is \"" + s.node.name + "\"",
           "other nodes refuse the connection unless both are equal");
   }
-  /// Checks that a certificate for a server of another product fits to its key.
-  void client_certificate(const settings::ServerLogin& login) {
-    if (login.cert.empty() || ::access(login.cert.c_str(), R_OK) != 0 || ::access(login.key.c_str(), R_OK) != 0) return;
-    const auto read = port::TlsContext::read({.certificate_file = login.cert, .key_file = login.key});
-    if (!read) return add(Severity::error, place_of(login.key), read.error().detail);
-    expiry((*read)->expires(), login.cert);
+  /// Checks that the certificate of an upstream or input fits to its key.
+  void certificate_with_key(const std::string& cert, const std::string& key) {
+    if (cert.empty() || ::access(cert.c_str(), R_OK) != 0 || ::access(key.c_str(), R_OK) != 0) return;
+    const auto read = port::TlsContext::read({.certificate_file = cert, .key_file = key});
+    if (!read) return add(Severity::error, place_of(key), read.error().detail);
+    expiry((*read)->expires(), cert);
   }
   void listener_files(const settings::Listener& l) {
     if (l.tls_version_min == settings::TlsVersion::v13 && !tls13_available())

@@ -246,19 +246,6 @@ std::expected<int, int> bind_listen(const tcp::endpoint& at, Binding how) {
   return std::unexpected(os_error);
 }
 
-/// Where to try to listen, in order; the first that works is it.
-Result<std::vector<tcp::endpoint>> candidates(const port::Endpoint& at) {
-  if (at.host.empty())
-    return std::vector<tcp::endpoint>{{asio::ip::address_v6::any(), at.port}, {asio::ip::address_v4::any(), at.port}};
-  error_code failed;
-  auto address = asio::ip::make_address(at.host, failed);
-  if (!failed) return std::vector<tcp::endpoint>{{address, at.port}};
-  PH_ASSIGN(auto addresses, look_up(at.host));
-  std::vector<tcp::endpoint> found;
-  for (const auto& each : addresses) found.emplace_back(each, at.port);
-  return found;
-}
-
 /// Returns false if SYN cookies are known to be off. Deferred connections of one peer could then fill the SYN queue.
 bool has_syn_cookies() {
   return std::ifstream("/proc/sys/net/ipv4/tcp_syncookies").get() != '0';
@@ -285,13 +272,25 @@ Result<std::unique_ptr<port::Listener>> accept_at(LoopState& loop, int descripto
 
 }  // namespace
 
+Result<std::vector<tcp::endpoint>> listen_candidates(const port::Endpoint& at) {
+  if (at.host.empty())
+    return std::vector<tcp::endpoint>{{asio::ip::address_v6::any(), at.port}, {asio::ip::address_v4::any(), at.port}};
+  error_code failed;
+  auto address = asio::ip::make_address(at.host, failed);
+  if (!failed) return std::vector<tcp::endpoint>{{address, at.port}};
+  PH_ASSIGN(auto addresses, look_up(at.host));
+  std::vector<tcp::endpoint> found;
+  for (const auto& each : addresses) found.emplace_back(each, at.port);
+  return found;
+}
+
 Result<std::unique_ptr<port::Listener>> listen_at(LoopState& loop, const port::Endpoint& at,
                                                   port::ListenOptions options, port::AcceptFn accept) {
   if (at.is_local()) {
     PH_ASSIGN(const int descriptor, listen_local(at.host));
     return accept_at(loop, descriptor, at, std::move(options), std::move(accept));
   }
-  PH_ASSIGN(auto endpoints, candidates(at));
+  PH_ASSIGN(auto endpoints, listen_candidates(at));
   const Binding reserved = options.joins ? Binding::reserved_beside : Binding::reserved;
   const Binding how = options.reserves ? reserved : options.reuse_port ? Binding::shared : Binding::alone;
   int os_error = EADDRNOTAVAIL;

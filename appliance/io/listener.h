@@ -3,7 +3,9 @@
 // process has no descriptors left but its reserve. Limits of one peer: peer_budget.h. Internal to this room.
 #pragma once
 
+#include <boost/asio/ip/tcp.hpp>
 #include <memory>
+#include <vector>
 
 #include "io/loop_state.h"
 #include "port/network.h"
@@ -11,6 +13,9 @@
 namespace ph::io {
 
 inline constexpr int kAcceptsPerTurn = 32;
+
+/// Returns the addresses at which to try to listen, in order.
+Result<std::vector<boost::asio::ip::tcp::endpoint>> listen_candidates(const port::Endpoint& at);
 
 Result<std::unique_ptr<port::Listener>> listen_at(LoopState& loop, const port::Endpoint& at,
                                                   port::ListenOptions options, port::AcceptFn accept);

@@ -9,6 +9,7 @@
 #include <system_error>
 
 #include "io/clock.h"
+#include "io/datagram_socket.h"
 #include "io/listener.h"
 #include "io/loop_state.h"
 #include "io/random_seed.h"
@@ -306,6 +307,11 @@ std::unique_ptr<port::Connection> IoLoop::connect(const port::Endpoint& to, port
 Result<std::unique_ptr<port::Listener>> IoLoop::listen(const port::Endpoint& at, port::ListenOptions options,
                                                        port::AcceptFn accept) {
   return listen_at(*state_, at, std::move(options), std::move(accept));
+}
+
+Result<std::unique_ptr<port::DatagramSocket>> IoLoop::receive_datagrams(const port::Endpoint& at,
+                                                                        port::DatagramFn receive) {
+  return receive_datagrams_at(*state_, at, std::move(receive));
 }
 
 }  // namespace ph::io

@@ -151,6 +151,8 @@ class IoLoop final : public port::Loop, public port::Network {
   /// fit for start-up only.
   Result<std::unique_ptr<port::Listener>> listen(const port::Endpoint& at, port::ListenOptions options,
                                                  port::AcceptFn accept) override;
+  Result<std::unique_ptr<port::DatagramSocket>> receive_datagrams(const port::Endpoint& at,
+                                                                  port::DatagramFn receive) override;
 
   /// Sets the timeout for each step between a TCP connection and on_open(): PROXY header, TLS handshake, WebSocket
   /// upgrade; default 10 s. Applies to steps that begin later. Time in which a step waits for this loop does not count,

@@ -101,7 +101,7 @@ relay::SelfTestSource* EventPaths::self_test(const std::string& route, const std
   return nullptr;
 }
 
-Result<> EventPaths::connect(const BrokerSide& broker, EventTls tls) {
+Result<> EventPaths::connect(const BrokerSide& broker, EventTls tls, LineInputs& line_inputs) {
   PH_ASSIGN(copies_, open_spool_copies(settings_, ports_, storage_, *queues_, broker.cluster));
   open_self_tests();
   std::vector<port::EventSource*> from = sources();
@@ -117,8 +117,8 @@ Result<> EventPaths::connect(const BrokerSide& broker, EventTls tls) {
                                      .tap = tap_.get(),
                                      .tls = tls,
                                      .incarnation = incarnation_}));
-  if (settings_.receiver) {
-    if (!settings_.receiver->link.empty()) {
+  if (settings_.receiver || !settings_.inputs.empty()) {
+    if (settings_.receiver && !settings_.receiver->link.empty()) {
       interest_->open_to_peers(broker.collect_filters);
       interest_->local()->on_change([this] {
         if (receiver_) receiver_->interest_changed();
@@ -131,9 +131,10 @@ Result<> EventPaths::connect(const BrokerSide& broker, EventTls tls) {
                                          .storage = storage_,
                                          .queues = *queues_,
                                          .seen = *seen_,
+                                         .line_inputs = line_inputs,
                                          .files = files_.get(),
                                          .interest = interest_->local(),
-                                         .tls = std::move(tls.links),
+                                         .tls = std::move(tls),
                                          .incarnation = incarnation_}));
   }
   // Now that all that wait for it exist: a queue reports at once what a crash may have kept from them.
@@ -168,11 +169,13 @@ void EventPaths::stop(port::Task done) {
   targets_->stop();
   if (copies_) copies_->stop();
   const auto sources = queues_->used_sources();
-  const auto left = std::make_shared<size_t>(1 + sources.size());
+  const auto left = std::make_shared<size_t>(1 + sources.size() + (settings_.inputs.empty() ? 0 : 1));
   const auto ended = [left, done = std::make_shared<port::Task>(std::move(done))] {
     if (--*left == 0) (*done)();
   };
   for (spool::LogSource* s : sources) s->persist_now(ended);
+  // Commits end in order, so the last lines of the inputs are then durable.
+  if (!settings_.inputs.empty()) storage_.committer().request({}, {}, [ended](const Result<>&) { ended(); });
   agent_ ? agent_->stop(ended) : ended();
 }
 

@@ -44,7 +44,7 @@ class EventPaths {
   /// (queue_decisions.h). Errors: of the store, file.*, agent.*, chunk.*, spool.*.
   Result<> open(const std::string& queue_decisions);
   /// Opens the targets and the receiver. Errors: of the store, file.*.
-  Result<> connect(const BrokerSide& broker, EventTls tls);
+  Result<> connect(const BrokerSide& broker, EventTls tls, LineInputs& line_inputs);
   /// Destroys what connect() made, before the broker is destroyed.
   void disconnect();
   /// Accepts and sends events. Errors: net.*; nothing was started then.
@@ -74,7 +74,7 @@ class EventPaths {
   agent::Agent* agent() const { return agent_.get(); }  // null: no source directory
   Interest& interest() const { return *interest_; }
   const Targets& targets() const { return *targets_; }
-  Receiver* receiver() const { return receiver_.get(); }  // null: accepts no events from other nodes
+  Receiver* receiver() const { return receiver_.get(); }  // null: accepts no events from the network
   mirror::Status copies() const { return copies_ ? copies_->status() : mirror::Status{storage_.mirror_totals()}; }
   relay::SelfTestSource* self_test(const std::string& route, const std::string& target) const;
 

@@ -23,7 +23,7 @@ bool same_paths(const settings::Settings& a, const settings::Settings& b) {
     receiver.peers = a.receiver->peers;
     if (receiver != *a.receiver) return false;
   }
-  return a.agent == b.agent && a.upstreams == b.upstreams && a.routes == b.routes;
+  return a.agent == b.agent && a.inputs == b.inputs && a.upstreams == b.upstreams && a.routes == b.routes;
 }
 
 }  // namespace
@@ -55,7 +55,7 @@ Result<std::unique_ptr<EventPlane>> EventPlane::open(SettingsPtr settings, const
 Result<> EventPlane::connect(const BrokerSide& broker, EventTls tls) {
   plan_.broker = broker;
   plan_.tls = std::move(tls);
-  PH_TRY(paths_->connect(plan_.broker, plan_.tls));
+  PH_TRY(paths_->connect(plan_.broker, plan_.tls, line_inputs_));
   tap_.open(*paths_->tap(), paths_->match_topics());
   return {};
 }
@@ -73,6 +73,7 @@ Result<> EventPlane::start() {
 
 void EventPlane::finish() {
   stopping_ = true;
+  line_inputs_.close_removed({});
   if (step_ == Step::none) paths_->finish();
 }
 
@@ -84,22 +85,25 @@ void EventPlane::stop(port::Task done) {
 // --- changes of the settings
 
 Result<> EventPlane::check(const settings::Settings& fresh) const {
+  PH_TRY(line_inputs_.check(fresh));
   if (fresh.agent) {
     PH_TRY(agent_options(fresh, ports_.machine));
     PH_TRY(ports_.files.list(fresh.agent->dir));
   }
-  if (!fresh.receiver) return {};
-  if (!fresh.receiver->dir.empty()) PH_TRY(ports_.files.make_directories(fresh.receiver->dir));
+  if (fresh.receiver && !fresh.receiver->dir.empty()) PH_TRY(ports_.files.make_directories(fresh.receiver->dir));
   const std::vector<settings::InputAddress> now = settings::input_addresses(*plan_.settings);
   for (const settings::InputAddress& input : settings::input_addresses(fresh)) {
     PH_ASSIGN(const port::Endpoint at, port::parse_endpoint(input.address));
     // An address with a port of the present listeners is free once these are closed.
     const auto used = [&](const settings::InputAddress& other) {
       const auto endpoint = port::parse_endpoint(other.address);
-      return endpoint && endpoint->port == at.port;
+      return endpoint && endpoint->port == at.port && other.datagrams == input.datagrams;
     };
     if (std::ranges::any_of(now, used)) continue;
-    PH_TRY(ports_.network.listen(at, {}, [](std::unique_ptr<port::Connection>&&) { return nullptr; }));
+    if (input.datagrams)
+      PH_TRY(ports_.network.receive_datagrams(at, [](ByteView, const std::string&) {}));
+    else
+      PH_TRY(ports_.network.listen(at, {}, [](std::unique_ptr<port::Connection>&&) { return nullptr; }));
   }
   return {};
 }
@@ -122,6 +126,7 @@ void EventPlane::put_sections(settings::Settings& settings) const {
   const settings::Settings& used = *plan_.settings;
   settings.agent = used.agent;
   settings.receiver = used.receiver;
+  settings.inputs = used.inputs;
   settings.upstreams = used.upstreams;
   settings.routes = used.routes;
 }
@@ -138,6 +143,7 @@ void EventPlane::begin(Plan plan) {
   if (step_ != Step::none || stopping_) return;
   began_ = ports_.loop.now();
   step_ = Step::drain;
+  line_inputs_.close_removed(*next_->settings);
   paths_->finish();
   proceed();
 }
@@ -225,7 +231,8 @@ bool EventPlane::open_again() {
 Result<> EventPlane::run(const Plan& plan) {
   paths_ = std::make_unique<EventPaths>(plan.settings, ports_, storage_);
   PH_TRY(paths_->open(plan.queue_decisions));
-  PH_TRY(paths_->connect(plan.broker, plan.tls));
+  PH_TRY(paths_->connect(plan.broker, plan.tls, line_inputs_));
+  line_inputs_.end_unused(*plan.settings, plan.tls);
   PH_TRY(paths_->start());
   paths_->tap()->continue_far(std::exchange(far_waits_, {}));
   tap_.open(*paths_->tap(), paths_->match_topics());

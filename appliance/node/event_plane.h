@@ -87,7 +87,7 @@ class EventPlane {
   agent::Agent* agent() const { return paths_->agent(); }  // null: no source directory
   Interest& interest() const { return paths_->interest(); }
   const Targets& targets() const { return paths_->targets(); }
-  Receiver* receiver() const { return paths_->receiver(); }  // null: accepts no events from other nodes
+  Receiver* receiver() const { return paths_->receiver(); }  // null: accepts no events from the network
   mirror::Status copies() const { return paths_->copies(); }
   /// Null if the target has no marked events.
   relay::SelfTestSource* self_test(const std::string& route, const std::string& target) const {
@@ -117,6 +117,7 @@ class EventPlane {
   const Ports& ports_;
   Storage& storage_;
   relay::TapGate tap_;
+  LineInputs line_inputs_{ports_};
   Plan plan_;  // in use, or the last one that was
   std::unique_ptr<EventPaths> paths_;
   std::unique_ptr<admin::DeadLetterService> dead_letters_;

@@ -17,6 +17,7 @@
 #include "port/network.h"
 #include "service/agent/agent.h"
 #include "service/broker/broker.h"
+#include "service/events/line_server.h"
 #include "service/events/read_secret.h"
 
 namespace ph::node {
@@ -52,6 +53,7 @@ using relay::ReadSecret;
 struct EventTls {
   std::shared_ptr<port::TlsContext> links;                             // null: links without TLS
   std::map<std::string, std::shared_ptr<port::TlsContext>> upstreams;  // to servers, by the name of their upstream
+  std::map<std::string, relay::InputMaterial> inputs;                  // by name
   bool operator==(const EventTls&) const = default;
 };
 

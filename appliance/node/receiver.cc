@@ -54,18 +54,19 @@ Result<std::unique_ptr<Receiver>> Receiver::open(const ReceiverContext& context)
                                       .committer = context.storage.committer(),
                                       .files = context.files};
   std::unique_ptr<Receiver> out(new Receiver);
-  if (!context.settings.receiver->link.empty()) {
+  if (context.settings.receiver && !context.settings.receiver->link.empty()) {
     PH_ASSIGN(auto link, relay::LinkInput::open(of_inputs, {.files = ports.files,
                                                             .seen = context.seen,
                                                             .reports = context.storage.reports(),
                                                             .interest = context.interest,
-                                                            .tls = context.tls,
+                                                            .tls = context.tls.links,
                                                             .incarnation = context.incarnation,
                                                             .segment_bytes = ports.machine.segment_bytes}));
     out->link_ = link.get();
     out->inputs_.push_back(std::move(link));
   }
   for (const relay::OpenInputs open_inputs : kInputProtocols) PH_TRY(open_inputs(of_inputs, out->inputs_));
+  PH_TRY(context.line_inputs.open(of_inputs, context.tls, out->inputs_));
   return out;
 }
 

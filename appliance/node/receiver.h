@@ -9,6 +9,7 @@
 #include "core/event_routes/route_table.h"
 #include "core/settings/settings.h"
 #include "node/interest.h"
+#include "node/line_inputs.h"
 #include "node/ports.h"
 #include "node/route_queues.h"
 #include "node/storage.h"
@@ -27,15 +28,16 @@ struct ReceiverContext {
   Storage& storage;
   RouteQueues& queues;
   relay::SeenEvents& seen;
+  LineInputs& line_inputs;
   chunk::FilesSink* files = nullptr;
   relay::LocalInterest* interest = nullptr;  // of this node, for peers that ask
-  std::shared_ptr<port::TlsContext> tls;     // of links
-  uint64_t incarnation = 0;                  // a random number that differs in each run of the event plane
+  EventTls tls;
+  uint64_t incarnation = 0;  // a random number that differs in each run of the event plane
 };
 
 class Receiver {
  public:
-  /// Requires settings.receiver. Errors: of the store, file.*.
+  /// Errors: of the store, file.*.
   static Result<std::unique_ptr<Receiver>> open(const ReceiverContext& context);
 
   /// Listens. Errors: net.*.

@@ -93,6 +93,15 @@ void fill_spools(const Assembly& assembly, admin::Status& s) {
       s.gaps.push_back({g.sender.hex(), g.stream.value, g.range.first, g.range.last, g.events, g.reason, g.at});
 }
 
+void fill_input(const relay::Input& input, admin::Status& s) {
+  if (const settings::LineInput* table = input.table()) {
+    s.inputs.push_back({table->name, std::string(name_of(table->protocol)), table->bind, {}});
+    return admin::append(s.inputs.back().numbers, input.metrics());
+  }
+  if (!s.receiver) s.receiver.emplace();
+  admin::append(*s.receiver, input.metrics());
+}
+
 void fill_services(const Assembly& assembly, admin::Status& s) {
   EventPlane& events = assembly.events();
   if (const agent::Agent* agent = events.agent()) {
@@ -100,10 +109,8 @@ void fill_services(const Assembly& assembly, admin::Status& s) {
     admin::append(s.agent.emplace(), stats);
     for (const auto& f : stats.staying) s.kept_files.push_back({f.path, f.reason});
   }
-  if (const Receiver* receiver = events.receiver(); receiver && !receiver->inputs().empty()) {
-    s.receiver.emplace();
-    for (const auto& input : receiver->inputs()) admin::append(*s.receiver, input->metrics());
-  }
+  if (const Receiver* receiver = events.receiver())
+    for (const auto& input : receiver->inputs()) fill_input(*input, s);
   if (const chunk::FilesSink* files = events.files()) {
     chunk::Consumers& consumers = assembly.storage().consumers();
     s.files = admin::FilesRow{{}, admin::consumer_rows(consumers, assembly.storage().id(), s.now)};

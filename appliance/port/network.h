@@ -196,6 +196,19 @@ class Listener {
 /// null to refuse the connection.
 using AcceptFn = std::move_only_function<ConnectionHandler*(std::unique_ptr<Connection>&& connection)>;
 
+/// Receives a datagram, and the address of its sender with the port.
+using DatagramFn = std::move_only_function<void(ByteView datagram, const std::string& from)>;
+
+class DatagramSocket {
+ public:
+  virtual ~DatagramSocket() = default;  // closes the socket; not inside its DatagramFn
+  virtual Endpoint local() const = 0;
+  /// Passes on the datagrams that the kernel holds now.
+  virtual void drain() = 0;
+  /// Returns the number of datagrams that the kernel has dropped because they were not read in time.
+  virtual uint64_t dropped() = 0;
+};
+
 class Network {
  public:
   virtual ~Network() = default;
@@ -203,6 +216,10 @@ class Network {
   virtual std::unique_ptr<Connection> connect(const Endpoint& to, ConnectOptions options,
                                               ConnectionHandler& handler) = 0;
   virtual Result<std::unique_ptr<Listener>> listen(const Endpoint& at, ListenOptions options, AcceptFn accept) = 0;
+  /// Receives UDP datagrams. Errors: net.*.
+  virtual Result<std::unique_ptr<DatagramSocket>> receive_datagrams(const Endpoint& at, DatagramFn /*receive*/) {
+    return fail(net_errors::failed, at.to_string() + ": this network has no datagrams");
+  }
 };
 
 }  // namespace ph::port

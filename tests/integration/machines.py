@@ -34,7 +34,7 @@ RUNTIME_DIRECTORY=/run/posthouse exec "$service/bin/${0##*/}" "$@"
 """
 # The user, groups and capabilities of posthouse.service.
 NODE = """#!/bin/sh
-rights=+lease,+dac_read_search
+rights=+lease,+dac_read_search,+net_bind_service
 umask 027
 exec setpriv --reuid posthouse --regid posthouse --groups posthouse-spool --inh-caps $rights --ambient-caps $rights \\
   "$SITE/bin/posthouse" "$@"

@@ -16,6 +16,7 @@ from dashboard_client import PASSWORD, add_account, setup_code
 from fake_appliance import FakeAppliance
 from net import Net
 from node import UnixConnection, binary
+from senders import input_node, post
 from test_api import Api
 from test_cluster_config import EVENTS, LIMIT, begin, change, wait_limit, wait_states
 from waiting import wait_until
@@ -76,6 +77,15 @@ def test_the_first_administrator_needs_the_setup_code(browser, gateway, full):
     for view in [view for view in VIEWS if full and "node=" not in view]:
         browser.run("showsView", view, "", [])
     browser.run("signsOut")
+
+
+def test_the_receiver_page_counts_the_lines_of_each_input(browser, net):
+    node = input_node(net, "http", tables={"api": {"bind": f"127.0.0.1:{net.ports.take()}"}}).start()
+    assert post(node, "/events/clicks", b"a\nb\nc\n").status == 200
+    add_account(node)
+    browser.sign_in(node)
+    browser.run("showsView", "receiver", "Inputs", LOOKS)
+    browser.run("seesRows", "Inputs", [r"in http 127.0.0.1:\d+ 0 3 0 0 0"])
 
 
 def test_an_appliance_shows_its_slots_and_updates(browser, gateway, full):

@@ -20,7 +20,7 @@ from waiting import patience, wait_until
 
 NEEDS_RESTART = "a change needs a restart"
 # What `config show` prints instead of secrets.
-SECRETS = {**dict.fromkeys(("broker.jwt.secret", "broker.psk_identity.key", "broker.user.password_hash"), "(secret)"),
+SECRETS = {**dict.fromkeys(("broker.jwt.secret", "broker.psk_identity.key", "broker.user.password_hash", "input.token.secret"), "(secret)"),
            "upstream.headers": ["X-Scope-OrgID: (secret)"]}
 HASH = "$7$101$o4dgZgVJerBsRgyn$/cfFqlOl85wtP8VWDyV5o1lNf0y9E83Si+VVwAwEyetTnmFqcVmNdhEhtz7MGpApT1q5mJ3LCKiDr7mkoRdTXg=="
 
@@ -119,6 +119,7 @@ class Everything:
             upstreams={"far": {"addresses": [f"127.0.0.1:{self.port()}"]}, "other": {"addresses": [f"127.0.0.1:{self.port()}"]}},
             routes=[{"name": "up", "topics": ["up/#"], "to": ["far"]}, {"name": "all", "to": ["files", "other"]}],
             listener=[{"name": "plain", "bind": f"127.0.0.1:{self.port()}"}],
+            input=[{"name": "web", "protocol": "otlp", "bind": f"127.0.0.1:{self.port()}", "token": [{"name": "shop", "secret": "s"}]}],
             tls={"ca": authority.ca, "cert": cert, "key": key, "crl": authority.crl},
             system={"interface": [{"name": "eth0"}], "consumer": [{"name": "billing", "keys": [], "categories": ["clicks"]}]},
             broker={
@@ -161,6 +162,13 @@ class Everything:
             "receiver.lsd": f"127.0.0.1:{self.port()}",
             "receiver.dir": str(folder / "other"),
             "receiver.category.match": ["other_*"],
+            "input.bind": address,
+            "input.name": "other",
+            "input.transport": {"transport": "udp", "protocol": "syslog", "token": None},
+            "input.format": {"format": "json", "protocol": "syslog", "token": None},
+            "input.allow_anonymous": {"allow_anonymous": True, "token": None},
+            **{f"input.{name}": {"tls": True, "ca": ca, "cert": cert, "key": key} for name in ("ca", "cert", "key")},
+            "input.token.secret": "another",
             "upstream.name": rename_upstream,
             "upstream.addresses": [address, {"address": "127.0.0.2:1", "weight": 2}],
             "upstream.balance": {"hash": {"prefix": ":"}},
@@ -315,7 +323,7 @@ def test_each_key(everything):
 # One change of each table that a reload applies. None of them slows the clients down.
 SECTIONS = [
     "agent.rotate_size", "agent.category.match", "receiver.memory_max", "receiver.category.chunk_max",
-    "receiver.peer.categories", "upstream.window_max", "upstream.addresses", "upstream.subscribe.filter", "route.to",
+    "receiver.peer.categories", "input.memory_max", "input.token.categories", "upstream.window_max", "upstream.addresses", "upstream.subscribe.filter", "route.to",
     "route.spool.size_max", "listener.bind", "listener.connections_max", "listener.name", "tls.cert", "log.level",
     "broker.mqueue_messages_max", "broker.durability", "broker.shared_strategy", "broker.rewrite.to",
     "broker.auto_subscribe.qos", "broker.authn.order", "broker.psk.file", "broker.psk_identity.key",

@@ -84,6 +84,16 @@ def test_consumers_read_confirm_and_use_a_key(site, recipe):
     assert page.run_next(dc) == "hello\n" * 2
 
 
+def test_inputs_take_lines_over_http_syslog_and_otlp(site, recipe):
+    page, gw = recipe(None, "inputs.md"), site["gw"]
+    gw.write("posthouse.toml", page.toml[0])
+    gw.run("posthouse config apply posthouse.toml")
+    assert "one\ntwo\n" in page.run_next(gw) and received(gw, "otel_unknown") == ['{"body":"hello"}']
+    wait_for_output(gw, "posthouse events read syslog_backup", " done")
+    assert [json.loads(line)["repeated"] for line in page.run_next(gw).splitlines()] == [False, True]
+    assert received(gw, "orders") == ["paid"]
+
+
 def test_an_edge_sends_lines_and_messages_to_a_datacenter(site, recipe):
     fra, edge = site["fra-1"], site["edge-17"]
     lines = recipe("Edge to datacenter")

@@ -97,6 +97,30 @@ def use_broker(system):
         assert service.returncode == 0, output
 
 
+def use_syslog_port(system):
+    """The user of the service receives at port 514."""
+    config = system.root / CONFIG
+    before = config.read_text()
+    config.write_text('''
+        input = [{ name = "devices", protocol = "syslog", bind = "127.0.0.1:514" }]
+        receiver = { dir = "/var/lib/posthouse/events" }
+        route = [{ name = "all", to = ["files"] }]''')
+    service = system.service()
+    try:
+        for _ in range(100):
+            run("logger", "--udp", "-n", "127.0.0.1", "-P", "514", "hello")
+            chunks = list(system.root.glob("var/lib/posthouse/events/devices/devices-*"))
+            if any(b"hello" in chunk.read_bytes() for chunk in chunks) or service.poll() is not None:
+                break
+            time.sleep(0.1)
+        assert "hello" in system.call("posthouse", "events", "read", "devices")
+    finally:
+        service.send_signal(signal.SIGTERM)
+        output = service.communicate(timeout=60)[0]
+        config.write_text(before)
+    assert service.returncode == 0, output
+
+
 def check(system, package):
     root = system.root
     shutil.copy(package, root / "srv/posthouse.deb")
@@ -110,7 +134,8 @@ def check(system, package):
     assert (root / "etc/systemd/system/multi-user.target.wants/posthouse.service").is_symlink()
     loopback_only()
     use_broker(system)
-    print("installed: the broker answers on loopback")
+    use_syslog_port(system)
+    print("installed: the broker answers on loopback, and syslog at port 514")
 
     changed = first + '\n[log]\nlevel = "warn"\n'
     (root / CONFIG).write_text(changed)

@@ -86,7 +86,7 @@ def test_unit_says_what_the_daemon_rests_on():
     assert service["Type"] == "notify" and service["WatchdogSec"]
     assert service["Restart"] == "always" and service["RestartPreventExitStatus"] == "2"
     for key in ("AmbientCapabilities", "CapabilityBoundingSet"):
-        assert set(service[key].split()) == {"CAP_LEASE", "CAP_DAC_READ_SEARCH"}
+        assert set(service[key].split()) == {"CAP_LEASE", "CAP_DAC_READ_SEARCH", "CAP_NET_BIND_SERVICE"}
     assert "/var/spool/posthouse" in service["ReadWritePaths"].split()
     assert service["StateDirectory"] == service["RuntimeDirectory"] == "posthouse"
     assert int(service["LimitNOFILE"]) >= 65536

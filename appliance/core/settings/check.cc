@@ -13,10 +13,12 @@
 #include "core/settings/at.h"
 #include "core/settings/inputs.h"
 #include "core/settings/key.h"
+#include "core/settings/line_input_keys.h"
 #include "core/settings/paths.h"
 #include "core/settings/server_url.h"
 #include "core/settings/suggest.h"
 #include "core/settings/topic_template.h"
+#include "core/settings/tree.h"
 
 namespace ph::settings {
 namespace {
@@ -47,6 +49,11 @@ class Check {  // Large class: one function per table
     methods();
     agent();
     receiver();
+    check_inputs(s_, root_,
+                 {.name = std::bind_front(&Check::name, this),
+                  .mask = std::bind_front(&Check::mask, this),
+                  .tcp_port = std::bind_front(&Check::bound, this)},
+                 out_);
     listeners();
     cluster();
     upstreams();
@@ -564,8 +571,8 @@ class Check {  // Large class: one function per table
     }
     const bool takes = s_.agent || !input_addresses(s_).empty();
     if (first || !takes || (root_.has("route") && root_.value("route")->is(Value::Kind::broken))) return;
-    out_.error(root_.inner(s_.agent ? "agent" : "receiver").place(""),
-               std::string(s_.agent ? "[agent]" : "[receiver]") + " needs a default route",
+    const std::string table = s_.agent ? "agent" : s_.inputs.empty() ? "receiver" : "input";
+    out_.error(root_.inner(table).place(""), find_table(table)->header() + " needs a default route",
                "add a [[route]] with `name` and `to`, without categories and topics: it takes all events that match no "
                "other route");
   }

@@ -52,9 +52,10 @@ void check_hazards(const Value& root, const Settings& settings, Diagnostics& out
   for (size_t i = 0; i < settings.listeners.size(); ++i)
     listener(file.row("listener", i), settings.listeners[i], file.has("tls"), out);
   // After another error, the table of a component may exist under a misspelled name.
-  if (!settings.agent && !settings.receiver && settings.listeners.empty() && out.errors() == 0)
+  if (!settings.agent && !settings.receiver && settings.inputs.empty() && settings.listeners.empty() &&
+      out.errors() == 0)
     out.error({1, 1}, "no component is configured",
-              "add [agent], [receiver] or [[listener]]; `posthouse config reference` explains them");
+              "add [agent], [receiver], [[input]] or [[listener]]; `posthouse config reference` explains them");
 }
 
 }  // namespace ph::settings

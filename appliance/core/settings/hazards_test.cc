@@ -38,7 +38,7 @@ TEST(Hazards, an_agent_deletes_no_system_files_by_default) {
 }
 
 TEST(Hazards, a_node_needs_a_component) {
-  EXPECT_THAT(check(""), StartsWith("f:1:1: error: no component is configured; add [agent], [receiver] or"));
+  EXPECT_THAT(check(""), StartsWith("f:1:1: error: no component is configured; add [agent], [receiver], [[input]] or"));
   EXPECT_THAT(check("[node]\nname = \"n\"\n[log]\nlevel = \"info\"\n"), HasSubstr("no component is configured"));
   EXPECT_THAT(check("[agnt]\ndir = \"/a\"\n"), AllOf(HasSubstr("did you mean `agent`?"), Not(HasSubstr("component"))));
 }

@@ -24,10 +24,15 @@ inline constexpr InputKey kInputKeys[] = {
 struct InputAddress {
   std::string_view protocol;
   std::string address;
+  bool datagrams = false;  // UDP instead of TCP
 };
 /// Returns the addresses that are set.
 inline std::vector<InputAddress> input_addresses(const Settings& settings) {
   std::vector<InputAddress> out;
+  for (const LineInput& input : settings.inputs) {
+    if (input.transport != Transport::udp) out.push_back({name_of(input.protocol), input.bind});
+    if (input.transport != Transport::tcp) out.push_back({name_of(input.protocol), input.bind, true});
+  }
   if (!settings.receiver) return out;
   for (const InputKey& input : kInputKeys)
     if (const std::string& address = *settings.receiver.*input.address; !address.empty())

@@ -63,6 +63,17 @@ void add_server_files(const Value& root, std::vector<NamedFile>& to) {
   }
 }
 
+void add_input_files(const Value& root, std::vector<NamedFile>& to) {
+  using Kind = NamedFile::Kind;
+  const Value* inputs = table_at(root, "input");
+  if (!inputs) return;
+  for (const Value& row : inputs->items) {
+    add_files(&row, {{"ca", Kind::authorities}, {"cert", Kind::server_certificate}, {"key", Kind::server_key}}, to);
+    if (const Value* tokens = table_at(row, "token"))
+      for (const Value& token : tokens->items) add_files(token, "secret", {{"file", Kind::server_secret}}, to);
+  }
+}
+
 std::vector<NamedFile> named_files(const Value& root) {
   using Kind = NamedFile::Kind;
   std::vector<NamedFile> out;
@@ -90,6 +101,7 @@ std::vector<NamedFile> named_files(const Value& root) {
   add_files(root, "cluster.store",
             {{"ca", Kind::authorities}, {"cert", Kind::server_certificate}, {"key", Kind::server_key}}, out);
   add_server_files(root, out);
+  add_input_files(root, out);
   return out;
 }
 
@@ -112,6 +124,8 @@ std::vector<NamedPlace> named_places(const Value& root) {
     for (const char* key : {"bind", "messages_bind"}) add(table_at(root, "cluster"), "cluster", key, Kind::address);
   if (const Value* listeners = table_at(root, "listener"))
     for (const Value& row : listeners->items) add(&row, "listener", "bind", Kind::address);
+  if (const Value* inputs = table_at(root, "input"))
+    for (const Value& row : inputs->items) add(&row, "input", "bind", Kind::address);
   return out;
 }
 

@@ -127,7 +127,7 @@ packet_max = "10 megs"
   EXPECT_THAT(
       got, ElementsAre(AllOf(HasSubstr("f:3:1: error: unknown key `disk_cach_size` in [node]"),
                              HasSubstr("known there: name, site, data_dir")),
-                       "f:4:1: error: `line_max` does not belong in [node]; it belongs in [agent]",
+                       "f:4:1: error: `line_max` does not belong in [node]; it belongs in [agent] or [[input]]",
                        "f:5:1: error: key `name` is there twice; the first is at line 2",
                        "f:7:16: error: `inflight_max` must be an integer, not a string; write 10 without quotes",
                        AllOf(HasSubstr("f:8:14: error: `packet_max`: unknown unit \"megs\""), HasSubstr("KiB, MiB"))));
@@ -594,7 +594,11 @@ TEST(Reference, is_valid_as_it_is_and_with_every_setting_switched_on) {
     ASSERT_NE(one_of_two, std::string::npos);
     all.insert(one_of_two + 1, "#");
   }
-  all.replace(all.find("\ntls = false"), 12, "\ntls = true");  // for the certificate of the listener
+  for (const char* table : {"\n[[input]]\n", "\n[[listener]]\n"})  // for their certificates
+    all.replace(all.find("\ntls = false", all.find(table)), 12, "\ntls = true");
+  // The input has the default protocol.
+  for (const char* key : {"\ntransport = ", "\ncategory = "})
+    all.insert(all.find(key, all.find("\n[[input]]\n")) + 1, "#");
   // Realms exclude [broker.http_authz].
   all = without_sections(all, "broker.realm");
   for (size_t key = all.find("\nrealm = "); key != all.npos; key = all.find("\nrealm = ")) all.insert(key + 1, "#");

@@ -71,7 +71,7 @@ std::string reference() {
       out);
   out += "#\n";
   wrap(
-      "SIGHUP and `posthouse config apply` change a running node without dropping connections or events, except for "
+      "SIGHUP and `posthouse config apply` change a running node without dropping MQTT clients or events, except for "
       "keys whose description contains \"a change needs a restart\". In a cluster, a node key applies to one node, and "
       "`posthouse config apply` changes all other keys on all nodes.",
       out);

@@ -9,6 +9,7 @@
 #include "core/settings/auth_methods.h"
 #include "core/settings/broker.h"
 #include "core/settings/key.h"
+#include "core/settings/line_input_keys.h"
 #include "core/settings/listener.h"
 #include "core/settings/rows.h"
 
@@ -322,7 +323,7 @@ const Table<Route>& route_table() {
   static const Table<Route> table(
       "route", true,
       "Sends events of categories and topics to targets. A route without categories and topics "
-      "takes all events that match no other route; it is required if [agent] or [receiver] "
+      "takes all events that match no other route; it is required if [agent], [receiver] or [[input]] "
       "exists.",
       {
           text("name", &Route::name, "Name of the route in metrics, status and on disk.").needed().like("\"payments\""),
@@ -475,6 +476,7 @@ std::string write_settings(const Settings& from) {
   receiver_table().write(from.receiver, out);
   if (from.receiver) category_table().write(from.receiver->categories, out);
   if (from.receiver) peer_table().write(from.receiver->peers, out);
+  write_inputs(from.inputs, out);
   write_upstreams(from.upstreams, out);
   for (const Route& route : from.routes) {
     route_table().write(route, out);
@@ -501,6 +503,7 @@ const std::vector<TableInfo>& schema() {
   static const std::vector<TableInfo> tables = [] {
     std::vector<TableInfo> out = {node_table().info(),     agent_table().info(),    agent_category_table().info(),
                                   receiver_table().info(), category_table().info(), peer_table().info()};
+    for (TableInfo& t : input_tables()) out.push_back(std::move(t));
     for (TableInfo& t : upstream_tables()) out.push_back(std::move(t));
     for (TableInfo t : {route_table().info(), spool_table().info(), listener_table().info(), tls_table().info(),
                         api_table().info(), log_table().info()})
@@ -531,6 +534,7 @@ void read_settings(const Value& root, Settings& into, Diagnostics& out) {
     read_rows(*t, "category", category_table(), into.receiver->categories, out);
     read_rows(*t, "peer", peer_table(), into.receiver->peers, out);
   }
+  read_inputs(root, into.inputs, out);
   read_upstreams(root, into.upstreams, out);
   read_routes(root, into, out);
   read_rows(root, "listener", listener_table(), into.listeners, out);

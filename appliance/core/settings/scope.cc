@@ -11,7 +11,7 @@ namespace {
 
 // clang-format off
 constexpr std::string_view kNodeKeys[] = {
-    "node", "system", "tls", "api", "cluster.store",
+    "node", "system", "tls", "api", "cluster.store", "input",
     "agent.dir", "agent.mode", "agent.include", "agent.exclude", "agent.journal", "agent.category",
     "receiver.dir", "listener.bind",
     "listener.ca", "listener.cert", "listener.key", "listener.crl", "broker.realm.password_file", "broker.jwt.jwks_ca",

@@ -11,8 +11,9 @@
 namespace ph::settings {
 namespace {
 
-constexpr std::string_view kSecretKeys[] = {"upstream.password", "upstream.token", "broker.jwt.secret",
-                                            "broker.user.password_hash", "broker.psk_identity.key"};
+constexpr std::string_view kSecretKeys[] = {"upstream.password",       "upstream.token",
+                                            "broker.jwt.secret",       "broker.user.password_hash",
+                                            "broker.psk_identity.key", "input.token.secret"};
 
 /// Returns a string of the key `name` as the operator sees it.
 std::string marked(std::string_view name, const std::string& text) {

@@ -17,6 +17,7 @@
 #include "core/settings/broker.h"
 #include "core/settings/cluster.h"
 #include "core/settings/files.h"
+#include "core/settings/line_input.h"
 #include "core/settings/system.h"
 #include "core/settings/upstream.h"
 
@@ -155,6 +156,7 @@ struct Settings {
   Node node;
   std::optional<Agent> agent;
   std::optional<Receiver> receiver;
+  std::vector<LineInput> inputs;
   std::vector<Upstream> upstreams;
   std::vector<Route> routes;
   std::vector<Listener> listeners;

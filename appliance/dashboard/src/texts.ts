@@ -409,6 +409,12 @@ export const t = {
     "This node writes no events to files: receiver.dir is not set.",
     "receiver.dir が未設定のため、このノードはイベントをファイルに書き込みません。",
   ),
+  inputs: text("Inputs", "入力"),
+  inputsHint: text(
+    "Lines from HTTP, syslog and OpenTelemetry since the start of the node.",
+    "ノードの起動以降に HTTP、syslog、OpenTelemetry から受信した行。",
+  ),
+  storedLines: text("Stored", "保存済み"),
   consumer: text("Consumer", "コンシューマー"),
   consumers: text("Consumers", "コンシューマー"),
   consumersHint: text(

@@ -25,6 +25,7 @@ constexpr Feature kFeatures[] = {
     {.name = "named consumers", .since = "0.2.0", .format = "chunk_consumer", .restricts_access = false},
     {.name = "named consumers", .since = "0.2.0", .key = "receiver.consumer_lag_max", .restricts_access = false},
     {.name = "SSH keys of consumers", .since = "0.2.0", .key = "system.consumer", .restricts_access = false},
+    {.name = "network inputs", .since = "0.2.0", .key = "input", .format = "request_key", .restricts_access = false},
     {.name = "automatic rebalance", .since = "0.2.0", .key = "cluster.rebalance", .restricts_access = false},
     {.name = "alarm of imbalance", .since = "0.2.0", .key = "cluster.imbalance_after", .restricts_access = false},
     {.name = "alarm of imbalance",

@@ -15,7 +15,7 @@ namespace {
 // Beginnings of the names of keys and tables that decide about access to the node.
 // clang-format off
 constexpr std::string_view kAccessKeys[] = {
-    "listener", "tls", "api", "system.admin_keys",
+    "listener", "input", "tls", "api", "system.admin_keys",
     "receiver.tls", "receiver.insecure_plain", "receiver.peer",
     "broker.authn", "broker.authz", "broker.acl", "broker.user", "broker.psk", "broker.jwt", "broker.http",
     "broker.flapping_detect"};

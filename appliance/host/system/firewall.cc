@@ -20,16 +20,18 @@ struct Opening {
   std::string address;  // empty: every address of the machine
   uint16_t port = 0;
   Sources sources;
+  bool datagrams = false;
 };
 
-void open_port(std::string purpose, const std::string& bind, std::vector<Opening>& out, Sources sources = {}) {
+void open_port(std::string purpose, const std::string& bind, std::vector<Opening>& out, Sources sources = {},
+               bool datagrams = false) {
   const auto at = settings::parse_host_port(bind, true);
   if (!at || at->is_loopback() || at->port == 0) return;
   // The addresses behind a host name may change, so its port is open for all addresses.
   const auto address = security::parse_address(at->host);
   const bool every = !address || *address == security::Address{} || *address == security::parse_address("0.0.0.0");
-  out.push_back(
-      {std::move(purpose), every ? "" : at->host.substr(0, at->host.find('%')), at->port, std::move(sources)});
+  out.push_back({std::move(purpose), every ? "" : at->host.substr(0, at->host.find('%')), at->port, std::move(sources),
+                 datagrams});
 }
 
 void add_source(const std::string& host, Sources& to) {
@@ -65,8 +67,9 @@ void open_cluster(const settings::Settings& settings, const members::Record& rec
 
 std::string rules_of(const Opening& o) {
   const auto family = [](const std::string& address) { return std::string(address.contains(':') ? "ip6" : "ip"); };
-  const std::string rest = (o.address.empty() ? "" : family(o.address) + " daddr " + o.address + " ") + "tcp dport " +
-                           std::to_string(o.port) + " accept comment \"" + o.purpose + "\"\n";
+  const std::string rest = (o.address.empty() ? "" : family(o.address) + " daddr " + o.address + " ") +
+                           (o.datagrams ? "udp" : "tcp") + " dport " + std::to_string(o.port) + " accept comment \"" +
+                           o.purpose + "\"\n";
   if (!o.sources) return "    " + rest;
   std::string out;
   for (const char* wanted : {"ip", "ip6"}) {
@@ -83,9 +86,18 @@ std::vector<Opening> openings(const settings::Settings& settings, const members:
   std::vector<Opening> out;
   for (const settings::Listener& l : settings.listeners) open_port("listener", l.bind, out);
   for (const settings::InputAddress& input : settings::input_addresses(settings))
-    open_port(std::string(input.protocol), input.address, out);
+    open_port(std::string(input.protocol), input.address, out, {}, input.datagrams);
   if (settings.cluster.enabled()) open_cluster(settings, membership, out);
   open_port("API", settings.api.bind, out);
+  return out;
+}
+
+std::string port_list(const std::vector<Opening>& openings, bool datagrams) {
+  std::set<uint16_t> ports;
+  for (const Opening& o : openings)
+    if (o.datagrams == datagrams) ports.insert(o.port);
+  std::string out;
+  for (const uint16_t port : ports) out += (out.empty() ? "" : ", ") + std::to_string(port);
   return out;
 }
 
@@ -121,15 +133,8 @@ Result<> load(const std::string& ruleset) {
 std::string firewall_ruleset(const settings::Settings& settings, const members::Record& membership) {
   const std::vector<Opening> list = openings(settings, membership);
   std::string rules;
-  std::vector<uint16_t> ports;
-  for (const Opening& o : list) {
-    rules += rules_of(o);
-    ports.push_back(o.port);
-  }
-  std::ranges::sort(ports);
-  ports.erase(std::ranges::unique(ports).begin(), ports.end());
-  std::string set;
-  for (uint16_t port : ports) set += (set.empty() ? "" : ", ") + std::to_string(port);
+  for (const Opening& o : list) rules += rules_of(o);
+  const std::string set = port_list(list, false), datagram_set = port_list(list, true);
   std::string out = renewed(kFirewallTable) + "table inet " + std::string(kFirewallTable) + " {\n";
   if (!set.empty())
     out += "  chain untracked_in {\n    type filter hook prerouting priority raw; policy accept;\n    tcp dport { " +
@@ -137,6 +142,11 @@ std::string firewall_ruleset(const settings::Settings& settings, const members::
            " } notrack\n  }\n"
            "  chain untracked_out {\n    type filter hook output priority raw; policy accept;\n    tcp sport { " +
            set + " } notrack\n  }\n";
+  if (!datagram_set.empty())
+    out +=
+        "  chain untracked_datagrams {\n    type filter hook prerouting priority raw; policy accept;\n    udp dport "
+        "{ " +
+        datagram_set + " } notrack\n  }\n";
   return out + input_chain(rules) + "}\n" + renewed(kClosedTable);
 }
 

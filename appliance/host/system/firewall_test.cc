@@ -125,6 +125,25 @@ std::string loaded_tables() {
   return run_checked({"nft", "list", "ruleset"}).value_or("nft failed");
 }
 
+TEST(Firewall, opens_each_transport_of_an_input) {
+  const std::string ruleset = ruleset_of(R"(
+input = [{ name = "a", protocol = "syslog", bind = "*:514", insecure_plain = true },
+         { name = "b", protocol = "syslog", bind = "192.0.2.1:515", insecure_plain = true, transport = "udp" },
+         { name = "c", protocol = "http", bind = "*:8080", insecure_plain = true, allow_anonymous = true }]
+receiver = { dir = "/var/lib/posthouse/events" }
+route = [{ name = "all", to = ["files"] }]
+)");
+  EXPECT_THAT(ruleset, HasSubstr("    tcp dport 514 accept comment \"syslog\"\n"
+                                 "    udp dport 514 accept comment \"syslog\"\n"
+                                 "    ip daddr 192.0.2.1 udp dport 515 accept comment \"syslog\"\n"
+                                 "    tcp dport 8080 accept comment \"http\"\n"));
+  const bool ran = in_own_network([&] {
+    EXPECT_TRUE(load_firewall(ruleset));
+    EXPECT_THAT(loaded_tables(), HasSubstr("udp dport { 514, 515 } notrack"));
+  });
+  if (!ran) GTEST_SKIP() << "needs root, for a network namespace";
+}
+
 TEST(Firewall, stays_closed_if_a_ruleset_does_not_load) {
   if (!run_command({"nft", "--version"})) GTEST_SKIP() << "no nft";
   const bool ran = in_own_network([] {

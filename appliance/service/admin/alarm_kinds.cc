@@ -108,6 +108,15 @@ constexpr AlarmKind kAlarmKinds[] = {
     {"group_commit_failed", Severity::critical,
      "A file of events cannot be written or synced. The node acknowledges none of its events.",
      "Check the disk and the rights of the file that the alarm names. The node continues by itself."},
+    {"input_blocked", Severity::error,
+     "An input cannot store the lines of a category. Requests are refused, connections of syslog wait, and its "
+     "datagrams are dropped when the memory is used up.",
+     "Remove the cause that the alarm names, such as a full disk, spool or quota. The input continues by itself."},
+    {"input_categories_full", Severity::warning,
+     "Lines of an input have got its name as their category, because their own one is beyond a limit.",
+     "Use fewer fields in input.category, or raise input.categories_max and receiver.categories_max."},
+    {"input_drops", Severity::error, "Datagrams of syslog were dropped within the last minute.",
+     "Let the senders use TCP, or raise input.memory_max and net.core.rmem_max. Handle the alarm input_blocked first."},
     {"jwks_unreachable", Severity::warning,
      "The node cannot read broker.jwt.jwks_url. It checks tokens with the stored keys, so tokens of new keys are "
      "refused.",

@@ -7,6 +7,7 @@
 
 #include "base/counted.h"
 #include "service/admin/consumer_rows.h"
+#include "service/admin/input_rows.h"
 #include "service/admin/json_field.h"
 #include "service/admin/json_text.h"
 #include "service/admin/losses.h"
@@ -45,7 +46,9 @@ AuditRow row_of(const json::object& from) {
 }  // namespace
 
 bool Audit::sound() const {
-  return std::all_of(rows.begin(), rows.end(), [](const AuditRow& r) { return r.fault.empty(); });
+  return std::all_of(rows.begin(), rows.end(), [](const AuditRow& r) { return r.fault.empty(); }) &&
+         std::ranges::all_of(inputs,
+                             [](const json::value& input) { return input_difference(input.get_object()) == 0; });
 }
 
 Result<Audit> audit(std::string_view status_json) {
@@ -60,6 +63,10 @@ Result<Audit> audit(std::string_view status_json) {
     out.losses = losses->get_array();
   if (const json::value* named = parsed.find_pointer("/consumers", ec); named && named->is_array())
     out.consumers = named->get_array();
+  for_each_object(parsed.get_object(), "inputs", [&](json::object input) {
+    input["difference"] = input_difference(input);
+    out.inputs.emplace_back(std::move(input));
+  });
   return out;
 }
 
@@ -74,7 +81,11 @@ std::string to_text(const Audit& audit) {
     if (!r.fault.empty())
       faults += fmt::format("route {} to {}: {}\n", printable(r.route), printable(r.target), r.fault);
   }
-  std::string out;
+  for (const json::value& input : audit.inputs)
+    if (input_difference(input.get_object()) != 0)
+      faults += fmt::format("input {}: its numbers do not add up\n", printable(text_field(input.get_object(), "name")));
+  std::string out = inputs_table({{"inputs", audit.inputs}});
+  if (!out.empty()) out += "\n";
   if (!table.empty()) table.print(out, 2);
   for (const AuditRow& r : audit.rows)
     if (r.unread_bytes > 0)
@@ -109,8 +120,11 @@ std::string to_json(const Audit& audit) {
                                 {"replayed", r.replayed},
                                 {"difference", r.difference},
                                 {"fault", r.fault}});
-  return json_text(json::object{
-      {"sound", audit.sound()}, {"data", std::move(rows)}, {"losses", audit.losses}, {"consumers", audit.consumers}});
+  return json_text(json::object{{"sound", audit.sound()},
+                                {"data", std::move(rows)},
+                                {"losses", audit.losses},
+                                {"consumers", audit.consumers},
+                                {"inputs", audit.inputs}});
 }
 
 }  // namespace ph::admin

@@ -35,6 +35,7 @@ struct Audit {
   std::vector<AuditRow> rows;
   boost::json::array losses;     // of the cluster (losses.h); an operator has decided on them, so they are no fault
   boost::json::array consumers;  // as in the status; chunks have no count of their events, so these are bytes
+  boost::json::array inputs;     // as in the status, with their "difference"
   bool sound() const;
 };
 

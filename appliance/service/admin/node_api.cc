@@ -362,7 +362,8 @@ void NodeApi::add_status_routes(http::Router& router) {
               .response = {{"sound", "boolean", "Whether all sums are equal."},
                            {"data", "array", "Sums of each route and target."},
                            {"losses", "array", "Data that the cluster has given up with removed nodes."},
-                           {"consumers", "array", "Named consumers, as /consumers lists them."}}});
+                           {"consumers", "array", "Named consumers, as /consumers lists them."},
+                           {"inputs", "array", "Lines of each input since the start."}}});
 }
 
 }  // namespace ph::admin

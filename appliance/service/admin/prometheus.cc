@@ -210,6 +210,7 @@ std::string to_prometheus(const Status& s) {
   add_routes(s, out);
   add_upstreams(s, out);
   add_cluster(s.cluster, out);
+  for (const InputRow& row : s.inputs) out.add(row.numbers, {{"input", row.name}});
   for (const SpoolRow& row : s.spool) out.add(row.numbers, {{"route", row.route}});
   for (const DeadLetterRow& row : s.dead_letters) {
     out.add(row.numbers, {{"route", row.route}});

@@ -9,6 +9,7 @@
 #include "codec/mqtt/text.h"
 #include "core/agent/source_name.h"
 #include "core/event_routes/route_table.h"
+#include "core/settings/inputs.h"
 #include "service/admin/json_text.h"
 #include "service/admin/text_table.h"
 
@@ -34,7 +35,7 @@ std::optional<std::string_view> below(const settings::Settings& s, std::string_v
 /// Whether events of peers and of files wait in a log of the route, as the wiring decides it.
 bool has_log(const settings::Settings& s, const settings::Route& r) {
   const bool files_only = r.to.size() == 1 && r.to[0].kind == settings::Target::Kind::files;
-  return !r.topics.empty() || (s.receiver && !s.receiver->link.empty() && !files_only);
+  return !r.topics.empty() || (!settings::input_addresses(s).empty() && !files_only);
 }
 
 std::string where(const settings::Settings& s, const settings::Route& r, SampleKind kind) {
@@ -42,7 +43,7 @@ std::string where(const settings::Settings& s, const settings::Route& r, SampleK
   if (kind == SampleKind::topic) return "one number a message, in the spool " + spool;
   std::string out;
   if (s.agent) out = "of this node's files: byte positions in each file, which waits where it is";
-  if (!s.receiver || s.receiver->link.empty() || kind == SampleKind::file) return out;
+  if (settings::input_addresses(s).empty() || kind == SampleKind::file) return out;
   if (!out.empty()) out += "; ";
   return out +
          "of peers: " + (has_log(s, r) ? "one number a record, in the spool " + spool : "none, straight to files");

@@ -6,6 +6,7 @@
 #include <boost/json.hpp>
 
 #include "service/admin/consumer_rows.h"
+#include "service/admin/input_rows.h"
 #include "service/admin/json_field.h"
 #include "service/admin/json_text.h"
 #include "service/admin/status_json.h"
@@ -210,6 +211,11 @@ json::object status_object(const Status& s) {
   if (s.agent) root["kept_files"] = std::move(kept);
   if (s.receiver) root["receiver"] = numbers(*s.receiver);
   if (s.receiver) root["gaps"] = gaps(s);
+  json::array inputs;
+  for (const InputRow& r : s.inputs)
+    inputs.push_back(
+        numbers(r.numbers, json::object{{"name", r.name}, {"protocol", r.protocol}, {"address", r.address}}));
+  if (!inputs.empty()) root["inputs"] = std::move(inputs);
   if (s.tables)
     root["tables"] = numbers(s.tables->numbers, json::object{{"source", s.tables->source},
                                                              {"digest", fmt::format("{:016x}", s.tables->digest)}});
@@ -233,6 +239,7 @@ Result<std::string> to_text(std::string_view document, bool zeros) {
     out += "\n";
     print_cluster(view->get_object(), out);
   }
+  if (const std::string table = inputs_table(root); !table.empty()) out += "\n" + table;
   print_routes(root, out);
   print_upstreams(root, out);
   print_spool(root, out);

@@ -90,6 +90,13 @@ struct UpstreamRow {
   std::vector<OwnerRow> waits_for;             // strict
 };
 
+struct InputRow {
+  std::string name;
+  std::string protocol;
+  std::string address;
+  Numbers numbers;
+};
+
 struct SpoolRow {
   std::string route;
   Numbers numbers;
@@ -163,6 +170,7 @@ struct Status {  // Large class: one member per part of the status document
   std::optional<Numbers> agent;
   std::vector<FileRow> kept_files;
   std::optional<Numbers> receiver;
+  std::vector<InputRow> inputs;
   std::vector<GapRow> gaps;  // the latest ones since the start
   std::optional<TablesRow> tables;
   std::optional<FilesRow> files;

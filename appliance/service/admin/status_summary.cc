@@ -11,6 +11,7 @@
 #include "base/counted.h"
 #include "base/printable.h"
 #include "service/admin/consumer_rows.h"
+#include "service/admin/input_rows.h"
 #include "service/admin/json_field.h"
 #include "service/admin/status.h"
 #include "service/admin/text_table.h"
@@ -143,7 +144,7 @@ Result<std::string> status_summary(std::string_view document) {
   const StatusRows alarms = alarms_by_severity(status), waiting = waiting_routes(status);
   const double lag = waiting.empty() ? 0 : lag_of_row(waiting.front());
   return status_head(status) + health_line(alarms, lag) + service_lines(status) + waiting_lines(status, waiting) +
-         consumers_table(status, "consumers", kSummaryRowsMax) + step_lines(status, alarms, lag);
+         inputs_table(status) + consumers_table(status, "consumers", kSummaryRowsMax) + step_lines(status, alarms, lag);
 }
 
 }  // namespace ph::admin

@@ -47,7 +47,7 @@ json::object node_facts(const admin::Status& status) {
           {"version", status.version},
           {"uptime_seconds", status.uptime_seconds},
           {"broker", status.mqtt.has_value()},
-          {"receiver", status.receiver || status.files},
+          {"receiver", status.receiver || status.files || !status.inputs.empty()},
           {"connections", of_broker("clients")},
           {"sessions", of_broker("sessions")},
           {"subscriptions", of_broker("subscriptions")},

@@ -1,5 +1,5 @@
-// Input: the interface of everything that accepts events from the network. node/receiver.cc lists the protocols, and
-// core/settings/inputs.h their addresses. Event plane's loop.
+// Input: the interface of everything that accepts events from the network. node/receiver.cc lists the protocols of
+// [receiver], node/line_inputs.cc those of [[input]], and core/settings/inputs.h their addresses. Event plane's loop.
 //
 // An input stores an event in the log of its route, or in the files if the route has none. It acknowledges the event
 // after the group commit. A reload that changes [receiver] or a route stops all inputs, and opens new ones.
@@ -39,7 +39,9 @@ class Input {
   virtual uint64_t events() const = 0;
   /// Returns the durable counters of the routes without a log, by name.
   virtual std::map<std::string, IntakeCounters> direct_counters() const = 0;
-  /// Returns the numbers for the part "receiver" of the status, and for Prometheus.
+  /// Returns its table [[input]]; null for the inputs of [receiver].
+  virtual const settings::LineInput* table() const { return nullptr; }
+  /// Returns the numbers for the status, and for Prometheus. Without a table they belong to the part "receiver".
   virtual std::vector<MetricValue> metrics() const = 0;
   virtual void add_conditions(Conditions& to) const = 0;
 };
@@ -48,7 +50,7 @@ using Inputs = std::vector<std::unique_ptr<Input>>;
 /// The parts of a node from which a protocol opens its inputs. The referenced objects outlive the inputs, but the
 /// context does not.
 struct InputContext {
-  const settings::Settings& settings;  // with a receiver
+  const settings::Settings& settings;
   NodeId self;
   std::vector<IntakeRoute> routes;
   std::function<size_t(std::string_view category)> route_of;  // returns an index into `routes`

@@ -7,21 +7,13 @@
 #include "codec/event/block.h"
 #include "codec/lsd/frames.h"
 #include "core/security/peer_network.h"
+#include "service/events/append_lines.h"
 
 namespace ph::relay {
 namespace {
 
 constexpr std::string_view kLsdCountersKey = "c/lsd";
-constexpr size_t kLinePieceMax = 8 * 1024 * 1024;          // of a line in a segment log: it must fit a link's frame
 constexpr std::string_view kParseError = "parse error: ";  // as real servers begin it
-
-/// The part of `payload` that makes one record: whole lines up to the size of a block, or one longer line.
-size_t record_bytes(ByteView payload) {
-  if (payload.size() <= limits::kBlockBytesMax) return payload.size();
-  size_t end = payload.rfind('\n', limits::kBlockBytesMax - 1);
-  if (end == payload.npos) end = payload.find('\n');
-  return end + 1;
-}
 
 }  // namespace
 
@@ -407,7 +399,7 @@ void LsdServer::place(Request& request) {
     const event::Block& block = request.blocks[i];
     const IntakeRoute& route = options_.routes[request.routes[i]];
     if (route.log) {
-      append_to_log(*route.log, block);
+      append_lines(*route.log, block);
       request.need(route.log);
       continue;
     }
@@ -417,38 +409,6 @@ void LsdServer::place(Request& request) {
     IntakeCounters& direct = request.direct[request.routes[i]];
     direct.events += block.events;
     direct.bytes += block.payload.size();
-  }
-}
-
-/// Appends records of the size that an agent makes, so that readers get batches of that size.
-void LsdServer::append_to_log(spool::SegmentLog& log, const event::Block& block) {
-  ByteView payload = block.payload.view();
-  for (size_t at = 0; at < payload.size();) {
-    size_t size = record_bytes(payload.substr(at));
-    if (size > kLinePieceMax) {
-      append_pieces(log, block, at, size);
-    } else {
-      event::Block part = event::cut(block, block.id.first + at, block.id.first + at + size);
-      log.append(Slice(event::encode(part)), part.events, part.accepted_at);
-    }
-    at += size;
-  }
-}
-
-/// One line that no frame of a link could carry, as several.
-void LsdServer::append_pieces(spool::SegmentLog& log, const event::Block& block, size_t at, size_t size) {
-  for (size_t done = 0; done < size;) {
-    size_t n = std::min(kLinePieceMax, size - done);
-    event::Block part = block;
-    part.piece = true;
-    part.id.first = block.id.first + at + done;
-    part.id.last = part.id.first + n;
-    part.events = 1;
-    std::string bytes(block.payload.view().substr(at + done, n));
-    if (bytes.back() != '\n') bytes.push_back('\n');
-    part.payload = Slice(std::move(bytes));
-    log.append(Slice(event::encode(part)), 1, part.accepted_at);
-    done += n;
   }
 }
 

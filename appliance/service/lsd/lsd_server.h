@@ -116,8 +116,6 @@ class LsdServer final : public Input {
   std::string_view fault(const Request& request) const;
   bool full(const Request& request) const;
   void place(Request& request);
-  static void append_to_log(spool::SegmentLog& log, const event::Block& block);
-  static void append_pieces(spool::SegmentLog& log, const event::Block& block, size_t at, size_t size);
   void committed(const std::shared_ptr<Request>& request, const Result<>& outcome);
   void give_back(uint64_t session);
   void tick();

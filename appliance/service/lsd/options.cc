@@ -9,8 +9,8 @@
 namespace ph::relay {
 
 Result<> open_lsd_input(const InputContext& context, Inputs& to) {
+  if (!context.settings.receiver || context.settings.receiver->lsd.empty()) return {};
   const settings::Receiver& from = *context.settings.receiver;
-  if (from.lsd.empty()) return {};
   PH_ASSIGN(const port::Endpoint at, port::parse_endpoint(from.lsd));
   LsdServerOptions options{.bind = at,
                            .self = context.self,

@@ -37,7 +37,20 @@ interface Consumer {
   missed_bytes: number;
 }
 
+interface Input {
+  name: string;
+  protocol: string;
+  address: string;
+  connections: number;
+  stored: number;
+  waiting: number;
+  refused: number;
+  dropped_full: number;
+  dropped_kernel: number;
+}
+
 interface Status {
+  inputs?: Input[];
   receiver?: { connections: number; events: number; duplicates: number; rejected: number; held_streams: number };
   files?: { stored_bytes: number };
   consumers?: Consumer[];
@@ -49,7 +62,7 @@ function Receiver({ node }: AtNode) {
   const { category } = useAddress().query;
   return (
     <Loaded from={useResource<Status>(`/status${queryText({ node })}`)}>
-      {({ receiver, files, consumers = [] }) => (
+      {({ receiver, files, consumers = [], inputs = [] }) => (
         <>
           {receiver && (
             <dl class="card figures">
@@ -60,12 +73,35 @@ function Receiver({ node }: AtNode) {
               <Fact label={t.pausedStreams}>{formatNumber(receiver.held_streams)}</Fact>
             </dl>
           )}
+          {inputs.length > 0 && !category && <Inputs rows={inputs} />}
           {!files && <Empty text={t.noReceiver} />}
           {consumers.length > 0 && !category && <Consumers rows={consumers} />}
           {files && (category ? <Chunks node={node} category={category} /> : <Categories node={node} />)}
         </>
       )}
     </Loaded>
+  );
+}
+
+function Inputs({ rows }: { rows: Input[] }) {
+  return (
+    <Card title={t.inputs} hint={t.inputsHint}>
+      <Table<Input>
+        rows={rows}
+        identify={(row) => row.name}
+        empty={t.noMatch}
+        columns={[
+          nameColumn(t.name, (row) => row.name),
+          nameColumn(t.protocol, (row) => row.protocol),
+          nameColumn(t.address, (row) => row.address),
+          numberColumn(t.connections, (row) => row.connections),
+          numberColumn(t.storedLines, (row) => row.stored),
+          numberColumn(t.waiting, (row) => row.waiting),
+          numberColumn(t.rejected, (row) => row.refused),
+          numberColumn(t.dropped, (row) => row.dropped_full + row.dropped_kernel),
+        ]}
+      />
+    </Card>
   );
 }
 

@@ -1,0 +1,53 @@
+#include "service/events/append_lines.h"
+
+#include <algorithm>
+
+#include "base/limits.h"
+
+namespace ph::relay {
+namespace {
+
+constexpr size_t kLinePieceMax = 8UL * 1024 * 1024;  // of a line in a segment log: it must fit a link's frame
+
+/// The part of `payload` that makes one record: whole lines up to the size of a block, or one longer line.
+size_t record_bytes(ByteView payload) {
+  if (payload.size() <= limits::kBlockBytesMax) return payload.size();
+  size_t end = payload.rfind('\n', limits::kBlockBytesMax - 1);
+  if (end == payload.npos) end = payload.find('\n');
+  return end + 1;
+}
+
+/// One line that no frame of a link could carry, as several.
+void append_pieces(spool::SegmentLog& log, const event::Block& block, size_t at, size_t size) {
+  for (size_t done = 0; done < size;) {
+    size_t n = std::min(kLinePieceMax, size - done);
+    event::Block part = block;
+    part.piece = true;
+    part.id.first = block.id.first + at + done;
+    part.id.last = part.id.first + n;
+    part.events = 1;
+    std::string bytes(block.payload.view().substr(at + done, n));
+    if (bytes.back() != '\n') bytes.push_back('\n');
+    part.payload = Slice(std::move(bytes));
+    log.append(Slice(event::encode(part)), 1, part.accepted_at);
+    done += n;
+  }
+}
+
+}  // namespace
+
+void append_lines(spool::SegmentLog& log, const event::Block& block) {
+  ByteView payload = block.payload.view();
+  for (size_t at = 0; at < payload.size();) {
+    size_t size = record_bytes(payload.substr(at));
+    if (size > kLinePieceMax) {
+      append_pieces(log, block, at, size);
+    } else {
+      event::Block part = event::cut(block, block.id.first + at, block.id.first + at + size);
+      log.append(Slice(event::encode(part)), part.events, part.accepted_at);
+    }
+    at += size;
+  }
+}
+
+}  // namespace ph::relay

@@ -1,0 +1,12 @@
+// Stores a block of lines of any size in the log of a route.
+#pragma once
+
+#include "codec/event/block.h"
+#include "store/spool/segment_log.h"
+
+namespace ph::relay {
+
+/// Appends records of the size that an agent makes, so that readers get batches of that size.
+void append_lines(spool::SegmentLog& log, const event::Block& block);
+
+}  // namespace ph::relay

@@ -1,0 +1,78 @@
+#include "service/events/line_writer.h"
+
+#include <algorithm>
+
+#include "base/limits.h"
+#include "service/events/append_lines.h"
+
+namespace ph::relay {
+
+LineWriter::LineWriter(const InputContext& context)
+    : self_(context.self),
+      routes_(context.routes),
+      route_of_(context.route_of),
+      room_(context.room),
+      loop_(context.loop),
+      store_(context.store),
+      committer_(context.committer),
+      files_(context.files),
+      totals_("c/input", routes_) {}
+
+std::optional<LineWriter::Obstacle> LineWriter::obstacle(const std::string& category) {
+  const IntakeRoute& route = routes_[route_of_(category)];
+  const auto because = [&category](std::string_view reason, bool permanent = false) {
+    return Obstacle{"category \"" + category + "\": " + std::string(reason), permanent};
+  };
+  if (route.log ? !room_() : !files_->room()) return because("the disk is full");
+  if (route.log && route.full()) return because("the spool of route " + route.name + " is full");
+  if (route.log) return std::nullopt;
+  if (const auto reason = files_->block_reason(category); !reason.empty()) return because(reason);
+  if (const auto reason = files_->refuses(category); !reason.empty()) return because(reason, true);
+  return std::nullopt;
+}
+
+event::Block LineWriter::make_block(const Lines& lines) {
+  if (streams_.size() >= limits::kCategoriesMax && !streams_.contains(lines.category)) streams_.clear();
+  Stream& stream = streams_[lines.category];
+  if (stream.end == 0) stream.id = loop_.random().stream_id();
+  event::Block block;
+  block.category = lines.category;
+  block.id = {self_, stream.id, stream.end, stream.end + lines.text.size()};
+  stream.end = block.id.last;
+  block.events = lines.count;
+  block.accepted_at = loop_.wall_now();
+  block.payload = lines.text;
+  return block;
+}
+
+void LineWriter::write(const std::vector<Lines>& lines, port::WriteBatch entries,
+                       std::function<void(const Result<>&)> done) {
+  std::vector<commit::Participant*> needs;
+  IntakeCounters all;
+  IntakeTotals::ByRoute direct;
+  for (const Lines& part : lines) {
+    const size_t route = route_of_(part.category);
+    const IntakeCounters counted{.events = part.count, .bytes = part.text.size()};
+    add_metrics(all, counted);
+    commit::Participant* place = files_;
+    if (spool::SegmentLog* log = routes_[route].log) {
+      append_lines(*log, make_block(part));
+      place = log;
+    } else {
+      files_->append(make_block(part));
+      add_metrics(direct[route], counted);
+    }
+    if (std::ranges::find(needs, place) == needs.end()) needs.push_back(place);
+  }
+  totals_.add(all, direct);
+  totals_.put(entries);
+  committer_.request(std::move(needs), std::move(entries),
+                     [this, alive = alive_, all, direct = std::move(direct), &copies = committer_.copies(),
+                      done = std::move(done)](const Result<>& outcome) mutable {
+                       if (*alive) totals_.committed(all, direct, outcome.has_value());
+                       if (!outcome) return done(outcome);
+                       copies.wait([done = std::move(done)] { done({}); });
+                     });
+}
+
+}  // namespace ph::relay

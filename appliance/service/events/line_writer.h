@@ -1,0 +1,66 @@
+// LineWriter: stores the lines of all tables [[input]] in the logs of their routes, or in the files. It belongs to one
+// version of the routes. Event plane's loop.
+//
+// Each category has a stream of its own, so that its positions have no holes, and receivers remember them as one range.
+//
+// Store keys: c/input and c/input/<route> (intake_totals.h). They name no input, so a new name changes no total.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <string>
+#include <unordered_map>
+#include <vector>
+
+#include "service/events/input.h"
+
+namespace ph::relay {
+
+/// Whole lines of one category.
+struct Lines {
+  std::string category;
+  Slice text;
+  uint64_t count = 0;
+};
+
+class LineWriter {
+ public:
+  /// Why lines of a category cannot be written.
+  struct Obstacle {
+    std::string reason;
+    bool permanent = false;  // waiting does not help
+  };
+
+  explicit LineWriter(const InputContext& context);
+  ~LineWriter() { *alive_ = false; }
+  /// Reads the counters. Errors: of the store.
+  Result<> load() { return totals_.load(store_); }
+
+  std::optional<Obstacle> obstacle(const std::string& category);
+  /// Commits the lines together with `entries`. Requires that their categories have no obstacle. `done` runs when all
+  /// copies are durable, which may be after the end of this object. After an error no line is stored.
+  void write(const std::vector<Lines>& lines, port::WriteBatch entries, std::function<void(const Result<>&)> done);
+
+  const IntakeTotals& totals() const { return totals_; }
+
+ private:
+  struct Stream {
+    StreamId id;
+    uint64_t end = 0;
+  };
+  event::Block make_block(const Lines& lines);
+
+  const NodeId self_;
+  const std::vector<IntakeRoute> routes_;
+  const std::function<size_t(std::string_view category)> route_of_;
+  const std::function<bool()> room_;
+  port::Loop& loop_;
+  port::KeyedStore& store_;
+  commit::Committer& committer_;
+  chunk::FilesSink* const files_;
+  IntakeTotals totals_;
+  std::unordered_map<std::string, Stream> streams_;  // by category; all begin anew at limits::kCategoriesMax
+  std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
+};
+
+}  // namespace ph::relay

@@ -1,0 +1,54 @@
+// RequestKeys: the values of Idempotency-Key whose requests one input has stored. A key is written in the commit of its
+// lines, so a crash keeps both or neither. Event plane's loop.
+//
+// Bounds: a key is deleted after idempotency_ttl, or earlier, and counted, beyond idempotency_keys_max.
+//
+// Store entries, prefix k/<input>/; integers in keys are big-endian:
+//   end             u8 version 1, varint: the number of the next key
+//   k<16 digest>    u8 version 1, varint: the fingerprint of the request
+//   n<u64 number>   u8 version 1, varint time in milliseconds since the epoch, 16 digest
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "service/events/line_server.h"
+
+namespace ph::relay {
+
+class RequestKeys {
+ public:
+  static constexpr size_t kDigestBytes = 16;
+  static constexpr Duration kSweepEvery = 1s;
+  static constexpr size_t kSweepBatch = 1000;
+
+  explicit RequestKeys(const LineServerContext& context);
+  ~RequestKeys() { *alive_ = false; }
+  /// Errors: of the store, input.damaged_key.
+  Result<> load();
+
+  /// Returns the fingerprint of the stored request with this key, or nullopt. Errors: as load().
+  Result<std::optional<uint64_t>> find(const std::string& digest);
+  /// Adds the entries of a new key to the commit of its request.
+  void put(const std::string& digest, uint64_t fingerprint, port::WriteBatch& entries);
+
+ private:
+  Result<std::optional<uint64_t>> number_at(const std::string& key);
+  std::string numbered_key(uint64_t number) const;
+  void sweep();
+
+  const std::string prefix_;
+  const Duration ttl_;
+  const uint64_t keys_max_;
+  port::Loop& loop_;
+  port::KeyedStore& store_;
+  commit::Committer& committer_;
+  InputCounters& counters_;
+  uint64_t first_ = 0;  // no key has a lower number
+  uint64_t next_ = 0;
+  std::unique_ptr<port::Timer> timer_;
+  std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
+};
+
+}  // namespace ph::relay

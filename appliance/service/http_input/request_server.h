@@ -1,0 +1,105 @@
+// RequestServer: the part of the inputs "http" and "otlp" that does not depend on the format of a body. Event plane's
+// loop.
+//
+//   address and token -> body -> wait for room in the gate -> gzip -> lines -> rights, obstacles -> commit -> response
+//
+// A request is stored as a whole or not at all. It waits for a slow disk and for a reload, but a full disk or spool is
+// answered with 503 at once, because the sender can keep its lines better than the node's memory.
+//
+// Bounds: connections_max with one request each; request_max; memory_max for all bodies, and again for their lines.
+#pragma once
+
+#include <deque>
+#include <expected>
+#include <map>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "service/events/line_server.h"
+#include "service/http/server.h"
+#include "service/http_input/request_keys.h"
+
+namespace ph::relay {
+
+struct Refusal {
+  int status = 400;
+  std::string_view code;
+  std::string message;
+};
+/// Returns the refusal for an error of core/intake.
+Refusal refusal_of(const Error& error);
+
+/// The meaning of the bodies of one protocol.
+class BodyReader {
+ public:
+  struct Content {
+    std::vector<Lines> lines;
+    uint64_t rejected = 0;  // events that the response reports as not stored
+  };
+
+  virtual ~BodyReader() = default;
+  virtual std::string path() const = 0;
+  /// Returns true if the categories come from a template, so that categories_max applies.
+  virtual bool makes_categories() const = 0;
+  virtual std::expected<Content, Refusal> read(const http::Exchange& exchange, Slice body) const = 0;
+  virtual http::Response accepted(const http::Request& request, uint64_t events, uint64_t rejected,
+                                  bool repeated) const = 0;
+  virtual http::Response refused(const http::Request& request, const Refusal& refusal) const = 0;
+};
+
+class RequestServer final : public LineServer {
+ public:
+  static constexpr int kRetryAfterSeconds = 5;
+  static constexpr size_t kKeyMax = 255;
+
+  /// Errors: net.*, of the store.
+  static Result<std::unique_ptr<LineServer>> open(const LineServerContext& context, std::unique_ptr<BodyReader> reader);
+  RequestServer(const LineServerContext& context, std::unique_ptr<BodyReader> reader);
+  ~RequestServer() override { *alive_ = false; }
+
+  void resume() override;
+  void close() override;
+  void count() override;
+
+ private:
+  /// A request whose body is read.
+  struct Posted {
+    http::ExchangePtr exchange;
+    BodyReader::Content content;
+    uint64_t events = 0;
+    std::string key;  // the digest of its Idempotency-Key; empty: it has none
+    uint64_t fingerprint = 0;
+  };
+
+  http::ServerOptions server_options();
+  const settings::InputToken* token_of(const http::Request& request) const;
+  std::optional<http::Response> screen(const http::Request& request, const port::Peer& peer);
+  void arrive(const http::ExchangePtr& exchange);
+  void handle(const http::ExchangePtr& exchange);
+  std::expected<Posted, Refusal> read(const http::ExchangePtr& exchange) const;
+  std::optional<Refusal> place(Posted& posted);
+  void store(Posted posted);
+  void repeat(const Posted& posted);
+  http::Response refuse(const http::Request& request, const Refusal& refusal);
+
+  const settings::LineInput& settings_;
+  const InputMaterial& material_;
+  LineGate& gate_;
+  commit::Committer& committer_;
+  const port::Crypto& crypto_;
+  const AllowedSenders allowed_;
+  const std::unique_ptr<BodyReader> reader_;
+  RequestKeys keys_;
+  http::Router router_;
+  http::Server server_;
+  uint64_t refused_by_server_ = 0;         // for their size; the gate has counted them
+  std::deque<http::ExchangePtr> waiting_;  // for room in the gate
+  // By the key of each request that is being written: further requests with that key.
+  std::map<std::string, std::vector<http::ExchangePtr>> writing_;
+  const std::shared_ptr<size_t> kept_bytes_ = std::make_shared<size_t>(0);  // of all requests that have arrived
+  bool closed_ = false;
+  std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
+};
+
+}  // namespace ph::relay

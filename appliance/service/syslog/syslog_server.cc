@@ -1,0 +1,263 @@
+#include "service/syslog/syslog_server.h"
+
+#include <array>
+#include <map>
+
+#include "base/json_text.h"
+#include "base/log.h"
+#include "codec/event/category_template.h"
+#include "codec/syslog/framer.h"
+#include "core/intake/syslog_lines.h"
+
+namespace ph::relay {
+namespace {
+
+/// Returns "::1" for "[::1]:514".
+ByteView without_port(ByteView peer) {
+  peer = peer.substr(0, peer.rfind(':'));
+  return peer.starts_with('[') ? peer.substr(1, peer.size() - 2) : peer;
+}
+
+/// Makes a line and a category from each message, and adds them to the gate.
+class SyslogIntake {
+ public:
+  SyslogIntake(const LineServerContext& context, event::CategoryTemplate category)
+      : gate_(context.gate),
+        loop_(context.loop),
+        template_(std::move(category)),
+        json_(context.settings.format == settings::MessageFormat::json) {}
+
+  struct Sender {
+    ByteView address;       // without port
+    bool can_wait = false;  // otherwise its lines are dropped while the gate has no room for them
+    std::string category;   // of its last message
+    std::string held_in;    // a category for which it has to wait; empty: none
+  };
+
+  void take(ByteView bytes, bool continued, Sender& sender) {
+    if (bytes.empty()) return;
+    InputCounters& counters = gate_.counters();
+    const auto fields = continued ? std::nullopt : syslog::parse(bytes);
+    ++counters.received;
+    if (!fields) ++(continued ? counters.split : counters.unparsed);
+    if (!continued) choose_category(fields, sender);
+    const bool held = gate_.holds(sender.category);
+    if (!sender.can_wait && (held || gate_.full())) {
+      ++counters.dropped_full;
+      return gate_.note_drop();
+    }
+    if (held) sender.held_in = sender.category;
+    line_.clear();
+    if (json_)
+      intake::append_json_line(line_, {bytes, fields, sender.address, time_text(), continued});
+    else
+      intake::append_raw_line(line_, bytes);
+    gate_.add(sender.category, line_);
+  }
+
+ private:
+  void choose_category(const std::optional<syslog::Message>& fields, Sender& sender) {
+    if (!template_.has_fields()) {
+      if (sender.category.empty()) template_.fill({}, sender.category);
+      return;
+    }
+    std::array<std::string_view, settings::kSyslogFields.size()> values = {sender.address, {}, {}, {}, sender.address};
+    if (fields)
+      values = {fields->host.empty() ? sender.address : fields->host, fields->program, syslog::facility_name(*fields),
+                syslog::severity_name(*fields), sender.address};
+    template_.fill(values, sender.category);
+    gate_.limit(sender.category, 1);
+  }
+
+  const std::string& time_text() {
+    if (const WallTime now = loop_.wall_now(); now != time_ || time_text_.empty()) {
+      time_ = now;
+      time_text_ = to_rfc3339(now);
+    }
+    return time_text_;
+  }
+
+  LineGate& gate_;
+  port::Loop& loop_;
+  const event::CategoryTemplate template_;
+  const bool json_;
+  std::string line_;
+  WallTime time_{};
+  std::string time_text_;
+};
+
+class SyslogServer final : public LineServer {
+ public:
+  SyslogServer(const LineServerContext& context, event::CategoryTemplate category)
+      : name_(context.settings.name),
+        gate_(context.gate),
+        loop_(context.loop),
+        allowed_(context.settings),
+        line_max_(context.settings.line_max.value_or(Bytes{}).value),
+        intake_(context, std::move(category)) {}
+  ~SyslogServer() override { *alive_ = false; }
+
+  Result<> listen(const LineServerContext& context) {
+    const settings::LineInput& table = context.settings;
+    PH_ASSIGN(port::Endpoint at, port::parse_endpoint(table.bind));
+    if (table.transport != settings::Transport::udp) {
+      PH_ASSIGN(listener_,
+                context.network.listen(at, {.tls = context.material.tls, .connections_max = table.connections_max},
+                                       [this](std::unique_ptr<port::Connection>&& c) { return accept(std::move(c)); }));
+      at.port = listener_->local().port;
+    }
+    if (table.transport != settings::Transport::tcp) {
+      PH_ASSIGN(datagrams_, context.network.receive_datagrams(at, std::bind_front(&SyslogServer::on_datagram, this)));
+      at.port = datagrams_->local().port;
+    }
+    log_info("input_listening", {{"input", table.name}, {"address", at.to_string()}});
+    return {};
+  }
+
+  /// The connections take turns in being the first, because the first ones may fill the gate again.
+  void resume() override {
+    if (!std::exchange(paused_some_, false)) return;
+    paused_all_ = false;
+    auto it = sessions_.upper_bound(last_read_);
+    for (size_t left = sessions_.size(); left > 0; --left, ++it) {
+      if (it == sessions_.end()) it = sessions_.begin();
+      it->second->resume();
+    }
+  }
+
+  void close() override {
+    listener_.reset();
+    if (datagrams_) datagrams_->drain();
+    count();
+    datagrams_.reset();
+    for (const auto& [number, session] : std::exchange(sessions_, {})) session->finish();
+  }
+
+  void count() override {
+    InputCounters& counters = gate_.counters();
+    counters.connections = sessions_.size();
+    const uint64_t dropped = datagrams_ ? datagrams_->dropped() - kernel_drops_ : 0;
+    if (dropped == 0) return;
+    kernel_drops_ += dropped;
+    counters.received += dropped;
+    counters.dropped_kernel += dropped;
+    gate_.note_drop();
+  }
+
+ private:
+  class Session final : public port::ConnectionHandler {
+   public:
+    Session(SyslogServer& server, uint64_t number, std::unique_ptr<port::Connection> connection)
+        : server_(server), number_(number), connection_(std::move(connection)), framer_(server.line_max_) {
+      sender_ = {.address = address_, .can_wait = true};
+    }
+
+    void on_open(port::Connection&) override {
+      if (server_.paused_all_) pause();
+    }
+    port::Consumed on_data(port::Connection& connection, ByteView bytes) override {
+      if (bytes.empty()) return {};
+      framer_.feed(bytes, take_);
+      if (!std::exchange(spoke_, true) && !connection.authenticated(connection.peer().certificate_name))
+        connection.close(Duration::zero());
+      if (!sender_.held_in.empty()) pause();
+      server_.after_read(number_);
+      return {bytes.size(), 0};
+    }
+    bool reads_after_reset() const override { return true; }
+    void on_close(port::Connection&, const Error&) override {
+      finish();
+      ended_ = true;
+      server_.loop_.post([&server = server_, alive = server_.alive_, number = number_] {
+        if (*alive) server.sessions_.erase(number);
+      });
+    }
+
+    void finish() {
+      if (framer_.lacks_bytes()) {
+        ++server_.gate_.counters().cut;
+        log_warn("syslog_message_cut", {{"input", server_.name_}, {"peer", address_}});
+      }
+      framer_.finish(take_);
+    }
+    void pause() {
+      server_.paused_some_ = true;
+      if (!ended_) connection_->pause_reading(true);
+    }
+    void resume() {
+      if (!sender_.held_in.empty() && server_.gate_.holds(sender_.held_in)) return pause();
+      sender_.held_in.clear();
+      if (!ended_) connection_->pause_reading(false);
+    }
+
+   private:
+    SyslogServer& server_;
+    const uint64_t number_;
+    const std::unique_ptr<port::Connection> connection_;
+    const std::string address_{without_port(connection_->peer().address)};
+    syslog::Framer framer_;
+    SyslogIntake::Sender sender_;
+    const syslog::Framer::Receiver take_ = [this](ByteView bytes, bool continued) {
+      server_.intake_.take(bytes, continued, sender_);
+    };
+    bool spoke_ = false;
+    bool ended_ = false;
+  };
+
+  bool admits(const std::string& peer) {
+    if (allowed_.contain(peer)) return true;
+    ++gate_.counters().refused_senders;
+    log_warn("input_sender_refused", {{"input", name_}, {"peer", peer}, {"reason", AllowedSenders::kRefusal}});
+    return false;
+  }
+
+  port::ConnectionHandler* accept(std::unique_ptr<port::Connection>&& connection) {
+    if (!admits(connection->peer().address)) return nullptr;
+    ++accepted_;
+    return (sessions_[accepted_] = std::make_unique<Session>(*this, accepted_, std::move(connection))).get();
+  }
+
+  void after_read(uint64_t session) {
+    if (paused_all_ || !gate_.full()) return;
+    paused_all_ = true;
+    last_read_ = session;
+    for (const auto& [number, each] : sessions_) each->pause();
+  }
+
+  void on_datagram(ByteView datagram, const std::string& from) {
+    if (!admits(from)) return;
+    datagram_sender_.address = without_port(from);
+    datagram = syslog::without_terminator(datagram);
+    for (size_t at = 0; at < datagram.size(); at += line_max_)
+      intake_.take(datagram.substr(at, line_max_), at > 0, datagram_sender_);
+  }
+
+  const std::string name_;
+  LineGate& gate_;
+  port::Loop& loop_;
+  const AllowedSenders allowed_;
+  const size_t line_max_;
+  SyslogIntake intake_;
+  std::map<uint64_t, std::unique_ptr<Session>> sessions_;  // in the order of arrival
+  uint64_t accepted_ = 0;
+  uint64_t last_read_ = 0;  // the session that filled the gate
+  bool paused_some_ = false;
+  bool paused_all_ = false;
+  std::unique_ptr<port::Listener> listener_;
+  std::unique_ptr<port::DatagramSocket> datagrams_;
+  SyslogIntake::Sender datagram_sender_;
+  uint64_t kernel_drops_ = 0;  // of `datagrams_` that the gate has counted
+  std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
+};
+
+}  // namespace
+
+Result<std::unique_ptr<LineServer>> open_syslog_input(const LineServerContext& context) {
+  auto category = event::CategoryTemplate::parse(context.settings.category, settings::kSyslogFields);
+  if (!category) return fail(event::errors::bad_category, category.error());
+  auto server = std::make_unique<SyslogServer>(context, std::move(*category));
+  PH_TRY(server->listen(context));
+  return server;
+}
+
+}  // namespace ph::relay
