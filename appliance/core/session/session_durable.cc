@@ -102,7 +102,8 @@ void Session::spill() {
     stored_.turn = std::max(stored_.turn, e.turn);
   };
   // Acknowledgements come in any order: an entry among these may be gone, and still in the store.
-  if (!inflight_.empty()) stored_.quiet = keeper().turn();
+  // The same holds for a dropped entry behind one that may have been sent.
+  if (!inflight_.empty() || (!mqueue_.empty() && mqueue_.front().sent)) stored_.quiet = keeper().turn();
   for (size_t i = 0; i < inflight_.size(); ++i) put_away(inflight_[i]);
   inflight_.clear();
   resent_ = pubrels_due_ = 0;
@@ -155,6 +156,8 @@ bool Session::vacant() const {
 
 /// Drops the first stored message that was never sent, without reading it. Returns false if it is still being written.
 bool Session::drop_stored() {
+  // Entries are counted off from the first one, which goes wrong while the store has removed ones.
+  if (!stored_.unsent && !keeper().durable(stored_.quiet)) return false;
   uint64_t from = stored_.unsent ? stored_.unsent : stored_.first;
   for (size_t skip = stored_.unsent ? 0 : maybe_sent_; !stored_.empty();) {
     const KeptPage page = keeper().load(uid_, from, skip + 1, kPageBytes);

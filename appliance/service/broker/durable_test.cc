@@ -71,6 +71,46 @@ TEST_P(Durable, session_subscriptions_and_queue_survive_a_kill) {
   EXPECT_THAT(payloads(s.take()), ElementsAre("6"));
 }
 
+/// The store still has the entries that the queue has dropped within the last turn.
+TEST(DurableQueue, drops_no_entry_twice_when_its_client_leaves_during_a_slow_write) {
+  BrokerOptions options;
+  options.session.inflight_max = 1;
+  options.session.mqueue_messages_max = 4;
+  DurableRig rig(1, options);
+  MqttClient& stalled = rig.connect(std::string("id=s") + kKept);
+  stalled.send("subscribe id=1 filter=t/#:1");
+  MqttClient& p = rig.connect("id=p");
+  const auto publish = [&](int first, int last) {
+    for (int n = first; n <= last; ++n) {
+      const std::string number = std::to_string(n);
+      p.send("publish topic=t/" + number + " qos=1 id=" + number + " payload=" + std::string(50'000, 'x'));
+      rig.run();
+      rig.advance(1s);  // ends the pause of the publisher
+    }
+  };
+  publish(1, 5);
+  rig.advance(1s);
+  rig.disk().hold();
+  publish(6, 9);
+  stalled.drop();
+  rig.run();
+  publish(10, 13);
+  rig.disk().release();
+  rig.advance(1s);
+
+  std::vector<std::string> topics;
+  MqttClient& resumed = rig.open();
+  resumed.on_packet = [&](const std::string& line) {
+    if (!line.starts_with("publish")) return;
+    topics.push_back(test::field(line, "topic"));
+    resumed.send("puback id=" + test::field(line, "id"));
+  };
+  resumed.send(std::string("connect id=s") + kKept);
+  for (int i = 0; i < 20; ++i) rig.advance(100ms);
+  EXPECT_THAT(topics, testing::IsSupersetOf({"t/1", "t/10", "t/11", "t/12", "t/13"}));
+  EXPECT_EQ(topics.size() + rig.stats().dropped_queue_full, 13U);
+}
+
 /// A publisher and a connected subscriber, with batches that linger.
 class Lingering : public testing::TestWithParam<size_t> {
  protected:
