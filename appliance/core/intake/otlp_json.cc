@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <boost/json.hpp>
 #include <charconv>
-#include <memory_resource>
+#include <new>
 #include <optional>
 #include <protozero/pbf_writer.hpp>
 
@@ -71,14 +71,15 @@ class DocumentMemory final : public json::memory_resource {
   explicit DocumentMemory(size_t bytes_max) : left_(bytes_max) {}
 
  private:
-  void* do_allocate(size_t bytes, size_t alignment) override {
+  // Boost.JSON frees a key with another alignment than it allocated it with, so both calls use the default alignment.
+  void* do_allocate(size_t bytes, size_t /*alignment*/) override {
     if (bytes > left_) throw std::bad_alloc();
     left_ -= bytes;
-    return std::pmr::new_delete_resource()->allocate(bytes, alignment);
+    return ::operator new(bytes);
   }
-  void do_deallocate(void* at, size_t bytes, size_t alignment) override {
+  void do_deallocate(void* at, size_t bytes, size_t /*alignment*/) override {
     left_ += bytes;
-    std::pmr::new_delete_resource()->deallocate(at, bytes, alignment);
+    ::operator delete(at);
   }
   bool do_is_equal(const json::memory_resource& other) const noexcept override { return this == &other; }
 
