@@ -33,14 +33,19 @@ def cpu_seconds(pid):
     return sum(int((task / "schedstat").read_text().split()[0]) for task in pathlib.Path(f"/proc/{pid}/task").iterdir()) / 1e9
 
 
-def send_syslog(port, batches):
-    with socket.create_connection(("127.0.0.1", port), 600) as sender:
+def address_of(sender):
+    """Each sender has its own address, because one address may open only a part of the connections at once."""
+    return f"127.1.{sender // 250}.{sender % 250 + 1}", 0
+
+
+def send_syslog(port, batches, number=0):
+    with socket.create_connection(("127.0.0.1", port), 600, address_of(number)) as sender:
         for _ in range(batches):
             sender.sendall(LINES)
 
 
-def send_http(port, batches):
-    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=600)) as connection:
+def send_http(port, batches, number):
+    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, 600, address_of(number))) as connection:
         for _ in range(batches):
             connection.request("POST", "/events/clicks", LINES)
             response = connection.getresponse()
@@ -53,7 +58,7 @@ def own(net, protocol, batches, senders):
     before = cpu_seconds(node.pid)
     with concurrent.futures.ThreadPoolExecutor(senders) as pool:
         send = send_syslog if protocol == "syslog" else send_http
-        list(pool.map(send, [port_of(node)] * senders, [batches // senders] * senders))
+        list(pool.map(send, [port_of(node)] * senders, [batches // senders] * senders, range(senders)))
     wait_until(lambda: numbers(node)["stored"] == batches * BATCH, 600, step=0.2)
     return cpu_seconds(node.pid) - before, node.note_rss()
 
