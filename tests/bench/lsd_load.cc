@@ -164,6 +164,10 @@ class Crowd {
     clients_[i].socket = s;
     const int on = 1;
     ::setsockopt(s, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
+    sockaddr_in from{};  // one address for each client, because a receiver limits the input of an address
+    from.sin_family = AF_INET;
+    from.sin_addr.s_addr = htonl(0x7F010001 + static_cast<uint32_t>(i));
+    if (::bind(s, reinterpret_cast<sockaddr*>(&from), sizeof from) != 0) return fail("bind");
     if (::connect(s, reinterpret_cast<const sockaddr*>(&to_), sizeof to_) != 0 && errno != EINPROGRESS)
       return fail("connect");
     epoll_event event{};
