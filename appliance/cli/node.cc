@@ -159,6 +159,7 @@ std::optional<std::string> socket_of(const std::string& socket, const std::strin
     std::fputs(outcome->to_string(path).c_str(), stderr);
   else
     report_error(kInvalid, outcome.error());
+  std::fputs("posthouse: without a valid configuration, --socket DATA_DIR/api.sock names the running node\n", stderr);
   return std::nullopt;
 }
 

@@ -97,6 +97,12 @@ def test_a1_all_errors_in_one_run(check, tmp_path):
     assert len(re.findall(r"posthouse\.toml:\d+:\d+", said)) >= 4, said
 
 
+def test_status_names_the_flag_that_reaches_a_node_whose_file_has_errors(check, tmp_path):
+    document, _ = place(GOOD.format(folder=tmp_path), *WRONG["an unknown key"][:2])
+    done = check(document, "status", "-c")
+    assert done.returncode == 2 and "disk_cach_size" in done.stderr and "--socket DATA_DIR/api.sock" in done.stderr
+
+
 def test_a_misspelt_key_gets_a_suggestion(check, tmp_path):
     document, _ = place(GOOD.format(folder=tmp_path), "[agent]", 'line_mx = "1MiB"')
     done = check(document)

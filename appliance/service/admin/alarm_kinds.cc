@@ -59,7 +59,8 @@ constexpr AlarmKind kAlarmKinds[] = {
      "config fast-forward`."},
     {"configuration_not_applied", Severity::warning,
      "A reload was refused, or cluster keys in posthouse.toml have no effect.",
-     "Correct the errors that `posthouse config check` prints, and run `posthouse config apply`."},
+     "Correct the errors that `posthouse config check FILE` prints. Then reload, or run `posthouse config apply "
+     "FILE`."},
     {"consumer_lagging", Severity::warning,
      "A named consumer has not confirmed more than half of receiver.consumer_lag_max. Beyond that size, retention "
      "deletes its events.",
@@ -235,8 +236,8 @@ constexpr AlarmKind kAlarmKinds[] = {
      "A receiver that may have published some events is away. With dedup = \"strict\", no other receiver gets them.",
      "Start that receiver. If it will not return, run `posthouse upstream forget`; its events can then arrive twice."},
     {"upstream_unreachable", Severity::error, "No receiver of an upstream is reachable. The events wait on this node.",
-     "Start the receiver, or correct the address, the firewall or the certificate. `posthouse config check --connect` "
-     "tries each address."},
+     "Start the receiver, or correct the address, the firewall or the certificate. `posthouse config check --connect "
+     "FILE` tries each address."},
 };
 static_assert(std::ranges::is_sorted(kAlarmKinds, {}, &AlarmKind::code));
 

@@ -82,7 +82,8 @@ std::string waiting_lines(const boost::json::object& status, const StatusRows& w
   for_each_object(status, "dead_letters",
                   [&](const boost::json::object& row) { dead += number_field(row, "waiting_events"); });
   if (routes == 0) return {};
-  std::string out = fmt::format("events: {} delivered{}{}{}\n", delivered, waiting.empty() ? ", none waiting" : "",
+  std::string out = fmt::format("events: {} delivered{}{}{}{}\n", delivered,
+                                routes > 1 ? " (once for each target)" : "", waiting.empty() ? ", none waiting" : "",
                                 dropped > 0 ? fmt::format(", {} dropped (posthouse audit)", dropped) : "",
                                 dead > 0 ? fmt::format(", {} refused (posthouse dead-letter list)", dead) : "");
   if (waiting.empty()) return out;

@@ -31,6 +31,8 @@ TEST(StatusSummary, of_a_healthy_node_has_no_internal_counter) {
   EXPECT_EQ(
       status_summary(to_json(status)).value(),
       "node gw  site fra  up 5.0 s  version 1.0  pid 7\nhealthy: no alarms\nevents: 12 delivered, none waiting\n");
+  status.routes.push_back(status.routes[0]);
+  EXPECT_THAT(status_summary(to_json(status)).value(), testing::HasSubstr("24 delivered (once for each target)"));
 }
 
 TEST(StatusSummary, names_an_old_backlog_without_an_alarm) {
