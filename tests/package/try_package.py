@@ -121,6 +121,14 @@ def use_syslog_port(system):
     assert service.returncode == 0, output
 
 
+def check_manual(folder):
+    """The package has each page and design note that a page of the manual links to."""
+    links = [(page, link) for page in (folder / "docs").rglob("*.md")
+             for link in re.findall(r"\]\(([^):#]+\.md)", page.read_text())]
+    notes = [page.parent / link for page, link in links if not link.startswith("../") or "/docs/" in link]
+    assert len(notes) > 100 and [path for path in notes if not path.is_file()] == []
+
+
 def check(system, package):
     root = system.root
     shutil.copy(package, root / "srv/posthouse.deb")
@@ -132,6 +140,7 @@ def check(system, package):
     assert "valid" in system.call("posthouse", "config", "check", "/" + CONFIG)
     assert (root / "usr/share/bash-completion/completions/posthouse").read_text().endswith("-F _posthouse posthouse\n")
     assert (root / "etc/systemd/system/multi-user.target.wants/posthouse.service").is_symlink()
+    check_manual(root / "usr/share/doc/posthouse")
     loopback_only()
     use_broker(system)
     use_syslog_port(system)
