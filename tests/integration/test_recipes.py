@@ -131,7 +131,7 @@ def test_two_datacenters_get_each_event_once(site, recipe):
     edges = [f"edge-{number}" for number in range(1, 6)]
     operator, fra, sin, *_ = (site[name] for name in ("operator", "fra-1", "sin-1", "relay-1", *edges))
     page = recipe(None, "datacenters.md")
-    for name, text in zip(("edge", "relay-1", "fra-1"), page.toml, strict=True):
+    for name, text in zip(("edge", "relay-1", "fra-1"), page.toml[:3], strict=True):
         operator.write(f"{name}.toml", text)
     assert "1 of 1 paths work" in page.run_next(operator)
     page.run_next(operator)
@@ -152,6 +152,11 @@ def test_two_datacenters_get_each_event_once(site, recipe):
     sin.run("systemctl start posthouse")
     wait_until(lambda: "late" in received(sin, "clicks") and settled(), 60, step=0.5)
     assert received(fra, "clicks") == received(sin, "clicks") == [*expected, "late"]
+
+    for name, more in zip(("edge", "fra-1", "sin-1"), (*page.toml[3:], page.toml[4]), strict=True):
+        operator.write(f"{name}.toml", operator.run(f"cat {name}.toml") + more)
+    assert page.run_next(operator).count("sensors/hall 21.5\n") == 2
+    assert [wait_until(lambda one=one: received(one, "sensors"), 60) for one in (fra, sin)] == [["21.5"]] * 2
 
 
 def test_a_node_continues_where_lsd_has_stopped(site, recipe):
