@@ -76,6 +76,7 @@ pkg_check_modules(SYSTEMD REQUIRED IMPORTED_TARGET libsystemd)
 pkg_check_modules(ZSTD REQUIRED IMPORTED_TARGET libzstd)
 pkg_check_modules(LIBCRYPTO REQUIRED IMPORTED_TARGET libcrypto>=3)
 pkg_check_modules(RE2 REQUIRED IMPORTED_TARGET re2)
+pkg_check_modules(RDKAFKA REQUIRED IMPORTED_TARGET rdkafka>=2)
 pkg_check_modules(ZLIB REQUIRED IMPORTED_TARGET zlib)
 find_package(tomlplusplus REQUIRED)
 find_package(CLI11 REQUIRED)
@@ -120,15 +121,18 @@ set(PH_USES_base fmt::fmt spdlog::spdlog)
 set(PH_USES_codec_link PkgConfig::ZSTD)
 set(PH_USES_codec_http Boost::headers)
 set(PH_USES_core_link PkgConfig::RE2)
-set(PH_USES_core_agent PkgConfig::RE2)
-set(PH_USES_core_settings tomlplusplus::tomlplusplus PkgConfig::RE2 ph_core_security)  # for the rules of access in the file
+set(PH_USES_core_filter PkgConfig::RE2)
+set(PH_USES_core_agent PkgConfig::RE2 ph_core_filter ph_core_security)  # which has Boost.JSON compiled
+set(PH_USES_core_envelope ph_core_security)  # which has Boost.JSON compiled
+set(PH_USES_core_settings tomlplusplus::tomlplusplus PkgConfig::RE2 ph_core_security ph_core_agent)  # they check parts of the file
 set(PH_USES_core_security Boost::headers)
 set(PH_USES_core_migrate Boost::headers ph_core_security)  # which has Boost.JSON compiled
-set(PH_USES_core_http_output Boost::headers ph_core_security)  # which has Boost.JSON compiled
+set(PH_USES_core_http_output Boost::headers ph_core_envelope)
 set(PH_USES_core_intake Boost::headers ph_core_security)  # which has Boost.JSON compiled
 set(PH_USES_codec_lsd PkgConfig::ZLIB)
 set(PH_USES_io Boost::headers leveldb::leveldb resolv PkgConfig::ZSTD PkgConfig::ZLIB ph_io_tls)
 set(PH_USES_io_tls ${MBEDTLS_LIBRARY} ${MBEDX509_LIBRARY} ${MBEDCRYPTO_LIBRARY} crypt PkgConfig::LIBCRYPTO ph_io)
+set(PH_USES_io_kafka PkgConfig::RDKAFKA)
 set(PH_USES_store_access ph_store_table)
 set(PH_USES_service_tables Boost::headers ph_service_http)
 set(PH_USES_store_spool ph_store_commit)
@@ -144,6 +148,7 @@ set(PH_USES_service_bridge ph_service_events)
 set(PH_USES_service_http_output ph_service_events ph_service_http)
 set(PH_USES_service_http_input ph_service_events ph_service_http)
 set(PH_USES_service_syslog ph_service_events)
+set(PH_USES_service_kafka ph_service_events)
 set(PH_USES_service_link ph_service_events)
 set(PH_USES_service_lsd ph_service_events)
 set(PH_USES_node Boost::headers)

@@ -17,21 +17,8 @@ void append_utf8(std::string& out, char32_t point) {
 }
 
 std::optional<std::string> from_utf16(std::string_view bytes, bool big_endian) {
-  if (bytes.size() % 2 != 0) return std::nullopt;
-  const auto unit = [&](size_t at) -> char32_t {
-    return static_cast<uint8_t>(bytes[at + !big_endian]) << 8 | static_cast<uint8_t>(bytes[at + big_endian]);
-  };
   std::string out;
-  for (size_t at = 0; at < bytes.size(); at += 2) {
-    char32_t point = unit(at);
-    if (point >> 10 == 0x36 && at + 2 < bytes.size() && unit(at + 2) >> 10 == 0x37) {
-      at += 2;
-      point = 0x10000 + ((point & 0x3FFU) << 10 | (unit(at) & 0x3FFU));
-    } else if (point >> 11 == 0x1B) {
-      return std::nullopt;  // half of a surrogate pair
-    }
-    append_utf8(out, point);
-  }
+  if (!append_from_utf16(out, bytes, big_endian)) return std::nullopt;
   return out;
 }
 
@@ -49,6 +36,27 @@ void remove_marks(std::string& text) {
 }
 
 }  // namespace
+
+bool append_from_utf16(std::string& out, std::string_view bytes, bool big_endian) {
+  constexpr char32_t kReplacement = 0xFFFD;
+  const auto unit = [&](size_t at) -> char32_t {
+    return static_cast<uint8_t>(bytes[at + !big_endian]) << 8 | static_cast<uint8_t>(bytes[at + big_endian]);
+  };
+  bool valid = bytes.size() % 2 == 0;
+  for (size_t at = 0; at + 1 < bytes.size(); at += 2) {
+    char32_t point = unit(at);
+    if (point >> 10 == 0x36 && at + 3 < bytes.size() && unit(at + 2) >> 10 == 0x37) {
+      at += 2;
+      point = 0x10000 + ((point & 0x3FFU) << 10 | (unit(at) & 0x3FFU));
+    } else if (point >> 11 == 0x1B) {
+      point = kReplacement;  // half of a surrogate pair
+      valid = false;
+    }
+    append_utf8(out, point);
+  }
+  if (bytes.size() % 2 != 0) append_utf8(out, kReplacement);
+  return valid;
+}
 
 Result<std::string> decode_text(std::string bytes) {
   if (bytes.starts_with("\xFF\xFE\0\0"sv) || bytes.starts_with("\0\0\xFE\xFF"sv))

@@ -13,6 +13,9 @@ inline constexpr ErrorCode kBadText{"file.bad_text"};
 /// each "\r". Errors: file.bad_text for UTF-32, damaged UTF-16 and zero bytes.
 Result<std::string> decode_text(std::string bytes);
 
+/// Appends UTF-16 as UTF-8. Returns false if it had half of a unit or of a surrogate pair, which becomes U+FFFD.
+bool append_from_utf16(std::string& out, std::string_view bytes, bool big_endian);
+
 /// Returns a secret without the newlines at its end. A secret can be any bytes, so only a byte order mark makes it
 /// text.
 std::string decode_secret(std::string bytes);

@@ -19,6 +19,7 @@ namespace {
 
 struct RouteOptions : NodeOptions {
   std::string sample, kind;
+  std::optional<std::string> line;
 };
 
 /// Returns all routes, in the order of the configuration.
@@ -53,10 +54,11 @@ int route_explain(const RouteOptions& o) {
   // Files beside the sample decide whether it is a rotated one. On another machine than the gateway there are none.
   std::string beside = o.sample.starts_with('/') || !settings->agent ? o.sample : settings->agent->dir + "/" + o.sample;
   beside.resize(beside.rfind('/') == std::string::npos ? 0 : beside.rfind('/') + 1);
-  const auto explained = admin::explain(*settings, kind, o.sample, [&](std::string_view name) {
+  auto explained = admin::explain(*settings, kind, o.sample, [&](std::string_view name) {
     auto there = files.stat(beside + std::string(name));
     return there && *there;
   });
+  explained.line = o.line;
   if (o.json)
     print_json(admin::to_json(explained), {{.name = "size_max_bytes", .former = "max_bytes"},
                                            {.name = "on_full", .former = "full"},
@@ -75,9 +77,12 @@ void add_route_verbs(CLI::App& app, int& code) {
   CLI::App* explained = route->add_subcommand(
       "explain", "show which route a sample takes, and why; without a sample, all routes. Works offline");
   add_node_options(*explained, *o);
-  explained->add_option("SAMPLE", o->sample, "category, path of a source file, or MQTT topic");
+  CLI::Option* const sample =
+      explained->add_option("SAMPLE", o->sample, "category, path of a source file, or MQTT topic");
   explained->add_option("--as", o->kind, "kind of the sample; default: guessed")
       ->check(CLI::IsMember({"category", "file", "topic"}));
+  explained->add_option("--line", o->line, "a line or MQTT payload: show what the filters of the route make of it")
+      ->needs(sample);
   explained->footer("Exit: 0 a route takes it; 1 no route matches; 2 invalid arguments or configuration.");
   explained->callback([o, &code] { code = route_explain(*o); });
 }

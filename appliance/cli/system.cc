@@ -83,7 +83,8 @@ host::HelperAnswer set_power(const host::HelperRequest& request) {
 /// Files of producers wait in the spool if the configuration has no agent. An agent reports them itself.
 uint64_t unread_bytes_without_agent() {
   const auto configuration = io::load_config(std::string(host::kConfiguration));
-  const bool has_agent = configuration && configuration->settings && configuration->settings->agent;
+  const bool has_agent = configuration && configuration->settings && configuration->settings->agent &&
+                         !configuration->settings->agent->dir.empty();
   return has_agent ? 0 : host::source_file_bytes("");
 }
 

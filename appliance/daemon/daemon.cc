@@ -108,6 +108,7 @@ Result<> Daemon::open_ports() {
   };
   ports_.emplace(node::Ports{loop_, loop_, *disk_, files_, *store_, crypto_, make_watcher, this_machine(files_), {}});
   ports_->read_secret = io::read_secret;
+  ports_->kafka = &kafka_;
   ports_->cluster_host = cluster_host_.get();
   if (node::needs_broker(*settings_)) open_broker_ports();
   return {};
@@ -165,7 +166,7 @@ Result<> Daemon::lock_directories(const settings::Settings& from) {
     PH_TRY(files_.make_directories(from.receiver->dir));
     PH_TRY(lock(from.receiver->dir, "receiver.dir"));
   }
-  return from.agent ? lock(from.agent->dir, "agent.dir") : Result<>();
+  return from.agent && !from.agent->dir.empty() ? lock(from.agent->dir, "agent.dir") : Result<>();
 }
 
 void Daemon::unlock_unused() {

@@ -22,6 +22,7 @@
 #include "io/directory_lock.h"
 #include "io/disk_queue.h"
 #include "io/job_pool.h"
+#include "io/kafka/client.h"
 #include "io/level_store.h"
 #include "io/loop.h"
 #include "io/posix_files.h"
@@ -97,6 +98,7 @@ class Daemon {
   io::IoLoop loop_;
   std::unique_ptr<io::IoDiskQueue> disk_;
   io::PosixFiles files_;
+  io::KafkaClient kafka_{loop_};
   io::MbedCrypto crypto_;
   std::unique_ptr<port::ClusterHost> cluster_host_ = io::make_cluster_host(loop_);
   std::unique_ptr<io::LevelStore> store_;

@@ -64,7 +64,8 @@ class Offsets {
 
 Result<LsdOffsetImport> import_lsd_offsets(const settings::Settings& settings,
                                            const std::vector<migrate::LsdOffset>& offsets) {
-  if (!settings.agent) return fail("takeover.no_agent", "the configuration has no [agent]");
+  if (!settings.agent || settings.agent->dir.empty())
+    return fail("takeover.no_agent", "the configuration has no [agent] with `dir`");
   io::IoLoop loop;
   io::PosixFiles files;
   const std::string& data = settings.node.data_dir;

@@ -35,6 +35,7 @@ std::vector<commit::Participant*> EventPaths::participants() const {
 
 Result<> EventPaths::open(const std::string& queue_decisions) {
   PH_TRY(seen_->load());
+  PH_ASSIGN(filters_, relay::EntryFilters::open(settings_, ports_.store));
   PH_TRY(open_files());
   PH_TRY(carry_out_queue_decisions(queue_decisions, settings_, routes_, ports_.files, ports_.store));
   PH_ASSIGN(queues_, RouteQueues::open(settings_, ports_, storage_));
@@ -49,6 +50,7 @@ Result<> EventPaths::open_files() {
   // The directory is made now, so that a failure is reported at the start and not with the first event.
   PH_TRY(ports_.files.make_directories(settings_.receiver->dir));
   chunk::FilesSinkOptions options = files_sink_options(settings_, ports_.machine);
+  options.here = {storage_.id(), settings_.node.name, settings_.node.site};
   options.consumers = &storage_.consumers();
   PH_ASSIGN(options.reserve, storage_.reserve_of(options.dir));
   PH_ASSIGN(files_,
@@ -75,7 +77,7 @@ void EventPaths::open_tap() {
                   route.spool.copies > 1});
   }
   tap_ = std::make_unique<relay::Tap>(storage_.id(), std::move(to), interest_->match_topics(), ports_.loop,
-                                      storage_.committer(), seen_.get());
+                                      storage_.committer(), seen_.get(), filters_.get());
 }
 
 std::shared_ptr<const relay::Tap::Match> EventPaths::match_topics() const {
@@ -131,6 +133,7 @@ Result<> EventPaths::connect(const BrokerSide& broker, EventTls tls, LineInputs&
                                          .storage = storage_,
                                          .queues = *queues_,
                                          .seen = *seen_,
+                                         .filters = *filters_,
                                          .line_inputs = line_inputs,
                                          .files = files_.get(),
                                          .interest = interest_->local(),

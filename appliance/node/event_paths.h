@@ -69,7 +69,8 @@ class EventPaths {
   /// Returns the function that finds the routes of an MQTT message, for any thread; null: no route has topics.
   std::shared_ptr<const relay::Tap::Match> match_topics() const;
   const relay::SeenEvents& seen() const { return *seen_; }
-  chunk::FilesSink* files() const { return files_.get(); }  // null: no directory for received files
+  chunk::FilesSink* files() const { return files_.get(); }               // null: no directory for received files
+  const relay::EntryFilters* filters() const { return filters_.get(); }  // null before open()
   const RouteQueues& queues() const { return *queues_; }
   agent::Agent* agent() const { return agent_.get(); }  // null: no source directory
   Interest& interest() const { return *interest_; }
@@ -92,6 +93,7 @@ class EventPaths {
   const uint64_t incarnation_;
   const route::RouteTable routes_;
   std::unique_ptr<relay::SeenEvents> seen_;
+  std::unique_ptr<relay::EntryFilters> filters_;
   std::unique_ptr<chunk::FilesSink> files_;
   std::unique_ptr<RouteQueues> queues_;
   std::unique_ptr<agent::Agent> agent_;

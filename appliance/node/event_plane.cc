@@ -88,7 +88,7 @@ Result<> EventPlane::check(const settings::Settings& fresh) const {
   PH_TRY(line_inputs_.check(fresh));
   if (fresh.agent) {
     PH_TRY(agent_options(fresh, ports_.machine));
-    PH_TRY(ports_.files.list(fresh.agent->dir));
+    if (!fresh.agent->dir.empty()) PH_TRY(ports_.files.list(fresh.agent->dir));
   }
   if (fresh.receiver && !fresh.receiver->dir.empty()) PH_TRY(ports_.files.make_directories(fresh.receiver->dir));
   const std::vector<settings::InputAddress> now = settings::input_addresses(*plan_.settings);

@@ -82,7 +82,8 @@ class EventPlane {
 
   // References and pointers from here on are valid until the loop continues: a change replaces the objects.
   const relay::SeenEvents& seen() const { return paths_->seen(); }
-  chunk::FilesSink* files() const { return paths_->files(); }  // null: no directory for received files
+  chunk::FilesSink* files() const { return paths_->files(); }               // null: no directory for received files
+  const relay::EntryFilters* filters() const { return paths_->filters(); }  // null: the paths are not open
   const RouteQueues& queues() const { return paths_->queues(); }
   agent::Agent* agent() const { return paths_->agent(); }  // null: no source directory
   Interest& interest() const { return paths_->interest(); }

@@ -30,6 +30,8 @@ Result<> compile_categories(agent::AgentOptions& options) {
     agent::CategoryOptions& category = options.compiled.emplace_back();
     category.masks = c.match;
     category.tail = c.mode.value_or(options.mode) == settings::AgentMode::tail;
+    category.encoding = c.encoding;
+    category.format = c.format;
     if (c.multiline_start.empty()) continue;
     PH_ASSIGN(category.multiline,
               agent::Multiline::make({c.multiline_start, c.multiline_lines,
@@ -54,6 +56,8 @@ Result<agent::AgentOptions> agent_options(const settings::Settings& settings, co
   for (const auto& r : settings.routes) {
     agent::RouteOptions& route = options.routes.emplace_back();
     route.name = r.name;
+    route.filters = r.filters;
+    if (r.origin) route.node_name = settings.node.name;
     for (const auto& t : r.to) {
       auto& target = route.targets.emplace_back();
       target.name = t.name();

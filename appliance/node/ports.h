@@ -12,6 +12,7 @@
 #include "port/cluster_host.h"
 #include "port/crypto.h"
 #include "port/files.h"
+#include "port/kafka.h"
 #include "port/keyed_store.h"
 #include "port/loop.h"
 #include "port/network.h"
@@ -72,6 +73,7 @@ struct Ports {
     return fail(port::file_errors::not_found, path);
   };
   port::ClusterHost* cluster_host = nullptr;  // null: the node has no membership, and its owner attaches the tables
+  port::Kafka* kafka = nullptr;               // null: upstreams with this protocol cannot be opened
 };
 
 }  // namespace ph::node

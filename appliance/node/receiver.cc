@@ -52,7 +52,8 @@ Result<std::unique_ptr<Receiver>> Receiver::open(const ReceiverContext& context)
                                       .network = ports.network,
                                       .store = ports.store,
                                       .committer = context.storage.committer(),
-                                      .files = context.files};
+                                      .files = context.files,
+                                      .filters = context.filters};
   std::unique_ptr<Receiver> out(new Receiver);
   if (context.settings.receiver && !context.settings.receiver->link.empty()) {
     PH_ASSIGN(auto link, relay::LinkInput::open(of_inputs, {.files = ports.files,

@@ -28,6 +28,7 @@ struct ReceiverContext {
   Storage& storage;
   RouteQueues& queues;
   relay::SeenEvents& seen;
+  relay::EntryFilters& filters;
   LineInputs& line_inputs;
   chunk::FilesSink* files = nullptr;
   relay::LocalInterest* interest = nullptr;  // of this node, for peers that ask

@@ -20,7 +20,8 @@ void RouteWatch::sample() {
     const port::TargetCounters& c = row.counters;
     Watch& watch = watches_[{row.route, row.target}];
     watch.drain.note(c.queued_bytes + c.unread_bytes, ports_.loop.now());
-    watch.stall.note(c.oldest_unacked.has_value(), c.delivered + c.dropped + c.dead_lettered, ports_.loop.now());
+    watch.stall.note(c.oldest_unacked.has_value(), c.delivered + c.dropped - c.dropped_filter + c.dead_lettered,
+                     ports_.loop.now());
   }
 }
 
@@ -36,6 +37,14 @@ std::vector<admin::RouteRow> RouteWatch::rows() const {
         more.in = more.delivered = c.events;
         add_counters(sums[{route, "files"}], more);
       }
+  const std::vector<settings::Route>& routes = assembly_.events().settings().routes;
+  const relay::EntryFilters* const filters = assembly_.events().filters();
+  for (size_t i = 0; filters && i < routes.size(); ++i) {
+    port::TargetCounters more;
+    more.in = more.dropped = more.dropped_filter = filters->dropped(i);
+    if (more.in == 0) continue;
+    for (const settings::Target& t : routes[i].to) add_counters(sums[{routes[i].name, t.name()}], more);
+  }
   std::map<std::pair<std::string, std::string>, uint64_t> retried, replayed;
   for (const RetryQueue& q : assembly_.events().queues().retries()) {
     const uint64_t in = q.source->counters().in;
@@ -45,7 +54,7 @@ std::vector<admin::RouteRow> RouteWatch::rows() const {
     replayed[{q.route, q.target}] = again;
     retried[{q.route, q.target}] = in - std::min(in, again + taken);
   }
-  for (const settings::Route& r : assembly_.events().settings().routes)
+  for (const settings::Route& r : routes)
     for (const auto& t : r.to)
       if (auto it = sums.find({r.name, t.name()}); it != sums.end()) {
         auto watch = watches_.find(it->first);

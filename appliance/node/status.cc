@@ -108,6 +108,9 @@ void fill_services(const Assembly& assembly, admin::Status& s) {
     const agent::AgentStats stats = agent->stats();
     admin::append(s.agent.emplace(), stats);
     for (const auto& f : stats.staying) s.kept_files.push_back({f.path, f.reason});
+    const agent::SkippedFiles skipped = agent->skipped();
+    admin::append(*s.agent, skipped);
+    for (const auto& f : skipped.first) s.skipped_files.push_back({f.path, f.reason});
   }
   if (const Receiver* receiver = events.receiver())
     for (const auto& input : receiver->inputs()) fill_input(*input, s);

@@ -7,6 +7,7 @@
 #include "service/events/files_target.h"
 #include "service/events/mqtt_target.h"
 #include "service/http_output/options.h"
+#include "service/kafka/options.h"
 #include "service/link/options.h"
 #include "service/lsd/options.h"
 
@@ -22,6 +23,7 @@ constexpr OutputProtocol kOutputProtocols[] = {
     {settings::Protocol::lsd, relay::open_lsd_output},
     {settings::Protocol::mqtt, relay::open_bridge_output},
     {settings::Protocol::http, relay::open_http_output},
+    {settings::Protocol::kafka, relay::open_kafka_output},
 };
 
 std::vector<port::EventSource*> sources_of(const std::string& target, const TargetsContext& context) {
@@ -50,7 +52,8 @@ relay::OutputContext output_context(const settings::Upstream& upstream, const Ta
                            .crypto = ports.crypto,
                            .read_secret = ports.read_secret,
                            .tls = tls_of(upstream, context.tls),
-                           .broker = context.broker};
+                           .broker = context.broker,
+                           .kafka = ports.kafka};
   for (const RetryQueue& q : context.queues.received())
     if (q.route == relay::received_name(upstream.name))
       out.received = {.log = q.log.get(),
@@ -77,14 +80,15 @@ Result<std::unique_ptr<Targets>> Targets::open(const TargetsContext& context) {
 
 void Targets::open_mqtt(const TargetsContext& context) {
   const settings::Node& node = settings_.node;
+  const envelope::Here here{context.storage.id(), node.name, node.site};
   for (const auto& r : settings_.routes)
     for (const auto& t : r.to) {
       if (t.kind != settings::Target::Kind::mqtt) continue;
       for (port::EventSource* s : sources_of(t.name(), context))
         if (s->route() == r.name)
-          outputs_.push_back(std::make_unique<relay::MqttTarget>(relay::fill_node(t.text, node.site, node.name), *s,
-                                                                 *context.broker, context.ports.loop, context.tap,
-                                                                 node.site));
+          outputs_.push_back(std::make_unique<relay::MqttTarget>(
+              relay::fill_node(t.text, node.site, node.name), *s, *context.broker, context.ports.loop, context.tap,
+              node.site, t.envelope ? std::optional(here) : std::nullopt));
     }
   // The topics were made when the messages were stored.
   for (const RetryQueue& q : context.queues.received())

@@ -59,6 +59,7 @@ struct TargetCounters {
   uint64_t dropped_damaged = 0;  // damaged on disk
   uint64_t dropped_full = 0;     // route.spool.on_full = "drop_..."
   uint64_t dropped_keep = 0;     // waited longer than route.spool.expire_after
+  uint64_t dropped_filter = 0;   // by [[route.filter]]
   // Source files: truncated or deleted by other programs before they were read; not counted in `in`.
   uint64_t dropped_bytes = 0;
   uint64_t dead_lettered = 0;
@@ -80,6 +81,7 @@ struct TargetCounters {
       PH_METRIC(dropped_damaged, kDropped, "damaged"),
       PH_METRIC(dropped_full, kDropped, "spool_full"),
       PH_METRIC(dropped_keep, kDropped, "too_old"),
+      PH_METRIC(dropped_filter, kDropped, "filter"),
       PH_METRIC(dropped_bytes,
                 {"route_dropped_bytes", "Bytes of source files truncated or deleted before they were read."}),
       PH_METRIC(dead_lettered, {"route_events_dead_lettered_total", "Events that the target rejected."}),
@@ -150,6 +152,10 @@ class EventSource {
   virtual bool take_back(StreamId /*stream*/, uint64_t /*from*/) { return false; }
   /// Continues a stream after take_back(). No effect on other streams.
   virtual void resume(StreamId /*stream*/) {}
+
+  /// Reports at a stop that no receiver has got positions from `from` on in this run, although next() has returned
+  /// them. New filters then apply to them after the next start.
+  virtual void never_sent(StreamId /*stream*/, uint64_t /*from*/) {}
 
   /// Sets the callback for streams that have ended (file deleted, epoch closed) and are settled to their end. Receivers
   /// may then delete their state of the stream.

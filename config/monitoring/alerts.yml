@@ -34,7 +34,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: receiver {{ $labels.receiver }} of upstream {{ $labels.upstream }} is not connected"
       - alert: PosthouseEventsLost
-        expr: increase(posthouse_route_events_dropped_total[10m]) > 0 or increase(posthouse_files_chunks_shortened_total[10m]) > 0
+        expr: increase(posthouse_route_events_dropped_total{reason!="filter"}[10m]) > 0 or increase(posthouse_files_chunks_shortened_total[10m]) > 0
         labels: {severity: error}
         annotations:
           summary: "{{ $labels.instance }}: events were lost"

@@ -114,10 +114,10 @@ class Everything:
             shutil.copy(path, self.copies[path])
         web = f"http://127.0.0.1:{self.port()}/"
         self.node = net.node(
-            "gw", agent={"category": [{"match": ["app_*"]}]},
+            "gw", agent={"category": [{"match": ["app_*"]}], "directory": [{"dir": folder / "logs"}]},
             receiver={"category": [{"match": ["app_*"]}], "peer": [{"name": "relay-1"}]},
             upstreams={"far": {"addresses": [f"127.0.0.1:{self.port()}"]}, "other": {"addresses": [f"127.0.0.1:{self.port()}"]}},
-            routes=[{"name": "up", "topics": ["up/#"], "to": ["far"]}, {"name": "all", "to": ["files", "other"]}],
+            routes=[{"name": "up", "topics": ["up/#"], "to": ["far"], "filter": [{"mask": "secret"}]}, {"name": "all", "to": ["files", "other"]}],
             listener=[{"name": "plain", "bind": f"127.0.0.1:{self.port()}"}],
             input=[{"name": "web", "protocol": "otlp", "bind": f"127.0.0.1:{self.port()}", "token": [{"name": "shop", "secret": "s"}]}],
             tls={"ca": authority.ca, "cert": cert, "key": key, "crl": authority.crl},
@@ -138,7 +138,8 @@ class Everything:
             "mqtt": {"username": "gw-17", "mqtt_version": "3.1.1", "client_id": "gw-17-hq", "keep_alive": "2m", "session_expiry": "8d",
                      "qos": 2, "ca": str(self.copies[tls["ca"]])},
             "http": {"token": secret, "format": "elasticsearch", "headers": ["X-Scope-OrgID: site1"], "batch_max": "2MiB",
-                     "batch_interval": "2s"}}
+                     "batch_interval": "2s", "envelope": True},
+            "kafka": {"topic": "logs", "partition_key": "{category}", "message_max": "2MiB"}}
         ca, cert, key = (str(tls[name]) for name in ("ca", "cert", "key"))
         return {
             **{f"upstream.{name}": at_server(protocol, port, name, value) for protocol, keys in servers.items()
@@ -154,6 +155,10 @@ class Everything:
             **{f"upstream.subscribe.{name}": subscription(port, name) for name in ("filter", "qos", "topic", "strip")},
             "node.data_dir": str(folder / "other"),
             "agent.dir": str(folder / "other"),
+            "upstream.sasl": at_server("kafka", port, "sasl", "scram-sha-512", username="gw-17", password=secret),
+            "agent.directory.dir": str(folder / "other"),
+            "route.filter.keep": {"keep": "a", "mask": None},
+            "route.filter.drop": {"drop": "a", "mask": None},
             "agent.category.match": ["other_*"],
             **{f"agent.category.multiline_{key}": {"multiline_start": "x", f"multiline_{key}": value}
                for key, value in {"lines": 7, "bytes": "7KiB", "timeout": "7s"}.items()},

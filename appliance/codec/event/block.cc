@@ -1,5 +1,7 @@
 #include "codec/event/block.h"
 
+#include <algorithm>
+
 #include "base/coding.h"
 #include "base/limits.h"
 
@@ -7,6 +9,7 @@ namespace ph::event {
 namespace {
 
 constexpr uint8_t kVersion = 1;
+constexpr uint8_t kOriginVersion = 2;
 constexpr size_t kSiteMax = 255;
 // Limits of numbers from a peer that other code calculates with.
 constexpr uint64_t kAcceptedMax = 253'402'300'799'999;     // the end of year 9999, in milliseconds
@@ -26,9 +29,10 @@ Result<Head> decode_head(ByteView bytes, ByteView& payload) {
   Head head;
   Block& b = head.block;
   auto tag = r.fixed<uint8_t>();
-  if (r.ok() && tag >> 4 > kVersion) return fail(errors::newer_version, "block version " + std::to_string(tag >> 4));
+  if (r.ok() && tag >> 4 > kOriginVersion)
+    return fail(errors::newer_version, "block version " + std::to_string(tag >> 4));
   auto kind = static_cast<uint8_t>(tag & 15);
-  if (!r.ok() || tag >> 4 != kVersion || (kind != 1 && kind != 2)) return fail(errors::malformed, "block tag");
+  if (!r.ok() || tag >> 4 < kVersion || (kind != 1 && kind != 2)) return fail(errors::malformed, "block tag");
   b.kind = static_cast<BlockKind>(kind);
   auto flags = r.fixed<uint8_t>();
   b.newline_added = flags & Flag::newline_added;
@@ -56,6 +60,10 @@ Result<Head> decode_head(ByteView bytes, ByteView& payload) {
   if (!r.ok() || hops > limits::kHopsMax) return fail(errors::malformed, "hop list");
   for (uint64_t i = 0; i < hops; ++i) b.hops.emplace_back(r.sized(kSiteMax));
   head.hops_end = bytes.size() - r.rest().size();
+  if (tag >> 4 == kOriginVersion) {
+    b.node_name = r.sized(kSiteMax);
+    b.file = r.sized(kFileMax);
+  }
   if (b.kind == BlockKind::message || b.gap) b.topic = r.sized(UINT16_MAX);
   if (b.kind == BlockKind::message) {
     b.expiry_seconds_plus_one = r.varint();
@@ -89,8 +97,13 @@ Result<> check(const Block& b) {
 
 }  // namespace
 
+bool has_origin_details(ByteView encoded) {
+  return !encoded.empty() && static_cast<uint8_t>(encoded.front()) >> 4 == kOriginVersion;
+}
+
 void encode_header(const Block& b, std::string& out) {
-  out.push_back(static_cast<char>(kVersion << 4 | static_cast<uint8_t>(b.kind)));
+  const bool details = !b.node_name.empty() || !b.file.empty();
+  out.push_back(static_cast<char>((details ? kOriginVersion : kVersion) << 4 | static_cast<uint8_t>(b.kind)));
   out.push_back(static_cast<char>((b.newline_added ? Flag::newline_added : 0) | (b.truncated ? Flag::truncated : 0) |
                                   (b.piece ? Flag::piece : 0) | (b.retain ? Flag::retain : 0) |
                                   (b.gap ? Flag::gap : 0) | (b.joined ? Flag::joined : 0) |
@@ -104,6 +117,10 @@ void encode_header(const Block& b, std::string& out) {
   put_varint(out, static_cast<uint64_t>(to_unix_ms(b.accepted_at)));
   put_varint(out, b.hops.size());
   for (const std::string& hop : b.hops) put_sized(out, hop);
+  if (details) {
+    put_sized(out, ByteView(b.node_name).substr(0, kSiteMax));
+    put_sized(out, ByteView(b.file).substr(b.file.size() - std::min(b.file.size(), kFileMax)));
+  }
   if (b.kind == BlockKind::message || b.gap) put_sized(out, b.topic);
   if (b.kind == BlockKind::message) {
     put_varint(out, b.expiry_seconds_plus_one);
@@ -136,7 +153,8 @@ Result<Block> decode_header(ByteView bytes) {
 std::optional<Parts> split(ByteView encoded) {
   Reader in(encoded);
   const auto tag = in.fixed<uint8_t>(), flags = in.fixed<uint8_t>();
-  if (!in.ok() || (tag != (kVersion << 4 | 1) && tag != (kVersion << 4 | 2))) return std::nullopt;
+  const bool details = has_origin_details(encoded);
+  if (!in.ok() || (tag >> 4 != kVersion && !details) || ((tag & 15) != 1 && (tag & 15) != 2)) return std::nullopt;
   const bool message = (tag & 15) == static_cast<uint8_t>(BlockKind::message);
   in.sized(UINT16_MAX);
   in.take(16 + 8);
@@ -149,6 +167,10 @@ std::optional<Parts> split(ByteView encoded) {
   uint64_t hops = in.varint();
   if (hops > limits::kHopsMax) return std::nullopt;
   for (; hops > 0; --hops) in.sized(kSiteMax);
+  if (details) {
+    in.sized(kSiteMax);
+    in.sized(kFileMax);
+  }
   if (message || (flags & Flag::gap) != 0) in.sized(UINT16_MAX);
   if (message) {
     in.varint();

@@ -4,7 +4,8 @@
 // A block of kind `lines` has consecutive whole lines of one source file, unchanged: an agent copies them without
 // parsing. A block of kind `message` has one MQTT message.
 //
-// Byte layout, version 1 (all integers varint unless noted; "sized" = varint length, then bytes):
+// Byte layout (all integers varint unless noted; "sized" = varint length, then bytes). A block has version 2 if it has
+// origin details, which `route.origin` enables, and otherwise version 1:
 //   u8      version << 4 | kind; a reader that meets a newer version fails with event.newer_version
 //   u8      flags: bit 0 newline_added, 1 truncated, 2 piece, 3 retain, 4-5 QoS, 6 gap marker, 7 joined
 //   sized   category
@@ -15,6 +16,9 @@
 //   varint  number of events
 //   varint  accepted at, milliseconds since the epoch
 //   varint  number of hops (<= 8), then each sized: sites that the event has left, oldest first
+//   version 2 only:
+//     sized   name of the origin node
+//     sized   path of the source file
 //   message only:
 //     sized   topic
 //     varint  expiry, 0 = none, else (seconds remaining when accepted) + 1
@@ -55,13 +59,16 @@ struct Block {
   bool newline_added = false;  // the last '\n' is not in the source
   bool truncated = false;      // the source range is longer than the payload: line_oversize = "truncate"
   bool piece = false;          // part of a line longer than line_max: line_oversize = "split"
-  bool joined = false;         // one event made of several source lines, with escaped newlines
+  bool joined = false;         // one event of another size than its source range: joined, converted or masked
   bool gap = false;            // no payload: the range was lost or dropped here; `topic` has the reason
   std::string category;
   EventId id;
   uint64_t events = 0;
   WallTime accepted_at{};
   std::vector<std::string> hops;
+  // origin details; empty: not carried
+  std::string node_name;
+  std::string file;  // encode() keeps the last kFileMax bytes
   // messages only
   std::string topic;
   uint8_t qos = 0;
@@ -73,6 +80,11 @@ struct Block {
   /// Returns true if the block has exactly one event, which cannot be cut.
   bool atomic() const { return kind == BlockKind::message || newline_added || truncated || piece || joined || gap; }
 };
+
+inline constexpr size_t kFileMax = 1024;
+
+/// Returns true if the encoded block has version 2.
+bool has_origin_details(ByteView encoded);
 
 /// Appends the encoding of all fields before the payload. The payload follows without a length.
 void encode_header(const Block& block, std::string& out);
@@ -95,7 +107,7 @@ struct Parts {
   uint64_t span = 0;  // last - first
   uint64_t events = 0;
   uint64_t accepted_ms = 0;
-  ByteView tail;  // hops; for messages also topic, expiry and properties
+  ByteView tail;  // hops and origin details; for messages also topic, expiry and properties
   ByteView payload;
   bool operator==(const Parts&) const = default;
 };

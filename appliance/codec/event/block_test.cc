@@ -62,9 +62,27 @@ TEST(Block, rejects_every_truncation_of_its_header) {
   }
 }
 
+TEST(Block, origin_details_need_version_2_and_survive_hops_and_spools) {
+  for (Block block : {lines_block(), message_block()}) {
+    EXPECT_FALSE(has_origin_details(encode(block)));
+    block.node_name = "gw-17";
+    block.file = std::string(2000, 'd') + "/a.log";
+    const std::string hopped = *with_hop(encode(block), "ams");
+    EXPECT_TRUE(has_origin_details(hopped));
+    const Block read = *decode(Slice(hopped));
+    EXPECT_EQ(read.node_name, "gw-17");
+    EXPECT_EQ(read.file, block.file.substr(block.file.size() - kFileMax));
+    EXPECT_EQ(read.topic, block.topic);
+    EXPECT_EQ(split(hopped)->payload, block.payload.view());
+    std::string joined;
+    join(*split(hopped), joined);
+    EXPECT_EQ(joined, hopped);
+  }
+}
+
 TEST(Block, rejects_a_newer_version_by_name) {
   std::string bytes = encode(lines_block());
-  bytes[0] = static_cast<char>(2 << 4 | 1);
+  bytes[0] = static_cast<char>(3 << 4 | 1);
   EXPECT_EQ(decode(Slice(bytes)).error().code, errors::newer_version);
 }
 

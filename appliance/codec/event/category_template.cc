@@ -15,7 +15,8 @@ bool stays_in_category(char c) {
 }  // namespace
 
 std::expected<CategoryTemplate, std::string> CategoryTemplate::parse(std::string_view text,
-                                                                     std::span<const std::string_view> fields) {
+                                                                     std::span<const std::string_view> fields,
+                                                                     size_t value_max) {
   CategoryTemplate out;
   for (std::string* literal = &out.first_;;) {
     const size_t open = std::min(text.find_first_of("{}"), text.size());
@@ -32,13 +33,21 @@ std::expected<CategoryTemplate, std::string> CategoryTemplate::parse(std::string
     literal = &out.parts_.emplace_back(Part{.field = static_cast<size_t>(field - fields.begin())}).after;
     text.remove_prefix(close + 1);
   }
-  const std::string longest(kValueMax, 'x');
+  const std::string longest(value_max, 'x');
   std::string sample;
   out.fill(std::vector<std::string_view>(fields.size(), longest), sample);
   if (const auto fault = category_fault(sample); !fault.empty())
-    return std::unexpected(std::string(fault) + (sample.size() > limits::kCategoryMax && out.has_fields()
-                                                     ? ", if each field has 64 bytes"
-                                                     : ""));
+    return std::unexpected(std::string(fault) +
+                           (sample.size() > limits::kCategoryMax && out.has_fields() && value_max == kValueMax
+                                ? ", if each field has 64 bytes"
+                                : ""));
+  return out;
+}
+
+std::string CategoryTemplate::join(std::span<const std::string_view> values) const {
+  std::string out = first_;
+  for (const Part& part : parts_)
+    out.append(values[part.field].empty() ? kMissing : values[part.field]).append(part.after);
   return out;
 }
 

@@ -17,12 +17,16 @@ class CategoryTemplate {
   static constexpr size_t kValueMax = 64;
   static constexpr std::string_view kMissing = "unknown";  // stands for an empty value
 
-  /// `fields` are the names that may stand in braces. Returns a message for the operator on failure.
+  /// `fields` are the names that may stand in braces. The result must be a category if each value has `value_max`
+  /// bytes. Returns a message for the operator on failure.
   static std::expected<CategoryTemplate, std::string> parse(std::string_view text,
-                                                            std::span<const std::string_view> fields);
+                                                            std::span<const std::string_view> fields,
+                                                            size_t value_max = kValueMax);
 
   /// Replaces `out` by a valid category. `values` has the order of the fields.
   void fill(std::span<const std::string_view> values, std::string& out) const;
+  /// Returns the text with the values as they are, which may be no valid category.
+  std::string join(std::span<const std::string_view> values) const;
   bool has_fields() const { return !parts_.empty(); }
 
  private:

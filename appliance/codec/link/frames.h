@@ -53,6 +53,7 @@ inline constexpr uint64_t strict = 1 << 1;    // EVENTS.attempt, ACK.staged, RES
 inline constexpr uint64_t interest = 1 << 4;  // receivers only: the node responds to INTEREST_ASK
 inline constexpr uint64_t need = 1 << 5;      // receivers only: the node sends credit after NEED
 inline constexpr uint64_t report = 1 << 6;    // receivers only: the node uses REPORT
+inline constexpr uint64_t origin = 1 << 7;    // receivers only: the node stores blocks with origin details
 }  // namespace features
 
 struct Hello {

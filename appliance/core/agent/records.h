@@ -85,7 +85,7 @@ struct CounterRecord {
   uint64_t delivered = 0;
   uint64_t duplicate = 0;
   uint64_t maybe_duplicate = 0;
-  uint64_t dropped = 0;
+  uint64_t dropped = 0;  // by filters
   uint64_t dropped_bytes = 0;
   uint64_t dead_lettered = 0;
 };

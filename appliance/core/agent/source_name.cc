@@ -87,6 +87,11 @@ SourceName source_name(std::string_view directory, std::string_view file_name,
   return out;
 }
 
+std::string group_of(std::string_view directory, std::string_view original) {
+  if (directory.empty() || directory == kHiddenDirectory) return std::string(original);
+  return std::string(directory).append("/").append(in_tree(directory) ? original : "");
+}
+
 std::string_view skip_reason(std::string_view name) {
   if (name.empty() || name.front() == '.') return "a dotfile";
   constexpr std::array<std::string_view, 8> kCompressed{".gz", ".bz2", ".xz", ".zst", ".lz4", ".lzma", ".zip", ".Z"};

@@ -42,6 +42,13 @@ struct SourceName {
 SourceName source_name(std::string_view directory, std::string_view file_name,
                        const std::function<bool(std::string_view)>& known);
 
+/// Returns true for a directory of [[agent.directory]], which has an absolute path. Those of agent.dir are relative.
+inline bool in_tree(std::string_view directory) {
+  return directory.starts_with('/');
+}
+/// Returns the name of the files that have a common order with this one.
+std::string group_of(std::string_view directory, std::string_view original);
+
 /// Why a name is never read; empty if it may be: dotfiles and compressed copies. Static text.
 std::string_view skip_reason(std::string_view file_name);
 

@@ -8,6 +8,7 @@
 #include <charconv>
 
 #include "base/printable.h"
+#include "core/http_output/otlp.h"
 
 namespace ph::post {
 namespace {
@@ -129,6 +130,16 @@ void read_bulk(const http::Response& response, uint64_t events, Answer& to) {
   summarize(events, to);
 }
 
+void read_partial_success(const http::Response& response, uint64_t events, Answer& to) {
+  const OtlpPartialSuccess partial = read_otlp_response(response.body);
+  if (partial.rejected == 0) return;
+  to.reason = reason_of(response.status, partial.message);
+  if (partial.rejected >= events)
+    to.outcome = Outcome::refused;
+  else
+    to.discarded = partial.rejected;
+}
+
 }  // namespace
 
 std::optional<Duration> parse_retry_after(ByteView value, WallTime now) {
@@ -161,12 +172,13 @@ Answer read_answer(Format format, const http::Response& response, uint64_t event
   out.outcome = outcome_of(response.status);
   if (out.outcome == Outcome::accepted) {
     if (format == Format::elasticsearch) read_bulk(response, events, out);
+    if (format == Format::otlp) read_partial_success(response, events, out);
     return out;
   }
   out.outcome = clickhouse_outcome(response, out.outcome);
   out.too_old = format == Format::loki && response.status == 400 &&
                 std::ranges::any_of(kLokiTooOld, [&](std::string_view text) { return response.body.contains(text); });
-  ByteView text = response.body;
+  ByteView text = format == Format::otlp ? otlp_status_message(response.body) : response.body;
   if (const ByteView place = response.fields.single("Location"); response.status < 400 && !place.empty()) text = place;
   out.reason = reason_of(response.status, text);
   if (const ByteView after = response.fields.single("Retry-After"); !after.empty())

@@ -3,6 +3,7 @@
 // | status | outcome |
 // | --- | --- |
 // | 2xx | accepted; with the bulk API of Elasticsearch, the body has a status for each event |
+// | 2xx with a partial success of OTLP | refused if it rejects all events, else accepted: it names no event |
 // | 413 | too_large: the request is divided |
 // | 400, 409, 422 | refused: the request is divided until the events that the server refuses are found |
 // | 500 with an error code of ClickHouse for unreadable data | refused, because some versions do not send 400 |
@@ -38,6 +39,7 @@ struct Answer {
   std::vector<EventFault> faults;  // ascending; only if accepted
   bool too_old = false;            // Loki has refused events because of their time
   uint64_t duplicates = 0;         // events that the server had already
+  uint64_t discarded = 0;          // OTLP: events of an accepted request that the server has rejected, for `reason`
 };
 
 inline constexpr Duration kRetryAfterMax = std::chrono::minutes(10);

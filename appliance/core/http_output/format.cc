@@ -3,18 +3,44 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <boost/json.hpp>
 #include <map>
 
 #include "base/json_text.h"
 #include "codec/http/url.h"
+#include "core/http_output/otlp.h"
 
 namespace ph::post {
 namespace {
 
 /// Returns the site where the event entered.
 ByteView site_of(const Entry& entry, const BodyOptions& options) {
-  return entry.block.hops.empty() ? ByteView(options.site) : ByteView(entry.block.hops.front());
+  return envelope::site_of(entry.block, options.site);
+}
+
+/// Calls visit(piece, envelope) for each event. The time is that of the piece, so a request that is sent again after a
+/// restart has the same text.
+void for_each_envelope(const Piece& piece, const BodyOptions& options, const auto& visit) {
+  const envelope::Envelope envelopes(piece.entry->block, options.here(), from_unix_ms(piece.time_ns / 1'000'000));
+  std::string text;
+  for_each_event(piece, [&](const Piece& one) {
+    text.clear();
+    envelopes.append(text, one.offset);
+    visit(one, ByteView(text));
+  });
+}
+
+std::string envelopes_body(const Request& request, const BodyOptions& options) {
+  std::string out;
+  for (const Piece& piece : request.pieces)
+    for_each_envelope(piece, options, [&](const Piece& one, ByteView text) {
+      if (options.format == Format::elasticsearch) {
+        envelope::append_id(out.append("{\"create\":{\"_id\":\""), one.entry->block, one.offset);
+        out.append("\"}}\n{\"@timestamp\":\"").append(to_rfc3339(from_unix_ms(one.time_ns / 1'000'000))).append("\",");
+        text.remove_prefix(1);
+      }
+      out.append(text).push_back('\n');
+    });
+  return out;
 }
 
 std::string lines_body(const Request& request) {
@@ -45,12 +71,16 @@ std::string loki_body(const Request& request, const BodyOptions& options) {
       append_json_string(out, value);
     }
     out.append("},\"values\":[");
+    const auto add = [&out](const Piece& one, ByteView text) {
+      fmt::format_to(std::back_inserter(out), "{}[\"{}\",", out.back() == '[' ? "" : ",", one.time_ns);
+      append_json_string(out, text);
+      out.push_back(']');
+    };
     for (const Piece* piece : pieces)
-      for_each_event(*piece, [&out](const Piece& one) {
-        fmt::format_to(std::back_inserter(out), "{}[\"{}\",", out.back() == '[' ? "" : ",", one.time_ns);
-        append_json_string(out, one.line());
-        out.push_back(']');
-      });
+      if (options.envelopes)
+        for_each_envelope(*piece, options, add);
+      else
+        for_each_event(*piece, [&add](const Piece& one) { add(one, one.line()); });
     out.append("]}");
   }
   return out.append("]}");
@@ -82,13 +112,6 @@ std::string bulk_body(const Request& request, const BodyOptions& options) {
   return out;
 }
 
-bool is_json(ByteView text) {
-  boost::system::error_code failed;
-  boost::json::monotonic_resource memory;
-  boost::json::parse({text.data(), text.size()}, failed, &memory);
-  return !failed;
-}
-
 void append_query_name(std::string& out, std::string_view value) {
   for (const char c : value) {
     const bool word = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9');
@@ -117,11 +140,13 @@ std::string fill(std::string_view text, const Values& values, const auto& write)
 std::string body_of(const Request& request, const BodyOptions& options) {
   switch (options.format) {
     case Format::lines:
-      return lines_body(request);
+      return options.envelopes ? envelopes_body(request, options) : lines_body(request);
     case Format::loki:
       return loki_body(request, options);
     case Format::elasticsearch:
-      return bulk_body(request, options);
+      return options.envelopes ? envelopes_body(request, options) : bulk_body(request, options);
+    case Format::otlp:
+      return otlp_body(request, options.here());
   }
   return {};
 }
@@ -134,6 +159,8 @@ std::string_view content_type(Format format) {
       return "application/json";
     case Format::elasticsearch:
       return "application/x-ndjson";
+    case Format::otlp:
+      return "application/x-protobuf";
   }
   return {};
 }
@@ -143,7 +170,7 @@ Slice message_text(const event::Block& message, Format format) {
   const bool plain = payload.find_first_of("\n\\") == payload.npos;
   if (format != Format::lines || plain) return message.payload;
   std::string out;
-  if (is_json(payload)) {
+  if (envelope::is_json(payload)) {
     if (payload.find('\n') == payload.npos) return message.payload;
     out = payload;
     std::ranges::replace(out, '\n', ' ');

@@ -6,6 +6,9 @@
 //   elasticsearch  actions of the bulk API (also OpenSearch). Each event creates a document with the identity of the
 //                  event as _id, so the server refuses repeated events. Fields: @timestamp, message, category, site,
 //                  and topic for MQTT messages
+//   otlp           logs of OpenTelemetry (otlp.h)
+//
+// With envelopes, the envelope of an event replaces its line, or its document.
 #pragma once
 
 #include <cstdint>
@@ -14,16 +17,22 @@
 #include <utility>
 #include <vector>
 
+#include "core/envelope/envelope.h"
 #include "core/http_output/request.h"
 
 namespace ph::post {
 
-enum class Format : uint8_t { lines, loki, elasticsearch };
+enum class Format : uint8_t { lines, loki, elasticsearch, otlp };
 
 struct BodyOptions {
   Format format = Format::lines;
   std::string site;                                         // of events that entered at this node
   std::vector<std::pair<std::string, std::string>> labels;  // loki: of all events
+  NodeId self{};
+  std::string node{};
+  bool envelopes = false;
+
+  envelope::Here here() const { return {self, node, site}; }
 };
 
 std::string body_of(const Request& request, const BodyOptions& options);

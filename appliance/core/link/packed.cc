@@ -69,6 +69,25 @@ std::optional<PackedPart> cut_packed(const Slice& packed, uint64_t batch_first, 
   return part;
 }
 
+std::optional<Slice> without_origin_details(const Slice& packed, uint64_t first, uint64_t last) {
+  bool any = false;
+  for (Reader in(packed.view()); !any && !in.at_end();) {
+    in.varint();
+    any = event::has_origin_details(in.sized());
+  }
+  if (!any) return std::nullopt;
+  std::string out;
+  out.reserve(packed.size());
+  for_each_block(packed, first, last, [&out](uint64_t from, uint64_t to, const Slice& bytes) {
+    put_varint(out, to - from);
+    auto block = event::decode(bytes);
+    if (!block) return put_sized(out, bytes.view());
+    block->node_name = block->file = {};
+    put_sized(out, event::encode(*block));
+  });
+  return Slice(std::move(out));
+}
+
 std::optional<uint64_t> cut_point(const Slice& packed, uint64_t first, uint64_t last, size_t bytes) {
   constexpr size_t kGrowth = 16;  // of a header whose numbers changed
   uint64_t at = first;

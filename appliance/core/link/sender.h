@@ -233,6 +233,7 @@ struct ReceiverStatus {
   uint64_t owned_batches = 0;  // strict: only this receiver may publish them, and it has not confirmed that it did
   uint64_t connects = 0;       // attempts
   uint64_t failures = 0;
+  uint64_t stripped_batches = 0;
 
   using Self = ReceiverStatus;
   static constexpr Metric<Self> kMetrics[] = {
@@ -243,6 +244,8 @@ struct ReceiverStatus {
       PH_METRIC(owned_batches, {"upstream_owned_batches", "Batches that only this receiver may publish."}),
       PH_METRIC(connects, {"upstream_connects_total", "Attempts to connect."}),
       PH_METRIC(failures, {"upstream_failures_total", "Failed or lost connections."}),
+      PH_METRIC(stripped_batches, {"upstream_stripped_batches_total",
+                                   "Batches sent without origin details, because the receiver does not store them."}),
   };
 };
 static_assert(all_declared<ReceiverStatus>(offsetof(ReceiverStatus, held_streams)));

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/link/packed.h"
+
 namespace ph::link {
 
 void SenderDispatch::await_resumes() {
@@ -234,7 +236,11 @@ void SenderDispatch::launch(OutboundBatch& b, ReceiverIndex r) {
   b.departure = peer.pace.sent(b.size, peer.in_flight_bytes, state_.now);
   peer.in_flight_bytes += b.size;
   use.sent_below = std::max(use.sent_below, b.last);
-  Slice compact = flow_.compressed(b, peer);
+  const auto stripped =
+      (peer.features & features::origin) ? std::nullopt : without_origin_details(b.packed, b.first, b.last);
+  peer.stripped += stripped.has_value();
+  const Slice& packed = stripped ? *stripped : b.packed;
+  Slice compact = flow_.compressed(b, packed, peer);
   Encoded frame = encode(Events{.stream = s.id,
                                 .settled = window_.settled_to_report(s),
                                 .hold_epoch = use.hold_epoch,
@@ -243,11 +249,11 @@ void SenderDispatch::launch(OutboundBatch& b, ReceiverIndex r) {
                                 .events = b.events,
                                 .codec = compact.empty() ? codecs::none : codecs::zstd,
                                 .wants_far = state_.sources[s.source].wants_far,
-                                .packed = compact.empty() ? b.packed : compact,
+                                .packed = compact.empty() ? packed : compact,
                                 .far = state_.sources[s.source].wants_far ? s.far : 0,
                                 .attempt = range_owners_.attempt_of(b)});
   flow_.limit().take(frame.size(), state_.now);
-  peer.sent += compact.empty() ? frame.size() : frame.size() - compact.size() + b.packed.size();
+  peer.sent += compact.empty() ? frame.size() : frame.size() - compact.size() + packed.size();
   state_.effects.emplace_back(effect::Send{r, std::move(frame)});
 }
 

@@ -18,7 +18,7 @@ class SenderFlow {
 
   SendRate& limit() { return rate_; }
   /// Returns the compressed bytes of the batch; empty: send it uncompressed.
-  Slice compressed(const OutboundBatch& b, SenderPeer& peer);
+  Slice compressed(const OutboundBatch& b, const Slice& packed, SenderPeer& peer);
   bool has_credit(const SenderPeer& peer) const;
   /// Shortens a pending batch to the credit and the maximum batch length of its receiver; the rest stays pending behind
   /// it. A batch that cannot be cut there is sent whole, once over the credit.

@@ -28,11 +28,10 @@ void SenderConnections::greet(ReceiverIndex receiver, const Hello& hello) {
   peer.state = ReceiverState::resuming;
   peer.reached = true;
   peer.node = hello.node;
-  peer.inflates = hello.features & features::zstd;
+  peer.features = hello.features;
   peer.progress_at = peer.received_at = state_.now;
   peer.credit = peer.sent = peer.owed = peer.allowance = 0;
   peer.pinged = peer.need_sent = false;
-  peer.supports_need = hello.features & features::need;
   peer.acked_flight = peer.overtaken_flight = 0;
   ask(receiver);
 }

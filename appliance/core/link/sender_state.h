@@ -157,8 +157,8 @@ struct SenderPeer {  // Large class: the record of a receiver
   uint64_t credit = 0;
   uint64_t sent = 0;                             // like credit: with uncompressed sizes
   uint64_t allowance = 0;                        // unprocessed bytes that the latest CREDIT allows
-  bool inflates = false;                         // it supports compressed EVENTS
-  bool supports_need = false;                    // it supports NEED
+  uint64_t features = 0;                         // of its HELLO
+  uint64_t stripped = 0;                         // batches that it got without them
   bool need_sent = false;                        // NEED was sent since the latest CREDIT
   std::map<uint64_t, OutboundBatch*> in_flight;  // in the order of sending
   size_t in_flight_bytes = 0;

@@ -9,6 +9,7 @@
 #include "base/ids.h"
 #include "base/limits.h"
 #include "base/time.h"
+#include "core/agent/tree.h"
 
 namespace ph::settings {
 
@@ -27,10 +28,12 @@ struct AgentCategory {
   uint32_t multiline_lines = 1000;
   Bytes multiline_bytes{64 * 1024};
   Duration multiline_timeout = 1s;
+  ph::agent::Encoding encoding = ph::agent::Encoding::raw;
+  ph::agent::LogFormat format = ph::agent::LogFormat::lines;
   bool operator==(const AgentCategory&) const = default;
 };
 struct Agent {
-  std::string dir;
+  std::string dir;  // empty: the agent reads only `directories`
   Bytes line_max{limits::kLineMaxDefault};
   Oversize on_oversize = Oversize::split;
   Bytes rotate_size{1'000'000};
@@ -45,6 +48,7 @@ struct Agent {
   uint32_t owner_categories_max = 2000;
   std::optional<bool> journal;
   std::vector<AgentCategory> categories;
+  std::vector<ph::agent::Tree> directories;
   bool operator==(const Agent&) const = default;
 };
 

@@ -11,6 +11,7 @@
 #include "codec/mqtt/text.h"
 #include "core/settings/address.h"
 #include "core/settings/at.h"
+#include "core/settings/filters.h"
 #include "core/settings/inputs.h"
 #include "core/settings/key.h"
 #include "core/settings/line_input_keys.h"
@@ -19,6 +20,7 @@
 #include "core/settings/suggest.h"
 #include "core/settings/topic_template.h"
 #include "core/settings/tree.h"
+#include "core/settings/trees.h"
 
 namespace ph::settings {
 namespace {
@@ -138,6 +140,7 @@ class Check {  // Large class: one function per table
     const At at = root_.inner("agent");
     absolute(s_.agent->dir, at.place("dir"), "agent.dir");
     s_.agent->mode_set = at.has("mode");
+    check_trees(s_, at, out_);
     if (s_.agent->journal.value_or(false) && s_.agent->mode == AgentMode::tail)
       out_.error(at.place("journal"), "`journal` needs `mode = \"spool\"`",
                  "the agent deletes no files in the mode tail, so the entries would fill the disk");
@@ -443,6 +446,7 @@ class Check {  // Large class: one function per table
     category_of(r, at);
     if (r.forward == Forward::subscribed) demand(r, at);
     spool(r, at);
+    check_filters(s_, r, at, out_);
     if (r.ack == Ack::far && !r.topics.empty())
       out_.warning(at.place("ack"), "`ack = \"far\"` on a route with topics withholds PUBACK during an outage",
                    "clients stop once their window of unacknowledged messages is full");
@@ -542,7 +546,7 @@ class Check {  // Large class: one function per table
     if (target.kind != Target::Kind::upstream) return target.kind == Target::Kind::files;
     const auto upstream = std::ranges::find(s_.upstreams, target.text, &Upstream::name);
     return upstream == s_.upstreams.end() || upstream->protocol == Protocol::http ||
-           upstream->protocol == Protocol::lsd;
+           upstream->protocol == Protocol::lsd || upstream->protocol == Protocol::kafka;
   }
   void category_of(Route& r, const At& at) {
     if (at.has("category") && r.topics.empty())

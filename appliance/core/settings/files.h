@@ -23,6 +23,7 @@ struct Category {
   Duration chunk_interval = 5s;
   Compress compress = Compress::none;
   MessageFormat format = MessageFormat::raw;
+  bool envelope = false;
   std::optional<Duration> retain_age;  // nullopt: the value of the receiver
   std::optional<Bytes> retain_size;
   std::optional<Bytes> quota;

@@ -13,7 +13,7 @@ namespace {
 /// The agent deletes the files that it has delivered, unless `mode` is "tail". A directory of the operating system is
 /// therefore accepted only if the operator has chosen a mode.
 void source_directory(const At& agent, const Agent& settings, Diagnostics& out) {
-  if (settings.mode_set) return;
+  if (settings.mode_set || settings.dir.empty()) return;
   const std::string_view system = system_directory(settings.dir);
   if (system.empty()) return;
   out.error(agent.place("dir"),

@@ -78,9 +78,13 @@ std::vector<Key<HttpUpstream>> http_keys() {
   return {
       choice<HttpUpstream, PostFormat, PostFormat>(
           "format", &HttpUpstream::format,
-          {{"lines", PostFormat::lines}, {"loki", PostFormat::loki}, {"elasticsearch", PostFormat::elasticsearch}},
+          {{"lines", PostFormat::lines},
+           {"loki", PostFormat::loki},
+           {"elasticsearch", PostFormat::elasticsearch},
+           {"otlp", PostFormat::otlp}},
           "Body of the requests. lines: one event per line, for ClickHouse, Vector and others. loki: for the path "
-          "/loki/api/v1/push. elasticsearch: for the path /INDEX/_bulk, also of OpenSearch."),
+          "/loki/api/v1/push. elasticsearch: for the path /INDEX/_bulk, also of OpenSearch. otlp: logs of "
+          "OpenTelemetry as protobuf, for the path /v1/logs."),
       std::move(headers).like("[\"X-Scope-OrgID: site1\"]"),
       texts("labels", &HttpUpstream::labels,
             "With format = \"loki\": labels of all events. Each event also has the labels category and site.")
@@ -101,6 +105,9 @@ void check_http_upstream(const Upstream& upstream, const At& at, Diagnostics& ou
       out.error(at.item("labels", i), "`labels` must have texts like \"env=production\"");
   if (!http.labels.empty() && http.format != PostFormat::loki)
     out.error(at.place("labels"), "`upstream.labels` is for `format = \"loki\"`");
+  if (upstream.envelope && http.format == PostFormat::otlp)
+    out.error(at.place("envelope"), "`envelope` cannot be used with `format = \"otlp\"`",
+              "the attributes of each record have its origin");
   if (at.has("compress") && upstream.compress != LinkCompress::gzip && upstream.compress != LinkCompress::none)
     out.error(at.place("compress"), "HTTP servers accept only \"gzip\" or \"none\"");
   if (!upstream.login.token.empty() && !upstream.login.username.empty())

@@ -16,7 +16,7 @@ struct Upstream;
 template <class Row>
 struct Key;
 
-enum class PostFormat : uint8_t { lines, loki, elasticsearch };
+enum class PostFormat : uint8_t { lines, loki, elasticsearch, otlp };
 struct HttpUpstream {
   PostFormat format = PostFormat::lines;
   std::vector<std::string> headers;  // "name: value"

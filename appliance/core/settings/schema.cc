@@ -8,10 +8,12 @@
 
 #include "core/settings/auth_methods.h"
 #include "core/settings/broker.h"
+#include "core/settings/filters.h"
 #include "core/settings/key.h"
 #include "core/settings/line_input_keys.h"
 #include "core/settings/listener.h"
 #include "core/settings/rows.h"
+#include "core/settings/trees.h"
 
 namespace ph::settings {
 namespace {
@@ -49,8 +51,7 @@ const Table<Agent>& agent_table() {
       {
           text("dir", &Agent::dir,
                "Absolute path of the source directory. The agent owns the files in it: it rotates them, "
-               "and deletes them after delivery.")
-              .needed()
+               "and deletes them after delivery. Required without [[agent.directory]].")
               .like("\"/var/spool/posthouse\""),
           size("line_max", &Agent::line_max, 1_KiB, 4_MiB,
                "Maximum length of a line. on_oversize applies to longer lines."),
@@ -90,7 +91,7 @@ const Table<Agent>& agent_table() {
                "unless `mode` is tail, otherwise false.")
               .like("true"),
       },
-      {"category"});
+      {"category", "directory"});
   return table;
 }
 
@@ -115,6 +116,13 @@ const Table<AgentCategory>& agent_category_table() {
           size("multiline_bytes", &AgentCategory::multiline_bytes, 1_KiB, 256_KiB, "Maximum size of an event."),
           duration("multiline_timeout", &AgentCategory::multiline_timeout, 100ms, std::chrono::hours(1),
                    "An event at the end of a file is complete if the file does not grow for this time."),
+          encoding_key(&AgentCategory::encoding,
+                       "raw: lines are delivered as they are. The other values convert them to UTF-8, and remove a "
+                       "byte order mark and the carriage return of a line end. A byte order mark at the beginning of "
+                       "the file takes precedence. utf-16 without a mark is little-endian."),
+          log_format_key(&AgentCategory::format,
+                         "cri, docker: the files are logs of containers. An event is the line that the container "
+                         "wrote, joined from its parts, without time and stream."),
       });
   return table;
 }
@@ -143,6 +151,8 @@ const Table<Category>& category_table() {
               "format", &Category::format, {{"raw", MessageFormat::raw}, {"json", MessageFormat::json}},
               "How MQTT messages become lines. raw: the payload, with newlines and backslashes escaped. "
               "json: one JSON object."),
+          flag("envelope", &Category::envelope,
+               "Write each event as a JSON object with its time, origin and identity. Takes precedence over `format`."),
           duration("retain_age", &Category::retain_age, 1s, 3650 * kDay,
                    "Delete closed chunks that are older than this. Default: receiver.retain_age.")
               .like("\"7d\"")
@@ -261,8 +271,16 @@ void read_target_table(const Value& value, const Field& field, Target& target) {
   const Entry* topic = value.find("topic");
   const Entry* strip = value.find("strip");
   const Entry* qos_max = value.find("qos_max");
+  const Entry* envelope = value.find("envelope");
+  if (envelope && !mqtt) {
+    field.error(envelope->place, "`envelope` in a target is for { mqtt = ... }",
+                "write it in [[upstream]], or in [[receiver.category]] for files");
+    target.kind = Target::Kind::mqtt;
+    return;
+  }
   if ((!mqtt && !upstream) ||
-      value.entries.size() != (mqtt ? 1U : 1U + (topic ? 1 : 0) + (strip ? 1 : 0) + (qos_max ? 1 : 0))) {
+      value.entries.size() !=
+          (mqtt ? 1U + (envelope ? 1 : 0) : 1U + (topic ? 1 : 0) + (strip ? 1 : 0) + (qos_max ? 1 : 0))) {
     field.error(
         value.place,
         "a target is an upstream's name, \"files\", { mqtt = \"topic template\" } or { upstream = \"name\", topic "
@@ -276,6 +294,8 @@ void read_target_table(const Value& value, const Field& field, Target& target) {
   if (to.expect(named, Value::Kind::string, mqtt ? "a topic template" : "an upstream's name")) target.text = named.text;
   if (topic && to.expect(topic->value, Value::Kind::string, "a topic template")) target.topic = topic->value.text;
   if (strip && to.expect(strip->value, Value::Kind::string, "a text")) target.strip = strip->value.text;
+  if (envelope && to.expect(envelope->value, Value::Kind::boolean, "true or false"))
+    target.envelope = envelope->value.boolean;
   if (qos_max) target.qos_max = read_integer(qos_max->value, {field.table, "to.qos_max", field.out}, 1, 2);
 }
 
@@ -288,7 +308,8 @@ void read_target(const Value& value, const Field& field, Route& row) {
 }
 
 std::string write_target(const Target& target) {
-  if (target.kind == Target::Kind::mqtt) return "{ mqtt = " + in_quotes(target.text) + " }";
+  if (target.kind == Target::Kind::mqtt)
+    return "{ mqtt = " + in_quotes(target.text) + (target.envelope ? ", envelope = true }" : " }");
   if (target.topic.empty() && target.strip.empty() && !target.qos_max) return in_quotes(target.name());
   return "{ upstream = " + in_quotes(target.text) +
          (target.topic.empty() ? "" : ", topic = " + in_quotes(target.topic)) +
@@ -304,7 +325,8 @@ Key<Route> to_key() {
       "Targets: names of upstreams, \"files\", or { mqtt = \"topic template\" } with {topic}, "
       "{category}, {origin} (site where the event entered), {site} and {node} (of this node). An upstream "
       "with protocol = \"mqtt\" may have a template, too: { upstream = \"hq\", topic = \"site1/{topic}\", strip = "
-      "\"sensors/\" }, where strip is removed from the beginning of the topic. qos_max = 1 there lowers QoS 2. "
+      "\"sensors/\" }, where strip is removed from the beginning of the topic. qos_max = 1 there lowers QoS 2. { mqtt "
+      "= \"...\", envelope = true } publishes each event as a JSON object with its origin. "
       "Each target has its own position in the queue and does not delay the others.",
       [](Route& row, const Value& v, const Field& f) {
         if (!f.expect(v, Value::Kind::array, "an array of targets")) return;
@@ -354,8 +376,11 @@ const Table<Route>& route_table() {
               "How MQTT messages of this route become lines. Default: the format of "
               "[[receiver.category]].")
               .like("\"json\""),
+          flag("origin", &Route::origin,
+               "Events that enter here carry the name of this node and the path of their source file, for envelopes. A "
+               "relay passes both on only if one of its routes has this key."),
       },
-      {"spool"});
+      {"spool", "filter"});
   return table;
 }
 
@@ -454,9 +479,11 @@ const Table<Log>& log_table() {
 void read_routes(const Value& root, Settings& into, Diagnostics& out) {
   read_rows(root, "route", route_table(), into.routes, out);
   const Entry* routes = root.find("route");
-  for (size_t i = 0; i < into.routes.size(); ++i)
+  for (size_t i = 0; i < into.routes.size(); ++i) {
     if (const Value* spool = table_at(routes->value.items[i], "spool", "route.spool", out))
       spool_table().read(*spool, into.routes[i].spool, out);
+    read_rows(routes->value.items[i], "filter", filter_table(), into.routes[i].filters, out);
+  }
 }
 
 }  // namespace
@@ -473,6 +500,7 @@ std::string write_settings(const Settings& from) {
   node_table().write(from.node, out);
   agent_table().write(from.agent, out);
   if (from.agent) agent_category_table().write(from.agent->categories, out);
+  if (from.agent) tree_table().write(from.agent->directories, out);
   receiver_table().write(from.receiver, out);
   if (from.receiver) category_table().write(from.receiver->categories, out);
   if (from.receiver) peer_table().write(from.receiver->peers, out);
@@ -481,6 +509,7 @@ std::string write_settings(const Settings& from) {
   for (const Route& route : from.routes) {
     route_table().write(route, out);
     spool_table().write(route.spool, out);
+    filter_table().write(route.filters, out);
   }
   listener_table().write(from.listeners, out);
   tls_table().write(from.tls, out);
@@ -501,12 +530,13 @@ const std::vector<NotBuilt>& not_built() {
 
 const std::vector<TableInfo>& schema() {
   static const std::vector<TableInfo> tables = [] {
-    std::vector<TableInfo> out = {node_table().info(),     agent_table().info(),    agent_category_table().info(),
-                                  receiver_table().info(), category_table().info(), peer_table().info()};
+    std::vector<TableInfo> out = {node_table().info(), agent_table().info(),    agent_category_table().info(),
+                                  tree_table().info(), receiver_table().info(), category_table().info(),
+                                  peer_table().info()};
     for (TableInfo& t : input_tables()) out.push_back(std::move(t));
     for (TableInfo& t : upstream_tables()) out.push_back(std::move(t));
-    for (TableInfo t : {route_table().info(), spool_table().info(), listener_table().info(), tls_table().info(),
-                        api_table().info(), log_table().info()})
+    for (TableInfo t : {route_table().info(), spool_table().info(), filter_table().info(), listener_table().info(),
+                        tls_table().info(), api_table().info(), log_table().info()})
       out.push_back(std::move(t));
     for (TableInfo& t : broker_tables()) out.push_back(std::move(t));
     for (TableInfo& t : access_tables()) out.push_back(std::move(t));
@@ -528,6 +558,7 @@ void read_settings(const Value& root, Settings& into, Diagnostics& out) {
   if (const Value* t = table_at(root, "agent", "agent", out)) {
     agent_table().read(*t, into.agent.emplace(), out);
     read_rows(*t, "category", agent_category_table(), into.agent->categories, out);
+    read_rows(*t, "directory", tree_table(), into.agent->directories, out);
   }
   if (const Value* t = table_at(root, "receiver", "receiver", out)) {
     receiver_table().read(*t, into.receiver.emplace(), out);

@@ -12,7 +12,7 @@ namespace {
 // clang-format off
 constexpr std::string_view kNodeKeys[] = {
     "node", "system", "tls", "api", "cluster.store", "input",
-    "agent.dir", "agent.mode", "agent.include", "agent.exclude", "agent.journal", "agent.category",
+    "agent.dir", "agent.mode", "agent.include", "agent.exclude", "agent.journal", "agent.category", "agent.directory",
     "receiver.dir", "listener.bind",
     "listener.ca", "listener.cert", "listener.key", "listener.crl", "broker.realm.password_file", "broker.jwt.jwks_ca",
     "upstream.ca", "upstream.cert", "upstream.key", "upstream.client_id",

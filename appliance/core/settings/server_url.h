@@ -1,4 +1,4 @@
-// URLs of servers of other products: HTTP servers and MQTT brokers. Pure.
+// URLs of servers of other products: HTTP servers, and brokers of MQTT and Kafka. Pure.
 #pragma once
 
 #include <expected>
@@ -12,7 +12,7 @@ struct ServerUrl {
   std::string scheme;   // "https"
   std::string address;  // "host:port"; the usual port of the scheme if the URL has none
   std::string path;     // with the query; "/" if the URL has none
-  /// Returns true for schemes that mean TLS: https, mqtts and wss.
+  /// Returns true for schemes that mean TLS: https, mqtts, wss and kafkas.
   bool tls() const { return scheme.ends_with('s') && scheme != "ws"; }
   bool websocket() const { return scheme.starts_with("ws"); }
 };

@@ -11,6 +11,7 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/time.h"
+#include "core/filter/rule.h"
 #include "core/session/limits.h"
 #include "core/settings/access.h"
 #include "core/settings/agent.h"
@@ -70,6 +71,7 @@ struct Target {
   std::string topic;  // topic template for an upstream with protocol mqtt; empty: the message's own topic
   std::string strip;  // text that is removed from the beginning of the message's topic before
   std::optional<uint32_t> qos_max{};  // for an upstream with protocol mqtt
+  bool envelope = false;              // for the kind mqtt
   /// Returns the name in metrics, cursors and status: the upstream's name, "files", or "mqtt:" and the template.
   std::string name() const { return kind == Kind::files ? "files" : kind == Kind::mqtt ? "mqtt:" + text : text; }
   bool operator==(const Target&) const = default;
@@ -84,6 +86,8 @@ struct Route {
   Spool spool;
   std::string category;  // for events made from MQTT messages; never empty after parse(); default: the route's name
   std::optional<MessageFormat> format;
+  bool origin = false;
+  std::vector<filter::Rule> filters{};
   bool is_default() const { return categories.empty() && topics.empty(); }
   bool operator==(const Route&) const = default;
 };

@@ -37,7 +37,8 @@ Key<Upstream> addresses_key() {
       "\"https://log.example/in/{category}\". HTTP servers are tried in this order. Their URLs can "
       "contain {category}, {site}, {node} and {batch}, an id that is the same when events are sent "
       "again. Several MQTT brokers must be one cluster with common sessions; otherwise messages are "
-      "lost when the node changes to another one.",
+      "lost when the node changes to another one. With protocol = \"kafka\": some brokers of the cluster, as "
+      "\"kafka://host:9092\" or, with TLS, \"kafkas://host:9093\".",
       [](Upstream& row, const Value& v, const Field& f) {
         if (!f.expect(v, Value::Kind::array, "an array of addresses")) return;
         for (const Value& item : v.items) read_address(item, f, row);
@@ -141,9 +142,16 @@ std::vector<Key<Upstream>> link_keys() {
       addresses_key(),
       choice<Upstream, Protocol, Protocol>(
           "protocol", &Upstream::protocol,
-          {{"link", Protocol::link}, {"lsd", Protocol::lsd}, {"mqtt", Protocol::mqtt}, {"http", Protocol::http}},
+          {{"link", Protocol::link},
+           {"lsd", Protocol::lsd},
+           {"mqtt", Protocol::mqtt},
+           {"http", Protocol::http},
+           {"kafka", Protocol::kafka}},
           "link: posthouse's own protocol. lsd: the LSD protocol, which has no TLS and delivers at "
-          "least once. mqtt: any MQTT broker. http: an HTTP server that takes lines, Loki or Elasticsearch."),
+          "least once. mqtt: any MQTT broker. http: an HTTP server that takes lines, Loki, Elasticsearch or OTLP. "
+          "kafka: a cluster of Kafka."),
+      flag("envelope", &Upstream::envelope,
+           "Send each event as a JSON object with its time, origin and identity. Not for protocol = \"link\"."),
       balance_key(),
       size("window_max", &Upstream::window_max, 256_KiB, 1_GiB,
            "Maximum number of unacknowledged bytes over all receivers; they are held in memory. On a "
@@ -161,7 +169,7 @@ std::vector<Key<Upstream>> link_keys() {
            {"auto", LinkCompress::automatic},
            {"gzip", LinkCompress::gzip}},
           "Compression on the link. auto: zstd while events are waiting and a receiver takes less "
-          "than 32 MiB/s. With protocol = \"lsd\" or \"http\": gzip or, by default, none."),
+          "than 32 MiB/s. With protocol = \"lsd\" or \"http\": gzip or, by default, none. With \"kafka\" also zstd."),
       integer("live_ratio", &Upstream::live_ratio, 0, 100,
               "If a category has a backlog of old files: number of batches from its newest file for "
               "each batch from older files. 0: strictly oldest first.")
@@ -227,6 +235,8 @@ const Table<Upstream>& upstream_table() {
                                          keys.push_back(part(&Upstream::mqtt, std::move(key)));
                                        for (Key<HttpUpstream>& key : http_keys())
                                          keys.push_back(part(&Upstream::http, std::move(key)));
+                                       for (Key<KafkaUpstream>& key : kafka_keys())
+                                         keys.push_back(part(&Upstream::kafka, std::move(key)));
                                        return keys;
                                      }(),
                                      {"subscribe"});
@@ -243,6 +253,8 @@ std::string_view name_of(Protocol protocol) {
       return "mqtt";
     case Protocol::http:
       return "http";
+    case Protocol::kafka:
+      return "kafka";
   }
   return "";
 }
@@ -253,8 +265,9 @@ void check_file(const std::string& path, std::string_view key, const At& at, Dia
 }
 
 void check_url(const Upstream& upstream, const std::string& text, Place place, Diagnostics& out) {
-  const auto url = upstream.protocol == Protocol::mqtt ? parse_server_url(text, {"mqtt", "mqtts", "ws", "wss"})
-                                                       : parse_server_url(text, {"http", "https"});
+  const auto url = upstream.protocol == Protocol::mqtt    ? parse_server_url(text, {"mqtt", "mqtts", "ws", "wss"})
+                   : upstream.protocol == Protocol::kafka ? parse_server_url(text, {"kafka", "kafkas"})
+                                                          : parse_server_url(text, {"http", "https"});
   if (!url) return out.error(place, "`upstream.addresses`: " + in_quotes(text.substr(0, 80)) + ": " + url.error());
   const auto host = parse_host_port(url->address, false);
   if (url->tls() || upstream.insecure_plain || (host && host->is_loopback())) return;
@@ -269,20 +282,20 @@ const std::vector<KeyUse>& key_uses() {
   static const std::vector<KeyUse> uses = {
       {"balance", {link}},
       {"rate", {link, mqtt}},
-      {"window_max", {link, lsd, mqtt}},
+      {"window_max", {link, lsd, mqtt, kafka}},
       {"resume_timeout", {link}},
       {"dedup", {link}},
       {"strict_give_up", {link}},
       {"connections", {link, lsd, http}},
-      {"compress", {link, lsd, http}},
+      {"compress", {link, lsd, http, kafka}},
       {"tls", {link, lsd}},
       {"server_name", {link, mqtt, http}},
-      {"username", {mqtt, http}},
-      {"password", {mqtt, http}},
+      {"username", {mqtt, http, kafka}},
+      {"password", {mqtt, http, kafka}},
       {"token", {http}},
-      {"ca", {mqtt, http}},
-      {"cert", {mqtt, http}},
-      {"key", {mqtt, http}},
+      {"ca", {mqtt, http, kafka}},
+      {"cert", {mqtt, http, kafka}},
+      {"key", {mqtt, http, kafka}},
       {"mqtt_version", {mqtt}},
       {"client_id", {mqtt}},
       {"keep_alive", {mqtt}},
@@ -302,6 +315,13 @@ const std::vector<KeyUse>& key_uses() {
       {"labels", {http}},
       {"batch_max", {http}},
       {"batch_interval", {http}},
+      {"envelope", {lsd, mqtt, http, kafka}},
+      {"proxy", {link, lsd, mqtt, http}},
+      {"connect_timeout", {link, lsd, mqtt, http}},
+      {"topic", {kafka}},
+      {"partition_key", {kafka}},
+      {"sasl", {kafka}},
+      {"message_max", {kafka}},
   };
   return uses;
 }
@@ -327,7 +347,8 @@ void check_servers(Upstream& upstream, const At& at, Diagnostics& out) {
     check_url(upstream, text, at.item("addresses", i), out);
     if (!seen.insert(text).second)
       out.error(at.item("addresses", i), "address " + in_quotes(without_query(text)) + " is there twice");
-    tls = tls || text.starts_with("mqtts:") || text.starts_with("wss:") || text.starts_with("https:");
+    tls = tls || text.starts_with("mqtts:") || text.starts_with("wss:") || text.starts_with("https:") ||
+          text.starts_with("kafkas:");
   }
   upstream.tls = tls;
   const ServerLogin& login = upstream.login;
@@ -341,6 +362,7 @@ void check_servers(Upstream& upstream, const At& at, Diagnostics& out) {
   if (!login.cert.empty() && !tls)
     out.error(at.place("cert"), "`cert` needs an address with TLS", "certificates are presented only over TLS");
   if (upstream.protocol == Protocol::http) check_http_upstream(upstream, at, out);
+  if (upstream.protocol == Protocol::kafka) check_kafka_upstream(upstream, at, out);
 }
 
 std::vector<TableInfo> upstream_tables() {

@@ -15,6 +15,7 @@
 #include "core/settings/at.h"
 #include "core/settings/diagnostic.h"
 #include "core/settings/http_upstream.h"
+#include "core/settings/kafka_upstream.h"
 #include "core/settings/mqtt_upstream.h"
 #include "core/settings/rate.h"
 
@@ -35,9 +36,9 @@ struct Balance {
   uint32_t level = 0;  // of the topic
   bool operator==(const Balance&) const = default;
 };
-enum class Protocol : uint8_t { link, lsd, mqtt, http };
+enum class Protocol : uint8_t { link, lsd, mqtt, http, kafka };
 enum class Dedup : uint8_t { fast, strict };
-enum class LinkCompress : uint8_t { none, zstd, automatic, gzip };  // gzip: only with protocol lsd
+enum class LinkCompress : uint8_t { none, zstd, automatic, gzip };  // gzip: not with protocol link
 /// A text that is written in the configuration, or the path of the file that contains it.
 struct Secret {
   std::string text;
@@ -74,15 +75,17 @@ struct Upstream {
   std::optional<bool> tls;                 // always set after parse()
   bool insecure_plain = false;
   std::string server_name;  // empty: the host of the address
-  ServerLogin login;        // protocols mqtt and http
+  ServerLogin login;        // protocols with servers
+  bool envelope = false;
   MqttUpstream mqtt;
   HttpUpstream http;  // protocol http
+  KafkaUpstream kafka;
   bool operator==(const Upstream&) const = default;
 };
 
 /// Returns true for protocols of other products whose addresses are URLs.
 inline bool has_servers(Protocol protocol) {
-  return protocol == Protocol::mqtt || protocol == Protocol::http;
+  return protocol == Protocol::mqtt || protocol == Protocol::http || protocol == Protocol::kafka;
 }
 
 /// A key of [[upstream]] that is only for some protocols.

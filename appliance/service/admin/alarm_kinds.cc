@@ -181,7 +181,8 @@ constexpr AlarmKind kAlarmKinds[] = {
     {"source_orphaned", Severity::error, "Source files wait for a target that their route no longer has.",
      "Configure the target again, or delete the files that `posthouse status --verbose` lists."},
     {"source_refused", Severity::error,
-     "The agent does not read an entry of agent.dir: it is private and belongs to no producer, is no regular file, or "
+     "The agent does not read an entry of its directories: it is private and belongs to no producer, is no regular "
+     "file, or "
      "its name is no valid category.",
      "If it has events, give it the group posthouse-spool, replace the link by the file, or rename it. Otherwise move "
      "it away."},
@@ -229,6 +230,10 @@ constexpr AlarmKind kAlarmKinds[] = {
     {"update_failed", Severity::error,
      "A new version of the appliance has failed its health check, and the previous one runs again.",
      "Collect the cause with `posthouse support`, then install a corrected version with `posthouse image update`."},
+    {"upstream_discards", Severity::error,
+     "An OTLP server has accepted requests, but rejected some of their events. It does not name them, and its protocol "
+     "forbids another attempt.",
+     "Correct the limit or the producer that the message of the server names."},
     {"upstream_refuses", Severity::error,
      "A server is reachable, but refuses the events or the login. The events wait.",
      "Correct the login, the rights or the table at the server, as the alarm describes."},

@@ -27,6 +27,7 @@ AuditRow row_of(const json::object& from) {
       number_field(from, "queued"),      number_field(from, "duplicate"), number_field(from, "maybe_duplicate"),
       number_field(from, "unread_bytes")};
   row.replayed = number_field(from, "replayed");
+  row.filtered = number_field(from, "dropped_filter");
   const uint64_t again = retried_events(from);
   row.in -= again;
   row.dead_lettered -= again;
@@ -36,7 +37,7 @@ AuditRow row_of(const json::object& from) {
   if (row.difference != 0)
     row.fault = fmt::format("{} {}", counted(much, "event"), row.in > out ? "missing" : "too many");
   uint64_t parts = 0;
-  for (const char* reason : {"dropped_expired", "dropped_damaged", "dropped_full", "dropped_keep"})
+  for (const char* reason : {"dropped_expired", "dropped_damaged", "dropped_full", "dropped_keep", "dropped_filter"})
     parts += number_field(from, reason);
   if (parts > row.dropped)
     row.fault += fmt::format("{}the reasons of dropped add up to {}", row.fault.empty() ? "" : "; ", parts);
@@ -95,6 +96,10 @@ std::string to_text(const Audit& audit) {
     if (r.replayed > 0)
       out += fmt::format("route {} to {}: {} of the events came from a replay\n", printable(r.route),
                          printable(r.target), r.replayed);
+  for (const AuditRow& r : audit.rows)
+    if (r.filtered > 0)
+      out += fmt::format("route {} to {}: filters have dropped {}\n", printable(r.route), printable(r.target),
+                         counted(r.filtered, "event"));
   out += consumers_table({{"consumers", audit.consumers}}, "consumers");
   for (const json::value& loss : audit.losses)
     if (loss.is_object())
@@ -118,6 +123,7 @@ std::string to_json(const Audit& audit) {
                                 {"maybe_duplicate", r.maybe_duplicate},
                                 {"unread_bytes", r.unread_bytes},
                                 {"replayed", r.replayed},
+                                {"filtered", r.filtered},
                                 {"difference", r.difference},
                                 {"fault", r.fault}});
   return json_text(json::object{{"sound", audit.sound()},

@@ -29,6 +29,7 @@ struct AuditRow {
   int64_t difference = 0;
   std::string fault;      // in words; empty: it adds up
   uint64_t replayed = 0;  // part of `in`
+  uint64_t filtered = 0;  // part of `dropped`
 };
 
 struct Audit {

@@ -8,7 +8,9 @@
 #include "codec/event/block.h"
 #include "codec/mqtt/text.h"
 #include "core/agent/source_name.h"
+#include "core/agent/tree_rule.h"
 #include "core/event_routes/route_table.h"
+#include "core/filter/filter.h"
 #include "core/settings/inputs.h"
 #include "service/admin/json_text.h"
 #include "service/admin/text_table.h"
@@ -25,7 +27,7 @@ std::string_view kind_name(SampleKind kind) {
 /// Below the agent's directory; nullopt: it lies elsewhere.
 std::optional<std::string_view> below(const settings::Settings& s, std::string_view path) {
   if (!path.starts_with('/')) return path;
-  if (!s.agent || !path.starts_with(s.agent->dir)) return std::nullopt;
+  if (!s.agent || s.agent->dir.empty() || !path.starts_with(s.agent->dir)) return std::nullopt;
   path.remove_prefix(s.agent->dir.size());
   if (!path.starts_with('/')) return std::nullopt;
   while (path.starts_with('/')) path.remove_prefix(1);
@@ -64,7 +66,60 @@ void explain_category(const settings::Settings& s, Explanation& out) {
     out.refused = "no mask matches it, and there is no default route";
 }
 
+void explain_tree_file(const settings::Settings& s, const agent::Tree& tree,
+                       const std::function<bool(std::string_view)>& exists, Explanation& out) {
+  const std::string_view path = *agent::path_below(tree.dir, out.sample);
+  const size_t slash = path.rfind('/');
+  const std::string_view directory = path.substr(0, slash == path.npos ? 0 : slash), name = path.substr(slash + 1);
+  const auto rule = agent::TreeRule::make(tree);
+  if (const auto reason = agent::skip_reason(name); !reason.empty() || !rule) {
+    out.refused = "never read: " + (rule ? std::string(reason) : rule.error().message);
+    return;
+  }
+  const auto category = rule->category_of(directory, name, agent::source_name(directory, name, exists).original);
+  if (!category) {
+    out.refused = "not read: " + std::string(category.error());
+    return;
+  }
+  out.category = *category;
+  explain_category(s, out);
+}
+
+filter::Filter::Outcome filtered(const settings::Route& r, const std::string& line) {
+  const auto made = filter::Filter::make(r.filters);
+  return made ? (*made)->apply(line) : filter::Filter::Outcome{};
+}
+
+std::string rule_text(const filter::Rule& rule) {
+  return (!rule.keep.empty() ? "keep " : !rule.drop.empty() ? "drop " : "mask ") + rule.keep + rule.drop + rule.mask;
+}
+
+std::string filter_lines(const settings::Route& r, const std::optional<std::string>& line) {
+  std::string out;
+  for (size_t i = 0; i < r.filters.size(); ++i)
+    out += fmt::format("    filter {}: {}\n", i + 1, printable(rule_text(r.filters[i])));
+  if (!line) return out;
+  const filter::Filter::Outcome outcome = filtered(r, *line);
+  if (outcome.dropped_by) return out + fmt::format("    line: dropped by filter {}\n", *outcome.dropped_by + 1);
+  return out + (outcome.masked ? "    line: masked: " + printable(*outcome.masked) + "\n" : "    line: unchanged\n");
+}
+
+void add_filters(const settings::Route& r, const std::optional<std::string>& line, json::object& to) {
+  json::array& rules = to["filters"].emplace_array();
+  for (const filter::Rule& rule : r.filters) rules.emplace_back(rule_text(rule));
+  if (!line) return;
+  const filter::Filter::Outcome outcome = filtered(r, *line);
+  to["dropped_by"] = outcome.dropped_by ? json::value(*outcome.dropped_by + 1) : json::value(nullptr);
+  to["line"] = outcome.dropped_by ? json::value(nullptr) : json::value(outcome.masked.value_or(*line));
+}
+
 void explain_file(const settings::Settings& s, const std::function<bool(std::string_view)>& exists, Explanation& out) {
+  if (const auto index = s.agent ? agent::tree_of(s.agent->directories, out.sample) : std::nullopt)
+    return explain_tree_file(s, s.agent->directories[*index], exists, out);
+  if (s.agent && s.agent->dir.empty()) {
+    out.refused = "it lies in no [[agent.directory]]";
+    return;
+  }
   const auto path = below(s, out.sample);
   if (!s.agent || !path || path->empty()) {
     out.refused = s.agent ? "it does not lie below agent.dir, " + s.agent->dir : "there is no [agent]";
@@ -133,6 +188,7 @@ std::vector<std::string> targets(const settings::Route& r) {
 
 SampleKind guess_kind(const settings::Settings& s, std::string_view sample) {
   if (sample.starts_with('/') && below(s, sample)) return SampleKind::file;
+  if (s.agent && agent::tree_of(s.agent->directories, sample)) return SampleKind::file;
   return sample.find('/') == sample.npos ? SampleKind::category : SampleKind::topic;
 }
 
@@ -167,6 +223,7 @@ std::string to_text(const Explanation& e) {
     for (const std::string& t : targets(*why.route)) out += " " + printable(t);
     out += "\n    stream: " + printable(e.stream[i]) + "\n";
     for (const std::string& p : policies(*why.route, e.kind)) out += "    " + p + "\n";
+    out += filter_lines(*why.route, e.line);
   }
   return out;
 }
@@ -193,6 +250,7 @@ std::string to_json(const Explanation& e) {
                       r.spool.expire_after
                           ? json::value(std::chrono::duration_cast<std::chrono::seconds>(*r.spool.expire_after).count())
                           : json::value(nullptr)}});
+    add_filters(r, e.line, routes.back().get_object());
   }
   return json_text(json::object{{"kind", kind_name(e.kind)},
                                 {"sample", e.sample},

@@ -163,6 +163,21 @@ void print_numbers(const json::object& root, std::string_view key, bool zeros, s
   out += "\n";
 }
 
+json::array files_array(const std::vector<FileRow>& files) {
+  json::array out;
+  for (const FileRow& f : files) out.push_back(json::object{{"path", f.path}, {"reason", f.reason}});
+  return out;
+}
+
+void print_files(const json::object& root, std::string_view key, const std::string& heading, std::string& out) {
+  TextTable table({heading, "why"});
+  for_each_object(root, key,
+                  [&](const json::object& f) { table.add({text_field(f, "path"), text_field(f, "reason")}); });
+  if (table.empty()) return;
+  out += "\n";
+  table.print(out, 2);
+}
+
 }  // namespace
 
 std::string pause_text(std::string_view reason, std::string_view node) {
@@ -187,11 +202,10 @@ json::object status_object(const Status& s) {
                     {"uptime_seconds", s.uptime_seconds},
                     {"time_ms", to_unix_ms(s.now)},
                     {"configuration", json::object{{"reloads", s.reloads.reloads}, {"error", s.reloads.error}}}};
-  json::array routes, upstreams, spool, kept, alarms;
+  json::array routes, upstreams, spool, alarms;
   for (const RouteRow& r : s.routes) routes.push_back(route(r, s.now));
   for (const UpstreamRow& u : s.upstreams) upstreams.push_back(upstream(u));
   for (const SpoolRow& r : s.spool) spool.push_back(numbers(r.numbers, json::object{{"route", r.route}}));
-  for (const FileRow& f : s.kept_files) kept.push_back(json::object{{"path", f.path}, {"reason", f.reason}});
   for (const Alarm& a : s.alarms)
     alarms.push_back(json::object{{"code", a.code},
                                   {"severity", name(severity_of(a.code))},
@@ -208,7 +222,8 @@ json::object status_object(const Status& s) {
   root["dead_letters"] = std::move(dead_letters);
   root["dead_letters_deleted"] = s.dead_letters_deleted;
   if (s.agent) root["agent"] = numbers(*s.agent);
-  if (s.agent) root["kept_files"] = std::move(kept);
+  if (s.agent) root["kept_files"] = files_array(s.kept_files);
+  if (s.agent) root["skipped_files"] = files_array(s.skipped_files);
   if (s.receiver) root["receiver"] = numbers(*s.receiver);
   if (s.receiver) root["gaps"] = gaps(s);
   json::array inputs;
@@ -248,13 +263,8 @@ Result<std::string> to_text(std::string_view document, bool zeros) {
     print_numbers(root, key, zeros, out);
   print_dead_letters(root, out);
   print_gaps(root, out);
-  TextTable kept({"kept file", "why"});
-  for_each_object(root, "kept_files",
-                  [&](const json::object& f) { kept.add({text_field(f, "path"), text_field(f, "reason")}); });
-  if (!kept.empty()) {
-    out += "\n";
-    kept.print(out, 2);
-  }
+  print_files(root, "kept_files", "kept file", out);
+  print_files(root, "skipped_files", "skipped file", out);
   return out;
 }
 

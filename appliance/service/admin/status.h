@@ -153,7 +153,13 @@ struct TablesRow {
   Numbers numbers;
 };
 
-struct Status {  // Large class: one member per part of the status document
+/// The files that the agent does not deliver or delete.
+struct FileRows {
+  std::vector<FileRow> kept_files;
+  std::vector<FileRow> skipped_files;
+};
+
+struct Status : FileRows {  // Large class: one member per part of the status document
   std::string node;
   std::string site;
   std::string node_id;
@@ -168,7 +174,6 @@ struct Status {  // Large class: one member per part of the status document
   std::vector<DeadLetterRow> dead_letters;
   uint64_t dead_letters_deleted = 0;  // since the start, with the oldest files
   std::optional<Numbers> agent;
-  std::vector<FileRow> kept_files;
   std::optional<Numbers> receiver;
   std::vector<InputRow> inputs;
   std::vector<GapRow> gaps;  // the latest ones since the start

@@ -66,6 +66,8 @@ std::string service_lines(const boost::json::object& status) {
     out += fmt::format("cluster: {} of {} up{}\n", up, counted(nodes, "node"),
                        obstacle.empty() ? "" : "; this one is not ready: " + printable(obstacle));
   }
+  if (const boost::json::object* agent = part_of(status, "agent"); agent && number_field(*agent, "skipped_files") > 0)
+    out += fmt::format("files: {} not read (posthouse status --verbose)\n", number_field(*agent, "skipped_files"));
   if (const boost::json::object* mqtt = part_of(status, "mqtt"))
     out += fmt::format("MQTT: {} connected, {}\n", counted(number_field(*mqtt, "clients"), "client"),
                        counted(number_field(*mqtt, "sessions"), "session"));
@@ -73,17 +75,19 @@ std::string service_lines(const boost::json::object& status) {
 }
 
 std::string waiting_lines(const boost::json::object& status, const StatusRows& waiting) {
-  uint64_t routes = 0, delivered = 0, dropped = 0, dead = 0;
+  uint64_t routes = 0, delivered = 0, dropped = 0, filtered = 0, dead = 0;
   for_each_object(status, "routes", [&](const boost::json::object& route) {
     ++routes;
     delivered += number_field(route, "delivered");
-    dropped += number_field(route, "dropped");
+    filtered += number_field(route, "dropped_filter");
+    dropped += number_field(route, "dropped") - number_field(route, "dropped_filter");
   });
   for_each_object(status, "dead_letters",
                   [&](const boost::json::object& row) { dead += number_field(row, "waiting_events"); });
   if (routes == 0) return {};
-  std::string out = fmt::format("events: {} delivered{}{}{}{}\n", delivered,
+  std::string out = fmt::format("events: {} delivered{}{}{}{}{}\n", delivered,
                                 routes > 1 ? " (once for each target)" : "", waiting.empty() ? ", none waiting" : "",
+                                filtered > 0 ? fmt::format(", {} dropped by filters", filtered) : "",
                                 dropped > 0 ? fmt::format(", {} dropped (posthouse audit)", dropped) : "",
                                 dead > 0 ? fmt::format(", {} refused (posthouse dead-letter list)", dead) : "");
   if (waiting.empty()) return out;

@@ -6,6 +6,7 @@
 
 #include "base/log.h"
 #include "service/agent/agent_source.h"
+#include "service/agent/conversions.h"
 #include "service/agent/generation_table.h"
 #include "service/agent/ledger.h"
 #include "service/agent/reserved_positions.h"
@@ -24,19 +25,21 @@ class AgentImpl : public Agent {
       : parts_{.options = options,
                .loop = loop,
                .disk = disk,
-               .tree = {files, options.dir},
+               .tree = {files, options.dir, options.directories},
                .store = store,
                .dead_letters = dead_letters,
                .node = node},
         table_(parts_),
         ledger_(parts_),
         reader_(parts_),
+        conversions_(parts_),
         retirement_(parts_),
         sync_(parts_),
         scanner_(parts_, std::move(watcher)) {
     parts_.table = &table_;
     parts_.ledger = &ledger_;
     parts_.reader = &reader_;
+    parts_.conversions = &conversions_;
     parts_.retirement = &retirement_;
     parts_.scanner = &scanner_;
     if (!parts_.options.boot_id.empty()) parts_.boot = content_hash(parts_.options.boot_id);
@@ -48,6 +51,7 @@ class AgentImpl : public Agent {
   void start() override;
   void stop(port::Task done) override;
   AgentStats stats() const override;
+  SkippedFiles skipped() const override { return scanner_.reports().skipped(); }
   std::vector<AgentAlarm> alarms() const override;
 
  private:
@@ -61,6 +65,7 @@ class AgentImpl : public Agent {
   GenerationTable table_;
   Ledger ledger_;
   SourceReader reader_;
+  Conversions conversions_;
   Retirement retirement_;
   SourceSync sync_;
   Scanner scanner_;
@@ -151,7 +156,7 @@ void AgentImpl::follow_device(GenerationRecord& record) const {
 /// producer can make one as well.
 Result<> AgentImpl::check_marker() {
   PH_TRY(parts_.tree.open());
-  if (parts_.options.tails()) return {};
+  if (parts_.options.tails() || parts_.options.dir.empty()) return {};
   const std::string name(kHiddenDirectory);
   auto marker = parts_.tree.directory(name);
   if (marker) return {};
@@ -178,7 +183,8 @@ Result<> AgentImpl::load() {
   parts_.targets_known = targets.has_value();
   PH_TRY(load_sources());
   PH_TRY(load_generations());
-  PH_TRY(scanner_.scan_all());
+  PH_TRY(conversions_.load([this](const Error& error, ByteView key) { return damaged(error, key); }));
+  PH_TRY(scanner_.load());
   table_.each([this](Generation& g) {
     if (!g.readable()) retirement_.consider(g);
   });
@@ -213,6 +219,7 @@ void AgentImpl::stop(port::Task done) {
   table_.each([this](Generation& g) {
     for (auto& c : g.cursors)
       if (release_positions(*c) || c->read != c->settled) ledger_.touch(*c);
+    conversions_.stop(g);
   });
   // After the dead letters whose write has begun: the cursors of their targets are not stored before. Otherwise the
   // next start would send their events again, in other blocks, and the letters would be written once more.

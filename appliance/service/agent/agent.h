@@ -5,6 +5,8 @@
 //   source        one target's events: fair, in order, counted    agent_source.h
 //   reader        bytes of a generation as blocks, verified       source_reader.h
 //   tree          secure access to the files                      source_tree.h
+//   selection     files and links of [[agent.directory]]          tree_selection.h
+//   conversions   encoding, format and filters of each file       conversions.h
 //   ledger        generations, cursors and counters on disk       ledger.h
 //   sync          makes the lines of producers durable            source_sync.h
 //   retirement    rotation, proof that no writer is left, deletion   retirement.h
@@ -48,6 +50,8 @@ struct TargetOptions {
 struct RouteOptions {
   std::string name;
   std::vector<TargetOptions> targets;
+  std::vector<filter::Rule> filters{};
+  std::string node_name{};  // not empty: the blocks have origin details
 };
 
 /// How a category's files are read.
@@ -55,10 +59,12 @@ struct CategoryOptions {
   std::vector<std::string> masks;              // the first entry with a matching mask counts
   bool tail = false;                           // other programs rotate and delete the files; the agent only reads
   std::shared_ptr<const Multiline> multiline;  // null: a line is an event
+  Encoding encoding = Encoding::raw;
+  LogFormat format = LogFormat::lines;
 };
 
-/// `dir` is absolute, without a trailing slash. Without `mode_set`, a directory that is not empty and has no marker of
-/// the agent is refused, because mode spool deletes delivered files.
+/// `dir` is absolute, without a trailing slash, or empty. Without `mode_set`, a directory that is not empty and has no
+/// marker of the agent is refused, because mode spool deletes delivered files.
 struct AgentOptions : settings::Agent {
   bool tails() const { return mode == settings::AgentMode::tail; }
 
@@ -170,6 +176,20 @@ struct AgentStats {  // Large class: one member per metric
 static_assert(all_declared<AgentStats>(sizeof(AgentStats::staying)));
 inline constexpr size_t kStayingMax = 100;
 
+/// The files that are not selected, by their name or place, as of the latest scan.
+struct SkippedFiles {
+  uint64_t total = 0;
+  std::vector<StayingFile> first;  // at most kStayingMax
+
+  using Self = SkippedFiles;
+  static constexpr Metric<Self> kMetrics[] = {
+      {&Self::total,
+       "skipped_files",
+       {"agent_skipped_files", "Files that are not read because of their name or place; status has the reasons."}},
+  };
+};
+static_assert(all_declared<SkippedFiles>(sizeof(SkippedFiles::first)));
+
 namespace errors {
 inline constexpr ErrorCode unmarked{"agent.unmarked"};
 }  // namespace errors
@@ -190,6 +210,7 @@ class Agent {
   /// Hands out nothing more and writes everything down; `done` runs on the loop once that is on disk.
   virtual void stop(port::Task done) = 0;
   virtual AgentStats stats() const = 0;
+  virtual SkippedFiles skipped() const = 0;
   virtual std::vector<AgentAlarm> alarms() const = 0;
 };
 

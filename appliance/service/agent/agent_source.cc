@@ -5,6 +5,7 @@
 
 #include "base/log.h"
 #include "codec/event/block.h"
+#include "service/agent/conversions.h"
 #include "service/agent/ledger.h"
 #include "service/agent/reserved_positions.h"
 #include "service/agent/retirement.h"
@@ -14,6 +15,8 @@ namespace ph::agent {
 namespace {
 
 constexpr size_t kLettersMax = 64;  // dead letters that are not on disk yet; then next() waits
+// Dropped lines do not fill the window of a target, so next() itself ends the turn of the loop.
+constexpr uint64_t kConvertedPerTurn = 2 * 1024 * 1024;
 
 }  // namespace
 
@@ -42,7 +45,7 @@ void AgentSource::add_stream(Cursor& c) {
 }
 
 void AgentSource::remove_stream(Cursor& c) {
-  let_go(c);
+  resume(c.stream);
   streams_.remove(c);
   groups_.remove(c);
 }
@@ -78,7 +81,8 @@ void AgentSource::ask_for_more(Cursor& c) {
 }
 
 std::optional<port::Batch> AgentSource::next(size_t bytes_max) {
-  if (!parts_.running || letters_.pending() >= kLettersMax) return std::nullopt;
+  if (!parts_.running || letters_.pending() >= kLettersMax || converted_in_turn_ >= kConvertedPerTurn)
+    return std::nullopt;
   while (OrderingGroups::Group* group = groups_.next_turn()) {
     bool waits = false;
     while (!waits && !group->with_data.empty()) {
@@ -122,6 +126,13 @@ port::Batch AgentSource::hand_out(Cursor& c, SourceReader::Read read) {
   c.sent_below = std::max(c.sent_below, c.read);
   c.read_window = read.window;
   c.in_oversize = read.in_oversize;
+  c.parts_before = read.parts_before;
+  c.split_since.reset();
+  c.filtered.insert(c.filtered.end(), read.filtered.begin(), read.filtered.end());
+  if (read.converted > 0 && std::exchange(converted_in_turn_, converted_in_turn_ + read.converted) == 0)
+    parts_.post([this] {
+      if (std::exchange(converted_in_turn_, 0) >= kConvertedPerTurn) wake();
+    });
   c.handed.push_back({batch.last, read.window, parts_.loop.wall_now(), batch.events});
   c.queued_events += batch.events;
   queued_events_ += batch.events;
@@ -175,6 +186,8 @@ void AgentSource::settle(Cursor& c, uint64_t settled, uint64_t events, uint64_t 
         passed += d.events;
       }
     std::erase_if(c.dead, [settled](const DeadRange& d) { return d.last <= settled; });
+    for (; !c.filtered.empty() && c.filtered.front().last <= settled; c.filtered.pop_front())
+      counted_.dropped += c.filtered.front().events;
     if (c.lost && settled == *c.end) count_lost(c);
   }
   // At the end of the sent events the queue is empty, even if the caller counted other numbers.
@@ -209,6 +222,7 @@ port::WriteBatch AgentSource::advance_entries(StreamId stream, uint64_t settled,
   c->far = c->far_own = c->settled;  // a sink of this node is the end of the way
   Generation& g = *c->generation;
   if (!g.stored) entries.put(generation_key(g.id), encode(Ledger::record_of(g)));
+  if (!g.stored && g.has_reading) entries.put(reading_key(g.id), encode(Conversions::record_of(g)));
   entries.put(cursor_key(g.id, target_.name), encode(Ledger::record_of(*c)));
   entries.put(counter_key(route_, target_.name), encode(counted_));
   return entries;
@@ -267,7 +281,7 @@ void AgentSource::renew(StreamId stream) {
 }
 
 void AgentSource::renew_cursor(Cursor& c) {
-  let_go(c);
+  resume(c.stream);
   streams_.renew(c, parts_.loop.random());
   c.again = false;  // the planned entries have the previous stream
   c.reserved = c.asked = c.sent_below = 0;
@@ -283,6 +297,7 @@ void AgentSource::renew_cursor(Cursor& c) {
   c.stalled = 0;
   c.handed.clear();
   c.dead.clear();
+  c.filtered.clear();
   c.receivers.clear();
   parts_.ledger->touch(c);
   if (has_data(c)) ready(c);
@@ -310,7 +325,7 @@ bool AgentSource::pass_hole(Cursor& c, uint64_t end) {
 }
 
 void AgentSource::ended(Cursor& c, uint64_t unread) {
-  let_go(c);
+  resume(c.stream);
   groups_.remove(c);
   if (unread > 0) count({.dropped_bytes = unread});
 }
@@ -344,7 +359,7 @@ port::TargetCounters AgentSource::counters() const {
   out.delivered = counted_.delivered;
   out.duplicate = counted_.duplicate;
   out.maybe_duplicate = counted_.maybe_duplicate;
-  out.dropped = counted_.dropped;
+  out.dropped = out.dropped_filter = counted_.dropped;
   out.dropped_bytes = counted_.dropped_bytes;
   out.dead_lettered = counted_.dead_lettered;
   out.queued = queued_events_;
@@ -381,6 +396,7 @@ bool AgentSource::take_back(StreamId stream, uint64_t from) {
     events += c->handed.back().events;
     c->handed.pop_back();
   }
+  c->filtered.remove_if([from](const FilteredRange& range) { return range.last > from; });
   events = std::min(events, c->queued_events);
   c->queued_events -= events;
   queued_events_ -= std::min(events, queued_events_);
@@ -397,11 +413,7 @@ bool AgentSource::take_back(StreamId stream, uint64_t from) {
 }
 
 void AgentSource::resume(StreamId stream) {
-  if (Cursor* c = streams_.find(stream)) let_go(*c);
-}
-
-void AgentSource::let_go(const Cursor& c) {
-  if (groups_.release(c)) wake();
+  if (const Cursor* c = streams_.find(stream); c && groups_.release(*c)) wake();
 }
 
 }  // namespace ph::agent

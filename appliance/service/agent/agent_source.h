@@ -43,6 +43,9 @@ class AgentSource : public port::EventSource {
   void renew(StreamId stream) override;
   bool take_back(StreamId stream, uint64_t from) override;
   void resume(StreamId stream) override;
+  void never_sent(StreamId stream, uint64_t from) override {
+    if (Cursor* c = streams_.find(stream)) c->unsent_from = from;
+  }
   void on_closed(std::move_only_function<void(StreamId)> closed) override { on_closed_ = std::move(closed); }
   port::TargetCounters counters() const override;
   std::shared_ptr<void> watch(std::function<void(const port::Batch&)> seen) override {
@@ -78,7 +81,6 @@ class AgentSource : public port::EventSource {
   void ask_for_more(Cursor& c);
   port::Batch hand_out(Cursor& c, SourceReader::Read read);
   bool pass_hole(Cursor& c, uint64_t end);
-  void let_go(const Cursor& c);
   void settle(Cursor& c, uint64_t settled, uint64_t events, uint64_t duplicates);
 
   Parts& parts_;
@@ -90,6 +92,7 @@ class AgentSource : public port::EventSource {
   LetterWriter letters_;
   DelayedReads again_;
   uint64_t queued_events_ = 0;
+  uint64_t converted_in_turn_ = 0;  // bytes of files
   bool commits_itself_ = false;
   port::Task on_ready_;
   Watchers<const port::Batch&> watchers_;

@@ -26,10 +26,6 @@ bool is_read_error(const Error& error) {
   return error.code == port::file_errors::failed;
 }
 
-std::string group_of(const std::string& directory, const SourceName& source) {
-  return directory.empty() ? source.original : directory + "/";
-}
-
 }  // namespace
 
 /// Lies in its place, under the original's name or a younger rotation's, or is a copy itself.
@@ -148,7 +144,7 @@ CopyWatch::Decision CopyWatch::judge(const std::string& directory, const std::st
                                      const port::FileStat& seen) {
   const auto key = std::pair(directory, name);
   Decision out{Verdict::unrelated, nullptr, seen};
-  const std::string group = group_of(directory, source);
+  const std::string group = group_of(directory, source.original);
   if (source.rotation == 0 || parts_.table->group_size(group) > kGroupMax) return out;
   auto decided = [&](Verdict verdict, Generation* original) {
     waiting_.erase(key);
@@ -165,7 +161,7 @@ CopyWatch::Decision CopyWatch::judge(const std::string& directory, const std::st
   out.stat = *now;
   const port::FileStat& stat = out.stat;
   const CategoryOptions* options = parts_.options_of(source.category);
-  const bool tail = options ? options->tail : parts_.options.tails();
+  const bool tail = in_tree(directory) || (options ? options->tail : parts_.options.tails());
   if (!waiting_.contains(key) && waiting_.size() >= kWaitingMax) make_room();
   if (waiting_.size() >= kWaitingMax) return decided(Verdict::unrelated, nullptr);
   if (stat.size == 0) {

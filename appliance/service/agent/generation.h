@@ -12,6 +12,7 @@
 
 #include "base/ids.h"
 #include "base/time.h"
+#include "core/agent/event_packer.h"
 #include "core/agent/fingerprint.h"
 #include "core/agent/records.h"
 #include "core/agent/source_name.h"
@@ -23,6 +24,7 @@ namespace ph::agent {
 
 class AgentSource;
 struct Generation;
+struct RouteOptions;
 
 /// A batch that was handed out and is not settled.
 struct Handed {
@@ -67,8 +69,26 @@ struct FormerTarget {
 };
 
 struct CategoryOptions;
+struct Conversion;
 
-struct Cursor {  // Large class: the record of a target's progress
+/// The target may have got the lines below `until` in this conversion; null: unchanged.
+struct PinnedConversion {
+  uint64_t until = 0;
+  const Conversion* conversion = nullptr;
+};
+
+/// The part of a cursor that makes events of lines.
+struct EventProgress {
+  uint64_t tail_size = 0;                // file size since which an event of several lines may still go on,
+  Instant tail_since{};                  // and since when
+  std::list<FilteredRange> filtered;     // handed out and not settled
+  std::vector<PinnedConversion> pinned;  // ascending
+  std::optional<uint64_t> unsent_from;   // at a stop: no receiver has got these positions in this run
+  bool parts_before = false;             // a split line behind `read` may have parts before it
+  std::optional<Instant> split_since;    // the line at `read` has waited for its last part since then
+};
+
+struct Cursor : EventProgress {  // Large class: the record of a target's progress
   Generation* generation = nullptr;
   AgentSource* source = nullptr;
   StreamId stream;  // the generation's id, unless it had to be renewed for this target
@@ -81,8 +101,6 @@ struct Cursor {  // Large class: the record of a target's progress
   CursorFingerprint read_window;            // ends at read
   std::optional<bool> in_oversize = false;  // read stands inside a line longer than line_max; nullopt: to be found out
   uint64_t stalled = 0;                     // file size at which no further whole line was found
-  uint64_t tail_size = 0;                   // file size since which an event of several lines may still go on,
-  Instant tail_since{};                     // and since when
   bool at_hole = false;                     // goes on behind a hole as soon as everything is settled
   bool again = false;                       // is read again at a time, not only when the file grows
   uint64_t queued_events = 0;
@@ -110,7 +128,16 @@ struct Cursor {  // Large class: the record of a target's progress
   bool in_group = false;  // listed in its source's group as having data
 };
 
-struct Generation {  // Large class: the record of a file
+/// The settings that apply to a generation.
+struct FileSettings {
+  const CategoryOptions* options = nullptr;  // of its category
+  const Conversion* conversion = nullptr;    // null: the lines stay as they are
+  const RouteOptions* route = nullptr;
+  std::string shown_path;    // by which the file was selected, without the suffix of a rotation
+  bool has_reading = false;  // the store has a ReadingRecord
+};
+
+struct Generation : FileSettings {  // Large class: the record of a file
   StreamId id;
   Identity identity;
   GenerationState state = GenerationState::live;
@@ -146,7 +173,6 @@ struct Generation {  // Large class: the record of a file
   bool pinned = false;  // the descriptor is the only way to the bytes
   bool big = false;     // named x_big: its writers lock the file while they append
   std::optional<Instant> locked_since;
-  const CategoryOptions* options = nullptr;  // of its category
 
   bool scheduled = false;  // in the retirement's queue, at `due`
   Instant due{};

@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "base/mask.h"
 #include "service/agent/agent_source.h"
+#include "service/agent/conversions.h"
 #include "service/agent/ledger.h"
 #include "service/agent/retirement.h"
 
@@ -21,8 +22,8 @@ constexpr Duration kCopyAwaited = std::chrono::minutes(1);  // after another pro
 }  // namespace
 
 std::string Parts::path(std::string_view directory, std::string_view name) const {
-  std::string out = options.dir;
-  for (std::string_view part : {directory, name})
+  std::string out(in_tree(directory) ? directory : options.dir);
+  for (std::string_view part : {in_tree(directory) ? std::string_view() : directory, name})
     if (!part.empty()) out.append("/").append(part);
   return out;
 }
@@ -48,6 +49,7 @@ Generation& GenerationTable::add(std::unique_ptr<Generation> g) {
   generations_[ref.id] = std::move(g);
   if (ref.readable()) attach(ref);
   if (auto route = parts_.options.route_of(ref.category); route && *route < parts_.sources_of_route.size()) {
+    ref.route = &parts_.options.routes[*route];
     for (AgentSource* source : parts_.sources_of_route[*route]) {
       auto cursor = std::make_unique<Cursor>();
       cursor->generation = &ref;
@@ -297,11 +299,13 @@ Generation& GenerationTable::add_new(Place place, const port::FileStat& stat) {
   g->category = std::move(place.category);
   g->directory = std::move(place.directory);
   g->name = std::move(place.name);
+  g->shown_path = std::move(place.shown_path);
   g->modified_ns = stat.modified_ns;
   g->verified = true;
   if (g->in_hidden()) g->state = GenerationState::retiring;
   Generation& ref = add(std::move(g));
   set_owner(ref, stat.owner);
+  parts_.conversions->begin(ref);
   for (auto& c : ref.cursors) {
     c->source->add_stream(*c);
     parts_.ledger->touch(*c);  // also before it moves: the records list the targets of the route
@@ -311,7 +315,7 @@ Generation& GenerationTable::add_new(Place place, const port::FileStat& stat) {
 }
 
 Generation& GenerationTable::replace(Generation& old, const port::FileStat& stat) {
-  Place place{old.directory, old.name, old.group, old.category};
+  Place place{old.directory, old.name, old.group, old.category, old.shown_path};
   uint64_t scan = old.seen_in_scan;
   old.truncated = true;
   end(old);

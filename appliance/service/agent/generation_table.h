@@ -15,6 +15,7 @@
 
 namespace ph::agent {
 
+class Conversions;
 class GenerationTable;
 class Ledger;
 class Retirement;
@@ -42,10 +43,13 @@ struct Parts {
   Retirement* retirement = nullptr;
   Scanner* scanner = nullptr;
   SourceReader* reader = nullptr;
+  Conversions* conversions = nullptr;
 
   /// The entry of a category; null: none matches.
   const CategoryOptions* options_of(std::string_view category) const;
-  bool tails(const Generation& g) const { return g.options ? g.options->tail : options.tails(); }
+  bool tails(const Generation& g) const {
+    return in_tree(g.directory) || (g.options ? g.options->tail : options.tails());
+  }
   /// Absolute path of an entry.
   std::string path(std::string_view directory, std::string_view name) const;
   std::string path(const Generation& g) const { return path(g.directory, g.name); }
@@ -59,6 +63,7 @@ struct Place {
   std::string name;
   std::string group;
   std::string category;
+  std::string shown_path{};
 };
 
 /// Default maximum number of tracked files; further ones stay where they are, and the status lists them.

@@ -15,9 +15,8 @@
 namespace ph::agent {
 namespace {
 
-constexpr size_t kLoggedMax = 4096;  // names remembered as logged; more: forgotten, and logged again
-constexpr size_t kPinnedMax = 256;   // deleted files kept alive to be read to their end; more: given up, counted
-constexpr size_t kRefusedMax = 20;   // alarms of refused files and directories; the log names all
+constexpr size_t kPinnedMax = 256;  // deleted files kept alive to be read to their end; more: given up, counted
+constexpr size_t kTreeDirectoriesMax = 50'000;  // more: reported, and not entered
 constexpr Duration kAbsentRescan = std::chrono::seconds(2);
 
 }  // namespace
@@ -28,7 +27,9 @@ Scanner::Scanner(Parts& parts, WatcherFactory make_watcher)
       rescan_timer_(parts.loop.make_timer()),
       poll_timer_(parts.loop.make_timer()),
       copies_(parts),
-      quota_(parts.options.owner_categories_max) {}
+      quota_(parts.options.owner_categories_max),
+      trees_(parts),
+      reports_(parts) {}
 
 void Scanner::start() {
   started_ = true;
@@ -64,45 +65,71 @@ void Scanner::rescan_within(Duration delay) {
   rescan_timer_->start(delay, [this] { rescan(); });
 }
 
+Result<> Scanner::load() {
+  PH_TRY(trees_.load());
+  // A known file is read to its end, also if its link is gone.
+  parts_.table->each([this](const Generation& g) {
+    if (in_tree(g.directory) && parts_.tree.contains(g.directory)) add_directory(g.directory);
+  });
+  return scan_all();
+}
+
 Result<> Scanner::scan_all() {
   ++scan_;
   ++parts_.stats.scans;
-  staying_.clear();
-  refused_.clear();
-  unreadable_.clear();
   quota_.begin_scan();
-  staying_total_ = unreadable_total_ = 0;
   unlisted_.clear();
-  add_directory("");
-  PH_TRY(parts_.tree.open());
-  scanning_ = true;
-  auto scanned = scan_below();
-  scanning_ = false;
+  const bool has_root = !parts_.options.dir.empty();
+  if (has_root) add_directory("");
+  for (const Tree& tree : parts_.options.directories) add_directory(tree.dir);
+  reports_.begin_scan();
+  Result<> scanned = parts_.tree.open();
+  if (scanned && has_root) scanned = scan_directory("");
+  if (scanned) {
+    added_ = directories_;
+    added_.erase("");
+    scan_added();
+  }
+  reports_.end_scan();
   if (!scanned) return scanned;
+  trees_.end_scan();
   create_fresh();
   if (!parts_.running) find_what_was_in_flight();
   check_absent();
   return {};
 }
 
-Result<> Scanner::scan_below() {
-  PH_TRY(scan_directory(""));
-  std::vector<std::string> below(directories_.begin(), directories_.end());
-  for (const std::string& directory : below) {
-    if (directory.empty()) continue;
-    auto scanned = scan_directory(directory);
-    if (scanned) continue;
-    if (scanned.error().code == port::file_errors::not_found) {
-      drop_directory(directory);
-    } else {
-      unlisted_.insert(directory);
-      if (scanned.error().code == errors::foreign_directory)
-        refuse(directory, "", scanned.error().to_string());
-      else
-        unreadable(directory, "", scanned.error());
-    }
+/// Lists the added directories, and those that they add.
+void Scanner::scan_added() {
+  while (!added_.empty()) scan_listed(added_.extract(added_.begin()).value());
+}
+
+void Scanner::scan_listed(const std::string& directory) {
+  const auto scanned = scan_directory(directory);
+  if (scanned) return;
+  if (scanned.error().code == port::file_errors::not_found) return drop_directory(directory);
+  unlisted_.insert(directory);
+  if (scanned.error().code == errors::foreign_directory)
+    reports_.refuse(directory, "", scanned.error().to_string());
+  else
+    reports_.unreadable(directory, "", scanned.error());
+}
+
+void Scanner::found_directory(port::Directory& opened, const std::string& directory, const std::string& name) {
+  std::string path = name;
+  if (in_tree(directory)) {
+    path = parts_.path(directory, name);
+    if (directories_.contains(path) || !trees_.lists(directory)) return;
+    const std::string_view fault =
+        directories_.size() < kTreeDirectoriesMax ? trees_.directory_fault(path) : "one of too many directories";
+    if (!fault.empty()) return reports_.skip(directory, name, fault);
+  } else if (!directory.empty()) {
+    return reports_.skip_nested(opened, directory, name);
+  } else if (name != kHiddenDirectory && !skip_reason(name).empty()) {
+    return reports_.skip(directory, name, "a directory with the name of " + std::string(skip_reason(name)));
   }
-  return {};
+  if (!directories_.contains(path)) added_.insert(path);
+  add_directory(path);
 }
 
 void Scanner::add_directory(const std::string& directory) {
@@ -122,7 +149,7 @@ void Scanner::watch(const std::string& directory) {
       watched_.insert(directory);
       return;
     }
-    log_once("directory_not_watched", parts_.path(directory, ""), added.error().to_string());
+    reports_.log_once("directory_not_watched", parts_.path(directory, ""), added.error().to_string());
   }
   if (!poll_timer_->pending())
     poll_timer_->start(parts_.options.poll, [this] {
@@ -134,6 +161,7 @@ void Scanner::watch(const std::string& directory) {
             !scanned && scanned.error().code == port::file_errors::not_found && !d.empty())
           drop_directory(d);
       }
+      scan_added();
       create_fresh();
       for (const std::string& d : polled)
         if (directories_.contains(d)) watch(d);  // tries again; a failure keeps the timer going
@@ -144,15 +172,12 @@ Result<> Scanner::scan_directory(const std::string& directory) {
   PH_ASSIGN(auto opened, parts_.tree.directory(directory));
   PH_ASSIGN(auto entries, opened->list());
   for (const port::DirectoryEntry& entry : entries) {
-    if (entry.kind == port::FileKind::directory) {
-      if (directory.empty() && (entry.name == kHiddenDirectory || skip_reason(entry.name).empty()))
-        add_directory(entry.name);
-      continue;
-    }
-    if (entry.kind == port::FileKind::regular)
+    if (entry.kind == port::FileKind::directory)
+      found_directory(*opened, directory, entry.name);
+    else if (entry.kind == port::FileKind::regular)
       scan_entry(*opened, directory, entry.name);
     else
-      refuse_kind(directory, entry.name, entry.kind);
+      found_other(directory, entry.name, entry.kind);
   }
   return {};
 }
@@ -161,7 +186,7 @@ void Scanner::scan_entry(port::Directory& opened, const std::string& directory, 
   auto stat = opened.stat(name);
   if (!stat) {
     unlisted_.insert(directory);  // an entry that cannot be read is not absent
-    return unreadable(directory, name, stat.error());
+    return reports_.unreadable(directory, name, stat.error());
   }
   if (*stat && (*stat)->kind == port::FileKind::regular) found_named(directory, name, **stat);
 }
@@ -173,7 +198,7 @@ void Scanner::found_named(const std::string& directory, const std::string& name,
   if (reason.empty()) return found(directory, name, stat);
   Generation* g = parts_.table->by_inode(stat.device, stat.inode);
   if (!g || g->identity != identity_of(stat)) {
-    log_once("source_file_skipped", parts_.path(directory, name), reason);
+    if (!in_tree(directory) || trees_.lists(directory)) reports_.skip(directory, name, reason);
     return;
   }
   const StreamId id = g->id;
@@ -183,14 +208,24 @@ void Scanner::found_named(const std::string& directory, const std::string& name,
   if (g && !g->pinned && !has_tail(*g)) parts_.reader->close(*g);
 }
 
-/// Reports an entry that is neither a file nor a directory. It is never opened.
-void Scanner::refuse_kind(const std::string& directory, const std::string& name, port::FileKind kind) {
+/// Handles an entry that is neither a file nor a directory. It is never opened.
+void Scanner::found_other(const std::string& directory, const std::string& name, port::FileKind kind) {
+  if (in_tree(directory)) {
+    if (!trees_.lists(directory)) return;
+    if (kind != port::FileKind::symlink) return reports_.skip(directory, name, "not a regular file");
+    if (!skip_reason(name).empty()) return reports_.skip(directory, name, skip_reason(name));
+    const auto target = trees_.follow(directory, name);
+    if (!target) return reports_.skip(directory, name, target.error());
+    // The target may lie beside the link, so a directory is added once for each new link.
+    if (!target->empty()) add_directory(*added_.insert(*target).first);
+    return;
+  }
   const std::string_view reason =
-      kind == port::FileKind::symlink ? "a symbolic link, which is never followed" : "not a regular file";
+      kind == port::FileKind::symlink ? "a symbolic link, which is never followed in agent.dir" : "not a regular file";
   const bool hidden = directory.empty() && name == kHiddenDirectory;
   const bool begun = skip_reason(name).empty() && wanted(directory, name, source_of(directory, name));
-  if (hidden || (begun && !parts_.options.tails())) return refuse(directory, name, reason);
-  log_once("source_file_skipped", parts_.path(directory, name), reason);
+  if (hidden || (begun && !parts_.options.tails())) return reports_.refuse(directory, name, reason);
+  reports_.skip(directory, name, reason);
 }
 
 void Scanner::on_events(const std::vector<port::Watcher::Event>& events) {
@@ -204,9 +239,10 @@ void Scanner::on_events(const std::vector<port::Watcher::Event>& events) {
       return;
     }
     const std::string& root = parts_.options.dir;
-    std::string directory = e.directory.size() > root.size() ? e.directory.substr(root.size() + 1) : std::string();
+    const std::string directory(path_below(root, e.directory).value_or(e.directory));
     if (looked.emplace(directory, e.name).second) look(directory, e.name);
   }
+  scan_added();
   create_fresh();
 }
 
@@ -233,13 +269,10 @@ void Scanner::look(const std::string& directory, const std::string& name) {
     return;
   }
   if ((*stat)->kind == port::FileKind::directory) {
-    if (!directory.empty() || !skip_reason(name).empty()) return;
-    bool fresh = !directories_.contains(name);
-    add_directory(name);
-    if (fresh) (void)scan_directory(name);
+    if (auto opened = parts_.tree.directory(directory)) found_directory(**opened, directory, name);
     return;
   }
-  if ((*stat)->kind != port::FileKind::regular) return refuse_kind(directory, name, (*stat)->kind);
+  if ((*stat)->kind != port::FileKind::regular) return found_other(directory, name, (*stat)->kind);
   found_named(directory, name, **stat);
 }
 
@@ -256,13 +289,24 @@ void Scanner::found(const std::string& directory, const std::string& name, const
   Fresh fresh{directory, name, stat, {}};
   if (directory == kHiddenDirectory) {
     auto category = category_of_hidden(name);
-    if (!category) return stays(directory, name, "not one of the agent's own files");
+    if (!category) return reports_.stays(directory, name, "not one of the agent's own files");
     fresh.source = {std::string(*category), std::string(*category), 0};
+    fresh.shown_path = parts_.path(*category, "");
+  } else if (in_tree(directory)) {
+    fresh.source = source_of(directory, name);
+    auto selected = trees_.select(directory, name, fresh.source.original, stat.owner);
+    if (!selected) {
+      fresh_inodes_.erase({stat.device, stat.inode});
+      return selected.error().empty() ? void() : reports_.skip(directory, name, selected.error());
+    }
+    fresh.source.category = std::move(selected->category);
+    fresh.shown_path = std::move(selected->shown_path);
   } else {
     fresh.source = source_of(directory, name);
+    fresh.shown_path = parts_.path(directory, fresh.source.original);
     if (!wanted(directory, name, fresh.source)) {
       fresh_inodes_.erase({stat.device, stat.inode});
-      return log_once("source_file_skipped", parts_.path(directory, name), "agent.include and agent.exclude");
+      return reports_.skip(directory, name, "agent.include and agent.exclude");
     }
   }
   fresh_.push_back(std::move(fresh));
@@ -270,7 +314,7 @@ void Scanner::found(const std::string& directory, const std::string& name, const
 
 SourceName Scanner::source_of(const std::string& directory, const std::string& name) const {
   return source_name(directory, name, [&](std::string_view original) {
-    if (parts_.table->group_known(directory.empty() ? std::string(original) : directory + "/")) return true;
+    if (parts_.table->group_known(group_of(directory, original))) return true;
     auto sibling = parts_.tree.stat(directory, std::string(original));
     return sibling && sibling->has_value();
   });
@@ -319,20 +363,20 @@ void Scanner::create_fresh() {
 
 void Scanner::create(Fresh& f) {
   if (std::string_view fault = event::category_fault(f.source.category); !fault.empty())
-    return refuse(f.directory, f.name, fault);
+    return reports_.refuse(f.directory, f.name, fault);
   auto opened = parts_.tree.directory(f.directory);
-  if (!opened) return unreadable(f.directory, f.name, opened.error());
+  if (!opened) return reports_.unreadable(f.directory, f.name, opened.error());
   auto around = (*opened)->stat();
-  if (!around) return unreadable(f.directory, f.name, around.error());
+  if (!around) return reports_.unreadable(f.directory, f.name, around.error());
   if (auto reason = parts_.tree.distrust(f.directory, *around, f.stat); !reason.empty())
-    return refuse(f.directory, f.name, reason);
-  if (!parts_.options.route_of(f.source.category)) return stays(f.directory, f.name, "its category has no route");
-  if (!parts_.table->admits(f.stat.owner)) return stays(f.directory, f.name, "its user has too many files");
+    return reports_.refuse(f.directory, f.name, reason);
+  if (!parts_.options.route_of(f.source.category))
+    return reports_.stays(f.directory, f.name, "its category has no route");
+  if (!parts_.table->admits(f.stat.owner)) return reports_.stays(f.directory, f.name, "its user has too many files");
   const uint32_t owner = f.directory.empty() ? f.stat.owner : around->owner;
   if (f.directory != kHiddenDirectory && !quota_.admit(owner, f.source.category, parts_.loop.now()))
-    return stays(f.directory, f.name, "its user has too many categories");
-  std::string group = f.directory.empty() || f.directory == kHiddenDirectory ? f.source.original : f.directory + "/";
-  Place place{f.directory, f.name, std::move(group), f.source.category};
+    return reports_.stays(f.directory, f.name, "its user has too many categories");
+  Place place{f.directory, f.name, group_of(f.directory, f.source.original), f.source.category, f.shown_path};
   if (f.directory == kHiddenDirectory) {
     parts_.table->create(std::move(place), f.stat).seen_in_scan = scan_;
     return;
@@ -370,7 +414,7 @@ void Scanner::update(Generation& g, const std::string& directory, const std::str
   if (g.cursors.empty()) {
     g.verified = true;
     g.size = stat.size;
-    return stays(directory, name, "its category has no route");
+    return reports_.stays(directory, name, "its category has no route");
   }
   if (!g.verified && !verify(g, stat)) return;
   if (g.unreadable && !readable_again(g)) return;
@@ -400,7 +444,7 @@ bool Scanner::verify(Generation& g, const port::FileStat& stat) {
   auto verdict = parts_.reader->inspect(g, stat, in_flight);
   if (!verdict) {
     ++parts_.stats.read_failures;
-    unreadable(g.directory, g.name, verdict.error());
+    reports_.unreadable(g.directory, g.name, verdict.error());
     return false;
   }
   g.verified = true;
@@ -415,7 +459,7 @@ bool Scanner::verify(Generation& g, const port::FileStat& stat) {
     if (auto renewed = parts_.table->renew_all(g, stat.size); !renewed) {
       ++parts_.stats.read_failures;
       g.verified = false;
-      unreadable(g.directory, g.name, renewed.error());
+      reports_.unreadable(g.directory, g.name, renewed.error());
       return false;
     }
     ++parts_.stats.power_cuts;
@@ -457,7 +501,7 @@ void Scanner::lost(Generation& g) {
 
 bool Scanner::readable_again(Generation& g) {
   if (auto file = parts_.reader->file(g); !file) {
-    unreadable(g.directory, g.name, file.error());
+    reports_.unreadable(g.directory, g.name, file.error());
     return false;
   }
   g.unreadable = false;
@@ -499,57 +543,16 @@ void Scanner::check_absent() {
   if (!absent.empty()) rescan_within(std::max(kAbsentRescan, parts_.options.delete_grace));
 }
 
-void Scanner::stays(const std::string& directory, const std::string& name, std::string_view reason) {
-  std::string path = parts_.path(directory, name);
-  log_once("source_file_stays", path, reason);
-  if (staying_.contains(path) || staying_.size() >= kStayingMax) {
-    staying_total_ += scanning_ && !staying_.contains(path);
-  } else {
-    ++staying_total_;
-    staying_.emplace(std::move(path), reason);
-  }
-}
-
-void Scanner::unreadable(const std::string& directory, const std::string& name, const Error& error) {
-  stays(directory, name, error.to_string());
-  std::string path = parts_.path(directory, name);
-  if (unreadable_.contains(path)) return;
-  const bool listed = unreadable_.size() < kStayingMax;
-  unreadable_total_ += listed || scanning_;
-  if (listed) unreadable_.emplace(std::move(path), error.detail);
-}
-
-/// Excludes a file or directory that could give a user access to foreign files, or that has no valid category, and
-/// raises an alarm.
-void Scanner::refuse(const std::string& directory, const std::string& name, std::string_view reason) {
-  stays(directory, name, reason);
-  if (refused_.size() < kRefusedMax) refused_.try_emplace(parts_.path(directory, name), reason);
-}
-
 void Scanner::add_alarms(std::vector<AgentAlarm>& to) const {
-  for (const auto& [path, reason] : refused_) to.push_back({"source_refused", path, reason});
-  size_t shown = 0;
-  for (const auto& [path, reason] : unreadable_) {
-    if (++shown > kRefusedMax) break;
-    to.push_back({"file_unreadable", path, "its events wait: " + reason});
-  }
+  reports_.add_alarms(to);
   quota_.add_alarms(to);
 }
 
 void Scanner::status(AgentStats& stats) const {
-  for (const auto& [path, reason] : staying_) stats.staying.push_back({path, reason});
-  stats.staying_total = staying_total_;
-  stats.unreadable = unreadable_total_;
+  reports_.status(stats);
   stats.over_quota = quota_.refused();
   stats.directories_watched = watched_.size();
   stats.directories_polled = started_ ? directories_.size() - watched_.size() : 0;
-}
-
-void Scanner::log_once(std::string_view event, const std::string& path, std::string_view reason) {
-  if (logged_.size() >= kLoggedMax) logged_.clear();
-  std::string key = path;
-  key.append("\n").append(reason);
-  if (logged_.insert(std::move(key)).second) log_warn(event, {{"path", path}, {"reason", reason}});
 }
 
 }  // namespace ph::agent

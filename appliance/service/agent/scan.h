@@ -3,7 +3,8 @@
 //
 // The source directory has two levels: files in it, and files in its first-level directories. The agent's own hidden
 // directory is also scanned. Symbolic links and files of other owners are refused with an alarm. Dotfiles and
-// compressed copies are skipped, unless they are known under another name.
+// compressed copies are skipped, unless they are known under another name. The trees of [[agent.directory]] have any
+// depth, and their directories have absolute paths here (tree_selection.h).
 //
 // A file that is missing in one listing may still exist, because a listing during a rename can miss both names. A file
 // is gone if its open descriptor has no link left, if another file has its inode, or if two scans with a grace period
@@ -19,7 +20,9 @@
 
 #include "service/agent/category_quota.h"
 #include "service/agent/copy_watch.h"
+#include "service/agent/file_reports.h"
 #include "service/agent/generation_table.h"
+#include "service/agent/tree_selection.h"
 
 namespace ph::agent {
 
@@ -28,8 +31,9 @@ class Scanner {
  public:
   Scanner(Parts& parts, WatcherFactory make_watcher);
 
-  /// Looks at everything. Errors: file.* when the source directory itself cannot be listed.
-  Result<> scan_all();
+  /// Looks at everything for the first time. Errors: agent.bad_pattern; file.* when the source directory itself cannot
+  /// be listed.
+  Result<> load();
   /// Begins to watch, poll and rescan.
   void start();
   void stop();
@@ -45,6 +49,7 @@ class Scanner {
   }
   /// Adds the figures of the scanner to the status.
   void status(AgentStats& stats) const;
+  const FileReports& reports() const { return reports_; }
   void add_alarms(std::vector<AgentAlarm>& to) const;
 
  private:
@@ -53,18 +58,21 @@ class Scanner {
     std::string name;
     port::FileStat stat;
     SourceName source;
+    std::string shown_path{};
     int64_t group_birth = 0;  // of the oldest new rotation of the same original
   };
   /// A file at a place: its generation is updated or replaced, or noted to be made by create_fresh().
   void found(const std::string& directory, const std::string& name, const port::FileStat& stat);
   void on_events(const std::vector<port::Watcher::Event>& events);
   void look(const std::string& directory, const std::string& name);
-  Result<> scan_below();
+  Result<> scan_all();
+  void scan_listed(const std::string& directory);
+  void scan_added();
+  void found_directory(port::Directory& opened, const std::string& directory, const std::string& name);
   Result<> scan_directory(const std::string& directory);
   void scan_entry(port::Directory& opened, const std::string& directory, const std::string& name);
   void found_named(const std::string& directory, const std::string& name, const port::FileStat& stat);
-  void refuse_kind(const std::string& directory, const std::string& name, port::FileKind kind);
-  void refuse(const std::string& directory, const std::string& name, std::string_view reason);
+  void found_other(const std::string& directory, const std::string& name, port::FileKind kind);
   void add_directory(const std::string& directory);
   void drop_directory(const std::string& directory);
   void watch(const std::string& directory);
@@ -87,10 +95,7 @@ class Scanner {
   void gone(Generation& g);
   void rescan();
   void rescan_within(Duration delay);
-  void stays(const std::string& directory, const std::string& name, std::string_view reason);
-  void unreadable(const std::string& directory, const std::string& name, const Error& error);
   bool wanted(const std::string& directory, const std::string& name, const SourceName& source) const;
-  void log_once(std::string_view event, const std::string& path, std::string_view reason);
 
   Parts& parts_;
   WatcherFactory make_watcher_;
@@ -105,15 +110,11 @@ class Scanner {
   std::set<std::pair<uint64_t, uint64_t>> fresh_inodes_;  // two links to one file are one
   CopyWatch copies_;
   CategoryQuota quota_;
+  TreeSelection trees_;
+  FileReports reports_;
+  std::set<std::string> added_;  // directories that scan_added() lists
   std::vector<std::pair<StreamId, port::FileStat>> grown_copies_;
   std::set<std::string> around_;  // directories that are about to be listed
-  std::set<std::string> logged_;
-  std::map<std::string, std::string> staying_;     // path -> reason, at most kStayingMax
-  std::map<std::string, std::string> refused_;     // likewise, at most kRefusedMax
-  std::map<std::string, std::string> unreadable_;  // likewise, at most kStayingMax
-  uint64_t staying_total_ = 0;
-  uint64_t unreadable_total_ = 0;
-  bool scanning_ = false;
   uint64_t scan_ = 0;
   bool started_ = false;
 };

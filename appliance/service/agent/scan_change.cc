@@ -35,6 +35,7 @@ void Scanner::look_around(const std::string& directory) {
     around_.erase(directory);
     if (!started_) return;
     (void)scan_directory(directory);  // one that is gone is noticed by the next scan
+    scan_added();
     create_fresh();
   });
 }

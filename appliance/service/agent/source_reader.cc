@@ -6,12 +6,12 @@
 #include "base/coding.h"
 #include "base/log.h"
 #include "codec/event/passed_over.h"
+#include "core/agent/line_encoding.h"
 #include "service/agent/ledger.h"
 
 namespace ph::agent {
 namespace {
 
-constexpr size_t kReadMin = 4096;
 constexpr uint64_t kHoleMin = 64 * 1024;        // shorter holes are delivered as the zeros that they read as
 constexpr uint64_t kSkipMax = 4 * 1024 * 1024;  // of an over-long line, skipped in one turn
 constexpr std::string_view kOversizeReason = "line_oversize";
@@ -23,22 +23,7 @@ Result<uint64_t> zeros_at(port::File& file, uint64_t offset, uint64_t size) {
   return std::min(std::string_view(bytes).substr(0, n).find_first_not_of('\0'), n);
 }
 
-/// Returns the fingerprint of the last read bytes, which end at `end`.
-CursorFingerprint window_at(uint64_t end, ByteView before_and_payload) {
-  size_t length = std::min<size_t>(before_and_payload.size(), kWindowMax);
-  return CursorFingerprint::of(end, before_and_payload.substr(before_and_payload.size() - length));
-}
-
 }  // namespace
-
-/// A verified read: `size` payload bytes lie in the buffer, `before` bytes that precede them lie before it.
-struct SourceReader::Taken {
-  BlockBuffer buffer;
-  size_t before = 0;
-  size_t size = 0;
-  ByteView payload() { return {buffer.payload(), size}; }
-  ByteView with_before(size_t payload_bytes) { return {buffer.before_payload(before), before + payload_bytes}; }
-};
 
 Result<port::File*> SourceReader::file(Generation& g) {
   if (g.file) {
@@ -134,13 +119,16 @@ SourceReader::Outcome SourceReader::read(Cursor& c, size_t bytes_max) {
       return outcome;
     }
   }
+  const auto reading = reading_of(c, f);
+  if (!reading) return lost(g, reading.error());
   if (!c.in_oversize) {
-    auto inside = stands_in_oversize(c, f);
+    c.parts_before = true;
+    auto inside = stands_in_oversize(c, f, reading->encoding);
     if (!inside) return lost(g, inside.error());
     c.in_oversize = *inside;
   }
   if (!lock(g, f, outcome)) return outcome;
-  outcome = read_unlocked(c, f, bytes_max);
+  outcome = read_unlocked(c, f, bytes_max, *reading);
   if (g.big) f.unlock();
   return outcome;
 }
@@ -186,11 +174,13 @@ bool SourceReader::lock(Generation& g, port::File& file, Outcome& outcome) {
   return false;
 }
 
-SourceReader::Outcome SourceReader::read_unlocked(Cursor& c, port::File& f, size_t bytes_max) {
+SourceReader::Outcome SourceReader::read_unlocked(Cursor& c, port::File& f, size_t bytes_max, const Reading& reading) {
   Generation& g = *c.generation;
   Outcome outcome;
   const uint64_t file_size = g.size;
-  if (*c.in_oversize && parts_.options.on_oversize != Oversize::split) return skip_rest(c, f);
+  if (*c.in_oversize && parts_.options.on_oversize != Oversize::split) return skip_rest(c, f, reading.encoding);
+  if (!*c.in_oversize && (reading.conversion || reading.until != UINT64_MAX))
+    return read_converted(c, f, bytes_max, reading);
 
   const size_t line_max = parts_.options.line_max.value;
   size_t limit = std::clamp<size_t>(bytes_max, kReadMin, limits::kBlockBytesMax);
@@ -201,7 +191,7 @@ SourceReader::Outcome SourceReader::read_unlocked(Cursor& c, port::File& f, size
     if (!taken) return lost(g, taken.error());
     if (!*taken) return outcome;
     Taken& t = **taken;
-    if (*c.in_oversize) return read_oversize(c, std::move(t));
+    if (*c.in_oversize) return read_oversize(c, std::move(t), reading);
     LineCut cut = cut_lines(t.payload(), line_max);
     const bool more = t.size == want && want < file_size - c.read;  // there are bytes after the read ones
     if (cut.size > 0 && g.options && g.options->multiline) {
@@ -220,12 +210,12 @@ SourceReader::Outcome SourceReader::read_unlocked(Cursor& c, port::File& f, size
     if (cut.size > 0) {
       event::Block flags;
       uint64_t events = count_newlines(t.payload().substr(0, cut.size));
-      CursorFingerprint window = window_at(c.read + cut.size, t.with_before(cut.size));
+      CursorFingerprint window = t.window(c.read, cut.size);
       outcome.read = block(c, std::move(t.buffer), cut.size, cut.size, events, flags);
       outcome.read->window = window;
       return outcome;
     }
-    if (cut.oversize) return read_oversize(c, std::move(t));
+    if (cut.oversize) return read_oversize(c, std::move(t), reading);
     if (more) {  // a long line: read more, until it is complete or exceeds the maximum
       limit = limit < limits::kBlockBytesMax ? limits::kBlockBytesMax : line_max + 1;
       continue;
@@ -234,7 +224,7 @@ SourceReader::Outcome SourceReader::read_unlocked(Cursor& c, port::File& f, size
     event::Block flags;
     flags.newline_added = true;
     size_t size = t.size;
-    CursorFingerprint window = window_at(c.read + size, t.with_before(size));
+    CursorFingerprint window = t.window(c.read, size);
     t.buffer.payload()[size] = '\n';
     ++parts_.stats.newline_added;
     outcome.read = block(c, std::move(t.buffer), size, size + 1, 1, flags);
@@ -267,18 +257,29 @@ SourceReader::Outcome SourceReader::read_joined(Cursor& c, Taken t, size_t size)
   flags.joined = true;
   Outcome outcome;
   outcome.read = block(c, std::move(buffer), size, line.size(), 1, std::move(flags));
-  outcome.read->window = window_at(c.read + size, t.with_before(size));
+  outcome.read->window = t.window(c.read, size);
   ++parts_.stats.joined_events;
   return outcome;
 }
 
+event::Block SourceReader::head_of(const Cursor& c, event::Block head) const {
+  const Generation& g = *c.generation;
+  head.kind = event::BlockKind::lines;
+  head.category = g.category;
+  head.id = {parts_.node, c.stream, c.read, c.read};
+  head.accepted_at = parts_.loop.wall_now();
+  if (g.route && !g.route->node_name.empty()) {
+    head.node_name = g.route->node_name;
+    head.file = g.shown_path;
+  }
+  return head;
+}
+
 SourceReader::Read SourceReader::block(Cursor& c, BlockBuffer buffer, size_t source_bytes, size_t payload_bytes,
                                        uint64_t events, event::Block head) {
-  head.kind = event::BlockKind::lines;
-  head.category = c.generation->category;
-  head.id = {parts_.node, c.stream, c.read, c.read + source_bytes};
+  head = head_of(c, std::move(head));
+  head.id.last += source_bytes;
   head.events = events;
-  head.accepted_at = parts_.loop.wall_now();
   Read out;
   out.batch.stream = c.stream;
   out.batch.first = c.read;
@@ -304,11 +305,11 @@ SourceReader::Outcome SourceReader::pass_over(Cursor& c) {
 }
 
 /// `taken` begins with a line that is longer than line_max, or stands inside one (policy split).
-SourceReader::Outcome SourceReader::read_oversize(Cursor& c, Taken t) {
+SourceReader::Outcome SourceReader::read_oversize(Cursor& c, Taken t, const Reading& reading) {
   Outcome outcome;
   const size_t line_max = parts_.options.line_max.value;
   bool inside = *c.in_oversize;
-  size_t line = first_line(t.payload().substr(0, line_max + 1));
+  size_t line = line_size(t.payload().substr(0, line_max + 1), c.read, reading.encoding);
   bool complete = inside && line > 0;
   size_t size = complete ? line : std::min(t.size, line_max);
   bool is_final = !complete && size == t.size && c.generation->final_size == c.read + t.size;
@@ -320,19 +321,23 @@ SourceReader::Outcome SourceReader::read_oversize(Cursor& c, Taken t) {
     auto more = take(c, **opened, std::min<uint64_t>(c.generation->size - c.read, line_max + 1), outcome);
     if (!more || !*more) return outcome;
     if ((*more)->size <= t.size) return outcome;
-    return read_oversize(c, std::move(**more));
+    return read_oversize(c, std::move(**more), reading);
   }
+  if (!complete && !is_final && is_utf16(reading.encoding)) size -= (c.read + size) % 2;
   if (!inside) ++parts_.stats.oversize_lines;
   event::Block flags;
   flags.piece = parts_.options.on_oversize == Oversize::split;
   flags.truncated = !flags.piece;
   flags.newline_added = is_final;
-  CursorFingerprint window = window_at(c.read + size, t.with_before(size));
-  if (!complete) t.buffer.payload()[size] = '\n';
-  Read piece = block(c, std::move(t.buffer), size, size + (complete ? 0 : 1), 1, flags);
+  CursorFingerprint window = t.window(c.read, size);
+  if (!complete && !reading.conversion) t.buffer.payload()[size] = '\n';
+  Result<Read> made = reading.conversion ? converted_piece(c, t, size, reading, flags)
+                                         : block(c, std::move(t.buffer), size, size + (complete ? 0 : 1), 1, flags);
+  if (!made) return lost(*c.generation, made.error());
+  Read& piece = *made;
   piece.window = window;
   piece.in_oversize = !complete && !is_final;
-  if (parts_.options.on_oversize != Oversize::dead_letter) {
+  if (parts_.options.on_oversize != Oversize::dead_letter || piece.batch.events == 0) {
     outcome.read = std::move(piece);
     return outcome;
   }
@@ -347,7 +352,7 @@ SourceReader::Outcome SourceReader::read_oversize(Cursor& c, Taken t) {
 
 /// Skips the rest of a line whose beginning was delivered or became a dead letter: returns a gap up to its newline or
 /// the end of the file, at most kSkipMax per call.
-SourceReader::Outcome SourceReader::skip_rest(Cursor& c, port::File& f) {
+SourceReader::Outcome SourceReader::skip_rest(Cursor& c, port::File& f, Encoding encoding) {
   Outcome outcome;
   uint64_t at = c.read, until = std::min<uint64_t>(c.generation->size, c.read + kSkipMax);
   bool inside = true;
@@ -365,11 +370,11 @@ SourceReader::Outcome SourceReader::skip_rest(Cursor& c, port::File& f) {
     if (!*taken) return outcome;
     Taken& t = **taken;
     if (t.size == 0) break;
-    size_t line = first_line(t.payload());
-    size_t size = line > 0 ? line : t.size;
+    size_t line = line_size(t.payload(), at, encoding);
+    size_t size = line > 0 ? line : t.size - (is_utf16(encoding) && t.size > 1 ? (at + t.size) % 2 : 0);
     inside = line == 0;
     at += size;
-    window = window_at(at, t.with_before(size));
+    window = t.window(at - size, size);
     probe.read = at;
     probe.read_window = *window;
   }
@@ -382,13 +387,13 @@ SourceReader::Outcome SourceReader::skip_rest(Cursor& c, port::File& f) {
 
 /// After a restart: the byte before the cursor is not a newline. Either an oversized line was being cut, or a last line
 /// without newline was delivered. The distance to the previous newline decides.
-Result<bool> SourceReader::stands_in_oversize(Cursor& c, port::File& f) {
+Result<bool> SourceReader::stands_in_oversize(Cursor& c, port::File& f, Encoding encoding) {
   if (c.read == 0) return false;
   std::string back(std::min<uint64_t>(c.read, parts_.options.line_max.value), '\0');
   PH_ASSIGN(size_t n, f.read_at(c.read - back.size(), back.data(), back.size()));
   if (n < back.size()) return false;                                    // shrunk: the read that follows finds that out
   if (back.find_first_not_of('\0') == std::string::npos) return false;  // a hole, not a line
-  return back.size() == parts_.options.line_max.value && back.find('\n') == std::string::npos;
+  return back.size() == parts_.options.line_max.value && line_size(back, c.read - back.size(), encoding) == 0;
 }
 
 Result<Verdict> SourceReader::inspect(Generation& g, const port::FileStat& stat, bool in_flight) {

@@ -8,6 +8,7 @@
 // successful check after the read is also valid for the time before it.
 #pragma once
 
+#include <algorithm>
 #include <list>
 #include <optional>
 #include <variant>
@@ -27,6 +28,9 @@ class SourceReader {
     CursorFingerprint window;  // ends at batch.last
     bool in_oversize = false;
     std::optional<Slice> dead_letter;  // encoded block of an over-long line; the batch is then a gap
+    std::vector<FilteredRange> filtered{};
+    bool parts_before = false;
+    size_t converted = 0;  // bytes that were read for a conversion
   };
   /// Reason for a read without events.
   enum class NoData : uint8_t {
@@ -73,24 +77,48 @@ class SourceReader {
   }
 
  private:
-  struct Taken;
+  /// A verified read: `size` payload bytes lie in the buffer, `before` bytes that precede them lie before it.
+  struct Taken {
+    BlockBuffer buffer;
+    size_t before = 0;
+    size_t size = 0;
+    ByteView payload() { return {buffer.payload(), size}; }
+    ByteView with_before(size_t payload_bytes) { return {buffer.before_payload(before), before + payload_bytes}; }
+    /// Returns the fingerprint of the bytes up to this size of the payload, which begins at `position`.
+    CursorFingerprint window(uint64_t position, size_t payload_bytes) {
+      const ByteView bytes = with_before(payload_bytes);
+      return CursorFingerprint::of(position + payload_bytes,
+                                   bytes.substr(bytes.size() - std::min<size_t>(bytes.size(), kWindowMax)));
+    }
+  };
+  /// How the next line of a cursor is read.
+  struct Reading : PinnedConversion {
+    Encoding encoding = Encoding::raw;  // of the file
+  };
   Result<std::optional<Taken>> take(Cursor& c, port::File& file, size_t want, Outcome& outcome);
   Result<bool> verify_prefix(Generation& g, port::File& file, uint64_t size);
-  Result<bool> stands_in_oversize(Cursor& c, port::File& file);
+  Result<bool> stands_in_oversize(Cursor& c, port::File& file, Encoding encoding);
+  event::Block head_of(const Cursor& c, event::Block flags) const;
   Read block(Cursor& c, BlockBuffer buffer, size_t source_bytes, size_t payload_bytes, uint64_t events,
              event::Block flags);
   Read gap(Cursor& c, uint64_t last, CursorFingerprint window, std::string_view reason);
+  static constexpr size_t kReadMin = 4096;
+  static constexpr Duration kSplitPatience = std::chrono::seconds(5);  // for the last part of a container's line
   static constexpr Duration kLockedRetry = std::chrono::milliseconds(50);
   static constexpr Duration kLockPatience = std::chrono::seconds(5);  // then a locked file is read all the same
 
-  Outcome read_unlocked(Cursor& c, port::File& f, size_t bytes_max);
+  Outcome read_unlocked(Cursor& c, port::File& f, size_t bytes_max, const Reading& reading);
   Outcome lost(const Generation& g, const Error& error);
   static Result<uint64_t> behind_hole(port::File& file, uint64_t at);
   bool lock(Generation& g, port::File& file, Outcome& outcome);
   bool tail_is_whole(Cursor& c, Outcome& outcome);
   Outcome read_joined(Cursor& c, Taken taken, size_t size);
-  Outcome read_oversize(Cursor& c, Taken taken);
-  Outcome skip_rest(Cursor& c, port::File& file);
+  Outcome read_oversize(Cursor& c, Taken taken, const Reading& reading);
+  Outcome skip_rest(Cursor& c, port::File& file, Encoding encoding);
+  // source_reader_convert.cc
+  static Result<Reading> reading_of(const Cursor& c, port::File& file);
+  Outcome read_converted(Cursor& c, port::File& file, size_t bytes_max, const Reading& reading);
+  Result<Read> converted_piece(Cursor& c, Taken& taken, size_t size, const Reading& reading, event::Block flags);
 
   Parts& parts_;
   std::list<Generation*> open_;  // most recently used first

@@ -1,7 +1,10 @@
 #include "service/agent/source_tree.h"
 
+#include <algorithm>
+
 #include "core/agent/source_name.h"
 #include "core/agent/source_trust.h"
+#include "core/agent/tree_rule.h"
 
 namespace ph::agent {
 namespace {
@@ -12,12 +15,65 @@ Rights rights(const port::FileStat& of) {
 
 }  // namespace
 
+SourceTree::SourceTree(port::Files& files, std::string root, const std::vector<Tree>& trees)
+    : files_(files), root_path_(std::move(root)) {
+  for (const Tree& tree : trees) {
+    tops_.push_back(tree.dir);
+    tops_.insert(tops_.end(), tree.links_into.begin(), tree.links_into.end());
+  }
+}
+
+/// Returns the innermost configured directory that contains the path; empty if there is none.
+std::string_view SourceTree::top_of(std::string_view path) const {
+  std::string_view found;
+  for (const std::string& top : tops_)
+    if (top.size() > found.size() && path_below(top, path)) found = top;
+  return found;
+}
+
+/// Opens a directory of a tree. Appends the state of each directory above it to `above`, unless that is null.
+Result<std::shared_ptr<port::Directory>> SourceTree::descend(const std::string& path,
+                                                             std::vector<port::FileStat>* above) const {
+  const std::string top(top_of(path));
+  if (top.empty()) return fail(port::file_errors::not_found, path);
+  auto opened = files_.open_directory(top);
+  if (!opened && opened.error().code == port::file_errors::not_found)
+    return fail(errors::no_tree, opened.error().detail);
+  for (std::string_view rest = *path_below(top, path); opened && !rest.empty();) {
+    if (above) {
+      PH_ASSIGN(above->emplace_back(), (*opened)->stat());
+    }
+    const std::string name(rest.substr(0, rest.find('/')));
+    rest.remove_prefix(std::min(name.size() + 1, rest.size()));
+    opened = (*opened)->open_directory(name);
+  }
+  if (!opened) return std::unexpected(opened.error());
+  return std::shared_ptr<port::Directory>(std::move(*opened));
+}
+
+/// Each directory above the file can have been moved into its place, with all that is below it.
+std::string_view SourceTree::distrust_in_tree(const std::string& path, const port::FileStat& directory,
+                                              const port::FileStat& file) const {
+  std::vector<port::FileStat> chain;
+  if (!descend(path, &chain)) return "the rights of the directories above it cannot be read";
+  chain.push_back(directory);
+  std::string_view reason = agent::distrust({rights(directory), {}}, rights(file), file.links, files_.user());
+  for (size_t inner = 1; inner < chain.size(); ++inner) {
+    if (inner + 1 < chain.size() && !privileged(chain[inner].owner)) continue;
+    for (size_t outer = 0; outer < inner && reason.empty(); ++outer)
+      reason = agent::distrust({rights(chain[inner]), rights(chain[outer])}, rights(file), file.links, files_.user());
+  }
+  return reason;
+}
+
 Result<> SourceTree::open() {
+  if (root_path_.empty()) return {};
   PH_ASSIGN(root_, files_.open_directory(root_path_));
   return {};
 }
 
 Result<std::shared_ptr<port::Directory>> SourceTree::directory(const std::string& name) const {
+  if (in_tree(name)) return descend(name, nullptr);
   if (!root_) return fail(port::file_errors::not_found, root_path_);
   if (name.empty()) return root_;
   PH_ASSIGN(std::shared_ptr<port::Directory> opened, root_->open_directory(name));
@@ -42,12 +98,14 @@ Result<std::unique_ptr<port::File>> SourceTree::open_file(const std::string& in,
   PH_ASSIGN(auto file, opened->open(name));
   PH_ASSIGN(port::FileStat found, file->stat());
   if (std::string_view reason = distrust(in, around, found); !reason.empty())
-    return fail(errors::distrusted, root_path_ + "/" + in + "/" + name + ": " + std::string(reason));
+    return fail(errors::distrusted,
+                (in_tree(in) ? in : root_path_ + "/" + in) + "/" + name + ": " + std::string(reason));
   return file;
 }
 
 std::string_view SourceTree::distrust(const std::string& name, const port::FileStat& directory,
                                       const port::FileStat& file) const {
+  if (in_tree(name)) return distrust_in_tree(name, directory, file);
   FilePlace place{rights(directory), {}};
   if (!name.empty() && name != kHiddenDirectory) {  // the agent itself moved the files into its hidden directory
     auto source = root_->stat();

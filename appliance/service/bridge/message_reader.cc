@@ -63,7 +63,7 @@ MessageReader::Item MessageReader::message(Piece& piece, WallTime now) const {
   const auto left = remaining_expiry(block, now);  // plus one
   item.expired = !left;
   item.message = {.topic = std::move(piece.topic),
-                  .payload = block.payload,
+                  .payload = options_.envelope ? envelope::mqtt_payload(block, 0, *options_.envelope) : block.payload,
                   .retain = block.retain,
                   .expiry = {},
                   .properties = std::move(block.properties),
@@ -82,7 +82,8 @@ MessageReader::Item MessageReader::line(Piece& piece) const {
       own ? bridge::Place{piece.source->first + piece.offset, 0} : bridge::Place{piece.source->first, piece.part};
   item.qos = options_.qos.value_or(1);
   item.message.topic = piece.topic;
-  item.message.payload = piece.block->payload.sub(piece.offset, end - piece.offset);
+  item.message.payload = options_.envelope ? envelope::mqtt_payload(*piece.block, piece.offset, *options_.envelope)
+                                           : piece.block->payload.sub(piece.offset, end - piece.offset);
   item.offset = piece.offset;
   item.size = std::min(end + 1, lines.size()) - piece.offset;
   piece.offset = end + 1;

@@ -10,6 +10,7 @@
 
 #include "codec/event/block.h"
 #include "core/bridge/outbox.h"
+#include "core/envelope/envelope.h"
 #include "port/event_source.h"
 
 namespace ph::relay {
@@ -21,6 +22,7 @@ struct MessageReaderOptions {
   std::optional<uint8_t> qos;     // nullopt: of each message, at least 1
   NodeId broker;                  // origin of the broker's own messages, which are not returned to it
   uint8_t qos_max = 2;
+  std::optional<envelope::Here> envelope{};  // nullopt: payloads stay as they are
 };
 
 class MessageReader {

@@ -97,6 +97,7 @@ Result<std::unique_ptr<UpstreamOutput>> open_bridge_output(const OutputContext& 
   const NodeId broker = broker_id(context.self, from.name);
   PH_ASSIGN(MqttUpstreamOptions options, mqtt_upstream_options(context.settings, from, broker));
   options.tls = context.tls;
+  for (auto& [route, messages] : options.messages) messages.envelope = context.envelopes();
   options.login = [login = from.login, read = context.read_secret]() -> Result<bridge::Login> {
     bridge::Login out;
     if (!login.username.empty()) out.username = login.username;

@@ -19,6 +19,7 @@
 #include "port/loop.h"
 #include "port/network.h"
 #include "service/events/condition.h"
+#include "service/events/entry_filters.h"
 #include "service/events/intake_totals.h"
 #include "store/chunk/files_sink.h"
 #include "store/commit/committer.h"
@@ -60,6 +61,7 @@ struct InputContext {
   port::KeyedStore& store;
   commit::Committer& committer;
   chunk::FilesSink* files = nullptr;  // null: no directory for received files
+  EntryFilters& filters;
 };
 
 /// Adds the inputs of one protocol that the settings have, if any. Errors: of the store, file.*, net.bad_address.

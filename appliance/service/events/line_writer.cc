@@ -16,6 +16,7 @@ LineWriter::LineWriter(const InputContext& context)
       store_(context.store),
       committer_(context.committer),
       files_(context.files),
+      filters_(context.filters),
       totals_("c/input", routes_) {}
 
 std::optional<LineWriter::Obstacle> LineWriter::obstacle(const std::string& category) {
@@ -31,7 +32,7 @@ std::optional<LineWriter::Obstacle> LineWriter::obstacle(const std::string& cate
   return std::nullopt;
 }
 
-event::Block LineWriter::make_block(const Lines& lines) {
+event::Block LineWriter::make_block(const Lines& lines, size_t route) {
   if (streams_.size() >= limits::kCategoriesMax && !streams_.contains(lines.category)) streams_.clear();
   Stream& stream = streams_[lines.category];
   if (stream.end == 0) stream.id = loop_.random().stream_id();
@@ -41,6 +42,7 @@ event::Block LineWriter::make_block(const Lines& lines) {
   stream.end = block.id.last;
   block.events = lines.count;
   block.accepted_at = loop_.wall_now();
+  block.node_name = filters_.node_name(route);
   block.payload = lines.text;
   return block;
 }
@@ -50,25 +52,30 @@ void LineWriter::write(const std::vector<Lines>& lines, port::WriteBatch entries
   std::vector<commit::Participant*> needs;
   IntakeCounters all;
   IntakeTotals::ByRoute direct;
-  for (const Lines& part : lines) {
+  EntryFilters::Dropped dropped;
+  for (Lines part : lines) {
     const size_t route = route_of_(part.category);
+    filters_.filter_lines(route, part.text, part.count, dropped);
+    if (part.text.empty()) continue;
     const IntakeCounters counted{.events = part.count, .bytes = part.text.size()};
     add_metrics(all, counted);
     commit::Participant* place = files_;
     if (spool::SegmentLog* log = routes_[route].log) {
-      append_lines(*log, make_block(part));
+      append_lines(*log, make_block(part, route));
       place = log;
     } else {
-      files_->append(make_block(part));
+      files_->append(make_block(part, route));
       add_metrics(direct[route], counted);
     }
     if (std::ranges::find(needs, place) == needs.end()) needs.push_back(place);
   }
   totals_.add(all, direct);
   totals_.put(entries);
+  auto counted = filters_.count(std::move(dropped), entries);
   committer_.request(std::move(needs), std::move(entries),
                      [this, alive = alive_, all, direct = std::move(direct), &copies = committer_.copies(),
-                      done = std::move(done)](const Result<>& outcome) mutable {
+                      counted = std::move(counted), done = std::move(done)](const Result<>& outcome) mutable {
+                       counted(outcome.has_value());
                        if (*alive) totals_.committed(all, direct, outcome.has_value());
                        if (!outcome) return done(outcome);
                        copies.wait([done = std::move(done)] { done({}); });

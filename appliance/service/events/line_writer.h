@@ -37,8 +37,9 @@ class LineWriter {
   Result<> load() { return totals_.load(store_); }
 
   std::optional<Obstacle> obstacle(const std::string& category);
-  /// Commits the lines together with `entries`. Requires that their categories have no obstacle. `done` runs when all
-  /// copies are durable, which may be after the end of this object. After an error no line is stored.
+  /// Filters the lines, and commits them together with `entries`. Requires that their categories have no obstacle.
+  /// `done` runs when all copies are durable, which may be after the end of this object. After an error no line is
+  /// stored.
   void write(const std::vector<Lines>& lines, port::WriteBatch entries, std::function<void(const Result<>&)> done);
 
   const IntakeTotals& totals() const { return totals_; }
@@ -48,7 +49,7 @@ class LineWriter {
     StreamId id;
     uint64_t end = 0;
   };
-  event::Block make_block(const Lines& lines);
+  event::Block make_block(const Lines& lines, size_t route);
 
   const NodeId self_;
   const std::vector<IntakeRoute> routes_;
@@ -58,6 +59,7 @@ class LineWriter {
   port::KeyedStore& store_;
   commit::Committer& committer_;
   chunk::FilesSink* const files_;
+  EntryFilters& filters_;
   IntakeTotals totals_;
   std::unordered_map<std::string, Stream> streams_;  // by category; all begin anew at limits::kCategoriesMax
   std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);

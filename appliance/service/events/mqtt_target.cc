@@ -67,13 +67,14 @@ std::string fill_topic(std::string_view topic_template, std::string_view topic, 
 }
 
 MqttTarget::MqttTarget(std::string topic_template, port::EventSource& source, port::MessageSink& sink, port::Loop& loop,
-                       Tap* tap, std::string site)
+                       Tap* tap, std::string site, std::optional<envelope::Here> envelope)
     : template_(std::move(topic_template)),
       source_(source),
       sink_(sink),
       loop_(loop),
       tap_(tap),
       site_(std::move(site)),
+      envelope_(std::move(envelope)),
       retry_(loop.make_timer()) {}
 
 MqttTarget::~MqttTarget() {
@@ -162,6 +163,7 @@ void MqttTarget::take_from(Piece& piece) {
   event::Block& block = piece.block;
   if (block.kind == event::BlockKind::message) {
     if (auto expiry = remaining_expiry(block, loop_.wall_now())) {
+      if (envelope_) block.payload = envelope::mqtt_payload(block, 0, *envelope_);
       pass_on(piece, block.id, block.payload);
       slice_.push_back({std::move(piece.topic),
                         block.payload,
@@ -189,19 +191,11 @@ void MqttTarget::take_from(Piece& piece) {
       id.first += piece.offset;
       id.last = block.id.first + end + 1;
     }
-    pass_on(piece, id, block.payload.sub(piece.offset, end - piece.offset));
+    const Slice line = envelope_ ? envelope::mqtt_payload(block, piece.offset, *envelope_)
+                                 : block.payload.sub(piece.offset, end - piece.offset);
+    pass_on(piece, id, line);
     const auto [position, part] = piece.place();
-    slice_.push_back({piece.topic,
-                      block.payload.sub(piece.offset, end - piece.offset),
-                      1,
-                      false,
-                      0,
-                      {},
-                      {},
-                      batch_->stream,
-                      position,
-                      part,
-                      identity_hash(id)});
+    slice_.push_back({piece.topic, line, 1, false, 0, {}, {}, batch_->stream, position, part, identity_hash(id)});
     piece.offset = end + 1;
   }
   pieces_.pop_front();

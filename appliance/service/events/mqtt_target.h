@@ -19,6 +19,7 @@
 #include <vector>
 
 #include "codec/event/block.h"
+#include "core/envelope/envelope.h"
 #include "port/event_source.h"
 #include "port/loop.h"
 #include "port/message_sink.h"
@@ -48,9 +49,9 @@ class MqttTarget final : public Output {
   static constexpr Duration kRetryAfter = std::chrono::seconds(1);
 
   /// `tap` is null if no route of the node has topics. `site` is the site of this node, for events that have passed no
-  /// other one.
+  /// other one. With `envelope`, each message has the envelope of its event as payload.
   MqttTarget(std::string topic_template, port::EventSource& source, port::MessageSink& sink, port::Loop& loop,
-             Tap* tap = nullptr, std::string site = {});
+             Tap* tap = nullptr, std::string site = {}, std::optional<envelope::Here> envelope = {});
   ~MqttTarget() override;
   void start() override;
   /// Takes no more events. Those that it has are published until stop(): see drained().
@@ -98,6 +99,7 @@ class MqttTarget final : public Output {
   port::Loop& loop_;
   Tap* tap_;
   std::string site_;
+  std::optional<envelope::Here> envelope_;
   std::optional<port::Batch> batch_;
   std::deque<Piece> pieces_;          // of batch_, in order, without those in slice_
   std::vector<port::Message> slice_;  // messages that the broker is accepting

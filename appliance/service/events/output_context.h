@@ -4,11 +4,14 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <vector>
 
+#include "core/envelope/envelope.h"
 #include "core/settings/settings.h"
 #include "port/crypto.h"
 #include "port/event_source.h"
+#include "port/kafka.h"
 #include "port/keyed_store.h"
 #include "port/loop.h"
 #include "port/message_sink.h"
@@ -40,6 +43,11 @@ struct OutputContext {
     std::function<uint64_t()> waiting_bytes;
     std::function<bool()> room;  // on the disk
   } received{};
+  port::Kafka* kafka = nullptr;  // null: the machine has no client
+
+  envelope::Here here() const { return {self, settings.node.name, settings.node.site}; }
+  /// Returns nullopt if the upstream sends no envelopes.
+  std::optional<envelope::Here> envelopes() const { return upstream.envelope ? std::optional(here()) : std::nullopt; }
 };
 
 /// Opens the output of one protocol. Errors: of the store, net.bad_address.

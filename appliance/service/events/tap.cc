@@ -27,14 +27,15 @@ std::string encode(const FarParts& far) {
 }  // namespace
 
 Tap::Tap(NodeId self, std::vector<TapRoute> routes, Match match, port::Loop& loop, commit::Committer& committer,
-         SeenEvents* seen)
+         SeenEvents* seen, EntryFilters* filters)
     : self_(self),
       ingress_(loop.random().stream_id()),
       routes_(std::move(routes)),
       match_(std::move(match)),
       loop_(loop),
       committer_(committer),
-      seen_(seen) {}
+      seen_(seen),
+      filters_(filters) {}
 
 Tap::~Tap() {
   *alive_ = false;
@@ -43,6 +44,11 @@ Tap::~Tap() {
 void Tap::Waiting::part_done(const Result<>& part) {
   if (!part) outcome = part;
   if (--parts == 0) done(outcome);
+}
+
+bool Tap::filter(size_t route, const Slice& payload, event::Block& block, EntryFilters::Dropped& dropped) const {
+  block.payload = payload;
+  return !filters_ || filters_->filter_message(route, block.payload, dropped);
 }
 
 void Tap::take(port::Message message, port::WriteBatch with, std::move_only_function<void(Result<>)> done) {
@@ -74,7 +80,6 @@ void Tap::take(port::Message message, port::WriteBatch with, std::move_only_func
   block.retain = message.retain;
   block.expiry_seconds_plus_one = message.expiry_seconds_plus_one;
   block.properties = std::move(message.properties);
-  block.payload = std::move(message.payload);
 
   auto waiting = std::make_shared<Waiting>();
   waiting->done = std::move(done);
@@ -82,8 +87,11 @@ void Tap::take(port::Message message, port::WriteBatch with, std::move_only_func
   std::vector<commit::Participant*> needs;
   FarParts far;
   bool copied = false;
+  EntryFilters::Dropped dropped;
   for (size_t i : matching) {
     TapRoute& route = routes_[i];
+    if (!filter(i, message.payload, block, dropped)) continue;
+    if (filters_) block.node_name = filters_->node_name(i);
     copied = copied || (route.copied && block.qos > 0);
     block.category = route.category;
     uint64_t sequence = route.log->append(Slice(event::encode(block)), 1, block.accepted_at);
@@ -95,11 +103,14 @@ void Tap::take(port::Message message, port::WriteBatch with, std::move_only_func
   }
   if (!far.empty() && !far_key.empty()) with.put(far_key, encode(far));
   const size_t bytes =
-      matching.size() * (kMessageCost + block.topic.size() + block.properties.size() + block.payload.size());
+      matching.size() * (kMessageCost + block.topic.size() + block.properties.size() + message.payload.size());
+  auto counted = dropped.empty() ? nullptr : filters_->count(std::move(dropped), with);
   waiting_bytes_ += bytes;
   ++writing_;
   committer_.request(std::move(needs), std::move(with),
-                     [this, alive = alive_, waiting, bytes, copied, far = std::move(far)](const Result<>& outcome) {
+                     [this, alive = alive_, waiting, bytes, copied, far = std::move(far),
+                      counted = std::move(counted)](const Result<>& outcome) {
+                       if (counted) counted(outcome.has_value());
                        if (!*alive) return;
                        waiting_bytes_ -= bytes;
                        --writing_;
@@ -136,28 +147,34 @@ bool Tap::pass_on(event::Block block, const std::string& topic, const std::strin
   block.kind = event::BlockKind::message;
   block.topic = topic;
   std::vector<commit::Participant*> needs;
+  EntryFilters::Dropped dropped;
+  const Slice payload = block.payload;
   for (size_t i : takers) {
     seen_->mark(scope(routes_[i].name), kind, block.id, *marks);
+    if (!filter(i, payload, block, dropped)) continue;
     block.category = routes_[i].category;
     routes_[i].log->append(Slice(event::encode(block)), 1, block.accepted_at);
     needs.push_back(routes_[i].log);
   }
   port::WriteBatch entries;
   seen_->put(*marks, entries);
-  committer_.request(
-      std::move(needs), std::move(entries),
-      [this, alive = alive_, marks, count = takers.size(), done = std::move(done)](const Result<>& outcome) mutable {
-        if (!*alive) return;
-        if (!outcome) {
-          seen_->undo(*marks);
-          return done(outcome);
-        }
-        seen_->durable(*marks);
-        counters_.passed_on += count;
-        committer_.copies().wait([alive, done = std::move(done)]() mutable {
-          if (*alive) done({});
-        });
-      });
+  const size_t count = needs.size();
+  auto counted = dropped.empty() ? nullptr : filters_->count(std::move(dropped), entries);
+  committer_.request(std::move(needs), std::move(entries),
+                     [this, alive = alive_, marks, count, counted = std::move(counted),
+                      done = std::move(done)](const Result<>& outcome) mutable {
+                       if (counted) counted(outcome.has_value());
+                       if (!*alive) return;
+                       if (!outcome) {
+                         seen_->undo(*marks);
+                         return done(outcome);
+                       }
+                       seen_->durable(*marks);
+                       counters_.passed_on += count;
+                       committer_.copies().wait([alive, done = std::move(done)]() mutable {
+                         if (*alive) done({});
+                       });
+                     });
   return true;
 }
 

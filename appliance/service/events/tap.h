@@ -18,6 +18,7 @@
 #include "codec/event/block.h"
 #include "port/loop.h"
 #include "port/message_sink.h"
+#include "service/events/entry_filters.h"
 #include "service/events/seen_events.h"
 #include "store/commit/committer.h"
 #include "store/spool/segment_log.h"
@@ -57,9 +58,9 @@ class Tap {
   static constexpr size_t kMessageMax = limits::kFrameMax - 64 * 1024;  // with topic and properties
   // returns indexes into routes; thread-safe
   using Match = std::function<std::vector<size_t>(std::string_view topic)>;
-  /// `seen` is needed only for pass_on().
+  /// `seen` is needed only for pass_on(). Without `filters`, the routes take all messages unchanged.
   Tap(NodeId self, std::vector<TapRoute> routes, Match match, port::Loop& loop, commit::Committer& committer,
-      SeenEvents* seen = nullptr);
+      SeenEvents* seen = nullptr, EntryFilters* filters = nullptr);
   ~Tap();
 
   bool matches(std::string_view topic) const { return !match_(topic).empty(); }
@@ -99,6 +100,8 @@ class Tap {
   void continue_far(FarWaits waits);
 
  private:
+  /// Sets the payload that the route stores. Returns false if the route drops the message.
+  bool filter(size_t route, const Slice& payload, event::Block& block, EntryFilters::Dropped& dropped) const;
   void forget_far(const std::string& route, uint64_t sequence, const std::shared_ptr<Waiting>& waiting,
                   const Result<>& why);
   bool is_far(const std::string& route, uint64_t sequence) const;
@@ -112,6 +115,7 @@ class Tap {
   port::Loop& loop_;
   commit::Committer& committer_;
   SeenEvents* seen_;
+  EntryFilters* filters_;
   FarWaits far_;
   std::map<std::string, link::RangeSet> far_done_;  // by route: the records of far_reached()
   size_t writing_ = 0;                              // messages

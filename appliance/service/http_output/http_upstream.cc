@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/coding.h"
+#include "base/counted.h"
 #include "base/log.h"
 #include "codec/lsd/frames.h"
 #include "service/events/retry_delay.h"
@@ -464,6 +465,8 @@ void HttpUpstream::accepted(Post& post, const post::Answer& answer) {
   server.failures_in_row = 0;
   server.not_before = {};
   ++stats_.accepted;
+  stats_.discarded += answer.discarded;
+  if (answer.discarded > 0) server.discarded.emplace(loop_.now(), answer.reason);
   if (!none) {
     ++proofs_;
     rejected_ = refusals_ = 0;
@@ -649,7 +652,11 @@ void HttpUpstream::stop() {
   in_flight_ = 0;
   for (Server& server : servers_) server.probe.reset();
   for (const Delivery& delivery : deliveries_)
-    if (!delivery.reached && !delivery.batch.restored) obsolete_.remove(post_key(options_.name, delivery.batch.number));
+    if (!delivery.reached && !delivery.batch.restored)
+      obsolete_.remove(post_key(options_.name, delivery.batch.number));
+    else
+      delivery.queue.note_sent(delivery.batch);
+  for (const auto& queue : queues_) queue->report_unsent();
   for (const auto& queue : queues_) obsolete_.append(queue->take_obsolete());
   if (obsolete_.empty()) return;
   ending_ = true;
@@ -670,6 +677,14 @@ void HttpUpstream::rearm() {
   for (const Server& server : servers_)
     due = std::min({due, server.probe_at, server.not_before > now ? server.not_before : Instant::max()});
   timer_->start(std::max<Duration>(due - now, 1ms), [this] { pump(); });
+}
+
+void HttpUpstream::add_conditions(const UpstreamStatus& now, Conditions& to) const {
+  UpstreamOutput::add_conditions(now, to);
+  const auto& discarded = std::ranges::max_element(servers_, {}, &Server::discarded)->discarded;
+  if (discarded && loop_.now() - discarded->first < kLongPatience)
+    to.push_back({"upstream_discards", "upstream " + now.name,
+                  counted(stats_.discarded, "event") + " rejected since the start: " + discarded->second});
 }
 
 UpstreamStatus HttpUpstream::status() const {

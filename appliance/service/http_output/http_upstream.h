@@ -78,6 +78,7 @@ struct HttpUpstreamStats {
   uint64_t accepted = 0;
   uint64_t refused = 0;
   uint64_t failed = 0;
+  uint64_t discarded = 0;
 
   using Self = HttpUpstreamStats;
   static constexpr MetricFamily kRequests{"http_upstream_requests_total", "Requests with events to HTTP servers.",
@@ -86,6 +87,8 @@ struct HttpUpstreamStats {
       PH_METRIC(accepted, kRequests, "accepted"),
       PH_METRIC(refused, kRequests, "refused"),
       PH_METRIC(failed, kRequests, "failed"),
+      PH_METRIC(discarded,
+                {"http_upstream_discarded_events_total", "Events that an OTLP server rejected in a partial success."}),
   };
 };
 static_assert(all_declared<HttpUpstreamStats>());
@@ -108,6 +111,7 @@ class HttpUpstream final : public UpstreamOutput {
   bool settling() const override { return ending_; }
   UpstreamStatus status() const override;
   std::vector<MetricValue> metrics() const override { return values_of(stats_); }
+  void add_conditions(const UpstreamStatus& now, Conditions& to) const override;
 
  private:
   struct Delivery;
@@ -120,6 +124,7 @@ class HttpUpstream final : public UpstreamOutput {
     uint64_t failures = 0;
     uint64_t attempts = 0;
     std::string last_error;
+    std::optional<std::pair<Instant, std::string>> discarded;  // the last partial success, with its reason
     Instant probe_at{};
     std::unique_ptr<ServerProbe> probe;
   };

@@ -10,6 +10,7 @@ namespace {
 
 static_assert(static_cast<int>(settings::PostFormat::loki) == static_cast<int>(post::Format::loki));
 static_assert(static_cast<int>(settings::PostFormat::elasticsearch) == static_cast<int>(post::Format::elasticsearch));
+static_assert(static_cast<int>(settings::PostFormat::otlp) == static_cast<int>(post::Format::otlp));
 
 /// Returns the value of the field Authorization. A file is read for each request, so that it can change at any time.
 std::function<Result<std::string>()> authorization(const settings::ServerLogin& login, const ReadSecret& read_secret) {
@@ -41,6 +42,8 @@ Result<HttpUpstreamOptions> http_upstream_options(const settings::Settings& sett
   out.server_name = from.server_name;
   out.body.format = static_cast<post::Format>(from.http.format);
   out.body.site = settings.node.site;
+  out.body.node = settings.node.name;
+  out.body.envelopes = from.envelope;
   for (const std::string& label : from.http.labels) out.body.labels.push_back(settings::name_and_value(label, '='));
   for (const std::string& header : from.http.headers) {
     auto [name, value] = settings::name_and_value(header, ':');
@@ -66,6 +69,7 @@ Result<std::unique_ptr<UpstreamOutput>> open_http_output(const OutputContext& co
   const settings::Upstream& from = context.upstream;
   PH_ASSIGN(HttpUpstreamOptions options, http_upstream_options(context.settings, from, context.read_secret));
   options.tls = context.tls;
+  options.body.self = context.self;
   return std::make_unique<HttpUpstream>(std::move(options), context.loop, context.network, context.store,
                                         context.committer, context.sources);
 }

@@ -51,6 +51,7 @@ void PostQueue::start(std::function<void()> ready) {
   });
   source_.on_closed([this](StreamId stream) {
     used_.erase(stream);
+    unsent_.erase(stream);
     batches_.end_stream(stream);
   });
 }
@@ -67,6 +68,7 @@ bool PostQueue::pull() {
 }
 
 void PostQueue::unpack(const port::Batch& batch) {
+  unsent_.try_emplace(batch.stream, batch.first);
   for_each_block(batch.packed, batch.first, batch.last, [&](uint64_t first, uint64_t last, const Slice& encoded) {
     post::Entry entry{batch.stream, first, last, encoded, {}, {}};
     auto block = event::decode(encoded);
@@ -101,7 +103,18 @@ bool PostQueue::use_streams(const post::Batch& batch) {
   return fresh;
 }
 
+void PostQueue::note_sent(const post::Batch& batch) {
+  for (const auto& [stream, part] : batch.parts)
+    if (const auto known = unsent_.find(stream); known != unsent_.end())
+      known->second = std::max(known->second, part.last);
+}
+
+void PostQueue::report_unsent() {
+  for (const auto& [stream, position] : unsent_) source_.never_sent(stream, position);
+}
+
 void PostQueue::finish(post::Batch& batch) {
+  note_sent(batch);
   batch.finished = true;
   batch.entries = {};
   --taken_;

@@ -2,6 +2,7 @@
 // batches are finished. Event plane's loop.
 #pragma once
 
+#include <map>
 #include <memory>
 #include <set>
 #include <string>
@@ -49,6 +50,10 @@ class PostQueue {
   size_t unsettled() const { return batches_.unsettled(); }
   /// Ends a batch whose events are all accepted or rejected.
   void finish(post::Batch& batch);
+  /// Notes that a server may have the events of a batch. finish() includes this.
+  void note_sent(const post::Batch& batch);
+  /// Reports the events behind such batches to the source, at a stop.
+  void report_unsent();
   /// Returns the removal of store entries that are not needed any more.
   port::WriteBatch take_obsolete() { return std::exchange(obsolete_, {}); }
 
@@ -69,8 +74,9 @@ class PostQueue {
   bool has_more_ = true;
   bool stalled_ = false;  // the source has events, but there was no room at the last pull()
   size_t taken_ = 0;
-  std::set<StreamId> used_;   // streams for which will_use() was called
-  port::WriteBatch settled_;  // removes the entries of settled batches, once the cursor is durable
+  std::set<StreamId> used_;              // streams for which will_use() was called
+  std::map<StreamId, uint64_t> unsent_;  // first position that no server has got in this run
+  port::WriteBatch settled_;             // removes the entries of settled batches, once the cursor is durable
   port::WriteBatch obsolete_;
   bool persisting_ = false;
   bool persist_again_ = false;

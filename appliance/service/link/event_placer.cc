@@ -258,7 +258,7 @@ bool EventPlacer::store(const event::Block& block, const Slice& encoded, link::R
       return false;
     }
     if (!block.gap) {
-      sink_->append(block);
+      sink_->append(block, placed.peer_site);
       placed.need(sink_);
     }
     if (whole) placed.end_here(at);

@@ -7,6 +7,7 @@
 #include "base/json_text.h"
 #include "base/limits.h"
 #include "base/printable.h"
+#include "core/settings/origin.h"
 
 namespace ph::relay {
 namespace {
@@ -89,7 +90,8 @@ Result<> LinkInput::open_server(const InputContext& context, const Parts& parts)
                             .memory = from.memory_max.value,
                             .local_interest = parts.interest,
                             .peers = peers_.get(),
-                            .reports = &parts.reports};
+                            .reports = &parts.reports,
+                            .takes_origin = settings::uses_origin(context.settings)};
   server_ = std::make_unique<LinkServer>(std::move(options), context.loop, context.network, *intake_, staging_.get());
   return {};
 }

@@ -37,6 +37,7 @@ class LinkServer::Session : public port::ConnectionHandler,
                      .incarnation = server_.options_.incarnation,
                      .features = link::features::zstd | link::features::need |
                                  (server_.staging_ ? link::features::strict : 0) |
+                                 (server_.options_.takes_origin ? link::features::origin : 0) |
                                  (server_.options_.reports ? link::features::report : 0) |
                                  (server_.options_.local_interest ? link::features::interest : 0),
                      .wall_time = server_.loop_.wall_now()});

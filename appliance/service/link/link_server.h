@@ -42,6 +42,7 @@ struct LinkServerOptions {
   LocalInterest* local_interest = nullptr;    // null: filters are not sent to peers
   Peers* peers = nullptr;                     // null: without TLS the names of peers are not verified
   link::Reports* reports = nullptr;           // null: senders send none
+  bool takes_origin = false;                  // false: senders remove the origin details of blocks
 };
 
 struct LinkServerStats {

@@ -10,9 +10,10 @@ namespace ph::relay {
 namespace {
 
 /// Returns the events of a block as lines of a file.
-std::string lines_of(const event::Block& block, bool json) {
+std::string lines_of(const event::Block& block, const LsdRequestOptions& options) {
+  if (options.envelope) return envelope::Envelope(block, *options.envelope).lines();
   if (block.kind == event::BlockKind::lines) return std::string(block.payload.view());
-  if (json) return chunk::to_json_line(block);
+  if (options.json) return chunk::to_json_line(block);
   std::vector<Slice> parts;
   chunk::append_raw_line(block, parts);
   std::string line;
@@ -58,10 +59,12 @@ void LsdRequest::add(const port::Batch& batch, const LsdRequestOptions& options,
     }
     if (block->gap) return;
     // Large blocks of an agent are sent as they are; small ones are combined.
-    const bool large = block->kind == event::BlockKind::lines && block->payload.size() >= kRunBytes / 8;
-    std::string gathered = large ? std::string() : lines_of(*block, options.json);
+    const bool large =
+        !options.envelope && block->kind == event::BlockKind::lines && block->payload.size() >= kRunBytes / 8;
+    std::string gathered = large ? std::string() : lines_of(*block, options);
     const ByteView lines = large ? block->payload.view() : ByteView(gathered);
-    if (lsd::event_bytes_max(block->category.size(), lines.size(), block->events) > lsd::kLengthMax - 4) {
+    const size_t before = options.envelope ? bytes() + 2 * run.lines.size() : 0;  // takes() covers no envelopes
+    if (before + lsd::event_bytes_max(block->category.size(), lines.size(), block->events) > lsd::kLengthMax - 4) {
       unsendable.push_back({first, last, block->events, encoded, "longer than a frame of LSD's protocol"});
       return;
     }

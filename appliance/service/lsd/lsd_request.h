@@ -6,10 +6,12 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "codec/lsd/frames.h"
+#include "core/envelope/envelope.h"
 #include "port/event_source.h"
 
 namespace ph::relay {
@@ -17,6 +19,7 @@ namespace ph::relay {
 struct LsdRequestOptions {
   bool gzip = false;  // for events with at least kGzipMin bytes of lines
   bool json = false;  // MQTT messages become JSON objects instead of their payload
+  std::optional<envelope::Here> envelope{};
 };
 
 /// Part of a batch that this protocol can never transmit.

@@ -26,6 +26,7 @@ struct LsdServer::Request {
   std::vector<commit::Participant*> needs;
   IntakeCounters counted;
   IntakeTotals::ByRoute direct;
+  EntryFilters::Dropped dropped;
 
   void need(commit::Participant* p) {
     if (std::find(needs.begin(), needs.end(), p) == needs.end()) needs.push_back(p);
@@ -214,16 +215,23 @@ class LsdServer::Session : public port::ConnectionHandler, public std::enable_sh
   }
 
   void add(ByteView category, std::string payload, Request& request) {
-    event::Block& block = request.blocks.emplace_back();
+    event::Block block;
     block.category = category;
-    block.id = {server_.options_.self, server_.ingress_, server_.position_, server_.position_ + payload.size()};
-    server_.position_ += payload.size();
     block.events = count_newlines(payload);
     block.accepted_at = server_.loop_.wall_now();
     block.payload = Slice(std::move(payload));
-    request.routes.push_back(server_.options_.route_of(block.category));
+    const size_t route = server_.options_.route_of(block.category);
+    if (const EntryFilters* filters = server_.options_.filters) {
+      filters->filter_lines(route, block.payload, block.events, request.dropped);
+      block.node_name = filters->node_name(route);
+    }
+    if (block.events == 0) return;
+    block.id = {server_.options_.self, server_.ingress_, server_.position_, server_.position_ + block.payload.size()};
+    server_.position_ = block.id.last;
+    request.routes.push_back(route);
     request.counted.events += block.events;
     request.counted.bytes += block.payload.size();
+    request.blocks.push_back(std::move(block));
   }
 
   void submit() {
@@ -234,16 +242,19 @@ class LsdServer::Session : public port::ConnectionHandler, public std::enable_sh
       refuse(lsd::kWriteFailed);
       return done();
     }
-    if (request_->blocks.empty()) return written({});
+    if (request_->blocks.empty() && request_->dropped.empty()) return written({});
     server_.place(*request_);
     port::WriteBatch entries;
     server_.totals_.add(request_->counted, request_->direct);
     server_.totals_.put(entries);
-    server_.committer_.request(
-        request_->needs, std::move(entries),
-        [server = &server_, alive = server_.alive_, request = request_](const Result<>& outcome) {
-          if (*alive) server->committed(request, outcome);
-        });
+    EntryFilters* const filters = server_.options_.filters;
+    auto counted = filters ? filters->count(request_->dropped, entries) : nullptr;
+    server_.committer_.request(request_->needs, std::move(entries),
+                               [server = &server_, alive = server_.alive_, request = request_,
+                                counted = std::move(counted)](const Result<>& outcome) {
+                                 if (counted) counted(outcome.has_value());
+                                 if (*alive) server->committed(request, outcome);
+                               });
   }
 
   /// Reads on, if nothing was sent ahead, only to see a client that gives up.

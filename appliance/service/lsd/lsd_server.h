@@ -45,6 +45,7 @@ struct LsdServerOptions {
   std::function<size_t(std::string_view category)> route_of;
   size_t connections_max = limits::kLinkConnectionsMax;
   std::function<bool()> room = [] { return true; };  // space on the disk of the logs: DiskReserve::room()
+  EntryFilters* filters = nullptr;                   // null: there are none
 };
 
 struct LsdServerStats {

@@ -14,6 +14,7 @@ constexpr std::string_view kMarkPrefix = "u/lsd/";
 constexpr char kMarkVersion = 1;
 constexpr std::string_view kReceiver = "lsd";  // entry in a source's list of possible receivers; it cannot be asked
 constexpr Duration kWatchInterval = 1s;
+constexpr size_t kEnvelopeMax = 2048;  // without its payload
 
 }  // namespace
 
@@ -33,7 +34,7 @@ LsdUpstream::LsdUpstream(LsdUpstreamOptions options, port::Loop& loop, port::Net
       watch_timer_(loop.make_timer()) {
   for (port::EventSource* s : sources_) {
     const auto& json = options_.json_routes;
-    forms_.push_back({options_.gzip, std::find(json.begin(), json.end(), s->route()) != json.end()});
+    forms_.push_back({options_.gzip, std::find(json.begin(), json.end(), s->route()) != json.end(), options_.envelope});
   }
   for (size_t a = 0; a < addresses_.size(); ++a)
     for (size_t i = 0; i < options_.connections; ++i) addresses_[a].links.push_back(std::make_unique<Link>(*this, a));
@@ -133,7 +134,7 @@ bool LsdUpstream::pull() {
     for (; tried < sources_.size(); ++tried) {
       size_t i = next_source_++ % sources_.size();
       if (!has_more_[i]) continue;
-      auto batch = sources_[i]->next(kBatchBytes);
+      auto batch = sources_[i]->next(options_.envelope ? kBatchBytes / 4 : kBatchBytes);
       if (!batch) {
         has_more_[i] = false;
         continue;
@@ -301,6 +302,10 @@ void LsdUpstream::add_to(Flight& flight, Stream& stream) {
     size_t size = part.batch.packed.size();
     if (flight.bytes > 0 && flight.bytes + size > kRequestBytes) break;
     if (!flight.request.takes(size)) break;
+    // An envelope can be a hundred times as long as its line.
+    if (options_.envelope && !flight.request.empty() &&
+        flight.request.bytes() + part.batch.events * kEnvelopeMax + LsdRequest::kGrowthMax * size > kRequestBytes)
+      break;
     flight.request.add(part.batch, forms_[stream.source], unsendable);
     for (LsdUnsendable& u : unsendable) {
       part.batch.events -= std::min(part.batch.events, u.events);

@@ -48,6 +48,7 @@ struct LsdUpstreamOptions {
   Duration request_timeout = limits::kRequestTimeout;
   bool gzip = false;
   std::vector<std::string> json_routes;  // routes whose MQTT messages become JSON lines
+  std::optional<envelope::Here> envelope{};
 };
 
 struct LsdUpstreamStats {

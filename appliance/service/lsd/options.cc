@@ -17,7 +17,8 @@ Result<> open_lsd_input(const InputContext& context, Inputs& to) {
                            .routes = context.routes,
                            .route_of = context.route_of,
                            .connections_max = from.connections_max,
-                           .room = context.room};
+                           .room = context.room,
+                           .filters = &context.filters};
   auto server = std::make_unique<LsdServer>(std::move(options), context.loop, context.network, context.store,
                                             context.committer, context.files);
   PH_TRY(server->load());
@@ -35,6 +36,7 @@ Result<std::unique_ptr<UpstreamOutput>> open_lsd_output(const OutputContext& con
   options.connect_timeout = from.connect_timeout;
   options.proxy = proxy_of(from);
   options.request_timeout = from.request_timeout;
+  options.envelope = context.envelopes();
   options.gzip = from.compress == settings::LinkCompress::gzip;
   for (const auto& r : context.settings.routes)
     if (r.format == settings::MessageFormat::json) options.json_routes.push_back(r.name);

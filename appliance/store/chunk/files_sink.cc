@@ -55,7 +55,7 @@ class SinkImpl final : public FilesSink {
   bool displaces(std::string_view name) override { return &categories_.place_of(name) != &categories_.get(name); }
   bool room() override { return !options_.reserve || options_.reserve->room(); }
   std::vector<BlockedCategory> blocked_categories() override;
-  void append(const event::Block& block) override;
+  void append(const event::Block& block, std::string_view peer_site) override;
   std::shared_ptr<void> watch(std::function<void(const event::Block&)> seen) override {
     return watchers_.add(std::move(seen));
   }
@@ -69,6 +69,7 @@ class SinkImpl final : public FilesSink {
 
  private:
   Result<> check_mounted();
+  uint64_t unwritten_bytes() const;
   void queue(Category& c);
   bool succeed(Group& group);
   void fail_group(Group& group, const Error& error);
@@ -163,6 +164,7 @@ std::string_view SinkImpl::block_reason(std::string_view name, Planned planned) 
   const Category* c = categories_.checked(name);
   if (!c) return quota ? sizes_.all_used_up(planned) : std::string_view();
   if (!c->fault.empty()) return {};
+  if (c->options->envelope && unwritten_bytes() >= options_.unwritten_max) return "earlier events wait for the disk";
   return c->block_reason.empty() && quota ? sizes_.used_up(*c, planned) : c->block_reason;
 }
 
@@ -172,12 +174,14 @@ std::vector<BlockedCategory> SinkImpl::blocked_categories() {
   return out;
 }
 
-void SinkImpl::append(const event::Block& block) {
+void SinkImpl::append(const event::Block& block, std::string_view peer_site) {
   if (block.gap || (block.kind == event::BlockKind::lines && block.payload.empty())) return;
   watchers_.run(block);
   Category& c = categories_.place_of(block.category);
   const size_t before = c.lines.size();
-  if (block.kind == event::BlockKind::lines)
+  if (c.options->envelope)
+    c.lines.emplace_back(envelope::Envelope(block, options_.here, block.accepted_at, peer_site).lines());
+  else if (block.kind == event::BlockKind::lines)
     c.lines.push_back(block.payload);
   else if (c.options->format == MessageFormat::raw)
     append_raw_line(block, c.lines);
@@ -191,6 +195,12 @@ void SinkImpl::append(const event::Block& block) {
   pending_events_ += block.events;
   queue(c);
   committer_.touch(*this);
+}
+
+uint64_t SinkImpl::unwritten_bytes() const {
+  uint64_t bytes = pending_bytes_;
+  for (const Group& group : groups_) bytes += group.bytes;
+  return bytes;
 }
 
 void SinkImpl::queue(Category& c) {

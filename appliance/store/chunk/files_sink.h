@@ -27,6 +27,7 @@
 #include "base/result.h"
 #include "base/time.h"
 #include "codec/event/block.h"
+#include "core/envelope/envelope.h"
 #include "core/settings/files.h"
 #include "port/files.h"
 #include "port/keyed_store.h"
@@ -52,6 +53,9 @@ struct FilesSinkOptions : settings::Files {
   size_t sync_each_max = 32;
   commit::DiskReserve* reserve = nullptr;  // of the directory's file system; no lines are written to its reserve
   Consumers* consumers = nullptr;          // null: there are no named ones
+  envelope::Here here{};
+  // An envelope can be much longer than its event. At this size of unwritten lines, categories with envelopes wait.
+  uint64_t unwritten_max = 128UL << 20;
 };
 
 struct FilesSinkStats {
@@ -156,8 +160,8 @@ class FilesSink : public commit::Participant {
   /// Adds the lines of a block to the pending group. The caller then makes a Committer::request that names this sink
   /// and contains its own entries, so that data and cursor or ranges are one commit. If the request fails, no part of
   /// it is kept: append the block again. A gap block writes no line. Requires an empty result of
-  /// refuses(block.category).
-  virtual void append(const event::Block& block) = 0;
+  /// refuses(block.category). `peer_site` is the site of the sender of a block that comes straight from a link.
+  virtual void append(const event::Block& block, std::string_view peer_site = {}) = 0;
   /// Runs `seen` for each block of events that is appended, until the returned handle is destroyed.
   [[nodiscard]] virtual std::shared_ptr<void> watch(std::function<void(const event::Block&)> seen) = 0;
   virtual FilesSinkStats stats() const = 0;

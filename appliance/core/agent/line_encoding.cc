@@ -1,0 +1,45 @@
+#include "core/agent/line_encoding.h"
+
+#include "base/saved_text.h"
+
+namespace ph::agent {
+namespace {
+
+constexpr ByteView kOrderMark = "\xEF\xBB\xBF";
+
+}  // namespace
+
+Encoding encoding_of(ByteView first_bytes, Encoding configured) {
+  if (configured == Encoding::raw) return configured;
+  if (first_bytes.starts_with("\xFF\xFE")) return Encoding::utf16le;
+  if (first_bytes.starts_with("\xFE\xFF")) return Encoding::utf16be;
+  return first_bytes.starts_with(kOrderMark) ? Encoding::utf8 : configured;
+}
+
+size_t line_size(ByteView bytes, uint64_t position, Encoding encoding) {
+  const bool big = encoding == Encoding::utf16be;
+  for (size_t at = bytes.find('\n'); at != ByteView::npos; at = bytes.find('\n', at + 1)) {
+    if (!is_utf16(encoding)) return at + 1;
+    if (((position + at) % 2 == 1) != big) continue;
+    if (big && at > 0 && bytes[at - 1] == '\0') return at + 1;
+    if (!big && at + 1 < bytes.size() && bytes[at + 1] == '\0') return at + 2;
+  }
+  return 0;
+}
+
+void append_decoded(std::string& out, ByteView bytes, uint64_t position, Encoding encoding) {
+  if (!is_utf16(encoding))
+    out.append(bytes);
+  else if (!bytes.empty())
+    append_from_utf16(out, bytes.substr(position % 2), encoding == Encoding::utf16be);
+}
+
+ByteView without_line_marks(ByteView line, Encoding encoding) {
+  if (line.ends_with('\n')) line.remove_suffix(1);
+  if (encoding == Encoding::raw) return line;
+  if (line.ends_with('\r')) line.remove_suffix(1);
+  if (line.starts_with(kOrderMark)) line.remove_prefix(kOrderMark.size());
+  return line;
+}
+
+}  // namespace ph::agent

@@ -1,0 +1,55 @@
+// Filter: drops events and masks parts of them, by the regular expressions of a route. Pure, and safe for all threads.
+//
+// The rules apply in their order, each to the result of the one before. Patterns have the syntax of RE2 and match
+// bytes: in the UTF-8 mode of RE2, `\S+` ends at an invalid byte, and the rest of a secret would stay.
+//
+// A mask replaces each match. If the pattern has a group with the name `secret`, the mask replaces only this group. An
+// unnamed group has no such effect, because `(password|token)=\S+` would hide the name and keep the value.
+#pragma once
+
+#include <cstdint>
+#include <expected>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/bytes.h"
+#include "core/filter/rule.h"
+
+namespace ph::filter {
+
+inline constexpr ByteView kReplacement = "***";
+
+class Filter {
+ public:
+  static constexpr size_t kRulesMax = 64;
+  static constexpr size_t kPatternMax = 1024;
+  static constexpr size_t kReplacementMax = 64;
+  /// If masks have made an event longer by this number of bytes, further replacements are cut to the size of their
+  /// match.
+  static constexpr size_t kGrowthMax = 32UL * 1024;
+
+  /// Returns a message for the operator if a rule is invalid.
+  static std::expected<std::shared_ptr<const Filter>, std::string> make(const std::vector<Rule>& rules);
+  Filter();
+  ~Filter();
+
+  struct Outcome {
+    std::optional<size_t> dropped_by;   // index of the rule
+    std::optional<std::string> masked;  // nullopt: the event is unchanged
+  };
+  /// `event` has no newline at its end.
+  Outcome apply(ByteView event) const { return apply(event, 0, event.size()); }
+  /// Filters the bytes [first, last) of `line`, which are a piece of an oversize line. Masks search all of `line`, so
+  /// they find a secret that lies in two pieces.
+  Outcome apply(ByteView line, size_t first, size_t last) const;
+  /// Filters lines that each end with a newline. Returns the number of dropped ones.
+  uint64_t apply_to_lines(Slice& lines) const;
+
+ private:
+  struct Step;
+  std::vector<std::unique_ptr<Step>> steps_;
+};
+
+}  // namespace ph::filter

@@ -1,0 +1,66 @@
+#include "core/filter/filter.h"
+
+#include <gtest/gtest.h>
+
+namespace ph::filter {
+namespace {
+
+std::shared_ptr<const Filter> made(const std::vector<Rule>& rules) {
+  return Filter::make(rules).value();
+}
+
+std::string masked(const Rule& rule, ByteView event) {
+  return made({rule})->apply(event).masked.value_or("unchanged");
+}
+
+TEST(Filter, rules_apply_in_their_order) {
+  const auto filter = made({{.mask = "cat", .replace = "dog"}, {.keep = "dog|fox"}, {.drop = "^fox$"}});
+  EXPECT_EQ(filter->apply("a cat").masked, "a dog");
+  EXPECT_EQ(filter->apply("a hen").dropped_by, 1U);
+  EXPECT_EQ(filter->apply("fox").dropped_by, 2U);
+  EXPECT_FALSE(filter->apply("a fox").dropped_by || filter->apply("a fox").masked);
+}
+
+TEST(Filter, only_the_group_secret_narrows_a_mask) {
+  EXPECT_EQ(masked({.mask = R"((pw|token)=\S+)"}, "a pw=1 token=22"), "a *** ***");
+  EXPECT_EQ(masked({.mask = R"((pw|token)=(?P<secret>\S+))"}, "a pw=1 token=22"), "a pw=*** token=***");
+  EXPECT_EQ(masked({.mask = R"(a=(?P<secret>\d)|b=\d)"}, "a=1 b=2"), "a=*** ***");
+  EXPECT_EQ(masked({.mask = "x*", .replace = ""}, "axxb"), "ab");
+  EXPECT_EQ(masked({.mask = "x*"}, "ab"), "unchanged");
+}
+
+TEST(Filter, a_mask_covers_bytes_that_are_no_utf8) {
+  EXPECT_EQ(masked({.mask = R"(pw=(?P<secret>\S+))"}, "pw=a\xFFz end"), "pw=*** end");
+}
+
+TEST(Filter, a_secret_in_two_pieces_is_masked_in_both) {
+  const auto filter = made({{.mask = "a", .replace = "long"}, {.mask = R"(pw=(?P<secret>\d+))"}});
+  const ByteView line = "a pw=123456 z";
+  for (size_t cut = 1; cut < line.size(); ++cut) {
+    const std::string first = *filter->apply(line, 0, cut).masked,
+                      second = *filter->apply(line, cut, line.size()).masked;
+    EXPECT_EQ(first + second, cut > 5 && cut < 11 ? "long pw=****** z" : "long pw=*** z") << cut;
+  }
+}
+
+TEST(Filter, masks_lengthen_an_event_by_a_bounded_amount) {
+  const std::string event(100'000, 'x');
+  const std::string out = masked({.mask = "x", .replace = std::string(64, '#')}, event);
+  EXPECT_LE(out.size(), event.size() + Filter::kGrowthMax);
+  EXPECT_FALSE(out.contains('x'));
+}
+
+TEST(Filter, lines_keep_their_order) {
+  Slice lines(std::string("a\n\ndebug\npw\ndebug\nz\n"));
+  EXPECT_EQ(made({{.drop = "debug"}, {.mask = "pw"}})->apply_to_lines(lines), 2U);
+  EXPECT_EQ(lines.view(), "a\n\n***\nz\n");
+}
+
+TEST(Filter, invalid_rules_are_refused) {
+  for (const Rule& rule : {Rule{}, Rule{.keep = "a", .drop = "b"}, Rule{.drop = "("}, Rule{.drop = "a", .replace = "b"},
+                           Rule{.mask = "a", .replace = "b\nc"}})
+    EXPECT_FALSE(Filter::make({rule}));
+}
+
+}  // namespace
+}  // namespace ph::filter

@@ -1,0 +1,27 @@
+// Requests and responses of OTLP logs over HTTP, in protobuf. docs/outputs.md lists the attributes. Pure.
+//
+// A line that the OTLP input has made (core/intake/otlp_logs.h) becomes the record that it was, with its resource and
+// scope. Each other event becomes the body of a record.
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+#include "core/envelope/envelope.h"
+#include "core/http_output/request.h"
+
+namespace ph::post {
+
+/// Returns an ExportLogsServiceRequest.
+std::string otlp_body(const Request& request, const envelope::Here& here);
+
+struct OtlpPartialSuccess {
+  uint64_t rejected = 0;
+  std::string message;
+};
+/// Reads an ExportLogsServiceResponse. A body that is none is a full success.
+OtlpPartialSuccess read_otlp_response(ByteView body);
+/// Returns the message of a google.rpc.Status, or `body` if it is none.
+ByteView otlp_status_message(ByteView body);
+
+}  // namespace ph::post

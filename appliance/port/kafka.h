@@ -1,0 +1,91 @@
+// Kafka: an idempotent producer that waits for all replicas. io/ implements it with librdkafka, whose threads the
+// simulator cannot run. All calls and callbacks are on the event plane's loop.
+//
+// A producer retries temporary errors for ever, without duplicates and in order. Kafka accepts or refuses whole
+// batches, so a refusal names each record of the batch.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/bytes.h"
+#include "base/result.h"
+#include "base/time.h"
+
+namespace ph::port {
+
+struct KafkaOptions {
+  std::vector<std::string> brokers;  // host:port
+  std::string client_id;
+  bool tls = false;
+  std::string ca_file;
+  std::string certificate_file;  // empty: none
+  std::string key_file;
+  std::string mechanism;  // of SASL
+  std::string username;   // empty: no login
+  std::string password;
+  std::string compression = "none";
+  size_t batch_bytes = 1'000'000;
+  Duration request_timeout = 30s;
+  /// If true, the producer ends when a broker refuses a batch, so no later record overtakes the refused ones.
+  bool ends_at_refusal = true;
+};
+
+struct KafkaRecord {
+  const std::string& topic;
+  ByteView key;  // empty: none
+  ByteView value;
+  ByteView id;  // the header posthouse-id
+  WallTime time;
+  void* tag;  // returned in the report
+};
+
+struct KafkaReport {
+  enum class Outcome : uint8_t {
+    stored,
+    interrupted,  // neither the record nor its topic is the reason
+    refused,      // a record of the batch is too large or invalid
+    no_topic,     // the topic does not exist, or takes no records from this producer
+  };
+  void* tag = nullptr;
+  Outcome outcome = Outcome::stored;
+  bool maybe_stored = false;
+  std::string_view reason{};  // static
+};
+
+class KafkaHandler {
+ public:
+  virtual ~KafkaHandler() = default;
+  /// Each record has one report, unless its producer is destroyed before.
+  virtual void on_report(const KafkaReport& report) = 0;
+  /// Runs about each second. `connected`: a broker has accepted the connection and the login.
+  virtual void on_state(bool connected) = 0;
+  /// A connection has failed; the producer tries again.
+  virtual void on_error(std::string text) = 0;
+  /// The producer accepts no more records. Reports may follow.
+  virtual void on_end(std::string reason) = 0;
+};
+
+class KafkaProducer {
+ public:
+  /// Discards the records without a report. Does not block. Must not be called by a callback.
+  virtual ~KafkaProducer() = default;
+  /// Copies the record. Returns its report if it fails at once.
+  virtual std::optional<KafkaReport> produce(const KafkaRecord& record) = 0;
+};
+
+class Kafka {
+ public:
+  virtual ~Kafka() = default;
+  /// `handler` must outlive the producer. Errors: kafka.no_producer.
+  virtual Result<std::unique_ptr<KafkaProducer>> open(const KafkaOptions& options, KafkaHandler& handler) = 0;
+};
+
+namespace kafka_errors {
+inline constexpr ErrorCode no_producer{"kafka.no_producer"};
+}  // namespace kafka_errors
+
+}  // namespace ph::port

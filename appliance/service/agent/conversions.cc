@@ -1,0 +1,157 @@
+#include "service/agent/conversions.h"
+
+#include <algorithm>
+#include <set>
+#include <utility>
+
+#include "base/coding.h"
+#include "core/agent/tree_rule.h"
+#include "service/agent/agent_source.h"
+#include "service/agent/ledger.h"
+
+namespace ph::agent {
+namespace {
+
+void add_pin(Cursor& c, uint64_t until, const Conversion* conversion) {
+  if (until <= c.settled || (!c.pinned.empty() && until <= c.pinned.back().until)) return;
+  if (!c.pinned.empty() && c.pinned.back().conversion == conversion) c.pinned.pop_back();
+  c.pinned.push_back({until, conversion});
+}
+
+}  // namespace
+
+/// Returns null for rules that change no line.
+Result<Conversion*> Conversions::make(LineRules rules) {
+  const uint64_t id = id_of(rules);
+  if (id == 0) return nullptr;
+  if (const auto known = known_.find(id); known != known_.end()) return &known->second;
+  auto filter = filter::Filter::make(rules.filters);
+  if (!filter) return fail("agent.bad_pattern", filter.error());
+  if (rules.filters.empty()) filter->reset();
+  return &(known_[id] = {id, std::move(rules), std::move(*filter)});
+}
+
+const Conversion* Conversions::with_id(uint64_t id) const {
+  const auto known = known_.find(id);
+  return known == known_.end() ? nullptr : &known->second;
+}
+
+Result<> Conversions::load(const std::function<Result<>(const Error&, ByteView key)>& damaged) {
+  for (const RouteOptions& route : parts_.options.routes) PH_TRY(make({.filters = route.filters}));
+  Result<> outcome;
+  std::map<StreamId, ReadingRecord> readings;
+  std::set<uint64_t> used;
+  PH_TRY(parts_.store.scan(kReadingPrefix, [&](ByteView key, ByteView value) {
+    auto record = decode_reading(value);
+    const Generation* const g = key.size() == kReadingPrefix.size() + 8
+                                    ? parts_.table->find(StreamId{load_key(key.data() + kReadingPrefix.size())})
+                                    : nullptr;
+    if (!record) outcome = damaged(record.error(), key);
+    if (!record || !g) {
+      parts_.ledger->remove(std::string(key));
+    } else {
+      used.insert(record->rules);
+      for (const ReadingRecord::Pin& pin : record->pins) used.insert(pin.rules);
+      readings[g->id] = std::move(*record);
+    }
+    return outcome.has_value();
+  }));
+  PH_TRY(outcome);
+  PH_TRY(parts_.store.scan(kRulesPrefix, [&](ByteView key, ByteView value) {
+    auto rules = decode_rules(value);
+    const auto made = rules ? make(std::move(*rules)) : std::unexpected(rules.error());
+    if (!made) outcome = damaged(made.error(), key);
+    if (made && *made && used.contains((*made)->id))
+      (*made)->stored = true;
+    else
+      parts_.ledger->remove(std::string(key));
+    return outcome.has_value();
+  }));
+  PH_TRY(outcome);
+  parts_.table->each([&](Generation& g) {
+    g.has_reading = readings.contains(g.id);
+    restore(g, g.has_reading ? readings[g.id] : ReadingRecord{});
+  });
+  return {};
+}
+
+void Conversions::choose(Generation& g) {
+  LineRules rules;
+  if (g.options) rules = {g.options->encoding, g.options->format};
+  if (const auto index = tree_of(parts_.options.directories, g.shown_path)) {
+    const Tree& tree = parts_.options.directories[*index];
+    rules = {tree.encoding.value_or(rules.encoding), tree.format.value_or(rules.format)};
+  }
+  if (g.route) rules.filters = g.route->filters;
+  const auto made = make(std::move(rules));
+  PH_ASSERT(made.has_value(), "load() has checked the filters of each route");
+  g.conversion = *made;
+}
+
+void Conversions::restore(Generation& g, const ReadingRecord& record) {
+  g.shown_path = !record.path.empty() ? record.path : g.in_hidden() ? parts_.path(g.group, "") : parts_.path(g);
+  choose(g);
+  if (!g.readable() || g.cursors.empty()) return;
+  const bool stopped = parts_.stopped_cleanly;
+  uint64_t size = UINT64_MAX;  // a file under another name is a rotation, which does not grow
+  if (const auto stat = stopped ? std::nullopt : parts_.tree.stat(g.directory, g.name).value_or(std::nullopt))
+    if (identity_of(*stat) == g.identity) size = stat->size;
+  bool pinned = false;
+  for (const auto& c : g.cursors) {
+    for (const ReadingRecord::Pin& pin : record.pins)
+      if (pin.target == c->source->target() && (pin.rules == 0 || with_id(pin.rules)))
+        add_pin(*c, pin.until, with_id(pin.rules));
+    // If the previous rules are damaged, the present ones apply, because unchanged lines could show secrets.
+    const Conversion* const before = record.rules == 0 || with_id(record.rules) ? with_id(record.rules) : g.conversion;
+    if (!c->receivers.empty() && !(stopped && record.complete))
+      add_pin(*c, stopped ? c->read : std::min(c->reserved, size), before);
+    pinned = pinned || !c->pinned.empty();
+  }
+  // A sink that commits a generation writes its reading, but not the rules.
+  const bool rules_stored = g.conversion ? g.conversion->stored && g.conversion->id == record.rules : record.rules == 0;
+  if (pinned || !record.pins.empty() || record.complete || !rules_stored) write(g, false);
+}
+
+void Conversions::begin(Generation& g) {
+  choose(g);
+  if (g.conversion || in_tree(g.directory) || (g.route && !g.route->node_name.empty())) write(g, false);
+}
+
+void Conversions::stop(Generation& g) {
+  if (g.forgetting ||
+      std::ranges::none_of(g.cursors, [](const auto& c) { return c->unsent_from.value_or(c->read) < c->read; }))
+    return;
+  for (const auto& c : g.cursors)
+    if (!c->receivers.empty()) add_pin(*c, std::min(c->unsent_from.value_or(c->read), c->read), g.conversion);
+  write(g, true);
+}
+
+ReadingRecord Conversions::record_of(const Generation& g) {
+  const auto id = [](const Conversion* conversion) { return conversion ? conversion->id : 0; };
+  ReadingRecord record{g.shown_path, id(g.conversion)};
+  for (const auto& c : g.cursors)
+    for (const PinnedConversion& pin : c->pinned)
+      if (pin.until > c->settled) record.pins.push_back({c->source->target(), pin.until, id(pin.conversion)});
+  return record;
+}
+
+void Conversions::write(Generation& g, bool complete) {
+  const auto store_rules = [this](uint64_t id) {
+    if (id != 0 && !std::exchange(known_.at(id).stored, true))
+      parts_.ledger->put(rules_key(id), encode(known_.at(id).rules));
+  };
+  ReadingRecord record = record_of(g);
+  record.complete = complete;
+  store_rules(record.rules);
+  for (const ReadingRecord::Pin& pin : record.pins) store_rules(pin.rules);
+  parts_.ledger->put(reading_key(g.id), encode(record));
+  g.has_reading = true;
+}
+
+PinnedConversion Conversions::at_read(const Cursor& c) {
+  const PinnedConversion present{UINT64_MAX, c.generation->conversion};
+  const auto pin = std::ranges::upper_bound(c.pinned, c.read, {}, &PinnedConversion::until);
+  return pin == c.pinned.end() || (pin + 1 == c.pinned.end() && pin->conversion == present.conversion) ? present : *pin;
+}
+
+}  // namespace ph::agent

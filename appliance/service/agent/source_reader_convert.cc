@@ -1,0 +1,124 @@
+// SourceReader: lines with an encoding, a container format or filters.
+#include <algorithm>
+#include <utility>
+
+#include "codec/event/passed_over.h"
+#include "core/agent/line_encoding.h"
+#include "service/agent/conversions.h"
+#include "service/agent/source_reader.h"
+
+namespace ph::agent {
+namespace {
+
+/// A mask searches this number of bytes on each side of a piece of an oversize line.
+constexpr size_t kMaskContext = kWindowMax;
+
+Result<std::string> bytes_at(port::File& file, uint64_t position, size_t size) {
+  std::string out(size, '\0');
+  PH_ASSIGN(size, file.read_at(position, out.data(), size));
+  out.resize(size);
+  return out;
+}
+
+}  // namespace
+
+Result<SourceReader::Reading> SourceReader::reading_of(const Cursor& c, port::File& file) {
+  Reading out{Conversions::at_read(c)};
+  if (!out.conversion || out.conversion->rules.encoding == Encoding::raw) return out;
+  PH_ASSIGN(const std::string first, bytes_at(file, 0, 3));
+  out.encoding = encoding_of(first, out.conversion->rules.encoding);
+  return out;
+}
+
+SourceReader::Outcome SourceReader::read_converted(Cursor& c, port::File& file, size_t bytes_max,
+                                                   const Reading& reading) {
+  Generation& g = *c.generation;
+  Outcome outcome;
+  SourceBytes source{.position = c.read, .encoding = reading.encoding, .line_max = parts_.options.line_max.value};
+  PackOptions packing{.multiline = g.options ? g.options->multiline.get() : nullptr,
+                      .bytes_max = std::clamp(bytes_max, kReadMin, limits::kBlockBytesMax),
+                      .until = reading.until};
+  if (reading.conversion) {
+    source.format = reading.conversion->rules.format;
+    packing.filter = reading.conversion->filter.get();
+  }
+  const size_t most = std::max(source.line_max + 1, limits::kBlockBytesMax);
+  const size_t back = source.format != LogFormat::lines && c.parts_before ? std::min<uint64_t>(c.read, most) : 0;
+  const auto before = back > 0 ? bytes_at(file, c.read - back, back) : std::string();
+  if (!before) return lost(g, before.error());
+  source.before = *before;
+
+  for (size_t limit = packing.bytes_max;; limit = limit < limits::kBlockBytesMax ? limits::kBlockBytesMax : most) {
+    const auto want = static_cast<size_t>(std::min<uint64_t>(g.size - c.read, limit));
+    if (want == 0) return outcome;
+    auto taken = take(c, file, want, outcome);
+    if (!taken) return lost(g, taken.error());
+    if (!*taken) return outcome;
+    Taken& t = **taken;
+    const bool more = t.size == want && want < g.size - c.read, full = more && limit == most;
+    const Duration waited = parts_.loop.now() - c.split_since.value_or(parts_.loop.now());
+    source.bytes = t.payload();
+    source.ends = g.final_size == c.read + t.size && outcome.stat.size == *g.final_size;
+    source.hurry = full || (!more && waited >= kSplitPatience);
+    const DecodedLines decoded = decode_lines(source);
+    packing.last =
+        decoded.oversize || full || (!more && packing.multiline && !decoded.lines.empty() && tail_is_whole(c, outcome));
+    PackedEvents events = pack_events(decoded, head_of(c, {}), packing);
+    if (events.source_bytes > 0) {
+      parts_.stats.joined_events += events.joined_events;
+      return {.read = Read{.batch = {c.stream, c.read, c.read + events.source_bytes, events.events,
+                                     Slice(std::move(events.packed))},
+                           .window = t.window(c.read, events.source_bytes),
+                           .filtered = std::move(events.filtered),
+                           .parts_before = events.parts_before,
+                           .converted = t.size + back}};
+    }
+    if (events.at_until) {  // no target has had this event as a whole
+      std::ranges::find(c.pinned, reading.until, &PinnedConversion::until)->until = c.read;
+      const auto next = reading_of(c, file);
+      return next ? read_unlocked(c, file, bytes_max, *next) : lost(g, next.error());
+    }
+    if (decoded.oversize) return read_oversize(c, std::move(t), reading);
+    if (more && !full) continue;
+    if (decoded.waits && decoded.lines.empty()) {
+      if (!c.split_since) c.split_since = parts_.loop.now();
+      outcome.again = kSplitPatience - waited;
+    }
+    return outcome;
+  }
+}
+
+/// Makes one event of the first `size` bytes, which are a piece of an oversize line.
+Result<SourceReader::Read> SourceReader::converted_piece(Cursor& c, Taken& t, size_t size, const Reading& reading,
+                                                         event::Block flags) {
+  const auto decoded = [&reading](ByteView bytes, uint64_t position) {
+    std::string out;
+    append_decoded(out, bytes, position, reading.encoding);
+    return out;
+  };
+  std::string text = decoded(t.payload().substr(0, size), c.read);
+  const bool continues = !text.ends_with('\n');
+  text = std::string(without_line_marks(text, reading.encoding));
+  if (const filter::Filter* const filter = reading.conversion->filter.get()) {
+    PH_ASSIGN(port::File* const opened, file(*c.generation));
+    PH_ASSIGN(const std::string behind, bytes_at(*opened, c.read + size, continues ? kMaskContext : 0));
+    const std::string before = decoded(t.with_before(0), c.read - t.before), after = decoded(behind, c.read + size);
+    std::string line = before.substr(before.rfind('\n') + 1);
+    const size_t first = line.size();
+    line.append(text).append(after, 0, after.find('\n'));
+    filter::Filter::Outcome outcome = filter->apply(line, first, first + text.size());
+    if (outcome.dropped_by) {
+      Read dropped = gap(c, c.read + size, {}, event::kPassedOver);
+      dropped.filtered = {{dropped.batch.last, 1}};
+      dropped.converted = size;
+      return dropped;
+    }
+    if (outcome.masked) text = std::move(*outcome.masked);
+  }
+  text.push_back('\n');
+  BlockBuffer buffer(text.size());
+  std::ranges::copy(text, buffer.payload());
+  return block(c, std::move(buffer), size, text.size(), 1, std::move(flags));
+}
+
+}  // namespace ph::agent

@@ -1,0 +1,67 @@
+#include "service/events/entry_filters.h"
+
+#include <utility>
+
+#include "base/coding.h"
+
+namespace ph::relay {
+namespace {
+
+constexpr char kFilterCountVersion = 1;
+
+}  // namespace
+
+Result<std::unique_ptr<EntryFilters>> EntryFilters::open(const settings::Settings& settings, port::KeyedStore& store) {
+  auto out = std::make_unique<EntryFilters>();
+  for (const settings::Route& from : settings.routes) {
+    Route& route = out->routes_->emplace_back();
+    route.key = "c/filter/" + from.name;
+    if (from.origin) route.node_name = settings.node.name;
+    PH_ASSIGN(const auto stored, store.get(route.key));
+    if (stored && stored->starts_with(kFilterCountVersion))
+      route.next = route.durable = Reader(ByteView(*stored).substr(1)).varint();
+    if (from.filters.empty()) continue;
+    auto made = filter::Filter::make(from.filters);
+    if (!made) return fail("filter.invalid", "route " + from.name + ": " + made.error());
+    route.filter = std::move(*made);
+  }
+  return out;
+}
+
+void EntryFilters::filter_lines(size_t route, Slice& lines, uint64_t& events, Dropped& dropped) const {
+  const filter::Filter* const filter = (*routes_)[route].filter.get();
+  const uint64_t count = filter ? filter->apply_to_lines(lines) : 0;
+  if (count == 0) return;
+  events -= count;
+  dropped[route] += count;
+}
+
+bool EntryFilters::filter_message(size_t route, Slice& payload, Dropped& dropped) const {
+  const filter::Filter* const filter = (*routes_)[route].filter.get();
+  if (!filter) return true;
+  filter::Filter::Outcome outcome = filter->apply(payload.view());
+  if (outcome.masked) payload = Slice(std::move(*outcome.masked));
+  if (outcome.dropped_by) ++dropped[route];
+  return !outcome.dropped_by;
+}
+
+std::function<void(bool)> EntryFilters::count(Dropped dropped, port::WriteBatch& entries) {
+  if (dropped.empty()) return [](bool) {};
+  for (const auto& [index, events] : dropped) {
+    Route& route = (*routes_)[index];
+    std::string value(1, kFilterCountVersion);
+    put_varint(value, route.next += events);
+    entries.put(route.key, std::move(value));
+  }
+  return [routes = routes_, dropped = std::move(dropped)](bool durable) {
+    for (const auto& [index, events] : dropped) {
+      Route& route = (*routes)[index];
+      if (durable)
+        route.durable += events;
+      else
+        route.next -= events;
+    }
+  };
+}
+
+}  // namespace ph::relay

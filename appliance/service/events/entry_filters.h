@@ -1,0 +1,53 @@
+// EntryFilters: applies the filters of the routes to events that enter this node from the network, before they are
+// stored, and counts the dropped ones. It belongs to one version of the routes. Event plane's loop. The agent filters
+// the lines of source files when it reads them (service/agent/conversions.h).
+//
+// Store: c/filter/<route>: u8 version 1, varint number of dropped events. It is written in the commit that
+// acknowledges the events.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "base/result.h"
+#include "core/filter/filter.h"
+#include "core/settings/settings.h"
+#include "port/keyed_store.h"
+
+namespace ph::relay {
+
+class EntryFilters {
+ public:
+  using Dropped = std::map<size_t, uint64_t>;  // events, by the index of their route
+
+  /// Errors: of the store, filter.invalid.
+  static Result<std::unique_ptr<EntryFilters>> open(const settings::Settings& settings, port::KeyedStore& store);
+
+  /// Filters whole lines, and reduces `events` by the dropped ones.
+  void filter_lines(size_t route, Slice& lines, uint64_t& events, Dropped& dropped) const;
+  /// Masks the payload of a message. Returns false if the message is dropped.
+  bool filter_message(size_t route, Slice& payload, Dropped& dropped) const;
+  /// Adds the new totals to the entries of a commit. Call the result with the success of that commit; the call may
+  /// come after the end of this object.
+  [[nodiscard]] std::function<void(bool durable)> count(Dropped dropped, port::WriteBatch& entries);
+
+  /// Returns the durable number of events that the filters of a route have dropped, also with earlier settings.
+  uint64_t dropped(size_t route) const { return (*routes_)[route].durable; }
+  /// Returns the name of this node if the events of the route carry it; otherwise an empty text.
+  const std::string& node_name(size_t route) const { return (*routes_)[route].node_name; }
+
+ private:
+  struct Route {
+    std::string key;
+    std::string node_name;
+    std::shared_ptr<const filter::Filter> filter;  // null: the route has none
+    uint64_t durable = 0;
+    uint64_t next = 0;  // with the commits that have not ended
+  };
+  std::shared_ptr<std::vector<Route>> routes_ = std::make_shared<std::vector<Route>>();
+};
+
+}  // namespace ph::relay

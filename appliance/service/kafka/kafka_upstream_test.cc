@@ -1,0 +1,273 @@
+// KafkaUpstream with a model of the producer. tests/integration/test_kafka.py runs the real one.
+#include "service/kafka/kafka_upstream.h"
+
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <set>
+
+#include "support/line_source.h"
+#include "support/manual_loop.h"
+#include "support/memory_store.h"
+
+namespace ph::relay {
+namespace {
+
+using Outcome = port::KafkaReport::Outcome;
+using Values = std::vector<std::string>;
+
+/// A cluster with one partition for each topic. It refuses each batch that has a record with "bad". The rules for the
+/// end of a producer are those of enable.gapless.guarantee in CONFIGURATION.md of librdkafka.
+class KafkaModel : public port::Kafka {
+ public:
+  Result<std::unique_ptr<port::KafkaProducer>> open(const port::KafkaOptions& options,
+                                                    port::KafkaHandler& handler) override {
+    handler_ = &handler;
+    ends_ = options.ends_at_refusal;
+    ended_ = false;
+    return std::make_unique<Producer>(*this);
+  }
+
+  /// Answers one batch of each topic.
+  void step() {
+    if (!handler_) return;
+    handler_->on_state(up);
+    for (auto& [topic, queue] : queues_) {
+      if (!up || queue.empty()) continue;
+      const auto end = queue.begin() + std::min(batch_max, std::ssize(queue));
+      const std::vector<Record> batch(queue.begin(), end);
+      const bool bad =
+          refuses_all || std::ranges::any_of(batch, [](const Record& r) { return r.value.contains("bad"); });
+      const Outcome outcome = ended_                    ? Outcome::interrupted
+                              : missing.contains(topic) ? Outcome::no_topic
+                              : bad                     ? Outcome::refused
+                                                        : Outcome::stored;
+      if (silent) continue;
+      queue.erase(queue.begin(), end);
+      for (const Record& record : batch) {
+        if (outcome == Outcome::stored) stored[topic].push_back(record.value);
+        handler_->on_report({record.tag, outcome, false, "the reason"});
+      }
+      if (outcome == Outcome::refused && ends_) end_producer();
+    }
+  }
+  void end_producer() {
+    if (handler_ && !std::exchange(ended_, true)) handler_->on_end("fatal");
+  }
+
+  std::map<std::string, Values> stored;
+  std::set<std::string> missing;
+  ptrdiff_t batch_max = 5000;
+  bool up = true, silent = false, refuses_all = false;
+
+ private:
+  struct Record {
+    std::string value;
+    void* tag;
+  };
+  struct Producer : port::KafkaProducer {
+    explicit Producer(KafkaModel& of) : model(of) {}
+    ~Producer() override {
+      model.queues_.clear();
+      model.handler_ = nullptr;
+    }
+    std::optional<port::KafkaReport> produce(const port::KafkaRecord& record) override {
+      model.queues_[record.topic].push_back({std::string(record.value), record.tag});
+      return std::nullopt;
+    }
+    KafkaModel& model;
+  };
+  std::map<std::string, std::vector<Record>> queues_;
+  port::KafkaHandler* handler_ = nullptr;
+  bool ends_ = false, ended_ = false;
+};
+
+struct KafkaUpstreamTest : testing::Test {
+  test::ManualLoop loop;
+  test::ManualDisk disk{loop};
+  test::MemoryStore store;
+  commit::Committer committer{loop, disk, store};
+  test::LineSource source;
+  KafkaModel kafka;
+  KafkaUpstreamOptions options{.name = "k"};
+  std::unique_ptr<KafkaUpstream> upstream;
+
+  void start() {
+    upstream.reset();
+    upstream = std::make_unique<KafkaUpstream>(options, loop, kafka, store, committer,
+                                               std::vector<port::EventSource*>{&source});
+    upstream->start();
+  }
+  void run(Duration time, Duration round_trip = 20ms) {
+    for (; time > Duration::zero(); time -= round_trip) {
+      loop.advance(round_trip);
+      kafka.step();
+    }
+  }
+  /// Adds numbered lines as one block. Returns the good ones.
+  Values add(const std::string& category, int first, int count, const std::function<bool(int)>& bad = nullptr) {
+    Values good;
+    std::string lines;
+    for (int n = first; n < first + count; ++n) {
+      const std::string line = (bad && bad(n) ? "bad " : "good ") + std::to_string(n);
+      if (line.starts_with("good")) good.push_back(line);
+      lines += (lines.empty() ? "" : "\n") + line;
+    }
+    source.add(1, category, lines);
+    return good;
+  }
+  uint64_t dead() const {
+    uint64_t sum = 0;
+    for (const auto& letter : source.letters) sum += count_newlines(letter.payload);
+    return sum;
+  }
+  std::string pause_reason() const { return upstream->status().receivers.at(0).pause_reason; }
+};
+
+TEST_F(KafkaUpstreamTest, a_cursor_moves_only_with_reports) {
+  const Values good = add("a", 0, 3);
+  kafka.silent = true;
+  start();
+  run(31s);
+  EXPECT_TRUE(source.settled_at.empty());
+  EXPECT_TRUE(pause_reason().contains("no delivery report"));
+  kafka.silent = false;
+  run(1s);
+  EXPECT_EQ(kafka.stored["a"], good);
+  EXPECT_EQ(source.delivered, 3U);
+  EXPECT_EQ(source.far_at[1], 21U);
+  EXPECT_EQ(pause_reason(), "");
+}
+
+TEST_F(KafkaUpstreamTest, no_event_is_sent_before_its_mark_is_on_disk) {
+  add("a", 0, 3);
+  disk.hold();
+  start();
+  run(2s);
+  EXPECT_TRUE(kafka.stored.empty());
+  disk.release();
+  run(1s);
+  EXPECT_EQ(kafka.stored["a"].size(), 3U);
+}
+
+TEST_F(KafkaUpstreamTest, a_restart_counts_exactly_the_events_that_were_in_flight) {
+  add("a", 0, 3);
+  kafka.silent = true;
+  start();
+  run(1s);
+  upstream.reset();
+  kafka.silent = false;
+  source.open = {{.stream = StreamId{1}}};
+  source.begin_at(1, 0);
+  add("a", 0, 8);
+  start();
+  run(1s);
+  EXPECT_EQ(source.maybe_duplicate, 3U);
+  EXPECT_EQ(source.delivered, 8U);
+}
+
+TEST_F(KafkaUpstreamTest, a_bad_event_costs_only_itself_and_the_others_keep_their_order) {
+  kafka.batch_max = 64;
+  const Values good = add("a", 0, 200, [](int n) { return n % 10 == 3; });
+  start();
+  run(30s);
+  EXPECT_EQ(dead(), 20U);
+  EXPECT_EQ(source.delivered, 180U);
+  EXPECT_EQ(kafka.stored["a"], good);
+}
+
+TEST_F(KafkaUpstreamTest, a_topic_that_refuses_everything_keeps_its_backlog) {
+  kafka.refuses_all = true;
+  add("a", 0, 500);
+  start();
+  run(5min, 200ms);
+  EXPECT_EQ(dead(), TopicLane::kRefusalsMax);
+  EXPECT_EQ(pause_reason(), "topic a: the reason");
+  kafka.refuses_all = false;
+  run(5s);
+  EXPECT_EQ(source.delivered, 500 - TopicLane::kRefusalsMax);
+}
+
+TEST_F(KafkaUpstreamTest, good_events_pass_a_long_run_of_bad_ones) {
+  add("a", 0, 1100, [](int n) { return n < 1000; });
+  const Values other = add("b", 0, 5);
+  start();
+  run(1s, 3ms);
+  EXPECT_EQ(kafka.stored["b"], other);
+  run(10s, 3ms);
+  EXPECT_EQ(dead(), 1000U);
+  EXPECT_EQ(source.delivered, 105U);
+}
+
+TEST_F(KafkaUpstreamTest, a_missing_topic_makes_dead_letters_only_while_another_one_works) {
+  kafka.missing = {"a"};
+  add("a", 0, 100);
+  start();
+  run(5min, 200ms);
+  EXPECT_EQ(dead(), 0U);
+  const Values good = add("b", 0, 5);
+  run(1s);
+  EXPECT_EQ(kafka.stored["b"], good);
+  run(11s);
+  EXPECT_EQ(dead(), 100U);
+  EXPECT_EQ(source.letters.size(), 1U);
+  EXPECT_EQ(source.delivered, 5U);
+}
+
+TEST_F(KafkaUpstreamTest, an_event_above_the_maximum_is_never_sent) {
+  options.producer.batch_bytes = 1024;
+  source.add(1, "a", "one\n" + std::string(1000, 'x') + "\ntwo");
+  start();
+  run(1s);
+  EXPECT_EQ(kafka.stored["a"], (Values{"one", "two"}));
+  EXPECT_EQ(dead(), 1U);
+  EXPECT_EQ(source.delivered, 2U);
+}
+
+TEST_F(KafkaUpstreamTest, the_number_of_topics_in_use_has_a_limit) {
+  options.topics_max = 10;
+  for (int n = 0; n < 200; ++n) add("c" + std::to_string(n), n, 1);
+  start();
+  run(10s);
+  EXPECT_EQ(source.delivered, 200U);
+  EXPECT_EQ(source.maybe_duplicate, 0U);
+  EXPECT_LT(upstream->metrics().back().value, 10U + 16);
+}
+
+TEST_F(KafkaUpstreamTest, seeded_faults_lose_no_event_and_change_no_order) {
+  Random random(7);
+  std::map<std::string, Values> expected;
+  uint64_t all = 0;
+  start();
+  for (int round = 0; round < 300; ++round) {
+    const std::string topic = "t" + std::to_string(random.next() % 3);
+    const int count = 1 + static_cast<int>(random.next() % 40);
+    for (std::string& line : add(topic, static_cast<int>(all), count, [&](int) { return random.next() % 50 == 0; }))
+      expected[topic].push_back(std::move(line));
+    all += count;
+    kafka.up = random.next() % 5 != 0;
+    kafka.silent = random.next() % 5 == 0;
+    if (random.next() % 20 == 0) kafka.end_producer();
+    run(random.next() % 30 == 0 ? 70s : 1s, 100ms);
+  }
+  kafka.up = true;
+  kafka.silent = false;
+  run(2min, 50ms);
+  EXPECT_EQ(kafka.stored, expected);
+  EXPECT_EQ(source.delivered + dead(), all);
+}
+
+TEST(KafkaTopicName, different_categories_get_different_names) {
+  EXPECT_EQ(kafka_topic_name("app.v2/x-1_"), "app.v2.x-1_");
+  const std::set<std::string> names = {kafka_topic_name("заказы"),
+                                       kafka_topic_name("оплаты"),
+                                       kafka_topic_name("a b"),
+                                       kafka_topic_name("a_b"),
+                                       kafka_topic_name(std::string(300, 'a')),
+                                       kafka_topic_name(std::string(301, 'a'))};
+  EXPECT_EQ(names.size(), 6U);
+  for (const std::string& name : names) EXPECT_EQ(kafka_topic_name(name), name);
+}
+
+}  // namespace
+}  // namespace ph::relay

@@ -1,0 +1,54 @@
+#include "service/kafka/options.h"
+
+#include <utility>
+
+#include "core/settings/server_url.h"
+#include "service/kafka/kafka_upstream.h"
+
+namespace ph::relay {
+namespace {
+
+Result<port::KafkaOptions> producer_options(const settings::Upstream& from, const settings::Node& node) {
+  port::KafkaOptions out;
+  for (const settings::Address& address : from.addresses) {
+    const auto url = settings::parse_server_url(address.address, {"kafka", "kafkas"});
+    if (!url) return fail(port::net_errors::bad_address, url.error());
+    out.brokers.push_back(url->address);
+  }
+  out.client_id = "posthouse-" + node.name;
+  out.tls = from.tls.value_or(false);
+  out.ca_file = from.login.ca;
+  out.certificate_file = from.login.cert;
+  out.key_file = from.login.key;
+  using enum settings::Sasl;
+  out.mechanism = from.kafka.sasl == plain           ? "PLAIN"
+                  : from.kafka.sasl == scram_sha_256 ? "SCRAM-SHA-256"
+                                                     : "SCRAM-SHA-512";
+  out.username = from.login.username;
+  if (from.compress == settings::LinkCompress::gzip) out.compression = "gzip";
+  if (from.compress == settings::LinkCompress::zstd) out.compression = "zstd";
+  out.batch_bytes = from.kafka.message_max.value;
+  out.request_timeout = from.request_timeout;
+  return out;
+}
+
+}  // namespace
+
+Result<std::unique_ptr<UpstreamOutput>> open_kafka_output(const OutputContext& context) {
+  const settings::Upstream& from = context.upstream;
+  if (!context.kafka) return fail(port::kafka_errors::no_producer, "this process has no client for Kafka");
+  KafkaUpstreamOptions options;
+  options.name = from.name;
+  PH_ASSIGN(options.producer, producer_options(from, context.settings.node));
+  options.password = [secret = from.login.password, read = context.read_secret]() -> Result<std::string> {
+    return secret.file.empty() ? secret.text : read(secret.file);
+  };
+  options.records = {from.kafka.topic, from.kafka.partition_key, context.here(), from.envelope};
+  for (const settings::Route& route : context.settings.routes)
+    if (route.format == settings::MessageFormat::json) options.records.json_routes.push_back(route.name);
+  options.window_bytes = from.window_max.value;
+  return std::make_unique<KafkaUpstream>(std::move(options), context.loop, *context.kafka, context.store,
+                                         context.committer, context.sources);
+}
+
+}  // namespace ph::relay

@@ -1,0 +1,70 @@
+#include "service/kafka/record_writer.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cctype>
+
+#include "base/hash.h"
+#include "store/chunk/message_line.h"
+
+namespace ph::relay {
+
+std::string kafka_topic_name(std::string_view text) {
+  constexpr size_t kNameMax = 249, kSuffix = 9;
+  std::string out(text);
+  std::ranges::replace(out, '/', '.');
+  const auto illegal = [](unsigned char c) { return std::isalnum(c) == 0 && c != '.' && c != '_' && c != '-'; };
+  if (out.size() <= kNameMax && std::ranges::none_of(out, illegal) && out != "." && out != "..") return out;
+  std::ranges::replace_if(out, illegal, '_');
+  return fmt::format("{}_{:08x}", out.substr(0, kNameMax - kSuffix), mix_bits(fnv1a(text)) >> 32);
+}
+
+std::string RecordWriter::fill(const std::string& text, const event::Block& block) const {
+  const std::pair<std::string_view, std::string_view> words[] = {
+      {"{category}", block.category},
+      {"{topic}", block.topic.empty() ? block.category : block.topic},
+      {"{origin}", envelope::site_of(block, options_.here.site)},
+      {"{site}", options_.here.site},
+      {"{node}", options_.here.node}};
+  std::string out;
+  for (std::string_view rest = text; !rest.empty();) {
+    const auto* const word = std::ranges::find_if(words, [rest](const auto& w) { return rest.starts_with(w.first); });
+    const bool known = word != std::end(words);
+    out.append(known ? word->second : rest.substr(0, 1));
+    rest.remove_prefix(known ? word->first.size() : 1);
+  }
+  return out;
+}
+
+std::string RecordWriter::topic_of(const event::Block& block) const {
+  return kafka_topic_name(fill(options_.topic, block));
+}
+
+port::KafkaRecord RecordWriter::record_of(KafkaEvent& event) {
+  const KafkaBatch::Part& part = event.batch->parts[event.block];
+  const event::Block& block = part.block;
+  if (part_ != &part) {
+    part_ = &part;
+    key_ = fill(options_.key, block);
+    id_.clear();
+    envelope::append_id(id_, block, 0);
+    id_prefix_ = id_.rfind('-') + 1;
+    if (options_.envelopes) envelope_.emplace(block, options_.here);
+  }
+  id_.resize(id_prefix_);
+  id_.append(fmt::format("{:x}", block.id.first + event.offset));
+  const bool line = block.kind == event::BlockKind::lines;
+  ByteView value = block.payload.view().substr(event.offset, event.size - (line ? 1 : 0));
+  if (options_.envelopes) {
+    value_.clear();
+    envelope_->append(value_, event.offset);
+    value = value_;
+  } else if (!line && std::ranges::count(options_.json_routes, event.batch->queue->source().route()) > 0) {
+    value_ = chunk::to_json_line(block);
+    value = ByteView(value_).substr(0, value_.size() - 1);
+  }
+  return {event.lane->topic(), key_, value, id_, block.accepted_at, &event};
+}
+
+}  // namespace ph::relay

@@ -1,0 +1,133 @@
+"""[[route.filter]] (docs/origin.md) at each place where events enter."""
+import json
+import subprocess
+
+import pytest
+
+from appending import append, audited, text_of, wait_lines, wait_total
+from http_hook import Hook
+from net import QUICK_AGENT
+from senders import input_node, post, reload
+from waiting import wait_until
+
+FILTERS = [{"drop": "DEBUG"}, {"mask": r"pw=(?P<secret>\S+)"}]
+
+
+def routes(*targets, **keys):
+    return [{"name": "all", "to": list(targets), "filter": FILTERS, **keys}]
+
+
+def bytes_below(folder):
+    return b"".join(path.read_bytes() for path in folder.rglob("*") if path.is_file())
+
+
+def test_lines_of_files_are_filtered_and_counted_through_crashes(net, rng):
+    far = net.receiver()
+    relay = net.relay("relay", [far])
+    edge = net.edge("edge", [relay], agent=QUICK_AGENT, routes=routes("next"))
+    net.start()
+    lines = [rng.choice([f"DEBUG {n}", f"in {n} pw=hunter{n} ok", f"plain {n}"]) for n in range(60_000)]
+    for part in range(6):
+        append(edge.source_dir / "app" / f"{part}.log", text_of(lines[part * 10_000:][:10_000]))
+        (edge, relay)[part % 2].kill()
+        (edge, relay)[part % 2].start()
+    kept = [line.split("hunter")[0] + "*** ok" if "pw" in line else line for line in lines if "DEBUG" not in line]
+    wait_total(edge, "in", len(lines))
+    assert sorted(wait_lines(far, "app", len(kept))) == sorted(kept)
+    assert f"filters have dropped {len(lines) - len(kept)} events" in audited(edge)
+    wait_until(lambda: not [path for path in edge.source_dir.rglob("*") if path.is_file() and path.stat().st_size])
+    assert far.status()["gaps"] == relay.status()["gaps"] == []
+
+
+def test_a_secret_at_the_cut_of_an_oversize_line_is_masked(net):
+    node = net.node("gw", agent={"line_max": "1KiB"}, receiver={"link": None}, routes=routes("files")).start()
+    append(node.source_dir / "a.log", "x" * 1015 + " pw=0123456789 " + "y" * 20 + "\nend\n")
+    assert wait_lines(node, "a", 3) == ["x" * 1015 + " pw=***", "*** " + "y" * 20, "end"]
+
+
+def test_an_input_stores_no_secret_and_keeps_its_count(net):
+    node = input_node(net, "http", routes=routes("files", "away"), tables={"upstreams": {"away": [f"127.0.0.1:{net.ports.take()}"]}}).start()
+    assert post(node, "/events/a", "DEBUG\nkept pw=hunter2\nDEBUG\n").status == post(node, "/events/a", "DEBUG\n").status == 200
+    node.kill()
+    node.start()
+    assert wait_lines(node, "a", 1) == ["kept pw=***"] and b"hunter2" not in bytes_below(node.data)
+    assert [(row["in"], row["dropped_filter"]) for row in node.status()["routes"]] == [(4, 3), (4, 3)]
+    audited(node)
+
+
+def test_the_lsd_input_is_filtered(net):
+    address = f"127.0.0.1:{net.ports.take()}"
+    far = net.node("far", receiver={"link": None, "lsd": address}, routes=routes("files"))
+    edge = net.node("edge", agent={}, upstreams={"lsd": {"protocol": "lsd", "addresses": [address]}}, routes=[{"name": "all", "to": ["lsd"]}])
+    net.start()
+    append(edge.source_dir / "a.log", "DEBUG\n")
+    wait_total(edge, "delivered", 1)
+    append(edge.source_dir / "a.log", "pw=1\n")
+    assert wait_lines(far, "a", 1) == ["pw=***"] and far.total("dropped") == 1
+
+
+def test_each_route_filters_its_own_copy_of_a_message(net):
+    node = net.node("gw", listener=True, receiver={"link": None}, routes=[
+        {"name": "safe", "topics": ["#"], "to": ["files"], "filter": FILTERS}, {"name": "raw", "topics": ["#"], "to": ["files"]}]).start()
+    subprocess.run(["mosquitto_pub", "-p", str(node.mqtt_port), "-q", "1", "-t", "t", "-l"], input=b"DEBUG\npw=1\n", check=True)
+    assert wait_lines(node, "safe", 1) == ["pw=***"] and wait_lines(node, "raw", 2) == ["DEBUG", "pw=1"]
+    assert node.route("safe")["dropped_filter"] == 1
+    audited(node)
+
+
+@pytest.mark.parametrize("crash", [False, True])
+def test_new_filters_change_no_batch_that_may_have_been_sent(net, crash):
+    answers = [(504, b"")]
+    hook = Hook(lambda request: answers[0])
+    edge = net.node("edge", agent={}, routes=routes("log"),
+                    upstreams={"log": {"protocol": "http", "addresses": [hook.url()], "batch_interval": "10ms"}})
+    append(edge.source_dir / "a.log", "DEBUG 1\nINFO pw=1\nlast 1\n")
+    edge.start()
+    wait_until(lambda: hook.requests)
+    for rule in ({"drop": "last"}, {"drop": "INFO"}):
+        edge.tables["route"][0]["filter"] = [rule]
+        if crash:
+            edge.kill()
+            edge.write_config()
+            edge.start()
+        else:
+            assert reload(edge) is None
+    answers[0] = (200, b"")
+    wait_total(edge, "delivered", 2)
+    assert len({(request.headers["Idempotency-Key"], request.body) for request in hook.requests}) == 1
+    append(edge.source_dir / "a.log", "DEBUG 2\nINFO pw=2\n")
+    wait_total(edge, "delivered", 3)
+    assert [hook.requests[0].body, hook.requests[-1].body] == [b"INFO pw=***\nlast 1\n", b"DEBUG 2\n"] and edge.total("dropped") == 2
+    hook.stop()
+
+
+@pytest.mark.parametrize("protocol", ["link", "http"])
+def test_a_new_mask_covers_the_backlog_of_an_outage(net, protocol):
+    far = net.receiver() if protocol == "link" else input_node(net, "http")
+    address = far.link if protocol == "link" else f"http://{far.tables['input'][0]['bind']}/events/a"
+    edge = net.node("edge", agent={}, routes=[{"name": "all", "to": ["next"]}], upstreams={"next": {"protocol": protocol, "addresses": [address]}})
+    net.start()
+    append(edge.source_dir / "a.log", "pw=early\n")
+    wait_total(edge, "delivered", 1)
+    far.stop()
+    append(edge.source_dir / "a.log", "pw=late\n")
+    wait_until(lambda: edge.status()["upstreams"][0]["receivers"][0]["state"] == "unreachable" and edge.waiting())
+    edge.tables["route"] = routes("next")
+    assert reload(edge) is None
+    far.start()
+    assert wait_lines(far, "a", 2) == ["pw=early", "pw=***"]
+
+
+def test_route_explain_tries_a_line(net):
+    node = net.node("gw", agent={}, receiver={"link": None}, routes=routes("files"))
+
+    def explain(line, *more):
+        return node.command("route", "explain", "app", "--line", line, "-c", str(node.config_path), *more).stdout
+    assert "line: masked: a pw=***" in explain("a pw=1") and "dropped by filter 1" in explain("DEBUG") and "unchanged" in explain("")
+    assert json.loads(explain("pw=1", "--json"))["routes"][0]["line"] == "pw=***"
+
+
+def test_a_filter_without_an_effect_is_refused(net):
+    node = net.receiver(routes=routes("files"))
+    done = node.command("config", "check", str(node.config_path))
+    assert done.returncode != 0 and "would have no effect" in done.stdout + done.stderr

@@ -1,0 +1,168 @@
+"""[[agent.directory]], container formats and encodings (docs/log-trees.md)."""
+import json
+import os
+import shutil
+
+import pytest
+
+from appending import alarms, append, audited, wait_lines, wait_total
+from senders import reload
+from waiting import wait_until
+
+TIME = "2026-12-27T07:36:59.123456789Z"
+
+
+@pytest.fixture
+def logs(tmp_path):
+    (tmp_path / "logs").mkdir()
+    return tmp_path / "logs"
+
+
+def reader(net, *directories, **agent):
+    return net.node("gw", agent={"dir": None, "mode": None, "directory": list(directories), **agent}, receiver={"link": None},
+                    routes=[{"name": "all", "to": ["files"]}])
+
+
+def wait_skipped(node, expected):
+    """`expected` has a part of the reason of each skipped file, by its path."""
+    def skipped():
+        return {row["path"]: row["reason"] for row in node.status()["skipped_files"]}
+    wait_until(lambda: set(skipped()) == set(map(str, expected)), 20, skipped)
+    assert all(part in skipped()[str(path)] for path, part in expected.items()), skipped()
+
+
+def cri(*records):
+    return "".join(f"{TIME} {record}\n" for record in records)
+
+
+def docker(*records):
+    return "".join(json.dumps({"log": text, "stream": stream, "time": TIME}) + "\n" for stream, text in records)
+
+
+def test_each_file_of_several_trees_has_its_own_category(net, logs):
+    names = {"nginx/access.log": "nginx_access", "nginx/error.log": "nginx_error", "apache/access.log": "apache_access",
+             "apache/a/b/c/журнал.log": "apache_a_b_c_журнал"}
+    for name in list(names)[:3]:
+        append(logs / name, f"{name}\n")
+    node = reader(net, {"dir": logs / "nginx"}, {"dir": logs / "apache"}).start()
+    append(logs / "apache/a/b/c/журнал.log", "apache/a/b/c/журнал.log\n")
+    assert [wait_lines(node, category, 1, 10) for category in names.values()] == [[name] for name in names]
+    node.kill()
+    append(logs / "nginx/access.log", "late\n")
+    (logs / "nginx/access.log").rename(logs / "nginx/access.log.1")
+    append(logs / "nginx/access.log", "new\n")
+    assert wait_lines(node.start(), "nginx_access", 3) == ["nginx/access.log", "late", "new"]
+    assert len([path for path in logs.rglob("*") if path.is_file()]) == 5 and not (logs / "nginx/.posthouse").exists()
+    explained = node.command("route", "explain", str(logs / "nginx/error.log.2"), "-c", str(node.config_path))
+    assert "category nginx_error" in explained.stdout
+
+
+def test_a_copy_by_logrotate_is_not_read_twice(net, logs):
+    node = reader(net, {"dir": logs, "category": "{1}"}).start()
+    append(logs / "a/x.log", "one\n")
+    wait_total(node, "delivered", 1)
+    node.stop()
+    append(logs / "a/x.log", "two\n")
+    shutil.copy(logs / "a/x.log", logs / "a/x.log.1")
+    (logs / "a/x.log").write_text("3\n")
+    assert sorted(wait_lines(node.start(), "a", 3)) == ["3", "one", "two"]
+
+
+def test_links_of_the_kubelet_select_files_and_follow_their_rotations(net, logs):
+    target = logs / "pods/shop_cart_1f/app/0.log"
+    append(target, cri("stdout F one"))
+    append(logs / "pods/other/app/0.log", cri("stdout F not linked"))
+    (logs / "containers").mkdir()
+    node = reader(net, {"dir": logs / "containers", "links_into": [logs / "pods"], "format": "cri",
+                        "path_regex": "^([^_]+)_([^_]+)_", "category": "{2}.{1}"}).start()
+    (logs / "containers/cart_shop_app-9a.log").symlink_to("../pods/shop_cart_1f/app/0.log")
+    wait_lines(node, "shop.cart", 1, 10)
+    append(target, cri("stdout F two"))
+    wait_lines(node, "shop.cart", 2, 10)  # less than the interval of scans
+    node.kill()
+    append(target, cri("stdout F three"))
+    target.rename(target.with_name("0.log.20261227-073659"))
+    append(target, cri("stdout F four"))
+    assert wait_lines(node.start(), "shop.cart", 4) == ["one", "two", "three", "four"]
+    assert node.total("in") == 4 and node.status()["skipped_files"] == []
+
+
+def test_each_file_that_is_not_read_has_a_reason(net, logs, tmp_path):
+    for name in ("wtmp", "a.log.2.gz", "debug/x.log", ".git/x.log"):
+        append(logs / name, "no\n")
+    append(tmp_path / "shadow", "secret\n")
+    os.mkfifo(logs / "fifo.log")
+    for name, target in {"out.log": tmp_path / "shadow", "up.log": "../shadow", "loop.log": "loop.log", "dir.log": "debug", "gone.log": "x"}.items():
+        (logs / name).symlink_to(target)
+    node = reader(net, {"dir": logs, "exclude": ["debug/*"]}, {"dir": tmp_path / "missing"}, dir=tmp_path / "spool", mode="spool")
+    append(tmp_path / "spool/clicks/2026/12/a.log", "nested\n")
+    wait_skipped(node.start(), {
+        logs / "wtmp": "include", logs / "a.log.2.gz": "compressed", logs / "debug": "exclude", logs / ".git": "dot", logs / "fifo.log": "regular",
+        logs / "out.log": "links_into", logs / "up.log": "links_into", logs / "loop.log": "chain", logs / "dir.log": "no regular file",
+        logs / "gone.log": "does not exist", tmp_path / "spool/clicks/2026/12/a.log": "deeper"})
+    assert "files: 11 not read" in node.command("status", "-c", str(node.config_path)).stdout and node.total("in") == 0
+    wait_until(lambda: "missing" in alarms(node).get("file_unreadable", ""), 20, node.status)
+
+
+def test_a_link_of_a_user_reaches_no_foreign_file(net, logs):
+    if os.geteuid() != 0:
+        pytest.skip("needs root, for files of other users")
+    append(logs / "private/key", "secret\n")
+    append(logs / "user/own", "own\n")
+    (logs / "user/steal.log").symlink_to(logs / "private/key")
+    (logs / "user/fine.log").symlink_to("own")
+    for name in ("user", "user/own", "user/steal.log", "user/fine.log"):
+        os.lchown(logs / name, 1234, 1234)
+    node = reader(net, {"dir": logs, "category": "{name}"}).start()
+    assert wait_lines(node, "fine", 1) == ["own"] and node.total("in") == 1
+    assert {"path": str(logs / "user/steal.log"), "reason": "a symbolic link to a file of another user"} in node.status()["skipped_files"]
+
+
+@pytest.mark.parametrize("format, first, rest", [
+    ("cri", cri("stdout F a  b", "stdout P lo", "stderr F between"), cri("stdout P n", "stdout F g", "stdout F ") + "no record\n"),
+    ("docker", docker(("stdout", "a  b\n"), ("stdout", "lo"), ("stderr", "between\n")),
+     docker(("stdout", "n"), ("stdout", "g\n"), ("stdout", "\n")) + "no record\n")], ids=["cri", "docker"])
+def test_split_lines_of_containers_are_joined_over_a_crash(net, logs, format, first, rest):
+    append(logs / "c.log", first)
+    node = reader(net, {"dir": logs, "format": format}).start()
+    wait_lines(node, "logs_c", 1)
+    node.kill()
+    append(logs / "c.log", rest)
+    assert wait_lines(node.start(), "logs_c", 5) == ["a  b", "between", "long", "", "no record"]
+    audited(node)
+
+
+def test_a_part_without_its_end_is_delivered_later(net, logs):
+    append(logs / "c.log", cri("stdout P prompt>", "stderr F error"))
+    assert wait_lines(reader(net, {"dir": logs, "format": "cri"}).start(), "logs_c", 2) == ["prompt>", "error"]
+
+
+def test_many_long_lines_and_stack_traces_of_a_container(net, logs):
+    node = reader(net, {"dir": logs, "format": "cri"}, category=[{"match": ["*"], "multiline_start": r"\S", "multiline_timeout": "100ms"}])
+    part = "x" * 16384
+    append(logs / "c.log", "".join(cri(f"stdout P {n}{part}", f"stdout P {part}", f"stderr F e{n}", "stdout F !", "stdout F  at f") for n in range(100)))
+    assert wait_lines(node.start(), "logs_c", 200) == [line for n in range(100) for line in (f"e{n}", f"{n}{part}{part}!\\n at f")]
+
+
+@pytest.mark.parametrize("setting, codec, mark", [("utf-8", "utf-8", "\ufeff"), ("utf-16", "utf-16le", ""), ("utf-16", "utf-16be", "\ufeff"),
+                                                  ("utf-16be", "utf-16be", ""), ("utf-8", "utf-16le", "\ufeff")])
+def test_files_of_windows_become_utf8(net, logs, setting, codec, mark):
+    lines = ["上\u010a\u0a00\u0100 😀", "", "grün"]  # with the bytes of a newline in UTF-16
+    content = (mark + "\r\n".join(lines) + "\r\n").encode(codec)
+    node = reader(net, {"dir": logs, "encoding": setting}, line_max="1KiB").start()
+    append(logs / "w.log", content[:-1])
+    wait_lines(node, "logs_w", 2)
+    node.restart()
+    append(logs / "w.log", content[-1:] + ("z" * 1500 + "\r\nend\r\n").encode(codec))
+    wait_until(lambda: wait_lines(node, "logs_w", 5)[-1] == "end")
+    got = wait_lines(node, "logs_w", 5)
+    assert got[:3] == lines and "".join(got[3:-1]) == "z" * 1500
+
+
+def test_a_reload_adds_a_tree_and_refuses_one_with_the_nodes_own_files(net, logs, tmp_path):
+    node = reader(net, {"dir": logs}).start()
+    append(tmp_path / "more/a.log", "one\n")
+    node.tables["agent"]["directory"].append({"dir": tmp_path / "more"})
+    assert reload(node) is None and wait_lines(node, "more_a", 1) == ["one"]
+    node.tables["agent"]["directory"].append({"dir": tmp_path})
+    assert reload(node) and "overlap" in node.log()
