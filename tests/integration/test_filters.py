@@ -45,6 +45,12 @@ def test_a_secret_at_the_cut_of_an_oversize_line_is_masked(net):
     assert wait_lines(node, "a", 3) == ["x" * 1015 + " pw=***", "*** " + "y" * 20, "end"]
 
 
+def test_a_file_in_utf16_does_not_pass_a_mask(net):
+    node = net.node("gw", agent={}, receiver={"link": None}, routes=routes("files")).start()
+    append(node.source_dir / "a.log", "DEBUG\r\npw=hunter2\r\n".encode("utf-16"))
+    assert wait_lines(node, "a", 1) == ["pw=***"]
+
+
 def test_an_input_stores_no_secret_and_keeps_its_count(net):
     node = input_node(net, "http", routes=routes("files", "away"), tables={"upstreams": {"away": [f"127.0.0.1:{net.ports.take()}"]}}).start()
     assert post(node, "/events/a", "DEBUG\nkept pw=hunter2\nDEBUG\n").status == post(node, "/events/a", "DEBUG\n").status == 200

@@ -157,8 +157,6 @@ class Everything:
             "agent.dir": str(folder / "other"),
             "upstream.sasl": at_server("kafka", port, "sasl", "scram-sha-512", username="gw-17", password=secret),
             "agent.directory.dir": str(folder / "other"),
-            "route.filter.keep": {"keep": "a", "mask": None},
-            "route.filter.drop": {"drop": "a", "mask": None},
             "agent.category.match": ["other_*"],
             **{f"agent.category.multiline_{key}": {"multiline_start": "x", f"multiline_{key}": value}
                for key, value in {"lines": 7, "bytes": "7KiB", "timeout": "7s"}.items()},
@@ -329,6 +327,7 @@ def test_each_key(everything):
 SECTIONS = [
     "agent.rotate_size", "agent.category.match", "receiver.memory_max", "receiver.category.chunk_max",
     "receiver.peer.categories", "input.memory_max", "input.token.categories", "upstream.window_max", "upstream.addresses", "upstream.subscribe.filter", "route.to",
+    "agent.directory.category", "route.filter.mask",
     "route.spool.size_max", "listener.bind", "listener.connections_max", "listener.name", "tls.cert", "log.level",
     "broker.mqueue_messages_max", "broker.durability", "broker.shared_strategy", "broker.rewrite.to",
     "broker.auto_subscribe.qos", "broker.authn.order", "broker.psk.file", "broker.psk_identity.key",

@@ -132,6 +132,35 @@ def test_split_lines_of_containers_are_joined_over_a_crash(net, logs, format, fi
     audited(node)
 
 
+def test_a_line_is_joined_over_a_rotation(net, logs):
+    append(logs / "0.log", cri("stdout F one", "stdout P login pw="))
+    node = reader(net, {"dir": logs, "format": "cri"}).start()
+    wait_lines(node, "logs_0", 1)
+    (logs / "0.log").rename(logs / "0.log.20261227-092800")
+    append(logs / "0.log", cri("stdout F hunter2"))
+    assert sorted(wait_lines(node, "logs_0", 3)) == ["login pw=", "login pw=hunter2", "one"]
+
+
+def test_a_last_line_is_listed_and_arrives_when_its_tree_is_deleted(net, logs):
+    append(logs / "a.log", "one\nlast")
+    os.utime(logs / "a.log", (1, 1))
+    os.link(logs / "a.log", logs / "b.log")
+    node = reader(net, {"dir": logs, "category": "a"}, rescan_interval="1s").start()
+    wait_until(lambda: [row["reason"] for row in node.status()["kept_files"]] == ["its last line waits for a newline"], 20, node.status)
+    assert "another name of" in node.status()["skipped_files"][0]["reason"]
+    shutil.rmtree(logs)
+    assert wait_lines(node, "a", 2) == ["one", "last"]
+
+
+@pytest.mark.parametrize("keys, message", [
+    ({"dir": "/var/log/*/app"}, "has a wildcard"), ({"include": ["/var/log/*.log"]}, "has an absolute path"),
+    ({"category": "{2}", "path_regex": "(a)"}, "{2} is none of"), ({"links_into": ["pods"]}, "is no absolute path")])
+def test_a_wrong_key_is_named(net, keys, message):
+    node = reader(net, {"dir": "/var/log", **keys})
+    done = node.command("config", "check", str(node.config_path))
+    assert done.returncode != 0 and message in done.stdout + done.stderr
+
+
 def test_a_part_without_its_end_is_delivered_later(net, logs):
     append(logs / "c.log", cri("stdout P prompt>", "stderr F error"))
     assert wait_lines(reader(net, {"dir": logs, "format": "cri"}).start(), "logs_c", 2) == ["prompt>", "error"]

@@ -35,12 +35,12 @@ struct PlacedRecord : ContainerRecord {
 };
 using StreamParts = std::array<std::string, 3>;  // by ContainerRecord::Stream
 
-/// Returns the parts of lines that continue behind `before`. If the last record is such a part, the caller has hurried,
-/// and has had the parts as a line.
-StreamParts parts_in(ByteView before, LogFormat format) {
+/// Returns the parts of lines that continue behind `before`. If the last record is such a part of this file, the caller
+/// has hurried, and has had the parts as a line.
+StreamParts parts_in(ByteView before, LogFormat format, bool of_this_file) {
   StreamParts out;
   std::array<bool, 3> found{};  // the end of the previous line of each stream
-  for (bool last = true; before.ends_with('\n') && !(found[0] && found[1]); last = false) {
+  for (bool last = of_this_file; before.ends_with('\n') && !(found[0] && found[1]); last = false) {
     before.remove_suffix(1);
     const ByteView line = before.substr(before.rfind('\n') + 1);
     before.remove_suffix(line.size());
@@ -70,7 +70,7 @@ DecodedLines decode_container_lines(const SourceBytes& source) {
     records.push_back(
         {read_container_record(without_line_marks(text, source.encoding), source.format), at + line.size()});
   });
-  StreamParts parts = parts_in(source.before, source.format);
+  StreamParts parts = parts_in(source.before, source.format, source.position > 0);
   for (std::span<PlacedRecord> rest = records; !rest.empty();) {
     size_t count = records_until_line_ends(rest);
     if (count == 0) {

@@ -2,7 +2,8 @@
 //
 // A container can write to stderr between the parts of a line on stdout. The lines of such records are decoded only
 // when both streams are at a line end, and each one ends at its last record. The first parts of a line can therefore
-// lie before the end of the previous line. A read that begins there needs the bytes before it.
+// lie before the end of the previous line. A read that begins there needs the bytes before it. So does the beginning of
+// a file, because a rotation can come between two parts.
 #pragma once
 
 #include <cstdint>

@@ -69,6 +69,7 @@ struct Filter::Step {
 
   Action action;
   RE2 pattern;
+  size_t rule = 0;
   size_t group = 0;  // of a mask; 0: the whole match
   std::string replacement;
 };
@@ -78,22 +79,27 @@ Filter::~Filter() = default;
 
 std::expected<std::shared_ptr<const Filter>, std::string> Filter::make(const std::vector<Rule>& rules) {
   auto out = std::make_shared<Filter>();
-  for (const Rule& rule : rules) {
-    if (!rule.keep.empty() + !rule.drop.empty() + !rule.mask.empty() != 1)
-      return std::unexpected("a filter needs exactly one of `keep`, `drop` and `mask`, with a pattern");
-    const std::string text = rule.keep + rule.drop + rule.mask;
-    if (text.size() > kPatternMax)
-      return std::unexpected("the pattern is longer than " + std::to_string(kPatternMax) + " bytes");
-    const Action action = !rule.keep.empty() ? Action::keep : !rule.drop.empty() ? Action::drop : Action::mask;
-    Step& step = *out->steps_.emplace_back(std::make_unique<Step>(action, text));
-    if (!step.pattern.ok()) return std::unexpected("the pattern is no regular expression: " + step.pattern.error());
-    if (rule.replace && action != Action::mask) return std::unexpected("`replace` is for a filter with `mask`");
-    step.replacement = rule.replace.value_or(std::string(kReplacement));
-    if (step.replacement.size() > kReplacementMax || step.replacement.contains('\n'))
+  for (size_t index = 0; index < rules.size(); ++index) {
+    const Rule& rule = rules[index];
+    if (rule.keep.empty() && rule.drop.empty() && rule.mask.empty())
+      return std::unexpected("a filter needs `keep`, `drop` or `mask`, with a pattern");
+    if (rule.replace && rule.mask.empty()) return std::unexpected("`replace` is for a filter with `mask`");
+    const std::string replacement = rule.replace.value_or(std::string(kReplacement));
+    if (replacement.size() > kReplacementMax || replacement.contains('\n'))
       return std::unexpected("`replace` must be one line of at most " + std::to_string(kReplacementMax) + " bytes");
-    const auto& names = step.pattern.NamedCapturingGroups();
-    if (const auto secret = names.find("secret"); secret != names.end())
-      step.group = static_cast<size_t>(secret->second);
+    for (const auto& [action, text] :
+         {std::pair(Action::keep, &rule.keep), {Action::drop, &rule.drop}, {Action::mask, &rule.mask}}) {
+      if (text->empty()) continue;
+      if (text->size() > kPatternMax)
+        return std::unexpected("the pattern is longer than " + std::to_string(kPatternMax) + " bytes");
+      Step& step = *out->steps_.emplace_back(std::make_unique<Step>(action, *text));
+      if (!step.pattern.ok()) return std::unexpected("the pattern is no regular expression: " + step.pattern.error());
+      step.rule = index;
+      step.replacement = replacement;
+      const auto& names = step.pattern.NamedCapturingGroups();
+      if (const auto secret = names.find("secret"); secret != names.end())
+        step.group = static_cast<size_t>(secret->second);
+    }
   }
   return out;
 }
@@ -101,10 +107,10 @@ std::expected<std::shared_ptr<const Filter>, std::string> Filter::make(const std
 Filter::Outcome Filter::apply(ByteView line, size_t first, size_t last) const {
   Piece piece{line, first, last};
   std::optional<std::string> masked;
-  for (size_t i = 0; i < steps_.size(); ++i) {
-    const Step& step = *steps_[i];
+  for (const auto& each : steps_) {
+    const Step& step = *each;
     if (step.action != Action::mask) {
-      if (step.matches(piece.text()) == (step.action == Action::drop)) return {.dropped_by = i};
+      if (step.matches(piece.text()) == (step.action == Action::drop)) return {.dropped_by = step.rule};
     } else if (auto changed = step.matches(piece.line) ? step.mask(piece, line.size() + kGrowthMax) : std::nullopt) {
       masked = std::move(changed);
       piece.line = *masked;

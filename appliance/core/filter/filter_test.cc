@@ -14,10 +14,10 @@ std::string masked(const Rule& rule, ByteView event) {
 }
 
 TEST(Filter, rules_apply_in_their_order) {
-  const auto filter = made({{.mask = "cat", .replace = "dog"}, {.keep = "dog|fox"}, {.drop = "^fox$"}});
+  const auto filter = made({{.mask = "cat", .replace = "dog"}, {.keep = "dog|fox", .drop = "^fox$"}});
   EXPECT_EQ(filter->apply("a cat").masked, "a dog");
   EXPECT_EQ(filter->apply("a hen").dropped_by, 1U);
-  EXPECT_EQ(filter->apply("fox").dropped_by, 2U);
+  EXPECT_EQ(filter->apply("fox").dropped_by, 1U);
   EXPECT_FALSE(filter->apply("a fox").dropped_by || filter->apply("a fox").masked);
 }
 
@@ -57,7 +57,7 @@ TEST(Filter, lines_keep_their_order) {
 }
 
 TEST(Filter, invalid_rules_are_refused) {
-  for (const Rule& rule : {Rule{}, Rule{.keep = "a", .drop = "b"}, Rule{.drop = "("}, Rule{.drop = "a", .replace = "b"},
+  for (const Rule& rule : {Rule{}, Rule{.keep = "a", .mask = "["}, Rule{.drop = "("}, Rule{.drop = "a", .replace = "b"},
                            Rule{.mask = "a", .replace = "b\nc"}})
     EXPECT_FALSE(Filter::make({rule}));
 }

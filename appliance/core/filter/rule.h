@@ -6,7 +6,7 @@
 
 namespace ph::filter {
 
-/// Exactly one of the patterns is not empty.
+/// The patterns apply in this order, unless they are empty.
 struct Rule {
   std::string keep;
   std::string drop;

@@ -396,6 +396,10 @@ class Check {  // Large class: one function per table
       for (size_t a = 0; a < u.addresses.size(); ++a) {
         const std::string& text = u.addresses[a].address;
         if (text.empty()) continue;
+        if (text.starts_with("kafka") && text.contains("://")) {
+          out_.error(at.item("addresses", a), in_quotes(text) + " needs `protocol = \"kafka\"`");
+          continue;
+        }
         if (endpoint(text, at.item("addresses", a), "upstream.addresses", false)) plain.push_back(text);
         if (!seen.insert(text).second)
           out_.error(at.item("addresses", a), "address " + in_quotes(text) + " is there twice", "give it a weight");

@@ -24,7 +24,8 @@ const Table<filter::Rule>& filter_table() {
   static const Table<Rule> table(
       "route.filter", true,
       "Drops or masks events that enter at this node, before they are stored or sent. The tables apply in their order. "
-      "Each has one regular expression (RE2, on bytes), which searches the line or the MQTT payload. Events of other "
+      "In one table, keep comes first, then drop, then mask. Each key is a regular expression (RE2, on bytes), which "
+      "searches the line or the MQTT payload. Events of other "
       "nodes pass unchanged.",
       {
           text("keep", &Rule::keep, "Drop the events that do not match.").like("'ERROR|WARN'"),
@@ -43,12 +44,19 @@ void check_filters(const Settings& settings, const Route& route, const At& at, D
     return out.error(first, "a route has at most " + std::to_string(filter::Filter::kRulesMax) + " filters");
   for (size_t i = 0; i < route.filters.size(); ++i) {
     const filter::Rule& rule = route.filters[i];
-    if (const auto made = filter::Filter::make({rule}); !made)
-      out.error(at.row("filter", i)
-                    .place(!rule.mask.empty()   ? "mask"
-                           : !rule.drop.empty() ? "drop"
-                                                : "keep"),
+    const At row = at.row("filter", i);
+    const auto made = filter::Filter::make({rule});
+    const auto drops = [&made](ByteView line) { return (*made)->apply(line).dropped_by.has_value(); };
+    if (!made)
+      out.error(row.place(!rule.mask.empty()   ? "mask"
+                          : !rule.drop.empty() ? "drop"
+                                               : "keep"),
                 "[[route.filter]]: " + made.error());
+    else if (!rule.drop.empty() && drops("") && drops("\x01 0a"))
+      out.warning(row.place("drop"), "`drop` matches an empty text, so it may drop every event");
+    else if (rule.replace && (rule.replace->contains("$1") || rule.replace->contains("\\1")))
+      out.warning(row.place("replace"), "`replace` is written as it is, without groups",
+                  "to keep a part of the match, put the rest into (?P<secret>...)");
   }
   const bool has_link = settings.receiver && !settings.receiver->link.empty();
   if (!has_link || (!route.topics.empty() && route.categories.empty())) return;

@@ -144,8 +144,9 @@ TEST(Parse, suggests_the_nearest_key_and_table) {
       ElementsAre(HasSubstr("f:1:2: error: unknown key `brokr` in the file's top level; did you mean `broker`?")));
   EXPECT_THAT(complaints("inflight_mx = 3\n"),
               ElementsAre(HasSubstr("did you mean `inflight_max`, which belongs in [[upstream]] or [broker]?")));
-  EXPECT_THAT(complaints("[[category]]\n"),
-              ElementsAre(HasSubstr("it belongs in [[agent.category]] or [[receiver.category]]")));
+  EXPECT_THAT(
+      complaints("[[category]]\n"),
+      ElementsAre(HasSubstr("it belongs in [[agent.category]] or [[agent.directory]] or [[receiver.category]]")));
   EXPECT_THAT(complaints("[[node]]\n"), ElementsAre(HasSubstr("there is only one: write [node]")));
   EXPECT_THAT(complaints("[upstream]\nname = \"a\"\n"), ElementsAre(HasSubstr("write [[upstream]]")));
 }

@@ -1,5 +1,6 @@
 #include "core/settings/trees.h"
 
+#include <algorithm>
 #include <set>
 
 #include "core/agent/tree_rule.h"
@@ -14,6 +15,9 @@ using ph::agent::Tree;
 void check_tree_path(std::string& path, const Settings& settings, Place place, Diagnostics& out) {
   if (!path.starts_with('/') || path.contains('\0'))
     return out.error(place, "[[agent.directory]]: " + in_quotes(path.substr(0, 80)) + " is no absolute path");
+  if (path.contains('*'))
+    return out.error(place, "[[agent.directory]]: " + in_quotes(path) + " has a wildcard",
+                     "list the directory above it, and write the rest in `include`");
   path = plain_path(path);
   const std::pair<const char*, std::string> own[] = {{"node.data_dir", settings.node.data_dir},
                                                      {"agent.dir", settings.agent->dir},
@@ -80,6 +84,11 @@ void check_trees(Settings& settings, const At& at, Diagnostics& out) {
                 "one table can make several categories: see `category` and `path_regex`");
     for (size_t link = 0; link < tree.links_into.size(); ++link)
       check_tree_path(tree.links_into[link], settings, row.item("links_into", link), out);
+    for (const auto& [key, masks] : {std::pair("include", &tree.include), {"exclude", &tree.exclude}})
+      if (std::ranges::any_of(*masks, [](const std::string& mask) { return mask.starts_with('/'); }))
+        out.error(row.place(key), "`" + std::string(key) + "` has an absolute path", "write the path below `dir`");
+    if (tree.path_regex.starts_with("^/"))
+      out.error(row.place("path_regex"), "`path_regex` has an absolute path", "it searches the path below `dir`");
     if (tree.include.empty()) out.error(row.place("include"), "`include` is empty", "write [\"*\"] for all files");
     if (const auto rule = ph::agent::TreeRule::make(tree); !rule)
       out.error(row.place(rule.error().key),

@@ -265,6 +265,8 @@ void check_file(const std::string& path, std::string_view key, const At& at, Dia
 }
 
 void check_url(const Upstream& upstream, const std::string& text, Place place, Diagnostics& out) {
+  if (upstream.protocol == Protocol::kafka && text.contains(','))
+    return out.error(place, "`upstream.addresses` has several brokers in one text", "write a text for each one");
   const auto url = upstream.protocol == Protocol::mqtt    ? parse_server_url(text, {"mqtt", "mqtts", "ws", "wss"})
                    : upstream.protocol == Protocol::kafka ? parse_server_url(text, {"kafka", "kafkas"})
                                                           : parse_server_url(text, {"http", "https"});

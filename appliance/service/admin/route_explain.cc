@@ -91,7 +91,10 @@ filter::Filter::Outcome filtered(const settings::Route& r, const std::string& li
 }
 
 std::string rule_text(const filter::Rule& rule) {
-  return (!rule.keep.empty() ? "keep " : !rule.drop.empty() ? "drop " : "mask ") + rule.keep + rule.drop + rule.mask;
+  std::string out;
+  for (const auto& [key, pattern] : {std::pair("keep ", &rule.keep), {"drop ", &rule.drop}, {"mask ", &rule.mask}})
+    if (!pattern->empty()) out.append(out.empty() ? "" : ", ").append(key).append(*pattern);
+  return out;
 }
 
 std::string filter_lines(const settings::Route& r, const std::optional<std::string>& line) {

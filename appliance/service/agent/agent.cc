@@ -18,6 +18,8 @@
 namespace ph::agent {
 namespace {
 
+constexpr Duration kUnfinishedAfter = std::chrono::seconds(10);  // without a write; then the status lists the file
+
 class AgentImpl : public Agent {
  public:
   AgentImpl(AgentOptions options, port::Loop& loop, port::DiskQueue& disk, port::Files& files, WatcherFactory watcher,
@@ -237,9 +239,12 @@ AgentStats AgentImpl::stats() const {
   for (const auto& s : sources_) out.held_groups += s->held_groups();
   table_.each([&](const Generation& g) {
     out.rotated_waiting += g.in_hidden() && g.readable();
-    if (g.staying.empty() || !g.readable()) return;
+    const bool unfinished = parts_.tails(g) && all_settled(g) && has_tail(g) &&
+                            parts_.loop.wall_now() - from_unix_ms(g.modified_ns / 1'000'000) > kUnfinishedAfter;
+    if ((g.staying.empty() && !unfinished) || !g.readable()) return;
     ++out.staying_total;
-    if (out.staying.size() < kStayingMax) out.staying.push_back({parts_.path(g), g.staying});
+    if (out.staying.size() < kStayingMax)
+      out.staying.push_back({parts_.path(g), g.staying.empty() ? "its last line waits for a newline" : g.staying});
   });
   return out;
 }

@@ -411,6 +411,7 @@ void Scanner::update(Generation& g, const std::string& directory, const std::str
     parts_.ledger->touch(g);
     parts_.retirement->consider(g);
   }
+  if (g.directory != directory || g.name != name) reports_.skip(directory, name, "another name of " + parts_.path(g));
   if (g.cursors.empty()) {
     g.verified = true;
     g.size = stat.size;
@@ -524,7 +525,8 @@ void Scanner::gone(Generation& g) {
 void Scanner::check_absent() {
   std::vector<Generation*> absent;
   parts_.table->each([&](Generation& g) {
-    bool there = g.seen_in_scan == scan_ || unlisted_.contains(g.directory);
+    const auto deleted = [&g] { return g.file && g.file->stat().value_or(port::FileStat{.links = 1}).links == 0; };
+    bool there = g.seen_in_scan == scan_ || (unlisted_.contains(g.directory) && !deleted());
     if (!there && (g.state == GenerationState::live || g.state == GenerationState::retiring)) absent.push_back(&g);
   });
   Instant now = parts_.loop.now();

@@ -12,6 +12,7 @@ namespace {
 
 /// A mask searches this number of bytes on each side of a piece of an oversize line.
 constexpr size_t kMaskContext = kWindowMax;
+constexpr size_t kRotationsMax = 1000;  // files of a group; with more, a line is not joined over a rotation
 
 Result<std::string> bytes_at(port::File& file, uint64_t position, size_t size) {
   std::string out(size, '\0');
@@ -20,13 +21,34 @@ Result<std::string> bytes_at(port::File& file, uint64_t position, size_t size) {
   return out;
 }
 
+/// Returns up to `size` bytes before the cursor. They continue in the previous rotation of the file, if that exists.
+Result<std::string> bytes_before(const Parts& parts, const Cursor& c, port::File& file, size_t size) {
+  const Generation& g = *c.generation;
+  const size_t own = std::min<uint64_t>(c.read, size);
+  PH_ASSIGN(std::string out, bytes_at(file, c.read - own, own));
+  const Generation* previous = nullptr;
+  if (own < size && parts.table->group_size(g.group) <= kRotationsMax)
+    parts.table->each_in_group(g.group, [&](const Generation& other) {
+      if (other.order < g.order && other.readable() && other.shown_path == g.shown_path) previous = &other;
+    });
+  if (!previous) return out;
+  const auto opened = parts.tree.open_file(previous->directory, previous->name);
+  const auto stat = opened ? (*opened)->stat() : std::unexpected(opened.error());
+  if (!stat || identity_of(*stat) != previous->identity) return out;
+  const size_t rest = std::min<uint64_t>(stat->size, size - own);
+  return bytes_at(**opened, stat->size - rest, rest).value_or("") + out;
+}
+
 }  // namespace
 
 Result<SourceReader::Reading> SourceReader::reading_of(const Cursor& c, port::File& file) {
   Reading out{Conversions::at_read(c)};
-  if (!out.conversion || out.conversion->rules.encoding == Encoding::raw) return out;
+  if (!out.conversion) return out;
   PH_ASSIGN(const std::string first, bytes_at(file, 0, 3));
   out.encoding = encoding_of(first, out.conversion->rules.encoding);
+  // No pattern matches UTF-16, so its secrets would pass a mask.
+  if (const Encoding marked = encoding_of(first, Encoding::utf8); out.conversion->filter && is_utf16(marked))
+    out.encoding = marked;
   return out;
 }
 
@@ -43,8 +65,8 @@ SourceReader::Outcome SourceReader::read_converted(Cursor& c, port::File& file, 
     packing.filter = reading.conversion->filter.get();
   }
   const size_t most = std::max(source.line_max + 1, limits::kBlockBytesMax);
-  const size_t back = source.format != LogFormat::lines && c.parts_before ? std::min<uint64_t>(c.read, most) : 0;
-  const auto before = back > 0 ? bytes_at(file, c.read - back, back) : std::string();
+  const bool looks_back = source.format != LogFormat::lines && (c.parts_before || c.read == 0);
+  const auto before = looks_back ? bytes_before(parts_, c, file, most) : std::string();
   if (!before) return lost(g, before.error());
   source.before = *before;
 
@@ -71,7 +93,7 @@ SourceReader::Outcome SourceReader::read_converted(Cursor& c, port::File& file, 
                            .window = t.window(c.read, events.source_bytes),
                            .filtered = std::move(events.filtered),
                            .parts_before = events.parts_before,
-                           .converted = t.size + back}};
+                           .converted = t.size + before->size()}};
     }
     if (events.at_until) {  // no target has had this event as a whole
       std::ranges::find(c.pinned, reading.until, &PinnedConversion::until)->until = c.read;
