@@ -21,7 +21,8 @@ from waiting import wait_until  # noqa: E402
 
 def own(net, cluster, source, lines):
     """Returns the seconds from the appearance of the file to the last delivery report, with a connected producer."""
-    node = net.node("edge", agent={"mode": "tail", "sync": "0s"}, routes=[{"name": "all", "to": ["kafka"]}], upstreams=cluster.upstream())
+    node = net.node("edge", agent={"mode": "tail", "sync": "0s"}, routes=[{"name": "all", "to": ["kafka"]}],
+                    upstreams=cluster.upstream())
     writers.append(node.source_dir / "clicks/0.log", b"first\n")
 
     def delivered():
@@ -39,7 +40,8 @@ def kcat(cluster, source):
     """Returns the seconds for the file, less those for one line, in which kcat connects."""
     def seconds(path):
         begun = time.monotonic()
-        subprocess.run(["kcat", "-P", "-b", cluster.addresses[0], "-t", "clicks", "-k", "edge/clicks", "-H", "posthouse-id=" + "0" * 56,
+        subprocess.run(["kcat", "-P", "-b", cluster.addresses[0], "-t", "clicks", "-k", "edge/clicks", "-H",
+                        "posthouse-id=" + "0" * 56,
                         "-X", "enable.idempotence=true", "-l", path], check=True, timeout=600)
         return time.monotonic() - begun
     source.with_name("one").write_text("first\n")
@@ -69,7 +71,8 @@ def main():
     shutil.rmtree(folder)
     mine, theirs = (statistics.median(rates) for rates in zip(*pairs))
     ratios = sorted(first / second for first, second in pairs)
-    print(f"{mine:,.0f} lines a second; kcat: {theirs:,.0f}; ratio {statistics.median(ratios):.2f} ({ratios[0]:.2f} to {ratios[-1]:.2f})")
+    print(f"{mine:,.0f} lines a second; kcat: {theirs:,.0f}; "
+          f"ratio {statistics.median(ratios):.2f} ({ratios[0]:.2f} to {ratios[-1]:.2f})")
 
 
 if __name__ == "__main__":

@@ -14,7 +14,8 @@ def text_of(lines):
 
 
 def wait_total(node, field, count, seconds=30):
-    wait_until(lambda: node.total(field) == count, seconds, lambda: f"{field} is not {count}: {node.status()['routes']}\n{node.log()}")
+    wait_until(lambda: node.total(field) == count, seconds,
+               lambda: f"{field} is not {count}: {node.status()['routes']}\n{node.log()}")
 
 
 def wait_lines(node, category, count, seconds=30):

@@ -30,7 +30,8 @@ class Cluster:
         self.addresses = self.call("cluster_bootstraps").decode().split(",")
 
     def call(self, name, *arguments):
-        return getattr(self.library, f"rd_kafka_mock_{name}")(self.mock, *(a.encode() if isinstance(a, str) else a for a in arguments))
+        return getattr(self.library, f"rd_kafka_mock_{name}")(self.mock,
+                                                              *(a.encode() if isinstance(a, str) else a for a in arguments))
 
     def upstream(self, **keys):
         return {"kafka": {"protocol": "kafka", "addresses": [f"kafka://{address}" for address in self.addresses], **keys}}
@@ -43,7 +44,8 @@ class Cluster:
             self.call("broker_set_up" if up else "broker_set_down", broker)
 
     def records(self, topic):
-        done = subprocess.run(["kcat", "-C", "-J", "-e", "-q", "-b", self.addresses[0], "-t", topic, "-X", "fetch.wait.max.ms=10"],
+        done = subprocess.run(["kcat", "-C", "-J", "-e", "-q", "-b", self.addresses[0], "-t", topic, "-X",
+                               "fetch.wait.max.ms=10"],
                               stdout=subprocess.PIPE, check=True, timeout=patience(60))
         return [json.loads(line) for line in done.stdout.splitlines()]
 

@@ -29,7 +29,8 @@ def test_the_origin_passes_a_relay_that_has_the_key(net, relay_keeps):
     net.start()
     append(edge.source_dir / "app" / "1.log", b'text "x"\n21.5\n {"a": [1]}\r\n\xff\n\n{"a"\n')
     got = events(far, "app", 6)
-    assert [event.get("payload") for event in got] == ['text "x"', 21.5, {"a": [1]}, None, "", '{"a"'] and got[3]["payload_base64"] == "/w=="
+    assert [event.get("payload") for event in got] == ['text "x"', 21.5, {"a": [1]}, None, "", '{"a"']
+    assert got[3]["payload_base64"] == "/w=="
     assert len({event["id"] for event in got}) == 6
     assert {(event["site"], event["node_id"], event["category"]) for event in got} == {("ams", edge.status()["node_id"], "app")}
     details = ("edge", str(edge.source_dir / "app/1.log")) if relay_keeps else (None, None)
@@ -48,21 +49,28 @@ def test_events_from_the_network_have_their_origin_after_crashes_of_both_nodes(n
             node.kill()
             node.start()
     got = events(far, "a", 1500)
-    assert [event["payload"] for event in got] == list(range(1500)) and {(e["site"], e["node"]) for e in got} == {("edge", "edge")}
+    assert [event["payload"] for event in got] == list(range(1500))
+    assert {(e["site"], e["node"]) for e in got} == {("edge", "edge")}
     audited(edge)
 
 
 def test_mqtt_subscribers_and_brokers_get_envelopes(net):
-    broker = net.node("broker", listener=True, receiver={"link": None}, routes=[{"name": "got", "topics": ["#"], "to": ["files"]}])
-    node = net.node("gw", listener=True, upstreams={"hq": {"protocol": "mqtt", "addresses": [f"mqtt://127.0.0.1:{broker.mqtt_port}"], "envelope": True}},
+    broker = net.node("broker", listener=True, receiver={"link": None},
+                      routes=[{"name": "got", "topics": ["#"], "to": ["files"]}])
+    node = net.node("gw", listener=True,
+                    upstreams={"hq": {"protocol": "mqtt", "addresses": [f"mqtt://127.0.0.1:{broker.mqtt_port}"],
+                                      "envelope": True}},
                     routes=[{"name": "s", "topics": ["s/#"], "to": ["hq", {"mqtt": "wrapped/{topic}", "envelope": True}]}])
     net.start()
     port = ["-p", str(node.mqtt_port)]
-    subprocess.run(["mosquitto_pub", *port, "-V", "5", "-q", "1", "-r", "-t", "s/1", "-m", '{\n"t": 1}', "-D", "publish", "content-type", "j"], check=True)
-    local = subprocess.run(["mosquitto_sub", *port, "-t", "wrapped/#", "-C", "1"], stdout=subprocess.PIPE, timeout=patience(20)).stdout
+    subprocess.run(["mosquitto_pub", *port, "-V", "5", "-q", "1", "-r", "-t", "s/1", "-m", '{\n"t": 1}', "-D", "publish",
+                    "content-type", "j"], check=True)
+    local = subprocess.run(["mosquitto_sub", *port, "-t", "wrapped/#", "-C", "1"], stdout=subprocess.PIPE,
+                           timeout=patience(20)).stdout
     event, = events(broker, "got", 1)
     assert event == json.loads(local)
-    assert (event["node"], event["topic"], event["payload"], event["retain"], event["properties"]) == ("gw", "s/1", {"t": 1}, True, {"content_type": "j"})
+    assert (event["node"], event["topic"], event["payload"], event["retain"],
+            event["properties"]) == ("gw", "s/1", {"t": 1}, True, {"content_type": "j"})
 
 
 def test_lsd_gets_envelopes(net):
@@ -87,12 +95,14 @@ def test_http_servers_get_envelopes(net, format):
     if format == "elasticsearch":
         assert [action["create"]["_id"] for action in got[::2]] == [event["id"] for event in got[1::2]] and "@timestamp" in got[1]
         got = got[1::2]
-    assert [(event["payload"], event["file"]) for event in got] == [(text, str(edge.source_dir / "a.log")) for text in ("one", [2])]
+    assert [(event["payload"], event["file"]) for event in got] == [(text, str(edge.source_dir / "a.log"))
+                                                                    for text in ("one", [2])]
     hook.stop()
 
 
 def otlp_to(far):
-    return {"protocol": "http", "format": "otlp", "addresses": [f"http://{far.tables['input'][0]['bind']}/v1/logs"], "batch_interval": "10ms"}
+    return {"protocol": "http", "format": "otlp", "addresses": [f"http://{far.tables['input'][0]['bind']}/v1/logs"],
+            "batch_interval": "10ms"}
 
 
 def test_a_line_becomes_a_record_of_otlp(net):
@@ -128,6 +138,7 @@ def test_refusals_of_an_otlp_server(net):
     wait_total(edge, "dead_lettered", 2)
     assert "bad text" in edge.command("dead-letter", "list", "-c", str(edge.config_path)).stdout
     append(edge.source_dir / "a.log", "once\nstale\n")
-    wait_until(lambda: "1 event rejected since the start: HTTP 200 OK: old" in alarms(edge).get("upstream_discards", ""), 30, edge.status)
+    wait_until(lambda: "1 event rejected since the start: HTTP 200 OK: old" in alarms(edge).get("upstream_discards", ""), 30,
+               edge.status)
     assert sum(b"once" in request.body for request in hook.requests) == 1
     hook.stop()

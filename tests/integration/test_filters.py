@@ -52,7 +52,8 @@ def test_a_file_in_utf16_does_not_pass_a_mask(net):
 
 
 def test_an_input_stores_no_secret_and_keeps_its_count(net):
-    node = input_node(net, "http", routes=routes("files", "away"), tables={"upstreams": {"away": [f"127.0.0.1:{net.ports.take()}"]}}).start()
+    node = input_node(net, "http", routes=routes("files", "away"),
+                      tables={"upstreams": {"away": [f"127.0.0.1:{net.ports.take()}"]}}).start()
     assert post(node, "/events/a", "DEBUG\nkept pw=hunter2\nDEBUG\n").status == post(node, "/events/a", "DEBUG\n").status == 200
     node.kill()
     node.start()
@@ -64,7 +65,8 @@ def test_an_input_stores_no_secret_and_keeps_its_count(net):
 def test_the_lsd_input_is_filtered(net):
     address = f"127.0.0.1:{net.ports.take()}"
     far = net.node("far", receiver={"link": None, "lsd": address}, routes=routes("files"))
-    edge = net.node("edge", agent={}, upstreams={"lsd": {"protocol": "lsd", "addresses": [address]}}, routes=[{"name": "all", "to": ["lsd"]}])
+    edge = net.node("edge", agent={}, upstreams={"lsd": {"protocol": "lsd", "addresses": [address]}},
+                    routes=[{"name": "all", "to": ["lsd"]}])
     net.start()
     append(edge.source_dir / "a.log", "DEBUG\n")
     wait_total(edge, "delivered", 1)
@@ -74,7 +76,8 @@ def test_the_lsd_input_is_filtered(net):
 
 def test_each_route_filters_its_own_copy_of_a_message(net):
     node = net.node("gw", listener=True, receiver={"link": None}, routes=[
-        {"name": "safe", "topics": ["#"], "to": ["files"], "filter": FILTERS}, {"name": "raw", "topics": ["#"], "to": ["files"]}]).start()
+        {"name": "safe", "topics": ["#"], "to": ["files"], "filter": FILTERS},
+        {"name": "raw", "topics": ["#"], "to": ["files"]}]).start()
     subprocess.run(["mosquitto_pub", "-p", str(node.mqtt_port), "-q", "1", "-t", "t", "-l"], input=b"DEBUG\npw=1\n", check=True)
     assert wait_lines(node, "safe", 1) == ["pw=***"] and wait_lines(node, "raw", 2) == ["DEBUG", "pw=1"]
     assert node.route("safe")["dropped_filter"] == 1
@@ -103,7 +106,8 @@ def test_new_filters_change_no_batch_that_may_have_been_sent(net, crash):
     assert len({(request.headers["Idempotency-Key"], request.body) for request in hook.requests}) == 1
     append(edge.source_dir / "a.log", "DEBUG 2\nINFO pw=2\n")
     wait_total(edge, "delivered", 3)
-    assert [hook.requests[0].body, hook.requests[-1].body] == [b"INFO pw=***\nlast 1\n", b"DEBUG 2\n"] and edge.total("dropped") == 2
+    assert [hook.requests[0].body, hook.requests[-1].body] == [b"INFO pw=***\nlast 1\n", b"DEBUG 2\n"]
+    assert edge.total("dropped") == 2
     hook.stop()
 
 
@@ -111,7 +115,8 @@ def test_new_filters_change_no_batch_that_may_have_been_sent(net, crash):
 def test_a_new_mask_covers_the_backlog_of_an_outage(net, protocol):
     far = net.receiver() if protocol == "link" else input_node(net, "http")
     address = far.link if protocol == "link" else f"http://{far.tables['input'][0]['bind']}/events/a"
-    edge = net.node("edge", agent={}, routes=[{"name": "all", "to": ["next"]}], upstreams={"next": {"protocol": protocol, "addresses": [address]}})
+    edge = net.node("edge", agent={}, routes=[{"name": "all", "to": ["next"]}],
+                    upstreams={"next": {"protocol": protocol, "addresses": [address]}})
     net.start()
     append(edge.source_dir / "a.log", "pw=early\n")
     wait_total(edge, "delivered", 1)
@@ -129,7 +134,8 @@ def test_route_explain_tries_a_line(net):
 
     def explain(line, *more):
         return node.command("route", "explain", "app", "--line", line, "-c", str(node.config_path), *more).stdout
-    assert "line: masked: a pw=***" in explain("a pw=1") and "dropped by filter 1" in explain("DEBUG") and "unchanged" in explain("")
+    assert "line: masked: a pw=***" in explain("a pw=1") and "dropped by filter 1" in explain("DEBUG")
+    assert "unchanged" in explain("")
     assert json.loads(explain("pw=1", "--json"))["routes"][0]["line"] == "pw=***"
 
 

@@ -118,7 +118,8 @@ def test_tls_and_sasl(net, program, tmp_path):
     try:
         password = tmp_path / "password"
         password.write_text("wrong\n")
-        edge = edge_to(net, cluster, addresses=[f"kafkas://127.0.0.1:{gate.port}"], ca=other.ca, username="gw", password={"file": password})
+        edge = edge_to(net, cluster, addresses=[f"kafkas://127.0.0.1:{gate.port}"], ca=other.ca, username="gw",
+                       password={"file": password})
         append(edge.source_dir / "a.log", "line\n")
         edge.start().wait_log("certificate verify failed")
         edge.tables["upstream"][0]["ca"] = authority.ca
@@ -136,8 +137,10 @@ def test_tls_and_sasl(net, program, tmp_path):
 
 @pytest.mark.parametrize("keys, message", [
     ({"topic": "a b"}, "`topic` must have letters"), ({"partition_key": "{host}"}, '"{host}" has no value'),
-    ({"addresses": ["127.0.0.1:9092"]}, "must begin with kafka:// or kafkas://"), ({"addresses": ["kafka://k.example"]}, "without TLS"),
-    ({"addresses": ["kafka://127.0.0.1", "kafkas://127.0.0.2"]}, "both kafka:// and kafkas://"), ({"sasl": "plain"}, "needs `username`"),
+    ({"addresses": ["127.0.0.1:9092"]}, "must begin with kafka:// or kafkas://"),
+    ({"addresses": ["kafka://k.example"]}, "without TLS"),
+    ({"addresses": ["kafka://127.0.0.1", "kafkas://127.0.0.2"]}, "both kafka:// and kafkas://"),
+    ({"sasl": "plain"}, "needs `username`"),
     ({"proxy": "http://127.0.0.1:3128"}, "`upstream.proxy` is for")])
 def test_a_wrong_key_is_named(net, cluster, keys, message):
     edge = edge_to(net, cluster, **keys)

@@ -92,13 +92,16 @@ def test_each_file_that_is_not_read_has_a_reason(net, logs, tmp_path):
         append(logs / name, "no\n")
     append(tmp_path / "shadow", "secret\n")
     os.mkfifo(logs / "fifo.log")
-    for name, target in {"out.log": tmp_path / "shadow", "up.log": "../shadow", "loop.log": "loop.log", "dir.log": "debug", "gone.log": "x"}.items():
+    for name, target in {"out.log": tmp_path / "shadow", "up.log": "../shadow", "loop.log": "loop.log", "dir.log": "debug",
+                         "gone.log": "x"}.items():
         (logs / name).symlink_to(target)
     node = reader(net, {"dir": logs, "exclude": ["debug/*"]}, {"dir": tmp_path / "missing"}, dir=tmp_path / "spool", mode="spool")
     append(tmp_path / "spool/clicks/2026/12/a.log", "nested\n")
     wait_skipped(node.start(), {
-        logs / "wtmp": "include", logs / "a.log.2.gz": "compressed", logs / "debug": "exclude", logs / ".git": "dot", logs / "fifo.log": "regular",
-        logs / "out.log": "links_into", logs / "up.log": "links_into", logs / "loop.log": "chain", logs / "dir.log": "no regular file",
+        logs / "wtmp": "include", logs / "a.log.2.gz": "compressed", logs / "debug": "exclude", logs / ".git": "dot",
+        logs / "fifo.log": "regular",
+        logs / "out.log": "links_into", logs / "up.log": "links_into", logs / "loop.log": "chain",
+        logs / "dir.log": "no regular file",
         logs / "gone.log": "does not exist", tmp_path / "spool/clicks/2026/12/a.log": "deeper"})
     assert "files: 11 not read" in node.command("status", "-c", str(node.config_path)).stdout and node.total("in") == 0
     wait_until(lambda: "missing" in alarms(node).get("file_unreadable", ""), 20, node.status)
@@ -115,11 +118,13 @@ def test_a_link_of_a_user_reaches_no_foreign_file(net, logs):
         os.lchown(logs / name, 1234, 1234)
     node = reader(net, {"dir": logs, "category": "{name}"}).start()
     assert wait_lines(node, "fine", 1) == ["own"] and node.total("in") == 1
-    assert {"path": str(logs / "user/steal.log"), "reason": "a symbolic link to a file of another user"} in node.status()["skipped_files"]
+    assert {"path": str(logs / "user/steal.log"),
+            "reason": "a symbolic link to a file of another user"} in node.status()["skipped_files"]
 
 
 @pytest.mark.parametrize("format, first, rest", [
-    ("cri", cri("stdout F a  b", "stdout P lo", "stderr F between"), cri("stdout P n", "stdout F g", "stdout F ") + "no record\n"),
+    ("cri", cri("stdout F a  b", "stdout P lo", "stderr F between"),
+     cri("stdout P n", "stdout F g", "stdout F ") + "no record\n"),
     ("docker", docker(("stdout", "a  b\n"), ("stdout", "lo"), ("stderr", "between\n")),
      docker(("stdout", "n"), ("stdout", "g\n"), ("stdout", "\n")) + "no record\n")], ids=["cri", "docker"])
 def test_split_lines_of_containers_are_joined_over_a_crash(net, logs, format, first, rest):
@@ -146,7 +151,8 @@ def test_a_last_line_is_listed_and_arrives_when_its_tree_is_deleted(net, logs):
     os.utime(logs / "a.log", (1, 1))
     os.link(logs / "a.log", logs / "b.log")
     node = reader(net, {"dir": logs, "category": "a"}, rescan_interval="1s").start()
-    wait_until(lambda: [row["reason"] for row in node.status()["kept_files"]] == ["its last line waits for a newline"], 20, node.status)
+    wait_until(lambda: [row["reason"] for row in node.status()["kept_files"]] == ["its last line waits for a newline"], 20,
+               node.status)
     assert "another name of" in node.status()["skipped_files"][0]["reason"]
     shutil.rmtree(logs)
     assert wait_lines(node, "a", 2) == ["one", "last"]
@@ -167,14 +173,18 @@ def test_a_part_without_its_end_is_delivered_later(net, logs):
 
 
 def test_many_long_lines_and_stack_traces_of_a_container(net, logs):
-    node = reader(net, {"dir": logs, "format": "cri"}, category=[{"match": ["*"], "multiline_start": r"\S", "multiline_timeout": "100ms"}])
+    node = reader(net, {"dir": logs, "format": "cri"},
+                  category=[{"match": ["*"], "multiline_start": r"\S", "multiline_timeout": "100ms"}])
     part = "x" * 16384
-    append(logs / "c.log", "".join(cri(f"stdout P {n}{part}", f"stdout P {part}", f"stderr F e{n}", "stdout F !", "stdout F  at f") for n in range(100)))
-    assert wait_lines(node.start(), "logs_c", 200) == [line for n in range(100) for line in (f"e{n}", f"{n}{part}{part}!\\n at f")]
+    append(logs / "c.log", "".join(cri(f"stdout P {n}{part}", f"stdout P {part}", f"stderr F e{n}", "stdout F !",
+                                       "stdout F  at f") for n in range(100)))
+    assert wait_lines(node.start(), "logs_c", 200) == [line for n in range(100)
+                                                       for line in (f"e{n}", f"{n}{part}{part}!\\n at f")]
 
 
-@pytest.mark.parametrize("setting, codec, mark", [("utf-8", "utf-8", "\ufeff"), ("utf-16", "utf-16le", ""), ("utf-16", "utf-16be", "\ufeff"),
-                                                  ("utf-16be", "utf-16be", ""), ("utf-8", "utf-16le", "\ufeff")])
+@pytest.mark.parametrize("setting, codec, mark", [
+    ("utf-8", "utf-8", "\ufeff"), ("utf-16", "utf-16le", ""), ("utf-16", "utf-16be", "\ufeff"), ("utf-16be", "utf-16be", ""),
+    ("utf-8", "utf-16le", "\ufeff")])
 def test_files_of_windows_become_utf8(net, logs, setting, codec, mark):
     lines = ["上\u010a\u0a00\u0100 😀", "", "grün"]  # with the bytes of a newline in UTF-16
     content = (mark + "\r\n".join(lines) + "\r\n").encode(codec)

@@ -17,7 +17,7 @@ using Outcome = port::KafkaReport::Outcome;
 using Values = std::vector<std::string>;
 
 /// A cluster with one partition for each topic. It refuses each batch that has a record with "bad". The rules for the
-/// end of a producer are those of enable.gapless.guarantee in CONFIGURATION.md of librdkafka.
+/// end of a producer are those of enable.gapless.guarantee in the manual of librdkafka.
 class KafkaModel : public port::Kafka {
  public:
   Result<std::unique_ptr<port::KafkaProducer>> open(const port::KafkaOptions& options,

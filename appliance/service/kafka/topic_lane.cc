@@ -1,6 +1,7 @@
 #include "service/kafka/topic_lane.h"
 
 #include <algorithm>
+#include <ranges>
 #include <utility>
 
 #include "base/limits.h"
@@ -54,8 +55,8 @@ void TopicLane::reported(KafkaEvent& event, const port::KafkaReport& report, Ins
 void TopicLane::put_back() {
   std::ranges::sort(failed_, {}, &KafkaEvent::number);
   // A failed event is older than all waiting ones, unless it was the newest.
-  for (auto event = failed_.rbegin(); event != failed_.rend(); ++event)
-    waiting_.insert(std::ranges::lower_bound(waiting_, (*event)->number, {}, &KafkaEvent::number), *event);
+  for (KafkaEvent* event : std::views::reverse(failed_))
+    waiting_.insert(std::ranges::lower_bound(waiting_, event->number, {}, &KafkaEvent::number), event);
   failed_.clear();
 }
 
@@ -71,7 +72,7 @@ std::vector<KafkaEvent*> TopicLane::resolve(Instant now, std::optional<Instant> 
     if (stored) round_ = std::min(2 * round_, kRoundMax);
     return {};
   }
-  const std::vector<KafkaEvent*> refused = std::exchange(refused_, {});
+  std::vector<KafkaEvent*> refused = std::exchange(refused_, {});
   const bool no_topic = std::exchange(no_topic_, false);
   const bool others_work = stored_at && *stored_at > failing_since_ && now - *stored_at < 2 * kPatience;
   given_up_ = (no_topic || !refused.empty()) && failures_ > 0 && others_work && now - failing_since_ >= kPatience;
