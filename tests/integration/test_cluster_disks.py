@@ -120,7 +120,7 @@ def test_the_replica_wins_over_a_restored_snapshot(make_cluster, device, writes_
     publisher = device(b, "publisher").publish("t/1", range(100), 2).wait_idle()
     cluster.wait_drained()
     a.stop()
-    snapshot = shutil.copytree(a.data, a.folder / "snapshot")
+    snapshot = shutil.copytree(a.data, a.folder / "snapshot", ignore=shutil.ignore_patterns("*:0"))  # sockets of etcd
     cluster.start()
     publisher.publish("t/1", range(100, 600), 2).wait_idle()
     if writes_table:

@@ -20,7 +20,7 @@ def test_a_node_with_a_restored_disk_delivers_new_messages(make_cluster):
     a, b = cluster = make_cluster("ab").start()
     leave_session(cluster, b)
     a.stop()
-    snapshot = shutil.copytree(a.data, a.folder / "snapshot")
+    snapshot = shutil.copytree(a.data, a.folder / "snapshot", ignore=shutil.ignore_patterns("*:0"))  # sockets of etcd
     cluster.start()
     subscriber, publisher = connect(b, "subscriber"), connect(a, "publisher", False)
     for _ in range(30):

@@ -120,7 +120,7 @@ def test_a_restored_disk_loses_no_event(site, device):
     a = cluster.nodes[0]
     publish(device, a, range(100))
     a.stop()
-    snapshot = shutil.copytree(a.data, a.folder / "snapshot")
+    snapshot = shutil.copytree(a.data, a.folder / "snapshot", ignore=shutil.ignore_patterns("*:0"))  # sockets of etcd
     cluster.start()
     publish(device, a, range(100, 600))
     a.stop()
