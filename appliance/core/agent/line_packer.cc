@@ -27,11 +27,6 @@ LineCut cut_lines(ByteView bytes, size_t line_max) {
   return cut;
 }
 
-size_t first_line(ByteView bytes) {
-  size_t at = bytes.find('\n');
-  return at == ByteView::npos ? 0 : at + 1;
-}
-
 BlockBuffer::BlockBuffer(size_t capacity)
     : memory_(std::make_shared_for_overwrite<char[]>(kReserve + capacity)), capacity_(capacity) {}
 

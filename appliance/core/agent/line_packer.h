@@ -18,9 +18,6 @@ struct LineCut {
 /// Cost: one memrchr when line_max covers `bytes`, else about one per line_max bytes. No per-line work either way.
 LineCut cut_lines(ByteView bytes, size_t line_max);
 
-/// The first newline's offset plus one; 0 if there is none.
-size_t first_line(ByteView bytes);
-
 /// Memory for one block. The payload is read to its final place. The header, and while reading the window of bytes
 /// before the cursor, use a reserve in front of it, so no payload is copied.
 class BlockBuffer {

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <map>
 
+#include "base/fill_template.h"
 #include "base/json_text.h"
 #include "codec/http/url.h"
 #include "core/http_output/otlp.h"
@@ -120,19 +121,10 @@ void append_query_name(std::string& out, std::string_view value) {
 }
 
 std::string fill(std::string_view text, const Values& values, const auto& write) {
-  const std::pair<std::string_view, std::string_view> words[] = {
-      {"{category}", values.category}, {"{site}", values.site}, {"{node}", values.node}, {"{batch}", values.batch}};
-  std::string out;
-  for (size_t at = 0; at < text.size();) {
-    const auto word = std::ranges::find_if(words, [&](const auto& w) { return text.substr(at).starts_with(w.first); });
-    if (word == std::end(words)) {
-      out.push_back(text[at++]);
-    } else {
-      write(out, word->second);
-      at += word->first.size();
-    }
-  }
-  return out;
+  return fill_template(
+      text,
+      {{"{category}", values.category}, {"{site}", values.site}, {"{node}", values.node}, {"{batch}", values.batch}},
+      write);
 }
 
 }  // namespace

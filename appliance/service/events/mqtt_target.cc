@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/fill_template.h"
 #include "base/hash.h"
 #include "base/log.h"
 #include "codec/mqtt/properties.h"
@@ -47,23 +48,9 @@ std::string fill_node(std::string text, std::string_view site, std::string_view 
 
 std::string fill_topic(std::string_view topic_template, std::string_view topic, std::string_view category,
                        std::string_view origin) {
-  std::string out;
-  while (!topic_template.empty()) {
-    if (topic_template.starts_with("{topic}")) {
-      append_value(out, topic.empty() ? category : topic);
-      topic_template.remove_prefix(7);
-    } else if (topic_template.starts_with("{category}")) {
-      append_value(out, category);
-      topic_template.remove_prefix(10);
-    } else if (topic_template.starts_with("{origin}")) {
-      append_value(out, origin);
-      topic_template.remove_prefix(8);
-    } else {
-      out += topic_template.front();
-      topic_template.remove_prefix(1);
-    }
-  }
-  return out;
+  return fill_template(topic_template,
+                       {{"{topic}", topic.empty() ? category : topic}, {"{category}", category}, {"{origin}", origin}},
+                       append_value);
 }
 
 MqttTarget::MqttTarget(std::string topic_template, port::EventSource& source, port::MessageSink& sink, port::Loop& loop,

@@ -133,13 +133,16 @@ void KafkaUpstream::pump() {
   timer_->start(std::max<Duration>(due - now, 1ms), [this] { pump(); });
 }
 
+bool KafkaUpstream::calm() const {
+  return health_.refused_at && loop_.now() - *health_.refused_at >= kCalmAfter;
+}
+
 bool KafkaUpstream::needs_new_producer() const {
   const bool in_flight = std::ranges::any_of(busy_, [](const TopicLane* lane) { return lane->in_flight() > 0; });
   if (ended_at_) return !in_flight || loop_.now() - *ended_at_ >= kLastReports;
   if (!health_.connected) return options_.password().value_or(options_.producer.password) != options_.producer.password;
   if (in_flight) return false;
-  const bool calm = health_.refused_at && loop_.now() - *health_.refused_at >= kCalmAfter;
-  return calm || (lanes_.size() >= options_.topics_max && lanes_.size() > busy_.size());
+  return calm() || (lanes_.size() >= options_.topics_max && lanes_.size() > busy_.size());
 }
 
 void KafkaUpstream::close_producer() {
@@ -147,7 +150,7 @@ void KafkaUpstream::close_producer() {
   producer_.reset();
   if (ended_at_)
     open_at_ = now + retry_delay(++ends_in_row_, limits::kProbeMax, loop_.random());
-  else if (health_.refused_at && now - *health_.refused_at >= kCalmAfter)
+  else if (calm())
     health_.refused_at.reset();
   ended_at_.reset();
   for (const auto& queue : queues_)
@@ -255,9 +258,7 @@ void KafkaUpstream::resolve() {
 bool KafkaUpstream::send() {
   if (!producer_ || ended_at_ || !health_.connected || *counting_ > 0) return false;
   // The lanes of a calm producer must become empty once, so that the faster kind can replace it.
-  if (health_.refused_at && loop_.now() - *health_.refused_at >= kCalmAfter &&
-      std::ranges::none_of(busy_, [this](const TopicLane* lane) { return waits(*lane); }))
-    return false;
+  if (calm() && std::ranges::none_of(busy_, [this](const TopicLane* lane) { return waits(*lane); })) return false;
   size_t sent = 0;
   for (size_t turns = busy_.size(); turns > 0 && sent < kRecordsPerTurn; --turns) {
     TopicLane& lane = *busy_.front();

@@ -97,6 +97,7 @@ class KafkaUpstream final : public UpstreamOutput, private port::KafkaHandler {
   void soon();
   void pump();
   void tend_producer();
+  bool calm() const;
   bool needs_new_producer() const;
   void close_producer();
   port::Task waited(const std::shared_ptr<size_t>& waits);

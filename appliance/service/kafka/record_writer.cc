@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cctype>
 
+#include "base/fill_template.h"
 #include "base/hash.h"
 #include "store/chunk/message_line.h"
 
@@ -21,20 +22,11 @@ std::string kafka_topic_name(std::string_view text) {
 }
 
 std::string RecordWriter::fill(const std::string& text, const event::Block& block) const {
-  const std::pair<std::string_view, std::string_view> words[] = {
-      {"{category}", block.category},
-      {"{topic}", block.topic.empty() ? block.category : block.topic},
-      {"{origin}", envelope::site_of(block, options_.here.site)},
-      {"{site}", options_.here.site},
-      {"{node}", options_.here.node}};
-  std::string out;
-  for (std::string_view rest = text; !rest.empty();) {
-    const auto* const word = std::ranges::find_if(words, [rest](const auto& w) { return rest.starts_with(w.first); });
-    const bool known = word != std::end(words);
-    out.append(known ? word->second : rest.substr(0, 1));
-    rest.remove_prefix(known ? word->first.size() : 1);
-  }
-  return out;
+  return fill_template(text, {{"{category}", block.category},
+                              {"{topic}", block.topic.empty() ? block.category : block.topic},
+                              {"{origin}", envelope::site_of(block, options_.here.site)},
+                              {"{site}", options_.here.site},
+                              {"{node}", options_.here.node}});
 }
 
 std::string RecordWriter::topic_of(const event::Block& block) const {
