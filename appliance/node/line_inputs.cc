@@ -68,8 +68,10 @@ class TableInput final : public relay::Input {
       });
       const auto* const protocol =
           std::ranges::find_if(kLineProtocols, [this](const auto& row) { return row.first == table_.protocol; });
-      PH_ASSIGN(running.server, protocol->second({running.settings, running.material, *running.gate, ports_.loop,
-                                                  ports_.network, ports_.store, committer_, ports_.crypto}));
+      auto server = protocol->second({running.settings, running.material, *running.gate, ports_.loop, ports_.network,
+                                      ports_.store, committer_, ports_.crypto});
+      if (!server) server.error().detail = fmt::format("input {}: {}", table_.name, server.error().detail);
+      PH_ASSIGN(running.server, std::move(server));
     }
     // Not before the next iteration of the loop: if a later input fails to start, these routes are destroyed at once.
     begin_ = ports_.loop.make_timer();

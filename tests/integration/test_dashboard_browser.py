@@ -16,7 +16,7 @@ from dashboard_client import PASSWORD, add_account, setup_code
 from fake_appliance import FakeAppliance
 from net import Net
 from node import UnixConnection, binary
-from senders import input_node, post
+from senders import TO_FILES, input_node, post
 from test_api import Api
 from test_cluster_config import EVENTS, LIMIT, begin, change, wait_limit, wait_states
 from waiting import wait_until
@@ -86,6 +86,28 @@ def test_the_receiver_page_counts_the_lines_of_each_input(browser, net):
     browser.sign_in(node)
     browser.run("showsView", "receiver", "Inputs", LOOKS)
     browser.run("seesRows", "Inputs", [r"in http 127.0.0.1:\d+ 0 3 0 0 0"])
+
+
+def test_a_new_key_of_a_consumer_reads_only_its_categories(browser, net):
+    port = net.ports.take()
+    node = input_node(net, "http", tables={"api": {"bind": f"127.0.0.1:{port}"}}).start()
+    add_account(node)
+    browser.sign_in(node)
+    secret = browser.run("addsKey", "billing", {"Role": {"label": "Consumer"}, "Categories": "clicks, pay_*"})
+    browser.run("seesRows", "API keys", [r"billing Consumer clicks, pay_\*"])
+    api = Api(port, ("billing", secret))
+    assert [post(node, f"/events/{name}", b"a\n").status for name in ("pay_eu", "other")] == [200, 200]
+    assert [api.ask("GET", f"/api/v5/events/{name}/chunks")[0] for name in ("pay_eu", "other")] == [200, 403]
+
+
+def test_the_routes_page_lists_the_files_that_are_not_read(browser, net):
+    node = net.node("gw", agent={}, receiver={"link": None}, routes=TO_FILES, api={"bind": f"127.0.0.1:{net.ports.take()}"}).start()
+    (node.source_dir / "a/b").mkdir(parents=True)
+    (node.source_dir / "a/b/<i>.log").write_text("line\n")
+    add_account(node)
+    browser.sign_in(node)
+    browser.run("showsView", "routes", "Files that are not read", LOOKS)
+    browser.run("seesRows", "Files that are not read", [r".*/a/b\S* \w"])
 
 
 def test_an_appliance_shows_its_slots_and_updates(browser, gateway, full):

@@ -64,6 +64,20 @@ def test_a_bad_request_names_its_fault_and_stores_nothing(net, path, body, heade
     assert post(node, "/events/a", b"good").status == 200 and stored(node, "a", 1) == [b"good"]
 
 
+def test_another_method_gets_the_permitted_one(net):
+    reply = post(input_node(net, "http").start(), "/events/a", b"x", method="PUT")
+    assert (reply.status, reply.headers["Allow"]) == (405, "POST")
+
+
+@pytest.mark.parametrize("protocol", ["http", "syslog"])
+def test_the_error_of_a_busy_port_names_its_input(net, protocol):
+    node = input_node(net, protocol)
+    node.write_config()
+    with socket.create_server(("127.0.0.1", port_of(node))):
+        done = node.command("run", "-c", str(node.config_path))
+    assert done.returncode != 0 and "input in: " in done.stderr and str(port_of(node)) in done.stderr, done
+
+
 def test_a_large_body_is_refused_before_it_arrives(net):
     node = input_node(net, "http").start()
     with connect(node) as sender:

@@ -421,6 +421,15 @@ export const t = {
     "Retention keeps the events that a named consumer has not confirmed, up to a limit.",
     "名前付きコンシューマーが未確認のイベントは、上限まで保持されます。",
   ),
+  keyCategoriesHint: text(
+    "Only for the role Consumer, for example: clicks, payments_*",
+    "コンシューマーのロール専用です。例: clicks, payments_*",
+  ),
+  unreadFiles: text("Files that are not read", "読み込まれていないファイル"),
+  unreadFilesHint: text(
+    "The first 100 files that the agent of this node skips because of their name or place.",
+    "名前または場所が原因でこのノードのエージェントがスキップするファイル(先頭 100 件)。",
+  ),
   missed: text("Deleted unconfirmed", "未確認のまま削除"),
   lastConfirmed: text("Last confirmation", "最終確認"),
   categories: text("Categories", "カテゴリー"),

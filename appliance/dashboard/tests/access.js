@@ -19,9 +19,9 @@ export async function addsBan(user, network) {
 }
 
 /** Returns the secret. */
-export async function addsKey(user, name) {
+export async function addsKey(user, name, fields = {}) {
   await user.visit("access?tab=keys");
-  await user.act("Add key", user.main, { Name: name });
+  await user.act("Add key", user.main, { Name: name, ...fields });
   const secret = await user.dialog.getByLabel("Secret").inputValue();
   await user.press("Close");
   return secret;

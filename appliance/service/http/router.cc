@@ -107,7 +107,8 @@ Router::Match Router::find(ByteView method, ByteView path) const {
 }
 
 Response Router::refusal(const Match& match) const {
-  if (fallback_) return *fallback_;
+  // A fallback with the status 404 is wrong for a path that exists.
+  if (fallback_ && (match.allow.empty() || fallback_->status != 404)) return *fallback_;
   if (match.allow.empty()) return error_response(404, "NOT_FOUND", "no such path");
   Response response = error_response(405, "METHOD_NOT_ALLOWED", "this path has other methods: " + match.allow);
   response.fields.add("Allow", match.allow);

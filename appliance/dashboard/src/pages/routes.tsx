@@ -1,13 +1,14 @@
 import { change } from "../api/request";
+import { useResource } from "../api/resource";
 import { Action } from "../components/dialog";
 import { Checkbox, type FormValues } from "../components/form";
 import { Card, Page } from "../components/layout";
 import { ListOfNodes } from "../components/list";
 import { NodeFilter, type AtNode } from "../components/nodes";
-import { dateColumn, nameColumn, numberColumn, proseColumn } from "../components/table";
+import { dateColumn, nameColumn, numberColumn, proseColumn, Table } from "../components/table";
 import { Badge } from "../components/values";
 import { formatBytes, formatDuration } from "../format";
-import { queryText } from "../state/address";
+import { queryText, useAddress } from "../state/address";
 import { t } from "../texts";
 import { BEHIND_SECONDS, formatDrain } from "./overview/link_health";
 
@@ -32,6 +33,11 @@ interface DeadLetter {
   events: number;
 }
 
+interface UnreadFile {
+  path: string;
+  reason: string;
+}
+
 interface Outcome {
   letters: number;
   fresh: number;
@@ -47,6 +53,7 @@ export function RoutesPage() {
     <Page title={t.routes} hint={t.routesHint} actions={<NodeFilter all />}>
       <Routes />
       <DeadLetters />
+      <UnreadFiles />
     </Page>
   );
 }
@@ -130,6 +137,23 @@ function DeadLetters() {
             </Action>
           </>
         )}
+      />
+    </Card>
+  );
+}
+
+/** Those of the selected node, or else of the node that serves the page. */
+function UnreadFiles() {
+  const { node } = useAddress().query;
+  const rows = useResource<{ skipped_files?: UnreadFile[] }>(`/status${queryText({ node })}`).data?.skipped_files;
+  if (!rows?.length) return null;
+  return (
+    <Card title={t.unreadFiles} hint={t.unreadFilesHint}>
+      <Table<UnreadFile>
+        rows={rows}
+        identify={(row) => row.path}
+        empty={t.noMatch}
+        columns={[proseColumn(t.file, (row) => row.path), proseColumn(t.reason, (row) => row.reason)]}
       />
     </Card>
   );

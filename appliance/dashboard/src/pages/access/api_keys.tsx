@@ -12,6 +12,7 @@ import { ExpiryField, expiryOf, ROLE_COLUMN, RoleField } from "./fields";
 interface ApiKey {
   name: string;
   role: Role | "consumer";
+  categories?: string[];
   desc: string;
   created_at: string;
   expired_at: string;
@@ -38,6 +39,7 @@ export function ApiKeys() {
     change<NewKey>("POST", "/api_key", {
       name: value("name"),
       role: value("role"),
+      categories: value("categories").match(/[^\s,]+/g) ?? undefined,
       desc: value("description"),
       expired_at: expiryOf(value),
     });
@@ -46,9 +48,10 @@ export function ApiKeys() {
       <Field label={t.name} name="name" required />
       <Field label={t.description} name="description" />
       <div class="columns">
-        <RoleField />
+        <RoleField more={[["consumer", t.consumer]]} />
         <ExpiryField seconds={[365 * 86400, 30 * 86400]} />
       </div>
+      <Field label={t.categories} name="categories" hint={t.keyCategoriesHint} />
     </Action>
   );
   return (
@@ -60,6 +63,7 @@ export function ApiKeys() {
         columns={[
           nameColumn(t.name, (row) => row.name),
           ROLE_COLUMN,
+          proseColumn(t.categories, (row) => row.categories?.join(", ") ?? ""),
           dateColumn(t.created, (row) => row.created_at),
           expiryColumn((row) => (row.expired_at === "infinity" ? null : row.expired_at)),
           proseColumn(t.description, (row) => row.desc),

@@ -1,5 +1,5 @@
 import { timeAfter } from "../../api/stream";
-import { durationChoices, Select, type FormValues } from "../../components/form";
+import { durationChoices, Select, type Choices, type FormValues } from "../../components/form";
 import type { Column } from "../../components/table";
 import { ROLE_TITLES, type Role } from "../../state/session";
 import { t } from "../../texts";
@@ -15,7 +15,9 @@ export const ROLE_COLUMN: Column<{ role: Role | "consumer" }> = {
   cell: ({ role }) => (role === "consumer" ? t.consumer : ROLE_TITLES[role]),
 };
 
-export const RoleField = () => <Select label={t.role} name="role" choices={Object.entries(ROLE_TITLES)} />;
+export const RoleField = ({ more = [] }: { more?: Choices }) => (
+  <Select label={t.role} name="role" choices={[...Object.entries(ROLE_TITLES), ...more]} />
+);
 
 export function ExpiryField({ seconds }: { seconds: number[] }) {
   return <Select label={t.expiresAfter} name="expiry" choices={[...durationChoices(...seconds), ["", t.never]]} />;
