@@ -10,17 +10,17 @@ def create_key(path):
 
 
 class Administrator:
-    def __init__(self, machine, key):
-        self.machine, self.key = machine, key
+    def __init__(self, machine, key, user="admin"):
+        self.machine, self.key, self.user = machine, key, user
 
     def arguments(self, *words, options=()):
         """Returns the ssh command. The remote side receives the words joined by spaces. Commands of one start of the machine share
         a connection, which is much faster."""
-        shared = f"{self.key.parent}/{self.machine.ports[22]}-{self.machine.starts}"
+        shared = f"{self.key.parent}/{self.machine.ports[22]}-{self.machine.starts}-{self.user}"
         return ["ssh", "-i", self.key, "-p", str(self.machine.ports[22]), "-o", "StrictHostKeyChecking=no", "-o",
                 "UserKnownHostsFile=/dev/null", "-o", "LogLevel=ERROR", "-o", "ConnectTimeout=10", "-o", "BatchMode=yes",
                 "-o", "ServerAliveInterval=3", "-o", "ServerAliveCountMax=2", "-o", "ControlMaster=auto", "-o",
-                f"ControlPath={shared}", "-o", "ControlPersist=10", *options, "admin@127.0.0.1", *words]
+                f"ControlPath={shared}", "-o", "ControlPersist=10", *options, f"{self.user}@127.0.0.1", *words]
 
     def run(self, *words, text="", limit=180):
         done = subprocess.run(self.arguments(*words), input=text, capture_output=True, text=True, timeout=limit)

@@ -2,13 +2,11 @@
 import contextlib
 import json
 import re
-import socket
-import subprocess
-import threading
 import time
 
 import pytest
 from administrator import Administrator
+from neighbours import Switch, certificate, node_files
 
 ADDRESSES = {"a": "10.9.0.1", "b": "10.9.0.2", "c": "10.9.0.3"}
 STRANGER = "10.9.0.99"
@@ -37,47 +35,10 @@ allow_anonymous = true
 """
 
 
-class Switch(threading.Thread):
-    """An Ethernet between the machines. QEMU sends each frame as a datagram on loopback."""
-
-    def __init__(self):
-        super().__init__(daemon=True)
-        self.socket, self.machines, self.ending = socket.socket(type=socket.SOCK_DGRAM), {}, False
-        self.socket.bind(("127.0.0.1", 0))
-        self.socket.settimeout(1)
-        self.start()
-
-    def run(self):
-        while not self.ending:
-            with contextlib.suppress(OSError):
-                frame, sender = self.socket.recvfrom(65536)
-                self.machines[frame[6:12]] = sender
-                for mac, receiver in self.machines.items():
-                    if receiver != sender and (frame[0] & 1 or frame[:6] == mac):
-                        self.socket.sendto(frame, receiver)
-
-    def arguments(self, mac):
-        return ["-netdev", f"socket,id=cluster,udp=127.0.0.1:{self.socket.getsockname()[1]},localaddr=127.0.0.1:0",
-                "-device", f"virtio-net-pci,netdev=cluster,mac={mac},romfile="]
-
-
-def certificate(path, subject, *options):
-    """Uses openssl, because the program of the image does not run on every host."""
-    subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-noenc", "-subj", subject,
-                    "-days", "365", "-keyout", f"{path}.key", "-out", f"{path}.crt", *options], check=True, capture_output=True)
-
-
 def write_settings(authority, name, mac, key):
     """Returns the files for the FAT partition of one machine."""
-    folder = authority / name
-    folder.mkdir()
-    certificate(folder / "node", f"/O=posthouse/OU=node/CN={name}", "-CA", authority / "ca.crt", "-CAkey", authority / "ca.key",
-                "-addext", f"subjectAltName=DNS:{name}", "-addext", "basicConstraints=CA:FALSE")
     seeds = json.dumps([f"{seed}@{address}" for seed, address in ADDRESSES.items()])
-    (folder / "posthouse.toml").write_text(CONFIGURATION.format(name=name, seeds=seeds))
-    (folder / "cluster.network").write_text(f"[Match]\nMACAddress={mac}\n[Network]\nAddress={ADDRESSES[name]}/24\n")
-    (folder / "authorized_keys").write_text(key.with_suffix(".pub").read_text())
-    return [authority / "ca.crt", *folder.iterdir()]
+    return node_files(authority, name, CONFIGURATION.format(name=name, seeds=seeds), mac, ADDRESSES[name], key)
 
 
 def output(machine, command):

@@ -66,7 +66,7 @@ def machine(new_machine, folder, key, other_key):
     started = new_machine(credentials=late, arguments=[
         "-machine", "i8042=off", "-rtc", "base=1970-01-01", "-qmp", f"unix:{folder}/monitor,server=on,wait=off",
         "-drive", f"if=none,id=cd,format=raw,readonly=on,media=cdrom,file={folder}/cidata.iso", "-device", "ide-cd,drive=cd",
-        "-device", "qemu-xhci", "-device", "usb-kbd", *sticks, "-netdev", "user,id=other,net=10.0.3.0/24", "-device",
+        "-device", "qemu-xhci", "-device", "usb-kbd", *sticks, "-netdev", "user,id=other,restrict=on,net=10.0.3.0/24", "-device",
         f"virtio-net-pci,netdev=other,romfile=,mac={CARDS[1]}"])
     power_on(started)
     return started

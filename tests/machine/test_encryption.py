@@ -8,6 +8,7 @@ import socket
 import threading
 
 import pytest
+from machine import free_port
 from test_rollback import HOST, Server, running, wait_until_good
 
 CONFIGURATION = """[[listener]]
@@ -30,7 +31,7 @@ def settings(tmp_path_factory):
 @pytest.fixture(scope="module")
 def encrypted(new_machine, signed, settings):
     """A machine that was encrypted at its first start, with its recovery key."""
-    machine = new_machine(image=signed, files=settings, tpm=True).start()
+    machine = new_machine(image=signed, files=settings, tpm=True, servers=[free_port()]).start()
     machine.wait_for_mqtt(400)
     machine.run(f"touch {MARK} && sync")
     machine.recovery_key = machine.run("posthouse system recovery-key")
@@ -103,7 +104,7 @@ def test_the_recovery_key_replaces_a_lost_tpm(encrypted):
 
 def test_a_new_version_opens_the_data(encrypted, signed_update):
     wait_until_good(encrypted)
-    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), functools.partial(Server, signed_update.parent)) as web:
+    with http.server.ThreadingHTTPServer(("127.0.0.1", *encrypted.servers), functools.partial(Server, signed_update.parent)) as web:
         thread = threading.Thread(target=web.serve_forever)
         thread.start()
         encrypted.run(f"posthouse image update http://{HOST}:{web.server_port}/{signed_update.name}", limit=600)

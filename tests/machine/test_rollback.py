@@ -19,10 +19,10 @@ sys.path.insert(0, str(TREE / "tests/integration"))
 import build  # noqa: E402
 import program  # noqa: E402
 import roots  # noqa: E402
+from machine import SERVERS as HOST  # noqa: E402
 from packets import Mqtt  # noqa: E402
 from test_sessions import drain, publish_all  # noqa: E402
 
-HOST = "10.0.2.2"  # the host's loopback, as a guest of QEMU's user network reaches it
 EVENTS, MESSAGES = 1000, 100
 STATE = "/var/lib/posthouse-system"
 SIGNATURE = slice(16, 80)  # see appliance/host/update/update_file.h
@@ -137,10 +137,10 @@ def datacenter(new_container):
 
 
 @pytest.fixture(scope="module")
-def machine(new_machine, datacenter, tmp_path_factory):
+def machine(new_machine, datacenter, server, tmp_path_factory):
     settings = tmp_path_factory.mktemp("settings") / "posthouse.toml"
     settings.write_text(CONFIGURATION.format(host=HOST, port=datacenter.ports[3706]))
-    started = new_machine(files=[settings]).start()
+    started = new_machine(files=[settings], servers=[datacenter.ports[3706], int(server.rpartition(":")[2])]).start()
     started.wait_for_mqtt()
     wait_until_good(started)
     return started

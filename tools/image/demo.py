@@ -38,7 +38,7 @@ def run(image, architecture, memory, size):
         shutil.copyfile(f"{key}.pub", folder / "authorized_keys")
         settings_partition.write(disk, [folder / "posthouse.toml", folder / "authorized_keys"])
         guest = machine.Machine(disk, folder, architecture, {inside: port(outside) for inside, outside in PORTS.items()},
-                                accelerate=machine.accelerator(architecture), memory=memory)
+                                accelerate=machine.accelerator(architecture), memory=memory, isolated=False)
         guest.start()
         try:
             print(f"{image.name} starts in QEMU ({guest.accelerate}); the first start takes up to two minutes.", flush=True)

@@ -9,12 +9,17 @@ import socket
 import subprocess
 import time
 
+import emulated
+
 FIRMWARE = {
     "x86-64": ("/usr/share/OVMF/OVMF_CODE_4M.fd", "/usr/share/OVMF/OVMF_VARS_4M.fd"),
     "arm64": ("/usr/share/AAVMF/AAVMF_CODE.fd", "/usr/share/AAVMF/AAVMF_VARS.fd"),
 }
 # Firmware that enforces Secure Boot and trusts the test key of Debian's package ovmf.
 SECURE_FIRMWARE = ("/usr/share/OVMF/OVMF_CODE_4M.secboot.fd", "/usr/share/OVMF/OVMF_VARS_4M.snakeoil.fd")
+
+# The address at which a machine reaches the ports of this machine's loopback that its `servers` lists.
+SERVERS = "10.0.2.100"
 
 # CONNECT of MQTT 3.1.1 with the client id "probe" and a clean session.
 CONNECT = bytes.fromhex("101100044d5154540402003c000570726f6265")
@@ -56,15 +61,20 @@ def free_port():
 
 
 class Machine:
-    """One QEMU process at a time over one disk. `folder` receives the firmware's variables and the serial logs."""
+    """One QEMU process at a time over one disk. `folder` receives the firmware's variables and the serial logs.
+
+    `ports` and `datagram_ports` map ports of the machine to those of loopback. An `isolated` machine can connect to nothing but
+    the ports in `servers`. `hardware` is an emulated.Hardware."""
 
     def __init__(self, disk, folder, architecture="x86-64", ports=None, credentials=None, shell=False, secure=False, tpm=False,
-                 arguments=(), accelerate="tcg", memory=1024):
+                 arguments=(), accelerate="tcg", memory=1024, datagram_ports=None, isolated=True, servers=(),
+                 hardware=emulated.Hardware()):
         self.disk, self.folder, self.architecture = pathlib.Path(disk), pathlib.Path(folder), architecture
         self.ports = ports or {1883: free_port(), 22: free_port()}
         self.credentials = dict(credentials or {})
         self.shell, self.secure, self.tpm, self.arguments = shell, secure, tpm, list(arguments)
         self.accelerate, self.memory = accelerate, memory
+        self.datagram_ports, self.isolated, self.servers, self.hardware = datagram_ports or {}, isolated, list(servers), hardware
         self.process = self.connection = None
         self.reserved = None  # connection to the shell's port that no command has used yet
         self.starts, self.commands, self.started_at = 0, 0, 0.0
@@ -77,11 +87,24 @@ class Machine:
     def log(self):
         return self.folder / f"serial-{self.starts}.log"
 
-    def command(self):
+    def firmware(self):
+        """Returns the arguments of QEMU for the firmware."""
+        if self.hardware.u_boot:
+            return ["-bios", emulated.U_BOOT]
         code, variables = SECURE_FIRMWARE if self.secure else FIRMWARE[self.architecture]
         own = self.folder / "firmware-variables.fd"
         if not own.exists():
             shutil.copyfile(variables, own)
+        return ["-drive", f"if=pflash,unit=0,format=raw,readonly=on,file={code}", "-drive", f"if=pflash,unit=1,format=raw,file={own}"]
+
+    def network(self):
+        """Returns the options of QEMU's user network."""
+        return ",".join(["user,id=net", f"restrict={'on' if self.isolated else 'off'}",
+                         *(f"hostfwd=tcp:127.0.0.1:{host}-:{guest}" for guest, host in self.ports.items()),
+                         *(f"hostfwd=udp:127.0.0.1:{host}-:{guest}" for guest, host in self.datagram_ports.items()),
+                         *(f"guestfwd=tcp:{SERVERS}:{port}-cmd:socat -lf/dev/null - TCP:127.0.0.1:{port}" for port in self.servers)])
+
+    def command(self):
         if self.architecture == "x86-64":
             machine = "q35,smm=on" if self.secure else "q35"
             processor = "host" if self.accelerate == "kvm" else EMULATED
@@ -91,18 +114,12 @@ class Machine:
                 command += ["-global", "driver=cfi.pflash01,property=secure,value=on"]
         else:
             command = ["qemu-system-aarch64", "-machine", "virt,gic-version=3", "-cpu", "cortex-a57"]
-        forwards = "".join(f",hostfwd=tcp:127.0.0.1:{host}-:{guest}" for guest, host in self.ports.items())
-        disk_format = "qcow2" if self.disk.suffix == ".qcow2" else "raw"
         # Devices of the arguments come first, so that the kernel finds other disks before the one that it starts from.
         command += [*self.arguments, "-accel", "tcg,thread=multi" if self.accelerate == "tcg" else self.accelerate, "-smp", "2",
                     "-m", str(self.memory), "-nodefaults", "-display", "none",
                     "-uuid", "8f2c4f0e-2a55-4b3c-9d0b-3c1f0a7e5d11",
-                    "-drive", f"if=pflash,unit=0,format=raw,readonly=on,file={code}",
-                    "-drive", f"if=pflash,unit=1,format=raw,file={own}",
-                    "-drive", f"if=none,id=disk,format={disk_format},file={self.disk},cache=writeback",
-                    "-device", "virtio-blk-pci,drive=disk,bootindex=0", "-device", "virtio-rng-pci",
-                    "-netdev", f"user,id=net{forwards}", "-device", "virtio-net-pci,netdev=net,romfile=",
-                    "-serial", f"file:{self.log}"]
+                    *self.firmware(), *self.hardware.disk_arguments(self.disk), "-device", "virtio-rng-pci",
+                    "-netdev", self.network(), *self.hardware.card_arguments("net"), "-serial", f"file:{self.log}"]
         for name, value in self.credentials.items():
             encoded = base64.b64encode(value.encode()).decode()
             command += ["-smbios", f"type=11,value=io.systemd.credential.binary:{name}={encoded}"]
