@@ -8,7 +8,7 @@ import release
 
 def test_sizes_stay_below_their_limits():
     image = pathlib.Path(os.environ["PH_IMAGE"])
-    assert image.with_suffix(".raw.zst").stat().st_size <= 150e6
+    assert image.with_suffix(".raw.zst").stat().st_size <= 175e6
     update = image.with_suffix(".update").read_bytes()
     parts = json.loads(update[80:80 + int.from_bytes(update[12:16], "little")])["parts"]
     root = sum(bool(chunk) for chunk in parts["root"]["chunks"]) * parts["root"]["chunk_bytes"]

@@ -10,6 +10,7 @@ import sys
 import tempfile
 
 import foreign
+import hardware
 import program
 import release
 import roots
@@ -52,7 +53,7 @@ def apt_tree(folder):
     lists.mkdir(parents=True)
     options.mkdir(parents=True)
     (lists / "mkosi.sources").write_text("\n".join(
-        f"Types: deb\nURIs: {mirror}\nSuites: {suite}\nComponents: main\n"
+        f"Types: deb\nURIs: {mirror}\nSuites: {suite}\nComponents: main non-free-firmware\n"
         "Signed-By: /usr/share/keyrings/debian-archive-keyring.gpg\n"
         for mirror, suite in (line.split()[2:4] for line in roots.sources())))
     (options / "90machine.conf").write_text("".join(f"{option};\n" for option in roots.apt_options()))
@@ -100,7 +101,8 @@ def build(options):
                      f"--cache-directory={roots.CACHE}/mkosi-cache", f"--package-cache-directory={roots.CACHE}/packages",
                      f"--workspace-directory={roots.CACHE}/workspace", f"--sandbox-tree={apt}:/", f"--extra-tree={staged}:/",
                      *([f"--extra-tree={pathlib.Path(options.extra).resolve()}:/"] if options.extra else []),
-                     *signatures(options.secure_boot), f"--source-date-epoch={epoch}", f"--environment=SUPPORT_END={support_end:%Y-%m-%d}", "--force", "build"]
+                     *signatures(options.secure_boot), f"--source-date-epoch={epoch}", f"--environment=SUPPORT_END={support_end:%Y-%m-%d}",
+                     f"--environment=FIRMWARE={':'.join(hardware.firmware())}", "--force", "build"]
         with foreign.programs(options.arch):
             mkosi(arguments, {"SOURCE_DATE_EPOCH": str(epoch)})
     created = datetime.datetime.fromtimestamp(epoch, datetime.timezone.utc)

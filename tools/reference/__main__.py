@@ -10,7 +10,9 @@ import pathlib
 import sys
 
 sys.dont_write_bytecode = True
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "image"))
 
+import hardware_page  # noqa: E402
 import pages  # noqa: E402
 from program import Program  # noqa: E402
 
@@ -28,7 +30,8 @@ def main() -> int:
                        "docs/reference/commands.md": pages.commands(program),
                        "docs/reference/alarms.md": pages.alarms(program),
                        "docs/reference/api.md": pages.api(program),
-                       "docs/reference/metrics.md": pages.metrics(TREE)}.items():
+                       "docs/reference/metrics.md": pages.metrics(TREE),
+                       "docs/reference/hardware.md": hardware_page.text()}.items():
         path = TREE / name
         before = path.read_text() if path.exists() else ""
         if before == text:

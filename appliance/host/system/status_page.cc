@@ -13,6 +13,7 @@
 
 #include "base/counted.h"
 #include "core/security/base64.h"
+#include "host/helper/command.h"
 #include "host/helper/durable_file.h"
 #include "host/system/places.h"
 #include "host/system/reset.h"
@@ -65,6 +66,23 @@ std::vector<std::pair<std::string, std::string>> own_addresses() {
   return out;
 }
 
+/// Returns nullopt if the machine has a network card, or is no appliance.
+std::optional<std::string> cards_without_driver() {
+  const auto outcome = run_command({"/usr/lib/posthouse/without-driver", "network"}, {.timeout = 5s});
+  return outcome && outcome->exit == 0 ? std::optional(outcome->output) : std::nullopt;
+}
+
+/// Returns the first lines of a text below a heading.
+std::string paragraph(std::string_view heading, std::string_view text) {
+  std::string out;
+  for (size_t lines = 0; !text.empty() && lines < kProblemLinesShown; ++lines) {
+    const size_t end = std::min(text.find('\n'), text.size());
+    out += "  " + shown(text.substr(0, end)) + "\n";
+    text.remove_prefix(std::min(end + 1, text.size()));
+  }
+  return out.empty() ? out : fmt::format("\n  {}\n{}", heading, out);
+}
+
 /// The report of the last import, until a newer configuration replaces the imported one.
 std::string current_problems() {
   struct stat report{}, configuration{};
@@ -115,13 +133,16 @@ PageFacts collect_facts(std::string_view version, const std::string& socket) {
     out.status = std::move(answer->body);
   if (const auto answer = io::ask_api(socket, {.target = std::string(dashboard::kSetupCodePath)}))
     out.setup_code = dashboard::setup_code_in(*answer);
+  if (out.addresses.empty()) out.without_driver = cards_without_driver();
   out.recovery_key = read_file(std::string(kRecoveryKey), kReportMax).value_or(std::string());
   return out;
 }
 
 std::string status_page(const PageFacts& facts) {
   std::string out = fmt::format("posthouse {}   {}\n\n", facts.version, facts.hostname);
-  if (facts.addresses.empty()) out += "  address      none; is a network cable connected?\n";
+  if (facts.addresses.empty()) 
+    out += fmt::format("  address      none; {}\n",
+                       facts.without_driver ? "no network card was found" : "is a network cable connected?");
   for (size_t i = 0; i < std::min(facts.addresses.size(), kAddressesShown); ++i)
     out +=
         fmt::format("  {:<12} {}   {}\n", i == 0 ? "address" : "", facts.addresses[i].second, facts.addresses[i].first);
@@ -139,13 +160,8 @@ std::string status_page(const PageFacts& facts) {
         "\n  Recovery key of the encrypted data, for a start without this machine's TPM:\n\n    {}\n\n"
         "  Note it, then choose 9: the machine deletes its copy and never shows it again.\n",
         shown(facts.recovery_key));
-  std::string_view rest = facts.problems;
-  for (size_t lines = 0; !rest.empty() && lines < kProblemLinesShown; ++lines) {
-    const size_t end = std::min(rest.find('\n'), rest.size());
-    out += (lines == 0 ? "\n  Settings were not imported completely:\n  " : "  ") + shown(rest.substr(0, end)) + "\n";
-    rest.remove_prefix(std::min(end + 1, rest.size()));
-  }
-  return out;
+  return out + paragraph("Devices without a driver:", facts.without_driver.value_or("")) +
+         paragraph("Settings were not imported completely:", facts.problems);
 }
 
 }  // namespace ph::host

@@ -1,6 +1,7 @@
 // The status page of the console: addresses and keys for reaching the machine, and its present faults.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -17,6 +18,7 @@ struct PageFacts {
   std::string problems;                                        // of the last import of settings
   std::string recovery_key{};                                  // until an administrator has noted it
   std::string setup_code{};                                    // until the dashboard has an administrator
+  std::optional<std::string> without_driver{};                 // lines of devices, if the machine has no network card
 };
 
 /// Reads the facts of this machine. `socket`: of the node's API.
