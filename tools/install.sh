@@ -32,7 +32,7 @@ fuzz=(clang-19 libclang-rt-19-dev llvm-19)
 chroot=(mmdebstrap debian-archive-keyring)
 package=(dpkg-dev file)
 image=(mmdebstrap debian-archive-keyring genisoimage qemu-system-x86 qemu-system-arm qemu-utils ovmf qemu-efi-aarch64 swtpm mtools zstd
-  socat u-boot-qemu curl cpio kmod openssl openssh-client python3 python3-pytest)
+  socat u-boot-qemu mosquitto-clients curl cpio kmod openssl openssh-client python3 python3-pytest)
 
 sets=("$@")
 [ ${#sets[@]} -gt 0 ] || sets=(build dashboard test interop browser demo lint fuzz chroot package image)

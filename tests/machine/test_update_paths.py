@@ -1,0 +1,174 @@
+"""Updates and rollbacks that an administrator makes over SSH: from the last release, and on a board with U-Boot, which stores no
+variables and cannot count the starts of a version."""
+import json
+import os
+import pathlib
+import re
+import subprocess
+import sys
+
+import build
+import emulated
+import program
+import pytest
+import release
+import roots
+from administrator import Administrator
+from machine import free_port
+
+sys.path.insert(0, str(roots.TREE / "tests/integration"))
+import previous  # noqa: E402
+
+LIMIT = 900  # seconds for a step on a busy machine without KVM
+BASE = """[[listener]]
+name = "mqtt"
+bind = "[::]:1883"
+allow_anonymous = true
+[receiver]
+dir = "/var/lib/posthouse/events"
+[[route]]
+name = "pay"
+topics = ["pay/#"]
+to = ["files"]
+[[route]]
+name = "all"
+to = ["files"]
+"""
+# Keys that the last release does not have. The first one belongs to the last route.
+NEWER = """origin = true
+[[route.filter]]
+mask = 'secret'
+[[receiver.category]]
+match = ["clicks"]
+envelope = true
+[[input]]
+name = "web"
+protocol = "http"
+bind = "*:8080"
+insecure_plain = true
+allow_anonymous = true
+"""
+# With this comment in the configuration, the daemon of the newer version never becomes ready.
+HOLD = """[Service]
+ExecStartPre=/bin/sh -c '! grep -q "^# hold" /etc/posthouse/posthouse.toml'
+"""
+
+
+def must(admin, *words, text=""):
+    done = admin.run(*words, text=text, limit=LIMIT)
+    assert done.returncode == 0, done
+    return done.stdout
+
+
+def power_on(new_machine, folder, key, configuration, **options):
+    (folder / "posthouse.toml").write_text(configuration)
+    (folder / "authorized_keys").write_bytes(key.with_suffix(".pub").read_bytes())
+    machine = new_machine(files=[folder / "posthouse.toml", folder / "authorized_keys"], shell=False, **options).start()
+    machine.wait_for_mqtt(LIMIT)
+    return Administrator(machine, key).wait(LIMIT)
+
+
+def wait_for_slots(admin, *patterns):
+    """Waits until each pattern matches a row of `image list`, also over restarts."""
+    def listed():
+        rows = admin.run("image", "list").stdout
+        return all(re.search(f"^{pattern}", rows, re.M) for pattern in patterns)
+
+    admin.machine.wait(listed, f"the slots {patterns}", admin.machine.seconds() + LIMIT)
+
+
+def install(admin, update):
+    with open(update, "rb") as file:
+        subprocess.run(admin.arguments("image", "update", "-", options=["-o", "ServerAliveCountMax=100", "-S", "none"]), stdin=file,
+                       check=True, timeout=2 * LIMIT)
+    admin.run("system", "reboot")  # the connection may end before the answer
+
+
+@pytest.fixture(scope="module")
+def released():
+    """The image of the last release, built by its own sources with the key of this tree. The cache keeps it."""
+    last, key = previous.LAST, release.signing_key(None)
+    tree = roots.CACHE / f"release-{last}-{release.digest(key)[:8]}"
+    image = tree / f"build/image/posthouse_{last.version}_x86-64.raw"
+    if not image.with_suffix(".sha256.sig").exists():
+        tree.mkdir(exist_ok=True)
+        last.unpack_sources(tree)
+        subprocess.run(["git", "init", "-q", tree], check=True)  # the build lists its sources with git
+        subprocess.run([sys.executable, tree / "tools/image", "build", "--key", key], check=True, timeout=7200,
+                       env={**os.environ, "PH_IMAGE_CACHE": str(tree / "build/image-cache")})
+    return last.version, image
+
+
+def test_the_last_release_updates_to_this_image_and_returns(new_machine, released, key, tmp_path):
+    (old, image), new = released, build.version()
+    admin = power_on(new_machine, tmp_path, key, BASE, image=image, ports={port: free_port() for port in (22, 1883, 8080)})
+    machine = admin.machine
+
+    def publish(payload):
+        machine.wait_for_mqtt(machine.seconds() + LIMIT)
+        subprocess.run(["mosquitto_pub", "-h", "127.0.0.1", "-p", str(machine.ports[1883]), "-q", "1", "-t", "pay/1", "-m", payload],
+                       check=True, timeout=LIMIT)
+
+    def read(category, count):
+        machine.wait(lambda: len(must(admin, "events", "read", category).splitlines()) >= count, "the events", machine.seconds() + LIMIT)
+        return must(admin, "events", "read", category).splitlines()
+
+    wait_for_slots(admin, f"{old} +good +running")
+    publish("before")
+    install(admin, pathlib.Path(os.environ["PH_IMAGE"]).with_suffix(".update"))
+    wait_for_slots(admin, f"{new} +good +running")
+    must(admin, "config", "apply", "--no-confirm", text=BASE + NEWER)
+    subprocess.run(["curl", "-sSf", "--noproxy", "*", "-d", "a secret", f"http://127.0.0.1:{machine.ports[8080]}/events/clicks"], check=True,
+                   timeout=LIMIT)
+    publish("updated")
+    must(admin, "events", "confirm", "clicks", "--consumer", "billing", "end")
+
+    admin.run("image", "rollback", "--reboot")
+    wait_for_slots(admin, f"{old} +good +running")
+    publish("returned")
+    assert json.loads(must(admin, "audit", "--json"))["sound"]
+
+    admin.run("image", "rollback", "--reboot")
+    wait_for_slots(admin, f"{new} +good +running")
+    machine.wait_for_mqtt(machine.seconds() + LIMIT)
+    assert read("pay", 3) == ["before", "updated", "returned"]
+    assert [json.loads(line)["payload"] for line in read("clicks", 1)] == ["a ***"]
+    assert "billing" in must(admin, "events", "consumers")
+    machine.power_cut()
+
+
+@pytest.fixture(scope="module")
+def newer(tmp_path_factory):
+    """An update for ARM64 to the version 99.0.0."""
+    folder = tmp_path_factory.mktemp("newer")
+    hold = folder / "extra/usr/lib/systemd/system/posthouse.service.d/test.conf"
+    hold.parent.mkdir(parents=True)
+    hold.write_text(HOLD)
+    with roots.locked("arm64"):
+        binary = program.build("arm64", build.version())
+    subprocess.run([sys.executable, roots.TREE / "tools/image", "build", "--arch", "arm64", "--version", "99.0.0", "--output", folder,
+                    "--extra", folder / "extra", "--program", binary], check=True, timeout=3600)
+    return next(folder.glob("*.update"))
+
+
+@pytest.fixture(params=["arm64"])
+def board(request, new_machine, key, tmp_path):
+    admin = power_on(new_machine, tmp_path, key, BASE, architecture=request.param, hardware=emulated.Hardware(u_boot=True))
+    assert "U-Boot" in admin.machine.serial()
+    wait_for_slots(admin, f"{build.version()} +good +running")
+    yield admin
+    admin.machine.power_cut()
+
+
+def test_a_board_with_u_boot_updates_and_returns(newer, board):
+    install(board, newer)
+    wait_for_slots(board, "99.0.0 +good +running")
+    board.run("image", "rollback", "--reboot")
+    wait_for_slots(board, f"{build.version()} +good +running", "99.0.0 +good")
+
+
+def test_a_board_with_u_boot_replaces_a_version_that_never_becomes_ready(newer, board):
+    must(board, "config", "apply", "--no-confirm", text="# hold\n" + BASE)
+    install(board, newer)
+    wait_for_slots(board, f"{build.version()} +good +running", "99.0.0 +failed")
+    board.machine.wait_for_mqtt(board.machine.seconds() + LIMIT)
