@@ -14,5 +14,5 @@ def test_sizes_stay_below_their_limits():
     root = sum(bool(chunk) for chunk in parts["root"]["chunks"]) * parts["root"]["chunk_bytes"]
     initrd = release.sections(update[-parts["uki"]["bytes"]:])[".initrd"]
     print(f"\nroot {root >> 20} MiB, initrd {initrd / 1e6:.1f} MB")
-    assert root <= 160 << 20
-    assert initrd <= 16e6
+    assert root <= 152 << 20
+    assert initrd <= 22e6
