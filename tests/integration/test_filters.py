@@ -1,4 +1,5 @@
 """[[route.filter]] (docs/origin.md) at each place where events enter."""
+import base64
 import json
 import subprocess
 
@@ -7,7 +8,7 @@ import pytest
 from appending import append, audited, text_of, wait_lines, wait_total
 from http_hook import Hook
 from net import QUICK_AGENT
-from senders import input_node, post, reload
+from senders import connect, input_node, post, reload
 from waiting import wait_until
 
 FILTERS = [{"drop": "DEBUG"}, {"mask": r"pw=(?P<secret>\S+)"}]
@@ -60,6 +61,15 @@ def test_an_input_stores_no_secret_and_keeps_its_count(net):
     assert wait_lines(node, "a", 1) == ["kept pw=***"] and b"hunter2" not in bytes_below(node.data)
     assert [(row["in"], row["dropped_filter"]) for row in node.status()["routes"]] == [(4, 3), (4, 3)]
     audited(node)
+
+
+def test_syslog_as_json_stays_json_and_has_no_copy_of_a_secret(net):
+    node = input_node(net, "syslog", routes=routes("files"), format="json", category="a").start()
+    with connect(node) as sender:
+        sender.sendall(b"<13>app: caf\xe9 pw=hunter2\n<13>app: pw=hunter2\tok\n")
+    first, second = map(json.loads, wait_lines(node, "a", 2))
+    assert (first["message"], base64.b64decode(first["base64"])) == ("caf\ufffd pw=***", b"<13>app: caf\xe9 pw=***")
+    assert second["message"] == "pw=***\tok"
 
 
 def test_the_lsd_input_is_filtered(net):

@@ -10,16 +10,17 @@ class Controller:
     module: str  # of the kernel
     devices: tuple[str, ...]  # of QEMU; the last one gets the disk
     bootable: bool = True  # whether the firmware has a driver for it
+    board: str = "q35"  # for x86-64
 
 
 CONTROLLERS = {
     "virtio": Controller("virtio_blk", ("virtio-blk-pci",)),
     "virtio-scsi": Controller("virtio_scsi", ("virtio-scsi-pci,id=host", "scsi-hd,bus=host.0")),
     "ahci": Controller("ahci", ("ahci,id=host", "ide-hd,bus=host.0")),
-    "ide": Controller("ata_piix", ("piix3-ide,id=host", "ide-hd,bus=host.0"), bootable=False),
+    "ide": Controller("ata_piix", ("ide-hd,bus=ide.0",), board="pc"),
     "nvme": Controller("nvme", ("nvme,serial=1",)),
     "megasas": Controller("megaraid_sas", ("megasas-gen2,id=host", "scsi-hd,bus=host.0"), bootable=False),
-    "mptsas": Controller("mptsas", ("mptsas1068,id=host", "scsi-hd,bus=host.0"), bootable=False),
+    "mptsas": Controller("mptsas", ("mptsas1068,id=host", "scsi-hd,bus=host.0,wwn=1"), bootable=False),
     "pvscsi": Controller("vmw_pvscsi", ("pvscsi,id=host", "scsi-hd,bus=host.0"), bootable=False),
     "sd": Controller("sdhci_pci", ("sdhci-pci", "sd-card"), bootable=False),
     "usb": Controller("usb_storage", ("qemu-xhci,id=host", "usb-storage,bus=host.0")),

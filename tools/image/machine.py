@@ -106,7 +106,7 @@ class Machine:
 
     def command(self):
         if self.architecture == "x86-64":
-            machine = "q35,smm=on" if self.secure else "q35"
+            machine = "q35,smm=on" if self.secure else self.hardware.controller.board
             processor = "host" if self.accelerate == "kvm" else EMULATED
             command = ["qemu-system-x86_64", "-machine", machine, "-cpu", processor, "-device", "i6300esb", "-action",
                        "watchdog=reset"]

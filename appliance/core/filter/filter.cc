@@ -4,6 +4,10 @@
 
 #include <algorithm>
 
+#include "base/json_text.h"
+#include "core/filter/json_strings.h"
+#include "core/security/base64.h"
+
 namespace ph::filter {
 namespace {
 
@@ -23,6 +27,53 @@ struct Piece {
   ByteView text() const { return line.substr(first, last - first); }
 };
 
+/// Bytes of a line that a mask replaces.
+struct Secret {
+  size_t begin = 0;
+  size_t end = 0;
+  std::string replacement;
+};
+
+/// The member in which an input for syslog repeats a message that is no UTF-8.
+constexpr ByteView kBase64Key = R"("base64")";
+
+/// Returns false if no string of the line can differ from its bytes.
+bool may_hide_text(ByteView line) {
+  return line.contains('"') && (line.contains('\\') || line.contains(kBase64Key));
+}
+
+/// In {"a":"pw=","b":1}, the pattern `pw=\S+` takes the closing quote and all further members for the secret, and
+/// likewise if an escaped space follows. Returns the place of that quote.
+std::optional<size_t> end_of_empty_secret(ByteView line, const std::vector<JsonString>& strings, const Secret& secret) {
+  const auto string = std::ranges::lower_bound(strings, secret.begin, {}, &JsonString::closing_quote);
+  if (string == strings.end() || string->place(0) >= secret.begin) return std::nullopt;
+  const size_t quote = string->closing_quote(), next = line.find_first_not_of(" \t\r\n", quote + 1);
+  const bool is_key = next != ByteView::npos && line[next] == ':';
+  const bool empty = secret.begin == quote || line[secret.begin] == '\\';
+  return empty && !is_key && secret.end > quote ? std::optional(quote) : std::nullopt;
+}
+
+/// Returns the line without its secrets, and moves the ends of `piece` to their places in it. `secrets` is sorted.
+std::string replace(Piece& piece, const std::vector<Secret>& secrets, size_t size_max) {
+  const Piece before = piece;
+  std::string out;
+  size_t copied = 0;
+  for (auto secret = secrets.begin(); secret != secrets.end();) {
+    const size_t begin = secret->begin;
+    const std::string& replacement = secret->replacement;
+    size_t end = secret->end;
+    while (++secret != secrets.end() && secret->begin < end) end = std::max(end, secret->end);
+    out.append(before.line.substr(copied, begin - copied));
+    const size_t place = out.size();
+    const bool fits = place + replacement.size() + before.line.size() - end <= size_max;
+    out.append(replacement, 0, fits ? replacement.size() : end - begin);
+    if (before.first > begin) piece.first = before.first < end ? place : out.size() + before.first - end;
+    if (before.last > begin) piece.last = out.size() + std::max(before.last, end) - end;
+    copied = end;
+  }
+  return std::move(out.append(before.line.substr(copied)));
+}
+
 }  // namespace
 
 struct Filter::Step {
@@ -32,39 +83,67 @@ struct Filter::Step {
     return pattern.Match({text.data(), text.size()}, 0, text.size(), RE2::UNANCHORED, nullptr, 0);
   }
 
-  /// Returns the next bytes to replace, and moves `at` behind their match. Returns no bytes at the end of the line.
-  ByteView next_secret(ByteView line, size_t& at) const {
+  /// Returns the next bytes to replace before `end`, and moves `at` behind their match.
+  std::optional<Secret> next_secret(ByteView text, size_t& at, size_t end) const {
     std::vector<re2::StringPiece> groups(group + 1);
-    while (at < line.size() && pattern.Match({line.data(), line.size()}, at, line.size(), RE2::UNANCHORED,
-                                             groups.data(), static_cast<int>(groups.size()))) {
-      at = static_cast<size_t>(groups[0].data() - line.data()) + std::max<size_t>(groups[0].size(), 1);
+    while (at < end && pattern.Match({text.data(), text.size()}, at, end, RE2::UNANCHORED, groups.data(),
+                                     static_cast<int>(groups.size()))) {
+      at = static_cast<size_t>(groups[0].data() - text.data()) + std::max<size_t>(groups[0].size(), 1);
       // In `a=(?P<secret>.)|b=.`, the second alternative matches without the group.
       const re2::StringPiece& secret = groups[group].data() ? groups[group] : groups[0];
-      if (!secret.empty()) return {secret.data(), secret.size()};
+      const auto begin = static_cast<size_t>(secret.data() - text.data());
+      if (!secret.empty()) return Secret{begin, begin + secret.size(), replacement};
     }
-    return {};
+    return std::nullopt;
+  }
+
+  /// Returns a string of base64 without its secrets, if it has any.
+  std::optional<Secret> secret_in_base64(const JsonString& string, size_t size_max) const {
+    const size_t last = string.text().size() - 1;
+    const std::string bytes = security::base64_decode(string.text().substr(1, last - 1)).value_or("");
+    std::vector<Secret> secrets;
+    for (size_t at = 0; auto secret = next_secret(bytes, at, bytes.size());) secrets.push_back(std::move(*secret));
+    if (secrets.empty()) return std::nullopt;
+    Piece piece{bytes, 0, bytes.size()};
+    return Secret{string.place(1), string.place(last), security::base64_encode(replace(piece, secrets, size_max))};
+  }
+
+  /// Returns the secrets that lie in one string of a JSON event, sorted.
+  std::vector<Secret> secrets_in_strings(const std::vector<JsonString>& strings, size_t size_max) const {
+    std::vector<Secret> out;
+    bool base64 = false;
+    for (const JsonString& string : strings) {
+      const ByteView text = string.text();
+      if (auto secret = base64 ? secret_in_base64(string, size_max) : std::nullopt)
+        out.push_back(std::move(*secret));
+      else
+        for (size_t at = 1; (secret = next_secret(text, at, text.size() - 1));)
+          out.push_back({string.place(secret->begin), string.place(secret->end), replacement_in_json});
+      base64 = text == kBase64Key;
+    }
+    return out;
   }
 
   /// Returns the masked line, and moves the ends of `piece` to their places in it. Returns nullopt without a match.
   std::optional<std::string> mask(Piece& piece, size_t size_max) const {
-    const Piece before = piece;
-    std::string out;
-    size_t copied = 0;
-    for (size_t at = 0;;) {
-      const ByteView secret = next_secret(before.line, at);
-      if (secret.empty()) break;
-      const auto begin = static_cast<size_t>(secret.data() - before.line.data());
-      const size_t end = begin + secret.size();
-      out.append(before.line.substr(copied, begin - copied));
-      const size_t place = out.size();
-      const bool fits = place + replacement.size() + before.line.size() - end <= size_max;
-      out.append(replacement, 0, fits ? replacement.size() : secret.size());
-      if (before.first > begin) piece.first = before.first < end ? place : out.size() + before.first - end;
-      if (before.last > begin) piece.last = out.size() + std::max(before.last, end) - end;
-      copied = end;
+    if (!matches(piece.line) && !may_hide_text(piece.line)) return std::nullopt;
+    const std::vector<JsonString> strings = json_strings(piece.line);
+    const std::vector<Secret> in_strings = secrets_in_strings(strings, size_max);
+    std::vector<Secret> secrets = in_strings;
+    for (size_t at = 0; auto secret = next_secret(piece.line, at, piece.line.size());) {
+      const auto inner = std::ranges::upper_bound(in_strings, secret->begin, {}, &Secret::end);
+      if (inner != in_strings.end() && inner->begin <= secret->begin) {
+        at = inner->end;  // the match in the line would continue into the next members
+      } else if (const auto end = end_of_empty_secret(piece.line, strings, *secret)) {
+        at = *end;
+        if (secret->begin < at) secrets.push_back({secret->begin, at, replacement_in_json});
+      } else {
+        secrets.push_back(std::move(*secret));
+      }
     }
-    if (copied == 0) return std::nullopt;
-    return std::move(out.append(before.line.substr(copied)));
+    if (secrets.empty()) return std::nullopt;
+    std::ranges::stable_sort(secrets, {}, &Secret::begin);
+    return replace(piece, secrets, size_max);
   }
 
   Action action;
@@ -72,6 +151,7 @@ struct Filter::Step {
   size_t rule = 0;
   size_t group = 0;  // of a mask; 0: the whole match
   std::string replacement;
+  std::string replacement_in_json;  // with escapes
 };
 
 Filter::Filter() = default;
@@ -96,6 +176,9 @@ std::expected<std::shared_ptr<const Filter>, std::string> Filter::make(const std
       if (!step.pattern.ok()) return std::unexpected("the pattern is no regular expression: " + step.pattern.error());
       step.rule = index;
       step.replacement = replacement;
+      std::string quoted;
+      append_json_string(quoted, replacement);
+      step.replacement_in_json = quoted.substr(1, quoted.size() - 2);
       const auto& names = step.pattern.NamedCapturingGroups();
       if (const auto secret = names.find("secret"); secret != names.end())
         step.group = static_cast<size_t>(secret->second);
@@ -111,7 +194,7 @@ Filter::Outcome Filter::apply(ByteView line, size_t first, size_t last) const {
     const Step& step = *each;
     if (step.action != Action::mask) {
       if (step.matches(piece.text()) == (step.action == Action::drop)) return {.dropped_by = step.rule};
-    } else if (auto changed = step.matches(piece.line) ? step.mask(piece, line.size() + kGrowthMax) : std::nullopt) {
+    } else if (auto changed = step.mask(piece, line.size() + kGrowthMax)) {
       masked = std::move(changed);
       piece.line = *masked;
     }

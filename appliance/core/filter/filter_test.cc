@@ -33,6 +33,35 @@ TEST(Filter, a_mask_covers_bytes_that_are_no_utf8) {
   EXPECT_EQ(masked({.mask = R"(pw=(?P<secret>\S+))"}, "pw=a\xFFz end"), "pw=*** end");
 }
 
+TEST(Filter, a_secret_in_a_json_string_ends_with_the_string) {
+  const Rule rule{.mask = R"(pw=(?P<secret>\S+))"};
+  EXPECT_EQ(masked(rule, R"({"a":"pw=1","b":2,"c":["pw=x\"y","pw=3 z"]})"),
+            R"({"a":"pw=***","b":2,"c":["pw=***","pw=*** z"]})");
+  EXPECT_EQ(masked(rule, R"({"a":"pw=1\tok=\u00e9\ud83d\ude00 pw=\ud83d\ude00 z"})"),
+            R"({"a":"pw=***\tok=\u00e9\ud83d\ude00 pw=*** z"})");
+  EXPECT_EQ(masked(rule, R"({"a":"pw=","b":"pw=\tx","c":"pw=1"})"), R"({"a":"pw=","b":"pw=***","c":"pw=***"})");
+  EXPECT_EQ(masked({.mask = "x", .replace = R"("\)"}, R"(["x"])"), R"(["\"\\"])");
+  EXPECT_EQ(masked(rule, R"([info] "pw=1"2" z)"), R"([info] "pw=*** z)");
+}
+
+TEST(Filter, the_escapes_of_json_hide_no_secret) {
+  EXPECT_EQ(masked({.mask = R"re(pw="(?P<secret>[^"]*)")re"}, R"({"m":"pw=\"1\" z"})"), R"({"m":"pw=\"***\" z"})");
+  EXPECT_EQ(masked({.mask = R"(pw:\s(?P<secret>\w+))"}, R"({"m":"\u0070w:\u0009abc"})"),
+            R"({"m":"\u0070w:\u0009***"})");
+}
+
+TEST(Filter, a_pattern_may_span_the_members_of_json) {
+  EXPECT_EQ(masked({.mask = R"re("pw":"(?P<secret>[^"]*)")re"}, R"({"pw":"1","b":2})"), R"({"pw":"***","b":2})");
+  EXPECT_EQ(masked({.mask = "BEGIN.*END"}, R"(["BEGIN","key","END"])"), R"(["***"])");
+  EXPECT_EQ(masked({.mask = "pw(?P<secret>.*)"}, R"({"pw":"1"})"), R"({"pw***)");
+  EXPECT_EQ(masked({.mask = "^a"}, R"(["a\n"])"), "unchanged");
+}
+
+TEST(Filter, a_mask_covers_the_bytes_of_the_member_base64) {
+  // "\xE9 pw=12" and "\xE9 pw=***"
+  EXPECT_EQ(masked({.mask = R"(pw=(?P<secret>\S+))"}, R"({"base64":"6SBwdz0xMg=="})"), R"({"base64":"6SBwdz0qKio="})");
+}
+
 TEST(Filter, a_secret_in_two_pieces_is_masked_in_both) {
   const auto filter = made({{.mask = "a", .replace = "long"}, {.mask = R"(pw=(?P<secret>\d+))"}});
   const ByteView line = "a pw=123456 z";

@@ -140,7 +140,7 @@ PageFacts collect_facts(std::string_view version, const std::string& socket) {
 
 std::string status_page(const PageFacts& facts) {
   std::string out = fmt::format("posthouse {}   {}\n\n", facts.version, facts.hostname);
-  if (facts.addresses.empty()) 
+  if (facts.addresses.empty())
     out += fmt::format("  address      none; {}\n",
                        facts.without_driver ? "no network card was found" : "is a network cable connected?");
   for (size_t i = 0; i < std::min(facts.addresses.size(), kAddressesShown); ++i)
