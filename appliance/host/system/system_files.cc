@@ -40,6 +40,7 @@ struct Dynamic {
   bool dhcp = true;
   bool advertisements = true;  // IPv6 routers
   bool gateway6 = false;       // the configuration has one
+  bool mtu = false;            // the configuration has one
 };
 
 /// Returns the sections that limit the settings from the network. Servers of the configuration replace those of the
@@ -48,7 +49,7 @@ std::string dynamic_sections(const System& system, const Dynamic& from) {
   const std::string dns = system.dns.empty() ? "" : "UseDNS=no\n";
   const std::string dhcp = dns + "UseHostname=no\n" + (system.ntp.empty() ? "" : "UseNTP=no\n");
   std::string out;
-  if (from.dhcp) out += "\n[DHCPv4]\n" + dhcp + "\n[DHCPv6]\n" + dhcp;
+  if (from.dhcp) out += "\n[DHCPv4]\n" + dhcp + (from.mtu ? "" : "UseMTU=yes\n") + "\n[DHCPv6]\n" + dhcp;
   std::string advertisements = dns;
   if (from.gateway6) advertisements += "UseGateway=no\n";
   if (!from.dhcp) advertisements += "UseAutonomousPrefix=no\nDHCPv6Client=no\n";
@@ -68,7 +69,7 @@ std::string interface_network(const Interface& own, const System& system) {
     if (!gateway.empty()) out += "Gateway=" + gateway + "\n";
   for (const Interface& other : system.interfaces)
     if (other.vlan && other.parent == own.id()) out += "VLAN=" + other.name + "\n";
-  return out + dynamic_sections(system, {dhcp, dhcp || has_v6, !own.gateway6.empty()});
+  return out + dynamic_sections(system, {dhcp, dhcp || has_v6, !own.gateway6.empty(), own.mtu.has_value()});
 }
 
 std::string vlan_device(const Interface& own) {

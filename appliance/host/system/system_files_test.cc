@@ -37,6 +37,7 @@ IPv6AcceptRA=yes
 
 [DHCPv4]
 UseHostname=no
+UseMTU=yes
 
 [DHCPv6]
 UseHostname=no
