@@ -18,7 +18,7 @@ esac
 
 build=(g++ cmake ninja-build pkg-config ccache mold "$boost" libmbedtls-dev libssl-dev libleveldb-dev libsnappy-dev
   libcrypt-dev libtomlplusplus-dev libsystemd-dev libfmt-dev libspdlog-dev libcli11-dev libzstd-dev zlib1g-dev libre2-dev libgtest-dev
-  libgmock-dev libbenchmark-dev libprotozero-dev librdkafka-dev)
+  libgmock-dev libbenchmark-dev libprotozero-dev librdkafka-dev libyaml-dev)
 test=(fdisk python3 python3-pytest python3-paho-mqtt python3-plyvel mosquitto mosquitto-clients prometheus fail2ban faketime
   procps strace openssl haproxy etcd-server iproute2 git groff-base nftables openssh-client systemd dbus-daemon
   e2fsprogs mount mtools qemu-utils jq curl zstd tzdata rsyslog rsyslog-gnutls kcat "${servers[@]}")

@@ -20,7 +20,7 @@ file kmod mkosi mtools openssl python3-pefile qemu-user-static systemd systemd-b
 systemd-container systemd-repart systemd-sysv systemd-ukify udev uidmap xz-utils zstd""".split()
 COMPILER = "ca-certificates ccache cmake g++ mold ninja-build pkgconf".split()
 LIBRARIES = """libboost1.83-dev libcli11-dev libcrypt-dev libfmt-dev libleveldb-dev libmbedtls-dev librdkafka-dev libre2-dev
-libsnappy-dev libprotozero-dev libspdlog-dev libssl-dev libsystemd-dev libtomlplusplus-dev libzstd-dev zlib1g-dev""".split()
+libsnappy-dev libprotozero-dev libspdlog-dev libssl-dev libsystemd-dev libtomlplusplus-dev libyaml-dev libzstd-dev zlib1g-dev""".split()
 
 
 @contextlib.contextmanager
