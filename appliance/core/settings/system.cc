@@ -24,7 +24,8 @@ const Table<System>& system_table() {
       "system", false,
       "The machine itself. Applied by the appliance image only; on other machines this table has no effect.",
       {
-          text("hostname", &System::hostname, "Name of the machine. Default: `node.name`, or \"posthouse\".")
+          text("hostname", &System::hostname,
+               "Name of the machine. Default: `node.name`, the name from a hypervisor, or \"posthouse\".")
               .like("\"gw-17\""),
           texts("admin_keys", &System::admin_keys,
                 "Public SSH keys of the administrators (user `admin`); one line each, without options. "

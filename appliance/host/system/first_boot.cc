@@ -2,12 +2,15 @@
 
 #include <unistd.h>
 
+#include <algorithm>
 #include <cstdlib>
 #include <filesystem>
 
 #include "host/helper/command.h"
 #include "host/helper/durable_file.h"
 #include "host/system/clock.h"
+#include "host/system/hypervisor.h"
+#include "host/system/machine.h"
 #include "host/system/places.h"
 #include "host/system/reset.h"
 #include "host/system/volumes.h"
@@ -16,7 +19,6 @@ namespace ph::host {
 namespace {
 
 constexpr std::string_view kClockRaised = "/run/posthouse-system/clock-raised";
-constexpr Duration kDevicesTimeout = 70s;
 constexpr size_t kHostKeyMax = 16 * 1024;
 constexpr size_t kFaultMax = 4096;
 
@@ -26,13 +28,18 @@ std::vector<SettingsSource> find_sources(bool always, std::vector<MountedVolume>
                                          std::vector<std::string>& errors) {
   std::vector<SettingsSource> out;
   if (const char* credentials = std::getenv("CREDENTIALS_DIRECTORY"))
-    out.push_back({"credentials", credentials, "posthouse."});
+    out.push_back({"credentials", credentials, "posthouse.", {}, true});
   // A stick needs some seconds after power-on, a CD on a slow machine half a minute. Later starts do not wait, because
   // the daemon starts after this service; a stick that appears too late can be imported at the console. If the wait
   // fails, the volumes that exist are used.
-  if (always || ::access(std::string(kProvisioned).c_str(), F_OK) != 0)
-    (void)run_command({"udevadm", "settle", "--timeout=60"}, {.timeout = kDevicesTimeout});
-  const auto volumes = find_settings_volumes();
+  const bool waits = always || ::access(std::string(kProvisioned).c_str(), F_OK) != 0;
+  if (waits) wait_for_devices();
+  auto volumes = find_settings_volumes();
+  // The exception is the volume of a hypervisor, which may have a new address for this start.
+  if (!waits && volumes && std::ranges::none_of(*volumes, &Volume::hypervisor) && expects_hypervisor_volume("")) {
+    wait_for_devices();
+    volumes = find_settings_volumes();
+  }
   if (!volumes) {
     errors.push_back(volumes.error().to_string());
     return out;
@@ -46,7 +53,7 @@ std::vector<SettingsSource> find_sources(bool always, std::vector<MountedVolume>
     }
     mounted.push_back(std::move(*mount));
     const MountedVolume* own = &mounted.back();
-    out.push_back({volume.name, own->directory(), "", [own] { return own->make_writable(); }});
+    out.push_back({volume.name, own->directory(), "", [own] { return own->make_writable(); }, volume.hypervisor});
   }
   return out;
 }
@@ -102,7 +109,9 @@ ProvisioningReport first_boot(bool always) {
     std::vector<MountedVolume> mounted;
     const std::vector<SettingsSource> sources = find_sources(always, mounted, errors);
     report = provision("", sources, always);
+    note(record_hypervisor_volume("", std::ranges::any_of(mounted, &MountedVolume::from_hypervisor)));
   }
+  note(set_imported_hostname());
   report.errors.insert(report.errors.begin(), errors.begin(), errors.end());
   if (!report.errors.empty() || !report.imported.empty())
     note(replace_file(std::string(kProvisioningReport), report.to_string(), {0644, 0, 0}));

@@ -14,7 +14,10 @@
 #include "host/helper/command.h"
 #include "host/helper/durable_file.h"
 #include "host/system/firewall.h"
+#include "host/system/guest_network_files.h"
+#include "host/system/hypervisor.h"
 #include "host/system/places.h"
+#include "host/system/volumes.h"
 #include "io/config_file.h"
 #include "io/posix_files.h"
 #include "service/members/record_file.h"
@@ -143,11 +146,12 @@ std::string merged_keys(const std::vector<std::string>& configured, std::string_
 
 MachinePlan plan_machine(std::string_view configuration, const LocalState& local) {
   MachinePlan plan;
-  settings::Outcome outcome = settings::parse(configuration, std::string(kDefaultHostname));
+  settings::Outcome outcome = settings::parse(configuration, local.hostname);
   if (!outcome.settings) {
     std::erase_if(outcome.diagnostics, [](const auto& d) { return d.severity != settings::Severity::error; });
     plan.fault = outcome.to_string("posthouse.toml");
     outcome.settings.emplace().system = settings::parse_system(configuration);
+    outcome.settings->node.name = local.hostname;
   }
   const settings::Settings& settings = *outcome.settings;
   const settings::System system = settings.system.value_or(settings::System{});
@@ -158,6 +162,8 @@ MachinePlan plan_machine(std::string_view configuration, const LocalState& local
   for (const SystemFile& imported : local.network)
     plan.files.push_back(
         {std::string(kNetworkDirectory) + "/" + std::string(kImportedNetworkPrefix) + imported.path, imported.text});
+  for (SystemFile& file : guest_network_files(local.guest_network, system, local.cards))
+    plan.files.push_back(std::move(file));
   for (SystemFile& file : service_files(system)) plan.files.push_back(std::move(file));
   plan.files.push_back({std::string(kAuthorizedKeys), merged_keys(system.admin_keys, local.authorized_keys)});
   if (!system.consumers.empty())
@@ -175,6 +181,9 @@ LocalState read_local_state(const std::string& root) {
   out.membership = [root](const std::string& data_dir) { return stored_membership(root + data_dir); };
   out.authorized_keys = text_or_empty(root + std::string(kLocalKeys));
   out.ca_bundle = text_or_empty(root + std::string(kSystemBundle));
+  out.hostname = default_hostname(root);
+  out.guest_network = stored_guest_network(root);
+  out.cards = ethernet_cards(root);
   std::error_code missing;
   for (const auto& entry : std::filesystem::directory_iterator(root + std::string(kImportedNetworks), missing))
     if (entry.path().extension() == ".network" && out.network.size() < kImportedNetworksMax)
@@ -206,6 +215,7 @@ Result<> apply_system(const std::string& configuration_file) {
   Steps steps;
   auto text = io::read_config_text(configuration_file);
   if (!text) steps.fail(text.error().to_string());
+  if (needs_card_order(stored_guest_network(""))) wait_for_devices();  // udev loads the drivers and renames the cards
   const MachinePlan plan = plan_machine(text ? *text : std::string(), read_local_state(""));
   if (!plan.fault.empty() && applied) return fail(system_errors::invalid, "nothing was changed\n" + plan.fault);
   if (!plan.fault.empty()) steps.fail(plan.fault);
@@ -226,13 +236,22 @@ Result<> apply_system(const std::string& configuration_file) {
   return {};
 }
 
+Result<> set_imported_hostname() {
+  const LocalState local{.hostname = default_hostname("")};
+  if (local.hostname == kDefaultHostname) return {};
+  const std::string name = plan_machine(io::read_config_text(std::string(kConfiguration)).value_or(""), local).hostname;
+  if (name != io::host_name() && ::sethostname(name.data(), name.size()) != 0)
+    return fail_errno(system_errors::incomplete, "host name", errno);
+  return {};
+}
+
 Result<> follow_members(const std::string& configuration_file) {
   constexpr uint64_t kRoundsPerReload = 60;  // a concurrent apply_system() may have loaded older members
   std::string parsed, loaded;
   std::optional<settings::Settings> settings;
   for (uint64_t round = 0;; ++round, std::this_thread::sleep_for(1s)) {
     PH_ASSIGN(std::string text, io::read_config_text(configuration_file));
-    if (text != parsed) settings = settings::parse(text, std::string(kDefaultHostname)).settings;
+    if (text != parsed) settings = settings::parse(text, default_hostname("")).settings;
     parsed = std::move(text);
     if (!settings) continue;
     if (!settings->cluster.enabled()) return {};

@@ -12,6 +12,7 @@
 
 #include "base/result.h"
 #include "core/members/records.h"
+#include "host/system/guest_network.h"
 #include "host/system/system_files.h"
 
 namespace ph::host {
@@ -28,6 +29,9 @@ struct LocalState {
   std::string ca_bundle;            // certificates of the distribution
   std::vector<SystemFile> network;  // *.network of the first boot; `path` is the file's name
   std::function<members::Record(const std::string& data_dir)> membership;  // null: the node is no member
+  std::string hostname = "posthouse";                                      // if the configuration has no name
+  GuestNetwork guest_network{};                                            // of the hypervisor
+  std::vector<std::string> cards{};                                        // in the order of their bus addresses
 };
 
 /// The planned state of the machine. Pure.
@@ -59,6 +63,10 @@ LocalState read_local_state(const std::string& root);
 /// Applies the configuration file to this machine. An invalid one is applied at boot as plan_machine() describes, and
 /// refused later, when the machine has a valid state. The error of an incomplete apply lists what failed.
 Result<> apply_system(const std::string& configuration_file);
+
+/// Sets the planned host name, if a hypervisor has provided one. The daemon does not wait for apply_system(), and takes
+/// the default of node.name from the kernel.
+Result<> set_imported_hostname();
 
 /// Loads the firewall again whenever the members of the cluster change. Returns when the configuration has no cluster.
 Result<> follow_members(const std::string& configuration_file);

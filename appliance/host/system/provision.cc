@@ -16,6 +16,7 @@
 #include "core/settings/system.h"
 #include "host/helper/descriptor.h"
 #include "host/helper/durable_file.h"
+#include "host/system/hypervisor.h"
 #include "host/system/places.h"
 #include "io/config_file.h"
 #include "io/config_files.h"
@@ -71,11 +72,13 @@ class Provision {
       if (!mark || forced) seen += digest;
     }
     if (!due_.empty()) {
+      const std::string instance_keys = import_instance(root_, due_, report_);
       certificates();
-      keys();
+      keys(instance_keys);
       networks();
       configuration();
     }
+    import_guest_network(root_, all_, always || !mark, report_);
     default_configuration();
     remember(imported_before, seen, !mark);
     return std::move(report_);
@@ -146,7 +149,7 @@ class Provision {
     settings::Diagnostics ignored;
     if (settings::read_document(text, ignored).entries.empty() && ignored.errors() == 0) return;  // comments only
     const std::optional<settings::System> system = settings::parse_system(text);
-    settings::Outcome outcome = settings::parse(text, "posthouse");
+    settings::Outcome outcome = settings::parse(text, default_hostname(root_));
     io::check_files(outcome);
     std::erase_if(outcome.diagnostics, [](const auto& d) { return d.severity != settings::Severity::error; });
     if (outcome.diagnostics.empty()) {
@@ -159,7 +162,7 @@ class Provision {
     if (!fallback) return;
     const std::string machine = system ? settings::sections_of(text, "system") : std::string();
     const std::string joined = settings::without_sections(*fallback, "system") + "\n" + machine;
-    const bool usable = !machine.empty() && settings::parse(joined, "posthouse").settings;
+    const bool usable = !machine.empty() && settings::parse(joined, default_hostname(root_)).settings;
     store(kConfiguration, usable ? joined : *fallback, 0640);
   }
   void default_configuration() {
@@ -171,12 +174,11 @@ class Provision {
       error("no configuration: " + fallback.error().to_string());
   }
 
-  void keys() {
-    std::string accepted;
-    for (const char* name : {"authorized_keys", "user-data"}) {
+  void keys(std::string accepted) {
+    for (const char* name : {"authorized_keys", "user-data", kOpenStackUserData.data()}) {
       const auto found = find(name, kSmallFileMax);
       if (!found) continue;
-      const bool cloud = std::string_view(name) == "user-data";
+      const bool cloud = std::string_view(name) != "authorized_keys";
       const std::string text = cloud ? keys_in_cloud_config(found->text) : plain_text(found->text);
       const size_t before = accepted.size();
       for (size_t at = 0, line_number = 1; at < text.size(); ++line_number) {
@@ -279,6 +281,10 @@ class Provision {
 };
 
 }  // namespace
+
+std::string SettingsSource::file(std::string_view file_name) const {
+  return path(*this, file_name);
+}
 
 std::string ProvisioningReport::to_string() const {
   std::string out;

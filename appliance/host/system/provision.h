@@ -5,8 +5,8 @@
 //   authorized_keys            SSH keys of administrators, beside those of the configuration
 //   *.network                  files of systemd-networkd, for what [[system.interface]] cannot express
 //   ca.crt node.crt node.key   certificates; the key is erased at its source once it is stored here
-//   user-data                  of cloud-init: SSH keys in it are accepted, everything else is ignored
-//   force                      import this source again, once for each change of its files
+//   user-data                  of cloud-init: SSH keys in it are accepted; hypervisor.h has the other files of
+//   cloud-init force                      import this source again, once for each change of its files
 //
 // Each file is optional. The first source that has a file provides it. Sources are imported at the first start; a later
 // one imports only those with `force`. An invalid file is reported and the others are imported: with an invalid
@@ -31,6 +31,10 @@ struct SettingsSource {
   std::string directory;
   std::string prefix;                         // of file names: "posthouse." for credentials
   std::function<Result<>()> make_writable{};  // empty: nothing can be erased there
+  bool hypervisor = false;                    // the files of hypervisor.h count only in such a source
+
+  /// Returns the path of a file in this source.
+  std::string file(std::string_view file_name) const;
 };
 
 struct ProvisioningReport {

@@ -72,7 +72,7 @@ Result<bool> perform_reset(const std::string& root) {
   const fs::path configuration = fs::path(root + std::string(kConfiguration)).parent_path();
   if (what == Reset::config) PH_TRY(empty_directory(configuration, {"tls", "pki"}));
   if (what == Reset::config)
-    for (const char* name : {"provisioned", "provisioning.txt", "network"}) {
+    for (const char* name : {"provisioned", "provisioning.txt", "network", "hypervisor"}) {
       std::error_code failed;
       fs::remove_all(state / name, failed);
     }

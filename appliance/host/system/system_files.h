@@ -3,8 +3,10 @@
 // without any, and a setting that was removed leaves nothing behind.
 //
 // Names in /run/systemd/network order the files, because networkd uses the first one that matches a device:
+//   05-posthouse-*           of the image: virtual functions of Azure and Hyper-V get no address
 //   10-posthouse-*           [[system.interface]]
 //   20-posthouse-import-*    *.network files of the first boot
+//   30-posthouse-hypervisor-*  guest_network_files.h
 //   80-posthouse-dhcp        every Ethernet device by DHCP; empty if the configuration names interfaces
 #pragma once
 

@@ -19,6 +19,7 @@ namespace json = boost::json;
 constexpr unsigned long kMountFlags = MS_NOSUID | MS_NODEV | MS_NOEXEC;
 constexpr std::string_view kMountPlaces = "/run/posthouse-system/volumes/";
 constexpr size_t kVolumesMax = 16;
+constexpr Duration kDevicesTimeout = 70s;
 
 std::string member(const json::object& device, std::string_view name) {
   const json::value* value = device.if_contains(name);
@@ -43,12 +44,12 @@ bool is_installation(const json::object& disk) {
   return found;
 }
 
-/// 0: cidata, 1: a stick, 2: the machine's own partition; nullopt: no settings.
+/// 0: cidata or config-2, 1: a stick, 2: the machine's own partition; nullopt: no settings.
 std::optional<int> rank(const json::object& device, bool installation, const std::string& own) {
   const std::string label = member(device, "label"), type = member(device, "fstype");
   if (type != "vfat" && type != "iso9660") return std::nullopt;
   if (!own.empty() && member(device, "path") == own) return 2;
-  if (label == "cidata" || label == "CIDATA") return 0;
+  if (label == "cidata" || label == "CIDATA" || label == "config-2" || label == "CONFIG-2") return 0;
   return label == "POSTHOUSE" && !installation ? std::optional(1) : std::nullopt;
 }
 
@@ -71,8 +72,9 @@ std::vector<Volume> settings_volumes(std::string_view lsblk, const std::string& 
       if (!order || whole_disk) return;
       whole_disk = member(device, "path") == member(disk.get_object(), "path");
       const std::string path = member(device, "path");
-      const std::string name = *order == 0 ? "volume cidata" : *order == 1 ? "volume POSTHOUSE" : "settings partition";
-      found.emplace_back(*order, Volume{path, member(device, "fstype"), name + " (" + path + ")"});
+      const char* provided = member(device, "label").ends_with("-2") ? "volume config-2" : "volume cidata";
+      const std::string name = *order == 0 ? provided : *order == 1 ? "volume POSTHOUSE" : "settings partition";
+      found.emplace_back(*order, Volume{path, member(device, "fstype"), name + " (" + path + ")", *order == 0});
     });
   }
   std::ranges::stable_sort(found, {}, [](const auto& f) { return std::pair(f.first, f.second.device); });
@@ -80,6 +82,10 @@ std::vector<Volume> settings_volumes(std::string_view lsblk, const std::string& 
   for (auto& [order, volume] : found)
     if (out.size() < kVolumesMax && std::ranges::find(out, volume) == out.end()) out.push_back(std::move(volume));
   return out;
+}
+
+void wait_for_devices() {
+  (void)run_command({"udevadm", "settle", "--timeout=60"}, {.timeout = kDevicesTimeout});
 }
 
 Result<std::vector<Volume>> find_settings_volumes() {

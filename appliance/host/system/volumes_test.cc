@@ -19,6 +19,8 @@ using testing::IsEmpty;
 
 constexpr std::string_view kDevices = R"({"blockdevices": [
   {"path": "/dev/sr0", "label": "cidata", "fstype": "iso9660", "partlabel": null},
+  {"path": "/dev/sr1", "label": "config-2", "fstype": "iso9660", "partlabel": null},
+  {"path": "/dev/vdc", "label": "CONFIG-2", "fstype": "vfat", "partlabel": null},
   {"path": "/dev/vda", "label": null, "fstype": null, "partlabel": null, "children": [
     {"path": "/dev/vda2", "label": "POSTHOUSE", "fstype": "vfat", "partlabel": "POSTHOUSE"},
     {"path": "/dev/vda7", "label": null, "fstype": "crypto_LUKS", "partlabel": "posthouse-data", "children": [
@@ -35,7 +37,9 @@ constexpr std::string_view kDevices = R"({"blockdevices": [
 
 TEST(Volumes, exclude_the_partition_of_another_installation) {
   EXPECT_THAT(settings_volumes(kDevices, "/dev/vda2"),
-              ElementsAre(Volume{"/dev/sr0", "iso9660", "volume cidata (/dev/sr0)"},
+              ElementsAre(Volume{"/dev/sr0", "iso9660", "volume cidata (/dev/sr0)", true},
+                          Volume{"/dev/sr1", "iso9660", "volume config-2 (/dev/sr1)", true},
+                          Volume{"/dev/vdc", "vfat", "volume config-2 (/dev/vdc)", true},
                           Volume{"/dev/sdc1", "vfat", "volume POSTHOUSE (/dev/sdc1)"},
                           Volume{"/dev/sde", "vfat", "volume POSTHOUSE (/dev/sde)"},
                           Volume{"/dev/vda2", "vfat", "settings partition (/dev/vda2)"}));
