@@ -104,8 +104,8 @@ ethernets:
 
 
 def test_networkd_accepts_the_files_of_a_bond_and_a_vlan(appliance, tmp_path):  # noqa: F811
-    options = ("802.3ad\n      lacp-rate: fast\n      transmit-hash-policy: layer3+4\n      ad-select: count\n      min-links: 1\n"
-               "      up-delay: 1s\n      down-delay: 400\n      fail-over-mac-policy: none")
+    options = ("802.3ad\n      lacp-rate: fast\n      transmit-hash-policy: layer3+4\n      ad-select: count\n"
+               "      min-links: 1\n      up-delay: 1s\n      down-delay: 400\n      fail-over-mac-policy: none")
     network = (SAMPLES / "bonded/network-config").read_text().replace("active-backup", options)
     output = appliance(credentials(tmp_path, network=network) + "cat /run/systemd/network/*.netdev\n" + networkd(LEASE))
     assert "first 0" in output and "LACPTransmitRate=fast" in output and "Enumeration completed" in output, output

@@ -77,6 +77,7 @@ Result<GuestNetwork> read_guest_network(NetworkFormat format, std::string_view t
   }
   if (draft.devices.size() > kGuestDevicesMax)
     in.invalid(draft.devices[kGuestDevicesMax].place, "more than " + std::to_string(kGuestDevicesMax) + " devices");
+  if (draft.devices.empty() && !in.unused().empty()) in.invalid({}, "no device gets an address");
   if (in.fault().empty()) check_devices(draft.devices, in);
   if (!in.fault().empty()) {
     // An unsupported key is often the cause: a bridge with the only address, or a mistake in `addresses`.

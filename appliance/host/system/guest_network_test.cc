@@ -201,6 +201,7 @@ TEST(GuestNetwork, refuses_an_invalid_file_with_the_place) {
   const std::pair<std::string, std::string> cases[] = {
       {"version: 3\n", "1:1: the version must be 1 or 2"},
       {"ethernets: {}\n", "1:1: the key `version` is missing"},
+      {"version: 2\nethernet: {en0: {dhcp4: true}}\n", "no device gets an address; 2:1: unsupported key `ethernet`"},
       {"text\n", "1:1: `text` is not a mapping"},
       {one_card("addresses: [192.0.2.300/24]"), "3:21: `192.0.2.300/24` is not an IP address"},
       {one_card("addresses: [192.0.2.3]"), "3:21: `192.0.2.3` has no prefix length, such as /24"},

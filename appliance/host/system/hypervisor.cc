@@ -1,5 +1,6 @@
 #include "host/system/hypervisor.h"
 
+#include <fmt/core.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -107,7 +108,8 @@ std::string import_instance(const std::string& root, const std::vector<const Set
       if (!text) continue;
       const InstanceData data = file.read(*text);
       const std::string name(file.name);
-      for (const std::string& fault : data.faults) report.errors.push_back(source->name + ": " + name + fault);
+      for (const std::string& fault : data.faults)
+        report.errors.push_back(fmt::format("{}: {}{}", source->name, name, fault));
       for (const std::string& key : data.keys) keys += key + "\n";
       if (!data.keys.empty()) report.imported.push_back("SSH keys in " + name + " from " + source->name);
       named = named || data.preserve_hostname;
@@ -146,7 +148,7 @@ void import_guest_network(const std::string& root, const std::vector<SettingsSou
                             (file->text ? file->name + ":" + network.error().detail : network.error().to_string()));
   } else {
     for (const std::string& text : network->unsupported)
-      report.errors.push_back(source + ": " + file->name + ":" + text);
+      report.errors.push_back(fmt::format("{}: {}:{}", source, file->name, text));
     report.imported.push_back((copy.empty() ? "the removal of the network" : file->name) + " from " + source);
   }
   if (const auto stored = write_copy(root, "examined", copy); !stored)

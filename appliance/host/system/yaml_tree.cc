@@ -58,7 +58,19 @@ class YamlBuilder {
       const std::string_view before = text_.substr(0, parser_.problem_offset);
       place = {static_cast<size_t>(std::ranges::count(before, '\n')) + 1, before.size() - (before.rfind('\n') + 1) + 1};
     }
-    return invalid(place, parser_.problem ? parser_.problem : "invalid YAML");
+    std::string problem = parser_.problem ? parser_.problem : "invalid YAML";
+    // An editor shows neither cause. The scanner notices a no-break space only in a later line.
+    if (line(place.line).starts_with('\t')) problem += "; YAML is indented with spaces, not tabs";
+    if (const size_t at = text_.find("\xC2\xA0"); at != text_.npos)
+      problem += fmt::format("; line {} has a no-break space", std::ranges::count(text_.substr(0, at), '\n') + 1);
+    return invalid(place, problem);
+  }
+
+  /// Returns the text from the first character of this line that is no space.
+  std::string_view line(size_t number) const {
+    std::string_view rest = text_;
+    for (; number > 1 && rest.contains('\n'); --number) rest.remove_prefix(rest.find('\n') + 1);
+    return rest.substr(std::min(rest.find_first_not_of(' '), rest.size()));
   }
 
   Result<> count_one(size_t bytes, size_t depth) {

@@ -29,7 +29,8 @@ TEST(YamlTree, expands_aliases_and_merges_below_own_keys) {
 }
 
 TEST(YamlTree, names_the_place_of_an_error) {
-  EXPECT_THAT(yaml_fault("a:\n\tb: 1\n"), testing::StartsWith("2:1: "));
+  EXPECT_THAT(yaml_fault("a:\n\tb: 1\n"), testing::MatchesRegex("2:1: .*not tabs"));
+  EXPECT_THAT(yaml_fault("a:\xC2\xA0x\nb: 1\n"), testing::EndsWith("line 1 has a no-break space"));
   EXPECT_THAT(yaml_fault("a: 1\nb: \x01\n"), testing::StartsWith("2:4: "));
   EXPECT_EQ(yaml_fault("a: 1\na: 2\n"), "2:1: duplicate key `a`");
   EXPECT_EQ(yaml_fault("a: &a [*a]\n"), "1:8: the alias has no anchor");
