@@ -122,7 +122,7 @@ set(PH_USES_base fmt::fmt spdlog::spdlog)
 set(PH_USES_codec_link PkgConfig::ZSTD)
 set(PH_USES_codec_http Boost::headers)
 set(PH_USES_core_link PkgConfig::RE2)
-set(PH_USES_core_filter PkgConfig::RE2)
+set(PH_USES_core_filter PkgConfig::RE2 ph_core_envelope)
 set(PH_USES_core_agent PkgConfig::RE2 ph_core_filter ph_core_security)  # which has Boost.JSON compiled
 set(PH_USES_core_envelope ph_core_security)  # which has Boost.JSON compiled
 set(PH_USES_core_settings tomlplusplus::tomlplusplus PkgConfig::RE2 ph_core_security ph_core_agent)  # they check parts of the file

@@ -42,8 +42,8 @@ bool may_hide_text(ByteView line) {
   return line.contains('"') && (line.contains('\\') || line.contains(kBase64Key));
 }
 
-/// In {"a":"pw=","b":1}, the pattern `pw=\S+` takes the closing quote and all further members for the secret, and
-/// likewise if an escaped space follows. Returns the place of that quote.
+/// In {"a":"pw=","b":1}, the pattern `pw=(?P<secret>\S+)` takes the closing quote and all further members for the
+/// secret, and likewise if an escaped space follows. Returns the place of that quote.
 std::optional<size_t> end_of_empty_secret(ByteView line, const std::vector<JsonString>& strings, const Secret& secret) {
   const auto string = std::ranges::lower_bound(strings, secret.begin, {}, &JsonString::closing_quote);
   if (string == strings.end() || string->place(0) >= secret.begin) return std::nullopt;
@@ -134,9 +134,9 @@ struct Filter::Step {
       const auto inner = std::ranges::upper_bound(in_strings, secret->begin, {}, &Secret::end);
       if (inner != in_strings.end() && inner->begin <= secret->begin) {
         at = inner->end;  // the match in the line would continue into the next members
-      } else if (const auto end = end_of_empty_secret(piece.line, strings, *secret)) {
-        at = *end;
-        if (secret->begin < at) secrets.push_back({secret->begin, at, replacement_in_json});
+      } else if (const auto end = group ? end_of_empty_secret(piece.line, strings, *secret) : std::nullopt) {
+        if (secret->begin < *end) secrets.push_back({secret->begin, *end, replacement_in_json});
+        at = *end + 1;
       } else {
         secrets.push_back(std::move(*secret));
       }
