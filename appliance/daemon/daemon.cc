@@ -7,6 +7,7 @@
 #include "host/notify.h"
 #include "io/clock.h"
 #include "io/config_file.h"
+#include "io/control_group.h"
 #include "io/descriptor_limit.h"
 #include "io/inotify.h"
 #include "io/process_memory.h"
@@ -115,8 +116,7 @@ Result<> Daemon::open_ports() {
 }
 
 void Daemon::open_broker_ports() {
-  const unsigned workers =
-      settings_->broker.workers ? settings_->broker.workers : std::max(1u, std::thread::hardware_concurrency());
+  const unsigned workers = settings_->broker.workers ? settings_->broker.workers : io::processor_count();
   const auto add_loop = [this] {
     auto& loop = worker_loops_.emplace_back(std::make_unique<io::IoLoop>());
     return broker::WorkerPlace{loop.get(), loop.get()};
@@ -129,6 +129,7 @@ void Daemon::open_broker_ports() {
   compaction_ = std::make_unique<StoreCompaction>(*store_, loop_);
   ports_->broker.jobs = jobs_.get();
   ports_->broker.memory_bytes = io::memory_size();
+  log_info("broker_sized", {{"workers", ports_->broker.workers.size()}, {"memory_bytes", ports_->broker.memory_bytes}});
   ports_->broker.version = PH_VERSION;
   ports_->broker.run_workers = [this] {
     run_workers();

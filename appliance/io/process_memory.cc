@@ -7,24 +7,15 @@
 #include <algorithm>
 #include <charconv>
 #include <cstdlib>
-#include <fstream>
-#include <string>
+
+#include "io/control_group.h"
 
 namespace ph::io {
 
 uint64_t memory_size() {
-  uint64_t size =
+  const uint64_t size =
       static_cast<uint64_t>(std::max(::sysconf(_SC_PHYS_PAGES), 0L)) * static_cast<uint64_t>(::sysconf(_SC_PAGESIZE));
-  std::ifstream groups("/proc/self/cgroup");
-  for (std::string line; std::getline(groups, line);) {
-    if (!line.starts_with("0::/")) continue;
-    for (std::string group = line.substr(3);; group.resize(group.rfind('/'))) {  // limits of its parents apply, too
-      std::ifstream file("/sys/fs/cgroup" + group + "/memory.max");
-      if (uint64_t limit = 0; file >> limit) size = std::min(size, limit);  // without a limit: "max"
-      if (group.empty()) break;
-    }
-  }
-  return size;
+  return std::min(size, group_limits().memory_bytes.value_or(size));
 }
 
 uint64_t resident_bytes() {

@@ -7,7 +7,7 @@
 
 namespace ph::io {
 
-/// Returns the physical memory of the machine, or the limit of the process's control group (version 2) if that is
+/// Returns the physical memory of the machine, or the limit of the process's control group if that is
 /// lower, as in a container or with MemoryMax= of systemd. 0: unknown.
 uint64_t memory_size();
 /// Returns the resident memory of this process; 0: unknown. Only the first call needs a free descriptor.

@@ -71,7 +71,8 @@ const Table<Broker>& broker_table() {
   static const Table<Broker> table(
       "broker", false, "Limits and options of the MQTT broker.",
       {
-          integer("workers", &Broker::workers, 0, 256, "Number of threads. 0: one per core.")
+          integer("workers", &Broker::workers, 0, 256,
+                  "Number of threads. 0: one per core, at most the CPU limit of the control group.")
               .needs_restart(&Broker::workers),
           size<Broker, Bytes>("packet_max", &Broker::packet_max, 1_KiB, 256_MiB, "Maximum packet size."),
           duration<Broker, Duration>("connect_timeout", &Broker::connect_timeout, 1s, 600s,
