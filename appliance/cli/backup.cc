@@ -196,7 +196,7 @@ void add_backup_verbs(CLI::App& app, int& code) {
   load->add_option("FILE", o->file, "file of `posthouse backup`; default: standard input, with --confirm 5m");
   add_confirm_options(*load, o->confirm, o->no_confirm);
   load->add_flag("--json", o->json, "print the result as JSON");
-  load->add_option("-c,--config", o->config, "configuration of posthouse.service, which this command restarts");
+  load->add_option("-c,--config", o->config, "configuration of the node, which this command restarts");
   load->footer(
       "The node must run, for example with the configuration of a new machine. It restarts. It keeps its own node id "
       "and "

@@ -17,6 +17,7 @@
 #include "host/archive/backup.h"
 #include "host/archive/records.h"
 #include "host/revisions/cluster_change.h"
+#include "host/revisions/node_service.h"
 #include "io/api_client.h"
 #include "io/config_file.h"
 #include "io/stopped_store.h"
@@ -52,6 +53,7 @@ host::HelperAnswer replace_files(const std::string& config, const std::string& s
   host::ChangeOptions options;
   if (const std::string wrong = read_confirm(request.text("confirm"), options); !wrong.empty())
     return {kInvalid, wrong, {}};
+  if (const auto became = host::become_user_of_node(config); !became) return failure_of(kFailed, became.error());
   const std::string directory = std::filesystem::absolute(config).parent_path().string();
   host::FileChange change(directory);
   bool temporary = false;
@@ -65,8 +67,8 @@ host::HelperAnswer replace_files(const std::string& config, const std::string& s
     change.take_back();
     return failure_of(kFailed, written.error());
   }
-  const auto systemd = host::systemd_service(service);
-  host::ConfigChange file(config, host::running_version(PH_VERSION), *systemd);
+  const auto node = host::service_of(config, service);
+  host::ConfigChange file(config, host::running_version(PH_VERSION), *node);
   host::HelperAnswer answer = file.apply(files->configuration, options);
   if (answer.exit != kDone)
     change.take_back();
@@ -148,7 +150,7 @@ host::HelperAnswer use_pages(const std::string& config, const std::string& servi
               "the configuration is restored, but users, rules and messages are not; repeat the command: " +
                   used.error().to_string(),
               {}};
-  const auto done = host::systemd_service(service)->restart();
+  const auto done = host::service_of(config, service)->restart();
   if (done) return {};
   return {kFailed, "restart the node to complete the restore; the attempt has failed: " + done.error().to_string(), {}};
 }

@@ -12,9 +12,13 @@
 #include "core/settings/schema.h"
 #include "daemon/bus.h"
 #include "daemon/config.h"
+#include "daemon/container_volume.h"
 #include "daemon/daemon.h"
+#include "daemon/first_login.h"
+#include "daemon/supervisor.h"
 #include "daemon/wait.h"
 #include "host/notify.h"
+#include "host/process_one.h"
 #include "host/revisions/running_node.h"
 #include "io/api_socket.h"
 #include "io/cluster_keys_file.h"
@@ -34,6 +38,7 @@ int report_error(int code, const Error& error) {
 namespace {
 
 constexpr ErrorCode kReloadRefused{"config.reload_refused"};
+constexpr Duration kRequestWait = 10ms;  // between two attempts of a start that waits
 
 /// Returns the text of queues.json beside the configuration; empty: there is none.
 std::string queue_decisions(const std::string& config) {
@@ -102,11 +107,16 @@ std::optional<settings::Settings> load_settings(const std::string& given) {
   return host::settings_in(*text);
 }
 
-int run(const std::string& config) {
-  io::ignore_signals();
-  io::raise_descriptor_limit();
+namespace {
+
+/// Runs one incarnation of the node, and returns the exit code for its end.
+int run_node(const std::string& config, Supervisor& supervisor) {
+  const auto failed = [&supervisor](int code, const Error& error) {
+    supervisor.failed(error);
+    return report_error(code, error);
+  };
   auto text = io::read_config_text(config);
-  if (!text) return report_error(kInvalid, text.error());
+  if (!text) return failed(kInvalid, text.error());
   auto settings = parse(*text, config);
   if (!settings) return kInvalid;
   const auto stored = io::read_position(*text);
@@ -126,25 +136,49 @@ int run(const std::string& config) {
     auto opened = node->open();
     if (opened) break;
     node.reset();
-    if (!may_wait(opened.error())) return report_error(kFailed, opened.error());
+    if (!may_wait(opened.error())) return failed(kFailed, opened.error());
     if (!waiting) {
       waiting = std::make_unique<WaitingStart>(*settings);
-      if (auto listens = waiting->listen(); !listens) return report_error(kFailed, listens.error());
+      if (auto listens = waiting->listen(); !listens) return failed(kFailed, listens.error());
+      supervisor.started();
     }
-    if (!waiting->wait(opened.error())) return kDone;
+    if (!waiting->wait(opened.error()) || supervisor.wait_for_restart(kRequestWait)) return kDone;
   }
   if (waiting && waiting->stopping()) return kDone;
   waiting.reset();  // its socket is the node's now
   io::link_api_socket(*settings);
-  if (auto listens = node->open_api(); !listens) return report_error(kFailed, listens.error());
+  if (auto listens = node->open_api(); !listens) return failed(kFailed, listens.error());
   NodeConfig sources(*node, *text, start);
   io::Signals signals(node->loop(), [&node](int) { node->stop(); }, [&] { reload(config, *text, *node, sources); });
   {
     const BusObject bus(*node, [&](BusObject::Reloaded done) { reload(config, *text, *node, sources, done); });
-    node->run();
+    const auto attached = supervisor.attach(
+        node->loop(), {.reload = [&] { reload(config, *text, *node, sources); }, .stop = [&node] { node->stop(); }});
+    std::optional<FirstLogin> first_login;
+    node->run([&] {
+      supervisor.started();
+      if (is_volume_config(config)) first_login.emplace(settings->api.socket);
+    });
   }
-  if (node->failure()) return report_error(kFailed, *node->failure());
+  if (node->failure()) return failed(kFailed, *node->failure());
   return kDone;
+}
+
+}  // namespace
+
+int run(const std::string& config) {
+  const auto in_container = host::leave_process_one();
+  if (!in_container) return report_error(kFailed, in_container.error());
+  io::ignore_signals();
+  io::raise_descriptor_limit();
+  if (is_volume_config(config))
+    if (const auto made = make_volume_config(); !made) return report_error(kFailed, made.error());
+  Supervisor supervisor(config, *in_container);
+  for (;;) {
+    supervisor.prepare_start();
+    const int code = run_node(config, supervisor);
+    if (!supervisor.starts_again()) return code;
+  }
 }
 
 }  // namespace ph::cli

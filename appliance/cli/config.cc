@@ -19,6 +19,8 @@
 #include "host/helper/descriptor.h"
 #include "host/revisions/cluster_change.h"
 #include "host/revisions/config_change.h"
+#include "host/revisions/node_service.h"
+#include "host/revisions/revert_timer.h"
 #include "service/admin/config_api.h"
 #include "service/admin/json_field.h"
 
@@ -79,6 +81,7 @@ struct ConfigOptions {
   std::string config, file = "-", confirm;
   bool no_confirm = false, json = false, boot = false, local = false;
   std::optional<uint64_t> base, revision;
+  std::optional<uint32_t> after;  // seconds
   std::vector<std::string> moves, drops;
 };
 using SharedConfigOptions = std::shared_ptr<ConfigOptions>;
@@ -103,6 +106,17 @@ int perform_with_file(const std::string& action, const ConfigOptions& o) {
   const host::Descriptor file(::open(o.file.c_str(), O_RDONLY | O_CLOEXEC));
   if (!file.open()) return report_error(kInvalid, fail_errno(kNoConfigFile, o.file, errno).error());
   return perform_config(action, o, file.get());
+}
+
+/// Runs the timer of a node without systemd. If that node has ended, the timer must not start posthouse.service.
+int revert_later(const ConfigOptions& o) {
+  if (o.config.empty() || !o.revision)
+    return report_error(kInvalid, {"cli.bad_input", "--after needs --config and --revision"});
+  const auto due = host::RevertTimer{o.config, *o.revision, std::chrono::seconds(o.after.value_or(0))}.wait();
+  if (!due) return report_error(kFailed, due.error());
+  if (!*due) return kDone;
+  const auto service = host::node_service(o.config);
+  return print(host::ConfigChange(o.config, host::running_version(PH_VERSION), *service).revert(o.revision), o.json);
 }
 
 CLI::App* add_verb(CLI::App& config, const SharedConfigOptions& o, const std::string& name, const std::string& text) {
@@ -153,7 +167,10 @@ void add_changes(CLI::App& config, const SharedConfigOptions& o, int& code) {
   CLI::App* revert = add_verb(config, o, "revert", "take back the change that waits for confirmation");
   revert->add_option("--revision", o->revision, "do nothing unless this revision of posthouse.toml waits");
   revert->add_flag("--boot", o->boot, "choose the revision before the daemon starts; for posthouse-revert.service");
-  revert->callback([o, &code] { code = perform_config(o->boot ? "config-boot" : "config-revert", *o); });
+  revert->add_option("--after", o->after)->group("");  // only for host::RevertTimer
+  revert->callback([o, &code] {
+    code = o->after ? revert_later(*o) : perform_config(o->boot ? "config-boot" : "config-revert", *o);
+  });
 }
 
 Result<std::string> exported_text(std::string_view document) {
@@ -205,7 +222,9 @@ void add_confirm_options(CLI::App& verb, std::string& confirm, bool& no_confirm)
 void add_config_actions(host::HelperActions& actions, const std::string& file) {
   const auto action = [file](host::HelperRequest& request, const host::Progress&) {
     const std::string path = file.empty() ? kServiceConfiguration : file;
-    const auto service = host::systemd_service(file);
+    if (const auto became = host::become_user_of_node(path); !became)
+      return host::HelperAnswer{kFailed, became.error().to_string(), {}};
+    const auto service = host::service_of(path, file);
     host::ConfigChange local(path, host::running_version(PH_VERSION), *service);
     if (request.action == "config-boot") return local.boot();
     const bool from_timer = request.action == "config-revert" && request.arguments.contains("revision");

@@ -15,6 +15,7 @@
 #include "cli/support.h"
 #include "cli/system.h"
 #include "host/notify.h"
+#include "host/revisions/node_service.h"
 #include "host/update/actions.h"
 
 namespace ph::cli {
@@ -36,7 +37,10 @@ int perform(const std::string& action, boost::json::object arguments, int body_f
 
 host::HelperAnswer perform_for(const std::string& given, void (*add)(host::HelperActions&, const std::string&),
                                const std::string& action, boost::json::object arguments, int body_fd) {
-  const std::string config = chosen_config(given);
+  std::string config = chosen_config(given);
+  // The root helper needs systemd.
+  if (config.empty() && ::geteuid() != 0 && host::runs_without_systemd(kServiceConfiguration))
+    config = kServiceConfiguration;
   if (config.empty()) return host::perform(helper_actions(), action, std::move(arguments), body_fd);
   host::HelperActions actions;
   add(actions, config);

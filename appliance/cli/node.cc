@@ -14,6 +14,7 @@
 #include "base/printable.h"
 #include "cli/cli.h"
 #include "codec/http/url.h"
+#include "daemon/container_volume.h"
 #include "io/api_socket.h"
 #include "io/config_file.h"
 #include "service/admin/access_api.h"
@@ -140,7 +141,8 @@ void accept_node_options(CLI::App& app) {
 
 std::string chosen_config(const std::string& given) {
   const char* const named = std::getenv("POSTHOUSE_CONFIG");
-  return given.empty() && named ? named : given;
+  if (!given.empty()) return given;
+  return named ? named : container_config(kServiceConfiguration);
 }
 
 std::string default_config() {

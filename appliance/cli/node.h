@@ -42,7 +42,7 @@ void add_node_choice(CLI::App& verb, NodeOptions& options);
 /// Call it after all verbs are defined.
 void accept_node_options(CLI::App& app);
 
-/// Returns `given`, or else $POSTHOUSE_CONFIG; empty: the configuration of the service.
+/// Returns `given`, or else $POSTHOUSE_CONFIG, or else that of the container; empty: the configuration of the service.
 std::string chosen_config(const std::string& given);
 /// Returns the path of the configuration that verbs use if none is given.
 std::string default_config();

@@ -177,7 +177,7 @@ void Daemon::unlock_unused() {
   });
 }
 
-void Daemon::run() {
+void Daemon::run(const std::function<void()>& ready) {
   if (node::BrokerPlane* broker = assembly_->broker()) {
     if (auto ok = broker->broker().start(); !ok) {
       log_error("broker_start_failed", {{"error", ok.error().to_string()}});
@@ -195,6 +195,7 @@ void Daemon::run() {
         {{"node", settings_->node.name}, {"site", settings_->node.site}, {"node_id", assembly_->storage().id().hex()}});
   if (!failed_) {
     host::notify_ready("node " + settings_->node.name + " at site " + settings_->node.site);
+    ready();
     watch_loops();
   }
   if (!failed_) loop_.run_until([this] { return stopping_; }, std::chrono::hours(24 * 36500));

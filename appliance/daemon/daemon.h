@@ -5,6 +5,7 @@
 // disk; the broker has a loop and a thread for each worker, and in a cluster for the hub.
 #pragma once
 
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -55,8 +56,8 @@ class Daemon {
   Result<> open();
   /// Answers at the API's socket. After open().
   Result<> open_api();
-  /// Runs until stop(), then ends in order.
-  void run();
+  /// Runs until stop(), then ends in order. Calls `ready` unless the start fails.
+  void run(const std::function<void()>& ready);
   /// From any thread.
   void stop();
   /// On the loop: applies these settings, and reads the files again that they name. After an error nothing has changed;

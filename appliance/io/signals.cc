@@ -17,10 +17,12 @@ namespace {
 constexpr std::array kHandled = {SIGTERM, SIGINT, SIGHUP};
 
 std::atomic<int> signal_pipe{-1};  // its end for writing
+std::atomic<bool> stop_signal_seen{false};
 
 /// Writes the number into the pipe of Signals, because a signal handler may call few functions.
 void pass_on(int number) {
   const int os_error = errno;
+  if (number != SIGHUP) stop_signal_seen = true;
   const char byte = static_cast<char>(number);
   (void)!::write(signal_pipe, &byte, sizeof byte);
   errno = os_error;
@@ -31,6 +33,10 @@ void pass_on(int number) {
 void ignore_signals() {
   std::signal(SIGPIPE, SIG_IGN);
   std::signal(SIGIO, SIG_IGN);
+}
+
+bool stop_signalled() {
+  return stop_signal_seen;
 }
 
 class Signals::Pipe {

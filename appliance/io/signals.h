@@ -11,6 +11,9 @@ namespace ph::io {
 /// default ends the process). Call first in main, before threads.
 void ignore_signals();
 
+/// Returns true if a Signals has got SIGTERM or SIGINT, even if its loop no longer ran.
+bool stop_signalled();
+
 class Signals {
  public:
   /// `stop` gets the signal's number, each time one comes; `reload` likewise on SIGHUP. One Signals a process.

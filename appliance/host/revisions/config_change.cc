@@ -3,6 +3,7 @@
 #include <fmt/core.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <filesystem>
 #include <fstream>
 #include <thread>
@@ -128,8 +129,10 @@ ConfigChange::ConfigChange(std::string file, std::string version, Service& servi
 }
 
 Result<RevisionLog> ConfigChange::open(Duration wait) const {
-  PH_ASSIGN(RevisionLog log, RevisionLog::open(directory_ + "/revisions", wait));
-  PH_TRY(record_edited(log));
+  auto log = RevisionLog::open(directory_ + "/revisions", wait);
+  if (!log && (log.error().os_error == EROFS || log.error().os_error == EACCES))
+    log.error().detail += "; a change needs write access to the directory. Change a mounted file at its source";
+  if (log) PH_TRY(record_edited(*log));
   return log;
 }
 

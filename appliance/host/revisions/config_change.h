@@ -9,8 +9,8 @@
 //   5. without --confirm: mark the revision as applied, and stop the timer
 // An edit of posthouse.toml by other means becomes the current revision when the node uses it, not before. So the
 // revision that returns is always one that the node has used.
-// The timer runs in systemd, and at boot boot() reverts a pending change. So if a change ends this process, the daemon
-// or the machine, it is reverted like an unconfirmed one.
+// The timer runs in systemd or in a process of its own, and at boot boot() reverts a pending change. So if a change
+// ends this process, the daemon or the machine, it is reverted like an unconfirmed one.
 //
 // Exit codes: 0 done, also while confirmation is pending; 1 failed; 2 invalid; 3 the node did not start with the change
 // and runs the previous revision; 4 stale base; 5 another change waits for confirmation; 6 refused, because unsent

@@ -1,4 +1,4 @@
-// Service: the functions of systemd that a change of the configuration uses.
+// Service: the functions of systemd that a change of the configuration uses. node_service.h has them without systemd.
 #pragma once
 
 #include <cstdint>

@@ -1,12 +1,14 @@
-#include <filesystem>
+#include <unistd.h>
 
 #include "host/helper/command.h"
+#include "host/revisions/revert_timer.h"
 #include "host/revisions/service.h"
 #include "io/config_file.h"
 
 namespace ph::host {
 namespace {
 
+constexpr ErrorCode kNoNode{"config.no_node"};
 constexpr const char* kUnit = "posthouse.service";
 constexpr const char* kSystemUnit = "posthouse-system.service";
 /// The daemon extends its start timeout while it recovers its stores.
@@ -30,13 +32,17 @@ class SystemdService final : public Service {
                                         "--unit=" + timer_of(revision),
                                         "--on-active=" + std::to_string(seconds) + "s",
                                         "--timer-property=AccuracySec=1s",
-                                        program(),
+                                        own_program(),
                                         "config",
                                         "revert",
                                         "--revision=" + std::to_string(revision)};
     if (!config_.empty()) command.push_back("--config=" + config_);
-    PH_TRY(run_checked(command));
-    return {};
+    const auto started = run_checked(command);
+    if (started) return {};
+    if (::access("/run/systemd/system", F_OK) == 0) return std::unexpected(started.error());
+    return fail(kNoNode,
+                "no node of this user runs with the configuration, and this machine has no systemd to start one; "
+                "start it with `posthouse run`, or edit the file while it is stopped");
   }
   void cancel_revert(uint64_t revision) override {
     static_cast<void>(run_command({"systemctl", "stop", timer_of(revision) + ".timer"}));  // it may have ended
@@ -53,13 +59,6 @@ class SystemdService final : public Service {
     return {};
   }
   static std::string timer_of(uint64_t revision) { return "posthouse-revert-" + std::to_string(revision); }
-  /// This program's path, also if a package update has replaced the file meanwhile.
-  static std::string program() {
-    std::error_code failed;
-    std::string path = std::filesystem::read_symlink("/proc/self/exe", failed).string();
-    if (const size_t at = path.rfind(" (deleted)"); at != std::string::npos) path.resize(at);
-    return failed ? "/usr/bin/posthouse" : path;
-  }
 
   std::string config_;
 };
