@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Installs missing Debian packages for building, testing and linting posthouse. Works on Debian 12 and 13, as root or
 # through sudo. It asks dpkg first, so it takes a tenth of a second if no package is missing.
-#   tools/install.sh [build] [dashboard] [test] [interop] [browser] [demo] [lint] [fuzz] [chroot] [package] [image]      (default: all)
+#   tools/install.sh [build] [dashboard] [test] [interop] [browser] [demo] [lint] [fuzz] [chroot] [package] [image]
+#                    [container]      (default: all)
 # interop installs MQTT.js and the exporters of OpenTelemetry, in the versions of tests/interop/package-lock.json, to build/interop.
 # browser and lint also install the packages of appliance/dashboard/package-lock.json beside that file.
 set -euo pipefail
@@ -19,9 +20,10 @@ esac
 build=(g++ cmake ninja-build pkg-config ccache mold "$boost" libmbedtls-dev libssl-dev libleveldb-dev libsnappy-dev
   libcrypt-dev libtomlplusplus-dev libsystemd-dev libfmt-dev libspdlog-dev libcli11-dev libzstd-dev zlib1g-dev libre2-dev libgtest-dev
   libgmock-dev libbenchmark-dev libprotozero-dev librdkafka-dev)
+containers=(binutils ca-certificates python3-yaml skopeo tzdata umoci)
 test=(fdisk python3 python3-pytest python3-paho-mqtt python3-plyvel mosquitto mosquitto-clients prometheus fail2ban faketime
   procps strace openssl haproxy etcd-server iproute2 git groff-base nftables openssh-client systemd dbus-daemon
-  e2fsprogs mount mtools qemu-utils jq curl zstd tzdata rsyslog rsyslog-gnutls kcat "${servers[@]}")
+  e2fsprogs mount mtools qemu-utils jq curl zstd tzdata rsyslog rsyslog-gnutls kcat "${containers[@]}" "${servers[@]}")
 interop=()
 command -v npm >/dev/null || interop=(nodejs npm)  # keep a Node.js from another source
 dashboard=(cmake ca-certificates "${interop[@]}")
@@ -33,14 +35,15 @@ chroot=(mmdebstrap debian-archive-keyring)
 package=(dpkg-dev file)
 image=(mmdebstrap debian-archive-keyring genisoimage qemu-system-x86 qemu-system-arm qemu-utils ovmf qemu-efi-aarch64 swtpm mtools zstd
   openssl openssh-client python3 python3-pytest)
+container=(mmdebstrap debian-archive-keyring python3 "${containers[@]}")
 
 sets=("$@")
-[ ${#sets[@]} -gt 0 ] || sets=(build dashboard test interop browser demo lint fuzz chroot package image)
+[ ${#sets[@]} -gt 0 ] || sets=(build dashboard test interop browser demo lint fuzz chroot package image container)
 wanted=()
 for set in "${sets[@]}"; do
   case "$set" in
-    build | dashboard | test | interop | browser | demo | lint | fuzz | chroot | package | image) declare -n of="$set"; wanted+=("${of[@]}"); unset -n of ;;
-    *) echo "tools/install.sh: no such set: $set (build dashboard test interop browser demo lint fuzz chroot package image)" >&2; exit 2 ;;
+    build | dashboard | test | interop | browser | demo | lint | fuzz | chroot | package | image | container) declare -n of="$set"; wanted+=("${of[@]}"); unset -n of ;;
+    *) echo "tools/install.sh: no such set: $set (build dashboard test interop browser demo lint fuzz chroot package image container)" >&2; exit 2 ;;
   esac
 done
 

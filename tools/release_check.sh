@@ -3,7 +3,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-steps=(seeds mutants releases release package debian-12 debian-13 races fuzz long image-x86-64 image-arm64 appliance)
+steps=(seeds mutants releases release package debian-12 debian-13 races fuzz long image-x86-64 image-arm64 appliance container)
 
 usage() {
   cat <<'TEXT'
@@ -22,6 +22,7 @@ usage: tools/dev release-check [STEP...]      default: all steps, in this order
   image-x86-64   the image is built and booted
   image-arm64    the same for ARM64
   appliance      the other tests of the image: updates, rollbacks, encryption and Secure Boot
+  container      the container image is built for both architectures; that of this machine runs its tests
 TEXT
 }
 
@@ -56,6 +57,10 @@ run_step() {
     appliance)
       tools/dev image build
       tools/dev image test 'not test_boot.py'
+      ;;
+    container)
+      tools/dev container build
+      tools/dev container test
       ;;
   esac
 }

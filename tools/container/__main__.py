@@ -1,0 +1,78 @@
+"""tools/dev container: builds the container image without a container engine, and tests it.
+
+  build   writes to build/container: `oci`, an OCI image layout with all architectures, and for each of them
+          posthouse_VERSION_ARCH.tar for `docker load` and `podman load`
+  test    runs the image of this machine's architecture in namespaces (tests/integration/test_container.py)
+"""
+import argparse
+import os
+import pathlib
+import subprocess
+import sys
+
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "image"))
+
+import build  # noqa: E402
+import contents  # noqa: E402
+import elf  # noqa: E402
+import oci  # noqa: E402
+import packages  # noqa: E402
+import program  # noqa: E402
+import roots  # noqa: E402
+
+BYTES_MAX = 35_000_000  # compressed, for each architecture
+
+
+def programs_of(options: argparse.Namespace) -> dict[str, pathlib.Path]:
+    """Returns the program of each architecture."""
+    found: dict[str, pathlib.Path] = {}
+    for path in options.program:
+        if found.setdefault(elf.architecture(path), path) != path:
+            raise SystemExit(f"tools/dev container: {path} is the second program for {elf.architecture(path)}")
+    for architecture in options.arch or ([] if found else roots.DEBIAN):
+        if architecture not in found:
+            with roots.locked(architecture):
+                found[architecture] = program.build(architecture, build.version())
+    return found
+
+
+def verb_build(options: argparse.Namespace) -> None:
+    layout = oci.Layout(options.output, build.version(), build.commit_time())
+    sizes = {}
+    for architecture, path in programs_of(options).items():
+        with packages.fresh_root(architecture) as root:
+            system = contents.system(root, path) | packages.compiled_in_licences(root)
+            sizes[architecture] = layout.add(roots.DEBIAN[architecture], [system, contents.program(path)], contents.PROCESS)
+    layout.finish()
+    for architecture, size in sizes.items():
+        layout.validate(roots.DEBIAN[architecture])
+        print(f"{architecture}: {size / 1e6:.1f} MB compressed, {layout.archive(roots.DEBIAN[architecture])}")
+    if max(sizes.values()) > BYTES_MAX:
+        raise SystemExit(f"tools/dev container: the maximum is {BYTES_MAX / 1e6:.0f} MB")
+
+
+def verb_test(options: argparse.Namespace) -> None:
+    layout = options.output.resolve() / "oci"
+    if not (layout / "index.json").exists():
+        raise SystemExit(f"tools/dev container: {layout} has no image; run `tools/dev container build`")
+    command = ["pytest-3", "-v", "-p", "no:cacheprovider", str(roots.TREE / "tests/integration/test_container.py")]
+    raise SystemExit(subprocess.run(command, env={**os.environ, "PH_CONTAINER": str(layout)}).returncode)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(prog="tools/dev container", description=__doc__,
+                                     formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("verb", nargs="?", choices=("build", "test"), default="build")
+    parser.add_argument("--arch", action="append", choices=sorted(roots.DEBIAN),
+                        help="may be repeated; default: those of --program, or else both")
+    parser.add_argument("--program", action="append", type=pathlib.Path, default=[], metavar="FILE",
+                        help="a posthouse that was compiled for Debian 13, instead of compiling one; may be repeated")
+    parser.add_argument("--output", type=pathlib.Path, default=roots.TREE / "build/container", help="default: build/container")
+    options = parser.parse_args()
+    if os.geteuid():  # for the package scripts, and for namespaces
+        kept = [f"{name}={value}" for name, value in os.environ.items() if name.startswith("PH_")]
+        os.execvp("sudo", ["sudo", *kept, sys.executable, *sys.argv])
+    (verb_build if options.verb == "build" else verb_test)(options)
+
+
+main()
