@@ -162,6 +162,29 @@ def test_restore_replaces_the_users_and_restarts_the_node(node):
     assert b"saved" in users and b"later" not in users and starts(node) == 2
 
 
+def test_a_core_restarts_with_its_etcd_and_stays_a_member(make_cluster):
+    cluster = make_cluster("abc", etcd=True)
+    core, *_ = cluster.start()
+    core.must("users", "add", "before", "-p", "secret")
+    done = run(core, "config", "apply", "--no-confirm", given=with_workers(core, 3).encode())
+    assert done.returncode == 0 and starts(core) == 2, done
+    cluster.wait_members()
+    core.must("users", "add", "after", "-p", "secret")
+    assert sorted(row["username"] for row in core.must("users", "list")["data"]) == ["after", "before"]
+    assert core.log().count("etcd_started") == 2
+
+
+def test_events_that_wait_during_a_restart_arrive_once(net):
+    far = net.receiver("far")
+    edge = net.edge("edge", [far], listener=True).start()
+    (edge.source_dir / "clicks.log").write_text("first\nsecond\n")
+    wait_until(edge.waiting, SECONDS)
+    assert config(edge, "apply", "--no-confirm", text=with_workers(edge, 3))[0] == 0
+    far.start()
+    edge.wait_idle(SECONDS)
+    assert edge.route("all")["delivered"] == 2 and starts(edge) == 2
+
+
 def test_without_a_node_nothing_changes(node):
     node.stop()
     first = node.config_path.read_text()
