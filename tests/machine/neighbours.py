@@ -6,7 +6,7 @@ import threading
 
 
 class Switch(threading.Thread):
-    """An Ethernet between the machines. QEMU sends each frame as a datagram on loopback. While `cut` is set, all frames are lost."""
+    """An Ethernet between the machines. QEMU sends each frame as a datagram on loopback. With `cut`, all frames are lost."""
 
     def __init__(self):
         super().__init__(daemon=True)

@@ -67,13 +67,14 @@ def fault_of(device, root):
     modules = next((root / "usr/lib/modules").iterdir())
 
     def modprobe(*words):
-        return subprocess.run(["modprobe", "-C", os.devnull, "-d", root / "usr", "-S", modules.name, *words], capture_output=True, text=True).stdout
+        command = ["modprobe", "-C", os.devnull, "-d", root / "usr", "-S", modules.name, *words]
+        return subprocess.run(command, capture_output=True, text=True).stdout
 
     if device.module not in modprobe("--resolve-alias", device.alias).split():
         return f"{device.alias} does not lead to {device.module}"
     files = [line.split()[1] for line in modprobe("--show-depends", device.module).splitlines() if line.startswith("insmod")]
     missing = [file for file in files if not os.path.exists(file)]
-    missing += [pattern for pattern in device.firmware if not any(path.exists() for path in (root / "usr/lib/firmware").glob(pattern))]
+    missing += [pattern for pattern in device.firmware if not any(root.glob(f"usr/lib/firmware/{pattern}"))]
     return f"missing: {missing}" if missing or not files else None
 
 
@@ -88,9 +89,10 @@ def test_the_firmware_is_that_of_the_table_and_has_its_licences(unpacked):
     root = unpacked[1] / "root"
     files = [path for path in (root / "usr/lib/firmware").rglob("*") if not path.is_dir()]
     assert files and all(path.exists() for path in files)
-    assert all(any(fnmatch.fnmatch(path, f"{root}/usr/lib/firmware/{pattern}") for pattern in hardware.firmware()) for path in files)
+    patterns = [f"{root}/usr/lib/firmware/{pattern}" for pattern in hardware.firmware()]
+    assert all(any(fnmatch.fnmatch(path, pattern) for pattern in patterns) for path in files)
     manifest = pathlib.Path(os.environ[IMAGES[unpacked[0]]]).with_suffix(".manifest.json")
-    packages = {package["name"] for package in json.loads(manifest.read_text())["packages"] if package["name"].startswith("firmware-")}
+    packages = {row["name"] for row in json.loads(manifest.read_text())["packages"] if row["name"].startswith("firmware-")}
     assert packages and {path.parent.name for path in root.glob("usr/share/licenses/*/copyright")} == packages
 
 

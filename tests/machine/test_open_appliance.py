@@ -1,5 +1,5 @@
-"""Lines go from this machine over an edge and a datacenter, both virtual machines, to a consumer with an SSH key. Meanwhile the link
-is cut, and each machine loses its power."""
+"""Lines go from this machine over an edge and a datacenter, both virtual machines, to a consumer with an SSH key. Meanwhile
+the link is cut, and each machine loses its power."""
 import contextlib
 import json
 import secrets
@@ -80,9 +80,9 @@ class Curl(threading.Thread):
         while time.monotonic() < deadline and not (self.ending and answered):
             first = len(self.acknowledged)
             lines = [f"click {number}" for number in range(first, first + LINES)]
-            answered = subprocess.run(["curl", "-sf", "--noproxy", "*", "-m", "10", "--data-binary", "@-", "-H", f"Idempotency-Key: {first}",
-                                       "-H", f"Authorization: Bearer {self.token}", self.url],
-                                      input="\n".join(lines), text=True, capture_output=True).returncode == 0
+            command = ["curl", "-sf", "--noproxy", "*", "-m", "10", "--data-binary", "@-", "-H", f"Idempotency-Key: {first}",
+                       "-H", f"Authorization: Bearer {self.token}", self.url]
+            answered = subprocess.run(command, input="\n".join(lines), text=True, capture_output=True).returncode == 0
             self.acknowledged += lines if answered else []
             self.failures += not answered
             time.sleep(0.3)
@@ -130,14 +130,14 @@ def power_on(*admins):
 
 
 def log(edge, phase):
-    """Sends a line over TCP and one over UDP, and returns their texts when the edge has stored them. Syslog has no acknowledgement."""
+    """Sends a line over TCP and one over UDP, and returns their texts. Only the status acknowledges them."""
     def stored():
         return next(row["stored"] for row in document(edge, "status")["inputs"] if row["name"] == "devices")
 
     before, machine = stored(), edge.machine
     for option, port in (("--tcp", machine.ports[514]), ("--udp", machine.datagram_ports[514])):
-        subprocess.run(["logger", option, "-n", "127.0.0.1", "-P", str(port), "-t", "switch", "--", f"{phase} {option} password=hunter2"],
-                       check=True, timeout=60)
+        line = f"{phase} {option} password=hunter2"
+        subprocess.run(["logger", option, "-n", "127.0.0.1", "-P", str(port), "-t", "switch", line], check=True, timeout=60)
     eventually(machine, lambda: stored() == before + 2, "both lines of logger")
     return [f"{phase} --tcp password=***", f"{phase} --udp password=***"]
 
@@ -161,7 +161,8 @@ def parties(new_machine, key, switch, tmp_path):
         files = node_files(tmp_path, name, text, mac, f"10.9.0.{number}", key)
         return Administrator(new_machine(files=files, shell=False, arguments=switch.arguments(mac), **options), key)
 
-    edge = gateway(1, EDGE, "gw-17", "ams", ports={port: free_port() for port in (22, 514, 1883, 8080)}, datagram_ports={514: free_port()})
+    edge = gateway(1, EDGE, "gw-17", "ams", ports={port: free_port() for port in (22, 514, 1883, 8080)},
+                   datagram_ports={514: free_port()})
     datacenter = gateway(2, DATACENTER, "store-1", "fra")
     power_on(edge, datacenter)
     curl = Curl(edge.machine.ports[8080], token)

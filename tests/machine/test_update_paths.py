@@ -79,8 +79,7 @@ def wait_for_slots(admin, *patterns):
 
 def install(admin, update):
     with open(update, "rb") as file:
-        subprocess.run(admin.arguments("image", "update", "-", options=["-o", "ServerAliveCountMax=100", "-S", "none"]), stdin=file,
-                       check=True, timeout=2 * LIMIT)
+        subprocess.run(admin.arguments("image", "update", "-"), stdin=file, check=True, timeout=2 * LIMIT)
     admin.run("system", "reboot")  # the connection may end before the answer
 
 
@@ -106,20 +105,23 @@ def test_the_last_release_updates_to_this_image_and_returns(new_machine, release
 
     def publish(payload):
         machine.wait_for_mqtt(machine.seconds() + LIMIT)
-        subprocess.run(["mosquitto_pub", "-h", "127.0.0.1", "-p", str(machine.ports[1883]), "-q", "1", "-t", "pay/1", "-m", payload],
-                       check=True, timeout=LIMIT)
+        subprocess.run(["mosquitto_pub", "-h", "127.0.0.1", "-p", str(machine.ports[1883]), "-q", "1", "-t", "pay/1",
+                        "-m", payload], check=True, timeout=LIMIT)
 
     def read(category, count):
-        machine.wait(lambda: len(must(admin, "events", "read", category).splitlines()) >= count, "the events", machine.seconds() + LIMIT)
-        return must(admin, "events", "read", category).splitlines()
+        def lines():
+            return must(admin, "events", "read", category).splitlines()
+
+        machine.wait(lambda: len(lines()) >= count, "the events", machine.seconds() + LIMIT)
+        return lines()
 
     wait_for_slots(admin, f"{old} +good +running")
     publish("before")
     install(admin, pathlib.Path(os.environ["PH_IMAGE"]).with_suffix(".update"))
     wait_for_slots(admin, f"{new} +good +running")
     must(admin, "config", "apply", "--no-confirm", text=BASE + NEWER)
-    subprocess.run(["curl", "-sSf", "--noproxy", "*", "-d", "a secret", f"http://127.0.0.1:{machine.ports[8080]}/events/clicks"], check=True,
-                   timeout=LIMIT)
+    subprocess.run(["curl", "-sSf", "--noproxy", "*", "-d", "a secret", f"http://127.0.0.1:{machine.ports[8080]}/events/clicks"],
+                   check=True, timeout=LIMIT)
     publish("updated")
     must(admin, "events", "confirm", "clicks", "--consumer", "billing", "end")
 
@@ -146,8 +148,8 @@ def newer(tmp_path_factory):
     hold.write_text(HOLD)
     with roots.locked("arm64"):
         binary = program.build("arm64", build.version())
-    subprocess.run([sys.executable, roots.TREE / "tools/image", "build", "--arch", "arm64", "--version", "99.0.0", "--output", folder,
-                    "--extra", folder / "extra", "--program", binary], check=True, timeout=3600)
+    subprocess.run([sys.executable, roots.TREE / "tools/image", "build", "--arch", "arm64", "--version", "99.0.0",
+                    "--output", folder, "--extra", folder / "extra", "--program", binary], check=True, timeout=3600)
     return next(folder.glob("*.update"))
 
 
