@@ -42,15 +42,24 @@ bool may_hide_text(ByteView line) {
   return line.contains('"') && (line.contains('\\') || line.contains(kBase64Key));
 }
 
-/// In {"a":"pw=","b":1}, the pattern `pw=(?P<secret>\S+)` takes the closing quote and all further members for the
-/// secret, and likewise if an escaped space follows. Returns the place of that quote.
-std::optional<size_t> end_of_empty_secret(ByteView line, const std::vector<JsonString>& strings, const Secret& secret) {
+/// Returns the place of the quote that closes the string in which a secret begins.
+std::optional<size_t> closing_quote(const std::vector<JsonString>& strings, const Secret& secret) {
   const auto string = std::ranges::lower_bound(strings, secret.begin, {}, &JsonString::closing_quote);
   if (string == strings.end() || string->place(0) >= secret.begin) return std::nullopt;
-  const size_t quote = string->closing_quote(), next = line.find_first_not_of(" \t\r\n", quote + 1);
+  return string->closing_quote();
+}
+
+/// In {"a":"pw=","b":1}, the pattern `pw=(?P<secret>\S+)` takes the closing quote and all further members for the
+/// secret, and likewise if an escaped space follows. Returns true for such a secret.
+bool is_empty_value(ByteView line, const Secret& secret, size_t quote) {
+  const size_t next = line.find_first_not_of(" \t\r\n", quote + 1);
   const bool is_key = next != ByteView::npos && line[next] == ':';
-  const bool empty = secret.begin == quote || line[secret.begin] == '\\';
-  return empty && !is_key && secret.end > quote ? std::optional(quote) : std::nullopt;
+  return !is_key && secret.end > quote && (secret.begin == quote || line[secret.begin] == '\\');
+}
+
+/// Returns true if the bytes of a JSON string before `end` stop behind the backslash of an escape.
+bool cuts_escape(ByteView line, size_t end) {
+  return (end - 1 - line.find_last_not_of('\\', end - 1)) % 2 == 1;
 }
 
 /// Returns the line without its secrets, and moves the ends of `piece` to their places in it. `secrets` is sorted.
@@ -134,15 +143,21 @@ struct Filter::Step {
       const auto inner = std::ranges::upper_bound(in_strings, secret->begin, {}, &Secret::end);
       if (inner != in_strings.end() && inner->begin <= secret->begin) {
         at = inner->end;  // the match in the line would continue into the next members
-      } else if (const auto end = group ? end_of_empty_secret(piece.line, strings, *secret) : std::nullopt) {
-        if (secret->begin < *end) secrets.push_back({secret->begin, *end, replacement_in_json});
-        at = *end + 1;
-      } else {
-        secrets.push_back(std::move(*secret));
+        continue;
       }
+      const auto quote = closing_quote(strings, *secret);
+      if (quote && group > 0 && is_empty_value(piece.line, *secret, *quote)) {
+        secret->end = *quote;
+        at = *quote + 1;
+      }
+      if (quote && secret->end <= *quote) {
+        secret->replacement = replacement_in_json;
+        if (cuts_escape(piece.line, secret->end)) ++secret->end;
+      }
+      if (secret->begin < secret->end) secrets.push_back(std::move(*secret));
     }
     if (secrets.empty()) return std::nullopt;
-    std::ranges::stable_sort(secrets, {}, &Secret::begin);
+    std::ranges::sort(secrets, {}, &Secret::begin);
     return replace(piece, secrets, size_max);
   }
 

@@ -50,6 +50,11 @@ TEST(Filter, the_escapes_of_json_hide_no_secret) {
             R"({"m":"\u0070w:\u0009***"})");
 }
 
+TEST(Filter, a_secret_that_only_the_escapes_have_leaves_valid_json) {
+  EXPECT_EQ(masked({.mask = R"(pw=(?P<secret>\S+))", .replace = "\""}, R"(["pw=\n z"])"), R"(["pw=\" z"])");
+  EXPECT_EQ(masked({.mask = R"(pw=(?P<secret>[^"]+))"}, R"(["pw=\"z"])"), R"(["pw=***z"])");
+}
+
 TEST(Filter, a_pattern_may_span_the_members_of_json) {
   EXPECT_EQ(masked({.mask = R"re("pw":"(?P<secret>[^"]*)")re"}, R"({"pw":"1","b":2})"), R"({"pw":"***","b":2})");
   EXPECT_EQ(masked({.mask = "BEGIN.*END"}, R"(["BEGIN","key","END"])"), R"(["***"])");
