@@ -12,7 +12,7 @@ from debian_root import DebianRoot, fields
 from oci import Entry, Layer
 
 LIBRARIES = """libcrypt1 libfmt10 libleveldb1d libmbedtls21 librdkafka1 libre2-11 libspdlog1.15 libssl3t64 libstdc++6 libsystemd0
-libtomlplusplus3t64 libzstd1 zlib1g""".split()
+libtomlplusplus3t64 libyaml-0-2 libzstd1 zlib1g""".split()
 # Libraries whose code is in the program: those that are only headers, and those of the dashboard.
 HEADERS = ["libboost1.83-dev", "libcli11-dev", "libprotozero-dev"]
 MODULES = ["preact", "uplot", "vite"]
