@@ -71,7 +71,7 @@ std::string replace(Piece& piece, const std::vector<Secret>& secrets, size_t siz
     const size_t begin = secret->begin;
     const std::string& replacement = secret->replacement;
     size_t end = secret->end;
-    while (++secret != secrets.end() && secret->begin < end) end = std::max(end, secret->end);
+    for (++secret; secret != secrets.end() && secret->begin < end; ++secret) end = std::max(end, secret->end);
     out.append(before.line.substr(copied, begin - copied));
     const size_t place = out.size();
     const bool fits = place + replacement.size() + before.line.size() - end <= size_max;
