@@ -18,7 +18,8 @@ DEBIAN = {"x86-64": "amd64", "arm64": "arm64"}
 TOOLS = """apt-utils binutils ca-certificates cpio cryptsetup-bin debian-archive-keyring dosfstools e2fsprogs erofs-utils dpkg-dev fdisk
 file kmod mkosi mtools openssl python3-pefile qemu-user-static systemd systemd-boot systemd-boot-efi
 systemd-container systemd-repart systemd-sysv systemd-ukify udev uidmap xz-utils zstd""".split()
-COMPILER = "ca-certificates ccache cmake g++ mold ninja-build pkgconf".split()
+# Without make, GCC optimizes the program at link time on one core.
+COMPILER = "ca-certificates ccache cmake g++ make mold ninja-build pkgconf".split()
 LIBRARIES = """libboost1.83-dev libcli11-dev libcrypt-dev libfmt-dev libleveldb-dev libmbedtls-dev librdkafka-dev libre2-dev
 libsnappy-dev libprotozero-dev libspdlog-dev libssl-dev libsystemd-dev libtomlplusplus-dev libyaml-dev libzstd-dev zlib1g-dev""".split()
 
