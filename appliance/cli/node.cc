@@ -156,6 +156,7 @@ std::optional<std::string> socket_of(const std::string& socket, const std::strin
   const auto outcome = io::load_config(path);
   if (outcome && outcome->settings) return io::api_socket_to_ask(*outcome->settings);
   // Administrators may not be able to read the service's configuration, and it may have errors while they edit it.
+  if (path == container_config(kServiceConfiguration)) return volume_socket();
   if (path == kServiceConfiguration) return std::string(settings::kServiceSocket);
   if (outcome)
     std::fputs(outcome->to_string(path).c_str(), stderr);

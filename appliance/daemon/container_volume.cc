@@ -87,6 +87,10 @@ bool is_volume_config(const std::string& path) {
   return !volume_path().empty() && path == volume_path() + kVolumeConfig;
 }
 
+std::string volume_socket() {
+  return volume_path().empty() ? std::string() : volume_path() + "/api.sock";
+}
+
 Result<> make_volume_config() {
   std::error_code failed;
   if (fs::exists(volume_path() + kVolumeConfig, failed)) return {};

@@ -15,6 +15,9 @@ std::string container_config(const std::string& mounted);
 /// Returns true if the path is that of the configuration in the volume.
 bool is_volume_config(const std::string& path);
 
+/// Returns the API socket of a node that has its data in the volume. Outside of the image: empty.
+std::string volume_socket();
+
 /// Creates the configuration in the volume unless it exists: a broker, and the dashboard with a new certificate. After
 /// a crash all files exist, or none. Errors: file.*, pki.*; config.missing if the volume has the data of a node.
 Result<> make_volume_config();

@@ -162,6 +162,16 @@ def test_a_mounted_configuration_replaces_that_of_the_volume(make, tmp_path):
     assert box.launch().wait() == 1 and "has the data of a node, but no configuration" in box.log()
 
 
+def test_verbs_reach_the_node_while_its_mounted_configuration_is_invalid(make, tmp_path):
+    box = make()
+    box.mounts["/etc/posthouse"] = tmp_path / "etc"
+    containers.project(tmp_path / "etc", {"posthouse.toml": '[node]\nname = "mq-7"\n[[listener]]\nbind = "127.0.0.1:1885"\n'})
+    box.start()
+    containers.project(tmp_path / "etc", {"posthouse.toml": "[[listener]\n"})
+    done = box.run("status")
+    assert done.returncode == 0 and b"mq-7" in done.stdout, done.stderr
+
+
 class StatefulSet:
     """The pods of config/kubernetes.yaml, with its mounts and probes. A file of hosts stands for the headless Service."""
 
