@@ -125,7 +125,7 @@ set(PH_USES_core_link PkgConfig::RE2)
 set(PH_USES_core_filter PkgConfig::RE2 ph_core_envelope)
 set(PH_USES_core_agent PkgConfig::RE2 ph_core_filter ph_core_security)  # which has Boost.JSON compiled
 set(PH_USES_core_envelope ph_core_security)  # which has Boost.JSON compiled
-set(PH_USES_core_settings tomlplusplus::tomlplusplus PkgConfig::RE2 ph_core_security ph_core_agent)  # they check parts of the file
+set(PH_USES_core_settings tomlplusplus::tomlplusplus PkgConfig::RE2 ph_core_security ph_core_agent ph_core_fleet)  # they check parts of the file
 set(PH_USES_core_security Boost::headers)
 set(PH_USES_core_migrate Boost::headers ph_core_security)  # which has Boost.JSON compiled
 set(PH_USES_core_http_output Boost::headers ph_core_envelope)
@@ -143,6 +143,7 @@ set(PH_USES_service_cluster ph_service_broker)
 set(PH_USES_service_replica ph_service_cluster)
 set(PH_USES_core_cluster ph_core_mqtt_topics)
 set(PH_USES_service_consumers ph_service_admin)
+set(PH_USES_service_fleet ph_service_admin)
 set(PH_USES_service_dashboard ph_service_admin)
 set(PH_USES_service_members Boost::headers ph_service_http)
 set(PH_USES_service_bridge ph_service_events)

@@ -14,6 +14,7 @@
 #include "cli/cluster.h"
 #include "cli/config.h"
 #include "cli/events.h"
+#include "cli/fleet.h"
 #include "cli/help.h"
 #include "cli/helper.h"
 #include "cli/image.h"
@@ -66,6 +67,7 @@ int main(int argc, char** argv) {
   cli::add_upstream_verbs(app, code);
   cli::add_alarm_verbs(app, code);
   cli::add_cluster_verbs(app, code);
+  cli::add_fleet_verbs(app, code);
   cli::add_rebalance_verbs(app, code);
   cli::add_probe_verbs(app, code);
   cli::add_journal_verb(app, code);

@@ -16,6 +16,7 @@ constexpr std::pair<std::string_view, std::string_view> kVerbsByTask[] = {
     {"Work with MQTT", "publish subscribe clients subscriptions topics retained trace"},
     {"Control access", "users acl ban accounts api-keys"},
     {"Operate a cluster", "cluster rebalance"},
+    {"Operate a fleet", "fleet"},
     {"Maintain a machine", "backup restore image system reset console"},
     {"Started by systemd", "firstboot health journal"},
 };

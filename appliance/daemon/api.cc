@@ -48,8 +48,9 @@ Result<> Api::open(const TlsContexts& tls) {
   for (const std::string_view path : admin::kMetricsPaths)
     routes_.get(std::string(path),
                 [this](const http::ExchangePtr& exchange) {
-                  exchange->respond(http::Response{.body = admin::to_prometheus(parts_.monitor.status()),
-                                                   .fields = {{"Content-Type", std::string(admin::kMetricsType)}}});
+                  exchange->respond(http::Response{
+                      .body = admin::to_prometheus(parts_.monitor.status()) + parts_.fleet.gateway_metrics(),
+                      .fields = {{"Content-Type", std::string(admin::kMetricsType)}}});
                 },
                 {.summary = "Returns the metrics as text for Prometheus.", .shape = http::Shape::text});
   admin::add_alarm_routes(routes_, parts_.monitor.alarms());
@@ -65,6 +66,7 @@ Result<> Api::open(const TlsContexts& tls) {
                              {"receiver", "string", ""},
                              {"batches", "integer", "Batches that wait for the receiver."},
                              {"done", "boolean", "Whether other receivers get them now."}}}});
+  parts_.fleet.add_routes(routes_);
   add_node_api();
   add_broker_routes();
   add_dashboard();
@@ -176,8 +178,9 @@ void Api::add_node_api() {
 
 void Api::add_dashboard() {
   const auto fill_links = [this](admin::Status& s) { node::fill_links(parts_.assembly, parts_.monitor.routes(), s); };
-  dashboard_ = std::make_unique<Dashboard>(
-      Dashboard::Parts{parts_.ports, parts_.assembly, [this] { return parts_.monitor.status(); }, fill_links});
+  dashboard_ = std::make_unique<Dashboard>(Dashboard::Parts{parts_.ports, parts_.assembly,
+                                                            [this] { return parts_.monitor.status(); }, fill_links,
+                                                            [this] { return parts_.monitor.state(); }});
   dashboard_->add_routes(routes_);
 }
 

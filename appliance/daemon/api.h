@@ -29,6 +29,7 @@ class Api {
     const node::Ports& ports;
     io::LevelStore& store;
     Monitor& monitor;
+    Fleet& fleet;
     std::function<bool()> ending;  // the node stops, or has failed
   };
   explicit Api(Parts parts) : parts_(std::move(parts)) {}

@@ -65,15 +65,16 @@ Result<> Daemon::open() {
   PH_ASSIGN(node::Material material, read_material(*settings_, tls_));
   material.queue_decisions = queue_decisions_;
   PH_ASSIGN(assembly_, node::Assembly::open(settings_, *ports_, std::move(material)));
+  PH_ASSIGN(fleet_, Fleet::open(*assembly_, *ports_));
   monitor_ = std::make_unique<Monitor>(
-      Monitor::Parts{*assembly_, *ports_, loop_, worker_loops_, *store_, tls_, stopping_, started});
+      Monitor::Parts{*assembly_, *ports_, loop_, worker_loops_, *store_, *fleet_, tls_, stopping_, started});
   warn_of_limits();
   return {};
 }
 
 Result<> Daemon::open_api() {
   api_ = std::make_unique<Api>(
-      Api::Parts{*assembly_, *ports_, *store_, *monitor_, [this] { return stopping_ || failed_; }});
+      Api::Parts{*assembly_, *ports_, *store_, *monitor_, *fleet_, [this] { return stopping_ || failed_; }});
   return api_->open(tls_);
 }
 
@@ -218,6 +219,7 @@ void Daemon::shut_down() {
   log_info("posthouse_stopping", {});
   host::notify_stopping();
   monitor_->save();
+  fleet_->stop();
   std::optional<bool> clean;
   assembly_->stop([&clean](bool all_written) { clean = all_written; });
   loop_.run_until([&clean] { return clean.has_value(); }, std::chrono::minutes(1));

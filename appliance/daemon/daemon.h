@@ -16,6 +16,7 @@
 #include "core/settings/settings.h"
 #include "daemon/api.h"
 #include "daemon/compaction.h"
+#include "daemon/fleet.h"
 #include "daemon/monitor.h"
 #include "daemon/tls_contexts.h"
 #include "host/notify.h"
@@ -113,6 +114,7 @@ class Daemon {
   std::unique_ptr<StoreCompaction> compaction_;
   std::unique_ptr<node::Assembly> assembly_;
   std::vector<std::thread> worker_threads_;
+  std::unique_ptr<Fleet> fleet_;
   std::unique_ptr<Monitor> monitor_;
   std::unique_ptr<Api> api_;
   std::unique_ptr<host::Watchdog> watchdog_;

@@ -151,8 +151,11 @@ void Dashboard::summarize(std::function<void(std::string)> done) {
     facts["appliance"] = io::is_appliance();
     facts[kEventRate] = node_rates_.of(kEventRate);
     for (const auto& [name, member] : kBrokerRates) facts[name] = node_rates_.of(name);
-    done(dashboard::encode_summary(std::move(facts), clients,
-                                   parts_.assembly.storage().reports().list(parts_.ports.loop.now())));
+    node::Storage& storage = parts_.assembly.storage();
+    std::vector<link::Report> reports = storage.reports().list(parts_.ports.loop.now());
+    std::erase_if(reports,
+                  [&](const link::Report& r) { return r.hops > 0 && storage.gateways().is_forgotten(r.name); });
+    done(dashboard::encode_summary(std::move(facts), clients, reports));
   };
   if (!inspector()) return finish({});
   inspector()->top_clients(std::move(finish));
@@ -191,7 +194,8 @@ void Dashboard::report_links() {
                              .name = in_use().node.name,
                              .site = in_use().node.site,
                              .serial = loop.random().next(),
-                             .routes = dashboard::route_reports(status, route_rates_, loop.now())},
+                             .routes = dashboard::route_reports(status, route_rates_, loop.now()),
+                             .state = parts_.state()},
                             loop.now());
   storage.reports().expire(loop.now());
   for (const auto& upstream : parts_.assembly.events().targets().links()) upstream->report(storage.reports());

@@ -28,6 +28,7 @@ class Dashboard {
     const node::Assembly& assembly;
     std::function<admin::Status()> status;
     std::function<void(admin::Status&)> fill_links;  // only routes and upstreams, which cost less
+    std::function<link::NodeState()> state;
   };
   explicit Dashboard(Parts parts);
 

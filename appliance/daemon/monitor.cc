@@ -6,6 +6,7 @@
 #include <map>
 #include <set>
 
+#include "host/update/machine.h"
 #include "host/update/versions.h"
 #include "io/clock.h"
 #include "io/config_file.h"
@@ -91,7 +92,10 @@ node::MachineFacts Monitor::facts() const {
 }
 
 void Monitor::update_alarms() {
-  if (auto present = rules_.check(facts())) alarms_.update(std::move(*present), parts_.loop.wall_now());
+  auto present = rules_.check(facts());
+  if (!present) return;
+  parts_.fleet.add_alarms(*present);  // last, so that they displace no alarm of this node
+  alarms_.update(std::move(*present), parts_.loop.wall_now());
 }
 
 void Monitor::watch_alarms() {
@@ -126,6 +130,7 @@ admin::Status Monitor::status() {
   s.uptime_seconds = uptime_seconds();
   s.reloads = reloads_;
   s.alarms = alarms_.list();
+  s.fleet = parts_.fleet.numbers();
   s.clock_synchronized = io::clock_synchronized();
   s.worker_lag_seconds = worker_lag_.seconds(parts_.loop.now());
   for (const auto& [use, context] : parts_.tls)
@@ -134,6 +139,25 @@ admin::Status Monitor::status() {
   add_loop_counters(s);
   add_server_counters(s);
   return s;
+}
+
+link::NodeState Monitor::state() const {
+  link::NodeState out{.version = PH_VERSION,
+                      .architecture = update::this_architecture(),
+                      .uptime_seconds = uptime_seconds(),
+                      .alarms_count = alarms_.list().size()};
+  const auto lower = [](std::optional<uint64_t>& least, uint64_t value) {
+    least = std::min(least.value_or(value), value);
+  };
+  for (const auto& [device, reserve] : parts_.assembly.storage().reserves())
+    if (const auto space = parts_.ports.files.space(reserve->directory())) lower(out.disk_free_bytes, space->available);
+  for (const auto& [use, context] : parts_.tls)
+    if (const auto expires = context ? context->expires() : std::nullopt)
+      lower(out.certificate_end, std::max<int64_t>(to_unix_ms(*expires) / 1000, 0));
+  for (const admin::Alarm& alarm : alarms_.list())
+    out.alarms.push_back({alarm.code, static_cast<uint8_t>(admin::severity_of(alarm.code)), alarm.about});
+  std::ranges::stable_sort(out.alarms, std::greater(), &link::AlarmReport::severity);
+  return out;
 }
 
 void Monitor::add_loop_counters(admin::Status& s) const {

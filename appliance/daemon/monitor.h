@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "daemon/fleet.h"
 #include "daemon/lag.h"
 #include "daemon/tls_contexts.h"
 #include "io/level_store.h"
@@ -30,6 +31,7 @@ class Monitor {
     io::IoLoop& loop;
     const std::vector<std::unique_ptr<io::IoLoop>>& worker_loops;
     io::LevelStore& store;
+    const Fleet& fleet;
     const TlsContexts& tls;
     const bool& stopping;
     Instant started;
@@ -49,6 +51,8 @@ class Monitor {
   void stop();
 
   admin::Status status();
+  /// Returns the facts of this node for its receivers.
+  link::NodeState state() const;
   admin::Alarms& alarms() { return alarms_; }
   const node::RouteWatch& routes() const { return routes_; }
   uint64_t uptime_seconds() const { return static_cast<uint64_t>((parts_.loop.now() - parts_.started) / 1s); }

@@ -59,6 +59,7 @@ Result<std::unique_ptr<Receiver>> Receiver::open(const ReceiverContext& context)
     PH_ASSIGN(auto link, relay::LinkInput::open(of_inputs, {.files = ports.files,
                                                             .seen = context.seen,
                                                             .reports = context.storage.reports(),
+                                                            .gateways = context.storage.gateways(),
                                                             .interest = context.interest,
                                                             .tls = context.tls.links,
                                                             .incarnation = context.incarnation,

@@ -9,6 +9,7 @@
 #include <string>
 
 #include "base/ids.h"
+#include "core/fleet/registry.h"
 #include "core/link/reports.h"
 #include "core/settings/settings.h"
 #include "node/ports.h"
@@ -42,7 +43,9 @@ class Storage {
   void set_disk_reserve(Bytes reserve);
   /// Returns the reports of links. They are only in memory, but outlive a change of the settings.
   link::Reports& reports() { return reports_; }
-  /// Returns the totals of mirrored spools, for which the same holds.
+  /// Returns the gateways of the fleet, which daemon/fleet.h keeps on disk.
+  fleet::Registry& gateways() { return gateways_; }
+  /// Returns the totals of mirrored spools, which are kept like the reports.
   mirror::Counters& mirror_totals() { return mirror_totals_; }
 
  private:
@@ -56,6 +59,7 @@ class Storage {
   uint64_t reserve_bytes_;
   NodeId id_;
   link::Reports reports_;
+  fleet::Registry gateways_;
   mirror::Counters mirror_totals_;
   Reserves reserves_;
   commit::DiskReserve* data_reserve_ = nullptr;

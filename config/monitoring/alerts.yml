@@ -75,6 +75,24 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} dropped messages for node {{ $labels.peer }} ({{ $labels.reason }})"
+      - alert: PosthouseGatewaySilent
+        expr: max by (gateway) (posthouse_fleet_gateway_silent) == 1
+        labels: {severity: error}
+        annotations:
+          summary: "The gateway {{ $labels.gateway }} is silent"
+          description: "posthouse fleet show {{ $labels.gateway }} has its last report."
+      - alert: PosthouseGatewayAlarm
+        expr: max by (gateway) (posthouse_fleet_gateway_alarms) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The gateway {{ $labels.gateway }} has an alarm"
+          description: "posthouse fleet show {{ $labels.gateway }} names it."
+      - alert: PosthouseGatewayCertificateExpires
+        expr: max by (gateway) (posthouse_fleet_gateway_certificate_expiry_timestamp_seconds) - time() < 14 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "A certificate of the gateway {{ $labels.gateway }} expires in {{ $value | humanizeDuration }}"
       - alert: PosthouseConfigurationRefused
         expr: posthouse_configuration_reload_failed == 1
         labels: {severity: warning}

@@ -2,6 +2,7 @@
 import subprocess
 import sys
 
+import fleet
 import previous
 import pytest
 import readers
@@ -9,6 +10,7 @@ import recorded_site
 import writers
 from net import QUICK_AGENT
 from recorded_site import publish, stored_numbers
+from waiting import wait_until
 
 each_release = pytest.mark.parametrize("release", previous.RELEASES, ids=str)
 
@@ -67,3 +69,24 @@ def test_links_work_in_both_directions(net, program, release, dedup):
     net.wait_drained()
     readers.check_once([readers.lines(far.events_dir, "clicks")], {f"s{step}": 1000 for step in range(3)})
     net.stop()
+
+
+@each_release
+def test_gateways_of_a_release_and_behind_its_relay_are_listed(net, program, release):
+    """The first release sends no reports, so it is known by its connection, and hides its senders."""
+    far = net.receiver()
+    relay = net.relay("relay", [far])
+    edge = net.edge("edge", [relay])
+    relay.program = release.program(program)
+    net.start()
+    fleet.wait_states(far, dict.fromkeys(["relay", "edge"] if release == previous.LAST else ["relay"], "online"))
+    assert all(row["version"] is None for row in fleet.gateways(far).values())
+    far.stop()
+    far.program = release.program(program)
+    far.start()
+    writers.append(edge.source_dir / "clicks/1.log", b"line\n")
+    wait_until(lambda: far.total("delivered") == 1, 60)
+    far.stop()
+    relay.stop()
+    far.program = program
+    assert fleet.gateways(far.start())["relay"]["state"] == "away"

@@ -15,7 +15,7 @@ COMMON_FLAGS = {"--json", "--config", "--socket", "--node"}
 METRIC_GROUPS = {"route": "Routes", "spool": "Spools", "dead": "Dead letters", "upstream": "Upstreams",
                  "bridge": "MQTT upstreams", "agent": "Agent", "receiver": "Receiver", "files": "Received files",
                  "lsd": "LSD", "mqtt": "MQTT", "cluster": "Cluster", "etcd": "Cluster", "table": "Cluster",
-                 "replica": "Cluster"}
+                 "replica": "Cluster", "fleet": "Fleet"}
 
 
 def plain(text: str) -> str:
@@ -118,7 +118,7 @@ A node has the metrics of the parts that it runs; [monitoring.md](../monitoring.
 ends with `_total` is a counter, one with `_duration_seconds` a histogram, and each other one a gauge.
 
 Besides the label in the table, a metric has those of its subject: `route` and `target`; `upstream` and `receiver`; `peer`;
-`path` for a disk or certificate; `plane` for a loop; `code` and `severity` for alarms.
+`gateway`; `path` for a disk or certificate; `plane` for a loop; `code` and `severity` for alarms.
 """
     groups: dict[str, list[tuple[str, str, str]]] = {title: [] for title in ("Node", *METRIC_GROUPS.values())}
     for name, (text, label) in sorted(families(tree).items()):

@@ -256,6 +256,20 @@ void put_route(std::string& out, const RouteReport& route) {
     put_varint(out, number);
   put_varint(out, route.drain_ms ? *route.drain_ms + 1 : 0);
 }
+void put_state(std::string& out, const NodeState& state) {
+  put_name(out, state.version);
+  put_name(out, state.architecture);
+  put_varint(out, state.uptime_seconds);
+  for (const auto& number : {state.disk_free_bytes, state.certificate_end}) put_varint(out, number ? *number + 1 : 0);
+  put_varint(out, state.alarms_count);
+  const size_t count = std::min(state.alarms.size(), Report::kAlarmsMax);
+  put_varint(out, count);
+  for (size_t i = 0; i < count; ++i) {
+    put_name(out, state.alarms[i].code);
+    put_fixed(out, state.alarms[i].severity);
+    put_name(out, state.alarms[i].about);
+  }
+}
 Type put(std::string& out, const Report& f) {
   out.append(f.origin.bytes());
   put_name(out, f.name);
@@ -267,6 +281,7 @@ Type put(std::string& out, const Report& f) {
   const size_t count = std::min(f.routes.size(), Report::kRoutesMax);
   put_varint(out, count);
   for (size_t i = 0; i < count; ++i) put_route(out, f.routes[i]);
+  if (f.state) put_state(out, *f.state);
   return Type::report;
 }
 
@@ -459,6 +474,20 @@ void get_route(Reader& r, RouteReport& route, bool& good) {
     *number = r.varint();
   if (const uint64_t drain = r.varint()) route.drain_ms = drain - 1;
 }
+void get_state(Reader& r, NodeState& state, bool& good) {
+  state.version = r.sized(Report::kNameMax);
+  state.architecture = r.sized(Report::kNameMax);
+  state.uptime_seconds = r.varint();
+  for (auto* number : {&state.disk_free_bytes, &state.certificate_end})
+    if (const uint64_t plus_one = r.varint()) *number = plus_one - 1;
+  state.alarms_count = r.varint();
+  state.alarms.resize(get_small_count(r, Report::kAlarmsMax, good));
+  for (AlarmReport& alarm : state.alarms) {
+    alarm.code = r.sized(Report::kNameMax);
+    alarm.severity = r.fixed<uint8_t>();
+    alarm.about = r.sized(Report::kNameMax);
+  }
+}
 void get(Reader& r, Report& f, bool& good) {
   if (auto node = NodeId::from_bytes(r.take(16))) f.origin = *node;
   f.name = r.sized(Report::kNameMax);
@@ -469,6 +498,7 @@ void get(Reader& r, Report& f, bool& good) {
   f.down = r.fixed<uint8_t>() & 1;
   f.routes.resize(get_small_count(r, Report::kRoutesMax, good));
   for (RouteReport& route : f.routes) get_route(r, route, good);
+  if (!r.at_end()) get_state(r, f.state.emplace(), good);
 }
 
 template <class F>

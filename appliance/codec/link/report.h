@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "base/ids.h"
@@ -12,6 +13,11 @@
 namespace ph::link {
 
 enum class RouteState : uint8_t { ready, connecting, paused, unreachable };
+
+inline std::string_view name(RouteState state) {
+  constexpr std::string_view kNames[] = {"ready", "connecting", "paused", "unreachable"};
+  return kNames[static_cast<size_t>(state)];
+}
 
 /// One route to one upstream.
 struct RouteReport {
@@ -33,12 +39,32 @@ struct RouteReport {
   bool operator==(const RouteReport&) const = default;
 };
 
+struct AlarmReport {
+  std::string code;
+  uint8_t severity = 0;  // 0 warning, 1 error, 2 critical; the receiver may not know the code
+  std::string about;
+  bool operator==(const AlarmReport&) const = default;
+};
+
+/// The facts of a node for the fleet list of its receivers.
+struct NodeState {
+  std::string version;
+  std::string architecture;
+  uint64_t uptime_seconds = 0;
+  std::optional<uint64_t> disk_free_bytes;  // of its fullest file system
+  std::optional<uint64_t> certificate_end;  // Unix seconds, of the certificate that ends first
+  uint64_t alarms_count = 0;
+  std::vector<AlarmReport> alarms;  // the most severe one first
+  bool operator==(const NodeState&) const = default;
+};
+
 struct Report {
   // The encoder cuts longer texts and lists, and the decoder refuses them. So a frame has less than 48 KiB.
   static constexpr size_t kNameMax = 64;
   static constexpr size_t kCauseMax = 200;
   static constexpr size_t kRoutesMax = 32;
   static constexpr size_t kReceiversMax = 8;
+  static constexpr size_t kAlarmsMax = 8;
 
   NodeId origin;
   std::string name;
@@ -48,6 +74,7 @@ struct Report {
   uint8_t hops = 0;     // links that the report has passed
   bool down = false;    // the first receiver has lost the origin since
   std::vector<RouteReport> routes;
+  std::optional<NodeState> state;  // release 0.1.0 neither sends it nor passes it on
   bool operator==(const Report&) const = default;
 };
 

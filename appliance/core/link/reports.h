@@ -24,7 +24,7 @@ inline bool is_overdue(const Report& report) {
 
 class Reports {
  public:
-  static constexpr size_t kWeightMax = 32'768;
+  static constexpr size_t kWeightMax = 131'072;
   static constexpr size_t kOfNameMax = 2 * (1 + Report::kRoutesMax);
   static constexpr Duration kKeep = std::chrono::days(7);
   static constexpr Duration kKeepCrowded = 1h;

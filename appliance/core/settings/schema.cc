@@ -9,6 +9,7 @@
 #include "core/settings/auth_methods.h"
 #include "core/settings/broker.h"
 #include "core/settings/filters.h"
+#include "core/settings/fleet.h"
 #include "core/settings/key.h"
 #include "core/settings/line_input_keys.h"
 #include "core/settings/listener.h"
@@ -519,6 +520,7 @@ std::string write_settings(const Settings& from) {
   write_access(from.broker.access, out);
   cluster_table().write(from.cluster, out);
   cluster_store_table().write(from.cluster.store, out);
+  write_fleet(from.fleet, out);
   if (from.system) write_system(*from.system, out);
   return out;
 }
@@ -542,6 +544,7 @@ const std::vector<TableInfo>& schema() {
     for (TableInfo& t : access_tables()) out.push_back(std::move(t));
     out.push_back(cluster_table().info());
     out.push_back(cluster_store_table().info());
+    for (TableInfo& t : fleet_tables()) out.push_back(std::move(t));
     for (TableInfo& t : system_tables()) out.push_back(std::move(t));
     return out;
   }();
@@ -581,6 +584,7 @@ void read_settings(const Value& root, Settings& into, Diagnostics& out) {
     if (const Value* store = table_at(*t, "store", "cluster.store", out))
       cluster_store_table().read(*store, into.cluster.store, out);
   }
+  if (const Value* t = table_at(root, "fleet", "fleet", out)) read_fleet(*t, into.fleet, out);
   if (const Value* t = table_at(root, "system", "system", out)) read_system(*t, into.system.emplace(), out);
 }
 

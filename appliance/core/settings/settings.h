@@ -12,6 +12,7 @@
 #include "base/log.h"
 #include "base/time.h"
 #include "core/filter/rule.h"
+#include "core/fleet/options.h"
 #include "core/session/limits.h"
 #include "core/settings/access.h"
 #include "core/settings/agent.h"
@@ -169,6 +170,7 @@ struct Settings {
   Log log;
   Broker broker;
   Cluster cluster;
+  fleet::Options fleet;
   std::optional<System> system;
 };
 

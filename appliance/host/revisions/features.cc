@@ -24,6 +24,8 @@ constexpr Feature kFeatures[] = {
      .restricts_access = false},
     {.name = "named consumers", .since = "0.2.0", .format = "chunk_consumer", .restricts_access = false},
     {.name = "named consumers", .since = "0.2.0", .key = "receiver.consumer_lag_max", .restricts_access = false},
+    {.name = "list of gateways", .since = "0.2.0", .format = "fleet_gateway", .restricts_access = false},
+    {.name = "watched gateways", .since = "0.2.0", .key = "fleet", .restricts_access = false},
     {.name = "SSH keys of consumers", .since = "0.2.0", .key = "system.consumer", .restricts_access = false},
     {.name = "network inputs", .since = "0.2.0", .key = "input", .format = "request_key", .restricts_access = false},
     {.name = "filters", .since = "0.2.0", .key = "route.filter", .format = "filter_count", .restricts_access = true},

@@ -91,9 +91,7 @@ Result<Machine> find_machine(const std::string& root) {
   Machine machine;
   machine.version = value_of(file_text(root + "/etc/os-release"), "IMAGE_VERSION");
   machine.root_hash = value_of(file_text(root + "/proc/cmdline"), "roothash");
-  utsname system{};
-  ::uname(&system);
-  machine.architecture = std::string_view(system.machine) == "aarch64" ? "arm64" : "x86-64";
+  machine.architecture = this_architecture();
   machine.state = root + "/var/lib/posthouse-system";
   machine.keys = root + "/usr/lib/posthouse/update-keys";
   if (!is_version(machine.version) || machine.root_hash.size() != 64)
@@ -172,6 +170,12 @@ FatMount::~FatMount() {
     ::rmdir(place_.c_str());
   else
     log_warn("partition_stays_mounted", {{"place", place_}});
+}
+
+std::string this_architecture() {
+  utsname system{};
+  ::uname(&system);
+  return std::string_view(system.machine) == "aarch64" ? "arm64" : "x86-64";
 }
 
 }  // namespace ph::update

@@ -76,4 +76,7 @@ class FatMount {
   std::string place_;  // empty: moved from
 };
 
+/// Returns "x86-64" or "arm64".
+std::string this_architecture();
+
 }  // namespace ph::update

@@ -29,18 +29,6 @@ constexpr MetricFamily kDeadLetterEvents{"dead_letter_events", "Events in dead l
 constexpr MetricFamily kDeadLettersDeleted{"dead_letters_deleted_total",
                                            "Dead letters deleted because their route had too many."};
 
-std::string escaped(std::string_view value) {
-  std::string out;
-  for (const char c : value) {
-    if (c == '\\' || c == '"') out += '\\';
-    if (c == '\n')
-      out += "\\n";
-    else
-      out += c;
-  }
-  return out;
-}
-
 /// Collects samples by family, because all samples of a family must be in one block.
 class Families {
  public:
@@ -52,7 +40,7 @@ class Families {
     samples += fmt::format("posthouse_{}", family.name);
     char before = '{';
     for (const auto& [name, text] : labels) {
-      samples += fmt::format("{}{}=\"{}\"", before, name, escaped(text));
+      samples += fmt::format("{}{}=\"{}\"", before, name, escaped_label(text));
       before = ',';
     }
     samples += fmt::format("{} {}\n", before == ',' ? "}" : "", value);
@@ -69,7 +57,7 @@ class Families {
     Entry& entry = families_.try_emplace(row.family.name, Entry{row.family, {}}).first->second;
     entry.histogram = true;
     std::string labels;
-    for (const auto& [name, text] : row.labels) labels += fmt::format("{}=\"{}\",", name, escaped(text));
+    for (const auto& [name, text] : row.labels) labels += fmt::format("{}=\"{}\",", name, escaped_label(text));
     const auto& counts = row.values.counts();
     uint64_t below = 0;
     for (size_t i = 0; i < counts.size(); ++i) {
@@ -195,6 +183,18 @@ void add_cluster(const std::optional<ClusterView>& view, Families& to) {
 
 }  // namespace
 
+std::string escaped_label(std::string_view value) {
+  std::string out;
+  for (const char c : value) {
+    if (c == '\\' || c == '"') out += '\\';
+    if (c == '\n')
+      out += "\\n";
+    else
+      out += c;
+  }
+  return out;
+}
+
 std::string to_prometheus(const Status& s) {
   Families out;
   out.add(kBuildInfo, {{"version", s.version}}, 1);
@@ -218,7 +218,7 @@ std::string to_prometheus(const Status& s) {
     out.add(kDeadLetterEvents, {{"route", row.route}}, row.waiting_events);
   }
   out.add(kDeadLettersDeleted, {}, s.dead_letters_deleted);
-  for (const auto* section : {&s.agent, &s.receiver, &s.mqtt})
+  for (const auto* section : {&s.agent, &s.receiver, &s.fleet, &s.mqtt})
     if (*section) out.add(**section);
   if (s.files) add_files(*s.files, out);
   if (s.tables) out.add(s.tables->numbers);

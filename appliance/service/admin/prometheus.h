@@ -15,4 +15,7 @@ inline constexpr std::string_view kMetricsType = "text/plain; version=0.0.4; cha
 
 std::string to_prometheus(const Status& status);
 
+/// Returns the value of a label as it stands between the quotes.
+std::string escaped_label(std::string_view value);
+
 }  // namespace ph::admin

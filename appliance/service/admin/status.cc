@@ -226,6 +226,7 @@ json::object status_object(const Status& s) {
   if (s.agent) root["skipped_files"] = files_array(s.skipped_files);
   if (s.receiver) root["receiver"] = numbers(*s.receiver);
   if (s.receiver) root["gaps"] = gaps(s);
+  if (s.fleet) root["fleet"] = numbers(*s.fleet);
   json::array inputs;
   for (const InputRow& r : s.inputs)
     inputs.push_back(

@@ -159,7 +159,13 @@ struct FileRows {
   std::vector<FileRow> skipped_files;
 };
 
-struct Status : FileRows {  // Large class: one member per part of the status document
+/// The senders of links.
+struct SenderRows {
+  std::optional<Numbers> receiver;
+  std::optional<Numbers> fleet;
+};
+
+struct Status : FileRows, SenderRows {  // Large class: one member per part of the status document
   std::string node;
   std::string site;
   std::string node_id;
@@ -174,7 +180,6 @@ struct Status : FileRows {  // Large class: one member per part of the status do
   std::vector<DeadLetterRow> dead_letters;
   uint64_t dead_letters_deleted = 0;  // since the start, with the oldest files
   std::optional<Numbers> agent;
-  std::optional<Numbers> receiver;
   std::vector<InputRow> inputs;
   std::vector<GapRow> gaps;  // the latest ones since the start
   std::optional<TablesRow> tables;

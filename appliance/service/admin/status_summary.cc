@@ -66,6 +66,12 @@ std::string service_lines(const boost::json::object& status) {
     out += fmt::format("cluster: {} of {} up{}\n", up, counted(nodes, "node"),
                        obstacle.empty() ? "" : "; this one is not ready: " + printable(obstacle));
   }
+  if (const boost::json::object* fleet = part_of(status, "fleet")) {
+    const uint64_t online = number_field(*fleet, "online"), alarmed = number_field(*fleet, "alarmed");
+    if (const uint64_t all = online + number_field(*fleet, "away") + number_field(*fleet, "silent"))
+      out += fmt::format("fleet: {} of {} online{} (posthouse fleet list)\n", online, counted(all, "gateway"),
+                         alarmed > 0 ? fmt::format(", {} with an alarm", alarmed) : "");
+  }
   if (const boost::json::object* agent = part_of(status, "agent"); agent && number_field(*agent, "skipped_files") > 0)
     out += fmt::format("files: {} not read (posthouse status --verbose)\n", number_field(*agent, "skipped_files"));
   if (const boost::json::object* mqtt = part_of(status, "mqtt"))

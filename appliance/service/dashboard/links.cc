@@ -57,10 +57,9 @@ std::string foreign_text(ByteView text, size_t bytes_max = Report::kNameMax) {
 }
 
 json::object link_row(const Report& report, const RouteReport& route, bool member) {
-  constexpr const char* kStates[] = {"ready", "connecting", "paused", "unreachable"};
   const bool has_lag = route.state != RouteState::unreachable || route.lag_ms > 0;
   json::object out{
-      {"state", kStates[static_cast<size_t>(route.state)]},
+      {"state", link::name(route.state)},
       {"events_rate", static_cast<double>(route.events_a_minute) / 60},
       {"lag_seconds", to_seconds(has_lag ? std::optional(route.lag_ms) : std::nullopt)},
       {"drain_seconds", to_seconds(route.state == RouteState::unreachable ? std::nullopt : route.drain_ms)}};

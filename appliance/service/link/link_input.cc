@@ -91,6 +91,7 @@ Result<> LinkInput::open_server(const InputContext& context, const Parts& parts)
                             .local_interest = parts.interest,
                             .peers = peers_.get(),
                             .reports = &parts.reports,
+                            .gateways = &parts.gateways,
                             .takes_origin = settings::uses_origin(context.settings)};
   server_ = std::make_unique<LinkServer>(std::move(options), context.loop, context.network, *intake_, staging_.get());
   return {};

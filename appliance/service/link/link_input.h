@@ -26,6 +26,7 @@ class LinkInput final : public Input {
     port::Files& files;
     SeenEvents& seen;
     link::Reports& reports;
+    fleet::Registry& gateways;
     LocalInterest* interest = nullptr;      // of this node, for peers that ask
     std::shared_ptr<port::TlsContext> tls;  // of links
     uint64_t incarnation = 0;               // a random number that differs in each run of the event plane

@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "core/security/peer_network.h"
 #include "service/link/handshake.h"
+#include "service/link/report_intake.h"
 
 namespace ph::relay {
 
@@ -127,6 +128,7 @@ class LinkServer::Session : public port::ConnectionHandler,
     const Peers* const peers = server_.options_.peers;
     if (closing_ || (ready_ && peers && peers->revision() != rules_revision_ && !keeps_node_id())) return;
     if (std::exchange(interest_due_, false)) send_interest();
+    if (ready_) reports_.note_input(hello_, last_input_);
     if (!ready_ && now - opened_ > limits::kHandshakeTimeout) {
       ++server_.stats_.handshake_timeouts;
       log_warn("link_handshake_timed_out", {{"peer", peer()}});
@@ -276,7 +278,7 @@ class LinkServer::Session : public port::ConnectionHandler,
     } else if (auto* ask = std::get_if<link::InterestAsk>(&frame)) {
       on_ask(*ask);
     } else if (auto* report = std::get_if<link::Report>(&frame)) {
-      on_report(*report);
+      if (!reports_.take(hello_, std::move(*report), last_input_)) ++server_.stats_.reports_refused;
     } else if (auto* ping = std::get_if<link::Ping>(&frame)) {
       send(link::Pong{ping->token});
     } else if (auto* bye = std::get_if<link::Goodbye>(&frame)) {
@@ -288,19 +290,6 @@ class LinkServer::Session : public port::ConnectionHandler,
     } else if (!std::holds_alternative<link::Pong>(frame)) {
       protocol_error("a frame that only a receiver sends");
     }
-  }
-
-  void on_report(link::Report& report) {
-    const LinkServerOptions& options = server_.options_;
-    const bool own = report.origin == hello_.node;
-    if (own) {  // the name in HELLO is that of the certificate
-      report.name = hello_.name.substr(0, link::Report::kNameMax);
-      report.site = hello_.site.substr(0, link::Report::kNameMax);
-    }
-    report.hops = own ? 0 : std::max<uint8_t>(report.hops, 1);
-    const bool permitted = own || !options.peers || options.peers->may_relay(hello_.node, report.origin);
-    if (!permitted || !options.reports || !options.reports->receive(hello_.node, std::move(report), last_input_))
-      ++server_.stats_.reports_refused;
   }
 
   /// Claims the node id again if further ids of the same certificate have displaced it: the rights and limits of a peer
@@ -370,6 +359,7 @@ class LinkServer::Session : public port::ConnectionHandler,
     ready_ = true;
     introduced_at_ = last_input_;
     server_.introduced(*this);
+    reports_.note_input(hello_, last_input_);
     log_info("link_session_opened",
              {{"peer", peer()}, {"node", hello.name}, {"site", hello.site}, {"target", hello.target}});
     flush();
@@ -459,6 +449,8 @@ class LinkServer::Session : public port::ConnectionHandler,
   std::shared_ptr<link::ReceiverMemory> memory_;
   std::unique_ptr<port::Connection> connection_;
   link::Hello hello_;
+  ReportIntake reports_{
+      {server_.options_.self, server_.options_.peers, server_.options_.reports, server_.options_.gateways}};
   uint64_t rules_revision_ = 0;  // of Peers, at the last check
   uint64_t target_ = 0;
   Instant opened_ = server_.loop_.now();
@@ -570,8 +562,9 @@ void LinkServer::ended(Session& session) {
     channels_.erase(it);
     const NodeId& node = session.hello().node;
     const auto other = channels_.lower_bound({node, 0});
-    if (options_.reports && (other == channels_.end() || other->first.first != node))
-      options_.reports->disconnected(node);
+    const bool last = other == channels_.end() || other->first.first != node;
+    if (last && options_.reports) options_.reports->disconnected(node);
+    if (last && options_.gateways) options_.gateways->disconnected(node, session.hello().name);
   }
   forget_later(session.number());
 }

@@ -19,6 +19,7 @@
 #include "base/limits.h"
 #include "base/metrics.h"
 #include "codec/link/compression.h"
+#include "core/fleet/registry.h"
 #include "core/link/receiver_memory.h"
 #include "core/link/reports.h"
 #include "port/loop.h"
@@ -42,6 +43,7 @@ struct LinkServerOptions {
   LocalInterest* local_interest = nullptr;    // null: filters are not sent to peers
   Peers* peers = nullptr;                     // null: without TLS the names of peers are not verified
   link::Reports* reports = nullptr;           // null: senders send none
+  fleet::Registry* gateways = nullptr;        // null: senders are not listed
   bool takes_origin = false;                  // false: senders remove the origin details of blocks
 };
 

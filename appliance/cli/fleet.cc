@@ -1,0 +1,77 @@
+#include "cli/fleet.h"
+
+#include <CLI/CLI.hpp>
+#include <memory>
+
+#include "cli/cli.h"
+#include "cli/node.h"
+#include "codec/http/url.h"
+#include "service/fleet/api.h"
+#include "service/fleet/text.h"
+
+namespace ph::cli {
+namespace {
+
+struct FleetOptions : NodeOptions {
+  std::string name, state, trouble, site, via, version;
+  size_t limit = 100'000;
+};
+
+std::string gateway_path(const std::string& name) {
+  return std::string(fleet::kGatewaysPath) + "/" + http::percent_encode(name);
+}
+
+int list_gateways(const FleetOptions& o) {
+  const Parameters filters = {{"search", o.name}, {"state", o.state}, {"trouble", o.trouble},
+                              {"site", o.site},   {"via", o.via},     {"version", o.version}};
+  const bool filtered = std::ranges::any_of(filters, [](const auto& filter) { return !filter.second.empty(); });
+  return print_list(o, list_target(fleet::kGatewaysPath, filters, o.limit), o.limit,
+                    filtered ? fleet::selection_text : fleet::fleet_text);
+}
+
+int show_gateway(const FleetOptions& o) {
+  int code = kDone;
+  const auto gateway = ask_node(o, {.target = gateway_path(o.name)}, code);
+  return gateway ? print_document(o, *gateway, fleet::gateway_text) : code;
+}
+
+int forget_gateways(const FleetOptions& o) {
+  int code = kDone;
+  const auto done = ask_node(o, {.method = "DELETE", .target = gateway_path(o.name)}, code);
+  return done ? print_document(o, *done, fleet::forgotten_text) : code;
+}
+
+}  // namespace
+
+void add_fleet_verbs(CLI::App& app, int& code) {
+  CLI::App* fleet = app.add_subcommand("fleet", "the gateways whose events reach this node or its cluster");
+  fleet->require_subcommand(1);
+  const auto o = std::make_shared<FleetOptions>();
+  const auto add_verb = [&](const char* name, const char* help, int (*run)(const FleetOptions&)) {
+    CLI::App* verb = fleet->add_subcommand(name, help);
+    add_node_options(*verb, *o);
+    verb->callback([o, run, &code] { code = run(*o); });
+    return verb;
+  };
+  const CLI::Validator not_empty([](const std::string& name) { return name.empty() ? "the name is empty" : ""; }, "");
+  CLI::App* list = add_verb("list", "show the gateways, those with trouble first", list_gateways);
+  list->add_option("SEARCH", o->name, "a part of name or site, or a mask of names such as 'shop-*'");
+  list->add_option("--state", o->state, "only gateways in this state")
+      ->check(CLI::IsMember({"online", "away", "silent"}));
+  list->add_option("--trouble", o->trouble, "only online gateways with an alarm, a lag, or a certificate that ends")
+      ->check(CLI::IsMember({"alarm", "behind", "certificate"}));
+  list->add_option("--site", o->site, "only gateways of this site");
+  list->add_option("--via", o->via, "only gateways behind this relay; - for none");
+  list->add_option("--version", o->version, "only gateways with this version; - for an unknown one");
+  list->add_option("--limit", o->limit, "read only the first gateways by name")->check(CLI::Range(1, 100'000'000));
+  add_verb("show", "show the last report of a gateway", show_gateway)
+      ->add_option("NAME", o->name, "name of the gateway")
+      ->required()
+      ->check(not_empty);
+  add_verb("forget", "remove gateways from the list and end their alarms, until their next contact", forget_gateways)
+      ->add_option("NAME", o->name, "name of the gateway, or a mask such as 'shop-1*'")
+      ->required()
+      ->check(not_empty);
+}
+
+}  // namespace ph::cli

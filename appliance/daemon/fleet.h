@@ -1,0 +1,46 @@
+// Fleet: runs the registry of gateways: its sweep, its store, its exchange with the cluster, and its routes of the API.
+// Event plane's loop.
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "core/fleet/summary.h"
+#include "node/assembly.h"
+#include "service/admin/status.h"
+#include "service/fleet/cluster_rows.h"
+#include "service/fleet/registry_store.h"
+#include "service/http/router.h"
+
+namespace ph {
+
+class Fleet {
+ public:
+  /// Requires that the links have not started. The arguments outlive the result. Errors: of the store.
+  static Result<std::unique_ptr<Fleet>> open(const node::Assembly& assembly, const node::Ports& ports);
+
+  void add_routes(http::Router& router);
+  void add_alarms(std::vector<admin::Alarm>& to) const;
+  /// Both return nothing if the node has no link and knows no gateway.
+  std::optional<admin::Numbers> numbers() const;
+  std::string gateway_metrics() const;
+  /// Writes the last contacts, and ends the sweeps. Call it before the node ends.
+  void stop();
+
+ private:
+  Fleet(const node::Assembly& assembly, const node::Ports& ports);
+  fleet::Now now() const { return {loop_.now(), loop_.wall_now()}; }
+  bool in_use() const;
+  void tick();
+
+  const node::Assembly& assembly_;
+  port::Loop& loop_;
+  fleet::Registry& registry_;
+  fleet::RegistryStore store_;
+  std::unique_ptr<fleet::ClusterRows> cluster_rows_;  // null: the node is in no cluster
+  std::unique_ptr<port::Timer> timer_;
+};
+
+}  // namespace ph

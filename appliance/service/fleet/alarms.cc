@@ -1,0 +1,47 @@
+#include "service/fleet/alarms.h"
+
+#include <algorithm>
+#include <ranges>
+
+#include "base/counted.h"
+#include "service/admin/access_api.h"
+
+namespace ph::fleet {
+namespace {
+
+void add(std::vector<admin::Alarm>& to, std::string_view code, std::string about, std::string text) {
+  to.push_back({std::string(code), std::move(about), std::move(text), {}});
+}
+
+void add_silent(std::vector<admin::Alarm>& to, std::vector<const Row*> silent, Now now) {
+  // The oldest ones are named, so an alarm does not end because another gateway falls silent.
+  const auto named = std::ranges::next(silent.begin(), kAlarmedGatewaysMax, silent.end());
+  std::ranges::partial_sort(silent, named, {}, [](const Row* row) { return std::tie(row->contact, row->name()); });
+  for (const Row* row : std::ranges::subrange(silent.begin(), named))
+    add(to, "gateway_silent", "gateway " + row->name(),
+        "no contact since " + admin::rfc3339(now.wall_time_of(row->contact)) +
+            (row->via.empty() ? "" : "; its reports came through the relay " + row->via));
+  if (named != silent.end())
+    add(to, "gateway_silent", "further gateways",
+        counted(silent.size(), "gateway") + " without contact in all; posthouse fleet list --state silent names them");
+}
+
+}  // namespace
+
+void add_alarms(const Registry& registry, Now now, std::vector<admin::Alarm>& to) {
+  if (registry.full(now.instant))
+    add(to, "fleet_full", "fleet",
+        "new gateways are neither listed nor watched, because fleet.gateways_max is " +
+            std::to_string(registry.options().gateways_max));
+  std::vector<const Row*> silent;
+  size_t shared = 0;
+  for (const Row& row : registry.rows() | std::views::values) {
+    if (row.silent) silent.push_back(&row);
+    if (row.silent_after && now.instant < row.shared_until && ++shared <= kAlarmedGatewaysMax)
+      add(to, "gateway_name_shared", "gateway " + row.name(),
+          "the nodes " + row.former.hex() + " and " + row.report.origin.hex() + " both have this name");
+  }
+  add_silent(to, std::move(silent), now);
+}
+
+}  // namespace ph::fleet

@@ -1,0 +1,171 @@
+#include "service/fleet/text.h"
+
+#include <fmt/core.h>
+
+#include <boost/json.hpp>
+#include <map>
+
+#include "base/counted.h"
+#include "core/fleet/summary.h"
+#include "service/admin/json_field.h"
+#include "service/admin/status.h"
+#include "service/admin/text_table.h"
+
+namespace ph::fleet {
+namespace {
+
+using admin::number_field;
+using admin::text_field;
+using Object = boost::json::object;
+
+constexpr const char* kUnknown = "-";
+constexpr size_t kNotesMax = 5;
+
+Result<Object> parse_document(std::string_view document) {
+  boost::system::error_code failed;
+  boost::json::value parsed = boost::json::parse(document, failed);
+  if (failed || !parsed.is_object()) return fail(admin::errors::malformed, "the answer of the node is no JSON object");
+  return std::move(parsed.get_object());
+}
+
+bool is_known(const Object& row, std::string_view key) {
+  return row.contains(key) && !row.at(key).is_null();
+}
+
+bool is_true(const Object& row, std::string_view key) {
+  return row.contains(key) && row.at(key) == true;
+}
+
+std::string word_cell(const Object& row, std::string_view key) {
+  return is_known(row, key) ? text_field(row, key) : kUnknown;
+}
+
+std::string seconds_cell(const Object& row, std::string_view key) {
+  if (!is_known(row, key)) return kUnknown;
+  const double seconds = admin::real_field(row, key);
+  return seconds < 60 ? fmt::format("{:.0f} s", seconds) : admin::human_seconds(seconds);
+}
+
+std::string bytes_cell(const Object& row, std::string_view key) {
+  return is_known(row, key) ? admin::human_bytes(number_field(row, key)) : kUnknown;
+}
+
+std::string alarms_cell(const Object& row) {
+  if (!is_known(row, "alarms_count")) return kUnknown;
+  std::string first;
+  admin::for_each_object(row, "alarms", [&](const Object& alarm) {
+    if (first.empty()) first = text_field(alarm, "code");
+  });
+  const uint64_t count = number_field(row, "alarms_count");
+  return count == 0 ? "none" : count == 1 ? first : fmt::format("{} +{}", first, count - 1);
+}
+
+int urgency(const Object* row) {
+  const std::string state = text_field(*row, "state");
+  if (state != "online") return state == "silent" ? 4 : 3;
+  if (number_field(*row, "alarms_count") > 0) return 2;
+  return admin::real_field(*row, "lag_seconds") > static_cast<double>(kBehindAfter / 1s) ? 1 : 0;
+}
+
+/// Returns the lines about a gateway whose row hides other gateways.
+std::string notes_of(const Object& row) {
+  const std::string name = printable(text_field(row, "name"));
+  std::string out;
+  if (is_true(row, "name_shared"))
+    out += fmt::format("note: several nodes have the name {}; give each its own node.name\n", name);
+  if (is_true(row, "relays_refused"))
+    out += fmt::format(
+        "note: gateways behind {0} are not listed; add [[receiver.peer]] with name = \"{0}\" and relays = [\"*\"]\n",
+        name);
+  return out;
+}
+
+Result<std::string> list_as_text(std::string_view document, bool whole) {
+  PH_ASSIGN(const Object list, parse_document(document));
+  std::vector<const Object*> rows;
+  admin::for_each_object(list, "data", [&](const Object& row) { rows.push_back(&row); });
+  if (rows.empty()) return whole ? "no gateway has connected to this node or its cluster\n" : "no gateway matches\n";
+  std::ranges::stable_sort(rows, std::greater(), urgency);
+  admin::TextTable table(
+      {"NAME", "STATE", "SITE", "VIA", "VERSION", "ALARMS", "CERTIFICATE ENDS", "LAST CONTACT", "LAG", "FREE DISK"});
+  std::map<std::string, size_t> states;
+  std::string notes;
+  size_t watched = 0, noted = 0;
+  for (const Object* row : rows) {
+    table.add({text_field(*row, "name"), text_field(*row, "state"), text_field(*row, "site"), word_cell(*row, "via"),
+               word_cell(*row, "version"), alarms_cell(*row), word_cell(*row, "certificate_expires_at").substr(0, 10),
+               seconds_cell(*row, "last_contact_seconds") + " ago",
+               text_field(*row, "state") == "online" ? seconds_cell(*row, "lag_seconds") : kUnknown,
+               bytes_cell(*row, "disk_free_bytes")});
+    ++states[text_field(*row, "state")];
+    watched += is_known(*row, "silent_after_seconds") ? 1 : 0;
+    if (const std::string note = notes_of(*row); !note.empty() && ++noted <= kNotesMax) notes += note;
+  }
+  std::string out;
+  table.print(out, 7);
+  out += fmt::format("\n{}: {} online, {} away, {} silent\n", counted(rows.size(), "gateway"), states["online"],
+                     states["away"], states["silent"]);
+  if (const auto* meta = list.if_contains("meta"); meta && meta->is_object() && is_true(meta->get_object(), "hasnext"))
+    out += "note: further gateways follow by name; raise --limit\n";
+  else if (whole && watched == 0)
+    out += "note: silence raises no alarm, because no [[fleet.watch]] table matches a gateway\n";
+  return out + notes;
+}
+
+}  // namespace
+
+Result<std::string> fleet_text(std::string_view document) {
+  return list_as_text(document, true);
+}
+
+Result<std::string> selection_text(std::string_view document) {
+  return list_as_text(document, false);
+}
+
+Result<std::string> gateway_text(std::string_view document) {
+  PH_ASSIGN(const Object row, parse_document(document));
+  std::string out;
+  const auto line = [&out](std::string_view title, const std::string& text) {
+    out += fmt::format("{:<18}{}\n", title, printable(text));
+  };
+  line("name", text_field(row, "name"));
+  line("state", text_field(row, "state"));
+  line("last contact", text_field(row, "last_contact_at") + ", " + seconds_cell(row, "last_contact_seconds") + " ago");
+  line("watched",
+       is_known(row, "silent_after_seconds") ? "alarm after " + seconds_cell(row, "silent_after_seconds") : "no");
+  line("site", text_field(row, "site"));
+  line("via", word_cell(row, "via"));
+  line("node id", text_field(row, "node_id"));
+  line("version", word_cell(row, "version"));
+  line("architecture", word_cell(row, "architecture"));
+  line("uptime", seconds_cell(row, "uptime_seconds"));
+  line("free disk", bytes_cell(row, "disk_free_bytes"));
+  line("certificate ends", word_cell(row, "certificate_expires_at"));
+  line("alarms", is_known(row, "alarms_count") ? std::to_string(number_field(row, "alarms_count")) : kUnknown);
+  admin::for_each_object(row, "alarms", [&](const Object& alarm) {
+    line("", text_field(alarm, "severity") + " " + text_field(alarm, "code") + ": " + text_field(alarm, "about"));
+  });
+  admin::TextTable routes({"ROUTE", "UPSTREAM", "STATE", "LAG", "WAITING", "EVENTS/S"});
+  std::string causes;
+  admin::for_each_object(row, "routes", [&](const Object& route) {
+    routes.add({text_field(route, "route"), text_field(route, "upstream"), text_field(route, "state"),
+                seconds_cell(route, "lag_seconds"), bytes_cell(route, "waiting_bytes"),
+                fmt::format("{:.1f}", admin::real_field(route, "events_rate"))});
+    if (const std::string cause = text_field(route, "cause"); !cause.empty())
+      causes +=
+          "  " + printable(text_field(route, "route") + " to " + text_field(route, "upstream") + ": " + cause) + "\n";
+  });
+  if (!routes.empty()) routes.print(out += "\n", 3);
+  out += causes;
+  if (!is_known(row, "version")) out += "note: the gateway, or a relay on its way, is too old to report all values\n";
+  return out + notes_of(row);
+}
+
+Result<std::string> forgotten_text(std::string_view document) {
+  PH_ASSIGN(const Object done, parse_document(document));
+  const uint64_t online = number_field(done, "online");
+  return counted(number_field(done, "forgotten"), "gateway") + " forgotten" +
+         (online == 0 ? "\n" : fmt::format("; {} online, which will be listed again after the next report\n", online));
+}
+
+}  // namespace ph::fleet

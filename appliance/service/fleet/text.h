@@ -1,0 +1,17 @@
+// The documents of the API about the fleet, as text for a terminal. Errors of each function: admin.malformed.
+#pragma once
+
+#include <string>
+#include <string_view>
+
+#include "base/result.h"
+
+namespace ph::fleet {
+
+/// For the list of all gateways, and for a filtered one. Both show the gateways with trouble first.
+Result<std::string> fleet_text(std::string_view document);
+Result<std::string> selection_text(std::string_view document);
+Result<std::string> gateway_text(std::string_view document);
+Result<std::string> forgotten_text(std::string_view document);
+
+}  // namespace ph::fleet

@@ -1,0 +1,37 @@
+#include "service/link/report_intake.h"
+
+#include <algorithm>
+
+namespace ph::relay {
+
+bool ReportIntake::take(const link::Hello& sender, link::Report report, Instant now) {
+  if (report.origin == sender.node) {  // the name in HELLO is that of the certificate
+    report.name = sender.name.substr(0, link::Report::kNameMax);
+    report.site = sender.site.substr(0, link::Report::kNameMax);
+    report.hops = 0;
+    contact_at_ = now;
+    if (parts_.gateways) parts_.gateways->reported(report, {}, now);
+  } else if (!parts_.peers || parts_.peers->may_relay(sender.node, report.origin)) {
+    report.hops = std::max<uint8_t>(report.hops, 1);
+    list_relayed(sender, report, now);
+  } else {
+    if (parts_.gateways && report.origin != parts_.self) parts_.gateways->refused_relay(sender.name, now);
+    return false;
+  }
+  return parts_.reports && parts_.reports->receive(sender.node, std::move(report), now);
+}
+
+void ReportIntake::list_relayed(const link::Hello& sender, const link::Report& report, Instant now) const {
+  if (!parts_.gateways || report.origin == parts_.self) return;
+  // The right to relay one origin is no right to report under the name of another one.
+  const std::string_view owner = parts_.peers ? parts_.peers->owner(report.origin) : "";
+  if (owner.empty() || owner == report.name) parts_.gateways->reported(report, sender.name, now);
+}
+
+void ReportIntake::note_input(const link::Hello& sender, Instant at) {
+  if (!parts_.gateways || at <= contact_at_ + kContactStep) return;
+  contact_at_ = at;
+  parts_.gateways->heard(sender.node, sender.name, sender.site, at);
+}
+
+}  // namespace ph::relay

@@ -1,0 +1,37 @@
+// ReportIntake: passes the reports and contacts of one connection to the map of links and to the registry of gateways,
+// as far as the sender has the right to report them (core/link/docs/reports.md). Event plane's loop.
+#pragma once
+
+#include "codec/link/frames.h"
+#include "core/fleet/registry.h"
+#include "core/link/reports.h"
+#include "service/link/peers.h"
+
+namespace ph::relay {
+
+class ReportIntake {
+ public:
+  /// Without a report for this time, other input counts as a contact: a long frame can delay the reports.
+  static constexpr Duration kContactStep = 7s;
+
+  struct Parts {
+    NodeId self;
+    const Peers* peers = nullptr;         // null: without TLS each sender may relay each origin
+    link::Reports* reports = nullptr;     // null: all reports are refused
+    fleet::Registry* gateways = nullptr;  // null: senders are not listed
+  };
+  explicit ReportIntake(const Parts& parts) : parts_(parts) {}
+
+  /// Returns false if the report is refused. Requires an accepted HELLO, as does note_input().
+  bool take(const link::Hello& sender, link::Report report, Instant now);
+  /// `at`: when the last bytes of the sender arrived.
+  void note_input(const link::Hello& sender, Instant at);
+
+ private:
+  void list_relayed(const link::Hello& sender, const link::Report& report, Instant now) const;
+
+  const Parts parts_;
+  Instant contact_at_ = Instant::min();  // the last one that the registry has from this connection
+};
+
+}  // namespace ph::relay

@@ -1,0 +1,108 @@
+#!/usr/bin/env python3
+"""A receiver with a fleet of idle gateways (fleet_load.cc): real links with mutual TLS, and three routes in each report.
+The gateways run on the same machine, so their handshakes take processor time from the receiver."""
+import argparse
+import contextlib
+import os
+import pathlib
+import random
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+
+TREE = pathlib.Path(__file__).resolve().parents[2]
+sys.path.insert(0, str(TREE / "tests/integration"))
+from chromium import Chromium, url_of  # noqa: E402
+from dashboard_client import add_account  # noqa: E402
+from net import Net  # noqa: E402
+from node import MIB, UnixConnection  # noqa: E402
+from waiting import wait_until  # noqa: E402
+
+IDLE_SECONDS = 30
+RUNS = 5
+
+
+def processor_seconds(node):
+    fields = pathlib.Path(f"/proc/{node.pid}/stat").read_text().rsplit(")", 1)[1].split()
+    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+
+def share_of_a_core(node):
+    before = processor_seconds(node)
+    time.sleep(IDLE_SECONDS)
+    return f"{100 * (processor_seconds(node) - before) / IDLE_SECONDS:.1f} %"
+
+
+def seconds_of(work):
+    begun = time.monotonic()
+    work()
+    return time.monotonic() - begun
+
+
+def median_ms(work):
+    return f"{1000 * statistics.median(seconds_of(work) for _ in range(RUNS)):.0f} ms"
+
+
+def issue_certificate(program, authority):
+    """Makes the authority, and returns the table `tls` of the receiver."""
+    for arguments in (["init", authority], ["issue", authority, "dc", "--ip", "127.0.0.1", "--dns", "localhost"]):
+        subprocess.run([program, "pki", *arguments], stdout=subprocess.DEVNULL, check=True)
+    return {"ca": str(authority / "ca.crt"), "cert": str(authority / "dc.crt"), "key": str(authority / "dc.key")}
+
+
+def measure(net, authority, tls, load, count):
+    node = net.node(f"dc-{count}", node={"name": "dc"}, receiver={}, routes=[{"name": "all", "to": ["files"]}], tls=tls,
+                    api={"bind": f"127.0.0.1:{net.ports.take()}"}, fleet={"watch": [{"name": "gw-*"}]}).start()
+
+    def wait_online():
+        wait_until(lambda: node.request("GET", "/fleet").document["online"] == count, 900, step=1)
+
+    def scrape():
+        with contextlib.closing(UnixConnection(node.tables["api"]["socket"], 30)) as api:
+            api.request("GET", "/metrics")
+            api.getresponse().read()
+
+    out = {}
+    with subprocess.Popen([load, node.link, authority, "0", str(count)], stdin=subprocess.PIPE, stdout=subprocess.DEVNULL):
+        wait_online()
+        time.sleep(10)
+        out["idle: share of one core"] = share_of_a_core(node)
+        out["peak memory"] = f"{node.note_rss() / MIB:.0f} MiB"
+        out["fleet list"] = median_ms(lambda: node.command("fleet", "list", "-c", str(node.config_path)).check_returncode())
+        out["GET /metrics"] = median_ms(scrape)
+        add_account(node)
+        with contextlib.closing(Chromium()) as browser:
+            browser.sign_in(node)
+            times = browser.run("measuresFleet", url_of(node), RUNS)
+            out["first content of the fleet page"] = f"{statistics.median(times):.0f} ms"
+            browser.run("showsView", "overview", "online", [])
+            out["open overview: share of one core"] = share_of_a_core(node)
+        out["restart until all are back"] = f"{seconds_of(lambda: (node.restart(), wait_online())):.0f} s"
+        out["alarms after the restart"] = str(len(node.status()["alarms"]))
+    node.stop()
+    return out
+
+
+def main():
+    parser = argparse.ArgumentParser(prog="tools/dev bench fleet", description=__doc__)
+    parser.add_argument("--gateways", type=int, nargs="+", default=[1000, 10_000])
+    parser.add_argument("--program", default=TREE / "build/release/posthouse")
+    parser.add_argument("--load", default=TREE / "build/release/tests/fleet_load")
+    options = parser.parse_args()
+    with tempfile.TemporaryDirectory(prefix="fleet-") as folder:
+        net = Net(options.program, pathlib.Path(folder), random.Random())
+        authority = net.folder / "authority"
+        tls = issue_certificate(options.program, authority)
+        try:
+            columns = [measure(net, authority, tls, options.load, count) for count in options.gateways]
+        finally:
+            net.end()
+    print(f"{'gateways':36}" + "".join(f"{count:>12}" for count in options.gateways))
+    for name in columns[0]:
+        print(f"{name:36}" + "".join(f"{column[name]:>12}" for column in columns))
+
+
+if __name__ == "__main__":
+    main()
