@@ -30,7 +30,7 @@ LOOKS = ["light", "dark", "phone"]
 VIEWS = {
     "alarms": "History", "clients": "historian", "clients?id=historian": "plant/paint/state",
     "subscriptions": "historian", "subscriptions?tab=topics": "plant/+/state", "retained": "plant/line-1/state",
-    "mqtt": "Connection", "routes": "Retry", "receiver": "presses", "receiver?category=orders": "orders-",
+    "mqtt": "Connection", "fleet": "warehouse", "routes": "Retry", "receiver": "presses", "receiver?category=orders": "orders-",
     "cluster": "fra-3 → fra-2", "configuration": "broker.inflight_max", "configuration?tab=history": "In use",
     "configuration?tab=nodes": "fra-3", "access": "MQTT users", "access?tab=rules": "$SYS", "access?tab=bans": "No client is banned",
     "access?tab=keys": "No API keys", "access?tab=accounts": "admin", "logs?search=posthouse": "posthouse_ready",

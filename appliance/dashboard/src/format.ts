@@ -7,6 +7,7 @@ const whole = new Intl.NumberFormat(language, { maximumFractionDigits: 0 });
 const tenths = new Intl.NumberFormat(language, { maximumFractionDigits: 1 });
 const clock = new Intl.DateTimeFormat(language, { timeStyle: "medium", hourCycle: "h23" });
 const minutes = new Intl.DateTimeFormat(language, { timeStyle: "short", hourCycle: "h23" });
+const day = new Intl.DateTimeFormat(language, { dateStyle: "medium" });
 const calendar = new Intl.DateTimeFormat(language, { dateStyle: "medium", timeStyle: "short", hourCycle: "h23" });
 
 export const formatNumber = (value: number) => (value < 10 ? tenths : whole).format(value);
@@ -15,6 +16,7 @@ export const formatPercent = (share: number) => `${whole.format(100 * share)}%`;
 export const formatByteRate = (bytes: number) => `${formatBytes(bytes)}/s`;
 export const formatClock = (time: string | number) => formatWith(clock, time);
 export const formatDate = (time?: string | number | null) => (time ? formatWith(calendar, time) : NONE);
+export const formatDay = (time: string | null) => (time ? formatWith(day, time) : NONE);
 
 function formatWith(format: Intl.DateTimeFormat, time: string | number): string {
   const date = new Date(time);

@@ -8,6 +8,7 @@ import * as broker from "./broker.js";
 import * as cluster from "./cluster.js";
 import * as configuration from "./configuration.js";
 import * as events from "./events.js";
+import * as fleet from "./fleet.js";
 import * as session from "./session.js";
 import * as tables from "./tables.js";
 import * as timing from "./timing.js";
@@ -20,6 +21,7 @@ const steps = {
   ...cluster,
   ...configuration,
   ...events,
+  ...fleet,
   ...session,
   ...tables,
   ...timing,

@@ -11,7 +11,7 @@ function installStopwatch() {
       });
       observer.observe(document, { subtree: true, childList: true, attributes: true });
     });
-  window.firstContent = window.painted(".map");
+  window.firstContent = window.painted(location.hash === "#/fleet" ? "tbody tr" : ".map");
 }
 
 /** Runs in the page. Returns the milliseconds from a click, or from a change of the address, to the painted data. */
@@ -52,4 +52,17 @@ export async function measures(user, url, lastClient, runs) {
       .map(({ transferSize }) => transferSize ?? 0),
   );
   return { times, bytes: sizes.reduce((sum, size) => sum + size) };
+}
+
+/** Returns the milliseconds of each run until the fleet page has painted its rows, from an empty cache. */
+export async function measuresFleet(user, url, runs) {
+  const devtools = await user.page.context().newCDPSession(user.page);
+  await user.page.addInitScript(installStopwatch);
+  const times = [];
+  for (let run = 0; run < runs; run++) {
+    await devtools.send("Network.clearBrowserCache");
+    await user.load(new URL("#/fleet", url).href);
+    times.push(await user.page.evaluate(() => window.firstContent));
+  }
+  return times;
 }

@@ -9,7 +9,7 @@ const CHANGE_TIMEOUT_MS = 120_000; // Longer than the node waits for a join or a
 
 export interface ListPage<Row> {
   data: Row[];
-  meta: { hasnext?: boolean; cursor?: string; unreachable?: string[] };
+  meta: { count?: number; hasnext?: boolean; cursor?: string; unreachable?: string[] };
 }
 
 /** Increases when data may have changed, so that open views read theirs again. */

@@ -9,6 +9,7 @@ const OUTLINES = {
   routes: "M2.5 10H7l4-5h6M7 10l4 5h6M14.5 2.5 17 5l-2.5 2.5M14.5 12.5 17 15l-2.5 2.5",
   receiver: "M3 12v5h14v-5M10 3v9M6.5 9l3.5 3.5L13.5 9",
   cluster: "M7.5 2.5h5v5h-5zM2.5 12.5h5v5h-5zM12.5 12.5h5v5h-5zM10 7.5V10M5 12.5V10h10v2.5",
+  fleet: "M2.5 3.5h4v4h-4zM8 3.5h4v4H8zM13.5 3.5h4v4h-4zM7 13h6v4H7zM4.5 7.5 8.5 13M10 7.5V13M15.5 7.5l-4 5.5",
   alarms: "M3.5 14.5h13L15 12V8A5 5 0 0 0 5 8v4zM8.5 17.5h3",
   configuration: "M3 5h14M3 10h14M3 15h14M7 3v4M13 8v4M9 13v4",
   access: "M4 9h12v8H4zM6.5 9V6.5a3.5 3.5 0 0 1 7 0V9M10 12v2",

@@ -5,6 +5,7 @@ import { AlarmsPage } from "../pages/alarms";
 import { ClientsPage } from "../pages/clients/clients";
 import { ClusterPage } from "../pages/cluster/cluster";
 import { ConfigurationPage } from "../pages/configuration/configuration";
+import { FleetPage } from "../pages/fleet/fleet";
 import { LogsPage } from "../pages/logs";
 import { MqttClientPage } from "../pages/mqtt_client";
 import { OverviewPage } from "../pages/overview/overview";
@@ -41,6 +42,7 @@ export const NAVIGATION: { title?: string; pages: Destination[] }[] = [
   {
     title: t.events,
     pages: [
+      { id: "fleet", title: t.fleet, view: FleetPage },
       { id: "routes", title: t.routes, view: RoutesPage },
       { id: "receiver", title: t.receiver, view: ReceiverPage },
     ],

@@ -1,20 +1,23 @@
 // The map is nested lists, not a drawing: a receiver is as high as its senders together, so each wire is a straight line.
 import type { NodeSummary, Overview } from "../../api/overview";
+import { GatewayLink } from "../../components/gateways";
 import { Card } from "../../components/layout";
 import { NodeState } from "../../components/nodes";
 import { Name } from "../../components/values";
 import { formatBytes, formatDuration, formatNumber, sumOf } from "../../format";
 import { t } from "../../texts";
+import { GroupChoice, GroupedSenders } from "./groups";
 import { drainOf, healthOf, isHealthy, lagOf, lastReportOf } from "./link_health";
 import { arrange, type Hop, type Place, type Tree } from "./topology";
 
-export function LinkMap({ overview }: { overview: Overview }) {
+/** `grouped`: the senders are groups of gateways. */
+export function LinkMap({ overview, grouped }: { overview: Overview; grouped: boolean }) {
   const { home, outgoing, others } = arrange(overview);
   return (
-    <Card title={t.map}>
+    <Card title={t.map} actions={grouped && <GroupChoice />}>
       <div class="map" tabIndex={0}>
         <div class="branch">
-          <Senders tree={home} />
+          {grouped ? <GroupedSenders /> : <Senders tree={home} />}
           <Home nodes={overview.nodes} />
           {outgoing.length > 0 && (
             <ul>
@@ -27,12 +30,13 @@ export function LinkMap({ overview }: { overview: Overview }) {
             </ul>
           )}
         </div>
-        {others.map((tree) => (
-          <div key={tree.place.node} class="branch">
-            <Senders tree={tree} />
-            <Remote place={tree.place} />
-          </div>
-        ))}
+        {!grouped &&
+          others.map((tree) => (
+            <div key={tree.place.node} class="branch">
+              <Senders tree={tree} />
+              <Remote place={tree.place} />
+            </div>
+          ))}
       </div>
     </Card>
   );
@@ -45,7 +49,7 @@ function Senders({ tree: { senders, omitted } }: { tree: Tree }) {
       {senders.map(({ hop, tree }) => (
         <li key={hop.from.node} class="branch">
           <Senders tree={tree} />
-          <Remote place={hop.from} />
+          <Remote place={hop.from} sender />
           <Wire hop={hop} />
         </li>
       ))}
@@ -54,7 +58,7 @@ function Senders({ tree: { senders, omitted } }: { tree: Tree }) {
   );
 }
 
-function Remote({ place }: { place: Place }) {
+function Remote({ place, sender }: { place: Place; sender?: boolean }) {
   return (
     <div class="place">
       {place.site && (
@@ -62,9 +66,7 @@ function Remote({ place }: { place: Place }) {
           <Name text={place.site} />
         </small>
       )}
-      <strong>
-        <Name text={place.node} />
-      </strong>
+      <strong>{sender ? <GatewayLink name={place.node} /> : <Name text={place.node} />}</strong>
     </div>
   );
 }

@@ -1,11 +1,15 @@
+import type { FleetCounts } from "../../api/fleet";
 import { totalOf, type NodeSummary } from "../../api/overview";
+import { useResource } from "../../api/resource";
 import { useLive } from "../../api/stream";
 import { Chart } from "../../components/chart";
+import { FleetFigures } from "../../components/gateways";
 import { Card, Loading, Page } from "../../components/layout";
 import { Badge, Fact } from "../../components/values";
 import { formatClock, formatNumber } from "../../format";
 import { changeQuery, linkTo, useAddress } from "../../state/address";
 import { t } from "../../texts";
+import { isLarge, TroubledGateways } from "./groups";
 import { BusiestClient, InterruptedLinks, WorstLink } from "./headlines";
 import { LinkMap } from "./map";
 import { LinkTable, TopClients } from "./tables";
@@ -13,6 +17,8 @@ import { LinkTable, TopClients } from "./tables";
 export function OverviewPage() {
   const { overview, lost } = useLive();
   const { welcome } = useAddress().query;
+  const { data: fleet, outdated } = useResource<FleetCounts>("/fleet");
+  const large = isLarge(fleet);
   const state = overview && !lost && (
     <Badge tone="good">
       {t.live} · {formatClock(overview.at)}
@@ -21,19 +27,25 @@ export function OverviewPage() {
   return (
     <Page title={t.overview} actions={state}>
       {welcome && <NextSteps />}
-      {overview ? (
+      {overview && !outdated ? (
         <div class={lost ? "stack outdated" : "stack"}>
-          <InterruptedLinks links={overview.links} />
+          {!large && <InterruptedLinks links={overview.links} />}
+          {fleet && (large || fleet.online < fleet.gateways) && (
+            <Card title={t.fleet}>
+              <FleetFigures counts={fleet} />
+            </Card>
+          )}
           <div class="split">
             <WorstLink overview={overview} />
             <BusiestClient overview={overview} />
           </div>
-          <LinkMap overview={overview} />
+          <LinkMap overview={overview} grouped={large} />
+          {fleet && large && <TroubledGateways fleet={fleet} />}
           <div class="split">
             <TopClients top={overview.top_clients} />
             <Traffic nodes={overview.nodes} />
           </div>
-          {overview.links.length > 0 && <LinkTable overview={overview} />}
+          {!large && overview.links.length > 0 && <LinkTable overview={overview} />}
         </div>
       ) : (
         <Loading />

@@ -3,7 +3,7 @@ import type { Link, Overview } from "../../api/overview";
 import { isHealthy } from "./link_health";
 
 /** Senders that the map shows for one receiver, and trees beside that of the cluster. The table has all links. */
-const BRANCHES_MAX = 6;
+export const BRANCHES_MAX = 6;
 
 export interface Place {
   node: string;

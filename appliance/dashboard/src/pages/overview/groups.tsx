@@ -1,0 +1,78 @@
+// The parts of the overview for a fleet that is too large for a place on the map for each gateway.
+import { NO_NAME, type FleetCounts, type Gateway, type Group } from "../../api/fleet";
+import type { ListPage } from "../../api/request";
+import { useResource } from "../../api/resource";
+import { Filter } from "../../components/filters";
+import type { Choices } from "../../components/form";
+import { GATEWAY_COLUMNS, TROUBLES } from "../../components/gateways";
+import { Card, Loaded } from "../../components/layout";
+import { Table } from "../../components/table";
+import { Name } from "../../components/values";
+import { formatNumber } from "../../format";
+import { linkTo, useAddress } from "../../state/address";
+import { t } from "../../texts";
+import { BRANCHES_MAX } from "./topology";
+
+const GROUPINGS: Choices = [
+  ["", t.byRelay],
+  ["site", t.bySite],
+];
+
+export const isLarge = (fleet?: FleetCounts) => (fleet?.gateways ?? 0) > BRANCHES_MAX;
+
+export const GroupChoice = () => <Filter name="group" label={t.grouping} choices={GROUPINGS} />;
+
+function GroupWire({ group }: { group: Group }) {
+  const troubles = TROUBLES.filter(({ count }) => group[count] > 0);
+  const [worst, ...others] = troubles.map(({ count, title }) => `${title}: ${formatNumber(group[count])}`);
+  return (
+    <div class={`wire ${troubles[0]?.tone ?? "good"} ${group.online === 0 ? "broken" : ""}`}>
+      <span class="toned">{worst ?? t.keepingUp}</span>
+      <span class="line" />
+      <small>{[...others, t.eventRate(formatNumber(group.events_rate))].join(" · ")}</small>
+    </div>
+  );
+}
+
+/** The senders of the map: the groups with most trouble, each a link to its gateways. */
+export function GroupedSenders() {
+  const by = useAddress().query.group === "site" ? "site" : "via";
+  const { data: page, outdated } = useResource<ListPage<Group>>(`/fleet/groups?by=${by}&limit=${BRANCHES_MAX}`);
+  const omitted = (page?.meta.count ?? 0) - (page?.data.length ?? 0);
+  return (
+    <ul aria-busy={outdated}>
+      {page?.data.map((group) => (
+        <li key={group.name} class="branch">
+          <a class="place group" href={linkTo("fleet", { [by]: group.name })}>
+            <strong>{group.name === NO_NAME ? t.withoutRelay : <Name text={group.name} />}</strong>
+            <small>{t.onlineOf(formatNumber(group.online), formatNumber(group.gateways))}</small>
+          </a>
+          <GroupWire group={group} />
+        </li>
+      ))}
+      {omitted > 0 && (
+        <li>
+          <a href={linkTo("fleet")}>{t.moreGroups(formatNumber(omitted))}</a>
+        </li>
+      )}
+    </ul>
+  );
+}
+
+function WorstGateways({ count }: { count: number }) {
+  return (
+    <Card title={t.needAttention} actions={<a href={linkTo("fleet")}>{t.allGateways}</a>}>
+      <Loaded from={useResource<ListPage<Gateway>>(`/fleet/gateways?sort=urgency&limit=${count}`)}>
+        {({ data }) => (
+          <Table<Gateway> rows={data} identify={(row) => row.name} empty={t.noGateways} columns={GATEWAY_COLUMNS} />
+        )}
+      </Loaded>
+    </Card>
+  );
+}
+
+/** An online gateway may have several troubles, so the highest of their counts is sure to name only troubled ones. */
+export function TroubledGateways({ fleet }: { fleet: FleetCounts }) {
+  const count = fleet.silent + fleet.away + Math.max(fleet.alarmed, fleet.behind, fleet.certificates_ending);
+  return count > 0 ? <WorstGateways count={Math.min(count, BRANCHES_MAX)} /> : null;
+}
