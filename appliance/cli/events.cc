@@ -149,7 +149,7 @@ void add_events_verbs(CLI::App& app, int& code) {
     sub->add_option("--consumer", o->consumer, "name of the consumer")->required();
   verb("chunks", "list the closed chunks of a category, oldest first", print_chunks)
       ->add_option("--limit", o->limit, "maximum number of rows")
-      ->check(CLI::PositiveNumber)
+      ->check(CLI::Range(1, 100'000'000))
       ->capture_default_str();
   for (CLI::App* const sub :
        {verb("download", "print a closed chunk as it is on the disk", print_chunk),
