@@ -1,8 +1,8 @@
 // The verbs of the command line about the gateways of a receiver: list, show, forget. They ask the running node.
 #pragma once
 
-namespace CLI {
-class App;  // NOLINT(readability-identifier-naming): the library's name
+namespace CLI {  // NOLINT(readability-identifier-naming): the library's name
+class App;
 }
 
 namespace ph::cli {

@@ -53,7 +53,8 @@ def issue_certificate(program, authority):
 
 
 def measure(net, authority, tls, load, count):
-    node = net.node(f"dc-{count}", node={"name": "dc"}, receiver={}, routes=[{"name": "all", "to": ["files"]}], tls=tls,
+    node = net.node(f"dc-{count}", node={"name": "dc"}, receiver={"connections_max": 20_000}, tls=tls,
+                    routes=[{"name": "all", "to": ["files"]}],
                     api={"bind": f"127.0.0.1:{net.ports.take()}"}, fleet={"watch": [{"name": "gw-*"}]}).start()
 
     def wait_online():

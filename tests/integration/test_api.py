@@ -7,6 +7,7 @@ import subprocess
 import time
 import urllib.parse
 
+import fleet
 import pytest
 from mqtt_wire import CONNACK, connect_packet, open_tcp, packet, read, read_all, subscribe_packet, text
 from waiting import patience, wait_until
@@ -272,6 +273,8 @@ def test_the_api_document_describes_what_the_handlers_do(served):
     (served.events_dir / "clicks/clicks-2026-11-30_000001").write_text("line\n")
     (served.events_dir / "clicks/clicks_current").symlink_to("clicks-2026-11-30_000002")
     assert served.api.ask("PUT", "/api/v5/events/clicks/consumers/billing", {"position": "end"})[0] == 200
+    relay = fleet.relay_of(served, "relay")
+    fleet.pass_on(relay, fleet.report("ops", alarm="disk_full", certificate=2**31))
     document = served.api.get("/api-docs")
     assert document["openapi"].startswith("3.1")
     variables = {"clientid": "c1", "name": "ops", "node": "gw", "topic": "t", "id": "tcp:plain", "category": "clicks",
@@ -300,4 +303,5 @@ def test_the_api_document_describes_what_the_handlers_do(served):
                 assert isinstance(response, str), where
             checked += 1
     assert checked >= 30
+    relay.close()
     of.close()

@@ -119,6 +119,7 @@ class Everything:
             upstreams={"far": {"addresses": [f"127.0.0.1:{self.port()}"]}, "other": {"addresses": [f"127.0.0.1:{self.port()}"]}},
             routes=[{"name": "up", "topics": ["up/#"], "to": ["far"], "filter": [{"mask": "secret"}]}, {"name": "all", "to": ["files", "other"]}],
             listener=[{"name": "plain", "bind": f"127.0.0.1:{self.port()}"}],
+            fleet={"watch": [{"name": "lab-*"}]},
             input=[{"name": "web", "protocol": "otlp", "bind": f"127.0.0.1:{self.port()}", "token": [{"name": "shop", "secret": "s"}]}],
             tls={"ca": authority.ca, "cert": cert, "key": key, "crl": authority.crl},
             system={"interface": [{"name": "eth0"}], "consumer": [{"name": "billing", "keys": [], "categories": ["clicks"]}]},
@@ -158,6 +159,7 @@ class Everything:
             "upstream.sasl": at_server("kafka", port, "sasl", "scram-sha-512", username="gw-17", password=secret),
             "agent.directory.dir": str(folder / "other"),
             "agent.category.match": ["other_*"],
+            "fleet.watch.name": "other-*",
             **{f"agent.category.multiline_{key}": {"multiline_start": "x", f"multiline_{key}": value}
                for key, value in {"lines": 7, "bytes": "7KiB", "timeout": "7s"}.items()},
             "receiver.link": address,
@@ -327,7 +329,7 @@ def test_each_key(everything):
 SECTIONS = [
     "agent.rotate_size", "agent.category.match", "receiver.memory_max", "receiver.category.chunk_max",
     "receiver.peer.categories", "input.memory_max", "input.token.categories", "upstream.window_max", "upstream.addresses", "upstream.subscribe.filter", "route.to",
-    "agent.directory.category", "route.filter.mask",
+    "agent.directory.category", "route.filter.mask", "fleet.gateways_max", "fleet.watch.name",
     "route.spool.size_max", "listener.bind", "listener.connections_max", "listener.name", "tls.cert", "log.level",
     "broker.mqueue_messages_max", "broker.durability", "broker.shared_strategy", "broker.rewrite.to",
     "broker.auto_subscribe.qos", "broker.authn.order", "broker.psk.file", "broker.psk_identity.key",

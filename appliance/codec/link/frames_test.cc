@@ -140,6 +140,8 @@ TEST(LinkFrames, detects_every_flipped_bit) {
 TEST(LinkFrames, refuses_every_truncated_body_with_a_right_crc) {
   for (const Frame& frame : all_frames()) {
     std::string bytes = wire(frame);
+    Frame older = frame;  // a report that ends before its state is one of release 0.1.0
+    if (auto* const report = std::get_if<Report>(&older)) report->state.reset();
     for (size_t n = 12; n < bytes.size(); ++n) {
       std::string bad = bytes.substr(0, n);
       auto length = static_cast<uint32_t>(n - 12);
@@ -147,6 +149,10 @@ TEST(LinkFrames, refuses_every_truncated_body_with_a_right_crc) {
       uint32_t crc = crc32c(std::string_view(bad).substr(12), crc32c(std::string_view(bad).substr(4, 4)));
       std::memcpy(bad.data() + 8, &crc, 4);
       auto decoded = decode(bad);
+      if (bad == wire(older)) {
+        EXPECT_TRUE(decoded);
+        continue;
+      }
       ASSERT_FALSE(decoded) << "type " << int(bad[5]) << " cut at " << n;
       EXPECT_EQ(decoded.error().code, errors::malformed);
     }

@@ -41,7 +41,7 @@ TEST_F(ReportsTest, neither_an_older_report_nor_a_delayed_copy_replaces_the_newe
 TEST_F(ReportsTest, one_sender_leaves_room_for_others_and_old_reports_expire) {
   const auto flood = [&](const NodeId& sender) {
     size_t count = 0;
-    for (int i = 0; i < 1000; ++i)
+    for (size_t i = 0; i < Reports::kWeightMax / 32; ++i)
       count += reports_.receive(
           sender, {.origin = random_.node_id(), .name = std::to_string(i), .routes = std::vector<RouteReport>(31)},
           now_);
