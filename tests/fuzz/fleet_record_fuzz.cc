@@ -8,8 +8,9 @@
 #include "service/fleet/metrics.h"
 #include "service/fleet/text.h"
 
+namespace ph {
+
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
-  using namespace ph;
   const fleet::Now now{Instant(1h), from_unix_ms(1'800'000'000'000)};
   const auto gateway = fleet::decode(ByteView(reinterpret_cast<const char*>(data), size), now.instant, now.instant);
   if (!gateway) return 0;
@@ -26,3 +27,5 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     PH_ASSERT(fleet::gateway_text(admin::json_text(fleet::gateway_json(*row, now, true))), "a document is JSON");
   return 0;
 }
+
+}  // namespace ph
