@@ -166,6 +166,7 @@ def wait_until_good(machine, limit=300):
 
 def restart(machine):
     machine.restart()
+    assert "Failed unmounting" not in machine.serial()
     machine.wait_for_mqtt(machine.seconds() + 240)
     wait_until_good(machine)
 
