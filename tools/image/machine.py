@@ -119,7 +119,8 @@ class Machine:
                     "-m", str(self.memory), "-nodefaults", "-display", "none",
                     "-uuid", "8f2c4f0e-2a55-4b3c-9d0b-3c1f0a7e5d11",
                     *self.firmware(), *self.hardware.disk_arguments(self.disk), "-device", "virtio-rng-pci",
-                    "-netdev", self.network(), *self.hardware.card_arguments("net"), "-serial", f"file:{self.log}"]
+                    "-netdev", self.network(), *self.hardware.card_arguments("net"), "-serial", f"file:{self.log}",
+                    "-monitor", f"unix:{self.folder}/monitor,server=on,wait=off"]
         for name, value in self.credentials.items():
             encoded = base64.b64encode(value.encode()).decode()
             command += ["-smbios", f"type=11,value=io.systemd.credential.binary:{name}={encoded}"]
@@ -186,6 +187,18 @@ class Machine:
         text = self.log.read_text(errors="replace") if self.log.exists() else ""
         return re.sub(r"\x1b\[[0-9;?=]*[A-Za-z]|\r", "", text)
 
+    def processors(self) -> str:
+        """Returns the registers and the interrupt state of the processors. They locate a hang that prints nothing."""
+        answer = b""
+        with socket.socket(socket.AF_UNIX) as monitor, contextlib.suppress(OSError):
+            monitor.settimeout(2)
+            monitor.connect(f"{self.folder}/monitor")
+            monitor.sendall(b"info status\ninfo registers -a\nx/8i $pc\ninfo lapic 0\ninfo lapic 1\n")
+            while part := monitor.recv(65536):
+                answer += part
+        lines = answer.decode(errors="replace").splitlines()
+        return "\n".join(line for line in lines if "\x1b" not in line and not line.startswith(("FPR", "XMM", "Q")))
+
     def wait(self, reached, what, limit):
         """Waits until `reached()` returns a true value, and returns it. The error contains the end of the console."""
         while self.seconds() < limit:
@@ -195,7 +208,7 @@ class Machine:
             if value:
                 return value
             time.sleep(0.2)
-        raise AssertionError(f"{what}: not within {limit} s after power-on\n{self.serial()[-3000:]}")
+        raise AssertionError(f"{what}: not within {limit} s after power-on\n{self.serial()[-3000:]}\n{self.processors()}")
 
     def connack(self, timeout=5):
         """The broker's answer to a CONNECT, or nothing."""
