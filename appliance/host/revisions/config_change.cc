@@ -468,7 +468,9 @@ HelperAnswer ConfigChange::history() {
         fmt::format("revision {} waits for confirmation until {}\n", pending->revision, admin::rfc3339(pending->until));
     document["confirm_until"] = admin::rfc3339(pending->until);
   }
-  if (!now.empty() && log.text(log.current()) != now && !log.pending())
+  if (!now.empty() && used && log.revisions().empty())
+    text += "posthouse.toml has no revision yet; the next change stores it as one\n";
+  else if (!now.empty() && log.text(log.current()) != now && !log.pending())
     text += used ? "posthouse.toml was edited since; the next change stores it as a revision\n"
                  : "posthouse.toml was edited since, and the node does not use the edit\n";
   return {0, std::move(text), std::move(document)};
