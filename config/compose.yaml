@@ -26,7 +26,7 @@ services:
     security_opt: ["no-new-privileges:true"]
     mem_limit: 1g
     ulimits:
-      nofile: 524288  # one for each connection
+      nofile: 524288  # one for each connection; an engine without root refuses more than `ulimit -Hn`
     stop_grace_period: 30s
     healthcheck:
       test: [CMD, posthouse, status]

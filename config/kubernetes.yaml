@@ -130,12 +130,15 @@ spec:
             timeoutSeconds: 2
           volumeMounts:
             - {name: data, mountPath: /var/lib/posthouse}
+            - {name: tmp, mountPath: /tmp}  # for `restore`
             - {name: config, mountPath: /etc/posthouse, readOnly: true}
             # Each pod sees only its own key. Kubernetes does not update single files, so a new certificate needs a new pod.
             - {name: tls, mountPath: /etc/posthouse-tls/ca.crt, subPath: ca.crt, readOnly: true}
             - {name: tls, mountPath: /etc/posthouse-tls/node.crt, subPathExpr: $(POD_NAME).crt, readOnly: true}
             - {name: tls, mountPath: /etc/posthouse-tls/node.key, subPathExpr: $(POD_NAME).key, readOnly: true}
       volumes:
+        - name: tmp
+          emptyDir: {}
         - name: config
           configMap: {name: posthouse}
         - name: tls

@@ -114,6 +114,7 @@ def test_without_a_configuration_it_serves_mqtt_and_prints_the_setup_code(make):
 def test_a_restart_keeps_the_container_and_process_one_reaps_the_timer(make):
     box = make().start()
     first = configuration(box)
+    assert b"has no revision yet" in box.output("config", "history")
     done = box.document("config", "apply", "--confirm", "1h", given=first + b"[broker]\nworkers = 3\n")
     assert done["restart"] == ["broker.workers"] and "broker_sized workers=3" in box.log()
     assert len(containers.children(box.process_one())) == 2
@@ -188,7 +189,7 @@ class StatefulSet:
             pod.mounts["/etc/hosts"] = folder / "hosts"
             for mount in self.container["volumeMounts"]:
                 inner = mount.get("subPath") or mount.get("subPathExpr", "").replace("$(POD_NAME)", pod.name)
-                if mount["name"] != "data":
+                if mount["name"] not in ("data", "tmp"):  # each container has its own
                     pod.mounts[mount["mountPath"]] = folder / mount["name"] / inner
 
     def write_hosts(self):
