@@ -10,6 +10,7 @@ import subprocess
 import time
 
 import emulated
+import translations
 
 FIRMWARE = {
     "x86-64": ("/usr/share/OVMF/OVMF_CODE_4M.fd", "/usr/share/OVMF/OVMF_VARS_4M.fd"),
@@ -121,6 +122,8 @@ class Machine:
                     *self.firmware(), *self.hardware.disk_arguments(self.disk), "-device", "virtio-rng-pci",
                     "-netdev", self.network(), *self.hardware.card_arguments("net"), "-serial", f"file:{self.log}",
                     "-monitor", f"unix:{self.folder}/monitor,server=on,wait=off"]
+        if self.accelerate == "tcg":
+            command += translations.arguments(self.folder)
         for name, value in self.credentials.items():
             encoded = base64.b64encode(value.encode()).decode()
             command += ["-smbios", f"type=11,value=io.systemd.credential.binary:{name}={encoded}"]
@@ -140,6 +143,10 @@ class Machine:
             self.start_tpm()
         self.process = subprocess.Popen(self.command(), stdin=subprocess.DEVNULL)
         self.started_at = time.monotonic()
+        if self.accelerate == "tcg":
+            events = socket.socket(socket.AF_UNIX)
+            self.wait(lambda: events.connect_ex(f"{self.folder}/events") == 0, "the port of the events", 120)
+            translations.drop_at_each_reset(events, self.folder)
         if self.shell:
             # Without a connection the shell restarts twice a second, which delays the start of an emulated machine.
             self.reserved = socket.socket(socket.AF_UNIX)
