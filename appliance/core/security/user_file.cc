@@ -5,8 +5,8 @@
 #include <set>
 
 #include "base/ascii.h"
+#include "base/csv.h"
 #include "base/printable.h"
-#include "base/saved_text.h"
 #include "base/utf8.h"
 #include "core/security/json_field.h"
 
@@ -14,7 +14,7 @@ namespace ph::security {
 namespace {
 
 namespace json = boost::json;
-using Cells = std::vector<std::string>;
+using csv::Cells;
 
 std::unexpected<Error> bad_user(std::string why) {
   return fail(errors::bad_file, std::move(why));
@@ -35,9 +35,9 @@ Result<PasswordHash> foreign_hash(const std::string& text, const std::string& sa
 
 class UserList {
  public:
-  /// `where`: such as "line 3".
+  /// `where`: such as "user 3"; may be empty.
   Result<> add(const std::string& where, Result<ImportedUser> read) {
-    const auto refuse = [&](const std::string& why) { return bad_user(where + ": " + why); };
+    const auto refuse = [&](const std::string& why) { return bad_user(where.empty() ? why : where + ": " + why); };
     if (!read) return refuse(read.error().detail);
     if (!username_valid(read->name))
       return refuse("user_id needs 1 to 1024 bytes of UTF-8 without ':' and control characters");
@@ -55,53 +55,6 @@ class UserList {
 
 // --- CSV
 
-/// Removes one row from the text.
-Result<Cells> take_row(ByteView& text, char separator) {
-  constexpr size_t kCellsMax = 16'384;  // of a spreadsheet
-  Cells out;
-  for (char end = separator; end == separator;) {
-    if (out.size() == kCellsMax) return bad_user("the row has too many cells");
-    std::string& cell = out.emplace_back();
-    text.remove_prefix(std::min(text.find_first_not_of(' '), text.size()));
-    for (bool again = false; text.starts_with('"'); again = true) {  // "" is a quote
-      const size_t close = text.find('"', 1);
-      if (close == text.npos) return bad_user("a quote is not closed");
-      cell.append(again ? "\"" : "").append(text.substr(1, close - 1));
-      text.remove_prefix(close + 1);
-    }
-    const size_t size = std::min(text.find_first_of(std::string{separator, '\n'}), text.size());
-    cell.append(without_blanks(text.substr(0, size)));
-    end = size < text.size() ? text[size] : '\n';
-    text.remove_prefix(std::min(size + 1, text.size()));
-  }
-  return out;
-}
-
-struct CsvHead {
-  Cells names;
-  char separator = ',';
-  ByteView rows;
-  size_t line = 0;
-};
-
-std::optional<CsvHead> find_head(ByteView text) {
-  constexpr size_t kTitleLinesMax = 32;
-  for (size_t line = 1; line <= kTitleLinesMax && !text.empty(); ++line) {
-    const ByteView first = text.substr(0, text.find('\n'));
-    text.remove_prefix(std::min(first.size() + 1, text.size()));
-    for (const char separator : {',', ';', '\t', '|'}) {
-      ByteView rest = first;
-      Cells names = take_row(rest, separator).value_or(Cells{});
-      for (std::string& name : names) {
-        name = ascii_lower(name);
-        std::ranges::replace(name, ' ', '_');
-      }
-      if (names.size() > 1 && std::ranges::count(names, "user_id") > 0) return CsvHead{names, separator, text, line};
-    }
-  }
-  return std::nullopt;
-}
-
 Result<ImportedUser> user_of_row(const Cells& names, const Cells& cells) {
   json::object row;
   for (size_t i = 0; i < cells.size(); ++i) {
@@ -118,16 +71,9 @@ Result<ImportedUser> user_of_row(const Cells& names, const Cells& cells) {
   return read_user_object(row);
 }
 
-Result<> read_csv(CsvHead head, UserList& into) {
-  for (size_t line = head.line + 1; !head.rows.empty();) {
-    const std::string where = "line " + std::to_string(line);
-    const ByteView before = head.rows;
-    const auto cells = take_row(head.rows, head.separator);
-    line += static_cast<size_t>(std::ranges::count(before.substr(0, before.size() - head.rows.size()), '\n'));
-    if (!cells) return bad_user(where + ": " + cells.error().detail);
-    if (!std::ranges::all_of(*cells, &std::string::empty)) PH_TRY(into.add(where, user_of_row(head.names, *cells)));
-  }
-  return {};
+Result<> read_csv(const csv::Head& head, UserList& into) {
+  return csv::for_each_row(head, errors::bad_file,
+                           [&](const Cells& cells) { return into.add({}, user_of_row(head.names, cells)); });
 }
 
 // --- JSON
@@ -196,8 +142,8 @@ Result<std::vector<ImportedUser>> parse_user_file(ByteView text) {
     for (auto& [name, hash] : *entries) PH_TRY(list.add(name, ImportedUser{name, {std::move(hash), {}, false}}));
   } else if (begin.starts_with('[') || begin.starts_with('{')) {
     PH_TRY(read_json(text, list));
-  } else if (auto head = find_head(text)) {
-    PH_TRY(read_csv(std::move(*head), list));
+  } else if (const auto head = csv::find_head(text, "user_id", 2)) {
+    PH_TRY(read_csv(*head, list));
   } else {
     return bad_user(entries.error().detail + (text.contains(':') ? "" : "; a CSV file needs a head with user_id"));
   }
