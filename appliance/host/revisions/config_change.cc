@@ -61,6 +61,17 @@ std::optional<settings::Settings> check(const std::string& text, std::string& di
   return settings_in(text);
 }
 
+/// Returns the text with the secrets of `current` for its marks. A text with errors stays as it is, for check().
+std::string with_secrets(const std::string& text, const std::string& current) {
+  settings::Diagnostics marks, errors;
+  settings::Value tree = settings::read_document(text, errors);
+  settings::use_current_names(tree, errors);
+  settings::restore_secrets(tree, {}, marks);
+  settings::restore_secrets(tree, settings::read_tree(current), errors);
+  if (marks.errors() == 0 || !settings::parse_tree(tree, io::host_name(), std::move(errors)).settings) return text;
+  return settings::write_tree(std::move(tree));
+}
+
 /// Returns true if the node uses this text of posthouse.toml, which is not that of the current revision.
 bool node_uses(const std::string& text, const RevisionLog& log) {
   const auto edited = settings_in(text);
@@ -165,7 +176,8 @@ Result<> ConfigChange::record_edited(RevisionLog& log) const {
   return log.save();
 }
 
-HelperAnswer ConfigChange::diff(const std::string& text) {
+HelperAnswer ConfigChange::diff(const std::string& given) {
+  const std::string text = with_secrets(given, read_current());
   std::string diagnostics;
   const auto fresh = check(text, diagnostics);
   if (!fresh) return refusal(kInvalid, diagnostics);
@@ -193,7 +205,7 @@ HelperAnswer ConfigChange::apply(const std::string& text, const ChangeOptions& o
   if (text.find_first_not_of(" \t\r\n") == std::string::npos) return refusal(kInvalid, "the configuration is empty");
   auto log = open(kChangeLockWait);
   if (!log) return failure(log.error());
-  return change(*log, text, options, "apply");
+  return change(*log, with_secrets(text, read_current()), options, "apply");
 }
 
 HelperAnswer ConfigChange::rollback(std::optional<uint64_t> revision, const ChangeOptions& options) {
