@@ -28,6 +28,8 @@ TEST(LinkCorpus, has_one_of_each_frame) {
       {"ping", Ping{99}},
       {"pong", Pong{99}},
       {"goodbye", Goodbye{"stopping"}},
+      {"ask", Ask{7, Ask::Kind::progress, 1, "gw-17", "body"}},
+      {"answer", Answer{7, Answer::Status::refused, "reason"}},
   };
   for (const auto& [name, frame] : frames) {
     Encoded e = encode(frame);

@@ -24,6 +24,8 @@
 //  21 INTEREST  u8 flags (bit 0 reset, bit 1 more), list of sized category, list of entry added, list of entry removed
 //  22 REPORT   16 origin, sized name, sized site, u64 serial, u32 age (ms), u8 hops, u8 flags (bit 0 down), list of
 //  route
+//  23 ASK      id, u8 kind, u8 hops, sized origin, sized body
+//  24 ANSWER   id, u8 status (unknown ones: unavailable), sized body
 //   route      sized route, sized upstream, list of { sized node, sized site }, u8 state (unknown ones: connecting),
 //              sized cause, waiting bytes, waiting events, events a minute, lag (ms), time to drain (ms + 1; 0: none)
 //   entry      sized filter, list of sized site (at most kHopsMax)
@@ -70,11 +72,14 @@ enum class Type : uint8_t {
   need,
   interest_ask = 20,
   interest,
-  report
+  report,
+  ask,
+  answer
 };
-constexpr const char* kNames[] = {"",     "HELLO",   "REFUSE", "RESUME", "RESUMED",      "EVENTS",   "ACK",    "CREDIT",
-                                  "HOLD", "RELEASE", "CLOSE",  "PING",   "PONG",         "GOODBYE",  "DECIDE", "NEED",
-                                  "",     "",        "",       "",       "INTEREST_ASK", "INTEREST", "REPORT"};
+constexpr const char* kNames[] = {"",         "HELLO",  "REFUSE",  "RESUME", "RESUMED", "EVENTS", "ACK",
+                                  "CREDIT",   "HOLD",   "RELEASE", "CLOSE",  "PING",    "PONG",   "GOODBYE",
+                                  "DECIDE",   "NEED",   "",        "",       "",        "",       "INTEREST_ASK",
+                                  "INTEREST", "REPORT", "ASK",     "ANSWER"};
 bool is_known(uint8_t type) {
   return type < std::size(kNames) && *kNames[type];
 }
@@ -283,6 +288,20 @@ Type put(std::string& out, const Report& f) {
   for (size_t i = 0; i < count; ++i) put_route(out, f.routes[i]);
   if (f.state) put_state(out, *f.state);
   return Type::report;
+}
+Type put(std::string& out, const Ask& f) {
+  put_varint(out, f.id);
+  put_fixed(out, static_cast<uint8_t>(f.kind));
+  put_fixed(out, f.hops);
+  put_sized(out, f.origin);
+  put_sized(out, f.body);
+  return Type::ask;
+}
+Type put(std::string& out, const Answer& f) {
+  put_varint(out, f.id);
+  put_fixed(out, static_cast<uint8_t>(f.status));
+  f.ok() ? put_sized(out, f.body) : put_reason(out, f.body);
+  return Type::answer;
 }
 
 // --- reading: get() fills a frame and clears `good` if a value is out of range. The caller checks r.ok() once at the
@@ -500,6 +519,18 @@ void get(Reader& r, Report& f, bool& good) {
   for (RouteReport& route : f.routes) get_route(r, route, good);
   if (!r.at_end()) get_state(r, f.state.emplace(), good);
 }
+void get(Reader& r, Ask& f, bool&) {
+  f.id = r.varint();
+  f.kind = static_cast<Ask::Kind>(r.fixed<uint8_t>());
+  f.hops = r.fixed<uint8_t>();
+  f.origin = r.sized(Ask::kOriginMax);
+  f.body = r.sized(Ask::kBodyMax);
+}
+void get(Reader& r, Answer& f, bool&) {
+  f.id = r.varint();
+  f.status = std::min(static_cast<Answer::Status>(r.fixed<uint8_t>()), Answer::Status::unavailable);
+  f.body = r.sized(f.ok() ? Answer::kBodyMax : kReasonMax);
+}
 
 template <class F>
 Result<Frame> parse(Type type, ByteView body) {
@@ -549,6 +580,10 @@ Result<Frame> parse_any(Type type, ByteView body) {
       return parse<Interest>(type, body);
     case Type::report:
       return parse<Report>(type, body);
+    case Type::ask:
+      return parse<Ask>(type, body);
+    case Type::answer:
+      return parse<Answer>(type, body);
   }
   return fail(errors::malformed, "type");
 }

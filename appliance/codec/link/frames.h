@@ -13,7 +13,8 @@
 // Order on a connection: both nodes send HELLO at once. If the accepting node refuses a HELLO, it sends REFUSE and
 // closes the connection. The connecting node is the sender: it sends RESUME, then EVENTS, CLOSE, NEED and REPORT. The
 // receiver sends RESUMED, ACK, CREDIT, HOLD, RELEASE, and INTEREST after INTEREST_ASK. Both may send PING when idle
-// (PONG repeats its token) and GOODBYE before an orderly close.
+// (PONG repeats its token) and GOODBYE before an orderly close. The connecting node may send ASK at any time, also
+// without HELLO; each one gets an ANSWER.
 //
 // Strict (feature bit 1): a receiver only stages EVENTS with an attempt: they are durable, but in no output file. It
 // reports them in ACK.staged. The sender then records the only owner of these positions and sends DECIDE, which
@@ -31,6 +32,7 @@
 #include "base/result.h"
 #include "base/time.h"
 #include "codec/link/report.h"
+#include "codec/link/request.h"
 
 namespace ph::link {
 
@@ -54,6 +56,7 @@ inline constexpr uint64_t interest = 1 << 4;  // receivers only: the node respon
 inline constexpr uint64_t need = 1 << 5;      // receivers only: the node sends credit after NEED
 inline constexpr uint64_t report = 1 << 6;    // receivers only: the node uses REPORT
 inline constexpr uint64_t origin = 1 << 7;    // receivers only: the node stores blocks with origin details
+inline constexpr uint64_t ask = 1 << 8;       // receivers only: the node responds to ASK
 }  // namespace features
 
 struct Hello {
@@ -216,7 +219,7 @@ inline constexpr uint8_t zstd = 1;  // see compression.h
 }  // namespace codecs
 
 using Frame = std::variant<Hello, Refuse, Resume, Resumed, Events, Ack, Credit, Hold, Release, CloseStream, Ping, Pong,
-                           Goodbye, Decide, InterestAsk, Interest, Need, Report>;
+                           Goodbye, Decide, InterestAsk, Interest, Need, Report, Ask, Answer>;
 
 /// A frame to send: small fields first, then for EVENTS the packed blocks, which are shared and not copied.
 struct Encoded {

@@ -44,6 +44,8 @@ std::vector<Frame> all_frames() {
       Report{.origin = random.node_id(),
              .name = "gw-18",
              .state = {{"0.2.0", "arm64", 60, 0, std::nullopt, 9, {{"disk_full", 2, "/var"}}}}},
+      Ask{7, Ask::Kind::update, 2, "gw-17", "body"},
+      Answer{7, Answer::Status::refused, "reason"},
       Hold{b, "spool_full"},
       Release{b},
       CloseStream{a},
@@ -87,6 +89,14 @@ TEST(LinkFrames, round_trip) {
     ASSERT_TRUE(back);
     ASSERT_EQ(back->index(), frame.index());
     std::visit([&](const auto& f) { expect_same(f, std::get<std::decay_t<decltype(f)>>(*back)); }, frame);
+  }
+}
+
+TEST(LinkFrames, requests_and_answers_have_a_size_limit) {
+  for (const size_t over : {0, 1}) {
+    EXPECT_EQ(decode(wire(Ask{.body = std::string(Ask::kBodyMax + over, 'x')})).has_value(), over == 0);
+    EXPECT_EQ(decode(wire(Ask{.origin = std::string(Ask::kOriginMax + over, 'x')})).has_value(), over == 0);
+    EXPECT_EQ(decode(wire(Answer::of(std::string(Answer::kBodyMax + over, 'x')))).has_value(), over == 0);
   }
 }
 
