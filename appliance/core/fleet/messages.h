@@ -1,0 +1,131 @@
+// The bodies of ASK and ANSWER (docs/requests.md), in the encoding of codec/peer/fields.h. Times are Unix milliseconds,
+// and digests are SHA-256 in hexadecimal.
+//
+//   kind         request             answer
+//   certificate  CertificateRequest  CertificateAnswer
+//   standing     StandingRequest     Standing
+//   progress     Progress            Orders
+//   document     PieceRequest        bytes of a template, of authorities or of the revocations; none at their end
+//   update       PieceRequest        bytes of an update file; none at its end
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+#include "codec/link/request.h"
+#include "codec/peer/fields.h"
+
+namespace ph::fleet {
+
+inline constexpr size_t kFingerprintBytes = 16;
+inline constexpr size_t kRevocationsMax = 100'000;
+inline constexpr size_t kDocumentPiece = 4UL * 1024;  // small, because it shares the link with ACK
+inline constexpr size_t kUpdatePiece = link::Answer::kBodyMax;
+
+inline bool is_digest(std::string_view text) {
+  return text.size() == 64 && text.find_first_not_of("0123456789abcdef") == text.npos;
+}
+
+struct CertificateRequest {
+  std::string public_key;
+  std::string signature;   // of certificate_claim(), with this key
+  std::string invitation;  // id; empty: the gateway has no token
+  std::string proof;       // HMAC of certificate_claim(), keyed with the token
+  PH_FIELDS(public_key, signature, invitation, proof)
+};
+
+/// Returns the bytes that bind a key to a name.
+inline std::string certificate_claim(const std::string& name, const std::string& public_key) {
+  return "posthouse certificate\n" + name + "\n" + public_key;
+}
+
+inline std::string new_key_claim(const std::string& public_key) {
+  return "posthouse new key\n" + public_key;
+}
+
+struct CertificateAnswer {
+  std::string certificate;  // PEM; empty: the key is revoked, but the token admits a new one
+  std::string new_key;      // in that case the HMAC of new_key_claim(), keyed with the token
+  PH_FIELDS(certificate, new_key)
+};
+
+struct StandingRequest {
+  uint64_t certificate_end = 0;  // 0: the node is not enrolled
+  bool current = false;          // only a manager with a quorum may answer
+  PH_FIELDS(certificate_end, current)
+};
+
+struct Standing {
+  bool renew = false;
+  uint64_t valid_ms = 0;    // until the renewal is due; 0: there is none
+  std::string revocations;  // digest of the document with all revoked fingerprints
+  PH_FIELDS(renew, valid_ms, revocations)
+};
+
+/// The state of one plan on one gateway.
+enum class Phase : uint8_t {
+  pending,   // the gateway does not have the plan
+  loading,   // it checks the plan, or downloads
+  waiting,   // for its window, or for the manager
+  ready,     // only in requests: it asks for the permission to apply
+  applying,  // it changes its configuration, or restarts
+  soaking,
+  done,
+  // These two return their place:
+  edited,  // an operator has changed the configuration since the last plan
+  absent,  // silent before `applying`
+  // Failures:
+  refused,
+  reverted,
+  rolled_back,
+  alarmed,
+  lost,  // silent after `applying`
+};
+inline constexpr std::array<std::string_view, 14> kPhaseNames = {
+    "pending", "loading", "waiting", "ready",    "applying",    "soaking", "done",
+    "edited",  "absent",  "refused", "reverted", "rolled_back", "alarmed", "lost"};
+
+inline std::string_view name_of(Phase phase) {
+  return phase <= Phase::lost ? kPhaseNames[static_cast<size_t>(phase)] : "unknown";
+}
+inline bool is_failure(Phase phase) {
+  return phase >= Phase::refused;
+}
+inline bool is_under_way(Phase phase) {
+  return phase > Phase::pending && phase < Phase::done;
+}
+
+struct Progress {
+  static constexpr size_t kDetailMax = 400;
+
+  uint64_t serial = 0;
+  Phase phase = Phase::pending;
+  std::string detail;  // for operators
+  PH_FIELDS(serial, phase, detail)
+};
+
+struct Orders {
+  uint64_t serial = 0;
+  bool proceed = false;  // the gateway may load, or apply if it is `ready`
+  std::string plan;      // a SignedPlan; empty unless it is released, and the request had another serial
+  PH_FIELDS(serial, proceed, plan)
+};
+
+struct PieceRequest {
+  std::string digest;
+  uint64_t offset = 0;
+  bool damaged = false;  // earlier pieces were wrong, so relays drop their copy
+  PH_FIELDS(digest, offset, damaged)
+};
+
+/// The body with which the fleet agent passes a request to the node of its machine.
+struct AgentRequest {
+  link::Ask::Kind kind = link::Ask::Kind::progress;
+  std::string body;
+  bool alone = false;  // over a new connection
+  PH_FIELDS(kind, body, alone)
+};
+
+}  // namespace ph::fleet

@@ -1,0 +1,102 @@
+// Plan: the signed desired state of one gateway (docs/rollouts.md). Bundle: the plans of groups on their way from the
+// operator to a manager. Both have the encoding of codec/peer/fields.h. Pure.
+#pragma once
+
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "base/result.h"
+#include "core/fleet/rollout.h"
+
+namespace ph::fleet {
+
+inline constexpr ErrorCode kBadPlan{"fleet.bad_plan"};
+
+inline constexpr size_t kPlanMax = 16UL * 1024;       // with its signature
+inline constexpr size_t kTemplateMax = 256UL * 1024;  // also of the authorities
+inline constexpr size_t kPlanUpdatesMax = 8;
+inline constexpr size_t kBundleMax = 32UL * 1024 * 1024;
+inline constexpr uint64_t kPlanTimeMaxMs = 30ULL * 24 * 3600 * 1000;
+
+struct PlanValue {
+  std::string column;
+  std::string text;
+  PH_FIELDS(column, text)
+};
+
+struct PlanUpdate {
+  std::string digest;  // of the file's header, which has the digests of all chunks
+  std::string version;
+  std::string architecture;
+  std::string readable_from;
+  PH_FIELDS(digest, version, architecture, readable_from)
+};
+
+/// Replacements for fleet.keys, fleet.issuers and the content of tls.ca. An empty member changes nothing.
+struct PlanTrust {
+  std::vector<std::string> keys;
+  std::vector<std::string> issuers;
+  std::string authorities;  // digest
+  PH_FIELDS(keys, issuers, authorities)
+
+  bool empty() const { return keys.empty() && issuers.empty() && authorities.empty(); }
+};
+
+struct Plan {
+  /// A plan with a member that older gateways must not ignore needs a higher number.
+  static constexpr uint32_t kFormat = 1;
+
+  uint32_t format = kFormat;
+  std::string name;
+  uint64_t serial = 0;        // the time of signing
+  std::string configuration;  // digest of the template; empty: the configuration stays
+  std::vector<PlanValue> values;
+  std::vector<PlanUpdate> updates;
+  PlanTrust trust;
+  bool overwrite = false;   // replaces a configuration that was edited on the gateway
+  uint64_t confirm_ms = 0;  // for reaching a manager with a new configuration; a new version has three times as long
+  uint64_t soak_ms = 0;
+  PH_FIELDS(format, name, serial, configuration, values, updates, trust, overwrite, confirm_ms, soak_ms)
+};
+
+struct SignedPlan {
+  std::string plan;
+  std::string signature;  // of claim()
+  PH_FIELDS(plan, signature)
+
+  std::string claim() const { return "posthouse plan\n" + plan; }
+};
+
+/// Returns true if a trusted key has made the signature.
+using Verify = std::function<bool(ByteView bytes, ByteView signature)>;
+
+/// Returns the plan in a SignedPlan, whose signature is not checked.
+Result<Plan> read_plan(ByteView bytes);
+/// Returns the plan if the gateway `name` may take it. `highest`: the serial of the newest plan that it has taken.
+Result<Plan> accept_plan(ByteView bytes, const Verify& verify, std::string_view name, uint64_t highest);
+
+struct Document {
+  std::string digest;
+  std::string bytes;
+  PH_FIELDS(digest, bytes)
+};
+
+struct GroupBundle {
+  std::string group;
+  uint64_t serial = 0;
+  WaveRules rules;
+  std::vector<Document> documents;
+  std::vector<std::string> plans;  // each a SignedPlan
+  PH_FIELDS(group, serial, rules, documents, plans)
+};
+
+struct Bundle {
+  std::vector<GroupBundle> groups;
+  PH_FIELDS(groups)
+};
+
+/// Returns a bundle that has valid names, rules and plans, and at most one plan for each gateway.
+Result<Bundle> read_bundle(ByteView bytes);
+
+}  // namespace ph::fleet

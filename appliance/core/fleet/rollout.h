@@ -1,0 +1,90 @@
+// Rollout: decides when the gateways of a group get their plans (docs/rollouts.md). Pure.
+//
+// A wave is a number of places, which the gateways take in the order of their requests. The caller commits a rollout
+// together with the changed places, on the condition that no other manager has changed it, and answers only afterwards.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "core/fleet/messages.h"
+
+namespace ph::fleet {
+
+/// A number, or a percentage.
+struct Amount {
+  uint32_t value = 0;
+  bool percent = false;
+  PH_FIELDS(value, percent)
+
+  uint64_t of(uint64_t whole) const { return percent ? whole * value / 100 : value; }
+};
+
+struct WaveRules {
+  static constexpr size_t kWavesMax = 16;
+
+  std::vector<Amount> waves;  // a last wave has all remaining gateways
+  Amount failures_max;        // of the opened places
+  uint32_t at_once = 0;       // gateways that load or apply
+  uint64_t silent_after_ms = 0;
+  PH_FIELDS(waves, failures_max, at_once, silent_after_ms)
+};
+
+/// The part of one gateway in a rollout.
+struct Place {
+  uint64_t serial = 0;
+  Phase phase = Phase::pending;
+  uint32_t wave = 0;
+  uint64_t heard = 0;  // Unix milliseconds; early by up to a sixth of WaveRules::silent_after_ms
+  std::string detail;
+  PH_FIELDS(serial, phase, wave, heard, detail)
+  bool operator==(const Place&) const = default;
+};
+
+struct Wave {
+  uint32_t places = 0;  // the last wave may give more
+  uint32_t under_way = 0;
+  uint32_t done = 0;
+  uint32_t failed = 0;
+  PH_FIELDS(places, under_way, done, failed)
+};
+
+struct Rollout {
+  enum class State : uint8_t { running, paused, stopped, withdrawn };
+
+  uint64_t serial = 0;
+  WaveRules rules;
+  State state = State::running;
+  std::string reason;  // of a stop
+  uint32_t gateways = 0;
+  std::vector<Wave> waves;  // never empty
+  uint32_t wave = 0;        // the last one that is open
+  uint32_t busy = 0;        // gateways that load or apply
+  uint32_t edited = 0;
+  uint32_t failures = 0;               // since the start, or the last resume() after a stop
+  std::vector<std::string> documents;  // digests
+  std::vector<std::string> updates;    // digests
+  PH_FIELDS(serial, rules, state, reason, gateways, waves, wave, busy, edited, failures, documents, updates)
+
+  /// `present`: the number of its gateways with a recent contact, to which percentages refer.
+  static Rollout begin(uint64_t serial, WaveRules rules, uint32_t gateways, uint32_t present);
+
+  /// Takes the report of a gateway. Returns true if the gateway may proceed.
+  bool report(const std::string& name, Place& place, const Progress& progress, uint64_t now);
+  /// Ends the place of a gateway that is under way. `silent`: it has not left the group, but stopped to report.
+  void give_up(const std::string& name, Place& place, bool silent);
+  void resume();
+
+  Wave totals() const;
+  /// Returns "running", "paused", "stopped", "withdrawn", or "finished" if each gateway has an outcome.
+  std::string_view state_name() const;
+
+ private:
+  bool has_room() const { return state == State::running && busy < rules.at_once; }
+  bool take_place(Place& place);
+  void count(const Place& place, int step);
+  void move(const std::string& name, Place& place, Phase to);
+};
+
+}  // namespace ph::fleet
