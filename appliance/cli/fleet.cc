@@ -3,8 +3,7 @@
 #include <CLI/CLI.hpp>
 #include <memory>
 
-#include "cli/cli.h"
-#include "cli/node.h"
+#include "cli/fleet_verb.h"
 #include "codec/http/url.h"
 #include "service/fleet/api.h"
 #include "service/fleet/text.h"
@@ -30,31 +29,21 @@ int list_gateways(const FleetOptions& o) {
 }
 
 int show_gateway(const FleetOptions& o) {
-  int code = kDone;
-  const auto gateway = ask_node(o, {.target = gateway_path(o.name)}, code);
-  return gateway ? print_document(o, *gateway, fleet::gateway_text) : code;
+  return print_answer(o, {.target = gateway_path(o.name)}, fleet::gateway_text);
 }
 
 int forget_gateways(const FleetOptions& o) {
-  int code = kDone;
-  const auto done = ask_node(o, {.method = "DELETE", .target = gateway_path(o.name)}, code);
-  return done ? print_document(o, *done, fleet::forgotten_text) : code;
+  return print_answer(o, {.method = "DELETE", .target = gateway_path(o.name)}, fleet::forgotten_text);
 }
 
 }  // namespace
 
 void add_fleet_verbs(CLI::App& app, int& code) {
-  CLI::App* fleet = app.add_subcommand("fleet", "the gateways whose events reach this node or its cluster");
+  CLI::App* fleet = app.add_subcommand("fleet", "list, enrol, configure and update gateways");
   fleet->require_subcommand(1);
   const auto o = std::make_shared<FleetOptions>();
-  const auto add_verb = [&](const char* name, const char* help, int (*run)(const FleetOptions&)) {
-    CLI::App* verb = fleet->add_subcommand(name, help);
-    add_node_options(*verb, *o);
-    verb->callback([o, run, &code] { code = run(*o); });
-    return verb;
-  };
-  const CLI::Validator not_empty([](const std::string& name) { return name.empty() ? "the name is empty" : ""; }, "");
-  CLI::App* list = add_verb("list", "show the gateways, those with trouble first", list_gateways);
+  CLI::App* list =
+      add_fleet_verb(*fleet, o, code, "list", "show the gateways, those with trouble first", list_gateways);
   list->add_option("SEARCH", o->name, "a part of name or site, or a mask of names such as 'shop-*'");
   list->add_option("--state", o->state, "only gateways in this state")
       ->check(CLI::IsMember({"online", "away", "silent"}));
@@ -64,14 +53,14 @@ void add_fleet_verbs(CLI::App& app, int& code) {
   list->add_option("--via", o->via, "only gateways behind this relay; - for none");
   list->add_option("--version", o->version, "only gateways with this version; - for an unknown one");
   list->add_option("--limit", o->limit, "read only the first gateways by name")->check(CLI::Range(1, 100'000'000));
-  add_verb("show", "show the last report of a gateway", show_gateway)
-      ->add_option("NAME", o->name, "name of the gateway")
-      ->required()
-      ->check(not_empty);
-  add_verb("forget", "remove gateways from the list and end their alarms, until their next contact", forget_gateways)
-      ->add_option("NAME", o->name, "name of the gateway, or a mask such as 'shop-1*'")
-      ->required()
-      ->check(not_empty);
+  add_fleet_name(add_fleet_verb(*fleet, o, code, "show", "show the last report of a gateway", show_gateway), "NAME",
+                 o->name, "name of the gateway");
+  add_fleet_name(
+      add_fleet_verb(*fleet, o, code, "forget",
+                     "remove gateways from the list and end their alarms, until their next contact", forget_gateways),
+      "NAME", o->name, "name of the gateway, or a mask such as 'shop-1*'");
+  add_enrolment_verbs(*fleet, code);
+  add_rollout_verbs(*fleet, code);
 }
 
 }  // namespace ph::cli

@@ -110,13 +110,15 @@ struct ConfiguredNode {
   io::PkiPlace place;
   std::string socket;
   bool uses_tls = false;
+  bool enrols = false;
 };
 
 /// Returns the files of [tls]; without that table, those in the directory `tls` beside the configuration.
 std::optional<ConfiguredNode> configured_node(const std::string& config) {
   const auto settings = load_settings(config);
   if (!settings) return std::nullopt;
-  ConfiguredNode out{.socket = settings->api.socket, .uses_tls = settings->tls.has_value()};
+  ConfiguredNode out{
+      .socket = settings->api.socket, .uses_tls = settings->tls.has_value(), .enrols = settings->fleet.enrols};
   if (settings->tls) {
     out.place = {settings->tls->ca, settings->tls->cert, settings->tls->key, settings->node.name};
   } else {
@@ -160,10 +162,15 @@ std::vector<std::string> texts(const boost::json::object& arguments, std::string
   return out;
 }
 
+host::HelperAnswer refuse_enrolled() {
+  return refused(kFailed, {"pki.enrolled", "the manager of the fleet provides the certificate of this gateway"});
+}
+
 host::HelperAnswer request(const std::string& config, const host::HelperRequest& asked,
                            const host::Progress& progress) {
   const auto node = configured_node(config);
   if (!node) return bad_configuration(config);
+  if (node->enrols) return refuse_enrolled();
   const auto made =
       io::pki_request(node->place, texts(asked.arguments, "dns"), texts(asked.arguments, "ip"), asked.flag("renew"));
   if (!made) return refused(made.error().code == io::pki_errors::bad_name ? kInvalid : kFailed, made.error());
@@ -174,6 +181,7 @@ host::HelperAnswer request(const std::string& config, const host::HelperRequest&
 host::HelperAnswer install(const std::string& config, host::HelperRequest& asked) {
   const auto node = configured_node(config);
   if (!node) return bad_configuration(config);
+  if (node->enrols) return refuse_enrolled();
   const auto pem = asked.body.read_all();
   if (!pem) return refused(kInvalid, pem.error());
   const auto installed = io::pki_install(node->place, *pem, asked.flag("replace_ca"));

@@ -65,7 +65,7 @@ Result<> Daemon::open() {
   PH_ASSIGN(node::Material material, read_material(*settings_, tls_));
   material.queue_decisions = queue_decisions_;
   PH_ASSIGN(assembly_, node::Assembly::open(settings_, *ports_, std::move(material)));
-  PH_ASSIGN(fleet_, Fleet::open(*assembly_, *ports_));
+  PH_ASSIGN(fleet_, Fleet::open(*assembly_, *ports_, tls_));
   monitor_ = std::make_unique<Monitor>(
       Monitor::Parts{*assembly_, *ports_, loop_, worker_loops_, *store_, *fleet_, tls_, stopping_, started});
   warn_of_limits();

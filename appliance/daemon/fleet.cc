@@ -1,32 +1,68 @@
 #include "daemon/fleet.h"
 
+#include "base/name.h"
 #include "service/fleet/alarms.h"
 #include "service/fleet/api.h"
 #include "service/fleet/metrics.h"
 
 namespace ph {
+namespace {
 
-Fleet::Fleet(const node::Assembly& assembly, const node::Ports& ports)
+constexpr size_t kFleetJobsMax = 2048;
+
+}  // namespace
+
+Fleet::Fleet(const node::Assembly& assembly, const node::Ports& ports, const TlsContexts& tls)
     : assembly_(assembly),
       loop_(ports.loop),
       registry_(assembly.storage().gateways()),
       store_(registry_, ports.loop, assembly.storage().committer()),
-      timer_(ports.loop.make_timer()) {
+      timer_(ports.loop.make_timer()),
+      desk_(assembly.storage().desk()),
+      revocations_(assembly.storage().tables(), ports.crypto, [this] { ++desk_.revocation_changes; }),
+      jobs_(kFleetJobsMax),
+      parts_{assembly, ports, tls, {jobs_, loop_}, revocations_, requests_},
+      manager_(parts_),
+      member_(parts_) {
+  desk_.serve = std::bind_front(&Fleet::serve, this);
+  desk_.revoked = std::bind_front(&fleet::Revocations::contains, &revocations_);
   if (port::Peers* const peers = assembly.peers())
     cluster_rows_ = std::make_unique<fleet::ClusterRows>(registry_, loop_, *peers);
 }
 
-Result<std::unique_ptr<Fleet>> Fleet::open(const node::Assembly& assembly, const node::Ports& ports) {
-  std::unique_ptr<Fleet> out(new Fleet(assembly, ports));
-  out->registry_.configure(assembly.settings()->fleet);
+Result<std::unique_ptr<Fleet>> Fleet::open(const node::Assembly& assembly, const node::Ports& ports,
+                                           const TlsContexts& tls) {
+  std::unique_ptr<Fleet> out(new Fleet(assembly, ports, tls));
+  out->configure();
+  PH_TRY(out->member_.load());
   PH_TRY(out->store_.load(ports.store));
   out->timer_->start({}, [self = out.get()] { self->tick(); });
   return out;
 }
 
+void Fleet::configure() {
+  registry_.configure(parts_.in_use().fleet.list);
+  manager_.configure();
+  member_.configure();
+}
+
+void Fleet::serve(link::Ask ask, const link::OnAnswer& done) {
+  const link::OnAnswer counted = [this, done](link::Answer answer) {
+    const bool refused = answer.status == link::Answer::Status::refused;
+    ++(answer.ok() ? requests_.requests_ok : refused ? requests_.requests_refused : requests_.requests_unavailable);
+    done(std::move(answer));
+  };
+  const settings::Settings& used = parts_.in_use();
+  if (!is_name(ask.origin)) return counted(link::Answer::refused("the request has no valid name"));
+  if (used.fleet.manager) return manager_.serve(ask, counted);
+  if (!used.fleet.upstream.empty()) return member_.relay(std::move(ask), counted);
+  counted(link::Answer::unavailable(used.node.name + " has neither [fleet.manager] nor fleet.upstream"));
+}
+
 void Fleet::tick() {
   timer_->start(1s, [this] { tick(); });
-  registry_.configure(assembly_.settings()->fleet);
+  manager_.tick();
+  member_.tick();
   registry_.sweep(loop_.now());
   if (assembly_.storage().data_reserve().room()) store_.save_some();  // the reserve is for the cursors of events
   if (cluster_rows_) cluster_rows_->pull();
@@ -39,21 +75,30 @@ void Fleet::stop() {
 
 void Fleet::add_routes(http::Router& router) {
   fleet::add_routes(router, registry_, store_, loop_);
+  manager_.add_routes(router);
+  member_.add_routes(router);
 }
 
 void Fleet::add_alarms(std::vector<admin::Alarm>& to) const {
+  member_.add_alarms(to);
+  manager_.add_alarms(to);
   fleet::add_alarms(registry_, now(), to);
 }
 
 bool Fleet::in_use() const {
   const std::optional<settings::Receiver>& receiver = assembly_.settings()->receiver;
-  return !registry_.rows().empty() || (receiver && !receiver->link.empty());
+  return !registry_.rows().empty() || (receiver && !receiver->link.empty()) || !parts_.in_use().fleet.upstream.empty();
 }
 
 std::optional<admin::Numbers> Fleet::numbers() const {
   if (!in_use()) return std::nullopt;
   admin::Numbers out;
   admin::append(out, fleet::numbers_of(registry_, now()));
+  fleet::RequestNumbers requests = requests_;
+  requests.requests_refused += desk_.refused;
+  requests.certificates_issued = manager_.certificates_issued();
+  requests.revoked_keys = revocations_.size();
+  admin::append(out, requests);
   return out;
 }
 

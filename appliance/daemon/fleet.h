@@ -1,5 +1,5 @@
 // Fleet: runs the registry of gateways: its sweep, its store, its exchange with the cluster, and its routes of the API.
-// Event plane's loop.
+// It passes the requests of gateways to the node's manager or upstream. Event plane's loop.
 #pragma once
 
 #include <memory>
@@ -8,6 +8,9 @@
 #include <vector>
 
 #include "core/fleet/summary.h"
+#include "daemon/fleet_manager.h"
+#include "daemon/fleet_member.h"
+#include "daemon/lazy_jobs.h"
 #include "node/assembly.h"
 #include "service/admin/status.h"
 #include "service/fleet/cluster_rows.h"
@@ -19,18 +22,22 @@ namespace ph {
 class Fleet {
  public:
   /// Requires that the links have not started. The arguments outlive the result. Errors: of the store.
-  static Result<std::unique_ptr<Fleet>> open(const node::Assembly& assembly, const node::Ports& ports);
+  static Result<std::unique_ptr<Fleet>> open(const node::Assembly& assembly, const node::Ports& ports,
+                                             const TlsContexts& tls);
 
+  /// Call it after each change of the settings.
+  void configure();
   void add_routes(http::Router& router);
   void add_alarms(std::vector<admin::Alarm>& to) const;
-  /// Both return nothing if the node has no link and knows no gateway.
+  /// Both return nothing if the node has no link, no manager, and knows no gateway.
   std::optional<admin::Numbers> numbers() const;
   std::string gateway_metrics() const;
   /// Writes the last contacts, and ends the sweeps. Call it before the node ends.
   void stop();
 
  private:
-  Fleet(const node::Assembly& assembly, const node::Ports& ports);
+  Fleet(const node::Assembly& assembly, const node::Ports& ports, const TlsContexts& tls);
+  void serve(link::Ask ask, const link::OnAnswer& done);
   fleet::Now now() const { return {loop_.now(), loop_.wall_now()}; }
   bool in_use() const;
   void tick();
@@ -41,6 +48,13 @@ class Fleet {
   fleet::RegistryStore store_;
   std::unique_ptr<fleet::ClusterRows> cluster_rows_;  // null: the node is in no cluster
   std::unique_ptr<port::Timer> timer_;
+  relay::RequestDesk& desk_;
+  fleet::Revocations revocations_;
+  fleet::RequestNumbers requests_;
+  LazyJobs jobs_;
+  const FleetParts parts_;
+  FleetManager manager_;
+  FleetMember member_;
 };
 
 }  // namespace ph

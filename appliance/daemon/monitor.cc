@@ -21,9 +21,11 @@ namespace {
 constexpr Duration kAlarmInterval = 1s;
 
 /// Returns the certificates and revocation lists of links and listeners that end soon, each file once.
-std::vector<node::MachineFacts::Expiring> expiring_files(const TlsContexts& contexts, WallTime now) {
+std::vector<node::MachineFacts::Expiring> expiring_files(const TlsContexts& contexts, const settings::Settings& used,
+                                                         WallTime now) {
   std::vector<node::MachineFacts::Expiring> out;
   std::set<std::string> files;
+  if (used.fleet.enrols) files.insert(used.tls->cert);  // the fleet has its own alarms
   for (const auto& [use, tls] : contexts) {
     if (use.by != TlsUse::By::links && use.by != TlsUse::By::listeners) continue;
     const auto expires = tls->expires();
@@ -74,7 +76,7 @@ void Monitor::stop() {
 }
 
 node::MachineFacts Monitor::facts() const {
-  node::MachineFacts out{.expiring = expiring_files(parts_.tls, parts_.loop.wall_now()),
+  node::MachineFacts out{.expiring = expiring_files(parts_.tls, *parts_.assembly.settings(), parts_.loop.wall_now()),
                          .store_trouble = parts_.store.trouble(),
                          .store_full = io::store_errors::no_space,
                          .accept_pauses = parts_.loop.counters().accept_pauses.get(),

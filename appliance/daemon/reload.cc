@@ -8,7 +8,7 @@
 #include "core/settings/schema.h"
 #include "daemon/daemon.h"
 #include "io/api_socket.h"
-#include "io/text_file.h"
+#include "io/fleet_issuer.h"
 
 namespace ph {
 namespace {
@@ -76,7 +76,7 @@ Result<> add_input(const settings::LineInput& input, const settings::Settings& f
 Result<std::map<std::string, std::string>> read_secrets(const settings::LineInput& input) {
   std::map<std::string, std::string> out;
   for (const settings::InputToken& token : input.tokens) {
-    PH_ASSIGN(std::string secret, token.secret.file.empty() ? token.secret.text : io::read_secret(token.secret.file));
+    PH_ASSIGN(std::string secret, io::secret_text(token.secret));
     for (const auto& [name, other] : out)
       if (other == secret)
         return fail("input.same_secret", fmt::format("tokens {} and {} of input {}", name, token.name, input.name));
@@ -116,6 +116,23 @@ Result<> add_etcd(const settings::ClusterStore& store, TlsContexts& to) {
   return {};
 }
 
+/// Only the receiver of links trusts the issuers, so their certificates open no listener, upstream or cluster.
+Result<> add_fleet(const settings::Settings& from, TlsContexts& to) {
+  PH_TRY(io::read_issuer(from.fleet));
+  if (from.fleet.enrols) {
+    PH_TRY(prepare_gateway_files(from));
+    PH_ASSIGN(to[{.by = TlsUse::By::enrolment}],
+              io::make_tls_client(
+                  {.ca_file = from.tls->ca, .crl_file = from.tls->crl, .strict = true, .ignores_start = true}));
+  }
+  if (from.fleet.issuers.empty()) return {};
+  io::TlsOptions options = tls_options(*from.tls);
+  options.issuers = io::from_base64(from.fleet.issuers);
+  options.peer = io::PeerCertificate::optional;
+  PH_ASSIGN(to[{.by = TlsUse::By::receiver}], io::make_tls_server(options));
+  return {};
+}
+
 /// Runs `done` on `home` when the other loops have run all tasks that were posted to them so far.
 void after_posted_tasks(std::span<const std::unique_ptr<io::IoLoop>> others, port::Loop& home, port::Task done) {
   if (others.empty()) return done();
@@ -137,6 +154,7 @@ void after_posted_tasks(std::span<const std::unique_ptr<io::IoLoop>> others, por
 Result<TlsContexts> read_tls(const settings::Settings& from) {
   TlsContexts out;
   if (from.tls) {
+    PH_TRY(add_fleet(from, out));
     PH_ASSIGN(out[{}], port::TlsContext::load(tls_options(*from.tls)));
   }
   for (const settings::Listener& listener : from.listeners) PH_TRY(add_listener(listener, from, out));
@@ -163,6 +181,7 @@ Result<node::Material> Daemon::read_material(const settings::Settings& from, con
   PH_ASSIGN(out.access, read_access(from.broker.access));
   if (out.access.key_set) out.access.key_set->tls = context({.by = TlsUse::By::key_set});
   out.event_tls.links = context({});
+  out.event_tls.receiver = context({.by = TlsUse::By::receiver});
   for (const auto& [use, of_upstream] : tls)
     if (use.by == TlsUse::By::upstream) out.event_tls.upstreams[use.name] = of_upstream;
   for (const settings::LineInput& input : from.inputs) {
@@ -210,6 +229,7 @@ Result<> Daemon::reload(settings::Settings fresh, std::string queue_decisions) {
     other->post([loop = other.get()] { loop->check_tls_peers(); });
   api_->set_log_level(next->log.level);
   settings_ = next;
+  fleet_->configure();
   warn_of_limits();
   return {};
 }

@@ -22,7 +22,9 @@ struct TlsUse {
     upstream,
     etcd,
     key_set,
-    input
+    input,
+    receiver,  // of links, with the issuers of a fleet
+    enrolment  // of a gateway, without its certificate
   };
   By by = By::links;
   std::string name{};  // of the upstream, listener or input

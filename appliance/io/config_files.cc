@@ -13,6 +13,7 @@
 #include "core/security/password.h"
 #include "core/security/psk.h"
 #include "io/clock.h"
+#include "io/fleet_issuer.h"
 #include "io/text_file.h"
 #include "io/tls/crypto.h"
 #include "io/tls/tls.h"
@@ -50,8 +51,10 @@ class FileCheck {
       for (const settings::LineInput& input : outcome_.settings->inputs) certificate_with_key(input.cert, input.key);
     if (outcome_.settings && tls_there && sound_)
       for (const settings::Listener& listener : outcome_.settings->listeners) listener_files(listener);
+    if (outcome_.settings) fleet(outcome_.settings->fleet);
     // Its four files as they are used: together.
     if (!outcome_.settings || !outcome_.settings->tls || !tls_there || !sound_) return;
+    if (outcome_.settings->fleet.enrols) return;  // the node makes its key and fetches its certificate
     const settings::Tls& tls = *outcome_.settings->tls;
     const auto read = port::TlsContext::read(
         {.ca_file = tls.ca, .certificate_file = tls.cert, .key_file = tls.key, .crl_file = tls.crl});
@@ -72,6 +75,10 @@ class FileCheck {
     sound_ = sound_ && severity != Severity::error;
   }
 
+  void fleet(settings::Fleet from) {
+    if (from.manager && !secret_text(from.manager->issuer_key)) from.manager.reset();  // readable() has reported it
+    if (const auto read = read_issuer(from); !read) add(Severity::error, {}, read.error().detail);
+  }
   /// Peers of the link protocol refuse a node if its name is not the common name of its certificate.
   void node_name(const std::string& certified, const std::string& file) {
     const settings::Settings& s = *outcome_.settings;

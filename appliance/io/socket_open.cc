@@ -196,7 +196,8 @@ void Socket::handshake_now() {
       peer_.encrypted = true;
       peer_.certificate_name =
           tls_->peer_name(listener_ ? listener_->options.certificate_field : port::CertificateField::common_name);
-      peer_.certificate_role = tls_->peer_role();
+      peer_.certificate_role = tls_->peer().role;
+      peer_.certificate_key = tls_->peer().key;
       peer_.psk_identity = tls_->psk_identity();
       stream_ready({});
       break;

@@ -55,6 +55,7 @@ struct EventTls {
   std::shared_ptr<port::TlsContext> links;                             // null: links without TLS
   std::map<std::string, std::shared_ptr<port::TlsContext>> upstreams;  // to servers, by the name of their upstream
   std::map<std::string, relay::InputMaterial> inputs;                  // by name
+  std::shared_ptr<port::TlsContext> receiver;  // also trusts the issuers of a fleet; null: `links`
   bool operator==(const EventTls&) const = default;
 };
 

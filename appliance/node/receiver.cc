@@ -56,14 +56,16 @@ Result<std::unique_ptr<Receiver>> Receiver::open(const ReceiverContext& context)
                                       .filters = context.filters};
   std::unique_ptr<Receiver> out(new Receiver);
   if (context.settings.receiver && !context.settings.receiver->link.empty()) {
-    PH_ASSIGN(auto link, relay::LinkInput::open(of_inputs, {.files = ports.files,
-                                                            .seen = context.seen,
-                                                            .reports = context.storage.reports(),
-                                                            .gateways = context.storage.gateways(),
-                                                            .interest = context.interest,
-                                                            .tls = context.tls.links,
-                                                            .incarnation = context.incarnation,
-                                                            .segment_bytes = ports.machine.segment_bytes}));
+    PH_ASSIGN(auto link,
+              relay::LinkInput::open(of_inputs, {.files = ports.files,
+                                                 .seen = context.seen,
+                                                 .reports = context.storage.reports(),
+                                                 .gateways = context.storage.gateways(),
+                                                 .interest = context.interest,
+                                                 .tls = context.tls.receiver ? context.tls.receiver : context.tls.links,
+                                                 .incarnation = context.incarnation,
+                                                 .segment_bytes = ports.machine.segment_bytes,
+                                                 .desk = &context.storage.desk()}));
     out->link_ = link.get();
     out->inputs_.push_back(std::move(link));
   }

@@ -13,6 +13,7 @@
 #include "core/link/reports.h"
 #include "core/settings/settings.h"
 #include "node/ports.h"
+#include "service/link/request_desk.h"
 #include "service/mirror/status.h"
 #include "store/chunk/consumers.h"
 #include "store/commit/committer.h"
@@ -45,6 +46,7 @@ class Storage {
   link::Reports& reports() { return reports_; }
   /// Returns the gateways of the fleet, which daemon/fleet.h keeps on disk.
   fleet::Registry& gateways() { return gateways_; }
+  relay::RequestDesk& desk() { return desk_; }
   /// Returns the totals of mirrored spools, which are kept like the reports.
   mirror::Counters& mirror_totals() { return mirror_totals_; }
 
@@ -60,6 +62,7 @@ class Storage {
   NodeId id_;
   link::Reports reports_;
   fleet::Registry gateways_;
+  relay::RequestDesk desk_;
   mirror::Counters mirror_totals_;
   Reserves reserves_;
   commit::DiskReserve* data_reserve_ = nullptr;

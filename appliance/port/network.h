@@ -58,7 +58,8 @@ inline constexpr ErrorCode stalled{"net.stalled"};  // the peer took no output f
 std::string connection_cause(const Error& why);
 
 /// Permitted use of a certificate, from its subject: O=posthouse with OU=node or OU=client. Only nodes can open links.
-enum class CertificateRole : uint8_t { none, node, client };
+/// Each certificate of a fleet's issuer has the role edge: a node that only sends its own events.
+enum class CertificateRole : uint8_t { none, node, client, edge };
 inline constexpr size_t kAnswersMax = 1024 * 1024;    // unsent responses; above it, requests of the peer are not read
 inline constexpr Duration kOutputStallTimeout = 30s;  // without an acknowledged output byte: closed and counted
 
@@ -71,6 +72,7 @@ struct Peer {
   CertificateRole certificate_role = CertificateRole::none;
   std::string psk_identity;      // of the pre-shared key that the client used; empty without one
   std::optional<uint32_t> user;  // of the process at the other end of a Unix socket
+  std::string certificate_key;   // fingerprint; only with the role edge
 };
 
 /// Result of a handler for the bytes it received.

@@ -13,6 +13,7 @@ import namespaces  # noqa: E402
 from cluster import PATIENT, Cluster  # noqa: E402
 from devices import Device  # noqa: E402
 from gateway import Gateway  # noqa: E402
+from managed import Fleet  # noqa: E402
 from net import Net  # noqa: E402
 from node import binary  # noqa: E402
 
@@ -50,6 +51,14 @@ def net(program, tmp_path, rng):
     yield made
     for node in made.nodes:
         print(f"--- last of the log of {node.name}\n{node.log(whole=True)[-2500:]}")
+    made.end()
+
+
+@pytest.fixture
+def shops(net):
+    """The operator's directory of a fleet, without nodes."""
+    made = Fleet(net)
+    yield made
     made.end()
 
 

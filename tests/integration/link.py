@@ -47,9 +47,9 @@ def frame(kind, body, crc=None, length=None, version=1):
             + struct.pack("<I", crc32c(head + body) if crc is None else crc) + body)
 
 
-def hello(node=None, name="by-hand", site="by-hand", target="far", protocol=(1, 1)):
+def hello(node=None, name="by-hand", site="by-hand", target="far", protocol=(1, 1), features=0):
     return frame(HELLO, struct.pack("<HH", *protocol) + (node or os.urandom(16)) + sized(name) + sized(site) + sized(target)
-                 + os.urandom(8) + os.urandom(8) + varint(1) + varint(0) + struct.pack("<q", int(time.time() * 1000)))
+                 + os.urandom(8) + os.urandom(8) + varint(1) + varint(features) + struct.pack("<q", int(time.time() * 1000)))
 
 
 def block(category, payload, first, node, stream=1):
@@ -105,9 +105,9 @@ def read_ack(body):
 class Peer:
     """A connection to a node's link port."""
 
-    def __init__(self, port, seconds=10):
+    def __init__(self, port=None, seconds=10, connected=None):
         self.node = os.urandom(16)
-        self.socket = socket.create_connection(("127.0.0.1", port), seconds)
+        self.socket = connected or socket.create_connection(("127.0.0.1", port), seconds)
         self.socket.settimeout(seconds)
         self.buffer = b""
         self.credit = self.used = 0

@@ -261,8 +261,20 @@ def check(schema, value, where):
             check(schema.get("items"), row, where)
 
 
-def test_the_api_document_describes_what_the_handlers_do(served):
+def add_fleet_rows(served, shops):
+    """Runs a manager on the node's data, and leaves an invitation, a certificate and a rollout there."""
+    served.stop()
+    shops.add_manager(node={"data_dir": served.data}).start()
+    shops.invite("shop-*")
+    shops.roll_out(shops.start_gateways("shop-1"))
+    shops.wait_phases("done")
+    shops.manager.stop()
+    served.start()
+
+
+def test_the_api_document_describes_what_the_handlers_do(served, shops):
     """Each route is documented, because the document is made from them; each path answers as its schema says."""
+    add_fleet_rows(served, shops)
     of = connect(served, "c1")
     of.sendall(subscribe_packet("t"))
     assert read(of, 5)[0] == 0x90
@@ -278,7 +290,7 @@ def test_the_api_document_describes_what_the_handlers_do(served):
     document = served.api.get("/api-docs")
     assert document["openapi"].startswith("3.1")
     variables = {"clientid": "c1", "name": "ops", "node": "gw", "topic": "t", "id": "tcp:plain", "category": "clicks",
-                 "revision": "0", "chunk": "clicks-2026-11-30_000001", "consumer": "billing"}
+                 "revision": "0", "chunk": "clicks-2026-11-30_000001", "consumer": "billing", "group": "shops"}
     stranger = Api(served.api_port)
     checked = 0
     for path, operations in document["paths"].items():

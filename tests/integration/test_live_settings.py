@@ -13,6 +13,7 @@ import tomllib
 import pytest
 import toml_text
 from crowd import Crowd
+from managed import init_fleet
 from mqtt_wire import CONNACK, alive, connect_packet, open_tcp, read
 from node import UnixConnection
 from test_tls import Authority
@@ -21,6 +22,7 @@ from waiting import patience, wait_until
 NEEDS_RESTART = "a change needs a restart"
 # What `config show` prints instead of secrets.
 SECRETS = {**dict.fromkeys(("broker.jwt.secret", "broker.psk_identity.key", "broker.user.password_hash", "input.token.secret"), "(secret)"),
+           "fleet.token": "(secret)", "fleet.manager.issuer_key": "(secret)",
            "upstream.headers": ["X-Scope-OrgID: (secret)"]}
 HASH = "$7$101$o4dgZgVJerBsRgyn$/cfFqlOl85wtP8VWDyV5o1lNf0y9E83Si+VVwAwEyetTnmFqcVmNdhEhtz7MGpApT1q5mJ3LCKiDr7mkoRdTXg=="
 
@@ -60,6 +62,18 @@ def another(facts, value):
 def rename_upstream(tables):
     tables["upstream"][0]["name"] = tables["route"][0]["to"][0] = "renamed"
     return "renamed"
+
+
+def without_link_tls(tables):
+    tables["receiver"].update(tls=False, peer=None)
+    del tables["fleet"]["manager"]
+    return False
+
+
+def with_token(tables):
+    without_link_tls(tables)
+    tables["fleet"].update(upstream="far", token="hidden")
+    tables["tls"].update(cert=None, key=None)
 
 
 def at_server(protocol, port, name, value, **more):
@@ -108,6 +122,7 @@ class Everything:
         (folder / "jwks.json").write_text('{"keys": [{"kty": "oct", "k": "c2VjcmV0"}]}')
         subprocess.run(["openssl", "pkey", "-in", str(key), "-pubout", "-out", str(folder / "jwt.pem")], check=True)
         self.has_tls13 = b"libmbedtls.so.14" not in net.program.read_bytes()  # mbedTLS 2.28
+        self.fleet = init_fleet(net, "operator")
         self.copies = {}
         for path in (authority.ca, cert, key, authority.crl):
             self.copies[path] = folder / f"copy-{path.name}"
@@ -119,7 +134,7 @@ class Everything:
             upstreams={"far": {"addresses": [f"127.0.0.1:{self.port()}"]}, "other": {"addresses": [f"127.0.0.1:{self.port()}"]}},
             routes=[{"name": "up", "topics": ["up/#"], "to": ["far"], "filter": [{"mask": "secret"}]}, {"name": "all", "to": ["files", "other"]}],
             listener=[{"name": "plain", "bind": f"127.0.0.1:{self.port()}"}],
-            fleet={"watch": [{"name": "lab-*"}]},
+            fleet={"watch": [{"name": "lab-*"}], "manager": {}},
             input=[{"name": "web", "protocol": "otlp", "bind": f"127.0.0.1:{self.port()}", "token": [{"name": "shop", "secret": "s"}]}],
             tls={"ca": authority.ca, "cert": cert, "key": key, "crl": authority.crl},
             system={"interface": [{"name": "eth0"}], "consumer": [{"name": "billing", "keys": [], "categories": ["clicks"]}]},
@@ -163,7 +178,13 @@ class Everything:
             **{f"agent.category.multiline_{key}": {"multiline_start": "x", f"multiline_{key}": value}
                for key, value in {"lines": 7, "bytes": "7KiB", "timeout": "7s"}.items()},
             "receiver.link": address,
-            "receiver.tls": {"tls": False, "peer": None},
+            "receiver.tls": without_link_tls,
+            "fleet.upstream": {"upstream": "far", "manager": None},
+            "fleet.allow": {"allow": ["config"], "keys": self.fleet["keys"], "upstream": "far", "manager": None},
+            "fleet.token": with_token,
+            "fleet.keys": self.fleet["keys"],
+            "fleet.issuers": self.fleet["issuers"],
+            "fleet.manager.issuer_key": lambda tables: tables["fleet"].update(self.fleet),
             "receiver.lsd": f"127.0.0.1:{self.port()}",
             "receiver.dir": str(folder / "other"),
             "receiver.category.match": ["other_*"],
@@ -329,7 +350,7 @@ def test_each_key(everything):
 SECTIONS = [
     "agent.rotate_size", "agent.category.match", "receiver.memory_max", "receiver.category.chunk_max",
     "receiver.peer.categories", "input.memory_max", "input.token.categories", "upstream.window_max", "upstream.addresses", "upstream.subscribe.filter", "route.to",
-    "agent.directory.category", "route.filter.mask", "fleet.gateways_max", "fleet.watch.name",
+    "agent.directory.category", "route.filter.mask", "fleet.gateways_max", "fleet.watch.name", "fleet.manager.absent_max",
     "route.spool.size_max", "listener.bind", "listener.connections_max", "listener.name", "tls.cert", "log.level",
     "broker.mqueue_messages_max", "broker.durability", "broker.shared_strategy", "broker.rewrite.to",
     "broker.auto_subscribe.qos", "broker.authn.order", "broker.psk.file", "broker.psk_identity.key",

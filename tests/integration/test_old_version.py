@@ -3,6 +3,7 @@ import subprocess
 import sys
 
 import fleet
+import managed
 import previous
 import pytest
 import readers
@@ -90,3 +91,26 @@ def test_gateways_of_a_release_and_behind_its_relay_are_listed(net, program, rel
     relay.stop()
     far.program = program
     assert fleet.gateways(far.start())["relay"]["state"] == "away"
+
+
+def test_the_last_release_sends_to_a_manager_and_admits_no_enrolled_gateway(shops, net, program):
+    manager = shops.add_manager().start()
+    old = net.relay("relay-old", [manager], agent={}, tls=shops.pki.issue("relay-old"))
+    old.program = previous.LAST.program(program)
+    (enrolled,) = shops.start_gateways("shop-1")
+    new = net.edge("new", [old], tls=shops.pki.issue("new"), fleet={"upstream": "next", "poll": "1s"})
+    shops.write(old.start(), new.start(), enrolled)
+    shops.check_delivered()
+    managed.wait_alarm(new, "fleet_manager_unreachable", "no fleet management")
+    shops.roll_out([enrolled], address=old.link, confirm="5s")
+    assert "different CA" in shops.wait_phases("reverted")["detail"]
+
+    # The release opens the data of the manager, and keeps the rows of the fleet.
+    manager.stop()
+    table, manager.program = manager.tables.pop("fleet"), old.program
+    manager.write_config()
+    assert not manager.start().status()["alarms"]
+    manager.stop()
+    manager.tables["fleet"], manager.program = table, program
+    manager.write_config()
+    managed.wait_alarm(manager.start(), "rollout_stopped", "shop-1")

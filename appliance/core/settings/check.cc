@@ -8,6 +8,7 @@
 #include <set>
 
 #include "base/mask_overlap.h"
+#include "base/name.h"
 #include "codec/event/block.h"
 #include "codec/mqtt/text.h"
 #include "core/settings/address.h"
@@ -26,19 +27,10 @@
 namespace ph::settings {
 namespace {
 
-constexpr size_t kNameMax = 64;
 constexpr size_t kMasksMax = 10'000;
 constexpr size_t kPathMax = 256;
 constexpr size_t kFolderMax = 3500;  // leaves room below PATH_MAX for the files in it
 constexpr size_t kPatternMax = 1024;
-
-/// Letters, digits, '.', '_' and '-', beginning with a letter or digit: valid as a file name, store key and metric
-/// label.
-bool is_name(std::string_view text) {
-  auto alnum = [](char c) { return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9'); };
-  if (text.empty() || text.size() > kNameMax || !alnum(text[0])) return false;
-  return std::all_of(text.begin(), text.end(), [&](char c) { return alnum(c) || c == '.' || c == '_' || c == '-'; });
-}
 
 class Check {  // Large class: one function per table
  public:
@@ -47,6 +39,7 @@ class Check {  // Large class: one function per table
 
   void run() {
     node();
+    complete_tls(*root_.table, s_, out_);
     tls_files();
     api();
     methods();
@@ -67,7 +60,7 @@ class Check {  // Large class: one function per table
     for (size_t i = 0; i < s_.upstreams.size(); ++i)
       if (s_.upstreams[i].protocol == Protocol::mqtt)
         check_mqtt_upstream(s_, s_.upstreams[i], root_.row("upstream", i), out_);
-    check_fleet(*root_.table, s_.fleet, out_);
+    check_fleet(*root_.table, s_, out_);
     if (s_.system) check_system(*root_.table, *s_.system, out_);
   }
 
@@ -630,16 +623,17 @@ class Check {  // Large class: one function per table
   }
   void unused_upstreams() {
     for (size_t i = 0; i < s_.upstreams.size(); ++i)
-      if (const std::string& called = s_.upstreams[i].name;
-          !called.empty() && called != "files" && !used_.contains(called) && s_.upstreams[i].mqtt.subscriptions.empty())
+      if (const std::string& called = s_.upstreams[i].name; !called.empty() && called != "files" &&
+                                                            called != s_.fleet.upstream && !used_.contains(called) &&
+                                                            s_.upstreams[i].mqtt.subscriptions.empty())
         out_.warning(root_.row("upstream", i).place("name"), "no route sends to upstream " + in_quotes(called));
   }
 
   // --- values
   void name(const std::string& text, Place place, std::string_view key) {
     if (!is_name(text))
-      out_.error(place, "`" + std::string(key) + "` is " + in_quotes(text.substr(0, 80)) +
-                            "; it must be 1 to 64 letters, digits, '.', '_' or '-', first a letter or digit");
+      out_.error(place, "`" + std::string(key) + "` is " + in_quotes(text.substr(0, 80)) + "; it must be " +
+                            std::string(kNameRule));
   }
   void unique(std::map<std::string, Place>& names, const std::string& text, Place place, std::string_view what) {
     const auto [it, fresh] = names.emplace(text, place);

@@ -1,25 +1,63 @@
 #include "core/settings/fleet.h"
 
-#include "base/mask.h"
-#include "core/fleet/gateway.h"
-#include "core/settings/at.h"
 #include "core/settings/key.h"
 #include "core/settings/rows.h"
 
 namespace ph::settings {
 namespace {
 
-constexpr size_t kWatchesMax = 1000;
-
-const Table<fleet::Options>& fleet_table() {
-  static const Table<fleet::Options> table(
+const Table<Fleet>& fleet_table() {
+  static const Table<Fleet> table(
       "fleet", false,
-      "The gateways whose events reach this node or its cluster. The node lists them also without this table.",
+      "The gateways whose events reach this node or its cluster, and the manager of this node. A receiver lists its "
+      "gateways also without this table.",
       {
-          integer("gateways_max", &fleet::Options::gateways_max, 10, 100'000,
-                  "Maximum number of listed gateways. Further ones send their events, but are not listed."),
+          part(&Fleet::list, integer("gateways_max", &fleet::Options::gateways_max, 10, 100'000,
+                                     "Maximum number of listed gateways, and of enrolled ones. Further ones send their "
+                                     "events, but are not listed.")),
+          text("upstream", &Fleet::upstream,
+               "Name of the upstream that leads to the manager, directly or through relays.")
+              .like("\"datacenter\""),
+          secret("token", &Fleet::token,
+                 "Token of `posthouse fleet invite`. A gateway without tls.cert needs it until it has enrolled.")
+              .like("{ file = \"/etc/posthouse/token\" }"),
+          texts("issuers", &Fleet::issuers,
+                "Certificates of `posthouse fleet init`. The receiver accepts the gateways that these issuers have "
+                "enrolled.")
+              .like("[]"),
+          texts("keys", &Fleet::keys,
+                "Public keys that may sign the plans of this node. A manager copies them into invitations.")
+              .like("[]"),
+          texts("allow", &Fleet::allow,
+                "Rights of plans: \"config\", \"update\", and \"trust\" to replace keys and authorities. Default: "
+                "none, so the node only reports its status.")
+              .like("[\"config\", \"update\"]"),
+          texts("keep", &Fleet::keep, "Tables that no plan changes, besides [fleet] and [tls]."),
+          text("window", &Fleet::window,
+               "Local time in which a plan may restart the machine for an update. Default: any time.")
+              .like("\"02:00-05:00\""),
+          duration("poll", &Fleet::poll, 1s, 3min,
+                   "Mean time between two requests for a plan. A relay fetches revocations three times as often."),
+          size("updates_max", &Fleet::updates_max, Bytes{0}, kTiB,
+               "Disk space of a manager or relay for updates. Above it, the oldest file that no rollout needs is "
+               "deleted."),
       },
-      {"watch"});
+      {"manager", "watch"});
+  return table;
+}
+
+const Table<FleetManager>& manager_table() {
+  static const Table<FleetManager> table(
+      "fleet.manager", false, "Makes this receiver a manager: it enrols gateways, and releases signed plans to them.",
+      {
+          secret("issuer_key", &FleetManager::issuer_key,
+                 "Private key of one of fleet.issuers. Without it, the manager enrols no gateways.")
+              .like("{ file = \"/etc/posthouse/tls/issuer.key\" }"),
+          duration("certificate_life", &FleetManager::certificate_life, 10s, 825 * kDay,
+                   "Validity of a gateway's certificate. It is renewed after a third of this time."),
+          duration("absent_max", &FleetManager::absent_max, 10s, 3650 * kDay,
+                   "Time after its last renewal from which a gateway needs a new token."),
+      });
   return table;
 }
 
@@ -40,42 +78,20 @@ const Table<fleet::Watch>& watch_table() {
 }  // namespace
 
 std::vector<TableInfo> fleet_tables() {
-  return {fleet_table().info(), watch_table().info()};
+  return {fleet_table().info(), manager_table().info(), watch_table().info()};
 }
 
-void read_fleet(const Value& table, fleet::Options& into, Diagnostics& out) {
+void read_fleet(const Value& table, Fleet& into, Diagnostics& out) {
   fleet_table().read(table, into, out);
-  read_rows(table, "watch", watch_table(), into.watches, out);
+  if (const Value* manager = table_at(table, "manager", "fleet.manager", out))
+    manager_table().read(*manager, into.manager.emplace(), out);
+  read_rows(table, "watch", watch_table(), into.list.watches, out);
 }
 
-void write_fleet(const fleet::Options& from, std::string& out) {
+void write_fleet(const Fleet& from, std::string& out) {
   fleet_table().write(from, out);
-  watch_table().write(from.watches, out);
-}
-
-void check_fleet(const Value& root, const fleet::Options& options, Diagnostics& out) {
-  const At at = At{&root}.inner("fleet");
-  if (options.watches.size() > kWatchesMax)
-    return out.error(at.row("watch", kWatchesMax).place("name"),
-                     "more than " + std::to_string(kWatchesMax) + " [[fleet.watch]] tables",
-                     "use masks such as \"shop-*\"");
-  for (size_t i = 0; i < options.watches.size(); ++i) {
-    const Value* const given = at.row("watch", i).value("name");
-    if (!given || !given->is(Value::Kind::string)) continue;  // read_fleet() has reported it
-    const std::string& mask = options.watches[i].name;
-    const Place place = at.row("watch", i).place("name");
-    const std::string key = "`fleet.watch.name`: " + in_quotes(mask.substr(0, 80));
-    if (mask.empty() || mask != fleet::clean_name(mask) || mask.find_first_of(" ,;?[]{}|^$") != std::string::npos) {
-      out.error(place, key + " can match no node name", "write one mask for each table; * is its only wildcard");
-      continue;
-    }
-    for (size_t earlier = 0; earlier < i; ++earlier) {
-      if (!mask_matches(options.watches[earlier].name, mask)) continue;
-      out.warning(place, key + " has no effect, because " + in_quotes(options.watches[earlier].name) + " matches first",
-                  "move this table before the other one");
-      break;
-    }
-  }
+  manager_table().write(from.manager, out);
+  watch_table().write(from.list.watches, out);
 }
 
 }  // namespace ph::settings

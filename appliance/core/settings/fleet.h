@@ -1,18 +1,20 @@
-// The tables [fleet] and [[fleet.watch]].
+// The tables [fleet], [fleet.manager] and [[fleet.watch]].
 #pragma once
 
 #include <string>
 #include <vector>
 
-#include "core/fleet/options.h"
 #include "core/settings/schema.h"
+#include "core/settings/settings.h"
 
 namespace ph::settings {
 
 std::vector<TableInfo> fleet_tables();
-void read_fleet(const Value& table, fleet::Options& into, Diagnostics& out);
-void write_fleet(const fleet::Options& from, std::string& out);
-/// Reports masks that can match no name, and tables that an earlier one hides.
-void check_fleet(const Value& root, const fleet::Options& options, Diagnostics& out);
+void read_fleet(const Value& table, Fleet& into, Diagnostics& out);
+void write_fleet(const Fleet& from, std::string& out);
+/// Sets tls.cert and tls.key of a gateway that enrols. Reports them as missing on another node.
+void complete_tls(const Value& root, Settings& settings, Diagnostics& out);
+/// Reports keys that contradict each other or the remaining settings, which must be complete.
+void check_fleet(const Value& root, const Settings& settings, Diagnostics& out);
 
 }  // namespace ph::settings

@@ -100,6 +100,8 @@ std::vector<NamedFile> named_files(const Value& root) {
   add_files(root, "broker.http_authz", {{"ca", Kind::authorities}}, out);
   add_files(root, "cluster.store",
             {{"ca", Kind::authorities}, {"cert", Kind::server_certificate}, {"key", Kind::server_key}}, out);
+  for (const char* secret : {"fleet.token", "fleet.manager.issuer_key"})
+    add_files(root, secret, {{"file", Kind::server_secret}}, out);
   add_server_files(root, out);
   add_input_files(root, out);
   return out;

@@ -600,6 +600,9 @@ TEST(Reference, is_valid_as_it_is_and_with_every_setting_switched_on) {
   // The input has the default protocol.
   for (const char* key : {"\ntransport = ", "\ncategory = "})
     all.insert(all.find(key, all.find("\n[[input]]\n")) + 1, "#");
+  // A manager has no manager.
+  for (const char* key : {"\nupstream = ", "\ntoken = ", "\nallow = "})
+    all.insert(all.find(key, all.find("\n[fleet]\n")) + 1, "#");
   // Realms exclude [broker.http_authz].
   all = without_sections(all, "broker.realm");
   for (size_t key = all.find("\nrealm = "); key != all.npos; key = all.find("\nrealm = ")) all.insert(key + 1, "#");

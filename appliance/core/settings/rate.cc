@@ -67,6 +67,14 @@ std::optional<uint64_t> RateSchedule::at(uint32_t minute) const {
   return otherwise;
 }
 
+std::optional<RateSchedule::Hours> parse_hours(std::string_view text) {
+  const size_t dash = text.find('-');
+  const auto from = minute_of(text.substr(0, dash));
+  const auto until = dash == text.npos ? std::nullopt : minute_of(text.substr(dash + 1));
+  if (!from || !until || *from % kMinutesOfDay == *until % kMinutesOfDay) return std::nullopt;
+  return RateSchedule::Hours{*from % kMinutesOfDay, *until % kMinutesOfDay, {}};
+}
+
 std::string write_rate_schedule(const RateSchedule& from) {
   const auto rate = [&from](const std::optional<uint64_t>& value) {
     if (!value) return in_quotes("unlimited");
@@ -99,14 +107,12 @@ void read_rate_schedule(const Value& value, const Field& field, RateSchedule& in
       read_one(e.value, field, into.otherwise);
       continue;
     }
-    size_t dash = e.key.find('-');
-    auto from = minute_of(std::string_view(e.key).substr(0, dash));
-    auto until = dash == std::string::npos ? std::nullopt : minute_of(std::string_view(e.key).substr(dash + 1));
-    if (!from || !until || *from % kMinutesOfDay == *until % kMinutesOfDay) {
+    const auto period = parse_hours(e.key);
+    if (!period) {
       field.error(e.place, field.name() + " has no hours `" + e.key + "`", std::string(kHoursShape));
       continue;
     }
-    RateSchedule::Hours hours{*from % kMinutesOfDay, *until % kMinutesOfDay, {}};
+    RateSchedule::Hours hours = *period;
     for (const RateSchedule::Hours& other : into.hours)
       if (other.holds(hours.from) || hours.holds(other.from)) {
         field.error(e.place, field.name() + " has two rates for the same time");

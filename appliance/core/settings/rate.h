@@ -31,6 +31,9 @@ struct RateSchedule {
   bool operator==(const RateSchedule&) const = default;
 };
 
+/// Reads "HH:MM-HH:MM". Returns nullopt for another text, and for an empty period.
+std::optional<RateSchedule::Hours> parse_hours(std::string_view text);
+
 /// Reads a rate or a table of rates. Reports errors through `field`.
 /// Returns the value as TOML; empty if there is no limit.
 std::string write_rate_schedule(const RateSchedule& from);

@@ -421,10 +421,12 @@ const Table<Tls>& tls_table() {
           text("ca", &Tls::ca, "File with the certificates of the authorities (PEM).")
               .needed()
               .like("\"/etc/posthouse/tls/ca.crt\""),
-          text("cert", &Tls::cert, "File with this node's certificate and any intermediate certificates (PEM).")
-              .needed()
+          text("cert", &Tls::cert,
+               "File with this node's certificate and any intermediate certificates (PEM). Required, unless the node "
+               "enrols in a fleet.")
               .like("\"/etc/posthouse/tls/node.crt\""),
-          text("key", &Tls::key, "File with the private key (PEM).").needed().like("\"/etc/posthouse/tls/node.key\""),
+          text("key", &Tls::key, "File with the private key (PEM). Required with `cert`.")
+              .like("\"/etc/posthouse/tls/node.key\""),
           text("crl", &Tls::crl,
                "File with the revocation lists of the authorities (PEM). If a list has expired, all "
                "certificates of its authority are refused; an alarm precedes that. SIGHUP reads this file and the "

@@ -18,6 +18,8 @@ constexpr std::string_view kNodeKeys[] = {
     "upstream.ca", "upstream.cert", "upstream.key", "upstream.client_id",
     "broker.authn.password_file", "broker.psk.file", "broker.http.ca", "broker.http_authz.ca",
     "broker.jwt.secret_file", "broker.jwt.public_key_file", "broker.jwt.jwks_file",
+    "fleet.upstream", "fleet.token", "fleet.issuers", "fleet.keys", "fleet.allow", "fleet.keep", "fleet.window",
+    "fleet.poll", "fleet.updates_max", "fleet.manager",
     "broker.response_information", "broker.overload_protection.memory_max"};
 // clang-format on
 

@@ -11,9 +11,9 @@
 namespace ph::settings {
 namespace {
 
-constexpr std::string_view kSecretKeys[] = {"upstream.password",       "upstream.token",
-                                            "broker.jwt.secret",       "broker.user.password_hash",
-                                            "broker.psk_identity.key", "input.token.secret"};
+constexpr std::string_view kSecretKeys[] = {
+    "upstream.password",       "upstream.token",     "broker.jwt.secret", "broker.user.password_hash",
+    "broker.psk_identity.key", "input.token.secret", "fleet.token",       "fleet.manager.issuer_key"};
 
 /// Returns a string of the key `name` as the operator sees it.
 std::string marked(std::string_view name, const std::string& text) {
@@ -27,14 +27,6 @@ std::string marked(std::string_view name, const std::string& text) {
   std::string url = without_query(text);
   const size_t user = scheme + 3, at = url.rfind('@', name == "system.proxy" ? url.npos : url.find('/', user));
   return at == url.npos || at < user ? url : url.replace(user, at - user, mark);
-}
-
-/// Calls `visit` with the full name and the value of each string in the tree.
-template <class Tree, class Visit>
-void for_each_string(Tree& value, const std::string& name, const Visit& visit) {
-  if (value.is(Value::Kind::string)) visit(name, value);
-  for (Tree& item : value.items) for_each_string(item, name, visit);
-  for (auto& e : value.entries) for_each_string(e.value, full_name(name, e.key), visit);
 }
 
 std::string marked_text(Value table, const std::string& path) {

@@ -12,13 +12,13 @@
 #include "base/log.h"
 #include "base/time.h"
 #include "core/filter/rule.h"
-#include "core/fleet/options.h"
 #include "core/session/limits.h"
 #include "core/settings/access.h"
 #include "core/settings/agent.h"
 #include "core/settings/broker.h"
 #include "core/settings/cluster.h"
 #include "core/settings/files.h"
+#include "core/settings/fleet_settings.h"
 #include "core/settings/line_input.h"
 #include "core/settings/system.h"
 #include "core/settings/upstream.h"
@@ -170,7 +170,7 @@ struct Settings {
   Log log;
   Broker broker;
   Cluster cluster;
-  fleet::Options fleet;
+  Fleet fleet;
   std::optional<System> system;
 };
 

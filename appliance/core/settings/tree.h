@@ -25,4 +25,12 @@ const KeyInfo* find_key(std::string_view name);
 /// Returns the row of `rows` with the same name, user name or identity as `row`; null if there is none.
 const Value* matching_row(const Value& rows, const Value& row);
 
+/// Calls `visit` with the full name and the value of each string in the tree.
+template <class Tree, class Visit>
+void for_each_string(Tree& value, const std::string& name, const Visit& visit) {
+  if (value.is(Value::Kind::string)) visit(name, value);
+  for (Tree& item : value.items) for_each_string(item, name, visit);
+  for (auto& e : value.entries) for_each_string(e.value, full_name(name, e.key), visit);
+}
+
 }  // namespace ph::settings

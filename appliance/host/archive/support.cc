@@ -25,7 +25,8 @@ const std::vector<Source>& sources() {
         "--unit=posthouse-*"}},
       {"log-before-last-boot.txt", {"journalctl", "--no-pager", "--output=short-iso", "--boot=-1", "--lines=300"}},
       {"service.txt",
-       {"systemctl", "--no-pager", "--lines=0", "status", "posthouse.service", "posthouse-journal.service"}},
+       {"systemctl", "--no-pager", "--lines=0", "status", "posthouse.service", "posthouse-journal.service",
+        "posthouse-fleet.service"}},
       {"service-results.txt",
        {"systemctl", "show", "posthouse.service",
         "--property=Result,NRestarts,ExecMainStatus,ExecMainCode,ActiveEnterTimestamp,MemoryCurrent,MemoryPeak,"

@@ -10,16 +10,20 @@
 #include <filesystem>
 #include <optional>
 
+#include "base/mask.h"
+#include "core/settings/at.h"
 #include "core/settings/document.h"
 #include "core/settings/parse.h"
 #include "core/settings/sections.h"
 #include "core/settings/system.h"
+#include "core/settings/tree.h"
 #include "host/helper/descriptor.h"
 #include "host/helper/durable_file.h"
 #include "host/system/hypervisor.h"
 #include "host/system/places.h"
 #include "io/config_file.h"
 #include "io/config_files.h"
+#include "io/random_seed.h"
 #include "io/text_file.h"
 #include "io/tls/crypto.h"
 #include "io/tls/tls.h"
@@ -142,10 +146,32 @@ class Provision {
     return true;
   }
 
+  /// The files of a shared invitation have a mask as node.name. Replaces it by the present name if that matches, or
+  /// else by a random one.
+  std::string with_own_name(std::string text) const {
+    const auto name_in = [](const std::string& configuration) {
+      const settings::Value root = settings::read_tree(configuration);
+      const settings::Value* const name = settings::At{&root}.inner("node").value("name");
+      return name ? *name : settings::Value{};
+    };
+    const settings::Value mask = name_in(text);
+    if (!mask.text.contains('*')) return text;
+    std::string name = name_in(io::read_config_text(root_ + std::string(kConfiguration)).value_or("")).text;
+    if (name.empty() || !mask_matches(mask.text, name)) {
+      name = mask.text;
+      name.replace(name.rfind('*'), 1, hex(io::random_bytes(5)));
+      std::erase(name, '*');
+    }
+    size_t at = 0;
+    for (uint32_t line = 1; line < mask.place.line; ++line) at = text.find('\n', at) + 1;
+    at = text.find(mask.text, at);
+    return at == text.npos ? text : text.replace(at, mask.text.size(), name);
+  }
+
   void configuration() {
     const auto found = find("posthouse.toml", settings::kDocumentMax);
     if (!found) return;
-    const std::string text = plain_text(found->text);
+    const std::string text = with_own_name(plain_text(found->text));
     settings::Diagnostics ignored;
     if (settings::read_document(text, ignored).entries.empty() && ignored.errors() == 0) return;  // comments only
     const std::optional<settings::System> system = settings::parse_system(text);

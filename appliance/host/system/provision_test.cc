@@ -46,6 +46,16 @@ class Provisioning : public testing::Test {
   io::TemporaryDirectory root_, volumes_;
 };
 
+TEST_F(Provisioning, mask_of_a_shared_invitation_becomes_a_name_that_stays) {
+  const SettingsSource seed = source("seed");
+  put(seed.file("posthouse.toml"), "# shop-*\n[node]\nname = \"shop-*\"\n" + kValid);
+  EXPECT_THAT(import({seed}).errors, IsEmpty());
+  const std::string first = own(kConfiguration);
+  EXPECT_THAT(first, testing::ContainsRegex("name = \"shop-[0-9a-f]{10}\""));
+  EXPECT_THAT(provision(root_.path(), {seed}, true).imported, ElementsAre("posthouse.toml from seed"));
+  EXPECT_EQ(own(kConfiguration), first);
+}
+
 TEST_F(Provisioning, without_sources_gives_the_default_configuration) {
   EXPECT_EQ(import({}).to_string(), "");
   EXPECT_EQ(own(kConfiguration), kDefault);

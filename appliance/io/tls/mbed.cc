@@ -353,6 +353,7 @@ port::CertificateRole role(const mbedtls_x509_crt* certificate) {
   if (subject_part(certificate, kOrganization) != "posthouse") return port::CertificateRole::none;
   const std::string unit = subject_part(certificate, kOrganizationalUnit);
   if (unit == "node") return port::CertificateRole::node;
+  if (unit == "edge") return port::CertificateRole::edge;
   return unit == "client" ? port::CertificateRole::client : port::CertificateRole::none;
 }
 

@@ -77,9 +77,18 @@ std::string reason(int code);
 inline ByteView view(const mbedtls_x509_buf& part) {
   return {reinterpret_cast<const char*>(part.p), part.len};
 }
+/// Returns seconds, because the year 9999 is outside the range of WallTime.
+inline std::chrono::sys_seconds to_seconds(const mbedtls_x509_time& t) {
+  std::chrono::sys_days day = std::chrono::year(t.year) / t.mon / t.day;
+  return day + std::chrono::hours(t.hour) + std::chrono::minutes(t.min) + std::chrono::seconds(t.sec);
+}
 /// Returns a serial number in lower-case hexadecimal, without the zero bytes at its beginning.
 std::string serial_text(const mbedtls_x509_buf& serial);
 
+/// Appends a certificate in DER. 0 or an mbedTLS code.
+inline int parse_certificate(Certificates& into, ByteView der) {
+  return mbedtls_x509_crt_parse_der(into.get(), reinterpret_cast<const unsigned char*>(der.data()), der.size());
+}
 /// Reads a key in DER. 0 or an mbedTLS code.
 int parse_key(mbedtls_pk_context* key, ByteView der, Generator& generator);
 /// Signs a digest of SHA-256. 0 or an mbedTLS code.

@@ -43,16 +43,6 @@ std::string to_text(const mbedtls_x509_time& t) {
   return text;
 }
 
-struct Subject {
-  std::string subject;  // "CN=..."
-  std::string issuer;
-  std::string from;
-  std::string until;
-  bool authority = false;
-  bool serves = true;             // leaves only: may be the certificate of a server
-  std::string alternative_names;  // DER; leaves only
-};
-
 Result<> set_extensions(mbedtls_x509write_cert* certificate, const Subject& subject) {
   int code = mbedtls_x509write_crt_set_basic_constraints(certificate, subject.authority, subject.authority ? 0 : -1);
   if (code == 0)
@@ -168,6 +158,13 @@ Result<> record(const std::string& directory, const std::string& certificate) {
 
 }  // namespace
 
+Result<std::string> sign_certificate(Subject subject, PkiValidity validity, mbed::Key& key, mbed::Key& issuer_key,
+                                     mbed::Generator& generator) {
+  subject.from = to_text(validity.from);
+  subject.until = to_text(validity.until);
+  return sign(subject, key.get(), issuer_key.get(), generator);
+}
+
 Result<> write_new(const std::string& path, std::string_view bytes, mode_t mode) {
   int descriptor = ::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, mode);
   if (descriptor < 0) {
@@ -215,10 +212,8 @@ Result<PkiIssued> pki_init(const std::string& directory, PkiValidity validity) {
   Subject subject;
   // A name of its own: certificates of two CAs of one site must not look as if one had signed both.
   subject.subject = subject.issuer = "O=posthouse,CN=posthouse CA " + to_hex(random_bytes(4));
-  subject.from = to_text(validity.from);
-  subject.until = to_text(validity.until);
   subject.authority = true;
-  PH_ASSIGN(std::string certificate, sign(subject, key.get(), key.get(), generator));
+  PH_ASSIGN(std::string certificate, sign_certificate(subject, validity, key, key, generator));
   return store(directory, "ca", key.get(), certificate);
 }
 

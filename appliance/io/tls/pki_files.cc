@@ -362,6 +362,7 @@ namespace {
 
 std::string_view role_text(port::CertificateRole role) {
   if (role == port::CertificateRole::none) return "none";
+  if (role == port::CertificateRole::edge) return "edge";
   return role == port::CertificateRole::node ? "node" : "client";
 }
 

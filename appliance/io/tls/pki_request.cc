@@ -243,13 +243,19 @@ Result<> make_key(mbedtls_pk_context* key, mbed::Generator& generator) {
   return {};
 }
 
-Result<std::string> to_pem(const mbedtls_x509_crt* certificate) {
+Result<std::string> pem_block(const std::string& label, ByteView der) {
+  const std::string begin = "-----BEGIN " + label + "-----\n", end = "-----END " + label + "-----\n";
   std::array<unsigned char, kPkiPemMax> pem{};
   size_t size = 0;
-  if (int code = mbedtls_pem_write_buffer("-----BEGIN CERTIFICATE-----\n", "-----END CERTIFICATE-----\n",
-                                          certificate->raw.p, certificate->raw.len, pem.data(), pem.size(), &size))
-    return pki_failed("certificate", code);
+  if (int code =
+          mbedtls_pem_write_buffer(begin.c_str(), end.c_str(), reinterpret_cast<const unsigned char*>(der.data()),
+                                   der.size(), pem.data(), pem.size(), &size))
+    return pki_failed(label, code);
   return std::string(reinterpret_cast<const char*>(pem.data()));
+}
+
+Result<std::string> to_pem(const mbedtls_x509_crt* certificate) {
+  return pem_block("CERTIFICATE", mbed::view(certificate->raw));
 }
 
 Result<std::string> write_request(const PkiRequest& names, mbedtls_pk_context* key, mbed::Generator& generator) {

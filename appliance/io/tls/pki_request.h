@@ -42,8 +42,23 @@ Result<std::string> der_alternative_names(const PkiRequest& names);
 /// Fails if `name` cannot be the common name of a leaf, which is also the name of its files.
 Result<> check_common_name(const std::string& name);
 
+struct Subject {
+  std::string subject;  // "CN=..."
+  std::string issuer;
+  std::string from;
+  std::string until;
+  bool authority = false;
+  bool serves = true;             // leaves only: may be the certificate of a server
+  std::string alternative_names;  // DER; leaves only
+};
+
+/// Returns a certificate as PEM. `validity` replaces the times in `subject`.
+Result<std::string> sign_certificate(Subject subject, PkiValidity validity, mbed::Key& key, mbed::Key& issuer_key,
+                                     mbed::Generator& generator);
+
 /// Makes an EC key on P-256.
 Result<> make_key(mbedtls_pk_context* key, mbed::Generator& generator);
+Result<std::string> pem_block(const std::string& label, ByteView der);
 /// Returns the certificate as PEM, without the ones that follow it in the list.
 Result<std::string> to_pem(const mbedtls_x509_crt* certificate);
 

@@ -6,18 +6,16 @@
 
 #include "base/hash.h"
 #include "base/log.h"
+#include "base/mask.h"
 #include "io/clock.h"
+#include "io/tls/fleet_keys.h"
 #include "io/tls/pem_files.h"
 #include "io/tls/tls_session.h"
 
 namespace ph::io {
 namespace {
 
-/// Returns seconds, because the year 9999 is outside the range of WallTime.
-std::chrono::sys_seconds to_seconds(const mbedtls_x509_time& t) {
-  std::chrono::sys_days day = std::chrono::year(t.year) / t.mon / t.day;
-  return day + std::chrono::hours(t.hour) + std::chrono::minutes(t.min) + std::chrono::seconds(t.sec);
-}
+using mbed::to_seconds;
 
 bool covers(const mbedtls_x509_crl& list, const mbedtls_x509_crt& certificate) {
   const auto issuer = [](const auto& of) { return std::span(of.issuer_raw.p, of.issuer_raw.len); };
@@ -76,6 +74,7 @@ Result<std::shared_ptr<const TlsMaterial>> TlsMaterial::load(const TlsOptions& o
   material->asks_for_certificates_ = options.peer != PeerCertificate::none;
   material->suites_ = mbed::suites(has_aes_instructions(), options.psk != nullptr, options.strict);
   material->requires_certificates_ = options.peer == PeerCertificate::required;
+  material->ignores_start_ = options.ignores_start;
   material->tls13_only_ = options.tls13_only;
   if (options.resumes) material->saved_sessions_ = std::make_unique<SavedTlsSessions>();
   PH_TRY(material->read_files(options));
@@ -87,8 +86,9 @@ Result<std::shared_ptr<const TlsMaterial>> TlsMaterial::load(const TlsOptions& o
 Result<> TlsMaterial::read_files(const TlsOptions& options) {
   if (!options.ca_file.empty()) {
     PH_TRY(read_certificates(options.ca_file, authorities_, options.ca_may_have_others));
+    PH_TRY(add_issuers(options.issuers));
     for (mbedtls_x509_crt* ca = authorities_.get(); ca; ca = ca->next) {
-      anchors_.insert(anchor_hash(*ca));
+      anchors_.try_emplace(anchor_hash(*ca));
       mbed::keep_signing_tables(ca, &ca->pk);
     }
     has_ca_ = true;
@@ -107,6 +107,18 @@ Result<> TlsMaterial::read_files(const TlsOptions& options) {
     expires_ = to_seconds(own_->valid_to);
   }
   mbed::warm_up(has_certificate_ ? key_.get() : nullptr, has_ca_ ? authorities_.get() : nullptr, generator_);
+  return {};
+}
+
+Result<> TlsMaterial::add_issuers(const std::vector<std::string>& issuers) {
+  for (const std::string& issuer : issuers) {
+    PH_ASSIGN(const std::string names, issuer_names(issuer));
+    if (const int code = mbed::parse_certificate(authorities_, issuer))
+      return fail(tls_errors::bad_file, mbed::reason(code));
+    const mbedtls_x509_crt* added = authorities_.get();
+    while (added->next) added = added->next;
+    anchors_[anchor_hash(*added)] = names;
+  }
   return {};
 }
 
@@ -177,6 +189,7 @@ Result<> TlsMaterial::configure(mbedtls_ssl_config* config, const TlsOptions& op
 }
 
 void TlsMaterial::apply_clock_floor(const mbedtls_x509_crt& certificate, uint32_t& flags) const {
+  if (ignores_start_) flags &= ~uint32_t{MBEDTLS_X509_BADCERT_FUTURE | MBEDTLS_X509_BADCRL_FUTURE};
   if (!has_clock_floor_ || !mbedtls_x509_time_is_future(&own_.get()->valid_from)) return;
   const auto floor = to_seconds(own_.get()->valid_from);
   flags &= ~uint32_t{MBEDTLS_X509_BADCERT_FUTURE | MBEDTLS_X509_BADCRL_FUTURE};
@@ -197,6 +210,13 @@ void TlsMaterial::note(const mbedtls_x509_crt& certificate, int depth, TlsPeer& 
   peer.certificates.push_back(serial_hash(certificate.issuer_raw, certificate.serial));
   peer.valid_until = std::min(peer.valid_until, to_seconds(certificate.valid_to));
   if (depth > 0) return;
+  peer.role = mbed::role(&certificate);
+  if (const auto issuer = anchors_.find(peer.anchor); issuer != anchors_.end() && !issuer->second.empty()) {
+    peer.role = port::CertificateRole::edge;
+    peer.key = key_fingerprint(mbed::view(certificate.pk_raw));
+    if (!mask_matches(issuer->second, mbed::subject_part(&certificate, mbed::kCommonName)))
+      flags |= MBEDTLS_X509_BADCERT_NOT_TRUSTED;
+  }
   peer.issuer = fnv1a(mbed::view(certificate.issuer_raw));
   if (!required_issuers_.empty() && !required_issuers_.contains(peer.issuer) && flags == 0)
     flags |= MBEDTLS_X509_BADCERT_OTHER;

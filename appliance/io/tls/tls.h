@@ -52,6 +52,10 @@ struct TlsOptions {
   bool strict = false;  // only the cipher suites of RFC 9325
   /// As `crl_file`, and in addition to it. A peer is refused unless this file has a list of its authority.
   std::string required_crl_file{};
+  /// Certificates (DER) of further authorities. Their peers have the role edge, and must have one of their names
+  /// (fleet_keys.h).
+  std::vector<std::string> issuers{};
+  bool ignores_start = false;  // of a client whose clock may have stopped: no certificate is "not valid yet"
 };
 
 /// A revocation list that expires soon, or has expired.

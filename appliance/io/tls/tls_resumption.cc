@@ -27,6 +27,7 @@ std::string encode_tls_peer(const TlsPeer& peer) {
   std::string out;
   for (const std::string& name : peer.names) put_sized(out, name);
   put_fixed(out, static_cast<uint8_t>(peer.role));
+  put_sized(out, peer.key);
   put_fixed<uint8_t>(out, peer.tls13 ? 1 : 0);
   put_fixed<int64_t>(out, peer.resumable_until.time_since_epoch().count());
   put_fixed<int64_t>(out, peer.valid_until.time_since_epoch().count());
@@ -40,6 +41,7 @@ TlsPeer decode_tls_peer(ByteView authentic) {
   TlsPeer peer;
   for (std::string& name : peer.names) name = in.sized();
   peer.role = static_cast<port::CertificateRole>(in.fixed<uint8_t>());
+  peer.key = in.sized();
   peer.tls13 = in.fixed<uint8_t>() != 0;
   peer.resumable_until += std::chrono::seconds(in.fixed<int64_t>());
   peer.valid_until = std::chrono::sys_seconds(std::chrono::seconds(in.fixed<int64_t>()));

@@ -30,6 +30,7 @@ inline constexpr std::chrono::seconds kResumableFor = std::chrono::days(1);
 struct TlsPeer {
   std::array<std::string, 4> names;  // by port::CertificateField; empty without a certificate
   port::CertificateRole role = port::CertificateRole::none;
+  std::string key;  // as port::Peer::certificate_key
   bool tls13 = false;
   /// Not later than the end of any certificate or revocation list that the verification has used.
   std::chrono::sys_seconds resumable_until{};

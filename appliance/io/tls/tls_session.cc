@@ -171,7 +171,6 @@ int TlsSession::check_certificate(void* session, mbedtls_x509_crt* certificate, 
         mbed::subject_part(certificate, mbed::kCommonName), mbed::alternative_name(certificate, mbed::kNameDns),
         mbed::alternative_name(certificate, mbed::kNameEmail), mbed::alternative_name(certificate, mbed::kNameUri)};
     self.library_->has_certificate = true;
-    peer.role = mbed::role(certificate);
     if (*flags == 0) mbed::add_generator_table(certificate, self.library_->server);
   }
   return 0;

@@ -9,6 +9,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <unordered_map>
 #include <unordered_set>
 #include <vector>
 
@@ -58,6 +59,7 @@ class TlsMaterial {
   };
 
   Result<> read_files(const TlsOptions& options);
+  Result<> add_issuers(const std::vector<std::string>& issuers);
   Result<> read_lists(const std::string& file, bool required);
   void complete_chain();
   Result<> configure(mbedtls_ssl_config* config, const TlsOptions& options, bool server);
@@ -76,8 +78,10 @@ class TlsMaterial {
   std::string alpn_;
   std::array<const char*, 2> alpn_list_{};  // client_ points to it
   std::vector<ListTimes> lists_;
-  std::unordered_set<uint64_t> anchors_, revoked_certificates_;  // as in TlsPeer
-  std::unordered_set<uint64_t> required_issuers_;                // of TlsOptions::required_crl_file
+  std::unordered_map<uint64_t, std::string> anchors_;  // as in TlsPeer; that of an issuer has its mask of names
+  std::unordered_set<uint64_t> revoked_certificates_;  // as in TlsPeer
+  std::unordered_set<uint64_t> required_issuers_;      // of TlsOptions::required_crl_file
+  bool ignores_start_ = false;
   bool requires_certificates_ = false;
   bool tls13_only_ = false;
   bool has_ca_ = false;
@@ -129,8 +133,7 @@ class TlsSession {
   int os_error() const { return os_error_; }
   /// A name of the peer's verified certificate; empty without one.
   std::string peer_name(port::CertificateField field) const { return peer_.names[static_cast<size_t>(field)]; }
-  /// The role that the subject of the peer's verified certificate names.
-  port::CertificateRole peer_role() const { return peer_.role; }
+  const TlsPeer& peer() const { return peer_; }
   bool resumed() const { return resumed_; }
   bool uses_libcrypto() const { return records_ != nullptr; }
   /// Identity of the client's pre-shared key; empty without one. Valid after the handshake.

@@ -12,6 +12,8 @@
 namespace ph::fleet {
 
 inline constexpr std::string_view kFleetPath = "/api/v5/fleet";
+inline constexpr std::string_view kMemberPath = "/api/v5/fleet/self";
+inline constexpr std::string_view kAgentPath = "/api/v5/fleet/self/requests";  // takes an AgentRequest
 inline constexpr std::string_view kGatewaysPath = "/api/v5/fleet/gateways";
 inline constexpr size_t kPageRowsMax = 500;  // bounds the time for which a request occupies the loop
 

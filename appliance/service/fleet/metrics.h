@@ -29,6 +29,29 @@ struct FleetNumbers {
 static_assert(all_declared<FleetNumbers>());
 FleetNumbers numbers_of(const Registry& registry, Now now);
 
+/// The numbers of requests to managers.
+struct RequestNumbers {
+  uint64_t requests_ok = 0;
+  uint64_t requests_refused = 0;
+  uint64_t requests_unavailable = 0;
+  uint64_t certificates_issued = 0;
+  uint64_t revoked_keys = 0;
+  uint64_t update_bytes = 0;
+
+  using Self = RequestNumbers;
+  static constexpr MetricFamily kRequests{"fleet_requests_total",
+                                          "Requests of gateways that this node has answered or passed on.", "result"};
+  static constexpr Metric<Self> kMetrics[] = {
+      PH_METRIC(requests_ok, kRequests, "ok"),
+      PH_METRIC(requests_refused, kRequests, "refused"),
+      PH_METRIC(requests_unavailable, kRequests, "unavailable"),
+      PH_METRIC(certificates_issued, {"fleet_certificates_issued_total", "Enrolments and renewals at this manager."}),
+      PH_METRIC(revoked_keys, {"fleet_revoked_keys", "Keys of gateways that this node refuses."}),
+      PH_METRIC(update_bytes, {"fleet_update_bytes_total", "Bytes of updates that came from fleet.upstream."}),
+  };
+};
+static_assert(all_declared<RequestNumbers>());
+
 /// Returns the metrics of each gateway as text for Prometheus.
 std::string gateway_metrics(const Registry& registry, Now now);
 

@@ -21,13 +21,6 @@ using Object = boost::json::object;
 constexpr const char* kUnknown = "-";
 constexpr size_t kNotesMax = 5;
 
-Result<Object> parse_document(std::string_view document) {
-  boost::system::error_code failed;
-  boost::json::value parsed = boost::json::parse(document, failed);
-  if (failed || !parsed.is_object()) return fail(admin::errors::malformed, "the answer of the node is no JSON object");
-  return std::move(parsed.get_object());
-}
-
 bool is_known(const Object& row, std::string_view key) {
   return row.contains(key) && !row.at(key).is_null();
 }
@@ -166,6 +159,33 @@ Result<std::string> forgotten_text(std::string_view document) {
   const uint64_t online = number_field(done, "online");
   return counted(number_field(done, "forgotten"), "gateway") + " forgotten" +
          (online == 0 ? "\n" : fmt::format("; {} online, which will be listed again after the next report\n", online));
+}
+
+Result<Object> parse_document(std::string_view document) {
+  boost::system::error_code failed;
+  boost::json::value parsed = boost::json::parse(document, failed);
+  if (failed || !parsed.is_object()) return fail(admin::errors::malformed, "the answer of the node is no JSON object");
+  return std::move(parsed.get_object());
+}
+
+Result<std::string> rollouts_text(std::string_view document) {
+  PH_ASSIGN(const Object list, parse_document(document));
+  admin::TextTable table({"group", "state", "signed", "wave", "pending", "under way", "done", "edited", "failed"});
+  std::string out, notes;
+  admin::for_each_object(list, "data", [&](const Object& row) {
+    size_t waves = 0;
+    admin::for_each_object(row, "waves", [&](const Object&) { ++waves; });
+    std::vector<std::string> cells = {text_field(row, "group"), text_field(row, "state"), text_field(row, "signed_at"),
+                                      fmt::format("{} of {}", number_field(row, "wave"), waves)};
+    for (const char* key : {"pending", "under_way", "done", "edited", "failed"})
+      cells.push_back(std::to_string(number_field(row, key)));
+    if (const std::string reason = text_field(row, "reason"); !reason.empty())
+      notes += printable(cells.front() + " was stopped by " + reason) + "\n";
+    table.add(std::move(cells));
+  });
+  if (table.empty()) return "no rollouts\n";
+  table.print(out, 4);
+  return out + notes;
 }
 
 }  // namespace ph::fleet

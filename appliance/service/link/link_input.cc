@@ -45,7 +45,7 @@ Result<std::unique_ptr<LinkInput>> LinkInput::open(const InputContext& context, 
 Result<> LinkInput::open_intake(const InputContext& context, const Parts& parts) {
   const settings::Receiver& from = *context.settings.receiver;
   if (from.tls.value_or(false)) {
-    peers_ = std::make_unique<Peers>(peer_rules(from), context.loop, context.store, context.committer);
+    peers_ = std::make_unique<Peers>(peer_rules(from), context.loop, context.store, context.committer, parts.desk);
     PH_TRY(peers_->load());
   }
   if (context.files) {
@@ -92,7 +92,8 @@ Result<> LinkInput::open_server(const InputContext& context, const Parts& parts)
                             .peers = peers_.get(),
                             .reports = &parts.reports,
                             .gateways = &parts.gateways,
-                            .takes_origin = settings::uses_origin(context.settings)};
+                            .takes_origin = settings::uses_origin(context.settings),
+                            .desk = parts.desk};
   server_ = std::make_unique<LinkServer>(std::move(options), context.loop, context.network, *intake_, staging_.get());
   return {};
 }

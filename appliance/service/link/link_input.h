@@ -31,6 +31,7 @@ class LinkInput final : public Input {
     std::shared_ptr<port::TlsContext> tls;  // of links
     uint64_t incarnation = 0;               // a random number that differs in each run of the event plane
     uint64_t segment_bytes = 0;             // maximum size of a file of a log
+    RequestDesk* desk = nullptr;
   };
   /// Requires `receiver.link`. Errors: of the store, file.*, net.bad_address.
   static Result<std::unique_ptr<LinkInput>> open(const InputContext& context, const Parts& parts);

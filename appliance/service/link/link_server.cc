@@ -8,6 +8,7 @@
 #include "core/security/peer_network.h"
 #include "service/link/handshake.h"
 #include "service/link/report_intake.h"
+#include "service/link/request_intake.h"
 
 namespace ph::relay {
 
@@ -24,6 +25,7 @@ class LinkServer::Session : public port::ConnectionHandler,
         number_(number),
         memory_(server.memory_),
         connection_(std::move(connection)),
+        requests_(server.options_.desk, server.options_.peers, std::bind_front(&Session::send, this)),
         last_input_(server.loop_.now()) {
     const port::Peer& peer = connection_->peer();
     memory_->open(*this, peer.certificate_name.empty() ? security::peer_name(peer.address) : peer.certificate_name);
@@ -31,12 +33,14 @@ class LinkServer::Session : public port::ConnectionHandler,
 
   // --- port::ConnectionHandler
   void on_open(port::Connection&) override {
+    // A peer without a certificate can only request one, and gets no facts about this node.
+    if (connection_->peer().encrypted && connection_->peer().certificate_name.empty()) return;
     send(link::Hello{.node = server_.options_.self,
                      .name = server_.options_.name,
                      .site = server_.options_.site,
                      .target = {},
                      .incarnation = server_.options_.incarnation,
-                     .features = link::features::zstd | link::features::need |
+                     .features = link::features::zstd | link::features::need | link::features::ask |
                                  (server_.staging_ ? link::features::strict : 0) |
                                  (server_.options_.takes_origin ? link::features::origin : 0) |
                                  (server_.options_.reports ? link::features::report : 0) |
@@ -67,7 +71,7 @@ class LinkServer::Session : public port::ConnectionHandler,
   }
 
   void on_close(port::Connection&, const Error& why) override {
-    if (why.code != ErrorCode("net.closed") || !ready_)
+    if (ready_ ? why.code != ErrorCode("net.closed") : !requests_.used())
       log_info("link_session_ended", {{"peer", peer()}, {"node", hello_.name}, {"why", why.to_string()}});
     close_account();
     closing_ = true;
@@ -129,7 +133,9 @@ class LinkServer::Session : public port::ConnectionHandler,
     if (closing_ || (ready_ && peers && peers->revision() != rules_revision_ && !keeps_node_id())) return;
     if (std::exchange(interest_due_, false)) send_interest();
     if (ready_) reports_.note_input(hello_, last_input_);
-    if (!ready_ && now - opened_ > limits::kHandshakeTimeout) {
+    if (!ready_ && requests_.used()) {
+      if (!requests_.active(now)) end("no further request");
+    } else if (!ready_ && now - opened_ > limits::kHandshakeTimeout) {
       ++server_.stats_.handshake_timeouts;
       log_warn("link_handshake_timed_out", {{"peer", peer()}});
       closing_ = true;
@@ -262,6 +268,7 @@ class LinkServer::Session : public port::ConnectionHandler,
 
   void on_frame(link::Frame& frame, size_t bytes) {
     if (auto* hello = std::get_if<link::Hello>(&frame)) return on_hello(*hello);
+    if (auto* ask = std::get_if<link::Ask>(&frame)) return requests_.take(std::move(*ask), *connection_, last_input_);
     if (!ready_) return protocol_error("a frame before HELLO");
     if (!keeps_node_id()) return;
     if (auto* events = std::get_if<link::Events>(&frame)) {
@@ -451,6 +458,7 @@ class LinkServer::Session : public port::ConnectionHandler,
   link::Hello hello_;
   ReportIntake reports_{
       {server_.options_.self, server_.options_.peers, server_.options_.reports, server_.options_.gateways}};
+  RequestIntake requests_;
   uint64_t rules_revision_ = 0;  // of Peers, at the last check
   uint64_t target_ = 0;
   Instant opened_ = server_.loop_.now();

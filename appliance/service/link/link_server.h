@@ -45,6 +45,7 @@ struct LinkServerOptions {
   link::Reports* reports = nullptr;           // null: senders send none
   fleet::Registry* gateways = nullptr;        // null: senders are not listed
   bool takes_origin = false;                  // false: senders remove the origin details of blocks
+  RequestDesk* desk = nullptr;                // null: requests are refused
 };
 
 struct LinkServerStats {

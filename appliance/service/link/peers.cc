@@ -33,8 +33,9 @@ bool names_some(std::string_view mask) {
 
 }  // namespace
 
-Peers::Peers(std::vector<PeerRule> rules, port::Loop& loop, port::KeyedStore& store, commit::Committer& committer)
-    : rules_(std::move(rules)), loop_(loop), store_(store), committer_(committer) {}
+Peers::Peers(std::vector<PeerRule> rules, port::Loop& loop, port::KeyedStore& store, commit::Committer& committer,
+             const RequestDesk* desk)
+    : rules_(std::move(rules)), loop_(loop), store_(store), committer_(committer), desk_(desk) {}
 
 Result<> Peers::load() {
   Result<> outcome;
@@ -89,9 +90,12 @@ const PeerRule* Peers::rule_of(std::string_view name) const {
   return found == rules_.end() ? nullptr : &*found;
 }
 
-std::string Peers::refusal(const NodeId& node, const port::Peer& peer) {
+std::string Peers::refusal(const port::Peer& peer) {
   const std::string& name = peer.certificate_name;
   if (name.empty()) return "a link needs a certificate with a common name";
+  if (peer.certificate_role == port::CertificateRole::client) return "certificate '" + name + "' has the role client";
+  if (peer.certificate_role == port::CertificateRole::edge && desk_ && desk_->revoked(peer.certificate_key))
+    return "the key of gateway '" + name + "' is revoked";
   if (peer.certificate_role == port::CertificateRole::none && !named(name)) {
     note_without_role(name);
     return "certificate '" + name + "' has no role: issue a new one with `posthouse pki issue DIR " + name +
@@ -99,6 +103,12 @@ std::string Peers::refusal(const NodeId& node, const port::Peer& peer) {
            "\" to the receiver's configuration";
   }
   without_role_.erase(name);
+  return {};
+}
+
+std::string Peers::refusal(const NodeId& node, const port::Peer& peer) {
+  if (std::string reason = refusal(peer); !reason.empty()) return reason;
+  const std::string& name = peer.certificate_name;
   const auto fixed = std::ranges::find(rules_, node.hex(), &PeerRule::node_id);
   const std::string owned_by(fixed != rules_.end() ? std::string_view(fixed->name) : owner(node));
   if (!owned_by.empty() && owned_by != name)
@@ -106,6 +116,7 @@ std::string Peers::refusal(const NodeId& node, const port::Peer& peer) {
            "'. If the node was renamed, add a table [[receiver.peer]] with name = \"" + name + "\" and node_id = \"" +
            node.hex() + "\" to the receiver's configuration. If its data_dir is a copy, remove the copy";
   own(node, name);
+  owners_[node].edge = peer.certificate_role == port::CertificateRole::edge;
   return {};
 }
 
@@ -149,11 +160,17 @@ std::string_view Peers::owner(const NodeId& node) const {
 bool Peers::may_relay(const NodeId& sender, const NodeId& origin) const {
   if (sender == origin) return true;
   const auto it = owners_.find(sender);
-  if (it == owners_.end() || !it->second.rule) return false;
+  if (it == owners_.end() || !it->second.rule || it->second.edge) return false;
   const std::string_view name = owner(origin);
   return std::ranges::any_of(it->second.rule->relays, [&](const std::string& mask) {
     return mask == "*" || (!name.empty() && mask_matches(mask, name)) || (mask.size() == 32 && mask == origin.hex());
   });
+}
+
+bool Peers::may_ask_for(const port::Peer& peer, std::string_view origin) const {
+  const PeerRule* const rule = rule_of(peer.certificate_name);
+  return rule && peer.certificate_role != port::CertificateRole::edge &&
+         std::ranges::any_of(rule->relays, [&](const std::string& mask) { return mask_matches(mask, origin); });
 }
 
 std::string Peers::test_category(const NodeId& sender, std::string category) const {

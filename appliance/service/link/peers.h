@@ -25,6 +25,7 @@
 #include "port/keyed_store.h"
 #include "port/loop.h"
 #include "port/network.h"
+#include "service/link/request_desk.h"
 #include "store/commit/committer.h"
 
 namespace ph::relay {
@@ -43,18 +44,24 @@ class Peers {
   static constexpr size_t kWithoutRoleMax = 20;  // names; a further one is listed when one of them has left the list
   static constexpr Duration kWithoutRoleFor = std::chrono::minutes(5);  // after the last refusal
 
-  Peers(std::vector<PeerRule> rules, port::Loop& loop, port::KeyedStore& store, commit::Committer& committer);
+  /// Without `desk`, no key is revoked.
+  Peers(std::vector<PeerRule> rules, port::Loop& loop, port::KeyedStore& store, commit::Committer& committer,
+        const RequestDesk* desk = nullptr);
   /// Reads the owners of node ids. Errors: of the store, relay.peers_newer.
   Result<> load();
   /// Replaces the rules. They apply to connected peers from their next event on.
   void configure(std::vector<PeerRule> rules);
-  /// Changes with the rules. An open link must then ask refusal() again.
-  uint64_t revision() const { return revision_; }
+  /// Changes with the rules and revocations. An open link must then ask refusal() again.
+  uint64_t revision() const { return revision_ + (desk_ ? desk_->revocation_changes : 0); }
 
+  /// Returns the reason why the certificate of a peer is not that of a permitted node; empty if it is.
+  std::string refusal(const port::Peer& peer);
   /// Returns the reason why a peer may not open a link with this node id; empty if it may. The peer then owns the id.
   std::string refusal(const NodeId& node, const port::Peer& peer);
   /// Returns true if events of `origin` keep their identity when `sender` relays them.
   bool may_relay(const NodeId& sender, const NodeId& origin) const;
+  /// Returns true if a peer may pass on the requests of the node with this name.
+  bool may_ask_for(const port::Peer& peer, std::string_view origin) const;
   bool may_send(const NodeId& sender, std::string_view category) const;
   /// A self-test has the word "self-test" in its category where its route has a wildcard. Returns a category of that
   /// route which the sender may send; empty if there is none.
@@ -70,6 +77,7 @@ class Peers {
     std::string name;
     int64_t seen = 0;                // Unix seconds
     const PeerRule* rule = nullptr;  // the rule for the name; null: none
+    bool edge = false;               // the role of its last certificate
   };
   const PeerRule* rule_of(std::string_view name) const;
   bool named(std::string_view name) const;
@@ -82,6 +90,7 @@ class Peers {
   port::Loop& loop_;
   port::KeyedStore& store_;
   commit::Committer& committer_;
+  const RequestDesk* const desk_;
   std::unordered_map<NodeId, Owner> owners_;
   std::map<std::string, Instant> without_role_;  // the time of the last refusal
 };

@@ -41,18 +41,12 @@ class Upstream::Link : public port::ConnectionHandler {
     goodbye_.clear();
     acked_at_report_ = 0;
     ++attempt_;
-    const auto& address = up_.address(index_);
-    connection_ = up_.network_.connect(address.endpoint,
-                                       {.tls = up_.options_.tls,
-                                        .server_name = up_.options_.server_name,
-                                        .connect_timeout = up_.options_.connect_timeout,
-                                        .proxy = up_.options_.proxy},
-                                       *this);
+    connection_ = up_.network_.connect(up_.address(index_).endpoint, up_.connect_options(), *this);
   }
   void close() {
     handshake_->cancel();
     connection_.reset();
-    up_.choose_asker(place());
+    up_.link_ended(place());
   }
   void send(link::Encoded&& frame, bool answer = false) {
     if (!connection_) return;
@@ -82,6 +76,15 @@ class Upstream::Link : public port::ConnectionHandler {
     if (connection_->unsent_bytes() > 0) relayed_max = std::min(relayed_max, moved / kRelayedReportsShare);
     connection_->send_copy(reports.frames(peer_node_, relayed_max, last_reported_, up_.loop_.now()));
     return true;
+  }
+  /// Returns the reason if the connection cannot carry the request.
+  std::string request(const link::Ask& ask) {
+    if (!connection_ || !hello_received_) return logged_.empty() ? "not connected" : logged_;
+    if (!supports_requests_) return "the version of the receiver has no fleet management";
+    if (connection_->unsent_bytes() > up_.options_.window_bytes + limits::kFrameMax)
+      return "the receiver does not read";
+    send(link::encode(ask));
+    return {};
   }
 
   // --- port::ConnectionHandler
@@ -122,7 +125,7 @@ class Upstream::Link : public port::ConnectionHandler {
     if (!connection_) return;  // fail() was faster and reports itself
     handshake_->cancel();
     dead_ = std::move(connection_);  // destroyed by the next open() or with us: not from inside its own callback
-    up_.choose_asker(place());
+    up_.link_ended(place());
     const std::string cause = goodbye_.empty() ? cause_of(why) : goodbye_;
     log_end(cause);
     up_.sender_->disconnected(index_, cause, up_.loop_.now());
@@ -150,6 +153,7 @@ class Upstream::Link : public port::ConnectionHandler {
       peer_site_ = hello->site;
       peer_node_ = hello->node;
       supports_reports_ = hello->features & link::features::report;
+      supports_requests_ = hello->features & link::features::ask;
       supports_interest_ = hello->features & link::features::interest;
       if (up_.options_.remote_interest)
         up_.options_.remote_interest->connected(up_.options_.name, address(), peer_site_, supports_interest_);
@@ -162,6 +166,9 @@ class Upstream::Link : public port::ConnectionHandler {
       up_.choose_asker(place());
     } else if (!hello_received_) {
       return fail("a frame before HELLO");
+    } else if (auto* answer = std::get_if<link::Answer>(&frame)) {
+      if (up_.requester_) up_.requester_->answered(place(), std::move(*answer));
+      return;
     } else if (auto* interest = std::get_if<link::Interest>(&frame)) {
       if (up_.options_.remote_interest && up_.askers_[place()] == index_)
         up_.options_.remote_interest->update(up_.options_.name, address(), *interest);
@@ -187,7 +194,7 @@ class Upstream::Link : public port::ConnectionHandler {
     // Closed with a short linger, so that a REFUSE is still sent. Later frames of the peer are ignored.
     connection_->close(Duration::zero());
     dead_ = std::move(connection_);
-    up_.choose_asker(place());
+    up_.link_ended(place());
     up_.loop_.post([this, alive = up_.alive_, reason = std::move(reason)] {
       if (!*alive) return;
       dead_.reset();
@@ -210,6 +217,7 @@ class Upstream::Link : public port::ConnectionHandler {
   NodeId peer_node_;
   bool supports_interest_ = false;
   bool supports_reports_ = false;
+  bool supports_requests_ = false;
   NodeId last_reported_;  // origin
   uint64_t acked_at_report_ = 0;
   std::string goodbye_;
@@ -456,6 +464,29 @@ void Upstream::report(const link::Reports& reports) {
   for (size_t first = 0; first < links_.size(); first += options_.connections)
     for (size_t i = first; i < first + options_.connections; ++i)
       if (links_[i]->report(reports, relayed_max)) break;
+}
+
+port::ConnectOptions Upstream::connect_options() const {
+  return {options_.tls, options_.server_name, options_.connect_timeout, options_.proxy};
+}
+
+Requester& Upstream::requester() {
+  if (requester_) return *requester_;
+  Requester::Options options{.connect = connect_options()};
+  for (const auto& each : options_.addresses) options.receivers.push_back(each.endpoint);
+  options.send_on_link = [this](size_t place, const link::Ask& ask) {
+    std::string reason;
+    for (size_t i = place * options_.connections; i < (place + 1) * options_.connections; ++i)
+      if (reason = links_[i]->request(ask); reason.empty()) break;
+    return reason;
+  };
+  requester_ = std::make_unique<Requester>(std::move(options), loop_, network_);
+  return *requester_;
+}
+
+void Upstream::link_ended(size_t place) {
+  if (requester_) requester_->link_ended(place);
+  choose_asker(place);
 }
 
 void Upstream::choose_asker(size_t place) {

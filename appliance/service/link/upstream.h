@@ -21,6 +21,7 @@
 #include "service/events/output.h"
 #include "service/link/range_owners.h"
 #include "service/link/remote_interest.h"
+#include "service/link/requester.h"
 
 namespace ph::relay {
 
@@ -71,6 +72,8 @@ class Upstream final : public UpstreamOutput {
   void ask(const std::set<std::string>& categories);
   /// Sends reports on one connection to each receiver. Call it each link::kReportInterval.
   void report(const link::Reports& reports);
+  /// Returns the sender of requests to the receivers of this upstream.
+  Requester& requester();
 
  private:
   class Link;
@@ -81,6 +84,8 @@ class Upstream final : public UpstreamOutput {
   void rearm();
   void watch_rate();
   const UpstreamOptions::Address& address(size_t receiver) const;
+  port::ConnectOptions connect_options() const;
+  void link_ended(size_t place);
   void soon();
   std::vector<std::string> sites() const;
   void choose_asker(size_t place);
@@ -94,6 +99,7 @@ class Upstream final : public UpstreamOutput {
   /// By address: the connection that requests filters; SIZE_MAX: none. Responses on several connections would have no
   /// defined order.
   std::vector<size_t> askers_;
+  std::unique_ptr<Requester> requester_;  // null before the first request
   std::unique_ptr<port::Timer> timer_;
   std::unique_ptr<port::Timer> rate_timer_;
   size_t next_source_ = 0;

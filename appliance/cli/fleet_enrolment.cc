@@ -1,0 +1,185 @@
+// The verbs of `posthouse fleet` for issuers, invitations and certificates.
+#include <fmt/core.h>
+
+#include <filesystem>
+
+#include "cli/fleet_verb.h"
+#include "codec/tar/tar.h"
+#include "core/settings/units.h"
+#include "host/archive/output_file.h"
+#include "host/fleet/operator_directory.h"
+#include "io/clock.h"
+#include "io/posix_files.h"
+#include "io/tls/pki.h"
+#include "service/admin/json_field.h"
+#include "service/admin/json_text.h"
+#include "service/admin/list_text.h"
+#include "service/fleet/enrolment_api.h"
+#include "service/fleet/text.h"
+
+namespace ph::cli {
+namespace {
+
+struct EnrolmentOptions : NodeOptions {
+  std::string name, directory = "-", lifetime = "7d", state;
+  std::vector<std::string> addresses, allow;
+  uint32_t uses = 1;
+  bool replace = false, keep_invitation = false;
+};
+
+/// The names of the files of an invitation, and their members in the document.
+constexpr std::pair<const char*, const char*> kSeedFiles[] = {{"posthouse.toml", "configuration"},
+                                                              {"ca.crt", "authorities"}};
+
+int init_directory(const EnrolmentOptions& o) {
+  if (const auto made = host::init_fleet(o.directory, o.name); !made)
+    return report_error(made.error().code == io::pki_errors::bad_name ? kInvalid : kFailed, made.error());
+  return print_done(
+      o, admin::json_text(boost::json::object{{"directory", o.directory}}),
+      fmt::format(
+          "Append {0}/manager.toml to the configuration of each manager, and {0}/relay.toml to that of each relay.\n"
+          "Keep {0}/plan.key and {0}/manager.toml secret, and make a backup of both.",
+          o.directory));
+}
+
+Result<> write_output(const std::string& path, std::string_view bytes) {
+  PH_ASSIGN(const auto file, host::OutputFile::open(path));
+  PH_TRY(file->write(bytes));
+  return file->finish();
+}
+
+Result<> write_seed(const std::string& directory, const boost::json::object& invitation) {
+  if (directory != "-") {
+    PH_TRY(io::PosixFiles().make_directories(directory));
+    for (const auto& [name, member] : kSeedFiles)
+      PH_TRY(write_output(directory + "/" + name, admin::text_field(invitation, member)));
+    return {};
+  }
+  std::string archive;
+  for (const auto& [name, member] : kSeedFiles) {
+    const std::string text = admin::text_field(invitation, member);
+    archive += tar::header({name, text.size(), 0600, static_cast<uint64_t>(to_unix_ms(io::wall_now()) / 1000)});
+    archive.append(text).append(tar::padding(text.size()), '\0');
+  }
+  return write_output("-", archive + tar::end());
+}
+
+int invite_gateways(const EnrolmentOptions& o) {
+  const auto refuse = [](const std::string& reason) { return report_error(kInvalid, {"cli.bad_input", reason}); };
+  const auto lifetime = settings::parse_duration(o.lifetime);
+  if (!lifetime) return refuse("--for " + o.lifetime + ": " + lifetime.error());
+  const bool piped = o.directory == "-";
+  if (piped && !o.json && is_terminal())
+    return refuse("name a directory for the files, or pass the output to `tar -x`");
+  std::error_code ignored;
+  for (const auto& [name, member] : kSeedFiles)
+    if (!piped && std::filesystem::exists(o.directory + "/" + name, ignored))
+      return refuse(o.directory + "/" + name + " is there already");
+  const boost::json::object body{{"names", o.name},
+                                 {"addresses", boost::json::value_from(o.addresses)},
+                                 {"allow", boost::json::value_from(o.allow)},
+                                 {"uses", o.uses},
+                                 {"lifetime_seconds", *lifetime / 1s},
+                                 {"replace", o.replace}};
+  int code = kDone;
+  const auto answer =
+      ask_node(o, {.method = "POST", .target = fleet::kInvitationsPath, .body = admin::json_text(body)}, code);
+  if (!answer) return code;
+  const auto invitation = fleet::parse_document(*answer);
+  if (!invitation) return report_error(kFailed, invitation.error());
+  if (!piped || !o.json)
+    if (const auto written = write_seed(o.directory, *invitation); !written)
+      return report_error(kFailed, written.error());
+  if (o.json) return print_json(*answer), kDone;
+  fmt::print(piped ? stderr : stdout,
+             "Invitation {} is valid until {}. Copy posthouse.toml and ca.crt to the gateway.\n",
+             admin::text_field(*invitation, "id"), admin::text_field(*invitation, "until_at"));
+  return kDone;
+}
+
+int list_invitations(const EnrolmentOptions& o) {
+  return print_answer(o, {.target = fleet::kInvitationsPath}, [](std::string_view list) {
+    return admin::list_text(list,
+                            {{"id", "id"},
+                             {"names", "names"},
+                             {"used", "used"},
+                             {"uses", "of"},
+                             {"replace", "replaces"},
+                             {"until_at", "valid until"}},
+                            "no open invitations");
+  });
+}
+
+int withdraw_invitation(const EnrolmentOptions& o) {
+  return print_answer(o, {.method = "DELETE", .target = fleet::kInvitationsPath + ("/" + http::percent_encode(o.name))},
+                      admin::fields_text);
+}
+
+int list_certificates(const EnrolmentOptions& o) {
+  const std::string query = "?search=" + http::percent_encode(o.name) + (o.state.empty() ? "" : "&state=" + o.state);
+  return print_answer(o, {.target = fleet::kCertificatesPath + query}, [](std::string_view list) {
+    return admin::list_text(list,
+                            {{"name", "gateway"},
+                             {"state", "state"},
+                             {"enrolled_at", "enrolled"},
+                             {"renewed_at", "renewed"},
+                             {"until_at", "valid until"}},
+                            "no such enrolled gateways");
+  });
+}
+
+Result<std::string> revocation_text(std::string_view document) {
+  PH_ASSIGN(const auto done, fleet::parse_document(document));
+  const std::string withdrawn = admin::text_field(done, "withdrawn");
+  return "The key of " + admin::text_field(done, "revoked") + " is revoked.\n" +
+         (withdrawn.empty() ? "" : "Invitation " + withdrawn + " is withdrawn, because the gateway has its token.\n");
+}
+
+int revoke_gateway(const EnrolmentOptions& o) {
+  const std::string path = "/" + http::percent_encode(o.name) + (o.keep_invitation ? "?keep_invitation=true" : "");
+  return print_answer(o, {.method = "DELETE", .target = fleet::kCertificatesPath + path}, revocation_text);
+}
+
+}  // namespace
+
+void add_enrolment_verbs(CLI::App& fleet, int& code) {
+  const auto o = std::make_shared<EnrolmentOptions>();
+  CLI::App* init = fleet.add_subcommand("init", "make the keys and first files of a fleet, on the operator's machine");
+  add_fleet_name(init, "DIR", o->directory, "directory for the files");
+  add_fleet_name(init, "--names", o->name, "mask of the names that managers may enrol, such as 'shop-*'");
+  init->add_flag("--json", o->json, "print JSON");
+  init->callback([o, &code] { code = init_directory(*o); });
+
+  CLI::App* invite =
+      add_fleet_verb(fleet, o, code, "invite", "make a token, and the first files of a gateway", invite_gateways);
+  add_fleet_name(invite, "NAME", o->name, "name of the gateway, or a mask such as 'shop-*'");
+  invite->add_option("DIR", o->directory, "directory for the files; default: standard output, as a tar archive");
+  invite
+      ->add_option("--address", o->addresses,
+                   "HOST:PORT of the manager or a relay, as the gateway reaches it; may be repeated")
+      ->required()
+      ->allow_extra_args(false);
+  invite->add_option("--allow", o->allow, "rights of plans, with commas; default: none")
+      ->delimiter(',')
+      ->allow_extra_args(false)
+      ->check(CLI::IsMember({"config", "update", "trust"}));
+  invite->add_option("--uses", o->uses, "number of gateways")->capture_default_str();
+  invite->add_option("--for", o->lifetime, "lifetime of the token")->capture_default_str();
+  invite->add_flag("--replace", o->replace, "admit another key for an enrolled name, and then revoke the old one");
+
+  add_fleet_verb(fleet, o, code, "invitations", "list the invitations that can be used", list_invitations);
+  add_fleet_name(add_fleet_verb(fleet, o, code, "uninvite", "withdraw an invitation", withdraw_invitation), "ID",
+                 o->name, "its id");
+  CLI::App* certificates =
+      add_fleet_verb(fleet, o, code, "certificates", "list the enrolled gateways", list_certificates);
+  certificates->add_option("SEARCH", o->name, "a part of the name, or a mask");
+  certificates->add_option("--state", o->state, "only certificates in this state")
+      ->check(CLI::IsMember({"valid", "expired", "revoked"}));
+  CLI::App* revoke = add_fleet_verb(
+      fleet, o, code, "revoke", "refuse the key of an enrolled gateway for good, and close its links", revoke_gateway);
+  add_fleet_name(revoke, "NAME", o->name, "name of the gateway");
+  revoke->add_flag("--keep-invitation", o->keep_invitation,
+                   "do not withdraw its invitation, although the gateway has the token");
+}
+
+}  // namespace ph::cli

@@ -1,0 +1,177 @@
+// The verbs of `posthouse fleet` for plans, updates and rollouts.
+#include <fmt/core.h>
+
+#include <filesystem>
+#include <ranges>
+#include <thread>
+
+#include "base/counted.h"
+#include "base/log.h"
+#include "base/printable.h"
+#include "cli/fleet_verb.h"
+#include "core/security/base64.h"
+#include "host/fleet/agent.h"
+#include "host/fleet/operator_directory.h"
+#include "host/helper/command.h"
+#include "host/notify.h"
+#include "host/revisions/config_change.h"
+#include "host/revisions/node_service.h"
+#include "host/update/install.h"
+#include "host/update/source.h"
+#include "io/text_file.h"
+#include "service/admin/json_field.h"
+#include "service/admin/json_text.h"
+#include "service/admin/list_text.h"
+#include "service/fleet/api.h"
+#include "service/fleet/rollout_api.h"
+#include "service/fleet/text.h"
+
+namespace ph::cli {
+namespace {
+
+constexpr Duration kManagerAnswerMax = 2min;
+
+struct RolloutOptions : NodeOptions {
+  host::SignOptions sign;
+  std::string file = "-", group;
+};
+
+std::string rollout_path(const RolloutOptions& o) {
+  return fleet::kRolloutsPath + ("/" + http::percent_encode(o.group));
+}
+
+int sign_plans(const RolloutOptions& o) {
+  const auto bundle = host::sign_fleet(o.sign);
+  if (!bundle) {
+    for (const auto line : std::views::split(bundle.error().detail, '\n'))
+      fmt::print(stderr, "{}\n", printable({line.begin(), line.end()}));
+    return kInvalid;
+  }
+  for (const fleet::GroupBundle& group : bundle->groups)
+    fmt::print(stderr, "group {}: {} signed\n", group.group, counted(group.plans.size(), "plan"));
+  if (is_terminal() && !o.json)
+    fmt::print("Pass the output to `posthouse fleet apply` on a manager.\n");
+  else
+    print_json(R"({"plans":")" + security::base64_encode(peer::pack(*bundle)) + "\"}");
+  return kDone;
+}
+
+int apply_plans(const RolloutOptions& o) {
+  auto text = io::read_text(o.file, 3 * fleet::kBundleMax);  // base64, perhaps in UTF-16
+  if (!text) return report_error(kInvalid, text.error());
+  return print_answer(o, {.method = "POST", .target = fleet::kRolloutsPath, .body = std::move(*text)},
+                      fleet::rollouts_text, kManagerAnswerMax);
+}
+
+/// Returns the exit code, or the error of a file that is no complete update.
+Result<int> send_update_file(const RolloutOptions& o) {
+  PH_ASSIGN(const auto source, update::UpdateSource::open(o.file));
+  const update::ReadBytes read = [&](std::span<char> into) { return source->read(into); };
+  PH_ASSIGN(const update::UpdateHeader header, update::read_header(read));
+  const std::string digest = update::sha256(header.bytes);
+  uint64_t offset = 0;
+  int code = kDone;
+  const auto send = [&](const std::string& bytes) {
+    const std::string target = fmt::format("{}/{}/{}", fleet::kUpdatesPath, digest, offset);
+    offset += bytes.size();
+    return ask_node(o, {.method = "PUT", .target = target, .body = bytes}, code, kManagerAnswerMax).has_value();
+  };
+  if (!send(header.bytes)) return code;
+  for (const update::Part* part : header.manifest.parts())
+    for (size_t i = 0; i < part->chunks.size(); ++i) {
+      if (part->chunks[i].empty()) continue;
+      std::string chunk(part->bytes_of(i), '\0');
+      PH_TRY(update::read_exactly(read, chunk));
+      if (update::sha256(chunk) != part->chunks[i])
+        return fail(update::install_errors::damaged, fmt::format("the update is damaged behind byte {}", offset));
+      if (!send(chunk)) return code;
+    }
+  if (!send({})) return code;
+  const update::Manifest& manifest = header.manifest;
+  return print_done(o,
+                    admin::json_text({{"version", manifest.version},
+                                      {"architecture", manifest.architecture},
+                                      {"digest", digest},
+                                      {"bytes", offset}}),
+                    "This manager has version " + manifest.version + " for " + manifest.architecture + ".");
+}
+
+int upload_update(const RolloutOptions& o) {
+  const auto code = send_update_file(o);
+  return code ? *code : report_error(kInvalid, code.error());
+}
+
+int show_rollouts(const RolloutOptions& o) {
+  if (!o.group.empty())
+    return print_answer(o, {.target = rollout_path(o) + "/gateways"}, [](std::string_view list) {
+      return admin::list_text(list,
+                              {{"name", "gateway"},
+                               {"phase", "phase"},
+                               {"wave", "wave"},
+                               {"reported_at", "reported"},
+                               {"detail", "detail"}},
+                              "no gateways");
+    });
+  int code = kDone;
+  const auto own = ask_node(o, {.target = std::string(fleet::kMemberPath)}, code);
+  if (!own) return code;
+  if (const auto member = fleet::parse_document(*own); member && !admin::text_field(*member, "upstream").empty())
+    return print_fields(o, *own);
+  return print_answer(o, {.target = fleet::kRolloutsPath}, fleet::rollouts_text);
+}
+
+Error reboot_machine() {
+  if (const auto begun = host::run_checked({"systemctl", "reboot"}); !begun) return begun.error();
+  std::this_thread::sleep_for(15min);
+  return {"fleet.no_restart", "the machine has not restarted"};
+}
+
+int run_fleet_agent(const RolloutOptions& o) {
+  log_configure(LogLevel::info, host::journald_reads_stderr());
+  host::FleetAgent::System system{.config = std::filesystem::absolute(o.config.empty() ? default_config() : o.config),
+                                  .version = host::running_version(PH_VERSION),
+                                  .open_machine = update::open_machine,
+                                  .reboot = reboot_machine};
+  if (const auto became = host::become_user_of_node(system.config); !became)
+    return report_error(kFailed, became.error());
+  if (auto machine = update::find_machine())
+    system.machine = std::move(*machine);
+  else if (machine.error().code != update::machine_errors::no_appliance)
+    return report_error(kFailed, machine.error());
+  return report_error(kFailed, host::FleetAgent(std::move(system)).run());
+}
+
+}  // namespace
+
+void add_rollout_verbs(CLI::App& fleet, int& code) {
+  const auto o = std::make_shared<RolloutOptions>();
+  CLI::App* sign = fleet.add_subcommand("sign", "check and sign the plan of each gateway, on the operator's machine");
+  add_fleet_name(sign, "DIR", o->sign.directory, "directory with fleet.toml");
+  sign->add_option("--group", o->sign.group, "only this group");
+  sign->add_option("--key", o->sign.key, "file with the private key; default: plan.key in DIR");
+  sign->add_flag("--overwrite", o->sign.overwrite, "also replace configurations that were changed on their gateways");
+  sign->add_flag("--json", o->json, "print the plans also on a terminal");
+  sign->callback([o, &code] { code = sign_plans(*o); });
+
+  add_fleet_verb(fleet, o, code, "upload", "store an update on this manager", upload_update)
+      ->add_option("FILE", o->file, "update file or https:// address; default: standard input");
+  add_fleet_verb(fleet, o, code, "apply", "begin the rollouts of signed plans", apply_plans)
+      ->add_option("FILE", o->file, "output of `fleet sign`; default: standard input");
+  add_fleet_verb(fleet, o, code, "status", "show the rollouts; on a gateway, its certificate and plan", show_rollouts)
+      ->add_option("GROUP", o->group, "show the gateways of this group");
+  const auto add_change = [&](const char* name, const char* help, const char* method, const char* path) {
+    const auto run = [method, path](const RolloutOptions& given) {
+      return print_answer(given, {.method = method, .target = rollout_path(given) + path}, ph::fleet::rollouts_text);
+    };
+    add_fleet_name(add_fleet_verb(fleet, o, code, name, help, run), "GROUP", o->group, "name of the group");
+  };
+  add_change("pause", "let no further gateway of a group apply its plan", "POST", "/pause");
+  add_change("resume", "continue a paused or stopped rollout", "POST", "/resume");
+  add_change("withdraw", "delete the plans of a group; its gateways keep their state", "DELETE", "");
+
+  CLI::App* agent = fleet.add_subcommand("agent", "carry out the plans of this gateway; started by systemd");
+  agent->add_option("-c,--config", o->config, "configuration of the gateway");
+  agent->callback([o, &code] { code = run_fleet_agent(*o); });
+}
+
+}  // namespace ph::cli

@@ -1,0 +1,117 @@
+#include "core/settings/fleet_template.h"
+
+#include <algorithm>
+#include <set>
+
+#include "base/ascii.h"
+#include "core/settings/at.h"
+#include "core/settings/key.h"
+#include "core/settings/secrets.h"
+#include "core/settings/tree.h"
+
+namespace ph::settings {
+namespace {
+
+constexpr std::string_view kValueMark = "${value.";
+
+struct LocalKey {
+  const char* table;
+  const char* key;
+};
+constexpr LocalKey kLocalKeys[] = {{"node", "name"}, {"node", "data_dir"}, {"api", "socket"}};
+
+std::set<std::string> local_tables(const std::vector<std::string>& keep) {
+  std::set<std::string> out(keep.begin(), keep.end());
+  out.insert({"fleet", "tls"});
+  return out;
+}
+
+/// Returns the value of a key, which is an empty table if the key is new.
+Value& value_of(Value& table, const std::string& key) {
+  if (Entry* found = table.find(key)) return found->value;
+  return table.entries.emplace_back(Entry{.key = key}).value;
+}
+
+Value string_value(const std::string& text) {
+  return {.kind = Value::Kind::string, .text = text};
+}
+
+}  // namespace
+
+Value read_template(std::string_view text, Diagnostics& out) {
+  Value root = read_document(text, out);
+  use_current_names(root, out);
+  const auto refuse = [&out](const Value* value, const std::string& name) {
+    if (value) out.error(value->place, "no plan changes " + name, "remove it from the template");
+  };
+  for (const char* table : {"fleet", "tls", "cluster"}) refuse(At{&root}.value(table), "[" + std::string(table) + "]");
+  for (const auto& [table, key] : kLocalKeys)
+    refuse(At{&root}.inner(table).value(key), "`" + full_name(table, key) + "`");
+  return root;
+}
+
+std::vector<fleet::PlanValue> fill_values(Value& tree, const std::vector<fleet::PlanValue>& values, Diagnostics& out) {
+  std::vector<fleet::PlanValue> used;
+  for_each_string(tree, {}, [&](const std::string&, Value& string) {
+    std::string& text = string.text;
+    for (size_t at = text.find(kValueMark); at != text.npos; at = text.find(kValueMark, at)) {
+      const size_t first = at + kValueMark.size(), end = text.find('}', first);
+      if (end == text.npos) return out.error(string.place, "${value. has no closing brace");
+      const std::string column = ascii_lower(text.substr(first, end - first));
+      const auto found = std::ranges::find(values, column, &fleet::PlanValue::column);
+      if (found == values.end()) return out.error(string.place, "the table has no column " + in_quotes(column));
+      if (std::ranges::count(used, column, &fleet::PlanValue::column) == 0) used.push_back(*found);
+      text.replace(at, end + 1 - at, found->text);
+      at += found->text.size();
+      if (text.size() > fleet::kTemplateMax) return out.error(string.place, "the text is too long with its values");
+    }
+  });
+  return used;
+}
+
+void add_local_keys(Value& tree, const Value& local, const std::vector<std::string>& keep, Diagnostics& out) {
+  restore_secrets(tree, local, out);
+  for (const std::string& table : local_tables(keep)) {
+    if (const Entry* planned = tree.find(table))
+      out.error(planned->place, "the template has [" + table + "], which `fleet.keep` of the gateway protects");
+    else if (const Entry* own = local.find(table))
+      tree.entries.push_back(*own);
+  }
+  for (const auto& [table, key] : kLocalKeys)
+    if (const Value* own = At{&local}.inner(table).value(key)) value_of(value_of(tree, table), key) = *own;
+}
+
+std::vector<Diagnostic> template_errors(Value tree, const std::string& name) {
+  std::set<Place> secrets;  // only the gateway can check these
+  for_each_string(tree, {}, [&](const std::string&, const Value& string) {
+    if (string.text.contains(kSecretMark)) secrets.insert(string.place);
+  });
+  for (const std::string key : {"ca", "cert", "key"}) value_of(value_of(tree, "tls"), key) = string_value("/" + key);
+  std::vector<Diagnostic> out = parse_tree(tree, name, {}).diagnostics;
+  std::erase_if(out, [&](const Diagnostic& d) { return d.severity != Severity::error || secrets.contains(d.place); });
+  if (!tree.find("upstream"))
+    out.push_back({Severity::error,
+                   {},
+                   "the template has no [[upstream]]",
+                   "it needs the one that `fleet.upstream` of the gateways names"});
+  return out;
+}
+
+std::string planned_keys(std::string_view text, const std::vector<std::string>& keep) {
+  Value root = read_tree(without_secrets(text));
+  for (const LocalKey& local : kLocalKeys)
+    std::erase_if(value_of(root, local.table).entries, [&](const Entry& e) { return e.key == local.key; });
+  std::erase_if(root.entries, [local = local_tables(keep)](const Entry& e) { return local.contains(e.key); });
+  return write_tree(std::move(root));
+}
+
+void set_trust(Value& tree, const fleet::PlanTrust& trust, const std::string& authorities_file) {
+  for (const auto& [key, list] : {std::pair("keys", &trust.keys), std::pair("issuers", &trust.issuers)}) {
+    if (list->empty()) continue;
+    Value& array = value_of(value_of(tree, "fleet"), key) = {.kind = Value::Kind::array};
+    for (const std::string& text : *list) array.items.push_back(string_value(text));
+  }
+  if (!authorities_file.empty()) value_of(value_of(tree, "tls"), "ca") = string_value(authorities_file);
+}
+
+}  // namespace ph::settings

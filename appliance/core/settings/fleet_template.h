@@ -1,0 +1,30 @@
+// Makes the configuration of a gateway from the template of its plan and the keys that stay local. Pure.
+//
+// Values replace ${value.COLUMN} inside the strings of the parsed template, so no value can add a key. Local are
+// [fleet], [tls], the tables of fleet.keep, node.name, node.data_dir and api.socket.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "core/fleet/plan.h"
+#include "core/settings/document.h"
+
+namespace ph::settings {
+
+/// Returns the tree of a template. Reports keys that are local on each gateway.
+Value read_template(std::string_view text, Diagnostics& out);
+/// Inserts the values, and returns those that the template uses. Reports a column that is missing.
+std::vector<fleet::PlanValue> fill_values(Value& tree, const std::vector<fleet::PlanValue>& values, Diagnostics& out);
+
+/// Adds the local keys and the secrets of `local` to a filled template. Reports tables that both have.
+void add_local_keys(Value& tree, const Value& local, const std::vector<std::string>& keep, Diagnostics& out);
+/// Returns the errors that a filled template has on any gateway with this name.
+std::vector<Diagnostic> template_errors(Value tree, const std::string& name);
+/// Returns the keys of a configuration that plans replace, as a text that comments and their order do not change.
+std::string planned_keys(std::string_view text, const std::vector<std::string>& keep);
+
+/// Sets the keys of a plan's trust. `authorities_file` is empty if the plan has no authorities.
+void set_trust(Value& tree, const fleet::PlanTrust& trust, const std::string& authorities_file);
+
+}  // namespace ph::settings

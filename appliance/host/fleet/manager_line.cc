@@ -1,0 +1,79 @@
+#include "host/fleet/manager_line.h"
+
+#include <thread>
+
+#include "base/utf8.h"
+#include "core/fleet/plan.h"
+#include "host/update/update_file.h"
+#include "io/api_client.h"
+#include "io/clock.h"
+#include "service/admin/json_field.h"
+#include "service/fleet/api.h"
+
+namespace ph::host {
+namespace {
+
+Result<std::string> body_from(const std::string& socket, http::Request request, Duration timeout) {
+  auto response = io::ask_api(socket, std::move(request), timeout);
+  if (!response) return fail(kNoManager, response.error().to_string());
+  if (response->status != 200) return fail(kNoManager, std::move(response->body));
+  return std::move(response->body);
+}
+
+}  // namespace
+
+Result<std::string> ManagerLine::ask(const fleet::AgentRequest& request, Duration timeout) const {
+  return body_from(socket, {.method = "POST", .target = std::string(fleet::kAgentPath), .body = peer::pack(request)},
+                   timeout);
+}
+
+Result<fleet::Orders> ManagerLine::report(fleet::Progress progress) const {
+  progress.detail.resize(beginning(progress.detail, fleet::Progress::kDetailMax).size());
+  PH_ASSIGN(const std::string answer, ask({link::Ask::Kind::progress, peer::pack(progress)}));
+  auto orders = peer::unpack<fleet::Orders>(answer);
+  if (!orders) return fail(kNoManager, "the answer is damaged");
+  return std::move(*orders);
+}
+
+Result<std::string> ManagerLine::document(const std::string& digest) const {
+  std::string out;
+  if (digest.empty()) return out;
+  for (size_t size = fleet::kDocumentPiece; size >= fleet::kDocumentPiece && out.size() <= fleet::kTemplateMax;) {
+    PH_ASSIGN(const std::string piece,
+              ask({link::Ask::Kind::document, peer::pack(fleet::PieceRequest{digest, out.size()})}));
+    out += piece;
+    size = piece.size();
+  }
+  if (update::sha256(out) != digest)
+    return fail(fleet::kBadPlan, "the manager has sent another document than the plan names");
+  return out;
+}
+
+Result<> ManagerLine::await_manager(Duration limit) const {
+  const Instant deadline = io::steady_now() + limit;
+  const auto attempt = [&]() -> Result<> {
+    for (const bool alone : {false, true})
+      PH_TRY(ask({link::Ask::Kind::standing, peer::pack(fleet::StandingRequest{}), alone},
+                 std::max<Duration>(deadline - io::steady_now(), 2s)));
+    return {};
+  };
+  for (Duration pause = 100ms;; pause = std::min<Duration>(2 * pause, 5s)) {
+    Result<> reached = attempt();
+    if (reached || io::steady_now() >= deadline) return reached;
+    std::this_thread::sleep_for(std::min(pause, deadline - io::steady_now()));
+  }
+}
+
+Result<std::vector<std::string>> ManagerLine::critical_alarms() const {
+  PH_ASSIGN(const std::string body, body_from(socket, {.target = "/api/v5/alarms"}, 30s));
+  boost::system::error_code failed;
+  const boost::json::value list = boost::json::parse(body, failed);
+  if (!list.is_object()) return fail(kNoManager, "the node has sent no list of alarms");
+  std::vector<std::string> out;
+  admin::for_each_object(list.get_object(), "data", [&](const boost::json::object& alarm) {
+    if (admin::text_field(alarm, "severity") == "critical") out.push_back(admin::text_field(alarm, "code"));
+  });
+  return out;
+}
+
+}  // namespace ph::host

@@ -1,0 +1,31 @@
+// ManagerLine: the way of the fleet agent to a manager, through the API socket of the node on its machine. Each
+// function waits for its answer. The agent trusts no answer: neither node, relay nor manager can sign a plan.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "base/result.h"
+#include "base/time.h"
+#include "core/fleet/messages.h"
+
+namespace ph::host {
+
+/// A later attempt can succeed.
+inline constexpr ErrorCode kNoManager{"fleet.no_answer"};
+
+struct ManagerLine {
+  std::string socket;
+
+  Result<std::string> ask(const fleet::AgentRequest& request, Duration timeout = 2min) const;
+  Result<fleet::Orders> report(fleet::Progress progress) const;
+  /// Returns the bytes with this digest; none for an empty digest. Other bytes are fleet.bad_plan.
+  Result<std::string> document(const std::string& digest) const;
+  /// Waits until a manager has answered over the link, and over a new connection: an old connection can survive a
+  /// broken network configuration.
+  Result<> await_manager(Duration limit) const;
+  /// Returns the codes of the node's critical alarms.
+  Result<std::vector<std::string>> critical_alarms() const;
+};
+
+}  // namespace ph::host

@@ -1,0 +1,28 @@
+// The directory in which an operator keeps a fleet: `posthouse fleet init` and `posthouse fleet sign`.
+//
+//   plan.key      signs the plans; it stays with the operator
+//   manager.toml  tables for each manager, with the key of the issuer
+//   relay.toml    tables for each other receiver of gateways
+//   fleet.toml    the groups (core/settings/fleet_groups.h), and an example of a template and a table
+#pragma once
+
+#include <string>
+
+#include "core/fleet/plan.h"
+
+namespace ph::host {
+
+/// Makes the directory and its files. Never overwrites one. Errors: pki.*, file.*
+Result<> init_fleet(const std::string& directory, const std::string& names);
+
+struct SignOptions {
+  std::string directory;
+  std::string group;  // empty: all
+  std::string key;    // empty: plan.key in the directory
+  bool overwrite = false;
+};
+/// Checks the configuration of each gateway, and signs its plan. The detail of an error names file and line, and can
+/// have several lines.
+Result<fleet::Bundle> sign_fleet(const SignOptions& options);
+
+}  // namespace ph::host

@@ -1,0 +1,94 @@
+#include <fmt/core.h>
+#include <unistd.h>
+
+#include <filesystem>
+
+#include "core/security/base64.h"
+#include "host/fleet/operator_directory.h"
+#include "host/helper/durable_file.h"
+#include "io/clock.h"
+#include "io/posix_files.h"
+#include "io/tls/fleet_keys.h"
+
+namespace ph::host {
+namespace {
+
+constexpr std::string_view kManagerTables = R"(
+# For posthouse.toml of each manager. The last line is a secret.
+[fleet]
+issuers = ["{0}"]
+keys = ["{1}"]
+
+[fleet.manager]
+issuer_key = "{2}"
+)";
+
+constexpr std::string_view kRelayTables = R"(
+# For posthouse.toml of each relay.
+[fleet]
+upstream = "datacenter"  # the name of its [[upstream]] that leads to the manager
+issuers = ["{0}"]
+keys = ["{1}"]
+)";
+
+constexpr const char* kExampleGroups = R"([[group]]
+name = "gateways"
+gateways = "gateways.csv"
+template = "gateway.toml"
+#updates = ["posthouse_0.3.0_x86-64.update"]
+#waves = [1, "5%", "25%"]
+#soak = "30m"
+#failures_max = "2%"
+)";
+
+constexpr const char* kExampleTemplate =
+    R"(# posthouse.toml of each gateway, without [fleet], [tls], [system] and node.name.
+
+[node]
+site = "${value.site}"
+
+[agent]
+dir = "/var/spool/posthouse"
+
+[[upstream]]
+name = "datacenter"
+addresses = ["${value.address}"]
+
+[[route]]
+name = "all"
+to = ["datacenter"]
+)";
+
+}  // namespace
+
+Result<> init_fleet(const std::string& directory, const std::string& names) {
+  using security::base64_encode;
+  PH_ASSIGN(const io::Issuer issuer, io::make_issuer(names, io::wall_now()));
+  PH_ASSIGN(const std::string key, io::new_private_key());
+  PH_ASSIGN(const std::string pem, io::private_key_pem(key));
+  PH_ASSIGN(const std::string public_key, io::public_key_of(key));
+  const auto filled = [&](std::string_view text) {
+    return fmt::format(fmt::runtime(text), base64_encode(issuer.certificate), base64_encode(public_key),
+                       base64_encode(issuer.private_key));
+  };
+  const struct {
+    std::string name, text;
+    mode_t mode;
+  } files[] = {{"plan.key", pem, 0600},
+               {"manager.toml", filled(kManagerTables), 0600},
+               {"relay.toml", filled(kRelayTables), 0644},
+               {"fleet.toml", kExampleGroups, 0644},
+               {"gateway.toml", kExampleTemplate, 0644},
+               {"gateways.csv", "name,site,address\n", 0644},
+               {".gitignore", "plan.key\nmanager.toml\n*.update\n", 0644}};
+  std::error_code ignored;
+  for (const auto& file : files)
+    if (const std::string path = directory + "/" + file.name; std::filesystem::exists(path, ignored))
+      return fail(io::pki_errors::exists, path + " is there already");
+  PH_TRY(io::PosixFiles().make_directories(directory));
+  for (const auto& file : files)
+    PH_TRY(replace_file(directory + "/" + file.name, file.text, {file.mode, ::geteuid(), ::getegid()}));
+  return {};
+}
+
+}  // namespace ph::host

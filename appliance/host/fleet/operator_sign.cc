@@ -1,0 +1,143 @@
+#include <filesystem>
+#include <map>
+
+#include "base/join.h"
+#include "core/fleet/value_table.h"
+#include "core/settings/fleet_groups.h"
+#include "core/settings/fleet_template.h"
+#include "host/fleet/operator_directory.h"
+#include "host/update/source.h"
+#include "host/update/update_file.h"
+#include "io/clock.h"
+#include "io/fleet_issuer.h"
+#include "io/text_file.h"
+
+namespace ph::host {
+namespace {
+
+Result<> report_errors(const std::vector<settings::Diagnostic>& diagnostics, const std::string& file,
+                       const std::string& gateway = {}) {
+  std::vector<std::string> lines;
+  for (const settings::Diagnostic& d : diagnostics)
+    if (d.severity == settings::Severity::error)
+      lines.push_back(d.to_string(file) + (gateway.empty() ? "" : " (with the values of " + gateway + ")"));
+  return lines.empty() ? Result<>() : fail(fleet::kBadPlan, join_texts(lines, "\n"));
+}
+
+template <class T>
+Result<T> in_file(const std::string& file, Result<T> result) {
+  if (!result) result.error().detail.insert(0, file + ": ");
+  return result;
+}
+
+Result<fleet::PlanUpdate> describe_update(const std::string& path) {
+  PH_ASSIGN(const auto source, update::UpdateSource::open(path));
+  PH_ASSIGN(const auto header,
+            in_file(path, update::read_header([&](std::span<char> into) { return source->read(into); })));
+  const update::Manifest& manifest = header.manifest;
+  return fleet::PlanUpdate{update::sha256(header.bytes), manifest.version, manifest.architecture,
+                           manifest.readable_from};
+}
+
+class Signer {
+ public:
+  explicit Signer(const SignOptions& options) : options_(options) {}
+
+  Result<fleet::Bundle> run() {
+    const std::string file = path("fleet.toml");
+    PH_ASSIGN(const std::string text, io::read_text(file));
+    settings::Diagnostics diagnostics;
+    const auto groups = settings::read_fleet_groups(text, diagnostics);
+    PH_TRY(report_errors(diagnostics.take(), file));
+    PH_ASSIGN(key_, io::read_private_key(options_.key.empty() ? path("plan.key") : options_.key));
+    fleet::Bundle out;
+    for (const settings::FleetGroup& group : groups) {
+      PH_ASSIGN(const auto rows, read_rows(group));
+      if (!options_.group.empty() && group.name != options_.group) continue;
+      PH_ASSIGN(out.groups.emplace_back(), sign_group(group, rows));
+    }
+    if (out.groups.empty()) return fail(fleet::kBadPlan, file + " has no group " + options_.group);
+    if (peer::pack(out).size() > fleet::kBundleMax)
+      return fail(fleet::kBadPlan, "the plans exceed 32 MiB; sign smaller groups with --group");
+    return out;
+  }
+
+ private:
+  std::string path(const std::string& name) const { return std::filesystem::path(options_.directory) / name; }
+
+  Result<std::vector<fleet::ValueRow>> read_rows(const settings::FleetGroup& group) {
+    const std::string file = path(group.gateways);
+    PH_ASSIGN(const std::string text, io::read_text(file));
+    PH_ASSIGN(auto rows, in_file(file, fleet::read_value_table(text)));
+    for (const fleet::ValueRow& row : rows)
+      if (const auto [other, fresh] = group_of_.emplace(row.name, group.name); !fresh)
+        return fail(fleet::kBadPlan, file + ": " + row.name + " is also in group " + other->second);
+    return rows;
+  }
+
+  /// Returns the members that all plans of the group share, except for the template.
+  Result<fleet::Plan> shared_plan(const settings::FleetGroup& group, std::vector<fleet::Document>& documents) const {
+    fleet::Plan plan{.serial = serial_,
+                     .trust = {group.keys, group.issuers},
+                     .overwrite = options_.overwrite,
+                     .confirm_ms = static_cast<uint64_t>(group.confirm / 1ms),
+                     .soak_ms = static_cast<uint64_t>(group.soak / 1ms)};
+    PH_TRY(in_file(path("fleet.toml"), io::read_issuer({.issuers = group.issuers, .keys = group.keys})));
+    for (const std::string& file : group.updates) {
+      PH_ASSIGN(plan.updates.emplace_back(), describe_update(path(file)));
+    }
+    if (group.authorities.empty()) return plan;
+    PH_ASSIGN(std::string certificates, io::certificates_pem(path(group.authorities)));
+    if (certificates.size() > fleet::kTemplateMax)
+      return fail(fleet::kBadPlan, path(group.authorities) + " exceeds 256 KiB");
+    plan.trust.authorities = update::sha256(certificates);
+    documents.push_back({plan.trust.authorities, std::move(certificates)});
+    return plan;
+  }
+
+  Result<fleet::GroupBundle> sign_group(const settings::FleetGroup& group,
+                                        const std::vector<fleet::ValueRow>& rows) const {
+    fleet::GroupBundle out{
+        group.name,
+        serial_,
+        {group.waves, group.failures_max, group.at_once, static_cast<uint64_t>(group.silent_after / 1ms)}};
+    PH_ASSIGN(fleet::Plan plan, shared_plan(group, out.documents));
+    const std::string file = path(group.template_file);
+    std::optional<settings::Value> source;
+    if (!group.template_file.empty()) {
+      PH_ASSIGN(std::string text, io::read_text(file, fleet::kTemplateMax));
+      settings::Diagnostics diagnostics;
+      source = settings::read_template(text, diagnostics);
+      PH_TRY(report_errors(diagnostics.take(), file));
+      plan.configuration = update::sha256(text);
+      out.documents.push_back({plan.configuration, std::move(text)});
+    }
+    for (const fleet::ValueRow& row : rows) {
+      plan.name = row.name;
+      if (auto tree = source) {
+        settings::Diagnostics diagnostics;
+        plan.values = settings::fill_values(*tree, row.values, diagnostics);
+        PH_TRY(report_errors(diagnostics.take(), file));
+        PH_TRY(report_errors(settings::template_errors(std::move(*tree), row.name), file, row.name));
+      }
+      fleet::SignedPlan signed_plan{.plan = peer::pack(plan)};
+      PH_ASSIGN(signed_plan.signature, io::sign_bytes(key_, signed_plan.claim()));
+      PH_TRY(in_file(path(group.gateways) + ": " + row.name,
+                     fleet::read_plan(out.plans.emplace_back(peer::pack(signed_plan)))));
+    }
+    return out;
+  }
+
+  const SignOptions& options_;
+  const uint64_t serial_ = static_cast<uint64_t>(to_unix_ms(io::wall_now()));
+  std::string key_;
+  std::map<std::string, std::string> group_of_;  // by gateway
+};
+
+}  // namespace
+
+Result<fleet::Bundle> sign_fleet(const SignOptions& options) {
+  return Signer(options).run();
+}
+
+}  // namespace ph::host

@@ -1,0 +1,117 @@
+#include "host/fleet/planned_config.h"
+
+#include <filesystem>
+
+#include "base/join.h"
+#include "core/settings/fleet_template.h"
+#include "core/settings/tree.h"
+#include "host/helper/durable_file.h"
+#include "host/revisions/config_change.h"
+#include "host/revisions/node_service.h"
+#include "host/revisions/refusal.h"
+#include "host/revisions/revert_timer.h"
+#include "host/update/update_file.h"
+#include "io/api_socket.h"
+#include "io/cluster_keys_file.h"
+#include "io/config_file.h"
+#include "io/config_files.h"
+#include "service/admin/json_field.h"
+
+namespace ph::host {
+namespace {
+
+constexpr ErrorCode kNotApplied{"fleet.not_applied"};
+
+/// Returns the errors without their places, because the operator has not seen the text.
+Result<> without_errors(const std::vector<settings::Diagnostic>& diagnostics) {
+  std::vector<std::string> messages;
+  for (const settings::Diagnostic& d : diagnostics)
+    if (d.severity == settings::Severity::error) messages.push_back(d.message);
+  return messages.empty() ? Result<>() : fail(fleet::kBadPlan, join_texts(messages, "; "));
+}
+
+/// A file is never replaced, so each revision keeps its authorities.
+Result<std::string> store_authorities(const PlannedConfig& config, const std::string& digest, const ManagerLine& line) {
+  if (digest.empty()) return "";
+  const std::string path = std::filesystem::path(config.file).parent_path() / ("ca-" + digest.substr(0, 16) + ".crt");
+  PH_ASSIGN(const std::string certificates, line.document(digest));
+  PH_TRY(replace_file(path, certificates, rights_of(config.file)));
+  return path;
+}
+
+std::unexpected<Error> change_failure(const HelperAnswer& answer) {
+  if (answer.exit != kWouldLose)
+    return fail(answer.exit == kInvalid      ? fleet::kBadPlan
+                : answer.exit == kNotStarted ? kPlanReverted
+                                             : kNotApplied,
+                answer.text);
+  std::vector<std::string> queues;
+  admin::for_each_object(answer.document, "queues", [&](const boost::json::object& queue) {
+    queues.push_back("route " + admin::text_field(queue, "route") + " to " + admin::text_field(queue, "target"));
+  });
+  return fail(fleet::kBadPlan, "unsent events would have no reader: " + join_texts(queues));
+}
+
+}  // namespace
+
+Result<PlannedConfig> PlannedConfig::read(const std::string& file, const std::string& version) {
+  PH_ASSIGN(std::string text, io::read_config_text(file));
+  auto settings = settings::parse(text, io::host_name()).settings;
+  if (!settings) return fail(kNotApplied, file + " has errors");
+  settings->api.socket = io::api_socket_to_ask(*settings);
+  return PlannedConfig{file, version, std::move(text), std::move(*settings)};
+}
+
+std::string PlannedConfig::digest_of_keys(const std::string& content) const {
+  return update::sha256(settings::planned_keys(io::with_stored_keys(content), settings.fleet.keep));
+}
+
+Result<std::string> PlannedConfig::render(const fleet::Plan& plan, const ManagerLine& line) const {
+  if (plan.configuration.empty() && plan.trust.empty()) return text;
+  const settings::Value local = settings::read_tree(text);
+  settings::Value tree = local;
+  settings::Diagnostics diagnostics;
+  if (!plan.configuration.empty()) {
+    PH_ASSIGN(const std::string source, line.document(plan.configuration));
+    tree = settings::read_template(source, diagnostics);
+    settings::fill_values(tree, plan.values, diagnostics);
+    settings::add_local_keys(tree, local, settings.fleet.keep, diagnostics);
+  }
+  PH_ASSIGN(const std::string authorities, store_authorities(*this, plan.trust.authorities, line));
+  settings::set_trust(tree, plan.trust, authorities);
+  settings::Outcome checked = settings::parse_tree(tree, io::host_name(), std::move(diagnostics));
+  io::check_files(checked);
+  PH_TRY(without_errors(checked.diagnostics));
+  if (checked.settings->node.name != settings.node.name) return fail(fleet::kBadPlan, "the plan would rename the node");
+  return "# From a plan of the fleet. After a change of its keys, only a plan with --overwrite applies.\n\n" +
+         settings::write_tree(std::move(tree));
+}
+
+Result<> PlannedConfig::apply(const std::string& planned, Duration confirm, const ManagerLine& line) const {
+  if (io::read_config_text(file) != text) return fail(kNotApplied, "another change came between");
+  const auto service = service_of(file, file);
+  ConfigChange change(file, version, *service);
+  // This function takes the change back itself. The timer acts only if this process ends.
+  const HelperAnswer applied = change.apply(planned, {.confirm = confirm + kStartGuard});
+  if (applied.exit != 0) return change_failure(applied);
+  const uint64_t revision = admin::number_field(applied.document, "revision");
+  const Result<> reached = line.await_manager(confirm);
+  const RevisionLog log = RevisionLog::read(revisions_of(file));
+  if (!log.pending() || log.pending()->revision != revision)
+    return log.current() == revision ? Result<>() : fail(kPlanReverted, "the change was taken back on the gateway");
+  const HelperAnswer ended = reached ? change.confirm() : change.revert(revision);
+  if (!reached) return fail(kPlanReverted, "no manager answered with the new configuration: " + reached.error().detail);
+  return ended.exit == 0 ? Result<>() : fail(kNotApplied, ended.text);
+}
+
+bool PlannedConfig::pending() const {
+  return RevisionLog::read(revisions_of(file)).pending().has_value();
+}
+
+Result<> PlannedConfig::revert() const {
+  const auto service = service_of(file, file);
+  const HelperAnswer reverted = ConfigChange(file, version, *service).revert(std::nullopt);
+  return reverted.exit == 0 ? Result<>() : fail(kNotApplied, reverted.text);
+}
+
+}  // namespace ph::host

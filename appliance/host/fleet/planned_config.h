@@ -1,0 +1,37 @@
+// PlannedConfig: makes the configuration of a plan, and applies it as a revision that needs confirmation.
+//
+// Errors: fleet.bad_plan and fleet.reverted are final. After any other one, a later attempt can succeed.
+#pragma once
+
+#include <string>
+
+#include "core/fleet/plan.h"
+#include "core/settings/settings.h"
+#include "host/fleet/manager_line.h"
+
+namespace ph::host {
+
+inline constexpr ErrorCode kPlanReverted{"fleet.reverted"};
+
+struct PlannedConfig {
+  std::string file;     // posthouse.toml
+  std::string version;  // of the running system
+  std::string text;     // its content
+  settings::Settings settings;
+
+  /// Reads the file. The stored cluster keys do not count, because the node's user can write them.
+  static Result<PlannedConfig> read(const std::string& file, const std::string& version);
+
+  /// Returns a digest of the keys in use that a plan would replace, if `content` is the text of the file.
+  std::string digest_of_keys(const std::string& content) const;
+  /// Returns the configuration of the plan, and stores its authorities in a new file.
+  Result<std::string> render(const fleet::Plan& plan, const ManagerLine& line) const;
+  /// Applies a result of render(). Takes it back unless a manager answers in time.
+  Result<> apply(const std::string& planned, Duration confirm, const ManagerLine& line) const;
+
+  /// Returns true if a change waits for its confirmation.
+  bool pending() const;
+  Result<> revert() const;
+};
+
+}  // namespace ph::host

@@ -1,0 +1,215 @@
+#include "service/fleet/enrolment_api.h"
+
+#include <fmt/core.h>
+
+#include "base/mask.h"
+#include "core/settings/key.h"
+#include "core/settings/parse.h"
+#include "service/admin/json_field.h"
+#include "service/admin/list_page.h"
+#include "service/fleet/api_parts.h"
+
+namespace ph::fleet {
+namespace {
+
+namespace json = boost::json;
+
+constexpr ErrorCode kBadInvitation{"fleet.bad_invitation"};
+constexpr uint64_t kUsesMax = 100'000;
+constexpr uint64_t kDaySeconds = 24UL * 3600;
+
+constexpr std::string_view kSeed = R"(# The first configuration of a gateway. Keep it secret until the token is used up.
+
+[node]
+name = {name}
+
+[tls]
+ca = "/etc/posthouse/tls/ca.crt"
+clock = "floor"
+
+[fleet]
+upstream = "datacenter"
+token = "{token}"
+keys = {keys}
+allow = {allow}
+
+[agent]
+dir = "/var/spool/posthouse"
+
+[[upstream]]
+name = "datacenter"
+addresses = {addresses}
+
+[[route]]
+name = "all"
+to = ["datacenter"]
+)";
+
+Result<std::vector<std::string>> list_member(const json::object& body, const std::string& name) {
+  if (!body.contains(name)) return {};
+  auto list = json::try_value_to<std::vector<std::string>>(body.at(name));
+  if (!list) return fail(kBadInvitation, name + " must be an array of texts");
+  return std::move(*list);
+}
+
+Result<uint64_t> number_member(const json::object& body, const std::string& name, uint64_t otherwise, uint64_t most) {
+  const uint64_t number = body.contains(name) ? admin::number_field(body, name) : otherwise;
+  if (number == 0 || number > most) return fail(kBadInvitation, fmt::format("{} must be 1 to {}", name, most));
+  return number;
+}
+
+Result<std::string> seed_of(const json::object& body, const Invitation& invitation, const EnrolmentApi& api) {
+  PH_ASSIGN(const auto addresses, list_member(body, "addresses"));
+  PH_ASSIGN(const auto allow, list_member(body, "allow"));
+  if (!allow.empty() && api.plan_keys().empty()) return fail(kBadInvitation, "allow needs fleet.keys on the manager");
+  const auto text = [&](const std::string& name) {
+    return fmt::format(fmt::runtime(kSeed), fmt::arg("name", settings::in_quotes(name)),
+                       fmt::arg("token", invitation.token), fmt::arg("keys", settings::quoted_list(api.plan_keys())),
+                       fmt::arg("allow", settings::quoted_list(allow)),
+                       fmt::arg("addresses", settings::quoted_list(addresses)));
+  };
+  const settings::Outcome checked = settings::parse(text("gateway"), {});
+  for (const settings::Diagnostic& d : checked.diagnostics)
+    if (d.severity == settings::Severity::error)
+      return fail(kBadInvitation, d.message + (d.hint.empty() ? "" : "; ") + d.hint);
+  return text(invitation.names);
+}
+
+json::object invitation_json(const std::string& id, const Invitation& row) {
+  return {{"id", id},         {"names", row.names},     {"uses", row.uses},
+          {"used", row.used}, {"replace", row.replace}, {"until_at", time_text(row.until)}};
+}
+
+Result<> invite(const http::ExchangePtr& exchange, const EnrolmentApi& api) {
+  boost::system::error_code failed;
+  const json::value parsed = json::parse(exchange->body(), failed);
+  if (!parsed.is_object()) return fail(kBadInvitation, "the body must be a JSON object");
+  const json::object& body = parsed.get_object();
+  const std::string unknown =
+      security::unknown_member(body, {"names", "addresses", "allow", "uses", "lifetime_seconds", "replace"});
+  if (!unknown.empty()) return fail(kBadInvitation, "an invitation has no " + unknown);
+  PH_ASSIGN(const uint64_t uses, number_member(body, "uses", 1, kUsesMax));
+  PH_ASSIGN(const uint64_t seconds, number_member(body, "lifetime_seconds", 7 * kDaySeconds, 730 * kDaySeconds));
+  const Invitation invitation{.token = to_hex(api.crypto.random(20)),
+                              .names = admin::text_field(body, "names"),
+                              .uses = static_cast<uint32_t>(uses),
+                              .until = static_cast<uint64_t>(to_unix_ms(api.loop.wall_now())) + 1000 * seconds,
+                              .replace = body.contains("replace") && body.at("replace") == true};
+  json::object out = invitation_json(invitation_id(api.crypto, invitation.token), invitation);
+  out["token"] = invitation.token;
+  PH_ASSIGN(out["configuration"], seed_of(body, invitation, api));
+  PH_ASSIGN(out["authorities"], api.authorities());
+  api.enrolments.invite(invitation,
+                        logged_change(exchange, "gateways_invited", invitation.names, [out] { return out; }));
+  return {};
+}
+
+void list_invitations(const http::ExchangePtr& exchange, const EnrolmentApi& api) {
+  json::array rows;
+  for_each_row<Invitation>(api.tables, kInvitationPrefix, [&](const std::string& id, const Invitation& row) {
+    if (row.used < row.uses && api.loop.wall_now() < from_unix_ms(static_cast<int64_t>(row.until)))
+      rows.push_back(invitation_json(id, row));
+  });
+  admin::respond_rows(exchange, std::move(rows));
+}
+
+void list_certificates(const http::ExchangePtr& exchange, const EnrolmentApi& api) {
+  const std::string* const wanted = exchange->query().find("state");
+  if (wanted && *wanted != "valid" && *wanted != "expired" && *wanted != "revoked")
+    return exchange->respond(400, admin::error_json("BAD_REQUEST", "state is one of: valid, expired, revoked"));
+  const std::string mask = search_mask(exchange->query());
+  const auto now = static_cast<uint64_t>(to_unix_ms(api.loop.wall_now()));
+  json::array rows;
+  for_each_row<Enrolment>(api.tables, kEnrolmentPrefix, [&](const std::string& name, const Enrolment& row) {
+    const char* const state = api.revocations.contains(row.key) ? "revoked" : now < row.until ? "valid" : "expired";
+    if (!mask_matches(mask, name) || (wanted && *wanted != state)) return;
+    rows.push_back(json::object{{"name", name},
+                                {"state", state},
+                                {"key", to_hex(row.key)},
+                                {"invitation", row.invitation},
+                                {"enrolled_at", time_text(row.enrolled)},
+                                {"renewed_at", time_text(row.issued)},
+                                {"until_at", time_text(row.until)}});
+  });
+  admin::respond_rows(exchange, std::move(rows));
+}
+
+void revoke(const http::ExchangePtr& exchange, const EnrolmentApi& api) {
+  const std::string& name = exchange->parameter("name");
+  const std::string* const keep = exchange->query().find("keep_invitation");
+  const auto withdrawn = std::make_shared<std::string>();
+  api.enrolments.revoke(name, keep && *keep == "true" ? nullptr : withdrawn,
+                        logged_change(exchange, "gateway_revoked", name, [name, withdrawn] {
+                          return json::object{
+                              {"revoked", name},
+                              {"withdrawn", withdrawn->empty() ? json::value() : json::value(*withdrawn)}};
+                        }));
+}
+
+void add_invitation_routes(http::Router& router, const EnrolmentApi& api) {
+  using http::ExchangePtr;
+  std::vector<http::Property> fields = {{"id", "string", ""},       {"names", "string", "Name or mask."},
+                                        {"uses", "integer", ""},    {"used", "integer", ""},
+                                        {"replace", "boolean", ""}, {"until_at", "string", ""}};
+  router.get(kInvitationsPath, [api](const ExchangePtr& e) { list_invitations(e, api); },
+             {.summary = "Lists the invitations that can be used, without their tokens.",
+              .query = admin::rows_query(),
+              .response = fields,
+              .shape = http::Shape::page});
+  fields.insert(fields.end(), {{"token", "string", "Returned only once."},
+                               {"configuration", "string", "posthouse.toml of the gateway."},
+                               {"authorities", "string", "ca.crt of the gateway."}});
+  router.add({"POST",
+              kInvitationsPath,
+              http::Role::administrator,
+              [api](const ExchangePtr& e) {
+                if (const auto begun = invite(e, api); !begun)
+                  e->respond(400, admin::error_json("BAD_REQUEST", begun.error().detail));
+              },
+              {.summary = "Makes a token with which gateways enrol, and their first files.",
+               .body = {{"names", "string", "Name of the gateway, or a mask."},
+                        {"addresses", "array", "Link addresses of managers or relays."},
+                        {"allow", "array", "fleet.allow of the gateway."},
+                        {"uses", "integer", "Default: 1."},
+                        {"lifetime_seconds", "integer", "Default: 7 days."},
+                        {"replace", "boolean", "Admits another key for an enrolled name."}},
+               .response = fields}});
+  router.add({"DELETE",
+              std::string(kInvitationsPath) + "/{id}",
+              http::Role::administrator,
+              [api](const ExchangePtr& e) {
+                const std::string& id = e->parameter("id");
+                api.enrolments.uninvite(
+                    id, logged_change(e, "invitation_withdrawn", id, [id] { return json::object{{"withdrawn", id}}; }));
+              },
+              {.summary = "Withdraws an invitation. Enrolled gateways stay.",
+               .response = {{"withdrawn", "string", "Its id."}}}});
+}
+
+}  // namespace
+
+void add_enrolment_routes(http::Router& router, const EnrolmentApi& api) {
+  add_invitation_routes(router, api);
+  router.get(
+      kCertificatesPath, [api](const http::ExchangePtr& e) { list_certificates(e, api); },
+      {.summary = "Lists the enrolled gateways.",
+       .query = admin::rows_query({{"search", "string", "A part of the name, or a mask."}, {"state", "string", ""}}),
+       .response = {{"name", "string", ""},
+                    {"state", "string", R"("valid", "expired" or "revoked".)"},
+                    {"key", "string", "Fingerprint."},
+                    {"invitation", "string", "Its id."},
+                    {"enrolled_at", "string", ""},
+                    {"renewed_at", "string", ""},
+                    {"until_at", "string", ""}},
+       .shape = http::Shape::page});
+  router.add({"DELETE",
+              std::string(kCertificatesPath) + "/{name}",
+              http::Role::administrator,
+              [api](const http::ExchangePtr& e) { revoke(e, api); },
+              {.summary = "Revokes the key of a gateway, and withdraws its invitation.",
+               .query = {{"keep_invitation", "boolean", "true: other gateways can still use its token."}},
+               .response = {{"revoked", "string", "Its name."},
+                            {"withdrawn", "string?", "Id of the invitation, if it had uses left."}}}});
+}
+
+}  // namespace ph::fleet

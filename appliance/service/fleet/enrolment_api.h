@@ -1,0 +1,28 @@
+// The routes of the API for invitations and the certificates of gateways.
+#pragma once
+
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "service/fleet/enrolments.h"
+#include "service/http/router.h"
+
+namespace ph::fleet {
+
+inline constexpr const char* kInvitationsPath = "/api/v5/fleet/invitations";
+inline constexpr const char* kCertificatesPath = "/api/v5/fleet/certificates";
+
+/// The referenced objects outlive the router's requests.
+struct EnrolmentApi {
+  Enrolments& enrolments;
+  const Revocations& revocations;
+  const table::TableStore& tables;
+  const port::Crypto& crypto;
+  port::Loop& loop;
+  std::function<Result<std::string>()> authorities;     // the content of tls.ca
+  std::function<std::vector<std::string>()> plan_keys;  // fleet.keys
+};
+void add_enrolment_routes(http::Router& router, const EnrolmentApi& api);
+
+}  // namespace ph::fleet

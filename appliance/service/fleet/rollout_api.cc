@@ -1,0 +1,229 @@
+#include "service/fleet/rollout_api.h"
+
+#include <charconv>
+
+#include "base/join.h"
+#include "base/mask.h"
+#include "core/security/base64.h"
+#include "service/admin/json_field.h"
+#include "service/admin/list_page.h"
+#include "service/fleet/api_parts.h"
+#include "service/fleet/rollout_changes.h"
+
+namespace ph::fleet {
+namespace {
+
+namespace json = boost::json;
+
+constexpr Duration kRecentContact = 24h;
+constexpr const char* kNoManager = "this node has no table [fleet.manager]";
+
+void refuse_request(const http::ExchangePtr& exchange, const std::string& reason) {
+  exchange->respond(400, admin::error_json("BAD_REQUEST", reason));
+}
+
+json::object rollout_json(const std::string& group, const Rollout& rollout) {
+  json::array waves;
+  for (const Wave& wave : rollout.waves)
+    waves.push_back(json::object{{"places", std::max(wave.places, wave.under_way + wave.done + wave.failed)},
+                                 {"under_way", wave.under_way},
+                                 {"done", wave.done},
+                                 {"failed", wave.failed}});
+  const Wave all = rollout.totals();
+  return {{"group", group},
+          {"serial", rollout.serial},
+          {"signed_at", time_text(rollout.serial)},
+          {"state", rollout.state_name()},
+          {"reason", rollout.reason},
+          {"gateways", rollout.gateways},
+          {"pending", rollout.gateways - all.under_way - all.done - all.failed - rollout.edited},
+          {"under_way", all.under_way},
+          {"done", all.done},
+          {"failed", all.failed},
+          {"edited", rollout.edited},
+          {"wave", rollout.wave + 1},
+          {"waves", std::move(waves)}};
+}
+
+std::vector<http::Property> rollout_fields() {
+  return {
+      {"group", "string", ""},
+      {"serial", "integer", ""},
+      {"signed_at", "string", ""},
+      {"state", "string", R"("running", "paused", "stopped" or "finished".)"},
+      {"reason", "string", "The failure that has stopped it."},
+      {"gateways", "integer", ""},
+      {"pending", "integer", "Gateways without a place."},
+      {"under_way", "integer", ""},
+      {"done", "integer", ""},
+      {"failed", "integer", ""},
+      {"edited", "integer", "Gateways that keep a local change."},
+      {"wave", "integer", "The last open wave, from 1."},
+      {"waves",
+       "array",
+       "",
+       {{"places", "integer", ""}, {"under_way", "integer", ""}, {"done", "integer", ""}, {"failed", "integer", ""}}}};
+}
+
+json::array rollout_rows(const table::TableStore& tables) {
+  json::array rows;
+  for_each_row<Rollout>(tables, kRolloutPrefix, [&](const std::string& group, const Rollout& rollout) {
+    if (rollout.state != Rollout::State::withdrawn) rows.push_back(rollout_json(group, rollout));
+  });
+  return rows;
+}
+
+table::Done respond_with_rollouts(const http::ExchangePtr& exchange, const char* event, const std::string& about,
+                                  const table::TableStore& tables) {
+  return logged_change(exchange, event, about, [&tables] { return json::object{{"data", rollout_rows(tables)}}; });
+}
+
+/// Returns the rank of a phase in a list: failures first.
+int urgency_of(Phase phase) {
+  if (is_failure(phase)) return 0;
+  return phase == Phase::edited ? 1 : is_under_way(phase) ? 2 : phase == Phase::done ? 4 : 3;
+}
+
+void list_places(const http::ExchangePtr& exchange, const table::TableStore& tables) {
+  const std::string& group = exchange->parameter("group");
+  const auto rollout = decode_row<Rollout>(tables.find(kRolloutPrefix + group));
+  if (!rollout || rollout->state == Rollout::State::withdrawn)
+    return exchange->respond(404, admin::error_json("NOT_FOUND", "a rollout of group " + group + " does not exist"));
+  const std::string mask = search_mask(exchange->query());
+  std::multimap<int, json::object> ranked;
+  for_each_row<PlanRow>(tables, kPlanPrefix, [&](const std::string& name, const PlanRow& plan) {
+    if (plan.group != group || plan.serial != rollout->serial || !mask_matches(mask, name)) return;
+    const Place place = place_of(tables, plan, name);
+    const bool placed = place.phase != Phase::pending;
+    ranked.emplace(urgency_of(place.phase),
+                   json::object{{"name", name},
+                                {"phase", name_of(place.phase)},
+                                {"failed", is_failure(place.phase)},
+                                {"wave", placed ? json::value(place.wave + 1) : nullptr},
+                                {"reported_at", placed ? json::value(time_text(place.heard)) : nullptr},
+                                {"detail", place.detail}});
+  });
+  json::array rows;
+  for (auto& [rank, row] : ranked) rows.push_back(std::move(row));
+  admin::respond_rows(exchange, std::move(rows));
+}
+
+/// Finds the mistakes of an operator. Safety does not depend on it, because each gateway verifies its own plan.
+Result<Bundle> checked_bundle(const std::string& body, const std::vector<std::string>& keys, const port::Crypto& crypto,
+                              const UpdateFiles& updates) {
+  boost::system::error_code failed;
+  const json::value parsed = json::parse(body, failed);
+  const std::string text = parsed.is_object() ? admin::text_field(parsed.get_object(), "plans") : "";
+  PH_ASSIGN(Bundle bundle, read_bundle(security::base64_decode(text).value_or("")));
+  for (const GroupBundle& group : bundle.groups) {
+    PH_ASSIGN(const Plan plan, read_plan(group.plans.front()));
+    if (!keys.empty()) PH_TRY(accept_plan(group.plans.front(), plan_verifier(crypto, keys), plan.name, 0));
+    for (const PlanUpdate& update : plan.updates)
+      if (updates.size(update.digest) == 0)
+        return fail(kBadPlan, "this manager lacks the update to " + update.version + " for " + update.architecture +
+                                  "; run `posthouse fleet upload` first");
+  }
+  return bundle;
+}
+
+void apply_bundle(const http::ExchangePtr& exchange, const RolloutApi& api) {
+  if (!api.settings().manager) return refuse_request(exchange, kNoManager);
+  const auto check = [body = exchange->body(), keys = api.settings().keys, &crypto = api.crypto,
+                      updates = api.updates()] { return checked_bundle(body, keys, crypto, updates); };
+  api.jobs.run("operator", check, [exchange, api](Result<Bundle> bundle) {
+    if (!bundle) return refuse_request(exchange, bundle.error().detail);
+    // Gateways would refuse all later plans until that time.
+    const auto latest = static_cast<uint64_t>(to_unix_ms(api.jobs.loop.wall_now() + 1h));
+    std::vector<std::string> groups;
+    for (const GroupBundle& group : bundle->groups) {
+      if (group.serial > latest)
+        return refuse_request(exchange, "the plans were signed in the future; check both clocks");
+      groups.push_back(group.group);
+    }
+    const auto present = [&api](const std::string& name) {
+      const Row* const row = api.registry.find(name);
+      return row && api.jobs.loop.now() - row->contact < kRecentContact;
+    };
+    begin_rollouts(api.tables, std::move(*bundle), present,
+                   respond_with_rollouts(exchange, "rollout_begun", join_texts(groups), api.tables));
+  });
+}
+
+void upload_piece(const http::ExchangePtr& exchange, const RolloutApi& api) {
+  if (!api.settings().manager) return refuse_request(exchange, kNoManager);
+  const std::string &digest = exchange->parameter("digest"), &number = exchange->parameter("offset");
+  uint64_t offset = 0;
+  if (!is_digest(digest) || std::from_chars(number.data(), number.data() + number.size(), offset).ec != std::errc())
+    return refuse_request(exchange, "the path needs a digest and an offset");
+  const auto write = [updates = api.updates(), digest, offset, bytes = exchange->body()]() -> Result<> {
+    PH_TRY(updates.append(digest, offset, bytes));
+    return bytes.empty() ? updates.complete(digest) : Result<>();
+  };
+  api.jobs.run("operator", write, [exchange](const Result<>& written) {
+    written ? exchange->respond(204, {})
+            : exchange->respond(507, admin::error_json("NOT_STORED", written.error().detail));
+  });
+}
+
+}  // namespace
+
+Verify plan_verifier(const port::Crypto& crypto, const std::vector<std::string>& keys) {
+  return [&crypto, keys](ByteView bytes, ByteView signature) {
+    return std::ranges::any_of(keys, [&](const std::string& key) {
+      return crypto.verify_ecdsa(port::Hash::sha256, security::base64_decode(key).value_or(""), bytes, signature);
+    });
+  };
+}
+
+void add_rollout_routes(http::Router& router, const RolloutApi& api) {
+  using http::ExchangePtr;
+  const std::string one = std::string(kRolloutsPath) + "/{group}";
+  const std::vector<http::Property> all = {{"data", "array", "All rollouts.", rollout_fields()}};
+  router.get(kRolloutsPath, [api](const ExchangePtr& e) { admin::respond_rows(e, rollout_rows(api.tables)); },
+             {.summary = "Lists the rollout of each group.",
+              .query = admin::rows_query(),
+              .response = rollout_fields(),
+              .shape = http::Shape::page});
+  router.get(one + "/gateways", [api](const ExchangePtr& e) { list_places(e, api.tables); },
+             {.summary = "Lists the gateways of a rollout, the failed ones first.",
+              .query = admin::rows_query({{"search", "string", "A part of the name, or a mask."}}),
+              .response = {{"name", "string", ""},
+                           {"phase", "string", ""},
+                           {"failed", "boolean", ""},
+                           {"wave", "integer?", ""},
+                           {"reported_at", "string?", ""},
+                           {"detail", "string", "The cause of a failure or delay."}},
+              .shape = http::Shape::page});
+  router.add({"POST",
+              kRolloutsPath,
+              http::Role::administrator,
+              [api](const ExchangePtr& e) { apply_bundle(e, api); },
+              {.summary = "Begins the rollouts in the output of `posthouse fleet sign`.",
+               .body = {{"schema", "integer", ""}, {"plans", "string", ""}},
+               .response = all},
+              kBundleMax / 2 * 3});
+  const auto add_change = [&](const char* method, const char* path, Rollout::State state, const char* event,
+                              const char* summary) {
+    router.add({method,
+                one + path,
+                http::Role::administrator,
+                [api, state, event](const ExchangePtr& e) {
+                  const std::string& group = e->parameter("group");
+                  set_rollout_state(api.tables, group, state, respond_with_rollouts(e, event, group, api.tables));
+                },
+                {.summary = summary, .response = all}});
+  };
+  add_change("POST", "/pause", Rollout::State::paused, "rollout_paused", "Lets no further gateway apply its plan.");
+  add_change("POST", "/resume", Rollout::State::running, "rollout_resumed", "Continues a paused or stopped rollout.");
+  add_change("DELETE", "", Rollout::State::withdrawn, "rollout_withdrawn",
+             "Deletes the plans of a group. Gateways keep their state.");
+  // For `posthouse fleet upload`, which verifies the chunks. An empty piece completes the file.
+  router.add({"PUT",
+              std::string(kUpdatesPath) + "/{digest}/{offset}",
+              http::Role::administrator,
+              [api](const ExchangePtr& e) { upload_piece(e, api); },
+              {.listed = false},
+              kUploadPieceMax});
+}
+
+}  // namespace ph::fleet

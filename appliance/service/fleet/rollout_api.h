@@ -1,0 +1,34 @@
+// The routes of the API for rollouts and their update files.
+#pragma once
+
+#include <functional>
+#include <string>
+
+#include "core/fleet/registry.h"
+#include "core/settings/fleet_settings.h"
+#include "service/fleet/jobs.h"
+#include "service/fleet/records.h"
+#include "service/fleet/update_files.h"
+#include "service/http/router.h"
+
+namespace ph::fleet {
+
+inline constexpr const char* kRolloutsPath = "/api/v5/fleet/rollouts";
+inline constexpr const char* kUpdatesPath = "/api/v5/fleet/updates";
+inline constexpr size_t kUploadPieceMax = 8UL * 1024 * 1024;
+
+/// Returns a function that accepts the signatures of fleet.keys.
+Verify plan_verifier(const port::Crypto& crypto, const std::vector<std::string>& keys);
+
+/// The referenced objects outlive the router's requests.
+struct RolloutApi {
+  table::TableStore& tables;
+  const Registry& registry;
+  const port::Crypto& crypto;
+  Jobs jobs;
+  std::function<const settings::Fleet&()> settings;
+  std::function<UpdateFiles()> updates;
+};
+void add_rollout_routes(http::Router& router, const RolloutApi& api);
+
+}  // namespace ph::fleet

@@ -1,0 +1,22 @@
+// The changes that an operator makes to the rollouts in the tables. Each can be repeated after an error. Errors:
+// access.*, table.*. Event plane's loop.
+#pragma once
+
+#include <functional>
+#include <string>
+
+#include "service/fleet/records.h"
+
+namespace ph::fleet {
+
+inline constexpr size_t kGroupsMax = 1000;
+
+/// Replaces the rollouts of the groups in a result of read_bundle(). The row of a rollout is written after its plans,
+/// so an interrupted change releases none of them. `present` returns true for a gateway with a recent contact.
+void begin_rollouts(table::TableStore& tables, Bundle bundle, std::function<bool(const std::string& name)> present,
+                    table::Done done);
+
+/// Pauses, resumes or withdraws a rollout. A withdrawn one keeps only its serial.
+void set_rollout_state(table::TableStore& tables, const std::string& group, Rollout::State state, table::Done done);
+
+}  // namespace ph::fleet

@@ -1,0 +1,70 @@
+#include "service/fleet/update_cache.h"
+
+#include <utility>
+
+namespace ph::fleet {
+namespace {
+
+struct Cached {
+  std::string piece;            // empty: the copy ends before it
+  std::optional<uint64_t> end;  // of the copy; nullopt: it cannot grow
+};
+
+Cached find_cached(const UpdateFiles& files, const PieceRequest& piece) {
+  const std::string name = UpdateFiles::partial(piece.digest);
+  if (piece.damaged) files.remove(name);
+  const uint64_t end = files.size(name);
+  if (piece.offset < end) return {.piece = files.read(name, piece.offset).value_or("")};
+  return files.make_room(name, kUpdatePiece) ? Cached{.end = end} : Cached{};
+}
+
+}  // namespace
+
+void UpdateCache::serve(link::Ask ask, link::OnAnswer done) {
+  auto piece = peer::unpack<PieceRequest>(ask.body);
+  if (!piece || !is_digest(piece->digest)) return done(link::Answer::refused("the request is damaged"));
+  look_up({std::move(ask), std::move(*piece), std::move(done)});
+}
+
+void UpdateCache::look_up(const Waiter& waiter) {
+  jobs_.run(
+      "updates", [files = files_(), piece = waiter.piece]() -> Result<Cached> { return find_cached(files, piece); },
+      [this, waiter](Result<Cached> found) {
+        if (found && !found->piece.empty()) return waiter.done(link::Answer::of(std::move(found->piece)));
+        if (!found || waiting_ >= kWaitingMax) return waiter.done(link::Answer::unavailable("the relay is busy"));
+        fetch(waiter, found->end.value_or(waiter.piece.offset), found->end.has_value());
+      });
+}
+
+void UpdateCache::fetch(Waiter waiter, uint64_t offset, bool keep) {
+  const Position position(waiter.piece.digest, offset);
+  link::Ask ask = waiter.ask;
+  ask.body = peer::pack(PieceRequest{position.first, offset, std::exchange(waiter.piece.damaged, false)});
+  ++waiting_;
+  fetching_[position].push_back(std::move(waiter));
+  if (fetching_[position].size() > 1) return;
+  forward_(std::move(ask), [this, position, keep](const link::Answer& answer) {
+    if (!keep || !answer.ok() || answer.body.empty()) return deliver(position, answer, false);
+    jobs_.run(
+        "updates",
+        [files = files_(), position, bytes = answer.body] {
+          return files.append(position.first, position.second, bytes);
+        },
+        [this, position, answer](const Result<>& kept) { deliver(position, answer, kept.has_value()); });
+  });
+}
+
+void UpdateCache::deliver(const Position& position, const link::Answer& answer, bool kept) {
+  const std::vector<Waiter> waiters = std::move(fetching_.extract(position).mapped());
+  waiting_ -= waiters.size();
+  for (const Waiter& waiter : waiters) {
+    if (!answer.ok() || answer.body.empty() || waiter.piece.offset == position.second)
+      waiter.done(answer);
+    else if (kept)
+      look_up(waiter);  // its gateway has resumed behind the end of the copy
+    else
+      fetch(waiter, waiter.piece.offset, false);
+  }
+}
+
+}  // namespace ph::fleet

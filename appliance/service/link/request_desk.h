@@ -1,0 +1,26 @@
+// RequestDesk: the functions of the fleet that the link server calls. The desk outlives each change of the settings;
+// daemon/fleet.h fills it. Event plane's loop.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+
+#include "base/bytes.h"
+#include "base/rate.h"
+#include "codec/link/request.h"
+
+namespace ph::relay {
+
+struct RequestDesk {
+  /// Serves a request whose origin is verified, or a request for a certificate, which has its own proof. Calls `done`
+  /// once, now or later.
+  std::function<void(link::Ask ask, link::OnAnswer done)> serve;
+  /// Returns true if the key with this fingerprint is revoked.
+  std::function<bool(ByteView key)> revoked = [](ByteView) { return false; };
+  uint64_t revocation_changes = 0;  // after each change, open links are checked again
+
+  SharedRateBucket strangers;  // requests of connections without a certificate
+  uint64_t refused = 0;        // requests without the right, or beyond a limit
+};
+
+}  // namespace ph::relay
