@@ -63,3 +63,21 @@ def test_an_operator_finds_and_forgets_a_silent_gateway(net):
         browser.run("showsView", "fleet?name=shop-020", "too old", [])
         browser.run("forgetsGateway", "shop-010")
     assert ("gateway_silent", "gateway shop-010") not in fleet.alarms(node)
+
+
+def test_an_operator_resumes_a_rollout_and_revokes_a_gateway(shops, net):
+    manager = shops.add_manager(api={"bind": f"127.0.0.1:{net.ports.take()}"}).start()
+    add_account(manager)
+    gateways = shops.start_gateways("shop-1", "shop-2") + [shops.add_gateway(f"shop-{number}") for number in range(3, 7)]
+    shops.roll_out(gateways, waves=[1, 2, 2])
+    shops.wait_phases("done", "done", *["pending"] * 4)
+    (refusing,) = shops.start_gateways("shop-3", allow="update")
+    shops.wait_phases("done", "done", "refused", *["pending"] * 3)
+    with contextlib.closing(Chromium()) as browser:
+        browser.sign_in(manager)
+        browser.run("showsView", "fleet?tab=rollouts", "Refused", LOOKS)
+        browser.run("resumesRollout", "shops", 'lacks "config"')
+        browser.run("revokesGateway", "shop-3", "shop-6")
+        browser.run("showsView", "fleet?tab=certificates", "Revoked", LOOKS)
+    assert shops.rollout()["state"] == "paused"
+    refusing.wait_log("is revoked")

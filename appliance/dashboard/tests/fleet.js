@@ -30,3 +30,21 @@ export async function forgetsGateway(user, name) {
   await user.fill({ "Name or site": name });
   await user.sees("Nothing matches this filter");
 }
+
+export async function resumesRollout(user, group, cause) {
+  await user.visit("fleet", { tab: "rollouts" });
+  const waves = user.card(`Waves of ${group}`);
+  await user.sees(cause, waves);
+  await user.row("Refused", user.card("Gateways")).waitFor();
+  await user.act("Resume", waves);
+  await user.sees("Running", user.row(group, user.card("Rollouts")));
+  await user.act("Pause", waves);
+  await user.sees("Paused", user.row(group, user.card("Rollouts")));
+}
+
+export async function revokesGateway(user, name, invited) {
+  await user.visit("fleet", { tab: "certificates" });
+  await user.act("Revoke", user.row(name));
+  await user.sees("Revoked", user.row(name));
+  await user.removeRow(invited);
+}

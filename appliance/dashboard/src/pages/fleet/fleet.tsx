@@ -4,12 +4,14 @@ import { useResource } from "../../api/resource";
 import { Filter, Search } from "../../components/filters";
 import type { Choices } from "../../components/form";
 import { FleetFigures, GATEWAY_COLUMNS, TROUBLES } from "../../components/gateways";
-import { Card, Loaded, Page } from "../../components/layout";
+import { Card, Loaded, Page, Tabs } from "../../components/layout";
 import { List } from "../../components/list";
 import { formatDay, formatNumber, printable } from "../../format";
 import { useAddress } from "../../state/address";
 import { t } from "../../texts";
+import { Certificates } from "./certificates";
 import { GatewayDetail } from "./detail";
+import { Rollouts } from "./rollouts";
 
 const GROUPS_REFRESH_MS = 30_000;
 
@@ -80,8 +82,22 @@ export function FleetPage() {
   if (name) return <GatewayDetail key={name} name={name} />;
   return (
     <Page title={t.fleet} hint={t.fleetHint}>
-      <Summary />
-      <Gateways />
+      <Tabs
+        tabs={[
+          {
+            id: "gateways",
+            title: t.gateways,
+            view: (
+              <>
+                <Summary />
+                <Gateways />
+              </>
+            ),
+          },
+          { id: "certificates", title: t.certificates, view: <Certificates /> },
+          { id: "rollouts", title: t.rollouts, view: <Rollouts /> },
+        ]}
+      />
     </Page>
   );
 }

@@ -1,0 +1,98 @@
+import { change, escaped } from "../../api/request";
+import { Action } from "../../components/dialog";
+import { Filter, Search } from "../../components/filters";
+import type { Choices } from "../../components/form";
+import { Card } from "../../components/layout";
+import { List } from "../../components/list";
+import { Remove } from "../../components/remove";
+import { dateColumn, nameColumn } from "../../components/table";
+import { Badge } from "../../components/values";
+import { formatNumber } from "../../format";
+import { useAddress } from "../../state/address";
+import { t } from "../../texts";
+
+const STATES = {
+  valid: { title: t.valid, tone: "good" },
+  expired: { title: t.expired, tone: "warn" },
+  revoked: { title: t.revoked, tone: "bad" },
+} as const;
+
+const STATE_CHOICES: Choices = [
+  ["", t.anyState],
+  ...Object.entries(STATES).map(([id, { title }]): [string, string] => [id, title]),
+];
+
+interface Certificate {
+  name: string;
+  state: keyof typeof STATES;
+  enrolled_at: string;
+  renewed_at: string;
+  until_at: string;
+}
+
+interface Invitation {
+  id: string;
+  names: string;
+  uses: number;
+  used: number;
+  until_at: string;
+}
+
+function Revoke({ name }: { name: string }) {
+  return (
+    <Action
+      label={t.revoke}
+      subject={name}
+      effect={t.revokeGatewayEffect}
+      kind="danger"
+      run={() => change("DELETE", escaped`/fleet/certificates/${name}`)}
+      done={t.revoked}
+    />
+  );
+}
+
+export function Certificates() {
+  const { search, state } = useAddress().query;
+  const controls = (
+    <>
+      <Search name="search" label={t.name} />
+      <Filter name="state" label={t.state} choices={STATE_CHOICES} />
+    </>
+  );
+  return (
+    <>
+      <Card title={t.enrolledGateways} actions={controls}>
+        <List<Certificate>
+          path="/fleet/certificates"
+          query={{ search, state }}
+          identify={(row) => row.name}
+          empty={search || state ? t.noMatch : t.noEnrolledGateways}
+          columns={[
+            nameColumn(t.gateway, (row) => row.name),
+            { title: t.state, cell: (row) => <Badge tone={STATES[row.state].tone}>{STATES[row.state].title}</Badge> },
+            dateColumn(t.enrolled, (row) => row.enrolled_at),
+            dateColumn(t.renewed, (row) => row.renewed_at),
+            dateColumn(t.expires, (row) => row.until_at),
+          ]}
+          actions={(row) => row.state !== "revoked" && <Revoke name={row.name} />}
+        />
+      </Card>
+      <Card title={t.invitations} hint={t.gatewayInvitationsHint}>
+        <List<Invitation>
+          path="/fleet/invitations"
+          identify={(row) => row.id}
+          empty={t.noInvitations}
+          columns={[
+            nameColumn(t.name, (row) => row.names),
+            nameColumn(t.invitationId, (row) => row.id),
+            { title: t.uses, cell: (row) => t.countOf(formatNumber(row.used), formatNumber(row.uses)) },
+            dateColumn(t.expires, (row) => row.until_at),
+          ]}
+          actions={(row) => (
+            <Remove subject={row.names} effect={t.uninviteEffect} path={escaped`/fleet/invitations/${row.id}`} />
+          )}
+        />
+      </Card>
+    </>
+  );
+}
