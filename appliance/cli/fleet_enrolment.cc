@@ -34,12 +34,10 @@ constexpr std::pair<const char*, const char*> kSeedFiles[] = {{"posthouse.toml",
 int init_directory(const EnrolmentOptions& o) {
   if (const auto made = host::init_fleet(o.directory, o.name); !made)
     return report_error(made.error().code == io::pki_errors::bad_name ? kInvalid : kFailed, made.error());
-  return print_done(
-      o, admin::json_text(boost::json::object{{"directory", o.directory}}),
-      fmt::format(
-          "Append {0}/manager.toml to the configuration of each manager, and {0}/relay.toml to that of each relay.\n"
-          "Keep {0}/plan.key and {0}/manager.toml secret, and make a backup of both.",
-          o.directory));
+  if (!o.json)
+    fmt::print("Append manager.toml to the configuration of each manager, and relay.toml to that of each relay.\n");
+  return print_done(o, admin::json_text(boost::json::object{{"directory", o.directory}}),
+                    "Keep plan.key and manager.toml secret, and make a backup of both.");
 }
 
 Result<> write_output(const std::string& path, std::string_view bytes) {
@@ -94,6 +92,7 @@ int invite_gateways(const EnrolmentOptions& o) {
   fmt::print(piped ? stderr : stdout,
              "Invitation {} is valid until {}. Copy posthouse.toml and ca.crt to the gateway.\n",
              admin::text_field(*invitation, "id"), admin::text_field(*invitation, "until_at"));
+  if (o.allow.empty()) fmt::print(piped ? stderr : stdout, "Without --allow, the gateway takes no plans.\n");
   return kDone;
 }
 

@@ -101,17 +101,19 @@ int upload_update(const RolloutOptions& o) {
   return code ? *code : report_error(kInvalid, code.error());
 }
 
+Result<std::string> places_text(std::string_view list) {
+  return admin::list_text(
+      list,
+      {{"name", "gateway"}, {"phase", "phase"}, {"wave", "wave"}, {"reported_at", "reported"}, {"detail", "detail"}},
+      "no gateways");
+}
+
+Result<std::string> withdrawal_text(std::string_view) {
+  return "The plans are withdrawn. The gateways keep their state.\n";
+}
+
 int show_rollouts(const RolloutOptions& o) {
-  if (!o.group.empty())
-    return print_answer(o, {.target = rollout_path(o) + "/gateways"}, [](std::string_view list) {
-      return admin::list_text(list,
-                              {{"name", "gateway"},
-                               {"phase", "phase"},
-                               {"wave", "wave"},
-                               {"reported_at", "reported"},
-                               {"detail", "detail"}},
-                              "no gateways");
-    });
+  if (!o.group.empty()) return print_answer(o, {.target = rollout_path(o) + "/gateways"}, places_text);
   int code = kDone;
   const auto own = ask_node(o, {.target = std::string(fleet::kMemberPath)}, code);
   if (!own) return code;
@@ -159,15 +161,16 @@ void add_rollout_verbs(CLI::App& fleet, int& code) {
       ->add_option("FILE", o->file, "output of `fleet sign`; default: standard input");
   add_fleet_verb(fleet, o, code, "status", "show the rollouts; on a gateway, its certificate and plan", show_rollouts)
       ->add_option("GROUP", o->group, "show the gateways of this group");
-  const auto add_change = [&](const char* name, const char* help, const char* method, const char* path) {
-    const auto run = [method, path](const RolloutOptions& given) {
-      return print_answer(given, {.method = method, .target = rollout_path(given) + path}, ph::fleet::rollouts_text);
+  const auto add_change = [&](const char* name, const char* help, const char* method, const char* path,
+                              ToText to_text = ph::fleet::rollouts_text) {
+    const auto run = [method, path, to_text](const RolloutOptions& given) {
+      return print_answer(given, {.method = method, .target = rollout_path(given) + path}, to_text);
     };
     add_fleet_name(add_fleet_verb(fleet, o, code, name, help, run), "GROUP", o->group, "name of the group");
   };
   add_change("pause", "let no further gateway of a group apply its plan", "POST", "/pause");
   add_change("resume", "continue a paused or stopped rollout", "POST", "/resume");
-  add_change("withdraw", "delete the plans of a group; its gateways keep their state", "DELETE", "");
+  add_change("withdraw", "delete the plans of a group; its gateways keep their state", "DELETE", "", withdrawal_text);
 
   CLI::App* agent = fleet.add_subcommand("agent", "carry out the plans of this gateway; started by systemd");
   agent->add_option("-c,--config", o->config, "configuration of the gateway");

@@ -63,6 +63,19 @@ def test_a_gateway_that_missed_three_plans_takes_the_newest_and_blocks_no_wave(s
     assert len(must(absent, "config", "history")["data"]) == 2
 
 
+def test_a_replacement_gets_the_plan_of_its_name(shops):
+    shops.add_manager().start()
+    (old,) = shops.start_gateways("shop-1")
+    shops.roll_out([old, shops.add_gateway("shop-2")])
+    assert "no gateway with this name" in shops.wait_phases("done", "pending")["detail"]
+    old.stop()
+    new = shops.add_gateway("shop-1", "--replace", "--allow", "config", folder="new").start()
+    shops.start_agent(new)
+    wait_until(lambda: (new.status_or_none() or {}).get("site") == "planned", 60)
+    shops.wait_phases("done", "pending")
+    assert shops.rollout()["done"] == 1
+
+
 @pytest.mark.parametrize("whole_machine", [True, False])
 def test_an_interrupted_change_is_taken_back_and_tried_three_times(shops, whole_machine):
     shops.add_manager().start()
@@ -204,6 +217,10 @@ def test_managers_give_no_place_twice_and_keep_a_stop_over_the_loss_of_their_quo
 @pytest.mark.parametrize("file, old, new, message", [
     ("gateways.csv", "shop-2;", "shop-1;", "gateways.csv: line 5: the gateway shop-1 is there already"),
     ("gateways.csv", "shop-2;planned", "shop-2;a b", "(with the values of shop-2)"),
+    ("gateways.csv", ";fra.example:3706", "", "(with the values of shop-1)"),
+    ("gateway.toml", "${value.folder}", "/${values.folder}", "gateway.toml:4:7: error: a value is misspelt"),
+    ("gateway.toml", "${value.folder}", "/{value.folder}", "misspelt"),
+    ("gateway.toml", "${value.folder}", "/${folder}", "misspelt"),
     ("gateways.csv", "Site", "Town", 'gateway.toml:2:8: error: the table has no column "site"'),
     ("gateway.toml", "[agent]", "[fleet]\n[agent]", "gateway.toml:3:1: error: no plan changes [fleet]"),
     ("fleet.toml", "soak", "sook", 'fleet.toml:5:1: error: unknown key "sook"'),

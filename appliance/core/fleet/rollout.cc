@@ -36,8 +36,9 @@ bool Rollout::report(const std::string& name, Place& place, const Progress& prog
   const Phase before = place.phase;
   if (before == Phase::pending || before == Phase::absent) {
     if (!take_place(place)) return false;
-  } else if (before == Phase::lost ? reported == Phase::pending : !is_under_way(before)) {
-    return false;  // the outcome is final
+  } else if (!is_under_way(before) && before != Phase::lost) {
+    // The outcome is final, unless another machine with this name needs the plan. That one keeps the place.
+    if (is_failure(before) || progress.serial >= serial) return false;
   }
   Phase next = reported;
   bool proceed = false;

@@ -1,5 +1,7 @@
 #include "core/settings/fleet_template.h"
 
+#include <re2/re2.h>
+
 #include <algorithm>
 #include <set>
 
@@ -32,6 +34,17 @@ Value& value_of(Value& table, const std::string& key) {
   return table.entries.emplace_back(Entry{.key = key}).value;
 }
 
+/// Returns true for a text like "${values.site}" or "${site}", which would reach the gateways as it is.
+bool has_misspelt_value(const std::string& text, const std::vector<fleet::PlanValue>& values) {
+  static const RE2 kExact(R"(\$\{value\.)"), kSimilar(R"((?i)(\$\(?|\{)\s*values?\.)");
+  std::string rest = text;
+  RE2::GlobalReplace(&rest, kExact, "");
+  return RE2::PartialMatch(rest, kSimilar) || std::ranges::any_of(values, [&](const fleet::PlanValue& value) {
+           const bool of_broker = value.column == "username" || value.column == "clientid";
+           return !of_broker && text.contains("${" + value.column + "}");
+         });
+}
+
 Value string_value(const std::string& text) {
   return {.kind = Value::Kind::string, .text = text};
 }
@@ -54,6 +67,8 @@ std::vector<fleet::PlanValue> fill_values(Value& tree, const std::vector<fleet::
   std::vector<fleet::PlanValue> used;
   for_each_string(tree, {}, [&](const std::string&, Value& string) {
     std::string& text = string.text;
+    if (has_misspelt_value(text, values))
+      return out.error(string.place, "a value is misspelt", "write ${value.COLUMN}");
     for (size_t at = text.find(kValueMark); at != text.npos; at = text.find(kValueMark, at)) {
       const size_t first = at + kValueMark.size(), end = text.find('}', first);
       if (end == text.npos) return out.error(string.place, "${value. has no closing brace");
@@ -89,6 +104,11 @@ std::vector<Diagnostic> template_errors(Value tree, const std::string& name) {
   for (const std::string key : {"ca", "cert", "key"}) value_of(value_of(tree, "tls"), key) = string_value("/" + key);
   std::vector<Diagnostic> out = parse_tree(tree, name, {}).diagnostics;
   std::erase_if(out, [&](const Diagnostic& d) { return d.severity != Severity::error || secrets.contains(d.place); });
+  // A node starts with an empty address. In a plan, such an address comes from an empty cell of the table.
+  for_each_string(tree, {}, [&](const std::string& key, const Value& string) {
+    if (string.text.empty() && key.starts_with("upstream.addresses"))
+      out.push_back({Severity::error, string.place, "the address is empty", {}});
+  });
   if (!tree.find("upstream"))
     out.push_back({Severity::error,
                    {},

@@ -1,5 +1,6 @@
 #include "host/fleet/manager_line.h"
 
+#include <algorithm>
 #include <thread>
 
 #include "base/utf8.h"
@@ -28,6 +29,7 @@ Result<std::string> ManagerLine::ask(const fleet::AgentRequest& request, Duratio
 }
 
 Result<fleet::Orders> ManagerLine::report(fleet::Progress progress) const {
+  std::ranges::replace(progress.detail, '\n', ' ');
   progress.detail.resize(beginning(progress.detail, fleet::Progress::kDetailMax).size());
   PH_ASSIGN(const std::string answer, ask({link::Ask::Kind::progress, peer::pack(progress)}));
   auto orders = peer::unpack<fleet::Orders>(answer);

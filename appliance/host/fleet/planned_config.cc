@@ -91,14 +91,16 @@ Result<> PlannedConfig::apply(const std::string& planned, Duration confirm, cons
   if (io::read_config_text(file) != text) return fail(kNotApplied, "another change came between");
   const auto service = service_of(file, file);
   ConfigChange change(file, version, *service);
-  // This function takes the change back itself. The timer acts only if this process ends.
-  const HelperAnswer applied = change.apply(planned, {.confirm = confirm + kStartGuard});
+  // This function takes the change back itself. The timer acts if this process ends.
+  const HelperAnswer applied = change.apply(planned, {.confirm = confirm + 1min});
   if (applied.exit != 0) return change_failure(applied);
   const uint64_t revision = admin::number_field(applied.document, "revision");
   const Result<> reached = line.await_manager(confirm);
   const RevisionLog log = RevisionLog::read(revisions_of(file));
   if (!log.pending() || log.pending()->revision != revision)
-    return log.current() == revision ? Result<>() : fail(kPlanReverted, "the change was taken back on the gateway");
+    return log.current() == revision
+               ? Result<>()
+               : fail(kPlanReverted, "the change was not confirmed in time, or was taken back on the gateway");
   const HelperAnswer ended = reached ? change.confirm() : change.revert(revision);
   if (!reached) return fail(kPlanReverted, "no manager answered with the new configuration: " + reached.error().detail);
   return ended.exit == 0 ? Result<>() : fail(kNotApplied, ended.text);

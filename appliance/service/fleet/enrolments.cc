@@ -160,7 +160,7 @@ void Enrolments::invite(const Invitation& invitation, table::Done done) {
     if (!names.contains('*') && invitation.uses > 1) return fail(invalid, "several uses need a mask of names");
     if (names.contains('*') && invitation.replace) return fail(invalid, "a replacement needs the name of one gateway");
     if (!invitation.replace && tables_.find(kEnrolmentPrefix + names))
-      return fail(invalid, names + " is enrolled; --replace admits another key for this name");
+      return fail(invalid, names + " has enrolled before; --replace admits another key for this name");
     table::Transaction out;
     for_each_row<Invitation>(tables_, kInvitationPrefix, [&, at = now()](const std::string& id, const Invitation& row) {
       if (at >= row.until && out.changes.size() + 1 < table::kChangesMax) out.remove(kInvitationPrefix + id);

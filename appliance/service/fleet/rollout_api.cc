@@ -84,7 +84,17 @@ int urgency_of(Phase phase) {
   return phase == Phase::edited ? 1 : is_under_way(phase) ? 2 : phase == Phase::done ? 4 : 3;
 }
 
-void list_places(const http::ExchangePtr& exchange, const table::TableStore& tables) {
+/// Returns why a gateway has no place, as far as the manager can see it. `row` is null for an unknown gateway.
+std::string pending_cause(const Rollout& rollout, const Row* row, Instant now) {
+  if (!row) return "no gateway with this name has connected";
+  if (rollout.state != Rollout::State::running) return "the rollout is " + std::string(rollout.state_name());
+  if (row->state(now) != State::online) return "it is not online";
+  if (rollout.totals().under_way > 0) return "";
+  return "it has not asked yet; it needs fleet.allow and the fleet agent";
+}
+
+void list_places(const http::ExchangePtr& exchange, const RolloutApi& api) {
+  const table::TableStore& tables = api.tables;
   const std::string& group = exchange->parameter("group");
   const auto rollout = decode_row<Rollout>(tables.find(kRolloutPrefix + group));
   if (!rollout || rollout->state == Rollout::State::withdrawn)
@@ -95,13 +105,15 @@ void list_places(const http::ExchangePtr& exchange, const table::TableStore& tab
     if (plan.group != group || plan.serial != rollout->serial || !mask_matches(mask, name)) return;
     const Place place = place_of(tables, plan, name);
     const bool placed = place.phase != Phase::pending;
-    ranked.emplace(urgency_of(place.phase),
-                   json::object{{"name", name},
-                                {"phase", name_of(place.phase)},
-                                {"failed", is_failure(place.phase)},
-                                {"wave", placed ? json::value(place.wave + 1) : nullptr},
-                                {"reported_at", placed ? json::value(time_text(place.heard)) : nullptr},
-                                {"detail", place.detail}});
+    ranked.emplace(
+        urgency_of(place.phase),
+        json::object{
+            {"name", name},
+            {"phase", name_of(place.phase)},
+            {"failed", is_failure(place.phase)},
+            {"wave", placed ? json::value(place.wave + 1) : nullptr},
+            {"reported_at", placed ? json::value(time_text(place.heard)) : nullptr},
+            {"detail", placed ? place.detail : pending_cause(*rollout, api.registry.find(name), api.jobs.loop.now())}});
   });
   json::array rows;
   for (auto& [rank, row] : ranked) rows.push_back(std::move(row));
@@ -117,7 +129,8 @@ Result<Bundle> checked_bundle(const std::string& body, const std::vector<std::st
   PH_ASSIGN(Bundle bundle, read_bundle(security::base64_decode(text).value_or("")));
   for (const GroupBundle& group : bundle.groups) {
     PH_ASSIGN(const Plan plan, read_plan(group.plans.front()));
-    if (!keys.empty()) PH_TRY(accept_plan(group.plans.front(), plan_verifier(crypto, keys), plan.name, 0));
+    if (!keys.empty() && !accept_plan(group.plans.front(), plan_verifier(crypto, keys), plan.name, 0))
+      return fail(kBadPlan, "no key in fleet.keys of this manager has signed the plans");
     for (const PlanUpdate& update : plan.updates)
       if (updates.size(update.digest) == 0)
         return fail(kBadPlan, "this manager lacks the update to " + update.version + " for " + update.architecture +
@@ -184,7 +197,7 @@ void add_rollout_routes(http::Router& router, const RolloutApi& api) {
               .query = admin::rows_query(),
               .response = rollout_fields(),
               .shape = http::Shape::page});
-  router.get(one + "/gateways", [api](const ExchangePtr& e) { list_places(e, api.tables); },
+  router.get(one + "/gateways", [api](const ExchangePtr& e) { list_places(e, api); },
              {.summary = "Lists the gateways of a rollout, the failed ones first.",
               .query = admin::rows_query({{"search", "string", "A part of the name, or a mask."}}),
               .response = {{"name", "string", ""},
