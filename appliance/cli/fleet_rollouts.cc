@@ -1,9 +1,9 @@
 // The verbs of `posthouse fleet` for plans, updates and rollouts.
 #include <fmt/core.h>
+#include <poll.h>
 
 #include <filesystem>
 #include <ranges>
-#include <thread>
 
 #include "base/counted.h"
 #include "base/log.h"
@@ -124,7 +124,7 @@ int show_rollouts(const RolloutOptions& o) {
 
 Error reboot_machine() {
   if (const auto begun = host::run_checked({"systemctl", "reboot"}); !begun) return begun.error();
-  std::this_thread::sleep_for(15min);
+  ::poll(nullptr, 0, static_cast<int>(15min / 1ms));
   return {"fleet.no_restart", "the machine has not restarted"};
 }
 

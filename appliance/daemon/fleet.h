@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "core/fleet/summary.h"
-#include "daemon/fleet_manager.h"
+#include "daemon/fleet_desk.h"
 #include "daemon/fleet_member.h"
 #include "daemon/lazy_jobs.h"
 #include "node/assembly.h"
@@ -53,7 +53,7 @@ class Fleet {
   fleet::RequestNumbers requests_;
   LazyJobs jobs_;
   const FleetParts parts_;
-  FleetManager manager_;
+  FleetDesk manager_;
   FleetMember member_;
 };
 

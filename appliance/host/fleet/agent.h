@@ -69,7 +69,7 @@ class FleetAgent {
   State state_;
   std::string stored_;  // the bytes of the file
   PlannedConfig config_;
-  ManagerLine line_;
+  RequestLine line_;
   std::optional<fleet::Progress> rejected_;  // an offer that accept_plan() has refused
   std::optional<Instant> soak_end_;
   Instant permitted_at_{};

@@ -31,9 +31,9 @@ Result<> without_errors(const std::vector<settings::Diagnostic>& diagnostics) {
 }
 
 /// A file is never replaced, so each revision keeps its authorities.
-Result<std::string> store_authorities(const PlannedConfig& config, const std::string& digest, const ManagerLine& line) {
+Result<std::string> store_authorities(const PlannedConfig& config, const std::string& digest, const RequestLine& line) {
   if (digest.empty()) return "";
-  const std::string path = std::filesystem::path(config.file).parent_path() / ("ca-" + digest.substr(0, 16) + ".crt");
+  std::string path = std::filesystem::path(config.file).parent_path() / ("ca-" + digest.substr(0, 16) + ".crt");
   PH_ASSIGN(const std::string certificates, line.document(digest));
   PH_TRY(replace_file(path, certificates, rights_of(config.file)));
   return path;
@@ -66,7 +66,7 @@ std::string PlannedConfig::digest_of_keys(const std::string& content) const {
   return update::sha256(settings::planned_keys(io::with_stored_keys(content), settings.fleet.keep));
 }
 
-Result<std::string> PlannedConfig::render(const fleet::Plan& plan, const ManagerLine& line) const {
+Result<std::string> PlannedConfig::render(const fleet::Plan& plan, const RequestLine& line) const {
   if (plan.configuration.empty() && plan.trust.empty()) return text;
   const settings::Value local = settings::read_tree(text);
   settings::Value tree = local;
@@ -87,7 +87,7 @@ Result<std::string> PlannedConfig::render(const fleet::Plan& plan, const Manager
          settings::write_tree(std::move(tree));
 }
 
-Result<> PlannedConfig::apply(const std::string& planned, Duration confirm, const ManagerLine& line) const {
+Result<> PlannedConfig::apply(const std::string& planned, Duration confirm, const RequestLine& line) const {
   if (io::read_config_text(file) != text) return fail(kNotApplied, "another change came between");
   const auto service = service_of(file, file);
   ConfigChange change(file, version, *service);

@@ -7,7 +7,7 @@
 
 #include "core/fleet/plan.h"
 #include "core/settings/settings.h"
-#include "host/fleet/manager_line.h"
+#include "host/fleet/request_line.h"
 
 namespace ph::host {
 
@@ -25,9 +25,9 @@ struct PlannedConfig {
   /// Returns a digest of the keys in use that a plan would replace, if `content` is the text of the file.
   std::string digest_of_keys(const std::string& content) const;
   /// Returns the configuration of the plan, and stores its authorities in a new file.
-  Result<std::string> render(const fleet::Plan& plan, const ManagerLine& line) const;
+  Result<std::string> render(const fleet::Plan& plan, const RequestLine& line) const;
   /// Applies a result of render(). Takes it back unless a manager answers in time.
-  Result<> apply(const std::string& planned, Duration confirm, const ManagerLine& line) const;
+  Result<> apply(const std::string& planned, Duration confirm, const RequestLine& line) const;
 
   /// Returns true if a change waits for its confirmation.
   bool pending() const;

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "host/fleet/manager_line.h"
+#include "host/fleet/request_line.h"
 #include "host/update/install.h"
 #include "host/update/version.h"
 

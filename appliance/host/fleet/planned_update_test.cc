@@ -2,7 +2,7 @@
 
 #include <gmock/gmock.h>
 
-#include "host/fleet/manager_line.h"
+#include "host/fleet/request_line.h"
 #include "support/test_machine.h"
 
 namespace ph::host {

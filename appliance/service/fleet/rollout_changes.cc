@@ -93,8 +93,9 @@ Result<> add_steps(table::TableStore& tables, GroupBundle group, const std::func
   for (std::string& bytes : group.plans) {
     PH_ASSIGN(const Plan plan, read_plan(bytes));
     recent += present(plan.name) ? 1 : 0;
+    const bool last = &bytes == &group.plans.back();
     rows.emplace_back(plan.name, PlanRow{group.group, group.serial, std::move(bytes)});
-    if (rows.size() == kPlansOfTransaction || &bytes == &group.plans.back())
+    if (rows.size() == kPlansOfTransaction || last)
       steps.emplace_back([&tables, part = std::exchange(rows, {})] { return put_plans(tables, part); });
   }
   Rollout rollout = Rollout::begin(group.serial, group.rules, static_cast<uint32_t>(group.plans.size()), recent);

@@ -100,7 +100,7 @@ function Waves({ rollout }: { rollout: Rollout }) {
                 <Bar share={(row.done + row.failed) / row.places} tone={row.failed ? "bad" : "good"} />
               ),
           },
-          numberColumn(t.places, (row) => row.places),
+          numberColumn(t.places, (row: Rollout["waves"][number]) => row.places),
           ...COUNT_COLUMNS,
         ]}
       />

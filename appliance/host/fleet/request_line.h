@@ -1,4 +1,4 @@
-// ManagerLine: the way of the fleet agent to a manager, through the API socket of the node on its machine. Each
+// RequestLine: the way of the fleet agent to a manager, through the API socket of the node on its machine. Each
 // function waits for its answer. The agent trusts no answer: neither node, relay nor manager can sign a plan.
 #pragma once
 
@@ -14,7 +14,7 @@ namespace ph::host {
 /// A later attempt can succeed.
 inline constexpr ErrorCode kNoManager{"fleet.no_answer"};
 
-struct ManagerLine {
+struct RequestLine {
   std::string socket;
 
   Result<std::string> ask(const fleet::AgentRequest& request, Duration timeout = 2min) const;

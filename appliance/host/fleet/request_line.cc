@@ -1,4 +1,4 @@
-#include "host/fleet/manager_line.h"
+#include "host/fleet/request_line.h"
 
 #include <algorithm>
 #include <thread>
@@ -23,12 +23,12 @@ Result<std::string> body_from(const std::string& socket, http::Request request, 
 
 }  // namespace
 
-Result<std::string> ManagerLine::ask(const fleet::AgentRequest& request, Duration timeout) const {
+Result<std::string> RequestLine::ask(const fleet::AgentRequest& request, Duration timeout) const {
   return body_from(socket, {.method = "POST", .target = std::string(fleet::kAgentPath), .body = peer::pack(request)},
                    timeout);
 }
 
-Result<fleet::Orders> ManagerLine::report(fleet::Progress progress) const {
+Result<fleet::Orders> RequestLine::report(fleet::Progress progress) const {
   std::ranges::replace(progress.detail, '\n', ' ');
   progress.detail.resize(beginning(progress.detail, fleet::Progress::kDetailMax).size());
   PH_ASSIGN(const std::string answer, ask({link::Ask::Kind::progress, peer::pack(progress)}));
@@ -37,7 +37,7 @@ Result<fleet::Orders> ManagerLine::report(fleet::Progress progress) const {
   return std::move(*orders);
 }
 
-Result<std::string> ManagerLine::document(const std::string& digest) const {
+Result<std::string> RequestLine::document(const std::string& digest) const {
   std::string out;
   if (digest.empty()) return out;
   for (size_t size = fleet::kDocumentPiece; size >= fleet::kDocumentPiece && out.size() <= fleet::kTemplateMax;) {
@@ -51,7 +51,7 @@ Result<std::string> ManagerLine::document(const std::string& digest) const {
   return out;
 }
 
-Result<> ManagerLine::await_manager(Duration limit) const {
+Result<> RequestLine::await_manager(Duration limit) const {
   const Instant deadline = io::steady_now() + limit;
   const auto attempt = [&]() -> Result<> {
     for (const bool alone : {false, true})
@@ -66,7 +66,7 @@ Result<> ManagerLine::await_manager(Duration limit) const {
   }
 }
 
-Result<std::vector<std::string>> ManagerLine::critical_alarms() const {
+Result<std::vector<std::string>> RequestLine::critical_alarms() const {
   PH_ASSIGN(const std::string body, body_from(socket, {.target = "/api/v5/alarms"}, 30s));
   boost::system::error_code failed;
   const boost::json::value list = boost::json::parse(body, failed);

@@ -1,4 +1,4 @@
-#include "daemon/fleet_manager.h"
+#include "daemon/fleet_desk.h"
 
 #include "base/log.h"
 #include "io/clock.h"
@@ -15,13 +15,13 @@ constexpr auto kIssuerNotice = std::chrono::days(365);
 
 }  // namespace
 
-FleetManager::FleetManager(const FleetParts& parts)
+FleetDesk::FleetDesk(const FleetParts& parts)
     : parts_(parts),
       tables_(parts.assembly.storage().tables()),
       enrolments_(tables_, parts.ports.crypto, parts.jobs, parts.revocations),
       scheduler_(tables_, parts.ports.loop) {}
 
-void FleetManager::configure() {
+void FleetDesk::configure() {
   const settings::Fleet& from = parts_.in_use().fleet;
   const auto read = io::read_issuer(from);  // the reload has checked it
   if (!read) log_error("issuer_unreadable", {{"error", read.error().to_string()}});
@@ -43,11 +43,11 @@ void FleetManager::configure() {
   enrolments_.configure(std::move(issuing));
 }
 
-void FleetManager::tick() {
+void FleetDesk::tick() {
   if (parts_.in_use().fleet.manager && ++ticks_ % kTicksOfSweep == 0) scheduler_.sweep();
 }
 
-void FleetManager::serve(const link::Ask& ask, const link::OnAnswer& done) {
+void FleetDesk::serve(const link::Ask& ask, const link::OnAnswer& done) {
   using Kind = link::Ask::Kind;
   if (ask.kind != Kind::certificate && enrolments_.is_revoked(ask.origin))
     return done(link::Answer::refused("the key of the gateway is revoked"));
@@ -76,7 +76,7 @@ void FleetManager::serve(const link::Ask& ask, const link::OnAnswer& done) {
   done(link::Answer::refused("the request is damaged, or needs a newer manager"));
 }
 
-link::Answer FleetManager::document_piece(const fleet::PieceRequest& piece) const {
+link::Answer FleetDesk::document_piece(const fleet::PieceRequest& piece) const {
   const auto piece_of = [&piece](const std::string& bytes) {
     return link::Answer::of(bytes.substr(std::min<uint64_t>(piece.offset, bytes.size()), fleet::kDocumentPiece));
   };
@@ -86,7 +86,7 @@ link::Answer FleetManager::document_piece(const fleet::PieceRequest& piece) cons
   return found ? piece_of(*found) : link::Answer::unavailable("the manager lacks the document");
 }
 
-void FleetManager::send_update_piece(const fleet::PieceRequest& piece, const link::OnAnswer& done) const {
+void FleetDesk::send_update_piece(const fleet::PieceRequest& piece, const link::OnAnswer& done) const {
   parts_.jobs.run(
       "updates", [files = parts_.update_files(), piece] { return files.read(piece.digest, piece.offset); },
       [done](Result<std::string> bytes) {
@@ -97,7 +97,7 @@ void FleetManager::send_update_piece(const fleet::PieceRequest& piece, const lin
       });
 }
 
-void FleetManager::add_routes(http::Router& router) {
+void FleetDesk::add_routes(http::Router& router) {
   const auto authorities = [this]() -> Result<std::string> {
     if (!parts_.in_use().fleet.manager) return fail("fleet.no_manager", "this node has no table [fleet.manager]");
     return io::certificates_pem(parts_.in_use().tls->ca);
@@ -116,7 +116,7 @@ void FleetManager::add_routes(http::Router& router) {
                                      [this]() -> const settings::Fleet& { return parts_.in_use().fleet; }, updates});
 }
 
-void FleetManager::add_alarms(std::vector<admin::Alarm>& to) const {
+void FleetDesk::add_alarms(std::vector<admin::Alarm>& to) const {
   if (issuer_end_ && *issuer_end_ < parts_.ports.loop.wall_now() + kIssuerNotice)
     to.push_back({"fleet_issuer_expires", "fleet", "the issuer ends at " + admin::rfc3339(*issuer_end_)});
   fleet::for_each_row<fleet::Rollout>(tables_, fleet::kRolloutPrefix,

@@ -1,4 +1,4 @@
-// FleetManager: answers the requests of gateways on a node with [fleet.manager]. Its lists and alarms come from the
+// FleetDesk: answers the requests of gateways on a node with [fleet.manager]. Its lists and alarms come from the
 // tables, so each node of a cluster has them. Event plane's loop.
 #pragma once
 
@@ -12,9 +12,9 @@
 
 namespace ph {
 
-class FleetManager {
+class FleetDesk {
  public:
-  explicit FleetManager(const FleetParts& parts);
+  explicit FleetDesk(const FleetParts& parts);
 
   /// Reads the issuer of the settings in use.
   void configure();
