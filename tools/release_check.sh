@@ -56,6 +56,7 @@ run_step() {
       ;;
     appliance)
       tools/dev image build
+      tools/dev build dev posthouse # the manager of test_managed_fleet.py
       tools/dev image test 'not test_boot.py'
       ;;
     container)

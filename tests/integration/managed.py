@@ -1,6 +1,5 @@
 """A fleet of real processes, set up with the verbs of the manual. Only paths and timers differ from its files."""
 import contextlib
-import json
 import ssl
 import subprocess
 import tomllib
@@ -9,6 +8,7 @@ import link
 import readers
 import toml_text
 import writers
+from fleet_verbs import init_fleet, must
 from node import UnixConnection
 from test_bad_input import Pki
 from waiting import patience, wait_until
@@ -30,17 +30,6 @@ addresses = ["${value.address}"]
 name = "all"
 to = ["datacenter"]
 """
-
-
-def run(node, *words, text=""):
-    return subprocess.run([node.program, *map(str, words), "-c", node.config_path], input=text, capture_output=True, text=True,
-                          timeout=patience(120))
-
-
-def must(node, *words, text=""):
-    done = run(node, *words, "--json", text=text)
-    assert done.returncode == 0, done.stderr
-    return json.loads(done.stdout)
 
 
 def own_state(node):
@@ -87,12 +76,6 @@ def ask_as_agent(node, kind, body):
 
 def files_of(gateway):
     return {"cert": gateway.data / "fleet/node.crt", "key": gateway.data / "fleet/node.key"}
-
-
-def init_fleet(net, name, names="shop-*"):
-    """Returns the table [fleet] of a manager."""
-    subprocess.run([net.program, "fleet", "init", net.folder / name, "--names", names], check=True, stdout=subprocess.DEVNULL)
-    return tomllib.loads((net.folder / name / "manager.toml").read_text())["fleet"]
 
 
 class Fleet:
@@ -155,7 +138,8 @@ class Fleet:
 
     def start_agent(self, node):
         with open(node.folder / "agent.log", "ab") as log:
-            self.agents[node.name] = subprocess.Popen([node.program, "fleet", "agent", "-c", node.config_path], stdout=log, stderr=log)
+            self.agents[node.name] = subprocess.Popen([node.program, "fleet", "agent", "-c", node.config_path],
+                                                      stdout=log, stderr=log)
 
     def kill_agent(self, name):
         agent = self.agents.pop(name)
@@ -181,7 +165,8 @@ class Fleet:
 
     def describe(self, gateways, template=TEMPLATE, site="planned", address=None, **keys):
         rows = [f"{one.name};{site};{one.source_dir};{address or one.tables['upstream'][0]['addresses'][0]}" for one in gateways]
-        (self.folder / "gateways.csv").write_text("\r\n".join(["\ufeffShops;;;", ";;;", "Name;Site;Folder;Address", *rows, ";;;", ""]))
+        (self.folder / "gateways.csv").write_text(
+            "\r\n".join(["\ufeffShops;;;", ";;;", "Name;Site;Folder;Address", *rows, ";;;", ""]))
         (self.folder / "gateway.toml").write_text(template or "")
         group = {"name": "shops", "gateways": "gateways.csv", "template": template and "gateway.toml", "soak": "0s", **keys}
         (self.folder / "fleet.toml").write_text(toml_text.document({"group": [group]}))

@@ -10,7 +10,8 @@ import link
 import managed
 import pytest
 from faketime import shifted_clock
-from managed import CERTIFICATE, OK, REFUSED, STANDING, ask, connect, files_of, must, own_state, run, wait_alarm, wait_enrolled
+from fleet_verbs import must, run
+from managed import CERTIFICATE, OK, REFUSED, STANDING, ask, connect, files_of, own_state, wait_alarm, wait_enrolled
 from waiting import check_deadline, holds_for, wait_until
 
 NO_CERTIFICATE = "fleet_certificate_missing"

@@ -13,7 +13,7 @@ import tomllib
 import pytest
 import toml_text
 from crowd import Crowd
-from managed import init_fleet
+from fleet_verbs import init_fleet
 from mqtt_wire import CONNACK, alive, connect_packet, open_tcp, read
 from node import UnixConnection
 from test_tls import Authority

@@ -5,7 +5,8 @@ import disks
 import managed
 import pytest
 from disks import small_disk  # noqa: F401
-from managed import TEMPLATE, must, run, wait_alarm
+from fleet_verbs import must, run
+from managed import TEMPLATE, wait_alarm
 from test_bad_input import Pki
 from waiting import holds_for, wait_until
 
@@ -83,7 +84,8 @@ def test_an_interrupted_change_is_taken_back_and_tried_three_times(shops, whole_
     before, address = gateway.config_path.read_text(), nowhere(shops)
     shops.roll_out([gateway], address=address)
     for revision in (2, 3, 4):
-        wait_until(lambda: (gateway.folder / f"revisions/{revision}.toml").exists() and address in gateway.config_path.read_text(), 60)
+        wait_until(lambda: (gateway.folder / f"revisions/{revision}.toml").exists()
+                   and address in gateway.config_path.read_text(), 60)
         shops.write(gateway)
         shops.kill_agent("shop-1")
         if whole_machine:
@@ -129,7 +131,8 @@ def test_a_plan_has_only_the_rights_that_its_gateway_gives(shops):
     watched = shops.add_gateway("shop-0").start()
     shops.start_agent(watched)
     (for_updates,), (for_config,) = shops.start_gateways("shop-1", allow="update"), shops.start_gateways("shop-2")
-    for gateway, keys, reason in ((for_updates, {}, 'lacks "config"'), (for_config, {"keys": shops.table["keys"]}, 'lacks "trust"'),
+    for gateway, keys, reason in ((for_updates, {}, 'lacks "config"'),
+                                  (for_config, {"keys": shops.table["keys"]}, 'lacks "trust"'),
                                   (for_config, {"template": TEMPLATE + "[system]\n"}, "fleet.keep"),
                                   (for_config, {"template": TEMPLATE.replace("datacenter", "other")}, "fleet.upstream")):
         shops.roll_out([watched, gateway], **keys)

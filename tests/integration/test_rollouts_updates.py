@@ -6,7 +6,7 @@ import time
 import link
 import managed
 import pytest
-from managed import must, run
+from fleet_verbs import must, run
 from proxy import TREE, DelayProxy
 from waiting import wait_until
 
@@ -16,8 +16,9 @@ def update(shops, rng):
     """An update file of 3 MB."""
     part, path = shops.folder / "part", shops.folder / "next.update"
     part.write_bytes(rng.randbytes(1_000_000))
-    subprocess.run([TREE / "tools/image_update.py", path, "--version", "9.0.0", "--arch", "x86-64", "--root", part, "--verity", part,
-                    "--uki", part, "--root-hash", "c" * 64, "--readable-from", "0.1.0", "--key", shops.folder / "plan.key"], check=True)
+    subprocess.run([TREE / "tools/image_update.py", path, "--version", "9.0.0", "--arch", "x86-64", "--root", part,
+                    "--verity", part, "--uki", part, "--root-hash", "c" * 64, "--readable-from", "0.1.0",
+                    "--key", shops.folder / "plan.key"], check=True)
     return path
 
 

@@ -1,5 +1,5 @@
-"""Two virtual machines without a shell and without an SSH key follow docs/enrolment.md and docs/rollouts.md. Manager and relay are
-processes of the development build. The journals that arrive as events show which system has started."""
+"""Two virtual machines without a shell and without an SSH key follow docs/enrolment.md and docs/rollouts.md. Manager and relay
+are processes of the development build. The journals that arrive as events show which system has started."""
 import json
 import os
 import pathlib
@@ -21,7 +21,7 @@ import readers  # noqa: E402
 import release  # noqa: E402
 import roots  # noqa: E402
 from machine import SERVERS  # noqa: E402
-from managed import must  # noqa: E402
+from fleet_verbs import must  # noqa: E402
 from mqtt import Client  # noqa: E402
 from net import Net  # noqa: E402
 from node import binary  # noqa: E402
@@ -91,7 +91,8 @@ class Shops(managed.Fleet):
         configuration = seed / "posthouse.toml"
         configuration.write_text(configuration.read_text().replace("[fleet]\n", '[fleet]\npoll = "5s"\n'))
         machine = new_machine(files=list(seed.iterdir()), shell=False, servers=[via.link_port]).start()
-        (name,) = machine.wait(lambda: {row["name"] for row in self.manager.request("GET", "/fleet/certificates").document["data"]}
+        (name,) = machine.wait(lambda: {row["name"]
+                                        for row in self.manager.request("GET", "/fleet/certificates").document["data"]}
                                - set(self.machines), "the enrolment", 600)
         self.machines[name], self.addresses[name] = machine, address
         return name
