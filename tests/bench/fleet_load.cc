@@ -1,5 +1,5 @@
 // Many idle gateways in one process: the product's own senders, each with its own certificate and connection, and a
-// report every 5 s. For `tools/dev bench fleet`.
+// report every 5 s. Each one also makes the requests of a fleet agent. For `tools/dev bench fleet`.
 //
 //   fleet_load HOST:PORT AUTHORITY FIRST COUNT
 //
@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "base/log.h"
+#include "core/fleet/plan.h"
 #include "io/descriptor_limit.h"
 #include "io/loop.h"
 #include "io/tls/pki.h"
@@ -25,7 +26,60 @@ namespace {
 
 constexpr Duration kTick = 50ms;
 constexpr size_t kTicksOfReports = link::kReportInterval / kTick;
+constexpr Duration kPoll = 1min;
+constexpr Duration kApplyTime = 1s;
 constexpr size_t kGatewaysOfSite = 50;
+
+/// Makes the requests of host::FleetAgent with its default timers. It verifies no plan and changes no file.
+class Agent {
+ public:
+  Agent(port::Loop& loop, relay::Requester& requester, std::string name, std::shared_ptr<port::TlsContext> tls)
+      : loop_(loop), requester_(requester), name_(std::move(name)), tls_(std::move(tls)) {}
+
+  void report_after(Duration pause) {
+    timer_->start(
+        pause, [this] { ask(Kind::progress, peer::pack(progress_), nullptr, [this](ByteView body) { obey(body); }); });
+  }
+
+ private:
+  using Kind = link::Ask::Kind;
+  using enum fleet::Phase;
+
+  void ask(Kind kind, std::string body, std::shared_ptr<port::TlsContext> alone, std::function<void(ByteView)> then) {
+    requester_.ask_alone({.kind = kind, .origin = name_, .body = std::move(body)}, std::move(alone),
+                         [this, then](const link::Answer& answer) {
+                           answer.ok() ? then(answer.body) : report_after(loop_.random().jitter(kPoll));
+                         });
+  }
+  void enter(fleet::Phase phase, Duration pause = {}) {
+    progress_.phase = phase;
+    report_after(pause);
+  }
+  void obey(ByteView body) {
+    const auto orders = peer::unpack<fleet::Orders>(body).value();
+    if (const auto plan = fleet::read_plan(orders.plan)) {
+      progress_.serial = plan->serial;
+      template_ = plan->configuration;
+      enter(loading);
+    } else if (progress_.phase == loading) {
+      ask(Kind::document, peer::pack(fleet::PieceRequest{template_}), nullptr, [this](ByteView) { enter(ready); });
+    } else if (progress_.phase == ready && orders.proceed) {
+      enter(applying, kApplyTime);
+    } else if (progress_.phase == applying) {
+      ask(Kind::standing, peer::pack(fleet::StandingRequest{}), tls_, [this](ByteView) { enter(done); });
+    } else {
+      report_after(loop_.random().jitter(kPoll));
+    }
+  }
+
+  port::Loop& loop_;
+  relay::Requester& requester_;
+  const std::string name_;
+  const std::shared_ptr<port::TlsContext> tls_;
+  const std::unique_ptr<port::Timer> timer_ = loop_.make_timer();
+  fleet::Progress progress_;
+  std::string template_;
+};
 
 class Gateways {
  public:
@@ -42,17 +96,26 @@ class Gateways {
                                                 .certificate_file = files + ".crt",
                                                 .key_file = files + ".key",
                                                 .resumes = true}));
+    // The reload of a real gateway ends its saved sessions, so its confirmation needs a full handshake.
+    io::TlsOptions fresh = options.tls->options();
+    fresh.resumes = false;
+    PH_ASSIGN(auto for_confirmations, io::make_tls_client(fresh));
     link::Report report{.origin = options.self, .name = name, .site = options.site};
     for (const char* route : {"logs", "sensors", "all"})
       report.routes.push_back({route, "dc", {{"dc", "dc"}}, link::RouteState::ready});
     report.state = {.version = "0.2.0", .architecture = "arm64", .disk_free_bytes = 1ULL << 34};
     all_.push_back({std::move(report), std::make_unique<relay::Upstream>(std::move(options), loop_, loop_,
                                                                          std::vector<port::EventSource*>())});
+    all_.back().agent =
+        std::make_unique<Agent>(loop_, all_.back().upstream->requester(), name, std::move(for_confirmations));
     return {};
   }
 
   void run() {
-    for (Gateway& gateway : all_) gateway.upstream->start();
+    for (Gateway& gateway : all_) {
+      gateway.upstream->start();
+      gateway.agent->report_after(Duration(loop_.random().below(kPoll.count())));
+    }
     tick(0);
     loop_.run();
   }
@@ -61,6 +124,7 @@ class Gateways {
   struct Gateway {
     link::Report report;
     std::unique_ptr<relay::Upstream> upstream;
+    std::unique_ptr<Agent> agent;
   };
 
   void tick(size_t number) {

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A receiver with a fleet of idle gateways (fleet_load.cc): real links with mutual TLS, and three routes in each report.
+"""A manager with a fleet of gateways (fleet_load.cc): real links with mutual TLS, and three routes in each report.
 The gateways run on the same machine, so their handshakes take processor time from the receiver."""
 import argparse
 import contextlib
@@ -16,6 +16,7 @@ TREE = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(TREE / "tests/integration"))
 from chromium import Chromium, url_of  # noqa: E402
 from dashboard_client import add_account  # noqa: E402
+from fleet_verbs import init_fleet, must  # noqa: E402
 from net import Net  # noqa: E402
 from node import MIB, UnixConnection  # noqa: E402
 from waiting import wait_until  # noqa: E402
@@ -52,10 +53,26 @@ def issue_certificate(program, authority):
     return {"ca": str(authority / "ca.crt"), "cert": str(authority / "dc.crt"), "key": str(authority / "dc.key")}
 
 
+def roll_out(node, folder, count):
+    """Returns the rows for a plan with the default waves, and without soak time."""
+    rows = "".join(f"gw-{number},north,{node.link}\n" for number in range(count))
+    (folder / "gateways.csv").write_text("name,site,address\n" + rows)
+    with open(folder / "fleet.toml", "a") as groups:
+        groups.write('soak = "0s"\n')
+    with open(folder / "plans", "w") as plans:
+        signing = seconds_of(lambda: subprocess.run([node.program, "fleet", "sign", folder], stdout=plans, check=True))
+    begun = time.monotonic()
+    must(node, "fleet", "apply", folder / "plans")
+    wait_until(lambda: node.request("GET", "/fleet/rollouts").document["data"][0]["done"] == count, 1800, step=1)
+    return {"fleet sign": f"{signing:.0f} s", "a configuration reaches all": f"{time.monotonic() - begun:.0f} s",
+            "peak memory with the rollout": f"{node.note_rss() / MIB:.0f} MiB"}
+
+
 def measure(net, authority, tls, load, count):
     node = net.node(f"dc-{count}", node={"name": "dc"}, receiver={"connections_max": 20_000}, tls=tls,
                     routes=[{"name": "all", "to": ["files"]}],
-                    api={"bind": f"127.0.0.1:{net.ports.take()}"}, fleet={"watch": [{"name": "gw-*"}]}).start()
+                    api={"bind": f"127.0.0.1:{net.ports.take()}"},
+                    fleet={**init_fleet(net, f"operator-{count}", "gw-*"), "watch": [{"name": "gw-*"}]}).start()
 
     def wait_online():
         wait_until(lambda: node.request("GET", "/fleet").document["online"] == count, 900, step=1)
@@ -82,6 +99,7 @@ def measure(net, authority, tls, load, count):
             out["open overview: share of one core"] = share_of_a_core(node)
         out["restart until all are back"] = f"{seconds_of(lambda: (node.restart(), wait_online())):.0f} s"
         out["alarms after the restart"] = str(len(node.status()["alarms"]))
+        out.update(roll_out(node, net.folder / f"operator-{count}", count))
     node.stop()
     return out
 
