@@ -87,6 +87,7 @@ link::Answer FleetDesk::document_piece(const fleet::PieceRequest& piece) const {
 }
 
 void FleetDesk::send_update_piece(const fleet::PieceRequest& piece, const link::OnAnswer& done) const {
+  // NOLINTNEXTLINE(clang-analyzer-cplusplus.NewDeleteLeaks): the closure owns its copy of `done`, and frees it.
   parts_.jobs.run(
       "updates", [files = parts_.update_files(), piece] { return files.read(piece.digest, piece.offset); },
       [done](Result<std::string> bytes) {

@@ -104,10 +104,10 @@ class Gateways {
     for (const char* route : {"logs", "sensors", "all"})
       report.routes.push_back({route, "dc", {{"dc", "dc"}}, link::RouteState::ready});
     report.state = {.version = "0.2.0", .architecture = "arm64", .disk_free_bytes = 1ULL << 34};
-    all_.push_back({std::move(report), std::make_unique<relay::Upstream>(std::move(options), loop_, loop_,
-                                                                         std::vector<port::EventSource*>())});
-    all_.back().agent =
-        std::make_unique<Agent>(loop_, all_.back().upstream->requester(), name, std::move(for_confirmations));
+    auto upstream =
+        std::make_unique<relay::Upstream>(std::move(options), loop_, loop_, std::vector<port::EventSource*>());
+    auto agent = std::make_unique<Agent>(loop_, upstream->requester(), name, std::move(for_confirmations));
+    all_.emplace_back(std::move(report), std::move(upstream), std::move(agent));
     return {};
   }
 
