@@ -84,7 +84,8 @@ struct Piece {
 /// Bytes of one connection in one direction.
 struct Flow {
   std::deque<Piece> pieces;
-  size_t sent = 0;  // bytes of the first piece
+  size_t sent = 0;      // bytes of the first piece
+  uint64_t served = 0;  // Wire::carried after its last read
   bool ended = false;
   bool told = false;  // the end was passed on
 };
@@ -235,17 +236,19 @@ class Proxy {
     Clock::time_point next = Clock::time_point::max();
     std::vector<Connection*> all;
     for (const auto& c : connections_) all.push_back(c.get());
-    if (!all.empty()) std::rotate(all.begin(), all.begin() + static_cast<ptrdiff_t>(turn_++ % all.size()), all.end());
-    for (Connection* c : all) {
-      if (c->connecting && !connected(c)) continue;
-      bool alive = true;
-      for (size_t i = 0; i < 2 && alive; ++i) alive = read_from(*c, i) && write_to(*c, i, next);
-      if (!alive || (c->flow[0].told && c->flow[1].told)) {
-        drop(c);
-        continue;
-      }
-      for (size_t i = 0; i < 2; ++i) interest(*c, i);
+    std::erase_if(all, [this](Connection* c) { return c->connecting && !connected(c); });
+    for (size_t i = 0; i < 2; ++i) {
+      // The flow that has waited longest gets the free room of a wire first, so that a busy flow starves no other.
+      // All flows read before any flow frees room.
+      std::ranges::sort(all, {}, [i](const Connection* c) { return c->flow[i].served; });
+      for (Connection* c : all)
+        if (!read_from(*c, i)) drop(c);
+      for (Connection* c : all)
+        if (living_.contains(c) && (!write_to(*c, i, next) || (c->flow[0].told && c->flow[1].told))) drop(c);
+      std::erase_if(all, [this](Connection* c) { return !living_.contains(c); });
     }
+    for (Connection* c : all)
+      for (size_t i = 0; i < 2; ++i) interest(*c, i);
     itimerspec at{};
     if (next != Clock::time_point::max()) {
       auto wait = std::max<int64_t>(1, nanoseconds(next - now_).count());
@@ -304,6 +307,7 @@ class Proxy {
             nanoseconds(static_cast<int64_t>(1e9 * static_cast<double>(size) / static_cast<double>(way_.rate)));
       wire.held += size;
       wire.carried += size;
+      flow.served = wire.carried;
       flow.pieces.push_back({wire.free_at + way_.delay, std::vector<char>(buffer_.data(), buffer_.data() + size)});
     }
     return true;
@@ -404,7 +408,6 @@ class Proxy {
   std::array<Wire, 2> wires_;  // client to target, target to client
   std::vector<std::unique_ptr<Connection>> connections_;
   std::set<Connection*> living_;
-  size_t turn_ = 0;
   std::array<char, kPiece> buffer_{};
   std::string input_text_;
 };
