@@ -102,8 +102,10 @@ Result<> PlannedConfig::apply(const std::string& planned, Duration confirm, cons
                ? Result<>()
                : fail(kPlanReverted, "the change was not confirmed in time, or was taken back on the gateway");
   const HelperAnswer ended = reached ? change.confirm() : change.revert(revision);
-  if (!reached) return fail(kPlanReverted, "no manager answered with the new configuration: " + reached.error().detail);
-  return ended.exit == 0 ? Result<>() : fail(kNotApplied, ended.text);
+  if (reached) return ended.exit == 0 ? Result<>() : fail(kNotApplied, ended.text);
+  const std::string reason = "no manager answered with the new configuration: " + reached.error().detail;
+  return ended.exit == 0 ? fail(kPlanReverted, reason)
+                         : fail(kNotApplied, reason + "; the revert failed: " + ended.text);
 }
 
 bool PlannedConfig::pending() const {
