@@ -89,24 +89,28 @@ def main():
     options = argparse.ArgumentParser(prog="tools/dev bench events")
     options.add_argument("--lines", type=int, default=2_000_000)
     options.add_argument("--rate", type=int, default=1000, help="lines a second while latency is measured")
-    options.add_argument("--seconds", type=int, default=10, help="how long latency is measured (0: not)")
+    options.add_argument("--seconds", type=int, help="of latency after the burst; default 10, with --beside 3; 0: none")
     options.add_argument("--runs", type=int, default=5)
     options.add_argument("--preset", default="release")
+    options.add_argument("--program", type=beside.program, help="instead of the preset's posthouse")
     options.add_argument("--peer", metavar="LSD", type=lsd_daemon.named, help="beside this LSD binary (tests/integration/lsd_daemon.py): what both do "
                          "with one category, with eight, at a steady rate, and idle")
     options.add_argument("--idle", type=int, default=2000, help="categories of the idle row of --peer")
     beside.add_option(options)
     asked = options.parse_args()
-    program = TREE / f"build/{asked.preset}/posthouse"
+    if asked.seconds is None:
+        asked.seconds = 3 if asked.beside else 10
+    program = asked.program or TREE / f"build/{asked.preset}/posthouse"
     loads = TREE / f"build/{asked.preset}/tests/event_load"
     folder = TREE / "build/bench/events"
     if asked.peer:
         events_peer.compare(asked, program, loads, folder)
         return
     if asked.beside:
-        asked.seconds = 0
-        beside.compare({"lines, edge and receiver": lambda build: one_run(asked, build, loads, folder, 0)["CPU us/line"]},
-                       program, asked.beside, asked.runs)
+        def measure(build):
+            run = one_run(asked, build, loads, folder, 0)
+            return {beside.CPU: run["CPU us/line"]} | {f"after the burst, {key}": run[key] for key in run if key.endswith(" ms")}
+        beside.compare({"lines, edge and receiver": measure}, program, asked.beside, asked.runs)
         shutil.rmtree(folder, ignore_errors=True)
         return
     rows = []

@@ -153,7 +153,7 @@ class Broker:
 
 class Bench:
     def __init__(self, asked, brokers):
-        self.asked, self.brokers = asked, brokers
+        self.asked, self.brokers, self.rates = asked, brokers, {}
         self.folder = TREE / "build/bench/mqtt"
         self.programs = TREE / f"build/{asked.preset}/tests"
 
@@ -184,12 +184,32 @@ class Bench:
         fields = done.stdout.split()
         return {key: float(value) for key, value in zip(fields[::2], fields[1::2])}
 
-    def cost(self, row, name):
-        """Returns the CPU microseconds per message or connection of one run."""
-        figures = self.load(name, row, "hold=0" if row.kind == "crowd" else "")  # the hold is only for the memory
+    def must_load(self, name, row, more=""):
+        figures = self.load(name, row, "hold=0" if row.kind == "crowd" else more)  # the hold is only for the memory
         if not figures or not figures["per_cpu_second"]:
             sys.exit(f"{row.title}: no result of {name}")
-        return 1e6 / figures["per_cpu_second"]
+        return figures
+
+    def cost(self, row, name):
+        """Returns the CPU microseconds per message or connection of one run."""
+        return 1e6 / self.must_load(name, row)["per_cpu_second"]
+
+    def common_rate(self, row):
+        """Returns half of the rate of the slowest broker. It is measured once for a row."""
+        if row not in self.rates:
+            self.rates[row] = max(int(min(self.must_load(name, row)["sent_per_s"] for name in self.brokers) / 2), 1)
+        return self.rates[row]
+
+    def cost_and_latency(self, row, name):
+        """Returns the figures of one run for beside.compare()."""
+        figures, pace = self.must_load(name, row), ""
+        cost = {beside.CPU: 1e6 / figures["per_cpu_second"]}
+        if self.asked.no_latency or row.kind == "throughput" or "p99_us" not in figures:
+            return cost
+        if row.kind == "latency":
+            rate = self.common_rate(row)
+            figures, pace = self.must_load(name, row, f"rate={rate}"), f" at {rate:,}/s"
+        return cost | {f"{part} ms{pace}": figures[f"{part}_us"] / 1000 for part in ("p50", "p99")}
 
     def run(self, row):
         """name -> figures, of one run each: a broker for itself, then latency at one rate for all."""
@@ -266,7 +286,7 @@ def table(results, first):
 
 def find_brokers(asked):
     path = os.environ.get("PATH", "") + ":/usr/sbin:/usr/local/sbin"
-    brokers = {"posthouse": ours(TREE / f"build/{asked.preset}/posthouse", asked.workers)}
+    brokers = {"posthouse": ours(asked.program or TREE / f"build/{asked.preset}/posthouse", asked.workers)}
     if asked.beside:
         return brokers | {f"{n}-{other.name}": ours(other, asked.workers) for n, other in enumerate(asked.beside, 1)}
     if asked.alone:
@@ -314,6 +334,7 @@ def main():
     options.add_argument("--alone", action="store_true", help="ours only")
     options.add_argument("--no-latency", action="store_true")
     options.add_argument("--preset", default="release")
+    options.add_argument("--program", type=beside.program, help="instead of the preset's posthouse")
     beside.add_option(options)
     asked = options.parse_args()
     bench = Bench(asked, find_brokers(asked))
@@ -324,7 +345,7 @@ def main():
         options.error("--only matches no row")
     if asked.beside:
         this, *others = bench.brokers
-        beside.compare({row.title: functools.partial(bench.cost, row) for row in rows}, this, others, asked.runs)
+        beside.compare({row.title: functools.partial(bench.cost_and_latency, row) for row in rows}, this, others, asked.runs)
         shutil.rmtree(bench.folder, ignore_errors=True)
         return
     results = []
