@@ -58,6 +58,8 @@ ROWS = [
     Row("persistent QoS 1, 100 publishers, fsync", "pair", "publishers=100 qos=1 window=8 persistent=1", keep="fsync"),
     Row("persistent QoS 1, 500 publishers, fsync", "pair", "publishers=500 qos=1 window=8 persistent=1", keep="fsync"),
     Row("persistent QoS 1, 100 publishers, lazy", "pair", "publishers=100 qos=1 window=8 persistent=1", keep="lazy"),
+    # The messages of a round fit into the default queue of a session.
+    Row("persistent QoS 1, offline, then drain", "durable", "pairs=100 window=8 messages=400 offline=1", "throughput", "fsync"),
 ]
 
 
@@ -160,17 +162,16 @@ class Bench:
     def load(self, name, row, more=""):
         """Returns the figures of one run against one broker; None, with a message, if the broker could not handle
         it."""
-        program = "crowd_load" if row.kind == "crowd" else "mqtt_load"
-        scenario = [] if row.kind == "crowd" else [row.scenario]
         ms = round(self.asked.seconds * 1000)
-        timed = [] if row.kind == "crowd" else ["seconds=0", f"ms={ms}", f"warmup={min(ms // 2, 500)}"]
+        program, *words = {"crowd": ["crowd_load"], "durable": ["durable_load", f"ms={ms}"]}.get(
+            row.scenario, ["mqtt_load", row.scenario, "seconds=0", f"ms={ms}", f"warmup={min(ms // 2, 500)}"])
         try:
             broker = Broker(name, self.brokers[name], self.folder / name, row.keep)
         except RuntimeError as failed:
             print(f"  {row.title}: {name} {failed}", file=sys.stderr)
             return None
         try:
-            command = [str(self.programs / program), f"127.0.0.1:{broker.port}", *scenario, *row.words.split(), *timed,
+            command = [str(self.programs / program), f"127.0.0.1:{broker.port}", *words, *row.words.split(),
                        *more.split(), f"pid={broker.process.pid}"]
             done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, timeout=400)
         except subprocess.TimeoutExpired:
