@@ -1,4 +1,4 @@
-"""The option --beside of the benchmarks: compares the CPU time and the latency of this build with those of other builds of posthouse.
+"""The option --beside of the benchmarks: compares CPU time and latency of this build with other builds of posthouse.
 
 The builds alternate, and their order rotates, so that a change of the machine's speed affects all.
 A ratio below 1 means that this build is faster.
