@@ -15,24 +15,24 @@ namespace {
 constexpr int kNice = 5;
 
 /// Names the calling thread and lowers its priority, once. On Linux a priority belongs to one thread.
-void prepare_job_thread() {
+void prepare_job_thread(const char* name) {
   thread_local bool prepared = false;
   if (std::exchange(prepared, true)) return;
-  pthread_setname_np(pthread_self(), "posthouse-jobs");
+  pthread_setname_np(pthread_self(), name);
   (void)::setpriority(PRIO_PROCESS, static_cast<id_t>(::gettid()), kNice);
 }
 
 }  // namespace
 
-IoJobPool::IoJobPool(size_t threads, size_t waiting_max)
-    : entries_(waiting_max), threads_(std::make_unique<boost::asio::thread_pool>(threads)) {}
+IoJobPool::IoJobPool(size_t threads, size_t waiting_max, const char* name)
+    : name_(name), entries_(waiting_max), threads_(std::make_unique<boost::asio::thread_pool>(threads)) {}
 
 IoJobPool::~IoJobPool() {
   finish();
 }
 
 void IoJobPool::finish() {
-  std::vector<Entry> dropped;  // destroyed without the lock
+  std::vector<port::Task> dropped;  // destroyed without the lock
   {
     std::lock_guard lock(mutex_);
     ending_ = true;
@@ -42,9 +42,16 @@ void IoJobPool::finish() {
 }
 
 bool IoJobPool::run(const std::string& source, port::Task job, port::Loop& loop, port::Task done) {
+  return run(source, [job = std::move(job), &loop, done = std::move(done)]() mutable {
+    std::exchange(job, nullptr)();
+    loop.post(std::move(done));
+  });
+}
+
+bool IoJobPool::run(const std::string& source, port::Task job) {
   {
     std::lock_guard lock(mutex_);
-    if (ending_ || !entries_.push(source, {std::move(job), &loop, std::move(done)})) {
+    if (ending_ || !entries_.push(source, std::move(job))) {
       refused_.fetch_add(1, std::memory_order_relaxed);
       return false;
     }
@@ -56,15 +63,13 @@ bool IoJobPool::run(const std::string& source, port::Task job, port::Loop& loop,
 
 /// Runs the job whose turn it is, which need not be the one that posted this call.
 void IoJobPool::run_next() {
-  prepare_job_thread();
+  prepare_job_thread(name_);
   std::unique_lock lock(mutex_);
   if (ending_) return;
-  Entry entry = entries_.pop();
+  port::Task job = entries_.pop();
   waiting_.store(entries_.size(), std::memory_order_relaxed);
   lock.unlock();
-  entry.job();
-  entry.job = nullptr;
-  entry.loop->post(std::move(entry.done));
+  job();
 }
 
 }  // namespace ph::io

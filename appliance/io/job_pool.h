@@ -21,13 +21,16 @@ namespace ph::io {
 
 class IoJobPool final : public port::JobPool {
  public:
-  IoJobPool(size_t threads, size_t waiting_max);
+  /// `name`: of the threads.
+  IoJobPool(size_t threads, size_t waiting_max, const char* name = "posthouse-jobs");
   ~IoJobPool() override;
   IoJobPool(const IoJobPool&) = delete;
   IoJobPool& operator=(const IoJobPool&) = delete;
 
   /// From any thread.
   bool run(const std::string& source, port::Task job, port::Loop& loop, port::Task done) override;
+  /// The same for a job that no loop waits for.
+  bool run(const std::string& source, port::Task job);
   /// Ends as the destructor does; jobs given later are refused.
   void finish();
 
@@ -35,15 +38,11 @@ class IoJobPool final : public port::JobPool {
   size_t waiting() const { return waiting_.load(std::memory_order_relaxed); }
 
  private:
-  struct Entry {
-    port::Task job;
-    port::Loop* loop = nullptr;
-    port::Task done;
-  };
   void run_next();
 
+  const char* const name_;
   std::mutex mutex_;
-  FairQueue<std::string, Entry> entries_;
+  FairQueue<std::string, port::Task> entries_;
   bool ending_ = false;
   std::atomic<size_t> waiting_{0};
   std::atomic<uint64_t> refused_{0};

@@ -20,7 +20,6 @@ namespace ph::io {
 namespace {
 
 constexpr size_t kSpareOutputs = 64;    // idle output queues kept for reuse
-constexpr unsigned kNewEvery = 4;       // of the handshake steps, one is kept for a handshake that begins
 constexpr size_t kTasksPerTurn = 4096;  // posted tasks run before sockets get their turn again
 
 constexpr int kEventsPerTurn = 256;
@@ -48,6 +47,7 @@ LoopState::LoopState()
 
 LoopState::~LoopState() {
   resolver.reset();  // from here on no lookup's thread posts to us
+  handshakes.finish();
   // Tasks and queued sockets may own connections, which use the other members.
   std::vector<port::Task> left;
   {
@@ -59,8 +59,6 @@ LoopState::~LoopState() {
   answers_.clear();
   dirty_.clear();
   writing_.clear();
-  handshakes_begun.clear();
-  handshakes_new.clear();
   std::exchange(opening, {}).clear();
   std::exchange(closed, {}).clear();
 }
@@ -79,7 +77,7 @@ void LoopState::turn() {
 
 /// Passes events of the kernel to their targets, and records pending mail.
 void LoopState::wait_for_events() {
-  const bool busy = mail_due_ || writes_due() || !handshakes_begun.empty() || !handshakes_new.empty();
+  const bool busy = mail_due_ || writes_due() || handshakes.ready();
   epoll_event events[kEventsPerTurn];
   const int n = ::epoll_wait(epoll_.get(), events, kEventsPerTurn, busy ? 0 : timers.timeout());
   for (int i = 0; i < n; ++i) {
@@ -126,12 +124,8 @@ void LoopState::wake() {
 }
 
 void LoopState::run_handshakes() {
-  for (int i = 0; i < kHandshakesPerTurn; ++i) {
-    const bool prefer_new = ++handshake_steps % kNewEvery == 0;
-    auto& first = prefer_new ? handshakes_new : handshakes_begun;
-    auto& from = first.empty() ? (prefer_new ? handshakes_begun : handshakes_new) : first;
-    if (from.empty()) return;
-    const auto socket = from.pop();
+  for (int i = 0; i < kHandshakesPerTurn && handshakes.ready(); ++i) {
+    const auto socket = handshakes.pop();
     now_known_ = false;
     socket->handshake_now();
   }

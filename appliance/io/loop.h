@@ -4,8 +4,8 @@
 //
 // Data path: an iteration processes ready sockets, posted tasks and expired timers. Each readable socket is read once,
 // into the loop's one buffer, and its handler parses all complete frames. The output is written at the end of the
-// iteration, with one gathered sendmsg per connection. TLS handshakes run after the handlers, kHandshakesPerTurn per
-// iteration, so that thousands of new clients cannot delay existing ones.
+// iteration, with one gathered sendmsg per connection. TLS handshakes continue after the handlers, kHandshakesPerTurn
+// per iteration, and other threads do their arithmetic, so that thousands of new clients cannot delay existing ones.
 //
 // Limits: one read buffer per connection and iteration; the mailbox (kMailboxMax tasks: other threads then wait at most
 // kMailboxWait, which is counted); an incomplete frame (kTailMax); connections per listener. Without free descriptors,

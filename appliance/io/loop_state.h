@@ -11,7 +11,7 @@
 
 #include "base/random.h"
 #include "io/descriptor.h"
-#include "io/fair_queue.h"
+#include "io/handshake_queue.h"
 #include "io/loop.h"
 #include "io/output_queue.h"
 #include "io/peer_budget.h"
@@ -59,10 +59,6 @@ struct LoopState {
   void write_later(std::shared_ptr<Socket> socket, bool answer) {
     (answer ? answers_ : dirty_).push_back(std::move(socket));
   }
-  /// Queues a socket that can begin or continue its TLS handshake. `peer`: PeerBudget::Place::owner().
-  void handshake_later(const void* peer, std::shared_ptr<Socket> socket, bool begun) {
-    (begun ? handshakes_begun : handshakes_new).push(peer, std::move(socket));
-  }
   std::unique_ptr<OutputQueue> take_output();
   void return_output(std::unique_ptr<OutputQueue> output);
 
@@ -73,11 +69,7 @@ struct LoopState {
   std::unordered_map<Socket*, std::shared_ptr<port::TlsContext>> secured;  // sockets with TLS
   std::unordered_map<Socket*, std::shared_ptr<Socket>> opening;            // accepted sockets without a handle
   std::vector<std::shared_ptr<void>> closed;                               // released at the end of the iteration
-  // Those that have begun go first: of more clients than can be served within the timeout, some get through then, and
-  // the work done for them is not lost. One step in kNewEvery is kept for new ones.
-  FairQueue<const void*, std::shared_ptr<Socket>> handshakes_begun;
-  FairQueue<const void*, std::shared_ptr<Socket>> handshakes_new;
-  unsigned handshake_steps = 0;
+  HandshakeQueue handshakes{*this};
   Duration handshake_timeout;
   Duration output_timeout;
   std::vector<std::unique_ptr<OutputQueue>> spare_outputs;

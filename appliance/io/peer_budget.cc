@@ -71,7 +71,8 @@ bool PeerBudget::Place::hold_input(size_t bytes) {
 void PeerBudget::Place::charge_handshake(Duration cost, Instant now) {
   if (!account_ || cost <= kHandshakeCostMax) return;
   std::erase_if(budget_->suspended_, [now](const auto& entry) { return entry.second <= now; });
-  budget_->suspended_[account_->name] = now + kSuspensionPerCost * cost;
+  // Several threads may have computed handshakes of the peer at the same time.
+  budget_->suspended_.try_emplace(account_->name, now).first->second += kSuspensionPerCost * cost;
 }
 
 bool PeerBudget::Place::suspended(Instant now) const {

@@ -34,7 +34,7 @@ class PeerBudget {
   static constexpr uint64_t kInputMax = 64 * 1024 * 1024;        // of an address
   static constexpr uint64_t kInputMaxKnown = 256 * 1024 * 1024;  // of a certificate, key or user
   static constexpr Duration kHandshakeCostMax = 100ms;
-  static constexpr int kSuspensionPerCost = 50;  // so such handshakes of one peer take at most 2 % of the loop's time
+  static constexpr int kSuspensionPerCost = 50;  // so such handshakes of one peer take at most 2 % of a processor
   static size_t silent_max(size_t connections_max) { return std::max(kConnectionsMin, connections_max / 8); }
   static size_t opening_max(size_t connections_max) { return std::max(kConnectionsMin, connections_max / 4); }
   /// Connections that a listener accepts; those above its maximum are for peers with few.

@@ -130,6 +130,7 @@ class Socket final : public EventTarget, public std::enable_shared_from_this<Soc
   void connected();
   void secure(const std::shared_ptr<port::TlsContext>& context, bool server, const std::string& server_name);
   void handshake_soon();
+  void handshake_computed();
   void handshake_failed(std::string_view why);
   void log_failed_handshake(std::string_view why);
   void opened(bool input_expected = false);
@@ -153,7 +154,6 @@ class Socket final : public EventTarget, public std::enable_shared_from_this<Soc
   void set_deadline(Duration after);
   /// Sets the deadline of the current step between accepting, or connecting, and open.
   void set_opening_deadline();
-  void clear_deadline();
   void deadline_passed();
 
   void wait_readable();
@@ -203,7 +203,7 @@ class Socket final : public EventTarget, public std::enable_shared_from_this<Soc
   size_t low_mark_ = 0;
   std::unique_ptr<LoopTimer> deadline_;
   std::unique_ptr<Attempt> attempt_;           // while connecting
-  std::unique_ptr<TlsSession> tls_;            // null: plain
+  std::shared_ptr<TlsSession> tls_;            // null: plain. A thread of the HandshakeQueue may be using it
   std::unique_ptr<WebSocketState> websocket_;  // null: none
   std::unique_ptr<Error> why_;                 // error for on_close() after draining; null: closed_here
   std::shared_ptr<ListenerState> listener_;    // that accepted it
@@ -220,7 +220,7 @@ class Socket final : public EventTarget, public std::enable_shared_from_this<Soc
   bool waiting_readable_ = false;
   bool waiting_writable_ = false;
   bool notify_armed_ = false;
-  bool handshake_queued_ = false;
+  bool handshake_queued_ = false;  // or on a thread of the HandshakeQueue
   bool handshake_begun_ = false;
   bool has_input_ = false;  // the peer sent a byte of its handshake
   bool showing_ = false;    // inside on_data

@@ -144,7 +144,7 @@ void Socket::handshake_soon() {
   if (handshake_queued_) return;
   handshake_queued_ = true;
   queued_at_ = steady_now();
-  loop_.handshake_later(place_.owner(), shared_from_this(), handshake_begun_ || !listener_);
+  loop_.handshakes.push(place_.owner(), shared_from_this(), handshake_begun_ || !listener_);
 }
 
 void Socket::handshake_now() {
@@ -154,12 +154,6 @@ void Socket::handshake_now() {
     constexpr std::string_view kWhy = "an earlier TLS handshake took too much CPU time";
     over_budget(loop_.counters.refused_handshakes, kWhy);
     return finish(Error{port::net_errors::tls, peer_.address + ": " + std::string(kWhy), 0});
-  }
-  if (open_by_ != Instant{}) {  // clients are not charged for delays caused by this node
-    const Duration waited = steady_now() - queued_at_;
-    open_by_ += waited;
-    peer_.accepted += waited;
-    if (handshake_begun_) set_opening_deadline();
   }
   if (!tls_->stashed()) {
     ssize_t got = ::recv(descriptor_, loop_.read_buffer.get(), kReadBufferBytes, MSG_DONTWAIT);
@@ -171,17 +165,34 @@ void Socket::handshake_now() {
     if (got < 0 && errno != EAGAIN && errno != EWOULDBLOCK && errno != EINTR)
       return handshake_failed(std::strerror(errno));
   }
-  if (!handshake_begun_) {
-    handshake_begun_ = true;
-    loop_.counters.handshakes_begun.add();
-    set_opening_deadline();
-  }
-  const bool timed = tls_->asks_for_certificates();  // the clock needs a system call
-  const Duration cpu_before = timed ? thread_cpu_time() : Duration();
-  auto outcome = tls_->handshake();
-  if (timed && (outcome == TlsSession::Outcome::failed || tls_->has_suspect_chain()))
-    place_.charge_handshake(thread_cpu_time() - cpu_before, steady_now());
+  if (!handshake_begun_) loop_.counters.handshakes_begun.add();
+  const TlsSession::Step step = tls_->compute(mbed::Arithmetic::pause);
   tls_->stash();
+  if (step != TlsSession::Step::paused) return handshake_computed();
+
+  handshake_queued_ = true;
+  const auto suspect_cost = std::make_shared<Duration>();
+  loop_.handshakes.compute(
+      [tls = tls_, suspect_cost] {
+        const Duration before = thread_cpu_time();
+        if (tls->compute(mbed::Arithmetic::run) == TlsSession::Step::suspect && tls->asks_for_certificates())
+          *suspect_cost = thread_cpu_time() - before;
+      },
+      [self = shared_from_this(), suspect_cost] {
+        self->handshake_queued_ = false;
+        self->place_.charge_handshake(*suspect_cost, steady_now());
+        if (self->phase_ == Phase::handshaking) self->handshake_computed();
+      });
+}
+
+void Socket::handshake_computed() {
+  if (open_by_ != Instant{}) {  // clients are not charged for delays caused by this node
+    const Duration waited = steady_now() - queued_at_;
+    open_by_ += waited;
+    peer_.accepted += waited;
+  }
+  if (!std::exchange(handshake_begun_, true) || open_by_ != Instant{}) set_opening_deadline();
+  const TlsSession::Outcome outcome = tls_->handshake();
   const size_t sent = tls_->take_sent();
   loop_.counters.bytes_written.add(sent);
   // If no output carries the ACK, a peer with Nagle's algorithm would wait 40 ms before it sends its next bytes. This
@@ -297,7 +308,7 @@ void Socket::deadline_passed() {
       break;
     case Phase::handshaking:
       if (handshake_queued_) {                  // the delay is caused by this node
-        set_deadline(loop_.handshake_timeout);  // handshake_now() counts anew
+        set_deadline(loop_.handshake_timeout);  // handshake_computed() counts anew
         break;
       }
       log_failed_handshake("it took too long");

@@ -283,17 +283,19 @@ void export_secrets([[maybe_unused]] mbedtls_ssl_config* config) {
 #endif
 }
 
-int handshake(mbedtls_ssl_context* ssl, Handshake& results) {
+std::optional<int> handshake(mbedtls_ssl_context* ssl, Handshake& results, Arithmetic arithmetic) {
 #if MBEDTLS_VERSION_MAJOR >= 3
   mbedtls_ssl_set_export_keys_cb(ssl, on_secret, nullptr);
 #endif
-  exported = &results.secrets;
   int code = 0;
   while ((code == 0 || is_retry(code)) && ssl->PH_MBED_FIELD(state) != MBEDTLS_SSL_HANDSHAKE_OVER) {
     if (ssl->PH_MBED_FIELD(state) == MBEDTLS_SSL_SERVER_CERTIFICATE) results.full = true;
+    // Only a resumption of TLS 1.2 needs no key exchange.
+    if (arithmetic == Arithmetic::pause && (results.full || is_tls13(ssl))) return std::nullopt;
+    exported = &results.secrets;
     code = mbedtls_ssl_handshake_step(ssl);
+    exported = nullptr;
   }
-  exported = nullptr;
   return code > 0 ? MBEDTLS_ERR_SSL_INTERNAL_ERROR : code;
 }
 

@@ -14,6 +14,7 @@
 #include <mbedtls/x509_crt.h>
 #include <mbedtls/x509_csr.h>
 
+#include <optional>
 #include <span>
 #include <string>
 #include <vector>
@@ -150,8 +151,10 @@ struct Handshake {
 };
 /// Prepares a configuration for handshake().
 void export_secrets(mbedtls_ssl_config* config);
-/// Continues a handshake as far as the input allows. Returns 0 at its end, or an mbedTLS code.
-int handshake(mbedtls_ssl_context* ssl, Handshake& results);
+/// The action of a handshake before steps that may use public keys.
+enum class Arithmetic : uint8_t { run, pause };
+/// Continues a handshake as far as the input allows. Returns 0 at its end, nullopt at a pause, or an mbedTLS code.
+std::optional<int> handshake(mbedtls_ssl_context* ssl, Handshake& results, Arithmetic arithmetic);
 bool is_tls13(const mbedtls_ssl_context* ssl);
 
 /// The state of the record layer after a handshake.

@@ -313,13 +313,15 @@ std::string TlsSession::describe(int code) const {
   return mbed::reason(code);
 }
 
-TlsSession::Outcome TlsSession::handshake() {
+TlsSession::Step TlsSession::compute(mbed::Arithmetic arithmetic) {
   const mbed::Secrets& secrets = library_->handshake.secrets;
   const bool sent_finished_13 = library_->server && secrets.server.size > 0 && unsent_.empty();
-  const auto alert = sent_finished_13 ? plain_alert(input_) : std::nullopt;
+  const auto alert = sent_finished_13 ? plain_alert(stashed() ? ByteView(stash_) : input_) : std::nullopt;
   handshaking = this;
-  int code = mbed::handshake(ssl(), library_->handshake);
+  const std::optional<int> result = mbed::handshake(ssl(), library_->handshake, arithmetic);
   handshaking = nullptr;
+  if (!result) return Step::paused;
+  int code = *result;
   if (code == 0 && !identify_peer()) {
     code = MBEDTLS_ERR_X509_CERT_VERIFY_FAILED;
     (void)mbedtls_ssl_send_alert_message(ssl(), MBEDTLS_SSL_ALERT_LEVEL_FATAL, MBEDTLS_SSL_ALERT_MSG_BAD_CERT);
@@ -332,7 +334,14 @@ TlsSession::Outcome TlsSession::handshake() {
   if (foreign_input_ && reached == Outcome::failed) unsent_.append({21, 3, 1, 0, 2, 2, 10});  // unexpected_message
   // The ticket of TLS 1.3 stays in unsent_ until the first write. If it went now, a client that sends its data and
   // closes would reset the connection, and the data would be lost.
-  const Outcome sent = sent_finished_13 && reached == Outcome::ok ? Outcome::ok : transmit();
+  library_->keeps_output = sent_finished_13 && reached == Outcome::ok;
+  library_->computed = reached;
+  return reached == Outcome::failed || suspect_chain_ ? Step::suspect : Step::computed;
+}
+
+TlsSession::Outcome TlsSession::handshake() {
+  const Outcome reached = library_->computed;
+  const Outcome sent = library_->keeps_output ? Outcome::ok : transmit();
   if (sent != Outcome::ok && (reached == Outcome::ok || reached == Outcome::want_read)) return sent;
   if (reached == Outcome::ok) establish();
   return reached;
@@ -343,6 +352,7 @@ void TlsSession::establish() {
   // In TLS 1.3, mbedTLS may look an identity up and then continue with the certificate, without a proof of the key.
   if (connection.tls13 ? library_->handshake.full : !connection.suite.contains("-PSK-")) psk_identity_.clear();
   library_->unknown_identity = false;
+  stash_.shrink_to_fit();
   suite_ = mbedtls_ssl_get_ciphersuite_id(mbedtls_ssl_get_ciphersuite(ssl()));
   const bool saves = !library_->save_as.empty();
   if (saves && !peer_.tls13) save_session();

@@ -2,7 +2,7 @@
 // TlsSession: the TLS state of one connection. mbedTLS does the handshake; then TlsRecords replaces it if it supports
 // the cipher. Input is fed as the socket read it, into the loop's buffer. Output is encrypted straight into the socket,
 // so that at most the ciphertext of one write waits.
-// Internal to this room; owned by a Socket, used on its loop.
+// Internal to this room; owned by a Socket, used on its loop except for compute().
 #pragma once
 
 #include <array>
@@ -96,6 +96,9 @@ class TlsSession {
 
  public:
   enum class Outcome { ok, want_read, want_write, closed, failed };
+  /// `suspect`: the handshake has failed, or the peer's chain is invalid or has several certificates beside the path to
+  /// its authority.
+  enum class Step : uint8_t { paused, computed, suspect };
 
   /// `server_name`: name that a client requires in the server's certificate. Writes to `descriptor`, which the caller
   /// owns.
@@ -113,10 +116,11 @@ class TlsSession {
   /// Whether input waits in the stash: use it up before feeding more.
   bool stashed() const { return !stash_.empty(); }
 
+  /// Passes the input to the handshake. Uses no descriptor, so another thread may call it while the loop calls nothing.
+  Step compute(mbed::Arithmetic arithmetic);
+  /// Sends the output of a compute() that has not paused, and returns its outcome.
   Outcome handshake();
   bool asks_for_certificates() const { return material_->asks_for_certificates(); }
-  /// Returns true if the peer's chain is invalid, or has several certificates beside the path to its authority.
-  bool has_suspect_chain() const { return suspect_chain_; }
   /// Decrypts all input. `got` bytes precede each outcome. `size` must exceed the input by two records.
   Outcome read(char* into, size_t size, size_t& got);
   /// Returns true if `bytes`, which follow all fed input, are one alert.
@@ -155,6 +159,8 @@ class TlsSession {
     std::string expected_address;    // bytes of the address that the peer's certificate must name
     std::string expected_name;       // for messages
     int path_length = 0;             // of the peer's certificate, with its authority
+    Outcome computed = Outcome::want_read;
+    bool keeps_output = false;  // until the first write
     bool server = false;
     bool unknown_identity = false;  // of a pre-shared key
     bool has_certificate = false;   // the peer has sent one
