@@ -21,6 +21,12 @@ IoDiskQueue::~IoDiskQueue() {
 void IoDiskQueue::finish() {
   ended_ = true;
   thread_->join();
+  if (aside_) aside_->finish();
+}
+
+void IoDiskQueue::run_aside(port::Task job, port::Task done) {
+  if (!aside_) aside_ = std::make_unique<IoDiskQueue>(loop_);
+  aside_->run(std::move(job), std::move(done));
 }
 
 void IoDiskQueue::run(port::Task job, port::Task done) {

@@ -29,6 +29,8 @@ class IoDiskQueue final : public port::DiskQueue {
 
   /// From any thread.
   void run(port::Task job, port::Task done) override;
+  /// Uses a second thread.
+  void run_aside(port::Task job, port::Task done) override;
 
   /// Runs all queued jobs, then ends the thread; do not queue jobs after it. For owners whose jobs use objects that are
   /// destroyed before the queue. Idempotent.
@@ -44,6 +46,7 @@ class IoDiskQueue final : public port::DiskQueue {
   std::atomic<size_t> waiting_{0};
   std::atomic<uint64_t> backlogs_{0};
   std::unique_ptr<boost::asio::thread_pool> thread_;
+  std::unique_ptr<IoDiskQueue> aside_;  // null before its first job
 };
 
 }  // namespace ph::io

@@ -18,6 +18,7 @@
 #include <memory>
 
 #include "base/log.h"
+#include "io/deleted_files.h"
 #include "io/descriptor.h"
 
 namespace ph::io {
@@ -74,7 +75,11 @@ int stat_into(int directory, const char* path, int flags, port::FileStat& out) {
 
 class PosixFile final : public port::File {
  public:
-  PosixFile(std::string path, Descriptor descriptor) : path_(std::move(path)), descriptor_(std::move(descriptor)) {}
+  PosixFile(std::string path, Descriptor descriptor, port::OpenMode mode)
+      : path_(std::move(path)), descriptor_(std::move(descriptor)), mode_(mode) {}
+  ~PosixFile() override {
+    if (mode_ == port::OpenMode::read) close_reader(std::move(descriptor_));
+  }
 
   Result<size_t> read_at(uint64_t offset, char* into, size_t size) override {
     size_t have = 0;
@@ -150,6 +155,7 @@ class PosixFile final : public port::File {
   int fd() const { return descriptor_.get(); }
   std::string path_;
   Descriptor descriptor_;
+  port::OpenMode mode_;
 };
 
 class PosixFileSystem final : public port::FileSystem {
@@ -329,7 +335,7 @@ class PosixDirectory final : public port::Directory {
     // O_NONBLOCK: a FIFO that took the file's name since it was listed does not block the open.
     Descriptor opened(open_retrying(name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY, 0, fd()));
     if (opened.get() < 0) return file_error(at(name), errno);
-    auto file = std::make_unique<PosixFile>(at(name), std::move(opened));
+    auto file = std::make_unique<PosixFile>(at(name), std::move(opened), port::OpenMode::read);
     PH_ASSIGN(port::FileStat found, file->stat());
     if (found.kind != FileKind::regular) return fail(port::file_errors::failed, at(name) + ": not a regular file");
     return file;
@@ -412,7 +418,7 @@ Result<std::unique_ptr<port::File>> PosixFiles::open(const std::string& path, po
   Descriptor descriptor = place.open(flags, lies_in(private_, path) ? 0600 : 0640);
   const bool foreign = place.shared() && (errno == ELOOP || errno == EISDIR || errno == ENXIO || errno == EWOULDBLOCK);
   if (descriptor.get() < 0) return file_error(path, foreign ? EACCES : errno);
-  auto file = std::make_unique<PosixFile>(path, std::move(descriptor));
+  auto file = std::make_unique<PosixFile>(path, std::move(descriptor), mode);
   if (!place.shared()) return file;
   PH_ASSIGN(port::FileStat found, file->stat());
   if (found.kind != FileKind::regular) return fail(port::file_errors::denied, path + ": not a regular file");

@@ -40,6 +40,8 @@ class DiskQueue {
  public:
   virtual ~DiskQueue() = default;
   virtual void run(Task job, Task done) = 0;
+  /// The same for a long job on which no other one depends, so jobs of run() may overtake it. Call it on the loop.
+  virtual void run_aside(Task job, Task done) { run(std::move(job), std::move(done)); }
 };
 
 }  // namespace ph::port

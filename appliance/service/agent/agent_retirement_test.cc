@@ -32,6 +32,26 @@ TEST(Agent, an_old_acknowledged_file_is_rotated_and_deleted) {
   EXPECT_EQ(b.agent->stats().generations, 0u);
 }
 
+/// Returns the number of syncs at a time after a burst of 40 MB, of which the target takes `taken` bytes at once.
+uint64_t syncs_after_a_burst(uint64_t taken, Duration time) {
+  AgentBench b;
+  b.options.sync = 1s;
+  for (int i = 0; i < 4000; ++i) b.append("x.log", std::string(9999, 'x') + "\n");
+  b.start();
+  port::EventSource& source = b.puller().source;
+  for (uint64_t at = 0, turns = 0; at < taken && turns < 1000; ++turns, b.loop.advance(1ms))
+    if (const auto batch = source.next(1'000'000)) source.advanced(batch->stream, at = batch->last, batch->events, 0);
+  b.pass(time, false);
+  return b.agent->stats().syncs;
+}
+
+TEST(Agent, a_burst_is_synced_unless_its_target_takes_it_at_once) {
+  EXPECT_EQ(syncs_after_a_burst(0, 1100ms), 1u);
+  EXPECT_EQ(syncs_after_a_burst(35'000'000, 1100ms), 0u);
+  EXPECT_EQ(syncs_after_a_burst(35'000'000, 2100ms), 1u);
+  EXPECT_EQ(syncs_after_a_burst(40'000'000, 10s), 0u);
+}
+
 TEST(Agent, a_large_file_is_rotated_at_once_and_a_writer_goes_on_under_the_old_name) {
   AgentBench b;
   b.append("x.log", numbered("L", 1, 150'000));

@@ -1,5 +1,7 @@
 #include "service/agent/source_sync.h"
 
+#include <algorithm>
+
 #include "base/log.h"
 
 namespace ph::agent {
@@ -12,6 +14,16 @@ bool needs_sync(const Generation& g) {
   return has_name && g.verified && !g.unreadable && !g.cursors.empty() && g.size != g.synced;
 }
 
+/// Returns the number of rounds that may omit a burst whose file is about to be deleted. The sync would write lines
+/// that the targets have, and the deletion would free their blocks again; each stops the disk for tenths of a second.
+int rounds_to_omit(const Generation& g) {
+  constexpr uint64_t kBurstBytes = uint64_t{32} << 20;
+  uint64_t settled = g.size;
+  for (const auto& cursor : g.cursors) settled = std::min(settled, cursor->settled);
+  if (g.state != GenerationState::retiring || settled < g.synced + kBurstBytes) return 0;
+  return settled == g.size ? 4 : 1;
+}
+
 }  // namespace
 
 void SourceSync::schedule() {
@@ -19,10 +31,17 @@ void SourceSync::schedule() {
 }
 
 void SourceSync::begin_round() {
-  if (waiting_.empty())
-    parts_.table->each([this](const Generation& g) {
-      if (needs_sync(g)) waiting_.push_back(g.id);
+  if (waiting_.empty()) {
+    const auto before = std::exchange(omitted_, {});
+    parts_.table->each([&](const Generation& g) {
+      if (!needs_sync(g)) return;
+      const int rounds = before.contains(g.id) ? before.at(g.id) : 0;
+      if (rounds < rounds_to_omit(g))
+        omitted_[g.id] = rounds + 1;
+      else
+        waiting_.push_back(g.id);
     });
+  }
   left_in_round_ = kRoundFilesMax;
   sync_next();
 }
@@ -49,13 +68,14 @@ void SourceSync::sync_next() {
     if (!file) continue;
     g->synced = g->size;  // also if the sync fails: the kernel does not write these pages again
     auto outcome = std::make_shared<Result<>>();
-    parts_.disk.run([outcome, file = std::move(file)] { *outcome = file->sync(); },
-                    [this, alive = parts_.alive, outcome] {
-                      if (!*alive) return;
-                      ++(*outcome ? parts_.stats.syncs : parts_.stats.sync_failures);
-                      if (!*outcome) log_warn("source_file_not_synced", {{"error", outcome->error().to_string()}});
-                      sync_next();
-                    });
+    parts_.disk.run_aside([outcome, file = std::move(file)] { *outcome = file->sync(); },
+                          [this, alive = parts_.alive, outcome] {
+                            if (!*alive) return;
+                            ++(*outcome ? parts_.stats.syncs : parts_.stats.sync_failures);
+                            if (!*outcome)
+                              log_warn("source_file_not_synced", {{"error", outcome->error().to_string()}});
+                            sync_next();
+                          });
     return;
   }
   parts_.stats.syncs_postponed += waiting_.size();

@@ -1,7 +1,8 @@
-// SourceSync: syncs source files that have grown, because producers seldom do (docs/power_cuts.md). The disk thread has
-// at most one of these syncs in its queue. A round has a limit; the remaining files are first in the next round.
+// SourceSync: syncs source files that have grown, because producers seldom do (docs/power_cuts.md). One sync runs at a
+// time, beside the commits of the node. A round has a limit; the remaining files are first in the next round.
 #pragma once
 
+#include <map>
 #include <memory>
 #include <vector>
 
@@ -23,7 +24,8 @@ class SourceSync {
 
   Parts& parts_;
   std::unique_ptr<port::Timer> timer_;
-  std::vector<StreamId> waiting_;  // each generation at most once
+  std::vector<StreamId> waiting_;    // each generation at most once
+  std::map<StreamId, int> omitted_;  // rounds in a row without this generation, because its deletion is near
   size_t left_in_round_ = 0;
 };
 

@@ -355,6 +355,7 @@ void LogImpl::retire(Segments::iterator segment) {
   auto from = damage_.lower_bound({first, 0});
   auto until = damage_.upper_bound({first, UINT64_MAX});
   bool damaged = from != until;
+  const auto reader = files_.open(path(first), port::OpenMode::read);  // so unlink() need not free the file on the loop
   auto gone = damaged ? files_.rename(path(first), path(first) + ".damaged") : files_.unlink(path(first));
   if (!gone && gone.error().code != port::file_errors::not_found)
     log_warn("spool_segment_not_deleted",
