@@ -77,44 +77,95 @@ bool RouteTable::valid(const peer::Row& row) {
 
 bool RouteTable::apply(uint32_t node, const peer::Row& row) {
   NodeRows& at = nodes_[node];
-  const auto [it, fresh] = at.rows.try_emplace(row.key);
-  NodeRows::Value& value = it->second;
-  if (fresh && row.removed) return at.rows.erase(it), false;
-  value.copy = at.copy;
-  if (!fresh && !row.removed && value.bytes == row.value && value.durable == row.durable) return false;
-
-  const NodeRows::Value old = std::exchange(value, {row.value, at.copy, row.durable});
   const ByteView key = row.key;
-  if (!fresh) at.digest -= row_hash(key, old.bytes);
+  std::optional<peer::Row> old;
+  if (const auto found = at.rows.find(key)) old = {{}, std::string(found->value), found->durable};
+  row.removed ? at.rows.erase(key) : at.rows.put({key, row.value, at.copy, row.durable});
+  if (row.removed ? !old : old && old->value == row.value && old->durable == row.durable) return false;
+
+  if (old) at.digest -= row_hash(key, old->value);
   if (!row.removed) at.digest += row_hash(key, row.value);
-  if (key.starts_with('f') && (fresh || row.removed)) index_filter(node, key.substr(1), fresh);
-  if (key.starts_with('s')) {
-    const uint64_t uid = load_key(key.data() + 1);
-    SessionRow& session = at.sessions[uid];
-    if (session.handle_ == 0) {
-      session.handle_ = ++last_handle_;
-      session.node = node;
-      session.uid = uid;
-    }
-    const ByteView filter = key.substr(kSessionKeySize);
-    if (filter.empty()) {
-      index_session(session, row);
-    } else {
-      // The new value first: workers read the summary meanwhile.
-      if (!row.removed)
-        summary_.add(filter.substr(peer::unpack<peer::SubscriptionValue>(row.value)->prefix), row.durable);
-      if (!fresh) index_subscription(session, filter, old, false);
-      if (!row.removed) index_subscription(session, filter, value, true);
-    }
-    if (!session.client_ && session.subscriptions_ == 0) at.sessions.erase(uid);
-  }
-  if (row.removed) at.rows.erase(it);
+  if (key.starts_with('f') && (!old || row.removed)) index_filter(node, key.substr(1), !old);
+  if (!key.starts_with('s')) return true;
+  const ByteView filter = key.substr(kSessionKeySize);
+  if (filter.empty()) return index_session_row(node, old, row), true;
+
+  const uint64_t uid = load_key(key.data() + 1);
+  if (const auto packed = at.sessions.contains(uid) ? std::nullopt : at.rows.find(key.substr(0, kSessionKeySize)))
+    unpack_session(peer::unpack<peer::SessionValue>(packed->value)->key);
+  SessionRow& session = add_session(node, uid);
+  // The new value first: workers read the summary meanwhile.
+  if (!row.removed) summary_.add(filter.substr(peer::unpack<peer::SubscriptionValue>(row.value)->prefix), row.durable);
+  if (old) index_subscription(session, filter, *old, false);
+  if (!row.removed) index_subscription(session, filter, row, true);
+  if (!session.client_ && session.subscriptions_ == 0) at.sessions.erase(uid);
   return true;
 }
 
+void RouteTable::index_session_row(uint32_t node, const std::optional<peer::Row>& old, const peer::Row& row) {
+  NodeRows& at = nodes_[node];
+  const uint64_t uid = load_key(row.key.data() + 1);
+  const bool unpacked = at.sessions.contains(uid);
+  if (old) {
+    const peer::SessionValue before = *peer::unpack<peer::SessionValue>(old->value);
+    at.present -= before.to.empty();
+    at.durable -= old->durable;
+    at.online -= before.online;
+    if (!unpacked) packed_.take(before.key);
+  }
+  if (row.removed) {
+    if (!unpacked) return;
+    SessionRow& session = at.sessions.at(uid);
+    index_session(session, nullptr, false);
+    if (session.subscriptions_ == 0) at.sessions.erase(uid);
+    return;
+  }
+  peer::SessionValue value = *peer::unpack<peer::SessionValue>(row.value);
+  at.present += value.to.empty();
+  at.durable += row.durable;
+  at.online += value.online;
+  const bool packs = node != kSelf && !unpacked && !row.durable && value.to.empty() && !clients_.contains(value.key);
+  if (packs && packed_.add(value.key, node, uid)) return;
+  unpack_session(value.key);
+  index_session(add_session(node, uid), &value, row.durable);
+}
+
+/// Returns the present SessionRow, or a new one.
+SessionRow& RouteTable::add_session(uint32_t node, uint64_t uid) {
+  SessionRow& session = nodes_[node].sessions[uid];
+  if (session.handle_ == 0) {
+    session.handle_ = ++last_handle_;
+    session.node = node;
+    session.uid = uid;
+  }
+  return session;
+}
+
+/// Afterwards no packed session has the key.
+void RouteTable::unpack_session(ByteView key) {
+  const auto packed = packed_.take(key);
+  if (!packed) return;
+  auto value = peer::unpack<peer::SessionValue>(nodes_[packed->node].rows.find(session_row_key(packed->uid))->value);
+  index_session(add_session(packed->node, packed->uid), &*value, false);
+}
+
+void RouteTable::repack(const std::string& key) {
+  const auto client = clients_.find(key);
+  if (client == clients_.end() || client->second.rows.size() > 1) return;
+  const SessionRow& session = *client->second.rows.front();
+  if (session.node == kSelf || session.durable || session.moved() || session.subscriptions_ > 0 ||
+      !packed_.add(key, session.node, session.uid))
+    return;
+  remove_client(key);
+  nodes_[session.node].sessions.erase(uint64_t{session.uid});
+}
+
 void RouteTable::copy_filters(uint32_t from, uint32_t to) {
-  const auto& rows = nodes_[from].rows;
-  for (auto it = rows.lower_bound("f"); it != rows.end() && it->first.starts_with('f'); ++it) apply(to, {it->first});
+  nodes_[from].rows.visit_from("f", [&](const RowMap::Row& row) {
+    if (!row.key.starts_with('f')) return false;
+    apply(to, {std::string(row.key)});
+    return true;
+  });
 }
 
 void RouteTable::index_filter(uint32_t node, ByteView filter, bool add) {
@@ -134,10 +185,10 @@ bool RouteTable::set_worker(ByteView filter, uint32_t worker, bool present) {
   return any;
 }
 
-void RouteTable::index_subscription(SessionRow& session, ByteView filter, const NodeRows::Value& value, bool add) {
-  const Subscriber subscriber{&session, *peer::unpack<peer::SubscriptionValue>(value.bytes)};
+void RouteTable::index_subscription(SessionRow& session, ByteView filter, const peer::Row& row, bool add) {
+  const Subscriber subscriber{&session, *peer::unpack<peer::SubscriptionValue>(row.value)};
   const ByteView topics = filter.substr(subscriber.options.prefix);
-  if (!add) summary_.remove(topics, value.durable);
+  if (!add) summary_.remove(topics, row.durable);
   add ? ++nodes_[session.node].routes : --nodes_[session.node].routes;
   add ? ++session.subscriptions_ : --session.subscriptions_;
 
@@ -175,25 +226,17 @@ void RouteTable::index_member(BySession& routes, ByteView group, const Subscribe
   if (found.members.empty()) routes.groups.erase(it);
 }
 
-void RouteTable::index_session(SessionRow& session, const peer::Row& row) {
-  NodeRows& at = nodes_[session.node];
+/// Moves `value` into the session; null: its row was removed.
+void RouteTable::index_session(SessionRow& session, peer::SessionValue* value, bool durable) {
   ClientRows* const before = std::exchange(session.client_, nullptr);
   const std::string old_key = session.key;
-  if (before) {
-    at.present -= !session.moved();
-    at.durable -= session.durable;
-    at.online -= session.online;
-    std::erase(before->rows, &session);
-  }
-  if (!row.removed) {
-    static_cast<peer::SessionValue&>(session) = *peer::unpack<peer::SessionValue>(row.value);
+  if (before) std::erase(before->rows, &session);
+  if (value) {
+    static_cast<peer::SessionValue&>(session) = std::move(*value);
     session.to_node = session.moved() ? number_of(session.to) : kNoNode;
-    session.durable = row.durable;
+    session.durable = durable;
     session.client_ = &add_client(session.key);
     session.client_->rows.push_back(&session);
-    at.present += !session.moved();
-    at.durable += session.durable;
-    at.online += session.online;
   }
   if (before && before->rows.empty()) remove_client(old_key);
   changed_.push_back(session.key);
@@ -240,7 +283,10 @@ SessionRow* RouteTable::session_of(uint32_t node, ByteView row_key) {
 }
 
 ClientRows* RouteTable::find_client(const std::string& key) {
-  const auto it = clients_.find(key);
+  auto it = clients_.find(key);
+  if (it != clients_.end()) return &it->second;
+  unpack_session(key);
+  it = clients_.find(key);
   return it == clients_.end() ? nullptr : &it->second;
 }
 
@@ -356,19 +402,20 @@ uint64_t RouteTable::workers(ByteView topic) {
 
 void RouteTable::for_each_durable_filter(uint32_t node, const std::function<void(ByteView)>& visit) {
   const NodeRows& at = nodes_[node];
-  for (const auto& [key, value] : at.rows) {
-    if (!value.durable || !key.starts_with('s') || key.size() == kSessionKeySize) continue;
-    const SessionRow* const last = successor(at.sessions.at(load_key(key.data() + 1)));
-    if (!last || last->node != node) continue;
-    const ByteView filter = ByteView(key).substr(kSessionKeySize);
-    const auto options = *peer::unpack<peer::SubscriptionValue>(value.bytes);
+  at.rows.visit_from("s", [&](const RowMap::Row& row) {
+    if (!row.durable || !row.key.starts_with('s') || row.key.size() == kSessionKeySize) return true;
+    const SessionRow* const last = successor(at.sessions.at(load_key(row.key.data() + 1)));
+    if (!last || last->node != node) return true;
+    const ByteView filter = row.key.substr(kSessionKeySize);
+    const auto options = *peer::unpack<peer::SubscriptionValue>(row.value);
     const Group* const group = at.reachable ? nullptr : find_group(filter);
     const auto takes_over = [&](const auto& m) {
       return nodes_[m.second.row->node].reachable && !m.second.row->moved();
     };
     if (options.qos > 0 && !(group && std::ranges::any_of(group->members, takes_over)))
       visit(filter.substr(options.prefix));
-  }
+    return true;
+  });
 }
 
 }  // namespace ph::cluster

@@ -7,6 +7,10 @@
 //   "s" uid filter          peer::SubscriptionValue: subscription of a durable session, or shared subscription
 //
 // Rows of other kinds are kept and ignored. Rows may arrive in any order.
+//
+// A node needs most memory sessions of other nodes only if their clients connect to it. Such a session stays *packed*:
+// it has its row and an entry in PackedSessions. It gets its SessionRow and ClientRows when find_client() or another
+// row names it.
 #pragma once
 
 #include <deque>
@@ -19,6 +23,8 @@
 
 #include "codec/peer/packets.h"
 #include "core/cluster/filter_summary.h"
+#include "core/cluster/packed_sessions.h"
+#include "core/cluster/row_map.h"
 #include "core/mqtt_topics/filter_index.h"
 #include "core/mqtt_topics/shared_group.h"
 
@@ -75,14 +81,9 @@ struct ClientRows : LastDelivery {
 
 /// The rows of one node.
 struct NodeRows {
-  struct Value {
-    std::string bytes;
-    uint32_t copy = 0;  // `copy` of the node when the row was last written
-    bool durable = false;
-  };
   std::string name;
-  std::map<std::string, Value, std::less<>> rows;
-  std::map<uint64_t, SessionRow> sessions;  // by uid
+  RowMap rows;
+  std::map<uint64_t, SessionRow> sessions;  // by uid; without the packed ones
   uint64_t version = 0;
   uint64_t digest = 0;
   uint32_t copy = 0;  // increases when a complete copy begins; rows with another value are removed at its end
@@ -126,9 +127,12 @@ class RouteTable {
   void set_reachable(uint32_t node, bool reachable);
   /// Adds or removes a worker with memory sessions for the filter. Returns whether any worker has some.
   bool set_worker(ByteView filter, uint32_t worker, bool present);
-  /// Returns the keys of sessions with changed rows since the last call.
+  /// Returns the keys of sessions with changed rows since the last call, except for packed ones.
   std::vector<std::string> take_changed() { return std::exchange(changed_, {}); }
+  /// Packs the session of the key again if possible, as after a takeover. Pointers to its rows become invalid.
+  void repack(const std::string& key);
 
+  /// Returns null for a packed session, too.
   SessionRow* find_session(uint32_t node, uint64_t uid);
   /// Returns the session that the key of a valid row belongs to; null: none.
   SessionRow* session_of(uint32_t node, ByteView row_key);
@@ -174,9 +178,12 @@ class RouteTable {
   };
 
   void index_filter(uint32_t node, ByteView filter, bool add);
-  void index_subscription(SessionRow& session, ByteView filter, const NodeRows::Value& value, bool add);
+  void index_subscription(SessionRow& session, ByteView filter, const peer::Row& row, bool add);
   void index_member(BySession& routes, ByteView group, const Subscriber& member, bool add);
-  void index_session(SessionRow& session, const peer::Row& row);
+  void index_session_row(uint32_t node, const std::optional<peer::Row>& old, const peer::Row& row);
+  void index_session(SessionRow& session, peer::SessionValue* value, bool durable);
+  SessionRow& add_session(uint32_t node, uint64_t uid);
+  void unpack_session(ByteView key);
   ClientRows& add_client(const std::string& key);
   void remove_client(const std::string& key);
   Group* find_group(ByteView group);
@@ -188,6 +195,7 @@ class RouteTable {
   FilterSummary& summary_;
   std::deque<NodeRows> nodes_;
   std::unordered_map<std::string, ClientRows> clients_;  // by key
+  PackedSessions packed_;                                // no key of clients_ is here
   // Two generations of keys without rows. A message for an ended session can reach the next one, which needs a fence.
   std::unordered_map<std::string, LastDelivery> ended_[2];
   topics::FilterIndex<Routes> index_;

@@ -39,6 +39,34 @@ TEST_F(RouteTableTest, session_on_two_nodes_gets_one_copy_at_the_later_one) {
   EXPECT_EQ(next_hop(), 2u);
 }
 
+TEST_F(RouteTableTest, memory_session_of_a_peer_stays_packed_until_its_key_is_needed) {
+  for (const uint64_t stamp : {10, 11}) table.apply(1, {session_row_key(1), pack(peer::SessionValue{"k", "u", stamp})});
+  EXPECT_TRUE(table.node(1).sessions.empty());
+  EXPECT_EQ(table.node(1).present, 1u);
+  EXPECT_EQ(table.holder(table.find_client("k"), "u").stamp, 11u);
+  table.repack("k");
+  EXPECT_TRUE(table.node(1).sessions.empty());
+  table.apply(1, {session_row_key(1), {}, false, true});
+  EXPECT_EQ(table.find_client("k"), nullptr);
+  EXPECT_EQ(table.node(1).present, 0u);
+}
+
+TEST_F(RouteTableTest, second_session_of_a_key_unpacks_the_first) {
+  for (const uint32_t node : {1, 0})
+    table.apply(node, {session_row_key(1), pack(peer::SessionValue{"k", "u", 10 + node})});
+  EXPECT_EQ(table.take_changed().at(0), "k");
+  table.repack("k");
+  EXPECT_EQ(table.find_client("k")->rows.size(), 2u);
+  EXPECT_EQ(next_hop(), 1u);
+}
+
+TEST_F(RouteTableTest, shared_subscription_unpacks_its_session) {
+  table.apply(1, {session_row_key(1), pack(peer::SessionValue{"k", "u", 10})});
+  subscribe(1, "$share/g/t", {.prefix = 9, .qos = 1, .shared = true});
+  table.repack("k");
+  EXPECT_EQ(recipients("t").at(0).key, "k");
+}
+
 TEST_F(RouteTableTest, later_session_of_another_owner_gets_no_messages_of_the_first) {
   session(1, {"k", "u", 10});
   subscribe(1, "secret");

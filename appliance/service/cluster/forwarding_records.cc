@@ -8,11 +8,13 @@ constexpr size_t kOlderRecordsMax = 8;  // of one client
 /// Returns whether the row `uid` has each subscription of the row `older`.
 bool has_subscriptions_of(const NodeRows& own, uint64_t uid, uint64_t older) {
   const std::string prefix = session_row_key(older, {});
-  for (auto it = own.rows.upper_bound(prefix); it != own.rows.end() && it->first.starts_with(prefix); ++it) {
-    const auto same = own.rows.find(session_row_key(uid, ByteView(it->first).substr(prefix.size())));
-    if (same == own.rows.end() || same->second.bytes != it->second.bytes) return false;
-  }
-  return true;
+  bool all = true;
+  own.rows.visit_from(prefix + '\0', [&](const RowMap::Row& row) {
+    if (!row.key.starts_with(prefix)) return false;
+    const auto same = own.rows.find(session_row_key(uid, row.key.substr(prefix.size())));
+    return all = same && same->value == row.value;
+  });
+  return all;
 }
 
 }  // namespace

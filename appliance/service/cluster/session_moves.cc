@@ -67,7 +67,7 @@ void SessionMoves::advance(const std::string& key) {
   auto it = keys_.find(key);
   if (it == keys_.end()) {
     const ClientRows* const client = context_.table.find_client(key);
-    if (!client || client->rows.size() < 2) return;
+    if (!client || client->rows.size() < 2) return context_.table.repack(key);
     it = keys_.try_emplace(key).first;
   }
   Operations& operations = it->second;

@@ -46,13 +46,13 @@ Result<> TableSync::load(uint32_t node) {
 
 void TableSync::remove_rows(uint32_t node) {
   inbound_[node].complete = false;
-  sweep(node, [](ByteView, const NodeRows::Value&) { return true; });
+  sweep(node, [](const RowMap::Row&) { return true; });
 }
 
 void TableSync::recovered() {
-  sweep(kSelf, [&](ByteView key, const NodeRows::Value& value) {
-    const SessionRow* const session = context_.table.session_of(kSelf, key);
-    return value.copy != own_.copy && (!session || session->to_node == kNoNode);
+  sweep(kSelf, [&](const RowMap::Row& row) {
+    const SessionRow* const session = context_.table.session_of(kSelf, row.key);
+    return row.copy != own_.copy && (!session || session->to_node == kNoNode);
   });
 }
 
@@ -68,12 +68,24 @@ bool TableSync::apply(uint32_t node, const peer::Row& row) {
   return true;
 }
 
-void TableSync::sweep(uint32_t node, const std::function<bool(ByteView, const NodeRows::Value&)>& removes) {
-  const auto& rows = context_.table.node(node).rows;
-  for (auto it = rows.begin(); it != rows.end();) {
-    const auto& [key, value] = *it++;
-    if (removes(key, value)) apply(node, {key, {}, value.durable, true});
-  }
+void TableSync::sweep(uint32_t node, const RowTest& removes) {
+  for (std::optional<std::string> from = ""; from;) from = sweep_page(node, *from, removes);
+}
+
+/// Examines up to kSweepRows rows. Returns the key of the next one; nullopt at the end.
+std::optional<std::string> TableSync::sweep_page(uint32_t node, ByteView from, const RowTest& removes) {
+  std::vector<peer::Row> removals;
+  std::optional<std::string> next;
+  size_t left = kSweepRows;
+  context_.table.node(node).rows.visit_from(from, [&](const RowMap::Row& row) {
+    if (left-- == 0)
+      next = row.key;
+    else if (removes(row))
+      removals.push_back({std::string(row.key), {}, row.durable, true});
+    return !next;
+  });
+  for (const peer::Row& row : removals) apply(node, row);
+  return next;
 }
 
 std::vector<std::string> TableSync::filters(size_t max, bool& rest) {
@@ -109,10 +121,13 @@ void TableSync::note_qos2(uint64_t uid) {
 
 void TableSync::remove_session(uint64_t uid) {
   const std::string prefix = session_row_key(uid);
-  for (auto it = own_.rows.lower_bound(prefix); it != own_.rows.end() && it->first.starts_with(prefix);) {
-    const auto& [key, value] = *it++;
-    write({key, {}, value.durable, true});
-  }
+  std::vector<peer::Row> removals;
+  own_.rows.visit_from(prefix, [&](const RowMap::Row& row) {
+    if (!row.key.starts_with(prefix)) return false;
+    removals.push_back({std::string(row.key), {}, row.durable, true});
+    return true;
+  });
+  for (peer::Row& row : removals) write(std::move(row));
 }
 
 void TableSync::on(uint32_t node, const peer::Sync& sync) {
@@ -151,12 +166,17 @@ void TableSync::send_rows(uint32_t node) {
     out.sent = change->version;
   }
   if (out.copy_after && change == log_.end()) {
-    auto row = own_.rows.upper_bound(*out.copy_after);
-    for (; row != own_.rows.end() && bytes < kRowsPacketBytes; ++row) {
-      bytes += row_weight(packet.rows.emplace_back(peer::Row{row->first, row->second.bytes, row->second.durable}));
-      out.copy_after = row->first;
-    }
-    if (row == own_.rows.end()) out.copy_after.reset();
+    const size_t changes = packet.rows.size();
+    bool more = false;
+    own_.rows.visit_from(*out.copy_after + '\0', [&](const RowMap::Row& row) {
+      more = bytes >= kRowsPacketBytes;
+      if (!more)
+        bytes +=
+            row_weight(packet.rows.emplace_back(peer::Row{std::string(row.key), std::string(row.value), row.durable}));
+      return !more;
+    });
+    if (packet.rows.size() > changes) out.copy_after = packet.rows.back().key;
+    if (!more) out.copy_after.reset();
   }
   packet.version = out.copy_after ? 0 : out.sent;
   packet.current = packet.version == own_.version;
@@ -219,8 +239,8 @@ void TableSync::on(uint32_t node, const peer::Rows& rows) {
   for (const peer::Row& row : rows.rows) {
     if (!row.removed || !in.copying)
       apply(node, row);
-    else if (const auto it = copy.rows.find(row.key); it != copy.rows.end())
-      it->second.copy = 0;  // the row that replaces it may still be missing
+    else if (const auto old = copy.rows.find(row.key))
+      copy.rows.put({old->key, old->value, 0, old->durable});  // the row that replaces it may still be missing
   }
   if (rows.version != 0) {
     if (peer.record.table_version == 0) context_.change_record(node);
@@ -252,14 +272,9 @@ void TableSync::send_acks(uint32_t node) {
 void TableSync::sweep_some(uint32_t node) {
   Inbound& in = inbound_[node];
   const NodeRows& copy = context_.table.node(node);
-  auto it = copy.rows.lower_bound(*in.sweep_from);
-  for (size_t left = kSweepRows; left > 0 && it != copy.rows.end(); --left) {
-    const auto& [key, value] = *it++;
-    if (value.copy != copy.copy) apply(node, {key, {}, value.durable, true});
-  }
+  in.sweep_from = sweep_page(node, *in.sweep_from, [&](const RowMap::Row& row) { return row.copy != copy.copy; });
+  in.complete = !in.sweep_from;
   context_.mail.schedule_push();
-  in.complete = it == copy.rows.end();
-  in.sweep_from = in.complete ? std::nullopt : std::optional(it->first);
   context_.peers[node].counters.table_copies += in.complete;
 }
 
@@ -285,8 +300,8 @@ void TableSync::tick() {
 /// Removes the memory sessions of an absent peer, and its offline sessions that expire within this time.
 void TableSync::expire(uint32_t node, Duration away) {
   const size_t before = context_.table.node(node).rows.size();
-  sweep(node, [&](ByteView key, const NodeRows::Value&) {
-    const SessionRow* const session = context_.table.session_of(node, key);
+  sweep(node, [&](const RowMap::Row& row) {
+    const SessionRow* const session = context_.table.session_of(node, row.key);
     return !session || !session->durable || (!session->online && std::chrono::seconds(session->expiry) < away);
   });
   const size_t removed = before - context_.table.node(node).rows.size();

@@ -79,7 +79,9 @@ class TableSync {
   };
 
   bool apply(uint32_t node, const peer::Row& row);
-  void sweep(uint32_t node, const std::function<bool(ByteView key, const NodeRows::Value&)>& removes);
+  using RowTest = std::function<bool(const RowMap::Row&)>;
+  void sweep(uint32_t node, const RowTest& removes);
+  std::optional<std::string> sweep_page(uint32_t node, ByteView from, const RowTest& removes);
   void sweep_some(uint32_t node);
   void check_digest(uint32_t node);
   void expire(uint32_t node, Duration away);
