@@ -129,6 +129,7 @@ class Session {  // Large class: one protocol state machine
   struct {
     bool touched = false;
     bool waking = false;
+    uint64_t touched_at = 0;  // next_sequence() when `touched` was set
     uint64_t empty_at = 0;  // next_sequence() of the last record, if that had no entries and is otherwise current; or 0
   } marks;
 

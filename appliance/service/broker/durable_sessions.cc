@@ -15,6 +15,9 @@ namespace {
 constexpr uint64_t kNumbersAtOnce = 4096;
 /// Maximum number of sequences that a session uses without a new record; far below the gap after a crash.
 constexpr uint64_t kUnrecordedSequences = 2048;
+/// Maximum number of sequences that a session uses while a batch lingers. Its client may have these messages, so this
+/// number has to stay far below that gap as well.
+constexpr uint64_t kLingeringSequences = 4096;
 
 std::string got_key(const session::Origin& origin, uint64_t uid, const session::SharedKey& shared) {
   std::string out = keys::got(origin);
@@ -24,9 +27,10 @@ std::string got_key(const session::Origin& origin, uint64_t uid, const session::
 }
 }  // namespace
 
-void DurableSessions::put(std::string key, std::string value) {
+void DurableSessions::put(std::string key, std::string value, bool created) {
   ++changes_;
   end_linger();
+  if (created) batch_.created.push_back(static_cast<uint32_t>(batch_.entries.entries().size()));
   batch_.entries.put(std::move(key), std::move(value));
   mark_dirty();
 }
@@ -59,7 +63,8 @@ void DurableSessions::add(uint64_t uid, uint64_t sequence, const session::Messag
   }
   put(keys::of(keys::kEntry, uid, sequence),
       session::encode_entry(qos, retain, false, 0, message->number, subscription_ids,
-                            shared ? ByteView(*shared) : ByteView()));
+                            shared ? ByteView(*shared) : ByteView()),
+      true);
   refer_to(message);
   note_receiver(uid, *message, shared);
 }
@@ -71,7 +76,10 @@ void DurableSessions::note_receiver(uint64_t uid, const session::Message& messag
 
 void DurableSessions::delivered(uint64_t record, const session::Message& message) {
   if (record == 0) return;
-  erase(keys::of(keys::kDelivery, record));
+  ++changes_;
+  mark_dirty();
+  batch_.may_wait = true;
+  batch_.entries.remove(keys::of(keys::kDelivery, record));
   batch_.references.push_back({message.number, nullptr});
 }
 
@@ -172,7 +180,11 @@ void DurableSessions::touch(session::Session& session) {
 
 void DurableSessions::touch_queue(session::Session& session) {
   if (!session.attached()) end_linger();  // no acknowledgement can come
-  if (std::exchange(session.marks.touched, true)) return;
+  if (std::exchange(session.marks.touched, true)) {
+    if (session.next_sequence() - session.marks.touched_at >= kLingeringSequences) end_linger();
+    return;
+  }
+  session.marks.touched_at = session.next_sequence();
   ++changes_;
   touched_.push_back(&session);
   mark_dirty();
@@ -233,6 +245,7 @@ void DurableSessions::end_linger() {
   if (!std::exchange(may_linger_, false)) return;
   for (const PendingEntries::Entry& e : pending_.all()) {
     if (!e.message) continue;
+    batch_.created.push_back(static_cast<uint32_t>(batch_.entries.entries().size()));
     batch_.entries.put(keys::of(keys::kEntry, e.uid, e.sequence),
                        session::encode_entry(1, e.retain, false, 0, e.message->number, e.subscription_ids, {}));
     refer_to(e.message);
@@ -244,7 +257,9 @@ void DurableSessions::end_linger() {
 bool DurableSessions::linger(Duration timeout) {
   if (pending_.all().empty() || urgent_ || (!waiting_.empty() && waiting_.back().first == turn_)) return false;
   const Instant now = loop_.now();
-  const auto until = pending_.linger(now, timeout, !durable(turn_ - 1));
+  const bool awaited = waits() || batch_.may_wait;  // another node may wait for the hub's deliveries
+  const auto until =
+      awaited ? pending_.linger(now, timeout, !durable(turn_ - 1)) : pending_.linger_lazily(now, timeout);
   if (!until) return false;
   if (!linger_timer_) linger_timer_ = loop_.make_timer();
   if (*until < linger_until_ || !linger_timer_->pending()) {  // if the timer expires early, this function runs again
@@ -265,16 +280,20 @@ void DurableSessions::write_record(session::Session& session) {
   batch_.entries.put(keys::of(keys::kSession, session.uid()), session::encode(session.record(), clock()));
 }
 
-void DurableSessions::flush() {
+void DurableSessions::flush(uint64_t awaited) {
   if (!dirty_) return;
   end_linger();
   for (session::Session* s : std::exchange(touched_, {})) write_record(*s);
   dirty_ = scheduled_ = false;
   may_linger_ = true;
   batch_.worker = worker_;
+  const bool has_tasks = urgent_ || (!waiting_.empty() && waiting_.back().first == turn_);
+  const bool caught_up = durable(turn_ - 1);
+  batch_.may_wait = awaited != 0 || (batch_.may_wait && !has_tasks);
+  batch_.awaited = awaited;
   batch_.turn = turn_++;
   batch_.urgent = std::exchange(urgent_, false);
-  journal_.submit(std::exchange(batch_, {}));
+  journal_.submit(std::exchange(batch_, {}), caught_up);
 }
 
 void DurableSessions::wake(session::Session& session) {

@@ -43,7 +43,8 @@ class DurableSessions final : public session::Keeper, public session::MessageNum
 
   // --- other records
   session::Clock clock() const { return {loop_.now(), loop_.wall_now()}; }
-  void put(std::string key, std::string value);
+  /// `created`: the store does not have the key.
+  void put(std::string key, std::string value, bool created = false);
   void erase(std::string key);
   /// Stores the message for a record of this turn that names it.
   void refer_to(const session::MessagePtr& message) { batch_.references.push_back({message->number, message}); }
@@ -117,8 +118,8 @@ class DurableSessions final : public session::Keeper, public session::MessageNum
   /// Returns true if the turn should continue, so that clients can acknowledge its queue entries. `schedule` is then
   /// called again at the next change, and at the latest after `timeout` plus a short time for each entry.
   bool linger(Duration timeout);
-  /// Ends the turn: submits its batch.
-  void flush();
+  /// Ends the turn: submits its batch. `awaited`: see JournalBatch.
+  void flush(uint64_t awaited = 0);
   void on_durable(uint64_t turn);
 
  private:
@@ -133,7 +134,8 @@ class DurableSessions final : public session::Keeper, public session::MessageNum
   PendingEntries pending_;  // part of the turn, but not of batch_ yet
   std::unique_ptr<port::Timer> linger_timer_;
   Instant linger_until_{};
-  bool may_linger_ = true;  // the turn has only pending entries, removed entries and records of sessions
+  bool may_linger_ =
+      true;  // the turn has only pending entries, removed entries and deliveries, and records of sessions
   bool dirty_ = false;
   bool scheduled_ = false;
   bool urgent_ = false;

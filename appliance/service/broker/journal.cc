@@ -64,12 +64,18 @@ size_t memory_of(const JournalBatch& batch) {
 
 }  // namespace
 
-void Journal::submit(JournalBatch batch) {
+void Journal::submit(JournalBatch batch, bool caught_up) {
+  // An empty batch only waits for earlier ones. Without any, it need not wake the event loop.
+  if (caught_up && batch.changes_nothing() && complete()) return notify(batch);
   batch.bytes = memory_of(batch);
   waiting_.fetch_add(1, std::memory_order_relaxed);
   waiting_bytes_.fetch_add(batch.bytes, std::memory_order_relaxed);
-  loop_.post([this, alive = alive_, batch = std::move(batch)]() mutable {
-    if (*alive) accept(std::move(batch));
+  round_.add(std::move(batch));
+}
+
+void Journal::post_round(std::vector<JournalBatch> round) {
+  loop_.post([this, alive = alive_, round = std::move(round)]() mutable {
+    if (*alive) accept(std::move(round));
   });
 }
 
@@ -92,11 +98,13 @@ Result<> Journal::pass_damage(ByteView records, const Error& error) {
   return {};
 }
 
-void Journal::accept(JournalBatch batch) {
-  if (durability() == Durability::fsync) return write(std::move(batch));
-  const bool now = batch.urgent || held_.size() >= kLazyBatches || held_bytes_ >= kLazyBytes;
-  held_bytes_ += batch.bytes;
-  held_.push_back(std::move(batch));
+void Journal::accept(std::vector<JournalBatch> round) {
+  bool now = durability() == Durability::fsync || held_.batches.size() >= kLazyBatches || held_.bytes >= kLazyBytes;
+  for (JournalBatch& batch : round) {
+    now |= batch.urgent;
+    held_.bytes += batch.bytes;
+    held_.batches.push_back(std::move(batch));
+  }
   if (now) return write_held();
   if (!timer_->pending()) timer_->start(kLazyInterval, [this] { write_held(); });
 }
@@ -114,8 +122,10 @@ void Journal::set_stalled(bool stalled) {
 
 void Journal::write_held() {
   timer_->cancel();
-  held_bytes_ = 0;
-  for (JournalBatch& batch : std::exchange(held_, {})) write(std::move(batch));
+  const size_t held = held_.batches.size();
+  std::vector<JournalBatch> merged = merge(std::exchange(held_, {}).batches);
+  waiting_.fetch_sub(held - merged.size(), std::memory_order_relaxed);
+  for (JournalBatch& batch : merged) write(std::move(batch));
 }
 
 void Journal::write(JournalBatch batch) {
@@ -150,8 +160,8 @@ void Journal::commit_batch(uint32_t worker, port::WriteBatch entries, port::Task
   });
 }
 
-void Journal::on_written(const JournalBatch& batch) {
-  waiting_bytes_.fetch_sub(batch.bytes, std::memory_order_relaxed);
+/// Informs the workers that wait for a batch. Any thread.
+void Journal::notify(const JournalBatch& batch) {
   batches_.fetch_add(1, std::memory_order_relaxed);
   JournalMember* owner = members_[batch.worker];
   owner->journal_loop().post([owner, turn = batch.turn] { owner->on_durable(turn); });
@@ -160,6 +170,11 @@ void Journal::on_written(const JournalBatch& batch) {
     source->journal_loop().post(
         [source, by = batch.worker, sequence = ack.sequence] { source->on_durable_ack(by, sequence); });
   }
+}
+
+void Journal::on_written(const JournalBatch& batch) {
+  waiting_bytes_.fetch_sub(batch.bytes, std::memory_order_relaxed);
+  notify(batch);
   for (const auto& receiver : batch.receivers) {
     const auto [from, to] = receivers_.equal_range(receiver.number);
     const auto it = std::find_if(from, to, [key = receiver.key()](const auto& r) { return r.second == key; });

@@ -27,46 +27,12 @@
 #include "core/settings/settings.h"
 #include "port/keyed_store.h"
 #include "port/loop.h"
+#include "service/broker/journal_batch.h"
 #include "store/commit/committer.h"
 
 namespace ph::broker {
 
 using settings::Durability;
-
-/// The changes of one worker in one turn.
-struct JournalBatch {
-  /// A queue entry that refers to a message was added or removed.
-  struct Reference {
-    uint64_t number = 0;
-    session::MessagePtr message;  // set: added; null: removed
-  };
-  /// All messages of the worker `source` up to the sequence are in the queues of this worker's sessions, and therefore
-  /// in this batch or an earlier one.
-  struct DurableAck {
-    uint32_t source = 0;
-    uint64_t sequence = 0;
-  };
-  /// A session that got a message which a crash could interrupt (m/h/). `shared`: the group by which; null: none.
-  struct Receiver {
-    uint64_t number = 0;
-    uint64_t uid = 0;
-    session::SharedKey shared;
-    std::string key() const {
-      return session::keys::of(session::keys::kHas, number, uid) + (shared ? *shared : std::string());
-    }
-  };
-  uint32_t worker = 0;
-  uint64_t turn = 0;
-  bool urgent = false;  // commit now, even with durability = "lazy"
-  port::WriteBatch entries;
-  std::vector<Reference> references;
-  std::vector<Receiver> receivers;
-  std::vector<DurableAck> durable_acks;
-  std::vector<uint64_t> ended;   // uids of sessions to be erased
-  std::vector<uint64_t> routed;  // numbers of messages that need no m/h/ records any more
-
-  size_t bytes = 0;  // set by submit(): estimated memory until the batch is on disk
-};
 
 /// Entries on their way to the store, and to its replicas.
 struct JournalWrite {
@@ -154,7 +120,8 @@ class Journal {
   /// Reserves `count` numbers that were never used before. Returns the first one.
   uint64_t take_numbers(uint64_t count);
   /// Writes a batch. Batches of one worker are written in the order of the calls.
-  void submit(JournalBatch batch);
+  /// `caught_up`: the worker has had on_durable() for its previous turn.
+  void submit(JournalBatch batch, bool caught_up);
   /// Returns whether the bytes that wait for the disk are above their bound. Workers then stop reading from clients
   /// that cause more.
   bool behind() const { return waiting_bytes_.load(std::memory_order_relaxed) > limits::kJournalBytesMax; }
@@ -195,7 +162,9 @@ class Journal {
   };
   Journal(Durability durability, port::Loop& loop, port::KeyedStore& store, commit::Committer& committer)
       : durability_(durability), loop_(loop), store_(store), committer_(committer), timer_(loop.make_timer()) {}
-  void accept(JournalBatch batch);
+  void post_round(std::vector<JournalBatch> round);
+  void accept(std::vector<JournalBatch> round);
+  void notify(const JournalBatch& batch);
   void write_held();
   void write(JournalBatch batch);
   void commit_batch(uint32_t worker, port::WriteBatch entries, port::Task done);
@@ -217,8 +186,12 @@ class Journal {
   std::atomic<bool> stalled_{false};
   std::vector<JournalMember*> members_;
   std::unique_ptr<port::Timer> timer_;
-  std::vector<JournalBatch> held_;  // with durability = "lazy": not passed to the committer yet
-  size_t held_bytes_ = 0;
+  DeliveryRound round_{std::bind_front(&Journal::post_round, this)};
+  struct Held {
+    std::vector<JournalBatch> batches;
+    size_t bytes = 0;
+  };
+  Held held_;  // with durability = "lazy": not passed to the committer yet
   uint64_t last_group_ = 0;
   uint64_t written_group_ = 0;
   std::unordered_map<uint64_t, Count> counts_;

@@ -228,6 +228,7 @@ void Router::on(const HubMessage& m) {
 void Router::on(DeliveryPtr delivery) {
   const peer::Recipient& to = delivery->to;
   const PublishCompletionPtr completion = std::move(delivery->completion);
+  if (delivery->record != 0) context_.durable->mark_dirty();  // the hub's batch waits for the next one of this worker
   if (Client* const client = context_.find_client(to.key)) {
     const session::SharedKey group = to.group.empty() ? nullptr : std::make_shared<const std::string>(to.group);
     const session::Copy copy{to.qos, to.retain, false, 0, to.subscription_ids, &group};

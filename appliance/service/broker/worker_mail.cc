@@ -25,7 +25,7 @@ Batch& WorkerMail::outbox(uint32_t worker) {
 
 void WorkerMail::send(uint32_t worker, WorkerMessage message, size_t bytes) {
   Batch& batch = outbox(worker);
-  only_routed_ = false;
+  if (!std::get_if<ClusterPublish>(std::get_if<ToHub>(&message))) only_routed_ = false;
   batch.messages.push_back(std::move(message));
   batch.weight += sizeof(WorkerMessage) + bytes;
 }

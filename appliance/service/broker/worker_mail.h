@@ -29,7 +29,7 @@ class WorkerMail {
     virtual void on_message(uint32_t from, WorkerMessage& message) = 0;
     /// Messages are about to leave. State on which they build has to be handed to the journal before that.
     virtual void before_push() = 0;
-    /// Returns true to omit before_push() for a turn in which only RoutedMessages leave.
+    /// Returns true to omit before_push() for a turn in which only RoutedMessage and ClusterPublish leave.
     virtual bool lingers() { return false; }
   };
 
@@ -105,7 +105,7 @@ class WorkerMail {
   std::vector<std::unique_ptr<Batch>> outboxes_;
   std::vector<size_t> last_sizes_;  // by mailbox: the next batch reserves room for as many messages as the last one had
   bool push_scheduled_ = false;
-  bool only_routed_ = true;  // the outboxes have no message of send()
+  bool only_routed_ = true;  // the outboxes have only RoutedMessage and ClusterPublish
   uint64_t announced_ = 0;   // announcements sent,
   uint64_t known_ = 0;       // and how many of them all workers have handled
   std::vector<port::Task> waiting_;

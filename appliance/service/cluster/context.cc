@@ -33,6 +33,9 @@ PeerRecord& Context::change_record(uint32_t node) {
 
 void Context::end_turn() {
   ++turns;
+  // Nothing but acknowledgements waits for a turn with only deliveries, so its batch may wait for those of the workers.
+  submitted_changes_ += std::exchange(deliveries_, 0);
+  if (durable.changes() != submitted_changes_) awaited_ = 0;
   for (uint32_t node = 1; node < peers.size(); ++node) {
     Peer& peer = peers[node];
     for (auto* packets : {&peer.delayed_rows, &peer.delayed})
@@ -46,7 +49,7 @@ void Context::end_turn() {
     durable.hurry();  // other nodes wait for the batch, even if clients do not
     submitted_changes_ = durable.changes();
   }
-  durable.flush();
+  durable.flush(std::exchange(awaited_, 0));
 }
 
 Result<> Context::load() {

@@ -101,6 +101,11 @@ struct Context {
   void send_when_durable(uint32_t node, uint64_t turn, const peer::Metadata& packet);
   /// Returns the record of a peer for a change that is part of this turn.
   PeerRecord& change_record(uint32_t node);
+  /// Call when this turn has created the record of a delivery for the worker.
+  void note_delivery(uint32_t worker) {
+    ++deliveries_;
+    awaited_ |= uint64_t{1} << worker;
+  }
   /// Sends the delayed packets that are due, and submits the batch of the turn.
   void end_turn();
 
@@ -132,6 +137,8 @@ struct Context {
 
  private:
   uint64_t submitted_changes_ = 0;
+  uint64_t deliveries_ = 0;  // of note_delivery() in this turn,
+  uint64_t awaited_ = 0;     // and the mask of their workers
 };
 
 }  // namespace ph::cluster

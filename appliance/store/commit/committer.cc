@@ -125,6 +125,8 @@ void Committer::launch() {
   launched_at_ = loop_.now();
   ++groups_;
   auto group = gather();
+  if (group->participants.empty() && std::ranges::all_of(group->requests, &port::WriteBatch::empty, &Request::entries))
+    return complete(std::move(group));
   disk_.run([group, &store = store_] { group->write(store); },
             [this, alive = alive_, group] {
               if (*alive) complete(group);
