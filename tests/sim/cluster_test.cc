@@ -101,6 +101,35 @@ TEST_F(ClusterScenario, frozen_peer_delays_only_its_own_publishers) {
   EXPECT_EQ(received(frozen), 5u);
 }
 
+TEST_F(ClusterScenario, message_enters_the_spool_before_its_publisher_stops_waiting_for_the_peer) {
+  begin();
+  MqttClient &subscriber = add("subscriber", 1, "a"), &sender = add("sender", 0);
+  sim_->inject(NodeFault::hanging_disk, 1, 1h);
+  subscriber.leave(Ending::abandoned, 30s, "n1");
+  publish(sender, 5, {"a"});
+  wait(1s);
+  EXPECT_EQ(sim_->status(0).peers[0].counters.spool_records, 0u);
+  EXPECT_EQ(acknowledged(sender), 0u);
+  wait(1500ms);
+  EXPECT_EQ(acknowledged(sender), 5u);
+  for (const size_t node : {0, 1}) sim_->inject(NodeFault::power_cut, node, 1s);
+  wait(31s);
+  sim_->heal();
+  EXPECT_EQ(received(subscriber), 5u);
+}
+
+TEST_F(ClusterScenario, publisher_waits_while_neither_node_can_store_its_message) {
+  begin();
+  add("subscriber", 1, "a");
+  MqttClient& sender = add("sender", 0);
+  for (const size_t node : {0, 1}) sim_->inject(NodeFault::hanging_disk, node, 1h);
+  publish(sender, 5, {"a"});
+  wait(5s);
+  EXPECT_EQ(acknowledged(sender), 0u);
+  sim_->heal();
+  EXPECT_EQ(acknowledged(sender), 5u);
+}
+
 TEST_F(ClusterScenario, session_move_overtakes_no_message) {
   begin({.waits_for_peers = false});
   MqttClient &mover = add("mover", 0, "a"), &sender = add("sender", 2);

@@ -138,7 +138,7 @@ void Forwarder::place(broker::Delivery delivery, const broker::PublishCompletion
   } else if (seen_.repeats(delivery.event, to.key, to.group)) {
     ++context_.counters.duplicate_events;
   } else {
-    store(delivery);
+    if (store(delivery)) context_.note_delivery(step.to.row->worker);
     if (delivery.completion) delivery.completion->hold();
     // The deliveries of one message share its payload, so only the first one counts it.
     const size_t bytes = sizeof(delivery) + (delivery.message->number == counted_ ? 0 : delivery.message->bytes());
@@ -159,12 +159,14 @@ broker::PublishCompletionPtr Forwarder::hold_with_timeout(const broker::PublishC
   return std::make_shared<broker::PublishCompletion>(release_once);
 }
 
-void Forwarder::store(broker::Delivery& delivery) {
-  if (!delivery.to.durable || delivery.record != 0) return;
+/// Returns false if the delivery needs no new record.
+bool Forwarder::store(broker::Delivery& delivery) {
+  if (!delivery.to.durable || delivery.record != 0) return false;
   delivery.record = context_.durable.next();
   context_.durable.put(session::keys::of(session::keys::kDelivery, delivery.record),
-                       peer::pack(DeliveryRecord{delivery.message->number, delivery.to, delivery.event}));
+                       peer::pack(DeliveryRecord{delivery.message->number, delivery.to, delivery.event}), true);
   context_.durable.refer_to(delivery.message);
+  return true;
 }
 
 /// Queues a message for a peer. Returns false if its part for memory sessions and retained messages was dropped.
@@ -188,7 +190,10 @@ bool Forwarder::send(uint32_t node, peer::Publish record, const Fanout& fanout) 
   const bool durable = is_durable(record, message.qos);
   record.event = fanout.common.event;
   record.message = session::encode(message, context_.durable.clock());
-  queue.push(std::move(record), durable, copies);
+  if (durable && fanout.repeated)
+    queue.push_unspooled(std::move(record));
+  else
+    queue.push(std::move(record), durable, copies);
   queue.await(fanout.ack);
   return true;
 }

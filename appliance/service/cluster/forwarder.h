@@ -38,6 +38,7 @@ class Forwarder {
     uint64_t nodes = 0;                // mask of peers that deliver it by filter
     uint64_t retained_version = 0;     // if not 0, all peers get it
     broker::PublishCompletionPtr ack;  // is held until the peers have the message; may be null
+    bool repeated = false;             // its publisher repeats the message unless `ack` completes
   };
 
   Forwarder(Context& context, PeerQueues& queues) : context_(context), queues_(queues) {}
@@ -96,7 +97,7 @@ class Forwarder {
   Step next_step(peer::Recipient& recipient);
   void place(broker::Delivery delivery, const broker::PublishCompletionPtr& ack);
   broker::PublishCompletionPtr hold_with_timeout(const broker::PublishCompletionPtr& ack);
-  void store(broker::Delivery& delivery);
+  bool store(broker::Delivery& delivery);
   bool send(uint32_t node, peer::Publish record, const Fanout& fanout);
   MemoryQueue* memory_queue(uint32_t node, const session::Message& message) const;
   bool send(MemoryQueue& queue, peer::Publish record, const Fanout& fanout);

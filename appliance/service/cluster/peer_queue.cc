@@ -22,11 +22,8 @@ uint64_t PeerQueue::push(const peer::Record& record, bool durable, uint32_t copi
   Entry entry{last_, 0, pack(record), copies, durable};
   context_.mail.schedule_push();
   if (durable) {
-    PeerRecord& totals = context_.change_record(node_);
-    ++totals.spool_records;
-    totals.spool_bytes += entry.bytes.size();
-    context_.durable.put(session::keys::of(prefix_, last_), entry.bytes);
-    on_disk_.add(context_.durable.turn(), last_);
+    spool_all();
+    spool(entry);
     if (memory_ > kResidentBytes || !peer_.connected) {
       if (waiting_.empty() || waiting_.back().run_end == 0) waiting_.push_back({.position = last_, .durable = true});
       return waiting_.back().run_end = last_;
@@ -37,8 +34,35 @@ uint64_t PeerQueue::push(const peer::Record& record, bool durable, uint32_t copi
   return last_;
 }
 
+void PeerQueue::push_unspooled(const peer::Record& record) {
+  const bool spooled = !awaits() || memory_ > kResidentBytes;
+  push(record, spooled);
+  if (spooled) return;
+  waiting_.back().unspooled = true;
+  ++unspooled_;
+}
+
+void PeerQueue::spool(const Entry& entry) {
+  PeerRecord& totals = context_.change_record(node_);
+  ++totals.spool_records;
+  totals.spool_bytes += entry.bytes.size();
+  context_.durable.put(session::keys::of(prefix_, entry.position), entry.bytes);
+  on_disk_.add(context_.durable.turn(), last_);
+}
+
+void PeerQueue::spool_all() {
+  for (auto* entries : {&waiting_, &window_})
+    for (auto it = entries->rbegin(); unspooled_ > 0 && it != entries->rend(); ++it) {
+      if (!std::exchange(it->unspooled, false)) continue;
+      --unspooled_;
+      it->durable = true;
+      spool(*it);
+      spool_turn_ = context_.durable.turn();
+    }
+}
+
 void PeerQueue::await(const broker::PublishCompletionPtr& ack) {
-  if (!ack || !peer_.up() || !context_.options.policy.waits_for_peers) return;
+  if (!ack || !awaits()) return;
   ack->hold();
   waiters_.push_back({last_, context_.loop.now() + kAckTimeout, ack});
 }
@@ -107,6 +131,7 @@ void PeerQueue::on(const peer::Ack& ack) {
 
 void PeerQueue::erase(const Entry& entry) {
   memory_ -= entry.weight();
+  unspooled_ -= entry.unspooled;
   if (!entry.durable) return;
   PeerRecord& totals = context_.change_record(node_);
   totals.spool_records -= std::min<uint64_t>(totals.spool_records, 1);
@@ -115,6 +140,7 @@ void PeerQueue::erase(const Entry& entry) {
 }
 
 std::vector<std::string> PeerQueue::take_page() {
+  spool_all();
   on_connected(true);
   const uint64_t on_disk = on_disk_.get(context_.durable);
   if (!waiting_.empty() && waiting_.front().run_end != 0 && waiting_.front().position <= on_disk)
@@ -147,7 +173,8 @@ void PeerQueue::tick() {
   const Instant now = context_.loop.now();
   for (; !waiters_.empty() && (!peer_.up() || waiters_.front().deadline <= now); waiters_.pop_front()) {
     ++peer_.counters.ack_timeouts;
-    waiters_.front().ack->release();
+    spool_all();
+    context_.durable.after(spool_turn_, [ack = std::move(waiters_.front().ack)] { ack->release(); });
   }
 }
 

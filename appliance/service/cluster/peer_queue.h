@@ -4,6 +4,9 @@
 // increase over restarts, and the peer ignores those that it has, so each record takes effect once. Other records are
 // in memory only. Both kinds share one order: where durable records have left memory, one entry stands for a run of
 // them.
+//
+// An unspooled record is a durable one whose publisher waits for the peer. It is sent at once, and enters the spool
+// only if that wait ends without an ACK, or before a later record enters it.
 #pragma once
 
 #include <deque>
@@ -26,6 +29,10 @@ class PeerQueue {
 
   /// Appends a record and returns its position. `copies`: messages that count as dropped if the record is.
   uint64_t push(const peer::Record& record, bool durable, uint32_t copies = 0);
+  /// Appends a durable record, unspooled if possible. Call await() next.
+  void push_unspooled(const peer::Record& record);
+  /// Writes the unspooled records to the spool.
+  void spool_all();
   /// Holds `ack` until the peer has acknowledged all records so far, at most for kAckTimeout and while the peer is up.
   void await(const broker::PublishCompletionPtr& ack);
 
@@ -53,6 +60,7 @@ class PeerQueue {
     uint32_t copies = 0;
     bool durable = false;
     bool sent = false;
+    bool unspooled = false;
     size_t weight() const { return sizeof(Entry) + bytes.size(); }
   };
   struct Waiter {
@@ -61,6 +69,8 @@ class PeerQueue {
     broker::PublishCompletionPtr ack;
   };
 
+  bool awaits() const { return peer_.up() && context_.options.policy.waits_for_peers; }
+  void spool(const Entry& entry);
   bool load_page(uint64_t upto);
   void erase(const Entry& entry);
   void drop(bool also_sent);
@@ -75,6 +85,8 @@ class PeerQueue {
   DurablePosition on_disk_;
   size_t window_bytes_ = 0;
   size_t memory_ = 0;  // of all entries that are no runs
+  size_t unspooled_ = 0;
+  uint64_t spool_turn_ = 0;  // in which unspooled records last entered the spool
   uint64_t last_ = 0;
   uint64_t acknowledged_ = 0;
   Instant read_again_{};  // after an error of the disk

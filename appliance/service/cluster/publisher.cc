@@ -54,6 +54,7 @@ void Publisher::route(uint32_t worker, const broker::ClusterPublish& m, broker::
   if (m.request != 0)
     fanout.ack = std::make_shared<broker::PublishCompletion>(
         [this, worker, request = m.request] { context_.mail.send(worker, broker::HubReply{request}); });
+  fanout.repeated = m.request != 0 && m.publisher != 0 && message.qos == 1 && !message.redo;
   if (m.retained_version != 0 && retained_.set(fanout.common.message, m.retained_version))
     fanout.retained_version = m.retained_version;
   if (m.completion) send_to_workers({fanout.common.message, 0, true, m.completion}, fanout.common.event);

@@ -30,6 +30,7 @@ void ShardEnd::drain(port::Task done) {
 
 void ShardEnd::tick() {
   if (!drained_ || !context_.shared.owns_sessions(context_.loop.now())) return;
+  for (PeerQueue& queue : queues_) queue.spool_all();
   if (moves_.transfers() < kEndingAtOnce) moves_.push(kEndingAtOnce, {}, true);
   if (std::exchange(arrivals_, context_.arrivals) != context_.arrivals || !empty() ||
       context_.workers.stats().delayed > 0)
@@ -52,6 +53,7 @@ void ShardEnd::tick() {
 void ShardEnd::on(uint32_t node, const peer::Drained& question) {
   Peer& peer = context_.peers[node];
   peer.leaving_until = context_.loop.now() + kLeaveTime;
+  queues_[node].spool_all();
   if (context_.table.node(node).version < question.version || peer.record.spool_records > 0 ||
       moves_.exports_to(node) || peer.delayed.size() > Context::kDelayedMax)
     return;
