@@ -243,7 +243,7 @@ Result<> Broker::redo_cut_short() {
     else
       for (auto& w : workers_) w->router().redo(message, w->context().find_client(c.publisher), *has);
   }
-  for (auto& w : workers_) w->context().durable->flush();
+  for (auto& w : workers_) w->context().durable->flush(/*awaited=*/0);
   for (const CutShort& c : cut_short_) {
     if (unread.contains(c.number)) continue;
     if (c.delayed)

@@ -54,7 +54,7 @@ class DurableSessions final : public session::Keeper, public session::MessageNum
   void delivered(uint64_t record, const session::Message& message);
   /// Decodes a message of another node, whose clock is `ahead` of this one, and gives it a number. Returns null if it
   /// is not valid.
-  session::MessagePtr adopt(ByteView encoded, Duration ahead = {});
+  session::MessagePtr adopt(ByteView encoded, Duration ahead);
   /// Returns the number of records that the journal could not read.
   uint64_t damaged() const { return journal_.stats().damaged_records; }
   void subscribed(uint64_t uid, const std::string& filter, const session::Subscription& subscription);
@@ -119,7 +119,7 @@ class DurableSessions final : public session::Keeper, public session::MessageNum
   /// called again at the next change, and at the latest after `timeout` plus a short time for each entry.
   bool linger(Duration timeout);
   /// Ends the turn: submits its batch. `awaited`: see JournalBatch.
-  void flush(uint64_t awaited = 0);
+  void flush(uint64_t awaited);
   void on_durable(uint64_t turn);
 
  private:

@@ -63,12 +63,14 @@ TEST_P(DurableRoutes, first_durable_subscriber_of_a_known_filter_misses_nothing_
   subscriber.send(subscribe);
   EXPECT_THAT(answer_despite(rig, 1, subscriber), ElementsAre("suback id=1 granted_qos_1"));
   rig.disk().hold();
-  publisher.send("publish topic=t qos=1 id=1 payload=x");
+  for (const char* id : {"1", "2"})  // one for each member of the group
+    publisher.send(std::string("publish topic=t qos=1 payload=x id=") + id);
   rig.run();
+  EXPECT_THAT(subscriber.take(), testing::Not(IsEmpty()));
   EXPECT_THAT(publisher.take(), IsEmpty()) << "a crash would lose the message";
   rig.disk().release();
   rig.run();
-  EXPECT_THAT(publisher.take(), ElementsAre("puback id=1"));
+  EXPECT_THAT(publisher.take(), ElementsAre("puback id=1", "puback id=2"));
 }
 
 /// The publisher's worker has to wait for the session's new worker, which had other subscribers before.

@@ -137,7 +137,7 @@ std::vector<session::KeptEntry> SessionTransfers::inflight_of(const peer::MovedS
   std::vector<session::KeptEntry> out;
   for (const peer::MovedEntry& e : moved.inflight) {
     auto r = session::decode_entry(e.record);
-    session::MessagePtr message = context_.durable->adopt(e.message);
+    session::MessagePtr message = context_.durable->adopt(e.message, {});
     if (!r || r->qos == 0 || e.sequence == 0 || r->released == (message != nullptr)) {
       context_.counters.dropped_session_ended.add();
       continue;

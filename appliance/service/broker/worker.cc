@@ -186,7 +186,7 @@ bool Worker::lingers() {
 void Worker::before_push() {
   if (!context_.durable) return;
   acks_.report();
-  context_.durable->flush();
+  context_.durable->flush(/*awaited=*/0);
 }
 
 }  // namespace ph::broker

@@ -365,7 +365,7 @@ void SessionMoves::end_inflight(const peer::MovedSession& ended) {
     const auto entry = session::decode_entry(ended.inflight[i].record);
     if (entry && entry->released) continue;
     const bool shared = entry && !entry->shared.empty() && (entry->qos == 1 || i >= maybe_sent);
-    const session::MessagePtr message = shared ? context_.durable.adopt(ended.inflight[i].message) : nullptr;
+    const session::MessagePtr message = shared ? context_.durable.adopt(ended.inflight[i].message, {}) : nullptr;
     if (auto member = message ? forwarder_.choose(entry->shared, *message) : std::nullopt)
       forwarder_.dispatch({message, std::move(*member)});
     else

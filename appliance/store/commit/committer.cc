@@ -125,7 +125,9 @@ void Committer::launch() {
   launched_at_ = loop_.now();
   ++groups_;
   auto group = gather();
-  if (group->participants.empty() && std::ranges::all_of(group->requests, &port::WriteBatch::empty, &Request::entries))
+  // Merged batches of sessions are often empty. An empty request() still waits for the earlier jobs of the disk thread.
+  const auto needs_disk = [](const Request& r) { return !r.alone || !r.entries.empty(); };
+  if (group->participants.empty() && std::ranges::none_of(group->requests, needs_disk))
     return complete(std::move(group));
   disk_.run([group, &store = store_] { group->write(store); },
             [this, alive = alive_, group] {
