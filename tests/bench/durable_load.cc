@@ -25,9 +25,9 @@
 #include "bench/process_usage.h"
 #include "codec/mqtt/packet.h"
 
+namespace ph {
 namespace {
 
-using namespace ph;
 using Steady = std::chrono::steady_clock;
 
 constexpr auto kVersion = mqtt::Version::v311;
@@ -223,9 +223,7 @@ class Load {
   std::vector<char> buffer_ = std::vector<char>(1 << 16);
 };
 
-}  // namespace
-
-int main(int argc, char** argv) {
+int run_program(int argc, char** argv) {
   sockaddr_in broker{};
   std::map<std::string, size_t> numbers = {{"pairs", 100}, {"payload", 64}, {"window", 16}, {"messages", 400},
                                            {"ms", 3000},   {"offline", 0},  {"pid", 0}};
@@ -247,4 +245,12 @@ int main(int argc, char** argv) {
   if (const double cpu = after.cpu_seconds - before.cpu_seconds; cpu > 0)
     std::printf(" per_cpu_second %.0f rss_mib %.1f", delivered / cpu, after.rss_mib);
   std::printf("\n");
+  return 0;
+}
+
+}  // namespace
+}  // namespace ph
+
+int main(int argc, char** argv) {
+  return ph::run_program(argc, argv);
 }
