@@ -1,18 +1,49 @@
 #include "io/deleted_files.h"
 
+#include <fcntl.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 
-#include "io/job_pool.h"
+#include <string>
+#include <thread>
+
+#include "io/write_lease.h"
 
 namespace ph::io {
 
+void DeletedFiles::add(Descriptor reader, off_t size) {
+  const auto bytes = static_cast<uint64_t>(size);
+  waiting_bytes_ += bytes;
+  const bool queued = thread_.run({}, [this, file = std::move(reader), size, bytes]() mutable {
+    shrink(std::move(file), size);
+    waiting_bytes_ -= bytes;
+  });
+  if (!queued) waiting_bytes_ -= bytes;
+}
+
+void DeletedFiles::shrink(Descriptor reader, off_t size) const {
+  const std::string path = "/proc/self/fd/" + std::to_string(reader.get());
+  (void)::fcntl(reader.get(), F_SETLEASE, F_UNLCK);  // a lease of the reader would refuse the open()
+  const Descriptor writer(::open(path.c_str(), O_WRONLY | O_NONBLOCK | O_CLOEXEC));
+  reader.close();
+  // Another reader must still find all bytes. No reader can follow the lease, because the file has no name.
+  if (!writer.open() || take_write_lease(writer.get()) != port::Lease::granted) return;
+  for (size -= kStepBytes; size > 0 && has_time(writer) && ::ftruncate(writer.get(), size) == 0; size -= kStepBytes)
+    std::this_thread::sleep_for(pause_);
+}
+
+bool DeletedFiles::has_time(const Descriptor& file) const {
+  struct statvfs disk{};
+  return !ending_ && thread_.waiting() < kFilesMax / 2 && ::fstatvfs(file.get(), &disk) == 0 &&
+         waiting_bytes_ <= disk.f_bavail * disk.f_frsize / 16;
+}
+
 void close_reader(Descriptor file) {
   constexpr blkcnt_t kBlocksMin = 2048;  // 1 MiB
-  constexpr size_t kFilesMax = 64;
   struct stat found{};
   if (::fstat(file.get(), &found) != 0 || found.st_nlink > 0 || found.st_blocks < kBlocksMin) return;
-  static IoJobPool closer(1, 2 * kFilesMax, "posthouse-close");  // one source fills half of the queue
-  closer.run({}, [file = std::move(file)]() mutable { file.close(); });
+  static DeletedFiles deleted(2ms);
+  deleted.add(std::move(file), found.st_size);
 }
 
 }  // namespace ph::io

@@ -6,13 +6,10 @@
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <sys/sysmacros.h>
-#include <sys/vfs.h>
 #include <unistd.h>
 
 #include <algorithm>
-#include <array>
 #include <cerrno>
-#include <csignal>
 #include <cstdio>
 #include <cstring>
 #include <memory>
@@ -20,24 +17,12 @@
 #include "base/log.h"
 #include "io/deleted_files.h"
 #include "io/descriptor.h"
+#include "io/write_lease.h"
 
 namespace ph::io {
 namespace {
 
 using port::FileKind;
-
-/// f_type of file systems on which a write lease detects every open of a file, because all processes are on this
-/// machine. Network and stacked file systems (NFS, SMB, 9p, FUSE, overlayfs) and unknown ones are excluded on purpose.
-constexpr std::array<unsigned long, 8> kLeaseFileSystems = {
-    0xEF53,      // ext2, ext3, ext4
-    0x58465342,  // xfs
-    0x9123683E,  // btrfs
-    0x01021994,  // tmpfs
-    0x858458F6,  // ramfs
-    0xF2F52010,  // f2fs
-    0xCA451A4E,  // bcachefs
-    0x24051905,  // ubifs
-};
 
 FileKind kind_of(mode_t mode) {
   if (S_ISREG(mode)) return FileKind::regular;
@@ -138,16 +123,7 @@ class PosixFile final : public port::File {
 
   bool try_lock_shared() override { return ::flock(fd(), LOCK_SH | LOCK_NB) == 0 || errno != EWOULDBLOCK; }
   void unlock() override { (void)::flock(fd(), LOCK_UN); }
-  port::Lease take_lease() override {
-    struct statfs system{};
-    if (::fstatfs(fd(), &system) != 0) return port::Lease::unsupported;
-    auto type = static_cast<unsigned long>(system.f_type) & 0xFFFFFFFFUL;
-    if (std::ranges::find(kLeaseFileSystems, type) == kLeaseFileSystems.end()) return port::Lease::unsupported;
-    if (::fcntl(fd(), F_SETSIG, SIGURG) != 0) return port::Lease::unsupported;
-    if (::fcntl(fd(), F_SETLEASE, F_WRLCK) == 0) return port::Lease::granted;
-    return errno == EAGAIN ? port::Lease::held : port::Lease::unsupported;
-  }
-
+  port::Lease take_lease() override { return take_write_lease(fd()); }
   bool lease_intact() override { return ::fcntl(fd(), F_GETLEASE) == F_WRLCK; }
   void release_lease() override { (void)::fcntl(fd(), F_SETLEASE, F_UNLCK); }
 

@@ -1,9 +1,5 @@
 // PosixFiles: port::Files on Linux. Every descriptor is close-on-exec. Each call is one or a few system calls; nothing
 // is cached. All threads may use it, but only one at a time the same PosixFile.
-//
-// Leases prove that no other process has a file open only if the kernel detects every open. take_lease() therefore
-// works only on the local file systems listed in posix_files.cc, and returns `unsupported` on others. The signal for a
-// broken lease is changed to SIGURG, which is ignored by default, so it cannot end the process.
 #pragma once
 
 #include <memory>
