@@ -5,6 +5,7 @@ processes together per line, peak resident memory, and latency at a steady rate;
 same minute with plain write + fdatasync. All files are below build/bench and are deleted at the end.
 """
 import argparse
+import os
 import pathlib
 import random
 import shutil
@@ -23,6 +24,7 @@ from net import Net  # noqa: E402
 from waiting import wait_until  # noqa: E402
 
 MIB = 1024 * 1024
+SETTLE_SECONDS = 5  # the disk of a virtual machine can stall 2 s after the deletion of the previous run's files
 
 
 def load(program, *arguments):
@@ -42,6 +44,8 @@ def cpu_seconds(node):
 def one_run(asked, program, loads, folder, seed):
     shutil.rmtree(folder, ignore_errors=True)
     folder.mkdir(parents=True)
+    if asked.seconds:
+        time.sleep(SETTLE_SECONDS)
     net = Net(program, folder, random.Random(seed))
     far = net.receiver("far")
     edge = net.edge("edge", [far])
@@ -54,7 +58,10 @@ def one_run(asked, program, loads, folder, seed):
         wait_until(lambda: far.total("delivered") == 100, 20)
         before = cpu_seconds(edge) + cpu_seconds(far)
         begun = time.monotonic()
-        load(loads, "write", source, asked.lines, 300)
+        with open(source, "rb") as burst:  # the agent renames the file meanwhile
+            load(loads, "write", source, asked.lines, 300)
+            if asked.synced:
+                os.fdatasync(burst.fileno())
         wait_until(lambda: far.total("delivered") >= asked.lines + 100, 600)
         took = time.monotonic() - begun
         out["lines/s"] = asked.lines / took
@@ -90,6 +97,7 @@ def main():
     options.add_argument("--lines", type=int, default=2_000_000)
     options.add_argument("--rate", type=int, default=1000, help="lines a second while latency is measured")
     options.add_argument("--seconds", type=int, help="of latency after the burst; default 10, with --beside 3; 0: none")
+    options.add_argument("--synced", action="store_true", help="the producer syncs the burst, so its deletion frees blocks")
     options.add_argument("--runs", type=int, default=5)
     options.add_argument("--preset", default="release")
     options.add_argument("--program", type=beside.program, help="instead of the preset's posthouse")

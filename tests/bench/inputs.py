@@ -19,6 +19,7 @@ TREE = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(TREE / "tests/integration"))
 
 import writers  # noqa: E402
+from events import cpu_seconds  # noqa: E402
 from net import Net  # noqa: E402
 from senders import input_node, numbers, port_of  # noqa: E402
 from waiting import wait_until  # noqa: E402
@@ -27,10 +28,6 @@ MIB = 1024 * 1024
 BATCH = 1000
 HEAD = b"<13>Nov 30 09:00:00 web-1 app[17]: "
 LINES = b"".join(HEAD + writers.line("a", number, 300 - len(HEAD)) for number in range(BATCH))
-
-
-def cpu_seconds(pid):
-    return sum(int((task / "schedstat").read_text().split()[0]) for task in pathlib.Path(f"/proc/{pid}/task").iterdir()) / 1e9
 
 
 def address_of(sender):
@@ -55,12 +52,12 @@ def send_http(port, batches, number):
 def own(net, protocol, batches, senders):
     """Returns the CPU seconds of a node with this input, and its peak memory."""
     node = input_node(net, protocol).start()
-    before = cpu_seconds(node.pid)
+    before = cpu_seconds(node)
     with concurrent.futures.ThreadPoolExecutor(senders) as pool:
         send = send_syslog if protocol == "syslog" else send_http
         list(pool.map(send, [port_of(node)] * senders, [batches // senders] * senders, range(senders)))
     wait_until(lambda: numbers(node)["stored"] == batches * BATCH, 600, step=0.2)
-    return cpu_seconds(node.pid) - before, node.note_rss()
+    return cpu_seconds(node) - before, node.note_rss()
 
 
 def rsyslog(net, batches):
@@ -79,10 +76,10 @@ def rsyslog(net, batches):
     with subprocess.Popen(["/usr/sbin/rsyslogd", "-n", "-f", net.folder / "rsyslog.conf", "-i", net.folder / "pid"]) as peer:
         try:
             wait_until(listens)
-            before = cpu_seconds(peer.pid)
+            before = cpu_seconds(peer)
             send_syslog(port, batches)
             wait_until(lambda: out.exists() and out.stat().st_size == batches * len(LINES), 600, step=0.2)
-            return cpu_seconds(peer.pid) - before, None
+            return cpu_seconds(peer) - before, None
         finally:
             peer.kill()
 
@@ -93,10 +90,10 @@ def link(net, batches):
     edge = net.edge("edge", [far])
     for _ in range(batches):
         writers.append(edge.source_dir / "clicks/1.log", LINES)
-    before = cpu_seconds(far.start().pid)
+    before = cpu_seconds(far.start())
     edge.start()
     wait_until(lambda: far.request("GET", "/receiver").document["events"] == batches * BATCH, 600, step=0.2)
-    return cpu_seconds(far.pid) - before, None
+    return cpu_seconds(far) - before, None
 
 
 def main():

@@ -15,6 +15,7 @@ sys.path.insert(0, str(TREE / "tests/integration"))
 
 from cluster import Cluster  # noqa: E402
 from devices import Client, connect, wire  # noqa: E402
+from events import cpu_seconds  # noqa: E402
 from net import Net  # noqa: E402
 from two_nodes import BROKER, run_load  # noqa: E402
 from waiting import wait_until  # noqa: E402
@@ -30,10 +31,6 @@ def cores(options, replicas, **tables):
             yield Cluster(net, "abc", etcd=True, broker=BROKER, cluster={"replicas": replicas}, **tables).start()
         finally:
             net.end()
-
-
-def cpu_seconds(node):
-    return sum(int(path.read_text().split()[0]) for path in pathlib.Path(f"/proc/{node.pid}/task").glob("*/schedstat")) / 1e9
 
 
 def resident_mib(pid):

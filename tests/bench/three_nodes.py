@@ -3,13 +3,13 @@ appliance/service/cluster/docs/scale.md calculates a large cluster from the figu
 import argparse
 import contextlib
 import os
-import pathlib
 import random
 import resource
 import statistics
 import sys
 import time
 
+from events import cpu_seconds
 from two_nodes import BROKER, KINDS, TREE, Cluster, anonymous_memory, connect, network, wire
 
 FILTERS = 1000  # of one client
@@ -24,10 +24,6 @@ def three_nodes(options):
             node.tables["listener"][0]["connections_max"] = options.connections + options.routes // FILTERS
             node.write_config()
         yield cluster.start()
-
-
-def cpu_seconds(node):
-    return sum(int(path.read_text().split()[0]) for path in pathlib.Path(f"/proc/{node.pid}/task").glob("*/schedstat")) / 1e9
 
 
 class Usage:
