@@ -47,13 +47,17 @@ size_t middle_of(ByteView page) {
   return out;
 }
 
+void trim(std::vector<char>& page) {
+  if (page.capacity() > page.size() + kRowPageStep) page.shrink_to_fit();
+}
+
 void replace_span(std::vector<char>& page, RowSpan span, ByteView bytes) {
   const size_t size = page.size() - (span.end - span.begin) + bytes.size();
   if (size > page.capacity()) page.reserve((size + kRowPageStep - 1) / kRowPageStep * kRowPageStep);
   const auto at =
       page.erase(page.begin() + static_cast<ptrdiff_t>(span.begin), page.begin() + static_cast<ptrdiff_t>(span.end));
   page.insert(at, bytes.begin(), bytes.end());
-  if (page.capacity() > size + kRowPageStep) page.shrink_to_fit();
+  trim(page);
 }
 
 }  // namespace
@@ -79,18 +83,28 @@ void RowMap::put(const Row& row) {
   put_sized(encoded_, row.key);
   put_sized(encoded_, row.value);
   put_varint(encoded_, uint64_t{row.copy} << 1 | (row.durable ? 1U : 0U));
-  const bool last = row.key > highest_;
-  auto page = std::prev(last ? pages_.end() : pages_.upper_bound(row.key));
-  if (last) {
+  if (row.key > highest_) {
     highest_ = row.key;
-    if (page->second.size() + encoded_.size() > kRowPageBytes)
-      page = pages_.emplace_hint(pages_.end(), highest_, Page());
+    return append();
   }
+  const auto page = std::prev(pages_.upper_bound(row.key));
   Page& bytes = page->second;
-  const RowSpan span = last ? RowSpan{bytes.size(), bytes.size()} : search_page(bytes_in(bytes), row.key);
+  const RowSpan span = search_page(bytes_in(bytes), row.key);
   if (span.begin == span.end) ++size_;
   replace_span(bytes, span, encoded_);
   if (bytes.size() > kRowPageBytes) split(page, middle_of(bytes_in(bytes)));
+}
+
+/// Adds `encoded_` as the last row. The last page gets its whole memory at once, because a copy fills it soon.
+void RowMap::append() {
+  Page* page = &pages_.rbegin()->second;
+  if (page->size() + encoded_.size() > kRowPageBytes) {
+    trim(*page);
+    page = &pages_.emplace_hint(pages_.end(), highest_, Page())->second;
+  }
+  page->reserve(kRowPageBytes);
+  page->insert(page->end(), encoded_.begin(), encoded_.end());
+  ++size_;
 }
 
 void RowMap::split(Pages::iterator page, size_t offset) {

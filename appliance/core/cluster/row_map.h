@@ -37,6 +37,7 @@ class RowMap {
   using Page = std::vector<char>;
   using Pages = std::map<std::string, Page, std::less<>>;
 
+  void append();
   void split(Pages::iterator page, size_t offset);
 
   Pages pages_{{std::string(), Page()}};  // by the lowest key that a page may have

@@ -4,7 +4,7 @@
 
 namespace ph::topics {
 
-LevelTree::LevelTree() : nodes_(1), table_(16, kNone) {}
+LevelTree::LevelTree() : nodes_(1), table_(16) {}
 
 uint32_t LevelTree::hash(NodeIndex parent, ByteView level) {
   // Levels are short: eight bytes a step, and no call.
@@ -39,9 +39,10 @@ NodeIndex LevelTree::child(NodeIndex parent, ByteView level) const {
   if (nodes_[first].next == kNone) return nodes_[first].level == level ? first : kNone;
   const uint32_t h = hash(parent, level);
   const size_t mask = table_.size() - 1;
-  for (size_t i = h & mask; table_[i] != kNone; i = (i + 1) & mask) {
-    const Node& n = nodes_[table_[i]];
-    if (n.hash == h && n.parent == parent && n.level == level) return table_[i];
+  for (size_t i = h & mask; table_[i].node != kNone; i = (i + 1) & mask) {
+    if (table_[i].hash != h) continue;
+    const Node& n = nodes_[table_[i].node];
+    if (n.parent == parent && n.level == level) return table_[i].node;
   }
   return kNone;
 }
@@ -59,12 +60,12 @@ NodeIndex LevelTree::insert(ByteView path) {
   while (more) {
     const ByteView level = take_level(path, more);
     const NodeIndex next = child(node, level);
-    node = next != kNone ? next : add(node, level, hash(node, level));
+    node = next != kNone ? next : add(node, level);
   }
   return node;
 }
 
-NodeIndex LevelTree::add(NodeIndex parent, ByteView level, uint32_t h) {
+NodeIndex LevelTree::add(NodeIndex parent, ByteView level) {
   NodeIndex at;
   if (free_ != kNone) {
     at = free_;
@@ -79,25 +80,29 @@ NodeIndex LevelTree::add(NodeIndex parent, ByteView level, uint32_t h) {
   n.first_child = kNone;
   n.previous = kNone;
   n.next = nodes_[parent].first_child;
-  n.hash = h;
   n.payload = n.plus = n.hash_sign = kNone;
-  if (n.next != kNone) nodes_[n.next].previous = at;
+  if (n.next != kNone) {
+    nodes_[n.next].previous = at;
+    if (nodes_[n.next].next == kNone) table_insert(n.next);
+    table_insert(at);
+  }
   nodes_[parent].first_child = at;
   if (NodeIndex* known = wildcard_child(parent, level)) *known = at;
   ++used_;
-  if (used_ * 4 > table_.size() * 3) grow();
-  table_insert(at);
   return at;
 }
 
 void LevelTree::remove(NodeIndex node) {
-  table_erase(node);
   Node& n = nodes_[node];
   if (n.previous != kNone)
     nodes_[n.previous].next = n.next;
   else
     nodes_[n.parent].first_child = n.next;
   if (n.next != kNone) nodes_[n.next].previous = n.previous;
+  if (const NodeIndex sibling = nodes_[n.parent].first_child; sibling != kNone) {
+    table_erase(node);
+    if (nodes_[sibling].next == kNone) table_erase(sibling);
+  }
   if (NodeIndex* known = wildcard_child(n.parent, n.level)) *known = kNone;
   n.level = std::string();
   n.parent = free_;
@@ -106,31 +111,37 @@ void LevelTree::remove(NodeIndex node) {
 }
 
 void LevelTree::table_insert(NodeIndex node) {
+  if (++slots_used_ * 4 > table_.size() * 3) grow();
+  place({node, hash(nodes_[node].parent, nodes_[node].level)});
+}
+
+void LevelTree::place(Slot slot) {
   const size_t mask = table_.size() - 1;
-  size_t i = nodes_[node].hash & mask;
-  while (table_[i] != kNone) i = (i + 1) & mask;
-  table_[i] = node;
+  size_t i = slot.hash & mask;
+  while (table_[i].node != kNone) i = (i + 1) & mask;
+  table_[i] = slot;
 }
 
 void LevelTree::table_erase(NodeIndex node) {
   const size_t mask = table_.size() - 1;
-  size_t hole = nodes_[node].hash & mask;
-  while (table_[hole] != node) hole = (hole + 1) & mask;
+  size_t hole = hash(nodes_[node].parent, nodes_[node].level) & mask;
+  while (table_[hole].node != node) hole = (hole + 1) & mask;
   // Close the hole: an entry further on moves back unless its home lies after the hole.
-  for (size_t i = (hole + 1) & mask; table_[i] != kNone; i = (i + 1) & mask) {
-    const size_t home = nodes_[table_[i]].hash & mask;
+  for (size_t i = (hole + 1) & mask; table_[i].node != kNone; i = (i + 1) & mask) {
+    const size_t home = table_[i].hash & mask;
     if (((i - home) & mask) < ((i - hole) & mask)) continue;
     table_[hole] = table_[i];
     hole = i;
   }
-  table_[hole] = kNone;
+  table_[hole] = {};
+  --slots_used_;
 }
 
 void LevelTree::grow() {
-  const std::vector<NodeIndex> old = std::move(table_);
-  table_.assign(old.size() * 2, kNone);
-  for (NodeIndex n : old)
-    if (n != kNone) table_insert(n);
+  const std::vector<Slot> old = std::move(table_);
+  table_.assign(old.size() * 2, {});
+  for (const Slot& slot : old)
+    if (slot.node != kNone) place(slot);
 }
 
 std::string LevelTree::path(NodeIndex node) const {

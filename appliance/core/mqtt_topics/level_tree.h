@@ -1,8 +1,9 @@
 // LevelTree: topic levels as a tree, shared by the filter index and the retained index. A worker owns each one.
 //
-// One hash table holds all edges, keyed by (parent, level), so a node with a million children costs a step like any
-// other, and a node is 64 bytes without a map of its own. Children are also linked, for the walk that a wildcard makes
-// over stored topics. Nodes are numbers, so they stay valid while others come and go; node 0 is the root.
+// One hash table holds the nodes that have siblings, keyed by (parent, level), so a node with a million children costs
+// a step like any other, and a node is 64 bytes without a map of its own. Children are also linked, for the walk that a
+// wildcard makes over stored topics. Nodes are numbers, so they stay valid while others come and go; node 0 is the
+// root.
 #pragma once
 
 #include <cstdint>
@@ -73,24 +74,30 @@ class LevelTree {
     NodeIndex first_child = kNone;
     NodeIndex next = kNone;
     NodeIndex previous = kNone;
-    uint32_t hash = 0;
     uint32_t payload = kNone;
     NodeIndex plus = kNone;
     NodeIndex hash_sign = kNone;
   };
+  /// A slot has the hash, so that a search and the growth of the table read no other nodes.
+  struct Slot {
+    NodeIndex node = kNone;
+    uint32_t hash = 0;
+  };
   NodeIndex* wildcard_child(NodeIndex parent, ByteView level);
 
   static uint32_t hash(NodeIndex parent, ByteView level);
-  NodeIndex add(NodeIndex parent, ByteView level, uint32_t hash);
+  NodeIndex add(NodeIndex parent, ByteView level);
   void remove(NodeIndex node);
   void table_insert(NodeIndex node);
   void table_erase(NodeIndex node);
+  void place(Slot slot);
   void grow();
 
   std::vector<Node> nodes_;
   NodeIndex free_ = kNone;
   size_t used_ = 0;
-  std::vector<NodeIndex> table_;  // open addressing, linear probing, at most three quarters full
+  std::vector<Slot> table_;  // open addressing, linear probing, at most three quarters full
+  size_t slots_used_ = 0;
 };
 
 }  // namespace ph::topics
