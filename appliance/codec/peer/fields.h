@@ -48,6 +48,33 @@ template <class T>
 concept Struct = requires(T value) { value.fields(); };
 
 template <class T>
+size_t size_of_members(const T& value);
+
+/// Returns the number of bytes that put() appends if no member is omitted.
+template <class T>
+size_t size_of(const T& value) {
+  if constexpr (std::is_same_v<T, MayEnd>) {
+    return 0;
+  } else if constexpr (std::is_integral_v<T> || std::is_enum_v<T>) {
+    return varint_size(static_cast<uint64_t>(value));
+  } else if constexpr (std::is_same_v<T, std::string>) {
+    return varint_size(value.size()) + value.size();
+  } else if constexpr (Struct<T>) {
+    const size_t size = size_of_members(value);
+    return varint_size(size) + size;
+  } else {
+    size_t size = varint_size(value.size());
+    for (const auto& element : value) size += size_of(element);
+    return size;
+  }
+}
+
+template <class T>
+size_t size_of_members(const T& value) {
+  return std::apply([](const auto&... member) { return (size_t{0} + ... + size_of(member)); }, value.fields());
+}
+
+template <class T>
 void put(std::string& out, const T& value) {
   if constexpr (std::is_integral_v<T>) {
     put_varint(out, value);
@@ -123,6 +150,7 @@ std::string pack(const T& value) {
       fields_detail::put(out, member);
   };
   const auto put_members = [&](const auto& whole) {
+    out.reserve(out.size() + fields_detail::size_of_members(whole));  // instead of three allocations for 100 bytes
     std::apply([&](const auto&... member) { (put_member(member), ...); }, whole.fields());
   };
   if constexpr (fields_detail::Struct<T>) {

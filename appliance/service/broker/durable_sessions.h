@@ -134,8 +134,8 @@ class DurableSessions final : public session::Keeper, public session::MessageNum
   PendingEntries pending_;  // part of the turn, but not of batch_ yet
   std::unique_ptr<port::Timer> linger_timer_;
   Instant linger_until_{};
-  bool may_linger_ =
-      true;  // the turn has only pending entries, removed entries and deliveries, and records of sessions
+  // The turn has only pending entries, removed entries and deliveries, and records of sessions.
+  bool may_linger_ = true;
   bool dirty_ = false;
   bool scheduled_ = false;
   bool urgent_ = false;
