@@ -29,7 +29,7 @@ void Admission::admit_some() {
     const auto alive = alive_;
     const bool served = socket && socket->admitted();
     if (!*alive) return;  // a handler closed the listener
-    if (served) (void)admitted_.take(1, per_second_, steady_now());
+    if (served) (void)admitted_.take(1, loop_.handshakes.crowded() ? per_second_ : idle_per_second_, steady_now());
   }
 }
 

@@ -3,6 +3,7 @@
 // A connection that its peer has closed meanwhile costs no turn. Owned by its listener; internal to this room.
 #pragma once
 
+#include <algorithm>
 #include <memory>
 
 #include "base/rate.h"
@@ -13,7 +14,11 @@ namespace ph::io {
 
 class Admission {
  public:
-  Admission(LoopState& loop, size_t per_second) : loop_(loop), per_second_(per_second), pause_(loop.timers) {}
+  Admission(LoopState& loop, const port::ListenOptions& options)
+      : loop_(loop),
+        per_second_(options.accepts_a_second),
+        idle_per_second_(std::max(per_second_, options.idle_accepts_a_second)),
+        pause_(loop.timers) {}
   /// Calls Socket::admitted() now or later.
   void enter(const void* peer, const std::shared_ptr<Socket>& socket);
   void stop();
@@ -23,6 +28,7 @@ class Admission {
 
   LoopState& loop_;
   const size_t per_second_;
+  const size_t idle_per_second_;
   LoopTimer pause_;
   FairQueue<const void*, std::weak_ptr<Socket>> waiting_;
   RateBucket admitted_;

@@ -30,6 +30,8 @@ class HandshakeQueue {
   }
   /// Returns whether a socket waits, and the threads have room for it.
   bool ready() const { return (!begun_.empty() || !fresh_.empty()) && running_ < running_max_; }
+  /// Returns whether enough sockets wait to keep all threads busy for some milliseconds.
+  bool crowded() const { return begun_.size() + fresh_.size() > 4 * running_max_; }
   /// Requires ready().
   std::shared_ptr<Socket> pop();
 

@@ -262,8 +262,7 @@ Result<std::unique_ptr<port::Listener>> accept_at(LoopState& loop, int descripto
   state->options = std::move(options);
   if (!state->options.live) state->options.live = std::make_shared<std::atomic<size_t>>(0);
   state->accept = std::move(accept);
-  if (state->options.accepts_a_second > 0)
-    state->admission = std::make_unique<Admission>(loop, state->options.accepts_a_second);
+  if (state->options.accepts_a_second > 0) state->admission = std::make_unique<Admission>(loop, state->options);
   auto acceptor = std::make_shared<Acceptor>(loop, descriptor, at, std::move(state));
   if (const int os_error = acceptor->start(); os_error != 0)
     return std::unexpected(net_error(at.to_string(), os_error));

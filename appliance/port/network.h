@@ -176,6 +176,7 @@ struct ListenOptions {
   // Maximum number of new connections per second. Addresses take turns, and a connection is served only after its first
   // byte. 0: no limit.
   size_t accepts_a_second = 0;
+  size_t idle_accepts_a_second = 0;  // a higher maximum for the time in which few TLS handshakes wait for a thread
   // The kernel keeps a new TCP connection until its first bytes arrive, for about a second at most. This saves a wakeup
   // if the protocol begins with a message of the client. Timeouts begin afterwards.
   bool defer_accept = false;

@@ -90,6 +90,8 @@ class LinkServer {
   static constexpr size_t kResumeStreamsMax = 1024;  // in one RESUME
   // further ones wait in the kernel: 2,000 agents may reconnect at once
   static constexpr size_t kAcceptsASecond = 150;
+  // with TLS, while the threads for handshakes keep up. A new connection takes about 0.5 ms of the loop
+  static constexpr size_t kIdleAcceptsASecond = 1000;
   static constexpr Duration kTellAfter = std::chrono::milliseconds(50);  // combines several changes into one frame
   static constexpr size_t kInterestFrameBytes = 256 * 1024;
   static constexpr size_t kAckEntries = 4096;    // of each list in one ACK
