@@ -4,14 +4,10 @@
   PH_ONLY       selects the tests with these ids, one in each line, for their second run
 """
 import os
-import pathlib
-import sys
 
 import pytest
 
-sys.path.append(str(pathlib.Path(__file__).parent / "integration"))
-
-from waiting import MissedDeadline  # noqa: E402
+from harness.waiting import MissedDeadline
 
 # A pytest that one of the tests starts must not inherit them.
 PART, ONLY = os.environ.pop("PH_PART", "1/1"), os.environ.pop("PH_ONLY", "").splitlines()

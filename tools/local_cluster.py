@@ -14,15 +14,15 @@ import string
 import sys
 
 TREE = pathlib.Path(__file__).resolve().parents[1]
-sys.path.insert(0, str(TREE / "tests/integration"))
+sys.path.insert(0, str(TREE / "tests"))
 
-import namespaces  # noqa: E402
-from accident_chaos import AccidentChaos  # noqa: E402
-from chaos import Chaos  # noqa: E402
-from cluster import LOSSLESS, Cluster  # noqa: E402
-from mqtt_wire import read_all  # noqa: E402
-from net import Net  # noqa: E402
-from node import binary  # noqa: E402
+from harness import namespaces  # noqa: E402
+from harness.accident_chaos import AccidentChaos  # noqa: E402
+from harness.chaos import Chaos  # noqa: E402
+from harness.cluster import LOSSLESS, Cluster  # noqa: E402
+from harness.mqtt_wire import read_all  # noqa: E402
+from harness.net import Net  # noqa: E402
+from harness.node import binary  # noqa: E402
 
 FOLDER = pathlib.Path(os.environ.get("PH_CLUSTER_DIR") or TREE / "build/cluster").resolve()
 CONTROL = FOLDER / "control"

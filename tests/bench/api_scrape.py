@@ -9,8 +9,8 @@ import tempfile
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).parents[1] / "integration"))
-from net import Net  # noqa: E402
-from packets import Mqtt  # noqa: E402
+from harness.net import Net  # noqa: E402
+from harness.packets import Mqtt  # noqa: E402
 from test_api import Api, add_key  # noqa: E402
 
 RUNS = 5

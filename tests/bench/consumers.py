@@ -9,15 +9,12 @@ import shutil
 import socket
 import statistics
 import subprocess
-import sys
 import time
 
+from harness import writers
+from harness.net import Net
+
 TREE = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(TREE / "tests/integration"))
-
-import writers  # noqa: E402
-from net import Net  # noqa: E402
-
 MIB = 1024 * 1024
 
 

@@ -8,15 +8,14 @@ import pathlib
 import random
 import resource
 import statistics
-import sys
 import tempfile
 
+from harness.chromium import Chromium, url_of
+from harness.dashboard_client import add_account
+from harness.net import Net
+from harness.packets import Mqtt
+
 TREE = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(TREE / "tests/integration"))
-from chromium import Chromium, url_of  # noqa: E402
-from dashboard_client import add_account  # noqa: E402
-from net import Net  # noqa: E402
-from packets import Mqtt  # noqa: E402
 
 
 def populate(node, sessions, connected):

@@ -14,15 +14,13 @@ import subprocess
 import sys
 import time
 
+import beside
+import events_peer
+from harness import lsd_daemon
+from harness.net import Net
+from harness.waiting import wait_until
+
 TREE = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(TREE / "tests/integration"))
-
-import beside  # noqa: E402
-import events_peer  # noqa: E402
-import lsd_daemon  # noqa: E402
-from net import Net  # noqa: E402
-from waiting import wait_until  # noqa: E402
-
 MIB = 1024 * 1024
 SETTLE_SECONDS = 5  # the disk of a virtual machine can stall 2 s after the deletion of the previous run's files
 
@@ -101,7 +99,7 @@ def main():
     options.add_argument("--runs", type=int, default=5)
     options.add_argument("--preset", default="release")
     options.add_argument("--program", type=beside.program, help="instead of the preset's posthouse")
-    options.add_argument("--peer", metavar="LSD", type=lsd_daemon.named, help="beside this LSD binary (tests/integration/lsd_daemon.py): what both do "
+    options.add_argument("--peer", metavar="LSD", type=lsd_daemon.named, help="beside this LSD binary (tests/harness/lsd_daemon.py): what both do "
                          "with one category, with eight, at a steady rate, and idle")
     options.add_argument("--idle", type=int, default=2000, help="categories of the idle row of --peer")
     beside.add_option(options)

@@ -12,9 +12,9 @@ import statistics
 import subprocess
 import time
 
-import lsd_daemon
-from net import Net
-from waiting import wait_until
+from harness import lsd_daemon
+from harness.net import Net
+from harness.waiting import wait_until
 
 MIB = 1024 * 1024
 TICKS = os.sysconf("SC_CLK_TCK")

@@ -8,19 +8,17 @@ import pathlib
 import random
 import statistics
 import subprocess
-import sys
 import tempfile
 import time
 
-TREE = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(TREE / "tests/integration"))
-from chromium import Chromium, url_of  # noqa: E402
-from dashboard_client import add_account  # noqa: E402
-from fleet_verbs import init_fleet, must  # noqa: E402
-from net import Net  # noqa: E402
-from node import MIB, UnixConnection  # noqa: E402
-from waiting import wait_until  # noqa: E402
+from harness.chromium import Chromium, url_of
+from harness.dashboard_client import add_account
+from harness.fleet_verbs import init_fleet, must
+from harness.net import Net
+from harness.node import MIB, UnixConnection
+from harness.waiting import wait_until
 
+TREE = pathlib.Path(__file__).resolve().parents[2]
 IDLE_SECONDS = 30
 RUNS = 5
 

@@ -13,17 +13,14 @@ import shutil
 import socket
 import statistics
 import subprocess
-import sys
+
+from harness import writers
+from harness.net import Net
+from harness.senders import input_node, numbers, port_of
+from harness.waiting import wait_until
+from events import cpu_seconds
 
 TREE = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(TREE / "tests/integration"))
-
-import writers  # noqa: E402
-from events import cpu_seconds  # noqa: E402
-from net import Net  # noqa: E402
-from senders import input_node, numbers, port_of  # noqa: E402
-from waiting import wait_until  # noqa: E402
-
 MIB = 1024 * 1024
 BATCH = 1000
 HEAD = b"<13>Nov 30 09:00:00 web-1 app[17]: "

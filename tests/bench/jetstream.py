@@ -5,8 +5,8 @@ import select
 import socket
 import time
 
-from mqtt_wire import open_tcp
-from waiting import wait_until
+from harness.mqtt_wire import open_tcp
+from harness.waiting import wait_until
 
 DIGITS = 20  # of the number at the start of a payload
 

@@ -7,16 +7,13 @@ import random
 import shutil
 import statistics
 import subprocess
-import sys
 import time
 
-TREE = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(TREE / "tests/integration"))
+from harness import kafka, writers
+from harness.net import Net
+from harness.waiting import wait_until
 
-import kafka  # noqa: E402
-import writers  # noqa: E402
-from net import Net  # noqa: E402
-from waiting import wait_until  # noqa: E402
+TREE = pathlib.Path(__file__).resolve().parents[2]
 
 
 def own(net, cluster, source, lines):

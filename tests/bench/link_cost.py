@@ -2,15 +2,12 @@
 import pathlib
 import random
 import shutil
-import sys
+
+from events import cpu_seconds
+from harness.net import Net
+from harness.waiting import wait_until
 
 TREE = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(TREE / "tests/integration"))
-
-from events import cpu_seconds  # noqa: E402
-from net import Net  # noqa: E402
-from waiting import wait_until  # noqa: E402
-
 FOLDER = TREE / "build/bench/link_cost"
 
 

@@ -12,8 +12,8 @@ import statistics
 import subprocess
 import time
 
-import lsd_daemon
-from net import Net
+from harness import lsd_daemon
+from harness.net import Net
 
 CHUNK = {"chunk_max": "256MiB", "chunk_interval": "1m"}
 

@@ -12,18 +12,15 @@ import random
 import shutil
 import socket
 import statistics
-import sys
 import threading
 import time
 
+from harness import readers
+from harness.net import Net
+from harness.proxy import DelayProxy
+from harness.waiting import wait_until
+
 TREE = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(TREE / "tests/integration"))
-
-import readers  # noqa: E402
-from net import Net  # noqa: E402
-from proxy import DelayProxy  # noqa: E402
-from waiting import wait_until  # noqa: E402
-
 MIB = 1024 * 1024
 
 

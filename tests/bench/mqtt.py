@@ -21,11 +21,10 @@ import subprocess
 import sys
 import time
 
-TREE = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(TREE / "tests/integration"))
+import beside
+from harness.toml_text import document
 
-import beside  # noqa: E402
-from toml_text import document  # noqa: E402
+TREE = pathlib.Path(__file__).resolve().parents[2]
 
 
 class Row:

@@ -4,7 +4,7 @@ import subprocess
 import time
 
 from servers import Absent, Server, find
-from waiting import wait_until
+from harness.waiting import wait_until
 
 SIZE = 300
 FORM = b"%012d" + b"x" * (SIZE - 13) + b"\n"

@@ -7,7 +7,7 @@ import secrets
 import subprocess
 
 import jetstream
-from cluster import Cluster
+from harness.cluster import Cluster
 from servers import Absent, Server, find
 from two_nodes import BROKER
 

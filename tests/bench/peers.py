@@ -12,14 +12,12 @@ import subprocess
 import sys
 import time
 
+import beside
+import peer_logs
+import peer_sessions
+from servers import Absent, cpu_seconds, fresh_net
+
 TREE = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(TREE / "tests/integration"))
-
-import beside  # noqa: E402
-import peer_logs  # noqa: E402
-import peer_sessions  # noqa: E402
-from servers import Absent, cpu_seconds, fresh_net  # noqa: E402
-
 # A system is a function of (options, net, exit stack) that starts and warms up its servers. It returns their process ids, and
 # for each row a function that runs the load and returns the figures `delivered`, `duplicates` and `delivered_per_s`.
 PARTS = {"sessions": peer_sessions.SYSTEMS, "logs": peer_logs.SYSTEMS}

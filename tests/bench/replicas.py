@@ -6,20 +6,17 @@ import pathlib
 import random
 import re
 import statistics
-import sys
 import tempfile
 import time
 
+from harness.cluster import Cluster
+from harness.devices import Client, connect, wire
+from harness.net import Net
+from harness.waiting import wait_until
+from events import cpu_seconds
+from two_nodes import BROKER, run_load
+
 TREE = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(TREE / "tests/integration"))
-
-from cluster import Cluster  # noqa: E402
-from devices import Client, connect, wire  # noqa: E402
-from events import cpu_seconds  # noqa: E402
-from net import Net  # noqa: E402
-from two_nodes import BROKER, run_load  # noqa: E402
-from waiting import wait_until  # noqa: E402
-
 AT_ONCE = 200  # connections
 
 

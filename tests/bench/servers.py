@@ -11,8 +11,8 @@ import sys
 import tempfile
 import time
 
-from net import Net
-from waiting import wait_until
+from harness.net import Net
+from harness.waiting import wait_until
 
 
 class Absent(Exception):

@@ -9,8 +9,7 @@ import sys
 import tempfile
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).parents[1] / "integration"))
-from packets import Mqtt, PUBACK  # noqa: E402
+from harness.packets import PUBACK, Mqtt
 
 build = pathlib.Path(sys.argv[1] if len(sys.argv) > 1 else "build/release")
 sessions, queued, payload = (int(sys.argv[n]) if len(sys.argv) > n else d for n, d in ((2, 100000), (3, 1000000), (4, 100)))

@@ -18,16 +18,14 @@ import subprocess
 import sys
 import time
 
+import beside
+import storm_clients
+import tls
+from harness.mqtt_wire import CONNACK, client_context, connect_packet, open_tls, packet, read, subscribe_packet, text
+from harness.waiting import wait_until
+from servers import cpu_seconds, fresh_net
+
 TREE = pathlib.Path(__file__).resolve().parents[2]
-sys.path.append(str(TREE / "tests/integration"))  # last, because that folder has another mqtt.py
-
-import beside  # noqa: E402
-import storm_clients  # noqa: E402
-import tls  # noqa: E402
-from mqtt_wire import CONNACK, client_context, connect_packet, open_tls, packet, read, subscribe_packet, text  # noqa: E402
-from servers import cpu_seconds, fresh_net  # noqa: E402
-from waiting import wait_until  # noqa: E402
-
 MQTT_PROBES = 8  # several, because each connection belongs to one worker
 IN_MODIFY = 2
 

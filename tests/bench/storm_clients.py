@@ -6,8 +6,8 @@ import socket
 import ssl
 import time
 
-import link
-from mqtt_wire import CONNACK, connect_packet
+from harness import link
+from harness.mqtt_wire import CONNACK, connect_packet
 
 ATTEMPTS = 10
 RETRY_SECONDS = 1

@@ -6,17 +6,15 @@ import os
 import pathlib
 import random
 import statistics
-import sys
 import tempfile
 import time
 
-TREE = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(TREE / "tests/integration"))
+from harness.cluster import Cluster
+from harness.net import Net
+from harness.tables import USERS, ask, change, user, user_names, wait_equal
+from harness.waiting import wait_until
 
-from cluster import Cluster  # noqa: E402
-from net import Net  # noqa: E402
-from tables import USERS, ask, change, user, user_names, wait_equal  # noqa: E402
-from waiting import wait_until  # noqa: E402
+TREE = pathlib.Path(__file__).resolve().parents[2]
 
 
 def timed(function, *arguments):

@@ -13,14 +13,12 @@ import sys
 import tempfile
 import time
 
+from harness.cluster import LOSSLESS, Cluster
+from harness.devices import connect, wire
+from harness.net import Net
+from harness.waiting import wait_until
+
 TREE = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(TREE / "tests/integration"))
-
-from cluster import LOSSLESS, Cluster  # noqa: E402
-from devices import connect, wire  # noqa: E402
-from net import Net  # noqa: E402
-from waiting import wait_until  # noqa: E402
-
 BROKER = {**LOSSLESS["broker"], "workers": 1, "subscriptions_max": 1_000_000}
 KINDS = {"memory": False, "durable": True}
 CLIENTS = 100

@@ -11,17 +11,13 @@ import pathlib
 import random
 import shutil
 import struct
-import sys
 import time
 
+from harness import packets, writers
+from harness.net import Net
+from harness.waiting import wait_until
+
 TREE = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(TREE / "tests/integration"))
-
-import packets  # noqa: E402
-import writers  # noqa: E402
-from net import Net  # noqa: E402
-from waiting import wait_until  # noqa: E402
-
 LINE = 300
 CATEGORIES = {"chunks": {}, "plain": {"mode": "plain"}, "gzip": {"compress": "gzip"}, "zstd": {"compress": "zstd"}}
 

@@ -2,20 +2,17 @@ import os
 import pathlib
 import random
 import shutil
-import sys
 import tempfile
 
 import pytest
 
-sys.path.insert(0, str(pathlib.Path(__file__).parent))
-
-import namespaces  # noqa: E402
-from cluster import PATIENT, Cluster  # noqa: E402
-from devices import Device  # noqa: E402
-from gateway import Gateway  # noqa: E402
-from managed import Fleet  # noqa: E402
-from net import Net  # noqa: E402
-from node import binary  # noqa: E402
+from harness import namespaces
+from harness.cluster import PATIENT, Cluster
+from harness.devices import Device
+from harness.gateway import Gateway
+from harness.managed import Fleet
+from harness.net import Net
+from harness.node import binary
 
 FULL = bool(os.environ.get("PH_FULL"))
 

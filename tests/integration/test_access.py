@@ -13,11 +13,11 @@ import time
 
 import pytest
 
-import mqtt as mqtt_client
-from mqtt_wire import packet, text, varint
-from node import Node
-from packets import Mqtt
-from waiting import patience, wait_until
+from harness import mqtt as mqtt_client
+from harness.mqtt_wire import packet, text, varint
+from harness.node import Node
+from harness.packets import Mqtt
+from harness.waiting import patience, wait_until
 
 SECONDS = 20
 

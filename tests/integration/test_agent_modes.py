@@ -5,10 +5,9 @@ import shutil
 import time
 
 import pytest
-import readers
-import writers
-from node import MIB
-from waiting import check_deadline, holds_for, wait_until
+from harness import readers, writers
+from harness.node import MIB
+from harness.waiting import check_deadline, holds_for, wait_until
 
 
 def edge_and_far(net, **agent):

@@ -6,9 +6,8 @@ import threading
 import time
 
 import pytest
-import readers
-import writers
-from waiting import holds_for, patience, wait_until
+from harness import readers, writers
+from harness.waiting import holds_for, patience, wait_until
 
 
 def run(*arguments, **more):

@@ -1,7 +1,7 @@
 """agent.sync: the agent syncs source files that have grown. test_durability.py observes the system call."""
-import writers
-from net import QUICK_AGENT
-from waiting import wait_until
+from harness import writers
+from harness.net import QUICK_AGENT
+from harness.waiting import wait_until
 
 
 def agent_with_files(net, count, **keys):

@@ -3,9 +3,9 @@ import ctypes
 import os
 
 import pytest
-import readers
-from net import QUICK_AGENT
-from waiting import holds_for, wait_until
+from harness import readers
+from harness.net import QUICK_AGENT
+from harness.waiting import holds_for, wait_until
 
 PRODUCER = 12345
 RENAME_EXCHANGE = 2

@@ -7,10 +7,10 @@ import subprocess
 import time
 import urllib.parse
 
-import fleet
+from harness import fleet
+from harness.mqtt_wire import CONNACK, connect_packet, open_tcp, packet, read, read_all, subscribe_packet, text
+from harness.waiting import patience, wait_until
 import pytest
-from mqtt_wire import CONNACK, connect_packet, open_tcp, packet, read, read_all, subscribe_packet, text
-from waiting import patience, wait_until
 
 SECONDS = 20
 USERS = "/api/v5/authentication/password_based:built_in_database/users"

@@ -6,11 +6,10 @@ import os
 import subprocess
 import tarfile
 
-import mqtt
+from harness import mqtt, toml_text
+from harness.gateway import Gateway
+from harness.waiting import patience, wait_until
 import pytest
-import toml_text
-from gateway import Gateway
-from waiting import patience, wait_until
 
 
 def run(gateway, *arguments, given=None, environment=None):

@@ -5,11 +5,10 @@ import signal
 import socket
 import struct
 
-import link
+from harness import link, readers, writers
+from harness.pki import Pki
+from harness.waiting import patience, wait_until
 import pytest
-import readers
-import writers
-from waiting import patience, wait_until
 
 # --- configuration (case A1)
 
@@ -287,35 +286,6 @@ def test_garbage_to_the_mqtt_port(net):
 
 
 # --- TLS
-
-class Pki:
-    """Certificates made by the product itself: `pki init`, `pki issue`."""
-
-    def __init__(self, net, name):
-        self.node = net
-        self.folder = net.folder / name
-        self.program = net.program
-        self.run("init", str(self.folder))
-
-    def run(self, *arguments):
-        import subprocess
-        done = subprocess.run([str(self.program), "pki", *arguments], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
-        assert done.returncode == 0, done.stderr
-        return done
-
-    def issue(self, name, *more):
-        self.run("issue", str(self.folder), name, "--ip", "127.0.0.1", "--dns", "localhost", *more)
-
-        def one(*patterns):
-            found = [path for pattern in patterns for path in self.folder.rglob(pattern)]
-            assert found, (patterns, sorted(self.folder.rglob("*")))
-            return found[0]
-
-        key = one(f"{name}.key", f"{name}/key.pem", f"{name}-key.pem", f"{name}/*.key")
-        assert key.stat().st_mode & 0o077 == 0, f"the key {key} can be read by others"
-        return {"ca": one("ca.crt", "ca.pem"), "cert": one(f"{name}.crt", f"{name}.pem", f"{name}/cert.pem", f"{name}/*.crt"),
-                "key": key}
-
 
 def test_mutual_tls(net):
     pki = Pki(net, "pki")

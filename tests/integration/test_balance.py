@@ -1,22 +1,17 @@
 """Several receivers behind one upstream: case L3, hashing by key over real processes, several connections, a rate."""
 import contextlib
 import itertools
-import pathlib
 import socket
-import sys
 import threading
 import time
 
 import pytest
 
-import link
-import readers
-import writers
-from proxy import build_folder
-from waiting import check_deadline, patience, wait_until
+from harness import link, readers, writers
+from harness.link_crowd import Crowd
+from harness.proxy import build_folder
+from harness.waiting import check_deadline, patience, wait_until
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "bench"))
-from link_crowd import Crowd  # noqa: E402
 
 
 def load_binary():

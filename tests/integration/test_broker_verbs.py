@@ -1,9 +1,9 @@
 """The verbs that show and change what the MQTT broker has: clients, subscriptions, topics, retained messages."""
 import json
 
-import mqtt as mqtt_client
+from harness import mqtt as mqtt_client
+from harness.waiting import wait_until
 import pytest
-from waiting import wait_until
 
 
 @pytest.fixture

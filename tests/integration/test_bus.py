@@ -8,8 +8,8 @@ import subprocess
 
 import pytest
 
-import writers
-from waiting import patience, wait_until
+from harness import writers
+from harness.waiting import patience, wait_until
 
 POLICY = pathlib.Path(__file__).resolve().parents[2] / "firmware/dbus/org.posthouse.Gateway1.conf"
 NAME, PATH = "org.posthouse.Gateway1", "/org/posthouse/Gateway1"

@@ -6,9 +6,9 @@ import socket
 import subprocess
 
 import pytest
-import writers
-from disks import fill, needs_root, small_disk  # noqa: F401
-from waiting import patience, wait_until
+from harness import writers
+from harness.disks import fill, needs_root, small_disk  # noqa: F401
+from harness.waiting import patience, wait_until
 
 USER = 65534
 

@@ -5,13 +5,11 @@ import shutil
 import struct
 import subprocess
 
-import packets
+from harness import packets, readers, writers
+from harness.faketime import LIBRARY
+from harness.waiting import wait_until
 import pytest
-import readers
-import writers
-from faketime import LIBRARY
 from test_tls import Authority
-from waiting import wait_until
 
 pytestmark = pytest.mark.skipif(not LIBRARY, reason="libfaketime is not installed")
 

@@ -3,8 +3,8 @@ import concurrent.futures
 import json
 import time
 
-from cluster import LOSSLESS
-from devices import connect
+from harness.cluster import LOSSLESS
+from harness.devices import connect
 from test_api import Api, add_key, check
 from test_cluster_operation import PLAIN_API, ask, eventually
 

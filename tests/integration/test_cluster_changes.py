@@ -5,12 +5,12 @@ import threading
 
 import pytest
 import test_clock
-from cluster import wait_status
-from devices import connect
-from faketime import shifted_clock
+from harness.cluster import wait_status
+from harness.devices import connect
+from harness.faketime import shifted_clock
+from harness.waiting import holds_for, wait_until
 from test_cluster_members import add_user, configure, refusal, wait_users
 from test_cluster_misuse import retained
-from waiting import holds_for, wait_until
 
 
 @pytest.mark.parametrize("etcd", [True, False], ids=["cores", "static"])

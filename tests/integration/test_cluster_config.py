@@ -2,9 +2,9 @@
 import re
 
 import pytest
-from config_api import alarms, answer, ask, edited, history, limit_of
-from devices import connect, try_connect
-from waiting import wait_until
+from harness.config_api import alarms, answer, ask, edited, history, limit_of
+from harness.devices import connect, try_connect
+from harness.waiting import wait_until
 
 LIMIT = {"inflight_max": 10}
 EVENTS = {"upstream": [{"name": "far", "addresses": ["127.0.0.1:1"]}], "route": [{"name": "all", "to": ["far"]}]}

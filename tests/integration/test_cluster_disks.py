@@ -5,16 +5,16 @@ import pty
 import shutil
 import subprocess
 
-import mqtt
+from harness import mqtt
+from harness.cluster import wait_status
+from harness.devices import connect
+from harness.disks import fill, free_bytes, needs_root, small_disk  # noqa: F401 (a fixture)
+from harness.waiting import patience
 import pytest
-from cluster import wait_status
-from devices import connect
-from disks import fill, free_bytes, needs_root, small_disk  # noqa: F401 (a fixture)
 from test_api import Api
 from test_cluster_members import add_user, alarms, wait_etcd_members, wait_users
 from test_cluster_messages import leave_session
 from test_cluster_operation import PLAIN_API, ask
-from waiting import patience
 
 MIB = 1024 * 1024
 

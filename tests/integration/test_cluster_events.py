@@ -1,10 +1,9 @@
 """The event plane of nodes that form a cluster."""
-import mqtt
-import readers
-from cluster import LOSSLESS
+from harness import mqtt, readers
+from harness.cluster import LOSSLESS
+from harness.waiting import wait_until
+from harness.writers import append
 from test_remote_interest import near_node, wait_demand
-from waiting import wait_until
-from writers import append
 
 
 def add_receivers(cluster):

@@ -12,10 +12,10 @@ import subprocess
 import time
 
 import pytest
-from cluster import LOSSLESS, wait_status
-from name_server import NameServer
-from node import UnixConnection
-from waiting import patience, wait_until
+from harness.cluster import LOSSLESS, wait_status
+from harness.name_server import NameServer
+from harness.node import UnixConnection
+from harness.waiting import patience, wait_until
 
 FULL = bool(os.environ.get("PH_FULL"))
 long_form = pytest.mark.skipif(not FULL, reason="long form")

@@ -1,12 +1,12 @@
 """Messages between the nodes of a cluster: order, acknowledgements, spools, and the nodes that may take part."""
 import time
 
-import mqtt
+from harness import mqtt
+from harness.cluster import LOSSLESS
+from harness.devices import QUOTA_EXCEEDED, Client, connect, wire
+from harness.node import MIB
+from harness.waiting import holds_for, wait_until
 import pytest
-from cluster import LOSSLESS
-from devices import QUOTA_EXCEEDED, Client, connect, wire
-from node import MIB
-from waiting import holds_for, wait_until
 
 
 def leave_session(cluster, node, name="subscriber"):

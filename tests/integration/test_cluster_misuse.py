@@ -3,8 +3,8 @@ import shutil
 
 import pytest
 import test_clock
-from cluster import wait_status
-from devices import UNAVAILABLE, connect, wire
+from harness.cluster import wait_status
+from harness.devices import UNAVAILABLE, connect, wire
 from test_cluster_messages import leave_session
 
 QUOTA_EXCEEDED = 0x97

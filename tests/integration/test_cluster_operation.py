@@ -7,12 +7,12 @@ import ssl
 import subprocess
 
 
-import mqtt
+from harness import mqtt
+from harness.waiting import patience, wait_until
 import test_clock
 from test_api import Api, add_key, check
 from test_live_settings import Api as LocalApi
 from test_live_settings import reload
-from waiting import patience, wait_until
 
 HEALTH = ("/status", "/readyz", "/api/v5/load_rebalance/availability_check")
 PLAIN_API = {"tls": False}

@@ -3,11 +3,11 @@ import itertools
 import time
 
 import pytest
-from balancer import HAPROXY
-from chaos import AGREEMENT_SECONDS, Chaos
-from cluster import LOSSLESS
-from devices import TAKEN_OVER, connect
-from waiting import wait_until
+from harness.balancer import HAPROXY
+from harness.chaos import AGREEMENT_SECONDS, Chaos
+from harness.cluster import LOSSLESS
+from harness.devices import TAKEN_OVER, connect
+from harness.waiting import wait_until
 
 # The nodes, the directions that are cut, and the seconds of the long form.
 SPLITS = {

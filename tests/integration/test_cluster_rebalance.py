@@ -4,13 +4,13 @@ import resource
 import time
 
 import pytest
-import wires
-from cluster import LOSSLESS
-from devices import USE_ANOTHER_SERVER, Client, connect, wire
+from harness import wires
+from harness.cluster import LOSSLESS
+from harness.devices import USE_ANOTHER_SERVER, Client, connect, wire
+from harness.waiting import wait_until
 from test_api import Api
 from test_cluster_api import whole
 from test_cluster_operation import HEALTH, PLAIN_API, apply, ask, eventually, wait_alarms
-from waiting import wait_until
 
 STRICT = {"abs_conn_threshold": 1, "abs_sess_threshold": 1, "rel_conn_threshold": 1.01, "rel_sess_threshold": 1.01}
 

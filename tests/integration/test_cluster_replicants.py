@@ -4,15 +4,15 @@ import os
 import time
 
 import pytest
-from balancer import HAPROXY
-from cluster import LOSSLESS, PATIENT
-from devices import TAKEN_OVER, connect, wire
-from replicated_chaos import ReplicatedChaos
-from table_writer import TableWriter, ban, banned
+from harness.balancer import HAPROXY
+from harness.cluster import LOSSLESS, PATIENT
+from harness.devices import TAKEN_OVER, connect, wire
+from harness.replicated_chaos import ReplicatedChaos
+from harness.table_writer import TableWriter, ban, banned
+from harness.waiting import wait_until
 from test_cluster_members import add_user, alarms, long_form, wait_users
 from test_cluster_partitions import retained_at
 from test_cluster_sessions import check_order, check_shared_group
-from waiting import wait_until
 
 
 @pytest.fixture

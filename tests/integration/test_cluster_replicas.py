@@ -1,6 +1,6 @@
 """The start of a core whose sessions have a replica. test_cluster_replicants.py has the failovers."""
-from devices import UNAVAILABLE, connect, try_connect
-from waiting import wait_until
+from harness.devices import UNAVAILABLE, connect, try_connect
+from harness.waiting import wait_until
 
 
 def test_a_core_serves_its_sessions_only_after_a_quorum_has_confirmed_them(make_cluster):

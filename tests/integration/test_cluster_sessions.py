@@ -1,10 +1,10 @@
 """Sessions in a cluster: takeover, session moves, wills and shared groups."""
 import pytest
-from cluster import LOSSLESS
-from devices import NOT_AUTHORIZED, TAKEN_OVER, UNAVAILABLE, connect, try_connect, wire
+from harness.cluster import LOSSLESS
+from harness.devices import NOT_AUTHORIZED, TAKEN_OVER, UNAVAILABLE, connect, try_connect, wire
+from harness.waiting import wait_until
 from test_access import hash_of
 from test_cluster_messages import leave_session
-from waiting import wait_until
 
 
 def check_order(cluster, numbers, count):

@@ -2,16 +2,15 @@
 import shutil
 import tomllib
 
-import lsd
+from harness import lsd, readers
+from harness.cluster import wait_status
+from harness.proxy import DelayProxy
+from harness.waiting import wait_until
+from harness.writers import append
 import pytest
-import readers
-from cluster import wait_status
-from proxy import DelayProxy
 from test_cluster_members import alarms
 from test_recipes import Recipe
 from test_reload_events import reload
-from waiting import wait_until
-from writers import append
 
 NAMES = ("mq-1", "mq-2", "mq-3")
 OF_CLUSTER, OF_RECEIVER = map(tomllib.loads, Recipe("Events that survive a core").toml)

@@ -11,10 +11,10 @@ import tempfile
 
 import pytest
 
-from cluster import wait_status
-from devices import connect
-from tables import IMPORT, PASSWORD, RULES, USERS, ask, change, listed, user, user_names, wait_equal
-from waiting import holds_for, patience, wait_until
+from harness.cluster import wait_status
+from harness.devices import connect
+from harness.tables import IMPORT, PASSWORD, RULES, USERS, ask, change, listed, user, user_names, wait_equal
+from harness.waiting import holds_for, patience, wait_until
 
 NOT_AUTHORIZED, BANNED, REFUSED = 0x87, 0x8A, 0x97
 RECORDS = {USERS: user("alice"), RULES: {"permission": "deny", "topics": ["secret/#"]},

@@ -4,13 +4,13 @@ import re
 import subprocess
 import sys
 
-import namespaces
+from harness import namespaces
+from harness.balancer import HAPROXY, Balancer
+from harness.cluster import LOSSLESS
+from harness.devices import Closed, node_of, try_connect
+from harness.proxy import TREE
+from harness.waiting import patience, wait_until
 import pytest
-from balancer import HAPROXY, Balancer
-from cluster import LOSSLESS
-from devices import Closed, node_of, try_connect
-from proxy import TREE
-from waiting import patience, wait_until
 
 
 @pytest.mark.skipif(not HAPROXY, reason="haproxy is not installed")

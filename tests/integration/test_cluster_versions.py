@@ -1,8 +1,7 @@
 """The recorded data directories and frames of each release's cluster, without its program
 (appliance/service/cluster/docs/versions.md)."""
-import previous
+from harness import previous, recorded_cluster
 import pytest
-import recorded_cluster
 
 pytestmark = pytest.mark.parametrize("release", previous.WITH_CLUSTER, ids=str)
 

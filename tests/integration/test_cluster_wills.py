@@ -1,10 +1,10 @@
 """The wills of clean sessions after the crash of their node. All limits have their defaults."""
 import types
 
-from cluster import wait_status
-from devices import BUSY, connect
+from harness.cluster import wait_status
+from harness.devices import BUSY, connect
+from harness.waiting import holds_for
 from test_cluster_misuse import retained
-from waiting import holds_for
 
 
 def connect_with_will(node, name, delay=0):

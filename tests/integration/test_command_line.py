@@ -7,9 +7,9 @@ import subprocess
 import time
 
 import pytest
-import readers
-from waiting import patience, wait_until
-from writers import append
+from harness import readers
+from harness.waiting import patience, wait_until
+from harness.writers import append
 
 
 def run(program, *arguments, **environment):

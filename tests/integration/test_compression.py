@@ -3,9 +3,8 @@ import subprocess
 import time
 
 import pytest
-import readers
-import writers
-from waiting import wait_until
+from harness import readers, writers
+from harness.waiting import wait_until
 
 READERS = {"gzip": ("gunzip", "-c"), "zstd": ("zstd", "-dc", "-q")}
 SUFFIX = {"gzip": ".gz", "zstd": ".zst"}

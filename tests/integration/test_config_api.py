@@ -3,11 +3,11 @@ import json
 import signal
 
 import pytest
-import readers
-from config_api import alarms, answer, ask, edited, history, limit_of
+from harness import readers
+from harness.config_api import alarms, answer, ask, edited, history, limit_of
+from harness.waiting import wait_until
 from test_api import Api, add_key
 from test_sessions import publish_all
-from waiting import wait_until
 
 
 @pytest.fixture

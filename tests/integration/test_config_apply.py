@@ -6,8 +6,8 @@ import signal
 import subprocess
 import time
 
-import mqtt
-from waiting import patience, wait_until
+from harness import mqtt
+from harness.waiting import patience, wait_until
 
 KILLS = 100
 

@@ -3,7 +3,7 @@ import re
 import subprocess
 
 import pytest
-from waiting import patience, wait_until
+from harness.waiting import patience, wait_until
 
 LINES = {"password_file": "[broker.authn]\npassword_file = \"{}\"\n", "psk": "[broker.psk]\nfile = \"{}\"\n",
          "jwks": "[broker.jwt]\njwks_file = \"{}\"\n", "jwt_key": "[broker.jwt]\npublic_key_file = \"{}\"\n",

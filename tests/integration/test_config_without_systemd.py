@@ -7,12 +7,11 @@ import signal
 import socket
 import subprocess
 
-import mqtt
+from harness import mqtt, toml_text
+from harness.containers import project
+from harness.disks import needs_root
+from harness.waiting import holds_for, patience, wait_until
 import pytest
-import toml_text
-from containers import project
-from disks import needs_root
-from waiting import holds_for, patience, wait_until
 
 SECONDS = 60
 NOBODY = 65534

@@ -6,8 +6,9 @@ import subprocess
 import time
 
 import pytest
-from mqtt_wire import BINARY, CONNACK, UPGRADE, alive, connect_packet, frame, gateway_of_each_kind, open_tcp, open_tls, read, read_all, read_frame
-from waiting import check_deadline, patience, wait_until
+from harness.mqtt_wire import (BINARY, CONNACK, UPGRADE, alive, connect_packet, frame, gateway_of_each_kind, open_tcp, open_tls,
+                               read, read_all, read_frame)
+from harness.waiting import check_deadline, patience, wait_until
 
 WAIT = 30
 BROWSER = ("GET /mqtt HTTP/1.1\r\nHost: gw.example:8083\r\nConnection: keep-alive, Upgrade\r\nPragma: no-cache\r\nCache-Control: no-cache\r\n"

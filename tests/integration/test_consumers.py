@@ -9,12 +9,11 @@ import socket
 import subprocess
 
 import pytest
-import readers
-import writers
-from node import UnixConnection
+from harness import readers, writers
+from harness.node import UnixConnection
+from harness.waiting import holds_for, patience, wait_until
 from test_api import Api, add_key
 from test_tls import Authority
-from waiting import holds_for, patience, wait_until
 
 MIB = 1024 * 1024
 

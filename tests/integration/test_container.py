@@ -12,15 +12,13 @@ import ssl
 import subprocess
 import types
 
-import containers
-import mqtt
-import namespaces
+from harness import containers, mqtt, namespaces
+from harness.containers import SECONDS, TREE, USER, Container
+from harness.dashboard_client import Browser
+from harness.node import binary
+from harness.waiting import patience, wait_until
 import pytest
 import yaml
-from containers import SECONDS, TREE, USER, Container
-from dashboard_client import Browser
-from node import binary
-from waiting import patience, wait_until
 
 pytestmark = pytest.mark.skipif(not namespaces.available(), reason="needs root, for namespaces")
 

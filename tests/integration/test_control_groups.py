@@ -5,8 +5,8 @@ import pathlib
 import re
 
 import pytest
-from disks import needs_root
-from node import MIB
+from harness.disks import needs_root
+from harness.node import MIB
 
 PROCESSORS = len(os.sched_getaffinity(0))
 

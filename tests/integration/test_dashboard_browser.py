@@ -9,17 +9,17 @@ import socket
 import ssl
 
 import pytest
-from chromium import Chromium, installed, url_of
-from company import FLOOD, Company
-from config_api import alarms, edited, limit_of
-from dashboard_client import PASSWORD, add_account, setup_code
-from fake_appliance import FakeAppliance
-from net import Net
-from node import UnixConnection, binary
-from senders import TO_FILES, input_node, post
+from harness.chromium import Chromium, installed, url_of
+from harness.company import FLOOD, Company
+from harness.config_api import alarms, edited, limit_of
+from harness.dashboard_client import PASSWORD, add_account, setup_code
+from harness.fake_appliance import FakeAppliance
+from harness.net import Net
+from harness.node import UnixConnection, binary
+from harness.senders import TO_FILES, input_node, post
+from harness.waiting import wait_until
 from test_api import Api
 from test_cluster_config import EVENTS, LIMIT, begin, change, wait_limit, wait_states
-from waiting import wait_until
 
 pytestmark = pytest.mark.skipif(not (installed() and binary()), reason="needs the program and `tools/dev install browser`")
 long_form = pytest.mark.skipif(not os.environ.get("PH_FULL"), reason="long form")

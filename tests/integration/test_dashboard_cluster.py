@@ -1,7 +1,7 @@
 """Sessions and the overview of the dashboard in a cluster: on each node, with a frozen node, and without a quorum."""
-import devices
-from dashboard_client import PASSWORD, SECONDS, Browser, administrator, setup_code
-from waiting import wait_until
+from harness import devices
+from harness.dashboard_client import PASSWORD, SECONDS, Browser, administrator, setup_code
+from harness.waiting import wait_until
 
 
 def states(overview):

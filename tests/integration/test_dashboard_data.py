@@ -5,14 +5,12 @@ import os
 import struct
 import urllib.parse
 
-import link
-import packets
+from harness import link, packets, writers
+from harness.dashboard_client import SECONDS, Browser, add_account, administrator
+from harness.pki import Pki
+from harness.waiting import wait_until
 import pytest
-import writers
-from dashboard_client import SECONDS, Browser, add_account, administrator
-from test_bad_input import Pki
 from test_hostile_peer import connect
-from waiting import wait_until
 
 REPORT = 22
 HOSTILE = '</script><img src=x onerror="alert(1)">\u2028\u202e'

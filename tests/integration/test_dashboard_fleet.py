@@ -3,10 +3,10 @@ import contextlib
 import threading
 import time
 
-import fleet
+from harness import fleet
+from harness.chromium import Chromium, installed
+from harness.dashboard_client import add_account
 import pytest
-from chromium import Chromium, installed
-from dashboard_client import add_account
 
 pytestmark = pytest.mark.skipif(not installed(), reason="needs `tools/dev install browser`")
 

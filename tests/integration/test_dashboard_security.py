@@ -6,13 +6,13 @@ import itertools
 import json
 import re
 
-import namespaces
+from harness import namespaces
+from harness.dashboard_client import PASSWORD, SECONDS, Browser, accounts, add_account, administrator, setup_code
+from harness.mqtt_wire import BINARY, CONNACK, connect_packet, frame, packet, read, read_all, read_frame, subscribe_packet, text
+from harness.waiting import wait_until
 import pytest
-from dashboard_client import PASSWORD, SECONDS, Browser, accounts, add_account, administrator, setup_code
-from mqtt_wire import BINARY, CONNACK, connect_packet, frame, packet, read, read_all, read_frame, subscribe_packet, text
 from test_api import USERS, Api, add_key
 from test_clock import LIBRARY, clock  # noqa: F401
-from waiting import wait_until
 
 ADMIN = {"username": "admin", "password": PASSWORD}
 UPGRADE = {"Connection": "Upgrade", "Upgrade": "websocket", "Sec-WebSocket-Version": "13", "Sec-WebSocket-Protocol": "mqtt",

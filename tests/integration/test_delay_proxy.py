@@ -2,8 +2,8 @@
 import socket
 
 import pytest
-from proxy import DelayProxy
-from waiting import patience
+from harness.proxy import DelayProxy
+from harness.waiting import patience
 
 
 @pytest.mark.parametrize("busy", [0, 1])

@@ -9,8 +9,9 @@ import threading
 import time
 
 import pytest
-from mqtt_wire import CONNACK, UPGRADE, connect_packet, frame, gateway_of_each_kind, open_tcp, open_tls, open_websocket, read, subscribe_packet
-from waiting import wait_until
+from harness.mqtt_wire import (CONNACK, UPGRADE, connect_packet, frame, gateway_of_each_kind, open_tcp, open_tls, open_websocket,
+                               read, subscribe_packet)
+from harness.waiting import wait_until
 
 WAIT = 60
 

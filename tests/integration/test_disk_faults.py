@@ -4,10 +4,9 @@ import errno
 import time
 
 import pytest
-import readers
-import writers
-from disks import alarm_codes
-from waiting import wait_until
+from harness import readers, writers
+from harness.disks import alarm_codes
+from harness.waiting import wait_until
 
 FAULTS = {"read": errno.EIO, "all": errno.EIO, "write": errno.ENOSPC, "gone": errno.ENOENT, "hang": errno.EIO}
 

@@ -1,8 +1,8 @@
 """Two nodes with a copied data_dir take turns on a link: the receiver names both."""
 import shutil
 
-import writers
-from waiting import wait_until
+from harness import writers
+from harness.waiting import wait_until
 
 
 def test_two_nodes_with_one_id_are_named(net):

@@ -6,10 +6,9 @@ import shutil
 import signal
 import subprocess
 
-import link
+from harness import link, writers
+from harness.waiting import patience, wait_until
 import pytest
-import writers
-from waiting import patience, wait_until
 
 CALL = re.compile(r"^(?P<pid>\d+) (?P<text>.*)$")
 WRITES = r"(?:pwrite64|pwritev2?|write|writev)"

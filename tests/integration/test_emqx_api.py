@@ -3,9 +3,9 @@ import hashlib
 import json
 import subprocess
 
-from devices import try_connect
+from harness.devices import try_connect
+from harness.waiting import patience, wait_until
 from test_api import USERS, Api, served  # noqa: F401
-from waiting import patience, wait_until
 
 IMPORT = USERS.replace("/users", "/import_users")
 

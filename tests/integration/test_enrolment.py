@@ -6,13 +6,12 @@ import subprocess
 import tarfile
 import time
 
-import link
-import managed
+from harness import link, managed
+from harness.faketime import shifted_clock
+from harness.fleet_verbs import must, run
+from harness.managed import CERTIFICATE, OK, REFUSED, STANDING, ask, connect, files_of, own_state, wait_alarm, wait_enrolled
+from harness.waiting import check_deadline, holds_for, wait_until
 import pytest
-from faketime import shifted_clock
-from fleet_verbs import must, run
-from managed import CERTIFICATE, OK, REFUSED, STANDING, ask, connect, files_of, own_state, wait_alarm, wait_enrolled
-from waiting import check_deadline, holds_for, wait_until
 
 NO_CERTIFICATE = "fleet_certificate_missing"
 

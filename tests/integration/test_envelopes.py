@@ -4,11 +4,11 @@ import subprocess
 
 import pytest
 
-from appending import alarms, append, audited, text_of, wait_lines, wait_total
-from http_hook import Hook
-from senders import input_node, post
+from harness.appending import alarms, append, audited, text_of, wait_lines, wait_total
+from harness.http_hook import Hook
+from harness.senders import input_node, post
+from harness.waiting import patience, wait_until
 from test_input_otlp import export
-from waiting import patience, wait_until
 
 ENVELOPES = [{"match": ["*"], "envelope": True}]
 

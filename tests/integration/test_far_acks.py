@@ -2,15 +2,13 @@
 an upstream with events before, in flight and after."""
 import threading
 
-import mqtt
+from harness import mqtt, readers, writers
+from harness.http_hook import Hook
+from harness.net import QUICK_AGENT
+from harness.proxy import DelayProxy
+from harness.waiting import holds_for, wait_until
 import pytest
-import readers
-import writers
-from http_hook import Hook
-from net import QUICK_AGENT
-from proxy import DelayProxy
 from test_reload_events import reload
-from waiting import holds_for, wait_until
 
 ROUTE_KEYS = [{"ack": "far"}, {"name": "renamed"}, {"to": ["next", "files"]}, {"spool": {"size_max": "1GiB"}},
               {"spool": {"expire_after": "1h"}}, {"spool": {"size_max": "1GiB", "on_full": "drop_oldest"}}]

@@ -2,9 +2,8 @@
 import resource
 import subprocess
 
-import readers
-import writers
-from waiting import wait_until
+from harness import readers, writers
+from harness.waiting import wait_until
 
 CATEGORIES = 500
 

@@ -4,13 +4,11 @@ import os
 import re
 import shutil
 
-import link
+from harness import link, readers, writers
+from harness.net import QUICK_AGENT
+from harness.waiting import holds_for, wait_until
 import plyvel
 import pytest
-import readers
-import writers
-from net import QUICK_AGENT
-from waiting import holds_for, wait_until
 
 MIB = 1024 * 1024
 

@@ -5,11 +5,11 @@ import subprocess
 
 import pytest
 
-from appending import append, audited, text_of, wait_lines, wait_total
-from http_hook import Hook
-from net import QUICK_AGENT
-from senders import connect, input_node, post, reload
-from waiting import wait_until
+from harness.appending import append, audited, text_of, wait_lines, wait_total
+from harness.http_hook import Hook
+from harness.net import QUICK_AGENT
+from harness.senders import connect, input_node, post, reload
+from harness.waiting import wait_until
 
 FILTERS = [{"drop": "DEBUG"}, {"mask": r"pw=(?P<secret>\S+)"}]
 

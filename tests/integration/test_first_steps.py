@@ -2,9 +2,9 @@
 import re
 import subprocess
 
-import readers
-from waiting import patience, wait_until
-from writers import append
+from harness import readers
+from harness.waiting import patience, wait_until
+from harness.writers import append
 
 
 def three(net):

@@ -7,15 +7,14 @@ import pathlib
 import subprocess
 import time
 
-import fleet
+from harness import fleet, writers
+from harness.fleet import WATCH, alarms, gateways, verb, wait_states
+from harness.node import UnixConnection
+from harness.pki import Pki
+from harness.waiting import patience, wait_until
 import pytest
-import writers
-from fleet import WATCH, alarms, gateways, verb, wait_states
-from node import UnixConnection
-from test_bad_input import Pki
 from test_cluster_events import add_receivers
 from test_hostile_peer import connect
-from waiting import patience, wait_until
 
 RULES = pathlib.Path(__file__).resolve().parents[2] / "config/monitoring/alerts.yml"
 TO_FILES = [{"name": "all", "to": ["files"]}]

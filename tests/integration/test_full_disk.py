@@ -4,12 +4,10 @@ import struct
 import subprocess
 import time
 
-import packets
-import readers
-import writers
-from disks import alarm_codes, fill, free_bytes, needs_root, small_disk  # noqa: F401
-from node import MIB
-from waiting import check_deadline, holds_for, patience, wait_until
+from harness import packets, readers, writers
+from harness.disks import alarm_codes, fill, free_bytes, needs_root, small_disk  # noqa: F401
+from harness.node import MIB
+from harness.waiting import check_deadline, holds_for, patience, wait_until
 
 pytestmark = needs_root
 QUOTA_EXCEEDED = 0x97

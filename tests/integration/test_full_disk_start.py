@@ -5,13 +5,11 @@ import time
 import urllib.error
 import urllib.request
 
-import link
+from harness import link, readers, writers
+from harness.disks import alarm_codes, fill, needs_root, small_disk  # noqa: F401
+from harness.node import MIB
+from harness.waiting import check_deadline, holds_for, patience, wait_until
 import pytest
-import readers
-import writers
-from disks import alarm_codes, fill, needs_root, small_disk  # noqa: F401
-from node import MIB
-from waiting import check_deadline, holds_for, patience, wait_until
 
 pytestmark = needs_root
 

@@ -5,11 +5,10 @@ import struct
 import subprocess
 import time
 
-import link
+from harness import link, readers
+from harness.pki import Pki
+from harness.waiting import wait_until
 import pytest
-import readers
-from test_bad_input import Pki
-from waiting import wait_until
 
 
 def connect(far, tls, node):

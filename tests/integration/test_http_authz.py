@@ -6,9 +6,9 @@ import subprocess
 import threading
 
 import pytest
-from mqtt_wire import CONNACK, connect_packet, open_tcp, read
+from harness.mqtt_wire import CONNACK, connect_packet, open_tcp, read
+from harness.waiting import patience, wait_until
 from test_access import clients_connected, gateway, mqtt, pub, refused, subscribe  # noqa: F401
-from waiting import patience, wait_until
 
 SECONDS = 20
 

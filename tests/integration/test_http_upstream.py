@@ -4,11 +4,11 @@ import http.client
 import time
 
 import pytest
-import writers
-from clickhouse import ClickHouse
-from http_hook import Hook
-from net import QUICK_AGENT
-from waiting import wait_until
+from harness import writers
+from harness.clickhouse import ClickHouse
+from harness.http_hook import Hook
+from harness.net import QUICK_AGENT
+from harness.waiting import wait_until
 
 INSERT = "/?query=INSERT+INTO+logs+FORMAT+TSV"
 

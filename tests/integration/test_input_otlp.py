@@ -6,8 +6,8 @@ import subprocess
 
 import pytest
 
-from senders import check_audit, input_node, numbers, port_of, post, stored
-from waiting import patience
+from harness.senders import check_audit, input_node, numbers, port_of, post, stored
+from harness.waiting import patience
 
 HERE = pathlib.Path(__file__).resolve().parent
 JSON = {"Content-Type": "application/json"}

@@ -7,13 +7,12 @@ import time
 
 import pytest
 
-import readers
-import writers
-from disks import alarm_codes, fill, needs_root, small_disk  # noqa: F401
-from senders import check_audit, connect, input_node, numbers, port_of, reload, stored, wait_number
+from harness import readers, writers
+from harness.disks import alarm_codes, fill, needs_root, small_disk  # noqa: F401
+from harness.senders import check_audit, connect, input_node, numbers, port_of, reload, stored, wait_number
+from harness.waiting import wait_until
 from test_disk_faults import disk  # noqa: F401
 from test_tls import authority  # noqa: F401
-from waiting import wait_until
 
 
 def send_datagrams(node, datagrams, source="127.0.0.1"):

@@ -6,7 +6,7 @@ import sys
 import tomllib
 
 import pytest
-from waiting import MissedDeadline
+from harness.waiting import MissedDeadline
 
 TREE = pathlib.Path(__file__).resolve().parents[2]
 INTERFACE = TREE / "tests/interface"
@@ -66,7 +66,7 @@ def test_a_new_entry_is_no_fault(current, tmp_path):
 
 def test_an_exception_without_a_break_is_a_fault(current, tmp_path):
     copy = shutil.copytree(INTERFACE, tmp_path / "interface")
-    (tmp_path / "integration").symlink_to(TREE / "tests/integration")
+    (tmp_path / "harness").symlink_to(TREE / "tests/harness")
     with open(copy / "exceptions.toml", "a") as exceptions:
         exceptions.write('[[exception]]\nbreaks = ["0.1.0: verb status => *"]\n')
     assert compare(tmp_path, current, copy) == (1, ["exceptions.toml: no break matches 0.1.0: verb status => *"])

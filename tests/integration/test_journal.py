@@ -6,7 +6,7 @@ import shutil
 import subprocess
 
 import pytest
-from waiting import wait_until
+from harness.waiting import wait_until
 
 JOURNALD = pathlib.Path("/usr/lib/systemd/systemd-journald")
 

@@ -5,10 +5,10 @@ import subprocess
 
 import pytest
 
-import kafka
-from appending import alarms, append, audited, text_of, wait_total
+from harness import kafka
+from harness.appending import alarms, append, audited, text_of, wait_total
+from harness.waiting import wait_until
 from test_tls import Authority
-from waiting import wait_until
 
 TO_KAFKA = [{"name": "all", "to": ["kafka"]}]
 

@@ -1,8 +1,7 @@
 """kill -9 of every process at random moments: exactly the written lines arrive, once, in order per source file."""
 import time
 
-import readers
-import writers
+from harness import readers, writers
 
 
 def mortal(net, rng, seconds, victims, kills, down=0.3):

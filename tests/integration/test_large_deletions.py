@@ -1,9 +1,8 @@
 """The event loop does not wait while the kernel frees a large file."""
 import pathlib
 
-import readers
-import writers
-from waiting import wait_until
+from harness import readers, writers
+from harness.waiting import wait_until
 
 
 def thread_names(node):

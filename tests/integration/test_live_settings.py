@@ -11,13 +11,13 @@ import subprocess
 import tomllib
 
 import pytest
-import toml_text
-from crowd import Crowd
-from fleet_verbs import init_fleet
-from mqtt_wire import CONNACK, alive, connect_packet, open_tcp, read
-from node import UnixConnection
+from harness import toml_text
+from harness.crowd import Crowd
+from harness.fleet_verbs import init_fleet
+from harness.mqtt_wire import CONNACK, alive, connect_packet, open_tcp, read
+from harness.node import UnixConnection
+from harness.waiting import patience, wait_until
 from test_tls import Authority
-from waiting import patience, wait_until
 
 NEEDS_RESTART = "a change needs a restart"
 # What `config show` prints instead of secrets.

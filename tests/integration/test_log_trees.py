@@ -5,9 +5,9 @@ import shutil
 
 import pytest
 
-from appending import alarms, append, audited, wait_lines, wait_total
-from senders import reload
-from waiting import wait_until
+from harness.appending import alarms, append, audited, wait_lines, wait_total
+from harness.senders import reload
+from harness.waiting import wait_until
 
 TIME = "2026-12-27T07:36:59.123456789Z"
 

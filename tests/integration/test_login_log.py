@@ -8,7 +8,7 @@ import signal
 import subprocess
 
 import pytest
-from waiting import patience, wait_until
+from harness.waiting import patience, wait_until
 
 FILTER = pathlib.Path(__file__).resolve().parents[2] / "config/fail2ban/posthouse.conf"
 

@@ -1,18 +1,14 @@
 """Links over long, narrow and broken ways: cases L1, L6, L7, through tools/delay_proxy."""
 import subprocess
-import sys
 import time
-import pathlib
 
 import pytest
 
-import readers
-import writers
-from proxy import DelayProxy, proxy_binary
-from waiting import holds_for, patience, wait_until
+from harness import readers, writers
+from harness.proxy import DelayProxy, proxy_binary
+from harness.waiting import holds_for, patience, wait_until
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "bench"))
-from long_way import link_stream, live_delays, raw_stream  # noqa: E402
+from bench.long_way import link_stream, live_delays, raw_stream
 
 MIB = 1024 * 1024
 

@@ -1,15 +1,13 @@
-"""The real LSD on the other side, both ways. Skipped unless $PH_LSD names its program (tests/integration/lsd_daemon.py
+"""The real LSD on the other side, both ways. Skipped unless $PH_LSD names its program (tests/harness/lsd_daemon.py
 describes how to build it)."""
 import time
 
-import lsd_daemon
+from harness import lsd_daemon, readers, writers
+from harness.net import QUICK_AGENT
+from harness.waiting import wait_until
 import pytest
-import readers
 import test_migrate
-import writers
-from net import QUICK_AGENT
 from test_lsd_receiver import lsd_receiver
-from waiting import wait_until
 
 LINES = 40_000
 

@@ -8,10 +8,9 @@ import subprocess
 import tempfile
 import time
 
-import lsd
+from harness import lsd, readers
+from harness.waiting import patience, wait_until
 import pytest
-import readers
-from waiting import patience, wait_until
 
 MIB = 1024 * 1024
 CAPTURED = bytes.fromhex("0000002b000000010a250a06636c69636b7310a2c6b205181222066669727374"

@@ -1,14 +1,11 @@
 """protocol = "lsd": agent and relay send to servers of LSD's protocol."""
 import time
 
-import lsd
-import mqtt
+from harness import lsd, mqtt, readers, writers
+from harness.net import QUICK_AGENT
+from harness.waiting import holds_for, patience, wait_until
 import pytest
-import readers
-import writers
-from net import QUICK_AGENT
 from test_lsd_receiver import lsd_receiver
-from waiting import holds_for, patience, wait_until
 
 MIB = 1024 * 1024
 

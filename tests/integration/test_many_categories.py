@@ -2,8 +2,8 @@
 import threading
 import time
 
-import link
-from waiting import check_deadline, patience, wait_until
+from harness import link
+from harness.waiting import check_deadline, patience, wait_until
 
 CATEGORIES = 3000
 

@@ -5,13 +5,13 @@ import pathlib
 import subprocess
 
 import pytest
-from disks import alarm_codes, needs_root
-from mqtt_wire import CONNACK, Gone, alive, connect_packet, open_tcp, read, varint
-from node import MIB
-from packets import PUBACK, Mqtt
+from harness.disks import alarm_codes, needs_root
+from harness.mqtt_wire import CONNACK, Gone, alive, connect_packet, open_tcp, read, varint
+from harness.node import MIB
+from harness.packets import PUBACK, Mqtt
+from harness.waiting import wait_until
 from test_api import Api, add_key
 from test_reload_events import changed, reload
-from waiting import wait_until
 
 LIMIT = 160 * MIB
 PAYLOAD = "x" * (MIB // 2)

@@ -1,7 +1,7 @@
 """Sites that pass everything on to each other: case L5, and the loops that templates can make."""
-import mqtt
+from harness import mqtt
+from harness.waiting import holds_for, wait_until
 import pytest
-from waiting import holds_for, wait_until
 
 SITES = ("ams", "fra", "lon")
 OPEN = {"authz": {"default_rules": False}}  # otherwise no client may subscribe to a bare #

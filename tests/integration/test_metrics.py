@@ -12,8 +12,8 @@ import urllib.request
 
 import pytest
 
-from waiting import patience, wait_until
-from writers import append
+from harness.waiting import patience, wait_until
+from harness.writers import append
 
 MONITORING = pathlib.Path(__file__).resolve().parents[2] / "config/monitoring"
 

@@ -2,10 +2,9 @@
 import json
 import os
 
-import lsd
-import writers
-from node import Node
-from waiting import holds_for, wait_until
+from harness import lsd, writers
+from harness.node import Node
+from harness.waiting import holds_for, wait_until
 
 CONF = {
     "daemon_config": {"listen": [{"proto": "lsd-gpb", "address": "0.0.0.0:7100"}], "log_level": "NOTICE",

@@ -5,9 +5,9 @@ import subprocess
 
 import pytest
 
-from mqtt import Client
-from node import Node
-from waiting import wait_until
+from harness.mqtt import Client
+from harness.node import Node
+from harness.waiting import wait_until
 
 pytestmark = pytest.mark.skipif(not shutil.which("mosquitto"), reason="mosquitto is not installed")
 

@@ -9,10 +9,10 @@ import ssl
 import subprocess
 
 import pytest
-from devices import Client, Closed, wire
-from mosquitto_setups import PASSWORDS, PSK, Authorities, Setup
-from node import Node
-from waiting import patience, wait_until
+from harness.devices import Client, Closed, wire
+from harness.mosquitto_setups import PASSWORDS, PSK, Authorities, Setup
+from harness.node import Node
+from harness.waiting import patience, wait_until
 
 pytestmark = pytest.mark.skipif(not shutil.which("mosquitto"), reason="mosquitto is not installed")
 

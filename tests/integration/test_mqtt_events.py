@@ -3,11 +3,10 @@ import base64
 import json
 import time
 
-import mqtt
+from harness import mqtt, readers
+from harness.waiting import holds_for, wait_until
 import pytest
-import readers
 from test_mesh import OPEN
-from waiting import holds_for, wait_until
 
 properties = pytest.importorskip("paho.mqtt.properties")
 from paho.mqtt.packettypes import PacketTypes  # noqa: E402

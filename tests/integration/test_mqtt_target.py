@@ -2,10 +2,9 @@
 import subprocess
 import time
 
-import mqtt
-import packets
-from waiting import wait_until
-from writers import append
+from harness import mqtt, packets
+from harness.waiting import wait_until
+from harness.writers import append
 
 LINES = 20_000
 

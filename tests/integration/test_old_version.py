@@ -2,16 +2,11 @@
 import subprocess
 import sys
 
-import fleet
-import managed
-import previous
+from harness import fleet, managed, previous, readers, recorded_site, writers
+from harness.net import QUICK_AGENT
+from harness.recorded_site import publish, stored_numbers
+from harness.waiting import wait_until
 import pytest
-import readers
-import recorded_site
-import writers
-from net import QUICK_AGENT
-from recorded_site import publish, stored_numbers
-from waiting import wait_until
 
 each_release = pytest.mark.parametrize("release", previous.RELEASES, ids=str)
 

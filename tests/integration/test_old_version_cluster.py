@@ -1,12 +1,10 @@
 """The real program of the last release and this one in one cluster (appliance/service/cluster/docs/versions.md)."""
 import itertools
 
-import previous
+from harness import previous, recorded_cluster, tables
+from harness.cluster import LOSSLESS
+from harness.net import Net
 import pytest
-import recorded_cluster
-import tables
-from cluster import LOSSLESS
-from net import Net
 
 BURST = 100
 

@@ -1,10 +1,9 @@
 """The configuration after a rollback to the real program of the last release. image_rollback_test.cc checks that
 `posthouse image rollback` lists the same effects."""
-import config_api
-import previous
+from harness import config_api, previous
+from harness.devices import NOT_AUTHORIZED, connect
+from harness.recorded_site import publish, stored_numbers
 import pytest
-from devices import NOT_AUTHORIZED, connect
-from recorded_site import publish, stored_numbers
 
 RULE = {"acl": [{"permission": "deny", "topics": ["secret/#"]}]}
 NEW_KEY = {"peer_timeout": "10s"}

@@ -5,9 +5,8 @@ import subprocess
 import threading
 import time
 
-import readers
-import writers
-from waiting import check_deadline, holds_for, patience, wait_until
+from harness import readers, writers
+from harness.waiting import check_deadline, holds_for, patience, wait_until
 
 SEGMENT = 64 * 1024 * 1024
 RSS_MAX = 64 * 1024 * 1024

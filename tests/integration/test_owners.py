@@ -4,9 +4,9 @@ import struct
 
 import pytest
 
-from mqtt_wire import packet, text
-from node import Node
-from waiting import wait_until
+from harness.mqtt_wire import packet, text
+from harness.node import Node
+from harness.waiting import wait_until
 
 NOT_AUTHORIZED = 5  # CONNACK of version 3
 

@@ -3,10 +3,9 @@ import contextlib
 import socket
 import time
 
-import link
-import lsd
+from harness import link, lsd
+from harness.waiting import check_deadline, wait_until
 import pytest
-from waiting import check_deadline, wait_until
 
 CROWD, OTHER = "127.0.0.2", "127.0.0.3"
 

@@ -7,9 +7,8 @@ import stat
 import subprocess
 
 import pytest
-import readers
-import writers
-from waiting import wait_until
+from harness import readers, writers
+from harness.waiting import wait_until
 
 FIRMWARE = pathlib.Path(__file__).resolve().parents[2] / "firmware"
 

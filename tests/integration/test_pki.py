@@ -3,7 +3,7 @@ import json
 import subprocess
 
 import pytest
-from waiting import wait_until
+from harness.waiting import wait_until
 
 
 class Fleet:

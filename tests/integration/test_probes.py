@@ -5,11 +5,11 @@ import signal
 import subprocess
 
 import pytest
-import readers
-from mqtt_wire import connect_packet, open_tcp, packet, read, text
-from node import UnixConnection
-from waiting import patience, wait_until
-from writers import append, append_lines
+from harness import readers
+from harness.mqtt_wire import connect_packet, open_tcp, packet, read, text
+from harness.node import UnixConnection
+from harness.waiting import patience, wait_until
+from harness.writers import append, append_lines
 
 SECONDS = 20
 

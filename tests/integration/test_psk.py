@@ -6,7 +6,7 @@ import subprocess
 import time
 
 from test_access import Sub, gateway, hash_of, hs, mqtt, passwd, pub, refused, subscribe, token  # noqa: F401
-from waiting import patience, wait_until
+from harness.waiting import patience, wait_until
 
 SECONDS = 20
 KEY, OTHER = "00112233445566778899aabbccddeeff", "ffeeddccbbaa99887766554433221100"

@@ -1,8 +1,6 @@
 """Changes of the configuration that remove a target or route with unsent events: none is lost unless the operator drops it."""
-import mqtt
-import readers
-import writers
-from waiting import wait_until
+from harness import mqtt, readers, writers
+from harness.waiting import wait_until
 
 MESSAGES, LINES = 200, 300
 

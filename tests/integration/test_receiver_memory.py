@@ -1,20 +1,15 @@
 """The memory of a receiver has one limit for all its senders, and every sender makes progress
 (core/link/docs/credit.md)."""
-import pathlib
 import resource
 import struct
-import sys
 import time
 
-import link
+from harness import link, readers, writers
+from harness.link_crowd import Crowd
+from harness.node import binary
+from harness.waiting import wait_until
 import pytest
-import readers
-import writers
-from node import binary
-from waiting import wait_until
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "bench"))
-from link_crowd import Crowd  # noqa: E402
 
 MIB = 1024 * 1024
 

@@ -8,10 +8,10 @@ import subprocess
 
 import pytest
 
-import clickhouse
-from machines import Site
+from harness import clickhouse
+from harness.machines import Site
+from harness.waiting import wait_until
 from test_tls import Authority
-from waiting import wait_until
 
 DOCS = pathlib.Path(__file__).resolve().parents[2] / "docs"
 

@@ -6,11 +6,9 @@ import selectors
 import socket
 import time
 
-import link
+from harness import link, readers, writers
+from harness.waiting import check_deadline, patience, wait_until
 import pytest
-import readers
-import writers
-from waiting import check_deadline, patience, wait_until
 
 AGENTS = 2000
 CONNECTS_MAX = 200  # in any second

@@ -8,10 +8,10 @@ import struct
 import threading
 import tomllib
 
-import mqtt
+from harness import mqtt
+from harness.mqtt_wire import CONNACK, connect_packet, open_tcp, packet, read, text
+from harness.waiting import patience, wait_until
 import pytest
-from mqtt_wire import CONNACK, connect_packet, open_tcp, packet, read, text
-from waiting import patience, wait_until
 
 RELOADS = 8
 BURST = 50  # messages between two looks at the clock

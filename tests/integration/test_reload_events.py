@@ -4,10 +4,8 @@ import itertools
 import signal
 import threading
 
-import mqtt
-import readers
-import writers
-from waiting import patience, wait_until
+from harness import mqtt, readers, writers
+from harness.waiting import patience, wait_until
 
 EDGE = [
     {"agent": {"rotate_age": "2s"}},

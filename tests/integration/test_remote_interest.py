@@ -2,9 +2,9 @@
 import json
 import time
 
-import mqtt
+from harness import mqtt
+from harness.waiting import check_deadline, holds_for, wait_until
 from test_mesh import OPEN
-from waiting import check_deadline, holds_for, wait_until
 
 
 def far_node(net, name="far", routes=None, **more):

@@ -1,10 +1,9 @@
 """Chunks without a consumer: they are deleted by age and size, or stop their events at a quota, and the disk keeps its
 reserve."""
-import readers
-import writers
-from disks import alarm_codes, free_bytes, needs_root, small_disk  # noqa: F401
-from node import MIB, bytes_below
-from waiting import holds_for, wait_until
+from harness import readers, writers
+from harness.disks import alarm_codes, free_bytes, needs_root, small_disk  # noqa: F401
+from harness.node import MIB, bytes_below
+from harness.waiting import holds_for, wait_until
 
 
 def files_status(node):

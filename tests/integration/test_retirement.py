@@ -4,10 +4,9 @@ import os
 import random
 import time
 
-import link
+from harness import link, readers
+from harness.waiting import patience, wait_until
 import pytest
-import readers
-from waiting import patience, wait_until
 
 LINES = 1200
 WIDTH = 400  # bytes a line: several segments of 128 KiB

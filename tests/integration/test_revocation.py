@@ -4,13 +4,12 @@ import ssl
 import subprocess
 
 import pytest
-import readers
-import writers
-from mqtt_wire import alive, client_context, open_tls, read_all
-from old_certificate import issue_without_role
+from harness import readers, writers
+from harness.mqtt_wire import alive, client_context, open_tls, read_all
+from harness.old_certificate import issue_without_role
+from harness.waiting import holds_for, patience, wait_until
 from test_api import Api, add_key
 from test_tls import authority, gateway, publish, reload, session  # noqa: F401
-from waiting import holds_for, patience, wait_until
 
 
 def pki(program, *words, code=0):

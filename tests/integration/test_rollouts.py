@@ -1,14 +1,13 @@
 """Signed plans reach real gateways in waves. A gateway takes a bad one back, and the rollout stops."""
 import tomllib
 
-import disks
-import managed
+from harness import disks, managed
+from harness.disks import small_disk  # noqa: F401
+from harness.fleet_verbs import must, run
+from harness.managed import TEMPLATE, wait_alarm
+from harness.pki import Pki
+from harness.waiting import holds_for, wait_until
 import pytest
-from disks import small_disk  # noqa: F401
-from fleet_verbs import must, run
-from managed import TEMPLATE, wait_alarm
-from test_bad_input import Pki
-from waiting import holds_for, wait_until
 
 
 def site_of(gateway):

@@ -6,11 +6,10 @@ import socketserver
 import ssl
 import threading
 
-import link
-import managed
+from harness import link, managed
+from harness.managed import TEMPLATE, wait_alarm
+from harness.waiting import wait_until
 import pytest
-from managed import TEMPLATE, wait_alarm
-from waiting import wait_until
 
 TAKES_REQUESTS = 1 << 8
 

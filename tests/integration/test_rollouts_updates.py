@@ -3,12 +3,11 @@ import concurrent.futures
 import subprocess
 import time
 
-import link
-import managed
+from harness import link, managed
+from harness.fleet_verbs import must, run
+from harness.proxy import TREE, DelayProxy
+from harness.waiting import wait_until
 import pytest
-from fleet_verbs import must, run
-from proxy import TREE, DelayProxy
-from waiting import wait_until
 
 
 @pytest.fixture

@@ -5,8 +5,8 @@ import threading
 import time
 
 import pytest
-import readers
-from waiting import holds_for, wait_until
+from harness import readers
+from harness.waiting import holds_for, wait_until
 
 LINES = 60  # of a file
 

@@ -5,9 +5,9 @@ import subprocess
 import time
 
 import pytest
-from devices import try_connect
+from harness.devices import try_connect
+from harness.waiting import patience, wait_until
 from test_access import gateway, hash_of, hs, token  # noqa: F401
-from waiting import patience, wait_until
 
 FORMS = {"mark": lambda text: text.encode("utf-8-sig"),
          "windows": lambda text: text.replace("\n", "\r\n").encode("utf-8-sig"),

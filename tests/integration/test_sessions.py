@@ -4,9 +4,9 @@ import time
 
 import pytest
 
-import packets as mqtt
-from packets import Mqtt
-from waiting import patience, wait_until
+from harness import packets as mqtt
+from harness.packets import Mqtt
+from harness.waiting import patience, wait_until
 
 FILES = [{"name": "all", "to": ["files"]}]
 

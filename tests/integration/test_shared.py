@@ -1,8 +1,8 @@
 """Shared subscriptions with real clients over several workers."""
 import collections
 
-import mqtt
-from waiting import wait_until
+from harness import mqtt
+from harness.waiting import wait_until
 
 
 def broker(net, **keys):

@@ -5,10 +5,10 @@ import struct
 import subprocess
 
 import pytest
-from disks import needs_root
-from mqtt_wire import CONNACK, alive, connect_packet, open_tcp, packet, read, subscribe_packet, text
-from waiting import wait_until
-from wires import resident
+from harness.disks import needs_root
+from harness.mqtt_wire import CONNACK, alive, connect_packet, open_tcp, packet, read, subscribe_packet, text
+from harness.waiting import wait_until
+from harness.wires import resident
 
 pytestmark = [needs_root, pytest.mark.skipif(shutil.which("fsfreeze") is None, reason="needs fsfreeze")]
 MIB = 1024 * 1024

@@ -11,14 +11,13 @@ import signal
 import threading
 import time
 
-import readers
-import writers
-from mqtt_wire import Gone
-from node import READY
-from packets import PUBCOMP, PUBREC, PUBREL, Mqtt
-from proxy import DelayProxy
+from harness import readers, writers
+from harness.mqtt_wire import Gone
+from harness.node import READY
+from harness.packets import PUBCOMP, PUBREC, PUBREL, Mqtt
+from harness.proxy import DelayProxy
+from harness.waiting import patience, wait_until
 from test_reload_events import EDGE, FAR, RELAY, changed
-from waiting import patience, wait_until
 
 FAULTS_AT_ONCE = 2
 LINES_OF_FILE = 500

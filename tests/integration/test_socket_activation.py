@@ -2,9 +2,9 @@
 import socket
 import subprocess
 
-from mqtt_wire import CONNACK, connect_packet, open_tcp, read
+from harness.mqtt_wire import CONNACK, connect_packet, open_tcp, read
+from harness.waiting import patience
 from test_tls import reload
-from waiting import patience
 
 
 def activate(node, inherited, pid="$$"):

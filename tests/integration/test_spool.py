@@ -4,9 +4,8 @@ import os
 import signal
 
 import pytest
-import readers
-import writers
-from waiting import wait_until
+from harness import readers, writers
+from harness.waiting import wait_until
 
 
 def segments(node):

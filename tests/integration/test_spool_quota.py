@@ -2,10 +2,9 @@
 import statistics
 import time
 
-import readers
-import writers
-from node import MIB
-from waiting import wait_until
+from harness import readers, writers
+from harness.node import MIB
+from harness.waiting import wait_until
 
 LINE = 320
 

@@ -1,10 +1,8 @@
 """The recorded data directories and link frames of each release, without its program (appliance/store/docs/disk_formats.md)."""
 import shutil
 
-import previous
+from harness import previous, recorded_link, recorded_site
 import pytest
-import recorded_link
-import recorded_site
 
 each_release = pytest.mark.parametrize("release", previous.RELEASES, ids=str)
 

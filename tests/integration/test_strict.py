@@ -2,9 +2,8 @@
 receivers. Beside it `fast`, which counts possible duplicates."""
 import time
 
-import readers
-import writers
-from waiting import wait_until
+from harness import readers, writers
+from harness.waiting import wait_until
 
 CATEGORY = "clicks"
 

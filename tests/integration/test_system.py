@@ -7,7 +7,7 @@ import subprocess
 import time
 
 import pytest
-from waiting import patience
+from harness.waiting import patience
 
 KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4f anna"
 NODE = '[[listener]]\nbind = "[::]:1883"\n'

@@ -7,8 +7,8 @@ import ssl
 import subprocess
 
 import pytest
-from mqtt_wire import CONNACK, alive, client_context, connect_packet, open_tcp, open_tls, read, read_all, subscribe_packet
-from waiting import patience, wait_until
+from harness.mqtt_wire import CONNACK, alive, client_context, connect_packet, open_tcp, open_tls, read, read_all, subscribe_packet
+from harness.waiting import patience, wait_until
 
 WAIT = 60
 

@@ -3,10 +3,10 @@ import ssl
 import subprocess
 
 import pytest
-import tls13_wire
-from mqtt_wire import CONNACK, alive, client_context, connect_packet, open_tcp, read, text
+from harness import tls13_wire
+from harness.mqtt_wire import CONNACK, alive, client_context, connect_packet, open_tcp, read, text
+from harness.waiting import wait_until
 from test_tls import WAIT, authority, counters  # noqa: F401
-from waiting import wait_until
 
 CERTIFICATE, SERVER_HELLO_DONE = 11, 14
 

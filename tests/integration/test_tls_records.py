@@ -8,11 +8,11 @@ import ssl
 import subprocess
 
 import pytest
-import tls13_wire
-from mqtt_wire import CONNACK, PINGREQ, PINGRESP, alive, client_context, connect_packet, open_tcp, open_tls, packet, read
-from mqtt_wire import subscribe_packet, text
+from harness import tls13_wire
+from harness.mqtt_wire import (CONNACK, PINGREQ, PINGRESP, alive, client_context, connect_packet, open_tcp, open_tls, packet,
+                               read, subscribe_packet, text)
+from harness.waiting import wait_until
 from test_tls import WAIT, authority, counters, gateway, reload  # noqa: F401
-from waiting import wait_until
 
 SUBACK = b"\x90\3\0\1\0"
 TLS12, TLS13 = ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3

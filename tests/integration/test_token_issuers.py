@@ -5,10 +5,10 @@ import threading
 import time
 
 import pytest
-from devices import try_connect
+from harness.devices import try_connect
+from harness.waiting import wait_until
 from test_access import b64, es, gateway, hs, openssl, token  # noqa: F401
 from test_tls import reload
-from waiting import wait_until
 
 
 def login(node, password, name="c"):

@@ -10,8 +10,8 @@ import subprocess
 import termios
 import time
 
-from waiting import patience, wait_until
-from writers import append
+from harness.waiting import patience, wait_until
+from harness.writers import append
 
 COLUMNS, ROWS = 80, 24
 

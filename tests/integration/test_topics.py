@@ -2,8 +2,8 @@
 import subprocess
 import time
 
-import mqtt
-from waiting import wait_until
+from harness import mqtt
+from harness.waiting import wait_until
 
 
 def broker(net, listeners=1, **keys):

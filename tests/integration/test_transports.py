@@ -10,11 +10,11 @@ import ssl
 import struct
 
 import pytest
-from mqtt_wire import PING, UPGRADE, gateway_of_each_kind
-from net import Net
-from waiting import wait_until
-from wires import (CONNACK, DISCONNECT, PINGRESP, PUBACK, PUBCOMP, PUBLISH, PUBREC, PUBREL, SMALL, SUBACK, TRANSPORTS, Gone, Wire, ack,
-                   connect, counters, frame, open_stream, publish, resident, subscribe)
+from harness.mqtt_wire import PING, UPGRADE, gateway_of_each_kind
+from harness.net import Net
+from harness.waiting import wait_until
+from harness.wires import (CONNACK, DISCONNECT, PINGRESP, PUBACK, PUBCOMP, PUBLISH, PUBREC, PUBREL, SMALL, SUBACK, TRANSPORTS,
+                           Gone, Wire, ack, connect, counters, frame, open_stream, publish, resident, subscribe)
 
 MIB = 1024 * 1024
 WAIT = 120
@@ -27,7 +27,7 @@ each_transport = pytest.mark.parametrize("kind", TRANSPORTS)
 
 @pytest.fixture(scope="module")
 def gateway(tmp_path_factory):
-    from node import binary
+    from harness.node import binary
     assert binary(), "posthouse is not built"
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (min(hard, max(soft, 4096)), hard))

@@ -4,12 +4,10 @@ import socket
 import struct
 import time
 
-import link
-import lsd
-import mqtt_wire as wire
+from harness import link, lsd, mqtt_wire as wire
+from harness.waiting import patience, wait_until
 import pytest
 from test_remote_interest import far_node
-from waiting import patience, wait_until
 
 MIB = 1024 * 1024
 SENT_MAX = 96 * MIB  # maximum of the kernel buffers of both sides and one read buffer

@@ -6,11 +6,10 @@ import json
 import signal
 import tomllib
 
-import readers
-import writers
-from node import UnixConnection
-from old_certificate import issue_without_role
-from waiting import patience, wait_until
+from harness import readers, writers
+from harness.node import UnixConnection
+from harness.old_certificate import issue_without_role
+from harness.waiting import patience, wait_until
 
 
 def verb(node, *words):

@@ -5,15 +5,13 @@ import os
 import shutil
 import time
 
-import mqtt
-import readers
-import writers
-from connect_proxy import ConnectProxy
-from http_hook import Hook
-from net import QUICK_AGENT
+from harness import mqtt, readers, writers
+from harness.connect_proxy import ConnectProxy
+from harness.http_hook import Hook
+from harness.net import QUICK_AGENT
+from harness.waiting import wait_until
 from test_reload_events import reload
 from test_tls import Authority
-from waiting import wait_until
 
 
 def credentials(authority, name):

@@ -6,10 +6,10 @@ import threading
 import time
 
 import pytest
-from mqtt_wire import (BINARY, CLOSE, CONNACK, PING, PINGREQ, PINGRESP, PONG, TEXT, UPGRADE, alive, client_context,
-                       connect_packet, frame, open_tcp, open_tls, open_websocket, read, read_all, read_frame,
-                       subscribe_packet)
-from waiting import wait_until
+from harness.mqtt_wire import (BINARY, CLOSE, CONNACK, PING, PINGREQ, PINGRESP, PONG, TEXT, UPGRADE, alive, client_context,
+                               connect_packet, frame, open_tcp, open_tls, open_websocket, read, read_all, read_frame,
+                               subscribe_packet)
+from harness.waiting import wait_until
 
 WAIT = 60
 STEP_SECONDS = 10  # maximum of each step before CONNECT: io/loop.h, kHandshakeTimeout

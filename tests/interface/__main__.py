@@ -14,7 +14,7 @@ import tempfile
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.dont_write_bytecode = True
-sys.path.append(str(HERE.parent / "integration"))
+sys.path.append(str(HERE.parent))
 
 import cluster_scenario  # noqa: E402
 import declared  # noqa: E402
@@ -22,7 +22,7 @@ import events_scenario  # noqa: E402
 import files_scenario  # noqa: E402
 import listing  # noqa: E402
 from probe import Probe  # noqa: E402
-from waiting import MissedDeadline  # noqa: E402
+from harness.waiting import MissedDeadline  # noqa: E402
 
 
 def generate(program, sources):

@@ -7,9 +7,9 @@ import socket
 import access_scenario
 import declared
 import mqtt_scenario
-from old_certificate import issue_without_role
-from packets import PUBACK, Mqtt
-from waiting import patience, wait_until
+from harness.old_certificate import issue_without_role
+from harness.packets import PUBACK, Mqtt
+from harness.waiting import patience, wait_until
 
 LETTERS = 7  # one for each case that removes a dead letter, and two that stay
 LISTS = ["status", "audit", "routes", "upstreams", "spool", "receiver", "alarms", "alarms?history=true", "nodes", "nodes/edge",

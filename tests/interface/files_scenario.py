@@ -1,7 +1,7 @@
 """The verbs that work on files: checks, certificates, migrations, revisions of the configuration, and backups."""
 import json
 
-import toml_text
+from harness import toml_text
 
 LISTENER = '[[listener]]\nbind = "127.0.0.1:1883"\n'
 

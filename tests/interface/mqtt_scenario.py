@@ -4,9 +4,9 @@ import contextlib
 import json
 import struct
 
-from mqtt_wire import text
-from packets import PUBACK, PUBLISH, SUBACK, Mqtt
-from waiting import patience, wait_until
+from harness.mqtt_wire import text
+from harness.packets import PUBACK, PUBLISH, SUBACK, Mqtt
+from harness.waiting import patience, wait_until
 
 LISTS = ["clients", "clients?limit=1", "clients/meter", "clients/meter/subscriptions", "clients/meter/inflight_messages",
          "clients/away/mqueue_messages", "clients/none", "subscriptions", "topics", "topics/plant%2F%23",

@@ -9,10 +9,10 @@ import subprocess
 import threading
 
 from listing import Listing
-from net import Net
-from node import Ports, UnixConnection
-from unit_runner import UnitRunner
-from waiting import MissedDeadline, patience, wait_until
+from harness.net import Net
+from harness.node import Ports, UnixConnection
+from harness.unit_runner import UnitRunner
+from harness.waiting import MissedDeadline, patience, wait_until
 
 SECONDS = 60
 # A busy machine can cause these results in a cluster. They are not the result of a case.

@@ -6,14 +6,11 @@ import os
 import pathlib
 import random
 import subprocess
-import sys
 import tempfile
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).parent.parent / "integration"))
-
-from net import Net  # noqa: E402
-from waiting import patience, wait_until  # noqa: E402
+from harness.net import Net
+from harness.waiting import patience, wait_until
 
 WAIT = 120  # Mosquitto waits up to 30 s before it connects again
 

@@ -8,16 +8,13 @@ import os
 import pathlib
 import random
 import subprocess
-import sys
 import tempfile
 import time
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).parent.parent / "integration"))
-
-import writers  # noqa: E402
-from net import QUICK_AGENT, Net  # noqa: E402
-from waiting import patience, wait_until  # noqa: E402
+from harness import writers
+from harness.net import QUICK_AGENT, Net
+from harness.waiting import patience, wait_until
 
 WAIT = 60
 

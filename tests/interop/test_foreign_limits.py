@@ -7,19 +7,15 @@ import random
 import socket
 import ssl
 import subprocess
-import sys
 import tomllib
 
 import pytest
 
-sys.path.insert(0, str(pathlib.Path(__file__).parent.parent / "integration"))
-
-import mqtt  # noqa: E402
-import test_foreign_broker  # noqa: E402
-import writers  # noqa: E402
-from net import QUICK_AGENT, Net  # noqa: E402
-from test_tls import Authority  # noqa: E402
-from waiting import holds_for, patience, wait_until  # noqa: E402
+from harness import mqtt, writers
+from harness.net import QUICK_AGENT, Net
+from harness.waiting import holds_for, patience, wait_until
+import test_foreign_broker
+from test_tls import Authority
 
 
 class Site:

@@ -10,7 +10,6 @@ import shutil
 import signal
 import socket
 import subprocess
-import sys
 import tempfile
 import threading
 import time
@@ -20,9 +19,7 @@ import paho.mqtt.client as paho
 from paho.mqtt.packettypes import PacketTypes
 from paho.mqtt.properties import Properties
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "integration"))
-
-from node import Ports  # noqa: E402
+from harness.node import Ports
 
 WAIT = 180  # never waited for when all is well
 TRANSPORTS = ("tcp", "tls", "ws", "wss")

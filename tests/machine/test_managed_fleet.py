@@ -11,21 +11,20 @@ import sys
 import pytest
 
 TREE = pathlib.Path(__file__).resolve().parents[2]
-sys.path[:0] = [str(TREE / "tests/integration"), str(TREE / "tools")]
+sys.path.insert(0, str(TREE / "tools"))
 
 import build  # noqa: E402
 import image_update  # noqa: E402
-import managed  # noqa: E402
+from harness import managed, readers  # noqa: E402
+from harness.fleet_verbs import must  # noqa: E402
+from harness.mqtt import Client  # noqa: E402
+from harness.net import Net  # noqa: E402
+from harness.node import binary  # noqa: E402
+from harness.waiting import wait_until  # noqa: E402
 import program  # noqa: E402
-import readers  # noqa: E402
 import release  # noqa: E402
 import roots  # noqa: E402
 from machine import SERVERS  # noqa: E402
-from fleet_verbs import must  # noqa: E402
-from mqtt import Client  # noqa: E402
-from net import Net  # noqa: E402
-from node import binary  # noqa: E402
-from waiting import wait_until  # noqa: E402
 
 SALES = """
 [[listener]]

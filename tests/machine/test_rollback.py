@@ -13,16 +13,14 @@ import threading
 
 import pytest
 
+import build
+import program
+import roots
+from machine import SERVERS as HOST
+from harness.packets import Mqtt
+from test_sessions import drain, publish_all
+
 TREE = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(TREE / "tests/integration"))
-
-import build  # noqa: E402
-import program  # noqa: E402
-import roots  # noqa: E402
-from machine import SERVERS as HOST  # noqa: E402
-from packets import Mqtt  # noqa: E402
-from test_sessions import drain, publish_all  # noqa: E402
-
 EVENTS, MESSAGES = 1000, 100
 STATE = "/var/lib/posthouse-system"
 SIGNATURE = slice(16, 80)  # see appliance/host/update/update_file.h

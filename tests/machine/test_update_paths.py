@@ -16,8 +16,7 @@ import roots
 from administrator import Administrator
 from machine import free_port
 
-sys.path.insert(0, str(roots.TREE / "tests/integration"))
-import previous  # noqa: E402
+from harness import previous
 
 LIMIT = 900  # seconds for a step on a busy machine without KVM
 BASE = """[[listener]]

@@ -1,16 +1,10 @@
 """Fixtures and decorators of the statement tests. One broker process serves a module; tests use names of their own."""
-import pathlib
 import random
-import sys
 
 import pytest
 
-HERE = pathlib.Path(__file__).parent
-sys.path.insert(0, str(HERE))
-sys.path.insert(0, str(HERE.parent / "integration"))
-
-from client import Broker  # noqa: E402
-from node import Node, Ports, binary  # noqa: E402
+from harness.client import Broker
+from harness.node import Node, Ports, binary
 
 
 @pytest.fixture(scope="module")

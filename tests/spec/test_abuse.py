@@ -8,10 +8,10 @@ import threading
 
 import pytest
 
-import wire
-from client import Closed, short_time
+from harness import wire
+from harness.client import Closed, short_time
+from harness.waiting import wait_until
 from statement import both, v5, v311
-from waiting import wait_until
 
 BROKER = {"workers": 1, "connect_timeout": f"{5 * short_time()}s", "retained_max": 200}
 MIB = 1024 * 1024
@@ -188,8 +188,8 @@ def test_retained_messages_are_bounded(broker):
 @both
 def test_more_retained_messages_than_a_queue_holds_all_arrive(process, tmp_path_factory, v):
     """Twice the queue's bound and several times the output's, at each QoS; one of them changes on the way."""
-    from client import Broker
-    from node import Node, Ports
+    from harness.client import Broker
+    from harness.node import Node, Ports
     ports = Ports(random.SystemRandom())
     node = Node(process.node.program, tmp_path_factory.mktemp("retained"), "retained",
                 {"listener": [{"name": "plain", "bind": f"127.0.0.1:{ports.take()}"}],

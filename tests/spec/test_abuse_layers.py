@@ -12,10 +12,10 @@ import time
 import pytest
 
 import test_abuse
-import wire
-from client import Broker, Client
-from node import Node, Ports, binary
-from waiting import patience, wait_until
+from harness import wire
+from harness.client import Broker, Client
+from harness.node import Node, Ports, binary
+from harness.waiting import patience, wait_until
 
 MIB = 1024 * 1024
 UPGRADE = (b"GET /mqtt HTTP/1.1\r\nHost: gw\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Key: "

@@ -7,9 +7,9 @@ import random
 
 import pytest
 
-import wire
-from client import Broker
-from node import Node, Ports, binary
+from harness import wire
+from harness.client import Broker
+from harness.node import Node, Ports, binary
 from statement import v5
 
 METHOD = "SCRAM-SHA-256"

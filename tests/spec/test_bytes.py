@@ -1,7 +1,7 @@
 """Malformed packets of every type, after CONNECT: closed with the right reason, and counted. Chapters 1, 2 and 4.13."""
 import pytest
 
-import wire
+from harness import wire
 from statement import both, v5, v311
 
 

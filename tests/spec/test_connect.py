@@ -1,7 +1,7 @@
 """CONNECT and CONNACK: sections 3.1 and 3.2 of both standards."""
 import pytest
 
-import wire
+from harness import wire
 from statement import both, every, v5, v311
 
 BROKER = {"workers": 1, "client_id_max": 40}

@@ -3,8 +3,8 @@ import time
 
 import pytest
 
-import wire
-from client import short_time
+from harness import wire
+from harness.client import short_time
 from statement import both, every, v5, v311
 
 TABLES = {"broker.acl": [{"permission": "deny", "topics": ["denied/#"]}]}

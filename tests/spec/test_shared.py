@@ -1,7 +1,7 @@
 """Shared subscriptions: section 4.8.2."""
 import time
 
-import wire
+from harness import wire
 from statement import v5
 
 KEEP = {"clean": False, "props": {"session_expiry": 60}}

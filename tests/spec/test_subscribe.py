@@ -1,7 +1,7 @@
 """SUBSCRIBE, UNSUBSCRIBE and matching: sections 3.8 to 3.11, 4.7."""
 import pytest
 
-import wire
+from harness import wire
 from statement import both, every, v5, v311
 
 TABLES = {"broker.authz": {"default_rules": False}}  # they would deny # to all clients

@@ -8,11 +8,11 @@ import struct
 
 import pytest
 
-import wire
-from client import PATIENCE, Broker
-from node import Node, Ports, binary
+from harness import wire
+from harness.client import PATIENCE, Broker
+from harness.node import Node, Ports, binary
+from harness.waiting import patience
 from statement import both, v5, v311
-from waiting import patience
 
 
 class WebSocket:

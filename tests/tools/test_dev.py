@@ -14,7 +14,8 @@ skip = [{ reason = "listed", when = "always" }, { reason = "other system", when 
 affects = { "*.md" = [], "appliance/low/*" = ["chosen"] }
 """
 HEAD = """
-import pathlib, pytest, unittest, waiting
+import pathlib, pytest, unittest
+from harness import waiting
 waiting.patience = lambda seconds: 0
 
 def first_run():
@@ -31,7 +32,7 @@ class Tree:
         self.lines = ["cmake_minimum_required(VERSION 3.25)", "project(tree LANGUAGES NONE)", "enable_testing()"]
         shutil.copytree(TREE / "tools/suite", root / "tools/suite")
         for name in ("tools/dev", "CMakePresets.json", ".gitignore", "tests/conftest.py", "tests/pytest.ini",
-                     "tests/integration/waiting.py"):
+                     "tests/harness/waiting.py"):
             shutil.copymode(TREE / name, self.write(name, (TREE / name).read_text()))
         shutil.copy("/bin/true", root / "tools/install.sh")
         self.write("tests/suite.toml", RULES)

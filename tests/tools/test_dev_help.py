@@ -12,7 +12,7 @@ USAGE = subprocess.run([TREE / "tools/dev", "help"], capture_output=True, text=T
 
 @pytest.mark.parametrize("verb", sorted(set(re.findall(r"^  ([a-z-]+) ", USAGE, re.M))))
 def test_the_help_of_a_verb_installs_nothing(tmp_path, verb):
-    for folder in ("tools", "tests/integration", "tests/spec"):
+    for folder in ("tools", "tests/harness", "tests/spec"):
         shutil.copytree(TREE / folder, tmp_path / folder, ignore=shutil.ignore_patterns("test_*", "__pycache__"))
     (tmp_path / "tools/install.sh").write_text("#!/bin/sh\ntouch installed\nexit 1\n")
     done = subprocess.run([tmp_path / "tools/dev", verb, "--help"], capture_output=True, text=True, timeout=120)

@@ -1,7 +1,7 @@
 """Runs the tests of a build for `tools/dev test` and `tools/dev check`, and judges the run by its reports.
 
 The run fails if a test fails, if a test skips for a reason that tests/suite.toml does not permit, or if a test file
-has not run. If all failures of an entry are missed deadlines (tests/integration/waiting.py), these tests run once more,
+has not run. If all failures of an entry are missed deadlines (tests/harness/waiting.py), these tests run once more,
 alone. With a sanitizer, no test runs again.
 """
 import argparse

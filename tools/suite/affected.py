@@ -16,7 +16,15 @@ from entries import Entry
 from rules import Rules, files_of, is_test_file
 
 INCLUDE = re.compile(r'^#include "([^"]+)"', re.M)
-IMPORT = re.compile(r"^\s*(?:from|import) (\w+)", re.M)
+IMPORT = re.compile(r"^\s*(?:import ([\w.]+)|from ([\w.]+) import (\([^)]*|.*))", re.M)
+
+
+def imported_names(text: str) -> list[str]:
+    """Returns the dotted names that can be modules. In `from a import b`, these are `a` and `a.b`."""
+    names = []
+    for module, package, members in IMPORT.findall(text):
+        names += [module or package, *(f"{package}.{member}" for member in re.findall(r"\w+", members))]
+    return names
 
 
 def changed_files(tree: pathlib.Path, base: str) -> list[str]:
@@ -56,14 +64,17 @@ class Dependencies:
             found = [f"{root}/{name}" for name in names for root in ("appliance", "tests", folder)]
             found += self.room_sources[folder] if path.endswith(".h") else []
         elif path.endswith(".py"):
-            found = [one for name in IMPORT.findall((self.tree / path).read_text()) for one in self.module(name, folder)]
+            found = [one for name in imported_names((self.tree / path).read_text()) for one in self.module(name, folder)]
             found += [f"{folder}/conftest.py", "tests/conftest.py"] if is_test_file(path) else []
         else:
             found = []
         return [one for one in found if one in self.files]
 
     def module(self, name: str, folder: str) -> list[str]:
-        own = f"{folder}/{name}.py"
+        """Returns the files that an import can load. Packages are folders of tests/."""
+        own, package = f"{folder}/{name}.py", f"tests/{name.partition('.')[0]}/__init__.py"
+        if "." in name or package in self.files:
+            return [package, f"tests/{name.replace('.', '/')}.py"]
         return [own] if own in self.files else self.modules[name]
 
     def of(self, entry: Entry) -> set[str]:

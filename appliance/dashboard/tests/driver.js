@@ -1,4 +1,4 @@
-// Runs steps in one headless Chromium, for tests/integration/chromium.py, which starts and disturbs the nodes.
+// Runs steps in one headless Chromium, for tests/harness/chromium.py, which starts and disturbs the nodes.
 // Each line of the input is {"step", "arguments", "timeout_ms"}; each line of the output is {"result"} or {"error"}.
 import { createInterface } from "node:readline";
 import { chromium } from "playwright-core";

@@ -1,0 +1,111 @@
+"""Records the frames of a link's sender, and replays them to a receiver."""
+import contextlib
+import select
+import socket
+import struct
+import threading
+
+from harness import link
+from harness.waiting import patience
+
+FRAME_HEAD, DECIDE = 12, 14
+LAST_TOKEN = link.varint(7777)  # its PONG shows that the receiver has read all frames
+
+
+def split_frames(data):
+    """Returns the complete frames, and the remaining bytes."""
+    frames = []
+    while len(data) >= FRAME_HEAD and len(data) >= (size := FRAME_HEAD + struct.unpack_from("<I", data)[0]):
+        frames.append(data[:size])
+        data = data[size:]
+    return frames, data
+
+
+class Recorder(threading.Thread):
+    """Forwards one connection at a time from `port` to the receiver. `frames` has those that the sender has sent on the
+    last one. Frames with a type in `withheld` are dropped and counted."""
+
+    def __init__(self, port, receiver):
+        super().__init__(daemon=True)
+        self.listener, self.receiver = socket.create_server(("127.0.0.1", port)), receiver
+        self.frames, self.withheld, self.dropped = [], set(), 0
+        self.start()
+
+    def run(self):
+        with contextlib.suppress(OSError):  # after close()
+            while True:
+                with self.listener.accept()[0] as near, contextlib.suppress(OSError):
+                    with socket.create_connection(("127.0.0.1", self.receiver.link_port)) as far:
+                        self.forward(near, far)
+
+    def forward(self, near, far):
+        self.frames, rest = [], b""
+        while data := (source := select.select([near, far], [], [])[0][0]).recv(65536):
+            if source is far:
+                near.sendall(data)
+                continue
+            frames, rest = split_frames(rest + data)
+            self.frames += frames
+            passed = [frame for frame in frames if frame[5] not in self.withheld]
+            self.dropped += len(frames) - len(passed)
+            far.sendall(b"".join(passed))
+
+    def close(self):
+        self.listener.shutdown(socket.SHUT_RDWR)
+        self.listener.close()
+
+
+@contextlib.contextmanager
+def greeted(hello, receiver):
+    with contextlib.closing(link.Peer(receiver.link_port, patience(60))) as peer:
+        peer.send(hello)
+        answer = peer.wait_for(link.HELLO, link.REFUSE)
+        assert answer[0] == link.HELLO, answer
+        yield peer
+
+
+def wait_for_answer(peer, events):
+    """Waits until the batch is accepted or staged. Other ACKs answer an earlier DECIDE."""
+    reader = link.Reader(events[FRAME_HEAD:])
+    stream = reader.fixed("Q")
+    _, _, _, first, _, _ = (reader.varint() for _ in range(6))
+    _, flags = reader.fixed("B"), reader.fixed("B")
+    attempt = reader.fixed("Q") if flags & 2 else None
+    while True:
+        ack = link.read_ack(peer.wait_for(link.ACK)[1])
+        assert ack["rejects"] == []
+        if ack["stream"] == stream and (attempt in ack["staged"] or any(begin <= first < end for begin, end in ack["accepted"])):
+            return
+
+
+def replay(recording, receiver):
+    """Sends each frame after the answer to the one before."""
+    (hello, *frames), rest = split_frames(recording)
+    assert not rest
+    with greeted(hello, receiver) as peer:
+        for frame in frames:
+            if frame[5] == link.EVENTS:
+                peer.send_events(frame)
+                wait_for_answer(peer, frame)
+            else:
+                peer.send(frame)
+            if frame[5] == link.RESUME:
+                peer.wait_for(link.RESUMED)
+        peer.send(link.frame(link.PING, LAST_TOKEN))
+        while peer.wait_for(link.PONG)[1] != LAST_TOKEN:
+            pass
+
+
+def highest_positions(recording, receiver):
+    """Returns the end of the accepted ranges that the receiver has for each stream of the recording."""
+    (hello, *frames), _ = split_frames(recording)
+    streams = {struct.unpack_from("<Q", frame, FRAME_HEAD)[0] for frame in frames if frame[5] == link.EVENTS}
+    positions = []
+    with greeted(hello, receiver) as peer:
+        for stream in streams:
+            reader = link.Reader(peer.resume(stream)[1])
+            assert (reader.varint(), reader.fixed("Q")) == (1, stream)
+            reader.varint()  # settled
+            positions.append(reader.varint())
+    assert positions
+    return positions
