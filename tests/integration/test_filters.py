@@ -1,4 +1,4 @@
-"""[[route.filter]] (docs/origin.md) at each place where events enter."""
+"""[[route.filter]] (docs/redaction.md) at each place where events enter."""
 import base64
 import json
 import subprocess
