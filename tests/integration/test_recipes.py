@@ -64,7 +64,7 @@ def received(machine, category):
 def test_each_recipe_has_a_test():
     source = pathlib.Path(__file__).read_text()
     titles = re.findall(r"^## (.*)", (DOCS / "recipes.md").read_text(), re.M)
-    assert len(titles) >= 10 and [title for title in titles if f'ecipe("{title}")' not in source] == []
+    assert len(titles) >= 8 and [title for title in titles if f'ecipe("{title}")' not in source] == []
 
 
 def test_consumers_read_confirm_and_use_a_key(site, recipe):
@@ -203,7 +203,7 @@ def test_a_node_replaces_mosquitto_and_its_bridge(site, recipe):
 def test_a_node_sends_to_a_foreign_broker(site, recipe):
     gateway = site["gw-17"]
     read = start_headquarters(site, gateway)
-    steps = recipe("Send to a foreign broker")
+    steps = recipe("Send to a third-party broker", "bridge.md")
     gateway.write("posthouse.toml", steps.toml[0])
     gateway.write("/etc/posthouse/hq.password", "secret17\n")
     steps.run_next(gateway)
@@ -226,7 +226,7 @@ def test_lines_arrive_in_clickhouse(site, recipe):
     host.write("clickhouse.xml", clickhouse.CONFIG.format(folder=host.home, port=8123))
     host.write("users.xml", clickhouse.USERS)
     host.serve("clickhouse-server --config-file=clickhouse.xml", 8123)
-    steps = recipe("Send to an HTTP server")
+    steps = recipe("Send to an HTTP server", "outputs.md")
     host.write("posthouse.toml", steps.toml[0])
     query = steps.scripts[0].splitlines()[-1]
     steps.run_next(host)
