@@ -14,6 +14,8 @@ import shlex
 from linter import CannotCheck, Linter
 
 BUILD = "build/lint"
+# clang cannot read the precompiled headers of g++, and their text would hide a missing include.
+CONFIGURE = ("--preset", "dev", "--fresh", "-B", BUILD, "-DCMAKE_DISABLE_PRECOMPILE_HEADERS=ON")
 HEADERS = (".h", ".hh", ".hpp")
 SOURCES = (".cc", ".c", ".cpp", ".cxx")
 CMAKE_FILES = ("CMakeLists.txt", "CMakePresets.json", ".cmake")
@@ -26,13 +28,14 @@ DROPPED = ("-W", "-g")
 def configure(root: pathlib.Path, names: list[str]) -> None:
     """Runs CMake, unless its files and the list of sources are the same as in the last run."""
     inputs = [(name, (root / name).read_bytes()) for name in names if name.endswith(CMAKE_FILES)]
-    state = hashlib.sha256(repr((root, sorted(inputs), sorted(name for name in names if name.endswith(SOURCES)))).encode())
+    sources = sorted(name for name in names if name.endswith(SOURCES))
+    state = hashlib.sha256(repr((root, CONFIGURE, sorted(inputs), sources)).encode())
     stamp = root / BUILD / "configured"
     if stamp.exists() and stamp.read_text() == state.hexdigest():
         return
     stamp.unlink(missing_ok=True)
     remedy = "tools/dev install build"
-    done = Linter(root, "cmake", remedy).run("--preset", "dev", "--fresh", "-B", BUILD, PWD=str(root))
+    done = Linter(root, "cmake", remedy).run(*CONFIGURE, PWD=str(root))
     if done.returncode:
         raise CannotCheck(f"clang-tidy needs `cmake --preset dev`, which fails (for a missing library, run `{remedy}`): "
                           f"{done.stderr.strip()[-1000:]}")
