@@ -3,7 +3,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-steps=(seeds mutants releases release package debian-12 debian-13 races fuzz long image-x86-64 image-arm64 appliance container)
+steps=(seeds mutants analyzer releases release package debian-12 debian-13 races fuzz long image-x86-64 image-arm64 appliance container)
 
 usage() {
   cat <<'TEXT'
@@ -11,6 +11,7 @@ usage: tools/dev release-check [STEP...]      default: all steps, in this order
 
   seeds          the simulators with 300 new seeds; PH_SIM_FIRST=N repeats the run that has printed N
   mutants        the cluster simulator finds each removed rule
+  analyzer       the lint, with the static analyzer on each new C++ file
   releases       upgrades, rollbacks and mixed clusters with the programs of the earlier releases
   release        the preset release with its benchmarks; its program runs the tests of MQTT and of the recipes
   package        the Debian package is installed, used, upgraded and purged in a clean chroot
@@ -34,6 +35,7 @@ run_step() {
       tools/dev sim 300
       ;;
     mutants) tools/dev sim --mutants ;;
+    analyzer) tools/dev lint --analyze ;;
     releases) tools/dev test --release-only --target posthouse --target fixed_identity ;;
     release)
       tools/dev install test

@@ -9,6 +9,7 @@
   language             comments and documents name their subject: at most 3 vague words per 1,000 in a changed file
   format               clang-format-19 on every C++ file; Prettier and strict tsc on the whole dashboard
   linters              on new files (new_files.py): clang-tidy-19 (--all: on all), flake8, mypy, shellcheck and ESLint
+  static analyzer      on the edited ones among the files of clang-tidy (edits.py; --analyze: on all of them)
 Files and functions over the aim are reported and do not fail. A missing program is a fault. successes.py caches the
 checks that passed.
 """
@@ -24,6 +25,7 @@ import classes
 import cpp_format
 import dashboard_lint
 import documents
+import edits
 import floors
 import formats
 import language
@@ -87,6 +89,10 @@ def check_structure(files, cpp, all_lengths):
     return notes, documents.check(ROOT, files, tags) + classes.check(ROOT, tags)
 
 
+def run_tidy(root, files, selected, asked):
+    return tidy.check(root, files, selected, selected if asked.analyze else edits.select(root, selected, asked.base))
+
+
 def run_linters(files, cpp, asked):
     """Returns the faults of the checks that other programs make, side by side."""
     checks = [(dashboard_lint.check_types, files), (dashboard_lint.check_format, files), (cpp_format.check, cpp)]
@@ -99,16 +105,17 @@ def run_linters(files, cpp, asked):
         checks += [(python_lint.check_style, new), (python_lint.check_types, files, new), (shell_lint.check, files, new),
                    (dashboard_lint.check_rules, files, new)]
         if not asked.no_tidy:
-            checks.insert(0, (tidy.check, files, files if asked.all else new))
+            checks.insert(0, (run_tidy, files, files if asked.all else new, asked))
     return faults + linter.in_parallel(lambda check: faults_of(*check), checks)
 
 
 def main():
     options = argparse.ArgumentParser(prog="tools/dev lint", description=__doc__.split("\n", maxsplit=1)[0])
     options.add_argument("--all", action="store_true", help="clang-tidy on every file, not only on new ones")
+    options.add_argument("--analyze", action="store_true", help="the static analyzer also on files without an edit")
     options.add_argument("--no-tidy", action="store_true", help="all checks but clang-tidy")
     options.add_argument("--base", default=os.environ.get("PH_LINT_BASE", ""),
-                         help="commit that changes count from, for the check of the language")
+                         help="commit that changes count from, for the static analyzer and the check of the language")
     options.add_argument("--lengths", action="store_true", help="list each file and function over the aim")
     options.add_argument("--fix", action="store_true", help="format every file first")
     asked = options.parse_args()
