@@ -23,14 +23,12 @@ install(FILES ../config/default.toml DESTINATION share/posthouse RENAME posthous
 install(FILES ../config/posthouse.toml ../config/edge.toml ../config/relay.toml ../config/datacenter.toml
         ../config/haproxy.cfg ../config/monitoring/alerts.yml ../config/monitoring/grafana.json
         DESTINATION share/doc/posthouse/examples)
-# The manual, with the examples and design notes that its pages link to. Links to code lead only to the source tree.
-install(FILES ../README.md ../CHANGELOG.md ../SECURITY.md ../ARCHITECTURE.md DESTINATION share/doc/posthouse)
-install(DIRECTORY ../docs ../config DESTINATION share/doc/posthouse)
-file(GLOB notes CONFIGURE_DEPENDS RELATIVE ${PROJECT_SOURCE_DIR} ../appliance/*/docs/*.md ../appliance/*/*/docs/*.md)
-foreach(note IN LISTS notes)
-  cmake_path(GET note PARENT_PATH folder)
-  install(FILES ../${note} DESTINATION share/doc/posthouse/${folder})
-endforeach()
+install(CODE "
+  file(REMOVE_RECURSE \"${CMAKE_CURRENT_BINARY_DIR}/pages\")
+  execute_process(COMMAND \"${CMAKE_COMMAND}\" \"-DTREE=${PROJECT_SOURCE_DIR}\" \"-DFOLDER=${CMAKE_CURRENT_BINARY_DIR}/pages\"
+                          -P \"${CMAKE_CURRENT_SOURCE_DIR}/install_manual.cmake\" COMMAND_ERROR_IS_FATAL ANY)
+")
+install(DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/pages/ DESTINATION share/doc/posthouse)
 
 # The program writes its manual page and completion. A build for another architecture is for an image, which has neither.
 if(TARGET posthouse AND NOT CMAKE_CROSSCOMPILING)

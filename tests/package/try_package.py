@@ -122,11 +122,10 @@ def use_syslog_port(system):
 
 
 def check_manual(folder):
-    """The package has each page and design note that a page of the manual links to."""
-    links = [(page, link) for page in (folder / "docs").rglob("*.md")
-             for link in re.findall(r"\]\(([^):#]+\.md)", page.read_text())]
-    notes = [page.parent / link for page, link in links if not link.startswith("../") or "/docs/" in link]
-    assert len(notes) > 100 and [path for path in notes if not path.is_file()] == []
+    """The package has each file that one of its pages links to."""
+    targets = [page.parent / link for page in folder.rglob("*.md")
+               for link in re.findall(r"\]\(([^):# ]+)[#)]", page.read_text())]
+    assert len(targets) > 100 and [path for path in targets if not path.is_file()] == []
 
 
 def check(system, package):

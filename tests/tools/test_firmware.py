@@ -150,3 +150,11 @@ def test_kernel_buffers_hold_a_long_fat_link():
         least, start, most = map(int, values[key].split())
         assert least <= start <= most == 64 * 1024 * 1024
         assert pathlib.Path("/proc/sys", key.replace(".", "/")).exists()
+
+
+def test_the_packaged_manual_has_no_dead_link(tmp_path):
+    subprocess.run(["cmake", f"-DTREE={TREE}", f"-DFOLDER={tmp_path}", "-P", FIRMWARE / "install_manual.cmake"], check=True)
+    targets = [page.parent / link for page in tmp_path.rglob("*.md") for link in re.findall(r"\]\(([^):# ]+)[#)]", page.read_text())]
+    assert len(targets) > 100 and [path for path in targets if not path.is_file()] == []
+    assert "(source: `appliance/" in (tmp_path / "ARCHITECTURE.md").read_text()
+    assert (tmp_path / "docs/recipes.md").read_text() == (TREE / "docs/recipes.md").read_text()
