@@ -33,13 +33,13 @@ def test_the_readme_must_reach_each_page(faults):
 @pytest.mark.parametrize("text, fault", [
     ("[a](docs/none.md)", "links to docs/none.md, which does not exist"),
     ("[a](#none)", "README.md has no heading #none"),
-    ("`posthouse stats`", "there is no verb `posthouse stats`"),
-    ("`posthouse config aply FILE`", "there is no verb `posthouse config aply`"),
+    ("`posthouse stats`", "there is no command `posthouse stats`"),
+    ("`posthouse config aply FILE`", "there is no command `posthouse config aply`"),
     ("`posthouse status --verbos`", "`posthouse status` has no flag --verbos"),
-    ("```sh\ncat a | ssh root@gw posthouse pki instal\n```", "there is no verb `posthouse pki instal`"),
-    ("`route.spool.keep`", "there is no key route.spool.keep"),
-    ('`receiver.quotas = "1GiB"`', "there is no key receiver.quotas"),
-    ('```toml\n[[route]]\nspool = { max = "1GiB" }\n```', "there is no key route.spool.max"),
+    ("```sh\ncat a | ssh root@gw posthouse pki instal\n```", "there is no command `posthouse pki instal`"),
+    ("`route.spool.keep`", "there is no setting route.spool.keep"),
+    ('`receiver.quotas = "1GiB"`', "there is no setting receiver.quotas"),
+    ('```toml\n[[route]]\nspool = { max = "1GiB" }\n```', "there is no setting route.spool.max"),
 ])
 def test_a_name_that_does_not_exist_is_a_fault(faults, text, fault):
     assert [found.split(": ", 1)[1] for found in faults(text + "\n")] == [fault]

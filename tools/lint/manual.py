@@ -43,7 +43,7 @@ class Names:
         is_group = any(one.startswith(words[0] + " ") for one in self.flags)
         if words[0] in HIDDEN_VERBS or is_group and not (words[1:] and re.fullmatch("[a-z][a-z-]*", words[1])):
             return ""
-        return f"there is no verb `posthouse {' '.join(words[:1 + is_group])}`"
+        return f"there is no command `posthouse {' '.join(words[:1 + is_group])}`"
 
     def key_fault(self, name: str) -> str:
         """A name counts as a key if it begins with a table of the configuration."""
@@ -51,13 +51,13 @@ class Names:
         if self.keys.get(name.partition(".")[0]) != "table" or name in self.keys:
             return ""
         is_inner = self.keys.get(table, "table") != "table"  # a member of an inline table
-        return "" if is_inner or last in FILE_ENDINGS else f"there is no key {name}"
+        return "" if is_inner or last in FILE_ENDINGS else f"there is no setting {name}"
 
     def table_faults(self, table: dict[str, object], path: str = "") -> Iterator[str]:
         for key, value in table.items():
             name = f"{path}.{key}" if path else key
             if name not in self.keys:
-                yield f"there is no key {name}"
+                yield f"there is no setting {name}"
             for inner in value if isinstance(value, list) else [value]:
                 if self.keys.get(name) == "table" and isinstance(inner, dict):
                     yield from self.table_faults(inner, name)
