@@ -13,8 +13,8 @@ import re
 import subprocess
 
 from harness.namespaces import Namespaces
-from harness.node import Node, UnixConnection
-from harness.waiting import patience, wait_for_step, wait_until
+from harness.node import NoStatus, Node, status_at
+from harness.waiting import wait_for_step, wait_until
 
 DEFAULT_PORTS = {"mqtt": 1883, "metadata": 4370, "messages": 5370, "etcd": 6370, "api": 18083}
 # With these tables, a durable session gets each message once, however slow the nodes are.
@@ -40,11 +40,9 @@ class ClusterNode(Node):
             return super().launch(**environment)
 
     def status(self):
-        """Returns the status without a further process, because tests ask for it often."""
-        assert self.running(), f"{self.name} has ended:\n{self.log()[-3000:]}"
-        with contextlib.closing(UnixConnection(self.tables["api"]["socket"], patience(60))) as api:
-            api.request("GET", "/api/v5/status")
-            return json.load(api.getresponse())
+        if not self.running():
+            raise NoStatus(f"{self.name} has ended:\n{self.log()[-3000:]}")
+        return status_at(self.tables["api"]["socket"], 60)
 
     def view(self):
         """Returns the state of the cluster as this node sees it."""

@@ -3,6 +3,7 @@ import json
 import subprocess
 
 from harness import mqtt, toml_text
+from harness.node import status_at
 from harness.unit_runner import UnitRunner
 from harness.waiting import patience
 
@@ -50,10 +51,7 @@ class Gateway:
         return True
 
     def status(self):
-        done = subprocess.run([str(self.program), "status", "--json", "-c", str(self.file)], capture_output=True, text=True,
-                              timeout=patience(30))
-        assert done.returncode == 0, done.stderr
-        return json.loads(done.stdout)
+        return status_at(self.tables["api"]["socket"])
 
     def queued(self):
         return sum(row["queued"] for row in self.status()["routes"])

@@ -50,6 +50,25 @@ class UnixConnection(http.client.HTTPConnection):
         self.sock.settimeout(self.timeout)
 
 
+class NoStatus(AssertionError):
+    """The node is not reachable, or refuses the request."""
+
+
+def status_at(path, seconds=5):
+    """Returns the document of `posthouse status --json` from a Unix socket. Tests poll it, and a start of the program costs
+    fifty times the CPU of the request. The timeout is that of the program."""
+    try:
+        with contextlib.closing(UnixConnection(path, patience(seconds))) as api:
+            api.request("GET", "/api/v5/status")
+            response = api.getresponse()
+            body = response.read()
+    except (OSError, http.client.HTTPException) as error:
+        raise NoStatus(f"status at {path}: {error!r}") from None
+    if response.status != 200:
+        raise NoStatus(f"status at {path}: {response.status}, {body}")
+    return json.loads(body)
+
+
 class Ports:
     """Free loopback ports below the kernel's own range: no outgoing connection can take one while its node is down. Each
     test process reserves blocks of them, so tests of several processes can run at the same time."""
@@ -223,13 +242,12 @@ class Node:
                           lambda: f"{pattern!r} in the log of {self.name}:\n" + self.log()[-3000:])
 
     def status(self):
-        done = self.command("status", "--json", "-c", str(self.config_path))
-        assert done.returncode == 0, f"status of {self.name}: exit {done.returncode}, {done.stderr}"
-        return json.loads(done.stdout)
+        return status_at(self.tables["api"]["socket"])
 
     def status_or_none(self):
-        done = self.command("status", "--json", "-c", str(self.config_path))
-        return json.loads(done.stdout) if done.returncode == 0 else None
+        with contextlib.suppress(NoStatus):
+            return self.status()
+        return None
 
     def command(self, *arguments, seconds=30):
         return subprocess.run([str(self.program), *arguments], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
