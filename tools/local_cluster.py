@@ -20,7 +20,7 @@ from harness import namespaces  # noqa: E402
 from harness.accident_chaos import AccidentChaos  # noqa: E402
 from harness.chaos import Chaos  # noqa: E402
 from harness.cluster import LOSSLESS, Cluster  # noqa: E402
-from harness.mqtt_wire import read_all  # noqa: E402
+from harness.transports import read_all  # noqa: E402
 from harness.net import Net  # noqa: E402
 from harness.node import binary  # noqa: E402
 

@@ -5,7 +5,7 @@ import select
 import socket
 import time
 
-from harness.mqtt_wire import open_tcp
+from harness.transports import open_tcp
 from harness.waiting import wait_until
 
 DIGITS = 20  # of the number at the start of a payload

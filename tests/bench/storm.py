@@ -21,7 +21,7 @@ import time
 import beside
 import storm_clients
 import tls
-from harness.mqtt_wire import CONNACK, client_context, connect_packet, open_tls, packet, read, subscribe_packet, text
+from harness.transports import CONNACK, client_context, connect_packet, open_tls, packet, read, subscribe_packet, text
 from harness.waiting import wait_until
 from servers import cpu_seconds, fresh_net
 

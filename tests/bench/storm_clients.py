@@ -7,7 +7,7 @@ import ssl
 import time
 
 from harness import link
-from harness.mqtt_wire import CONNACK, connect_packet
+from harness.transports import CONNACK, connect_packet
 
 ATTEMPTS = 10
 RETRY_SECONDS = 1

@@ -14,7 +14,7 @@ import beside
 import mqtt
 from events import cpu_seconds
 from link_cost import TREE, link_cost
-from harness.mqtt_wire import CONNACK, client_context, connect_packet, open_tcp, read
+from harness.transports import CONNACK, client_context, connect_packet, open_tcp, read
 
 FOLDER = TREE / "build/bench/tls"
 PKI = FOLDER / "pki"

@@ -5,7 +5,7 @@ import shutil
 import socket
 import subprocess
 
-from harness.mqtt_wire import read_all
+from harness.transports import read_all
 from harness.waiting import patience, wait_until
 
 CONFIG = pathlib.Path(__file__).resolve().parents[2] / "config/haproxy.cfg"

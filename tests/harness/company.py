@@ -11,7 +11,7 @@ import time
 
 from harness import wires, writers
 from harness.cluster import PATIENT, Cluster
-from harness.mqtt_wire import Gone
+from harness.transports import Gone
 from harness.packets import PUBACK, Mqtt
 from harness.waiting import patience, wait_until
 

@@ -4,7 +4,7 @@ import asyncio
 import resource
 import struct
 
-from harness.mqtt_wire import connect_packet, packet, take_packet, text
+from harness.transports import connect_packet, packet, take_packet, text
 
 WINDOW = 10  # unacknowledged messages of a publisher
 

@@ -2,7 +2,7 @@
 import socket
 import struct
 
-from harness.mqtt_wire import Gone, packet, take_packet, text
+from harness.transports import Gone, packet, take_packet, text
 
 CONNACK, PUBLISH, PUBACK, PUBREC, PUBREL, PUBCOMP, SUBACK, UNSUBACK = 2, 3, 4, 5, 6, 7, 9, 11
 

@@ -4,7 +4,7 @@ import hashlib
 import hmac
 import struct
 
-from harness.mqtt_wire import read, text
+from harness.transports import read, text
 
 HANDSHAKE, DATA, FINISHED, CERTIFICATE_REQUEST = 22, 23, 20, 13
 

@@ -1,5 +1,5 @@
 """Raw MQTT 3.1.1 and 5 over each of the four transports, with the same bytes, to send data that no correct client
-sends; mqtt_wire.py has the layers themselves."""
+sends; transports.py has the layers themselves."""
 import _ssl
 import ctypes
 import pathlib
@@ -7,7 +7,7 @@ import socket
 import ssl
 import struct
 
-from harness.mqtt_wire import CLOSE, PING, PONG, WAIT, Gone, frame, packet, take_packet, text, upgrade, varint
+from harness.transports import CLOSE, PING, PONG, WAIT, Gone, frame, packet, take_packet, text, upgrade, varint
 
 TRANSPORTS = ["mqtt", "tls", "ws", "wss"]  # names of gateway_of_each_kind
 CONNECT, CONNACK, PUBLISH, PUBACK, PUBREC, PUBREL, PUBCOMP, SUBACK, PINGRESP, DISCONNECT = (

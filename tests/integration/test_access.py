@@ -14,7 +14,7 @@ import time
 import pytest
 
 from harness import mqtt as mqtt_client
-from harness.mqtt_wire import packet, text, varint
+from harness.transports import packet, text, varint
 from harness.node import Node
 from harness.packets import Mqtt
 from harness.waiting import patience, wait_until

@@ -8,7 +8,7 @@ import time
 import urllib.parse
 
 from harness import fleet
-from harness.mqtt_wire import CONNACK, connect_packet, open_tcp, packet, read, read_all, subscribe_packet, text
+from harness.transports import CONNACK, connect_packet, open_tcp, packet, read, read_all, subscribe_packet, text
 from harness.waiting import patience, wait_until
 import pytest
 

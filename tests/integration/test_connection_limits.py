@@ -6,7 +6,7 @@ import subprocess
 import time
 
 import pytest
-from harness.mqtt_wire import (BINARY, CONNACK, UPGRADE, alive, connect_packet, frame, gateway_of_each_kind, open_tcp, open_tls,
+from harness.transports import (BINARY, CONNACK, UPGRADE, alive, connect_packet, frame, gateway_of_each_kind, open_tcp, open_tls,
                                read, read_all, read_frame)
 from harness.waiting import check_deadline, patience, wait_until
 

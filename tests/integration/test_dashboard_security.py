@@ -8,7 +8,7 @@ import re
 
 from harness import namespaces
 from harness.dashboard_client import PASSWORD, SECONDS, Browser, accounts, add_account, administrator, setup_code
-from harness.mqtt_wire import BINARY, CONNACK, connect_packet, frame, packet, read, read_all, read_frame, subscribe_packet, text
+from harness.transports import BINARY, CONNACK, connect_packet, frame, packet, read, read_all, read_frame, subscribe_packet, text
 from harness.waiting import wait_until
 import pytest
 from test_api import USERS, Api, add_key

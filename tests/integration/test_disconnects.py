@@ -9,7 +9,7 @@ import threading
 import time
 
 import pytest
-from harness.mqtt_wire import (CONNACK, UPGRADE, connect_packet, frame, gateway_of_each_kind, open_tcp, open_tls, open_websocket,
+from harness.transports import (CONNACK, UPGRADE, connect_packet, frame, gateway_of_each_kind, open_tcp, open_tls, open_websocket,
                                read, subscribe_packet)
 from harness.waiting import wait_until
 

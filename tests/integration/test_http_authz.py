@@ -6,7 +6,7 @@ import subprocess
 import threading
 
 import pytest
-from harness.mqtt_wire import CONNACK, connect_packet, open_tcp, read
+from harness.transports import CONNACK, connect_packet, open_tcp, read
 from harness.waiting import patience, wait_until
 from test_access import clients_connected, gateway, mqtt, pub, refused, subscribe  # noqa: F401
 

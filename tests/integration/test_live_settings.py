@@ -14,7 +14,7 @@ import pytest
 from harness import toml_text
 from harness.crowd import Crowd
 from harness.fleet_verbs import init_fleet
-from harness.mqtt_wire import CONNACK, alive, connect_packet, open_tcp, read
+from harness.transports import CONNACK, alive, connect_packet, open_tcp, read
 from harness.node import UnixConnection
 from harness.waiting import patience, wait_until
 from test_tls import Authority

@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 from harness.disks import alarm_codes, needs_root
-from harness.mqtt_wire import CONNACK, Gone, alive, connect_packet, open_tcp, read, varint
+from harness.transports import CONNACK, Gone, alive, connect_packet, open_tcp, read, varint
 from harness.node import MIB
 from harness.packets import PUBACK, Mqtt
 from harness.waiting import wait_until

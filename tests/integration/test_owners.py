@@ -4,7 +4,7 @@ import struct
 
 import pytest
 
-from harness.mqtt_wire import packet, text
+from harness.transports import packet, text
 from harness.node import Node
 from harness.waiting import wait_until
 

@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 from harness import readers
-from harness.mqtt_wire import connect_packet, open_tcp, packet, read, text
+from harness.transports import connect_packet, open_tcp, packet, read, text
 from harness.node import UnixConnection
 from harness.waiting import patience, wait_until
 from harness.writers import append, append_lines

@@ -9,7 +9,7 @@ import threading
 import tomllib
 
 from harness import mqtt
-from harness.mqtt_wire import CONNACK, connect_packet, open_tcp, packet, read, text
+from harness.transports import CONNACK, connect_packet, open_tcp, packet, read, text
 from harness.waiting import patience, wait_until
 import pytest
 

@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 from harness import readers, writers
-from harness.mqtt_wire import alive, client_context, open_tls, read_all
+from harness.transports import alive, client_context, open_tls, read_all
 from harness.old_certificate import issue_without_role
 from harness.waiting import holds_for, patience, wait_until
 from test_api import Api, add_key

@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 from harness.disks import needs_root
-from harness.mqtt_wire import CONNACK, alive, connect_packet, open_tcp, packet, read, subscribe_packet, text
+from harness.transports import CONNACK, alive, connect_packet, open_tcp, packet, read, subscribe_packet, text
 from harness.waiting import wait_until
 from harness.wires import resident
 

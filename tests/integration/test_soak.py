@@ -12,7 +12,7 @@ import threading
 import time
 
 from harness import readers, writers
-from harness.mqtt_wire import Gone
+from harness.transports import Gone
 from harness.node import READY
 from harness.packets import PUBCOMP, PUBREC, PUBREL, Mqtt
 from harness.proxy import DelayProxy

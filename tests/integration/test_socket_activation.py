@@ -2,7 +2,7 @@
 import socket
 import subprocess
 
-from harness.mqtt_wire import CONNACK, connect_packet, open_tcp, read
+from harness.transports import CONNACK, connect_packet, open_tcp, read
 from harness.waiting import patience
 from test_tls import reload
 

@@ -7,7 +7,7 @@ import ssl
 import subprocess
 
 import pytest
-from harness.mqtt_wire import CONNACK, alive, client_context, connect_packet, open_tcp, open_tls, read, read_all, subscribe_packet
+from harness.transports import CONNACK, alive, client_context, connect_packet, open_tcp, open_tls, read, read_all, subscribe_packet
 from harness.waiting import patience, wait_until
 
 WAIT = 60

@@ -4,7 +4,7 @@ import subprocess
 
 import pytest
 from harness import tls13_wire
-from harness.mqtt_wire import CONNACK, alive, client_context, connect_packet, open_tcp, read, text
+from harness.transports import CONNACK, alive, client_context, connect_packet, open_tcp, read, text
 from harness.waiting import wait_until
 from test_tls import WAIT, authority, counters  # noqa: F401
 

@@ -9,7 +9,7 @@ import subprocess
 
 import pytest
 from harness import tls13_wire
-from harness.mqtt_wire import (CONNACK, PINGREQ, PINGRESP, alive, client_context, connect_packet, open_tcp, open_tls, packet,
+from harness.transports import (CONNACK, PINGREQ, PINGRESP, alive, client_context, connect_packet, open_tcp, open_tls, packet,
                                read, subscribe_packet, text)
 from harness.waiting import wait_until
 from test_tls import WAIT, authority, counters, gateway, reload  # noqa: F401

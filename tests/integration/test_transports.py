@@ -10,7 +10,7 @@ import ssl
 import struct
 
 import pytest
-from harness.mqtt_wire import PING, UPGRADE, gateway_of_each_kind
+from harness.transports import PING, UPGRADE, gateway_of_each_kind
 from harness.net import Net
 from harness.waiting import wait_until
 from harness.wires import (CONNACK, DISCONNECT, PINGRESP, PUBACK, PUBCOMP, PUBLISH, PUBREC, PUBREL, SMALL, SUBACK, TRANSPORTS,

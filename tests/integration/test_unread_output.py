@@ -4,7 +4,7 @@ import socket
 import struct
 import time
 
-from harness import link, lsd, mqtt_wire as wire
+from harness import link, lsd, transports as wire
 from harness.waiting import patience, wait_until
 import pytest
 from test_remote_interest import far_node

@@ -6,7 +6,7 @@ import threading
 import time
 
 import pytest
-from harness.mqtt_wire import (BINARY, CLOSE, CONNACK, PING, PINGREQ, PINGRESP, PONG, TEXT, UPGRADE, alive, client_context,
+from harness.transports import (BINARY, CLOSE, CONNACK, PING, PINGREQ, PINGRESP, PONG, TEXT, UPGRADE, alive, client_context,
                                connect_packet, frame, open_tcp, open_tls, open_websocket, read, read_all, read_frame,
                                subscribe_packet)
 from harness.waiting import wait_until

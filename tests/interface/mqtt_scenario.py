@@ -4,7 +4,7 @@ import contextlib
 import json
 import struct
 
-from harness.mqtt_wire import text
+from harness.transports import text
 from harness.packets import PUBACK, PUBLISH, SUBACK, Mqtt
 from harness.waiting import patience, wait_until
 
