@@ -10,7 +10,7 @@ import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).parents[1] / "integration"))
 from harness.net import Net  # noqa: E402
-from harness.packets import Mqtt  # noqa: E402
+from harness.client import Session
 from test_api import Api, add_key  # noqa: E402
 
 RUNS = 5
@@ -37,7 +37,7 @@ with tempfile.TemporaryDirectory(prefix="scrape-") as folder:
         node = net.node("gw", listener=True, api={"bind": f"127.0.0.1:{port}"},
                         broker={"sessions_max": 4 * sessions, "durability": "lazy"}).start()
         for number in range(sessions):
-            client = Mqtt(node.mqtt_port, f"device-{number}")
+            client = Session(node.mqtt_port, f"device-{number}")
             client.subscribe(f"commands/{number}", 1)
             client.disconnect()
         viewer = Api(port, add_key(node, "bench", "viewer"))

@@ -13,7 +13,7 @@ import tempfile
 from harness.chromium import Chromium, url_of
 from harness.dashboard_client import add_account
 from harness.net import Net
-from harness.packets import Mqtt
+from harness.client import Session
 
 TREE = pathlib.Path(__file__).resolve().parents[2]
 
@@ -22,7 +22,7 @@ def populate(node, sessions, connected):
     """Returns the clients that stay connected."""
     clients = []
     for number in range(sessions):
-        client = Mqtt(node.mqtt_port, f"device-{number:06}")
+        client = Session(node.mqtt_port, f"device-{number:06}")
         client.subscribe(f"commands/{number}", 1)
         if number < sessions - connected:
             client.disconnect()
@@ -39,7 +39,7 @@ def measure(net, options):
         clients = populate(node, options.sessions, options.connected)
         browser.sign_in(node)
         for client in clients:
-            client.publish("readings", "a candidate for the top clients")
+            client.send_publish("readings", "a candidate for the top clients")
         result = browser.run("measures", url_of(node), f"device-{options.sessions - 1:06}", options.runs)
     broker = node.status()["mqtt"]
     print(f"{broker['sessions']} sessions, {broker['clients']} connected; {options.runs} runs; load {os.getloadavg()[0]:.1f}")

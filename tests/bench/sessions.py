@@ -9,7 +9,7 @@ import sys
 import tempfile
 import time
 
-from harness.packets import PUBACK, Mqtt
+from harness.client import Session
 
 build = pathlib.Path(sys.argv[1] if len(sys.argv) > 1 else "build/release")
 sessions, queued, payload = (int(sys.argv[n]) if len(sys.argv) > n else d for n, d in ((2, 100000), (3, 1000000), (4, 100)))
@@ -45,20 +45,20 @@ try:
     process = subprocess.Popen([build / "posthouse", "run", "-c", config], stdout=log, stderr=log)
     while True:
         try:
-            first = Mqtt(PORT, "device-1")
+            first = Session(PORT, "device-1")
             break
         except OSError:
             assert process.poll() is None, open(folder / "log").read()
             time.sleep(0.02)
     print(f"load average {os.getloadavg()[0]:.0f}")
     print(f"serves after {time.monotonic() - begun:.2f} s and {cpu(process.pid):.2f} s of CPU, resident {rss(process.pid, 'VmRSS')} MiB (peak {rss(process.pid, 'VmHWM')} MiB)")
-    assert first.session_present
+    assert first.connack.present
     begun = time.monotonic()
     clients = min(sessions, 500)
     for n in range(1, clients + 1):
-        c = first if n == 1 else Mqtt(PORT, f"device-{n}")
+        c = first if n == 1 else Session(PORT, f"device-{n}")
         for _ in range(each):
-            c.ack(PUBACK, c.message()[2])
+            c.message()
         c.disconnect()
     print(f"{clients} clients fetched {clients * each} messages in {time.monotonic() - begun:.1f} s, "
           f"resident {rss(process.pid, 'VmRSS')} MiB")

@@ -21,7 +21,8 @@ import time
 import beside
 import storm_clients
 import tls
-from harness.transports import CONNACK, client_context, connect_packet, open_tls, packet, read, subscribe_packet, text
+from harness import wire
+from harness.transports import client_context, open_tls, read
 from harness.waiting import wait_until
 from servers import cpu_seconds, fresh_net
 
@@ -51,11 +52,11 @@ class MqttProbe(Probe):
     title = "MQTT round trip"
 
     def __init__(self, stack, node, name):
-        super().__init__(packet(0x30, text(name) + b"x" * 64))
+        super().__init__(wire.publish(4, name, b"x" * 64))
         self.socket = stack.enter_context(open_tls(node.mqtt_port, client_context(*tls.files_of("edge").values())))
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self.socket.sendall(connect_packet(name) + subscribe_packet(name))
-        assert read(self.socket, 9) == CONNACK + packet(0x90, b"\0\1\0")
+        self.socket.sendall(wire.connect(4, name) + wire.subscribe(4, name))
+        assert read(self.socket, 9) == wire.connack() + wire.packet(wire.SUBACK, 0, b"\0\1\0")
         self.socket.setblocking(False)
 
     def fileno(self):

@@ -6,8 +6,7 @@ import socket
 import ssl
 import time
 
-from harness import link
-from harness.transports import CONNACK, connect_packet
+from harness import link, wire
 
 ATTEMPTS = 10
 RETRY_SECONDS = 1
@@ -20,7 +19,7 @@ class Client:
         self.listener, self.number, self.attempt = listener, number, attempt
         self.input, self.output = ssl.MemoryBIO(), ssl.MemoryBIO()
         self.tls = context.wrap_bio(self.input, self.output)
-        self.greeting = connect_packet(f"storm{number}") if listener == "mqtt" else link.hello(name="crowd")
+        self.greeting = wire.connect(4, f"storm{number}") if listener == "mqtt" else link.hello(name="crowd")
         self.response, self.socket = b"", None
         with contextlib.suppress(ssl.SSLWantReadError):
             self.tls.do_handshake()
@@ -48,7 +47,7 @@ class Client:
                 self.greeting = None
             self.response += self.tls.read()
         self.flush()
-        offset, expected = (0, CONNACK) if self.listener == "mqtt" else (5, bytes([link.HELLO]))
+        offset, expected = (0, wire.connack()) if self.listener == "mqtt" else (5, bytes([link.HELLO]))
         if len(self.response) < offset + len(expected):
             return False
         if not self.response.startswith(expected, offset):

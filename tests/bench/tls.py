@@ -14,7 +14,8 @@ import beside
 import mqtt
 from events import cpu_seconds
 from link_cost import TREE, link_cost
-from harness.transports import CONNACK, client_context, connect_packet, open_tcp, read
+from harness import wire
+from harness.transports import client_context, open_tcp, read
 
 FOLDER = TREE / "build/bench/tls"
 PKI = FOLDER / "pki"
@@ -52,8 +53,8 @@ def handshake_cost(asked, mutual, resumed, program, workers=1):
 
     def connect(session):
         with context.wrap_socket(open_tcp(broker.port), server_hostname="127.0.0.1", session=session) as of:
-            of.sendall(connect_packet("c"))
-            assert read(of, 4) == CONNACK
+            of.sendall(wire.connect(4, "c"))
+            assert read(of, 4) == wire.connack()
             return of.session if resumed else None
 
     count = asked.handshakes * (10 if resumed and not asked.tls13 else 1)  # for about the same duration

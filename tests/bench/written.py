@@ -10,10 +10,10 @@ import argparse
 import pathlib
 import random
 import shutil
-import struct
 import time
 
-from harness import packets, writers
+from harness import writers
+from harness.client import Session
 from harness.net import Net
 from harness.waiting import wait_until
 
@@ -64,20 +64,20 @@ def mqtt(asked, program, folder, size, clients, window, topics):
     far = net.receiver("far")  # never started: only the way into the spool is measured
     relay = net.relay("relay", [far], listener=True,
                       routes=[{"name": "mqtt", "topics": ["t/#"], "to": ["far"]}, {"name": "all", "to": ["far"]}])
-    topic = [packets.text(f"t/some/device/{n % topics:04}") for n in range(clients)]
+    topic = [f"t/some/device/{n % topics:04}" for n in range(clients)]
     rounds = asked.lines // 4 // (clients * window)
     try:
         relay.start()
-        senders = [packets.Mqtt(relay.mqtt_port, f"c{n}", clean=True) for n in range(clients)]
+        senders = [Session(relay.mqtt_port, f"c{n}", clean=True) for n in range(clients)]
         time.sleep(2)
         before = written(relay)
         for _ in range(rounds):
             for sender, its in zip(senders, topic):
                 for n in range(window):
-                    sender.send(packets.PUBLISH, 2, its + struct.pack(">H", n + 1) + b"x" * size)
+                    sender.send_publish(its, b"x" * size, 1, n + 1)
             for sender in senders:
                 for n in range(window):
-                    sender.expect(packets.PUBACK, n + 1)
+                    sender.expect("puback", id=n + 1)
         time.sleep(2)
         after = written(relay)
         relay.stop()

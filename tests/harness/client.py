@@ -1,9 +1,12 @@
 """A raw client of the broker under test, and the broker: one process, a port, a counter."""
+import collections
+import contextlib
 import math
 import socket
+import ssl
 import time
 
-from harness import wire
+from harness import transports, wire
 from harness.waiting import patience
 
 PATIENCE = 20  # seconds on an idle machine; nothing waits that long unless the test fails
@@ -21,11 +24,12 @@ class Closed(Exception):
 class Client:
     """One connection. A packet out of order is an error: each packet is expected by name."""
 
-    def __init__(self, port, v, host="127.0.0.1"):
+    def __init__(self, port, v, host="127.0.0.1", stream=None):
+        """stream: an open connection of any transport, instead of a new one to the port."""
         self.v = v
-        self.socket = socket.create_connection((host, port), patience(PATIENCE))
+        self.socket = stream or socket.create_connection((host, port), patience(PATIENCE))
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self.buffer = b""
+        self.buffer = bytearray()
         self.connack = None
         self.last_id = 0
 
@@ -37,34 +41,16 @@ class Client:
             pass  # the broker has closed: the next read returns the earlier packets
         return self
 
-    def _need(self, size):
-        while len(self.buffer) < size:
+    def receive(self):
+        """The next packet. Closed at the end of the stream."""
+        while (p := wire.take(self.v, self.buffer)) is None:
             try:
                 more = self.socket.recv(262144)
             except ConnectionResetError:
                 more = b""
             if not more:
-                raise Closed(self.buffer)
+                raise Closed(bytes(self.buffer))
             self.buffer += more
-
-    def receive(self):
-        """The next packet. Closed at the end of the stream."""
-        self._need(2)
-        length, used = 0, 1
-        while True:
-            self._need(used + 1)
-            byte = self.buffer[used]
-            length |= (byte & 127) << 7 * (used - 1)
-            used += 1
-            if byte < 128:
-                assert byte or used == 2, "remaining length not in its shortest form"
-                break
-            assert used < 5, "remaining length of more than four bytes"
-        self._need(used + length)
-        first, body = self.buffer[0], self.buffer[used:used + length]
-        self.buffer = self.buffer[used + length:]
-        p = wire.parse(self.v, first, body)
-        p.size = used + length
         return p
 
     def receive_all(self):
@@ -73,11 +59,14 @@ class Client:
         while self.buffer:
             yield self.receive()
 
-    def expect(self, kind, **fields):
+    def _next(self, kind):
         try:
-            p = self.receive()
+            return self.receive()
         except Closed:
             raise AssertionError(f"closed instead of {kind}") from None
+
+    def expect(self, kind, **fields):
+        p = self._next(kind)
         assert p.type == kind, f"{p} instead of {kind}"
         for name, value in fields.items():
             assert getattr(p, name) == value, f"{name} of {p} is not {value!r}"
@@ -173,6 +162,96 @@ class Client:
     def drop(self):
         """The network fails: no DISCONNECT."""
         self.socket.close()
+
+
+class Session(Client):
+    """A connected client, durable by default, for tests that do each step of an exchange and may lose the connection.
+    expect() keeps earlier messages for message(). A lost connection raises Closed or OSError."""
+
+    def __init__(self, port, client_id, clean=False, v=4, **how):
+        super().__init__(port, v)
+        self.unread = collections.deque()
+        self.connect(client_id, clean=clean, **how)
+
+    def send(self, *packets):
+        self.socket.sendall(b"".join(packets))
+        return self
+
+    def _next(self, kind):
+        if kind == "publish" and self.unread:
+            return self.unread.popleft()
+        while (p := self.receive()).type == "publish" != kind:
+            self.unread.append(p)
+        return p
+
+    def subscribe(self, topic, qos):
+        reasons = super().subscribe(topic, qos)
+        assert reasons == [qos], reasons
+
+    def send_publish(self, *arguments, **how):
+        """Takes the arguments of wire.publish(), and does not wait."""
+        return self.send(wire.publish(self.v, *arguments, **how))
+
+    def ack(self, kind, pid):
+        return self.send(wire.ack(kind, pid))
+
+    def disconnect(self):
+        """Waits until the broker closes, and ignores the packets before."""
+        self.send(wire.disconnect(self.v))
+        self.socket.settimeout(5)
+        with self.socket, contextlib.suppress(Closed, OSError):
+            while True:
+                self.receive()
+
+
+class TransportClient(Client):
+    """A client of one listener of transports.gateway_of_each_kind(). Over WebSocket, each send() is one frame. A lost
+    connection raises Closed or OSError."""
+
+    opened = []  # close_all() ends them after each test
+
+    def __init__(self, node, kind, v=4, **options):
+        """options: see transports.open_stream()."""
+        self.stream = transports.open_stream(node, kind, **options)
+        super().__init__(None, v, stream=transports.WebSocketBytes(self.stream) if kind in ("ws", "wss") else self.stream)
+        self.opened.append(self)
+
+    def send(self, *packets):
+        transports.send_all(self.socket, b"".join(packets))
+        return self
+
+    def send_encoded(self, data):
+        """Sends without a frame of WebSocket."""
+        transports.send_all(self.stream, data)
+
+    def _next(self, kind):
+        return self.receive()
+
+    def arrived(self):
+        """Whether a packet is there now. It is not kept."""
+        before = self.socket.gettimeout()
+        self.socket.settimeout(0)
+        try:
+            return bool(self.receive())
+        except (BlockingIOError, ssl.SSLWantReadError):
+            return False
+        finally:
+            self.socket.settimeout(before)
+
+    def ended(self):
+        """Returns true if the broker closes; earlier data is ignored."""
+        try:
+            transports.read_all(self.stream)
+        except TimeoutError:
+            return False
+        return True
+
+    close = Client.drop
+
+    @classmethod
+    def close_all(cls):
+        while cls.opened:
+            cls.opened.pop().close()
 
 
 class Broker:

@@ -9,10 +9,9 @@ import os
 import threading
 import time
 
-from harness import wires, writers
+from harness import wire, writers
+from harness.client import Closed, Session
 from harness.cluster import PATIENT, Cluster
-from harness.transports import Gone
-from harness.packets import PUBACK, Mqtt
 from harness.waiting import patience, wait_until
 
 FLOOD = "vibration-0417"
@@ -71,27 +70,28 @@ class Company:
     def connect(self, name, index=0, **options):
         """Returns a client. A node refuses clients while a busy machine keeps it from its peers."""
         def attempt():
-            with contextlib.suppress(OSError, Gone, AssertionError):
-                return Mqtt(self.cluster.nodes[index].mqtt_port, name, **options)
+            with contextlib.suppress(OSError, Closed, AssertionError):
+                return Session(self.cluster.nodes[index].mqtt_port, name, **options)
             return None
         return wait_until(attempt, 60, f"a connection for {name!r}", step=0.2)
 
     def publish(self, topic, payload, **options):
         client = self.connect("operator", clean=True)
-        client.publish(topic, payload, 1, 1, **options)
-        client.expect(PUBACK, seconds=patience(60))
+        client.send_publish(topic, payload, 1, 1, **options)
+        client.socket.settimeout(patience(60))
+        client.expect("puback")
         client.disconnect()
 
     def run_publisher(self, name):
         index, count = PUBLISHERS[name]
         topic = f"audit/{name}" if name == "gate-east" else f"readings/{name}"
         while not self.stopping.wait(TICK_SECONDS):
-            with contextlib.suppress(OSError, Gone, AssertionError):
-                client = Mqtt(self.cluster.nodes[index].mqtt_port, name, clean=True)
+            with contextlib.suppress(OSError, Closed, AssertionError):
+                client = Session(self.cluster.nodes[index].mqtt_port, name, clean=True)
                 self.connects[name] += 1
                 with client.socket:
                     while not self.stopping.wait(TICK_SECONDS):
-                        client.socket.sendall(wires.publish(topic, b"x" * 200) * count)
+                        client.socket.sendall(wire.publish(4, topic, b"x" * 200) * count)
 
     def run_producer(self):
         while not self.stopping.wait(1):

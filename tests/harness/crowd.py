@@ -2,9 +2,9 @@
 message once and in order."""
 import asyncio
 import resource
-import struct
 
-from harness.transports import connect_packet, packet, take_packet, text
+from harness import wire
+
 
 WINDOW = 10  # unacknowledged messages of a publisher
 
@@ -12,35 +12,33 @@ WINDOW = 10  # unacknowledged messages of a publisher
 class Member(asyncio.Protocol):
     def __init__(self, crowd, number):
         self.crowd, self.number = crowd, number
-        self.buffer, self.ready = b"", False
+        self.buffer, self.ready = bytearray(), False
         self.received, self.wrong, self.closed = 0, [], False
         self.sent = self.acknowledged = 0
         self.next = number  # for publishers: the member that gets the next message
 
     def connection_made(self, transport):
         self.transport = transport
-        transport.write(connect_packet(f"crowd-{self.number}"))
-        transport.write(packet(0x82, struct.pack(">H", 1) + text(f"load/{self.number}") + b"\1"))
+        transport.write(wire.connect(4, f"crowd-{self.number}"))
+        transport.write(wire.subscribe(4, [(f"load/{self.number}", 1)]))
 
     def connection_lost(self, error):
         self.closed = True
 
     def data_received(self, data):
         self.buffer += data
-        while taken := take_packet(self.buffer):
-            first, body, self.buffer = taken
-            if first == 0x90:
-                self.ready = body == b"\0\1\1"
-            elif first & 0xF0 == 0x30:
-                self.on_publish(body)
-            elif first == 0x40:
+        while packet := wire.take(4, self.buffer):
+            if packet.type == "suback":
+                self.ready = (packet.id, packet.reasons) == (1, [1])
+            elif packet.type == "publish":
+                self.on_publish(packet)
+            elif packet.type == "puback":
                 self.acknowledged += 1
                 self.publish()
 
-    def on_publish(self, body):
-        size = struct.unpack_from(">H", body)[0]
-        self.transport.write(packet(0x40, body[2 + size:4 + size]))
-        number = int(body[4 + size:])
+    def on_publish(self, packet):
+        self.transport.write(wire.ack(wire.PUBACK, packet.id))
+        number = int(packet.payload)
         if number != self.received:
             self.wrong.append((self.received, number))
         self.received = number + 1
@@ -53,9 +51,8 @@ class Member(asyncio.Protocol):
             if self.next >= len(self.crowd.members):
                 self.next = self.number
             self.sent += 1
-            body = text(f"load/{to}") + struct.pack(">H", self.sent % 60000 + 1) + str(self.crowd.numbers[to]).encode()
+            self.transport.write(wire.publish(4, f"load/{to}", str(self.crowd.numbers[to]), 1, self.sent % 60000 + 1))
             self.crowd.numbers[to] += 1
-            self.transport.write(packet(0x32, body))
 
 
 class Crowd:

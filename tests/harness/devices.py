@@ -1,4 +1,4 @@
-"""MQTT 5 clients for a cluster, built on the strict packet reader of tests/spec. A `server` is a node or a balancer."""
+"""MQTT 5 clients for a cluster, built on the strict packet reader of wire.py. A `server` is a node or a balancer."""
 import collections
 import dataclasses
 import select

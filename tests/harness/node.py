@@ -302,3 +302,7 @@ class Node:
     def spool_bytes(self):
         folder = self.data / "spool"
         return bytes_below(folder) if folder.exists() else 0
+
+
+def resident(node):
+    return int(pathlib.Path(f"/proc/{node.pid}/statm").read_text().split()[1]) * 4096

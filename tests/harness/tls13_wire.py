@@ -4,7 +4,8 @@ import hashlib
 import hmac
 import struct
 
-from harness.transports import read, text
+from harness import wire
+from harness.transports import read
 
 HANDSHAKE, DATA, FINISHED, CERTIFICATE_REQUEST = 22, 23, 20, 13
 
@@ -23,7 +24,7 @@ def message(kind, body):
 
 
 def extension(kind, body):
-    return struct.pack(">H", kind) + text(body)
+    return struct.pack(">H", kind) + wire.text(body)
 
 
 def read_record(of):
@@ -35,9 +36,9 @@ def read_record(of):
 
 def send_tls12_hello(of, session_id=b"", more_extensions=b""):
     """Sends a ClientHello of TLS 1.2 for ECDHE-ECDSA-AES128-GCM-SHA256 and P-256."""
-    extensions = extension(10, text(b"\0\x17")) + extension(13, text(b"\4\3")) + extension(23, b"") + more_extensions
-    hello = b"\3\3" + bytes(32) + bytes([len(session_id)]) + session_id + text(b"\xc0\x2b") + b"\1\0" + text(extensions)
-    of.sendall(b"\x16\3\3" + text(message(1, hello)))
+    extensions = extension(10, wire.text(b"\0\x17")) + extension(13, wire.text(b"\4\3")) + extension(23, b"") + more_extensions
+    hello = b"\3\3" + bytes(32) + bytes([len(session_id)]) + session_id + wire.text(b"\xc0\x2b") + b"\1\0" + wire.text(extensions)
+    of.sendall(b"\x16\3\3" + wire.text(message(1, hello)))
 
 
 class Keys:
@@ -72,10 +73,10 @@ class Keys:
 def exchange(of, more_extensions, request):
     """Completes a full handshake without a client certificate. Returns the record that follows `request`."""
     base_point = b"\x09" + bytes(31)  # as the key share, it makes the server's public key the shared secret
-    extensions = (extension(43, b"\2\3\4") + extension(10, text(b"\0\x1d")) + extension(13, text(b"\4\3")) +
-                  extension(51, text(b"\0\x1d" + text(base_point))) + more_extensions)
-    transcript = message(1, b"\3\3" + bytes(33) + text(b"\x13\1") + b"\1\0" + text(extensions))
-    of.sendall(b"\x16\3\3" + text(transcript))
+    extensions = (extension(43, b"\2\3\4") + extension(10, wire.text(b"\0\x1d")) + extension(13, wire.text(b"\4\3")) +
+                  extension(51, wire.text(b"\0\x1d" + wire.text(base_point))) + more_extensions)
+    transcript = message(1, b"\3\3" + bytes(33) + wire.text(b"\x13\1") + b"\1\0" + wire.text(extensions))
+    of.sendall(b"\x16\3\3" + wire.text(transcript))
     last = read_record(of)
     transcript += last
     shared = last.partition(b"\0\x33\0\x24\0\x1d\0\x20")[2][:32]

@@ -1,58 +1,19 @@
-"""MQTT 3.1.1 and WebSocket byte by byte, to send data that no correct client sends."""
+"""The transports of MQTT: TCP, TLS, and WebSocket byte by byte, to send data that no correct client sends."""
+import _ssl
+import ctypes
 import os
 import socket
 import ssl
 import struct
 import subprocess
 
-PINGREQ, PINGRESP = b"\xc0\0", b"\xd0\0"
-CONNACK = b"\x20\2\0\0"
+from harness import wire
+
 UPGRADE = (b"GET /mqtt HTTP/1.1\r\nHost: gw\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"
            b"Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\nSec-WebSocket-Version: 13\r\n"
            b"Sec-WebSocket-Protocol: mqtt\r\n\r\n")
 BINARY, TEXT, CLOSE, PING, PONG = 2, 1, 8, 9, 10
 WAIT = 30
-
-
-class Gone(Exception):
-    """The broker closed the connection."""
-
-
-def varint(n):
-    out = b""
-    while True:
-        n, low = n >> 7, n & 127
-        out += bytes([low | (0x80 if n else 0)])
-        if not n:
-            return out
-
-
-def packet(first, body=b""):
-    return bytes([first]) + varint(len(body)) + body
-
-
-def take_packet(buffer):
-    """(first byte, body, the rest of the buffer); None while the packet at its front is not whole."""
-    size, shift, at = 0, 0, 1
-    while at < len(buffer):
-        size |= (buffer[at] & 127) << shift
-        shift, at = shift + 7, at + 1
-        if not buffer[at - 1] & 0x80:
-            return (buffer[0], buffer[at:at + size], buffer[at + size:]) if len(buffer) >= at + size else None
-    return None
-
-
-def text(of):
-    raw = of if isinstance(of, bytes) else of.encode()
-    return struct.pack(">H", len(raw)) + raw
-
-
-def connect_packet(name, keepalive=0):
-    return packet(0x10, b"\0\4MQTT\4\2" + struct.pack(">H", keepalive) + text(name))
-
-
-def subscribe_packet(filter_, number=1):
-    return packet(0x82, struct.pack(">H", number) + text(filter_) + b"\0")
 
 
 def open_tcp(port, source=""):
@@ -69,6 +30,15 @@ def client_context(ca, cert=None, key=None):
 
 def open_tls(port, context):
     return context.wrap_socket(open_tcp(port), server_hostname="127.0.0.1")
+
+
+def send_all(of, data):
+    try:
+        of.sendall(data)
+    except OSError:
+        # Python 3.13 leaves the error in OpenSSL's queue, and would raise it again for another connection.
+        ctypes.CDLL(getattr(_ssl, "__file__", None)).ERR_clear_error()
+        raise
 
 
 def read(of, size):
@@ -109,8 +79,8 @@ def gateway_of_each_kind(net, program, folder, broker, **keys):
 
 def alive(of):
     """The broker answers on this connection."""
-    of.sendall(PINGREQ)
-    return read(of, 2) == PINGRESP
+    of.sendall(wire.pingreq())
+    return read(of, 2) == wire.pingresp()
 
 
 def masked(payload, mask):
@@ -154,3 +124,61 @@ def upgrade(of):
         assert more, head
         head += more
     assert head.startswith(b"HTTP/1.1 101 "), head
+
+
+def open_stream(node, kind, buffers=None, wait=WAIT, session=None):
+    """Opens the transport of MQTT or of its frames: TCP, or TLS in it, after the upgrade if there is one. session: of
+    TLS, to resume."""
+    of = socket.socket()
+    of.settimeout(wait)
+    if buffers:  # before connecting: the window is agreed on there
+        of.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, buffers)
+        of.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, buffers)
+    of.connect(("127.0.0.1", node.ports_of[kind]))
+    of.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    if kind in ("tls", "wss"):
+        of = node.context.wrap_socket(of, server_hostname="127.0.0.1", session=session)
+    if kind in ("ws", "wss"):
+        upgrade(of)
+    return of
+
+
+class WebSocketBytes:
+    """An upgraded connection as a stream of bytes, like MQTT uses it."""
+
+    def __init__(self, of, frame_max=1 << 30):
+        self.of, self.frame_max = of, frame_max
+        self.raw, self.pongs, self.ended = bytearray(), [], False
+
+    def __getattr__(self, name):
+        return getattr(self.of, name)
+
+    def sendall(self, data):
+        for at in range(0, len(data), self.frame_max):
+            self.of.sendall(frame(data[at:at + self.frame_max]))
+
+    def need(self, size):
+        while len(self.raw) < size:
+            more = self.of.recv(262144)
+            if not more:
+                return False
+            self.raw += more
+        return True
+
+    def recv(self, _):
+        while not self.ended and self.need(2):
+            used = {126: 4, 127: 10}.get(self.raw[1], 2)
+            assert self.need(used)
+            size = int.from_bytes(self.raw[2:used], "big") if used > 2 else self.raw[1]
+            if not self.need(used + size):
+                break
+            opcode, payload = self.raw[0] & 15, bytes(self.raw[used:used + size])
+            del self.raw[:used + size]
+            assert opcode in (0, BINARY, CLOSE, PONG), opcode
+            if opcode == CLOSE:
+                self.ended = True
+            elif opcode == PONG:
+                self.pongs.append(payload)
+            elif payload:
+                return payload
+        return b""

@@ -156,6 +156,15 @@ def pingreq(flags=0):
     return packet(PINGREQ, flags, b"")
 
 
+def pingresp():
+    return packet(PINGRESP, 0, b"")
+
+
+def connack():
+    """Returns the packet that accepts a client of version 4 without a session."""
+    return packet(CONNACK, 0, bytes(2))
+
+
 def disconnect(v, reason=None, props=None, flags=0):
     body = b"" if v < 5 or reason is None else bytes([reason]) + (b"" if props is None else properties(props))
     return packet(DISCONNECT, flags, body)
@@ -277,4 +286,24 @@ def parse(v, first, body):
         assert p.reason in REASONS[kind], f"{p.reason:#x} in {p.type}"
         p.props = b.properties(kind) if b.left else None
     assert b.left == 0, f"{b.left} bytes too many in {p.type}"
+    return p
+
+
+def take(v, buffer):
+    """Removes the first packet from a bytearray, and returns its fields. Returns None if the packet is incomplete."""
+    length = 0
+    for used, byte in enumerate(buffer[1:5], 2):
+        length |= (byte & 127) << 7 * (used - 2)
+        if byte < 128:
+            assert byte or used == 2, "remaining length not in its shortest form"
+            break
+        assert used < 5, "remaining length of more than four bytes"
+    else:
+        return None
+    if len(buffer) < used + length:
+        return None
+    first, body = buffer[0], bytes(buffer[used:used + length])
+    del buffer[:used + length]
+    p = parse(v, first, body)
+    p.size = used + length
     return p

@@ -5,18 +5,15 @@ import hmac
 import http.server
 import json
 import os
-import socket
-import struct
 import subprocess
 import threading
 import time
 
 import pytest
 
-from harness import mqtt as mqtt_client
-from harness.transports import packet, text, varint
+from harness import mqtt as mqtt_client, wire
+from harness.client import Client, Session
 from harness.node import Node
-from harness.packets import Mqtt
 from harness.waiting import patience, wait_until
 
 SECONDS = 20
@@ -319,8 +316,8 @@ def test_rules_of_mosquitto_are_imported(gateway, tmp_path):
 def test_rules_take_away_a_will_that_they_no_longer_allow(gateway, subscribe):
     node = gateway()
     sub = subscribe(node, "plant/#")
-    one = Mqtt(node.mqtt_port, "one", will=("plant/secret", "forbidden", 1, False))
-    two = Mqtt(node.mqtt_port, "two", will=("plant/open", "allowed", 1, False))
+    one = Session(node.mqtt_port, "one", will={"topic": "plant/secret", "payload": "forbidden", "qos": 1})
+    two = Session(node.mqtt_port, "two", will={"topic": "plant/open", "payload": "allowed", "qos": 1})
     cli(node, "acl", "add", "deny", "plant/secret", "--action", "publish")
     wait_until(lambda: mqtt(node, "publish_denied") == 1, SECONDS, node.status)
     one.drop()
@@ -444,41 +441,16 @@ class Scram:
     METHOD = b"SCRAM-SHA-256"
 
     def __init__(self, node, user, password):
-        self.socket = socket.create_connection(("127.0.0.1", node.mqtt_port), SECONDS)
+        self.client = Client(node.mqtt_port, 5)
         self.user, self.password = user, password
 
     def properties(self, data):
-        block = b"\x15" + text(self.METHOD) + (b"\x16" + text(data) if data is not None else b"")
-        return varint(len(block)) + block
+        return {"authentication_method": self.METHOD, "authentication_data": data}
 
-    def send(self, first, body):
-        self.socket.sendall(packet(first, body))
-
-    def exact(self, n):
-        out = b""
-        while len(out) < n:
-            got = self.socket.recv(n - len(out))
-            assert got, "closed"
-            out += got
-        return out
-
-    def receive(self):
-        first, size, shift = self.exact(1)[0], 0, 0
-        while True:
-            digit = self.exact(1)[0]
-            size |= (digit & 0x7F) << shift
-            shift += 7
-            if not digit & 0x80:
-                return first >> 4, self.exact(size)
-
-    @staticmethod
-    def data_of(block):
-        at = block.index(b"\x16")
-        while True:  # the id may stand in a value before
-            size = struct.unpack("!H", block[at + 1:at + 3])[0]
-            if at + 3 + size <= len(block) and block[at + 3:at + 5] in (b"r=", b"v="):
-                return block[at + 3:at + 3 + size]
-            at = block.index(b"\x16", at + 1)
+    def answer(self, challenge):
+        assert challenge.type == "auth" and challenge.reason == 0x18
+        proof = self.last(challenge.props.get("authentication_data"))
+        return self.client.send(wire.auth(0x18, self.properties(proof))).receive()
 
     def first(self):
         self.nonce = base64.b64encode(os.urandom(18))
@@ -498,26 +470,19 @@ class Scram:
 
     def connect(self):
         """The CONNACK's reason."""
-        self.send(0x10, text(b"MQTT") + b"\x05\x02\x00\x3c" + self.properties(self.first()) + text(b"scram"))
-        kind, body = self.receive()
-        if kind == 2:
-            return body[1]
-        assert kind == 15 and body[0] == 0x18
-        self.send(0xF0, b"\x18" + self.properties(self.last(self.data_of(body))))
-        kind, body = self.receive()
-        assert kind == 2
-        if body[1] == 0:
-            assert self.data_of(body) == self.expected  # proves that the server has the password's key
-        return body[1]
+        packet = self.client.send(wire.connect(5, "scram", keep_alive=60, props=self.properties(self.first()))).receive()
+        if packet.type == "connack":
+            return packet.reason
+        packet = self.answer(packet)
+        assert packet.type == "connack"
+        if packet.reason == 0:
+            assert packet.props.get("authentication_data") == self.expected  # proves that the server has the password's key
+        return packet.reason
 
     def again(self):
         """Returns the last packet of the re-authentication, and its reason."""
-        self.send(0xF0, b"\x19" + self.properties(self.first()))
-        kind, body = self.receive()
-        assert kind == 15 and body[0] == 0x18
-        self.send(0xF0, b"\x18" + self.properties(self.last(self.data_of(body))))
-        kind, body = self.receive()
-        return kind, body[0] if body else 0
+        packet = self.answer(self.client.send(wire.auth(0x19, self.properties(self.first()))).receive())
+        return packet.type, packet.reason
 
 
 def test_scram_as_another_implementation_speaks_it(gateway):
@@ -525,9 +490,9 @@ def test_scram_as_another_implementation_speaks_it(gateway):
     cli(node, "users", "add", "sam", "-p", "pencil")
     client = Scram(node, b"sam", b"pencil")
     assert client.connect() == 0
-    assert client.again() == (15, 0)
+    assert client.again() == ("auth", 0)
     client.password = b"other"
-    assert client.again() == (14, 0x87)
+    assert client.again() == ("disconnect", 0x87)
     assert Scram(node, b"sam", b"pen").connect() == 0x87
     assert Scram(node, b"nobody", b"pencil").connect() == 0x87
     # RFC 4013: one form of a name and a password for all ways to type them; a text without such a form is refused.

@@ -7,8 +7,8 @@ import subprocess
 import time
 import urllib.parse
 
-from harness import fleet
-from harness.transports import CONNACK, connect_packet, open_tcp, packet, read, read_all, subscribe_packet, text
+from harness import fleet, wire
+from harness.transports import open_tcp, read, read_all
 from harness.waiting import patience, wait_until
 import pytest
 
@@ -104,8 +104,8 @@ def test_tls_is_the_default_with_a_certificate(net, program, tmp_path):
 
 def connect(node, name):
     of = open_tcp(node.mqtt_port)
-    of.sendall(connect_packet(name))
-    assert read(of, 4) == CONNACK
+    of.sendall(wire.connect(4, name))
+    assert read(of, 4) == wire.connack()
     return of
 
 
@@ -173,8 +173,8 @@ def test_a_script_for_emqx_lists_kicks_and_bans(served):
     assert read_all(clients.pop("a")) == b""
     assert [(row["as"], row["who"]) for row in read_list(curl, "/banned")] == [("clientid", "a")]
     refused = open_tcp(served.mqtt_port)
-    refused.sendall(connect_packet("a"))
-    assert read(refused, 4) != CONNACK
+    refused.sendall(wire.connect(4, "a"))
+    assert read(refused, 4) != wire.connack()
     assert curl.ask("DELETE", "/banned/clientid/a") == (204, None)
     clients["a"] = connect(served, "a")
     wait_until(lambda: [row["clientid"] for row in read_list(curl, "/clients")] == ["a", "d", "e"], SECONDS, "three are left")
@@ -223,10 +223,10 @@ def test_messages_reach_subscribers_retained_ones_and_events(served):
     assert curl.ask("POST", "/publish", {"topic": "t", "payload": "x"}) == (202, {
         "reason_code": 16, "message": "no_matching_subscribers"})
     of = connect(served, "c1")
-    of.sendall(subscribe_packet("t"))
+    of.sendall(wire.subscribe(4, "t"))
     assert read(of, 5)[0] == 0x90
     assert curl.ask("POST", "/publish", {"topic": "t", "payload": "hello", "retain": True})[0] == 200
-    assert read(of, 10) == packet(0x30, text("t") + b"hello")
+    assert read(of, 10) == wire.publish(4, "t", b"hello")
     assert [(row["topic"], row["payload_size"]) for row in read_list(curl, "/mqtt/retainer/messages")] == [("t", 5)]
     assert base64.b64decode(curl.ask("GET", "/mqtt/retainer/message/t")[1]["payload"]) == b"hello"
     viewer = Api(served.api_port, add_key(served, "viewer", "viewer"))
@@ -276,7 +276,7 @@ def test_the_api_document_describes_what_the_handlers_do(served, shops):
     """Each route is documented, because the document is made from them; each path answers as its schema says."""
     add_fleet_rows(served, shops)
     of = connect(served, "c1")
-    of.sendall(subscribe_packet("t"))
+    of.sendall(wire.subscribe(4, "t"))
     assert read(of, 5)[0] == 0x90
     assert served.api.ask("POST", "/api/v5/publish", {"topic": "t", "payload": "x", "retain": True})[0] == 200
     assert served.api.ask("POST", "/api/v5/banned", {"as": "clientid", "who": "other"})[0] == 200

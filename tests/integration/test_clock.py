@@ -2,10 +2,10 @@
 session expires, and every event arrives once."""
 import os
 import shutil
-import struct
 import subprocess
 
-from harness import packets, readers, writers
+from harness import readers, writers
+from harness.client import Session
 from harness.faketime import LIBRARY
 from harness.waiting import wait_until
 import pytest
@@ -30,9 +30,9 @@ def clock(tmp_path):
 
 
 def publish(node, number):
-    client = packets.Mqtt(node.mqtt_port, f"publisher-{number}", clean=True)
-    client.send(packets.PUBLISH, 2, packets.text("t") + struct.pack(">H", 1) + b"%d" % number)
-    client.expect(packets.PUBACK, 1)
+    client = Session(node.mqtt_port, f"publisher-{number}", clean=True)
+    client.send_publish("t", str(number), 1, 1)
+    client.expect("puback", id=1)
     client.socket.close()
 
 
@@ -43,7 +43,7 @@ def test_sessions_and_events_survive_a_jump_of_the_clock(net, clock):
     for node in (far, edge):
         node.launch(**clock.environment).wait_ready()
     assert far.log().startswith("1970-01-01T"), far.log()
-    session = packets.Mqtt(far.mqtt_port, "meter", clean=False)
+    session = Session(far.mqtt_port, "meter", clean=False)
     session.subscribe("t", 1)
     session.socket.close()
     total = 0
@@ -57,8 +57,8 @@ def test_sessions_and_events_survive_a_jump_of_the_clock(net, clock):
     far.stop()
     far.launch(**clock.environment).wait_ready()
     assert far.status()["mqtt"]["sessions"] == 1
-    session = packets.Mqtt(far.mqtt_port, "meter", clean=False)
-    received = [session.expect(packets.PUBLISH)[1][-1:] for _ in range(4)]
+    session = Session(far.mqtt_port, "meter", clean=False)
+    received = [session.expect("publish").payload for _ in range(4)]
     assert received == [b"0", b"1", b"2", b"3"]
     readers.check_once([readers.lines(far.events_dir, "clicks")], {f"s{number}": 100 for number in range(4)})
     edge.balanced()

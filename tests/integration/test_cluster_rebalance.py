@@ -4,7 +4,7 @@ import resource
 import time
 
 import pytest
-from harness import wires
+from harness.client import TransportClient
 from harness.cluster import LOSSLESS
 from harness.devices import USE_ANOTHER_SERVER, Client, connect, wire
 from harness.waiting import wait_until
@@ -63,7 +63,7 @@ def test_an_evacuation_moves_all_clients_and_sessions_and_outlasts_a_restart(mak
     expiry = expiry_of(a, "offline-0")
     new = [connect(a, f"new-{n}") for n in range(each)]
     old = [Client(a.mqtt_port, 4).connect(f"old-{n}", clean=False) for n in range(each)]
-    web = [wires.Wire(a, "ws", wires.connect(f"web-{n}", 5)) for n in range(each)]
+    web = [TransportClient(a, "ws", 5).connect(f"web-{n}") for n in range(each)]
     mover, publisher = device(a, "mover", ["live/#"]), device(c, "publisher")
     mover.server = b  # for its next connection
     cluster.wait_agreed(routes=offline + 1)
@@ -87,8 +87,8 @@ def test_an_evacuation_moves_all_clients_and_sessions_and_outlasts_a_restart(mak
         assert client.expect("disconnect", reason=USE_ANOTHER_SERVER).props.all == {"server_reference": "b:1883"}
     for client in old:
         client.closed()
-    assert {one.expect(0xE0)[0] for one in web} == {USE_ANOTHER_SERVER}
-    wires.Wire.close_all()
+    assert {one.expect("disconnect").reason for one in web} == {USE_ANOTHER_SERVER}
+    TransportClient.close_all()
     assert all(connect(b, f"new-{n}").connack.present for n in range(each))
     wait_state(a, "prohibiting")
     check_closed(a, "b:1883")

@@ -6,8 +6,8 @@ import subprocess
 import time
 
 import pytest
-from harness.transports import (BINARY, CONNACK, UPGRADE, alive, connect_packet, frame, gateway_of_each_kind, open_tcp, open_tls,
-                               read, read_all, read_frame)
+from harness import wire
+from harness.transports import BINARY, UPGRADE, alive, frame, gateway_of_each_kind, open_tcp, open_tls, read, read_all, read_frame
 from harness.waiting import check_deadline, patience, wait_until
 
 WAIT = 30
@@ -32,8 +32,8 @@ def test_a_second_node_on_a_port_is_refused_however_many_workers_either_has(net,
         second.process = None
     for i in range(12):  # still with the first, whichever worker has them
         with open_tcp(port) as of:
-            of.sendall(connect_packet(f"c{i}"))
-            assert read(of, 4) == CONNACK
+            of.sendall(wire.connect(4, f"c{i}"))
+            assert read(of, 4) == wire.connack()
     assert first.status()["mqtt"]["connections"] >= 0 and first.running()
     first.restart()
 
@@ -47,8 +47,8 @@ def test_connections_max_is_for_all_workers_of_a_listener(net):
     def try_one(name):
         of = open_tcp(port)
         try:
-            of.sendall(connect_packet(name))
-            if read(of, 4) == CONNACK:
+            of.sendall(wire.connect(4, name))
+            if read(of, 4) == wire.connack():
                 kept.append(of)
                 return True
         except ConnectionError:
@@ -107,8 +107,8 @@ def test_few_descriptors_are_told_and_leave_the_node_answerable(net):
     def served():
         try:
             with open_tcp(node.mqtt_port) as of:
-                of.sendall(connect_packet("after"))
-                return read(of, 4) == CONNACK
+                of.sendall(wire.connect(4, "after"))
+                return read(of, 4) == wire.connack()
         except ConnectionError:
             return False
     wait_until(served, WAIT, "served again")
@@ -146,8 +146,8 @@ def test_one_deadline_from_the_connection_to_connect(doors):
     wait_until(lambda: doors.status()["mqtt"]["connections"] == 0, WAIT)
     for kind in ("mqtt", "tls"):  # connected clients stay
         of = open_tls(doors.ports_of[kind], doors.context) if kind == "tls" else open_tcp(doors.ports_of[kind])
-        of.sendall(connect_packet("c"))
-        assert read(of, 4) == CONNACK
+        of.sendall(wire.connect(4, "c"))
+        assert read(of, 4) == wire.connack()
         time.sleep(3)
         assert alive(of)
 
@@ -177,8 +177,8 @@ def test_pages_of_other_origins_may_not_connect(net):
     for origin in good:
         of, said = upgrade(ports[0], BROWSER.format(origin))
         assert said == "HTTP/1.1 101 Switching Protocols", origin
-        of.sendall(frame(connect_packet("b")))
-        assert read_frame(of) == (BINARY, CONNACK)
+        of.sendall(frame(wire.connect(4, "b")))
+        assert read_frame(of) == (BINARY, wire.connack())
     for origin in bad:
         assert upgrade(ports[0], BROWSER.format(origin))[1] == "HTTP/1.1 403 Forbidden", origin
     twice = BROWSER.format("https://app.example").replace("Cookie:", "Origin: https://evil.example\r\nCookie:")

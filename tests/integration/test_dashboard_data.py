@@ -5,7 +5,8 @@ import os
 import struct
 import urllib.parse
 
-from harness import link, packets, writers
+from harness import link, writers
+from harness.client import Session
 from harness.dashboard_client import SECONDS, Browser, add_account, administrator
 from harness.pki import Pki
 from harness.waiting import wait_until
@@ -77,12 +78,12 @@ def node(net):
 def test_the_top_clients_come_from_all_workers(node):
     admin = administrator(node)
     loads = {HOSTILE: (300, 1), "camera": (1, 200_000), **{f"meter{n}": (2, 1) for n in range(45)}}
-    clients = {name: packets.Mqtt(node.mqtt_port, name, clean=True) for name in loads}
+    clients = {name: Session(node.mqtt_port, name, clean=True) for name in loads}
 
     def ranked():
         for name, (count, size) in loads.items():
             for _ in range(count):
-                clients[name].publish("t", "x" * size)
+                clients[name].send_publish("t", "x" * size)
         top = admin.get("dashboard/overview")["top_clients"]
         return [(len(rows), rows[0]["clientid"]) for rows in top.values() if rows] == [(20, HOSTILE), (20, "camera")]
     wait_until(ranked, SECONDS, step=0.6)
@@ -104,7 +105,7 @@ def test_streams_are_limited_and_name_changed_tables(node):
 def test_messages_of_a_client_are_shown_and_stay_in_their_queue(node):
     admin = administrator(node)
     add_account(node, "guest", "viewer")
-    client = packets.Mqtt(node.mqtt_port, "slow", clean=False)
+    client = Session(node.mqtt_port, "slow", clean=False)
     client.subscribe("t", 1)
     messages = [{"topic": "t", "qos": 1, "payload": f"{n:<2000}"} for n in range(120)]
     assert admin.code("POST", "publish/bulk", messages) == 200
@@ -116,7 +117,7 @@ def test_messages_of_a_client_are_shown_and_stay_in_their_queue(node):
     wait_until(lambda: numbers("mqueue") == list(range(100)), SECONDS, "the queue is read from the store")
     page = Browser(node).log_in("guest").get("clients/slow/mqueue_messages")
     assert page["meta"]["count"] == 120 and {(row["payload"], row["payload_bytes"]) for row in page["data"]} == {(None, 2000)}
-    assert packets.Mqtt(node.mqtt_port, "slow", clean=False).message()[0] == messages[0]["payload"]
+    assert Session(node.mqtt_port, "slow", clean=False).expect("publish").payload.decode() == messages[0]["payload"]
     assert admin.code("GET", "clients/other/mqueue_messages") == "CLIENTID_NOT_FOUND"
 
 

@@ -6,9 +6,9 @@ import itertools
 import json
 import re
 
-from harness import namespaces
+from harness import namespaces, wire
 from harness.dashboard_client import PASSWORD, SECONDS, Browser, accounts, add_account, administrator, setup_code
-from harness.transports import BINARY, CONNACK, connect_packet, frame, packet, read, read_all, read_frame, subscribe_packet, text
+from harness.transports import BINARY, frame, read, read_all, read_frame
 from harness.waiting import wait_until
 import pytest
 from test_api import USERS, Api, add_key
@@ -195,18 +195,18 @@ def websocket(browser):
 def test_the_websocket_has_only_the_rights_of_its_mqtt_user(node):
     admin = Browser(node, "127.0.0.7", session=administrator(node))
     with websocket(admin) as of:
-        of.sendall(frame(connect_packet("anonymous")))
+        of.sendall(frame(wire.connect(4, "anonymous")))
         assert read_frame(of) == (BINARY, b"\x20\2\0\5")
     assert admin.code("POST", USERS, {"user_id": "meter", "password": PASSWORD}) == 201
     assert node.command("acl", "add", "deny", "secret/#", "--address", "127.0.0.7", "-c", str(node.config_path)).returncode == 0
-    login = frame(packet(0x10, b"\0\4MQTT\4\xc2\0\0" + text("page") + text("meter") + text(PASSWORD)))
+    login = frame(wire.connect(4, "page", user="meter", password=PASSWORD))
     with websocket(admin) as of:
         of.sendall(login)
-        assert read_frame(of) == (BINARY, CONNACK)
+        assert read_frame(of) == (BINARY, wire.connack())
         for topic, result in (("secret/a", 0x80), ("t", 0)):
-            of.sendall(frame(subscribe_packet(topic)))
+            of.sendall(frame(wire.subscribe(4, topic)))
             assert read_frame(of)[1][-1] == result
-        message, echo = packet(0x30, text("t") + bytes(range(250)) * 3600), b""
+        message, echo = wire.publish(4, "t", bytes(range(250)) * 3600), b""
         of.sendall(frame(message))
         while len(echo) < len(message):
             echo += read_frame(of)[1]
@@ -214,7 +214,7 @@ def test_the_websocket_has_only_the_rights_of_its_mqtt_user(node):
     wait_until(lambda: not admin.get("clients")["data"], SECONDS, "the end of the page ends its client")
     with websocket(admin) as of:
         of.sendall(login)
-        assert read_frame(of) == (BINARY, CONNACK)
+        assert read_frame(of) == (BINARY, wire.connack())
         assert admin.code("POST", "dashboard/logout") == 204 and read_all(of) == b""
     with websocket(admin.log_in()):
         node.stop()

@@ -9,8 +9,8 @@ import threading
 import time
 
 import pytest
-from harness.transports import (CONNACK, UPGRADE, connect_packet, frame, gateway_of_each_kind, open_tcp, open_tls, open_websocket,
-                               read, subscribe_packet)
+from harness import wire
+from harness.transports import UPGRADE, frame, gateway_of_each_kind, open_tcp, open_tls, open_websocket, read
 from harness.waiting import wait_until
 
 WAIT = 60
@@ -23,22 +23,7 @@ def reset(of):
 
 
 def connect_with_will(name, topic, user=None, password=b""):
-    text = lambda t: struct.pack(">H", len(t)) + t  # noqa: E731
-    flags = 0x06 | (0xC0 if user else 0)
-    body = b"\0\4MQTT\4" + bytes([flags]) + b"\0\0" + text(name.encode()) + text(topic.encode()) + text(b"bye")
-    if user:
-        body += text(user.encode()) + text(password)
-    return bytes([0x10, len(body)]) + body
-
-
-def publish_packet(topic, payload):
-    body = struct.pack(">H", len(topic)) + topic.encode() + payload
-    size, length = len(body), b""
-    while True:
-        size, digit = size >> 7, size & 127
-        length += bytes([digit | (0x80 if size else 0)])
-        if not size:
-            return b"\x30" + length + body
+    return wire.connect(4, name, will={"topic": topic, "payload": "bye"}, user=user, password=password if user else None)
 
 
 DISCONNECT = b"\xe0\0"
@@ -53,8 +38,8 @@ class Watcher:
 
     def __init__(self, port, filter_):
         self.of = open_tcp(port)
-        self.of.sendall(connect_packet("watcher") + subscribe_packet(filter_))
-        assert read(self.of, 9)[:4] == CONNACK
+        self.of.sendall(wire.connect(4, "watcher") + wire.subscribe(4, filter_))
+        assert read(self.of, 9)[:4] == wire.connack()
         self.of.settimeout(0.05)
         self.seen = b""
 
@@ -83,8 +68,8 @@ def paused(node, name, more=b""):
     before = mqtt(node, "throttled")
     of = open_tcp(node.ports_of[0])
     of.sendall(connect_with_will(name, f"gone/{name}"))
-    assert read(of, 4) == CONNACK
-    of.sendall(publish_packet("bulk", bytes(60_000)))
+    assert read(of, 4) == wire.connack()
+    of.sendall(wire.publish(4, "bulk", bytes(60_000)))
     wait_until(lambda: mqtt(node, "throttled") > before, WAIT, "it is not read from")
     if more:
         of.sendall(more)
@@ -104,7 +89,7 @@ def test_a_reset_ends_a_client_that_is_not_read_from(slow):
     again = [paused(slow, f"d{i}") for i in range(3)]  # their places are free
     assert mqtt(slow, "refused_full") == 0
     with contextlib.suppress(ConnectionError), open_tcp(slow.ports_of[0]) as of:
-        of.sendall(connect_packet("x"))
+        of.sendall(wire.connect(4, "x"))
         assert read(of, 4) == b""
     wait_until(lambda: mqtt(slow, "refused_full") == 1, WAIT)
     for of in again:
@@ -125,11 +110,11 @@ def test_what_was_sent_before_the_end_is_still_read(slow):
         of = open_tcp(slow.ports_of[0])
         of.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)  # a reset discards data that Nagle's algorithm delays
         of.sendall(connect_with_will(name, f"x/gone/{name}"))
-        assert read(of, 4) == CONNACK
+        assert read(of, 4) == wire.connack()
         before = mqtt(slow, "throttled")
-        of.sendall(publish_packet("bulk", bytes(300)))  # three seconds
+        of.sendall(wire.publish(4, "bulk", bytes(300)))  # three seconds
         wait_until(lambda before=before: mqtt(slow, "throttled") > before, WAIT)
-        of.sendall(publish_packet("x/last", name.encode()) + DISCONNECT)
+        of.sendall(wire.publish(4, "x/last", name.encode()) + DISCONNECT)
         end(of)
         wait_until(lambda name=name: watch.has(b"last" + name.encode()), WAIT, "its last message")
     wait_until(lambda: mqtt(slow, "connections") == 1, WAIT)
@@ -205,7 +190,7 @@ def test_a_login_goes_with_its_client(net, hanging, end):
     hanging.answer = "allow"
     with open_tcp(port) as of:
         of.sendall(connect_with_will("c", "gone", "u", b"p"))
-        assert read(of, 4) == CONNACK
+        assert read(of, 4) == wire.connack()
 
 
 def test_a_question_about_access_goes_with_its_client(net, hanging):
@@ -215,9 +200,9 @@ def test_a_question_about_access_goes_with_its_client(net, hanging):
     clients = []
     for i in range(8):
         of = open_tcp(port)
-        of.sendall(connect_packet(f"c{i}"))
-        assert read(of, 4) == CONNACK
-        of.sendall(publish_packet(f"t{i}", b"x"))
+        of.sendall(wire.connect(4, f"c{i}"))
+        assert read(of, 4) == wire.connack()
+        of.sendall(wire.publish(4, f"t{i}", b"x"))
         clients.append(of)
     wait_until(lambda: hanging.open == 2, WAIT, "two are asked about, six wait")
     for of in clients[2:]:
@@ -229,8 +214,8 @@ def test_a_question_about_access_goes_with_its_client(net, hanging):
     wait_until(lambda: mqtt(node, "abandoned") == 8 and hanging.open == 0, 20)
     hanging.answer = "allow"
     with open_tcp(port) as of:
-        of.sendall(connect_packet("after") + subscribe_packet("t"))
-        assert read(of, 9) == CONNACK + b"\x90\3\0\1\0"
+        of.sendall(wire.connect(4, "after") + wire.subscribe(4, "t"))
+        assert read(of, 9) == wire.connack() + b"\x90\3\0\1\0"
 
 
 # --- before MQTT
@@ -246,22 +231,22 @@ def enter(node, kind, name):
     port = node.ports_of[kind]
     of = {"mqtt": lambda: open_tcp(port), "proxy": lambda: open_tcp(port), "tls": lambda: open_tls(port, node.context),
           "ws": lambda: open_websocket(port), "wss": lambda: open_websocket(port, node.context)}[kind]()
-    packet = connect_packet(name)
+    packet = wire.connect(4, name)
     if kind == "proxy":
         of.sendall(b"PROXY TCP4 203.0.113.9 127.0.0.1 4000 1883\r\n" + packet)
-        assert read(of, 4) == CONNACK
+        assert read(of, 4) == wire.connack()
     elif kind in ("ws", "wss"):
         of.sendall(frame(packet))
-        assert read(of, 6)[2:] == CONNACK
+        assert read(of, 6)[2:] == wire.connack()
     else:
         of.sendall(packet)
-        assert read(of, 4) == CONNACK
+        assert read(of, 4) == wire.connack()
     return of
 
 
 def test_every_way_out_gives_the_place_back(doors):
     """After a connection ends in any state, connections_max has a free place again."""
-    begins = {"mqtt": [b"", b"\x10", connect_packet("x"), b"GET / HTTP/1.1\r\n\r\n", connect_packet("y") + DISCONNECT],
+    begins = {"mqtt": [b"", b"\x10", wire.connect(4, "x"), b"GET / HTTP/1.1\r\n\r\n", wire.connect(4, "y") + DISCONNECT],
               "tls": [b"", b"\x16", b"\x16\x03\x01\x02\0\x01\0", b"garbage that is no TLS at all"],
               "ws": [b"", UPGRADE[:40], UPGRADE, b"GET /other HTTP/1.1\r\n\r\n", UPGRADE + b"\xff\xff\xff\xff", b"x" * 9000],
               "wss": [b"", b"\x16\x03\x01\x02\0\x01\0", b"garbage"],
@@ -324,11 +309,8 @@ def test_a_place_that_is_refused_is_counted_and_not_taken(doors):
 # --- wills and messages for later, under rules that are others by then
 
 def connect_5(name, expiry, will=None, delay=0):
-    text = lambda t: struct.pack(">H", len(t)) + t  # noqa: E731
-    body = b"\0\4MQTT\5" + bytes([0x04 if will else 0]) + b"\0\0" + b"\5\x11" + struct.pack(">I", expiry) + text(name.encode())
-    if will:
-        body += b"\5\x18" + struct.pack(">I", delay) + text(will.encode()) + text(b"bye")
-    return bytes([0x10, len(body)]) + body
+    will = {"topic": will, "payload": "bye", "props": {"will_delay": delay}} if will else None
+    return wire.connect(5, name, clean=False, will=will, props={"session_expiry": expiry})
 
 
 def connected_5(port, *how):

@@ -1,10 +1,10 @@
 """S6: a disk that is full, by another process or by the node's own spool: intake stops, nothing is lost, nothing ends."""
 import os
-import struct
 import subprocess
 import time
 
-from harness import packets, readers, writers
+from harness import readers, writers
+from harness.client import Closed, Session
 from harness.disks import alarm_codes, fill, free_bytes, needs_root, small_disk  # noqa: F401
 from harness.node import MIB
 from harness.waiting import check_deadline, holds_for, patience, wait_until
@@ -17,25 +17,13 @@ def full(node):
     return "disk_full" in alarm_codes(node)
 
 
-class Mqtt5(packets.Mqtt):
-    """The same in version 5, without properties."""
-
-    def send(self, kind, flags, body):
-        if kind == 1:
-            version = len(packets.text("MQTT"))
-            body = body[:version] + b"\5" + body[version + 1:version + 4] + b"\0" + body[version + 4:]
-        super().send(kind, flags, body)
-
-
 def publish(port, text, version):
     """The reason code of PUBACK; None: the client was disconnected without one, as version 3 has no code."""
-    client = (Mqtt5 if version == 5 else packets.Mqtt)(port, text, clean=True)
-    empty = b"\0" if version == 5 else b""
-    client.send(packets.PUBLISH, 2, packets.text("t/a") + struct.pack(">H", 1) + empty + text.encode())
+    client = Session(port, text, clean=True, v=5 if version == 5 else 4)
+    client.send_publish("t/a", text, 1, 1)
     try:
-        _, body = client.expect(packets.PUBACK, 1)
-        return body[2] if len(body) > 2 else 0
-    except (packets.Gone, ConnectionError):
+        return client.expect("puback", id=1).reason
+    except (Closed, ConnectionError):
         return None
     finally:
         client.socket.close()
@@ -151,14 +139,14 @@ def test_queues_of_one_mqtt_user_leave_room_for_the_others(net, small_disk):
     node.start()
     subscribers = [f"s{i}" for i in range(10)]
     for name in subscribers:
-        client = packets.Mqtt(node.mqtt_port, name, clean=False)
+        client = Session(node.mqtt_port, name, clean=False)
         client.subscribe(f"q/{name}", 1)
         client.socket.close()
-    publisher = packets.Mqtt(node.mqtt_port, "publisher", clean=True)
+    publisher = Session(node.mqtt_port, "publisher", clean=True)
     for number in range(8 * len(subscribers)):
-        topic = packets.text(f"q/{subscribers[number % len(subscribers)]}")
-        publisher.send(packets.PUBLISH, 2, topic + struct.pack(">H", number + 1) + os.urandom(1_000_000))
-        publisher.expect(packets.PUBACK, number + 1)
+        topic = f"q/{subscribers[number % len(subscribers)]}"
+        publisher.send_publish(topic, os.urandom(1_000_000), 1, number + 1)
+        publisher.expect("puback", id=number + 1)
     assert free_bytes(node.data) > 60 * MIB, "more than the reserve is free"
     assert "disk_full" not in alarm_codes(node)
     assert node.status()["mqtt"]["limit_user_budget"] > 0

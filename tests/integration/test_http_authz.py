@@ -6,7 +6,8 @@ import subprocess
 import threading
 
 import pytest
-from harness.transports import CONNACK, connect_packet, open_tcp, read
+from harness import wire
+from harness.transports import open_tcp, read
 from harness.waiting import patience, wait_until
 from test_access import clients_connected, gateway, mqtt, pub, refused, subscribe  # noqa: F401
 
@@ -161,8 +162,8 @@ def test_questions_of_clients_that_went_hold_nobody_up_and_cost_no_memory(gatewa
     topic = b"t/" + b"x" * 60000
     for i in range(2000):
         with open_tcp(node.mqtt_port) as of:
-            of.sendall(connect_packet(f"gone{i}"))
-            assert read(of, 4) == CONNACK
+            of.sendall(wire.connect(4, f"gone{i}"))
+            assert read(of, 4) == wire.connack()
             size = 2 + len(topic)
             of.sendall(b"\x30" + bytes([size & 0x7f | 0x80, size >> 7 & 0x7f | 0x80, size >> 14]) + len(topic).to_bytes(2, "big") + topic)
     assert node.note_rss() - before < 256 * 1024 * 1024
@@ -174,8 +175,8 @@ def test_many_filters_wait_once_for_a_server_that_hangs(gateway, decider):  # no
     node = gateway({"http_authz": {"url": decider.url(), "request_timeout": "1s"}})
     decider.release.clear()
     of = open_tcp(node.mqtt_port)
-    of.sendall(connect_packet("many"))
-    assert read(of, 4) == CONNACK
+    of.sendall(wire.connect(4, "many"))
+    assert read(of, 4) == wire.connack()
     filters = b"".join(len(one).to_bytes(2, "big") + one + b"\0" for one in (b"f/%03d" % i for i in range(500)))
     size = 2 + len(filters)
     of.sendall(b"\x82" + bytes([size & 0x7f | 0x80, size >> 7]) + b"\0\1" + filters)
@@ -187,8 +188,8 @@ def test_a_client_that_sends_on_while_it_waits_costs_no_memory(gateway, decider)
     node = gateway({"http_authz": {"url": decider.url(), "request_timeout": "60s"}})
     decider.release.clear()
     of = open_tcp(node.mqtt_port)
-    of.sendall(connect_packet("pusher"))
-    assert read(of, 4) == CONNACK
+    of.sendall(wire.connect(4, "pusher"))
+    assert read(of, 4) == wire.connack()
     of.settimeout(1)
     before, sent = node.note_rss(), 0
     packet = b"\x30\xfe\x7f\0\1t" + b"x" * (0x3ffe - 3)

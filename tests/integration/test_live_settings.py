@@ -11,11 +11,11 @@ import subprocess
 import tomllib
 
 import pytest
-from harness import toml_text
+from harness import toml_text, wire
 from harness.crowd import Crowd
 from harness.fleet_verbs import init_fleet
-from harness.transports import CONNACK, alive, connect_packet, open_tcp, read
 from harness.node import UnixConnection
+from harness.transports import alive, open_tcp, read
 from harness.waiting import patience, wait_until
 from test_tls import Authority
 
@@ -303,8 +303,8 @@ def reload(node, tables, api):
 
 def session(port):
     client = open_tcp(port)
-    client.sendall(connect_packet("stays"))
-    assert read(client, 4) == CONNACK
+    client.sendall(wire.connect(4, "stays"))
+    assert read(client, 4) == wire.connack()
     return client
 
 

@@ -5,10 +5,11 @@ import pathlib
 import subprocess
 
 import pytest
+from harness import wire
+from harness.client import Closed, Session
 from harness.disks import alarm_codes, needs_root
-from harness.transports import CONNACK, Gone, alive, connect_packet, open_tcp, read, varint
 from harness.node import MIB
-from harness.packets import PUBACK, Mqtt
+from harness.transports import alive, open_tcp, read
 from harness.waiting import wait_until
 from test_api import Api, add_key
 from test_reload_events import changed, reload
@@ -27,16 +28,18 @@ def limited(net, limit=LIMIT, **broker):
 
 def accepts_clients(node):
     with open_tcp(node.mqtt_port) as probe:
-        probe.sendall(connect_packet("probe"))
-        return read(probe, 4) == CONNACK
+        probe.sendall(wire.connect(4, "probe"))
+        return read(probe, 4) == wire.connack()
 
 
 def connect(node, name, clean):
     """Repeats CONNECT until it is accepted: the overload of each worker ends at another moment."""
     def attempt():
         with contextlib.suppress(AssertionError):
-            return Mqtt(node.mqtt_port, name, clean)
-    return wait_until(attempt, 60, node.log)
+            return Session(node.mqtt_port, name, clean)
+    client = wait_until(attempt, 60, node.log)
+    client.socket.settimeout(60)
+    return client
 
 
 def publish_all(node, topics, retain=False):
@@ -47,9 +50,9 @@ def publish_all(node, topics, retain=False):
         nonlocal client
         try:
             client = client or connect(node, "publisher", clean=True)
-            client.publish(topic, PAYLOAD, 1, 1, retain)
-            return client.expect(PUBACK, 1, 60)
-        except (Gone, OSError):
+            client.send_publish(topic, PAYLOAD, 1, 1, retain)
+            return client.expect("puback", id=1)
+        except (Closed, OSError):
             client = None
             return None
 
@@ -82,9 +85,9 @@ def test_retained_messages_follow_the_limit_and_its_reload(net):
 
 def test_subscribers_that_do_not_read_are_closed_and_durable_sessions_lose_nothing(net):
     node = limited(net, mqueue_bytes_max="64MiB")
-    idle, durable = Mqtt(node.mqtt_port, "idle"), Mqtt(node.mqtt_port, "durable")
+    idle, durable = Session(node.mqtt_port, "idle"), Session(node.mqtt_port, "durable")
     durable.subscribe("kept", 1)
-    stuck = [Mqtt(node.mqtt_port, f"stuck-{n}", clean=True) for n in range(40)]
+    stuck = [Session(node.mqtt_port, f"stuck-{n}", clean=True) for n in range(40)]
     for number, client in enumerate(stuck):
         client.subscribe(f"t/{number}", 1)
     publish_all(node, ["kept"] * 20 + [f"t/{n % len(stuck)}" for n in range(640)])
@@ -97,20 +100,18 @@ def test_subscribers_that_do_not_read_are_closed_and_durable_sessions_lose_nothi
     reload(node, changed(node.tables, {"broker": protection(4 * LIMIT)}))
     durable = connect(node, "durable", clean=False)
     for _ in range(20):
-        payload, _, packet_id, *_ = durable.message(60)
-        assert payload == PAYLOAD
-        durable.ack(PUBACK, packet_id)
+        durable.message(payload=PAYLOAD, qos=1)
 
 
 def test_incomplete_packets_from_many_addresses(net):
     node = limited(net, packet_max="4MiB")
     clients = [open_tcp(node.mqtt_port, f"127.0.1.{n + 1}") for n in range(100)]
     for number, client in enumerate(clients):
-        client.sendall(connect_packet(f"c{number}"))
-        assert read(client, 4) == CONNACK
+        client.sendall(wire.connect(4, f"c{number}"))
+        assert read(client, 4) == wire.connack()
     for number, client in enumerate(clients):
         with contextlib.suppress(ConnectionError):
-            client.sendall(b"\x30" + varint(3 * MIB + 1) + bytes(3 * MIB))
+            client.sendall(b"\x30" + wire.varint(3 * MIB + 1) + bytes(3 * MIB))
         if number % 10 == 0:
             node.status()  # the node gets time to read: hundreds of full sockets in one turn exceed the reserve
     wait_until(lambda: node.status()["mqtt"]["closed_for_memory"] > 0, 30, node.status)

@@ -30,10 +30,9 @@ class Visit(Client):
 
     def __init__(self, visitor, contexts):
         number = next(self.numbers)
-        self.v, self.buffer, self.last_id, self.messages = 5, b"", 0, set()
-        self.socket = socket.create_connection(("127.0.0.1", visitor.port), patience(20),
-                                               (f"127.1.{number // 250 % 250}.{number % 250 + 1}", 0))
-        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        source = (f"127.1.{number // 250 % 250}.{number % 250 + 1}", 0)
+        super().__init__(None, 5, stream=socket.create_connection(("127.0.0.1", visitor.port), patience(20), source))
+        self.messages = set()
         if visitor.transport != "plain":
             self.socket = contexts[visitor.transport].wrap_socket(self.socket, server_hostname="127.0.0.1")
 

@@ -2,7 +2,8 @@
 import subprocess
 import time
 
-from harness import mqtt, packets
+from harness import mqtt
+from harness.client import Session
 from harness.waiting import wait_until
 from harness.writers import append
 
@@ -63,7 +64,7 @@ def test_kills_give_a_durable_session_everything_once(net, rng):
                     routes=[{"name": "lines", "to": [{"mqtt": "lines/{category}"}]},
                             {"name": "messages", "topics": ["in/#"], "to": [{"mqtt": "out/{topic}"}]}])
     net.start()
-    away = {name: packets.Mqtt(node.mqtt_port, name) for name in ("a", "b")}
+    away = {name: Session(node.mqtt_port, name) for name in ("a", "b")}
     for client in away.values():
         client.subscribe("lines/#", 1)
         client.subscribe("out/#", 1)
@@ -73,11 +74,11 @@ def test_kills_give_a_durable_session_everything_once(net, rng):
         more = [b"line %d %d" % (round_, n) for n in range(rng.randrange(500, 4000))]
         lines += more
         append(node.source_dir / "c/1.log", b"".join(one + b"\n" for one in more))
-        p = packets.Mqtt(node.mqtt_port, "p", clean=True)
+        p = Session(node.mqtt_port, "p", clean=True)
         for n in range(1, 201):
-            p.publish("in/x", f"message {round_} {n}", 1, n)
+            p.send_publish("in/x", f"message {round_} {n}", 1, n)
         for n in range(1, rng.randrange(2, 200)):
-            p.expect(packets.PUBACK, n)
+            p.expect("puback", id=n)
             acknowledged.add(f"message {round_} {n}")
         asked += 200
         time.sleep(rng.random() * 0.3)
@@ -90,13 +91,11 @@ def test_kills_give_a_durable_session_everything_once(net, rng):
     total = len(lines) + node.route("messages")["delivered"]
     assert len(lines) + len(acknowledged) <= total <= len(lines) + asked
     for name in away:
-        client = packets.Mqtt(node.mqtt_port, name)
-        assert client.session_present
+        client = Session(node.mqtt_port, name)
+        assert client.connack.present
         got = []
         while len(got) < total:
-            payload, qos, packet_id, _, _ = client.message()
-            client.ack(packets.PUBACK, packet_id)
-            got.append(payload)
+            got.append(client.message(qos=1).payload.decode())
         assert len(set(got)) == total, "twice"
         assert [one for one in got if one.startswith("line")] == [one.decode() for one in lines]
         assert acknowledged <= set(got)

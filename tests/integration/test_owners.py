@@ -1,10 +1,9 @@
 """A client with few rights against the sessions of others and against the room for them, on a real node."""
 import socket
-import struct
 
 import pytest
 
-from harness.transports import packet, text
+from harness import wire
 from harness.node import Node
 from harness.waiting import wait_until
 
@@ -28,10 +27,7 @@ def gateway(net, program, tmp_path):
 def connect(node, client_id, user=None, clean=False, source="127.0.0.1"):
     """The socket, and the two bytes of CONNACK: session present, return code."""
     link = socket.create_connection(("127.0.0.1", node.mqtt_port), 20, (source, 0))
-    flags, payload = (2 if clean else 0), text(client_id)
-    if user:
-        flags, payload = flags | 0xC0, payload + text(user) + text(user)
-    link.sendall(packet(0x10, text("MQTT") + bytes([4, flags]) + struct.pack(">H", 0) + payload))
+    link.sendall(wire.connect(4, client_id, clean, user=user, password=user))
     answer = link.recv(4, socket.MSG_WAITALL)
     return link, tuple(answer[2:])
 
@@ -46,11 +42,11 @@ def leave(node, *arguments, **more):
 def test_no_other_client_can_end_or_resume_a_session(gateway):
     node = gateway()
     link, _ = connect(node, "device", "eva")
-    link.sendall(packet(0x82, b"\0\1" + text("t") + b"\1"))
+    link.sendall(wire.subscribe(4, [("t", 1)]))
     assert link.recv(5, socket.MSG_WAITALL) == b"\x90\3\0\1\1"
     link.close()
     publisher, _ = connect(node, "p", "eva", clean=True)
-    publisher.sendall(packet(0x32, text("t") + b"\0\1" + b"kept"))
+    publisher.sendall(wire.publish(4, "t", "kept", 1))
     assert publisher.recv(4, socket.MSG_WAITALL) == b"\x40\2\0\1"
     for user in ("tom", None):
         for clean in (True, False):

@@ -5,9 +5,9 @@ import signal
 import subprocess
 
 import pytest
-from harness import readers
-from harness.transports import connect_packet, open_tcp, packet, read, text
+from harness import readers, wire
 from harness.node import UnixConnection
+from harness.transports import open_tcp, read
 from harness.waiting import patience, wait_until
 from harness.writers import append, append_lines
 
@@ -139,7 +139,7 @@ def test_trace_shows_one_client_without_secrets(net):
     assert log.returncode == 1 and "no packet" in log.stderr, "an unknown client"
 
     trace = Command(node, "trace", "meter", "--for", "60s", "--log")
-    login = packet(0x10, b"\0\4MQTT\4\xc2\0\0" + text("meter") + text("u") + text("top-secret"))
+    login = wire.connect(4, "meter", user="u", password="top-secret")
     lines = []
 
     def traced():
@@ -147,10 +147,10 @@ def test_trace_shows_one_client_without_secrets(net):
             client.sendall(login)
             read(client, 4)
         with open_tcp(node.mqtt_port) as client:
-            client.sendall(connect_packet("meter") + b"\xc0\x00")
+            client.sendall(wire.connect(4, "meter") + b"\xc0\x00")
             read(client, 6)
         with open_tcp(node.mqtt_port) as other:
-            other.sendall(connect_packet("other"))
+            other.sendall(wire.connect(4, "other"))
             read(other, 4)
         return "packet=pingresp" in node.log()
 

@@ -4,12 +4,11 @@ import fcntl
 import os
 import signal
 import socket
-import struct
 import threading
 import tomllib
 
-from harness import mqtt
-from harness.transports import CONNACK, connect_packet, open_tcp, packet, read, text
+from harness import mqtt, wire
+from harness.transports import open_tcp, read
 from harness.waiting import patience, wait_until
 import pytest
 
@@ -21,9 +20,9 @@ def publish_until(stop, port, name, sent):
     """Publishes with QoS 1 to a topic of the route and to one of none; counts acknowledged bursts."""
     of = open_tcp(port)
     of.settimeout(patience(60))
-    of.sendall(connect_packet(name))
-    assert read(of, 4) == CONNACK
-    burst = b"".join(packet(0x32, text(topic) + struct.pack(">H", number) + name.encode())
+    of.sendall(wire.connect(4, name))
+    assert read(of, 4) == wire.connack()
+    burst = b"".join(wire.publish(4, topic, name, 1, number)
                      for number in range(1, BURST + 1) for topic in [("up/x", "down/x")[number % 2]])
     while not stop.is_set():
         of.sendall(burst)

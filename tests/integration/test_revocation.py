@@ -5,8 +5,8 @@ import subprocess
 
 import pytest
 from harness import readers, writers
-from harness.transports import alive, client_context, open_tls, read_all
 from harness.old_certificate import issue_without_role
+from harness.transports import alive, client_context, open_tls, read_all
 from harness.waiting import holds_for, patience, wait_until
 from test_api import Api, add_key
 from test_tls import authority, gateway, publish, reload, session  # noqa: F401

@@ -1,14 +1,14 @@
 """A disk that hangs: writes neither return nor fail until it goes on."""
 import shutil
 import socket
-import struct
 import subprocess
 
 import pytest
+from harness import wire
 from harness.disks import needs_root
-from harness.transports import CONNACK, alive, connect_packet, open_tcp, packet, read, subscribe_packet, text
+from harness.node import resident
+from harness.transports import alive, open_tcp, read
 from harness.waiting import wait_until
-from harness.wires import resident
 
 pytestmark = [needs_root, pytest.mark.skipif(shutil.which("fsfreeze") is None, reason="needs fsfreeze")]
 MIB = 1024 * 1024
@@ -53,9 +53,8 @@ def node(net, disk):
 
 def connect_with_will(name, will):
     """A session of an hour, a will that comes ten minutes late."""
-    expiry = b"\x05\x11" + struct.pack(">I", 3600)
-    delay = b"\x05\x18" + struct.pack(">I", 600)
-    return packet(0x10, b"\0\4MQTT\5\4\0\0" + expiry + text(name) + delay + text(b"gone") + text(will))
+    return wire.connect(5, name, clean=False, props={"session_expiry": 3600},
+                        will={"topic": "gone", "payload": will, "props": {"will_delay": 600}})
 
 
 @pytest.mark.parametrize("names", [1, 1000])
@@ -83,16 +82,16 @@ def test_clients_that_come_and_go_take_no_memory_while_the_disk_hangs(node, disk
 
 def test_who_only_listens_is_answered_while_the_disk_hangs(node, disk):
     listener = open_tcp(node.mqtt_port)
-    listener.sendall(connect_packet("l") + subscribe_packet("other"))
-    assert read(listener, 9)[:4] == CONNACK
+    listener.sendall(wire.connect(4, "l") + wire.subscribe(4, "other"))
+    assert read(listener, 9)[:4] == wire.connack()
     disk.hang()
     sender = open_tcp(node.mqtt_port)
-    sender.sendall(connect_packet("p"))
-    assert read(sender, 4) == CONNACK
+    sender.sendall(wire.connect(4, "p"))
+    assert read(sender, 4) == wire.connack()
     sender.settimeout(0.5)
     with pytest.raises(TimeoutError):  # it is not read from any more
         for i in range(3000):
-            sender.sendall(packet(0x31, text(b"kept/%d" % i) + bytes(50_000)))
+            sender.sendall(wire.publish(4, f"kept/{i}", bytes(50_000), retain=True))
     assert node.status()["mqtt"]["limit_journal"] == 1
     for _ in range(5):
         assert alive(listener)

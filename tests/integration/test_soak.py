@@ -11,10 +11,9 @@ import signal
 import threading
 import time
 
-from harness import readers, writers
-from harness.transports import Gone
+from harness import readers, wire, writers
+from harness.client import Closed, Session
 from harness.node import READY
-from harness.packets import PUBCOMP, PUBREC, PUBREL, Mqtt
 from harness.proxy import DelayProxy
 from harness.waiting import patience, wait_until
 from test_reload_events import EDGE, FAR, RELAY, changed
@@ -35,24 +34,24 @@ class Publisher(threading.Thread):
     def run(self):
         while self.awaited or not self.completed or not self.stopping.is_set():
             try:
-                client = Mqtt(self.port, "meter")
+                client = Session(self.port, "meter")
                 with client.socket:
                     self.exchange(client)
                     while not self.stopping.wait(0.2):
                         self.exchange(client)
-            except (Gone, OSError):
+            except (Closed, OSError):
                 time.sleep(0.1)
         self.finished = True
 
     def exchange(self, client):
         packet_id = self.completed % 60000 + 1
-        if self.awaited != PUBCOMP:
-            again, self.awaited = self.awaited == PUBREC, PUBREC
-            client.publish("m/x", writers.line("mqtt", self.completed, LINE_BYTES).decode()[:-1], 2, packet_id, dup=again)
-            client.expect(PUBREC, packet_id)
-            self.awaited = PUBCOMP
-        client.ack(PUBREL, packet_id)
-        client.expect(PUBCOMP, packet_id)
+        if self.awaited != wire.PUBCOMP:
+            again, self.awaited = self.awaited == wire.PUBREC, wire.PUBREC
+            client.send_publish("m/x", writers.line("mqtt", self.completed, LINE_BYTES).decode()[:-1], 2, packet_id, dup=again)
+            client.expect("pubrec", id=packet_id)
+            self.awaited = wire.PUBCOMP
+        client.ack(wire.PUBREL, packet_id)
+        client.expect("pubcomp", id=packet_id)
         self.completed, self.awaited = self.completed + 1, None
 
 

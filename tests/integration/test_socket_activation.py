@@ -2,7 +2,8 @@
 import socket
 import subprocess
 
-from harness.transports import CONNACK, connect_packet, open_tcp, read
+from harness import wire
+from harness.transports import open_tcp, read
 from harness.waiting import patience
 from test_tls import reload
 
@@ -17,8 +18,8 @@ def activate(node, inherited, pid="$$"):
 
 def log_in(client):
     with client:
-        client.sendall(connect_packet("meter"))
-        assert read(client, 4) == CONNACK
+        client.sendall(wire.connect(4, "meter"))
+        assert read(client, 4) == wire.connack()
 
 
 def test_clients_wait_at_the_inherited_socket_until_the_node_runs(net):

@@ -7,7 +7,8 @@ import ssl
 import subprocess
 
 import pytest
-from harness.transports import CONNACK, alive, client_context, connect_packet, open_tcp, open_tls, read, read_all, subscribe_packet
+from harness import wire
+from harness.transports import alive, client_context, open_tcp, open_tls, read, read_all
 from harness.waiting import patience, wait_until
 
 WAIT = 60
@@ -95,8 +96,8 @@ def reload(node):
 
 def session(port, context, name):
     of = open_tls(port, context)
-    of.sendall(connect_packet(name))
-    assert read(of, 4) == CONNACK
+    of.sendall(wire.connect(4, name))
+    assert read(of, 4) == wire.connack()
     return of
 
 
@@ -316,7 +317,7 @@ def test_renegotiation_is_off(gateway, authority):
 def test_half_closed_connections_get_their_answers(gateway, authority):
     node = gateway()
     of = open_tls(node.mqtt_port, client_context(authority.ca))
-    of.sendall(connect_packet("half") + subscribe_packet("a"))
+    of.sendall(wire.connect(4, "half") + wire.subscribe(4, "a"))
     of.shutdown(socket.SHUT_WR)  # closes TCP without a close_notify
     raw = of.detach()
     left = socket.socket(fileno=raw)

@@ -3,8 +3,8 @@ import ssl
 import subprocess
 
 import pytest
-from harness import tls13_wire
-from harness.transports import CONNACK, alive, client_context, connect_packet, open_tcp, read, text
+from harness import tls13_wire, wire
+from harness.transports import alive, client_context, open_tcp, read
 from harness.waiting import wait_until
 from test_tls import WAIT, authority, counters  # noqa: F401
 
@@ -47,13 +47,13 @@ def send_costly_chain(of):
         pass
     # Two signatures cost about nine times the limit. More would hold the only worker past the deadlines on a busy machine.
     chain = sized(b"".join(sized(costly_certificate(number)) for number in range(3)))
-    of.sendall(b"\x16\3\3" + text(tls13_wire.message(CERTIFICATE, chain)))
+    of.sendall(b"\x16\3\3" + wire.text(tls13_wire.message(CERTIFICATE, chain)))
 
 
 def log_in(port, context, source):
     of = context.wrap_socket(open_tcp(port, source), server_hostname="127.0.0.1")
-    of.sendall(connect_packet(f"{source}-{port}"))
-    assert read(of, 4) == CONNACK
+    of.sendall(wire.connect(4, f"{source}-{port}"))
+    assert read(of, 4) == wire.connack()
     return of
 
 

@@ -8,9 +8,8 @@ import ssl
 import subprocess
 
 import pytest
-from harness import tls13_wire
-from harness.transports import (CONNACK, PINGREQ, PINGRESP, alive, client_context, connect_packet, open_tcp, open_tls, packet,
-                               read, subscribe_packet, text)
+from harness import tls13_wire, wire
+from harness.transports import alive, client_context, open_tcp, open_tls, read
 from harness.waiting import wait_until
 from test_tls import WAIT, authority, counters, gateway, reload  # noqa: F401
 
@@ -32,8 +31,8 @@ def context_for(node, authority, version, *credentials):
 def log_in(node, context, session=None):
     of = context.wrap_socket(open_tcp(node.mqtt_port), server_hostname="127.0.0.1", session=session,
                              suppress_ragged_eofs=False)
-    of.sendall(connect_packet("c"))
-    assert read(of, 4) == CONNACK
+    of.sendall(wire.connect(4, "c"))
+    assert read(of, 4) == wire.connack()
     return of
 
 
@@ -46,18 +45,18 @@ def s_client(node, *options):
                                 stdin=theirs, stdout=theirs, stderr=subprocess.PIPE) as process:
         theirs.close()
         try:
-            ours.sendall(connect_packet("c"))
-            assert read(ours, 4) == CONNACK
+            ours.sendall(wire.connect(4, "c"))
+            assert read(ours, 4) == wire.connack()
             yield ours, process
         finally:
             process.kill()
 
 
 def echo(of):
-    of.sendall(subscribe_packet("t"))
+    of.sendall(wire.subscribe(4, "t"))
     assert read(of, 5) == SUBACK
     for size in (0, 16_378, 16_379, 300_000):  # the second one fills a record
-        message = packet(0x30, text("t") + os.urandom(size))
+        message = wire.publish(4, "t", os.urandom(size))
         of.sendall(message)
         assert read(of, len(message)) == message
 
@@ -101,8 +100,8 @@ def test_keys_are_updated_on_request(gateway, authority, tmp_path):
         for command in (b"K\n", b"k\n", b"K\n"):  # K also requests an update of the node's key
             of.sendall(command)
             assert b"KEYUPDATE\n" in process.stderr
-            of.sendall(PINGREQ)
-            assert read(of, 2) == PINGRESP
+            of.sendall(wire.pingreq())
+            assert read(of, 2) == wire.pingresp()
     lines = (tmp_path / "messages").read_text().splitlines()
     assert sum(line.startswith("<<<") and "KeyUpdate" in line for line in lines) == 2
 
@@ -117,7 +116,7 @@ def test_a_forged_record_gets_an_alert_and_an_orderly_end_gets_close_notify(gate
         with pytest.raises(ssl.SSLError, match="ALERT_BAD_RECORD_MAC"):
             of.recv(1)
     with log_in(node, context) as of:
-        of.sendall(packet(0xE0))
+        of.sendall(wire.disconnect(4))
         assert of.recv(1) == b""
 
 
@@ -192,7 +191,7 @@ def test_the_identity_of_a_key_that_the_handshake_has_not_used_is_no_login(net, 
                                "allow_anonymous": False}]).start(WAIT)
     context_for(node, authority, TLS13)
     # If psk_key_exchange_modes is empty, mbedTLS looks the identity up, but does not check its binder.
-    offer = tls13_wire.extension(41, text(text("meter") + bytes(4)) + text(b"\x20" + bytes(32)))
+    offer = tls13_wire.extension(41, wire.text(wire.text("meter") + bytes(4)) + wire.text(b"\x20" + bytes(32)))
     with open_tcp(node.mqtt_port) as of:
-        answer = tls13_wire.exchange(of, tls13_wire.extension(45, b"\0") + offer, connect_packet("c"))
+        answer = tls13_wire.exchange(of, tls13_wire.extension(45, b"\0") + offer, wire.connect(4, "c"))
     assert answer == b"\x20\2\0\5", "not authorized"

@@ -1,6 +1,7 @@
 """Attacks of a client on the broker over each of the four transports: nothing makes it crash, stall or grow. One node
 serves the whole file, so remains of one test would show in the next ones."""
 import contextlib
+import functools
 import itertools
 import pathlib
 import random
@@ -10,11 +11,12 @@ import ssl
 import struct
 
 import pytest
-from harness.transports import PING, UPGRADE, gateway_of_each_kind
+from harness.client import Closed, TransportClient
 from harness.net import Net
+from harness.node import resident
+from harness.transports import PING, UPGRADE, frame, gateway_of_each_kind, open_stream
 from harness.waiting import wait_until
-from harness.wires import (CONNACK, DISCONNECT, PINGRESP, PUBACK, PUBCOMP, PUBLISH, PUBREC, PUBREL, SMALL, SUBACK, TRANSPORTS,
-                           Gone, Wire, ack, connect, counters, frame, open_stream, publish, resident, subscribe)
+from harness.wire import PUBACK, PUBCOMP, PUBREC, PUBREL, ack, connect, pingreq, publish, subscribe
 
 MIB = 1024 * 1024
 WAIT = 120
@@ -22,6 +24,9 @@ CONNECT_SECONDS = 4  # broker.connect_timeout
 INFLIGHT, QUEUED = 32, 1000  # broker.inflight_max, broker.mqueue_messages_max
 SUBSCRIPTIONS = 1000  # broker.subscriptions_max
 RECEIVE_MAX, AWAITING_V3 = 100, 10_000  # broker.receive_max; maximum of unreleased messages with version 3: base/limits.h
+TRANSPORTS = ["mqtt", "tls", "ws", "wss"]  # names of gateway_of_each_kind
+SMALL = 16 * 1024  # buffers of a socket that the client does not read: bytes in the kernel are no backlog
+Wire = functools.partial(TransportClient, wait=WAIT)
 each_transport = pytest.mark.parametrize("kind", TRANSPORTS)
 
 
@@ -50,7 +55,7 @@ def node(gateway):
     """Waits until no client is connected, and checks that the node was not restarted."""
     wait_until(lambda: counters(gateway)["connections"] == 0, WAIT)
     yield gateway
-    Wire.close_all()
+    TransportClient.close_all()
     assert gateway.running(), gateway.log()[-3000:]
 
 
@@ -58,16 +63,16 @@ def node(gateway):
 def others(node):
     """Clients on both workers, over two transports, with a word for: all of them are served now."""
     with contextlib.ExitStack() as stack:
-        wires = [stack.enter_context(contextlib.closing(Wire(node, kind, connect(f"other-{kind}-{i}"), wait=WAIT)))
+        wires = [stack.enter_context(contextlib.closing(Wire(node, kind).connect(f"other-{kind}-{i}")))
                  for kind in ("mqtt", "wss") for i in range(6)]  # the kernel shares them out to the workers as it likes
         for i, one in enumerate(wires):
             one.subscribe(f"others/{i}")
 
         def served():
             for i, one in enumerate(wires):
-                one.send(publish(f"others/{i}", b"hello"))
+                one.send(publish(4, f"others/{i}", b"hello"))
             for one in wires:
-                assert one.expect(PUBLISH).endswith(b"hello")
+                assert one.expect("publish").payload.endswith(b"hello")
             return True
         served.count = len(wires)
         assert served()
@@ -93,6 +98,10 @@ class Peak:
         assert peak - self.before < self.bound, f"grew by {(peak - self.before) / MIB:.1f} MiB"
 
 
+def counters(node):
+    return node.status()["mqtt"]
+
+
 def more(node, before, name):
     return counters(node)[name] - before[name]
 
@@ -101,38 +110,33 @@ def publish_all(wire, topic, qos, payloads, at_once=50, meanwhile=lambda sent: N
     """As a proper client does, so many at a time."""
     for at in range(0, len(payloads), at_once):
         part = payloads[at:at + at_once]
-        wire.send(b"".join(publish(topic, one, qos, i + 1) for i, one in enumerate(part)))
-        for answer in {0: [], 1: [PUBACK], 2: [PUBREC, PUBCOMP]}[qos]:
-            if answer == PUBCOMP:
+        wire.send(b"".join(publish(4, topic, one, qos, i + 1) for i, one in enumerate(part)))
+        for answer in {0: [], 1: ["puback"], 2: ["pubrec", "pubcomp"]}[qos]:
+            if answer == "pubcomp":
                 wire.send(b"".join(ack(PUBREL, i + 1) for i in range(len(part))))
             for _ in part:
                 wire.expect(answer)
         meanwhile(len(part))
 
 
-class Reader(Wire):
+class Reader(TransportClient):
     """A subscriber that reads on demand, and acknowledges each message."""
 
-    def __init__(self, node, kind, name, topic, qos, buffers=None, **keys):
-        super().__init__(node, kind, connect(name, **keys), buffers, WAIT)
-        self.qos, self.version, self.seen, self.ids = qos, keys.get("version", 4), [], []
-        assert self.subscribe(topic, qos, self.version)[-1] == qos
+    def __init__(self, node, kind, name, topic, qos, buffers=None, version=4, **keys):
+        super().__init__(node, kind, version, buffers=buffers, wait=WAIT)
+        self.qos, self.seen = qos, []
+        assert self.connect(name, **keys).subscribe(topic, qos) == [qos]
 
     def next(self, complete=True):
         """Payload of the next message, acknowledged to the end. complete: False: with PUBREC alone, of QoS 2."""
-        while True:
-            first, body = self.packet()
-            if first & 0xF0 == PUBLISH:
-                break
-            assert first & 0xF0 == PUBREL, first
+        while (packet := self.receive()).type != "publish":
+            assert packet.type == "pubrel", packet
             if complete:
-                self.send(ack(PUBCOMP, struct.unpack(">H", body[:2])[0]))
-        at = 2 + struct.unpack(">H", body[:2])[0]
+                self.send(ack(PUBCOMP, packet.id))
+        assert packet.qos == self.qos
         if self.qos:
-            packet_id = struct.unpack(">H", body[at:at + 2])[0]
-            self.send(ack(PUBACK if self.qos == 1 else PUBREC, packet_id))
-            at += 2
-        return body[at + (1 if self.version == 5 else 0):]
+            self.send(ack(PUBACK if self.qos == 1 else PUBREC, packet.id))
+        return packet.payload
 
 
 # --- slow readers
@@ -150,7 +154,7 @@ def test_a_slow_reader_at_qos_0_loses_what_is_counted_and_nobody_else_does(node,
     slow = [Reader(node, kind, f"slow-{i}", "flood", 0, SMALL) for i in range(3)]
     good = Reader(node, kind, "good", "flood", 0)
     before, sent = counters(node), numbered(3000, 4000)
-    with Peak(node, 24 * MIB), contextlib.closing(Wire(node, kind, connect("fast"), wait=WAIT)) as fast:
+    with Peak(node, 24 * MIB), contextlib.closing(Wire(node, kind).connect("fast")) as fast:
         publish_all(fast, "flood", 0, sent, 50, lambda n: good.seen.extend(good.next() for _ in range(n)))
         assert others()
     assert numbers(good.seen) == list(range(3000))
@@ -158,10 +162,8 @@ def test_a_slow_reader_at_qos_0_loses_what_is_counted_and_nobody_else_does(node,
     assert dropped > 3 * 500  # the budget is a MiB, the rest lies in the kernel's buffers
     got = 0
     for one in slow:
-        one.send(b"\xc0\0")
         last = -1
-        while (first := one.packet())[0] != PINGRESP:
-            number = struct.unpack(">I", first[1][7:11])[0]
+        for number in numbers(packet.payload for packet in one.ping()):
             assert number > last
             last, got = number, got + 1
         one.close()
@@ -176,7 +178,7 @@ def test_a_slow_reader_at_qos_1_and_2_has_a_full_queue_and_no_more(node, others,
     slow = [Reader(node, kind, f"slow-{qos}-{clean}", "flood", qos, SMALL, clean=clean) for clean in (True, False)]
     good = Reader(node, kind, "good", "flood", qos)
     before, sent = counters(node), numbered(count, 3000)
-    with Peak(node, 24 * MIB), contextlib.closing(Wire(node, kind, connect("fast"), wait=WAIT)) as fast:
+    with Peak(node, 24 * MIB), contextlib.closing(Wire(node, kind).connect("fast")) as fast:
         publish_all(fast, "flood", qos, sent, 50, lambda n: good.seen.extend(good.next() for _ in range(n)))
         assert others()
     assert numbers(good.seen) == list(range(count))
@@ -184,11 +186,11 @@ def test_a_slow_reader_at_qos_1_and_2_has_a_full_queue_and_no_more(node, others,
     for one in slow:  # begins to read: the sent messages, and the newest of the rest
         got = numbers(one.next() for _ in range(INFLIGHT + QUEUED))
         assert got == [*range(INFLIGHT), *range(count - QUEUED, count)]
-        assert one.alive()
+        one.ping()
         one.close()
     good.close()
     for clean in (True, False):  # nothing is left of the sessions
-        Wire(node, kind, connect(f"slow-{qos}-{clean}"), wait=WAIT).close()
+        Wire(node, kind).connect(f"slow-{qos}-{clean}").close()
 
 
 @each_transport
@@ -196,15 +198,15 @@ def test_a_slow_reader_at_qos_1_and_2_has_a_full_queue_and_no_more(node, others,
 def test_who_never_completes_gets_a_window_full(node, others, kind, version):
     """PUBREC for everything, PUBCOMP for nothing."""
     window = 5 if version == 5 else INFLIGHT
-    wire = Reader(node, kind, "never", "flood", 2, version=version, receive_maximum=window if version == 5 else None)
+    wire = Reader(node, kind, "never", "flood", 2, version=version, props={"receive_maximum": window})
     before = counters(node)
-    with Peak(node, 16 * MIB), contextlib.closing(Wire(node, kind, connect("fast"), wait=WAIT)) as fast:
+    with Peak(node, 16 * MIB), contextlib.closing(Wire(node, kind).connect("fast")) as fast:
         publish_all(fast, "flood", 2, numbered(1200, 1000))
         assert others()
     assert numbers(wire.next(complete=False) for _ in range(window)) == list(range(window))
-    wire.send(b"\xc0\0")
-    left = [wire.packet() for _ in range(window + 1)]
-    assert sorted(first & 0xF0 for first, _ in left) == [PUBREL] * window + [PINGRESP]
+    wire.send(pingreq())
+    left = [wire.receive() for _ in range(window + 1)]
+    assert sorted(one.type for one in left) == ["pingresp"] + ["pubrel"] * window
     assert more(node, before, "dropped_queue_full") == 1200 - window - QUEUED
     wire.close()
 
@@ -222,14 +224,14 @@ def byte_by_byte(wire, data):
 
 
 def test_who_writes_byte_by_byte_is_served(node, others):
-    wires = [Wire(node, kind, wait=WAIT) for kind in TRANSPORTS]
-    writers = [byte_by_byte(one, connect(f"slow-{i}") + subscribe([f"bytes/{i}"]) + publish(f"bytes/{i}", b"x" * 40) + b"\xc0\0")
+    wires = [Wire(node, kind) for kind in TRANSPORTS]
+    writers = [byte_by_byte(one, connect(4, f"slow-{i}") + subscribe(4, [f"bytes/{i}"]) + publish(4, f"bytes/{i}", b"x" * 40) + pingreq())
                for i, one in enumerate(wires)]
     for _ in itertools.zip_longest(*writers):
         pass
     for one in wires:
-        assert one.packet()[0] == CONNACK
-        assert {one.packet()[0] for _ in range(3)} == {SUBACK, PUBLISH, PINGRESP}
+        assert one.receive().type == "connack"
+        assert {one.receive().type for _ in range(3)} == {"suback", "publish", "pingresp"}
         one.close()
     assert others()
 
@@ -237,10 +239,10 @@ def test_who_writes_byte_by_byte_is_served(node, others):
 def test_who_writes_too_slowly_has_the_time_that_everybody_has(node, others):
     """CONNECT has to come within its time, and a packet within the keep-alive, however many bytes come meanwhile."""
     before = counters(node)
-    late = [Wire(node, kind, wait=WAIT) for kind in TRANSPORTS]
-    silent = [Wire(node, kind, connect(f"silent-{kind}", 5, keepalive=2), wait=WAIT) for kind in TRANSPORTS]
-    writers = {one: byte_by_byte(one, connect("l" * 1000)) for one in late}
-    writers |= {one: byte_by_byte(one, publish("t", bytes(5000), version=5)) for one in silent}
+    late = [Wire(node, kind) for kind in TRANSPORTS]
+    silent = [Wire(node, kind, 5).connect(f"silent-{kind}", keep_alive=2) for kind in TRANSPORTS]
+    writers = {one: byte_by_byte(one, connect(4, "l" * 1000)) for one in late}
+    writers |= {one: byte_by_byte(one, publish(5, "t", bytes(5000))) for one in silent}
 
     def all_ended():
         for one in list(writers):
@@ -251,7 +253,7 @@ def test_who_writes_too_slowly_has_the_time_that_everybody_has(node, others):
     wait_until(all_ended, 10 * CONNECT_SECONDS)
     assert more(node, before, "keep_alive_timeouts") == len(silent)
     for one in silent:
-        assert one.expect(DISCONNECT)[:1] == b"\x8d"
+        assert one.expect("disconnect").reason == 0x8D
     for one in late + silent:
         one.close()
 
@@ -294,7 +296,7 @@ def halfway(node):
         out.append(of)
     for kind in ("ws", "wss"):
         of = open_stream(node, kind, wait=WAIT)
-        of.sendall(frame(connect("half"))[:-1])  # upgraded, and a frame that does not end
+        of.sendall(frame(connect(4, "half"))[:-1])  # upgraded, and a frame that does not end
         out.append(of)
     return out
 
@@ -320,24 +322,23 @@ def test_handshakes_that_stop_half_way_end_in_time_and_cost_nobody(node, others)
 @pytest.mark.parametrize("version", [4, 5])
 def test_a_flood_at_qos_2_that_releases_nothing_is_ended(node, others, kind, version):
     allowed, before = AWAITING_V3 if version == 4 else RECEIVE_MAX, counters(node)
-    watcher = Wire(node, "mqtt", connect("watcher"), wait=WAIT)
+    watcher = Wire(node, "mqtt").connect("watcher")
     watcher.subscribe("flood")
     with Peak(node, 16 * MIB):
-        wire = Wire(node, kind, connect("flood", version), wait=WAIT)
-        data = b"".join(publish("flood", b"", 2, i + 1, version) for i in range(2 * allowed))
+        wire = Wire(node, kind, version).connect("flood")
+        data = b"".join(publish(version, "flood", b"", 2, i + 1) for i in range(2 * allowed))
         with contextlib.suppress(OSError):  # ended before it was through
             wire.send(data)
         assert others()
         answers = []
-        with contextlib.suppress(Gone, OSError):
+        with contextlib.suppress(Closed, OSError):
             while True:
-                answers.append(wire.packet())
-    assert [struct.unpack(">H", body[:2])[0] for first, body in answers if first & 0xF0 == PUBREC] == list(range(1, allowed + 1))
+                answers.append(wire.receive())
+    assert [one.id for one in answers if one.type == "pubrec"] == list(range(1, allowed + 1))
     if version == 5:
-        assert answers[-1] == (DISCONNECT, b"\x93")
+        assert (answers[-1].type, answers[-1].reason, answers[-1].props) == ("disconnect", 0x93, None)
     assert more(node, before, "limit_receive_maximum") == 1
-    watcher.send(b"\xc0\0")
-    assert sum(1 for _ in iter(lambda: watcher.packet()[0], PINGRESP)) == allowed
+    assert len(watcher.ping()) == allowed
     watcher.close()
 
 
@@ -346,21 +347,20 @@ def test_a_flood_of_aliases_costs_what_the_aliases_may(node, others, kind):
     topics = [bytes([97 + i % 26]) * 1_900 + str(i).encode() for i in range(32)]
     before = counters(node)
     with Peak(node, 16 * MIB):  # the topics of all aliases together have 64 KiB
-        wire = Wire(node, kind, connect("aliases", 5), wait=WAIT)
+        wire = Wire(node, kind, 5).connect("aliases")
         for turn in range(13):
             for alias in range(32):
-                wire.send(publish(topics[(alias + turn) % 32], b"", 0, 0, 5, alias + 1))
-        wire.subscribe(topics[12].decode(), version=5)
-        wire.send(publish(b"", b"by alias", 0, 0, 5, 1) * 10 + b"\xc0\0")
-        got = list(iter(wire.packet, (PINGRESP, b"")))
-        assert len(got) == 10 and all(body.endswith(b"by alias") and body[2:].startswith(topics[12]) for _, body in got)
+                wire.send(publish(5, topics[(alias + turn) % 32], b"", props={"topic_alias": alias + 1}))
+        wire.subscribe(topics[12].decode())
+        wire.send(publish(5, b"", b"by alias", props={"topic_alias": 1}) * 10)
+        got = wire.ping()
+        assert len(got) == 10 and all((one.topic.encode(), one.payload) == (topics[12], b"by alias") for one in got)
         assert others()
     for alias, version_limit in ((33, 1), (65535, 1), (0, 0)):
-        wire.send(publish("x", b"", 0, 0, 5, alias))
-        first, body = wire.packet()
-        assert first == DISCONNECT and body[:1] == (b"\x94"), (alias, body)
+        wire.send(publish(5, "x", b"", props={"topic_alias": alias}))
+        assert wire.expect("disconnect").reason == 0x94, alias
         assert wire.ended()
-        wire = Wire(node, kind, connect("aliases", 5), wait=WAIT)
+        wire = Wire(node, kind, 5).connect("aliases")
     assert more(node, before, "limit_topic_alias") == 2
     wire.close()
 
@@ -371,27 +371,27 @@ def test_a_flood_that_matches_much_is_no_pause_for_others(node, others, kind):
     depth, choices = 16, 10
     for i in range(3):
         filters = ["/".join(["a+"[n >> level & 1] for level in range(choices)] + ["+"] * (depth - choices - i)) for n in range(SUBSCRIPTIONS)]
-        assert Wire(node, kind, connect(f"walk-{i}"), wait=WAIT).subscribe(filters)[2:] == bytes(SUBSCRIPTIONS)
-    wire = Wire(node, kind, connect("flood"), wait=WAIT)
-    wire.send(b"".join(publish("/".join("a" * depth) + f"/{n}", b"x") for n in range(2000)) + b"\xc0\0")
+        assert Wire(node, kind).connect(f"walk-{i}").subscribe(filters) == [0] * SUBSCRIPTIONS
+    wire = Wire(node, kind).connect("flood")
+    wire.send(b"".join(publish(4, "/".join("a" * depth) + f"/{n}", b"x") for n in range(2000)) + pingreq())
     assert others()
     assert not wire.arrived(), "they waited for all of it"
-    assert wire.packet()[0] == PINGRESP
+    assert wire.receive().type == "pingresp"
 
 
 def test_one_filter_a_hundred_thousand_times_is_one(node, others):
-    asked = subscribe(["z"] * 200_000)
-    wires = [Wire(node, "mqtt", connect(f"again-{i}", clean=False), wait=WAIT) for i in range(8)]
+    asked = subscribe(4, ["z"] * 200_000)
+    wires = [Wire(node, "mqtt").connect(f"again-{i}", clean=False) for i in range(8)]
     with Peak(node, 128 * MIB):  # the decoded parts of one on each worker, and eight packets; kept were 32 MiB of each
         for one in wires:
             one.send(asked)
         assert others()
         for one in wires:
-            assert one.expect(SUBACK)[2:] == bytes(200_000)
+            assert one.expect("suback").reasons == [0] * 200_000
     assert counters(node)["subscriptions"] == others.count + len(wires)
     for i, one in enumerate(wires):
         one.close()
-        Wire(node, "mqtt", connect(f"again-{i}"), wait=WAIT).close()  # nothing is left of the session
+        Wire(node, "mqtt").connect(f"again-{i}").close()  # nothing is left of the session
 
 
 # --- storms
@@ -402,16 +402,16 @@ def test_a_storm_of_a_thousand_clients(node, others, kind):
         clients = []
         for i in range(1000):  # of those that come back, most have a ticket
             known = clients[i - i % 10].socket.session if i % 10 and kind in ("tls", "wss") else None
-            clients.append(Wire(node, kind, wait=WAIT, session=known))
-            clients[i].send(connect(f"storm-{i}", 4 + i % 2, keepalive=600) + subscribe(["storm"], 0, 1, 4 + i % 2))
+            clients.append(Wire(node, kind, 4 + i % 2, session=known))
+            clients[i].send(connect(4 + i % 2, f"storm-{i}", keep_alive=600) + subscribe(4 + i % 2, ["storm"]))
         assert others()
         for one in clients:
-            assert one.expect(CONNACK)[1] == 0
-            one.expect(SUBACK)
+            assert one.expect("connack").reason == 0
+            one.expect("suback")
         assert counters(node)["connections"] == 1000 + others.count
-        clients[0].send(publish("storm", b"all"))
+        clients[0].send(publish(4, "storm", b"all"))
         for one in clients:
-            assert one.expect(PUBLISH).endswith(b"all")
+            assert one.expect("publish").payload.endswith(b"all")
     for one in clients:
         one.close()
     assert others()
@@ -421,16 +421,17 @@ def test_a_storm_of_a_thousand_clients(node, others, kind):
 @each_transport
 def test_a_storm_of_reconnects_with_one_client_id(node, others, kind):
     """All at once, each with a will: one is left, with the session, and each of the others got a reason code."""
-    first = Wire(node, kind, connect("twin", clean=False), wait=WAIT)
+    first = Wire(node, kind).connect("twin", clean=False)
     first.subscribe("twins", 1)
     before = counters(node)
     with Peak(node, 64 * MIB if kind in ("tls", "wss") else 32 * MIB):
         twins = []
         for burst in range(6):
-            fresh = [Wire(node, kind, wait=WAIT, session=getattr(first.socket, "session", None)) for _ in range(50)]
+            fresh = [Wire(node, kind, 4 + i % 2, session=getattr(first.socket, "session", None)) for i in range(50)]
             for i, one in enumerate(fresh):
                 version = 4 + i % 2
-                one.send(connect("twin", version, clean=False, will=("wills", bytes(20_000)), expiry=600 if version == 5 else None))
+                one.send(connect(version, "twin", clean=False, will={"topic": "wills", "payload": bytes(20_000)},
+                                 props={"session_expiry": 600}))
             twins += fresh
         assert others()
         wait_until(lambda: counters(node)["connections"] == 1 + others.count, WAIT)
@@ -439,24 +440,24 @@ def test_a_storm_of_reconnects_with_one_client_id(node, others, kind):
     left, told = [], 0
     for i, one in enumerate(twins):
         try:
-            assert one.expect(CONNACK)[:2] == b"\1\0"
-            one.send(b"\xc0\0")
-            answer = one.packet()
-            if answer[0] == PINGRESP:
+            one.expect("connack", present=True, reason=0)
+            one.send(pingreq())
+            answer = one.receive()
+            if answer.type == "pingresp":
                 left.append(one)
             else:
-                assert i % 2 == 1 and answer == (DISCONNECT, b"\x8e")
+                assert i % 2 == 1 and (answer.type, answer.reason, answer.props) == ("disconnect", 0x8E, None)
                 told += 1
-        except (Gone, OSError):
+        except (Closed, OSError):
             assert i % 2 == 0, "version 5 is told why"
     assert len(left) == 1 and told in (149, 150)
-    with contextlib.closing(Wire(node, "mqtt", connect("after"), wait=WAIT)) as sender:
+    with contextlib.closing(Wire(node, "mqtt").connect("after")) as sender:
         publish_all(sender, "twins", 1, [b"to the one"])
-    assert b"to the one" in left[0].expect(PUBLISH)
+    assert b"to the one" in left[0].expect("publish").payload
     for one in [first, *twins]:
         one.close()
     wait_until(lambda: counters(node)["connections"] == others.count, WAIT)
-    Wire(node, kind, connect("twin"), wait=WAIT).close()
+    Wire(node, kind).connect("twin").close()
 
 
 # --- ten thousand subscriptions in one packet
@@ -478,10 +479,10 @@ MANY = [f"many/{i}/+/#" for i in range(10_000)]
 def test_ten_thousand_filters_in_one_packet(node, others, kind):
     before = counters(node)
     with Peak(node, 16 * MIB):
-        wire = Wire(node, kind, connect("many"), wait=WAIT)
-        reasons = wire.subscribe(MANY)[2:]
+        wire = Wire(node, kind).connect("many")
+        reasons = wire.subscribe(MANY)
         assert others()
-    assert reasons == b"\0" * SUBSCRIPTIONS + b"\x80" * (10_000 - SUBSCRIPTIONS)
+    assert reasons == [0] * SUBSCRIPTIONS + [0x80] * (10_000 - SUBSCRIPTIONS)
     assert more(node, before, "limit_subscriptions") == 10_000 - SUBSCRIPTIONS
     wire.close()
     wait_until(lambda: counters(node)["subscriptions"] == others.count, WAIT)
@@ -491,14 +492,14 @@ def test_ten_thousand_filters_in_one_packet(node, others, kind):
 @pytest.mark.parametrize("size, ping_each", [(1, 0), (1, 3), (7, 1), (65_536, 1), (1 << 20, 0)])
 def test_ten_thousand_filters_in_odd_frames(node, others, kind, size, ping_each):
     with Peak(node, 16 * MIB):
-        wire = Wire(node, kind, connect("odd"), wait=WAIT)
-        wire.send_encoded(in_fragments(subscribe(MANY), size, ping_each))
-        assert wire.expect(SUBACK)[2:] == b"\0" * SUBSCRIPTIONS + b"\x80" * (10_000 - SUBSCRIPTIONS)
-        wire.send(publish("many/999/x/y", b"there") + publish("many/1000/x/y", b"not") + b"\xc0\0")
-        assert wire.expect(PUBLISH).endswith(b"there")
-        assert wire.packet()[0] == PINGRESP
+        wire = Wire(node, kind).connect("odd")
+        wire.send_encoded(in_fragments(subscribe(4, MANY), size, ping_each))
+        assert wire.expect("suback").reasons == [0] * SUBSCRIPTIONS + [0x80] * (10_000 - SUBSCRIPTIONS)
+        wire.send(publish(4, "many/999/x/y", b"there") + publish(4, "many/1000/x/y", b"not") + pingreq())
+        assert wire.expect("publish").payload.endswith(b"there")
+        assert wire.receive().type == "pingresp"
         assert others()
-    assert bool(wire.pongs) == bool(ping_each) and all(one.startswith(b"ping ") for one in wire.pongs)
+    assert bool(wire.socket.pongs) == bool(ping_each) and all(one.startswith(b"ping ") for one in wire.socket.pongs)
     wire.close()
 
 
@@ -506,15 +507,15 @@ def test_ten_thousand_filters_in_odd_frames(node, others, kind, size, ping_each)
 def test_a_frame_that_announces_more_than_there_is_memory(node, others, kind):
     """Its payload is a stream of packets: each is served when it is there, the frame never ends."""
     with Peak(node, 16 * MIB):
-        wire = Wire(node, kind, wait=WAIT)
+        wire = Wire(node, kind)
         wire.send_encoded(b"\x82\xff" + struct.pack(">Q", 1 << 62) + b"\0\0\0\0")  # with a mask that changes nothing
-        wire.send_encoded(connect("huge") + subscribe(MANY))
-        wire.expect(CONNACK)
-        wire.expect(SUBACK)
+        wire.send_encoded(connect(4, "huge") + subscribe(4, MANY))
+        wire.expect("connack")
+        wire.expect("suback")
         for _ in range(20):
-            wire.send_encoded(b"\xc0\0" * 10_000)
+            wire.send_encoded(pingreq() * 10_000)
             for _ in range(10_000):
-                assert wire.packet()[0] == PINGRESP
+                assert wire.receive().type == "pingresp"
         assert others()
     wire.close()
 
@@ -523,16 +524,15 @@ def test_a_frame_that_announces_more_than_there_is_memory(node, others, kind):
 @pytest.mark.parametrize("clean", [True, False])
 def test_a_client_that_says_all_at_once_and_goes_is_heard(node, kind, clean):
     """It may send on without waiting for its CONNACK, which takes a while: the session is another worker's, or is read."""
-    hearing = Wire(node, "mqtt", connect("hearing"), wait=WAIT)
+    hearing = Wire(node, "mqtt").connect("hearing")
     hearing.subscribe("said/#")
     said = {b"%d of client %d" % (n, i) for i in range(20) for n in range(50)}
     for i in range(20):
-        wire = Wire(node, kind, wait=WAIT)
-        wire.send(connect(f"says-{clean}-{i}", clean=clean) + b"".join(publish(f"said/{i}", b"%d of client %d" % (n, i)) for n in range(50))
+        wire = Wire(node, kind)
+        wire.send(connect(4, f"says-{clean}-{i}", clean=clean) + b"".join(publish(4, f"said/{i}", b"%d of client %d" % (n, i)) for n in range(50))
                   + b"\xe0\0")
         wire.close()
     for _ in range(len(said)):
-        body = hearing.expect(PUBLISH)
-        said.remove(body[2 + int.from_bytes(body[:2], "big"):])
+        said.remove(hearing.expect("publish").payload)
     assert not said
     hearing.close()

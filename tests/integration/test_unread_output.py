@@ -4,7 +4,8 @@ import socket
 import struct
 import time
 
-from harness import link, lsd, transports as wire
+from harness import link, lsd, transports, wire
+from harness.transports import open_tcp
 from harness.waiting import patience, wait_until
 import pytest
 from test_remote_interest import far_node
@@ -80,12 +81,12 @@ def test_of_interest(net):
     net.start()
     clients = []
     for c in range(4):  # a session's filters have a limit in bytes
-        clients.append(wire.open_tcp(far.mqtt_port))
-        clients[c].sendall(wire.connect_packet(f"subscriber-{c}"))
-        assert wire.read(clients[c], 4) == wire.CONNACK
+        clients.append(open_tcp(far.mqtt_port))
+        clients[c].sendall(wire.connect(4, f"subscriber-{c}"))
+        assert transports.read(clients[c], 4) == wire.connack()
         for n in range(FILTERS // 4):
-            clients[c].sendall(wire.subscribe_packet(f"{c}/{n}/" + "x" * 2000, n + 1))
-        wire.read(clients[c], 5 * (FILTERS // 4))
+            clients[c].sendall(wire.subscribe(4, f"{c}/{n}/" + "x" * 2000, n + 1))
+        transports.read(clients[c], 5 * (FILTERS // 4))
     peer = link.Peer.resumed(far.link_port, seconds=60)
     ask = link.frame(INTEREST_ASK, link.varint(1) + link.sized("news"))
     peer.send(ask)
@@ -124,10 +125,10 @@ def test_of_mqtt(net):
     gateway = net.node("gateway", listener=True)
     net.start()
     of = connect_with_small_buffers(gateway.mqtt_port)
-    of.sendall(wire.connect_packet("deaf"))
-    assert wire.read(of, 4) == wire.CONNACK
-    count = min(bounded(gateway, of, wire.PINGREQ), 1_000_000)
+    of.sendall(wire.connect(4, "deaf"))
+    assert transports.read(of, 4) == wire.connack()
+    count = min(bounded(gateway, of, wire.pingreq()), 1_000_000)
     of.settimeout(30)
-    assert wire.read(of, 2 * count) == wire.PINGRESP * count
+    assert transports.read(of, 2 * count) == wire.pingresp() * count
     of.close()
     net.stop()

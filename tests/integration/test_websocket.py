@@ -6,9 +6,9 @@ import threading
 import time
 
 import pytest
-from harness.transports import (BINARY, CLOSE, CONNACK, PING, PINGREQ, PINGRESP, PONG, TEXT, UPGRADE, alive, client_context,
-                               connect_packet, frame, open_tcp, open_tls, open_websocket, read, read_all, read_frame,
-                               subscribe_packet)
+from harness import wire
+from harness.transports import (BINARY, CLOSE, PING, PONG, TEXT, UPGRADE, client_context, frame, open_tcp, open_tls,
+                                open_websocket, read_all, read_frame)
 from harness.waiting import wait_until
 
 WAIT = 60
@@ -38,8 +38,8 @@ def counters(node):
 
 def session(node, kind="ws", name="c"):
     of = open_websocket(node.ports[kind], node.context if kind == "wss" else None)
-    of.sendall(frame(connect_packet(name)))
-    assert read_frame(of) == (BINARY, CONNACK)
+    of.sendall(frame(wire.connect(4, name)))
+    assert read_frame(of) == (BINARY, wire.connack())
     return of
 
 
@@ -47,17 +47,17 @@ def session(node, kind="ws", name="c"):
 def test_packets_and_frames_need_not_begin_together(gateway, kind):
     of = session(gateway, kind)
     # Several packets in one frame, answered in one or more.
-    of.sendall(frame(subscribe_packet("a", 1) + subscribe_packet("b", 2) + PINGREQ))
+    of.sendall(frame(wire.subscribe(4, "a", 1) + wire.subscribe(4, "b", 2) + wire.pingreq()))
     got = b""
     while len(got) < 12:
         got += read_frame(of)[1]
-    assert len(got) == 12 and all(one in got for one in (b"\x90\3\0\1\0", b"\x90\3\0\2\0", PINGRESP))
+    assert len(got) == 12 and all(one in got for one in (b"\x90\3\0\1\0", b"\x90\3\0\2\0", wire.pingresp()))
     # One packet over several frames, fragments of several messages, a ping and an empty frame in between, byte by byte.
     packet = b"\x30\x0a\0\1ahello!!"
-    wire = (frame(packet[:1]) + frame(packet[1:4], fin=False) + frame(b"?", PING) + frame(b"", 0, fin=False)
+    data = (frame(packet[:1]) + frame(packet[1:4], fin=False) + frame(b"?", PING) + frame(b"", 0, fin=False)
             + frame(packet[4:6], 0) + frame(b"") + frame(packet[6:] + packet))
-    for i in range(len(wire)):
-        of.sendall(wire[i:i + 1])
+    for i in range(len(data)):
+        of.sendall(data[i:i + 1])
     seen = [read_frame(of)]
     while sum(len(p) for o, p in seen if o == BINARY) < 24:
         seen.append(read_frame(of))
@@ -72,12 +72,11 @@ def test_packets_and_frames_need_not_begin_together(gateway, kind):
 
 def test_a_close_frame_is_answered_and_is_no_disconnect(gateway):
     watcher = session(gateway, name="watcher")
-    watcher.sendall(frame(subscribe_packet("will")))
+    watcher.sendall(frame(wire.subscribe(4, "will")))
     assert read_frame(watcher)[1][0] == 0x90
     of = open_websocket(gateway.ports["ws"])
-    body = b"\0\4MQTT\4\6\0\0\0\1w\0\4will\0\4dead"
-    of.sendall(frame(bytes([0x10, len(body)]) + body))
-    assert read_frame(of) == (BINARY, CONNACK)
+    of.sendall(frame(wire.connect(4, "w", will={"topic": "will", "payload": "dead"})))
+    assert read_frame(of) == (BINARY, wire.connack())
     of.sendall(frame(b"\x0f\xa1bye", CLOSE))
     assert read_frame(of) == (CLOSE, b"\x0f\xa1")
     assert read_frame(of) is None
@@ -87,7 +86,7 @@ def test_a_close_frame_is_answered_and_is_no_disconnect(gateway):
 
 def test_text_is_refused(gateway):  # [MQTT-6.0.0-1]
     of = open_websocket(gateway.ports["ws"])
-    of.sendall(frame(connect_packet("t"), TEXT))
+    of.sendall(frame(wire.connect(4, "t"), TEXT))
     assert read_frame(of) == (CLOSE, b"\x03\xeb")
     wait_until(lambda: counters(gateway)["websocket_faults"] == 1, WAIT)
 
@@ -108,14 +107,14 @@ def test_the_other_path_under_everything(gateway):
     of = open_tcp(gateway.ports["all"])
     of.sendall(b"PROXY TCP4 203.0.113.7 192.0.2.1 51000 8884\r\n")
     of = gateway.context.wrap_socket(of, server_hostname="127.0.0.1")
-    of.sendall(UPGRADE.replace(b"/mqtt", b"/x") + frame(connect_packet("c")))
+    of.sendall(UPGRADE.replace(b"/mqtt", b"/x") + frame(wire.connect(4, "c")))
     head = b""
     while not head.endswith(b"\r\n\r\n"):
         head += of.recv(1)
     assert head.startswith(b"HTTP/1.1 101")
-    assert read_frame(of) == (BINARY, CONNACK)
+    assert read_frame(of) == (BINARY, wire.connack())
     bad = open_tcp(gateway.ports["proxy"])
-    bad.sendall(connect_packet("c"))
+    bad.sendall(wire.connect(4, "c"))
     assert read_all(bad) == b""
     assert counters(gateway)["proxy_refused"] == 1
 
@@ -161,8 +160,8 @@ def test_who_never_gets_to_the_point_is_closed_and_costs_nobody_else(gateway):
             except OSError:
                 pass
         before = time.monotonic()
-        other.sendall(frame(PINGREQ))
-        assert read_frame(other) == (BINARY, PINGRESP)
+        other.sendall(frame(wire.pingreq()))
+        assert read_frame(other) == (BINARY, wire.pingresp())
         longest = max(longest, time.monotonic() - before)
         time.sleep(1)
     for thread in watchers:
@@ -201,8 +200,8 @@ def test_ten_megabytes_of_headers_cost_eight_kilobytes(gateway):
 
 def alive_session(node):
     of = session(node, name="alive")
-    of.sendall(frame(PINGREQ))
-    return read_frame(of) == (BINARY, PINGRESP)
+    of.sendall(frame(wire.pingreq()))
+    return read_frame(of) == (BINARY, wire.pingresp())
 
 
 def test_a_client_that_reads_nothing_is_bounded(gateway):

@@ -8,7 +8,7 @@ import access_scenario
 import declared
 import mqtt_scenario
 from harness.old_certificate import issue_without_role
-from harness.packets import PUBACK, Mqtt
+from harness.client import Session
 from harness.waiting import patience, wait_until
 
 LETTERS = 7  # one for each case that removes a dead letter, and two that stay
@@ -40,10 +40,10 @@ def start(probe):
                     routes=[{"name": "all", "to": ["next"]}, {"name": "old", "categories": ["old"], "to": ["lsd"]},
                             {"name": "brief", "topics": ["brief/#"], "to": ["next"], "spool": {"keep": "1s", "max": "1GiB"}},
                             {"name": "waits", "topics": ["waits/#"], "to": ["gone"]}]).start()
-    client = Mqtt(edge.mqtt_port, "producer", clean=True)
+    client = Session(edge.mqtt_port, "producer", clean=True)
     for topic in ("brief/1", "waits/1", "waits/2"):
-        client.publish(topic, f"payload of {topic}", qos=1, packet_id=1)
-        client.expect(PUBACK)
+        client.send_publish(topic, f"payload of {topic}", qos=1, pid=1)
+        client.expect("puback")
     client.disconnect()
     probe.wait_status(edge, lambda status: route(status, "brief")["dropped"])
     far.start()

@@ -2,10 +2,9 @@
 import concurrent.futures
 import contextlib
 import json
-import struct
 
-from harness.transports import text
-from harness.packets import PUBACK, PUBLISH, SUBACK, Mqtt
+from harness import wire
+from harness.client import Session
 from harness.waiting import patience, wait_until
 
 LISTS = ["clients", "clients?limit=1", "clients/meter", "clients/meter/subscriptions", "clients/meter/inflight_messages",
@@ -15,14 +14,14 @@ LISTS = ["clients", "clients?limit=1", "clients/meter", "clients/meter/subscript
 
 def next_message(client):
     """Returns topic and payload of a message with QoS 0."""
-    _, body = client.unread.pop(0) if client.unread else client.expect(PUBLISH, None, patience(60))
-    end = 2 + struct.unpack(">H", body[:2])[0]
-    return body[2:end].decode(), body[end:].decode()
+    client.socket.settimeout(patience(60))
+    message = client.message()
+    return message.topic, message.payload.decode()
 
 
 def add_sys_topics(probe, node):
     """Reads until the uptime has come three times, so that a whole round of topics lies between two of them."""
-    client, rounds = Mqtt(node.mqtt_port, "sys", clean=True), 0
+    client, rounds = Session(node.mqtt_port, "sys", clean=True), 0
     client.subscribe("$SYS/#", 0)
     while rounds < 3:
         topic, payload = next_message(client)
@@ -42,7 +41,7 @@ def add_alarm_topics(probe, edge, far):
         if found := topic.endswith(change) and "upstream_unreachable" in payload:
             probe.listing.add_document(f"topic {topic}", json.loads(payload))
         return found
-    client = Mqtt(edge.mqtt_port, "alarms", clean=True)
+    client = Session(edge.mqtt_port, "alarms", clean=True)
     client.subscribe("$SYS/brokers/+/alarms/+", 0)
     for action, change in ((far.stop, "/activate"), (far.start, "/deactivate")):
         action()
@@ -54,11 +53,11 @@ def add_alarm_topics(probe, edge, far):
 
 
 def add_filter_limits(probe, node):
-    client = Mqtt(node.mqtt_port, "deep", clean=True)
+    client = Session(node.mqtt_port, "deep", clean=True)
     for levels in (16, 17, 128):
         for level in ("a", "+"):
-            client.send(8, 2, b"\0\1" + text("/".join([level] * levels)) + b"\0")
-            code = client.expect(SUBACK)[1][2]
+            client.send(wire.subscribe(4, "/".join([level] * levels)))
+            code = client.expect("suback").reasons[0]
             probe.listing.add(f"subscribe to a filter of {levels} levels '{level}'", "granted" if code == 0 else "refused")
     client.disconnect()
 
@@ -66,13 +65,13 @@ def add_filter_limits(probe, node):
 @contextlib.contextmanager
 def sessions(node):
     """Makes a connected session with a message in flight, an offline session with a queue, and a retained message."""
-    away, meter = Mqtt(node.mqtt_port, "away"), Mqtt(node.mqtt_port, "meter")
+    away, meter = Session(node.mqtt_port, "away"), Session(node.mqtt_port, "meter")
     for client in (away, meter):
         client.subscribe("plant/#", 1)
     away.disconnect()
-    meter.publish("plant/1", "on", qos=1, packet_id=1, retain=True)
-    meter.expect(PUBACK)
-    meter.message()
+    meter.send_publish("plant/1", "on", qos=1, pid=1, retain=True)
+    meter.expect("puback")
+    meter.message(answer=False)
     yield
     meter.drop()
 
@@ -84,12 +83,12 @@ def add_streams(probe, node):
             result = pool.submit(probe.verb, node.config_path, *arguments, **options)
 
             def publish():
-                client.publish("waits/3", "tapped", qos=1, packet_id=1)
-                client.expect(PUBACK)
+                client.send_publish("waits/3", "tapped", qos=1, pid=1)
+                client.expect("puback")
                 return result.done()
             wait_until(publish, 90, f"the end of {arguments}", step=0.1)
             result.result()
-    client = Mqtt(node.mqtt_port, "traced", clean=True)
+    client = Session(node.mqtt_port, "traced", clean=True)
     while_publishing("tap", "waits", "--count", 1)
     while_publishing("trace", "traced", "--for", "1s",
                      until=lambda done: '"publish"' in done.stdout and '"puback"' in done.stdout)

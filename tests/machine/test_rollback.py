@@ -17,7 +17,7 @@ import build
 import program
 import roots
 from machine import SERVERS as HOST
-from harness.packets import Mqtt
+from harness.client import Session
 from test_sessions import drain, publish_all
 
 TREE = pathlib.Path(__file__).resolve().parents[2]
@@ -241,7 +241,7 @@ def test_a_rollback_keeps_a_revision_that_the_old_version_reads(machine, server)
 def test_the_old_version_delivers_what_the_new_one_accepted(machine, server, datacenter):
     use_new(machine, server)
     port = machine.ports[1883]
-    session = Mqtt(port, "offline")
+    session = Session(port, "offline")
     session.subscribe("t/#", 1)
     session.disconnect()
 
@@ -251,8 +251,8 @@ def test_the_old_version_delivers_what_the_new_one_accepted(machine, server, dat
     publish_all(Guest, MESSAGES)
     publish_all(Guest, EVENTS, topic="pay/1")
     use_old(machine)
-    session = Mqtt(port, "offline")
-    assert session.session_present
+    session = Session(port, "offline")
+    assert session.connack.present
     assert drain(session, MESSAGES) == list(range(1, MESSAGES + 1))
     session.disconnect()
 

@@ -5,7 +5,6 @@ import os
 import random
 import socket
 import ssl
-import struct
 import subprocess
 import time
 
@@ -15,64 +14,11 @@ import test_abuse
 from harness import wire
 from harness.client import Broker, Client
 from harness.node import Node, Ports, binary
+from harness.transports import BINARY, UPGRADE, WebSocketBytes, frame, upgrade
 from harness.waiting import patience, wait_until
 
 MIB = 1024 * 1024
-UPGRADE = (b"GET /mqtt HTTP/1.1\r\nHost: gw\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Key: "
-           b"dGhlIHNhbXBsZSBub25jZQ==\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Protocol: mqtt\r\n\r\n")
-BINARY, CLOSE = 2, 8
 KINDS = {"plain": {}, "tls": {"tls": True}, "ws": {"protocol": "ws"}, "wss": {"protocol": "ws", "tls": True}}
-
-
-def frame(payload, opcode=BINARY):
-    size, mask = len(payload), os.urandom(4)
-    length = bytes([0x80 | size]) if size < 126 else b"\xfe" + struct.pack(">H", size) if size < 65536 else b"\xff" + struct.pack(">Q", size)
-    key = int.from_bytes((mask * (size // 4 + 1))[:size], "big")
-    return bytes([0x80 | opcode]) + length + mask + (int.from_bytes(payload, "big") ^ key).to_bytes(size, "big")
-
-
-class WebSocketBytes:
-    """A WebSocket as a stream of bytes, like MQTT uses it."""
-
-    def __init__(self, of):
-        self.of, self.raw, self.ended = of, b"", False
-        of.sendall(UPGRADE)
-        while b"\r\n\r\n" not in self.raw:
-            more = of.recv(4096)
-            assert more, self.raw
-            self.raw += more
-        head, self.raw = self.raw.split(b"\r\n\r\n", 1)
-        assert head.startswith(b"HTTP/1.1 101 "), head
-
-    def __getattr__(self, name):
-        return getattr(self.of, name)
-
-    def sendall(self, data):
-        for at in range(0, len(data), 1 << 18):
-            self.of.sendall(frame(data[at:at + (1 << 18)]))
-
-    def need(self, size):
-        while len(self.raw) < size:
-            more = self.of.recv(262144)
-            if not more:
-                return False
-            self.raw += more
-        return True
-
-    def recv(self, _):
-        while not self.ended and self.need(2):
-            size, used = self.raw[1], 2
-            if size == 126:
-                assert self.need(4)
-                size, used = int.from_bytes(self.raw[2:4], "big"), 4
-            if not self.need(used + size):
-                break
-            opcode, payload = self.raw[0] & 15, self.raw[used:used + size]
-            self.raw = self.raw[used + size:]
-            if opcode == BINARY and payload:
-                return payload
-            self.ended = opcode == CLOSE
-        return b""
 
 
 class LayerBroker(Broker):
@@ -90,7 +36,8 @@ class LayerBroker(Broker):
         if "tls" in KINDS[kind]:
             client.socket = self.context.wrap_socket(client.socket, server_hostname="127.0.0.1")
         if "protocol" in KINDS[kind]:
-            client.socket = WebSocketBytes(client.socket)
+            upgrade(client.socket)
+            client.socket = WebSocketBytes(client.socket, 1 << 18)
         return client
 
     @staticmethod
