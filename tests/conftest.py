@@ -7,7 +7,9 @@ import os
 
 import pytest
 
-from harness.waiting import MissedDeadline
+pytest.register_assert_rewrite("harness", "abuses")
+
+from harness.waiting import MissedDeadline  # noqa: E402
 
 # A pytest that one of the tests starts must not inherit them.
 PART, ONLY = os.environ.pop("PH_PART", "1/1"), os.environ.pop("PH_ONLY", "").splitlines()

@@ -8,10 +8,9 @@ import sys
 import tempfile
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).parents[1] / "integration"))
-from harness.net import Net  # noqa: E402
+from harness.api import Api, add_key
 from harness.client import Session
-from test_api import Api, add_key  # noqa: E402
+from harness.net import Net
 
 RUNS = 5
 sessions = int(sys.argv[2]) if len(sys.argv) > 2 else 50_000

@@ -9,12 +9,11 @@ import pytest
 from harness import namespaces
 from harness.cluster import PATIENT, Cluster
 from harness.devices import Device
+from harness.forms import FULL
 from harness.gateway import Gateway
 from harness.managed import Fleet
 from harness.net import Net
 from harness.node import binary
-
-FULL = bool(os.environ.get("PH_FULL"))
 
 
 def pytest_report_header():

@@ -12,95 +12,10 @@ import time
 import pytest
 
 from harness import mqtt as mqtt_client, wire
+from harness.access import SECONDS, clients_connected, gateway, hash_of, mqtt, passwd, pub, refused, subscribe  # noqa: F401
 from harness.client import Client, Session
-from harness.node import Node
+from harness.tokens import b64, es, hs, openssl, token
 from harness.waiting import patience, wait_until
-
-SECONDS = 20
-
-
-@pytest.fixture
-def gateway(net, program, tmp_path):
-    """Makes a node with one listener and the given [broker] and [[listener]] keys."""
-    def make(broker=None, listener=None, start=True, **tables):
-        port = net.ports.take()
-        node = Node(program, tmp_path, "gw", {"listener": [{"bind": f"127.0.0.1:{port}", **(listener or {})}],
-                                             "broker": {"workers": 2, **(broker or {})}, **tables})
-        net.nodes.append(node)
-        return node.start() if start else node
-    return make
-
-
-def passwd(path, users):
-    """A password file of the real tool; a user that begins with '6' gets the older kind of hash."""
-    path.touch()
-    for name, password in users.items():
-        kind = ["-H", "sha512"] if name.startswith("6") else []
-        subprocess.run(["mosquitto_passwd", *kind, "-b", str(path), name, password], check=True, stdout=subprocess.DEVNULL,
-                       stderr=subprocess.DEVNULL)
-    return path
-
-
-def credentials(user):
-    return [] if user is None else ["-u", user.partition(":")[0], "-P", user.partition(":")[2]]
-
-
-def pub(node, topic="t", user=None, version="311", qos=1, message="m", *more):
-    done = subprocess.run(["mosquitto_pub", "-p", str(node.mqtt_port), "-V", version, "-t", topic, "-m", message, "-q", str(qos),
-                           *credentials(user), *more], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=patience(SECONDS))
-    return done.returncode, done.stdout
-
-
-def refused(outcome):
-    return outcome[0] != 0 and ("not authori" in outcome[1].lower() or "bad user" in outcome[1].lower()
-                                or "banned" in outcome[1].lower())
-
-
-class Sub:
-    """mosquitto_sub in the background, with the received messages and its output."""
-
-    def __init__(self, node, tmp_path, *filters, user=None, version="311", more=()):
-        self.path = tmp_path / f"sub-{time.monotonic_ns()}"
-        topics = [part for each in filters for part in ("-t", each)]
-        self.process = subprocess.Popen(["stdbuf", "-oL", "mosquitto_sub", "-p", str(node.mqtt_port), "-V", version, "-v", "-d", "-q", "1",
-                                         *topics, *credentials(user), *more], stdout=open(self.path, "wb"), stderr=subprocess.STDOUT)
-        wait_until(lambda: "Subscribed" in self.text() or self.process.poll() is not None, SECONDS, self.text)
-
-    def text(self):
-        return self.path.read_text()
-
-    def has(self, line):
-        return line in self.text().split("\n")
-
-    def wait(self, line):
-        wait_until(lambda: self.has(line), SECONDS, self.text)
-
-    def wait_end(self):
-        wait_until(lambda: self.process.poll() is not None, SECONDS, self.text)
-
-    def end(self):
-        self.process.kill()
-        self.process.wait()
-
-
-@pytest.fixture
-def subscribe(tmp_path):
-    made = []
-
-    def make(*args, **more):
-        made.append(Sub(args[0], tmp_path, *args[1:], **more))
-        return made[-1]
-    yield make
-    for sub in made:
-        sub.end()
-
-
-def mqtt(node, field):
-    return node.status()["mqtt"][field]
-
-
-def hash_of(tmp_path, name, password):
-    return passwd(tmp_path / f"hash-{name}", {name: password}).read_text().strip().partition(":")[2]
 
 
 def test_users_of_the_file_and_of_a_mosquitto_password_file(gateway, tmp_path):
@@ -118,7 +33,6 @@ def test_users_of_the_file_and_of_a_mosquitto_password_file(gateway, tmp_path):
         assert refused(pub(node, version=version))
     assert mqtt(node, "logins_failed") == 18
     node.stop()
-
 
 
 def test_anonymous_clients_need_no_user_but_a_user_needs_its_password(gateway, tmp_path):
@@ -212,10 +126,6 @@ def cli(node, *arguments, code=0, stdin=None):
     done = subprocess.run(verb, input=stdin if stdin is not None else "", stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, timeout=patience(60))
     assert done.returncode == code, (verb, done.returncode, done.stdout, done.stderr)
     return done.stdout if code == 0 else done.stderr
-
-
-def clients_connected(node, count):
-    wait_until(lambda: mqtt(node, "connections") == count, SECONDS, node.status)
 
 
 def test_users_come_and_go_at_once_and_survive_kill_9(gateway, subscribe):
@@ -508,37 +418,9 @@ def test_scram_as_another_implementation_speaks_it(gateway):
 
 # --- tokens
 
-def b64(data):
-    return base64.urlsafe_b64encode(data).rstrip(b"=").decode()
-
-
-def token(claims, sign, algorithm, **header):
-    text = b64(json.dumps({"alg": algorithm, "typ": "JWT", **header}).encode()) + "." + b64(json.dumps(claims).encode())
-    return text + "." + b64(sign(text.encode()))
-
-
-def hs(secret, kind="sha256"):
-    return lambda text: hmac.new(secret, text, kind).digest()
-
-
-def openssl(*arguments, data=None):
-    return subprocess.run(["openssl", *arguments], input=data, check=True, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL).stdout
-
 
 def rs(key):
     return lambda text: openssl("dgst", "-sha256", "-sign", str(key), data=text)
-
-
-def es(key):
-    def sign(text):
-        der = openssl("dgst", "-sha256", "-sign", str(key), data=text)
-        out, at = b"", 2
-        for _ in range(2):  # two INTEGERs
-            size = der[at + 1]
-            out += der[at + 2:at + 2 + size].lstrip(b"\0").rjust(32, b"\0")
-            at += 2 + size
-        return out
-    return sign
 
 
 def test_tokens_of_every_algorithm_let_clients_in(gateway, tmp_path):

@@ -8,58 +8,10 @@ import time
 import urllib.parse
 
 from harness import fleet, wire
+from harness.api import SECONDS, USERS, Api, add_key, check, served  # noqa: F401
 from harness.transports import open_tcp, read, read_all
 from harness.waiting import patience, wait_until
 import pytest
-
-SECONDS = 20
-USERS = "/api/v5/authentication/password_based:built_in_database/users"
-TYPES = {"string": str, "integer": int, "number": (int, float), "boolean": bool, "array": list, "object": dict,
-         "null": type(None)}
-
-
-class Api:
-    """Sends requests to the API of a node, each on its own connection."""
-
-    def __init__(self, port, key=None, context=None):
-        self.port, self.key, self.context = port, key, context
-        self.headers = {}
-        if key:
-            self.headers["Authorization"] = "Basic " + base64.b64encode(":".join(key).encode()).decode()
-
-    def ask(self, method, path, body=None, **headers):
-        """Returns status and JSON document."""
-        connect = http.client.HTTPSConnection if self.context else http.client.HTTPConnection
-        more = {"context": self.context} if self.context else {}
-        connection = connect("127.0.0.1", self.port, timeout=patience(SECONDS), **more)
-        connection.request(method, path, json.dumps(body) if body is not None else None, {**self.headers, **headers})
-        response = connection.getresponse()
-        text = response.read()
-        connection.close()
-        is_json = response.headers["Content-Type"] == "application/json"
-        return response.status, json.loads(text) if is_json else text.decode()
-
-    def get(self, path):
-        status, document = self.ask("GET", path)
-        assert status == 200, (path, status, document)
-        return document
-
-
-def add_key(node, name, role):
-    done = node.command("api-keys", "add", name, "--role", role, "-c", str(node.config_path))
-    assert done.returncode == 0, done.stderr
-    return name, done.stdout.strip()
-
-
-@pytest.fixture
-def served(net):
-    port = net.ports.take()
-    listener = [{"name": "plain", "bind": f"127.0.0.1:{net.ports.take()}", "allow_anonymous": True}]
-    node = net.node("gw", listener=listener, api={"bind": f"127.0.0.1:{port}"}, broker={"workers": 2}, receiver={},
-                    routes=[{"name": "events", "topics": ["events/#"], "to": ["files"]}, {"name": "rest", "to": ["files"]}]).start()
-    node.key = add_key(node, "ops", "administrator")
-    node.api, node.api_port = Api(port, node.key), port
-    return node
 
 
 def test_keys_decide_what_a_caller_may_do(served):
@@ -241,24 +193,6 @@ def test_messages_reach_subscribers_retained_ones_and_events(served):
     wait_until(lambda: served.total("delivered") == 20, SECONDS, "the route has them")
     assert curl.ask("GET", "/audit")[1]["sound"]
     of.close()
-
-
-def check(schema, value, where):
-    """Compares a value with the part of JSON schema that the API document uses."""
-    if not schema or "type" not in schema:
-        return
-    kinds = schema["type"] if isinstance(schema["type"], list) else [schema["type"]]
-    assert any(isinstance(value, TYPES[kind]) and (kind == "boolean" or not isinstance(value, bool)) for kind in kinds), (
-        where, schema, value)
-    if isinstance(value, dict) and "properties" in schema:
-        assert set(schema.get("required", [])) <= set(value), where
-        for name, member in value.items():
-            rule = schema["properties"].get(name, schema.get("additionalProperties", {}))
-            assert rule is not False, f"{where} has the member {name}, which is not documented"
-            check(rule, member, f"{where}.{name}")
-    if isinstance(value, list):
-        for row in value:
-            check(schema.get("items"), row, where)
 
 
 def add_fleet_rows(served, shops):

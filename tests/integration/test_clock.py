@@ -6,27 +6,13 @@ import subprocess
 
 from harness import readers, writers
 from harness.client import Session
+from harness.clocks import clock, needs_faketime  # noqa: F401
 from harness.faketime import LIBRARY
+from harness.pki import Authority
 from harness.waiting import wait_until
 import pytest
-from test_tls import Authority
 
-pytestmark = pytest.mark.skipif(not LIBRARY, reason="libfaketime is not installed")
-
-
-@pytest.fixture
-def clock(tmp_path):
-    """Sets the time that nodes see with the environment `clock.environment`."""
-    class Clock:
-        path = tmp_path / "time"
-        environment = {"LD_PRELOAD": LIBRARY[0] if LIBRARY else "", "FAKETIME_TIMESTAMP_FILE": str(path),
-                       "FAKETIME_NO_CACHE": "1", "FAKETIME_DONT_FAKE_MONOTONIC": "1",
-                       # With shared memory, Debian 13's libfaketime waits for its own semaphore if statx() meets a new time.
-                       "FAKETIME_DISABLE_SHM": "1"}
-
-        def set(self, text):
-            self.path.write_text(text)
-    return Clock()
+pytestmark = needs_faketime
 
 
 def publish(node, number):

@@ -3,17 +3,12 @@ import concurrent.futures
 import json
 import time
 
+from harness.api import Api, add_key, check
 from harness.cluster import LOSSLESS
+from harness.cluster_admin import PLAIN_API, ask, eventually, whole
 from harness.devices import connect
-from test_api import Api, add_key, check
-from test_cluster_operation import PLAIN_API, ask, eventually
 
 ADMINISTRATIVE_ACTION = 0x98
-
-
-def whole(node, path, method="GET", body=None):
-    """Repeats a request until all nodes have answered in time."""
-    return eventually(lambda: node.request(method, path, body), lambda got: got.status != 504 and not got.unreachable)
 
 
 def pages(nodes, path):

@@ -4,13 +4,13 @@ import shutil
 import threading
 
 import pytest
-import test_clock
+from harness.clocks import needs_faketime
 from harness.cluster import wait_status
+from harness.cluster_admin import add_user, configure, refusal, wait_users
+from harness.cluster_sessions import retained
 from harness.devices import connect
 from harness.faketime import shifted_clock
 from harness.waiting import holds_for, wait_until
-from test_cluster_members import add_user, configure, refusal, wait_users
-from test_cluster_misuse import retained
 
 
 @pytest.mark.parametrize("etcd", [True, False], ids=["cores", "static"])
@@ -72,7 +72,7 @@ def check_short_session(node):
         assert 150 < client.message("t", str(number)).props.get("message_expiry") <= 300
 
 
-@test_clock.pytestmark
+@needs_faketime
 def test_a_session_its_will_and_its_messages_keep_their_ages_on_a_node_whose_clock_is_ahead(make_cluster):
     a, b = cluster = make_cluster("ab")
     start_with_clock(b, "+10m")
@@ -86,7 +86,7 @@ def test_a_session_its_will_and_its_messages_keep_their_ages_on_a_node_whose_clo
     watcher.nothing()
 
 
-@test_clock.pytestmark
+@needs_faketime
 def test_a_failover_keeps_the_ages_of_a_node_whose_clock_is_behind(make_cluster):
     a, b, c = cluster = make_cluster(etcd=True)
     start_with_clock(a, "-10m")
@@ -102,7 +102,7 @@ def test_a_failover_keeps_the_ages_of_a_node_whose_clock_is_behind(make_cluster)
     check_short_session(b)
 
 
-@test_clock.pytestmark
+@needs_faketime
 def test_a_retained_message_reaches_a_node_whose_clock_is_twenty_minutes_behind(make_cluster):
     a, b = cluster = make_cluster("ab")
     start_with_clock(a, "+10m")

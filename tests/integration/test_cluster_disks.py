@@ -6,15 +6,14 @@ import shutil
 import subprocess
 
 from harness import mqtt
+from harness.api import Api
 from harness.cluster import wait_status
+from harness.cluster_admin import PLAIN_API, add_user, alarms, ask, wait_etcd_members, wait_users
+from harness.cluster_sessions import leave_session
 from harness.devices import connect
 from harness.disks import fill, free_bytes, needs_root, small_disk  # noqa: F401 (a fixture)
 from harness.waiting import patience
 import pytest
-from test_api import Api
-from test_cluster_members import add_user, alarms, wait_etcd_members, wait_users
-from test_cluster_messages import leave_session
-from test_cluster_operation import PLAIN_API, ask
 
 MIB = 1024 * 1024
 

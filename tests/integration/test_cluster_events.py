@@ -1,17 +1,10 @@
 """The event plane of nodes that form a cluster."""
 from harness import mqtt, readers
 from harness.cluster import LOSSLESS
+from harness.cluster_admin import add_receivers
+from harness.interest import near_node, wait_demand
 from harness.waiting import wait_until
 from harness.writers import append
-from test_remote_interest import near_node, wait_demand
-
-
-def add_receivers(cluster):
-    for node in cluster:
-        node.tables["receiver"] = {"link": f"127.0.0.1:{cluster.net.ports.take()}", "tls": False, "dir": node.folder / "events"}
-        node.events_dir.mkdir()
-        node.write_config()
-    return cluster
 
 
 def test_a_remote_site_forwards_for_the_filters_of_all_nodes(net, make_cluster, device):

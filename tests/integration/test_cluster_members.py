@@ -1,7 +1,6 @@
 """Membership with real processes and real etcd: discovery, invitations, join, leave, recovery, and the supervised member."""
 import base64
 import contextlib
-import json
 import os
 import pathlib
 import shutil
@@ -13,56 +12,14 @@ import time
 
 import pytest
 from harness.cluster import LOSSLESS, wait_status
+from harness.cluster_admin import add_user, alarms, ask_etcd, configure, refusal, wait_etcd_members, wait_users
+from harness.forms import FULL, long_form
 from harness.name_server import NameServer
-from harness.node import UnixConnection
 from harness.waiting import patience, wait_until
-
-FULL = bool(os.environ.get("PH_FULL"))
-long_form = pytest.mark.skipif(not FULL, reason="long form")
-
-
-def add_user(node, name):
-    done = node.verb("users", "add", name, "-p", "secret")
-    assert done.returncode == 0 or "ALREADY_EXISTS" in done.stdout, done  # an attempt without an answer may be committed
-
-
-def wait_users(nodes, *names):
-    def users(node):
-        return {row["username"] for row in node.must("users", "list")["data"]}
-    wait_until(lambda: all(users(node) == set(names) for node in nodes), 60, lambda: str([users(node) for node in nodes]), step=0.5)
 
 
 def wait_names(node, *names):
     wait_status(lambda: {row["name"] for row in node.membership()["members"]} == set(names), lambda: str(node.membership()))
-
-
-def alarms(node):
-    return {alarm["code"] for alarm in node.status()["alarms"]}
-
-
-def refusal(node, *arguments):
-    done = node.verb("cluster", *arguments)
-    assert done.returncode != 0, done
-    return done.stderr
-
-
-def configure(node, **keys):
-    node.tables["cluster"].update(keys)
-    node.write_config()
-    return node
-
-
-def ask_etcd(node, path, **request):
-    """Returns the answer of the node's member, or an empty one."""
-    with contextlib.suppress(OSError), contextlib.chdir(node.data / "cluster"), \
-            contextlib.closing(UnixConnection("client:0", patience(30))) as etcd:
-        etcd.request("POST", f"/v3/{path}", json.dumps(request))
-        return json.load(etcd.getresponse())
-    return {}
-
-
-def wait_etcd_members(node, count):
-    wait_status(lambda: len(ask_etcd(node, "cluster/member/list").get("members", [])) == count, f"{count} members of etcd")
 
 
 def reaches_etcd(node, tls):

@@ -3,18 +3,11 @@ import time
 
 from harness import mqtt
 from harness.cluster import LOSSLESS
+from harness.cluster_sessions import leave_session
 from harness.devices import QUOTA_EXCEEDED, Client, connect, wire
 from harness.node import MIB
 from harness.waiting import holds_for, wait_until
 import pytest
-
-
-def leave_session(cluster, node, name="subscriber"):
-    """Leaves a durable session for t/# on the node. It must be the first subscription in the cluster."""
-    client = connect(node, name)
-    client.subscribe("t/#", 2)
-    client.disconnect()
-    cluster.wait_agreed(routes=1)
 
 
 @pytest.mark.parametrize("durable", [False, True])

@@ -2,18 +2,12 @@
 import shutil
 
 import pytest
-import test_clock
 from harness.cluster import wait_status
+from harness.cluster_sessions import leave_session, retained
 from harness.devices import UNAVAILABLE, connect, wire
-from test_cluster_messages import leave_session
+from harness.faketime import LIBRARY
 
 QUOTA_EXCEEDED = 0x97
-
-
-def retained(node, topic):
-    client = connect(node, "reader", False)
-    client.subscribe(topic, 1)
-    return client.message(topic).payload
 
 
 def test_a_node_with_a_restored_disk_delivers_new_messages(make_cluster):
@@ -65,12 +59,12 @@ def test_a_retained_message_of_a_run_without_the_cluster_replaces_an_older_delet
     assert retained(b, "r") == b"new"
 
 
-@pytest.mark.skipif(not test_clock.LIBRARY, reason="libfaketime is not installed")
+@pytest.mark.skipif(not LIBRARY, reason="libfaketime is not installed")
 def test_retained_messages_converge_after_a_run_with_a_clock_in_the_future(make_cluster):
     a, b = cluster = make_cluster("ab").start()
     for node in cluster:
         node.stop()
-    a.launch(LD_PRELOAD=test_clock.LIBRARY[0], FAKETIME="+100d", FAKETIME_DONT_FAKE_MONOTONIC="1").wait_ready(60)
+    a.launch(LD_PRELOAD=LIBRARY[0], FAKETIME="+100d", FAKETIME_DONT_FAKE_MONOTONIC="1").wait_ready(60)
     connect(a, "publisher", False).publish("kept", "future", 1, retain=True).publish("replaced", "future", 1, retain=True)
     a.stop()
     cluster.start()

@@ -8,40 +8,15 @@ import subprocess
 
 
 from harness import mqtt
-from harness.waiting import patience, wait_until
-import test_clock
-from test_api import Api, add_key, check
-from test_live_settings import Api as LocalApi
-from test_live_settings import reload
-
-HEALTH = ("/status", "/readyz", "/api/v5/load_rebalance/availability_check")
-PLAIN_API = {"tls": False}
-
-
-def ask(node, *words):
-    return node.command(*words, "-c", str(node.config_path))
-
-
-def eventually(read, accept):
-    """Returns the first accepted value. On a busy machine, a peer can be a suspect at any moment."""
-    seen = []
-    wait_until(lambda: seen.append(read()) or accept(seen[-1]), 60, lambda: str(seen[-1]))
-    return seen[-1]
-
-
-def wait_alarms(node, *codes):
-    """Waits until the node has exactly these alarms of its cluster, and returns their texts."""
-    return eventually(lambda: {a["code"].removeprefix("cluster_"): a["text"] for a in node.status()["alarms"]
-                               if a["code"].startswith("cluster_")}, lambda found: set(found) == set(codes))
+from harness.api import Api, add_key, check
+from harness.clocks import needs_faketime
+from harness.cluster_admin import HEALTH, PLAIN_API, apply, ask, eventually, wait_alarms
+from harness.faketime import LIBRARY
+from harness.waiting import patience
 
 
 def wait_cause(node, other, pattern):
     eventually(lambda: node.peer(other), lambda row: re.search(pattern, row["cause"]))
-
-
-def apply(node, table, **keys):
-    node.tables[table].update(keys)
-    assert not reload(node, node.tables, LocalApi(node))[0]
 
 
 def test_each_view_shows_an_absent_node_until_it_is_back(make_cluster):
@@ -127,10 +102,10 @@ def test_a_full_spool_is_an_alarm_until_a_reload_raises_the_limit(make_cluster):
     eventually(lambda: a.peer(b), lambda row: row["spool_bytes"] > 150_000)
 
 
-@test_clock.pytestmark
+@needs_faketime
 def test_both_nodes_report_a_wrong_clock(make_cluster):
     a, b = cluster = make_cluster("ab")
-    b.launch(LD_PRELOAD=test_clock.LIBRARY[0], FAKETIME="+5m", FAKETIME_DONT_FAKE_MONOTONIC="1").wait_ready(60)
+    b.launch(LD_PRELOAD=LIBRARY[0], FAKETIME="+5m", FAKETIME_DONT_FAKE_MONOTONIC="1").wait_ready(60)
     cluster.start()
     assert " s ahead of " in wait_alarms(a, "clock_offset")["clock_offset"]
     assert " s behind " in wait_alarms(b, "clock_offset")["clock_offset"]

@@ -6,6 +6,7 @@ import pytest
 from harness.balancer import HAPROXY
 from harness.chaos import AGREEMENT_SECONDS, Chaos
 from harness.cluster import LOSSLESS
+from harness.cluster_sessions import retained_at
 from harness.devices import TAKEN_OVER, connect
 from harness.waiting import wait_until
 
@@ -16,12 +17,6 @@ SPLITS = {
     "one_pair": ("abc", ["ab", "ba"], 30),
     "three_and_two": ("abcde", [*itertools.product("acd", "be"), *itertools.product("be", "acd")], 60),
 }
-
-
-def retained_at(node):
-    client = connect(node, f"reader-{node.name}", durable=False)
-    client.subscribe("kept/#")
-    return {one.topic: int(one.payload) for one in client.ping()}
 
 
 @pytest.mark.parametrize("split", SPLITS)

@@ -4,13 +4,12 @@ import resource
 import time
 
 import pytest
+from harness.api import Api
 from harness.client import TransportClient
 from harness.cluster import LOSSLESS
+from harness.cluster_admin import HEALTH, PLAIN_API, apply, ask, eventually, wait_alarms, whole
 from harness.devices import USE_ANOTHER_SERVER, Client, connect, wire
 from harness.waiting import wait_until
-from test_api import Api
-from test_cluster_api import whole
-from test_cluster_operation import HEALTH, PLAIN_API, apply, ask, eventually, wait_alarms
 
 STRICT = {"abs_conn_threshold": 1, "abs_sess_threshold": 1, "rel_conn_threshold": 1.01, "rel_sess_threshold": 1.01}
 

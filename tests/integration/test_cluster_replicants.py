@@ -6,13 +6,13 @@ import time
 import pytest
 from harness.balancer import HAPROXY
 from harness.cluster import LOSSLESS, PATIENT
+from harness.cluster_admin import add_user, alarms, wait_users
+from harness.cluster_sessions import check_order, check_shared_group, retained_at
 from harness.devices import TAKEN_OVER, connect, wire
+from harness.forms import long_form
 from harness.replicated_chaos import ReplicatedChaos
 from harness.table_writer import TableWriter, ban, banned
 from harness.waiting import wait_until
-from test_cluster_members import add_user, alarms, long_form, wait_users
-from test_cluster_partitions import retained_at
-from test_cluster_sessions import check_order, check_shared_group
 
 
 @pytest.fixture

@@ -6,14 +6,13 @@ import itertools
 
 import pytest
 from harness.cluster import LOSSLESS, PATIENT, wait_status
+from harness.cluster_admin import wait_alarm
+from harness.cluster_sessions import check_order, leave_session
 from harness.devices import QUOTA_EXCEEDED, UNAVAILABLE, connect, try_connect, wire
 from harness.etcd_proxy import proxied_etcd
+from harness.forms import long_form
 from harness.tables import PASSWORD, USERS, ask, change, user, user_names, wait_equal
 from harness.waiting import holds_for, wait_until
-from test_cluster_members import long_form
-from test_cluster_messages import leave_session
-from test_cluster_sessions import check_order
-from test_cluster_tables import wait_alarm
 
 SHARD_ROWS, FAILOVER_ROWS = "shards/", "shards/taken/"
 

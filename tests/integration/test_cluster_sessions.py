@@ -1,16 +1,9 @@
 """Sessions in a cluster: takeover, session moves, wills and shared groups."""
 import pytest
+from harness.access import hash_of
 from harness.cluster import LOSSLESS
+from harness.cluster_sessions import check_order, check_shared_group, leave_session
 from harness.devices import NOT_AUTHORIZED, TAKEN_OVER, UNAVAILABLE, connect, try_connect, wire
-from harness.waiting import wait_until
-from test_access import hash_of
-from test_cluster_messages import leave_session
-
-
-def check_order(cluster, numbers, count):
-    """Checks that each number arrived once, and in order unless a node has counted a session move that may reorder."""
-    assert sorted(numbers) == list(range(count))
-    wait_until(lambda: numbers == sorted(numbers) or cluster.total("fence_timeouts"), 10, f"order of {numbers}")
 
 
 @pytest.mark.parametrize("third_node", ["reachable", "cut off"])
@@ -146,28 +139,6 @@ def test_another_user_gets_nothing_of_a_session_through_another_node(make_cluste
 def test_a_shared_group_over_three_nodes_gets_each_message_once(make_cluster, device, full, durable):
     cluster = make_cluster(**LOSSLESS).start()
     check_shared_group(cluster, cluster.nodes, device, durable, 9000 if full else 300)
-
-
-def check_shared_group(cluster, nodes, device, durable, messages):
-    a, b, c = nodes
-    members = [device(node, node.name, ["$share/group/t/#"], durable) for node in nodes]
-    cluster.wait_agreed(routes=3)
-    publisher = device(a, "publisher")
-
-    def share(topic, count):
-        publisher.publish(topic, range(count), 1).wait_idle()
-        publisher.wait(lambda: sum(len(one.numbers(topic)) for one in members) >= count)
-        assert sorted(number for one in members for number in one.numbers(topic)) == list(range(count))
-        assert all(len(one.numbers(topic)) == pytest.approx(count / len(members), rel=0.1) for one in members)
-
-    share("t/all", messages)
-    members.pop().stop()
-    wait_until(lambda: a.peer(c)["connections"] == 0)
-    share("t/without_member", 100)
-    b.kill()
-    members.pop()
-    a.wait_peer(b, "down")
-    share("t/without_node", 100)
 
 
 def test_shared_messages_of_an_ended_session_go_to_a_member_on_another_node(make_cluster, device):

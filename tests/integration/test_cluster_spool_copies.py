@@ -4,13 +4,13 @@ import tomllib
 
 from harness import lsd, readers
 from harness.cluster import wait_status
+from harness.cluster_admin import alarms
 from harness.proxy import DelayProxy
+from harness.recipes import Recipe
+from harness.reloads import reload
 from harness.waiting import wait_until
 from harness.writers import append
 import pytest
-from test_cluster_members import alarms
-from test_recipes import Recipe
-from test_reload_events import reload
 
 NAMES = ("mq-1", "mq-2", "mq-3")
 OF_CLUSTER, OF_RECEIVER = map(tomllib.loads, Recipe("Events that survive a core").toml)

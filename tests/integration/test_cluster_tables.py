@@ -9,10 +9,10 @@ import signal
 import subprocess
 import tempfile
 
-import pytest
-
 from harness.cluster import wait_status
+from harness.cluster_admin import wait_alarm
 from harness.devices import connect
+from harness.forms import long_form
 from harness.tables import IMPORT, PASSWORD, RULES, USERS, ask, change, listed, user, user_names, wait_equal
 from harness.waiting import holds_for, patience, wait_until
 
@@ -23,10 +23,6 @@ RECORDS = {USERS: user("alice"), RULES: {"permission": "deny", "topics": ["secre
 
 def records(node):
     return [listed(node, path) for path in RECORDS]
-
-
-def wait_alarm(node, active):
-    wait_status(lambda: any(alarm["code"] == "no_quorum" for alarm in node.status()["alarms"]) == active, node.status)
 
 
 def wait_exclusive(client, topic):
@@ -164,7 +160,7 @@ def test_an_existing_etcd_may_compact_and_have_other_keys_and_dead_endpoints(mak
             etcd.kill()
 
 
-@pytest.mark.skipif(not os.environ.get("PH_FULL"), reason="long form: takes more than a minute")
+@long_form
 def test_exclusive_filters_after_the_loss_of_a_node(make_cluster):
     a, b, c = cluster = make_cluster("abc", etcd=True, peer_timeout=None).start()
     replicated, in_memory = connect(a, "replicated"), connect(a, "in-memory", durable=False)

@@ -2,9 +2,9 @@
 import types
 
 from harness.cluster import wait_status
+from harness.cluster_sessions import retained
 from harness.devices import BUSY, connect
 from harness.waiting import holds_for
-from test_cluster_misuse import retained
 
 
 def connect_with_will(node, name, delay=0):

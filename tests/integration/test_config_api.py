@@ -4,10 +4,10 @@ import signal
 
 import pytest
 from harness import readers
+from harness.api import Api, add_key
 from harness.config_api import alarms, answer, ask, edited, history, limit_of
+from harness.sessions import publish_all
 from harness.waiting import wait_until
-from test_api import Api, add_key
-from test_sessions import publish_all
 
 
 @pytest.fixture

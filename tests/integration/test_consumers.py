@@ -10,10 +10,10 @@ import subprocess
 
 import pytest
 from harness import readers, writers
+from harness.api import Api, add_key
 from harness.node import UnixConnection
+from harness.pki import Authority
 from harness.waiting import holds_for, patience, wait_until
-from test_api import Api, add_key
-from test_tls import Authority
 
 MIB = 1024 * 1024
 

@@ -3,26 +3,25 @@ The short form opens each view, inspects the overview, and performs the most fre
 in light, dark and phone width, and performs the other actions."""
 import contextlib
 import json
-import os
 import random
 import socket
 import ssl
 
 import pytest
+from harness.api import Api
 from harness.chromium import Chromium, installed, url_of
+from harness.cluster_config import EVENTS, LIMIT, begin, change, wait_limit, wait_states
 from harness.company import FLOOD, Company
 from harness.config_api import alarms, edited, limit_of
 from harness.dashboard_client import PASSWORD, add_account, setup_code
 from harness.fake_appliance import FakeAppliance
+from harness.forms import long_form
 from harness.net import Net
 from harness.node import UnixConnection, binary
 from harness.senders import TO_FILES, input_node, post
 from harness.waiting import wait_until
-from test_api import Api
-from test_cluster_config import EVENTS, LIMIT, begin, change, wait_limit, wait_states
 
 pytestmark = pytest.mark.skipif(not (installed() and binary()), reason="needs the program and `tools/dev install browser`")
-long_form = pytest.mark.skipif(not os.environ.get("PH_FULL"), reason="long form")
 
 HOSTILE = "\"><img src=x onerror=alert(1)></script>/../%2F?node=*&\u202egnp.exe"
 LOOKS = ["light", "dark", "phone"]

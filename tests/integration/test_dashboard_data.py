@@ -9,9 +9,9 @@ from harness import link, writers
 from harness.client import Session
 from harness.dashboard_client import SECONDS, Browser, add_account, administrator
 from harness.pki import Pki
+from harness.tls_link import connect
 from harness.waiting import wait_until
 import pytest
-from test_hostile_peer import connect
 
 REPORT = 22
 HOSTILE = '</script><img src=x onerror="alert(1)">\u2028\u202e'

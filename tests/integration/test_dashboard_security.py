@@ -7,12 +7,13 @@ import json
 import re
 
 from harness import namespaces, wire
+from harness.api import USERS, Api, add_key
+from harness.clocks import clock  # noqa: F401
 from harness.dashboard_client import PASSWORD, SECONDS, Browser, accounts, add_account, administrator, setup_code
+from harness.faketime import LIBRARY
 from harness.transports import BINARY, frame, read, read_all, read_frame
 from harness.waiting import wait_until
 import pytest
-from test_api import USERS, Api, add_key
-from test_clock import LIBRARY, clock  # noqa: F401
 
 ADMIN = {"username": "admin", "password": PASSWORD}
 UPGRADE = {"Connection": "Upgrade", "Upgrade": "websocket", "Sec-WebSocket-Version": "13", "Sec-WebSocket-Protocol": "mqtt",

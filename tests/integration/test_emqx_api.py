@@ -3,9 +3,9 @@ import hashlib
 import json
 import subprocess
 
+from harness.api import USERS, Api, served  # noqa: F401
 from harness.devices import try_connect
 from harness.waiting import patience, wait_until
-from test_api import USERS, Api, served  # noqa: F401
 
 IMPORT = USERS.replace("/users", "/import_users")
 

@@ -6,9 +6,9 @@ import pytest
 
 from harness.appending import alarms, append, audited, text_of, wait_lines, wait_total
 from harness.http_hook import Hook
+from harness.otlp import export
 from harness.senders import input_node, post
 from harness.waiting import patience, wait_until
-from test_input_otlp import export
 
 ENVELOPES = [{"match": ["*"], "envelope": True}]
 

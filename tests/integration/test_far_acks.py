@@ -6,9 +6,9 @@ from harness import mqtt, readers, writers
 from harness.http_hook import Hook
 from harness.net import QUICK_AGENT
 from harness.proxy import DelayProxy
+from harness.reloads import reload
 from harness.waiting import holds_for, wait_until
 import pytest
-from test_reload_events import reload
 
 ROUTE_KEYS = [{"ack": "far"}, {"name": "renamed"}, {"to": ["next", "files"]}, {"spool": {"size_max": "1GiB"}},
               {"spool": {"expire_after": "1h"}}, {"spool": {"size_max": "1GiB", "on_full": "drop_oldest"}}]

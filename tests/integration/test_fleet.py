@@ -8,13 +8,13 @@ import subprocess
 import time
 
 from harness import fleet, writers
+from harness.cluster_admin import add_receivers
 from harness.fleet import WATCH, alarms, gateways, verb, wait_states
 from harness.node import UnixConnection
 from harness.pki import Pki
+from harness.tls_link import connect
 from harness.waiting import patience, wait_until
 import pytest
-from test_cluster_events import add_receivers
-from test_hostile_peer import connect
 
 RULES = pathlib.Path(__file__).resolve().parents[2] / "config/monitoring/alerts.yml"
 TO_FILES = [{"name": "all", "to": ["files"]}]

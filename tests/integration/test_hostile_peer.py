@@ -1,26 +1,14 @@
 """A peer with a good certificate and bad intentions: neither other nodes nor the receiver suffer from it."""
 import os
-import ssl
 import struct
 import subprocess
 import time
 
 from harness import link, readers
 from harness.pki import Pki
+from harness.tls_link import connect
 from harness.waiting import wait_until
 import pytest
-
-
-def connect(far, tls, node):
-    """A peer with this certificate that has asked about stream 1."""
-    context = ssl.create_default_context(cafile=str(tls["ca"]))
-    context.load_cert_chain(tls["cert"], tls["key"])
-    peer = link.Peer(far.link_port)
-    peer.socket = context.wrap_socket(peer.socket, server_hostname="localhost")
-    peer.node = node
-    assert peer.greet(name=tls["cert"].stem)[0] == link.HELLO
-    peer.resume(1)
-    return peer
 
 
 def events(first, length, packed):

@@ -7,9 +7,9 @@ import threading
 
 import pytest
 from harness import wire
+from harness.access import clients_connected, gateway, mqtt, pub, refused, subscribe  # noqa: F401
 from harness.transports import open_tcp, read
 from harness.waiting import patience, wait_until
-from test_access import clients_connected, gateway, mqtt, pub, refused, subscribe  # noqa: F401
 
 SECONDS = 20
 

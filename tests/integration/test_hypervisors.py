@@ -4,7 +4,7 @@ import pathlib
 import shutil
 
 import pytest
-from test_system import NODE, Terminal, appliance  # noqa: F401
+from harness.console import NODE, Terminal, appliance  # noqa: F401
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 SAMPLES = ROOT / "tests/support/hypervisors"

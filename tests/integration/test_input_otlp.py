@@ -1,25 +1,12 @@
 """[[input]] with the protocol otlp (docs/inputs.md), with the exporters of OpenTelemetry for Node.js."""
 import json
-import os
-import pathlib
-import subprocess
 
 import pytest
 
-from harness.senders import check_audit, input_node, numbers, port_of, post, stored
-from harness.waiting import patience
+from harness.otlp import export
+from harness.senders import check_audit, input_node, numbers, post, stored
 
-HERE = pathlib.Path(__file__).resolve().parent
 JSON = {"Content-Type": "application/json"}
-
-
-def export(node, encoding, count, **variables):
-    """Returns the warnings of the exporter."""
-    environment = {"MQTT_JS": str(HERE.parents[1] / "build/interop"), **os.environ,
-                   "OTEL_EXPORTER_OTLP_ENDPOINT": f"http://127.0.0.1:{port_of(node)}", "OTEL_EXPORTER_OTLP_TIMEOUT": "60000",
-                   **{f"OTEL_EXPORTER_OTLP_{name}": value for name, value in variables.items()}}
-    return subprocess.run(["node", HERE / "otlp_sender.js", encoding, str(count)], env=environment, text=True,
-                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=patience(90)).stdout
 
 
 def request(*resources):

@@ -8,11 +8,11 @@ import time
 import pytest
 
 from harness import readers, writers
+from harness.disk_faults import disk  # noqa: F401
 from harness.disks import alarm_codes, fill, needs_root, small_disk  # noqa: F401
 from harness.senders import check_audit, connect, input_node, numbers, port_of, reload, stored, wait_number
+from harness.tls_gateway import authority  # noqa: F401
 from harness.waiting import wait_until
-from test_disk_faults import disk  # noqa: F401
-from test_tls import authority  # noqa: F401
 
 
 def send_datagrams(node, datagrams, source="127.0.0.1"):

@@ -7,8 +7,8 @@ import pytest
 
 from harness import kafka
 from harness.appending import alarms, append, audited, text_of, wait_total
+from harness.pki import Authority
 from harness.waiting import wait_until
-from test_tls import Authority
 
 TO_KAFKA = [{"name": "all", "to": ["kafka"]}]
 

@@ -2,22 +2,19 @@
 except for keys that need a restart by the reference, and a client is disconnected only if the node now refuses it."""
 import asyncio
 import copy
-import http.client
-import json
 import re
 import shutil
-import signal
 import subprocess
 import tomllib
 
 import pytest
-from harness import toml_text, wire
+from harness import wire
 from harness.crowd import Crowd
 from harness.fleet_verbs import init_fleet
-from harness.node import UnixConnection
+from harness.live_settings import Api, reload
+from harness.pki import Authority
 from harness.transports import alive, open_tcp, read
-from harness.waiting import patience, wait_until
-from test_tls import Authority
+from harness.waiting import patience
 
 NEEDS_RESTART = "a change needs a restart"
 # What `config show` prints instead of secrets.
@@ -270,35 +267,6 @@ def change(tables, key, value):
         row = row[0] if isinstance(row, list) else row
     row.update(value if isinstance(value, dict) and name in value else {name: value})
     return out, row[name]
-
-
-class Api:
-    """The API of a node, asked without a process for each request. A reload may change the path of its socket."""
-
-    def __init__(self, node):
-        self.paths = [node.tables["api"]["socket"], node.folder / "api2.sock"]
-
-    def get(self, target):
-        for path in self.paths * 3:  # the socket may move between two attempts
-            try:
-                connection = UnixConnection(path)
-                connection.request("GET", target)
-                return connection.getresponse().read().decode()
-            except (OSError, http.client.HTTPException) as error:
-                failed = error
-        raise failed
-
-
-def reload(node, tables, api):
-    """Applies the tables. Returns the error, if there is one, and the settings that the node uses then."""
-    def report():
-        return json.loads(api.get("/api/v5/status"))["configuration"]
-
-    before = report()["reloads"]
-    node.config_path.write_text(toml_text.document(tables))
-    node.process.send_signal(signal.SIGHUP)
-    wait_until(lambda: report()["reloads"] > before, 30, "reload")
-    return report().get("error"), tomllib.loads(api.get("/api/v5/configs"))
 
 
 def session(port):

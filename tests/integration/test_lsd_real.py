@@ -3,11 +3,10 @@ describes how to build it)."""
 import time
 
 from harness import lsd_daemon, readers, writers
+from harness.lsd_nodes import lsd_receiver, moved
 from harness.net import QUICK_AGENT
 from harness.waiting import wait_until
 import pytest
-import test_migrate
-from test_lsd_receiver import lsd_receiver
 
 LINES = 40_000
 
@@ -137,7 +136,7 @@ def test_moving_from_a_real_client_loses_and_repeats_nothing(net, rng, daemon):
     assert client.offsets()
     before = far.route("all")["delivered"]
     assert 0 < before < LINES + 5000
-    edge, taken = test_migrate.moved(net, client.config, client.offsets_path)
+    edge, taken = moved(net, client.config, client.offsets_path)
     assert taken.returncode == 0, taken.stderr
     print(taken.stdout)
     edge.start()

@@ -9,6 +9,7 @@ import tempfile
 import time
 
 from harness import lsd, readers
+from harness.lsd_nodes import lsd_receiver
 from harness.waiting import patience, wait_until
 import pytest
 
@@ -22,13 +23,6 @@ CAPTURED_ANSWER = bytes.fromhex("0000000d000000020a0708a2c6b2051012")
 def far(net):
     node = lsd_receiver(net)
     net.start()
-    return node
-
-
-def lsd_receiver(net, name="far", **keys):
-    node = net.node(name, receiver={"link": None, "lsd": f"127.0.0.1:{net.ports.take()}", **keys},
-                    routes=[{"name": "all", "to": ["files"]}])
-    node.lsd_port = int(node.tables["receiver"]["lsd"].rsplit(":", 1)[1])
     return node
 
 

@@ -2,10 +2,10 @@
 import time
 
 from harness import lsd, mqtt, readers, writers
+from harness.lsd_nodes import lsd_receiver
 from harness.net import QUICK_AGENT
 from harness.waiting import holds_for, patience, wait_until
 import pytest
-from test_lsd_receiver import lsd_receiver
 
 MIB = 1024 * 1024
 

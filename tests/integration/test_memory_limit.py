@@ -6,13 +6,13 @@ import subprocess
 
 import pytest
 from harness import wire
+from harness.api import Api, add_key
 from harness.client import Closed, Session
 from harness.disks import alarm_codes, needs_root
 from harness.node import MIB
+from harness.reloads import changed, reload
 from harness.transports import alive, open_tcp, read
 from harness.waiting import wait_until
-from test_api import Api, add_key
-from test_reload_events import changed, reload
 
 LIMIT = 160 * MIB
 PAYLOAD = "x" * (MIB // 2)

@@ -1,10 +1,10 @@
 """Sites that pass everything on to each other: case L5, and the loops that templates can make."""
 from harness import mqtt
+from harness.interest import OPEN
 from harness.waiting import holds_for, wait_until
 import pytest
 
 SITES = ("ams", "fra", "lon")
-OPEN = {"authz": {"default_rules": False}}  # otherwise no client may subscribe to a bare #
 
 
 def mesh(net, sites=SITES, way=lambda here, there: True, route_of=lambda here: "all", **route):

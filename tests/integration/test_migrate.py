@@ -3,6 +3,7 @@ import json
 import os
 
 from harness import lsd, writers
+from harness.lsd_nodes import moved
 from harness.node import Node
 from harness.waiting import holds_for, wait_until
 
@@ -13,23 +14,6 @@ CONF = {
                       "routing": [{"receivers": [{"addr": "localhost:8100", "weight": 1}]},
                                   {"categories": ["test1_*", "test2_*"], "receivers": [{"addr": "far:9100", "weight": 2}]}]},
 }
-
-
-def moved(net, conf_path, offsets=None, name="edge"):
-    """A node with LSD's configuration, converted; and with its offsets."""
-    node = Node(net.program, net.folder, name, {})
-    done = node.command("migrate", "lsd", str(conf_path))
-    assert done.returncode == 0, done.stderr
-    text = done.stdout.replace('data_dir = "/var/lib/posthouse"', f'data_dir = "{node.data}"')
-    text += f'\n[api]\nsocket = "{node.folder / "api.sock"}"\n'
-    node.config_path.write_text(text)
-    checked = node.command("config", "check", str(node.config_path))
-    assert checked.returncode == 0, checked.stderr + text
-    taken = None
-    if offsets is not None:
-        taken = node.command("migrate", "lsd", str(conf_path), "--offsets", str(offsets), "-c", str(node.config_path))
-    net.nodes.append(node)
-    return node, taken
 
 
 def conf_file(net, server, source, **client):
@@ -141,5 +125,3 @@ def test_a_running_lsd_and_bad_files_are_refused(net):
     taken = node.command("migrate", "lsd", str(conf), "--offsets", str(offsets), "-c", str(node.config_path))
     assert taken.returncode == 2 and "stop LSD first" in taken.stderr
     server.stop()
-
-

@@ -4,9 +4,9 @@ import json
 import time
 
 from harness import mqtt, readers
+from harness.interest import OPEN
 from harness.waiting import holds_for, wait_until
 import pytest
-from test_mesh import OPEN
 
 properties = pytest.importorskip("paho.mqtt.properties")
 from paho.mqtt.packettypes import PacketTypes  # noqa: E402

@@ -5,7 +5,8 @@ import signal
 import subprocess
 import time
 
-from test_access import Sub, gateway, hash_of, hs, mqtt, passwd, pub, refused, subscribe, token  # noqa: F401
+from harness.access import Sub, gateway, hash_of, mqtt, passwd, pub, refused, subscribe  # noqa: F401
+from harness.tokens import hs, token
 from harness.waiting import patience, wait_until
 
 SECONDS = 20

@@ -1,29 +1,9 @@
 """Routes with `forward = "subscribed"`: only messages with a remote subscriber are stored and sent."""
-import json
 import time
 
 from harness import mqtt
+from harness.interest import OPEN, demand, far_node, near_node, wait_demand
 from harness.waiting import check_deadline, holds_for, wait_until
-from test_mesh import OPEN
-
-
-def far_node(net, name="far", routes=None, **more):
-    return net.node(name, receiver={}, listener=True, broker=OPEN,
-                    routes=routes or [{"name": "mqtt", "categories": ["news"], "to": [{"mqtt": "{topic}"}]},
-                                      {"name": "rest", "to": ["files"]}], **more)
-
-
-def near_node(net, far, name="near"):
-    return net.node(name, listener=True, broker=OPEN, upstreams={"far": [far.link]},
-                    routes=[{"name": "news", "topics": ["#"], "to": ["far"], "forward": "subscribed"}])
-
-
-def demand(node):
-    return {row["name"]: row.get("wanted_filters") for row in node.status()["upstreams"]}["far"]
-
-
-def wait_demand(node, filters, seconds=10):
-    wait_until(lambda: demand(node) == filters, seconds, lambda: json.dumps(node.status()["upstreams"]))
 
 
 def publish(client, topic, payload):

@@ -5,11 +5,11 @@ import subprocess
 
 import pytest
 from harness import readers, writers
+from harness.api import Api, add_key
 from harness.old_certificate import issue_without_role
+from harness.tls_gateway import authority, gateway, publish, reload, session  # noqa: F401
 from harness.transports import alive, client_context, open_tls, read_all
 from harness.waiting import holds_for, patience, wait_until
-from test_api import Api, add_key
-from test_tls import authority, gateway, publish, reload, session  # noqa: F401
 
 
 def pki(program, *words, code=0):

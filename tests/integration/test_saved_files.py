@@ -5,9 +5,10 @@ import subprocess
 import time
 
 import pytest
+from harness.access import gateway, hash_of  # noqa: F401
 from harness.devices import try_connect
+from harness.tokens import hs, token
 from harness.waiting import patience, wait_until
-from test_access import gateway, hash_of, hs, token  # noqa: F401
 
 FORMS = {"mark": lambda text: text.encode("utf-8-sig"),
          "windows": lambda text: text.replace("\n", "\r\n").encode("utf-8-sig"),

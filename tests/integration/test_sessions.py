@@ -6,6 +6,7 @@ import pytest
 
 from harness import wire
 from harness.client import Closed, Session
+from harness.sessions import drain, publish_all
 from harness.waiting import patience, wait_until
 
 FILES = [{"name": "all", "to": ["files"]}]
@@ -23,29 +24,6 @@ def again(node):
 
 def settled(node):
     wait_until(lambda: node.status()["mqtt"]["journal_waiting"] == 0, 10)
-
-
-def publish_all(node, count, qos=1, topic="t/1", name="p"):
-    """Publishes 1..count; returns once all are acknowledged."""
-    p = Session(node.mqtt_port, name, clean=True)
-    window = 50
-    for n in range(1, count + 1):
-        p.send_publish(topic, str(n), qos, n)
-        if n > window:
-            p.expect("puback", id=n - window)
-    for n in range(max(1, count - window + 1), count + 1):
-        p.expect("puback", id=n)
-    p.disconnect()
-
-
-def drain(client, count):
-    got = []
-    while len(got) < count:
-        message = client.expect("publish")
-        got.append(int(message.payload))
-        if message.qos == 1:
-            client.ack(wire.PUBACK, message.id)
-    return got
 
 
 def test_offline_subscriber_gets_all_10000_after_a_kill(net):

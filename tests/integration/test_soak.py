@@ -15,8 +15,8 @@ from harness import readers, wire, writers
 from harness.client import Closed, Session
 from harness.node import READY
 from harness.proxy import DelayProxy
+from harness.reloads import EDGE, FAR, RELAY, changed
 from harness.waiting import patience, wait_until
-from test_reload_events import EDGE, FAR, RELAY, changed
 
 FAULTS_AT_ONCE = 2
 LINES_OF_FILE = 500

@@ -3,9 +3,9 @@ import socket
 import subprocess
 
 from harness import wire
+from harness.tls_gateway import reload
 from harness.transports import open_tcp, read
 from harness.waiting import patience
-from test_tls import reload
 
 
 def activate(node, inherited, pid="$$"):

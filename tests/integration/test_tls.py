@@ -8,97 +8,10 @@ import subprocess
 
 import pytest
 from harness import wire
-from harness.transports import alive, client_context, open_tcp, open_tls, read, read_all
-from harness.waiting import patience, wait_until
-
-WAIT = 60
-
-
-class Authority:
-    """A CA of ours, its certificates, and its revocation list made with openssl."""
-
-    def __init__(self, program, folder):
-        self.program, self.folder = program, folder
-        self.run("pki", "init", str(folder))
-        self.index = folder / "index.txt"
-        self.index.write_text("")
-        (folder / "ca.cnf").write_text(
-            f"[ca]\ndefault_ca = x\n[x]\ndatabase = {self.index}\ncertificate = {folder}/ca.crt\n"
-            f"private_key = {folder}/ca.key\ndefault_md = sha256\n")
-
-    def run(self, *arguments):
-        subprocess.run([str(self.program), *arguments], check=True, stdout=subprocess.DEVNULL)
-
-    def issue(self, name):
-        self.run("pki", "issue", str(self.folder), name, "--ip", "127.0.0.1")
-        return self.folder / f"{name}.crt", self.folder / f"{name}.key"
-
-    @property
-    def ca(self):
-        return self.folder / "ca.crt"
-
-    @property
-    def crl(self):
-        return self.folder / "ca.crl"
-
-    def openssl(self, *arguments):
-        subprocess.run(["openssl", "ca", "-config", str(self.folder / "ca.cnf"), *arguments], check=True,
-                       stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-
-    def revoke(self, name):
-        self.openssl("-revoke", str(self.folder / f"{name}.crt"))
-
-    def write_crl(self, *life):
-        self.openssl("-gencrl", "-out", str(self.crl), *(life or ("-crldays", "30")))
-
-
-@pytest.fixture
-def authority(program, tmp_path):
-    if not shutil.which("openssl"):
-        pytest.skip("openssl is not installed")
-    made = Authority(program, tmp_path / "pki")
-    made.issue("server")
-    return made
-
-
-@pytest.fixture
-def gateway(net, authority):
-    """A node with a TLS listener; keys: further ones of the listener, tls: of [tls]."""
-    def make(tls=None, **keys):
-        cert, key = authority.folder / "server.crt", authority.folder / "server.key"
-        port = net.ports.take()
-        node = net.node("gw", tls={"ca": authority.ca, "cert": cert, "key": key, **(tls or {})},
-                        listener=[{"name": "tls", "bind": f"127.0.0.1:{port}", "tls": True, **keys}])
-        return node.start(60)
-    return make
-
-
-def publish(node, authority, *more, name=None):
-    """Runs mosquitto_pub like a user: returns its success and its output."""
-    certificate = ["--cert", str(authority.folder / f"{name}.crt"), "--key", str(authority.folder / f"{name}.key")]
-    done = subprocess.run(["mosquitto_pub", "-h", "127.0.0.1", "-p", str(node.mqtt_port), "--cafile", str(authority.ca),
-                           "-t", "t", "-m", "x", "-q", "1", *(certificate if name else []), *more],
-                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=patience(WAIT))
-    return done.returncode == 0, done.stdout
-
-
-def counters(node):
-    return node.status()["mqtt"]
-
-
-def reload(node):
-    """Sends SIGHUP. Returns the log until the reload was complete."""
-    before = node.log()
-    node.process.send_signal(signal.SIGHUP)
-    wait_until(lambda: any(word in node.log()[len(before):] for word in ("configuration_reloaded", "reload_refused")), WAIT)
-    return node.log()[len(before):]
-
-
-def session(port, context, name):
-    of = open_tls(port, context)
-    of.sendall(wire.connect(4, name))
-    assert read(of, 4) == wire.connack()
-    return of
+from harness.pki import Authority
+from harness.tls_gateway import WAIT, authority, counters, gateway, publish, reload, session  # noqa: F401
+from harness.transports import alive, client_context, open_tcp, open_tls, read_all
+from harness.waiting import wait_until
 
 
 def test_versions(gateway, authority):

@@ -4,9 +4,9 @@ import subprocess
 
 import pytest
 from harness import tls13_wire, wire
+from harness.tls_gateway import WAIT, authority, counters  # noqa: F401
 from harness.transports import alive, client_context, open_tcp, read
 from harness.waiting import wait_until
-from test_tls import WAIT, authority, counters  # noqa: F401
 
 CERTIFICATE, SERVER_HELLO_DONE = 11, 14
 

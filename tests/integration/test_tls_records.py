@@ -9,9 +9,9 @@ import subprocess
 
 import pytest
 from harness import tls13_wire, wire
+from harness.tls_gateway import WAIT, authority, counters, gateway, reload  # noqa: F401
 from harness.transports import alive, client_context, open_tcp, open_tls, read
 from harness.waiting import wait_until
-from test_tls import WAIT, authority, counters, gateway, reload  # noqa: F401
 
 SUBACK = b"\x90\3\0\1\0"
 TLS12, TLS13 = ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3

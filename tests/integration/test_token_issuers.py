@@ -5,10 +5,11 @@ import threading
 import time
 
 import pytest
+from harness.access import gateway  # noqa: F401
 from harness.devices import try_connect
+from harness.tls_gateway import reload
+from harness.tokens import b64, es, hs, openssl, token
 from harness.waiting import wait_until
-from test_access import b64, es, gateway, hs, openssl, token  # noqa: F401
-from test_tls import reload
 
 
 def login(node, password, name="c"):

@@ -5,10 +5,10 @@ import struct
 import time
 
 from harness import link, lsd, transports, wire
+from harness.interest import far_node
 from harness.transports import open_tcp
 from harness.waiting import patience, wait_until
 import pytest
-from test_remote_interest import far_node
 
 MIB = 1024 * 1024
 SENT_MAX = 96 * MIB  # maximum of the kernel buffers of both sides and one read buffer

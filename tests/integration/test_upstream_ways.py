@@ -9,9 +9,9 @@ from harness import mqtt, readers, writers
 from harness.connect_proxy import ConnectProxy
 from harness.http_hook import Hook
 from harness.net import QUICK_AGENT
+from harness.pki import Authority
+from harness.reloads import reload
 from harness.waiting import wait_until
-from test_reload_events import reload
-from test_tls import Authority
 
 
 def credentials(authority, name):

@@ -11,11 +11,10 @@ import tomllib
 
 import pytest
 
-from harness import mqtt, writers
+from harness import foreign_broker, mqtt, writers
 from harness.net import QUICK_AGENT, Net
+from harness.pki import Authority
 from harness.waiting import holds_for, patience, wait_until
-import test_foreign_broker
-from test_tls import Authority
 
 
 class Site:
@@ -27,7 +26,7 @@ class Site:
 
     def start(self, broker, bridge, **upstream):
         """`broker`: settings of the remote Mosquitto. `bridge`: settings of a bridge to it, which the node replaces."""
-        self.mosquitto = test_foreign_broker.Mosquitto(self.net.folder, self.port, broker)
+        self.mosquitto = foreign_broker.Mosquitto(self.net.folder, self.port, broker)
         config = self.net.folder / "bridge.conf"
         config.write_text(f"connection hq\naddress 127.0.0.1:{self.port}\nremote_clientid gw\n{bridge}")
         done = subprocess.run([self.net.program, "migrate", "mosquitto", config], capture_output=True, text=True, check=True)

@@ -9,7 +9,8 @@ import threading
 
 import pytest
 from machine import free_port
-from test_rollback import HOST, Server, running, wait_until_good
+from machine import SERVERS as HOST
+from updates import Server, running, wait_until_good
 
 CONFIGURATION = """[[listener]]
 name = "mqtt"

@@ -6,7 +6,6 @@ import json
 import os
 import pathlib
 import re
-import shutil
 import subprocess
 import sys
 import threading
@@ -18,7 +17,8 @@ import program
 import roots
 from machine import SERVERS as HOST
 from harness.client import Session
-from test_sessions import drain, publish_all
+from harness.sessions import drain, publish_all
+from updates import Server, running, wait_until_good
 
 TREE = pathlib.Path(__file__).resolve().parents[2]
 EVENTS, MESSAGES = 1000, 100
@@ -56,28 +56,6 @@ HOLD = f"""[Service]
 ExecStartPre=/bin/sh -c 'while test -e {STATE}/hold; do sleep 1; done'
 TimeoutStartSec=60
 """
-
-
-class Server(http.server.BaseHTTPRequestHandler):
-    """Offers the files of a folder, also from a position in the middle."""
-
-    def __init__(self, folder, *arguments):
-        self.folder = folder
-        super().__init__(*arguments)
-
-    def do_GET(self):
-        with open(self.folder / pathlib.Path(self.path).name, "rb") as file, contextlib.suppress(ConnectionError):
-            position = int(self.headers.get("Range", "bytes=0-").removeprefix("bytes=").removesuffix("-"))
-            size = file.seek(0, os.SEEK_END)
-            self.send_response(206 if position else 200)
-            self.send_header("Content-Length", str(size - position))
-            self.send_header("Content-Range", f"bytes {position}-{size - 1}/{size}")
-            self.end_headers()
-            file.seek(position)
-            shutil.copyfileobj(file, self.wfile, 1 << 20)
-
-    def log_message(self, *_):
-        pass
 
 
 @pytest.fixture(scope="module")
@@ -147,19 +125,6 @@ def machine(new_machine, datacenter, server, tmp_path_factory):
 def versions(machine):
     """Returns the state of each installed version."""
     return {line.split()[0]: line.split()[1] for line in machine.run("posthouse image list").splitlines()[1:]}
-
-
-def running(machine):
-    """Returns version and state of the running slot."""
-    return re.search(r"^(\S+) +(\S+) +running", machine.run("posthouse image list"), re.M).groups()
-
-
-def wait_until_good(machine, limit=300):
-    def good():
-        with contextlib.suppress(OSError, AssertionError):  # while the machine restarts
-            return running(machine)[1] == "good"
-
-    machine.wait(good, "the running version is good", machine.seconds() + limit)
 
 
 def restart(machine):

@@ -10,7 +10,7 @@ import time
 
 import pytest
 
-import test_abuse
+import abuses
 from harness import wire
 from harness.client import Broker, Client
 from harness.node import Node, Ports, binary
@@ -63,7 +63,7 @@ def doors(tmp_path_factory):
     node = Node(program, folder, "layers", {
         "tls": {"ca": pki / "ca.crt", "cert": pki / "gw.crt", "key": pki / "gw.key"},
         "listener": [{"name": kind, "bind": f"127.0.0.1:{ports[kind]}", "allow_anonymous": True, **keys} for kind, keys in KINDS.items()],
-        "broker": {**test_abuse.BROKER, "workers": 2}}).start()
+        "broker": {**abuses.BROKER, "workers": 2}}).start()
     yield node, ports, ssl.create_default_context(cafile=str(pki / "ca.crt"))
     try:
         node.stop()
@@ -79,12 +79,12 @@ def broker(request, doors):
     assert made.node.running(), made.node.log()[-3000:]
 
 
-AGAIN = [test_abuse.test_ten_thousand_filters_in_one_packet, test_abuse.test_deep_topic_against_wildcards_at_every_level,
-         test_abuse.test_slashes, test_abuse.test_slow_readers_lose_qos_0_and_nobody_else_does]
-AGAIN_5 = [test_abuse.test_as_many_filters_as_a_packet_holds, test_abuse.test_thousands_of_user_properties,
-           test_abuse.test_qos_2_without_pubrel_in_version_5, test_abuse.test_topic_aliases_of_the_longest_kind,
-           test_abuse.test_half_a_packet_and_silence, test_abuse.test_slow_writers_of_large_packets_are_bounded,
-           test_abuse.test_one_bad_client_among_good_ones]
+AGAIN = [abuses.test_ten_thousand_filters_in_one_packet, abuses.test_deep_topic_against_wildcards_at_every_level,
+         abuses.test_slashes, abuses.test_slow_readers_lose_qos_0_and_nobody_else_does]
+AGAIN_5 = [abuses.test_as_many_filters_as_a_packet_holds, abuses.test_thousands_of_user_properties,
+           abuses.test_qos_2_without_pubrel_in_version_5, abuses.test_topic_aliases_of_the_longest_kind,
+           abuses.test_half_a_packet_and_silence, abuses.test_slow_writers_of_large_packets_are_bounded,
+           abuses.test_one_bad_client_among_good_ones]
 
 
 @pytest.mark.parametrize("what", AGAIN, ids=lambda f: f.__name__[5:])
@@ -154,7 +154,7 @@ def test_one_byte_at_a_time_is_read_and_given_up_in_time(broker):
 
 def test_wills_that_wait_are_bounded(broker):
     """Sessions that stay, each with a will of the largest kind that comes in years: memory has an end, and it is counted."""
-    before, refused = test_abuse.rss(broker), broker.count("limit_wills")
+    before, refused = abuses.rss(broker), broker.count("limit_wills")
     topic = broker.name()
     pairs = [("k" * 1000, "v" * 60_000)] * 14
     will = {"topic": topic, "payload": b"w" * 65535, "props": [("will_delay", 10_000_000), *[("user_property", pair) for pair in pairs]]}
@@ -169,7 +169,7 @@ def test_wills_that_wait_are_bounded(broker):
         if answer.reason:
             break
     assert 100 < let_in < 400 and broker.count("limit_wills") == refused + 1
-    assert test_abuse.rss(broker) - before < 512 * MIB
+    assert abuses.rss(broker) - before < 512 * MIB
     for i in range(let_in):  # a client that returns replaces its will
         broker.connect(5, f"{topic}-{i}", clean=True).disconnect()
     broker.connect(5, f"{topic}-x", will=will).disconnect()
@@ -185,17 +185,17 @@ def test_frames_of_one_byte(broker):
     c.socket.of.sendall(b"".join(frame(data[i:i + 1]) for i in range(len(data))))
     for i in range(500):
         s.message(topic, str(i))
-    before = test_abuse.rss(broker)
+    before = abuses.rss(broker)
     for _ in range(20):
         c.socket.of.sendall(frame(b"", BINARY) * 20_000)  # and of none
     c.nothing()
-    assert test_abuse.rss(broker) - before < 16 * MIB
+    assert abuses.rss(broker) - before < 16 * MIB
 
 
 def test_handshakes_that_stop_anywhere(broker):
     """Every prefix of a client's first bytes: closed in time, counted, its memory released."""
     raw = {"tls": b"\x16\x03\x01\x00\xf4\x01\x00\x00\xf0\x03\x03" + os.urandom(32), "ws": UPGRADE, "wss": b"\x16\x03\x01\x00\xf4\x01\x00"}[broker.kind]
-    before = test_abuse.rss(broker)
+    before = abuses.rss(broker)
     left = []
     for cut in range(0, len(raw), max(1, len(raw) // 40)):
         for _ in range(3):
@@ -211,4 +211,4 @@ def test_handshakes_that_stop_anywhere(broker):
         except ConnectionError:
             pass
         of.close()
-    test_abuse.grown(broker, before, 16 * MIB)
+    abuses.grown(broker, before, 16 * MIB)

@@ -1,0 +1,42 @@
+"""A server of update files, and the state of a machine after an update."""
+import contextlib
+import http.server
+import os
+import pathlib
+import re
+import shutil
+
+
+class Server(http.server.BaseHTTPRequestHandler):
+    """Offers the files of a folder, also from a position in the middle."""
+
+    def __init__(self, folder, *arguments):
+        self.folder = folder
+        super().__init__(*arguments)
+
+    def do_GET(self):
+        with open(self.folder / pathlib.Path(self.path).name, "rb") as file, contextlib.suppress(ConnectionError):
+            position = int(self.headers.get("Range", "bytes=0-").removeprefix("bytes=").removesuffix("-"))
+            size = file.seek(0, os.SEEK_END)
+            self.send_response(206 if position else 200)
+            self.send_header("Content-Length", str(size - position))
+            self.send_header("Content-Range", f"bytes {position}-{size - 1}/{size}")
+            self.end_headers()
+            file.seek(position)
+            shutil.copyfileobj(file, self.wfile, 1 << 20)
+
+    def log_message(self, *_):
+        pass
+
+
+def running(machine):
+    """Returns version and state of the running slot."""
+    return re.search(r"^(\S+) +(\S+) +running", machine.run("posthouse image list"), re.M).groups()
+
+
+def wait_until_good(machine, limit=300):
+    def good():
+        with contextlib.suppress(OSError, AssertionError):  # while the machine restarts
+            return running(machine)[1] == "good"
+
+    machine.wait(good, "the running version is good", machine.seconds() + limit)
