@@ -4,9 +4,12 @@
   PH_ONLY       selects the tests with these ids, one in each line, for their second run
 """
 import os
+import sys
 
 import pytest
 
+# Each test file has its own process. With PYTHONDONTWRITEBYTECODE, which containers set, each would compile the harness again.
+sys.dont_write_bytecode = False
 pytest.register_assert_rewrite("harness", "abuses")
 
 from harness.waiting import MissedDeadline  # noqa: E402
