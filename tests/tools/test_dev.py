@@ -136,7 +136,8 @@ def test_each_test_file_must_run_unless_it_is_listed_for_the_release_check(tree)
 
 def test_a_change_selects_its_dependents_and_its_row_or_else_everything(tree):
     files = {"appliance/low/a.h": "", "appliance/low/a.cc": "", "appliance/high/b.h": "", "appliance/high/b.cc": '#include "low/a.h"',
-             "tests/integration/helper.py": "", "README.md": "", "tools/other": ""}
+             "tests/integration/helper.py": "from harness import (\n    a, b)", "tests/harness/b.py": "from harness.c import x",
+             "tests/harness/c.py": "", "README.md": "", "tools/other": ""}
     for name, text in files.items():
         tree.write(name, text)
     sources = {"low": ("tests/low.cc", '#include "low/a.h"'), "high": ("tests/high.cc", '#include "high/b.h"'),
@@ -148,7 +149,7 @@ def test_a_change_selects_its_dependents_and_its_row_or_else_everything(tree):
     for command in (["init", "-q"], ["add", "."], ["commit", "-qm", "first"]):
         subprocess.run(git + command, check=True)
     for changed, expected in {"appliance/low/a.cc": {"low", "high", "chosen", "smoke"}, "tests/high.cc": {"high"},
-                              "tests/integration/helper.py": {"importer"}, "README.md": set(),
+                              "tests/integration/helper.py": {"importer"}, "tests/harness/c.py": {"importer"}, "README.md": set(),
                               "appliance/high/b.cc": set(sources), "tools/other": set(sources)}.items():
         for marker in tree.root.glob("build/dev/*.ran"):
             marker.unlink()
