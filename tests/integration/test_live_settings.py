@@ -283,14 +283,18 @@ def answers(client):
         return False
 
 
-def test_each_key(everything):
+def test_each_key(everything, full):
+    """The short form changes every eighth key, and one of each section."""
     node = everything.node
     keys = reference(node.command("config", "reference").stdout)
     node.start()
     api = Api(node)
     client = None
     known, wrong, disconnecting = everything.changes(), [], set()
+    omitted = set() if full else keys.keys() - {*list(keys)[::8], *SECTIONS, "api.socket", "listener.tls"}
     for key, (facts, example) in keys.items():
+        if key in omitted:
+            continue
         path, name = key.rsplit(".", 1)
         if path.startswith("system"):  # for the machine, not for the node
             continue
@@ -309,7 +313,7 @@ def test_each_key(everything):
     assert not wrong, "\n".join(map(str, wrong))
     with_tls = "tls psk tls_profile tls_version_min ca cert key crl client_certificate certificate_as certificate_field"
     for_logins = "allow_anonymous proxy_protocol clientid_prefix username_as_clientid"  # a proxy ends anonymous logins
-    refusing = {f"listener.{name}" for name in f"{with_tls} {for_logins}".split()}
+    refusing = {f"listener.{name}" for name in f"{with_tls} {for_logins}".split()} - omitted
     assert not disconnecting ^ refusing, str(disconnecting ^ refusing)
     node.stop()
 
