@@ -104,9 +104,11 @@ void fill_input(const relay::Input& input, admin::Status& s) {
 
 void fill_services(const Assembly& assembly, admin::Status& s) {
   EventPlane& events = assembly.events();
+  if (const relay::EntryFilters* filters = events.filters()) s.mask_overruns = filters->mask_overruns();
   if (const agent::Agent* agent = events.agent()) {
     const agent::AgentStats stats = agent->stats();
     admin::append(s.agent.emplace(), stats);
+    s.mask_overruns += stats.mask_overruns;
     for (const auto& f : stats.staying) s.kept_files.push_back({f.path, f.reason});
     const agent::SkippedFiles skipped = agent->skipped();
     admin::append(*s.agent, skipped);

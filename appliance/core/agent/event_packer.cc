@@ -23,6 +23,7 @@ class EventPacker {
     filter::Filter::Outcome outcome;
     if (options_.filter) outcome = options_.filter->apply(text.substr(0, text.size() - 1));
     if (outcome.masked) text = outcome.masked->append("\n");
+    out_.mask_overruns += outcome.overrun;
     const Kind kind = outcome.dropped_by                    ? Kind::dropped
                       : text.size() == end - block_.id.last ? Kind::run
                                                             : Kind::alone;

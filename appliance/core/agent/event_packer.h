@@ -36,6 +36,7 @@ struct PackedEvents {
   size_t source_bytes = 0;  // 0: there is no whole event
   uint64_t events = 0;      // without dropped ones
   uint64_t joined_events = 0;
+  uint64_t mask_overruns = 0;
   std::vector<FilteredRange> filtered;
   bool parts_before = false;  // of the last line
   bool at_until = false;      // the next event ends behind PackOptions::until

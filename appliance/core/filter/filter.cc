@@ -1,11 +1,10 @@
 #include "core/filter/filter.h"
 
-#include <re2/re2.h>
-
 #include <algorithm>
 
 #include "base/json_text.h"
 #include "core/filter/json_strings.h"
+#include "core/filter/secret_search.h"
 #include "core/security/base64.h"
 
 namespace ph::filter {
@@ -13,17 +12,14 @@ namespace {
 
 enum class Action : uint8_t { keep, drop, mask };
 
-RE2::Options on_bytes() {
-  RE2::Options options(RE2::Latin1);
-  options.set_log_errors(false);
-  return options;
-}
-
 /// A line, and the piece of it that is the event.
 struct Piece {
   ByteView line;
   size_t first = 0;
   size_t last = 0;
+  /// The place of the first overrun. The bytes behind it stay until all rules have run: without them, a later rule
+  /// would miss a secret that begins before this place, or that needs valid JSON.
+  size_t unsearched = SIZE_MAX;
   ByteView text() const { return line.substr(first, last - first); }
 };
 
@@ -43,7 +39,7 @@ bool may_hide_text(ByteView line) {
 }
 
 /// Returns the place of the quote that closes the string in which a secret begins.
-std::optional<size_t> closing_quote(const std::vector<JsonString>& strings, const Secret& secret) {
+std::optional<size_t> closing_quote(const std::vector<JsonString>& strings, Extent secret) {
   const auto string = std::ranges::lower_bound(strings, secret.begin, {}, &JsonString::closing_quote);
   if (string == strings.end() || string->place(0) >= secret.begin) return std::nullopt;
   return string->closing_quote();
@@ -51,15 +47,15 @@ std::optional<size_t> closing_quote(const std::vector<JsonString>& strings, cons
 
 /// In {"a":"pw=","b":1}, the pattern `pw=(?P<secret>\S+)` takes the closing quote and all further members for the
 /// secret, and likewise if an escaped space follows. Returns true for such a secret.
-bool is_empty_value(ByteView line, const Secret& secret, size_t quote) {
+bool is_empty_value(ByteView line, Extent secret, size_t quote) {
+  if (secret.end <= quote || (secret.begin != quote && line[secret.begin] != '\\')) return false;
   const size_t next = line.find_first_not_of(" \t\r\n", quote + 1);
-  const bool is_key = next != ByteView::npos && line[next] == ':';
-  return !is_key && secret.end > quote && (secret.begin == quote || line[secret.begin] == '\\');
+  return next == ByteView::npos || line[next] != ':';  // not a key
 }
 
-/// Returns true if the bytes of a JSON string before `end` stop behind the backslash of an escape.
-bool cuts_escape(ByteView line, size_t end) {
-  return (end - 1 - line.find_last_not_of('\\', end - 1)) % 2 == 1;
+/// Returns true if `bytes` stop behind the backslash of an escape. They must not begin at such a place.
+bool cuts_escape(ByteView bytes) {
+  return (bytes.size() - (bytes.find_last_not_of('\\') + 1)) % 2 == 1;
 }
 
 /// Returns the line without its secrets, and moves the ends of `piece` to their places in it. `secrets` is sorted.
@@ -78,93 +74,127 @@ std::string replace(Piece& piece, const std::vector<Secret>& secrets, size_t siz
     out.append(replacement, 0, fits ? replacement.size() : end - begin);
     if (before.first > begin) piece.first = before.first < end ? place : out.size() + before.first - end;
     if (before.last > begin) piece.last = out.size() + std::max(before.last, end) - end;
+    if (before.unsearched > begin && before.unsearched != SIZE_MAX)
+      piece.unsearched = before.unsearched < end ? place : out.size() + before.unsearched - end;
     copied = end;
   }
   return std::move(out.append(before.line.substr(copied)));
 }
 
+/// Returns the line with one replacement for all bytes behind an overrun.
+std::string replace_unsearched(Piece& piece, size_t size_max) {
+  size_t begin = piece.unsearched;
+  // A character of UTF-8 has up to three continuation bytes, and must not be cut.
+  while (begin > 0 && piece.unsearched - begin < 3 && (piece.line[begin] & 0xC0) == 0x80) --begin;
+  return replace(piece, {{begin, piece.line.size(), std::string(kReplacement)}}, size_max);
+}
+
 }  // namespace
 
 struct Filter::Step {
-  Step(Action what, const std::string& text) : action(what), pattern(text, on_bytes()) {}
+  Step(Action what, const std::string& text) : action(what), pattern(text, what == Action::mask) {}
 
-  bool matches(ByteView text) const {
-    return pattern.Match({text.data(), text.size()}, 0, text.size(), RE2::UNANCHORED, nullptr, 0);
-  }
-
-  /// Returns the next bytes to replace before `end`, and moves `at` behind their match.
-  std::optional<Secret> next_secret(ByteView text, size_t& at, size_t end) const {
-    std::vector<re2::StringPiece> groups(group + 1);
-    while (at < end && pattern.Match({text.data(), text.size()}, at, end, RE2::UNANCHORED, groups.data(),
-                                     static_cast<int>(groups.size()))) {
-      at = static_cast<size_t>(groups[0].data() - text.data()) + std::max<size_t>(groups[0].size(), 1);
-      // In `a=(?P<secret>.)|b=.`, the second alternative matches without the group.
-      const re2::StringPiece& secret = groups[group].data() ? groups[group] : groups[0];
-      const auto begin = static_cast<size_t>(secret.data() - text.data());
-      if (!secret.empty()) return Secret{begin, begin + secret.size(), replacement};
-    }
-    return std::nullopt;
+  /// Needs no budget, because each rule calls it only once for each of its patterns.
+  bool matches(ByteView text, ScanBudget& budget) const {
+    budget.scanned += text.size();
+    return pattern.whole.Match({text.data(), text.size()}, 0, text.size(), RE2::UNANCHORED, nullptr, 0);
   }
 
   /// Returns a string of base64 without its secrets, if it has any.
-  std::optional<Secret> secret_in_base64(const JsonString& string, size_t size_max) const {
+  std::optional<Secret> secret_in_base64(const JsonString& string, Piece& event, size_t size_max,
+                                         ScanBudget& budget) const {
     const size_t last = string.text().size() - 1;
     const std::string bytes = security::base64_decode(string.text().substr(1, last - 1)).value_or("");
     std::vector<Secret> secrets;
-    for (size_t at = 0; auto secret = next_secret(bytes, at, bytes.size());) secrets.push_back(std::move(*secret));
+    SecretSearch search(pattern, bytes, {0, bytes.size()}, budget);
+    while (const auto secret = search.next()) secrets.push_back({secret->begin, secret->end, replacement});
+    if (search.exhausted()) event.unsearched = std::min(event.unsearched, string.place(1));
     if (secrets.empty()) return std::nullopt;
     Piece piece{bytes, 0, bytes.size()};
     return Secret{string.place(1), string.place(last), security::base64_encode(replace(piece, secrets, size_max))};
   }
 
   /// Returns the secrets that lie in one string of a JSON event, sorted.
-  std::vector<Secret> secrets_in_strings(const std::vector<JsonString>& strings, size_t size_max) const {
+  std::vector<Secret> secrets_in_strings(const std::vector<JsonString>& strings, Piece& piece, size_t size_max,
+                                         ScanBudget& budget) const {
     std::vector<Secret> out;
     bool base64 = false;
     for (const JsonString& string : strings) {
+      if (string.place(1) >= piece.unsearched) break;
       const ByteView text = string.text();
-      if (auto secret = base64 ? secret_in_base64(string, size_max) : std::nullopt)
-        out.push_back(std::move(*secret));
-      else
-        for (size_t at = 1; (secret = next_secret(text, at, text.size() - 1));)
+      if (auto encoded = base64 ? secret_in_base64(string, piece, size_max, budget) : std::nullopt) {
+        out.push_back(std::move(*encoded));
+      } else {
+        SecretSearch search(pattern, text, {1, text.size() - 1}, budget);
+        while (const auto secret = search.next()) {
+          if (string.place(secret->begin) >= piece.unsearched) break;
           out.push_back({string.place(secret->begin), string.place(secret->end), replacement_in_json});
+        }
+        if (search.exhausted()) piece.unsearched = std::min(piece.unsearched, string.place(search.position()));
+      }
       base64 = text == kBase64Key;
     }
     return out;
   }
 
-  /// Returns the masked line, and moves the ends of `piece` to their places in it. Returns nullopt without a match.
-  std::optional<std::string> mask(Piece& piece, size_t size_max) const {
-    if (!matches(piece.line) && !may_hide_text(piece.line)) return std::nullopt;
-    const std::vector<JsonString> strings = json_strings(piece.line);
-    const std::vector<Secret> in_strings = secrets_in_strings(strings, size_max);
-    std::vector<Secret> secrets = in_strings;
-    for (size_t at = 0; auto secret = next_secret(piece.line, at, piece.line.size());) {
-      const auto inner = std::ranges::upper_bound(in_strings, secret->begin, {}, &Secret::end);
-      if (inner != in_strings.end() && inner->begin <= secret->begin) {
-        at = inner->end;  // the match in the line would continue into the next members
+  /// Returns `in_strings` and the further secrets in the bytes of the line.
+  std::vector<Secret> secrets_in_line(const std::vector<JsonString>& strings, const std::vector<Secret>& in_strings,
+                                      Piece& piece, ScanBudget& budget) const {
+    const auto known = [&](Extent secret) {
+      const auto inner = std::ranges::upper_bound(in_strings, secret.begin, {}, &Secret::end);
+      return inner != in_strings.end() && inner->begin <= secret.begin ? &*inner : nullptr;
+    };
+    const auto empty_value = [&](Extent secret) {
+      const auto quote = closing_quote(strings, secret);
+      return quote && pattern.group > 0 && is_empty_value(piece.line, secret, *quote);
+    };
+    // In compact JSON these matches run to the end of the line. To follow each of them would take quadratic time.
+    SecretSearch::EndIgnored end_ignored;
+    if (!strings.empty()) end_ignored = [&](Extent secret) { return known(secret) || empty_value(secret); };
+
+    std::vector<Secret> out = in_strings;
+    SecretSearch search(pattern, piece.line, {0, piece.line.size()}, budget);
+    size_t whole_escapes = 0;  // end of the previous secret in a string, so that each backslash is counted once
+    while (auto secret = search.next(end_ignored)) {
+      if (secret->begin >= piece.unsearched) break;
+      if (const Secret* inner = known(*secret)) {
+        search.move_to(inner->end);  // the match in the line would continue into the next members
         continue;
       }
       const auto quote = closing_quote(strings, *secret);
-      if (quote && group > 0 && is_empty_value(piece.line, *secret, *quote)) {
+      if (quote && empty_value(*secret)) {
         secret->end = *quote;
-        at = *quote + 1;
+        search.move_to(*quote + 1);
       }
-      if (quote && secret->end <= *quote) {
-        secret->replacement = replacement_in_json;
-        if (cuts_escape(piece.line, secret->end)) ++secret->end;
+      const bool in_string = quote && secret->end <= *quote;
+      if (in_string) {
+        if (cuts_escape(piece.line.substr(whole_escapes, secret->end - whole_escapes))) ++secret->end;
+        whole_escapes = secret->end;
       }
-      if (secret->begin < secret->end) secrets.push_back(std::move(*secret));
+      if (secret->begin < secret->end)
+        out.push_back({secret->begin, secret->end, in_string ? replacement_in_json : replacement});
     }
+    if (search.exhausted()) piece.unsearched = std::min(piece.unsearched, search.position());
+    return out;
+  }
+
+  /// Returns the masked line, and moves the places of `piece` to those in it. Returns nullopt without a match.
+  /// Each of the two passes adds `share` to the budget, so an overrun does not cause another one.
+  std::optional<std::string> mask(Piece& piece, size_t size_max, uint64_t share, ScanBudget& budget) const {
+    if (!matches(piece.line, budget) && !may_hide_text(piece.line)) return std::nullopt;
+    const std::vector<JsonString> strings = json_strings(piece.line);
+    budget.left += share;
+    const std::vector<Secret> in_strings = secrets_in_strings(strings, piece, size_max, budget);
+    budget.left += share;
+    std::vector<Secret> secrets = secrets_in_line(strings, in_strings, piece, budget);
     if (secrets.empty()) return std::nullopt;
     std::ranges::sort(secrets, {}, &Secret::begin);
     return replace(piece, secrets, size_max);
   }
 
   Action action;
-  RE2 pattern;
+  Pattern pattern;
   size_t rule = 0;
-  size_t group = 0;  // of a mask; 0: the whole match
   std::string replacement;
   std::string replacement_in_json;  // with escapes
 };
@@ -188,15 +218,13 @@ std::expected<std::shared_ptr<const Filter>, std::string> Filter::make(const std
       if (text->size() > kPatternMax)
         return std::unexpected("the pattern is longer than " + std::to_string(kPatternMax) + " bytes");
       Step& step = *out->steps_.emplace_back(std::make_unique<Step>(action, *text));
-      if (!step.pattern.ok()) return std::unexpected("the pattern is no regular expression: " + step.pattern.error());
+      if (!step.pattern.whole.ok())
+        return std::unexpected("the pattern is no regular expression: " + step.pattern.whole.error());
       step.rule = index;
       step.replacement = replacement;
       std::string quoted;
       append_json_string(quoted, replacement);
       step.replacement_in_json = quoted.substr(1, quoted.size() - 2);
-      const auto& names = step.pattern.NamedCapturingGroups();
-      if (const auto secret = names.find("secret"); secret != names.end())
-        step.group = static_cast<size_t>(secret->second);
     }
   }
   return out;
@@ -205,24 +233,32 @@ std::expected<std::shared_ptr<const Filter>, std::string> Filter::make(const std
 Filter::Outcome Filter::apply(ByteView line, size_t first, size_t last) const {
   Piece piece{line, first, last};
   std::optional<std::string> masked;
+  const size_t size_max = line.size() + kGrowthMax;
+  const uint64_t reserve = std::max(kScansReserve * line.size(), kReserveBytesMin);
+  ScanBudget budget{.left = reserve};
   for (const auto& each : steps_) {
     const Step& step = *each;
+    constexpr uint64_t kScansPerPass = (kScansPerRule - 3) / 2;  // `keep`, `drop` and `mask` each call matches()
+    budget.left = std::min(budget.left, reserve);  // one pattern must not get the unused shares of all others
     if (step.action != Action::mask) {
-      if (step.matches(piece.text()) == (step.action == Action::drop)) return {.dropped_by = step.rule};
-    } else if (auto changed = step.mask(piece, line.size() + kGrowthMax)) {
+      if (step.matches(piece.text(), budget) == (step.action == Action::drop))
+        return {.dropped_by = step.rule, .scanned_bytes = budget.scanned};
+    } else if (auto changed = step.mask(piece, size_max, kScansPerPass * piece.line.size(), budget)) {
       masked = std::move(changed);
       piece.line = *masked;
     }
   }
-  if (!masked) return {};
-  return {.masked = std::string(piece.text())};
+  const bool overrun = piece.unsearched < piece.last;
+  if (overrun) piece.line = masked.emplace(replace_unsearched(piece, size_max));
+  if (!masked) return {.scanned_bytes = budget.scanned};
+  return {.masked = std::string(piece.text()), .overrun = overrun, .scanned_bytes = budget.scanned};
 }
 
-uint64_t Filter::apply_to_lines(Slice& lines) const {
+Filter::LineCounts Filter::apply_to_lines(Slice& lines) const {
   const ByteView text = lines.view();
   std::string out;
   size_t copied = 0;  // unchanged lines are copied together
-  uint64_t dropped = 0;
+  LineCounts counts;
   for (size_t at = 0, end = 0; at < text.size(); at = end + 1) {
     end = text.find('\n', at);
     const Outcome outcome = apply(text.substr(at, end - at));
@@ -230,10 +266,11 @@ uint64_t Filter::apply_to_lines(Slice& lines) const {
     out.append(text.substr(copied, at - copied));
     copied = end + 1;
     if (outcome.masked) out.append(*outcome.masked).push_back('\n');
-    dropped += outcome.dropped_by.has_value();
+    counts.dropped += outcome.dropped_by.has_value();
+    counts.overruns += outcome.overrun;
   }
   if (copied > 0) lines = Slice(std::move(out.append(text.substr(copied))));
-  return dropped;
+  return counts;
 }
 
 }  // namespace ph::filter

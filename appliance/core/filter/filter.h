@@ -5,6 +5,9 @@
 //
 // A mask replaces each match. If the pattern has a group with the name `secret`, the mask replaces only this group. An
 // unnamed group has no such effect, because `(password|token)=\S+` would hide the name and keep the value.
+//
+// The bytes that masks scan are bounded in proportion to the event (secret_search.h). At the bound a mask has an
+// *overrun*: the bytes from its position to the end of the event become kReplacement.
 #pragma once
 
 #include <cstdint>
@@ -29,6 +32,10 @@ class Filter {
   /// If masks have made an event longer by this number of bytes, further replacements are cut to the size of their
   /// match.
   static constexpr size_t kGrowthMax = 32UL * 1024;
+  /// Each rule may scan an event this number of times. All rules share a reserve for patterns with dense matches.
+  static constexpr uint64_t kScansPerRule = 32;
+  static constexpr uint64_t kScansReserve = 64;
+  static constexpr uint64_t kReserveBytesMin = 256UL * 1024;
 
   /// Returns a message for the operator if a rule is invalid.
   static std::expected<std::shared_ptr<const Filter>, std::string> make(const std::vector<Rule>& rules);
@@ -38,14 +45,20 @@ class Filter {
   struct Outcome {
     std::optional<size_t> dropped_by;   // index of the rule
     std::optional<std::string> masked;  // nullopt: the event is unchanged
+    bool overrun = false;               // the end of the event is masked without a search
+    uint64_t scanned_bytes = 0;         // at most; by all rules
   };
   /// `event` has no newline at its end.
   Outcome apply(ByteView event) const { return apply(event, 0, event.size()); }
   /// Filters the bytes [first, last) of `line`, which are a piece of an oversize line. Masks search all of `line`, so
   /// they find a secret that lies in two pieces.
   Outcome apply(ByteView line, size_t first, size_t last) const;
-  /// Filters lines that each end with a newline. Returns the number of dropped ones.
-  uint64_t apply_to_lines(Slice& lines) const;
+  struct LineCounts {
+    uint64_t dropped = 0;
+    uint64_t overruns = 0;
+  };
+  /// Filters lines that each end with a newline.
+  LineCounts apply_to_lines(Slice& lines) const;
 
  private:
   struct Step;

@@ -2,6 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include "core/security/base64.h"
+
 namespace ph::filter {
 namespace {
 
@@ -86,7 +88,7 @@ TEST(Filter, masks_lengthen_an_event_by_a_bounded_amount) {
 
 TEST(Filter, lines_keep_their_order) {
   Slice lines(std::string("a\n\ndebug\npw\ndebug\nz\n"));
-  EXPECT_EQ(made({{.drop = "debug"}, {.mask = "pw"}})->apply_to_lines(lines), 2U);
+  EXPECT_EQ(made({{.drop = "debug"}, {.mask = "pw"}})->apply_to_lines(lines).dropped, 2U);
   EXPECT_EQ(lines.view(), "a\n\n***\nz\n");
 }
 
@@ -94,6 +96,91 @@ TEST(Filter, invalid_rules_are_refused) {
   for (const Rule& rule : {Rule{}, Rule{.keep = "a", .mask = "["}, Rule{.drop = "("}, Rule{.drop = "a", .replace = "b"},
                            Rule{.mask = "a", .replace = "b\nc"}})
     EXPECT_FALSE(Filter::make({rule}));
+}
+
+// --- the bound of scanned bytes
+
+constexpr const char* kManualMask = R"((password|token)=(?P<secret>[^&\s]+))";
+
+std::string repeated(ByteView part, size_t count) {
+  std::string out;
+  while (count-- > 0) out.append(part);
+  return out;
+}
+
+std::string links(const std::string& token, size_t count) {
+  return "[" + repeated(R"({"url":"https://example.org/?token=)" + token + R"("},)", count) + "null]";
+}
+
+/// Expects the exact result, at a cost of at most `scans` times the event.
+void expect_complete(const std::vector<Rule>& rules, const std::string& event, const std::string& result,
+                     size_t scans) {
+  const Filter::Outcome outcome = made(rules)->apply(event);
+  EXPECT_FALSE(outcome.overrun) << rules[0].mask;
+  EXPECT_TRUE(outcome.masked.value_or(event) == result) << rules[0].mask;
+  EXPECT_LE(outcome.scanned_bytes, scans * event.size()) << rules[0].mask;
+}
+
+TEST(Filter, the_mask_of_the_manual_is_linear_on_compact_json) {
+  for (const size_t count : {1'875, 24'102})  // 75 and 965 KiB
+    expect_complete({{.mask = kManualMask}}, links("abc", count), links("***", count), 8);
+  expect_complete({{.mask = kManualMask}}, links("", 2000), links("", 2000), 8);
+  expect_complete({{.mask = kManualMask}}, links("\\tx", 2000), links("***", 2000), 8);
+  expect_complete({{.mask = "q.*z|q"}}, links("q", 2000), links("***", 2000), 8);
+  expect_complete({{.mask = "abc.*"}}, links("abc", 2000), links("***", 2000), 8);
+}
+
+TEST(Filter, many_matches_and_long_secrets_are_no_overrun) {
+  expect_complete({{.mask = kManualMask}}, repeated("token=abc&", 9000), repeated("token=***&", 9000), 8);
+  expect_complete({{.mask = kManualMask}}, repeated("token=" + std::string(30'000, 's') + " ", 4),
+                  repeated("token=*** ", 4), 8);
+  expect_complete({{.mask = R"(\d)", .replace = "#"}}, links(std::string(30'000, '1'), 1),
+                  links(std::string(30'000, '#'), 1), 20);
+  expect_complete({{.mask = R"(\d*)"}}, repeated("abc 123", 5000), repeated("abc ***", 5000), 20);
+}
+
+TEST(Filter, all_rules_may_have_many_matches) {
+  std::vector<Rule> rules;
+  std::string event, result;
+  while (rules.size() < Filter::kRulesMax) {
+    const std::string key = "key" + std::to_string(rules.size()) + "=";
+    rules.push_back({.mask = key + R"((?P<secret>\S+))"});
+    event += '"' + key + "abc\",";
+    result += '"' + key + "***\",";
+  }
+  expect_complete(rules, "[" + repeated(event, 40) + "0]", "[" + repeated(result, 40) + "0]", 8 * rules.size());
+}
+
+TEST(Filter, an_overrun_masks_the_rest_of_the_event) {
+  const std::string secrets(50'000, 'q');
+  for (const size_t rules : {size_t{1}, Filter::kRulesMax}) {
+    const auto filter = made(std::vector<Rule>(rules, {.mask = "q.*z|q"}));
+    for (const auto& [head, rest] : {std::pair<std::string, std::string>("head ", secrets + " end"),
+                                     {R"(["head",")", secrets + R"(","end"])"},
+
+                                     {R"({"base64":")", security::base64_encode(secrets) + R"("})"}}) {
+      const Filter::Outcome outcome = filter->apply(head + rest);
+      ASSERT_TRUE(outcome.overrun) << head;
+      EXPECT_TRUE(outcome.masked->starts_with(head) && outcome.masked->ends_with("***"));
+      EXPECT_EQ(outcome.masked->find_first_not_of("*\",", head.size()), std::string::npos) << *outcome.masked;
+      EXPECT_LE(outcome.scanned_bytes, (Filter::kScansReserve + rules * Filter::kScansPerRule) * (head + rest).size());
+    }
+  }
+}
+
+TEST(Filter, an_overrun_hides_nothing_from_later_rules) {
+  const auto filter = made({{.mask = "q.*z|q"}, {.keep = "END"}, {.mask = "pw=1"}, {.mask = "BEGIN.*END"}});
+  EXPECT_EQ(filter->apply(R"(["\u0070w=1","BEGIN key )" + std::string(50'000, 'q') + R"( END"])").masked,
+            R"(["***","***)");
+}
+
+TEST(Filter, an_overrun_counts_for_each_line_and_piece_that_it_changes) {
+  const auto filter = made({{.mask = "q.*z|q"}});
+  const std::string line = "head " + std::string(50'000, 'q');
+  EXPECT_FALSE(filter->apply(line, 0, 4).overrun);
+  EXPECT_EQ(filter->apply(line, 40'000, 41'000).masked, "***");
+  Slice lines(line + "\nq\n" + line + "\n");
+  EXPECT_EQ(filter->apply_to_lines(lines).overruns, 2U);
 }
 
 }  // namespace

@@ -28,6 +28,8 @@ constexpr MetricFamily kDeadLetters{"dead_letters", "Dead letters that wait for 
 constexpr MetricFamily kDeadLetterEvents{"dead_letter_events", "Events in dead letters that wait for an operator."};
 constexpr MetricFamily kDeadLettersDeleted{"dead_letters_deleted_total",
                                            "Dead letters deleted because their route had too many."};
+constexpr MetricFamily kMaskOverruns{"mask_overruns_total",
+                                     "Events whose end was redacted because a mask reached its scan limit."};
 
 /// Collects samples by family, because all samples of a family must be in one block.
 class Families {
@@ -218,6 +220,7 @@ std::string to_prometheus(const Status& s) {
     out.add(kDeadLetterEvents, {{"route", row.route}}, row.waiting_events);
   }
   out.add(kDeadLettersDeleted, {}, s.dead_letters_deleted);
+  out.add(kMaskOverruns, {}, s.mask_overruns);
   for (const auto* section : {&s.agent, &s.receiver, &s.fleet, &s.mqtt})
     if (*section) out.add(**section);
   if (s.files) add_files(*s.files, out);

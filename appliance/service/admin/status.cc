@@ -221,6 +221,7 @@ json::object status_object(const Status& s) {
         r.numbers, json::object{{"route", r.route}, {"letters", r.letters}, {"waiting_events", r.waiting_events}}));
   root["dead_letters"] = std::move(dead_letters);
   root["dead_letters_deleted"] = s.dead_letters_deleted;
+  root["mask_overruns"] = s.mask_overruns;
   if (s.agent) root["agent"] = numbers(*s.agent);
   if (s.agent) root["kept_files"] = files_array(s.kept_files);
   if (s.agent) root["skipped_files"] = files_array(s.skipped_files);

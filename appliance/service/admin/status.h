@@ -179,6 +179,7 @@ struct Status : FileRows, SenderRows {  // Large class: one member per part of t
   std::vector<SpoolRow> spool;
   std::vector<DeadLetterRow> dead_letters;
   uint64_t dead_letters_deleted = 0;  // since the start, with the oldest files
+  uint64_t mask_overruns = 0;         // of the agent and all inputs
   std::optional<Numbers> agent;
   std::vector<InputRow> inputs;
   std::vector<GapRow> gaps;  // the latest ones since the start

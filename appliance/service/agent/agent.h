@@ -107,7 +107,7 @@ struct AgentStats {  // Large class: one member per metric
   uint64_t taken_back_bytes = 0, rotated = 0, deleted = 0, drained_after_unlink = 0, renamed = 0;
   uint64_t truncated = 0, copies = 0, replaced = 0, power_cuts = 0, vanished = 0, renewed = 0;
   uint64_t newline_added = 0, joined_events = 0, locked_waits = 0, locked_too_long = 0;
-  uint64_t oversize_lines = 0, oversize_bytes = 0, hole_bytes = 0, dropped_bytes = 0;
+  uint64_t oversize_lines = 0, oversize_bytes = 0, hole_bytes = 0, dropped_bytes = 0, mask_overruns = 0;
   uint64_t read_failures = 0, store_failures = 0, dead_letter_failures = 0, records_damaged = 0;
   uint64_t scans = 0, overflows = 0, syncs = 0, sync_failures = 0, syncs_postponed = 0;
   /// At most kStayingMax: bad category, no route, unreadable (as of the latest scan); no proof, held (as last tried).
@@ -149,6 +149,7 @@ struct AgentStats {  // Large class: one member per metric
       PH_METRIC(newline_added,
                 {"agent_newlines_added_total", "Last lines of a file that were delivered without their newline."}),
       PH_METRIC(joined_events, {"agent_joined_events_total", "Events of several lines."}),
+      PH_METRIC(mask_overruns, {"agent_mask_overruns_total", "Mask overruns in source files; summed over targets."}),
       PH_METRIC(locked_waits, {"agent_locked_waits_total", "Waits for a file that its writer had locked."}),
       PH_METRIC(locked_too_long,
                 {"agent_locked_too_long_total", "Locked files read without the lock after the maximum wait."}),

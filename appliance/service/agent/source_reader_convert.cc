@@ -88,6 +88,7 @@ SourceReader::Outcome SourceReader::read_converted(Cursor& c, port::File& file, 
     PackedEvents events = pack_events(decoded, head_of(c, {}), packing);
     if (events.source_bytes > 0) {
       parts_.stats.joined_events += events.joined_events;
+      parts_.stats.mask_overruns += events.mask_overruns;
       return {.read = Read{.batch = {c.stream, c.read, c.read + events.source_bytes, events.events,
                                      Slice(std::move(events.packed))},
                            .window = t.window(c.read, events.source_bytes),
@@ -136,6 +137,7 @@ Result<SourceReader::Read> SourceReader::converted_piece(Cursor& c, Taken& t, si
       return dropped;
     }
     if (outcome.masked) text = std::move(*outcome.masked);
+    parts_.stats.mask_overruns += outcome.overrun;
   }
   text.push_back('\n');
   BlockBuffer buffer(text.size());

@@ -28,19 +28,22 @@ Result<std::unique_ptr<EntryFilters>> EntryFilters::open(const settings::Setting
   return out;
 }
 
-void EntryFilters::filter_lines(size_t route, Slice& lines, uint64_t& events, Dropped& dropped) const {
+void EntryFilters::filter_lines(size_t route, Slice& lines, uint64_t& events, Dropped& dropped) {
   const filter::Filter* const filter = (*routes_)[route].filter.get();
-  const uint64_t count = filter ? filter->apply_to_lines(lines) : 0;
+  if (!filter) return;
+  const auto [count, overruns] = filter->apply_to_lines(lines);
+  mask_overruns_ += overruns;
   if (count == 0) return;
   events -= count;
   dropped[route] += count;
 }
 
-bool EntryFilters::filter_message(size_t route, Slice& payload, Dropped& dropped) const {
+bool EntryFilters::filter_message(size_t route, Slice& payload, Dropped& dropped) {
   const filter::Filter* const filter = (*routes_)[route].filter.get();
   if (!filter) return true;
   filter::Filter::Outcome outcome = filter->apply(payload.view());
   if (outcome.masked) payload = Slice(std::move(*outcome.masked));
+  mask_overruns_ += outcome.overrun;
   if (outcome.dropped_by) ++dropped[route];
   return !outcome.dropped_by;
 }

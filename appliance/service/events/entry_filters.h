@@ -27,15 +27,17 @@ class EntryFilters {
   static Result<std::unique_ptr<EntryFilters>> open(const settings::Settings& settings, port::KeyedStore& store);
 
   /// Filters whole lines, and reduces `events` by the dropped ones.
-  void filter_lines(size_t route, Slice& lines, uint64_t& events, Dropped& dropped) const;
+  void filter_lines(size_t route, Slice& lines, uint64_t& events, Dropped& dropped);
   /// Masks the payload of a message. Returns false if the message is dropped.
-  bool filter_message(size_t route, Slice& payload, Dropped& dropped) const;
+  bool filter_message(size_t route, Slice& payload, Dropped& dropped);
   /// Adds the new totals to the entries of a commit. Call the result with the success of that commit; the call may
   /// come after the end of this object.
   [[nodiscard]] std::function<void(bool durable)> count(Dropped dropped, port::WriteBatch& entries);
 
   /// Returns the durable number of events that the filters of a route have dropped, also with earlier settings.
   uint64_t dropped(size_t route) const { return (*routes_)[route].durable; }
+  /// Returns the number of events with a mask overrun (filter.h) since open().
+  uint64_t mask_overruns() const { return mask_overruns_; }
   /// Returns the name of this node if the events of the route carry it; otherwise an empty text.
   const std::string& node_name(size_t route) const { return (*routes_)[route].node_name; }
 
@@ -48,6 +50,7 @@ class EntryFilters {
     uint64_t next = 0;  // with the commits that have not ended
   };
   std::shared_ptr<std::vector<Route>> routes_ = std::make_shared<std::vector<Route>>();
+  uint64_t mask_overruns_ = 0;
 };
 
 }  // namespace ph::relay

@@ -221,7 +221,7 @@ class LsdServer::Session : public port::ConnectionHandler, public std::enable_sh
     block.accepted_at = server_.loop_.wall_now();
     block.payload = Slice(std::move(payload));
     const size_t route = server_.options_.route_of(block.category);
-    if (const EntryFilters* filters = server_.options_.filters) {
+    if (EntryFilters* const filters = server_.options_.filters) {
       filters->filter_lines(route, block.payload, block.events, request.dropped);
       block.node_name = filters->node_name(route);
     }

@@ -1,0 +1,15 @@
+// Partial matching, which RE2 lacks: a pattern that also matches if the text ends before its match is complete. Pure.
+// SecretSearch uses it to find out how far a search reads.
+#pragma once
+
+#include <string>
+
+#include "base/bytes.h"
+
+namespace ph::filter {
+
+/// Returns `pattern` with `(?:x|\z)` for each character, class and assertion x. Groups and priorities stay the same.
+/// `pattern` must be valid for RE2 in Latin-1 mode.
+std::string partial_pattern(ByteView pattern);
+
+}  // namespace ph::filter

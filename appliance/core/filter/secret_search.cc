@@ -1,0 +1,99 @@
+#include "core/filter/secret_search.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/result.h"
+#include "core/filter/partial_pattern.h"
+
+namespace ph::filter {
+namespace {
+
+constexpr size_t kFirstWindow = 4;
+/// Probes begin when an event has cost this number of bytes, so that usual events need none.
+constexpr uint64_t kUnprobedBytes = 16UL * 1024;
+
+RE2::Options on_bytes() {
+  RE2::Options options(RE2::Latin1);
+  options.set_log_errors(false);
+  return options;
+}
+
+}  // namespace
+
+Pattern::Pattern(const std::string& text, bool mask) : whole(text, on_bytes()) {
+  if (!mask || !whole.ok()) return;
+  const auto& names = whole.NamedCapturingGroups();
+  if (const auto secret = names.find("secret"); secret != names.end()) group = static_cast<size_t>(secret->second);
+  if (!partial.emplace(partial_pattern(text), on_bytes()).ok()) partial.reset();
+}
+
+SecretSearch::SecretSearch(const Pattern& pattern, ByteView text, Extent range, ScanBudget& budget)
+    : pattern_(pattern), text_(text), at_(range.begin), end_(range.end), budget_(budget), groups_(pattern.group + 1) {
+  PH_ASSERT(at_ <= end_ && end_ <= text.size(), "the range lies in the text");
+}
+
+std::optional<Extent> SecretSearch::next(const EndIgnored& end_ignored) {
+  while (at_ < end_ && find(end_ignored)) {
+    const Extent all = extent(0);
+    at_ = std::max(all.end, all.begin + 1);
+    // In `a=(?P<secret>.)|b=.`, the second alternative matches without the group.
+    const Extent secret = groups_[pattern_.group].data() ? extent(pattern_.group) : all;
+    if (secret.begin < secret.end) return secret;
+  }
+  return std::nullopt;
+}
+
+bool SecretSearch::charge(size_t bytes) {
+  exhausted_ = exhausted_ || bytes > budget_.left;
+  if (exhausted_) return false;
+  budget_.left -= bytes;
+  budget_.scanned += bytes;
+  return true;
+}
+
+/// Searches the next match. Returns false if there is none, or if the budget does not suffice.
+bool SecretSearch::find(const EndIgnored& end_ignored) {
+  // Most texts have no match, and one search of each text is linear.
+  const bool probes =
+      !std::exchange(first_, false) && pattern_.partial && budget_.scanned + end_ - at_ > kUnprobedBytes;
+  size_t reach = end_;
+  for (size_t size = kFirstWindow; probes && at_ + size < end_; size *= 2) {
+    const size_t window_end = at_ + size;
+    if (!charge(size)) return false;
+    if (!match(*pattern_.partial, text_.substr(0, window_end), {at_, window_end}, 1)) break;
+    at_ = extent(0).begin;  // no match can begin earlier
+    if (extent(0).end < window_end) {
+      reach = window_end;
+      break;
+    }
+    if (end_ignored && at_ < window_end && find_open_secret({at_, window_end}, end_ignored)) return true;
+  }
+  return charge(reach - at_) && match(pattern_.whole, text_, {at_, end_}, groups_.size());
+}
+
+/// Searches a match that may continue behind the window, but whose secret has a certain beginning and an ignored end.
+/// The beginning is certain if the best complete match and the best incomplete one agree on it: the final match ranks
+/// between these two, so it shares their way into the group.
+bool SecretSearch::find_open_secret(Extent window, const EndIgnored& end_ignored) {
+  const auto secret_begin = [&](const RE2& pattern, ByteView text) -> std::optional<size_t> {
+    if (!charge(window.end - window.begin) || !match(pattern, text, window, groups_.size())) return std::nullopt;
+    if (extent(0).begin != window.begin || groups_[pattern_.group].empty()) return std::nullopt;
+    const Extent secret = extent(pattern_.group);
+    return end_ignored(secret) ? std::optional(secret.begin) : std::nullopt;
+  };
+  const auto incomplete = secret_begin(*pattern_.partial, text_.substr(0, window.end));
+  return incomplete && incomplete == secret_begin(pattern_.whole, text_);
+}
+
+bool SecretSearch::match(const RE2& pattern, ByteView text, Extent range, size_t groups) {
+  return pattern.Match({text.data(), text.size()}, range.begin, range.end, RE2::UNANCHORED, groups_.data(),
+                       static_cast<int>(groups));
+}
+
+Extent SecretSearch::extent(size_t group) const {
+  const auto begin = static_cast<size_t>(groups_[group].data() - text_.data());
+  return {begin, begin + groups_[group].size()};
+}
+
+}  // namespace ph::filter

@@ -1,0 +1,78 @@
+// SecretSearch: finds the matches of a mask in one text, within a budget of scanned bytes. Pure. Used by Filter.
+//
+// One search of RE2 is linear, but a search for all matches is not: `a.*z|a` reads to the end of the text for each "a".
+// RE2 does not report how far it has read. To charge each search with the rest of the text would exhaust the budget on
+// ordinary large events, and to search only a window would miss long secrets.
+//
+// A probe therefore runs the partial pattern (partial_pattern.h) on windows that double in size. If its match ends
+// inside the window, no preferred alternative has reached the window's end, so the real search stops there, too.
+#pragma once
+
+#include <re2/re2.h>
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/bytes.h"
+
+namespace ph::filter {
+
+/// The compiled pattern of a rule. Safe for all threads.
+struct Pattern {
+  /// Only a mask has `partial` and `group`. The caller checks whole.ok().
+  Pattern(const std::string& text, bool mask);
+
+  RE2 whole;
+  std::optional<RE2> partial;  // nullopt if it is too large for RE2: then each search costs the rest of its text
+  size_t group = 0;            // with the name `secret`; 0: the whole match
+};
+
+/// Bytes that the searches in one event pass to RE2.
+struct ScanBudget {
+  uint64_t left = 0;
+  uint64_t scanned = 0;
+};
+
+/// The bytes [begin, end) of a text.
+struct Extent {
+  size_t begin = 0;
+  size_t end = 0;
+  bool operator==(const Extent&) const = default;
+};
+
+class SecretSearch {
+ public:
+  /// Returns true if the caller ignores how far a secret continues behind this part of it, and then calls move_to().
+  using EndIgnored = std::function<bool(Extent)>;
+
+  /// Searches `range`. The other bytes of `text` are context for assertions such as `^`.
+  SecretSearch(const Pattern& pattern, ByteView text, Extent range, ScanBudget& budget);
+
+  /// Returns the next secret, which is not empty. Returns nullopt at the end of the range or of the budget.
+  std::optional<Extent> next(const EndIgnored& end_ignored = {});
+  /// Returns the place of the next search. If exhausted(), any byte from here on may belong to a secret.
+  size_t position() const { return at_; }
+  void move_to(size_t position) { at_ = position; }
+  bool exhausted() const { return exhausted_; }
+
+ private:
+  bool charge(size_t bytes);
+  bool find(const EndIgnored& end_ignored);
+  bool find_open_secret(Extent window, const EndIgnored& end_ignored);
+  bool match(const RE2& pattern, ByteView text, Extent range, size_t groups);
+  Extent extent(size_t group) const;
+
+  const Pattern& pattern_;
+  ByteView text_;
+  size_t at_;
+  size_t end_;
+  ScanBudget& budget_;
+  std::vector<re2::StringPiece> groups_;  // the buffer that RE2 fills
+  bool first_ = true;
+  bool exhausted_ = false;
+};
+
+}  // namespace ph::filter

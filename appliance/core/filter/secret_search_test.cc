@@ -1,0 +1,77 @@
+#include "core/filter/secret_search.h"
+
+#include <gtest/gtest.h>
+
+#include <random>
+
+#include "core/filter/partial_pattern.h"
+
+namespace ph::filter {
+namespace {
+
+std::string random_pattern(std::mt19937& random, int depth) {
+  constexpr const char* kAtoms[] = {"a",       "b",     "z",    ".",        " ", "[^z]",   "[]a]",   "[[:alpha:]]",
+                                    "\\w",     "\\S",   "\\b",  "\\B",      "^", "$",      "(?m:$)", "\\x61",
+                                    "\\x{62}", "\\141", "\\pL", "\\Qa.\\E", "{", "(?i:A)", "\\]"};
+  constexpr const char* kCounts[] = {"", "", "", "*", "+", "?", "*?", "+?", "{2}", "{1,3}", "{2,}"};
+  std::string out;
+  for (size_t parts = 1 + random() % 3; parts > 0; --parts) {
+    if (depth > 0 && random() % 3 == 0) {
+      out += "(" + random_pattern(random, depth - 1);
+      out += "|" + random_pattern(random, depth - 1) + ")";
+    } else {
+      out += kAtoms[random() % std::size(kAtoms)];
+    }
+    out += kCounts[random() % std::size(kCounts)];
+  }
+  return out;
+}
+
+/// Ignores the end of each secret that begins at an even place.
+std::vector<Extent> all_secrets(const Pattern& pattern, ByteView text) {
+  ScanBudget budget{.left = UINT32_MAX, .scanned = UINT32_MAX};
+  SecretSearch search(pattern, text, {0, text.size()}, budget);
+  const auto end_ignored = [](Extent secret) { return secret.begin % 2 == 0; };
+  std::vector<Extent> out;
+  while (auto secret = search.next(end_ignored)) {
+    if (end_ignored(*secret)) search.move_to(secret->end = secret->begin + 1);
+    out.push_back(*secret);
+  }
+  return out;
+}
+
+TEST(SecretSearch, probes_change_no_result) {
+  for (uint32_t seed = 0; seed < 1000; ++seed) {
+    std::mt19937 random(seed);
+    std::string source = random_pattern(random, 2), text;
+    if (seed % 2) source += "(?P<secret>." + random_pattern(random, 1) + ")";
+    if (seed % 3 == 0) source += random_pattern(random, 0);
+    while (text.size() < 100) text += "aaabbz .{]\n"[random() % 11];
+    Pattern pattern(source, true);
+    ASSERT_TRUE(pattern.partial) << source;
+    const std::vector<Extent> probed = all_secrets(pattern, text);
+    pattern.partial.reset();
+    EXPECT_TRUE(probed == all_secrets(pattern, text)) << source << " in " << text;
+  }
+}
+
+TEST(SecretSearch, a_search_costs_the_bytes_behind_its_match) {
+  const std::string text(10'000, 'a');
+  const Pattern pattern("a.*z|a", true);
+  ScanBudget budget{.left = 10 * text.size()};
+  SecretSearch search(pattern, text, {0, text.size()}, budget);
+  size_t found = 0;
+  while (search.next()) ++found;
+  EXPECT_TRUE(search.exhausted());
+  EXPECT_LE(found, 10U);
+  EXPECT_EQ(search.position(), found);
+}
+
+TEST(PartialPattern, wraps_atoms_and_keeps_operators) {
+  EXPECT_EQ(partial_pattern(R"((?i)(?P<s>[^]\][:digit:]]{1,2}?|\x41))"),
+            R"((?i)(?P<s>(?:[^]\][:digit:]]|\z){1,2}?|(?:\x41|\z)))");
+  EXPECT_EQ(partial_pattern(R"({,\Q()"), R"((?:{|\z)(?:,|\z)(?:\(|\z))");
+}
+
+}  // namespace
+}  // namespace ph::filter
