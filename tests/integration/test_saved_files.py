@@ -75,7 +75,8 @@ def test_users_of_emqx_are_imported(gateway, tmp_path):  # noqa: F811
     node.restart()
     assert [(accepted(node, name, "one"), accepted(node, name, "two")) for name in "bsp"] == [(True, False)] * 3
     assert "directory" in verb(node, "users", "import", tmp_path, code=2)
-    assert "no users" in verb(node, "users", "import", "-", given=b"# nothing\n", code=2)
+    for empty in (b"", b"\r\n", b"# nothing\n", b"[]", b"user_id,password\n"):
+        assert "imported 0 users" in verb(node, "users", "import", "-", given=empty)
 
 
 def test_a_deny_rule_behind_four_mebibytes_is_imported(gateway, tmp_path):  # noqa: F811

@@ -147,9 +147,7 @@ Result<std::vector<ImportedUser>> parse_user_file(ByteView text) {
   } else {
     return bad_user(entries.error().detail + (text.contains(':') ? "" : "; a CSV file needs a head with user_id"));
   }
-  std::vector<ImportedUser> out = list.take();
-  if (out.empty()) return bad_user("it has no users");
-  return out;
+  return list.take();
 }
 
 }  // namespace ph::security

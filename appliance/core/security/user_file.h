@@ -24,8 +24,8 @@ struct ImportedUser {
   std::optional<std::string> password{};  // not hashed yet; then `user` has no hash
 };
 
-/// Returns at least one user. Errors: security.bad_password_file, with the line or entry. A name that occurs twice, and
-/// an unknown column or member, which could restrict the user, are errors.
+/// The file may have no users. Errors: security.bad_password_file, with the line or entry. A name that occurs twice,
+/// and an unknown column or member, which could restrict the user, are errors.
 Result<std::vector<ImportedUser>> parse_user_file(ByteView text);
 
 /// Reads one user of a request or of EMQX's JSON. Its name is not checked. Errors: security.bad_password_file.

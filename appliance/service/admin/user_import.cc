@@ -22,7 +22,10 @@ Result<ImportedUsers> users_in(ByteView body) {
   const json::value* const list = parsed.is_object() ? parsed.get_object().if_contains("users") : nullptr;
   if (!list || !list->is_array()) {
     PH_ASSIGN(const std::string text, decode_text(std::string(http::form_file(body).value_or(body))));
-    return security::parse_user_file(text);
+    PH_ASSIGN(ImportedUsers users, security::parse_user_file(text));
+    // Unlike `users import`, the API of each release has refused a request without content.
+    if (users.empty()) return fail(security::errors::bad_file, "it has no users");
+    return users;
   }
   ImportedUsers out;  // in this form, the list may be empty and repeat a name
   for (const json::value& each : list->get_array()) {
