@@ -46,6 +46,24 @@ struct TopicRule {
 std::optional<TopicRule> parse_topic_rule(ByteView text);
 std::string to_string(const TopicRule& topic);
 
+/// The QoS and the retain flag of a PUBLISH or a will, or the QoS of a subscription.
+struct Flags {
+  uint8_t qos = 0;
+  bool retain = false;
+};
+
+/// The flags to which a rule applies. As in EMQX, `retain` does not concern subscriptions.
+struct FlagLimits {
+  static constexpr uint8_t kEveryQos = 0b111;
+  uint8_t qos = kEveryQos;  // bit n: QoS n
+  std::optional<bool> retain{};
+
+  bool limits_qos() const { return qos != kEveryQos; }
+  bool any() const { return limits_qos() || retain.has_value(); }
+  bool has_qos(uint8_t level) const { return (qos >> level & 1) != 0; }
+  bool operator==(const FlagLimits&) const = default;
+};
+
 struct Rule {
   Permission permission = Permission::allow;
   Action action = Action::all;
@@ -58,6 +76,8 @@ struct Rule {
   std::string name_has{};  // if not empty, the client id or the user name must have one of these characters
   bool literal = false;    // the topics have no "eq " and no placeholders
   std::string realm{};
+  // Only in the rules that come with credentials, which are never stored:
+  FlagLimits limits{};
 
   bool operator==(const Rule&) const = default;
   bool concerns(const Identity& who) const;

@@ -27,6 +27,7 @@ struct AccessQuestion {
   std::string topic;  // or filter
   uint8_t qos = 0;
   bool retain = false;
+  Flags flags() const { return {qos, retain}; }
   /// Equal for equal questions of one client.
   std::string key() const;
 };

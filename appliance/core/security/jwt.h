@@ -6,6 +6,7 @@
 // `acl`:
 //   {"pub": ["t/#"], "sub": [...], "all": [...]}                                    topics that are allowed
 //   [{"permission": "deny", "action": "publish", "topic": "t/#" or "topics": [...]}, ...]   rules, in order
+// A rule with "qos": [0, 1] or "retain": false applies only to these values.
 #pragma once
 
 #include <cstdint>

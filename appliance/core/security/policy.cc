@@ -123,11 +123,12 @@ void Access::compile() {
     for (const Rule& rule : claims_) add_lines(rule);
   }
   lines_.shrink_to_fit();
+  limited_ = std::ranges::any_of(lines_, [](const Line& line) { return line.limits.any(); });
   publish_ordinary_ = ordinary_publish_answer();
 }
 
 void Access::add_lines(const Rule& rule) {
-  Line line{{}, rule.permission, rule.action, false, rule.topics.empty()};
+  Line line{{}, rule.permission, rule.action, false, rule.topics.empty(), rule.limits};
   if (line.every) return lines_.push_back(line);
   for (const TopicRule& topic : rule.topics) {
     line.exact = topic.exact;
@@ -168,18 +169,46 @@ std::optional<bool> Access::ordinary_publish_answer() const {
     for (const Line& line : lines) {
       if (line.action != Action::publish && line.action != Action::all) continue;
       if (!line.every && line.filter.starts_with('$')) continue;
-      if (!line.every) return std::nullopt;
+      if (!line.every || line.limits.any()) return std::nullopt;
       return line.permission == Permission::allow;
     }
   return policy_->no_match() == Permission::allow;
 }
 
-/// Returns the result of the first matching line.
-std::optional<bool> Access::first_fit(ByteView topic, Action action, std::span<const Line> lines) const {
+bool Access::Line::applies_to(Action asked, Flags flags) const {
+  // A delivery has at most the QoS of its subscription, which exceeds_qos_limit() has checked.
+  if (asked == Action::receive) return permission == Permission::allow || !limits.limits_qos();
+  return limits.has_qos(flags.qos) &&
+         (asked != Action::publish || limits.retain.value_or(flags.retain) == flags.retain);
+}
+
+bool Access::has_action(const Line& line, Action action) const {
   const bool by_subscribe = action == Action::receive && policy_->options().reads == Reads::delivery;
+  return line.action == action || line.action == Action::all || (by_subscribe && line.action == Action::subscribe);
+}
+
+/// Returns true if may_receive(), which has no QoS, could permit a topic of the filter that is denied at this QoS.
+bool Access::exceeds_qos_limit(ByteView filter, uint8_t qos) const {
+  if (!limited_) return false;
+  const std::string wanted = (policy_->options().rules_see_mountpoint ? who_.mountpoint : "") + std::string(filter);
+  bool other_qos_allowed = false;
+  for (const Line& line : lines_) {
+    if (!has_action(line, Action::receive) || !(line.every || intersects(line.filter, wanted))) continue;
+    const bool allows = line.permission == Permission::allow;
+    if (!line.limits.has_qos(qos))
+      other_qos_allowed = other_qos_allowed || allows;
+    else if (!allows && (other_qos_allowed || line.limits.limits_qos()))
+      return true;
+    else if (allows && (line.every || (covers(line.filter, wanted) && (!line.exact || line.filter == wanted))))
+      return false;
+  }
+  return false;
+}
+
+/// Returns the result of the first matching line.
+std::optional<bool> Access::first_fit(ByteView topic, Action action, Flags flags, std::span<const Line> lines) const {
   for (const Line& line : lines) {
-    if (line.action != action && line.action != Action::all && !(by_subscribe && line.action == Action::subscribe))
-      continue;
+    if (!has_action(line, action) || !line.applies_to(action, flags)) continue;
     bool fits = line.every;
     if (!fits && line.exact)
       fits = line.filter == topic;
@@ -191,62 +220,66 @@ std::optional<bool> Access::first_fit(ByteView topic, Action action, std::span<c
   return std::nullopt;
 }
 
-std::optional<bool> Access::own_fit(ByteView topic, Action action) const {
-  if (who_.mountpoint.empty() || !policy_->options().rules_see_mountpoint) return first_fit(topic, action, lines_);
-  return first_fit(who_.mountpoint + std::string(topic), action, lines_);
+std::optional<bool> Access::own_fit(ByteView topic, Action action, Flags flags) const {
+  if (who_.mountpoint.empty() || !policy_->options().rules_see_mountpoint)
+    return first_fit(topic, action, flags, lines_);
+  return first_fit(who_.mountpoint + std::string(topic), action, flags, lines_);
 }
 
-bool Access::decide(ByteView topic, Action action) const {
-  if (const auto own = own_fit(topic, action)) return *own;
-  return first_fit(topic, action, default_lines()).value_or(policy_->no_match() == Permission::allow);
+bool Access::decide(ByteView topic, Action action, Flags flags) const {
+  if (const auto own = own_fit(topic, action, flags)) return *own;
+  return first_fit(topic, action, flags, default_lines()).value_or(policy_->no_match() == Permission::allow);
 }
 
-Ruling Access::ruling(ByteView topic, Action action) const {
+Ruling Access::ruling(ByteView topic, Action action, Flags flags) const {
   if (superuser_) return Ruling::allow;
-  const auto fit = own_fit(subject_of(topic), action);
+  const auto fit = own_fit(subject_of(topic), action, flags);
   return !fit ? Ruling::open : *fit ? Ruling::allow : Ruling::deny;
 }
 
-bool Access::may_publish(ByteView topic) {
+bool Access::may_publish(ByteView topic, Flags flags) {
   if (superuser_) return true;
   if (publish_ordinary_ && !topic.starts_with('$')) return *publish_ordinary_;
   topic = subject_of(topic);
+  if (limited_) return decide(topic, Action::publish, flags);  // the cache has one answer for each topic
   if (const auto it = answers_.find(topic); it != answers_.end()) return it->second;
-  const bool answer = decide(topic, Action::publish);
+  const bool answer = decide(topic, Action::publish, flags);
   if (answers_.size() >= kAnswersMax) answers_.clear();
   answers_.emplace(topic, answer);
   return answer;
 }
 
-bool Access::may_subscribe(ByteView filter) const {
+bool Access::may_subscribe(ByteView filter, uint8_t qos) const {
   if (superuser_) return true;
   const ByteView subject = subject_of(filter);
   const bool plain = subject.size() == filter.size();
   const Reads reads = policy_->options().reads;
-  if (reads == Reads::subscription) return decide(subject, Action::subscribe);
+  if (reads == Reads::subscription) return decide(subject, Action::subscribe, {qos});
+  if (exceeds_qos_limit(subject, qos)) return false;
   if (reads == Reads::both)
-    return decide(filter, Action::subscribe) && (plain || ruling(filter, Action::subscribe) != Ruling::deny);
+    return decide(filter, Action::subscribe, {qos}) &&
+           (plain || ruling(filter, Action::subscribe, {qos}) != Ruling::deny);
   const auto denies_prefix = [&](const Line& line) {
     return line.action == Action::subscribe && line.permission == Permission::deny && !line.every &&
-           covers(line.filter, filter);
+           line.limits.has_qos(qos) && covers(line.filter, filter);
   };
   if (!plain && std::ranges::any_of(lines_, denies_prefix)) return false;
   // A member of a group, or the owner of a filter, would take messages that nobody gets then.
   if (!plain)
-    return decide(subject, Action::receive) && std::ranges::none_of(lines_, [&](const Line& line) {
+    return decide(subject, Action::receive, {}) && std::ranges::none_of(lines_, [&](const Line& line) {
              const bool reading = line.action != Action::publish && line.permission == Permission::deny && !line.every;
-             return reading &&
+             return reading && line.limits.has_qos(qos) &&
                     intersects(line.filter,
                                (policy_->options().rules_see_mountpoint ? who_.mountpoint : "") + std::string(subject));
            });
   for (const Line& line : lines_)
-    if (line.exact && line.action != Action::publish && line.filter == filter)
+    if (line.exact && line.action != Action::publish && line.filter == filter && line.limits.has_qos(qos))
       return line.permission == Permission::allow;
   return true;
 }
 
 bool Access::may_receive(ByteView topic) const {
-  return superuser_ || policy_->options().reads == Reads::subscription || decide(topic, Action::receive);
+  return superuser_ || policy_->options().reads == Reads::subscription || decide(topic, Action::receive, {});
 }
 
 }  // namespace ph::security

@@ -128,12 +128,13 @@ class Access {
   Access(const Access&) = delete;
   Access& operator=(const Access&) = delete;
 
-  bool may_publish(ByteView topic);
-  bool may_subscribe(ByteView filter) const;
+  /// Only the rules of `claims` depend on QoS and retain flag.
+  bool may_publish(ByteView topic, Flags flags = {});
+  bool may_subscribe(ByteView filter, uint8_t qos = 0) const;
   /// Returns whether a message may go to the client. Always true if the policy checks only subscriptions.
   bool may_receive(ByteView topic) const;
   /// Evaluates only the rules, without the default ones and no_match.
-  Ruling ruling(ByteView topic, Action action) const;
+  Ruling ruling(ByteView topic, Action action, Flags flags = {}) const;
   /// Applies another policy, when it is another one.
   void follow(const PolicyPtr& policy, bool superuser);
 
@@ -149,6 +150,9 @@ class Access {
     Action action = Action::all;
     bool exact = false;
     bool every = false;  // all topics
+    FlagLimits limits{};
+
+    bool applies_to(Action asked, Flags flags) const;
   };
   struct TextHash {
     using is_transparent = void;  // NOLINT(readability-identifier-naming): the standard's name
@@ -157,15 +161,18 @@ class Access {
 
   void compile();
   void add_lines(const Rule& rule);
-  bool decide(ByteView topic, Action action) const;
-  std::optional<bool> own_fit(ByteView topic, Action action) const;
+  bool decide(ByteView topic, Action action, Flags flags) const;
+  std::optional<bool> own_fit(ByteView topic, Action action, Flags flags) const;
   std::span<const Line> default_lines() const;
-  std::optional<bool> first_fit(ByteView topic, Action action, std::span<const Line> lines) const;
+  std::optional<bool> first_fit(ByteView topic, Action action, Flags flags, std::span<const Line> lines) const;
+  bool has_action(const Line& line, Action action) const;
+  bool exceeds_qos_limit(ByteView filter, uint8_t qos) const;
   std::optional<bool> ordinary_publish_answer() const;
 
   PolicyPtr policy_;
   Identity who_;
   bool superuser_;
+  bool limited_ = false;  // some line has limits
   std::vector<Rule> claims_;
   std::vector<Line> lines_;                  // without the default rules
   std::forward_list<std::string> expanded_;  // an empty std::deque would allocate 600 bytes for each client

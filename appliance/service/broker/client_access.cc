@@ -81,9 +81,12 @@ std::optional<HttpVerdict::Result> ClientAccess::decision(const ClientConnection
 bool ClientAccess::allowed(const ClientConnection& connection, const security::AccessQuestion& question) const {
   security::Access& access = *connection.access;
   const bool publish = question.action == Action::publish;
-  auto by_default = [&] { return publish ? access.may_publish(question.topic) : access.may_subscribe(question.topic); };
+  auto by_default = [&] {
+    return publish ? access.may_publish(question.topic, question.flags())
+                   : access.may_subscribe(question.topic, question.qos);
+  };
   if (!authorizer_.on()) return by_default();
-  const Ruling ruling = access.ruling(question.topic, question.action);
+  const Ruling ruling = access.ruling(question.topic, question.action, question.flags());
   if (ruling != Ruling::open) return ruling == Ruling::allow;
   const auto answer = decision(connection, question);
   if (answer == HttpVerdict::Result::allow) return true;
@@ -93,7 +96,7 @@ bool ClientAccess::allowed(const ClientConnection& connection, const security::A
 
 bool ClientAccess::may_publish(const ClientConnection& connection, ByteView topic, uint8_t qos, bool retain) const {
   return authorizer_.on() ? allowed(connection, {Action::publish, std::string(topic), qos, retain})
-                          : connection.access->may_publish(topic);
+                          : connection.access->may_publish(topic, {qos, retain});
 }
 
 bool ClientAccess::may_subscribe(const ClientConnection& connection, ByteView filter, uint8_t qos) const {
@@ -102,15 +105,15 @@ bool ClientAccess::may_subscribe(const ClientConnection& connection, ByteView fi
 
 bool ClientAccess::may_keep_will(const ClientConnection& connection, const session::Message& will) const {
   const ByteView topic = ByteView(will.topic).substr(connection.mountpoint.size());
-  return authorizer_.on() ? connection.access->ruling(topic, Action::publish) != Ruling::deny
-                          : connection.access->may_publish(topic);
+  return authorizer_.on() ? connection.access->ruling(topic, Action::publish, {will.qos, will.retain}) != Ruling::deny
+                          : connection.access->may_publish(topic, {will.qos, will.retain});
 }
 
-bool ClientAccess::may_keep_subscription(const ClientConnection& connection, ByteView filter) const {
+bool ClientAccess::may_keep_subscription(const ClientConnection& connection, ByteView filter, uint8_t qos) const {
   if (context_.names.auto_subscribed(*connection.client->session, filter)) return true;
   const std::string inner = unmounted(connection.mountpoint, filter);
-  if (!authorizer_.on()) return connection.access->may_subscribe(inner);
-  return connection.access->ruling(inner, Action::subscribe) != Ruling::deny;
+  if (!authorizer_.on()) return connection.access->may_subscribe(inner, qos);
+  return connection.access->ruling(inner, Action::subscribe, {qos}) != Ruling::deny;
 }
 
 // --- questions to the server
@@ -144,7 +147,7 @@ bool ClientAccess::ask_first(ClientConnection& connection, Questions questions) 
   if (std::exchange(known.resuming, false) || !authorizer_.on()) return true;
   authorizer_.trim(known);
   std::erase_if(questions, [&](const security::AccessQuestion& q) {
-    return connection.access->ruling(q.topic, q.action) != Ruling::open || decision(connection, q);
+    return connection.access->ruling(q.topic, q.action, q.flags()) != Ruling::open || decision(connection, q);
   });
   if (questions.empty()) return true;
   ask_one(connection, std::make_shared<Questions>(std::move(questions)), 0);
@@ -171,7 +174,8 @@ void ClientAccess::when_will_decided(ClientConnection& connection, const session
                                      std::move_only_function<void(ClientConnection&, bool)> then) {
   security::AccessQuestion question{Action::publish, will.topic.substr(connection.mountpoint.size()), will.qos,
                                     will.retain};
-  const bool open = authorizer_.on() && connection.access->ruling(question.topic, Action::publish) == Ruling::open;
+  const bool open =
+      authorizer_.on() && connection.access->ruling(question.topic, Action::publish, question.flags()) == Ruling::open;
   if (!open) return then(connection, allowed(connection, question));
   std::string text = security::authorization_question(connection.access->who(), question);
   authorizer_.ask(
@@ -237,7 +241,8 @@ bool ClientAccess::may_publish_will(Client& client, const session::Message& will
   if (!superuser) return false;
   access->follow(realm_of(policy_, client.will.realm), *superuser);
   const ByteView topic = without(session.owner().mountpoint, will.topic);
-  return authorizer_.on() ? access->ruling(topic, Action::publish) != Ruling::deny : access->may_publish(topic);
+  return authorizer_.on() ? access->ruling(topic, Action::publish, {will.qos, will.retain}) != Ruling::deny
+                          : access->may_publish(topic, {will.qos, will.retain});
 }
 
 std::optional<bool> ClientAccess::superuser_now(const security::Access& access, bool local_user,

@@ -46,7 +46,7 @@ class ClientAccess {
                          std::move_only_function<void(ClientConnection&, bool may)> then);
   /// Like the function above, under new rules. Permissions that the server granted before remain.
   bool may_keep_will(const ClientConnection& connection, const session::Message& will) const;
-  bool may_keep_subscription(const ClientConnection& connection, ByteView filter) const;
+  bool may_keep_subscription(const ClientConnection& connection, ByteView filter, uint8_t qos) const;
   /// Withdraws the question to the server.
   void connection_closed(uint64_t connection) { authorizer_.forget(connection); }
 

@@ -459,6 +459,77 @@ class Token : public Door {
   }
 };
 
+class LimitedToken : public Token {
+ protected:
+  std::string with(const std::string& rules) {
+    return "v=5 id=t clean=0 session_expiry=100 password=" + token(R"({"sub":"max","acl":[)" + rules + "]}");
+  }
+  bool granted(MqttClient& c, const std::string& line) { return !say(c, line).at(0).contains("not_authorized"); }
+  static std::string allow(const std::string& limits) {
+    return R"({"permission":"allow","topic":"t/#",)" + limits + "}";
+  }
+};
+
+TEST_F(LimitedToken, publishes_only_with_its_qos_and_retain_flag) {
+  open();
+  for (const Permission no_match : {Permission::allow, Permission::deny}) {
+    data.no_match = no_match;
+    change();
+    for (const std::string& rules : {allow(R"("qos":[0,1],"retain":false)"), allow(R"("qos":"0,1","retain":"false")"),
+                                     allow(R"("qos":0)") + "," + allow(R"("qos":1,"retain":0)"),
+                                     R"({"permission":"deny","topic":"#","qos":2},)"
+                                     R"({"permission":"deny","topic":"#","retain":true},)" +
+                                         allow(R"("retain":"all")")}) {
+      SCOPED_TRACE(rules);
+      MqttClient& c = in(with(rules));
+      EXPECT_TRUE(granted(c, "publish topic=t/a qos=1 id=1 payload=x"));
+      EXPECT_FALSE(granted(c, "publish topic=t/a qos=2 id=2 payload=x"));
+      EXPECT_FALSE(granted(c, "publish topic=t/a qos=1 id=3 retain payload=x"));
+      EXPECT_FALSE(granted(c, "publish topic=$delayed/1/t/a qos=2 id=4 payload=x"));
+      EXPECT_EQ(granted(c, "publish topic=other qos=1 id=5 payload=x"), no_match == Permission::allow);
+    }
+  }
+}
+
+TEST_F(LimitedToken, subscribes_and_resumes_only_with_its_qos) {
+  open();
+  for (const auto reads : {security::Reads::subscription, security::Reads::delivery, security::Reads::both}) {
+    data.reads = reads;
+    change();
+    MqttClient& wide = in(with(""));
+    EXPECT_TRUE(granted(wide, "subscribe id=1 filter=t/a:1 filter=t/b:2"));
+    say(wide, "disconnect");
+    MqttClient& c = in(with(allow(R"("qos":[1],"retain":true)")));
+    EXPECT_EQ(stats().subscriptions, 1U);
+    for (const std::string filter : {"t/a:2", "t/a:0", "+/a:2", "$share/g/t/a:2"})
+      EXPECT_FALSE(granted(c, "subscribe id=2 filter=" + filter)) << filter;
+    EXPECT_TRUE(granted(c, "subscribe id=3 filter=t/a:1 filter=$share/g/t/c:1"));
+    say(c, "unsubscribe id=4 filter=$share/g/t/c");
+    say(in("v=5 id=p"), "publish topic=t/a payload=x");
+    EXPECT_THAT(c.take(), ElementsAre(HasSubstr("topic=t/a")));
+  }
+}
+
+TEST_F(LimitedToken, limits_the_will) {
+  open();
+  MqttClient& watcher = in("v=5 id=w");
+  say(watcher, "subscribe id=1 filter=t/a:0");
+  const std::string line = with(allow(R"("qos":[1],"retain":false)")) + " will=t/a:gone";
+  EXPECT_THAT(login(line + " will_qos=2"), HasSubstr("not_authorized"));
+  EXPECT_THAT(login(line + " will_qos=1 will_retain"), HasSubstr("not_authorized"));
+  MqttClient& c = in(line + " will_qos=1");
+  data.rules = {rule(Permission::deny, security::Action::publish, {"other"})};
+  change();
+  say(c, "disconnect reason=4");
+  EXPECT_THAT(watcher.take(), ElementsAre(HasSubstr("gone")));
+}
+
+TEST_F(LimitedToken, is_refused_if_a_limit_is_unreadable) {
+  open();
+  for (const char* limit : {R"("qos":3)", R"("qos":[])", R"("qos":"low")", R"("retain":"no")", R"("from":"10.0.0.1")"})
+    EXPECT_THAT(login(with(allow(limit))), HasSubstr("bad_user_name_or_password")) << limit;
+}
+
 TEST_F(Token, carries_name_and_rules_and_ends) {
   data.no_match = Permission::deny;
   data.rules = {rule(Permission::allow, security::Action::publish, {"by/%u"})};

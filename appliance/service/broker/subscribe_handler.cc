@@ -125,7 +125,8 @@ ReasonCode SubscribeHandler::apply(ClientConnection& connection, const port::Sub
     if (const auto it = subscriptions.find(filter); it != subscriptions.end()) unsubscribe(client, it);
   } else {
     if (exclusive_filter(filter)) return ReasonCode::topic_filter_invalid;
-    if (connection.access && !access_.may_keep_subscription(connection, filter)) return ReasonCode::not_authorized;
+    if (connection.access && !access_.may_keep_subscription(connection, filter, change.qos))
+      return ReasonCode::not_authorized;
     const Subscribed result =
         subscribe(client, {filter, change.qos, change.no_local, change.retain_as_published, change.retain_handling}, 0);
     if (is_error(result.reason)) return result.reason;
@@ -253,7 +254,7 @@ void SubscribeHandler::drop_denied(ClientConnection& connection) {
   Client& client = *connection.client;
   auto& subscriptions = client.session->subscriptions();
   for (auto it = subscriptions.begin(); it != subscriptions.end();) {
-    if (access_.may_keep_subscription(connection, it->first)) {
+    if (access_.may_keep_subscription(connection, it->first, it->second.qos)) {
       ++it;
       continue;
     }
