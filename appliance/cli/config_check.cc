@@ -146,7 +146,7 @@ std::string file_of(const CheckOptions& o) {
 void print_diagnostics(const settings::Outcome& outcome, bool valid) {
   boost::json::array rows;
   for (const settings::Diagnostic& d : outcome.diagnostics)
-    rows.push_back(boost::json::object{{"severity", d.severity == settings::Severity::error ? "error" : "warning"},
+    rows.push_back(boost::json::object{{"severity", settings::severity_name(d.severity)},
                                        {"line", d.place.line},
                                        {"column", d.place.column},
                                        {"message", d.message},
@@ -159,7 +159,7 @@ int check(const CheckOptions& o) {
   const auto outcome = io::checked_config(file);
   if (!outcome) return report_failure(o, outcome.error()), kInvalid;
   const settings::Checked checked = settings::to_checked(*outcome, file == "-" ? "(stdin)" : file);
-  const bool denied = o.deny_warnings && !outcome->diagnostics.empty();
+  const bool denied = o.deny_warnings && outcome->warnings() > 0;
   const int code = denied ? kInvalid : checked.exit_code;
   if (o.json)
     print_diagnostics(*outcome, code == kDone);
@@ -198,7 +198,8 @@ void add_config_readers(CLI::App& config, int& code) {
   checking->add_option("FILE", o->file, "configuration file, - for standard input");
   checking->add_option("-c,--config", o->config, "the same as FILE");
   checking->add_flag("--json", o->json, "print JSON");
-  checking->add_flag("--deny-warnings", o->deny_warnings, "exit with 2 also if there are only warnings");
+  checking->add_flag("--deny-warnings", o->deny_warnings,
+                     "exit with 2 also if there are only warnings; notes do not count");
   checking->add_flag("--connect", o->connect,
                      "if the configuration is valid, connect to the receivers of each upstream");
   checking->footer(

@@ -108,9 +108,10 @@ class FileCheck {
     expiry((*read)->expires(), l.cert);
     expiring_lists(**read);
   }
+  /// An expired list is more than advice: it locks out all clients of its authority.
   void expiring_lists(const TlsMaterial& material) {
     for (const ExpiringList& list : material.expiring_lists(wall_now()))
-      add(Severity::warning, place_of(list.file),
+      add(list.at <= wall_now() ? Severity::warning : Severity::note, place_of(list.file),
           list.file + ": the revocation list " + (list.at <= wall_now() ? "expired" : "expires") + " on " +
               date_of(list.at),
           "all certificates of its authority are refused from then on; install a new list");

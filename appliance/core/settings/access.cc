@@ -469,9 +469,8 @@ void check_jwt(const Value& table, Jwt& jwt, Diagnostics& out) {
     return e ? e->value.place : table.place;
   };
   if (jwt.audience.empty() || jwt.issuer.empty())
-    out.warning(table.place,
-                std::string("[broker.jwt] has no `") + (jwt.audience.empty() ? "audience" : "issuer") + "`",
-                "tokens that the same key has signed for other applications are accepted; set `audience` and `issuer`");
+    out.note(table.place, std::string("[broker.jwt] has no `") + (jwt.audience.empty() ? "audience" : "issuer") + "`",
+             "tokens that the same key has signed for other applications are accepted; set `audience` and `issuer`");
   if (const auto url = parse_server_url(jwt.jwks_url, {"http", "https"})) {
     jwt.key_set = {
         .url = jwt.jwks_url, .tls = url->tls(), .address = url->address, .path = url->path, .ca = jwt.jwks_ca};

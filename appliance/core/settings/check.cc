@@ -554,8 +554,8 @@ class Check {  // Large class: one function per table
       out_.error(at.place("format"), "`format` is for routes with `topics`; lines are never converted");
     else if (r.format == MessageFormat::json &&
              std::ranges::none_of(r.to, [this](const Target& t) { return makes_lines(t); }))
-      out_.warning(at.place("format"), "`format` has no effect, because no target of this route makes lines",
-                   "the node that writes the files decides: set `format` in its [[receiver.category]]");
+      out_.note(at.place("format"), "`format` has no effect, because no target of this route makes lines",
+                "the node that writes the files decides: set `format` in its [[receiver.category]]");
     if (r.category.empty()) r.category = r.name;
     if (auto fault = event::category_fault(r.category); !fault.empty() && at.has("category"))
       out_.error(at.place("category"),

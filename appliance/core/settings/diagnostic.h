@@ -14,7 +14,10 @@ struct Place {
   auto operator<=>(const Place&) const = default;
 };
 
-enum class Severity : uint8_t { error, warning };
+/// A note is advice about a configuration that an earlier release accepted without a warning. A new warning would fail
+/// `config check --deny-warnings` for an unchanged file.
+enum class Severity : uint8_t { error, warning, note };
+const char* severity_name(Severity severity);
 
 struct Diagnostic {
   Severity severity = Severity::error;
@@ -38,6 +41,8 @@ class Diagnostics {
   void warning(Place place, std::string message, std::string hint = {}) {
     add({Severity::warning, place, std::move(message), std::move(hint)});
   }
+  /// Notes have a bound of their own, because too many diagnostics are an error.
+  void note(Place place, std::string message, std::string hint = {});
   size_t errors() const { return errors_; }
   bool full() const { return list_.size() >= kMax; }
   /// Returns the diagnostics sorted by place, and a final note if some were left out.
@@ -46,6 +51,7 @@ class Diagnostics {
  private:
   void add(Diagnostic d);
   std::vector<Diagnostic> list_;
+  std::vector<Diagnostic> notes_;
   size_t errors_ = 0;
   size_t omitted_ = 0;
 };

@@ -25,9 +25,9 @@ void source_directory(const At& agent, const Agent& settings, Diagnostics& out) 
 /// TLS is expected on every listener that other machines can reach.
 void listener(const At& at, const Listener& l, bool has_tls_table, Diagnostics& out) {
   if ((l.tls || l.psk) && !at.has("tls_profile"))
-    out.warning(at.place(l.tls ? "tls" : "psk"),
-                "listener " + in_quotes(l.bind) + " accepts old cipher suites: RSA key transport, CBC and SHA-1",
-                "write `tls_profile = \"strict\"`, or \"compatible\" if old devices need them");
+    out.note(at.place(l.tls ? "tls" : "psk"),
+             "listener " + in_quotes(l.bind) + " accepts old cipher suites: RSA key transport, CBC and SHA-1",
+             "write `tls_profile = \"strict\"`, or \"compatible\" if old devices need them");
   const auto address = parse_host_port(l.bind, true);
   if (!address || address->is_loopback()) return;
   const bool certified = l.tls && l.client_certificate == ClientCertificate::required;

@@ -49,7 +49,7 @@ TEST(Hazards, a_listener_on_a_network_uses_tls) {
   EXPECT_THAT(check(listener(kTls)), StartsWith("f:2:8: error: listener \"0.0.0.0:1883\" does not use TLS, although"));
   EXPECT_THAT(check(listener("tls = false\n" + kTls)), StartsWith("f:2:8: warning: "));
   EXPECT_THAT(check(listener("tls = true\n" + kTls)),
-              StartsWith("f:3:7: warning: listener \"0.0.0.0:1883\" accepts old cipher"));
+              StartsWith("f:3:7: note: listener \"0.0.0.0:1883\" accepts old cipher"));
   const std::string rest = "tls_profile = \"strict\"\n" + kTls;
   EXPECT_EQ(check(listener("tls = true\n" + rest)), "");
   EXPECT_THAT(check(listener("tls = true\nallow_anonymous = true\n" + rest)),

@@ -17,6 +17,10 @@ size_t Outcome::errors() const {
                                            [](const Diagnostic& d) { return d.severity == Severity::error; }));
 }
 
+size_t Outcome::warnings() const {
+  return static_cast<size_t>(std::ranges::count(diagnostics, Severity::warning, &Diagnostic::severity));
+}
+
 std::string Outcome::to_string(std::string_view file) const {
   std::string out;
   for (const Diagnostic& d : diagnostics) out += d.to_string(file) + "\n";
@@ -161,7 +165,7 @@ Checked config_check(std::string_view text, std::string_view file, const std::st
 Checked to_checked(const Outcome& outcome, std::string_view file) {
   Checked out;
   out.text = outcome.to_string(file);
-  const size_t errors = outcome.errors(), warnings = outcome.diagnostics.size() - errors;
+  const size_t errors = outcome.errors(), warnings = outcome.warnings();
   out.exit_code = errors ? 2 : 0;
   out.text += std::string(file) + ": ";
   if (errors) out.text += counted(errors, "error") + (warnings ? ", " : "");

@@ -51,6 +51,7 @@ struct Outcome {
   std::optional<Place> system;  // place of the table [system]; nullopt if there is none
 
   size_t errors() const;
+  size_t warnings() const;
   /// Returns one line for each diagnostic: "file:line:column: error: message; hint".
   std::string to_string(std::string_view file) const;
 };

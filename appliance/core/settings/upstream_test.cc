@@ -97,12 +97,12 @@ TEST(MqttUpstream, a_rate_has_one_unit) {
     EXPECT_THAT(errors_of(rate + "\"" + wrong + "\""), HasSubstr("a whole number of messages")) << wrong;
 }
 
-TEST(RouteFormat, has_a_warning_if_no_target_makes_lines) {
+TEST(RouteFormat, has_a_note_if_no_target_makes_lines) {
   const std::string route =
       "[[listener]]\nbind = \"127.0.0.1:1883\"\n[[route]]\nname = \"r\"\ntopics = [\"#\"]\nto = [\"hq\"]\nformat = "
       "\"json\"\n[[upstream]]\nname = \"hq\"\n";
   EXPECT_THAT(parse(route + "addresses = [\"127.0.0.1:3706\"]\n", "host").to_string("f"),
-              HasSubstr("warning: `format` has no effect"));
+              HasSubstr("note: `format` has no effect"));
   EXPECT_EQ(parse(route + "protocol = \"http\"\naddresses = [\"http://127.0.0.1\"]\n", "host").to_string("f"), "");
 }
 

@@ -47,7 +47,9 @@ std::string diagnostics_text(const json::object& checked) {
   std::string out;
   admin::for_each_object(checked, "diagnostics", [&](const json::object& d) {
     const settings::Diagnostic diagnostic{
-        text_field(d, "severity") == "error" ? settings::Severity::error : settings::Severity::warning,
+        text_field(d, "severity") == "error"  ? settings::Severity::error
+        : text_field(d, "severity") == "note" ? settings::Severity::note
+                                              : settings::Severity::warning,
         {static_cast<uint32_t>(number_field(d, "line")), static_cast<uint32_t>(number_field(d, "column"))},
         text_field(d, "message"),
         text_field(d, "hint")};

@@ -118,7 +118,7 @@ struct ConfigApi::Edit {
   json::object to_json() const {
     json::array diagnostics;
     for (const settings::Diagnostic& d : outcome.diagnostics)
-      diagnostics.push_back(json::object{{"severity", d.severity == settings::Severity::error ? "error" : "warning"},
+      diagnostics.push_back(json::object{{"severity", settings::severity_name(d.severity)},
                                          {"line", d.place.line},
                                          {"column", d.place.column},
                                          {"message", d.message},
@@ -176,7 +176,7 @@ void ConfigApi::add_changes(http::Router& router) {
       waiting{"revision", "integer", "Refuse unless this revision is the pending one."};
   std::vector<http::Property> checked = {
       {"valid", "boolean", ""},
-      {"diagnostics", "array", "Errors and warnings with severity, line, column, message and hint."},
+      {"diagnostics", "array", "Errors, warnings and notes with severity, line, column, message and hint."},
       {"changed", "array", "Keys that differ from those in use."},
       {"node_keys", "array", "Changes that only posthouse.toml can make."},
       {"as_file", "boolean", "Whether the cluster keys equal those in posthouse.toml."}};

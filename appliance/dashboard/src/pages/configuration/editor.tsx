@@ -13,7 +13,7 @@ import { SchemaHelp } from "./schema_help";
 const CHECK_PAUSE_MS = 400;
 
 interface Diagnostic {
-  severity: "error" | "warning";
+  severity: "error" | "warning" | "note";
   line: number;
   message: string;
   hint?: string;
