@@ -24,6 +24,8 @@ constexpr std::string_view kNetworkConfig = "network-config";
 constexpr std::string_view kNetworkData = "openstack/latest/network_data.json";
 constexpr std::string_view kMetaData = "meta-data";
 constexpr std::string_view kOpenStackMetaData = "openstack/latest/meta_data.json";
+constexpr const char* kBaselinePending = "pending\n";
+constexpr const char* kBaselineTaken = "taken\n";
 
 std::string copy_path(const std::string& root, std::string_view name) {
   return root + std::string(kHypervisorState) + "/" + std::string(name);
@@ -84,6 +86,27 @@ std::optional<NetworkFile> find_network_file(const std::vector<SettingsSource>& 
   return out;
 }
 
+/// Returns true if the network of the next volume is one that version 0.1.0 has ignored.
+bool lacks_baseline(const std::string& root) {
+  if (const std::string baseline = read_copy(root, "baseline"); !baseline.empty()) return baseline == kBaselinePending;
+  // Version 0.2.0 leaves one of these files, unless its volume has no network.
+  return std::ranges::all_of(std::array{"network", "examined", "no-volume"},
+                             [&](const char* name) { return read_copy(root, name).empty(); });
+}
+
+/// Returns the content of the copies `network` and `examined`.
+std::string copy_of(const NetworkFile& file) {
+  return file.name.empty() ? "" : file.name + "\n" + (file.text ? *file.text : file.text.error().to_string());
+}
+
+/// Records the file as examined, without using it. The order of the writes makes a power cut harmless.
+Result<> take_baseline(const std::string& root, const std::optional<NetworkFile>& file) {
+  PH_TRY(write_copy(root, "baseline", kBaselinePending));
+  if (!file || !file->text) return {};
+  PH_TRY(write_copy(root, "examined", copy_of(*file)));
+  return write_copy(root, "baseline", kBaselineTaken);
+}
+
 }  // namespace
 
 std::string import_instance(const std::string& root, const std::vector<const SettingsSource*>& sources,
@@ -127,12 +150,15 @@ std::string import_instance(const std::string& root, const std::vector<const Set
 void import_guest_network(const std::string& root, const std::vector<SettingsSource>& sources, bool again,
                           ProvisioningReport& report) {
   const std::optional<NetworkFile> file = find_network_file(sources);
-  if (!file) return;
+  const bool updated = !again && lacks_baseline(root);
+  if (const auto stored = updated ? take_baseline(root, file) : write_copy(root, "baseline", kBaselineTaken); !stored)
+    report.errors.push_back(stored.error().to_string());
+  if (!file || updated) return;
   const std::string& source = file->source->name;
-  const std::string copy =
-      file->name.empty() ? "" : file->name + "\n" + (file->text ? *file->text : file->text.error().to_string());
+  const std::string copy = copy_of(*file);
   const std::string examined = read_copy(root, "examined");
   const bool had_network = !read_copy(root, "network").empty();
+  if (copy == examined && !had_network && !again) return;
   const auto network = file->text ? read_guest_network(format_of(file->name), *file->text)
                                   : Result<GuestNetwork>(std::unexpected(file->text.error()));
   if (network) {

@@ -12,6 +12,10 @@
 //   network     the last valid file: a line with its name on the volume, which selects the format, then its text
 //   examined    the same for the last file, valid or not; a start reports a file only if it differs
 //   no-volume   exists if the last start had no volume of a hypervisor
+//   baseline    "pending" from an update of 0.1.0 until a volume has been read; otherwise "taken"
+//
+// An update never changes the address. Version 0.1.0 ignored the network of the volume, so the file that the update
+// finds is only recorded as examined. It applies when it changes, or when an operator requests an import.
 #pragma once
 
 #include <string>
@@ -31,7 +35,7 @@ std::string import_instance(const std::string& root, const std::vector<const Set
                             ProvisioningReport& report);
 
 /// Stores the network of the first source that describes one. An invalid file or a missing volume leaves the stored
-/// network; a volume with meta data but no network removes it. `again`: reports an unchanged file, too.
+/// network; a volume with meta data but no network removes it. `again`: imports an unchanged file, too.
 void import_guest_network(const std::string& root, const std::vector<SettingsSource>& sources, bool again,
                           ProvisioningReport& report);
 

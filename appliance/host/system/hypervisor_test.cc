@@ -9,6 +9,7 @@
 #include "host/system/machine.h"
 #include "host/system/places.h"
 #include "host/system/reset.h"
+#include "io/tls/crypto.h"
 #include "support/golden.h"
 #include "support/test_files.h"
 
@@ -81,6 +82,18 @@ TEST_P(HypervisorSample, gives_the_same_result_as_windows_saves_it) {
   EXPECT_EQ(plan().hostname, "gw-17");
 }
 
+TEST_P(HypervisorSample, leaves_dhcp_after_an_update_until_an_import) {
+  io::write_file(root_.path() + std::string(kProvisioned), "");
+  const std::string dhcp = planned();
+  attach(GetParam());
+  for (int starts = 0; starts < 3; ++starts) {
+    EXPECT_EQ(start().to_string(), "");
+    EXPECT_EQ(planned(), dhcp);
+  }
+  start(true);
+  EXPECT_THAT(planned(), HasSubstr("Address=192.0.2.10/24"));
+}
+
 INSTANTIATE_TEST_SUITE_P(Volumes, HypervisorSample,
                          testing::Values("proxmox", "proxmox_config_drive", "libvirt", "openstack"));
 
@@ -101,7 +114,9 @@ TEST_F(Hypervisor, keeps_the_name_of_a_machine_that_an_earlier_release_has_provi
   attach("proxmox");
   start();
   EXPECT_EQ(plan().hostname, "posthouse");
-  EXPECT_THAT(planned(), HasSubstr("Address=192.0.2.10/24"));
+  edit("network-config", "192.0.2.10", "192.0.2.11");
+  start();
+  EXPECT_THAT(planned(), HasSubstr("Address=192.0.2.11/24"));
   // The earlier release reads this folder after a rollback.
   EXPECT_FALSE(std::filesystem::exists(root_.path() + std::string(kImportedNetworks)));
 }
@@ -206,6 +221,46 @@ TEST_F(Hypervisor, is_expected_unless_the_previous_start_had_no_volume) {
   EXPECT_FALSE(expects_hypervisor_volume(root_.path()));
   ASSERT_TRUE(record_hypervisor_volume(root_.path(), true));
   EXPECT_TRUE(expects_hypervisor_volume(root_.path()));
+}
+
+TEST_F(Hypervisor, leaves_dhcp_if_the_first_start_after_an_update_misses_the_volume) {
+  io::write_file(root_.path() + std::string(kProvisioned), "");
+  start();
+  ASSERT_TRUE(record_hypervisor_volume(root_.path(), false));
+  attach("proxmox");
+  start();
+  start();
+  EXPECT_THAT(planned(), Not(HasSubstr("192.0.2.10")));
+}
+
+TEST_F(Hypervisor, keeps_and_follows_the_address_that_release_0_2_0_has_set) {
+  attach("proxmox");
+  start();
+  for (const std::string address : {"192.0.2.10", "192.0.2.11"}) {
+    ASSERT_TRUE(std::filesystem::remove(root_.path() + std::string(kHypervisorState) + "/baseline"));
+    edit("network-config", "192.0.2.10", address);
+    start();
+    EXPECT_THAT(planned(), HasSubstr("Address=" + address));
+  }
+}
+
+TEST_F(Hypervisor, follows_a_volume_that_a_new_machine_gets_later) {
+  start();
+  attach("proxmox");
+  start();
+  EXPECT_THAT(planned(), HasSubstr("Address=192.0.2.10/24"));
+}
+
+TEST_F(Hypervisor, does_not_repeat_a_forced_import_of_release_0_1_0) {
+  const auto digest = [](const std::string& text) {
+    return to_hex(io::MbedCrypto().digest(port::Hash::sha256, text)) + "\n";
+  };
+  const std::string saved = "\xEF\xBB\xBF" + std::string(kListener);
+  io::write_file(volume_ / "force", "");
+  io::write_file(volume_ / "posthouse.toml", saved);
+  io::write_file(root_.path() + std::string(kProvisioned),
+                 digest("force\n" + digest("") + "posthouse.toml\n" + digest(saved)));
+  EXPECT_EQ(start().to_string(), "");
 }
 
 }  // namespace

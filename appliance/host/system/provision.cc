@@ -70,8 +70,9 @@ class Provision {
     std::string seen;
     for (const SettingsSource& source : all_) {
       const std::string digest = digest_of(source) + "\n";
-      const bool forced =
-          std::filesystem::exists(path(source, "force")) && imported_before.find(digest) == std::string::npos;
+      const bool forced = std::filesystem::exists(path(source, "force")) &&
+                          imported_before.find(digest) == std::string::npos &&
+                          !imported_before.contains(digest_of(source, true));
       if (always || !mark || forced) due_.push_back(&source);
       if (!mark || forced) seen += digest;
     }
@@ -100,7 +101,11 @@ class Provision {
   }
 
   /// The content of a source without its private key, which is erased after the first import.
-  static std::string digest_of(const SettingsSource& source) {
+  /// `raw`: as version 0.1.0 recorded it, with byte order marks. An update must not import such a source again.
+  static std::string digest_of(const SettingsSource& source, bool raw = false) {
+    const auto read = [raw](const std::string& file) {
+      return raw ? read_file(file, settings::kDocumentMax) : io::read_config_text(file);
+    };
     std::vector<std::string> names;
     std::error_code missing;
     for (const auto& entry : std::filesystem::directory_iterator(source.directory, missing))
@@ -111,7 +116,7 @@ class Provision {
     for (const std::string& name : names)
       all += name + "\n" +
              hex(io::MbedCrypto().digest(port::Hash::sha256,
-                                         io::read_config_text(source.directory + "/" + name).value_or(std::string()))) +
+                                         read(source.directory + "/" + name).value_or(std::string()))) +
              "\n";
     return hex(io::MbedCrypto().digest(port::Hash::sha256, all));
   }
