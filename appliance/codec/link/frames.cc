@@ -7,7 +7,8 @@
 //   2 REFUSE   sized reason
 //   3 RESUME   list of { u64 stream, settled, far }
 //   4 RESUMED  list of { u64 stream, settled, highest, list of span accepted, list of span far, list of reject };
-//              then for each of these streams, in order: list of { u64 attempt, span } staged
+//              then for each of these streams, in order: list of { u64 attempt, span } staged;
+//              then, unless all are 0, for each of these streams: far_owed_from
 //   5 EVENTS   u64 stream, settled, far, hold_epoch, first, length (> 0), events, u8 codec, u8 flags, u64 attempt (if
 //              bit 1 of flags), sized packed
 //              flags: bit 0 wants_far, bit 1 attempt; others 0, a reader ignores them
@@ -158,6 +159,8 @@ Type put(std::string& out, const Resumed& f) {
       put_range(out, staged.first, staged.last);
     }
   }
+  if (std::ranges::any_of(f.streams, [](const Resumed::Stream& s) { return s.far_owed_from > 0; }))
+    for (const Resumed::Stream& s : f.streams) put_varint(out, s.far_owed_from);
   return Type::resumed;
 }
 Type put(std::string& out, const Events& f) {
@@ -391,6 +394,8 @@ void get(Reader& r, Resumed& f, bool& good) {
       get_range(r, staged.first, staged.last, good);
     }
   }
+  if (r.at_end()) return;
+  for (Resumed::Stream& s : f.streams) s.far_owed_from = r.varint();
 }
 void get(Reader& r, Events& f, bool& good) {
   f.stream = get_stream(r);

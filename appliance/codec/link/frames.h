@@ -109,6 +109,8 @@ struct Resumed {
     std::vector<Span> far;
     std::vector<Reject> rejects;  // not settled yet
     std::vector<Staged> staged;
+    // No lower position waits at this receiver for its far acknowledgement. 0: unknown, as from versions before 0.3.0.
+    uint64_t far_owed_from = 0;
     bool operator==(const Stream&) const = default;
   };
   std::vector<Stream> streams;

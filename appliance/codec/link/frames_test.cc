@@ -28,6 +28,7 @@ std::vector<Frame> all_frames() {
       Refuse{"protocol 2 is not spoken here"},
       Resume{{{a, 1000, 900}, {b, 0, 0}}},
       resumed,
+      Resumed{{{.stream = a, .settled = 900, .far_owed_from = 300}, {.stream = b}}},
       Events{a, 5, 3, 10, 30, 2, 1, true, Slice(std::string("some packed blocks")), 4},
       Ack{a, spans, {{0, 3}}, 12, rejects, {}},
       Ack{a, {}, {}, 0, {}, {1, UINT64_MAX}},
@@ -152,6 +153,7 @@ TEST(LinkFrames, refuses_every_truncated_body_with_a_right_crc) {
     std::string bytes = wire(frame);
     Frame older = frame;  // a report that ends before its state is one of release 0.1.0
     if (auto* const report = std::get_if<Report>(&older)) report->state.reset();
+    if (auto* const resumed = std::get_if<Resumed>(&older)) resumed->streams[0].far_owed_from = 0;  // of 0.2.0
     for (size_t n = 12; n < bytes.size(); ++n) {
       std::string bad = bytes.substr(0, n);
       auto length = static_cast<uint32_t>(n - 12);

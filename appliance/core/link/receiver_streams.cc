@@ -65,6 +65,7 @@ struct Stream {
   Rejects rejects;       // of accepted ranges
   Rejects refused;       // of admitted ranges
   int64_t touched = 0;   // Unix seconds
+  uint64_t far_owed_from = 0;
 
   void settle(uint64_t to) {
     if (to <= settled) return;
@@ -158,6 +159,7 @@ class Streams : public ReceiverStreams {
     close(id);
     stream.peer = open(id, peer).peer;
     stream.peer->second.far_ranges += stream.far.size();
+    stream.far_owed_from = UINT64_MAX;
     streams_.at(id) = std::move(stream);
     return {};
   }
@@ -234,6 +236,15 @@ class Streams : public ReceiverStreams {
     if (!s || s->far.contains(first, last)) return false;
     change_far(*s, [&](RangeSet& far) { far.add(first, last); });
     return true;
+  }
+
+  void owe_far(const StreamKey& key, uint64_t position) override {
+    if (Stream* s = find(key)) s->far_owed_from = std::min(s->far_owed_from, position);
+  }
+
+  uint64_t far_owed_from(const StreamKey& key) const override {
+    const auto it = streams_.find(key);
+    return it == streams_.end() ? 0 : it->second.far_owed_from;
   }
 
   std::string value(const StreamKey& key, WallTime now) override { return value_of(open(key), now); }

@@ -79,6 +79,12 @@ class ReceiverStreams {
   /// [first, last) is durable at the end of the path, or will be with the commit that it is admitted for. Returns true
   /// if that is new. Also for Events::far of a sender: [0, far).
   virtual bool far(const StreamKey& key, uint64_t first, uint64_t last) = 0;
+  /// Records that the sender has requested the far acknowledgement of `position`. It is not stored: after load(), the
+  /// driver repeats the requests that still wait.
+  virtual void owe_far(const StreamKey& key, uint64_t position) = 0;
+  /// Returns the lowest position of owe_far(). Returns 0 for a stream that is not from load(), because requests may
+  /// remain from before a close().
+  virtual uint64_t far_owed_from(const StreamKey& key) const = 0;
   /// Returns the store value of a stream.
   virtual std::string value(const StreamKey& key, WallTime now) = 0;
 

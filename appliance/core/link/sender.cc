@@ -105,6 +105,7 @@ SenderQueue& SenderCore::open(SourceIndex source, const SenderStream& stream) {
       if (state_.peers[r].place != place) break;
       s.use[r].state = ReceiverProgress::State::durable;
       s.use[r].unasked = true;
+      s.use[r].settled_earlier = stream.settled;
       if (stream.assigned_at.contains(address)) s.use[r].assigned = stream.assigned_at.at(address);
     }
   }

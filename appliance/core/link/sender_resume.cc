@@ -6,6 +6,22 @@
 namespace ph::link {
 namespace {
 
+/// Returns the position below which no receiver owes a far acknowledgement (docs/far_owed.md). Version 0.1.0 did not
+/// record which events it sent without ack = "far", and a later ack = "far" would wait for them for ever.
+uint64_t far_owed_from(const SenderQueue& s) {
+  if (s.unasked > 0) return 0;
+  uint64_t owed_from = UINT64_MAX, highest = 0;
+  for (const ReceiverProgress& use : s.use) {
+    if (use.settled_earlier == 0) continue;
+    owed_from = std::min({owed_from, use.far_owed_from, use.settled_earlier});
+    highest = std::max(highest, use.highest);
+  }
+  return std::min(owed_from, highest);  // a receiver with a restored disk owes nothing for the events that it has lost
+}
+
+}  // namespace
+namespace {
+
 constexpr int kProbeOutageShare = 60;  // delays are at most this part of the duration of the outage
 
 }  // namespace
@@ -130,6 +146,9 @@ bool SenderConnections::resume_stream(ReceiverIndex r, SenderQueue& s, const Res
     s.far_acked.add(span.first, std::min(span.last, below));
     s.far_unreported.add(span.first, std::min(span.last, below));
   }
+  use.far_owed_from = reported.far_owed_from;
+  use.highest = reported.highest;
+  if (const uint64_t owed_from = far_owed_from(s); owed_from > s.far) s.far_acked.add(s.far, owed_from);
   resolve(r, s);
   if (state_.options.strict) {
     range_owners_.resume_owned(r, s, reported);

@@ -81,6 +81,9 @@ struct ReceiverProgress {
   uint64_t sent_below = 0;            // end of the positions that this run sent to it
   uint64_t assigned = UINT64_MAX;     // SenderStream::assigned_at
   uint64_t known_below = 0;           // end of the positions in its RESUMED
+  uint64_t settled_earlier = 0;       // by the earlier runs, if they used this receiver
+  uint64_t far_owed_from = 0;         // of its RESUMED
+  uint64_t highest = 0;               // of its RESUMED
 };
 
 /// Strict: the only receiver that may publish a range, from the moment it has staged the range.

@@ -31,6 +31,24 @@ struct Ready : SenderScript {
   }
 };
 
+TEST(Sender, waits_only_for_the_far_acknowledgements_that_a_receiver_owes) {
+  const auto effects = [](uint64_t highest, uint64_t owed_from) {
+    SenderScript s(SenderScript::receivers(2));
+    s.sender().add_source({{StreamId{1}, 50, 0, 100, {"r0", "r1"}}}, true);
+    s.sender().start(s.now());
+    s.connected(0);
+    s.received(0, Resumed{{{StreamId{1}, 50, 20, {}, {}, {}, {}, 50}}});
+    EXPECT_FALSE(has(s.take(), "stream 1 far")) << "the other receiver may owe them";
+    s.connected(1);
+    s.received(1, Resumed{{{StreamId{1}, 50, highest, {}, {}, {}, {}, owed_from}}});
+    return s.take();
+  };
+  EXPECT_TRUE(has(effects(50, 50), "stream 1 far 50\n"));
+  EXPECT_TRUE(has(effects(50, 30), "stream 1 far 30\n"));
+  EXPECT_TRUE(has(effects(40, 50), "stream 1 far 40\n")) << "a restored disk";
+  EXPECT_FALSE(has(effects(50, 0), "stream 1 far")) << "an older receiver";
+}
+
 }  // namespace
 
 TEST(Sender, settles_the_contiguous_prefix_and_tells_it_once) {

@@ -55,8 +55,12 @@ Intake::~Intake() {
 
 Result<> Intake::load() {
   Result<> loaded;
+  std::map<link::StreamKey, uint64_t> far_owed;
   PH_TRY(store_.scan("r/", [&](ByteView key, ByteView value) {
-    if (key.starts_with(PendingFarAcks::kPrefix)) return true;
+    if (key.starts_with(PendingFarAcks::kPrefix)) {
+      PendingFarAcks::note_lowest(value, far_owed);
+      return true;
+    }
     const auto sender = NodeId::from_bytes(key.substr(2).substr(0, 16));
     loaded = streams_->load(key, value, sender ? peer_of(*sender) : "");
     if (loaded || loaded.error().code != link::errors::malformed) return loaded.has_value();
@@ -65,6 +69,7 @@ Result<> Intake::load() {
     return true;
   }));
   PH_TRY(std::move(loaded));
+  for (const auto& [key, position] : far_owed) streams_->owe_far(key, position);
   PH_TRY(totals_.load(store_));
   sweep_->start(kSweepInterval, [this] { sweep_idle(); });
   return {};
@@ -72,7 +77,9 @@ Result<> Intake::load() {
 
 link::Resumed::Stream Intake::resume(const link::StreamKey& key, uint64_t settled, std::weak_ptr<IntakeClient> client) {
   if (auto alive = client.lock(); alive && (streams_->known(key) || sessions_.held(key))) sessions_.attach(key, alive);
-  return streams_->resume(key, settled);
+  link::Resumed::Stream out = streams_->resume(key, settled);
+  out.far_owed_from = std::min(streams_->far_owed_from(key), settled);
+  return out;
 }
 
 bool Intake::take(const link::StreamKey& key, const std::string& peer_site, const link::Events& events,
@@ -149,6 +156,7 @@ bool Intake::enter(const std::shared_ptr<Arrival>& arrival, const link::Events& 
   });
   for (const link::Reject& r : placed.rejects) streams_->reject(key, r.first, r.last, r.reason);
   if (placed.wants_far) {
+    streams_->owe_far(key, events.first);
     for (const link::Range& r : placed.durable_end_here) streams_->far(key, r.first, r.last);
   } else {
     // If the sender changes to ack = "far", it must not wait for events that it has sent without.

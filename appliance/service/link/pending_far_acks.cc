@@ -39,6 +39,14 @@ void PendingFarAcks::put(const std::string& route, uint64_t sequence, const link
   entries.put(far_key(route, sequence), value);
 }
 
+void PendingFarAcks::note_lowest(ByteView value, std::map<link::StreamKey, uint64_t>& lowest) {
+  link::StreamKey key;
+  link::Range range;
+  if (!decode_far(value, key, range)) return;
+  uint64_t& position = lowest.try_emplace(key, range.first).first->second;
+  position = std::min(position, range.first);
+}
+
 PendingFarAcks::Reached PendingFarAcks::reached(const std::string& route, link::Range records) {
   Reached out;
   const std::string end = far_key(route, records.last);

@@ -28,6 +28,9 @@ class PendingFarAcks {
   static void put(const std::string& route, uint64_t sequence, const link::StreamKey& key, link::Range range,
                   port::WriteBatch& entries);
 
+  /// Lowers the position of a stream in `lowest` to the one that a stored entry waits for.
+  static void note_lowest(ByteView value, std::map<link::StreamKey, uint64_t>& lowest);
+
   struct Reached {
     std::map<link::StreamKey, link::Ack> acks;
     port::WriteBatch removals;
