@@ -57,8 +57,8 @@ def connect(node, source="127.0.0.1"):
     return socket.create_connection(("127.0.0.1", port_of(node)), patience(30), (source, 0))
 
 
-def post(node, path, body, headers=None, method="POST"):
-    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port_of(node), timeout=patience(30))) as connection:
+def post(node, path, body, headers=None, method="POST", index=0):
+    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port_of(node, index), timeout=patience(30))) as connection:
         connection.request(method, path, body, headers or {})
         response = connection.getresponse()
         return Reply(response.status, response.read(), response.headers)

@@ -20,9 +20,13 @@ import cluster_scenario  # noqa: E402
 import declared  # noqa: E402
 import events_scenario  # noqa: E402
 import files_scenario  # noqa: E402
+import fleet_scenario  # noqa: E402
+import inputs_scenario  # noqa: E402
 import listing  # noqa: E402
 from probe import Probe  # noqa: E402
 from harness.waiting import MissedDeadline  # noqa: E402
+
+SCENARIOS = (files_scenario, events_scenario, cluster_scenario, inputs_scenario, fleet_scenario)
 
 
 def generate(program, sources):
@@ -35,7 +39,7 @@ def generate(program, sources):
             declared.add_keys(probe, sources)
             declared.add_alarm_codes(probe.listing, sources)
             with concurrent.futures.ThreadPoolExecutor() as pool:  # the scenarios mostly wait, and share no node
-                list(pool.map(lambda scenario: scenario.add(probe), (files_scenario, events_scenario, cluster_scenario)))
+                list(pool.map(lambda scenario: scenario.add(probe), SCENARIOS))
         finally:
             probe.end()
     return probe.listing.text()

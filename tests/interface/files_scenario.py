@@ -32,6 +32,8 @@ def add_certificates(probe):
     probe.verb(None, "pki issue", "authority", "gw", "--dns", "gw.example", "--ip", "127.0.0.1")
     probe.verb(None, "pki issue", "none", "gw", case="no authority")
     probe.verb(None, "pki show", "authority/gw.crt")
+    probe.verb(None, "pki revoke", "authority", "gw")
+    probe.verb(None, "pki list", "authority")
 
 
 def add_migrations(probe):
