@@ -5,35 +5,28 @@
 It needs the targets posthouse and fixed_identity of the development build. previous.py provides the programs."""
 import contextlib
 import pathlib
-import random
 import shutil
 import subprocess
 import sys
 import tempfile
 import time
 
-from harness import previous, recorded_cluster, recorded_site
-from harness.net import Net
+from harness import previous, recorded_cluster, recorded_fleet, recorded_kafka, recorded_pipeline, recorded_site
 from harness.node import binary
 
 sys.path.append(str(previous.TREE / "tools/lint"))
 
 import formats  # noqa: E402
 
-# Clusters record with a clock that is behind by more than the longest duration of a key, so the first replay shows
-# whether a recording expires. Their certificates must still be valid for etcd, which has the real clock.
+# Most parts record with a clock that is behind by more than the longest duration of a key, so the first replay shows
+# whether a recording expires. The certificates must still be valid for etcd, which has the real clock.
 CLUSTER_AGE = 400 * previous.DAY
 
 
 @contextlib.contextmanager
 def temporary_net(program):
-    """The history of alarms stores paths, so the nodes get one that is the same on each machine."""
-    with tempfile.TemporaryDirectory() as folder, contextlib.chdir(folder):
-        net = Net(program, pathlib.Path("/proc/self/cwd"), random.Random())
-        try:
-            yield net
-        finally:
-            net.end()
+    with tempfile.TemporaryDirectory() as folder, previous.neutral_net(program, folder) as net:
+        yield net
 
 
 def record(release, folder):
@@ -50,6 +43,18 @@ def record(release, folder):
         for part in (recorded_cluster.record_peers, recorded_cluster.record_cores, recorded_cluster.record_frames):
             with previous.clock_at(time.time() - CLUSTER_AGE), temporary_net(program) as net:
                 part(net, program, folder)
+    if "spool_copies" not in release.lacks:
+        with previous.clock_at(time.time() - CLUSTER_AGE), temporary_net(program) as net:
+            recorded_cluster.record_copies(net, program, folder)
+    if "pipeline" not in release.lacks:
+        with temporary_net(current) as net:
+            recorded_pipeline.record(net, program, folder, at=time.time() - CLUSTER_AGE)
+    if "kafka" not in release.lacks:
+        with temporary_net(program) as net:
+            recorded_kafka.record(net, folder)
+    if "fleet" not in release.lacks:
+        with temporary_net(program) as net:
+            recorded_fleet.record(net, folder, at=time.time() - CLUSTER_AGE)
 
 
 def main(names):
@@ -60,7 +65,8 @@ def main(names):
         with tempfile.TemporaryDirectory() as folder:  # a failure leaves the present recordings
             record(releases[name], pathlib.Path(folder))
             previous.check_publishable(pathlib.Path(folder))
-            shutil.copytree(folder, releases[name].recordings, dirs_exist_ok=True, copy_function=shutil.copyfile)
+            shutil.rmtree(releases[name].recordings, ignore_errors=True)
+            shutil.copytree(folder, releases[name].recordings, copy_function=shutil.copyfile)
         print(f"recorded {releases[name].recordings.relative_to(previous.TREE)}")
 
 

@@ -6,8 +6,10 @@ import filecmp
 import glob
 import gzip
 import io
+import lzma
 import os
 import pathlib
+import random
 import re
 import socket
 import subprocess
@@ -16,11 +18,13 @@ import time
 import tomllib
 import unittest.mock
 
+from harness.net import Net
 from harness.waiting import wait_until
 
 TREE = pathlib.Path(__file__).resolve().parents[2]
 RECORDINGS = TREE / "tests/golden/previous"
 DAY = 86400
+NEUTRAL_FOLDER = pathlib.Path("/proc/self/cwd")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -69,7 +73,12 @@ class Release:
 
 RELEASES = [Release(**row) for row in tomllib.loads((RECORDINGS / "releases.toml").read_text())["release"]]
 WITH_CLUSTER = [release for release in RELEASES if "cluster" not in release.lacks]
+BY_VERSION = {release.version: release for release in RELEASES if release.version}
 LAST = RELEASES[-1]
+
+
+def having(part):
+    return [release for release in RELEASES if part not in release.lacks]
 
 
 def version_of(program):
@@ -91,6 +100,21 @@ def clock_at(unix_time):
     assert faketime, "libfaketime is not installed"
     return unittest.mock.patch.dict(os.environ, LD_PRELOAD=f"{os.environ.get('LD_PRELOAD', '')} {faketime[0]}".strip(),
                                     FAKETIME=f"{round(unix_time - time.time()):+d}", FAKETIME_DONT_FAKE_MONOTONIC="1")
+
+
+@contextlib.contextmanager
+def neutral_net(program, folder):
+    """Yields a Net in `folder`. Nodes store paths, so they reach it by one that is the same on each machine."""
+    net = Net(program.absolute(), NEUTRAL_FOLDER, random.Random())
+    with contextlib.chdir(folder):
+        try:
+            yield net
+        except Exception:
+            for node in net.nodes:
+                print(f"--- last of the log of {node.name}\n{node.log(whole=True)[-2500:]}")
+            raise
+        finally:
+            net.end()
 
 
 @contextlib.contextmanager
@@ -119,7 +143,7 @@ def fixed_ports(net, first):
 
 def pack(archive, folder, places):
     """Stores the directories `places` of `folder`, without owners, logs of LevelDB, and the space that etcd reserves."""
-    with tarfile.open(archive, "w:gz") as out:
+    with tarfile.open(archive, "w:xz") as out:
         for path in sorted(path for place in places for path in [place, *place.rglob("*")]):
             if path.name.startswith("LOG") or path.parent.name == "wal" and path.suffix == ".tmp" or path.is_socket():
                 continue
@@ -138,9 +162,10 @@ def check_publishable(folder):
     files = list(folder.iterdir())
     assert 0 < sum(path.stat().st_size for path in files) < 100_000
     for path in files:
-        content = gzip.decompress(path.read_bytes()) if path.suffix == ".gz" else path.read_bytes()
+        content = {".gz": gzip.decompress, ".xz": lzma.decompress}.get(path.suffix, bytes)(path.read_bytes())
         assert not re.search(rb"PRIVATE KEY|/(tmp|home|root)/|" + re.escape(bytes(TREE)), content), path
 
 
 def unpack(archive, folder):
+    (archive,) = archive.parent.glob(f"{archive.stem}.*")  # the recordings up to 0.1.0 have gzip
     subprocess.run(["tar", "-x", "--touch", "--no-same-owner", "--preserve-permissions", "-f", archive, "-C", folder], check=True)

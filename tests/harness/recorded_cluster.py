@@ -3,15 +3,16 @@ import contextlib
 import functools
 import os
 import select
+import shutil
 import socket
 import ssl
 import threading
 
 from harness import config_api, previous, readers, tables
-from harness.cluster import LOSSLESS, Cluster
+from harness.cluster import LOSSLESS, PATIENT, Cluster
 from harness.devices import NOT_AUTHORIZED, QUOTA_EXCEEDED, connect
 from harness.recorded_link import split_frames
-from harness.recorded_site import BANNED, FOREVER, publish, resume, subscribe
+from harness.recorded_site import BANNED, FOREVER, publish, resume, stored_numbers, subscribe
 from harness.waiting import patience, wait_until
 
 CHANNELS = ("metadata", "messages")
@@ -31,6 +32,18 @@ def cluster_of(net, program, *arguments, **options):
         yield cluster
     finally:
         cluster.end()
+
+
+def start_upgraded(cluster, creator):
+    """Starts a cluster. With `creator`, that program forms it first, so the data directories permit a rollback to it."""
+    if creator:
+        program = cluster.nodes[0].program
+        for node in cluster:
+            node.program = creator
+        for node in cluster.start():
+            node.stop()
+            node.program = program
+    return cluster.start()
 
 
 def tls_as(node, connection, server=False):
@@ -65,31 +78,65 @@ def check_session(node, queued):
     assert node.status()["mqtt"]["damaged_records"] == 0
 
 
-def event_tables(address):
+def event_tables(address, **route):
     return {"upstream": [{"name": "far", "addresses": [address], "tls": False}],
-            "route": [{"name": "events", "topics": ["queued"], "to": ["far"]}]}
+            "route": [{"name": "events", "topics": ["queued"], "to": ["far"], **route}]}
 
 
-def record_peers(net, program, folder):
+def record_peers(net, program, folder, creator=None):
     """Kills node b with a session, then node a with a spool for it, and with events."""
     with cluster_of(net, program, "ab", **event_tables(f"127.0.0.1:{net.ports.take()}")) as cluster:
-        a, b = cluster.start()
+        a, b = start_upgraded(cluster, creator)
         fill_session(b, a)
         b.kill()
         a.wait_peer(b, "down")
         publish(a, "queued", range(5, 10))
         a.kill()
-        previous.pack(folder / "peers.tar.gz", net.folder, [a.data, b.data])
+        previous.pack(folder / "peers.tar.xz", net.folder, [a.data, b.data])
 
 
 def check_peers(net, program, folder):
     far = net.receiver().start()
     with cluster_of(net, program, "ab", **LOSSLESS, **event_tables(far.link)) as cluster:
-        previous.unpack(folder / "peers.tar.gz", net.folder)
+        previous.unpack(folder / "peers.tar.xz", net.folder)
         cluster.start().wait_drained()
         check_session(cluster.nodes[1], 10)
         wait_until(lambda: len(readers.lines_so_far(far.events_dir, "events")) >= 10, 60)
         assert [int(line) for line in readers.lines(far.events_dir, "events")] == list(range(10))
+
+
+def copying_peers(net, program, address):
+    return cluster_of(net, program, "ab", peer_timeout=PATIENT, **event_tables(address, spool={"copies": 2}))
+
+
+def fill_copy(cluster):
+    """Leaves the events 0 to 4 in the spool of node a, and in its copy on node b."""
+    a, _ = cluster
+    publish(a, "queued", range(5))
+    wait_until(lambda: a.view()["spool_copies_missing"] == 0 and cluster.total("spool_copies_held") > 0, 60, cluster.describe)
+    for node in cluster:
+        node.freeze()
+    for node in cluster:
+        node.kill()
+
+
+def check_copy(cluster, far, disk_lost):
+    a, b = cluster
+    if disk_lost:
+        shutil.rmtree(a.data)
+        a.data.mkdir()
+    far.start()
+    cluster.start()
+    assert stored_numbers(far, "events", 5) == list(range(5))
+    publish(a, "queued", range(5, 10))
+    assert stored_numbers(far, "events", 10) == list(range(10))
+    wait_until(lambda: b.view()["spool_copy_events_taken"] == (5 if disk_lost else 0), 60, b.view)
+
+
+def record_copies(net, program, folder):
+    with copying_peers(net, program, f"127.0.0.1:{net.ports.take()}") as cluster:
+        fill_copy(cluster.start())
+        previous.pack(folder / "copies.tar.xz", net.folder, [node.data for node in cluster])
 
 
 def fill_tables(node):
@@ -110,10 +157,10 @@ def check_tables(node):
     assert (config_api.limit_of(node), config_api.history(node)) == (11, ["applied"])
 
 
-def record_cores(net, program, folder):
+def record_cores(net, program, folder, creator=None):
     """Kills three cores at once. They have regular tables, and node a has a session with a replica."""
     with previous.fixed_ports(net, FIRST_PORT), cluster_of(net, program, "abc", etcd=True, **LOSSLESS) as cluster:
-        a, b, _ = cluster.start()
+        a, b, _ = start_upgraded(cluster, creator)
         fill_tables(b)
         fill_session(a, b)
         wait_until(lambda: all(config_api.limit_of(node) == 11 for node in cluster), 60, step=0.1)
@@ -127,13 +174,13 @@ def record_cores(net, program, folder):
         wait_until(lambda: len(select.select(members, [], [], 0)[0]) == len(members), 60, "the end of etcd")
         for member in members:
             os.close(member)
-        previous.pack(folder / "cores.tar.gz", net.folder, [node.data for node in cluster])
+        previous.pack(folder / "cores.tar.xz", net.folder, [node.data for node in cluster])
 
 
 def check_cores(net, program, folder):
     """Node a stays away at first, so its session comes from the stored replica."""
     with previous.fixed_ports(net, FIRST_PORT), cluster_of(net, program, "abc", etcd=True, **LOSSLESS) as cluster:
-        previous.unpack(folder / "cores.tar.gz", net.folder)
+        previous.unpack(folder / "cores.tar.xz", net.folder)
         a, b, c = cluster
         for node in [b.launch(), c.launch()]:
             node.wait_ready(60)

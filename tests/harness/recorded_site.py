@@ -132,15 +132,21 @@ class Site:
 
     def save(self, folder):
         places = [node.data for node in self.net.nodes] + [self.gateway.source_dir, self.far.events_dir]
-        previous.pack(folder / "site.tar.gz", self.net.folder, places)
+        previous.pack(folder / "site.tar.xz", self.net.folder, places)
         (folder / "site.time").write_text(f"{self.filled_at}\n")
         for name, frames in self.links.items():
             (folder / f"link-{name}.bin").write_bytes(frames)
 
     def load(self, folder):
-        previous.unpack(folder / "site.tar.gz", self.net.folder)
+        previous.unpack(folder / "site.tar.xz", self.net.folder)
         self.filled_at = int((folder / "site.time").read_text())
         self.links = {name: (folder / f"link-{name}.bin").read_bytes() for name in LINKS}
+
+    def create(self, program):
+        """Lets an older program create the data directories, so that they permit a rollback to it."""
+        for node in self.net.nodes:
+            node.program = program
+            node.start().stop()
 
     def fill(self, program):
         """Leaves the data directories as a crash does."""

@@ -1,7 +1,8 @@
 """The recorded data directories and link frames of each release, without its program (appliance/store/docs/disk_formats.md)."""
 import shutil
 
-from harness import previous, recorded_link, recorded_site
+from harness import (fleet, previous, recorded_cluster, recorded_fleet, recorded_kafka, recorded_link, recorded_pipeline,
+                     recorded_site)
 import pytest
 
 each_release = pytest.mark.parametrize("release", previous.RELEASES, ids=str)
@@ -24,6 +25,41 @@ def test_the_link_frames_of_a_release_deliver_each_event_once(net, release, send
     recorded_link.replay(frames, far)
     far.stop()
     recorded_site.check_first_step(far)
+
+
+@pytest.mark.parametrize("release", previous.having("pipeline"), ids=str)
+def test_inputs_trees_and_consumers_of_a_release_continue(program, tmp_path, release):
+    with previous.neutral_net(program, tmp_path) as net:
+        recorded_pipeline.check(net, net.program, release.recordings)
+
+
+@pytest.mark.parametrize("release", previous.having("pipeline"), ids=str)
+def test_the_link_frames_of_a_release_carry_origin_details_and_a_report(net, release):
+    far = net.receiver(category=recorded_pipeline.ENVELOPES).start()
+    for _ in range(2):
+        recorded_link.replay((release.recordings / "link-origin.bin").read_bytes(), far)
+        recorded_pipeline.check_stored(far, range(recorded_pipeline.AT_EDGE))
+    assert fleet.gateways(far)["edge"]["version"] == release.version
+
+
+@pytest.mark.parametrize("release", previous.having("kafka"), ids=str)
+def test_a_record_that_a_release_has_sent_to_kafka_is_repeated_with_its_id(net, release):
+    recorded_kafka.check(net, release.recordings)
+
+
+@pytest.mark.parametrize("release", previous.having("fleet"), ids=str)
+def test_the_fleet_of_a_release_completes_its_rollout(program, tmp_path, release):
+    with previous.neutral_net(program, tmp_path) as net:
+        recorded_fleet.check(net, release.recordings)
+
+
+@pytest.mark.parametrize("release", previous.having("spool_copies"), ids=str)
+@pytest.mark.parametrize("disk_lost", [False, True], ids=["by the owner", "by the holder"])
+def test_a_copied_spool_of_a_release_is_delivered_once(net, program, release, disk_lost):
+    far = net.receiver()
+    with recorded_cluster.copying_peers(net, program, far.link) as cluster:
+        previous.unpack(release.recordings / "copies.tar.xz", net.folder)
+        recorded_cluster.check_copy(cluster, far, disk_lost)
 
 
 @each_release

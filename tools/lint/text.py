@@ -10,7 +10,7 @@ GOOD_CPP = re.compile(r"^[a-z0-9]+(?:_[a-z0-9]+)*\.(?:h|cc)$")
 MACHINE_PATH = re.compile("/" + r"work/|/home/[a-z]|/root/[.\w]")
 CONFLICT = re.compile(r"^(?:<<<<<<<|>>>>>>>) ", re.M)
 FILE_AIM, FUNCTION_AIM = 500, 70
-BINARY = (".png", ".gz", ".zst", ".der", ".bin", ".pcap")
+BINARY = (".png", ".gz", ".xz", ".zst", ".der", ".bin", ".pcap")
 
 
 def check(root, names):
