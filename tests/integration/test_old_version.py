@@ -9,6 +9,7 @@ from harness.waiting import wait_until
 import pytest
 
 each_release = pytest.mark.parametrize("release", previous.RELEASES, ids=str)
+each_version = pytest.mark.parametrize("release", previous.BY_VERSION.values(), ids=str)
 
 
 @each_release
@@ -27,17 +28,20 @@ def test_an_upgrade_loses_nothing(net, program, release):
         site.check(program)
 
 
-def test_a_rollback_loses_nothing(net, program):
-    old = previous.LAST.program(program)
-    with recorded_site.site(net, previous.LAST.lacks) as site:
+@each_version
+def test_a_rollback_loses_nothing(net, program, release):
+    old = release.program(program)
+    with recorded_site.site(net, release.lacks) as site:
+        site.create(old)
         site.fill(program)
         site.check(old)
 
 
-def test_the_data_of_a_release_survive_an_upgrade_and_a_rollback(net, program):
+@each_version
+def test_the_data_of_a_release_survive_an_upgrade_and_a_rollback(net, program, release):
     """The new version opens and writes the stores, and its upstreams stay away."""
-    old = previous.LAST.program(program)
-    with recorded_site.site(net, previous.LAST.lacks) as site:
+    old = release.program(program)
+    with recorded_site.site(net, release.lacks) as site:
         site.fill(old)
         with site.running(program):
             for node in net.nodes:
@@ -73,10 +77,16 @@ def test_gateways_of_a_release_and_behind_its_relay_are_listed(net, program, rel
     far = net.receiver()
     relay = net.relay("relay", [far])
     edge = net.edge("edge", [relay])
-    relay.program = release.program(program)
+    far.program = relay.program = release.program(program)
+    far.start().stop()
+    far.program = program
     net.start()
-    fleet.wait_states(far, dict.fromkeys(["relay", "edge"] if release == previous.LAST else ["relay"], "online"))
-    assert all(row["version"] is None for row in fleet.gateways(far).values())
+    fleet.wait_states(far, dict.fromkeys(["relay"] if "reports" in release.lacks else ["relay", "edge"], "online"))
+    if "fleet" in release.lacks:
+        assert all(row["version"] is None for row in fleet.gateways(far).values())
+    else:
+        versions = {"relay": release.version, "edge": previous.version_of(program)}
+        wait_until(lambda: {name: row["version"] for name, row in fleet.gateways(far).items()} == versions, 60, step=0.2)
     far.stop()
     far.program = release.program(program)
     far.start()
@@ -88,10 +98,32 @@ def test_gateways_of_a_release_and_behind_its_relay_are_listed(net, program, rel
     assert fleet.gateways(far.start())["relay"]["state"] == "away"
 
 
-def test_the_last_release_sends_to_a_manager_and_admits_no_enrolled_gateway(shops, net, program):
+@pytest.mark.parametrize("release", previous.having("fleet"), ids=str)
+@pytest.mark.parametrize("old_manager", [True, False], ids=["old manager", "new manager"])
+def test_gateways_of_both_versions_enrol_and_take_a_plan(shops, program, release, old_manager):
+    old = release.program(program)
+    manager, relay = shops.add_manager(), shops.add_relay()
+    (manager if old_manager else relay).program = old
+    manager.start()
+    relay.start()
+    gateways = [shops.add_gateway(name, "--allow", "config", via=relay) for name in ("shop-old", "shop-new")]
+    gateways[0].program = old
+    for one in gateways:
+        managed.wait_enrolled(one.start())
+        shops.start_agent(one)
+    shops.roll_out(gateways)
+    shops.wait_phases("done", "done")
+    shops.write(*gateways)
+    shops.check_delivered()
+
+
+def test_a_release_without_a_fleet_sends_to_a_manager_and_admits_no_enrolled_gateway(shops, net, program):
+    creator = net.receiver("fra")  # of the manager's data directory
+    creator.program = previous.BY_VERSION["0.1.0"].program(program)
+    creator.start().stop()
     manager = shops.add_manager().start()
     old = net.relay("relay-old", [manager], agent={}, tls=shops.pki.issue("relay-old"))
-    old.program = previous.LAST.program(program)
+    old.program = creator.program
     (enrolled,) = shops.start_gateways("shop-1")
     new = net.edge("new", [old], tls=shops.pki.issue("new"), fleet={"upstream": "next", "poll": "1s"})
     shops.write(old.start(), new.start(), enrolled)

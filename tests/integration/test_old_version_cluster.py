@@ -1,4 +1,4 @@
-"""The real program of the last release and this one in one cluster (appliance/service/cluster/docs/versions.md)."""
+"""The real program of a release and this one in one cluster (appliance/service/cluster/docs/versions.md)."""
 import itertools
 
 from harness import previous, recorded_cluster, tables
@@ -9,9 +9,9 @@ import pytest
 BURST = 100
 
 
-@pytest.fixture
-def old(program):
-    return previous.LAST.program(program)
+@pytest.fixture(params=previous.BY_VERSION)
+def old(request, program):
+    return previous.BY_VERSION[request.param].program(program)
 
 
 @pytest.mark.parametrize("etcd", [False, True], ids=["peers", "cores"])
@@ -74,5 +74,15 @@ def test_a_session_fails_over_to_a_replica_of_the_other_version(net, program, ol
                                            (recorded_cluster.record_cores, recorded_cluster.check_cores)], ids=["peers", "cores"])
 def test_a_rollback_of_all_nodes_after_a_crash_loses_nothing(net, program, old, tmp_path, rng, record, check):
     (tmp_path / "new").mkdir()
-    record(Net(program, tmp_path / "new", rng), program, tmp_path)
+    record(Net(program, tmp_path / "new", rng), program, tmp_path, creator=old)
     check(net, old, tmp_path)
+
+
+@pytest.mark.parametrize("release", previous.having("spool_copies"), ids=str)
+@pytest.mark.parametrize("old_node", [0, 1], ids=["old owner", "old holder"])
+def test_a_node_of_the_other_version_delivers_the_copy_of_a_spool(net, program, release, old_node):
+    far = net.receiver()
+    with recorded_cluster.copying_peers(net, program, far.link) as cluster:
+        cluster.nodes[old_node].program = release.program(program)
+        recorded_cluster.fill_copy(cluster.start())
+        recorded_cluster.check_copy(cluster, far, disk_lost=True)

@@ -1,4 +1,4 @@
-"""The configuration after a rollback to the real program of the last release. image_rollback_test.cc checks that
+"""The configuration after a rollback to the real program of a release. image_rollback_test.cc checks that
 `posthouse image rollback` lists the same effects."""
 from harness import config_api, previous
 from harness.devices import NOT_AUTHORIZED, connect
@@ -7,11 +7,12 @@ import pytest
 
 RULE = {"acl": [{"permission": "deny", "topics": ["secret/#"]}]}
 NEW_KEY = {"peer_timeout": "10s"}
+without_the_new_key = pytest.mark.parametrize("old", ["0.1.0"], indirect=True)
 
 
-@pytest.fixture
-def old(program):
-    return previous.LAST.program(program)
+@pytest.fixture(params=previous.BY_VERSION)
+def old(request, program):
+    return previous.BY_VERSION[request.param].program(program)
 
 
 def boot(gateway, program):
@@ -49,6 +50,7 @@ def test_a_rollback_keeps_rules_and_routes_of_the_new_version(updated, old, net)
     assert stored_numbers(far.start(), "pay", 5) == list(range(5))
 
 
+@without_the_new_key
 def test_a_revision_with_a_new_key_waits_for_the_new_version(updated, old, program, net):
     far = net.receiver()
     readable = apply(updated, broker=RULE)
@@ -63,7 +65,11 @@ def test_a_revision_with_a_new_key_waits_for_the_new_version(updated, old, progr
     assert stored_numbers(far.start(), "pay", 5) == list(range(5))
 
 
+@without_the_new_key
 def test_a_new_node_key_stays_out_of_the_configuration_log(net, old):
+    creator = net.node("single", listener=True)  # of the data directory
+    creator.program = old
+    creator.start().stop()
     node = net.node("single", listener=True, cluster=NEW_KEY).start()
     config_api.answer(node, "/apply", {"text": config_api.edited(node, 11)})
     node.stop()

@@ -1,4 +1,4 @@
-"""Updates and rollbacks that an administrator makes over SSH: from the last release, and on a board with U-Boot, which stores no
+"""Updates and rollbacks that an administrator makes over SSH: from each release, and on a board with U-Boot, which stores no
 variables and cannot count the starts of a version."""
 import json
 import os
@@ -33,7 +33,7 @@ to = ["files"]
 name = "all"
 to = ["files"]
 """
-# Keys that the last release does not have. The first one belongs to the last route.
+# Keys that release 0.1.0 does not have. The first one belongs to the last route.
 NEWER = """origin = true
 [[route.filter]]
 mask = 'secret'
@@ -82,22 +82,22 @@ def install(admin, update):
     admin.run("system", "reboot")  # the connection may end before the answer
 
 
-@pytest.fixture(scope="module")
-def released():
-    """The image of the last release, built by its own sources with the key of this tree. The cache keeps it."""
-    last, key = previous.LAST, release.signing_key(None)
-    tree = roots.CACHE / f"release-{last}-{release.digest(key)[:8]}"
-    image = tree / f"build/image/posthouse_{last.version}_x86-64.raw"
+@pytest.fixture(scope="module", params=previous.BY_VERSION)
+def released(request):
+    """The image of a release, built by its own sources with the key of this tree. The cache keeps it."""
+    old, key = previous.BY_VERSION[request.param], release.signing_key(None)
+    tree = roots.CACHE / f"release-{old}-{release.digest(key)[:8]}"
+    image = tree / f"build/image/posthouse_{old.version}_x86-64.raw"
     if not image.with_suffix(".sha256.sig").exists():
         tree.mkdir(exist_ok=True)
-        last.unpack_sources(tree)
+        old.unpack_sources(tree)
         subprocess.run(["git", "init", "-q", tree], check=True)  # the build lists its sources with git
         subprocess.run([sys.executable, tree / "tools/image", "build", "--key", key], check=True, timeout=7200,
                        env={**os.environ, "PH_IMAGE_CACHE": str(tree / "build/image-cache")})
-    return last.version, image
+    return old.version, image
 
 
-def test_the_last_release_updates_to_this_image_and_returns(new_machine, released, key, tmp_path):
+def test_a_release_updates_to_this_image_and_returns(new_machine, released, key, tmp_path):
     (old, image), new = released, build.version()
     admin = power_on(new_machine, tmp_path, key, BASE, image=image, ports={port: free_port() for port in (22, 1883, 8080)})
     machine = admin.machine
