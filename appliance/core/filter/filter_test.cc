@@ -127,6 +127,7 @@ TEST(Filter, the_mask_of_the_manual_is_linear_on_compact_json) {
   expect_complete({{.mask = kManualMask}}, links("", 2000), links("", 2000), 8);
   expect_complete({{.mask = kManualMask}}, links("\\tx", 2000), links("***", 2000), 8);
   expect_complete({{.mask = "q.*z|q"}}, links("q", 2000), links("***", 2000), 8);
+  expect_complete({{.mask = R"(pw=(?P<secret>\S+)|abc\S*)"}}, links("abc", 2000), links("***", 2000), 8);
   expect_complete({{.mask = "abc.*"}}, links("abc", 2000), links("***", 2000), 8);
 }
 

@@ -26,6 +26,7 @@ Pattern::Pattern(const std::string& text, bool mask) : whole(text, on_bytes()) {
   const auto& names = whole.NamedCapturingGroups();
   if (const auto secret = names.find("secret"); secret != names.end()) group = static_cast<size_t>(secret->second);
   if (!partial.emplace(partial_pattern(text), on_bytes()).ok()) partial.reset();
+  if (const auto before = lead_of_secret(text); before && !lead.emplace(*before, on_bytes()).ok()) lead.reset();
 }
 
 SecretSearch::SecretSearch(const Pattern& pattern, ByteView text, Extent range, ScanBudget& budget)
@@ -78,12 +79,20 @@ bool SecretSearch::find(const EndIgnored& end_ignored) {
 bool SecretSearch::find_open_secret(Extent window, const EndIgnored& end_ignored) {
   const auto secret_begin = [&](const RE2& pattern, ByteView text) -> std::optional<size_t> {
     if (!charge(window.end - window.begin) || !match(pattern, text, window, groups_.size())) return std::nullopt;
-    if (extent(0).begin != window.begin || groups_[pattern_.group].empty()) return std::nullopt;
-    const Extent secret = extent(pattern_.group);
-    return end_ignored(secret) ? std::optional(secret.begin) : std::nullopt;
+    if (extent(0).begin != window.begin) return std::nullopt;
+    const bool has_group = groups_[pattern_.group].data() != nullptr;
+    if (!has_group && may_reach_group(window)) return std::nullopt;
+    const Extent secret = extent(has_group ? pattern_.group : 0);
+    return secret.begin < secret.end && end_ignored(secret) ? std::optional(secret.begin) : std::nullopt;
   };
   const auto incomplete = secret_begin(*pattern_.partial, text_.substr(0, window.end));
   return incomplete && incomplete == secret_begin(pattern_.whole, text_);
+}
+
+/// Returns false if each match from the beginning of the window lacks the group, and so is a secret as a whole.
+bool SecretSearch::may_reach_group(Extent window) {
+  return !pattern_.lead || !charge(window.end - window.begin) ||
+         pattern_.lead->Match({text_.data(), window.end}, window.begin, window.end, RE2::ANCHOR_START, nullptr, 0);
 }
 
 bool SecretSearch::match(const RE2& pattern, ByteView text, Extent range, size_t groups) {

@@ -22,11 +22,12 @@ namespace ph::filter {
 
 /// The compiled pattern of a rule. Safe for all threads.
 struct Pattern {
-  /// Only a mask has `partial` and `group`. The caller checks whole.ok().
+  /// Only a mask has more than `whole`. The caller checks whole.ok().
   Pattern(const std::string& text, bool mask);
 
   RE2 whole;
   std::optional<RE2> partial;  // nullopt if it is too large for RE2: then each search costs the rest of its text
+  std::optional<RE2> lead;     // of lead_of_secret()
   size_t group = 0;            // with the name `secret`; 0: the whole match
 };
 
@@ -62,6 +63,7 @@ class SecretSearch {
   bool charge(size_t bytes);
   bool find(const EndIgnored& end_ignored);
   bool find_open_secret(Extent window, const EndIgnored& end_ignored);
+  bool may_reach_group(Extent window);
   bool match(const RE2& pattern, ByteView text, Extent range, size_t groups);
   Extent extent(size_t group) const;
 

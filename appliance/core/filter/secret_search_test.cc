@@ -46,6 +46,8 @@ TEST(SecretSearch, probes_change_no_result) {
     std::string source = random_pattern(random, 2), text;
     if (seed % 2) source += "(?P<secret>." + random_pattern(random, 1) + ")";
     if (seed % 3 == 0) source += random_pattern(random, 0);
+    if (seed % 5 < 2) source.insert(0, random_pattern(random, 1) + "|");
+    if (seed % 7 < 3) source += "|" + random_pattern(random, 1);
     while (text.size() < 100) text += "aaabbz .{]\n"[random() % 11];
     Pattern pattern(source, true);
     ASSERT_TRUE(pattern.partial) << source;
@@ -71,6 +73,12 @@ TEST(PartialPattern, wraps_atoms_and_keeps_operators) {
   EXPECT_EQ(partial_pattern(R"((?i)(?P<s>[^]\][:digit:]]{1,2}?|\x41))"),
             R"((?i)(?P<s>(?:[^]\][:digit:]]|\z){1,2}?|(?:\x41|\z)))");
   EXPECT_EQ(partial_pattern(R"({,\Q()"), R"((?:{|\z)(?:,|\z)(?:\(|\z))");
+}
+
+TEST(PartialPattern, the_lead_of_a_secret_has_only_the_way_to_it) {
+  EXPECT_EQ(lead_of_secret("(?i)(x|y)|(a|b)+(?:z|=(?P<secret>.)+)?|z"), partial_pattern("(?i)(a|b)+(?:=)"));
+  EXPECT_EQ(lead_of_secret("(a|b(?P<secret>.))+"), std::nullopt);
+  EXPECT_EQ(lead_of_secret("(a)"), std::nullopt);
 }
 
 }  // namespace
