@@ -2,27 +2,26 @@
 
 #include <gtest/gtest.h>
 
-#include <random>
-
+#include "base/random.h"
 #include "core/filter/partial_pattern.h"
 
 namespace ph::filter {
 namespace {
 
-std::string random_pattern(std::mt19937& random, int depth) {
+std::string random_pattern(Random& random, int depth) {
   constexpr const char* kAtoms[] = {"a",       "b",     "z",    ".",        " ", "[^z]",   "[]a]",   "[[:alpha:]]",
                                     "\\w",     "\\S",   "\\b",  "\\B",      "^", "$",      "(?m:$)", "\\x61",
                                     "\\x{62}", "\\141", "\\pL", "\\Qa.\\E", "{", "(?i:A)", "\\]"};
   constexpr const char* kCounts[] = {"", "", "", "*", "+", "?", "*?", "+?", "{2}", "{1,3}", "{2,}"};
   std::string out;
-  for (size_t parts = 1 + random() % 3; parts > 0; --parts) {
-    if (depth > 0 && random() % 3 == 0) {
+  for (size_t parts = 1 + random.below(3); parts > 0; --parts) {
+    if (depth > 0 && random.below(3) == 0) {
       out += "(" + random_pattern(random, depth - 1);
       out += "|" + random_pattern(random, depth - 1) + ")";
     } else {
-      out += kAtoms[random() % std::size(kAtoms)];
+      out += kAtoms[random.below(std::size(kAtoms))];
     }
-    out += kCounts[random() % std::size(kCounts)];
+    out += kCounts[random.below(std::size(kCounts))];
   }
   return out;
 }
@@ -42,13 +41,13 @@ std::vector<Extent> all_secrets(const Pattern& pattern, ByteView text) {
 
 TEST(SecretSearch, probes_change_no_result) {
   for (uint32_t seed = 0; seed < 1000; ++seed) {
-    std::mt19937 random(seed);
+    Random random(seed);
     std::string source = random_pattern(random, 2), text;
     if (seed % 2) source += "(?P<secret>." + random_pattern(random, 1) + ")";
     if (seed % 3 == 0) source += random_pattern(random, 0);
     if (seed % 5 < 2) source.insert(0, random_pattern(random, 1) + "|");
     if (seed % 7 < 3) source += "|" + random_pattern(random, 1);
-    while (text.size() < 100) text += "aaabbz .{]\n"[random() % 11];
+    while (text.size() < 100) text += "aaabbz .{]\n"[random.below(11)];
     Pattern pattern(source, true);
     ASSERT_TRUE(pattern.partial) << source;
     const std::vector<Extent> probed = all_secrets(pattern, text);
