@@ -1,9 +1,11 @@
 """Waits until a condition is true, instead of sleeping. Timeouts are for an idle machine, and grow with its load, so
 that a test does not fail because of other processes."""
 import os
+import resource
 import time
 
 STEP = 0.02
+STEP_MAX = 0.1  # after a condition that costs much CPU
 LEAST = 10  # no wait for a condition fails before
 
 
@@ -16,19 +18,26 @@ def patience(seconds):
     return seconds * max(1.0, os.getloadavg()[0] / (os.cpu_count() or 1))
 
 
+def cpu_seconds():
+    """Returns the CPU time of this thread and of the programs that have ended."""
+    return time.thread_time() + sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
+
+
 def wait_until(condition, seconds=20, what=None, step=STEP, failure=AssertionError):
     """The first true value of condition(), asked again and again; fails with `what` (text or a function that makes it).
     The failure counts as a comparison of data, because a lost message also shows as a wait that never ends."""
     begun = time.monotonic()
     while True:
         late = time.monotonic() - begun > patience(max(seconds, LEAST))
+        spent = cpu_seconds()
         value = condition()
         if value:
             return value
         if late:  # asked once more after the time was over
             text = what() if callable(what) else what
             raise failure(f"not within {patience(max(seconds, LEAST)):.0f} s: {text or condition}")
-        time.sleep(step)
+        # A condition that starts a program or reads large files must leave the CPU to the nodes.
+        time.sleep(max(step, min(10 * (cpu_seconds() - spent), STEP_MAX)))
 
 
 def wait_for_step(condition, seconds=20, what=None, step=STEP):
