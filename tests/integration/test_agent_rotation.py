@@ -7,6 +7,7 @@ import time
 
 import pytest
 from harness import readers, writers
+from harness.forms import cases
 from harness.waiting import holds_for, patience, wait_until
 
 
@@ -126,7 +127,8 @@ def killed_again_and_again(edge, random):
         assert not errors and not killer.is_alive(), errors
 
 
-@pytest.mark.parametrize("end", ["none", "stop", "kill", "freeze", "killed at any time"])
+@pytest.mark.parametrize("end", cases(["none", "stop", "kill", "freeze", "killed at any time"],
+                                      short=["stop", "killed at any time"]))
 def test_copies_over_copies_are_delivered_once(net, rng, end, full):
     far = net.receiver("far")
     edge = net.edge("edge", [far], agent={"mode": "tail", "rescan_interval": "2s"})

@@ -63,14 +63,15 @@ def wait_copied(node):
     wait_status(lambda: node.view()["spool_copies_missing"] == 0, node.view)
 
 
-def test_a_backlog_survives_its_core(site, device):
+def test_a_backlog_survives_its_core(site, device, full):
+    count = 100_000 if full else 20_000
     cluster, far = site()
     a = cluster.nodes[0]
-    publish(device, a, range(100_000))
+    publish(device, a, range(count))
     lose(a)
-    b = wait_taken(cluster, 100_000)
-    assert (b.route("sensors")["queued"], b.route("sensors")["retried"]) == (100_000, 0)
-    expect_once(cluster, far.start(), 100_000)
+    b = wait_taken(cluster, count)
+    assert (b.route("sensors")["queued"], b.route("sensors")["retried"]) == (count, 0)
+    expect_once(cluster, far.start(), count)
     assert b.route("sensors")["maybe_duplicate"] == 0
     wait_status(lambda: not list((b.data / "copies").iterdir()), "the copy is erased")
 

@@ -1,9 +1,11 @@
 """Compressed files of a receiver that is killed while it writes: gunzip and zstd read them, every line is there once."""
+import itertools
 import subprocess
 import time
 
 import pytest
 from harness import readers, writers
+from harness.forms import cases
 from harness.waiting import wait_until
 
 READERS = {"gzip": ("gunzip", "-c"), "zstd": ("zstd", "-dc", "-q")}
@@ -35,8 +37,8 @@ def all_lines(far, category, compress, mode):
     return out
 
 
-@pytest.mark.parametrize("mode", ["chunks", "plain"])
-@pytest.mark.parametrize("compress", ["gzip", "zstd"])
+@pytest.mark.parametrize("compress, mode", cases(itertools.product(["gzip", "zstd"], ["chunks", "plain"]),
+                                                 short=[("gzip", "plain"), ("zstd", "chunks")]))
 def test_killed_in_the_middle(net, rng, compress, mode):
     far = net.receiver("far", category=[{"match": ["clicks"], "mode": mode, "compress": compress, "chunk_max": "1MiB",
                                          "chunk_interval": "1s"}])

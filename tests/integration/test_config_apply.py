@@ -9,7 +9,7 @@ import time
 from harness import mqtt
 from harness.waiting import patience, wait_until
 
-KILLS = 100
+KILLS, KILLS_SHORT = 100, 12
 
 
 def test_apply_confirm_and_rollback(gateway):
@@ -190,14 +190,16 @@ def test_default_values_are_no_change(gateway):
     assert gateway.systemd.pid() == pid
 
 
-def test_killed_apply_leaves_the_old_or_the_new_configuration(gateway, rng):
+def test_killed_apply_leaves_the_old_or_the_new_configuration(gateway, rng, full):
     gateway.start()
     texts = [gateway.file.read_text(), gateway.listener()]
     begun = time.monotonic()
     assert gateway.run("apply", "--no-confirm", text=texts[1])[0] == 0
     whole = time.monotonic() - begun
-    seen = set()
+    seen, wanted = set(), {(False, False), (True, False)}
     for number in range(KILLS):
+        if not full and number >= KILLS_SHORT and wanted <= seen:
+            break
         old = gateway.file.read_text()
         new = texts[texts.index(old) ^ 1]
         apply = subprocess.Popen(gateway.command("apply", "--no-confirm"), stdin=subprocess.PIPE, text=True,
@@ -215,5 +217,5 @@ def test_killed_apply_leaves_the_old_or_the_new_configuration(gateway, rng):
         assert gateway.run("revert", "--boot")[0] == 0
         assert gateway.file.read_text() in (old, new), number
         assert gateway.systemd.restart() == 0, gateway.systemd.log()[-3000:]
-    assert {(False, False), (True, False)} <= seen, seen
+    assert wanted <= seen, seen
     assert gateway.answers(gateway.file.read_text())

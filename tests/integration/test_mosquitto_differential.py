@@ -10,6 +10,7 @@ import subprocess
 
 import pytest
 from harness.devices import Client, Closed, wire
+from harness.forms import cases
 from harness.mosquitto_setups import PASSWORDS, PSK, Authorities, Setup
 from harness.node import Node
 from harness.waiting import patience, wait_until
@@ -179,7 +180,7 @@ def compare(net, folder, authorities, seed):
     return len(ours)
 
 
-@pytest.mark.parametrize("part", range(3))
+@pytest.mark.parametrize("part", cases(range(3), short=[1, 2]))
 def test_posthouse_permits_what_mosquitto_permits_and_never_more(net, tmp_path, rng, full, part):
     authorities = Authorities(net.program, tmp_path)
     seeds = [*range(part, 15, 3), *(rng.randrange(1 << 32) for _ in range(40 * full))]

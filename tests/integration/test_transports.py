@@ -12,6 +12,7 @@ import struct
 
 import pytest
 from harness.client import Closed, TransportClient
+from harness.forms import cases
 from harness.net import Net
 from harness.node import resident
 from harness.transports import PING, UPGRADE, frame, gateway_of_each_kind, open_stream
@@ -28,6 +29,7 @@ TRANSPORTS = ["mqtt", "tls", "ws", "wss"]  # names of gateway_of_each_kind
 SMALL = 16 * 1024  # buffers of a socket that the client does not read: bytes in the kernel are no backlog
 Wire = functools.partial(TransportClient, wait=WAIT)
 each_transport = pytest.mark.parametrize("kind", TRANSPORTS)
+outer_transports = pytest.mark.parametrize("kind", cases(TRANSPORTS, short=["mqtt", "wss"]))  # no layer, and both
 
 
 @pytest.fixture(scope="module")
@@ -171,7 +173,7 @@ def test_a_slow_reader_at_qos_0_loses_what_is_counted_and_nobody_else_does(node,
     good.close()
 
 
-@each_transport
+@outer_transports
 @pytest.mark.parametrize("qos", [1, 2])
 def test_a_slow_reader_at_qos_1_and_2_has_a_full_queue_and_no_more(node, others, kind, qos):
     count = 1300
@@ -365,7 +367,7 @@ def test_a_flood_of_aliases_costs_what_the_aliases_may(node, others, kind):
     wire.close()
 
 
-@each_transport
+@outer_transports
 def test_a_flood_that_matches_much_is_no_pause_for_others(node, others, kind):
     """Filters with "+" have at most 16 levels; each topic here follows 1,000 paths through them down to the last level."""
     depth, choices = 16, 10
@@ -396,7 +398,7 @@ def test_one_filter_a_hundred_thousand_times_is_one(node, others):
 
 # --- storms
 
-@each_transport
+@outer_transports
 def test_a_storm_of_a_thousand_clients(node, others, kind):
     with Peak(node, 110 * MIB if kind in ("tls", "wss") else 32 * MIB):  # two records of 16 KiB are of each TLS client
         clients = []
@@ -418,7 +420,7 @@ def test_a_storm_of_a_thousand_clients(node, others, kind):
     wait_until(lambda: counters(node)["connections"] == others.count, WAIT)
 
 
-@each_transport
+@outer_transports
 def test_a_storm_of_reconnects_with_one_client_id(node, others, kind):
     """All at once, each with a will: one is left, with the session, and each of the others got a reason code."""
     first = Wire(node, kind).connect("twin", clean=False)

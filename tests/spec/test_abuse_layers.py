@@ -13,12 +13,15 @@ import pytest
 import abuses
 from harness import wire
 from harness.client import Broker, Client
+from harness.forms import cases
 from harness.node import Node, Ports, binary
 from harness.transports import BINARY, UPGRADE, WebSocketBytes, frame, upgrade
 from harness.waiting import patience, wait_until
 
 MIB = 1024 * 1024
 KINDS = {"plain": {}, "tls": {"tls": True}, "ws": {"protocol": "ws"}, "wss": {"protocol": "ws", "tls": True}}
+LAYERS = [kind for kind in KINDS if kind != "plain"]
+both_layers = pytest.mark.parametrize("broker", cases(LAYERS, short=["wss"]), indirect=True)
 
 
 class LayerBroker(Broker):
@@ -71,7 +74,7 @@ def doors(tmp_path_factory):
         node.end()
 
 
-@pytest.fixture(params=[kind for kind in KINDS if kind != "plain"])
+@pytest.fixture(params=LAYERS)
 def broker(request, doors):
     made = LayerBroker(*doors, request.param)
     yield made
@@ -88,11 +91,13 @@ AGAIN_5 = [abuses.test_as_many_filters_as_a_packet_holds, abuses.test_thousands_
 
 
 @pytest.mark.parametrize("what", AGAIN, ids=lambda f: f.__name__[5:])
+@both_layers
 def test_again(broker, what):
     what(broker, 5)
 
 
 @pytest.mark.parametrize("what", AGAIN_5, ids=lambda f: f.__name__[5:])
+@both_layers
 def test_again_in_version_5(broker, what):
     what(broker)
 
@@ -152,6 +157,7 @@ def test_one_byte_at_a_time_is_read_and_given_up_in_time(broker):
         assert c.send(sent[at:]).ping() == []
 
 
+@pytest.mark.parametrize("broker", cases(LAYERS, short=["ws"]), indirect=True)
 def test_wills_that_wait_are_bounded(broker):
     """Sessions that stay, each with a will of the largest kind that comes in years: memory has an end, and it is counted."""
     before, refused = abuses.rss(broker), broker.count("limit_wills")
