@@ -5,7 +5,7 @@ import time
 import urllib.error
 import urllib.request
 
-from harness import link, readers, writers
+from harness import link, mqtt, readers, writers
 from harness.disks import alarm_codes, fill, needs_root, small_disk  # noqa: F401
 from harness.node import MIB
 from harness.waiting import check_deadline, holds_for, patience, wait_until
@@ -86,7 +86,7 @@ def test_a_restart_on_a_full_disk_loses_nothing(net, small_disk):
 def test_s6_a_spools_disk_is_filled_by_another_process(net, small_disk):
     """S6: while it is full no peer's line and no message is acknowledged, and status answers; within 5 s of there being
     room it goes on by itself, and nothing is lost."""
-    client = pytest.importorskip("mqtt").Client
+    client = mqtt.Client
     far = net.receiver("far")
     relay = net.relay("relay", [far], listener=[
         {"name": "plain", "bind": f"127.0.0.1:{net.ports.take()}", "allow_anonymous": True}],

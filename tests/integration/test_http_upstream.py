@@ -4,7 +4,7 @@ import http.client
 import time
 
 import pytest
-from harness import writers
+from harness import mqtt, writers
 from harness.clickhouse import ClickHouse
 from harness.http_hook import Hook
 from harness.net import QUICK_AGENT
@@ -109,7 +109,6 @@ def test_a_token_is_read_again_and_a_refused_one_is_an_alarm(net, tmp_path, hook
 
 
 def test_mqtt_messages_reach_a_hook(net, hooks):
-    mqtt = pytest.importorskip("mqtt")
     hook = hooks(lambda _: (204, b""))
     node = net.node("gw", listener=True, routes=[{"name": "sensors", "topics": ["sensor/#"], "to": ["log"]}],
                     upstreams={"log": {"protocol": "http", "addresses": [hook.url()], "batch_interval": "100ms",

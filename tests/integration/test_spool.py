@@ -4,7 +4,7 @@ import os
 import signal
 
 import pytest
-from harness import readers, writers
+from harness import mqtt, readers, writers
 from harness.waiting import wait_until
 
 
@@ -77,7 +77,7 @@ def test_s2_one_record_of_three_segments(net):
     """One flipped bit in record 1,500 in 3 segments of 1,000. 2,999 are delivered, one is quarantined with segment and
     offset and reported; SIGTERM ends in 10 s (stop() checks); check exits non-zero, repair 0, and the damaged bytes are
     kept."""
-    client = pytest.importorskip("mqtt").Client
+    client = mqtt.Client
     far = net.receiver("far")
     edge = net.node("edge", listener=[{"name": "plain", "bind": f"127.0.0.1:{net.ports.take()}", "allow_anonymous": True}],
                     upstreams={"far": [far.link]},
