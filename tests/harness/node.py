@@ -55,8 +55,8 @@ class NoStatus(AssertionError):
 
 
 def status_at(path, seconds=5):
-    """Returns the document of `posthouse status --json` from a Unix socket. Tests poll it, and a start of the program costs
-    fifty times the CPU of the request. The timeout is that of the program."""
+    """Returns the status from a Unix socket, with the timeout of `posthouse status --json`. That command costs fifty times
+    the CPU, and only adds `schema` and the times as text."""
     try:
         with contextlib.closing(UnixConnection(path, patience(seconds))) as api:
             api.request("GET", "/api/v5/status")

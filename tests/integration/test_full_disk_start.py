@@ -153,7 +153,7 @@ def test_a_damaged_store_is_told_and_waited_for(net):
     far.launch()
     wait_until(lambda: "store_damaged" in alarm_codes(far), 20, far.log)
     holds_for(far.running, 2)
-    alarm = json.loads(json.dumps(far.status()["alarms"][0]))
+    alarm = json.loads(far.command("status", "--json", "-c", far.config_path).stdout)["alarms"][0]
     assert alarm["about"] == "data_dir" and alarm["since_at"] > "2020"
     for path, data in kept.items():
         path.write_bytes(data)

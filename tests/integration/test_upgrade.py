@@ -87,7 +87,7 @@ def test_both_names_of_a_field_have_one_value_and_text_has_one_name(net):
     assert [user[name] for name in ("user_id", "username", "is_superuser", "superuser")] == ["ann", "ann", True, True]
     rule = document(node, "acl", "add", "deny", "--address", "192.0.2.0/24")
     assert rule["ipaddress"] == rule["address"] == "192.0.2.0/24"
-    status = wait_until(lambda: (seen := node.status())["alarms"] and seen, 30)
+    status = wait_until(lambda: (seen := document(node, "status"))["alarms"] and seen, 30)
     for fields, number, text in ((status, "time_ms", "time_at"), (status["alarms"][0], "since_ms", "since_at")):
         assert int(datetime.datetime.fromisoformat(fields[text]).timestamp()) == fields[number] // 1000
     audit = document(node, "audit")
