@@ -5,7 +5,6 @@ import resource
 import time
 
 STEP = 0.02
-STEP_MAX = 0.1  # after a condition that costs much CPU
 LEAST = 10  # no wait for a condition fails before
 
 
@@ -37,7 +36,7 @@ def wait_until(condition, seconds=20, what=None, step=STEP, failure=AssertionErr
             text = what() if callable(what) else what
             raise failure(f"not within {patience(max(seconds, LEAST)):.0f} s: {text or condition}")
         # A condition that starts a program or reads large files must leave the CPU to the nodes.
-        time.sleep(max(step, min(10 * (cpu_seconds() - spent), STEP_MAX)))
+        time.sleep(max(step, min(10 * (cpu_seconds() - spent), 5 * step)))
 
 
 def wait_for_step(condition, seconds=20, what=None, step=STEP):
