@@ -1,13 +1,16 @@
 """[[route.filter]] (docs/redaction.md) at each place where events enter."""
 import base64
+import contextlib
 import json
 import subprocess
 
 import pytest
 
+from harness import lsd
 from harness.appending import append, audited, text_of, wait_lines, wait_total
 from harness.http_hook import Hook
 from harness.net import QUICK_AGENT
+from harness.node import UnixConnection
 from harness.senders import connect, input_node, post, reload
 from harness.waiting import wait_until
 
@@ -153,3 +156,33 @@ def test_a_filter_without_an_effect_is_refused(net):
     node = net.receiver(routes=routes("files"))
     done = node.command("config", "check", str(node.config_path))
     assert done.returncode != 0 and "would have no effect" in done.stdout + done.stderr
+
+
+def test_a_large_event_with_many_secrets_is_masked_exactly(net):
+    mask = {"mask": r"(password|token)=(?P<secret>[^&\s]+)"}
+    node = net.node("gw", agent={}, receiver={"link": None}, routes=routes("files", filter=[mask])).start()
+    event = json.dumps([{"url": "https://example.org/?token=abc"}] * 24_102, separators=(",", ":"))
+    append(node.source_dir / "a.log", event + "\n")
+    assert wait_lines(node, "a", 1) == [event.replace("abc", "***")]
+    assert node.status()["mask_overruns"] == 0
+
+
+def test_a_mask_overrun_is_delivered_and_counted_at_each_entry(net):
+    masks, port = [{"mask": "q.*z|q"}], net.ports.take()
+    node = input_node(net, "http", receiver={"link": None, "lsd": f"127.0.0.1:{port}"},
+                      tables={"agent": {"line_max": "64KiB"}, "listener": True},
+                      routes=routes("files", name="mqtt", topics=["#"], filter=masks) + routes("files", filter=masks)).start()
+    line = "head " + "q" * 50_000 + " tail\n"
+    append(node.source_dir / "file.log", line)
+    append(node.source_dir / "oversize.log", "q" * 50_000 + line)
+    assert post(node, "/events/http", line).status == 200
+    with contextlib.closing(lsd.Client(port)) as client:
+        client.accepted(lsd.event("lsd", 1, 1, [line.encode()]))
+    subprocess.run(["mosquitto_pub", "-p", str(node.mqtt_port), "-q", "1", "-t", "t", "-m", line.strip()], check=True)
+    for category in ("file", "http", "lsd", "mqtt"):
+        assert wait_lines(node, category, 1)[0].rstrip("*") == "head "
+    assert [set(piece) for piece in wait_lines(node, "oversize", 2)] == [{"*"}, {"*"}]
+    assert (node.status()["mask_overruns"], node.status()["agent"]["mask_overruns"]) == (6, 3)
+    with contextlib.closing(UnixConnection(node.tables["api"]["socket"])) as api:
+        api.request("GET", "/metrics")
+        assert b"\nposthouse_mask_overruns_total 6\n" in api.getresponse().read()

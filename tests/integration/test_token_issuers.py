@@ -19,8 +19,9 @@ def login(node, password, name="c"):
 
 def test_tokens_of_other_applications_are_refused(gateway):  # noqa: F811
     node = gateway({"jwt": {"secret": "k"}}, {"allow_anonymous": False})
-    checked = node.command("config", "check", str(node.config_path))
-    assert "has no `audience`" in checked.stdout + checked.stderr
+    checked = node.command("config", "check", str(node.config_path), "--deny-warnings", "--json")
+    (advice,) = json.loads(checked.stdout)["diagnostics"]
+    assert (checked.returncode, advice["severity"]) == (0, "note") and "has no `audience`" in advice["message"]
 
     def signed(**claims):
         return token({"sub": "s", "exp": time.time() + 600, **claims}, hs(b"k"), "HS256")
