@@ -1,4 +1,5 @@
 """Without an [api] table each node of a machine answers at a socket of its own, and every verb finds it."""
+import json
 
 
 def test_two_nodes_without_an_api_table(net):
@@ -8,7 +9,7 @@ def test_two_nodes_without_an_api_table(net):
         node.write_config()
     net.start()
     for node in nodes:
-        assert node.status()["node"] == node.name
+        assert json.loads(node.command("status", "--json", "-c", node.config_path).stdout)["node"] == node.name
         for words in (("users", "list"), ("acl", "list"), ("ban", "list"), ("spool", "dead-letter", "list"), ("audit",),
                       ("clients", "list"), ("alarms", "list"), ("alarms", "list", "--history")):
             done = node.command(*words, "-c", str(node.config_path))
