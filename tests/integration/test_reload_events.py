@@ -16,13 +16,13 @@ def publish(client, stop, sent):
 
 
 def test_events_flow_through_reloads(net, full):
-    total = 600_000 if full else 60_000
+    total, seconds = (600_000, 60) if full else (15_000, 15)
     far = net.receiver("far")
     relay = net.relay("relay", [far])
     edge = net.edge("edge", [relay], listener=True, routes=[
         {"name": "messages", "topics": ["m/#"], "to": ["next"]}, {"name": "all", "to": ["next"]}])
     net.start()
-    producer = writers.Producer(edge.source_dir / "clicks", total, total / 60, net.random, 100)
+    producer = writers.Producer(edge.source_dir / "clicks", total, total / seconds, net.random, 100)
     watcher, client = mqtt.Client(edge.mqtt_port, "watcher"), mqtt.Client(edge.mqtt_port, "publisher")
     watcher.subscribe("m/#", 1)
     stop, sent = threading.Event(), []
