@@ -28,6 +28,9 @@ struct AutoSubscribe {
   uint32_t retain_handling = 0;
 };
 
+/// When MQTT acknowledgements are sent: after the data is on disk, or at once.
+enum class Durability { fsync, lazy };
+
 /// Limits and features that all workers of the broker share.
 struct BrokerLimits {
   uint32_t wildcard_levels_max = limits::kWildcardLevelsMax;  // of filters with "+"

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "core/settings/key.h"
-#include "core/settings/settings.h"
+#include "core/settings/listener_settings.h"
 
 namespace ph::settings {
 

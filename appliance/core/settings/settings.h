@@ -20,6 +20,7 @@
 #include "core/settings/files.h"
 #include "core/settings/fleet_settings.h"
 #include "core/settings/line_input.h"
+#include "core/settings/listener_settings.h"
 #include "core/settings/system.h"
 #include "core/settings/upstream.h"
 
@@ -93,40 +94,6 @@ struct Route {
   bool operator==(const Route&) const = default;
 };
 
-enum class ListenerProtocol : uint8_t { mqtt, ws };
-enum class ClientCertificate : uint8_t { none, optional, required };
-enum class TlsProfile : uint8_t { compatible, strict };
-enum class TlsVersion : uint8_t { v12, v13 };
-struct Listener {
-  std::string name;
-  std::string bind;
-  ListenerProtocol protocol = ListenerProtocol::mqtt;
-  std::string path = "/mqtt";        // of WebSocket
-  std::vector<std::string> origins;  // web origins that may connect; empty: all
-  bool tls = false;
-  ClientCertificate client_certificate = ClientCertificate::optional;
-  bool proxy_protocol = false;
-  std::optional<bool> allow_anonymous;  // always set after parse(); default: only on loopback without proxy_protocol
-  uint32_t connections_max = 15'000;
-  std::optional<std::vector<AuthMethod>> authn;
-  CertificateAs certificate_as = CertificateAs::none;
-  CertificateField certificate_field = CertificateField::cn;
-  bool psk = false;
-  uint32_t connect_rate_max = 0;
-  uint32_t messages_rate = 0;
-  std::optional<Bytes> bytes_rate;
-  uint32_t messages_rate_total = 0;
-  std::optional<Bytes> bytes_rate_total;
-  std::string mountpoint;
-  std::string ca, cert, key, crl;  // empty: those of [tls]
-  TlsProfile tls_profile = TlsProfile::compatible;
-  TlsVersion tls_version_min = TlsVersion::v12;
-  std::string realm;  // empty: none
-  std::string clientid_prefix;
-  bool allow_empty_clientid = true;
-  bool username_as_clientid = false;
-};
-
 enum class TlsClock : uint8_t { strict, floor };
 struct Tls {
   std::string ca;
@@ -147,8 +114,6 @@ struct Api {
 struct Log {
   LogLevel level = LogLevel::info;
 };
-/// When MQTT acknowledgements are sent: after the data is on disk, or at once.
-enum class Durability { fsync, lazy };
 
 /// The limits of the broker's parts are members of their own structs.
 struct Broker : session::ConnectionLimits, session::QueueLimits, BrokerLimits {

@@ -24,7 +24,7 @@
 #include "base/limits.h"
 #include "base/metrics.h"
 #include "core/session/records.h"
-#include "core/settings/settings.h"
+#include "core/settings/broker.h"
 #include "port/keyed_store.h"
 #include "port/loop.h"
 #include "service/broker/journal_batch.h"
