@@ -96,7 +96,7 @@ std::vector<Key<HttpUpstream>> http_keys() {
 }
 
 void check_http_upstream(const Upstream& upstream, const At& at, Diagnostics& out) {
-  const HttpUpstream& http = upstream.http;
+  const HttpUpstream& http = *upstream.http;
   for (size_t i = 0; i < upstream.addresses.size(); ++i)
     check_words(upstream.addresses[i].address, at.item("addresses", i), out);
   for (size_t i = 0; i < http.headers.size(); ++i) check_header(http.headers[i], upstream, at.item("headers", i), out);

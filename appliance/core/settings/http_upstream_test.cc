@@ -1,5 +1,6 @@
 #include <gmock/gmock.h>
 
+#include "core/settings/http_upstream.h"
 #include "core/settings/parse.h"
 #include "core/settings/schema.h"
 
@@ -30,9 +31,9 @@ compress = "gzip"
 )");
   ASSERT_TRUE(read.settings) << read.to_string("f");
   const Upstream& upstream = read.settings->upstreams.front();
-  EXPECT_EQ(upstream.http.format, PostFormat::loki);
-  EXPECT_EQ(upstream.http.batch_max, 2_MiB);
-  EXPECT_EQ(name_and_value(upstream.http.headers[0], ':'), std::pair(std::string("X-Api-Key"), std::string("horse")));
+  EXPECT_EQ(upstream.http->format, PostFormat::loki);
+  EXPECT_EQ(upstream.http->batch_max, 2_MiB);
+  EXPECT_EQ(name_and_value(upstream.http->headers[0], ':'), std::pair(std::string("X-Api-Key"), std::string("horse")));
   const std::string text = write_settings(*read.settings);
   EXPECT_THAT(text, HasSubstr("headers = [\"X-Api-Key: (secret)\", \"X-Site: (secret)\"]"));
   for (const char* secret : {"4711", "horse"}) EXPECT_THAT(text, Not(HasSubstr(secret)));

@@ -46,10 +46,10 @@ std::vector<Key<KafkaUpstream>> kafka_keys() {
 
 void check_kafka_upstream(const Upstream& upstream, const At& at, Diagnostics& out) {
   const auto legal = [](unsigned char c) { return std::isalnum(c) != 0 || c == '.' || c == '_' || c == '-'; };
-  if (!std::ranges::all_of(kafka_literals(upstream.kafka.topic, "topic", at, out), legal) ||
-      upstream.kafka.topic.empty())
+  if (!std::ranges::all_of(kafka_literals(upstream.kafka->topic, "topic", at, out), legal) ||
+      upstream.kafka->topic.empty())
     out.error(at.place("topic"), "`topic` must have letters, digits, '.', '_', '-' and words in braces");
-  kafka_literals(upstream.kafka.partition_key, "partition_key", at, out);
+  kafka_literals(upstream.kafka->partition_key, "partition_key", at, out);
   for (size_t i = 0; i < upstream.addresses.size(); ++i) {
     const auto url = parse_server_url(upstream.addresses[i].address, {"kafka", "kafkas"});
     if (url && url->path != "/")

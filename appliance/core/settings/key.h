@@ -144,16 +144,22 @@ Key<Row> secret(std::string_view name, Secret Row::* member, std::string_view do
           false};
 }
 
-/// Makes a key of a part of `Row` a key of its table.
-template <class Row, class Part>
-Key<Row> part(Part Row::* member, Key<Part> key) {
+/// Makes a key of a part of `Row` a key of its table. `Member` is Part or Indirect<Part>.
+template <class Row, class Member, class Part>
+Key<Row> part(Member Row::* member, Key<Part> key) {
+  const auto part_of = [member](auto& row) -> auto& {
+    if constexpr (std::is_same_v<Member, Part>)
+      return row.*member;
+    else
+      return *(row.*member);
+  };
   PH_ASSERT(!key.keep, "a key of a part is live");
   return {key.name,
           std::move(key.type),
           std::move(key.range),
           key.doc,
-          [member, read = std::move(key.read)](Row& row, const Value& v, const Field& f) { read(row.*member, v, f); },
-          [member, show = std::move(key.show)](const Row& row) { return show(row.*member); },
+          [part_of, read = std::move(key.read)](Row& row, const Value& v, const Field& f) { read(part_of(row), v, f); },
+          [part_of, show = std::move(key.show)](const Row& row) { return show(part_of(row)); },
           std::move(key.example),
           key.required,
           std::move(key.old)};

@@ -6,6 +6,8 @@
 #include <set>
 
 #include "core/settings/address.h"
+#include "core/settings/http_upstream.h"
+#include "core/settings/kafka_upstream.h"
 #include "core/settings/key.h"
 #include "core/settings/mqtt_upstream_keys.h"
 #include "core/settings/proxy.h"

@@ -14,13 +14,14 @@
 #include "core/settings/access.h"
 #include "core/settings/at.h"
 #include "core/settings/diagnostic.h"
-#include "core/settings/http_upstream.h"
-#include "core/settings/kafka_upstream.h"
+#include "core/settings/indirect.h"
 #include "core/settings/mqtt_upstream.h"
 #include "core/settings/rate.h"
 
 namespace ph::settings {
 
+struct HttpUpstream;
+struct KafkaUpstream;
 struct TableInfo;
 struct Settings;
 
@@ -78,8 +79,8 @@ struct Upstream {
   ServerLogin login;        // protocols with servers
   bool envelope = false;
   MqttUpstream mqtt;
-  HttpUpstream http;  // protocol http
-  KafkaUpstream kafka;
+  Indirect<HttpUpstream> http;  // protocol http
+  Indirect<KafkaUpstream> kafka;
   bool operator==(const Upstream&) const = default;
 };
 

@@ -1,6 +1,7 @@
 #include "service/http_output/options.h"
 
 #include "core/security/base64.h"
+#include "core/settings/http_upstream.h"
 #include "core/settings/server_url.h"
 #include "service/events/proxy.h"
 #include "service/http_output/http_upstream.h"
@@ -40,12 +41,12 @@ Result<HttpUpstreamOptions> http_upstream_options(const settings::Settings& sett
     out.servers.push_back({endpoint, url->path, url->tls()});
   }
   out.server_name = from.server_name;
-  out.body.format = static_cast<post::Format>(from.http.format);
+  out.body.format = static_cast<post::Format>(from.http->format);
   out.body.site = settings.node.site;
   out.body.node = settings.node.name;
   out.body.envelopes = from.envelope;
-  for (const std::string& label : from.http.labels) out.body.labels.push_back(settings::name_and_value(label, '='));
-  for (const std::string& header : from.http.headers) {
+  for (const std::string& label : from.http->labels) out.body.labels.push_back(settings::name_and_value(label, '='));
+  for (const std::string& header : from.http->headers) {
     auto [name, value] = settings::name_and_value(header, ':');
     out.fields.push_back({std::move(name), std::move(value)});
   }
@@ -54,8 +55,8 @@ Result<HttpUpstreamOptions> http_upstream_options(const settings::Settings& sett
   for (const settings::Route& route : settings.routes)
     if (route.format == settings::MessageFormat::json) out.json_routes.push_back(route.name);
   out.connections = from.connections;
-  out.batch_bytes = from.http.batch_max.value;
-  out.batch_interval = from.http.batch_interval;
+  out.batch_bytes = from.http->batch_max.value;
+  out.batch_interval = from.http->batch_interval;
   out.connect_timeout = from.connect_timeout;
   out.proxy = proxy_of(from);
   out.request_timeout = from.request_timeout;

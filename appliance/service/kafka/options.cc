@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "core/settings/kafka_upstream.h"
 #include "core/settings/server_url.h"
 #include "service/kafka/kafka_upstream.h"
 
@@ -21,13 +22,13 @@ Result<port::KafkaOptions> producer_options(const settings::Upstream& from, cons
   out.certificate_file = from.login.cert;
   out.key_file = from.login.key;
   using enum settings::Sasl;
-  out.mechanism = from.kafka.sasl == plain           ? "PLAIN"
-                  : from.kafka.sasl == scram_sha_256 ? "SCRAM-SHA-256"
-                                                     : "SCRAM-SHA-512";
+  out.mechanism = from.kafka->sasl == plain           ? "PLAIN"
+                  : from.kafka->sasl == scram_sha_256 ? "SCRAM-SHA-256"
+                                                      : "SCRAM-SHA-512";
   out.username = from.login.username;
   if (from.compress == settings::LinkCompress::gzip) out.compression = "gzip";
   if (from.compress == settings::LinkCompress::zstd) out.compression = "zstd";
-  out.batch_bytes = from.kafka.message_max.value;
+  out.batch_bytes = from.kafka->message_max.value;
   out.request_timeout = from.request_timeout;
   return out;
 }
@@ -43,7 +44,7 @@ Result<std::unique_ptr<UpstreamOutput>> open_kafka_output(const OutputContext& c
   options.password = [secret = from.login.password, read = context.read_secret]() -> Result<std::string> {
     return secret.file.empty() ? secret.text : read(secret.file);
   };
-  options.records = {from.kafka.topic, from.kafka.partition_key, context.here(), from.envelope};
+  options.records = {from.kafka->topic, from.kafka->partition_key, context.here(), from.envelope};
   for (const settings::Route& route : context.settings.routes)
     if (route.format == settings::MessageFormat::json) options.records.json_routes.push_back(route.name);
   options.window_bytes = from.window_max.value;

@@ -1,0 +1,19 @@
+#include "core/settings/origin.h"
+
+#include <algorithm>
+#include "core/settings/http_upstream.h"
+
+namespace ph::settings {
+
+bool uses_origin(const Settings& settings) {
+  const auto in_route = [](const Route& route) {
+    return route.origin || std::ranges::any_of(route.to, &Target::envelope);
+  };
+  return std::ranges::any_of(settings.routes, in_route) ||
+         std::ranges::any_of(settings.upstreams, &Upstream::envelope) ||
+         std::ranges::any_of(settings.upstreams,
+                             [](const Upstream& u) { return u.http->format == PostFormat::otlp; }) ||
+         (settings.receiver && std::ranges::any_of(settings.receiver->categories, &Category::envelope));
+}
+
+}  // namespace ph::settings
