@@ -28,7 +28,8 @@ set(PH_COLD_ROOMS "^core_(http_output|migrate|security|settings)$")  # exception
 
 find_program(CCACHE ccache)
 if(CCACHE)
-  set(CMAKE_CXX_COMPILER_LAUNCHER ${CCACHE})
+  # ccache needs this with precompiled headers. No source uses __DATE__ or __TIME__.
+  set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_SLOPPINESS=pch_defines,time_macros ${CCACHE})
 endif()
 find_program(MOLD mold)
 if(MOLD AND NOT PH_FUZZ)
@@ -117,6 +118,8 @@ function(ph_units out name)
   set(${out} ${files} PARENT_SCOPE)
 endfunction()
 
+include(tools/precompiled.cmake)
+
 # Libraries that each room needs.
 set(PH_USES_base fmt::fmt spdlog::spdlog)
 set(PH_USES_codec_link PkgConfig::ZSTD)
@@ -143,6 +146,7 @@ set(PH_USES_service_cluster ph_service_broker)
 set(PH_USES_service_replica ph_service_cluster)
 set(PH_USES_core_cluster ph_core_mqtt_topics)
 set(PH_USES_service_consumers ph_service_admin)
+set(PH_USES_service_upgrade ph_service_admin)
 set(PH_USES_service_fleet ph_service_admin)
 set(PH_USES_service_dashboard ph_service_admin)
 set(PH_USES_service_members Boost::headers ph_service_http)
@@ -192,7 +196,9 @@ foreach(floor IN LISTS PH_FLOORS)
       target_include_directories(ph_${room} PUBLIC appliance)
       target_link_libraries(ph_${room} PUBLIC ${PH_BELOW} ${PH_USES_${room}} Threads::Threads)
       if(room MATCHES "${PH_HOT_ROOMS}" AND NOT room MATCHES "${PH_COLD_ROOMS}")
-        target_compile_options(ph_${room} PRIVATE ${PH_HOT_OPTIMIZATION})
+        ph_precompile(ph_${room} product ${PH_HOT_OPTIMIZATION})
+      else()
+        ph_precompile(ph_${room} product)
       endif()
       list(APPEND here ph_${room})
     endif()
@@ -254,18 +260,13 @@ if(PH_TESTS)
   # `tools/dev test` offers this number of slots per core. Tests that start processes and mostly wait for them take one slot
   # each, so several of them run side by side.
   set(PH_TEST_SLOTS 6)
-  # The programs of the tests with the labels unit, sim and fuzz.
-  add_custom_target(deterministic_tests)
   # Adds a test that needs the CPU: it takes the slots of a whole core. ctest starts these tests first, so that waiting
-  # tests fill the processor at the end of the run. tools/suite reads REQUIRED_FILES and the report.
+  # tests fill the processor at the end of the run. tools/suite reads REQUIRED_FILES and the report, and builds PH_TARGET.
   function(ph_computing_test name label timeout sources program)
     # With the base directory of ccache, __FILE__ is relative to the folder in which the compiler ran.
     add_test(NAME ${name} COMMAND ${program} ${ARGN} WORKING_DIRECTORY ${CMAKE_BINARY_DIR})
-    if(NOT label STREQUAL "integration")
-      add_dependencies(deterministic_tests ${program})
-    endif()
     set_tests_properties(${name} PROPERTIES LABELS ${label} TIMEOUT ${timeout} PROCESSORS ${PH_TEST_SLOTS} COST 1000
-      REQUIRED_FILES "${sources}" ENVIRONMENT GTEST_OUTPUT=xml:${CMAKE_BINARY_DIR}/reports/${name}.xml)
+      REQUIRED_FILES "${sources}" ENVIRONMENT "GTEST_OUTPUT=xml:${CMAKE_BINARY_DIR}/reports/${name}.xml;PH_TARGET=${program}")
   endfunction()
   find_package(GTest REQUIRED)
   include(GoogleTest)
@@ -273,6 +274,7 @@ if(PH_TESTS)
     ph_units(units ${room}_test ${tests_of_${room}})
     add_executable(${room}_test ${units})
     target_include_directories(${room}_test PRIVATE appliance tests)
+    ph_precompile(${room}_test test)
     set(own "")
     if(TARGET ph_${room})
       set(own ph_${room})

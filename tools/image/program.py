@@ -7,7 +7,8 @@ import subprocess
 import roots
 
 # Sources that the binary depends on, besides the packages in the compiler's folder.
-SOURCES = ["appliance", "CMakeLists.txt", "CMakePresets.json", "tools/dashboard.cmake", "tools/image/arm64.cmake"]
+SOURCES = ["appliance", "CMakeLists.txt", "CMakePresets.json", "tools/dashboard.cmake", "tools/precompiled.cmake",
+           "tools/image/arm64.cmake"]
 
 
 def digest(architecture, version):
