@@ -3,7 +3,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-steps=(seeds mutants analyzer releases release package debian-12 debian-13 races fuzz long image-x86-64 image-arm64 appliance container)
+steps=(seeds mutants analyzer releases gcc release package debian-12 debian-13 races fuzz long image-x86-64 image-arm64 appliance container)
 
 usage() {
   cat <<'TEXT'
@@ -13,11 +13,12 @@ usage: tools/dev release-check [STEP...]      default: all steps, in this order
   mutants        the cluster simulator finds each removed rule
   analyzer       the lint, with the static analyzer on each new C++ file
   releases       upgrades, rollbacks and mixed clusters with the programs of the earlier releases
+  gcc            unit tests, simulators and the fuzz corpus, built by the compiler of releases
   release        the preset release with its benchmarks; its program runs the tests of MQTT and of the recipes
   package        the Debian package is installed, used, upgraded and purged in a clean chroot
   debian-12      `tools/dev run` and `tools/dev test`, as in the README, in a clean chroot
   debian-13      the same with the compiler and libraries of the appliance, which have TLS 1.3
-  races          the cluster under ThreadSanitizer
+  races          the cluster, and reloads under load, with ThreadSanitizer
   fuzz           each target with libFuzzer, for 10 s
   long           the long forms of the tests
   image-x86-64   the image is built and booted
@@ -37,6 +38,7 @@ run_step() {
     mutants) tools/dev sim --mutants ;;
     analyzer) tools/dev lint --analyze ;;
     releases) tools/dev test --release-only --target posthouse --target fixed_identity ;;
+    gcc) tools/dev test --preset dev --label 'unit|sim|fuzz' ;;
     release)
       tools/dev install test
       tools/dev build release
@@ -45,7 +47,7 @@ run_step() {
       ;;
     package) tools/dev package --try ;;
     debian-*) tools/debian.sh "${1#debian-}" readme ;;
-    races) tools/dev test --preset tsan --target posthouse --target delay_proxy '^integration\.cluster_' ;;
+    races) tools/dev test --preset tsan --target posthouse --target delay_proxy '^integration\.(cluster_|reload)' ;;
     fuzz) tools/dev fuzz 10 ;;
     long) tools/dev test --full --label 'integration|spec|interop' ;;
     image-x86-64)

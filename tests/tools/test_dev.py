@@ -100,6 +100,17 @@ def test_no_test_has_a_second_run_with_a_sanitizer(tree):
     assert tree.runs("a") == 1
 
 
+def test_only_selected_programs_are_built_and_deterministic_ones_only_with_sanitizers(tree):
+    for label in ("unit", "sim", "integration"):
+        tree.add(label, f"test -e {label}.built", tree.write(f"tests/{label}.cc", ""))
+        tree.lines += [f"add_custom_target({label}_program ALL touch {label}.built)",
+                       f"set_tests_properties({label} PROPERTIES LABELS {label} ENVIRONMENT PH_TARGET={label}_program)"]
+    assert tree.test("unit|integration")[0] == 0
+    assert {f"{path.parent.name}/{path.stem}" for path in tree.root.glob("build/*/*.built")} == {"asan/unit", "dev/integration"}
+    tree.lines.append("add_custom_command(TARGET unit_program POST_BUILD COMMAND false)")
+    assert tree.test()[0] == 1, "the program of the last build must not hide an error of this one"
+
+
 def test_the_report_of_a_race_fails_the_run_although_its_process_was_killed(tree):
     tree.add_python("a", "import os\ndef test_x(): open(os.environ['TSAN_OPTIONS'].split('log_path=')[1] + '.7', 'w')")
     code, closing = tree.test()

@@ -1,4 +1,4 @@
-"""Runs the tests of a build for `tools/dev test` and `tools/dev check`, and judges the run by its reports.
+"""Builds and runs tests for `tools/dev test` and `tools/dev check`, and judges the run by its reports.
 
 The run fails if a test fails, if a test skips for a reason that tests/suite.toml does not permit, or if a test file
 has not run. If all failures of an entry are missed deadlines (tests/harness/waiting.py), these tests run once more,
@@ -6,6 +6,7 @@ alone. With a sanitizer, no test runs again.
 """
 import argparse
 import collections
+import contextlib
 import os
 import pathlib
 import re
@@ -25,6 +26,8 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("build", type=pathlib.Path)
     parser.add_argument("filters", nargs="*")
     parser.add_argument("--jobs", type=int, default=1)
+    parser.add_argument("--deterministic", type=pathlib.Path, help="another build, for the deterministic tests")
+    parser.add_argument("--target", action="append", help="build this instead of the programs of the selected tests")
     parser.add_argument("--label")
     parser.add_argument("--full", action="store_true")
     parser.add_argument("--release-only", action="store_true")
@@ -74,8 +77,7 @@ class Run:
             return True
         return any(one.file and f"/{TREE}/{path}".endswith("/" + one.file.lstrip("/")) for one in self.outcomes[entry])
 
-    def faults(self, rules: Rules, required: list[str]) -> list[str]:
-        """`required` are the test files that must have run."""
+    def faults(self, rules: Rules) -> list[str]:
         faults = []
         for entry in self.entries:
             failed = {one.test for one in self.outcomes[entry] if one.result in (Result.FAILED, Result.MISSED_DEADLINE)}
@@ -83,10 +85,34 @@ class Run:
                 faults.append(" ".join(["failed:", entry.name, *sorted(failed)]))
         faults += [f"skipped for a reason that {PATH} does not permit: {one.test}: {one.reason}"
                    for one in self.all_outcomes() if one.result is Result.SKIPPED and not rules.permits_skip(one.reason)]
-        judged = {path for entry in self.entries for path in entry.sources
-                  if entry.name not in self.passed or self.has_run(entry, path)}
-        faults += [f"has not run: {path}" for path in required if path not in judged]
         return faults + [f"data race: {path}" for path in self.build.race_reports()]
+
+    def judged_files(self) -> set[str]:
+        return {path for entry in self.entries for path in entry.sources
+                if entry.name not in self.passed or self.has_run(entry, path)}
+
+
+def run_all(build: Build, entries: list[Entry], asked: argparse.Namespace) -> list[Run]:
+    def targets_of(some: list[Entry]) -> list[str]:
+        return asked.target or sorted({entry.target for entry in some if entry.target})
+
+    names = {entry.name for entry in entries if asked.deterministic and entry.is_deterministic()}
+    other = Build(TREE, asked.deterministic.resolve()) if names else build
+    first = [entry for entry in entries if entry.name not in names]
+    second = [entry for entry in other.entries() if entry.name in names] if names else []
+    assert len(first) + len(second) == len(entries), "each build has all entries"
+    runs = []
+    if first:
+        build.compile(targets_of(first), asked.jobs)
+        # Tests with processes often wait.
+        with other.compiling_when_idle(targets_of(second), asked.jobs) if second else contextlib.nullcontext():
+            runs.append(Run(build, first, asked.jobs))
+        if not build.is_sanitized():
+            runs[0].repeat_missed_deadlines()
+    if second:
+        other.compile(targets_of(second), asked.jobs)
+        runs.append(Run(other, second, asked.jobs))
+    return runs
 
 
 def main() -> int:
@@ -104,20 +130,21 @@ def main() -> int:
         files = [path for path in files_of(TREE) if not rules.is_release_only(path)]
     required = list(filter(is_test_file, files))
 
-    run = Run(build, entries, asked.jobs)
-    if not build.is_sanitized():
-        run.repeat_missed_deadlines()
-    faults = run.faults(rules, required)
+    runs = run_all(build, entries, asked)
+    outcomes = [one for run in runs for one in run.all_outcomes()]
+    judged = {path for run in runs for path in run.judged_files()}
+    faults = [fault for run in runs for fault in run.faults(rules)]
+    faults += [f"has not run: {path}" for path in required if path not in judged]
 
     print(f"\n{len(entries)} entries, {len(required)} test files")
-    skips = collections.Counter(one.reason for one in run.all_outcomes() if one.result is Result.SKIPPED)
+    skips = collections.Counter(one.reason for one in outcomes if one.result is Result.SKIPPED)
     for reason, count in sorted(skips.items()):
         print(f"skipped {count}: {reason}")
-    for test in run.late:
+    for test in (test for run in runs for test in run.late):
         print(f"passed only in its second run, and the cause is a fault to repair: {test}")
     for fault in faults:
         print(fault)
-    passed = sum(one.result is Result.PASSED for one in run.all_outcomes())
+    passed = sum(one.result is Result.PASSED for one in outcomes)
     print(f"{passed} passed, {len(faults)} failed, {skips.total()} skipped")
     return 1 if faults else 0
 

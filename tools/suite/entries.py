@@ -1,14 +1,17 @@
 """Lists and runs the entries of ctest. An entry is one test program, or one file of pytest."""
+import contextlib
 import dataclasses
 import json
 import os
 import pathlib
 import shutil
 import subprocess
+from collections.abc import Iterator
 from xml.etree import ElementTree
 
 # An entry that needs the CPU takes all slots of a core (PH_TEST_SLOTS in CMakeLists.txt).
 SLOTS_PER_JOB = 6
+DETERMINISTIC_LABELS = {"unit", "sim", "fuzz"}
 
 
 @dataclasses.dataclass(frozen=True)
@@ -17,6 +20,10 @@ class Entry:
     name: str
     labels: tuple[str, ...]
     sources: tuple[str, ...]  # relative to the tree
+    target: str = ""  # builds the programs that it starts
+
+    def is_deterministic(self) -> bool:
+        return not DETERMINISTIC_LABELS.isdisjoint(self.labels)
 
 
 class Build:
@@ -27,13 +34,29 @@ class Build:
         self.reports = folder / "reports"
 
     def entries(self) -> list[Entry]:
+        subprocess.run(["ninja", "--quiet", "build.ninja"], cwd=self.folder, check=True)  # CMake finds new test files
         shown = subprocess.run(["ctest", "--show-only=json-v1"], cwd=self.folder, stdout=subprocess.PIPE, check=True)
         found = []
         for number, test in enumerate(json.loads(shown.stdout)["tests"], 1):
             properties = {one["name"]: one["value"] for one in test.get("properties", [])}
             sources = tuple(os.path.relpath(path, self.tree) for path in properties.get("REQUIRED_FILES", []))
-            found.append(Entry(number, test["name"], tuple(properties.get("LABELS", [])), sources))
+            target = dict(one.split("=", 1) for one in properties.get("ENVIRONMENT", [])).get("PH_TARGET", "")
+            found.append(Entry(number, test["name"], tuple(properties.get("LABELS", [])), sources, target))
         return found
+
+    def compile(self, targets: list[str], jobs: int) -> None:
+        if targets and subprocess.run(["ninja", "-j", str(jobs), *targets], cwd=self.folder, check=False).returncode:
+            raise SystemExit(f"tools/dev test: the build in {self.folder} has failed")
+
+    @contextlib.contextmanager
+    def compiling_when_idle(self, targets: list[str], jobs: int) -> Iterator[None]:
+        """Compiles with the CPU time that the body leaves. Call compile() afterwards: it does the rest, and shows errors."""
+        with subprocess.Popen(["chrt", "--idle", "0", "ninja", "-j", str(jobs), *targets], cwd=self.folder,
+                              stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL) as ninja:
+            try:
+                yield
+            finally:
+                ninja.terminate()
 
     def is_sanitized(self) -> bool:
         cache = (self.folder / "CMakeCache.txt").read_text().splitlines()
@@ -58,7 +81,9 @@ class Build:
         numbers = ",".join(["0,0,0", *(str(entry.number) for entry in entries)])
         # With an interval, the sanitizer's allocator reads the clock, and libfaketime then deadlocks at the start.
         races = f"allocator_release_to_os_interval_ms=-1 suppressions={self.tree}/tests/tsan.supp log_path={self.reports}/race"
+        # Only clang looks for the use of a stack frame after its return by default, which makes the simulators slower.
+        variables = {"ASAN_OPTIONS": "detect_stack_use_after_return=0", **os.environ, "PH_ONLY": only, "TSAN_OPTIONS": races}
         subprocess.run(["ctest", "--output-on-failure", "--output-junit", summary, "-j", str(slots), "-I", numbers],
-                       cwd=self.folder, env={**os.environ, "PH_ONLY": only, "TSAN_OPTIONS": races}, check=False)
+                       cwd=self.folder, env=variables, check=False)
         cases = ElementTree.parse(summary).iter("testcase")
         return {case.attrib["name"] for case in cases if case.attrib["status"] == "run"}
