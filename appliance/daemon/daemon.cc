@@ -99,7 +99,7 @@ Result<> Daemon::open_ports() {
   const std::string& dir = settings_->node.data_dir;
   PH_TRY(files_.make_directories(dir));
   for (const char* name : {"spool", "staged", "copies", "dead-letters", "files"}) files_.keep_private(dir + "/" + name);
-  PH_ASSIGN(store_, io::LevelStore::open(dir + "/store"));
+  PH_ASSIGN(store_, io::LevelStore::open_in(dir));
   const auto membership = members::read_record(files_, dir);  // the membership reports a damaged record
   PH_TRY(host::replace_records(*store_, dir, membership && membership->in_cluster()));
   disk_ = std::make_unique<io::IoDiskQueue>(loop_);
@@ -109,6 +109,7 @@ Result<> Daemon::open_ports() {
     return std::unique_ptr<port::Watcher>(std::move(watcher));
   };
   ports_.emplace(node::Ports{loop_, loop_, *disk_, files_, *store_, crypto_, make_watcher, this_machine(files_), {}});
+  PH_ASSIGN(ports_->data_level, store_->data_level());
   ports_->read_secret = io::read_secret;
   ports_->kafka = &kafka_;
   ports_->cluster_host = cluster_host_.get();

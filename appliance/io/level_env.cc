@@ -7,6 +7,7 @@
 #include <cstring>
 #include <memory>
 
+#include "io/data_level_marker.h"
 #include "io/posix_files.h"
 
 namespace ph::io {
@@ -33,7 +34,19 @@ leveldb::Status with_mode(leveldb::Status made, const std::string& name, mode_t 
 }  // namespace
 
 bool LevelEnv::FileExists(const std::string& name) {
-  return ::access(name.c_str(), F_OK) == 0 || (errno != ENOENT && errno != ENOTDIR);
+  const auto path = leveldb_path(name);
+  return !path || ::access(path->c_str(), F_OK) == 0 || (errno != ENOENT && errno != ENOTDIR);
+}
+
+leveldb::Status LevelEnv::NewSequentialFile(const std::string& name, leveldb::SequentialFile** file) {
+  const auto path = leveldb_path(name);
+  return path ? target()->NewSequentialFile(*path, file) : leveldb::Status::IOError(path.error().detail);
+}
+
+leveldb::Status LevelEnv::RenameFile(const std::string& from, const std::string& to) {
+  const auto source = leveldb_path(from), destination = leveldb_path(to);
+  if (!source || !destination) return leveldb::Status::IOError((source ? destination : source).error().detail);
+  return target()->RenameFile(*source, *destination);
 }
 
 leveldb::Status LevelEnv::NewRandomAccessFile(const std::string& name, leveldb::RandomAccessFile** file) {
@@ -61,7 +74,9 @@ leveldb::Status LevelEnv::NewAppendableFile(const std::string& name, leveldb::Wr
   return with_mode(target()->NewAppendableFile(name, file), name, 0600);
 }
 leveldb::Status LevelEnv::NewLogger(const std::string& name, leveldb::Logger** logger) {
-  return with_mode(target()->NewLogger(name, logger), name, 0600);
+  const auto path = leveldb_path(name);
+  if (!path) return leveldb::Status::IOError(path.error().detail);
+  return with_mode(target()->NewLogger(*path, logger), *path, 0600);
 }
 leveldb::Status LevelEnv::LockFile(const std::string& name, leveldb::FileLock** lock) {
   return with_mode(target()->LockFile(name, lock), name, 0600);

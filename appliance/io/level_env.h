@@ -17,6 +17,10 @@ class LevelEnv final : public leveldb::EnvWrapper {
   bool FileExists(const std::string& name) override;
   leveldb::Status GetChildren(const std::string& directory, std::vector<std::string>* names) override;
 
+  // These two, FileExists() and NewLogger() use the names of data_level_marker.h.
+  leveldb::Status NewSequentialFile(const std::string& name, leveldb::SequentialFile** file) override;
+  leveldb::Status RenameFile(const std::string& from, const std::string& to) override;
+
   /// Reads by system calls: behind a mapping, as LevelDB's own Env uses it, a read error kills the process.
   leveldb::Status NewRandomAccessFile(const std::string& name, leveldb::RandomAccessFile** file) override;
 

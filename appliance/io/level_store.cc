@@ -13,6 +13,7 @@
 #include "base/coding.h"
 #include "base/counted.h"
 #include "base/log.h"
+#include "io/data_level_marker.h"
 #include "io/level_env.h"
 #include "io/posix_files.h"
 
@@ -70,13 +71,15 @@ Result<> check_not_beheaded(const std::string& directory) {
     if (entries.error().code == port::file_errors::not_found) return {};
     return fail(store_errors::failed, entries.error().detail, entries.error().os_error);
   }
+  PH_ASSIGN(const std::string path, leveldb_path(directory + "/CURRENT"));
+  const std::string current = path.substr(directory.size() + 1);
   bool data = false;
   for (const auto& entry : *entries) {
-    if (entry.name == "CURRENT") return {};
+    if (entry.name == current) return {};
     data |= entry.name.starts_with("MANIFEST-") || entry.name.ends_with(".ldb") || entry.name.ends_with(".sst") ||
             entry.name.ends_with(".log");
   }
-  if (data) return fail(store_errors::damaged, directory + ": the file CURRENT is missing among its data");
+  if (data) return fail(store_errors::damaged, directory + ": the file " + current + " is missing among its data");
   return {};
 }
 
@@ -99,6 +102,28 @@ Result<std::unique_ptr<LevelStore>> LevelStore::open(const std::string& director
   std::unique_ptr<LevelStore> store(new LevelStore(directory));
   PH_TRY(store->open_whole());
   return store;
+}
+
+Result<std::unique_ptr<LevelStore>> LevelStore::open_in(const std::string& data_dir) {
+  // A directory that has only lost its store is not new: the repair of a store must not finalize an upgrade.
+  bool is_new = true;
+  for (const char* name : {"/store/CURRENT", "/store.journal", "/spool", "/staged", "/dead-letters"}) {
+    PH_ASSIGN(const auto found, PosixFiles().stat(data_dir + name));
+    is_new = is_new && !found;
+  }
+  PH_ASSIGN(auto store, open(store_directory(data_dir)));
+  if (is_new) PH_TRY(store->set_data_level(kCurrentLevel));
+  return store;
+}
+
+Result<DataLevel> LevelStore::data_level() const {
+  return read_data_level(directory_);
+}
+
+Result<> LevelStore::set_data_level(DataLevel level) {
+  const std::lock_guard writer(writing_);  // excludes reopen()
+  if (write_failed_) PH_TRY(reopen());     // a closed store has no lock
+  return write_data_level(directory_, level);
 }
 
 std::vector<StoreFinding> LevelStore::findings() const {

@@ -24,6 +24,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/data_level.h"
 #include "io/store_journal.h"
 #include "port/keyed_store.h"
 
@@ -51,12 +52,22 @@ struct StoreFinding {
   std::string detail;
 };
 
+inline std::string store_directory(const std::string& data_dir) {
+  return data_dir + "/store";
+}
+
 class LevelStore final : public port::KeyedStore {
  public:
   /// Opens the store in `directory`, made (with its parent existing) when missing, and its journal in
   /// `directory`.journal. Logs of LevelDB that are set aside go to `directory`.damaged. No other user can read them.
   static Result<std::unique_ptr<LevelStore>> open(const std::string& directory);
+  /// Opens the store of a data directory. A new directory gets the current data level.
+  static Result<std::unique_ptr<LevelStore>> open_in(const std::string& data_dir);
   ~LevelStore() override;
+
+  /// Errors of both: those of data_level_marker.h.
+  Result<DataLevel> data_level() const;
+  Result<> set_data_level(DataLevel level);
 
   Result<std::optional<std::string>> get(ByteView key) override;
   Result<> scan_from(ByteView prefix, ByteView from,

@@ -26,7 +26,7 @@ Result<> continue_as_owner(const std::string& directory) {
 
 Result<std::unique_ptr<LevelStore>> open_stopped_store(const std::string& data_dir) {
   PH_TRY(continue_as_owner(data_dir));
-  return LevelStore::open(data_dir + "/store");
+  return LevelStore::open_in(data_dir);
 }
 
 }  // namespace ph::io

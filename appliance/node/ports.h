@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "base/data_level.h"
 #include "base/limits.h"
 #include "port/cluster_host.h"
 #include "port/crypto.h"
@@ -75,6 +76,7 @@ struct Ports {
   };
   port::ClusterHost* cluster_host = nullptr;  // null: the node has no membership, and its owner attaches the tables
   port::Kafka* kafka = nullptr;               // null: upstreams with this protocol cannot be opened
+  DataLevel data_level = kCurrentLevel;       // at the start; Storage has the present one
 };
 
 }  // namespace ph::node

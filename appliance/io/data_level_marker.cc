@@ -1,0 +1,83 @@
+#include "io/data_level_marker.h"
+
+#include <fmt/core.h>
+
+#include "io/level_store.h"
+#include "io/posix_files.h"
+
+namespace ph::io {
+namespace {
+
+constexpr std::string_view kMarkerStart = "CURRENT/ the data level is ";
+constexpr const char* kRedirected = ".leveldb";
+constexpr size_t kCurrentFileMax = 256;
+
+Result<std::string> read_current_file(const std::string& directory) {
+  PH_ASSIGN(const auto file, PosixFiles().open(directory + "/CURRENT", port::OpenMode::read));
+  std::string text(kCurrentFileMax, '\0');
+  PH_ASSIGN(const size_t size, file->read_at(0, text.data(), text.size()));
+  text.resize(size);
+  return text;
+}
+
+Result<> write_synced(PosixFiles& files, const std::string& path, ByteView bytes) {
+  PH_ASSIGN(const auto file, files.open(path, port::OpenMode::write_create));
+  PH_TRY(file->truncate(0));
+  PH_TRY(file->write_at(0, bytes));
+  return file->sync();
+}
+
+/// Has no effect on the level, so a crash may leave any part of it. LevelDB works without its text log.
+Result<> prepare_marker(PosixFiles& files, const std::string& directory) {
+  PH_ASSIGN(const std::string manifest, read_current_file(directory));
+  PH_TRY(write_synced(files, directory + "/CURRENT" + kRedirected, manifest));
+  PH_TRY(files.open(directory + "/LOG.old", port::OpenMode::write_create));
+  const std::string log = directory + "/LOG";
+  PH_ASSIGN(const auto found, files.stat(log));
+  if (found && found->kind != port::FileKind::directory) PH_TRY(files.rename(log, log + kRedirected));
+  PH_TRY(files.make_directories(log));
+  return files.sync_directory(directory);
+}
+
+}  // namespace
+
+Result<DataLevel> read_data_level(const std::string& directory) {
+  const auto text = read_current_file(directory);
+  if (!text && text.error().code != port::file_errors::not_found)
+    return fail(store_errors::failed, text.error().detail, text.error().os_error);
+  if (!text || !text->starts_with(kMarkerStart)) return kUnmarkedLevel;
+  const size_t end = text->find_first_not_of("0123456789.", kMarkerStart.size());
+  if (end == std::string::npos || end == kMarkerStart.size() || (*text)[end] != ',')
+    return fail(store_errors::damaged, directory + "/CURRENT: the data level is unreadable");
+  const std::string name = text->substr(kMarkerStart.size(), end - kMarkerStart.size());
+  if (const auto level = parse_data_level(name)) return *level;
+  return fail(store_errors::newer_version,
+              fmt::format("{0}: the data level is {1}; install posthouse {1} or later", directory, name));
+}
+
+Result<> write_data_level(const std::string& directory, DataLevel level) {
+  PH_ASSIGN(const DataLevel before, read_data_level(directory));
+  PosixFiles files;
+  files.keep_private(directory);
+  const std::string current = directory + "/CURRENT";
+  if (level != before && level == kUnmarkedLevel) {
+    PH_TRY(files.rename(current + kRedirected, current));
+    (void)files.remove_directory(directory + "/LOG");  // a failure costs only the text log
+  } else if (level != before) {
+    if (before == kUnmarkedLevel) PH_TRY(prepare_marker(files, directory));
+    PH_TRY(write_synced(
+        files, current + ".new",
+        fmt::format("{}{}, and older releases cannot open this directory\n", kMarkerStart, level_name(level))));
+    PH_TRY(files.rename(current + ".new", current));
+  }
+  return files.sync_directory(directory);  // also if an earlier attempt has failed only here
+}
+
+Result<std::string> leveldb_path(const std::string& path) {
+  if (!path.ends_with("/CURRENT") && !path.ends_with("/LOG")) return path;
+  // Not cached: another process can change the level until LevelDB has the lock.
+  PH_ASSIGN(const DataLevel level, read_data_level(path.substr(0, path.rfind('/'))));
+  return level == kUnmarkedLevel ? path : path + kRedirected;
+}
+
+}  // namespace ph::io
