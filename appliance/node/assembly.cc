@@ -2,6 +2,7 @@
 
 #include <vector>
 
+#include "core/settings/origin.h"
 #include "node/cluster_options.h"
 #include "service/cluster/hub.h"
 #include "service/members/membership.h"
@@ -79,6 +80,12 @@ BrokerSide Assembly::broker_side(const BrokerPlane* broker) const {
   out.cluster.has_left = [broker] { return broker->has_left(); };
   out.cluster.quorum_since = [this] { return storage_->tables().quorum_since(); };
   return out;
+}
+
+void Assembly::use_data_level(DataLevel level) {
+  storage_->set_data_level(level);
+  if (const Receiver* const receiver = events_->receiver(); receiver && receiver->link_input())
+    receiver->link_input()->server().set_takes_origin(settings::stores_origin(events_->settings(), level));
 }
 
 port::Peers* Assembly::peers() const {

@@ -45,6 +45,9 @@ class Assembly {
   /// Returns the settings in use. They change once more if the event plane cannot use its new ones.
   const SettingsPtr& settings() const { return settings_; }
 
+  /// Stores and advertises the formats of this level from now on. Requires that the directory has at least this level.
+  void use_data_level(DataLevel level);
+
   /// Ends the node in order: events in flight may still be acknowledged for a second, then everything is written.
   /// `done` runs on the loop, after 8 s at most; `clean`: everything is on disk.
   void stop(std::move_only_function<void(bool clean)> done);

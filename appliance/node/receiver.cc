@@ -65,7 +65,8 @@ Result<std::unique_ptr<Receiver>> Receiver::open(const ReceiverContext& context)
                                                  .tls = context.tls.receiver ? context.tls.receiver : context.tls.links,
                                                  .incarnation = context.incarnation,
                                                  .segment_bytes = ports.machine.segment_bytes,
-                                                 .desk = &context.storage.desk()}));
+                                                 .desk = &context.storage.desk(),
+                                                 .data_level = context.storage.data_level()}));
     out->link_ = link.get();
     out->inputs_.push_back(std::move(link));
   }

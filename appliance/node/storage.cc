@@ -14,7 +14,8 @@ Storage::Storage(const settings::Node& settings, const Ports& ports)
       files_(ports.files),
       store_(ports.store),
       crypto_(ports.crypto),
-      reserve_bytes_(settings.disk_reserve.value) {}
+      reserve_bytes_(settings.disk_reserve.value),
+      data_level_(ports.data_level) {}
 
 Result<std::unique_ptr<Storage>> Storage::open(const settings::Node& settings, const Ports& ports) {
   std::unique_ptr<Storage> out(new Storage(settings, ports));

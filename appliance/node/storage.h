@@ -31,6 +31,9 @@ class Storage {
   static Result<std::unique_ptr<Storage>> open(const settings::Node& settings, const Ports& ports);
 
   const NodeId& id() const { return id_; }
+  DataLevel data_level() const { return data_level_; }
+  /// Only for Assembly::use_data_level().
+  void set_data_level(DataLevel level) { data_level_ = level; }
   commit::Committer& committer() const { return *committer_; }
   dead_letter::DeadLetterFiles& dead_letters() const { return *dead_letters_; }
   chunk::Consumers& consumers() const { return *consumers_; }
@@ -59,6 +62,7 @@ class Storage {
   port::KeyedStore& store_;
   const port::Crypto& crypto_;
   uint64_t reserve_bytes_;
+  DataLevel data_level_;
   NodeId id_;
   link::Reports reports_;
   fleet::Registry gateways_;

@@ -5,7 +5,8 @@
 
 namespace ph::settings {
 
-bool uses_origin(const Settings& settings) {
+bool stores_origin(const Settings& settings, DataLevel level) {
+  if (level >= DataLevel::v0_3_0) return true;
   const auto in_route = [](const Route& route) {
     return route.origin || std::ranges::any_of(route.to, &Target::envelope);
   };

@@ -378,8 +378,9 @@ const Table<Route>& route_table() {
               "[[receiver.category]].")
               .like("\"json\""),
           flag("origin", &Route::origin,
-               "Events that enter here carry the name of this node and the path of their source file, for envelopes. A "
-               "relay passes both on only if one of its routes has this key."),
+               "Events that enter here carry the name of this node and the path of their source file, for envelopes. "
+               "Below "
+               "data level 0.3.0, a relay passes both on only if one of its routes has this setting."),
       },
       {"spool", "filter"});
   return table;

@@ -68,7 +68,8 @@ Result<> LinkInput::open_intake(const InputContext& context, const Parts& parts)
 Result<> LinkInput::open_staging(const InputContext& context, const Parts& parts) {
   const settings::Receiver& from = *context.settings.receiver;
   const uint64_t bytes_max = from.staging_max.value;
-  spool::SegmentLogOptions options{.name = "@staged", .directory = context.settings.node.data_dir + "/staged"};
+  spool::SegmentLogOptions options{.name = kStagingLog,
+                                   .directory = context.settings.node.data_dir + kStagingDirectory};
   options.segment_bytes =
       std::min(std::clamp<uint64_t>(bytes_max / 64, 64UL * 1024, limits::kSegmentBytes), parts.segment_bytes);
   PH_ASSIGN(auto log, spool::SegmentLog::open(std::move(options), parts.files, context.store, context.loop.random()));
@@ -92,7 +93,7 @@ Result<> LinkInput::open_server(const InputContext& context, const Parts& parts)
                             .peers = peers_.get(),
                             .reports = &parts.reports,
                             .gateways = &parts.gateways,
-                            .takes_origin = settings::uses_origin(context.settings),
+                            .takes_origin = settings::stores_origin(context.settings, parts.data_level),
                             .desk = parts.desk};
   server_ = std::make_unique<LinkServer>(std::move(options), context.loop, context.network, *intake_, staging_.get());
   return {};

@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "base/data_level.h"
 #include "port/files.h"
 #include "service/events/input.h"
 #include "service/events/seen_events.h"
@@ -32,6 +33,7 @@ class LinkInput final : public Input {
     uint64_t incarnation = 0;               // a random number that differs in each run of the event plane
     uint64_t segment_bytes = 0;             // maximum size of a file of a log
     RequestDesk* desk = nullptr;
+    DataLevel data_level = kCurrentLevel;
   };
   /// Requires `receiver.link`. Errors: of the store, file.*, net.bad_address.
   static Result<std::unique_ptr<LinkInput>> open(const InputContext& context, const Parts& parts);

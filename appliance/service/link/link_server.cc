@@ -516,6 +516,11 @@ void LinkServer::stop() {
   for (auto& [number, session] : sessions_) session->end("the node is stopping");
 }
 
+void LinkServer::set_takes_origin(bool takes) {
+  if (std::exchange(options_.takes_origin, takes) == takes) return;
+  for (auto& [number, session] : sessions_) session->end("the data level has changed");
+}
+
 void LinkServer::interest_changed() {
   if (interest_timer_->pending()) return;
   interest_timer_->start(kTellAfter, [this] {

@@ -105,6 +105,8 @@ class LinkServer {
   void stop();
   /// The filters may have changed: sends the changes soon to the peers that requested them.
   void interest_changed();
+  /// If the value changes, all peers connect again, because they read the formats of a receiver only in its HELLO.
+  void set_takes_origin(bool takes);
   port::Endpoint local() const;
   LinkServerStats stats() const;
   /// Returns the node ids that several nodes use.

@@ -156,4 +156,10 @@ class Staging {
   std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
 };
 
+inline constexpr const char* kStagingLog = "@staged";
+inline constexpr const char* kStagingDirectory = "/staged";
+
+/// Returns true if a block of an undecided batch may have origin details. Reads only the disk; any thread.
+Result<bool> staged_origin_details(port::Files& files, port::KeyedStore& store, const std::string& data_dir);
+
 }  // namespace ph::relay
