@@ -1,8 +1,6 @@
 // The actions of `posthouse backup` and `posthouse restore`, performed as root: they read and replace the files of the
 // configuration, and exchange records with the node.
 #include <fcntl.h>
-#include <sys/mman.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -16,11 +14,11 @@
 #include "host/archive/archive.h"
 #include "host/archive/backup.h"
 #include "host/archive/records.h"
+#include "host/helper/stopped_node.h"
 #include "host/revisions/cluster_change.h"
 #include "host/revisions/node_service.h"
 #include "io/api_client.h"
 #include "io/config_file.h"
-#include "io/stopped_store.h"
 #include "service/admin/access_api.h"
 #include "service/admin/json_field.h"
 
@@ -89,28 +87,14 @@ Result<std::string> ask_node(const settings::Settings& settings, http::Request r
   return std::move(answer->body);
 }
 
-/// Reads a page from the disk of a stopped node, in a process of its own, because it continues as the owner of the
-/// store.
 Result<std::string> read_stopped(const std::string& data_dir, const std::string& from) {
-  const host::Descriptor result(::memfd_create("posthouse", MFD_CLOEXEC));
-  const pid_t child = ::fork();
-  if (child < 0) return fail_errno(kBackupFailed, "fork", errno);
-  if (child == 0) {
-    const auto page = [&]() -> Result<std::string> {
-      PH_ASSIGN(const auto store, io::open_stopped_store(data_dir));
-      PH_ASSIGN(const host::RecordsPage records, host::read_records(*store, from));
-      return host::encode(records);
-    }();
-    const std::string text = page ? *page : page.error().to_string();
-    const bool written = ::pwrite(result.get(), text.data(), text.size(), 0) == static_cast<ssize_t>(text.size());
-    ::_exit(page && written ? 0 : 1);
-  }
-  int status = 0;
-  while (::waitpid(child, &status, 0) < 0 && errno == EINTR) {
-  }
-  PH_ASSIGN(std::string text, host::BodyReader::of_file(result.get(), host::kArchiveEntryMax).read_all());
-  if (status != 0) return fail(kBackupFailed, "the node does not answer, and its data cannot be read: " + text);
-  return text;
+  auto page =
+      host::read_stopped_store(data_dir, host::kArchiveEntryMax, [&](port::KeyedStore& store) -> Result<std::string> {
+        PH_ASSIGN(const host::RecordsPage records, host::read_records(store, from));
+        return host::encode(records);
+      });
+  if (!page) page.error().code = kBackupFailed;
+  return page;
 }
 
 host::HelperAnswer read_page(const std::string& config, const host::HelperRequest& request) {
