@@ -17,6 +17,7 @@
 #include "core/settings/tree.h"
 #include "host/helper/durable_file.h"
 #include "host/revisions/refusal.h"
+#include "host/revisions/rollback_check.h"
 #include "host/revisions/running_node.h"
 #include "host/revisions/version_change.h"
 #include "io/api_client.h"
@@ -448,7 +449,9 @@ HelperAnswer ConfigChange::preview_boot(const std::string& version) {
   next.revision = revision_for(version, held, log);
   next.next_file = log.text(next.revision).value_or(next.file);
   next.overlay = io::read_position(next.file).value_or(config::Position{}).overlay;
-  return effects_of(next, features());
+  HelperAnswer answer = effects_of(next, features());
+  add_data_check(next, answer);
+  return answer;
 }
 
 HelperAnswer ConfigChange::history() {

@@ -57,8 +57,8 @@ class ConfigChange {
   /// Before the daemon starts: reverts a pending change. If the version has changed since the last boot, chooses the
   /// latest revision that this version reads (features.h).
   HelperAnswer boot();
-  /// Returns the effects of boot() in another version, as version_change.h describes them. Changes nothing, except that
-  /// an edit of posthouse.toml becomes a revision.
+  /// Returns the effects of boot() in another version, as version_change.h and rollback_check.h describe them. Changes
+  /// nothing, except that an edit of posthouse.toml becomes a revision.
   HelperAnswer preview_boot(const std::string& version);
 
  private:

@@ -123,6 +123,10 @@ constexpr Feature kFeatures[] = {
      .since = "0.2.0",
      .key = "broker.jwt.jwks_refresh",
      .restricts_access = false},
+    {.name = "relays keep the node name and file path of events without a setting",
+     .since = "0.3.0",
+     .restricts_access = false,
+     .needs_level = true},
 };
 
 /// Returns true if the key at `path` below `at` exists, and has `value` unless that is empty. Searches each element of
@@ -142,6 +146,10 @@ Features features() {
   return kFeatures;
 }
 
+bool is_release(std::string_view version) {
+  return version == kFirstRelease || std::ranges::count(kFeatures, version, &Feature::since) > 0;
+}
+
 bool is_older(std::string_view version, std::string_view other) {
   return ::strverscmp(std::string(version).c_str(), std::string(other).c_str()) < 0;
 }
@@ -153,6 +161,14 @@ std::vector<Feature> unreadable_features(std::string_view configuration, std::st
   for (const Feature& feature : table)
     if (is_older(version, feature.since) && !feature.key.empty() && has_key(root, feature.key, feature.value))
       out.push_back(feature);
+  return out;
+}
+
+std::vector<std::string> features_above(std::string_view level, Features table) {
+  std::vector<std::string> out;
+  for (const Feature& feature : table)
+    if (feature.needs_level && is_older(level, feature.since) && std::ranges::count(out, feature.name) == 0)
+      out.emplace_back(feature.name);
   return out;
 }
 

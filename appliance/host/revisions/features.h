@@ -20,11 +20,15 @@ struct Feature {
   std::string_view value;   // text that enables it, if older versions have the key; empty: any value
   std::string_view format;  // its entry in disk_formats.toml; empty: it has no new format
   bool restricts_access = false;
+  bool needs_level = false;  // the data level `since` enables it, instead of a key
 };
 using Features = std::span<const Feature>;
 
 /// Returns the features of all versions after the first release.
 Features features();
+
+/// Returns true for the first release, and for those with a feature.
+bool is_release(std::string_view version);
 
 /// Returns true if `version` is older than `other`.
 bool is_older(std::string_view version, std::string_view other);
@@ -32,6 +36,9 @@ bool is_older(std::string_view version, std::string_view other);
 /// Returns the features that the configuration enables and `version` does not have. A key counts even with its default
 /// value, because that version refuses its name.
 std::vector<Feature> unreadable_features(std::string_view configuration, std::string_view version, Features table);
+
+/// Returns the names of the features that wait for a higher data level.
+std::vector<std::string> features_above(std::string_view level, Features table);
 
 /// Returns the oldest version that reads the configuration, or `writer` if the configuration is invalid. The result is
 /// never newer than `writer`.

@@ -41,9 +41,7 @@ std::vector<Feature> features_in_use(const VersionChange& change, Features table
 }
 
 std::vector<std::string> changed_keys(const VersionChange& change, Features table) {
-  std::string next = change.overlay.over(change.next_file);
-  if (!unreadable_features(next, change.version, table).empty()) next = change.next_file;
-  return settings::differences(change.overlay.over(change.file), next);
+  return settings::differences(change.overlay.over(change.file), next_configuration(change, table));
 }
 
 std::vector<std::string> ending_restrictions(const VersionChange& change, Features table, Features in_use,
@@ -56,7 +54,8 @@ std::vector<std::string> ending_restrictions(const VersionChange& change, Featur
     if (feature.restricts_access) add(std::string(feature.name));
   // Only the store shows whether a feature without a key has records, and the daemon has locked the store.
   for (const Feature& feature : table)
-    if (feature.restricts_access && feature.key.empty() && is_older(change.version, feature.since))
+    if (feature.restricts_access && feature.key.empty() && !feature.needs_level &&
+        is_older(change.version, feature.since))
       add(fmt::format("{}, if in use", feature.name));
   for (const std::string& key : changed)
     if (decides_access(key)) add("the changes of " + key);
@@ -71,22 +70,34 @@ std::string titled_list(const std::string& title, const std::vector<std::string>
 
 }  // namespace
 
-HelperAnswer effects_of(const VersionChange& change, Features table) {
-  const std::vector<Feature> in_use = features_in_use(change, table);
-  const std::vector<std::string> changed = changed_keys(change, table);
-  const std::vector<std::string> restrictions = ending_restrictions(change, table, in_use, changed);
-  const bool starts = unreadable_features(change.next_file, change.version, table).empty();
+std::string next_configuration(const VersionChange& change, Features table) {
+  const std::string next = change.overlay.over(change.next_file);
+  return unreadable_features(next, change.version, table).empty() ? next : change.next_file;
+}
 
+HelperAnswer list_unreadable_features(const VersionChange& change, Features table) {
   boost::json::array rows;
   std::vector<std::string> names;
-  for (const Feature& feature : in_use) {
+  for (const Feature& feature : features_in_use(change, table)) {
     rows.push_back(boost::json::object{{"name", feature.name},
                                        {"since", feature.since},
                                        {"key", feature.key},
                                        {"restricts_access", feature.restricts_access}});
     names.push_back(fmt::format("{} ({}, since {})", feature.name, feature.key, feature.since));
   }
-  std::string text = titled_list("version " + change.version + " cannot read these enabled features", names);
+  return {names.empty() ? 0 : kFailed,
+          titled_list("version " + change.version + " cannot read these enabled features", names),
+          {{"features", std::move(rows)}}};
+}
+
+HelperAnswer effects_of(const VersionChange& change, Features table) {
+  const std::vector<Feature> in_use = features_in_use(change, table);
+  const std::vector<std::string> changed = changed_keys(change, table);
+  const std::vector<std::string> restrictions = ending_restrictions(change, table, in_use, changed);
+  const bool starts = unreadable_features(change.next_file, change.version, table).empty();
+
+  HelperAnswer listed = list_unreadable_features(change, table);
+  std::string text = std::move(listed.text);
   text += titled_list(
       fmt::format("version {} starts with revision {}, so these keys change", change.version, change.revision),
       changed);
@@ -98,7 +109,7 @@ HelperAnswer effects_of(const VersionChange& change, Features table) {
           std::move(text),
           {{"revision", change.revision},
            {"starts", starts},
-           {"features", std::move(rows)},
+           {"features", std::move(listed.document["features"])},
            {"changed_keys", boost::json::array(changed.begin(), changed.end())},
            {"restrictions", boost::json::array(restrictions.begin(), restrictions.end())}}};
 }

@@ -21,6 +21,12 @@ struct VersionChange {
   config::Overlay overlay;  // stored cluster keys
 };
 
+/// Returns the configuration that the version starts with, including the cluster keys that it reads.
+std::string next_configuration(const VersionChange& change, Features table);
+
+/// Returns the part "features" of effects_of(). The exit code is 1 if the list is not empty.
+HelperAnswer list_unreadable_features(const VersionChange& change, Features table);
+
 /// Lists the enabled features that the version cannot read, the keys that change, and the restrictions of access that
 /// end. The text is empty if there are none. The exit code is 1 if the version reads no revision, so that its daemon
 /// would not start.

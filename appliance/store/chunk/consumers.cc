@@ -14,7 +14,6 @@ namespace ph::chunk {
 namespace {
 
 constexpr uint8_t kConsumerVersion = 1;
-constexpr std::string_view kConsumerKeys = "e/";
 
 std::string encode_consumer(const Consumer& c) {
   std::string out;

@@ -24,6 +24,8 @@
 
 namespace ph::chunk {
 
+inline constexpr std::string_view kConsumerKeys = "e/";
+
 /// The committed lines behind the position of a consumer.
 struct Lag {
   uint64_t bytes = 0;             // in their files

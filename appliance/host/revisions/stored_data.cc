@@ -1,0 +1,276 @@
+#include "host/revisions/stored_data.h"
+
+#include <algorithm>
+
+#include "codec/event/block.h"
+#include "core/agent/conversion_records.h"
+#include "core/agent/records.h"
+#include "core/agent/source_name.h"
+#include "core/event_routes/route_table.h"
+#include "core/security/records.h"
+#include "host/revisions/features.h"
+#include "host/revisions/queues.h"
+#include "node/options.h"
+#include "service/admin/dead_letter_service.h"
+#include "service/link/staging.h"
+#include "service/mirror/records.h"
+#include "store/chunk/consumers.h"
+#include "store/dead_letter/dead_letters.h"
+#include "store/spool/stored_backlog.h"
+
+namespace ph::host {
+namespace {
+
+constexpr const char* kDrain = "Stop the producers, and wait until `posthouse status` shows no waiting events.";
+
+Result<> each_row(const StoredData& data, ByteView prefix,
+                  const std::function<Result<>(ByteView key, ByteView value)>& visit) {
+  Result<> outcome;
+  PH_TRY(
+      data.store.scan(prefix, [&](ByteView key, ByteView value) { return (outcome = visit(key, value)).has_value(); }));
+  return outcome;
+}
+
+// --- spools
+
+using Backlogs = std::vector<spool::StoredBacklog>;
+
+/// Visits the spools in which events wait.
+Result<> each_spool(const StoredData& data,
+                    const std::function<Result<>(const spool::SpoolPlace&, const Backlogs&)>& visit) {
+  const std::string directory = data.present.node.data_dir + "/spool/";
+  const auto entries = data.files.list(directory);
+  if (!entries)
+    return entries.error().code == port::file_errors::not_found ? Result<>() : std::unexpected(entries.error());
+  for (const port::DirectoryEntry& entry : *entries) {
+    if (entry.kind != port::FileKind::directory && entry.kind != port::FileKind::symlink) continue;
+    const spool::SpoolPlace place{data.files, &data.store, entry.name, directory + entry.name};
+    PH_ASSIGN(const Backlogs backlogs, spool::stored_backlogs(place));
+    if (!backlogs.empty()) PH_TRY(visit(place, backlogs));
+  }
+  return {};
+}
+
+bool has_reader(const settings::Settings& settings, const std::string& log, const spool::LogReader& reader) {
+  std::vector<Queue> queue{{reader.route.empty() ? log : reader.route, reader.target}};
+  remove_read(queue, settings);
+  return queue.empty() || std::ranges::any_of(queues_of(settings), [&](const Queue& each) {
+           return log == admin::retry_log_name(each.route, each.target) || (reader.target.empty() && log == each.route);
+         });
+}
+
+Obstacle without_reader(std::string about) {
+  return {.code = "queue_without_reader",
+          .about = std::move(about),
+          .effect = "waiting events would not be delivered",
+          .remedy = kDrain};
+}
+
+Result<> find_ending_queues(const StoredData& data, Obstacles& out) {
+  return each_spool(data, [&](const spool::SpoolPlace& place, const Backlogs& backlogs) -> Result<> {
+    for (const auto& [reader, last] : backlogs)
+      if (has_reader(data.present, place.name, reader) && !has_reader(data.next, place.name, reader))
+        out.add(without_reader("spool " + place.name + ", target " + reader.target));
+    return {};
+  });
+}
+
+/// Release 0.1.0 opens the spool of a route only for MQTT messages, and for a receiver that forwards events.
+Result<> find_spools_of_inputs(const StoredData& data, Obstacles& out) {
+  const auto& receiver = data.next.receiver;
+  const bool receives = receiver && !(receiver->link.empty() && receiver->lsd.empty());
+  return each_spool(data, [&](const spool::SpoolPlace& place, const Backlogs&) -> Result<> {
+    const auto route = std::ranges::find(data.next.routes, place.name, &settings::Route::name);
+    if (route != data.next.routes.end() && route->topics.empty() && !receives)
+      out.add(without_reader("spool " + place.name));
+    return {};
+  });
+}
+
+Result<> find_origin_details(const StoredData& data, Obstacles& out) {
+  const auto add = [&](std::string about) {
+    out.add({"origin_details", std::move(about), "waiting events with origin details would become dead letters",
+             "Remove the settings `origin`, `envelope` and `format = \"otlp\"`, and wait until these events are "
+             "delivered."});
+  };
+  PH_TRY(each_spool(data, [&](const spool::SpoolPlace& place, const Backlogs& backlogs) -> Result<> {
+    uint64_t first = UINT64_MAX, last = 0;
+    for (const spool::StoredBacklog& backlog : backlogs) {
+      first = std::min(first, backlog.reader.settled);
+      last = std::max(last, backlog.last);
+    }
+    PH_ASSIGN(const bool found, spool::any_record(place, first, last, [](const Slice& block) {
+                return event::has_origin_details(block.view());
+              }));
+    if (found) add("spool " + place.name);
+    return {};
+  }));
+  PH_ASSIGN(const bool staged, relay::staged_origin_details(data.files, data.store, data.present.node.data_dir));
+  if (staged) add("staged batches");
+  return {};
+}
+
+Result<> find_letters_with_origin(const StoredData& data, Obstacles& out) {
+  const std::string directory = data.present.node.data_dir + "/dead-letters";
+  PH_ASSIGN(const auto routes, dead_letter::routes_with_letters(data.files, directory));
+  for (const std::string& route : routes)
+    PH_TRY(dead_letter::for_each_letter(data.files, directory, route, [&](const dead_letter::Found& found) {
+      if (!event::has_origin_details(found.letter.block.view())) return true;
+      out.add({"dead_letters", "route " + route, "dead letters with origin details would be unreadable",
+               "Run `posthouse dead-letter retry` or `posthouse dead-letter remove`."});
+      return false;
+    }));
+  return {};
+}
+
+Result<> find_spool_copies(const StoredData& data, Obstacles& out) {
+  return each_row(data, mirror::keys::kCopy, [&](ByteView, ByteView value) -> Result<> {
+    const auto copy = peer::unpack<mirror::CopyRecord>(value);
+    if (copy && !copy->erased &&
+        !mirror::settled_by_all(copy->targets).missing(spool::kFirstSequence, copy->tip.end).empty())
+      out.add({"spool_copies", "route " + copy->route + " of node " + copy->owner,
+               "the copy of waiting events would not be delivered if their node fails",
+               "Remove the setting `copies`, or wait until these events are delivered."});
+    return {};
+  });
+}
+
+// --- source files
+
+struct SourceFile {
+  agent::GenerationRecord record;
+  std::string path;
+  std::vector<std::string> waiting;  // targets that lack some of its lines
+};
+
+Result<> each_source_file(const StoredData& data, const std::function<Result<>(const SourceFile&)>& visit) {
+  if (!data.present.agent) return {};
+  std::multimap<StreamId, std::pair<std::string, agent::CursorRecord>> cursors;
+  PH_TRY(each_row(data, agent::kCursorPrefix, [&](ByteView key, ByteView value) -> Result<> {
+    PH_ASSIGN(agent::CursorRecord cursor, agent::decode_cursor(value));
+    if (auto name = agent::decode_cursor_key(key))
+      cursors.insert({name->generation, {name->target, std::move(cursor)}});
+    return {};
+  }));
+  std::vector<SourceFile> files;
+  PH_TRY(each_row(data, agent::kGenerationPrefix, [&](ByteView key, ByteView value) -> Result<> {
+    PH_ASSIGN(files.emplace_back().record, agent::decode_generation(key, value));
+    return {};
+  }));
+  for (SourceFile& file : files) {
+    const agent::GenerationRecord& record = file.record;
+    file.path = (agent::in_tree(record.directory) ? "" : data.present.agent->dir + "/") + record.directory +
+                (record.directory.empty() ? "" : "/") + record.name;
+    // The record is not written each time that the file grows.
+    const auto stat = data.files.stat(file.path).value_or(std::nullopt);
+    const uint64_t size = stat && stat->inode == record.identity.inode ? stat->size : record.size;
+    for (auto [at, end] = cursors.equal_range(record.id); at != end; ++at)
+      if (const auto& [target, cursor] = at->second; cursor.settled < cursor.end.value_or(size))
+        file.waiting.push_back(target);
+    PH_TRY(visit(file));
+  }
+  return {};
+}
+
+/// The agent deletes a file when the remaining targets of its route have it.
+Result<> find_ending_file_targets(const StoredData& data, Obstacles& out) {
+  const route::RouteTable routes(node::route_rules(data.next.routes));
+  return each_source_file(data, [&](const SourceFile& file) -> Result<> {
+    const auto route = data.next.agent ? routes.of_category(file.record.category) : std::nullopt;
+    for (const std::string& target : file.waiting)
+      if (!route || std::ranges::count(data.next.routes[*route].to, target, &settings::Target::name) == 0)
+        out.add(without_reader("file " + file.path + ", target " + target));
+    return {};
+  });
+}
+
+Result<> find_trees_and_conversions(const StoredData& data, Obstacles& out) {
+  if (!data.next.agent) return {};  // its records stay untouched
+  return each_source_file(data, [&](const SourceFile& file) -> Result<> {
+    if (agent::in_tree(file.record.directory))
+      out.add({"log_tree", "file " + file.path,
+               "its position would be deleted, so it would be sent twice after the next upgrade",
+               "Wait until the files are delivered, then remove [[agent.directory]]. Before you add it again, rotate "
+               "them away."});
+    PH_ASSIGN(const auto stored, data.store.get(agent::reading_key(file.record.id)));
+    if (!stored || file.waiting.empty()) return {};
+    PH_ASSIGN(const agent::ReadingRecord reading, agent::decode_reading(*stored));
+    if (reading.rules != 0 || std::ranges::any_of(reading.pins, [](const auto& pin) { return pin.rules != 0; }))
+      out.add({"converted_lines", "file " + file.path,
+               "waiting lines would be sent without their filters and conversion", kDrain});
+    return {};
+  });
+}
+
+// --- consumers and credentials
+
+Result<> find_consumers(const StoredData& data, Obstacles& out) {
+  if (!data.next.receiver) return {};
+  const settings::Files& files = *data.next.receiver;
+  return each_row(data, chunk::kConsumerKeys, [&](ByteView key, ByteView) -> Result<> {
+    key.remove_prefix(chunk::kConsumerKeys.size());
+    const settings::Category& category = settings::options_of(files, key.substr(0, key.find('/')));
+    if (files.retain_age || files.retain_size || category.retain_age || category.retain_size)
+      out.add({"consumers", "consumer " + std::string(key), "retention would delete events that it has not confirmed",
+               "Remove the settings `retain_age` and `retain_size`, or the consumer."});
+    return {};
+  });
+}
+
+Result<> find_credentials(const StoredData& data, Obstacles& out) {
+  using Scheme = security::PasswordHash::Scheme;
+  PH_TRY(each_row(data, security::kUserPrefix, [&](ByteView key, ByteView value) -> Result<> {
+    const auto user = security::decode_user(value);
+    if (user && user->hash.scheme != Scheme::sha512 && user->hash.scheme != Scheme::pbkdf2_sha512)
+      out.add({"password_hashes", "user " + std::string(key.substr(security::kUserPrefix.size())),
+               "a login with an imported hash of bcrypt or EMQX would be refused",
+               "Set a new password, or remove the user."});
+    return {};
+  }));
+  return each_row(data, security::kApiKeyPrefix, [&](ByteView key, ByteView value) -> Result<> {
+    const auto api_key = security::decode_api_key(value);
+    if (api_key && api_key->enabled && api_key->role == security::ApiRole::consumer)
+      out.add({"consumer_keys", "API key " + std::string(key.substr(security::kApiKeyPrefix.size())),
+               "a key with the role consumer would be refused", "Disable or remove the key."});
+    return {};
+  });
+}
+
+/// A kind of data that releases before `since` cannot use. A format of a data level also needs a row, because a new
+/// directory can take the lower level of its cluster.
+struct NewerData {
+  std::string_view since;
+  Result<> (*find)(const StoredData&, Obstacles&);
+};
+constexpr NewerData kNewerData[] = {
+    {"0.2.0", find_origin_details}, {"0.2.0", find_letters_with_origin},   {"0.2.0", find_spools_of_inputs},
+    {"0.2.0", find_spool_copies},   {"0.2.0", find_trees_and_conversions}, {"0.2.0", find_consumers},
+    {"0.2.0", find_credentials},
+};
+
+}  // namespace
+
+void Obstacles::add(Obstacle obstacle) {
+  if (const auto known = std::ranges::find(rows, obstacle.code, &Obstacle::code); known != rows.end())
+    ++known->places;
+  else
+    rows.push_back(std::move(obstacle));
+}
+
+bool reads_all_data(std::string_view version) {
+  return std::ranges::none_of(kNewerData, [&](const NewerData& kind) { return is_older(version, kind.since); });
+}
+
+Result<Obstacles> find_obstacles(const StoredData& data, std::string_view version) {
+  Obstacles out;
+  if (data.present.routes != data.next.routes || data.present.upstreams != data.next.upstreams ||
+      data.present.agent.has_value() != data.next.agent.has_value()) {
+    PH_TRY(find_ending_queues(data, out));
+    PH_TRY(find_ending_file_targets(data, out));
+  }
+  for (const NewerData& kind : kNewerData)
+    if (is_older(version, kind.since)) PH_TRY(kind.find(data, out));
+  return out;
+}
+
+}  // namespace ph::host
