@@ -99,10 +99,11 @@ void add_image_verbs(CLI::App& app, int& code) {
   CLI::App* rollback = action("rollback", "start the version in the other slot at the next boot", "image-rollback");
   CLI::Option* reboot = rollback->add_flag("--reboot", o->reboot, "restart the machine now");
   rollback->add_flag("--dry-run", o->dry_run, "only list the effects")->excludes(reboot);
-  rollback->add_flag("--force", o->force, "also if that version cannot read any revision of the configuration");
+  rollback->add_flag("--force", o->force,
+                     "also if that version cannot read the data, or any revision of the configuration");
   rollback->footer(
       "Lists the enabled features that the other version cannot read, the keys that change, and the restrictions of "
-      "access that end.");
+      "access that end. Refuses if that version would lose or reject stored data, and names the remedy.");
   action("disks", "disks that `image install` can use", "image-disks");
   CLI::App* install = action("install", "copy the running system to another disk", "image-install");
   install->add_option("DISK", o->disk, "name of the disk, such as sda")->required();

@@ -276,7 +276,10 @@ Result<> FleetAgent::judge_version() {
   }
   {
     PH_ASSIGN(const update::OpenMachine open, system_.open_machine());
-    PH_TRY(update::select_other_slot(open.machine));
+    const auto selected = update::select_other_slot(open.machine);
+    // An operator has finalized during the trial, so only this version can go on. It tries the manager again.
+    if (!selected && selected.error().code == update::install_errors::unreadable_data) state_.trial_failure.clear();
+    if (!selected) return std::unexpected(selected.error());
   }
   return std::unexpected(system_.reboot());
 }

@@ -9,6 +9,9 @@
 #include "host/update/install.h"
 #include "host/update/version.h"
 #include "host/update/versions.h"
+#include "io/config_file.h"
+#include "io/data_level_marker.h"
+#include "io/level_store.h"
 
 namespace ph::update {
 namespace {
@@ -39,8 +42,21 @@ HelperAnswer with_effects(HelperAnswer answer, const HelperAnswer& effects) {
   return answer;
 }
 
-HelperAnswer unreadable(const HelperAnswer& effects, std::string message) {
-  return with_effects(answer_of({install_errors::unreadable_configuration, std::move(message)}), effects);
+HelperAnswer unreadable(const HelperAnswer& effects, const std::string& version, std::string_view hint = {}) {
+  const json::value* const starts = effects.document.if_contains("starts");
+  const bool of_data = starts && *starts == true;
+  return with_effects(answer_of({of_data ? install_errors::unreadable_data : install_errors::unreadable_configuration,
+                                 fmt::format("refused: version {} cannot read the {}{}", version,
+                                             of_data ? "data" : "configuration", hint)}),
+                      effects);
+}
+
+/// Returns Machine::data_level. An unreadable level is no limit, because an automatic rollback is the last resort.
+std::string data_level_of_service() {
+  const auto config = io::load_config("/etc/posthouse/posthouse.toml");
+  const settings::Node node = config && config->settings ? config->settings->node : settings::Node{};
+  const DataLevel level = io::read_data_level(io::store_directory(node.data_dir)).value_or(kUnmarkedLevel);
+  return level == kUnmarkedLevel ? std::string() : std::string(level_name(level));
 }
 
 ReadBytes body_of(HelperRequest& request) {
@@ -78,7 +94,7 @@ HelperAnswer update(const OpenMachine& open, HelperRequest& request, const host:
   const std::string& version = header->manifest.version;
   const bool downgrade = request.flag("allow_downgrade") && compare_versions(version, open.machine.version) < 0;
   const HelperAnswer effects = downgrade ? preview(version) : HelperAnswer{};
-  if (effects.exit != 0) return unreadable(effects, "refused: version " + version + " cannot read the configuration");
+  if (effects.exit != 0) return unreadable(effects, version);
   const json::value* resume = request.arguments.if_contains("resume_bytes");
   const int64_t bytes = resume && resume->is_int64() ? std::max<int64_t>(resume->get_int64(), 0) : 0;
   auto installed = install_update(open.machine, *header, options_of(request), static_cast<uint64_t>(bytes),
@@ -140,12 +156,13 @@ HelperAnswer rollback(const OpenMachine& open, const HelperRequest& request, con
   const auto version = check_other_slot(open.machine);
   if (!version) return answer_of(version.error());
   const HelperAnswer effects = preview(*version);
-  if (effects.exit != 0 && !request.flag("force"))
-    return unreadable(effects, "refused: version " + *version + " cannot read the configuration; --force selects it");
+  if (effects.exit != 0 && !request.flag("force")) return unreadable(effects, *version, "; --force selects it");
   if (request.flag("dry_run"))
     return with_effects(done("version " + *version + " can start; nothing was changed", {{"version", *version}}),
                         effects);
-  if (const auto selected = select_other_slot(open.machine); !selected) return answer_of(selected.error());
+  Machine machine = open.machine;
+  if (request.flag("force")) machine.data_level.clear();
+  if (const auto selected = select_other_slot(machine); !selected) return answer_of(selected.error());
   return with_effects(done(restart(request, *version), {{"version", *version}}), effects);
 }
 
@@ -178,6 +195,7 @@ HelperAnswer disks(const OpenMachine& open) {
 Result<OpenMachine> open_machine() {
   OpenMachine open;
   PH_ASSIGN(open.machine, find_machine());
+  open.machine.data_level = data_level_of_service();
   PH_ASSIGN(FatMount mount, FatMount::boot(open.machine));
   open.mount.emplace(std::move(mount));
   return open;

@@ -28,8 +28,8 @@ using MachineSource = std::function<Result<OpenMachine>()>;
 /// Opens the machine that the process runs on.
 Result<OpenMachine> open_machine();
 
-/// Returns the effects on the configuration if this version starts next. The actions add text and document to their
-/// answers. If the exit code is not 0, the daemon of that version would not start.
+/// Returns the effects on configuration and data if this version starts next. The actions add text and document to
+/// their answers. If the exit code is not 0, the daemon of that version would not start, or cannot use all data.
 using PreviewBoot = std::function<host::HelperAnswer(const std::string& version)>;
 
 /// Adds the actions. `source` differs from open_machine() only in tests.

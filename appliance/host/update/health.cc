@@ -88,7 +88,12 @@ Result<> record_good(const Machine& machine, Versions& versions) {
   const BootFiles boot(machine.boot);
   PH_ASSIGN(const auto file, boot.find(machine.version));
   if (file && file->tries_left) PH_TRY(boot.bless(machine.version));
-  if (versions.is(machine.root_hash, VersionState::good)) return {};
+  const bool rollback_ends = !versions.rollback_to().empty();
+  versions.set_rollback_to({});
+  if (versions.is(machine.root_hash, VersionState::good)) {
+    if (rollback_ends) save(versions);
+    return {};
+  }
   versions.set(machine.version, machine.root_hash, VersionState::good);
   return versions.save();
 }
@@ -117,6 +122,15 @@ std::vector<Check> local_checks(const Machine& machine) {
 Result<> mark_good(const Machine& machine) {
   Versions versions = Versions::load(machine.state);
   return record_good(machine, versions);
+}
+
+std::string obstacle_to_finalizing(const Machine& machine) {
+  const Versions versions = Versions::load(machine.state);
+  if (!versions.is(machine.root_hash, VersionState::good))
+    return "version " + machine.version + " has not passed its health gate; see `posthouse image list`";
+  if (!versions.rollback_to().empty())
+    return "version " + versions.rollback_to() + " starts at the next boot; `posthouse image mark-good` cancels that";
+  return {};
 }
 
 Result<Health> run_health_gate(const Machine& machine, const std::vector<Check>& checks, const GateTimes& times) {

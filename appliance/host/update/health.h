@@ -51,6 +51,9 @@ Result<Health> run_health_gate(const Machine& machine, const std::vector<Check>&
 /// Records the running build as good without the gate.
 Result<> mark_good(const Machine& machine);
 
+/// Returns the reason why the other version may still need the data; empty if there is none. Needs no root.
+std::string obstacle_to_finalizing(const Machine& machine);
+
 /// Returns whether a table of sockets (/proc/net/tcp) contains a listening socket with this port.
 bool listens(const std::string& sockets, uint16_t port);
 

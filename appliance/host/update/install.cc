@@ -232,6 +232,7 @@ Result<> install_update(const Machine& machine, const UpdateHeader& header, cons
   PH_TRY(name_partition(machine.disk, slot.verity.number, update.verity_uuid(), label + "_verity"));
   PH_TRY(name_partition(machine.disk, slot.root.number, update.root_uuid(), label));
   versions.set(update.version, update.root_hash, VersionState::installed);
+  versions.set_rollback_to(compare_versions(update.version, machine.version) < 0 ? update.version : "");
   if (auto saved = versions.save(); !saved) log_warn("versions_not_saved", {{"error", saved.error().to_string()}});
   PH_TRY(boot.activate(update.version));
   // The loader prefers the newest version. An older one starts only if the running one is excluded.
@@ -253,9 +254,15 @@ Result<std::string> check_other_slot(const Machine& machine) {
 
 Result<std::string> select_other_slot(const Machine& machine) {
   PH_ASSIGN(const std::string version, check_other_slot(machine));
+  if (!machine.data_level.empty() && compare_versions(version, machine.data_level) < 0)
+    return fail(install_errors::unreadable_data,
+                "version " + version + " cannot open data of level " + machine.data_level);
   PH_ASSIGN(const Slots slots, slots_of(machine));
   const BootFiles boot(machine.boot);
-  const Versions versions = Versions::load(machine.state);
+  Versions versions = Versions::load(machine.state);
+  versions.set_rollback_to(version);
+  // A full disk must not prevent a rollback.
+  if (auto saved = versions.save(); !saved) log_warn("versions_not_saved", {{"error", saved.error().to_string()}});
   PH_TRY(versions.is(slots.other.root_hash(), VersionState::good) ? boot.bless(version) : boot.arm(version));
   PH_TRY(boot.exclude(machine.version));
   return version;

@@ -30,6 +30,7 @@ inline constexpr ErrorCode too_large{"update.too_large"};
 inline constexpr ErrorCode damaged{"update.damaged"};
 inline constexpr ErrorCode locks_data{"update.locks_data"};
 inline constexpr ErrorCode unreadable_configuration{"update.unreadable_configuration"};
+inline constexpr ErrorCode unreadable_data{"update.unreadable_data"};
 inline constexpr ErrorCode busy{"update.busy"};
 }  // namespace install_errors
 

@@ -26,6 +26,7 @@ struct Machine {
   std::string state;         // directory of versions.json
   std::string keys;          // directory of the public update keys, *.pub
   std::string policy_key{};  // PEM; the TPM opens encrypted data for kernel images with this key. Empty: not encrypted
+  std::string data_level{};  // older versions cannot open the data of the node. Empty: no such limit is known
 };
 
 /// Reads the facts below `root`, which is "" except in tests. `boot` stays empty. Outside of the image the error is

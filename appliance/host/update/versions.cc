@@ -7,6 +7,7 @@
 #include "io/clock.h"
 #include "io/posix_files.h"
 #include "service/admin/access_api.h"
+#include "service/admin/json_field.h"
 
 namespace ph::update {
 namespace {
@@ -69,6 +70,7 @@ Versions Versions::load(const std::string& directory) {
     log_warn("versions_damaged", {{"file", out.path_}, {"effect", "the health gate runs again"}});
     return out;
   }
+  out.rollback_to_ = admin::text_field(value.get_object(), "rollback_to");
   for (const json::value& entry : list->get_array())
     if (auto record = parse_record(entry)) out.records_.push_back(std::move(*record));
   return out;
@@ -82,7 +84,9 @@ Result<> Versions::save() const {
                     {"state", to_string(r.state)},
                     {"starts", r.starts},
                     {"changed_at", r.changed_at}});
-  const std::string text = json::serialize(json::object{{"schema", 1}, {"versions", std::move(list)}}) + "\n";
+  json::object document{{"schema", 1}, {"versions", std::move(list)}};
+  if (!rollback_to_.empty()) document["rollback_to"] = rollback_to_;
+  const std::string text = json::serialize(document) + "\n";
   io::PosixFiles files;
   const std::string fresh = path_ + ".new";
   PH_ASSIGN(const auto file, files.open(fresh, port::OpenMode::write_create));

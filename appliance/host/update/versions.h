@@ -1,7 +1,8 @@
 // versions.json: the versions that this machine installed, and the result of each one's health gate. The file is on the
 // data partition, which both slots share.
 //
-//   {"schema": 1, "versions": [{"version", "root_hash", "state": "installed"|"good"|"failed", "starts", "changed_at"}]}
+//   {"schema": 1, "versions": [{"version", "root_hash", "state": "installed"|"good"|"failed", "starts", "changed_at"}],
+//    "rollback_to": the version that was selected instead of the running one; optional}
 //
 // A lost or damaged file costs nothing but the memory of failed versions: the gate runs again.
 #pragma once
@@ -47,9 +48,14 @@ class Versions {
   bool is(std::string_view root_hash, VersionState state) const;
   /// Sets the state of a build and the number of its unfinished starts. The build becomes the last record.
   void set(const std::string& version, const std::string& root_hash, VersionState state, unsigned starts = 0);
+  /// Returns the version that starts at the next boot although it is no update; empty if there is none. The daemon
+  /// cannot see the boot partition, and must not raise the data level before such a boot.
+  const std::string& rollback_to() const { return rollback_to_; }
+  void set_rollback_to(std::string version) { rollback_to_ = std::move(version); }
 
  private:
   std::string path_;
+  std::string rollback_to_;
   std::vector<VersionRecord> records_;
 };
 
