@@ -35,6 +35,7 @@
 #include "cli/system.h"
 #include "cli/top.h"
 #include "cli/topics.h"
+#include "cli/upgrade.h"
 #include "cli/upstream.h"
 
 int main(int argc, char** argv) {
@@ -73,6 +74,7 @@ int main(int argc, char** argv) {
   cli::add_journal_verb(app, code);
   cli::add_helper_verb(app, code);
   cli::add_image_verbs(app, code);
+  cli::add_upgrade_verbs(app, code);
   cli::add_manual_verbs(app, code);
   cli::add_ssh_verb(app, code);
 

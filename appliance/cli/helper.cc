@@ -14,6 +14,7 @@
 #include "cli/pki.h"
 #include "cli/support.h"
 #include "cli/system.h"
+#include "cli/upgrade.h"
 #include "host/notify.h"
 #include "host/revisions/node_service.h"
 #include "host/update/actions.h"
@@ -27,6 +28,7 @@ host::HelperActions helper_actions() {
   add_support_actions(actions, {});
   add_pki_actions(actions, kServiceConfiguration);
   update::add_image_actions(actions, preview_boot);
+  add_upgrade_actions(actions, kServiceConfiguration);
   add_system_actions(actions);
   return actions;
 }

@@ -81,6 +81,7 @@ constexpr std::string_view kVerbs[] = {"accounts",
                                        "top",
                                        "topics",
                                        "trace",
+                                       "upgrade",
                                        "upstream",
                                        "users"};
 constexpr std::string_view kConsumerVerbs[] = {"events",          "events chunks", "events confirm", "events consumers",

@@ -80,6 +80,9 @@ Result<> Api::open(const TlsContexts& tls) {
   backup_ = std::make_unique<host::BackupApi>(parts_.ports.disk, parts_.store, in_use().node.data_dir,
                                               [this] { return parts_.assembly.storage().tables().shared(); });
   backup_->add_routes(routes_);
+  upgrade_ = std::make_unique<Upgrade>(parts_.assembly, parts_.ports, parts_.store,
+                                       [this] { return phase() == admin::Phase::ready; });
+  PH_TRY(upgrade_->start(routes_));
   add_network_routes();
   consumers_ = std::make_unique<ConsumerApi>(parts_.ports, parts_.assembly, routes_);
   PH_TRY(serve_consumers(in_use()));
@@ -131,17 +134,18 @@ Result<> Api::add_cluster_api() {
   return {};
 }
 
+admin::Phase Api::phase() const {
+  if (parts_.ending()) return admin::Phase::stopping;
+  if (rebalancer_ && rebalancer_->is_donor()) return admin::Phase::evacuating;
+  const auto view = parts_.assembly.cluster();
+  if (view && view->journal_failed) return admin::Phase::journal_failed;
+  return view && !view->ready ? admin::Phase::starting : admin::Phase::ready;
+}
+
 void Api::add_network_routes() {
   using http::ExchangePtr;
   parts_.assembly.access().api_login().add_routes(routes_);
-  const auto phase = [this] {
-    if (parts_.ending()) return admin::Phase::stopping;
-    if (rebalancer_ && rebalancer_->is_donor()) return admin::Phase::evacuating;
-    const auto view = parts_.assembly.cluster();
-    if (view && view->journal_failed) return admin::Phase::journal_failed;
-    return view && !view->ready ? admin::Phase::starting : admin::Phase::ready;
-  };
-  admin::add_health_routes(routes_, {[this] { return in_use().node.name; }, phase,
+  admin::add_health_routes(routes_, {[this] { return in_use().node.name; }, [this] { return phase(); },
                                      [this] { return admin::to_json(parts_.monitor.status()); }});
   routes_.get(std::string(admin::kApiDocumentPath),
               [this](const ExchangePtr& e) { e->respond(200, admin::api_document(routes_, PH_VERSION)); },

@@ -13,8 +13,10 @@
 #include "daemon/monitor.h"
 #include "daemon/probes.h"
 #include "daemon/tls_contexts.h"
+#include "daemon/upgrade.h"
 #include "host/archive/records.h"
 #include "service/admin/cluster_api.h"
+#include "service/admin/health_api.h"
 #include "service/admin/node_api.h"
 #include "service/admin/rebalancer.h"
 #include "service/http/server.h"
@@ -54,6 +56,7 @@ class Api {
 
  private:
   const settings::Settings& in_use() const { return *parts_.assembly.settings(); }
+  admin::Phase phase() const;
   Result<> add_cluster_api();
   void add_network_routes();
   void add_node_api();
@@ -71,6 +74,7 @@ class Api {
   std::unique_ptr<admin::ClusterApi> cluster_api_;
   std::unique_ptr<admin::Rebalancer> rebalancer_;  // null: the node is in no cluster
   std::unique_ptr<ConsumerApi> consumers_;
+  std::unique_ptr<Upgrade> upgrade_;
   std::unique_ptr<http::Server> socket_;
   std::unique_ptr<http::Server> network_;  // null: `api.bind` is not set
 };

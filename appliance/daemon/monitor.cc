@@ -6,6 +6,7 @@
 #include <map>
 #include <set>
 
+#include "host/revisions/features.h"
 #include "host/update/machine.h"
 #include "host/update/versions.h"
 #include "io/clock.h"
@@ -130,6 +131,8 @@ admin::Status Monitor::status() {
   s.version = PH_VERSION;
   s.pid = static_cast<uint64_t>(::getpid());
   s.uptime_seconds = uptime_seconds();
+  s.data_level = level_name(parts_.assembly.storage().data_level());
+  s.awaiting_finalize = host::features_above(s.data_level, host::features());
   s.reloads = reloads_;
   s.alarms = alarms_.list();
   s.fleet = parts_.fleet.numbers();

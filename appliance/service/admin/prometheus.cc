@@ -10,6 +10,7 @@ namespace {
 
 constexpr MetricFamily kBuildInfo{"build_info", "Version of the program."};
 constexpr MetricFamily kStartTime{"start_time_seconds", "Unix time of the start."};
+constexpr MetricFamily kAwaitingFinalize{"upgrade_awaiting_finalize", "Changes that wait for a higher data level."};
 constexpr MetricFamily kReloads{"configuration_reloads_total", "Changed configurations that were applied or refused."};
 constexpr MetricFamily kReloadFailed{"configuration_reload_failed",
                                      "1 if the latest changed configuration was refused."};
@@ -201,6 +202,7 @@ std::string to_prometheus(const Status& s) {
   Families out;
   out.add(kBuildInfo, {{"version", s.version}}, 1);
   out.add(kStartTime, {}, to_unix_ms(s.now) / 1000 - static_cast<int64_t>(s.uptime_seconds));
+  if (!s.data_level.empty()) out.add(kAwaitingFinalize, {{"level", s.data_level}}, s.awaiting_finalize.size());
   out.add(kReloads, {}, s.reloads.reloads);
   out.add(kReloadFailed, {}, s.reloads.error.empty() ? 0 : 1);
   for (const MetricFamily& family : {kAlarms, kDrain, kDeadLetters, kDeadLetterEvents, kCertificate})

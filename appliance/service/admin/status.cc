@@ -202,6 +202,10 @@ json::object status_object(const Status& s) {
                     {"uptime_seconds", s.uptime_seconds},
                     {"time_ms", to_unix_ms(s.now)},
                     {"configuration", json::object{{"reloads", s.reloads.reloads}, {"error", s.reloads.error}}}};
+  if (!s.data_level.empty()) {
+    root["data_level"] = s.data_level;
+    root["awaiting_finalize"] = json::array(s.awaiting_finalize.begin(), s.awaiting_finalize.end());
+  }
   json::array routes, upstreams, spool, alarms;
   for (const RouteRow& r : s.routes) routes.push_back(route(r, s.now));
   for (const UpstreamRow& u : s.upstreams) upstreams.push_back(upstream(u));
@@ -250,7 +254,7 @@ Result<std::string> to_text(std::string_view document, bool zeros) {
   json::value parsed = json::parse(document, ec);
   if (ec || !parsed.is_object()) return fail(errors::malformed, "the daemon's answer is not a JSON object");
   const json::object& root = parsed.get_object();
-  std::string out = status_head(root);
+  std::string out = status_head(root) + data_level_lines(root);
   for_each_object(root, "alarms", [&](const json::object& a) { out += alarm_lines(root, a); });
   if (const json::value* view = root.if_contains("cluster"); view && view->is_object()) {
     out += "\n";

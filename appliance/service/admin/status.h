@@ -165,7 +165,13 @@ struct SenderRows {
   std::optional<Numbers> fleet;
 };
 
-struct Status : FileRows, SenderRows {  // Large class: one member per part of the status document
+/// The data level (base/data_level.h).
+struct LevelRows {
+  std::string data_level;                      // empty: the node has not opened its data
+  std::vector<std::string> awaiting_finalize;  // repairs and features that need a higher level
+};
+
+struct Status : FileRows, SenderRows, LevelRows {  // Large class: one member per part of the status document
   std::string node;
   std::string site;
   std::string node_id;

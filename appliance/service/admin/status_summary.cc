@@ -133,6 +133,16 @@ std::string status_head(const boost::json::object& status) {
                      text_field(status, "version"), number_field(status, "pid"));
 }
 
+std::string data_level_lines(const boost::json::object& status) {
+  const boost::json::value* const waiting = status.if_contains("awaiting_finalize");
+  if (!waiting || !waiting->is_array()) return {};
+  std::string out = "data level: " + printable(text_field(status, "data_level"));
+  if (!waiting->get_array().empty()) out += "; these changes wait for `posthouse upgrade finalize`:";
+  for (const boost::json::value& change : waiting->get_array())
+    if (change.is_string()) out += "\n  " + printable(change.get_string());
+  return out + "\n";
+}
+
 /// The times are those of the node's own clock, like the time of the document.
 std::string alarm_lines(const boost::json::object& status, const boost::json::object& alarm, bool remedy) {
   std::string since;
@@ -155,7 +165,8 @@ Result<std::string> status_summary(std::string_view document) {
   const StatusRows alarms = alarms_by_severity(status), waiting = waiting_routes(status);
   const double lag = waiting.empty() ? 0 : lag_of_row(waiting.front());
   return status_head(status) + health_line(alarms, lag) + service_lines(status) + waiting_lines(status, waiting) +
-         inputs_table(status) + consumers_table(status, "consumers", kSummaryRowsMax) + step_lines(status, alarms, lag);
+         inputs_table(status) + consumers_table(status, "consumers", kSummaryRowsMax) + data_level_lines(status) +
+         step_lines(status, alarms, lag);
 }
 
 }  // namespace ph::admin

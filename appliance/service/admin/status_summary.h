@@ -20,6 +20,8 @@ Result<std::string> status_summary(std::string_view document);
 
 /// Returns the first line of both forms of the status.
 std::string status_head(const boost::json::object& status);
+/// Returns the data level, and the changes that wait for a higher one.
+std::string data_level_lines(const boost::json::object& status);
 /// Returns the lines of one alarm of the status. `remedy`: also the line with the remedy.
 std::string alarm_lines(const boost::json::object& status, const boost::json::object& alarm, bool remedy = false);
 

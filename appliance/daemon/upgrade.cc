@@ -1,0 +1,50 @@
+#include "daemon/upgrade.h"
+
+#include <utility>
+
+#include "host/revisions/rollback_check.h"
+#include "host/update/health.h"
+#include "service/upgrade/upgrade_api.h"
+
+namespace ph {
+namespace {
+
+/// A package or a container has no slots, so its health gate is the readiness of the node.
+std::string finalize_obstacle(const std::function<bool()>& ready) {
+  if (!ready()) return "it is not ready; see `posthouse status`";
+  const auto machine = update::find_machine();
+  if (machine) return update::obstacle_to_finalizing(*machine);
+  return machine.error().code == update::machine_errors::no_appliance ? std::string() : machine.error().to_string();
+}
+
+Result<> store_data_level(port::Files& files, io::LevelStore& store, const node::SettingsPtr& settings,
+                          DataLevel level) {
+  PH_ASSIGN(const host::Obstacles found, host::find_obstacles({files, store, *settings, *settings}, level_name(level)));
+  if (!found.rows.empty()) return fail(upgrade::errors::refused, found.rows[0].about + ": " + found.rows[0].effect);
+  return store.set_data_level(level);
+}
+
+}  // namespace
+
+Upgrade::Upgrade(node::Assembly& assembly, const node::Ports& ports, io::LevelStore& store, std::function<bool()> ready)
+    : assembly_(assembly),
+      ports_(ports),
+      coordinator_({.node = assembly.settings()->node.name,
+                    .level = assembly.storage().data_level(),
+                    .loop = ports.loop,
+                    .disk = ports.disk,
+                    .store = store,
+                    .peers = assembly.peers(),
+                    .obstacle = std::bind_front(finalize_obstacle, std::move(ready)),
+                    .write_level =
+                        std::bind_front(store_data_level, std::ref(ports.files), std::ref(store), assembly.settings()),
+                    .use_level = std::bind_front(&node::Assembly::use_data_level, &assembly)}) {}
+
+Result<> Upgrade::start(http::Router& router) {
+  upgrade::add_routes(router, coordinator_);
+  host::add_rollback_route(router,
+                           {ports_.loop, checks_, ports_.files, ports_.store, [this] { return assembly_.settings(); }});
+  return coordinator_.start();
+}
+
+}  // namespace ph
