@@ -290,7 +290,7 @@ void add_ban_verbs(CLI::App& app, const SharedOptions& o, int& code) {
   auto* remove = removal_verb(*ban, o, "end a ban", code, remove_ban);
   for (CLI::App* sub : {add, remove}) {
     sub->add_option("KIND", o->as, "client, user, address, network, clientid_mask or username_mask")->required();
-    sub->add_option("VALUE", o->who, "client id, user name, address or network; in a mask, * matches any text")
+    sub->add_option("VALUE", o->who, "client id, user name, address or network; in a pattern, * matches any text")
         ->required();
   }
   add->add_option("--reason", o->reason, "free text, shown in `ban list`");
@@ -316,7 +316,7 @@ void add_api_key_verbs(CLI::App& app, const SharedOptions& o, int& code) {
   add->add_option("--role", o->permission, "administrator, viewer or consumer")
       ->check(CLI::IsMember({"administrator", "viewer", "consumer"}))
       ->default_str("viewer");
-  add->add_option("--category", o->categories, "mask of categories that a consumer may read; may be repeated")
+  add->add_option("--category", o->categories, "pattern for categories that a consumer may read; may be repeated")
       ->allow_extra_args(false);
   add->add_option("--reason", o->reason, "free text, shown in `api-keys list`");
   const auto remove = [](const AccessOptions& x) {

@@ -164,7 +164,7 @@ void add_changes(CLI::App& config, const SharedConfigOptions& o, int& code) {
   add_verb(config, o, "history", "list the revisions")->callback([o, &code] {
     code = perform_config("config-history", *o);
   });
-  CLI::App* revert = add_verb(config, o, "revert", "take back the change that waits for confirmation");
+  CLI::App* revert = add_verb(config, o, "revert", "roll back the change that waits for confirmation");
   revert->add_option("--revision", o->revision, "do nothing unless this revision of posthouse.toml waits");
   revert->add_flag("--boot", o->boot, "choose the revision before the daemon starts; for posthouse-revert.service");
   revert->add_option("--after", o->after)->group("");  // only for host::RevertTimer
@@ -197,7 +197,7 @@ void add_config_log_verbs(CLI::App& config, int& code) {
     });
   };
   add("export", "print the configuration in use for editing, without secrets", "/document", false, exported_text);
-  add("nodes", "list the revision of the cluster keys on each node", "/nodes", false, host::config_nodes_text);
+  add("nodes", "list the revision of the cluster settings on each node", "/nodes", false, host::config_nodes_text);
   add("skip", "leave out the revision that fails on a node", "/skip", true, host::config_nodes_text);
   add("fast-forward", "let a failed node apply the newest revision", "/fast_forward", true, host::config_nodes_text);
 }
@@ -215,7 +215,7 @@ std::string read_confirm(const std::string& text, host::ChangeOptions& out) {
 
 void add_confirm_options(CLI::App& verb, std::string& confirm, bool& no_confirm) {
   auto* time = verb.add_option("--confirm", confirm,
-                               "take the change back after this time unless `posthouse config confirm` runs before");
+                               "roll the change back after this time unless `posthouse config confirm` runs before");
   verb.add_flag("--no-confirm", no_confirm, "keep the change without confirmation")->excludes(time);
 }
 

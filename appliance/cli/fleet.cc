@@ -44,7 +44,7 @@ void add_fleet_verbs(CLI::App& app, int& code) {
   const auto o = std::make_shared<FleetOptions>();
   CLI::App* list =
       add_fleet_verb(*fleet, o, code, "list", "show the gateways, those with trouble first", list_gateways);
-  list->add_option("SEARCH", o->name, "a part of name or site, or a mask of names such as 'shop-*'");
+  list->add_option("SEARCH", o->name, "a part of name or site, or a pattern for names such as 'shop-*'");
   list->add_option("--state", o->state, "only gateways in this state")
       ->check(CLI::IsMember({"online", "away", "silent"}));
   list->add_option("--trouble", o->trouble, "only online gateways with an alarm, a lag, or a certificate that ends")
@@ -58,7 +58,7 @@ void add_fleet_verbs(CLI::App& app, int& code) {
   add_fleet_name(
       add_fleet_verb(*fleet, o, code, "forget",
                      "remove gateways from the list and end their alarms, until their next contact", forget_gateways),
-      "NAME", o->name, "name of the gateway, or a mask such as 'shop-1*'");
+      "NAME", o->name, "name of the gateway, or a pattern such as 'shop-1*'");
   add_enrolment_verbs(*fleet, code);
   add_rollout_verbs(*fleet, code);
 }

@@ -145,13 +145,13 @@ void add_enrolment_verbs(CLI::App& fleet, int& code) {
   const auto o = std::make_shared<EnrolmentOptions>();
   CLI::App* init = fleet.add_subcommand("init", "make the keys and first files of a fleet, on the operator's machine");
   add_fleet_name(init, "DIR", o->directory, "directory for the files");
-  add_fleet_name(init, "--names", o->name, "mask of the names that managers may enrol, such as 'shop-*'");
+  add_fleet_name(init, "--names", o->name, "pattern for the names that managers may enrol, such as 'shop-*'");
   init->add_flag("--json", o->json, "print JSON");
   init->callback([o, &code] { code = init_directory(*o); });
 
   CLI::App* invite =
       add_fleet_verb(fleet, o, code, "invite", "make a token, and the first files of a gateway", invite_gateways);
-  add_fleet_name(invite, "NAME", o->name, "name of the gateway, or a mask such as 'shop-*'");
+  add_fleet_name(invite, "NAME", o->name, "name of the gateway, or a pattern such as 'shop-*'");
   invite->add_option("DIR", o->directory, "directory for the files; default: standard output, as a tar archive");
   invite
       ->add_option("--address", o->addresses,
@@ -171,7 +171,7 @@ void add_enrolment_verbs(CLI::App& fleet, int& code) {
                  o->name, "its id");
   CLI::App* certificates =
       add_fleet_verb(fleet, o, code, "certificates", "list the enrolled gateways", list_certificates);
-  certificates->add_option("SEARCH", o->name, "a part of the name, or a mask");
+  certificates->add_option("SEARCH", o->name, "a part of the name, or a pattern");
   certificates->add_option("--state", o->state, "only certificates in this state")
       ->check(CLI::IsMember({"valid", "expired", "revoked"}));
   CLI::App* revoke = add_fleet_verb(

@@ -66,7 +66,7 @@ const Table<fleet::Watch>& watch_table() {
       "fleet.watch", true,
       "Gateways whose silence raises the alarm gateway_silent. The first table with a matching name applies.",
       {
-          text("name", &fleet::Watch::name, "Mask of node names; * matches any characters.")
+          text("name", &fleet::Watch::name, "Pattern for node names; * matches any characters.")
               .needed()
               .like("\"shop-*\""),
           duration("silent_after", &fleet::Watch::silent_after, 15s, 365 * kDay,

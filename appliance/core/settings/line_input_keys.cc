@@ -85,7 +85,7 @@ const Table<InputToken>& input_token_table() {
                  "the file again.")
               .needed()
               .like("{ file = \"/etc/posthouse/shop.token\" }"),
-          texts("categories", &InputToken::categories, "Masks of the categories that it may send. Default: all.")
+          texts("categories", &InputToken::categories, "Patterns for the categories that it may send. Default: all.")
               .like("[\"clicks\", \"shop_*\"]"),
       });
   return table;

@@ -80,11 +80,11 @@ const Table<Agent>& agent_table() {
               "renaming or by copying and truncating; the agent only reads. tail is required if dir "
               "belongs to the operating system, like /var/log."),
           texts("include", &Agent::include,
-                "Masks of files to read, by name or by path below dir; * matches any characters, "
+                "Patterns for files to read, by name or by path below dir; * matches any characters, "
                 "including slashes. Default: all files.")
               .like("[\"*.log\"]"),
           texts("exclude", &Agent::exclude,
-                "Masks of files that the agent does not start to read. Takes precedence over include.")
+                "Patterns for files that the agent does not start to read. Takes precedence over include.")
               .like("[\"debug/*\"]"),
           flag("journal", &Agent::journal,
                "Read the systemd journal as events of the category `journal`, one JSON object for each "
@@ -98,9 +98,9 @@ const Table<Agent>& agent_table() {
 
 const Table<AgentCategory>& agent_category_table() {
   static const Table<AgentCategory> table(
-      "agent.category", true, "How the files of a category are read. The first table with a matching mask applies.",
+      "agent.category", true, "How the files of a category are read. The first table with a matching pattern applies.",
       {
-          texts("match", &AgentCategory::match, "Masks of categories; * matches any characters.")
+          texts("match", &AgentCategory::match, "Patterns for categories; * matches any characters.")
               .needed()
               .like("[\"app_*\"]"),
           choice<AgentCategory, std::optional<AgentMode>, AgentMode>(
@@ -130,9 +130,9 @@ const Table<AgentCategory>& agent_category_table() {
 
 const Table<Category>& category_table() {
   static const Table<Category> table(
-      "receiver.category", true, "How categories are written. The first table with a matching mask applies.",
+      "receiver.category", true, "How categories are written. The first table with a matching pattern applies.",
       {
-          texts("match", &Category::match, "Masks of categories; * matches any characters.")
+          texts("match", &Category::match, "Patterns for categories; * matches any characters.")
               .needed()
               .like("[\"error_log\"]"),
           choice<Category, FileMode, FileMode>("mode", &Category::mode,
@@ -243,17 +243,17 @@ const Table<Peer>& peer_table() {
       "a node may send every category, and the events that it relays count as its own. A reload applies changes.",
       {
           text("name", &Peer::name,
-               "Mask of certificate names (CN); * matches any characters. A certificate without a role "
+               "Pattern for certificate names (CN); * matches any characters. A certificate without a role "
                "(subject O=posthouse, OU=node) is refused unless a table names it; \"*\" alone does not "
                "name it.")
               .needed()
               .like("\"relay-1\""),
           texts("categories", &Peer::categories,
-                "Masks of categories that the peer may send; events of other categories go to its dead letters. "
+                "Patterns for categories that the peer may send; events of other categories go to its dead letters. "
                 "Default: all.")
               .like("[\"clicks\", \"app_*\"]"),
           texts("relays", &Peer::relays,
-                "Origins whose events the peer may relay: \"*\" for all, masks of certificate names that have "
+                "Origins whose events the peer may relay: \"*\" for all, patterns for certificate names that have "
                 "connected to this node, or node ids. An event that two such peers bring is stored once. Events of "
                 "other origins count as events of the peer, so a second copy is not recognized.")
               .like("[\"*\"]"),
@@ -351,8 +351,8 @@ const Table<Route>& route_table() {
       {
           text("name", &Route::name, "Name of the route in metrics, status and on disk.").needed().like("\"payments\""),
           texts("categories", &Route::categories,
-                "Masks of categories; * matches any characters. If several match, a mask without * has "
-                "precedence, then the one with the longest text before its first *. Two equal masks are "
+                "Patterns for categories; * matches any characters. If several match, a pattern without * has "
+                "precedence, then the one with the longest text before its first *. Two equal patterns are "
                 "an error.")
               .like("[\"payments_*\"]"),
           texts("topics", &Route::topics, "MQTT topic filters. A message goes to every route with a matching filter.")

@@ -106,7 +106,7 @@ const Table<ConsumerKeys>& consumer_keys_table() {
           texts("keys", &ConsumerKeys::keys, "Public SSH keys; one line each, without options.")
               .like("[\"ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIB8eHRwbGhkYFxYVFBMSERAPDg0MCwoJCAcGBQQDAgEA billing\"]")
               .needed(),
-          texts("categories", &ConsumerKeys::categories, "Masks of the categories that they may read.")
+          texts("categories", &ConsumerKeys::categories, "Patterns for the categories that they may read.")
               .like("[\"clicks\", \"payments_*\"]")
               .needed(),
       });

@@ -49,10 +49,11 @@ const Table<Tree>& tree_table() {
       "directories lie in each other, the innermost one applies.",
       {
           text("dir", &Tree::dir, "Absolute path.").needed().like("\"/var/log/nginx\""),
-          texts("include", &Tree::include,
-                "Masks of files to read, by name or by path below dir; * matches any characters, including slashes. "
-                "They include the rotations of a name."),
-          texts("exclude", &Tree::exclude, "Masks of files that the agent does not start to read.")
+          texts(
+              "include", &Tree::include,
+              "Patterns for files to read, by name or by path below dir; * matches any characters, including slashes. "
+              "They include the rotations of a name."),
+          texts("exclude", &Tree::exclude, "Patterns for files that the agent does not start to read.")
               .like("[\"debug/*\"]"),
           text("category", &Tree::category,
                "Template of the category. {dir}: the last name in dir. {path}: the path below dir. {name}: the file's "

@@ -251,7 +251,7 @@ void AccessApi::add_ban_routes(http::Router& router) {
       {"as", "string",
        "clientid, username, peerhost, peerhost_net, clientid_mask or username_mask. Requests may have address for "
        "peerhost, and network for peerhost_net."},
-      {"who", "string", "Name, address or mask."},
+      {"who", "string", "Name, address or pattern."},
       {"by", "string", "Author."},
       {"reason", "string", ""},
       {"at", "string", "Time of the ban. Requests cannot change it."},

@@ -58,7 +58,7 @@ constexpr AlarmKind kAlarmKinds[] = {
      "Remove the cause, and the node tries again. Or pass the revision with `posthouse config skip` or `posthouse "
      "config fast-forward`."},
     {"configuration_not_applied", Severity::warning,
-     "A reload was refused, or cluster keys in posthouse.toml have no effect.",
+     "A reload was refused, or cluster settings in posthouse.toml have no effect.",
      "Correct the errors that `posthouse config check FILE` prints. Then reload, or run `posthouse config apply "
      "FILE`."},
     {"consumer_lagging", Severity::warning,
@@ -108,7 +108,7 @@ constexpr AlarmKind kAlarmKinds[] = {
      "Check that the directory is mounted and writable for the node. The alarm ends with the next written event."},
     {"fleet_agent_missing", Severity::warning,
      "fleet.allow permits plans, but the fleet agent does not run, so the node takes none.",
-     "Start posthouse-fleet.service. Without systemd, run `posthouse fleet agent` beside the node."},
+     "Start posthouse-fleet.service. Without systemd, run `posthouse fleet agent` on the same machine."},
     {"fleet_certificate_missing", Severity::error,
      "The gateway cannot enrol, or cannot renew its certificate. Without a valid one, its events wait.",
      "Remove the cause that the alarm names. Each receiver of the gateway needs fleet.issuers. `posthouse fleet "

@@ -43,7 +43,7 @@ constexpr Column<NamedKey> kKeyColumns[] = {
      }},
     {"enable", "boolean", "Whether the key is accepted.",
      [](const NamedKey& k) { return json::value(k.second.enabled); }},
-    {"categories", "array", "Masks of the categories that a consumer may read.",
+    {"categories", "array", "Patterns for the categories that a consumer may read.",
      [](const NamedKey& k) { return json::value_from(k.second.categories); }},
 };
 
@@ -174,7 +174,7 @@ void ApiLogin::add_routes(http::Router& router) {
   const std::vector<http::Property> body = {
       {"name", "string", "Name of the key."},
       {"role", "string", "\"administrator\" (default), \"viewer\" or \"consumer\"."},
-      {"categories", "array", "Masks of the categories that a consumer may read."},
+      {"categories", "array", "Patterns for the categories that a consumer may read."},
       {"desc", "string", "Description."},
       {"expired_at", "string", "End of the key; default \"infinity\"."},
       {"enable", "boolean", "false: the key is refused until this is changed. Default: true."}};

@@ -158,7 +158,7 @@ void ConfigApi::add_routes(http::Router& router) {
                     {"from_file", "boolean", "Whether the revision leaves all keys to posthouse.toml."},
                     pending_property()}});
   add(router, "GET", "/history", &ConfigApi::history,
-      {.summary = "Lists the revisions of the cluster keys, the oldest first.",
+      {.summary = "Lists the revisions of the cluster settings, the oldest first.",
        .response = {{"data", "array", ""}, pending_property()}});
   add(router, "GET", "/history/{revision}", &ConfigApi::revision,
       {.summary = "Returns the configuration that a rollback to the revision would give.", .response = {number, text}});
@@ -179,7 +179,7 @@ void ConfigApi::add_changes(http::Router& router) {
       {"diagnostics", "array", "Errors, warnings and notes with severity, line, column, message and hint."},
       {"changed", "array", "Keys that differ from those in use."},
       {"node_keys", "array", "Changes that only posthouse.toml can make."},
-      {"as_file", "boolean", "Whether the cluster keys equal those in posthouse.toml."}};
+      {"as_file", "boolean", "Whether the cluster settings equal those in posthouse.toml."}};
   add(router, "POST", "/check", &ConfigApi::check,
       {.summary = "Checks the text of a configuration.", .body = {text}, .response = checked});
   checked.push_back({"text", "string", "The configuration in the form of /document."});
@@ -191,8 +191,9 @@ void ConfigApi::add_changes(http::Router& router) {
     add(router, "POST", path, handler,
         {.summary = std::move(summary), .body = std::move(body), .response = config_outcome_properties()});
   };
-  change("/apply", &ConfigApi::apply, "Changes the cluster keys on all nodes.", {text, base, confirm, moves, drops});
-  change("/rollback", &ConfigApi::rollback, "Uses the cluster keys of an earlier revision again.",
+  change("/apply", &ConfigApi::apply, "Changes the cluster settings on all nodes.",
+         {text, base, confirm, moves, drops});
+  change("/rollback", &ConfigApi::rollback, "Uses the cluster settings of an earlier revision again.",
          {{"revision", "integer", "Default: the one before the newest."}, base, confirm, moves, drops});
   change("/confirm", &ConfigApi::decide<true>, "Keeps the pending change.", {waiting});
   change("/revert", &ConfigApi::decide<false>, "Takes the pending change back.", {waiting});

@@ -142,7 +142,7 @@ void add_routes(http::Router& router, Registry& registry, RegistryStore& store, 
   router.get(std::string(kGatewaysPath), [&registry, now](const ExchangePtr& e) { list_gateways(*e, registry, now()); },
              {.summary = "Lists gateways.",
               .query = admin::page_query(
-                  {{"search", "string", "A part of name or site in any case, or a mask of names with *."},
+                  {{"search", "string", "A part of name or site in any case, or a pattern for names with *."},
                    {"state", "string", "\"online\", \"away\" or \"silent\"."},
                    {"trouble", "string", "\"silent\", \"away\", \"alarm\", \"behind\" or \"certificate\"."},
                    {"site", "string", ""},
@@ -163,7 +163,7 @@ void add_routes(http::Router& router, Registry& registry, RegistryStore& store, 
               one_gateway,
               http::Role::administrator,
               [&registry, &store, now](const ExchangePtr& e) { forget_gateways(e, registry, store, now()); },
-              {.summary = "Forgets the gateways that match a name or mask, until their next contact.",
+              {.summary = "Forgets the gateways that match a name or pattern, until their next contact.",
                .response = {{"forgotten", "integer", "Number of gateways."},
                             {"online", "integer", "Those of them that were online, and will return."}}}});
 }

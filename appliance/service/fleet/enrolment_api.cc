@@ -148,7 +148,7 @@ void revoke(const http::ExchangePtr& exchange, const EnrolmentApi& api) {
 
 void add_invitation_routes(http::Router& router, const EnrolmentApi& api) {
   using http::ExchangePtr;
-  std::vector<http::Property> fields = {{"id", "string", ""},       {"names", "string", "Name or mask."},
+  std::vector<http::Property> fields = {{"id", "string", ""},       {"names", "string", "Name or pattern."},
                                         {"uses", "integer", ""},    {"used", "integer", ""},
                                         {"replace", "boolean", ""}, {"until_at", "string", ""}};
   router.get(kInvitationsPath, [api](const ExchangePtr& e) { list_invitations(e, api); },
@@ -167,7 +167,7 @@ void add_invitation_routes(http::Router& router, const EnrolmentApi& api) {
                   e->respond(400, admin::error_json("BAD_REQUEST", begun.error().detail));
               },
               {.summary = "Makes a token with which gateways enrol, and their first files.",
-               .body = {{"names", "string", "Name of the gateway, or a mask."},
+               .body = {{"names", "string", "Name of the gateway, or a pattern."},
                         {"addresses", "array", "Link addresses of managers or relays."},
                         {"allow", "array", "fleet.allow of the gateway."},
                         {"uses", "integer", "Default: 1."},
@@ -193,7 +193,7 @@ void add_enrolment_routes(http::Router& router, const EnrolmentApi& api) {
   router.get(
       kCertificatesPath, [api](const http::ExchangePtr& e) { list_certificates(e, api); },
       {.summary = "Lists the enrolled gateways.",
-       .query = admin::rows_query({{"search", "string", "A part of the name, or a mask."}, {"state", "string", ""}}),
+       .query = admin::rows_query({{"search", "string", "A part of the name, or a pattern."}, {"state", "string", ""}}),
        .response = {{"name", "string", ""},
                     {"state", "string", R"("valid", "expired" or "revoked".)"},
                     {"key", "string", "Fingerprint."},

@@ -199,7 +199,7 @@ void add_rollout_routes(http::Router& router, const RolloutApi& api) {
               .shape = http::Shape::page});
   router.get(one + "/gateways", [api](const ExchangePtr& e) { list_places(e, api); },
              {.summary = "Lists the gateways of a rollout, the failed ones first.",
-              .query = admin::rows_query({{"search", "string", "A part of the name, or a mask."}}),
+              .query = admin::rows_query({{"search", "string", "A part of the name, or a pattern."}}),
               .response = {{"name", "string", ""},
                            {"phase", "string", ""},
                            {"failed", "boolean", ""},
