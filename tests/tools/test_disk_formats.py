@@ -102,6 +102,10 @@ def test_an_unreadable_version_of_a_format_needs_a_key_that_enables_it(check):
     assert check(cursor=2, keys=NEW_KEY, rows=row(format="cursor", key="log.color")) == ""
 
 
+def test_a_data_level_may_enable_a_new_version_of_a_format(check):
+    assert check(cursor=2, rows=row(format="cursor").replace("false", "false, .needs_level = true")) == ""
+
+
 def test_a_new_key_needs_a_row(check):
     assert "release 0.1.0 lacks the key log.color" in check(keys=NEW_KEY)
     assert "release 0.1.0 lacks the key log.color" in check(keys=NEW_KEY, rows=row("0.1.0", key="log.color"))

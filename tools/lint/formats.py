@@ -54,8 +54,8 @@ def check_features(features, formats, keys, releases):
     faults = []
     for row in features:
         where = f"{FEATURES}: feature `{row['name']}`"
-        if row.get("since") not in releases or "restricts_access" not in row or not (row.get("key") or row.get("format")):
-            faults.append(f"{where} needs a version of {TABLE} as .since, .restricts_access, and .key or .format")
+        if row.get("since") not in releases or "restricts_access" not in row or not (is_opt_in(row) or row.get("format")):
+            faults.append(f"{where} needs a version of {TABLE} as .since, .restricts_access, and .key, .format or .needs_level")
         parent = row.get("key", "").rpartition(".")[0]
         inner = [row["key"]] if keys.get(parent, "").startswith("array") else []  # of the tables in an array
         faults += [f"{where}: there is no {member} {row[member]}"
@@ -86,6 +86,11 @@ def check_keys(root, keys, features, release):
     return faults
 
 
+def is_opt_in(feature):
+    """Returns true if an upgraded node uses the feature only after a step of its operator."""
+    return bool(feature.get("key")) or feature.get("needs_level") == "true"
+
+
 def is_later(feature, release):
     return re.fullmatch(r"[0-9.]+", feature.get("since", "")) and order(feature["since"]) > order(release)
 
@@ -94,7 +99,7 @@ def unreadable_formats(writes, features, release, reads):
     """Returns the formats that are written without a decision of the operator, and that the release neither reads nor
     leaves alone."""
     def declared(name):
-        return any(row.get("format") == name and is_later(row, release) and (row.get("key") or name not in reads)
+        return any(row.get("format") == name and is_later(row, release) and (is_opt_in(row) or name not in reads)
                    for row in features)
     return [name for name, written in writes.items() if written > reads.get(name, 0) and not declared(name)]
 
@@ -130,7 +135,7 @@ def check(root, names):
         faults += check_keys(root, keys, features, older[-1])
     if older and unreadable[older[-1]]:
         faults.append(f"{TABLE}: release {older[-1]} cannot read what this version writes: {', '.join(unreadable[older[-1]])}; "
-                      f"write the new version one release after the one that reads it, or add a row to {FEATURES}")
+                      f"write it only at the new data level, and add a row with .needs_level to {FEATURES}")
     oldest = project
     for version in reversed(older):
         if unreadable[version]:
