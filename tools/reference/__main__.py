@@ -10,10 +10,11 @@ import pathlib
 import sys
 
 sys.dont_write_bytecode = True
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "image"))
+sys.path.extend(str(pathlib.Path(__file__).resolve().parents[1] / folder) for folder in ("image", "lint"))
 
 import hardware_page  # noqa: E402
 import pages  # noqa: E402
+import rollback_page  # noqa: E402
 from program import Program  # noqa: E402
 
 TREE = pathlib.Path(__file__).resolve().parents[2]
@@ -31,6 +32,7 @@ def main() -> int:
                        "docs/reference/alarms.md": pages.alarms(program),
                        "docs/reference/api.md": pages.api(program),
                        "docs/reference/metrics.md": pages.metrics(TREE),
+                       "docs/reference/features.md": rollback_page.text(TREE),
                        "docs/reference/hardware.md": hardware_page.text()}.items():
         path = TREE / name
         before = path.read_text() if path.exists() else ""
