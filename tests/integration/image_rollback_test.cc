@@ -1,9 +1,12 @@
 // `posthouse image rollback` with a disk image and real revisions: version 0.2.0 runs, and 0.1.0 is in the other slot.
 // test_old_version_config.py checks that the program of 0.1.0 chooses the same revisions.
+#include "core/agent/records.h"
 #include "host/revisions/config_change.h"
 #include "host/update/actions.h"
 #include "host/update/boot_files.h"
 #include "host/update/client.h"
+#include "host/update/health.h"
+#include "io/level_store.h"
 #include "support/test_machine.h"
 
 namespace ph::update {
@@ -76,7 +79,8 @@ TEST_F(ImageRollback, keeps_changes_without_a_new_key) {
   EXPECT_EQ(answer.exit, 0);
   EXPECT_EQ(answer.text, "version 0.1.0 starts at the next boot");
   EXPECT_EQ(answer.document, boost::json::parse(R"({"schema": 1, "version": "0.1.0", "revision": 2, "starts": true,
-                                                    "features": [], "changed_keys": [], "restrictions": []})"));
+                                                    "features": [], "changed_keys": [], "restrictions": [],
+                                                    "obstacles": []})"));
   EXPECT_EQ(starts_next(), "0.1.0");
   EXPECT_EQ(file_after_boot(), text(kRule));
 }
@@ -119,6 +123,55 @@ TEST_F(ImageRollback, needs_force_if_no_revision_is_readable) {
   EXPECT_EQ(starts_next(), "0.2.0");
   EXPECT_EQ(roll_back({{"force", true}}).exit, 0);
   EXPECT_EQ(starts_next(), "0.1.0");
+}
+
+TEST_F(ImageRollback, is_refused_below_the_data_level) {
+  apply("0.1.0", "");
+  std::filesystem::create_directories(files_ / "data");
+  ASSERT_TRUE(io::LevelStore::open_in(files_ / "data"));
+  const std::string update = make_update({.version = "0.1.0", .readable_from = "0.1.0"});
+  for (const host::HelperAnswer& answer : {roll_back(), send_update(actions_, update, {.allow_downgrade = true})}) {
+    EXPECT_EQ(answer.exit, 1);
+    EXPECT_EQ(answer.document.at("code"), "update.unreadable_data");
+    EXPECT_EQ(answer.document.at("obstacles").at(0).at("code"), "data_level");
+    EXPECT_TRUE(answer.text.contains("remedy: ")) << answer.text;
+  }
+  EXPECT_EQ(starts_next(), "0.2.0");
+}
+
+TEST_F(ImageRollback, is_refused_while_lines_wait_for_a_target_that_the_older_revision_lacks) {
+  const std::string source = "[agent]\nmode = \"spool\"\ndir = \"" + files_ / "in" +
+                             "\"\n[[upstream]]\nname = \"dc\"\naddresses = [\"127.0.0.1:1\"]\n";
+  apply("0.1.0", source + "[[route]]\nname = \"all\"\nto = [\"dc\"]\n");
+  apply("0.2.0", source +
+                     "[[upstream]]\nname = \"bus\"\nprotocol = \"kafka\"\naddresses = [\"kafka://127.0.0.1:2\"]\n"
+                     "[[route]]\nname = \"all\"\nto = [\"dc\", \"bus\"]\n");
+  std::filesystem::create_directories(files_ / "data");
+  const auto deliver_until = [&](uint64_t settled) {
+    const StreamId file{7};
+    port::WriteBatch batch;
+    batch.put(agent::generation_key(file),
+              encode(agent::GenerationRecord{.id = file, .size = 10, .group = "a", .category = "a", .name = "a.log"}));
+    batch.put(agent::cursor_key(file, "bus"),
+              encode(agent::CursorRecord{.stream = file, .settled = settled, .read = settled}));
+    ASSERT_TRUE(io::LevelStore::open(files_ / "data/store").value()->write(batch, true));
+  };
+  deliver_until(5);
+  const host::HelperAnswer answer = roll_back();
+  EXPECT_EQ(answer.document.at("obstacles").at(0).at("code"), "queue_without_reader") << answer.text;
+  EXPECT_EQ(starts_next(), "0.2.0");
+  deliver_until(10);
+  EXPECT_EQ(roll_back().exit, 0);
+}
+
+TEST_F(ImageRollback, prevents_finalizing_until_it_is_cancelled) {
+  apply("0.1.0", "");
+  EXPECT_EQ(obstacle_to_finalizing(machine_), "");
+  ASSERT_EQ(roll_back().exit, 0);
+  EXPECT_TRUE(obstacle_to_finalizing(machine_).contains("version 0.1.0 starts at the next boot"));
+  ASSERT_TRUE(mark_good(machine_));
+  EXPECT_EQ(starts_next(), "0.2.0");
+  EXPECT_EQ(obstacle_to_finalizing(machine_), "");
 }
 
 TEST_F(ImageRollback, a_downgrade_has_the_same_check) {

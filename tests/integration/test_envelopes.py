@@ -7,6 +7,7 @@ import pytest
 from harness.appending import alarms, append, audited, text_of, wait_lines, wait_total
 from harness.http_hook import Hook
 from harness.otlp import export
+from harness.levels import as_upgraded
 from harness.senders import input_node, post
 from harness.waiting import patience, wait_until
 
@@ -22,9 +23,9 @@ def edge_with(net, **upstream):
 
 
 @pytest.mark.parametrize("relay_keeps", [True, False])
-def test_the_origin_passes_a_relay_that_has_the_key(net, relay_keeps):
+def test_the_origin_passes_an_upgraded_relay_that_has_the_key(net, relay_keeps):
     far = net.receiver(category=ENVELOPES)
-    relay = net.relay("relay", [far], routes=[{"name": "all", "to": ["far"], "origin": relay_keeps}])
+    relay = as_upgraded(net.relay("relay", [far], routes=[{"name": "all", "to": ["far"], "origin": relay_keeps}]))
     edge = net.edge("edge", [relay], node={"site": "ams"}, routes=[{"name": "all", "to": ["next"], "origin": True}])
     net.start()
     append(edge.source_dir / "app" / "1.log", b'text "x"\n21.5\n {"a": [1]}\r\n\xff\n\n{"a"\n')

@@ -252,6 +252,7 @@ def test_f8_many_short_lives(net, full):
     edge.restart()
     edge.stop()
     # LevelDB frees the space of deleted records in its own time. The records that are left must not grow with the files.
+    (edge.data / "store/CURRENT.leveldb").replace(edge.data / "store/CURRENT")  # appliance/io/data_level_marker.h
     with contextlib.closing(plyvel.DB(str(edge.data / "store"))) as store:
         keys = list(store.iterator(include_value=False))
         store.compact_range()

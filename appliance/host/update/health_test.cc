@@ -77,6 +77,12 @@ TEST_F(HealthGate, leaves_a_machine_without_another_version_running) {
   EXPECT_EQ(next_version(*BootFiles(machine_.boot).list()), "1.1.0");
 }
 
+TEST_F(HealthGate, never_starts_a_version_below_the_data_level) {
+  machine_.data_level = "1.1.0";
+  EXPECT_FALSE(run_health_gate(machine_, bad_, kQuick));
+  EXPECT_EQ(next_version(*BootFiles(machine_.boot).list()), "1.1.0");
+}
+
 TEST_F(HealthGate, does_not_count_power_cuts_as_failures) {
   for (unsigned start = 0; start < kUnfinishedStartsMax; ++start) {
     const std::vector<Check> cut{{"power", []() -> Result<> { throw std::runtime_error("power cut"); }}};

@@ -125,6 +125,17 @@ struct StagingTest : testing::Test {
   }
 };
 
+TEST_F(StagingTest, origin_details_are_found_on_disk_until_their_batch_is_decided) {
+  stage(1, 0, "a\n");
+  EXPECT_FALSE(staged_origin_details(files, store, "/far").value());
+  EXPECT_TRUE(
+      staging->stage(kKey, "ams", of({.node_name = "gw", .payload = Slice(std::string("b\n"))}, 2, 2, 4), 100, client));
+  settle();
+  EXPECT_TRUE(staged_origin_details(files, store, "/far").value());
+  decide({1, 2}, {});
+  EXPECT_FALSE(staged_origin_details(files, store, "/far").value());
+}
+
 TEST_F(StagingTest, nothing_is_in_a_file_before_it_is_decided_also_after_a_restart) {
   stage(5, 0, "one\n");
   stage(6, 4, "two\n");

@@ -1,0 +1,118 @@
+"""The data level of nodes and clusters. test_old_version_levels.py has the cases with the real older programs."""
+import json
+import shutil
+
+from harness.appending import append, wait_lines
+from harness.fake_appliance import FakeAppliance
+from harness.levels import CURRENT, OLD, as_upgraded, finalize, level_of, obstacles, snapshot, upgrade
+from harness.waiting import wait_until
+import plyvel
+import pytest
+
+
+def refusal(node):
+    done = upgrade(node, "finalize")
+    assert done.returncode == 1, done
+    return done.stderr
+
+
+def test_a_new_directory_has_the_current_level_and_a_plain_leveldb_cannot_change_it(net):
+    node = net.receiver().start()
+    assert (level_of(node), node.status()["awaiting_finalize"]) == (CURRENT, [])
+    node.kill()
+    before = snapshot(node.data)
+    with pytest.raises(plyvel.IOError, match=f"the data level is {CURRENT}"):
+        plyvel.DB(str(node.data / "store"), create_if_missing=True)
+    assert obstacles(node, OLD) == ["data_level"] and obstacles(node, CURRENT) == []
+    assert snapshot(node.data) == before
+
+
+def test_a_directory_of_a_later_release_stays_unchanged(net):
+    node = net.receiver().start()
+    node.stop()
+    marker = node.data / "store/CURRENT"
+    marker.write_text(marker.read_text().replace(CURRENT, "99.0.0"))
+    before = snapshot(node.data)
+    done = node.command("run", "--config", node.config_path)
+    assert done.returncode == 1 and "install posthouse 99.0.0 or later" in done.stderr
+    assert snapshot(node.data) == before
+
+
+def test_only_the_operator_finalizes_and_the_waiting_repair_applies_at_once(net):
+    far = net.receiver(category=[{"match": ["*"], "envelope": True}])
+    relay = as_upgraded(net.relay("relay", [far]))
+    edge = net.edge("edge", [relay], routes=[{"name": "all", "to": ["next"], "origin": True}])
+    net.start()
+    relay.restart()
+    assert relay.request("POST", "/upgrade/finalize", {"dry_run": True}).status == 400
+    (repair,) = relay.status()["awaiting_finalize"]
+    text = relay.command("status", "--config", relay.config_path).stdout
+    assert f"data level: {OLD}" in text and repair in text and obstacles(relay, OLD) == []
+    append(edge.source_dir / "app/1.log", b"before\n")
+    wait_lines(far, "app", 1)
+    finalize(relay)
+    finalize(relay)
+    append(edge.source_dir / "app/1.log", b"after\n")
+    events = map(json.loads, wait_lines(far, "app", 2))
+    assert [(event["payload"], event.get("node")) for event in events] == [("before", None), ("after", "edge")]
+    relay.kill()
+    assert level_of(relay.start()) == CURRENT and obstacles(relay, OLD) == ["data_level"]
+
+
+def test_the_loss_of_the_store_does_not_finalize(net):
+    relay = as_upgraded(net.relay("relay", [net.receiver()])).start()
+    relay.stop()
+    for name in ("store", "store.journal"):
+        shutil.rmtree(relay.data / name)
+    assert level_of(relay.start()) == OLD
+
+
+def test_an_appliance_finalizes_only_after_its_health_gate(net):
+    node = as_upgraded(net.receiver())
+    appliance = FakeAppliance(node)
+    appliance.record(OLD, "good")
+    appliance.record(CURRENT, "installed")
+    appliance.boot(CURRENT, OLD)
+    assert "health gate" in refusal(node)
+    appliance.record(CURRENT, "good")
+    assert level_of(node) == OLD
+    finalize(node)
+    assert level_of(node) == CURRENT
+
+
+def test_a_cluster_finalizes_together_or_not_at_all(make_cluster):
+    cluster = make_cluster("abc")
+    a, b, c = map(as_upgraded, cluster)
+    cluster.start()
+    c.kill()
+    assert "node c: it does not answer" in refusal(a)
+    assert [row["level"] for row in json.loads(upgrade(b, "status", "--json").stdout)["data"]] == [OLD, OLD, ""]
+    cluster.start()
+    finalize(b)
+    assert list(map(level_of, cluster)) == [CURRENT] * 3
+
+
+def test_a_second_attempt_completes_one_that_a_disk_has_interrupted(make_cluster):
+    cluster = make_cluster("ab")
+    a, b = map(as_upgraded, cluster)
+    cluster.start()
+    (b.data / "store/CURRENT.new").mkdir()
+    assert "It has failed on node b" in refusal(a)
+    a.kill()
+    b.kill()
+    (b.data / "store/CURRENT.new").rmdir()
+    assert list(map(level_of, cluster.start())) == [CURRENT, OLD]
+    finalize(a)
+    assert list(map(level_of, cluster)) == [CURRENT] * 2
+
+
+@pytest.mark.parametrize("etcd", [False, True], ids=["peers", "cores"])
+def test_a_new_directory_takes_the_level_of_its_cluster(make_cluster, etcd):
+    cluster = make_cluster("ab", etcd=etcd)
+    old, new = cluster
+    as_upgraded(old)
+    cluster.start()
+    wait_until(lambda: level_of(new) == OLD, 30)
+    new.kill()
+    assert level_of(old) == OLD and obstacles(new, OLD) == []
+    plyvel.DB(str(new.data / "store")).close()

@@ -1,0 +1,94 @@
+"""Data levels and rollbacks with a backlog, with the real programs of the releases."""
+import json
+
+from harness import kafka, levels, previous, senders
+from harness.appending import append, wait_lines
+from harness.levels import OLD, as_upgraded, check_rollback, finalize, level_of, snapshot, upgrade, wait_obstacles
+from harness.waiting import wait_until
+import pytest
+
+each_feature = pytest.mark.parametrize("feature", levels.BACKLOGS)
+
+
+@pytest.fixture
+def release(program):
+    return lambda version: previous.BY_VERSION[version].program(program)
+
+
+def switch(node, program):
+    node.stop()
+    node.program = program
+    return node.start()
+
+
+@pytest.mark.parametrize("version", previous.BY_VERSION)
+def test_an_older_program_stops_at_a_finalized_directory_and_changes_nothing(net, program, release, version):
+    backlog = levels.Origin(net, release(version))
+    backlog.remove_settings()
+    node = backlog.node
+    finalize(node)
+    node.kill()
+    before, node.program = snapshot(node.data), release(version)
+    for command in (["run"], ["spool", "repair"], ["dead-letter", "remove", "--all"]):
+        done = node.command(*command, "--config", node.config_path)
+        assert done.returncode == 1 and f"the data level is {levels.CURRENT}" in done.stderr, done
+        assert snapshot(node.data) == before, command
+    node.program = program
+    net.start()
+    backlog.check_arrived()
+
+
+@each_feature
+def test_the_last_release_delivers_the_backlog_once(net, program, release, feature):
+    backlog = feature(net, release(OLD))
+    assert check_rollback(backlog.node, OLD)["possible"]
+    switch(backlog.node, release(OLD))
+    backlog.far.start()
+    backlog.check_arrived()
+    switch(backlog.node, program)
+    backlog.check_arrived()
+
+
+def test_the_last_release_delivers_a_backlog_of_envelopes_to_kafka(net, release, request):
+    server = kafka.Cluster()
+    request.addfinalizer(server.end)
+    server.set_up(False)
+    node = senders.input_node(net, "http", routes=[{"name": "all", "to": ["kafka"], "origin": True}],
+                              tables={"upstreams": server.upstream(envelope=True), "listener": True})
+    as_upgraded(node, release(OLD)).start()
+    assert senders.post(node, "/events/app", b"1\n2\n").status == 200
+    assert check_rollback(node, OLD)["possible"] and not check_rollback(node, "0.1.0")["possible"]
+    switch(node, release(OLD))
+    server.set_up(True)
+    node.wait_idle(60)
+    assert [(event["payload"], event["node"]) for event in map(json.loads, server.values("app"))] == [(1, "gw"), (2, "gw")]
+
+
+@each_feature
+def test_release_0_1_0_delivers_a_backlog_after_the_remedy(net, release, feature):
+    backlog = feature(net, release("0.1.0"))
+    node, far = backlog.node, backlog.far
+    wait_obstacles(node, "0.1.0", [feature.obstacle])
+    far.start()
+    backlog.check_arrived()
+    far.stop()
+    backlog.remove_settings()
+    append(node.source_dir / "later/1.log", b"line\n")
+    wait_obstacles(node, "0.1.0", [])
+    switch(node, release("0.1.0"))
+    assert wait_lines(far.start(), "later", 1) == ["line"]
+    backlog.check_arrived()
+
+
+@pytest.mark.parametrize("version", previous.BY_VERSION)
+def test_a_new_member_of_an_old_cluster_can_be_rolled_back(make_cluster, release, version):
+    cluster = make_cluster("ab", peer_timeout=None)
+    old, new = cluster
+    old.program = release(version)
+    cluster.start()
+    wait_until(lambda: level_of(new) == OLD, 30)
+    done = upgrade(new, "finalize")
+    assert done.returncode == 1 and "node a: it runs an older release" in done.stderr
+    identity = new.status()["node_id"]
+    assert switch(new, old.program).status()["node_id"] == identity
+    cluster.wait_agreed()
