@@ -53,6 +53,7 @@ Result<std::unique_ptr<Upstream>> open_link_output(const OutputContext& context,
   } else {
     PH_TRY(RangeOwners::forget_all(from.name, store));
   }
+  PH_TRY(options.inherited.load(from.name, store, context.sources));
   options.self = context.self;
   options.node_name = context.settings.node.name;
   options.site = context.settings.node.site;

@@ -174,7 +174,8 @@ class Upstream::Link : public port::ConnectionHandler {
         up_.options_.remote_interest->update(up_.options_.name, address(), *interest);
       return;
     } else {
-      const bool resumed = std::holds_alternative<link::Resumed>(frame);
+      auto* const resumed = std::get_if<link::Resumed>(&frame);
+      if (resumed) up_.options_.inherited.limit(*resumed);
       up_.sender_->received(index_, frame, up_.loop_.now());
       if (resumed && up_.sender_->state(index_) == link::ReceiverState::ready) {
         up_.apply_effects();  // a source gets the renewal first

@@ -19,6 +19,7 @@
 #include "port/loop.h"
 #include "port/network.h"
 #include "service/events/output.h"
+#include "service/link/inherited_positions.h"
 #include "service/link/range_owners.h"
 #include "service/link/remote_interest.h"
 #include "service/link/requester.h"
@@ -49,6 +50,7 @@ struct UpstreamOptions {
   uint64_t incarnation = 0;
   RemoteInterest* remote_interest = nullptr;  // Receives the subscription filters that the remote node announces.
   std::set<std::string> asks;                 // categories for which filters are requested
+  InheritedPositions inherited;
 };
 
 class Upstream final : public UpstreamOutput {
