@@ -18,7 +18,8 @@ LINK = re.compile(r'\]\(([^)\s]+)\)|<img src="([^"]+)"')
 # The program at the start of a command, also behind ssh or in a pipe, with the rest of that command.
 CALL = re.compile(r"(?:^\s*|[$|;&('\"] *|@\S+ |\b(?:sudo|until|do) )posthouse ([a-z][^|;&#<>'\")\n]*)", re.M)
 KEY = re.compile(r"[a-z_]+(?:\.[a-z_0-9]+)+")
-FILE_ENDINGS = {"md", "h", "cc", "py", "toml", "sock", "service", "key", "crt", "csr", "journal", "damaged", "log", "example"}
+FILE_ENDINGS = {"md", "h", "cc", "py", "toml", "sock", "service", "key", "crt", "csr", "journal", "damaged", "log", "example",
+                "xz"}
 # Verbs that the help hides, and flags that each verb accepts.
 HIDDEN_VERBS = {"ssh", "helper", "manual", "commands", "completion"}
 COMMON_FLAGS = {"--help", "--config", "--socket"}
