@@ -1,10 +1,9 @@
 """ack = "far" after changes of the configuration and beside targets that do not respond; changes of each key of a route and
 an upstream with events before, in flight and after."""
-import os
 import shutil
 import threading
 
-from harness import mqtt, readers, writers
+from harness import far_update, mqtt, readers, writers
 from harness.http_hook import Hook
 from harness.net import QUICK_AGENT
 from harness.proxy import DelayProxy
@@ -126,26 +125,5 @@ def test_a_far_acknowledgement_waits_only_for_the_targets_of_its_own_event(net):
 
 
 @pytest.mark.parametrize("ack_before", ["local", "far"])
-def test_source_files_from_before_an_update_wait_only_for_requested_far_acknowledgements(net, ack_before):
-    """POSTHOUSE_BEFORE names the program before the update, such as 0.1.0. Without it, the update is a restart."""
-    far = net.receiver("far")
-    relay = net.relay("relay", [far])
-    edge = net.edge("edge", [relay], agent={**QUICK_AGENT, "rotate_age": "1h"},
-                    routes=[{"name": "all", "to": ["next"], "ack": ack_before}])
-    program = edge.program
-    for node in (relay, edge):
-        node.program = os.environ.get("POSTHOUSE_BEFORE", program)
-        node.start()
-    writers.append(edge.source_dir / "clicks/a.log", b"line\n")
-    wait_until(lambda: edge.route("all")["delivered"] == 1, 20, "the line at the relay")
-    edge.tables["route"][0]["ack"] = "far"
-    edge.tables["agent"]["rotate_age"] = "1s"
-    for node in (edge, relay):
-        node.stop()
-        node.program = program
-        node.write_config()
-        node.start()
-    if ack_before == "far":
-        holds_for(lambda: edge.status()["agent"]["deleted"] == 0, 5, "the file waits for the end of the path")
-        far.start()
-    wait_until(lambda: edge.status()["agent"]["deleted"] == 1, 30, "the deletion of the source file")
+def test_after_a_restart_only_requested_far_acknowledgements_are_awaited(net, program, ack_before):
+    far_update.check(net, program, ack_before)

@@ -2,7 +2,7 @@
 import subprocess
 import sys
 
-from harness import fleet, managed, previous, readers, recorded_site, writers
+from harness import far_update, fleet, managed, previous, readers, recorded_site, writers
 from harness.net import QUICK_AGENT
 from harness.recorded_site import publish, stored_numbers
 from harness.waiting import wait_until
@@ -47,6 +47,12 @@ def test_the_data_of_a_release_survive_an_upgrade_and_a_rollback(net, program, r
             for node in net.nodes:
                 node.start().stop()
         site.check(old)
+
+
+@each_version
+@pytest.mark.parametrize("ack_before", ["local", "far"])
+def test_after_an_update_only_requested_far_acknowledgements_are_awaited(net, program, release, ack_before):
+    far_update.check(net, release.program(program), ack_before)
 
 
 @each_release
