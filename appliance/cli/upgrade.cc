@@ -9,6 +9,7 @@
 #include "host/revisions/refusal.h"
 #include "host/revisions/rollback_check.h"
 #include "io/config_file.h"
+#include "io/level_store.h"
 #include "service/admin/list_text.h"
 #include "service/upgrade/upgrade_api.h"
 
@@ -39,14 +40,17 @@ int ask_for_levels(const NodeOptions& o, http::Request request, ToText to_text) 
 }
 
 host::HelperAnswer check_rollback_of(const std::string& config, const std::string& version) {
-  // A mistyped version must not get the answer "possible".
+  // A mistyped version or directory must not get the answer "possible".
   if (!host::is_release(version))
     return host::refusal(
         kInvalid, "VERSION: '" + printable(version) + "' is no release known to this program; write it like 0.2.0");
   const auto text = io::read_config_text(config);
   if (!text) return host::refusal(kInvalid, text.error().to_string());
-  if (const settings::Outcome parsed = settings::parse(*text, io::host_name()); !parsed.settings)
-    return host::refusal(kInvalid, parsed.to_string(config));
+  const settings::Outcome parsed = settings::parse(*text, io::host_name());
+  if (!parsed.settings) return host::refusal(kInvalid, parsed.to_string(config));
+  const std::string& data_dir = parsed.settings->node.data_dir;
+  if (const auto store = io::PosixFiles().stat(io::store_directory(data_dir)); store && !*store)
+    return host::refusal(kInvalid, config + ": node.data_dir: " + printable(data_dir) + " has no data of a node");
   return host::check_rollback(*text, version);
 }
 

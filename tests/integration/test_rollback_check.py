@@ -18,6 +18,8 @@ def test_a_backlog_prevents_only_the_rollback_to_a_release_without_its_feature(n
     wait_obstacles(node, FIRST, [feature.obstacle])
     node.kill()
     assert obstacles(node, FIRST) == [feature.obstacle] and check_rollback(node, "0.2.0")["possible"]
+    text = upgrade(node, "check-rollback", FIRST).stderr
+    assert text.index("this data prevents") < text.index("then remove these settings")
     net.start()
     backlog.check_arrived()
     assert check_rollback(node, FIRST)["features"]
@@ -92,9 +94,10 @@ def test_data_that_cannot_be_read_is_no_permission(net):
     assert obstacles(node, FIRST) == ["not_checked"]
 
 
-def test_the_check_refuses_unknown_versions_and_creates_no_store(net):
+def test_the_check_refuses_unknown_versions_and_a_directory_without_data(net):
     node = net.receiver()
     for version in ("v0.1.0", "0.1", "0.10", "a582316"):
         done = upgrade(node, "check-rollback", version)
         assert done.returncode == 2 and version in done.stderr
-    assert check_rollback(node, FIRST)["possible"] and not (node.data / "store").exists()
+    done = upgrade(node, "check-rollback", FIRST)
+    assert done.returncode == 2 and str(node.data) in done.stderr and not (node.data / "store").exists()

@@ -58,8 +58,8 @@ Result<Obstacles> obstacles_of(const VersionChange& change) {
   if (level != kUnmarkedLevel && is_older(change.version, level_name(level)))
     return Obstacles{{{"data_level", present->node.data_dir,
                        fmt::format("its data level is {}, so the node would not start", level_name(level)),
-                       "Keep this release. Or let the queues drain, make a backup, start the older release with an "
-                       "empty data directory, and restore the backup there; MQTT sessions end."}}};
+                       "Keep this release, or start the older one with an empty data directory: see \"Rollback after "
+                       "finalizing\" in upgrade.md."}}};
   const RollbackQuestion question{change.version, next_configuration(change, features())};
   // The usual rollback does not need the store, so a node that hangs or has a full disk cannot prevent it.
   if (reads_all_data(change.version) && question.configuration == change.overlay.over(change.file)) return Obstacles{};
@@ -78,15 +78,17 @@ void add_data_check(const VersionChange& change, HelperAnswer& answer) {
   boost::json::array& rows = answer.document["obstacles"].emplace_array();
   if (found->rows.empty()) return;
   answer.exit = kFailed;
-  answer.text += fmt::format("this data prevents a rollback to version {}:\n", change.version);
+  // These remedies come first: without its filter or its directory, a waiting line would leave unredacted, or never.
+  std::string text = fmt::format(
+      "this data prevents a rollback to version {}; resolve it before you remove other settings:\n", change.version);
   for (const Obstacle& each : found->rows) {
     const std::string about = printable(each.about), effect = printable(each.effect);
     rows.push_back(boost::json::object{
         {"code", each.code}, {"about", about}, {"effect", effect}, {"remedy", each.remedy}, {"places", each.places}});
-    answer.text +=
-        fmt::format("  {}{}: {}\n    remedy: {}\n", about,
-                    each.places > 1 ? fmt::format(" and {} more", each.places - 1) : "", effect, each.remedy);
+    text += fmt::format("  {}{}: {}\n    remedy: {}\n", about,
+                        each.places > 1 ? fmt::format(" and {} more", each.places - 1) : "", effect, each.remedy);
   }
+  answer.text.insert(0, text);
 }
 
 HelperAnswer check_rollback(const std::string& configuration, const std::string& version) {
@@ -95,7 +97,8 @@ HelperAnswer check_rollback(const std::string& configuration, const std::string&
                              .next_file = configuration,
                              .overlay = io::read_position(configuration).value_or(config::Position{}).overlay};
   HelperAnswer answer = list_unreadable_features(change, features());
-  if (answer.exit != 0) answer.text += "    remedy: Remove these settings, and reload the node.\n";
+  if (answer.exit != 0)
+    answer.text += "    remedy: Stop the producers, wait until no events wait, then remove these settings.\n";
   add_data_check(change, answer);
   answer.text +=
       fmt::format("a rollback to version {} is {}\n", version, answer.exit == 0 ? "possible" : "not possible now");

@@ -89,9 +89,8 @@ Result<> find_spools_of_inputs(const StoredData& data, Obstacles& out) {
 
 Result<> find_origin_details(const StoredData& data, Obstacles& out) {
   const auto add = [&](std::string about) {
-    out.add({"origin_details", std::move(about), "waiting events with origin details would become dead letters",
-             "Remove the settings `origin`, `envelope` and `format = \"otlp\"`, and wait until these events are "
-             "delivered."});
+    out.add(
+        {"origin_details", std::move(about), "waiting events with origin details would become dead letters", kDrain});
   };
   PH_TRY(each_spool(data, [&](const spool::SpoolPlace& place, const Backlogs& backlogs) -> Result<> {
     uint64_t first = UINT64_MAX, last = 0;
@@ -130,7 +129,7 @@ Result<> find_spool_copies(const StoredData& data, Obstacles& out) {
         !mirror::settled_by_all(copy->targets).missing(spool::kFirstSequence, copy->tip.end).empty())
       out.add({"spool_copies", "route " + copy->route + " of node " + copy->owner,
                "the copy of waiting events would not be delivered if their node fails",
-               "Remove the setting `copies`, or wait until these events are delivered."});
+               "Wait until that node has delivered them."});
     return {};
   });
 }
