@@ -95,7 +95,11 @@ def test_a_relay_that_has_lost_events_does_not_release_their_source_file(net):
     edge.write_config()
     relay.restart()
     edge.restart()
-    holds_for(lambda: source_files(edge) or b"first" in readers.lines_so_far(far.events_dir, "clicks"), 6, "one copy remains")
+    holds_for(lambda: edge.status()["agent"]["deleted"] == 0 or b"first" in readers.lines_so_far(far.events_dir, "clicks"), 8,
+              "one copy remains")
+    net.stop()
+    assert any(b"first" in path.read_bytes() for path in [*edge.source_dir.rglob("*"), *far.events_dir.rglob("*")]
+               if path.is_file())
 
 
 def test_a_far_acknowledgement_waits_only_for_the_targets_of_its_own_event(net):
