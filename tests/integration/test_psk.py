@@ -44,11 +44,11 @@ def test_an_identity_of_the_file_or_the_configuration_is_a_user_name(gateway, tm
     assert not allowed(pub(node, "m/meter-1/x", None, "5", 1, "m", *psk("meter-2", OTHER)))
     assert allowed(pub(node, "m/meter-2/x", "meter-1:x", "5", 1, "m", *psk("meter-2", OTHER)))
     assert not allowed(pub(node, "m/meter-1/x", "meter-1:x", "5", 1, "m", *psk("meter-2", OTHER)))
-    before = mqtt(node, "connections"), mqtt(node, "tls_failures")
-    assert before[0] == 0
+    wait_until(lambda: mqtt(node, "connections") == 0, SECONDS, node.status)
+    before = mqtt(node, "tls_failures")
     for identity, key in (("meter-1", OTHER), ("meter-9", KEY), ("meter-1", KEY[:-2])):
         assert pub(node, f"m/{identity}/x", None, "5", 1, "m", *psk(identity, key))[0] != 0
-    wait_until(lambda: mqtt(node, "tls_failures") == before[1] + 3, SECONDS, node.status)
+    wait_until(lambda: mqtt(node, "tls_failures") == before + 3, SECONDS, node.status)
     assert 'identity is not known' in node.log() and 'another pre-shared key' in node.log()
     assert KEY not in node.log() and OTHER not in node.log()
     # Without a key there is no way in.

@@ -24,6 +24,9 @@ def test_old_chunks_and_what_is_too_much_go_and_are_counted_by_reason(net):
     net.wait_drained(written={"all": 20_400})
     wait_until(lambda: bytes_below(far.events_dir / "old") == 0, 40, lambda: files_status(far))
     wait_until(lambda: bytes_below(far.events_dir / "much") <= 1.2 * MIB, 40, lambda: files_status(far))
+    # The disk thread deletes the chunks, and the node counts them when that job has ended.
+    wait_until(lambda: sum(files_status(far)[name] for name in ("expired_bytes", "over_max_bytes")) >=
+               20_300 * writers.LINE_BYTES - bytes_below(far.events_dir / "much"), 20, lambda: files_status(far))
     counted = files_status(far)
     assert counted["expired_bytes"] == 300 * writers.LINE_BYTES and counted["expired_chunks"] >= 1, counted
     assert counted["over_max_bytes"] == 20_000 * writers.LINE_BYTES - bytes_below(far.events_dir / "much"), counted

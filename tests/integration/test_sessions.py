@@ -75,6 +75,7 @@ def test_500_queued_and_a_half_done_qos_2(net):
     assert drain(s, 500) == list(range(1, 501))
     p.send_publish("t/2", "last", 1, 1)
     assert s.expect("publish").payload == b"last"
+    p.expect("puback", id=1)  # the subscriber gets the message before the disk has it
     settled(node)
     # A packet id that is free again means another message, also right after a kill.
     again(node)
