@@ -390,6 +390,6 @@ def test_the_events_of_a_target_that_a_reload_removes_wait_for_its_return(net):
     net.wait_drained()
     readers.check_once([readers.lines(sin.events_dir, "before")], {"before": 3})
     readers.check_once([readers.lines(sin.events_dir, "after")], {"after": 1})
-    assert not relay.status()["alarms"]
+    assert not relay.status()["alarms"] and not sin.status()["alarms"]
     relay.balanced()
     net.stop()

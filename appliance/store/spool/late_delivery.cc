@@ -142,8 +142,7 @@ std::optional<port::Batch> LateDelivery::next_of(Lane& lane, size_t bytes_max) {
     if (!r->damaged) batch.events += r->events;
     lane.handed_out = r->sequence + 1;
     lane.handed_events = r->events_before + r->events;
-    lane.out.push_back(
-        {lane.handed_out, r->events, lane.handed_events, r->damaged ? Disposition::damaged : Disposition::deliver});
+    lane.out.push_back({lane.handed_out, r->events, lane.handed_events, disposition_of(*r)});
     lane.peeked.reset();
   }
   if (packed.empty()) return std::nullopt;

@@ -23,7 +23,11 @@
 namespace ph::spool {
 
 /// Outcome of a block that was handed out, counted when the cursor passes it.
-enum class Disposition : uint8_t { deliver, late, damaged, dropped, rejected, expired };
+enum class Disposition : uint8_t { deliver, late, damaged, dropped, rejected, expired, released };
+
+inline Disposition disposition_of(const Record& record) {
+  return record.released ? Disposition::released : record.damaged ? Disposition::damaged : Disposition::deliver;
+}
 
 /// Outcome of a block. `events` is the number of its events that are affected; the others are delivered.
 struct Outcome {

@@ -142,8 +142,7 @@ void LogQueue::hand_out(const Record& r, std::string& packed, uint64_t& events) 
   if (!r.damaged) events += r.events;
   handed_out_ = r.sequence + 1;
   handed_events_ = r.events_before + r.events;
-  out_.push_back({handed_out_, handed_events_, r.events, r.end_byte, r.accepted_at,
-                  r.damaged ? Disposition::damaged : Disposition::deliver});
+  out_.push_back({handed_out_, handed_events_, r.events, r.end_byte, r.accepted_at, disposition_of(r)});
 }
 
 /// Hands out a gap block for the positions up to `out.last`.
@@ -206,7 +205,9 @@ void LogQueue::count_passed(Disposition disposition, uint64_t events) {
   if (disposition == Disposition::rejected) entry_.dead_lettered += events;
   if (disposition == Disposition::damaged) entry_.dropped_damaged += events;
   if (disposition == Disposition::expired) entry_.dropped_expired += events;
-  if (disposition == Disposition::damaged || disposition == Disposition::expired) entry_.dropped += events;
+  if (disposition == Disposition::damaged || disposition == Disposition::expired ||
+      disposition == Disposition::released)
+    entry_.dropped += events;
 }
 
 // --- the events that wait

@@ -122,14 +122,15 @@ Record LogCursor::gap(uint64_t until, uint64_t events_after, WallTime accepted_a
   r.accepted_at = accepted_at;
   r.end_byte = byte_at(end_offset);
   r.damaged = true;
+  r.released = log_.released(r.first, until);
   event::Block block;
   block.gap = true;
-  block.topic = "damaged";
+  block.topic = r.released ? "dropped" : "damaged";
   block.id = {NodeId{}, StreamId{log_.epoch()}, r.first, until};
   block.events = r.events;
   block.accepted_at = accepted_at;
   r.block = Slice(event::encode(block));
-  if (damage_ && !log_.released(r.first, until))
+  if (damage_ && !r.released)
     log_.found({damage_->segment, damage_->offset, damage_->bytes, r.first, until, r.events, events_, damage_->reason});
   damage_.reset();
   position_ = until;

@@ -46,6 +46,7 @@ struct Record {
   uint64_t bytes = 0;     // size on disk; 0 if damaged
   uint64_t end_byte = 0;  // SegmentLog::end_byte() as it was when this record was the last one
   bool damaged = false;
+  bool released = false;  // with `damaged`: no fault; the log deleted the records while the route lacked this target
 };
 
 struct SpoolStats {
