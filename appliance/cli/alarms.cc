@@ -6,9 +6,12 @@
 #include <boost/json.hpp>
 #include <memory>
 
+#include "base/counted.h"
 #include "cli/cli.h"
 #include "cli/node.h"
+#include "codec/http/url.h"
 #include "service/admin/alarms.h"
+#include "service/admin/json_field.h"
 #include "service/admin/json_text.h"
 
 namespace ph::cli {
@@ -17,6 +20,7 @@ namespace {
 struct AlarmOptions : NodeOptions {
   bool history = false;
   std::string code;
+  std::string about;
 };
 
 int list_alarms(const AlarmOptions& o) {
@@ -24,6 +28,21 @@ int list_alarms(const AlarmOptions& o) {
   const auto alarms =
       ask_node(o, {.target = std::string(admin::kAlarmsPath) + (o.history ? "?history=true" : "")}, code);
   return alarms ? print_document(o, *alarms, admin::alarms_text) : code;
+}
+
+int resolve_alarms(const AlarmOptions& o) {
+  int code = kDone;
+  const std::string target = fmt::format("{}/{}/resolve?about={}", admin::kAlarmsPath, http::percent_encode(o.code),
+                                         http::percent_encode(o.about));
+  const auto answer = ask_node(o, {"POST", target}, code);
+  if (!answer) return code;
+  boost::system::error_code ec;
+  const boost::json::value parsed = boost::json::parse(*answer, ec);
+  const uint64_t ended = parsed.is_object() ? admin::number_field(parsed.get_object(), "resolved") : 0;
+  if (ended == 0)
+    return report_error(
+        kFailed, {"cli.no_alarm", "no such alarm is active; `posthouse alarms list` shows the codes and subjects"});
+  return print_done(o, *answer, counted(ended, "alarm") + " resolved");
 }
 
 /// Prints the rows of the table of alarms; all of them if `code` is empty. It needs no node.
@@ -56,6 +75,13 @@ void add_alarm_verbs(CLI::App& app, int& code) {
   add_node_options(*sub, *o);
   add_node_choice(*sub, *o);
   sub->callback([o, &code] { code = list_alarms(*o); });
+  CLI::App* resolve =
+      alarms->add_subcommand("resolve", "end the alarm of a past loss or damage; audit still lists the loss");
+  resolve->add_option("CODE", o->code, "such as source_bytes_lost")->required();
+  resolve->add_option("ABOUT", o->about, "the subject, as `alarms list` shows it; default: all");
+  add_node_options(*resolve, *o);
+  add_node_choice(*resolve, *o);
+  resolve->callback([o, &code] { code = resolve_alarms(*o); });
   CLI::App* explain = alarms->add_subcommand("explain", "show the cause and the remedy of an alarm code, or of all");
   explain->add_option("CODE", o->code, "such as disk_full");
   explain->add_flag("--json", o->json, "print JSON");

@@ -126,8 +126,10 @@ void add_spool_verbs(CLI::App& app, int& code) {
   add_dead_letter_verbs(*spool, code)->group("");  // its name in earlier versions
   add_dead_letter_verbs(app, code);
 
-  CLI::App* audited = app.add_subcommand("audit", "check that every event that came in is accounted for");
-  audited->footer("Exit: 0 the sums agree; 1 they differ, or no node answers; 2 invalid arguments or configuration.");
+  CLI::App* audited = app.add_subcommand("audit", "check the sums of this node, and list the data that it has lost");
+  audited->footer(
+      "Exit: 0 the sums agree, even if losses are listed; 1 they differ, or no node answers; 2 invalid arguments or "
+      "configuration.");
   auto a = std::make_shared<NodeOptions>();
   add_node_options(*audited, *a);
   audited->callback([a, &code] { code = audit(*a); });

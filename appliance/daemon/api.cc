@@ -54,6 +54,7 @@ Result<> Api::open(const TlsContexts& tls) {
                 },
                 {.summary = "Returns the metrics as text for Prometheus.", .shape = http::Shape::text});
   admin::add_alarm_routes(routes_, parts_.monitor.alarms());
+  admin::add_resolve_route(routes_, parts_.monitor.incidents(), [this] { parts_.monitor.update_alarms(); });
   routes_.add({"POST",
                std::string(admin::kForgetReceiverPath),
                http::Role::administrator,

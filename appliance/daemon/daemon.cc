@@ -226,6 +226,7 @@ void Daemon::shut_down() {
   loop_.run_until([&clean] { return clean.has_value(); }, std::chrono::minutes(1));
   watchdog_.reset();
   monitor_->stop();
+  loop_.run_until([this] { return monitor_->incidents().saved(); }, std::chrono::seconds(5));
   for (auto& l : worker_loops_) l->stop();
   for (auto& t : worker_threads_) t.join();
   worker_threads_.clear();

@@ -13,6 +13,7 @@
 #include "io/config_file.h"
 #include "io/descriptor_limit.h"
 #include "io/encryption.h"
+#include "node/loss_counts.h"
 #include "node/status.h"
 #include "service/admin/alarms_api.h"
 
@@ -57,6 +58,9 @@ Monitor::Monitor(const Parts& parts)
       routes_(parts.assembly, parts.ports),
       rules_(parts.assembly, parts.ports, routes_, parts.started),
       history_(alarms_, parts.store, parts.assembly.storage().committer()),
+      incidents_([this](port::WriteBatch entries, port::Task durable) {
+        parts_.assembly.storage().committer().request_alone(std::move(entries), std::move(durable));
+      }),
       alarm_timer_(parts.loop.make_timer()),
       route_timer_(parts.loop.make_timer()) {}
 
@@ -66,6 +70,14 @@ void Monitor::start(OfApi api) {
     if (const auto versions = update::Versions::load("/var/lib/posthouse-system"); versions.failed_update())
       failed_update_ = versions.failed_update()->version;
   history_.load(parts_.loop.wall_now());
+  incidents_.load(parts_.store, parts_.loop.wall_now());
+  paths_watch_ = parts_.assembly.events().watch([this](bool open) {
+    if (!open) {
+      record_incidents(false);
+      incidents_.note_reload();
+    }
+    paths_open_ = open;
+  });
   alarms_.on_change([this](const admin::Alarm& alarm) { publish_alarm(alarm); });
   watch_alarms();
   watch_routes();
@@ -74,6 +86,16 @@ void Monitor::start(OfApi api) {
 void Monitor::stop() {
   alarm_timer_->cancel();
   route_timer_->cancel();
+  record_incidents(true);
+  if (!incidents_.saved()) incidents_.save([] {});
+}
+
+/// Reads the counts of components that are about to be destroyed.
+void Monitor::record_incidents(bool stopped) {
+  if (!paths_open_) return;
+  std::vector<admin::Alarm> present = rules_.conditions(facts());
+  node::add_loss_counts(parts_.assembly, routes_, stopped, present);
+  incidents_.update(present, parts_.loop.wall_now());
 }
 
 node::MachineFacts Monitor::facts() const {
@@ -97,6 +119,8 @@ node::MachineFacts Monitor::facts() const {
 void Monitor::update_alarms() {
   auto present = rules_.check(facts());
   if (!present) return;
+  if (paths_open_) node::add_loss_counts(parts_.assembly, routes_, false, *present);
+  incidents_.update(*present, parts_.loop.wall_now());
   parts_.fleet.add_alarms(*present);  // last, so that they displace no alarm of this node
   alarms_.update(std::move(*present), parts_.loop.wall_now());
 }
@@ -135,6 +159,7 @@ admin::Status Monitor::status() {
   s.awaiting_finalize = host::features_above(s.data_level, host::features());
   s.reloads = reloads_;
   s.alarms = alarms_.list();
+  s.lost = incidents_.losses();
   s.fleet = parts_.fleet.numbers();
   s.clock_synchronized = io::clock_synchronized();
   s.worker_lag_seconds = worker_lag_.seconds(parts_.loop.now());

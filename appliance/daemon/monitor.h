@@ -17,6 +17,7 @@
 #include "node/assembly.h"
 #include "node/route_watch.h"
 #include "service/admin/alarm_history.h"
+#include "service/admin/incidents.h"
 #include "service/admin/status.h"
 #include "service/http/server.h"
 
@@ -48,12 +49,15 @@ class Monitor {
   void start(OfApi api);
   /// Writes the history, before the node ends.
   void save() { history_.save(parts_.loop.now(), true); }
+  /// Call when the assembly has stopped. Records its last losses; they are on disk when incidents().saved() is true.
   void stop();
 
   admin::Status status();
   /// Returns the facts of this node for its receivers.
   link::NodeState state() const;
   admin::Alarms& alarms() { return alarms_; }
+  admin::Incidents& incidents() { return incidents_; }
+  void update_alarms();
   const node::RouteWatch& routes() const { return routes_; }
   uint64_t uptime_seconds() const { return static_cast<uint64_t>((parts_.loop.now() - parts_.started) / 1s); }
   /// Counts a reload. `error` is empty if the reload succeeded.
@@ -62,7 +66,7 @@ class Monitor {
 
  private:
   node::MachineFacts facts() const;
-  void update_alarms();
+  void record_incidents(bool stopped);
   void watch_alarms();
   void watch_routes();
   void publish_alarm(const admin::Alarm& alarm) const;
@@ -75,6 +79,9 @@ class Monitor {
   node::AlarmRules rules_;
   admin::Alarms alarms_;
   admin::AlarmHistory history_;
+  admin::Incidents incidents_;
+  bool paths_open_ = true;  // false while a reload has no paths of events, or incomplete ones
+  std::shared_ptr<void> paths_watch_;
   admin::Reloads reloads_;
   std::function<void(std::vector<admin::Alarm>&)> add_config_alarms_;
   std::string failed_update_;  // version; empty: there is none

@@ -15,8 +15,9 @@ constexpr Duration kStalledAfter = 1min;
 constexpr Duration kPausedAfter = 10s;  // if the cause is known
 constexpr Duration kClockPatience = 5min;
 
-void add(std::vector<admin::Alarm>& to, std::string_view code, std::string about, std::string text) {
-  to.push_back({std::string(code), std::move(about), std::move(text), {}});
+void add(std::vector<admin::Alarm>& to, std::string_view code, std::string about, std::string text,
+         uint64_t count = 1) {
+  to.push_back({std::string(code), std::move(about), std::move(text), {}, {}, count});
 }
 
 void add_unreadable(std::vector<admin::Alarm>& to, const spool::SegmentLog& log, const std::string& about) {
@@ -50,9 +51,8 @@ void add_expiring(std::vector<admin::Alarm>& to, const MachineFacts::Expiring& o
     add(to, "certificate_expires", one.file, when + "; issue a new certificate and reload the node");
 }
 
-void add_consumer_alarms(std::vector<admin::Alarm>& to, const chunk::Consumers& consumers, const settings::Files& files,
-                         WallTime now) {
-  constexpr auto kLossShown = std::chrono::hours(1);
+void add_consumer_alarms(std::vector<admin::Alarm>& to, const chunk::Consumers& consumers,
+                         const settings::Files& files) {
   for (const auto& [category, named] : consumers.all())
     for (const auto& [name, consumer] : named) {
       const std::string about = ("consumer " + name).append(" of ").append(category);
@@ -60,9 +60,6 @@ void add_consumer_alarms(std::vector<admin::Alarm>& to, const chunk::Consumers& 
         add(to, "consumer_lagging", about,
             admin::human_bytes(consumer.lag.bytes) + " are not confirmed; retention keeps at most " +
                 admin::human_bytes(files.consumer_lag_max.value));
-      if (consumer.missed_bytes > 0 && now - consumer.missed_at < kLossShown)
-        add(to, "consumer_missed_events", about,
-            "retention has deleted " + admin::human_bytes(consumer.missed_bytes) + " of unconfirmed events in all");
     }
 }
 
@@ -70,11 +67,15 @@ void add_consumer_alarms(std::vector<admin::Alarm>& to, const chunk::Consumers& 
 
 std::optional<std::vector<admin::Alarm>> AlarmRules::check(const MachineFacts& facts) {
   if (assembly_.events().changing() && !assembly_.events().waits_for_disk()) return std::nullopt;
+  return conditions(facts);
+}
+
+std::vector<admin::Alarm> AlarmRules::conditions(const MachineFacts& facts) {
   std::vector<admin::Alarm> to;
   add_store_alarms(facts, to);
   add_spool_alarms(to);
   if (const auto& receiver = assembly_.settings()->receiver; receiver && !receiver->dir.empty())
-    add_consumer_alarms(to, assembly_.storage().consumers(), *receiver, loop_.wall_now());
+    add_consumer_alarms(to, assembly_.storage().consumers(), *receiver);
   add_protocol_alarms(to);
   add_route_alarms(to);
   add_broker_alarms(facts, to);
@@ -140,15 +141,11 @@ void AlarmRules::add_store_alarms(const MachineFacts& facts, std::vector<admin::
     add(to, "dead_letters_wait", assembly_.settings()->node.data_dir + "/dead-letters",
         "the disk has no room for more dead letters, and their sources wait; drop some (posthouse dead-letter) "
         "or free space: they leave twice node.disk_reserve to events");
-  for (const auto& [route, letters] : assembly_.storage().dead_letters().recent_letters())
-    add(to, "dead_letters", "route " + route,
-        "a target has refused events: " + counted(letters, "dead letter") +
-            "; `posthouse dead-letter list` shows the reasons, and `retry` or `drop` ends this alarm");
-  if (const uint64_t letters = assembly_.storage().dead_letters().deleted())
-    add(to, "dead_letters_deleted", assembly_.settings()->node.data_dir + "/dead-letters",
-        counted(letters, "dead letter") +
-            " deleted since the start, because a route keeps 65 files of 16 MiB; posthouse spool "
-            "dead-letter retries or drops the others");
+  for (const auto& [route, letters] : assembly_.storage().dead_letters().letters())
+    if (letters > 0)
+      add(to, "dead_letters", "route " + route,
+          "a target has refused events: " + counted(letters, "dead letter") +
+              "; `posthouse dead-letter list` shows the reasons, and `retry` or `drop` ends this alarm");
   chunk::FilesSink* files = assembly_.events().files();
   if (!files) return;
   constexpr size_t kBlockedShown = 20;
@@ -182,8 +179,6 @@ void AlarmRules::add_broker_alarms(const MachineFacts& facts, std::vector<admin:
     add(to, "cluster_imbalanced", "mqtt",
         "the node has " + counted(imbalance->connections, "connection") + ", and the mean is " +
             std::to_string(imbalance->mean) + "; run posthouse rebalance start, or set cluster.rebalance = \"auto\"");
-  if (const uint64_t records = broker->journal().stats().damaged_records)
-    add(to, "mqtt_records_damaged", "broker", counted(records, "record") + " of sessions could not be read");
   if (const auto& limit = broker->overload(); limit.resident_max != 0 && limit.resident_bytes() > limit.short_above())
     add(to, "memory_short", "mqtt",
         "the process uses more than 3/4 of " + std::to_string(limit.resident_max >> 20) +
@@ -217,13 +212,10 @@ void AlarmRules::add_spool_alarms(std::vector<admin::Alarm>& to) const {
   for (const auto& [about, text] : copies.stranded)
     add(to, "spool_copy_stranded", about,
         "this node has the events of the failed node, but cannot deliver them: " + text);
-  if (const uint64_t n = copies.counters.spool_copy_events_damaged)
-    add(to, "spool_copy_damaged", "cluster",
-        "a damaged copy has lost " + counted(n, "event") + " of a failed node. The next start ends this alarm");
   for (const spool::Orphan& o : queues.orphans()) add(to, "spool_orphaned", about_orphan(o), text_of(o));
   agent::Agent* agent = assembly_.events().agent();
   if (agent)
-    for (agent::AgentAlarm& a : agent->alarms()) add(to, a.code, std::move(a.about), std::move(a.text));
+    for (agent::AgentAlarm& a : agent->alarms()) add(to, a.code, std::move(a.about), std::move(a.text), a.count);
   std::map<std::string, uint64_t> bounds;
   for (const settings::Route& r : assembly_.events().settings().routes)
     if (r.spool.size_max) bounds[r.name] = r.spool.size_max->value;
@@ -249,7 +241,7 @@ void AlarmRules::add_protocol_alarms(std::vector<admin::Alarm>& to) const {
       add(to, "upstream_unreachable", "upstream " + s.name, "no receiver reachable (" + reasons_of(s) + ")");
     upstream->add_conditions(s, conditions);
   }
-  for (relay::Condition& c : conditions) add(to, c.code, std::move(c.about), std::move(c.text));
+  for (relay::Condition& c : conditions) add(to, c.code, std::move(c.about), std::move(c.text), c.count);
   if (const auto kept = assembly_.events().seen().short_memory())
     add(to, "seen_forgotten_early", "event identities",
         std::to_string(assembly_.events().seen().ended_early()) +

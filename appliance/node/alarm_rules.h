@@ -50,6 +50,8 @@ class AlarmRules {
   /// Returns all present conditions, for admin::Alarms::update(). Returns nullopt while a reload replaces the paths of
   /// events, which is no reason to raise or end an alarm.
   std::optional<std::vector<admin::Alarm>> check(const MachineFacts& facts);
+  /// Returns them during a reload, too.
+  std::vector<admin::Alarm> conditions(const MachineFacts& facts);
 
  private:
   void add_store_alarms(const MachineFacts& facts, std::vector<admin::Alarm>& to) const;

@@ -39,6 +39,18 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: events were lost"
           description: "Reason {{ $labels.reason }}. Without a reason, another program removed acknowledged lines from a file."
+      - alert: PosthouseDataLost
+        expr: posthouse_unresolved_loss > 0 or posthouse_alarms{code=~"events_missing|member_given_up|records_quarantined"} > 0
+        labels: {severity: error}
+        annotations:
+          summary: "{{ $labels.instance }} has lost data: {{ $labels.code }} {{ $labels.about }}"
+          description: "posthouse audit lists the loss, and posthouse alarms explain {{ $labels.code }} the remedy."
+      - alert: PosthouseEventsOrphaned
+        expr: posthouse_alarms{code=~"spool_orphaned|source_orphaned|cluster_spool_orphaned|spool_copy_stranded"} > 0
+        for: 1m
+        labels: {severity: error}
+        annotations:
+          summary: "{{ $labels.instance }} keeps events that no route delivers ({{ $labels.code }})"
       - alert: PosthouseDeadLetters
         expr: posthouse_dead_letter_events > 0
         for: 5m

@@ -193,6 +193,8 @@ def check_loss_is_recorded(node, sessions):
     losses = json.loads(ask(node, "audit", "--json").stdout)["losses"]
     assert {row["node"]: row["sessions"] for row in losses} == sessions
     assert "given up at" in ask(node, "audit").stdout
+    assert ask(node, "alarms", "resolve", "member_given_up").returncode == 0
+    assert "member_given_up" not in alarms(node)
 
 
 def test_force_leave_lists_and_records_the_sessions_without_a_replica(make_cluster, device):

@@ -64,7 +64,7 @@ def test_queue_moves_to_another_upstream(gateway):
     publish(gateway, MESSAGES, 20)
     check_arrived(far, messages=MESSAGES + 20)
     wait_until(lambda: gateway.idle(), 20)
-    assert not {"spool_orphaned", "source_orphaned"} & alarms(gateway)
+    assert not {"spool_orphaned", "source_orphaned", "source_bytes_lost", "orphaned_bytes_lost"} & alarms(gateway)
 
 
 def test_queue_of_a_removed_route_moves_to_another_route(gateway):
@@ -93,7 +93,7 @@ def test_reversal_returns_the_queue(gateway):
     assert "old" in gateway.file.read_text()
     far.start()
     check_arrived(far, messages=MESSAGES + 20)
-    assert not {"spool_orphaned", "source_orphaned"} & alarms(gateway)
+    assert not {"spool_orphaned", "source_orphaned", "source_bytes_lost", "orphaned_bytes_lost"} & alarms(gateway)
 
 
 def test_dropped_queue_leaves_nothing_behind(gateway):
@@ -107,5 +107,5 @@ def test_dropped_queue_leaves_nothing_behind(gateway):
     assert gateway.run("apply", "--no-confirm", "--drop-queued", "old", text=fresh)[0] == 0
     publish(gateway, MESSAGES, 20)
     check_arrived(far, messages=MESSAGES + 20)
-    assert not {"spool_orphaned", "source_orphaned"} & alarms(gateway)
+    assert not {"spool_orphaned", "source_orphaned", "source_bytes_lost", "orphaned_bytes_lost"} & alarms(gateway)
     wait_until(lambda: not list((gateway.source / "files").glob("*.log")), 30, "delivered files are deleted")

@@ -3,6 +3,7 @@
 #include <boost/json.hpp>
 
 #include "base/log.h"
+#include "service/admin/incident_kinds.h"
 #include "service/admin/json_field.h"
 
 namespace ph::admin {
@@ -41,7 +42,8 @@ void AlarmHistory::save(Instant now, bool last) {
   saved_ = alarms_.changes();
   saved_at_ = now;
   boost::json::array rows;
-  for (const Alarm& a : alarms_.list()) rows.push_back(record_of(a));
+  for (const Alarm& a : alarms_.list())
+    if (!find_incident_kind(a.code)) rows.push_back(record_of(a));  // an incident does not end with this run
   for (const Alarm& a : alarms_.history())
     if (rows.size() < Alarms::kHistoryMax) rows.push_back(record_of(a));
   port::WriteBatch entries;

@@ -10,6 +10,13 @@ constexpr AlarmKind kAlarmKinds[] = {
      "Stored users, rules or bans are damaged, or were written by a newer version. They have no effect.",
      "Compare `posthouse users list`, `posthouse acl list` and `posthouse ban list` with your records, and add the "
      "missing entries again."},
+    {"agent_records_damaged", Severity::error,
+     "The stored positions or counters of source files are damaged. Lines can arrive twice, or be lost without a "
+     "count.",
+     "Check the disk. Then run `posthouse alarms resolve agent_records_damaged`."},
+    {"bridge_messages_dropped", Severity::error, "Messages of another broker were too long or invalid, and are lost.",
+     "Correct their publisher, or raise the limit for the size of packets. Then run `posthouse alarms resolve "
+     "bridge_messages_dropped`."},
     {"categories_full", Severity::error,
      "The receiver has receiver.categories_max categories. Events of new ones become dead letters at their senders.",
      "Remove the directories of old categories, or raise receiver.categories_max. Then run `posthouse dead-letter "
@@ -30,6 +37,14 @@ constexpr AlarmKind kAlarmKinds[] = {
      "connect.",
      "Install a new one: `posthouse pki request --renew`, `posthouse pki sign` at the authority, `posthouse pki "
      "install`."},
+    {"chunks_damaged", Severity::error, "A reader has skipped a damaged file of received events.",
+     "Check the disk, and restore the file that the reader has named from another receiver. Then run `posthouse alarms "
+     "resolve chunks_damaged`."},
+    {"chunks_shortened", Severity::error,
+     "A file of received events lacks acknowledged lines. Another program has truncated it, or the disk does not obey "
+     "fsync.",
+     "Let consumers delete whole chunks only. The log line chunk_is_shorter_than_committed names the file. Then run "
+     "`posthouse alarms resolve chunks_shortened`."},
     {"clock_unsynchronized", Severity::warning,
      "The appliance has reached no time server for five minutes since its start. Certificates may seem invalid.",
      "Check that the time servers are reachable on UDP port 123, or name your own in [system]."},
@@ -65,9 +80,9 @@ constexpr AlarmKind kAlarmKinds[] = {
      "A named consumer has not confirmed more than half of receiver.consumer_lag_max. Beyond that size, retention "
      "deletes its events.",
      "Start the consumer, raise the limit, or remove the consumer with `posthouse events forget`."},
-    {"consumer_missed_events", Severity::error,
-     "Within the last hour, retention has deleted events that a named consumer had not confirmed.",
-     "Speed up the consumer, or raise receiver.consumer_lag_max."},
+    {"consumer_missed_events", Severity::error, "Retention has deleted events that a named consumer had not confirmed.",
+     "Speed up the consumer, or raise receiver.consumer_lag_max. Then run `posthouse alarms resolve "
+     "consumer_missed_events`."},
     {"data_not_encrypted", Severity::error,
      "system.encrypt is set, but the data partition was made without encryption.",
      "Remove the key. Or use a TPM 2.0 and a signed image, and run `posthouse reset all`, which deletes all data."},
@@ -76,7 +91,8 @@ constexpr AlarmKind kAlarmKinds[] = {
      "the events up with `posthouse dead-letter remove`."},
     {"dead_letters_deleted", Severity::warning,
      "A route had more dead letters than it keeps, so the oldest ones were deleted.",
-     "Retry or remove the others; `posthouse dead-letter list` shows them. The next start ends this alarm."},
+     "Retry or remove the others; `posthouse dead-letter list` shows them. Then run `posthouse alarms resolve "
+     "dead_letters_deleted`."},
     {"dead_letters_wait", Severity::error, "The disk has no room for more dead letters, so their sources wait.",
      "Free space, or run `posthouse dead-letter remove`."},
     {"descriptors_exhausted", Severity::warning,
@@ -91,13 +107,16 @@ constexpr AlarmKind kAlarmKinds[] = {
     {"disk_restored", Severity::error,
      "The node has started from an older copy of its disk. Sessions continue from their replica.",
      "Make sure that the node with the replica runs. Events that this node had queued after the copy are lost unless "
-     "route.spool.copies is 2. The next start ends this alarm."},
+     "route.spool.copies is 2. Then run `posthouse alarms resolve disk_restored`."},
     {"etcd_failed", Severity::error,
      "The etcd member of this core does not run, or its version does not suit the cluster.",
      "Install the package etcd-server in the version that the alarm names. The node restarts etcd by itself."},
     {"etcd_quota", Severity::error,
      "The database of etcd is nearly full. At its quota, users, rules and configuration cannot be changed.",
      "Raise cluster.store.quota on all cores, and restart them one at a time."},
+    {"events_damaged", Severity::error, "Events of a queue were damaged on disk, and did not reach their target.",
+     "Check the disk, and send the events again if their producer has them. Then run `posthouse alarms resolve "
+     "events_damaged`."},
     {"file_unreadable", Severity::error, "The agent cannot read a source file or directory. Its events wait.",
      "Make it readable for the user of the node, or check the disk."},
     {"files_not_deleted", Severity::error,
@@ -106,6 +125,9 @@ constexpr AlarmKind kAlarmKinds[] = {
      "posthouse.service."},
     {"files_not_written", Severity::critical, "Received events cannot be written to receiver.dir. Their senders wait.",
      "Check that the directory is mounted and writable for the node. The alarm ends with the next written event."},
+    {"files_records_damaged", Severity::error,
+     "The journal or the stored state of the received files is damaged. A plain log can lack lines.",
+     "Check the disk. The log names the records. Then run `posthouse alarms resolve files_records_damaged`."},
     {"fleet_agent_missing", Severity::warning,
      "fleet.allow permits plans, but the fleet agent does not run, so the node takes none.",
      "Start posthouse-fleet.service. Without systemd, run `posthouse fleet agent` on the same machine."},
@@ -126,6 +148,10 @@ constexpr AlarmKind kAlarmKinds[] = {
      "The gateway has refused its last plan, has taken it back, or has had a critical alarm after it.",
      "Remove the cause that the alarm names, and sign the plans again. After a wrong signature or serial, examine the "
      "manager and the relays."},
+    {"gap_received", Severity::error,
+     "A sender has reported that events were damaged on its disk. They will not arrive.",
+     "Check the disk of the sender that the log line gap_received names. Then run `posthouse alarms resolve "
+     "gap_received`."},
     {"gateway_name_shared", Severity::warning,
      "Two watched gateways have the same name, so the silence of one of them would raise no alarm.",
      "Give each gateway its own node.name."},
@@ -143,21 +169,26 @@ constexpr AlarmKind kAlarmKinds[] = {
     {"input_categories_full", Severity::warning,
      "Lines of an input have got its name as their category, because their own one is beyond a limit.",
      "Use fewer fields in input.category, or raise input.categories_max and receiver.categories_max."},
-    {"input_drops", Severity::error, "Datagrams of syslog were dropped within the last minute.",
-     "Let the senders use TCP, or raise input.memory_max and net.core.rmem_max. Handle the alarm input_blocked first."},
+    {"input_drops", Severity::error, "Datagrams of syslog were dropped by the kernel, or at input.memory_max.",
+     "Let the senders use TCP, or raise input.memory_max and net.core.rmem_max. Handle the alarm input_blocked first. "
+     "Then run `posthouse alarms resolve input_drops`."},
+    {"input_lines_lost", Severity::error,
+     "The node has stopped while lines of syslog waited in memory for room on disk.",
+     "Handle the alarm input_blocked before the next stop. Then run `posthouse alarms resolve input_lines_lost`."},
     {"jwks_unreachable", Severity::warning,
      "The node cannot read broker.jwt.jwks_url. It checks tokens with the stored keys, so tokens of new keys are "
      "refused.",
      "Check the URL, the network and broker.jwt.jwks_ca."},
     {"member_given_up", Severity::error, "An operator has removed a node together with data that only this node had.",
-     "`posthouse audit` lists the lost data. The alarm ends after a day."},
+     "`posthouse audit` lists the lost data. Then run `posthouse alarms resolve member_given_up`."},
     {"memory_short", Severity::critical,
      "The process uses more than three quarters of its memory limit. Clients and messages are refused.",
      "Add memory, raise broker.overload_protection.memory_max, or run `posthouse clients remove` or `posthouse "
      "retained remove`."},
     {"mqtt_records_damaged", Severity::error,
      "Stored sessions or messages could not be read at the start. Each costs only that record.",
-     "Check the disk, and let the affected clients subscribe again. The log names the records."},
+     "Check the disk, and let the affected clients subscribe again. The log names the records. Then run `posthouse "
+     "alarms resolve mqtt_records_damaged`."},
     {"no_quorum", Severity::error,
      "The node reaches no majority of the cores. Users, rules and configuration cannot be changed.",
      "Start the missing cores, or open port 6370 between them. If most of them are lost for good, run `posthouse "
@@ -173,6 +204,10 @@ constexpr AlarmKind kAlarmKinds[] = {
      "The node lacks the routes of another node, or cannot write its journal. It acknowledges no messages.",
      "Start the node that `posthouse cluster status` names, or remove it with `posthouse cluster force-leave`. For the "
      "journal, free space or repair the disk."},
+    {"orphaned_bytes_lost", Severity::error,
+     "Source files were deleted while they waited for a target that their route no longer has.",
+     "If the lines are needed, configure the target, and write them again. Then run `posthouse alarms resolve "
+     "orphaned_bytes_lost`."},
     {"peer_categories_refused", Severity::error,
      "A sender has brought receiver.peer_categories_max categories. Its new ones become dead letters there.",
      "Remove the directories of its old categories, or raise receiver.peer_categories_max."},
@@ -209,6 +244,10 @@ constexpr AlarmKind kAlarmKinds[] = {
      "twice.",
      "No step is needed if each event has one path. Otherwise keep the backlog of each path below the time that the "
      "alarm names."},
+    {"source_bytes_lost", Severity::error,
+     "Another program has truncated or deleted source files before their lines were delivered.",
+     "Let the rotation rename files and keep them for longer. Write the lines again if a copy exists. Then run "
+     "`posthouse alarms resolve source_bytes_lost`."},
     {"source_orphaned", Severity::error, "Source files wait for a target that their route no longer has.",
      "Configure the target again, or delete the files that `posthouse status --verbose` lists."},
     {"source_refused", Severity::error,
@@ -219,8 +258,8 @@ constexpr AlarmKind kAlarmKinds[] = {
      "it away."},
     {"spool_copy_damaged", Severity::error,
      "The copy of a failed node's spool is damaged. The events of the damaged part are lost.",
-     "Check the disk. If the failed node returns with its disk, it sends these events. The next start ends this "
-     "alarm."},
+     "Check the disk. If the failed node returns with its disk, it sends these events. Then run `posthouse alarms "
+     "resolve spool_copy_damaged`."},
     {"spool_copy_missing", Severity::error,
      "No other core has a copy of a spool with route.spool.copies = 2. Its events are only on this disk.",
      "Start the other cores, and check their free space."},
@@ -241,13 +280,13 @@ constexpr AlarmKind kAlarmKinds[] = {
      "away, then start the node and run `posthouse restore`. Sessions are lost, and events can arrive twice."},
     {"store_journal_damaged", Severity::error,
      "The second copy of the store's last changes was damaged. The store itself is complete.",
-     "Check the disk. The next start ends this alarm."},
+     "Check the disk. Then run `posthouse alarms resolve store_journal_damaged`."},
     {"store_keys_restored", Severity::warning,
      "The store lacked recent changes, and got them back from its journal. Nothing is lost.",
-     "Check the disk. The next start ends this alarm."},
+     "Check the disk. Then run `posthouse alarms resolve store_keys_restored`."},
     {"store_log_damaged", Severity::error,
      "The log of the store was damaged, and its journal has replaced it. Nothing is lost.",
-     "Check the disk. The next start ends this alarm."},
+     "Check the disk. Then run `posthouse alarms resolve store_log_damaged`."},
     {"store_write_failed", Severity::critical,
      "The store cannot be written. The node acknowledges nothing that needs it, and repeats the write.",
      "Check that node.data_dir is mounted and writable; the kernel's log has errors of the disk. The node continues by "
@@ -255,7 +294,8 @@ constexpr AlarmKind kAlarmKinds[] = {
     {"stream_renewed", Severity::warning,
      "This node has started from an older copy of its disk, so a receiver had more of its events. Some can arrive "
      "twice.",
-     "No step is needed after a planned restore. The next start ends this alarm."},
+     "Run `posthouse audit --path` at the receiver to see whether events are missing. Then run `posthouse alarms "
+     "resolve stream_renewed`."},
     {"streams_held", Severity::warning, "This receiver has paused streams of its senders. Their events wait there.",
      "Remove the reason that the alarm names: a full disk, spool or quota, or a blocked category."},
     {"update_failed", Severity::error,
@@ -264,7 +304,8 @@ constexpr AlarmKind kAlarmKinds[] = {
     {"upstream_discards", Severity::error,
      "An OTLP server has accepted requests, but rejected some of their events. It does not name them, and its protocol "
      "forbids another attempt.",
-     "Correct the limit or the producer that the message of the server names."},
+     "Correct the limit or the producer that the message of the server names. Then run `posthouse alarms resolve "
+     "upstream_discards`."},
     {"upstream_refuses", Severity::error,
      "A server is reachable, but refuses the events or the login. The events wait.",
      "Correct the login, the rights or the table at the server, as the alarm describes."},

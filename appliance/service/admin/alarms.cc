@@ -36,7 +36,7 @@ void Alarms::update(std::vector<Alarm> present, WallTime now) {
   for (Alarm& a : present) {
     if (next.size() == kMax || find(next, a)) continue;
     const Alarm* before = find(list_, a);
-    a.since = before ? before->since : now;
+    if (a.since == WallTime{}) a.since = before ? before->since : now;
     if (!before) note(a);
     next.push_back(std::move(a));
   }

@@ -2,7 +2,7 @@
 // loop of the event plane keeps the list for status, log, API and metrics. Its components report all present conditions
 // each time they are asked: a condition that is reported for the first time raises an alarm, and one that is no longer
 // reported ends it. Both are logged. Ended alarms stay in the history, at most kHistoryMax (alarm_history.h keeps them
-// on disk).
+// on disk). incidents.h reports past losses as conditions until an operator resolves them.
 #pragma once
 
 #include <deque>
@@ -24,6 +24,7 @@ struct Alarm {
   std::string text;   // the cause
   WallTime since{};
   std::optional<WallTime> until = {};  // nullopt: the condition exists
+  uint64_t count = 1;                  // in the report of an incident (incident_kinds.h): the total so far
 };
 
 class Alarms {
@@ -31,7 +32,7 @@ class Alarms {
   static constexpr size_t kMax = 100;  // further ones are not listed: many alarms have few causes
   static constexpr size_t kHistoryMax = 500;
 
-  /// `present`: all conditions, in the order to show. Sets `since`. If two are equal, the first one counts.
+  /// `present`: all conditions, in the order to show. Sets a missing `since`. If two are equal, the first one counts.
   void update(std::vector<Alarm> present, WallTime now);
   const std::vector<Alarm>& list() const { return list_; }
   /// Ended alarms, the latest first.

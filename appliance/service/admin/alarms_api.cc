@@ -2,9 +2,11 @@
 
 #include <boost/json.hpp>
 
+#include "base/log.h"
 #include "service/admin/access_api.h"
 #include "service/admin/columns.h"
 #include "service/admin/error_json.h"
+#include "service/admin/incidents.h"
 #include "service/admin/json_text.h"
 #include "service/admin/list_page.h"
 
@@ -52,6 +54,19 @@ void list_alarms(const http::ExchangePtr& exchange, const Alarms& alarms) {
   respond_rows(exchange, std::move(rows));
 }
 
+void resolve_alarms(const http::ExchangePtr& exchange, Incidents& incidents) {
+  const std::string code(exchange->parameter("code"));
+  if (!find_alarm_kind(code)) return exchange->respond(400, error_json("BAD_REQUEST", "no alarm has the code " + code));
+  const std::string* const given = exchange->query().find("about");
+  const std::string about = given ? *given : std::string();
+  const std::optional<size_t> ended = incidents.resolve(code, about);
+  if (!ended)
+    return exchange->respond(400,
+                             error_json("BAD_REQUEST", code + " ends with its cause. " + std::string(remedy_of(code))));
+  if (*ended > 0) log_info("alarm_resolved", {{"code", code}, {"about", about}});
+  incidents.save([exchange, ended] { exchange->respond(200, json_text(boost::json::object{{"resolved", *ended}})); });
+}
+
 }  // namespace
 
 std::string to_json(const Alarm& alarm) {
@@ -79,6 +94,19 @@ void add_alarm_routes(http::Router& router, Alarms& alarms) {
                 e->respond(204, "");
               },
               {.summary = "Forgets the alarms that ended."}});
+}
+
+void add_resolve_route(http::Router& router, Incidents& incidents, std::function<void()> changed) {
+  router.add({"POST",
+              "/api/v5/alarms/{code}/resolve",
+              http::Role::administrator,
+              [&incidents, changed = std::move(changed)](const http::ExchangePtr& e) {
+                resolve_alarms(e, incidents);
+                changed();
+              },
+              {.summary = "Ends the alarms of a past loss or damage.",
+               .query = {{"about", "string", "Only the alarm with this subject."}},
+               .response = {{"resolved", "integer", "Number of alarms that ended."}}}});
 }
 
 }  // namespace ph::admin

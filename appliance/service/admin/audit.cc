@@ -6,6 +6,7 @@
 #include <boost/json.hpp>
 
 #include "base/counted.h"
+#include "service/admin/audit_findings.h"
 #include "service/admin/consumer_rows.h"
 #include "service/admin/input_rows.h"
 #include "service/admin/json_field.h"
@@ -44,12 +45,24 @@ AuditRow row_of(const json::object& from) {
   return row;
 }
 
+/// Scripts search for "every event is accounted for", so no other verdict may contain these words.
+std::string closing_line(const Audit& audit) {
+  const std::string verdict = audit.complete() ? "every event is accounted for"
+                                               : "data is lost or outside these sums (" +
+                                                     counted(count_unresolved(audit.findings), "alarm") + ")";
+  return "on this node, " + verdict + "; `posthouse audit --path` at the receiver checks the whole path\n";
+}
+
 }  // namespace
 
 bool Audit::sound() const {
   return std::all_of(rows.begin(), rows.end(), [](const AuditRow& r) { return r.fault.empty(); }) &&
          std::ranges::all_of(inputs,
                              [](const json::value& input) { return input_difference(input.get_object()) == 0; });
+}
+
+bool Audit::complete() const {
+  return sound() && count_unresolved(findings) == 0;
 }
 
 Result<Audit> audit(std::string_view status_json) {
@@ -68,6 +81,9 @@ Result<Audit> audit(std::string_view status_json) {
     input["difference"] = input_difference(input);
     out.inputs.emplace_back(std::move(input));
   });
+  out.findings = audit_findings(parsed.get_object());
+  if (const json::value* receiver = parsed.find_pointer("/receiver", ec); receiver && receiver->is_object())
+    out.gap_events = number_field(receiver->get_object(), "gap_events");
   return out;
 }
 
@@ -105,8 +121,10 @@ std::string to_text(const Audit& audit) {
     if (loss.is_object())
       out += fmt::format("given up at {} with {}\n", printable(text_field(loss.get_object(), "time")),
                          loss_text(loss.get_object()));
-  if (!faults.empty()) return out + faults;
-  return out + (audit.losses.empty() ? "" : "on this node, ") + "every event is accounted for\n";
+  if (audit.gap_events > 0)
+    out += fmt::format("senders have reported gaps of {}, which they dropped or lost\n",
+                       counted(audit.gap_events, "event"));
+  return out + findings_text(audit.findings) + (faults.empty() ? closing_line(audit) : faults);
 }
 
 std::string to_json(const Audit& audit) {
@@ -130,7 +148,10 @@ std::string to_json(const Audit& audit) {
                                 {"data", std::move(rows)},
                                 {"losses", audit.losses},
                                 {"consumers", audit.consumers},
-                                {"inputs", audit.inputs}});
+                                {"inputs", audit.inputs},
+                                {"complete", audit.complete()},
+                                {"findings", audit.findings},
+                                {"gap_events", audit.gap_events}});
 }
 
 }  // namespace ph::admin

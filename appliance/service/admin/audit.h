@@ -37,7 +37,12 @@ struct Audit {
   boost::json::array losses;     // of the cluster (losses.h); an operator has decided on them, so they are no fault
   boost::json::array consumers;  // as in the status; chunks have no count of their events, so these are bytes
   boost::json::array inputs;     // as in the status, with their "difference"
+  boost::json::array findings;   // audit_findings.h
+  uint64_t gap_events = 0;       // that senders have reported as dropped or lost
+  /// Returns true if all sums agree.
   bool sound() const;
+  /// Returns true if, in addition, no finding is unresolved.
+  bool complete() const;
 };
 
 /// Errors: admin.malformed.

@@ -46,6 +46,7 @@ constexpr ClusterRule kClusterRules[] = {
     {"GET", "/api/v5/topics/{topic}", Merge::any},
     {"GET", "/api/v5/alarms", Merge::rows},
     {"DELETE", "/api/v5/alarms", Merge::any},
+    {"POST", "/api/v5/alarms/{code}/resolve", Merge::sum},
     {"GET", "/api/v5/stats", Merge::sum},
     {"GET", "/api/v5/metrics", Merge::sum},
     {"GET", "/api/v5/monitor_current", Merge::sum},

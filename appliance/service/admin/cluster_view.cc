@@ -32,8 +32,12 @@ Result<json::object> parse_answer(std::string_view document) {
 void add_membership_alarms(const port::MembershipView& view, WallTime wall, std::vector<Alarm>& to) {
   for (const members::Loss& loss : view.roster.losses)
     if (wall - from_unix_ms(static_cast<int64_t>(loss.at_ms)) < ClusterAlarms::kLossNotice)
-      to.push_back({"member_given_up", "node " + loss.node,
-                    "an operator has given up " + loss_text(losses_array({loss}).front().get_object())});
+      to.push_back({"member_given_up",
+                    "node " + loss.node,
+                    "an operator has given up " + loss_text(losses_array({loss}).front().get_object()),
+                    {},
+                    {},
+                    loss.at_ms});
   if (view.outside)
     to.push_back(
         {"cluster_not_joined", "cluster", view.cause.empty() ? "the node is no member of its cluster" : view.cause});
@@ -81,11 +85,14 @@ void ClusterAlarms::add(const ClusterView& view, Instant now, WallTime wall, std
   for (const MetricValue& number : view.numbers) {
     if (number.key == "disks_restored" && number.value > 0)
       to.push_back(
-          {"disk_restored", "cluster",
+          {"disk_restored",
+           "cluster",
            "this node has started with an older state of its disk. Sessions continue from the newer copy, and wait "
            "while its node is down; "
-           "events that it had spooled after that state are lost, unless their route has spool.copies = 2. "
-           "The next start ends this alarm"});
+           "events that it had spooled after that state are lost, unless their route has spool.copies = 2",
+           {},
+           {},
+           number.value});
     if (number.key == "orphaned_records" && number.value > 0)
       to.push_back({"cluster_spool_orphaned", "cluster",
                     "messages wait for a node that is not in cluster.peers; the log line cluster_spool_without_peer "

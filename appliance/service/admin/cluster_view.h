@@ -65,7 +65,7 @@ class ClusterAlarms {
   static constexpr Duration kSyncTimeout = 30s;  // for peers that are not in sync, but never down
   static constexpr Duration kClockOffsetMax = 10s;
   static constexpr Duration kStartTimeout = 10s;
-  static constexpr Duration kLossNotice = 24h;
+  static constexpr Duration kLossNotice = 24h;  // a node that joins later gets no alarm for an old loss
 
   /// Appends the present conditions.
   void add(const ClusterView& view, Instant now, WallTime wall, std::vector<Alarm>& to);

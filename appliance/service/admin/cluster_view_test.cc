@@ -40,7 +40,7 @@ TEST_F(ClusterViewTest, a_slow_start_is_an_alarm_and_a_failed_journal_is_one_at_
   EXPECT_EQ(codes(1s, up, true), "node_unready ");
 }
 
-TEST_F(ClusterViewTest, a_member_that_was_given_up_is_an_alarm_for_a_day) {
+TEST_F(ClusterViewTest, a_member_that_was_given_up_is_reported_for_a_day) {
   view.membership.roster.losses = {{"c", 3, 1, 0}};
   EXPECT_EQ(codes(23h, up, true), "member_given_up ");
   EXPECT_TRUE(found[0].text.contains("node c: 3 sessions without a replica")) << found[0].text;

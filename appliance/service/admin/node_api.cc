@@ -363,7 +363,10 @@ void NodeApi::add_status_routes(http::Router& router) {
                            {"data", "array", "Sums of each route and target."},
                            {"losses", "array", "Data that the cluster has given up with removed nodes."},
                            {"consumers", "array", "Named consumers, as /consumers lists them."},
-                           {"inputs", "array", "Lines of each input since the start."}}});
+                           {"inputs", "array", "Lines of each input since the start."},
+                           {"complete", "boolean", "Whether the sums are equal and no finding is unresolved."},
+                           {"findings", "array", "Data that is lost, or outside the sums."},
+                           {"gap_events", "integer", "Events that senders have reported as dropped or lost."}}});
 }
 
 }  // namespace ph::admin

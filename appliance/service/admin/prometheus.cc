@@ -15,6 +15,8 @@ constexpr MetricFamily kReloads{"configuration_reloads_total", "Changed configur
 constexpr MetricFamily kReloadFailed{"configuration_reload_failed",
                                      "1 if the latest changed configuration was refused."};
 constexpr MetricFamily kAlarms{"alarms", "Active alarms."};
+constexpr MetricFamily kUnresolvedLoss{"unresolved_loss",
+                                       "Lost data that no operator has resolved, by alarm and unit."};
 constexpr MetricFamily kDiskFree{"disk_free_bytes", "Free space of the file system."};
 constexpr MetricFamily kCertificate{"certificate_expiry_timestamp_seconds",
                                     "Unix time at which the certificate expires."};
@@ -205,12 +207,15 @@ std::string to_prometheus(const Status& s) {
   if (!s.data_level.empty()) out.add(kAwaitingFinalize, {{"level", s.data_level}}, s.awaiting_finalize.size());
   out.add(kReloads, {}, s.reloads.reloads);
   out.add(kReloadFailed, {}, s.reloads.error.empty() ? 0 : 1);
-  for (const MetricFamily& family : {kAlarms, kDrain, kDeadLetters, kDeadLetterEvents, kCertificate})
+  for (const MetricFamily& family : {kAlarms, kUnresolvedLoss, kDrain, kDeadLetters, kDeadLetterEvents, kCertificate})
     out.declare(family);
   std::map<std::string, uint64_t> alarms;
   for (const Alarm& alarm : s.alarms) ++alarms[alarm.code];
   for (const auto& [code, count] : alarms)
     out.add(kAlarms, {{"code", code}, {"severity", std::string(name(severity_of(code)))}}, count);
+  for (const LossRow& row : s.lost)
+    if (!row.resolved)
+      out.add(kUnresolvedLoss, {{"code", row.code}, {"about", row.about}, {"unit", row.unit}}, row.amount);
   add_routes(s, out);
   add_upstreams(s, out);
   add_cluster(s.cluster, out);

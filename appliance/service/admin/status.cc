@@ -71,6 +71,18 @@ json::array gaps(const Status& s) {
   return out;
 }
 
+json::array lost_array(const std::vector<LossRow>& rows) {
+  json::array out;
+  for (const LossRow& r : rows)
+    out.push_back(json::object{{"code", r.code},
+                               {"about", r.about},
+                               {"text", r.text},
+                               {"unit", r.unit},
+                               {"amount", r.amount},
+                               {"resolved", r.resolved}});
+  return out;
+}
+
 json::array consumers_array(const FilesRow& files) {
   json::array out;
   for (const ConsumerRow& row : files.consumers) out.push_back(to_object(row));
@@ -245,6 +257,7 @@ json::object status_object(const Status& s) {
   if (s.mqtt) root["mqtt"] = numbers(*s.mqtt);
   if (s.cluster) root["cluster"] = cluster_object(*s.cluster);
   root["network"] = numbers(s.network);
+  root["lost"] = lost_array(s.lost);
   root["alarms"] = std::move(alarms);
   return root;
 }

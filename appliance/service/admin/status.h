@@ -140,6 +140,15 @@ struct GapRow {  // a range that a sender will never send
   WallTime at{};
 };
 
+struct LossRow {  // incidents.h
+  std::string code;
+  std::string about;
+  std::string text;
+  std::string unit;
+  uint64_t amount = 0;
+  bool resolved = false;
+};
+
 /// Attempts to apply a changed configuration since the start.
 struct Reloads {
   uint64_t reloads = 0;
@@ -171,7 +180,13 @@ struct LevelRows {
   std::vector<std::string> awaiting_finalize;  // repairs and features that need a higher level
 };
 
-struct Status : FileRows, SenderRows, LevelRows {  // Large class: one member per part of the status document
+/// The conditions that an operator must handle, and the losses since the data directory was made.
+struct AlarmRows {
+  std::vector<Alarm> alarms;
+  std::vector<LossRow> lost;
+};
+
+struct Status : FileRows, SenderRows, LevelRows, AlarmRows {  // Large class: one member per part of the document
   std::string node;
   std::string site;
   std::string node_id;
@@ -196,7 +211,6 @@ struct Status : FileRows, SenderRows, LevelRows {  // Large class: one member pe
   std::map<std::string, uint64_t> disk_free_bytes;      // by directory
   std::map<std::string, WallTime> certificates_expire;  // by file
   Numbers network;                                      // of the event plane's loop
-  std::vector<Alarm> alarms;
   // Only metrics:
   std::vector<HistogramRow> histograms;
   std::vector<double> worker_lag_seconds;  // by worker

@@ -253,6 +253,8 @@ std::vector<AgentAlarm> AgentImpl::alarms() const {
   std::vector<AgentAlarm> out;
   scanner_.add_alarms(out);
   table_.add_alarms(out);
+  if (const uint64_t records = parts_.stats.records_damaged)
+    out.push_back({"agent_records_damaged", "agent", "of source files or cursors could not be read", records});
   retirement_.add_alarms(out);
   return out;
 }

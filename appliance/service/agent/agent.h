@@ -97,6 +97,7 @@ struct AgentAlarm {
   std::string code;
   std::string about;
   std::string text;
+  uint64_t count = 1;  // of an incident (service/admin/incident_kinds.h): the total so far
 };
 
 struct AgentStats {  // Large class: one member per metric

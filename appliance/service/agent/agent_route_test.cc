@@ -71,7 +71,8 @@ TEST(AgentRoute, a_file_that_is_deleted_while_it_waits_for_a_removed_target_coun
   ASSERT_EQ(b.left().size(), 1u);
   b.files.unlink(b.at(b.left()[0])).value();
   b.pass(100s);
-  EXPECT_TRUE(b.agent->alarms().empty());
+  ASSERT_EQ(b.agent->alarms().size(), 1u);
+  EXPECT_EQ(b.agent->alarms()[0].code, "orphaned_bytes_lost");
   EXPECT_EQ(b.agent->stats().dropped_bytes, 4u);
   EXPECT_EQ(b.agent->stats().generations, 0u);
 }

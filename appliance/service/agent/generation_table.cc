@@ -166,6 +166,7 @@ void GenerationTable::release_former(Generation& g) {
     parts_.ledger->remove(cursor_key(g.id, f.name));
     const uint64_t dropped = std::max(g.size, f.settled) - f.settled;
     parts_.stats.dropped_bytes += dropped;
+    if (f.waiting > 0) orphaned_bytes_lost_ += dropped;
     log_warn("lines_dropped_with_target", {{"target", f.name}, {"path", parts_.path(g)}, {"bytes", dropped}});
     auto kept = kept_for_.find(f.name);
     if (f.waiting == 0 || kept == kept_for_.end()) continue;
@@ -180,6 +181,9 @@ void GenerationTable::add_alarms(std::vector<AgentAlarm>& to) const {
                   std::to_string(kept.bytes) + " bytes in " + counted(kept.files, "source file") +
                       " wait for a target that their route no longer has. The files are kept: configure "
                       "the target again, or delete the files that `posthouse status --verbose` lists for it"});
+  if (orphaned_bytes_lost_ > 0)
+    to.push_back({"orphaned_bytes_lost", "agent", "of source files vanished while they waited for a removed target",
+                  orphaned_bytes_lost_});
 }
 
 Generation& GenerationTable::create(Place place, const port::FileStat& stat) {

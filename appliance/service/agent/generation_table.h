@@ -163,7 +163,8 @@ class GenerationTable {
   std::unordered_map<Inode, Generation*, InodeHash> by_inode_;
   using OrderingGroup = std::map<std::pair<uint64_t, uint64_t>, Generation*>;  // by order, then id
   std::unordered_map<std::string, OrderingGroup> groups_;
-  std::map<std::string, Kept> kept_for_;           // by target that its route lost
+  std::map<std::string, Kept> kept_for_;  // by target that its route lost
+  uint64_t orphaned_bytes_lost_ = 0;
   std::unordered_map<uint32_t, size_t> files_of_;  // by owner
   uint64_t next_order_ = 1;
 };

@@ -35,6 +35,7 @@ struct IntakeCounters {
   uint64_t gaps = 0;        // gap markers
   uint64_t gap_events = 0;  // events that their senders lost or dropped, from the markers
   uint64_t recut = 0;       // part of `events`: in blocks of which a part was stored before with other event boundaries
+  uint64_t gap_damaged = 0;  // events of gaps that no policy explains
 
   using Self = IntakeCounters;
   static constexpr MetricFamily kEvents{"receiver_events_total", "Events received over links.", "result"};
@@ -47,6 +48,8 @@ struct IntakeCounters {
       PH_METRIC(gaps, {"receiver_gaps_total", "Ranges that senders will never send."}),
       PH_METRIC(gap_events, kEvents, "gap"),
       PH_METRIC(recut, {"receiver_recut_events_total", "Accepted events that may repeat a part of earlier ones."}),
+      PH_METRIC(gap_damaged,
+                {"receiver_gap_damaged_events_total", "Events that senders have lost in damaged records."}),
   };
 };
 static_assert(all_declared<IntakeCounters>());

@@ -173,9 +173,6 @@ void LineGate::note_obstacle(std::string reason) {
 void LineGate::add_conditions(Conditions& to) const {
   const auto within = [this](std::optional<Instant> at, Duration time) { return at && loop_.now() - *at < time; };
   if (within(obstacle_at_, 10 * kRetryAfter)) to.push_back({"input_blocked", name_, obstacle_});
-  if (within(dropped_at_, kAlarmLasts))
-    to.push_back({"input_drops", name_,
-                  counted(counters_.dropped_full + counters_.dropped_kernel, "datagram") + " dropped since the start"});
   if (within(limited_at_, kAlarmLasts))
     to.push_back({"input_categories_full", name_,
                   counted(counters_.other_category, "line") + " got the category " + name_ + " instead of their own"});

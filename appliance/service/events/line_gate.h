@@ -51,8 +51,7 @@ class LineGate : public std::enable_shared_from_this<LineGate> {
   /// Returns the reason why lines cannot be written now; empty if all are on their way to the disk.
   std::string blockage() const { return held_bytes_ > 0 || failed_ ? obstacle_ : std::string(); }
 
-  /// Raises the alarm for lines that are dropped, or for requests that are refused for the lack of room.
-  void note_drop() { dropped_at_ = loop_.now(); }
+  /// Raises the alarm for requests that are refused for the lack of room.
   void note_obstacle(std::string reason);
 
   InputCounters& counters() { return counters_; }
@@ -84,7 +83,7 @@ class LineGate : public std::enable_shared_from_this<LineGate> {
   bool failed_ = false;  // the last flush: the next one waits for `retry_`
   std::unique_ptr<port::Timer> retry_;
   InputCounters counters_;
-  std::optional<Instant> dropped_at_, limited_at_, obstacle_at_;
+  std::optional<Instant> limited_at_, obstacle_at_;
   std::string obstacle_;
 };
 

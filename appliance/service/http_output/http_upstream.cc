@@ -682,9 +682,8 @@ void HttpUpstream::rearm() {
 void HttpUpstream::add_conditions(const UpstreamStatus& now, Conditions& to) const {
   UpstreamOutput::add_conditions(now, to);
   const auto& discarded = std::ranges::max_element(servers_, {}, &Server::discarded)->discarded;
-  if (discarded && loop_.now() - discarded->first < kLongPatience)
-    to.push_back({"upstream_discards", "upstream " + now.name,
-                  counted(stats_.discarded, "event") + " rejected since the start: " + discarded->second});
+  if (discarded)
+    to.push_back({"upstream_discards", "upstream " + now.name, "rejected: " + discarded->second, stats_.discarded});
 }
 
 UpstreamStatus HttpUpstream::status() const {

@@ -148,6 +148,7 @@ void EventPlacer::place(const event::Block& block, const Slice& encoded, link::R
                                 {"events", block.events},
                                 {"reason", block.topic}});
     placed.counted.gap_events += block.events;
+    if (block.topic == "damaged") placed.counted.gap_damaged += block.events;
     placed.gaps.push_back({placed.key.sender, placed.key.stream, at, block.events, block.topic, loop_.wall_now()});
     if (block.category.empty()) {
       placed.end_here(at);

@@ -44,7 +44,7 @@ class SyslogIntake {
     const bool held = gate_.holds(sender.category);
     if (!sender.can_wait && (held || gate_.full())) {
       ++counters.dropped_full;
-      return gate_.note_drop();
+      return;
     }
     if (held) sender.held_in = sender.category;
     line_.clear();
@@ -141,7 +141,6 @@ class SyslogServer final : public LineServer {
     kernel_drops_ += dropped;
     counters.received += dropped;
     counters.dropped_kernel += dropped;
-    gate_.note_drop();
   }
 
  private:

@@ -185,7 +185,6 @@ Result<> DeadLetterFiles::write(const std::string& name, Route& route, ByteView 
   }
   route.size += frames.size();
   count_added(name + ".log", letters);
-  if (const auto total = totals_.find(name); total != totals_.end()) total->second.grown = true;
   log_warn("dead_letters_written", {{"route", name}, {"bytes", frames.size()}});
   return {};
 }
@@ -293,13 +292,6 @@ bool DeadLetterFiles::count_next_file() {
 std::map<std::string, uint64_t> DeadLetterFiles::letters() const {
   std::map<std::string, uint64_t> out;
   for (const Total* total = newest_total_; total; total = total->older) out[total->route] = total->letters;
-  return out;
-}
-
-std::map<std::string, uint64_t> DeadLetterFiles::recent_letters() const {
-  std::map<std::string, uint64_t> out;
-  for (const Total* total = newest_total_; total; total = total->older)
-    if (const uint64_t letters = total->letters; total->grown && letters > 0) out[total->route] = letters;
   return out;
 }
 

@@ -57,8 +57,6 @@ class DeadLetterFiles final : public port::DeadLetters {
   bool count_next_file();
   /// Any thread. Returns the number of letters in the counted files, by route.
   std::map<std::string, uint64_t> letters() const;
-  /// Any thread. Returns the same for the routes that have got letters since the start.
-  std::map<std::string, uint64_t> recent_letters() const;
 
  private:
   struct Route;
@@ -67,7 +65,6 @@ class DeadLetterFiles final : public port::DeadLetters {
     std::string route;
     const Total* older = nullptr;
     std::atomic<uint64_t> letters = 0;
-    std::atomic<bool> grown = false;  // since the start
   };
   Result<Route*> open(const std::string& route);
   Result<> write(const std::string& name, Route& route, ByteView frames, uint64_t letters);

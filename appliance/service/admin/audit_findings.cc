@@ -1,0 +1,72 @@
+#include "service/admin/audit_findings.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+
+#include "base/counted.h"
+#include "base/printable.h"
+#include "service/admin/incident_kinds.h"
+#include "service/admin/json_field.h"
+
+namespace ph::admin {
+namespace {
+
+/// Alarms that the node derives from its disk, for events that no sum covers.
+constexpr std::string_view kOutsideTheSums[] = {"categories_refused", "cluster_spool_orphaned", "events_missing",
+                                                "file_unreadable",    "records_quarantined",    "source_orphaned",
+                                                "source_refused",     "spool_copy_stranded",    "spool_orphaned"};
+
+boost::json::object open_finding(std::string_view code, std::string_view about, std::string_view text) {
+  return {{"code", code}, {"about", about}, {"text", text}, {"resolved", false}};
+}
+
+bool is_unresolved(const boost::json::value& finding) {
+  const boost::json::value* const resolved = finding.get_object().if_contains("resolved");
+  return !resolved || *resolved != boost::json::value(true);
+}
+
+/// A node before 0.3.0 keeps no record of its losses.
+void add_findings_of_counters(const boost::json::object& status, boost::json::array& to) {
+  for_each_object(status, "routes", [&](const boost::json::object& row) {
+    const std::string about = fmt::format("route {} to {}", text_field(row, "route"), text_field(row, "target"));
+    if (const uint64_t n = number_field(row, "dropped_bytes"))
+      to.push_back(open_finding("source_bytes_lost", about, counted(n, "byte")));
+    if (const uint64_t n = number_field(row, "dropped_damaged"))
+      to.push_back(open_finding("events_damaged", about, counted(n, "event")));
+  });
+}
+
+}  // namespace
+
+boost::json::array audit_findings(const boost::json::object& status) {
+  boost::json::array out;
+  const bool recorded = status.contains("lost");
+  for_each_object(status, "lost", [&](const boost::json::object& row) { out.push_back(row); });
+  if (!recorded) add_findings_of_counters(status, out);
+  // A node that waits to start has checked nothing. Its alarm has the cause.
+  const bool waits = text_field(status, "node_id").empty();
+  for_each_object(status, "alarms", [&](const boost::json::object& alarm) {
+    const std::string code = text_field(alarm, "code");
+    const IncidentKind* const kind = recorded ? nullptr : find_incident_kind(code);
+    if (waits || (kind && kind->loss) || std::ranges::count(kOutsideTheSums, std::string_view(code)) > 0)
+      out.push_back(open_finding(code, text_field(alarm, "about"), text_field(alarm, "text")));
+  });
+  return out;
+}
+
+size_t count_unresolved(const boost::json::array& findings) {
+  return std::ranges::count_if(findings, is_unresolved);
+}
+
+std::string findings_text(const boost::json::array& findings) {
+  std::string out;
+  for (const boost::json::value& finding : findings) {
+    const auto field = [&](std::string_view key) { return printable(text_field(finding.get_object(), key)); };
+    out += fmt::format("{} {} {}: {}\n", is_unresolved(finding) ? "ALARM" : "resolved", field("code"), field("about"),
+                       field("text"));
+  }
+  return out;
+}
+
+}  // namespace ph::admin
