@@ -274,6 +274,8 @@ void IoLoop::post(port::Task task) {
   state_->post(std::move(task));
 }
 Random& IoLoop::random() {
+  // A machine that resumes from a memory snapshot would repeat its ids. The nanoseconds of its clock differ at once.
+  state_->random = Random(state_->random.next() ^ static_cast<uint64_t>(steady_now().time_since_epoch().count()));
   return state_->random;
 }
 const LoopCounters& IoLoop::counters() const {
