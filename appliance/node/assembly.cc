@@ -84,8 +84,10 @@ BrokerSide Assembly::broker_side(const BrokerPlane* broker) const {
 
 void Assembly::use_data_level(DataLevel level) {
   storage_->set_data_level(level);
-  if (const Receiver* const receiver = events_->receiver(); receiver && receiver->link_input())
+  if (const Receiver* const receiver = events_->receiver(); receiver && receiver->link_input()) {
     receiver->link_input()->server().set_takes_origin(settings::stores_origin(events_->settings(), level));
+    receiver->link_input()->intake().set_data_level(level);
+  }
 }
 
 port::Peers* Assembly::peers() const {

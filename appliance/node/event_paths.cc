@@ -118,10 +118,11 @@ Result<> EventPaths::connect(const BrokerSide& broker, EventTls tls, LineInputs&
                                      .broker = broker.sink,
                                      .tap = tap_.get(),
                                      .tls = tls,
-                                     .incarnation = incarnation_}));
+                                     .incarnation = incarnation_,
+                                     .cluster = broker.cluster.peers}));
   if (settings_.receiver || !settings_.inputs.empty()) {
     if (settings_.receiver && !settings_.receiver->link.empty()) {
-      interest_->open_to_peers(broker.collect_filters);
+      interest_->open_to_peers(storage_.id(), broker.collect_filters);
       interest_->local()->on_change([this] {
         if (receiver_) receiver_->interest_changed();
       });

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/limits.h"
+#include "codec/event/passed_nodes.h"
 #include "service/events/mqtt_target.h"
 
 namespace ph::node {
@@ -71,9 +72,9 @@ std::set<std::string> Interest::categories_of(const std::string& upstream) const
   return out;
 }
 
-void Interest::open_to_peers(CollectFilters collect) {
+void Interest::open_to_peers(const NodeId& self, CollectFilters collect) {
   relay::LocalInterestOptions options;
-  options.site = settings_.node.site;
+  options.node = event::NodeMark(self, settings_.node.name).text();
   options.route_of = [this](std::string_view category) { return routes_.of_category(category).value_or(0); };
   for (const settings::Route& r : settings_.routes) {
     relay::LocalInterestOptions::Route& route = options.routes.emplace_back();

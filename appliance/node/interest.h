@@ -43,7 +43,7 @@ class Interest {
   std::set<std::string> categories_of(const std::string& upstream) const;
 
   /// Lets peers ask for the interest of this node. `collect` finds the filters of its sessions.
-  void open_to_peers(CollectFilters collect);
+  void open_to_peers(const NodeId& self, CollectFilters collect);
   /// Null before open_to_peers().
   relay::LocalInterest* local() { return local_.get(); }
   const relay::LocalInterest* local() const { return local_.get(); }

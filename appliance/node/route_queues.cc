@@ -6,6 +6,7 @@
 #include "core/settings/inputs.h"
 #include "service/admin/dead_letter_service.h"
 #include "service/bridge/options.h"
+#include "service/link/pending_far_acks.h"
 #include "store/spool/handover.h"
 
 namespace ph::node {
@@ -37,8 +38,9 @@ bool RouteQueue::full() const {
   // Senders fill any free room with the batches in flight: room for a few bytes would make them send these again.
   const uint64_t bound = was_full ? bytes_max - bytes_max / 8 : bytes_max;
   const uint64_t pending = log->pending_bytes();
-  return was_full = std::any_of(blocking.begin(), blocking.end(),
-                                [&](const auto& s) { return s->counters().queued_bytes + pending >= bound; });
+  return was_full = std::any_of(blocking.begin(), blocking.end(), [&](const auto& s) {
+           return s->counters().queued_bytes + s->kept_bytes() + pending >= bound;
+         });
 }
 
 RouteQueues::RouteQueues(const settings::Settings& settings, const Ports& ports, Storage& storage)
@@ -86,6 +88,13 @@ Result<std::unique_ptr<spool::LogSource>> RouteQueues::open_source(spool::LogSou
                                                                    spool::LogRetention& retention) {
   const auto upstream = std::ranges::find(settings_.upstreams, options.target, &settings::Upstream::name);
   options.link = upstream != settings_.upstreams.end() && upstream->protocol == settings::Protocol::link;
+  const auto route = std::ranges::find(settings_.routes, options.route, &settings::Route::name);
+  if (route != settings_.routes.end() && route->ack == settings::Ack::far)
+    options.first_awaited = [](uint64_t from) { return from; };
+  else if (has_link_)
+    options.first_awaited = [&store = ports_.store, &log](uint64_t from) {
+      return relay::PendingFarAcks::first_awaited(store, log.name(), from);
+    };
   return spool::LogSource::open(std::move(options), log, retention, ports_.loop, ports_.disk, ports_.store,
                                 storage_.dead_letters());
 }

@@ -71,6 +71,9 @@ Result<std::unique_ptr<Targets>> Targets::open(const TargetsContext& context) {
       out->outputs_.push_back(
           std::make_unique<relay::FilesTarget>(*s, *context.files, context.storage.committer(), context.ports.loop));
   if (context.broker) out->open_mqtt(context);
+  out->renewed_ids_ =
+      std::make_unique<relay::RenewedIds>(context.storage.id(), context.ports.loop, context.ports.store);
+  PH_TRY(out->renewed_ids_->load());
   for (const auto& u : context.settings.upstreams)
     if (u.protocol == settings::Protocol::link) PH_TRY(out->open_link(u, context));
   for (const auto& u : context.settings.upstreams)
@@ -88,7 +91,7 @@ void Targets::open_mqtt(const TargetsContext& context) {
         if (s->route() == r.name)
           outputs_.push_back(std::make_unique<relay::MqttTarget>(
               relay::fill_node(t.text, node.site, node.name), *s, *context.broker, context.ports.loop, context.tap,
-              node.site, t.envelope ? std::optional(here) : std::nullopt));
+              node.site, t.envelope ? std::optional(here) : std::nullopt, context.cluster));
     }
   // The topics were made when the messages were stored.
   for (const RetryQueue& q : context.queues.received())
@@ -99,7 +102,7 @@ void Targets::open_mqtt(const TargetsContext& context) {
 Result<> Targets::open_link(const settings::Upstream& from, const TargetsContext& context) {
   PH_ASSIGN(auto upstream,
             relay::open_link_output(output_context(from, context), context.incarnation, context.interest.remote(),
-                                    context.interest.categories_of(from.name)));
+                                    context.interest.categories_of(from.name), *renewed_ids_));
   links_.push_back(upstream.get());
   upstreams_.push_back(upstream.get());
   outputs_.push_back(std::move(upstream));

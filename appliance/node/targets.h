@@ -14,6 +14,7 @@
 #include "node/storage.h"
 #include "port/event_source.h"
 #include "port/message_sink.h"
+#include "port/peers.h"
 #include "service/events/output.h"
 #include "service/events/tap.h"
 #include "service/link/upstream.h"
@@ -33,6 +34,7 @@ struct TargetsContext {
   relay::Tap* tap = nullptr;
   EventTls tls;
   uint64_t incarnation = 0;  // a random number that differs in each run of the event plane
+  const port::Peers* cluster = nullptr;
 };
 
 class Targets {
@@ -64,6 +66,7 @@ class Targets {
   Result<> open_server(const settings::Upstream& from, const TargetsContext& context);
 
   const settings::Settings& settings_;
+  std::unique_ptr<relay::RenewedIds> renewed_ids_;
   std::vector<std::unique_ptr<relay::Output>> outputs_;  // the upstreams are the last ones
   std::vector<relay::UpstreamOutput*> upstreams_;
   std::vector<relay::Upstream*> links_;

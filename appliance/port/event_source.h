@@ -34,7 +34,10 @@ struct Batch {
   /// Blocks, each as varint (last - first of the block), then the sized encoded block (codec/event/block.h). The first
   /// block begins at `first`, each further one at the end of the previous one.
   Slice packed;
+  uint32_t fingerprint = 0;  // of the source's content before `last`, for EventSource::compare(); 0: none
 };
+
+enum class Content : uint8_t { unknown, same, different };
 
 /// State of a stream that was open when the process started.
 struct OpenStream {
@@ -144,6 +147,16 @@ class EventSource {
   /// older copy. The source creates a new stream id durably, raises an alarm, and next() continues at `settled` under
   /// the new id.
   virtual void renew(StreamId stream) = 0;
+  /// Compares the content before `end` with the fingerprint of a batch that ended there. It differs, or is missing, if
+  /// this node was rolled back or cloned. Settled positions need no answer.
+  virtual Content compare(StreamId /*stream*/, uint64_t /*end*/, uint32_t /*fingerprint*/) { return Content::unknown; }
+  /// Returns settled events from `from` on again, with their ids, because a receiver has lost them before the end of
+  /// their path. No cursor or counter changes. The batch may end behind `until`. If `packed` is empty, the source does
+  /// not keep its positions. Returns nullopt if the events cannot be read now.
+  virtual std::optional<Batch> read_again(StreamId /*stream*/, uint64_t /*from*/, uint64_t /*until*/,
+                                          size_t /*bytes_max*/) {
+    return std::nullopt;
+  }
 
   /// Returns the events from position `from` on, the end of a batch, to the source. No receiver has them, and the
   /// caller discards them, so that a category that is held uses no memory that others need. next() returns no events of

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "base/bytes.h"
+#include "base/ids.h"
 #include "base/result.h"
 #include "base/time.h"
 
@@ -35,6 +36,7 @@ class Peers {
     Duration round_trip{};
     bool has_tables = true;   // false: a static peer that has not joined yet
     Duration clock_offset{};  // its wall clock minus that of this node
+    NodeId id{};              // zero: not connected since the start
   };
   using Answer = std::move_only_function<void(Result<std::string>)>;
   /// Call at most once, now or later.

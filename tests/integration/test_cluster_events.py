@@ -23,6 +23,23 @@ def test_a_remote_site_forwards_for_the_filters_of_all_nodes(net, make_cluster, 
     cluster.wait_drained()
 
 
+def test_a_message_that_returns_to_another_member_is_not_published_again(net, make_cluster, device):
+    link = f"127.0.0.1:{net.ports.take()}"
+    routes = [{"name": "out", "topics": ["t"], "to": ["far"]}, {"name": "all", "to": [{"mqtt": "{topic}"}]}]
+    upstream = {"name": "far", "addresses": [link], "tls": False}
+    a, b = cluster = add_receivers(make_cluster("ab", route=routes, upstream=[upstream])).start()
+    far = net.node("far", receiver={"link": link}, listener=True, upstreams={"far": [b.link]}, routes=routes).start()
+    listener = device(b, "listener", ["t"])
+    cluster.wait_agreed(routes=1)
+    for number, node in enumerate((a, far), 1):
+        publisher = mqtt.Client(node.mqtt_port)
+        publisher.publish("t", b"%d" % number, 1)
+        publisher.close()
+        wait_until(lambda count=number: b.route("all")["delivered"] == count, 30)
+    listener.wait(lambda: ("t", 2) in listener.received)
+    assert listener.received == [("t", 1), ("t", 2)]
+
+
 def test_only_the_node_of_the_publisher_taps_a_message(make_cluster, device):
     routes = [{"name": "tapped", "topics": ["t/#"], "to": ["files"]}, {"name": "all", "to": ["files"]}]
     cluster = add_receivers(make_cluster(route=routes)).start()

@@ -1,6 +1,5 @@
 """ack = "far" after changes of the configuration and beside targets that do not respond; changes of each key of a route and
 an upstream with events before, in flight and after."""
-import shutil
 import threading
 
 from harness import far_update, mqtt, readers, writers
@@ -25,7 +24,8 @@ def with_keys(tables, route=None, upstream=None):
 
 
 def source_files(edge):
-    return [path for path in edge.source_dir.rglob("*") if path.is_file() and path.stat().st_size and "log" in path.name]
+    """Includes the files that the agent has renamed."""
+    return [path for path in edge.source_dir.glob("*/*") if path.is_file()]
 
 
 @pytest.mark.parametrize("ack", ["local", "far"])
@@ -76,30 +76,6 @@ def test_a_used_route_changes_to_far_acknowledgements(net):
         wait_until(lambda: edge.route("all")["delivered"] == edge.route("messages")["in"], 20, "the line")
     wait_until(lambda: not source_files(edge), 30, lambda: f"the source files stay: {source_files(edge)}")
     client.close()
-
-
-def test_a_relay_that_has_lost_events_does_not_release_their_source_file(net):
-    far = net.receiver("far")
-    relay = net.relay("relay", [far]).start()
-    edge = net.edge("edge", [relay], agent={**QUICK_AGENT, "rotate_age": "1h"},
-                    routes=[{"name": "all", "to": ["next"], "ack": "far"}]).start()
-    writers.append(edge.source_dir / "clicks/a.log", b"first\n")
-    wait_until(lambda: edge.route("all")["delivered"] == 1, 20)
-    relay.kill()
-    shutil.rmtree(relay.data)
-    relay.start()
-    far.start()
-    writers.append(edge.source_dir / "clicks/a.log", b"second\n")
-    wait_until(lambda: b"second" in readers.lines_so_far(far.events_dir, "clicks"), 30)
-    edge.tables["agent"]["rotate_age"] = "1s"
-    edge.write_config()
-    relay.restart()
-    edge.restart()
-    holds_for(lambda: edge.status()["agent"]["deleted"] == 0 or b"first" in readers.lines_so_far(far.events_dir, "clicks"), 8,
-              "one copy remains")
-    net.stop()
-    assert any(b"first" in path.read_bytes() for path in [*edge.source_dir.rglob("*"), *far.events_dir.rglob("*")]
-               if path.is_file())
 
 
 def test_a_far_acknowledgement_waits_only_for_the_targets_of_its_own_event(net):

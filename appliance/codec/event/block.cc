@@ -18,16 +18,9 @@ constexpr uint64_t kExpiryMax = uint64_t{UINT32_MAX} + 1;  // MQTT 5, 3.3.2.3.3,
 
 enum Flag : uint8_t { newline_added = 1, truncated = 2, piece = 4, retain = 8, qos_shift = 4, gap = 64, joined = 128 };
 
-struct Head {
-  Block block;
-  size_t hops_at = 0;   // offset of the hop count
-  size_t hops_end = 0;  // offset after the last hop
-};
-
-Result<Head> decode_head(ByteView bytes, ByteView& payload) {
+Result<Block> decode_head(ByteView bytes, ByteView& payload) {
   Reader r(bytes);
-  Head head;
-  Block& b = head.block;
+  Block b;
   auto tag = r.fixed<uint8_t>();
   if (r.ok() && tag >> 4 > kOriginVersion)
     return fail(errors::newer_version, "block version " + std::to_string(tag >> 4));
@@ -55,11 +48,9 @@ Result<Head> decode_head(ByteView bytes, ByteView& payload) {
   if (accepted > kAcceptedMax) return fail(errors::malformed, "time");
   if (b.gap && b.events > kGapEventsMax) return fail(errors::malformed, "number of events in a gap");
   b.accepted_at = from_unix_ms(static_cast<int64_t>(accepted));
-  head.hops_at = bytes.size() - r.rest().size();
   uint64_t hops = r.varint();
   if (!r.ok() || hops > limits::kHopsMax) return fail(errors::malformed, "hop list");
   for (uint64_t i = 0; i < hops; ++i) b.hops.emplace_back(r.sized(kSiteMax));
-  head.hops_end = bytes.size() - r.rest().size();
   if (tag >> 4 == kOriginVersion) {
     b.node_name = r.sized(kSiteMax);
     b.file = r.sized(kFileMax);
@@ -72,7 +63,7 @@ Result<Head> decode_head(ByteView bytes, ByteView& payload) {
   }
   if (!r.ok() || b.qos == 3) return fail(errors::malformed, "block header");
   payload = r.rest();
-  return head;
+  return b;
 }
 
 /// Reads a varint. Returns false if it has more bytes than necessary.
@@ -138,16 +129,15 @@ std::string encode(const Block& block) {
 
 Result<Block> decode(const Slice& bytes) {
   ByteView payload;
-  PH_ASSIGN(Head head, decode_head(bytes.view(), payload));
-  head.block.payload = bytes.sub(bytes.size() - payload.size());
-  PH_TRY(check(head.block));
-  return std::move(head.block);
+  PH_ASSIGN(Block block, decode_head(bytes.view(), payload));
+  block.payload = bytes.sub(bytes.size() - payload.size());
+  PH_TRY(check(block));
+  return block;
 }
 
 Result<Block> decode_header(ByteView bytes) {
   ByteView payload;
-  PH_ASSIGN(Head head, decode_head(bytes, payload));
-  return std::move(head.block);
+  return decode_head(bytes, payload);
 }
 
 std::optional<Parts> split(ByteView encoded) {
@@ -204,20 +194,6 @@ Located locate_lines(const Block& block, uint64_t first, uint64_t last, size_t o
   // Positions of a file are bytes. A record of a queue has one position for all of its lines.
   if (last - first != block.id.last - block.id.first) return {first, last, std::move(encoded)};
   return {first + offset, first + offset + size, std::move(encoded)};
-}
-
-Result<std::string> with_hop(ByteView encoded, std::string_view site) {
-  ByteView payload;
-  PH_ASSIGN(Head head, decode_head(encoded, payload));
-  if (head.block.hops.size() >= limits::kHopsMax) return fail(errors::hop_limit, std::string(site));
-  std::string out;
-  out.reserve(encoded.size() + site.size() + 2);
-  out.append(encoded.substr(0, head.hops_at));
-  put_varint(out, head.block.hops.size() + 1);
-  for (const std::string& hop : head.block.hops) put_sized(out, hop);
-  put_sized(out, site.substr(0, kSiteMax));
-  out.append(encoded.substr(head.hops_end));
-  return out;
 }
 
 std::string_view category_fault(std::string_view name) {

@@ -15,7 +15,7 @@
 //   varint  last - first
 //   varint  number of events
 //   varint  accepted at, milliseconds since the epoch
-//   varint  number of hops (<= 8), then each sized: sites that the event has left, oldest first
+//   varint  number of hops (<= 8), then each sized: sites and nodes that the event has left (passed_nodes.h)
 //   version 2 only:
 //     sized   name of the origin node
 //     sized   path of the source file
@@ -129,10 +129,6 @@ struct Located {
 };
 /// Returns the lines at `offset` in the payload of a block that has the positions [first, last) in a source.
 Located locate_lines(const Block& block, uint64_t first, uint64_t last, size_t offset, size_t size);
-
-/// Returns the encoded block with `site` appended to its hop list. Errors: event.malformed; event.hop_limit if the list
-/// is full.
-Result<std::string> with_hop(ByteView encoded, std::string_view site);
 
 /// Returns the reason why a name cannot be a category, which becomes a directory or file name; empty if it is valid.
 /// Valid names have 1 to 200 bytes, no '/', no control character and no leading dot.

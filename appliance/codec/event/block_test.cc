@@ -67,7 +67,8 @@ TEST(Block, origin_details_need_version_2_and_survive_hops_and_spools) {
     EXPECT_FALSE(has_origin_details(encode(block)));
     block.node_name = "gw-17";
     block.file = std::string(2000, 'd') + "/a.log";
-    const std::string hopped = *with_hop(encode(block), "ams");
+    block.hops = {"ams"};
+    const std::string hopped = encode(block);
     EXPECT_TRUE(has_origin_details(hopped));
     const Block read = *decode(Slice(hopped));
     EXPECT_EQ(read.node_name, "gw-17");
@@ -138,21 +139,6 @@ TEST(Block, cuts_at_line_ends) {
   EXPECT_EQ(part.events, 2u);
   EXPECT_EQ(part.id.first, 1004u);
   ASSERT_TRUE(decode(Slice(encode(part))));
-}
-
-TEST(Block, appends_a_hop_in_place_up_to_the_limit) {
-  std::string bytes = encode(message_block());
-  for (int i = 0; i < 8; ++i) {
-    auto next = with_hop(bytes, "site" + std::to_string(i));
-    ASSERT_TRUE(next);
-    bytes = *next;
-  }
-  auto b = decode(Slice(bytes));
-  ASSERT_TRUE(b);
-  ASSERT_EQ(b->hops.size(), 8u);
-  EXPECT_EQ(b->hops[7], "site7");
-  EXPECT_EQ(b->payload.view(), message_block().payload.view());
-  EXPECT_EQ(with_hop(bytes, "ninth").error().code, errors::hop_limit);
 }
 
 TEST(Category, case_F7_names_are_refused) {

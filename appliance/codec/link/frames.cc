@@ -8,10 +8,11 @@
 //   3 RESUME   list of { u64 stream, settled, far }
 //   4 RESUMED  list of { u64 stream, settled, highest, list of span accepted, list of span far, list of reject };
 //              then for each of these streams, in order: list of { u64 attempt, span } staged;
-//              then, unless all are 0, for each of these streams: far_owed_from
+//              then, unless all that follows is 0, for each of these streams: far_owed_from;
+//              then, unless all are empty, for each of these streams: checkpoint, list of span owed
 //   5 EVENTS   u64 stream, settled, far, hold_epoch, first, length (> 0), events, u8 codec, u8 flags, u64 attempt (if
-//              bit 1 of flags), sized packed
-//              flags: bit 0 wants_far, bit 1 attempt; others 0, a reader ignores them
+//              bit 1 of flags), checkpoint (if bit 2), sized packed
+//              flags: bit 0 wants_far, bit 1 attempt, bit 2 checkpoint; others 0, a reader ignores them
 //   6 ACK      u64 stream, list of span accepted, list of span far, duplicates, list of reject, list of u64 staged
 //   7 CREDIT   bytes
 //   8 HOLD     u64 stream, sized reason
@@ -30,6 +31,7 @@
 //   route      sized route, sized upstream, list of { sized node, sized site }, u8 state (unknown ones: connecting),
 //              sized cause, waiting bytes, waiting events, events a minute, lag (ms), time to drain (ms + 1; 0: none)
 //   entry      sized filter, list of sized site (at most kHopsMax)
+//   checkpoint end, u32 fingerprint
 //   reject     varint first, varint length (> 0), sized reason
 //
 // Bounds: a list's count is checked against the bytes that are left before anything is allocated; texts are cut to
@@ -52,6 +54,7 @@ constexpr size_t kReasonMax = 1024;
 constexpr size_t kTextMax = UINT16_MAX;
 constexpr char kWantsFar = 1;
 constexpr char kAttempt = 2;
+constexpr char kCheckpoint = 4;
 constexpr char kReset = 1;
 constexpr char kMore = 2;
 
@@ -115,6 +118,11 @@ void put_attempts(std::string& out, const std::vector<uint64_t>& attempts) {
   for (uint64_t a : attempts) put_fixed(out, a);
 }
 
+void put_checkpoint(std::string& out, const Checkpoint& checkpoint) {
+  put_varint(out, checkpoint.end);
+  put_fixed(out, checkpoint.fingerprint);
+}
+
 Type put(std::string& out, const Hello& f) {
   put_fixed(out, f.protocol_min);
   put_fixed(out, f.protocol_max);
@@ -159,8 +167,15 @@ Type put(std::string& out, const Resumed& f) {
       put_range(out, staged.first, staged.last);
     }
   }
-  if (std::ranges::any_of(f.streams, [](const Resumed::Stream& s) { return s.far_owed_from > 0; }))
+  const bool more =
+      std::ranges::any_of(f.streams, [](const auto& s) { return s.checkpoint.end > 0 || !s.owed.empty(); });
+  if (more || std::ranges::any_of(f.streams, [](const Resumed::Stream& s) { return s.far_owed_from > 0; }))
     for (const Resumed::Stream& s : f.streams) put_varint(out, s.far_owed_from);
+  if (!more) return Type::resumed;
+  for (const Resumed::Stream& s : f.streams) {
+    put_checkpoint(out, s.checkpoint);
+    put_spans(out, s.owed);
+  }
   return Type::resumed;
 }
 Type put(std::string& out, const Events& f) {
@@ -171,8 +186,10 @@ Type put(std::string& out, const Events& f) {
   put_range(out, f.first, f.last);
   put_varint(out, f.events);
   out.push_back(static_cast<char>(f.codec));
-  out.push_back(static_cast<char>((f.wants_far ? kWantsFar : 0) | (f.attempt ? kAttempt : 0)));
+  out.push_back(static_cast<char>((f.wants_far ? kWantsFar : 0) | (f.attempt ? kAttempt : 0) |
+                                  (f.checkpoint.end ? kCheckpoint : 0)));
   if (f.attempt) put_fixed(out, f.attempt);
+  if (f.checkpoint.end) put_checkpoint(out, f.checkpoint);
   put_varint(out, f.packed.size());
   return Type::events;
 }
@@ -349,6 +366,11 @@ void get_attempts(Reader& r, std::vector<uint64_t>& attempts, bool& good) {
   for (uint64_t& a : attempts) a = r.fixed<uint64_t>();
 }
 
+Checkpoint get_checkpoint(Reader& r) {
+  const Checkpoint checkpoint{r.varint(), r.fixed<uint32_t>()};
+  return checkpoint.end == 0 ? Checkpoint{} : checkpoint;
+}
+
 void get(Reader& r, Hello& f, bool& good) {
   f.protocol_min = r.fixed<uint16_t>();
   f.protocol_max = r.fixed<uint16_t>();
@@ -396,6 +418,11 @@ void get(Reader& r, Resumed& f, bool& good) {
   }
   if (r.at_end()) return;
   for (Resumed::Stream& s : f.streams) s.far_owed_from = r.varint();
+  if (r.at_end()) return;
+  for (Resumed::Stream& s : f.streams) {
+    s.checkpoint = get_checkpoint(r);
+    get_spans(r, s.owed, good);
+  }
 }
 void get(Reader& r, Events& f, bool& good) {
   f.stream = get_stream(r);
@@ -413,6 +440,7 @@ void get(Reader& r, Events& f, bool& good) {
     f.attempt = r.fixed<uint64_t>();
     if (f.attempt == 0) good = false;
   }
+  if (flags & kCheckpoint) f.checkpoint = get_checkpoint(r);
   f.packed = Slice(nullptr, r.sized());
 }
 void get(Reader& r, Ack& f, bool& good) {

@@ -23,6 +23,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <variant>
 #include <vector>
@@ -49,14 +50,25 @@ struct Reject {
   bool operator==(const Reject&) const = default;
 };
 
+/// The fingerprint of a stream's content before `end`. A receiver keeps the highest one, and the sender compares it
+/// with its source when the link resumes (service/link/docs/rollbacks.md).
+struct Checkpoint {
+  uint64_t end = 0;  // 0: none
+  uint32_t fingerprint = 0;
+  bool operator==(const Checkpoint&) const = default;
+};
+
 namespace features {
-inline constexpr uint64_t zstd = 1;           // the node accepts EVENTS with codecs::zstd
-inline constexpr uint64_t strict = 1 << 1;    // EVENTS.attempt, ACK.staged, RESUMED.staged, DECIDE
-inline constexpr uint64_t interest = 1 << 4;  // receivers only: the node responds to INTEREST_ASK
-inline constexpr uint64_t need = 1 << 5;      // receivers only: the node sends credit after NEED
-inline constexpr uint64_t report = 1 << 6;    // receivers only: the node uses REPORT
-inline constexpr uint64_t origin = 1 << 7;    // receivers only: the node stores blocks with origin details
-inline constexpr uint64_t ask = 1 << 8;       // receivers only: the node responds to ASK
+inline constexpr uint64_t zstd = 1;              // the node accepts EVENTS with codecs::zstd
+inline constexpr uint64_t strict = 1 << 1;       // EVENTS.attempt, ACK.staged, RESUMED.staged, DECIDE
+inline constexpr uint64_t interest = 1 << 4;     // receivers only: the node responds to INTEREST_ASK
+inline constexpr uint64_t need = 1 << 5;         // receivers only: the node sends credit after NEED
+inline constexpr uint64_t report = 1 << 6;       // receivers only: the node uses REPORT
+inline constexpr uint64_t origin = 1 << 7;       // receivers only: the node stores blocks with origin details
+inline constexpr uint64_t ask = 1 << 8;          // receivers only: the node responds to ASK
+inline constexpr uint64_t marks = 1 << 10;       // receivers only: the node drops no event because of its sites
+inline constexpr uint64_t checkpoint = 1 << 11;  // receivers only: EVENTS.checkpoint, RESUMED.checkpoint
+inline constexpr uint64_t owed = 1 << 12;        // receivers only: RESUMED.owed
 }  // namespace features
 
 struct Hello {
@@ -111,6 +123,10 @@ struct Resumed {
     std::vector<Staged> staged;
     // No lower position waits at this receiver for its far acknowledgement. 0: unknown, as from versions before 0.3.0.
     uint64_t far_owed_from = 0;
+    Checkpoint checkpoint{};
+    std::vector<Span> owed{};  // wait at this receiver for the end of their path
+    // Not on the wire: the sender's driver sets it if its source has compared the checkpoint.
+    std::optional<bool> same_content{};
     bool operator==(const Stream&) const = default;
   };
   std::vector<Stream> streams;
@@ -129,7 +145,8 @@ struct Events {
   // Lower positions are durable at the end of the path, as far as the sender has been informed, including events that
   // went to other receivers. The receiver marks them as far, which keeps its set of far ranges small.
   uint64_t far = 0;
-  uint64_t attempt = 0;  // not 0: stage the batch under this number, which the sender uses once per stream
+  uint64_t attempt = 0;     // not 0: stage the batch under this number, which the sender uses once per stream
+  Checkpoint checkpoint{};  // the latest one of the stream; it may lie behind this frame
 };
 struct Ack {
   StreamId stream;
@@ -203,7 +220,7 @@ struct InterestAsk {
 struct Interest {
   struct Entry {
     std::string filter;  // topic filter; empty: everything, including topics that `#` does not match
-    // sites on the path of the filter, the site of the subscribers first; without this site
+    // marks of the nodes on the path of the filter, without this node; nodes before 0.3.0 add sites
     std::vector<std::string> via;
     auto operator<=>(const Entry&) const = default;
   };

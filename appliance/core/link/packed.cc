@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "codec/event/block.h"
+#include "codec/event/passed_nodes.h"
 
 namespace ph::link {
 namespace {
@@ -83,6 +84,25 @@ std::optional<Slice> without_origin_details(const Slice& packed, uint64_t first,
     auto block = event::decode(bytes);
     if (!block) return put_sized(out, bytes.view());
     block->node_name = block->file = {};
+    put_sized(out, event::encode(*block));
+  });
+  return Slice(std::move(out));
+}
+
+std::optional<Slice> with_hidden_site(const Slice& packed, uint64_t first, uint64_t last, ByteView site,
+                                      ByteView here) {
+  bool any = false;
+  for_each_block(packed, first, last, [&](uint64_t, uint64_t, const Slice& bytes) {
+    const auto head = event::decode_header(bytes.view());
+    any = any || (head && std::ranges::find(head->hops, site) != head->hops.end());
+  });
+  if (!any) return std::nullopt;
+  std::string out;
+  for_each_block(packed, first, last, [&](uint64_t from, uint64_t to, const Slice& bytes) {
+    put_varint(out, to - from);
+    auto block = event::decode(bytes);
+    if (!block) return put_sized(out, bytes.view());
+    event::hide_site(*block, site, here);
     put_sized(out, event::encode(*block));
   });
   return Slice(std::move(out));

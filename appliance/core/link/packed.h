@@ -51,6 +51,9 @@ std::optional<PackedPart> cut_packed(const Slice& packed, uint64_t batch_first, 
 /// Returns the batch with blocks of version 1; nullopt if no block has origin details.
 std::optional<Slice> without_origin_details(const Slice& packed, uint64_t first, uint64_t last);
 
+/// Returns the batch after event::hide_site(); nullopt if no block has passed `site`.
+std::optional<Slice> with_hidden_site(const Slice& packed, uint64_t first, uint64_t last, ByteView site, ByteView here);
+
 /// Returns the last position at which the batch can be cut so that the first part has at most `bytes`: between blocks
 /// or at a line end. Returns nullopt if there is none.
 std::optional<uint64_t> cut_point(const Slice& packed, uint64_t first, uint64_t last, size_t bytes);

@@ -66,6 +66,7 @@ struct Stream {
   Rejects refused;       // of admitted ranges
   int64_t touched = 0;   // Unix seconds
   uint64_t far_owed_from = 0;
+  Checkpoint checkpoint;
 
   void settle(uint64_t to) {
     if (to <= settled) return;
@@ -104,6 +105,9 @@ std::string encode(const Stream& s, uint64_t highest, const RangeSet& accepted, 
   s.far.encode(out);
   put_rejects(out, rejects);
   put_varint(out, static_cast<uint64_t>(s.touched));
+  if (s.checkpoint.end == 0) return out;
+  put_varint(out, s.checkpoint.end);
+  put_fixed(out, s.checkpoint.fingerprint);
   return out;
 }
 
@@ -120,6 +124,7 @@ bool decode(Reader& in, Stream& s) {
     s.rejects[first] = {first + length, std::string(reason)};
   }
   s.touched = static_cast<int64_t>(in.varint());
+  if (in.ok() && !in.at_end()) s.checkpoint = {in.varint(), in.fixed<uint32_t>()};
   s.accepted.forget_below(s.settled);
   forget_rejects_below(s.rejects, s.settled);
   return in.ok();
@@ -247,6 +252,15 @@ class Streams : public ReceiverStreams {
     return it == streams_.end() ? 0 : it->second.far_owed_from;
   }
 
+  void note(const StreamKey& key, Checkpoint latest) override {
+    if (Stream* s = find(key); s && latest.end > s->checkpoint.end) s->checkpoint = latest;
+  }
+
+  Checkpoint checkpoint(const StreamKey& key) const override {
+    const auto it = streams_.find(key);
+    return it == streams_.end() ? Checkpoint{} : it->second.checkpoint;
+  }
+
   std::string value(const StreamKey& key, WallTime now) override { return value_of(open(key), now); }
 
   std::vector<Range> held(const StreamKey& key, uint64_t first, uint64_t last) const override {
@@ -280,7 +294,8 @@ class Streams : public ReceiverStreams {
     out.stream = key.stream;
     Stream* s = find(key);
     if (!s) return out;
-    s->settle(settled);
+    // Behind the checkpoint, a sender that is rolled back later could not notice that it has other events.
+    s->settle(s->checkpoint.end == 0 ? settled : std::min(settled, s->checkpoint.end));
     out.settled = s->settled;
     out.highest = s->highest;
     for (const Range& r : s->accepted.list()) out.accepted.push_back({r.first, r.last});

@@ -9,7 +9,8 @@
 //
 // Stored per stream under r/ <16 sender> <8 hash of target> <8 stream, big-endian>, value version 1:
 //   u8 version; varint settled; varint highest; RangeSet accepted; RangeSet far;
-//   varint number of rejects, each varint first, varint length, sized reason; varint last use (Unix seconds)
+//   varint number of rejects, each varint first, varint length, sized reason; varint last use (Unix seconds);
+//   optionally the checkpoint, which older releases ignore: varint end, u32 fingerprint
 #pragma once
 
 #include <cstddef>
@@ -85,6 +86,9 @@ class ReceiverStreams {
   /// Returns the lowest position of owe_far(). Returns 0 for a stream that is not from load(), because requests may
   /// remain from before a close().
   virtual uint64_t far_owed_from(const StreamKey& key) const = 0;
+  /// Keeps the highest checkpoint of an open stream.
+  virtual void note(const StreamKey& key, Checkpoint checkpoint) = 0;
+  virtual Checkpoint checkpoint(const StreamKey& key) const = 0;
   /// Returns the store value of a stream.
   virtual std::string value(const StreamKey& key, WallTime now) = 0;
 

@@ -46,6 +46,8 @@ class SenderCore final : public Sender {
   void set_rate(std::optional<uint64_t> rate, Instant now) override;
   void offer(SourceIndex source, SenderBatch batch, Instant now) override;
   void close_stream(StreamId stream) override;
+  std::map<StreamId, FarWait> far_waits() const override;
+  void far_reached(StreamId stream, Range positions, Instant now) override;
   void tick(Instant now) override;
   Instant deadline() const override;
   std::vector<SenderEffect> take_effects() override;
@@ -272,6 +274,7 @@ void SenderCore::offer(SourceIndex source, SenderBatch batch, Instant now) {
   PH_ASSERT(s->source == source, "a stream belongs to one source");
   PH_ASSERT(batch.first == s->next && batch.first < batch.last, "batches of a stream follow each other");
   s->next = batch.last;
+  if (batch.fingerprint != 0) s->checkpoint = {batch.last, batch.fingerprint};
   // Leaves space for the frame header.
   if (batch.packed.size() > limits::kFrameMax - 256)
     window_.add_oversize(*s, batch);
@@ -285,6 +288,27 @@ void SenderCore::close_stream(StreamId stream) {
   if (!s) return;
   s->closing = true;
   if (s->batches.empty()) window_.send_close(*s);
+}
+
+std::map<StreamId, FarWait> SenderCore::far_waits() const {
+  std::map<StreamId, FarWait> out;
+  for (const auto& [id, s] : state_.streams) {
+    if (!state_.sources[s.source].wants_far || s.far >= s.settled) continue;
+    FarWait& wait = out[id];
+    wait.source = s.source;
+    for (const Range& r : s.far_acked.missing(s.far, s.settled)) wait.positions.add(r.first, r.last);
+  }
+  return out;
+}
+
+void SenderCore::far_reached(StreamId stream, Range positions, Instant now) {
+  state_.now = now;
+  SenderQueue* s = state_.find(stream);
+  if (!s) return;
+  s->far_acked.add(positions.first, positions.last);
+  s->far_unreported.add(positions.first, positions.last);
+  window_.mark_dirty(*s);
+  finish();
 }
 
 void SenderCore::tick(Instant now) {

@@ -19,7 +19,7 @@
 // - Connects are retried with back-off from probe_min to probe_max, with jitter. Only an ACK or RESUMED resets the
 //   back-off, not a TCP connect or HELLO. Otherwise a receiver that closes connections right after HELLO would be
 //   retried at the highest rate.
-// - If a receiver has positions above the end of the stream, the stream gets a new id (Renew).
+// - If a receiver has positions above the end of the stream, or other content, the stream gets a new id (Renew).
 // - A batch has at most the bytes that receivers acknowledge in about a second (batch_bytes()), and the first ones to a
 //   receiver have at most 16 KiB, so that a link of 50 kbit/s makes progress within each request_timeout.
 // - An address can have several connections. Each one is a receiver with its own flow. All connections to an address
@@ -49,6 +49,7 @@
 #include "base/time.h"
 #include "codec/link/frames.h"
 #include "core/link/hash.h"
+#include "core/link/range_set.h"
 
 namespace ph::link {
 
@@ -91,6 +92,7 @@ struct SenderOptions {
   bool strict_before = false;
   /// Maximum time to wait for an unreachable owner. Its ranges then go elsewhere, counted as rerouted.
   Duration strict_give_up = Duration::max();
+  std::string site{};  // of this node
 };
 
 /// Consecutive blocks of one stream, like port::Batch, which code in core/ cannot include.
@@ -100,6 +102,7 @@ struct SenderBatch {
   uint64_t last = 0;
   uint64_t events = 0;
   Slice packed;
+  uint32_t fingerprint = 0;
 };
 /// Positions that only one receiver may publish, as recorded by Own.
 struct SenderOwned {
@@ -258,6 +261,12 @@ struct AwayOwner {
 };
 inline constexpr size_t kAwayStreamsShown = 3;
 
+/// The settled positions of a stream that have no far acknowledgement.
+struct FarWait {
+  SourceIndex source = 0;
+  RangeSet positions;
+};
+
 class Sender {
  public:
   /// `random` must outlive the sender.
@@ -308,6 +317,10 @@ class Sender {
   virtual void offer(SourceIndex source, SenderBatch batch, Instant now) = 0;
   /// The stream has ended. When it is settled, CLOSE goes to every connected receiver that used it.
   virtual void close_stream(StreamId stream) = 0;
+
+  virtual std::map<StreamId, FarWait> far_waits() const = 0;
+  /// Settled positions are durable at the end of their path, although no ACK of this stream has reported it.
+  virtual void far_reached(StreamId stream, Range positions, Instant now) = 0;
 
   virtual void tick(Instant now) = 0;
   /// Returns the latest time for the next tick(); Instant::max() if none is needed.

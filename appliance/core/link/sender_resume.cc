@@ -44,6 +44,7 @@ void SenderConnections::greet(ReceiverIndex receiver, const Hello& hello) {
   peer.state = ReceiverState::resuming;
   peer.reached = true;
   peer.node = hello.node;
+  peer.site = hello.site;
   peer.features = hello.features;
   peer.progress_at = peer.received_at = state_.now;
   peer.credit = peer.sent = peer.owed = peer.allowance = 0;
@@ -121,7 +122,8 @@ bool SenderConnections::resume_stream(ReceiverIndex r, SenderQueue& s, const Res
     window_.mark_dirty(s);
     return true;
   }
-  if (below > possible) {
+  if (reported.same_content == true) possible = std::max(possible, reported.checkpoint.end);
+  if (below > possible || reported.same_content == false) {
     // The disk of this node was restored from an older copy: it would assign the same positions twice.
     state_.effects.emplace_back(effect::Renew{s.source, s.id});
     for (const Resumed::Staged& staged : reported.staged) range_owners_.discard(r, s.id, staged.attempt);

@@ -105,7 +105,8 @@ struct SenderQueue {  // Large class: the record of a stream
   uint64_t assigned = 0;  // SenderStream::assigned
   bool stored = false;    // by an earlier process
   uint64_t far = 0;
-  RangeSet acked;  // above settled, including positions from RESUMED that are not offered yet
+  Checkpoint checkpoint;  // of the last batch offered
+  RangeSet acked;         // above settled, including positions from RESUMED that are not offered yet
   RangeSet far_acked;
   RangeSet far_unreported;                   // of far_acked: not yet in an effect
   RangeSet rejected;                         // above settled, reported as Rejected
@@ -156,6 +157,7 @@ struct SenderPeer {  // Large class: the record of a receiver
   size_t place = 0;  // index of its address
   ReceiverState state = ReceiverState::idle;
   NodeId node;  // from its latest HELLO
+  std::string site;
   // this connection:
   uint64_t credit = 0;
   uint64_t sent = 0;                             // like credit: with uncompressed sizes

@@ -29,7 +29,7 @@ const Table<Node>& node_table() {
               .like("\"gw-17\"")
               .needs_restart(&Node::name),
           text("site", &Node::site,
-               "Datacenter of the node. Events that already passed a site are not sent there again. "
+               "Datacenter of the node, as a label for the origin of its events. "
                "Default: the node's name.")
               .like("\"ams\"")
               .needs_restart(&Node::site),

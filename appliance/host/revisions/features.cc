@@ -132,6 +132,14 @@ constexpr Feature kFeatures[] = {
      .since = "0.3.0",
      .restricts_access = false,
      .needs_level = true},
+    {.name = "relays record the nodes that an event passes within its first site",
+     .since = "0.3.0",
+     .restricts_access = false,
+     .needs_level = true},
+    {.name = "new event ids after a rollback of the machine",
+     .since = "0.3.0",
+     .format = "renewed_ids",
+     .restricts_access = false},
 };
 
 /// Returns true if the key at `path` below `at` exists, and has `value` unless that is empty. Searches each element of

@@ -8,6 +8,7 @@
 #include "base/json_text.h"
 #include "base/printable.h"
 #include "codec/event/block.h"
+#include "codec/event/passed_nodes.h"
 #include "core/link/packed.h"
 #include "service/admin/access_api.h"
 #include "service/admin/json_field.h"
@@ -111,7 +112,8 @@ void RouteTap::show_event(const event::Block& block, ByteView payload) {
     line["qos"] = block.qos;
     line["retain"] = block.retain;
   }
-  line["sites"] = boost::json::array(block.hops.begin(), block.hops.end());
+  const std::vector<std::string> sites = event::sites_of(block);
+  line["sites"] = boost::json::array(sites.begin(), sites.end());
   line["payload_bytes"] = payload.size();
   line["payload"] = printable(payload.substr(0, kPayloadMax));
   line["skipped"] = std::exchange(skipped_, 0);

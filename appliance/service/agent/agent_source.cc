@@ -125,6 +125,8 @@ port::Batch AgentSource::hand_out(Cursor& c, SourceReader::Read read) {
   c.read = batch.last;
   c.sent_below = std::max(c.sent_below, c.read);
   c.read_window = read.window;
+  if (read.window.end == batch.last && read.window.length == std::min<uint64_t>(batch.last, kWindowMax))
+    batch.fingerprint = static_cast<uint32_t>(read.window.hash);
   c.in_oversize = read.in_oversize;
   c.parts_before = read.parts_before;
   c.split_since.reset();
@@ -275,6 +277,9 @@ void AgentSource::renew(StreamId stream) {
   if (c->end) {  // its bytes can't be read again
     c->lost ? count_lost(*c) : count({.dropped_bytes = *c->end - c->settled});
     c->settled = c->read = *c->end;
+    groups_.remove(*c);
+  } else {
+    count({.maybe_duplicate = parts_.reader->lines(*c->generation, c->settled, c->generation->size).value_or(0)});
   }
   renew_cursor(*c);
   if (c->end) parts_.retirement->consider(*c->generation);

@@ -41,6 +41,8 @@ class AgentSource : public port::EventSource {
   void rerouted_unasked(uint64_t events, port::Task durable) override;
   void persist_now(port::Task durable) override;
   void renew(StreamId stream) override;
+  port::Content compare(StreamId stream, uint64_t end, uint32_t fingerprint) override;
+  std::optional<port::Batch> read_again(StreamId stream, uint64_t from, uint64_t until, size_t bytes_max) override;
   bool take_back(StreamId stream, uint64_t from) override;
   void resume(StreamId stream) override;
   void never_sent(StreamId stream, uint64_t from) override {

@@ -131,6 +131,7 @@ void GenerationTable::succeed(Generation& g, const std::map<std::string, CursorR
     if (c->known || !parts_.targets_known) continue;
     succeeded = true;
     c->settled = c->read = c->read_when_asked = c->far = c->far_own = last.settled;
+    if (c->source->wants_far()) c->far = c->far_own = last.far;  // the new target sends the rest again
     c->window = last.window;
     c->sent_before = last.read;
     // If an upstream was only renamed, its receivers recognise their events by the stream.

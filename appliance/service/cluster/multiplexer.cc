@@ -178,7 +178,8 @@ void Multiplexer::report(uint32_t node) {
                                 .exited = link.exited,
                                 .since = loop_.now() - link.since,
                                 .round_trip = link.round_trip,
-                                .clock_offset = clock_offset(host)};
+                                .clock_offset = clock_offset(host),
+                                .id = host.identity.id};
   event_loop_.post([this, state] { calls_.on_state(state); });
 }
 

@@ -31,7 +31,7 @@ struct IntakeCounters {
   uint64_t bytes = 0;       // payload of those
   uint64_t duplicates = 0;  // already stored, from any link: acknowledged, not written
   uint64_t rejected = 0;    // permanently refused
-  uint64_t looped = 0;      // had passed this site: acknowledged, not written
+  uint64_t looped = 0;      // had passed this node: acknowledged, not written
   uint64_t gaps = 0;        // gap markers
   uint64_t gap_events = 0;  // events that their senders lost or dropped, from the markers
   uint64_t recut = 0;       // part of `events`: in blocks of which a part was stored before with other event boundaries

@@ -12,12 +12,11 @@
 namespace ph::relay {
 namespace {
 
-bool passed(const Slice& encoded, const std::vector<std::string>& sites, event::Block& block) {
+bool passed(const Slice& encoded, const std::vector<event::NodeMark>& nodes, event::Block& block) {
   auto decoded = event::decode_header(encoded.view());
   if (!decoded || decoded->hops.empty() || decoded->gap) return false;
   block = std::move(*decoded);
-  return std::ranges::all_of(
-      sites, [&](const std::string& site) { return std::ranges::find(block.hops, site) != block.hops.end(); });
+  return std::ranges::any_of(nodes, [&](const event::NodeMark& node) { return event::has_passed(block, node); });
 }
 
 void put_gap(std::string& out, uint64_t span, event::Block& gap) {
@@ -30,12 +29,12 @@ void put_gap(std::string& out, uint64_t span, event::Block& gap) {
 
 }  // namespace
 
-port::Batch without_loops(port::Batch batch, const std::vector<std::string>& sites, uint64_t& looped) {
-  if (sites.empty()) return batch;
+port::Batch without_loops(port::Batch batch, const std::vector<event::NodeMark>& nodes, uint64_t& looped) {
+  if (nodes.empty()) return batch;
   bool any = false;  // hardly ever: then nothing is copied
   for_each_block(batch.packed, batch.first, batch.last, [&](uint64_t, uint64_t, const Slice& encoded) {
     event::Block block;
-    any = any || passed(encoded, sites, block);
+    any = any || passed(encoded, nodes, block);
   });
   if (!any) return batch;
   std::string packed;
@@ -44,7 +43,7 @@ port::Batch without_loops(port::Batch batch, const std::vector<std::string>& sit
   const uint64_t before = looped;
   for_each_block(batch.packed, batch.first, batch.last, [&](uint64_t first, uint64_t last, const Slice& encoded) {
     event::Block block;
-    if (passed(encoded, sites, block)) {
+    if (passed(encoded, nodes, block)) {
       if (span == 0) gap.id = block.id;
       span += last - first;
       gap.events += block.events;

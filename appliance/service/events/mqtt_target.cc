@@ -6,6 +6,7 @@
 #include "base/fill_template.h"
 #include "base/hash.h"
 #include "base/log.h"
+#include "codec/event/passed_nodes.h"
 #include "codec/mqtt/properties.h"
 #include "codec/mqtt/text.h"
 #include "service/events/packed.h"
@@ -15,6 +16,13 @@ namespace {
 
 void append_value(std::string& out, std::string_view value) {
   for (char c : value) out += (c == '+' || c == '#' || c == '\0') ? '_' : c;
+}
+
+/// Returns true if a client has published the message at another member, so that the subscribers have had it.
+bool returns_to(const port::Peers* cluster, const event::Block& block) {
+  return cluster && block.kind == event::BlockKind::message &&
+         std::ranges::any_of(cluster->nodes(),
+                             [&](const auto& n) { return !n.id.is_zero() && event::returns_from(block, n.id); });
 }
 
 uint64_t identity_hash(const event::EventId& id) {
@@ -54,7 +62,7 @@ std::string fill_topic(std::string_view topic_template, std::string_view topic, 
 }
 
 MqttTarget::MqttTarget(std::string topic_template, port::EventSource& source, port::MessageSink& sink, port::Loop& loop,
-                       Tap* tap, std::string site, std::optional<envelope::Here> envelope)
+                       Tap* tap, std::string site, std::optional<envelope::Here> envelope, const port::Peers* cluster)
     : template_(std::move(topic_template)),
       source_(source),
       sink_(sink),
@@ -62,6 +70,7 @@ MqttTarget::MqttTarget(std::string topic_template, port::EventSource& source, po
       tap_(tap),
       site_(std::move(site)),
       envelope_(std::move(envelope)),
+      cluster_(cluster),
       retry_(loop.make_timer()) {}
 
 MqttTarget::~MqttTarget() {
@@ -124,7 +133,7 @@ void MqttTarget::unpack() {
     auto block = event::decode(encoded);
     std::string fault = block ? "" : block.error().to_string();
     std::string topic;
-    if (block && block->gap) return;
+    if (block && (block->gap || returns_to(cluster_, *block))) return;
     if (block) {
       topic = fill_topic(template_, block->topic, block->category,
                          block->hops.empty() ? std::string_view(site_) : block->hops.front());

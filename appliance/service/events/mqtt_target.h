@@ -23,6 +23,7 @@
 #include "port/event_source.h"
 #include "port/loop.h"
 #include "port/message_sink.h"
+#include "port/peers.h"
 #include "service/events/output.h"
 #include "service/events/tap.h"
 
@@ -51,7 +52,8 @@ class MqttTarget final : public Output {
   /// `tap` is null if no route of the node has topics. `site` is the site of this node, for events that have passed no
   /// other one. With `envelope`, each message has the envelope of its event as payload.
   MqttTarget(std::string topic_template, port::EventSource& source, port::MessageSink& sink, port::Loop& loop,
-             Tap* tap = nullptr, std::string site = {}, std::optional<envelope::Here> envelope = {});
+             Tap* tap = nullptr, std::string site = {}, std::optional<envelope::Here> envelope = {},
+             const port::Peers* cluster = nullptr);
   ~MqttTarget() override;
   void start() override;
   /// Takes no more events. Those that it has are published until stop(): see drained().
@@ -100,6 +102,7 @@ class MqttTarget final : public Output {
   Tap* tap_;
   std::string site_;
   std::optional<envelope::Here> envelope_;
+  const port::Peers* cluster_;  // null: the node is in none
   std::optional<port::Batch> batch_;
   std::deque<Piece> pieces_;          // of batch_, in order, without those in slice_
   std::vector<port::Message> slice_;  // messages that the broker is accepting

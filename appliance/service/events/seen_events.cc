@@ -12,6 +12,7 @@ namespace {
 
 constexpr std::string_view kStateKey = "d/state";
 constexpr std::string_view kPagePrefix = "d/p/";
+constexpr size_t kPageKeySize = kPagePrefix.size() + 48;
 constexpr uint8_t kSeenVersion = 1;
 constexpr Duration kSeenSweepInterval = std::chrono::milliseconds(200);
 
@@ -56,8 +57,8 @@ Result<> SeenEvents::load() {
       before_began_ = from_unix_ms(static_cast<int64_t>(in.varint()) * 1000);
     }
   }
-  PH_TRY(store_.scan(key(generation_, {}), [this](ByteView, ByteView) {
-    ++pages_;
+  PH_TRY(store_.scan(key(generation_, {}), [this](ByteView found, ByteView) {
+    ++(found.size() == kPageKeySize ? pages_ : closed_);
     return true;
   }));
   if (generation_ > 1) sweep_timer_->start(kSeenSweepInterval, [this] { sweep(); });
@@ -104,6 +105,7 @@ SeenEvents::Pages::iterator SeenEvents::page(const std::string& name) {
     if (!value || !*value) continue;
     Reader in(**value);
     if (in.fixed<uint8_t>() == kSeenVersion && p.ranges.decode(in)) {
+      p.samples.decode(in);
       p.stored = generation == generation_;
       break;
     }
@@ -146,23 +148,58 @@ std::vector<link::Range> SeenEvents::unseen(std::string_view scope, event::Block
   return out;
 }
 
-void SeenEvents::mark(std::string_view scope, event::BlockKind kind, const event::EventId& id, Marks& marks) {
+void SeenEvents::mark(std::string_view scope, event::BlockKind kind, const event::EventId& id, Marks& marks,
+                      const event::Block* sample) {
   for_each_page(scope, kind, id, [&](Pages::iterator it, link::Range range) {
     if (it->second.ranges.size() >= kPageRangesMax) return;
     // Only new ranges, because undo() removes all of them.
     for (const link::Range& r : it->second.ranges.missing(range.first, range.last)) {
       pin(it->second);
+      if (sample && r.first == id.first) it->second.samples.add(*sample);
       it->second.ranges.add(r.first, r.last);
       marks.list_.push_back({it->first, r});
     }
   });
 }
 
+bool SeenEvents::contests(std::string_view scope, const event::Block& block, Marks& marks) {
+  bool found = false;
+  for_each_page(scope, block.kind, block.id, [&](Pages::iterator it, link::Range range) {
+    Page& p = it->second;
+    if (!p.ranges.intersects(range.first, range.last) || !p.samples.contests(block, p.ranges.highest())) return;
+    found = true;
+    pin(p);
+    marks.list_.push_back({it->first, {}});  // stores the contested range
+  });
+  return found;
+}
+
+void SeenEvents::put_closed(const link::StreamKey& stream, link::Checkpoint checkpoint, port::WriteBatch& to) {
+  if (closed_ >= pages_max_) return;  // the next put() begins a generation
+  ++closed_;
+  std::string value;
+  put_varint(value, checkpoint.end);
+  put_fixed(value, checkpoint.fingerprint);
+  to.put(key(generation_, link::store_key(stream)), std::move(value));
+}
+
+link::Checkpoint SeenEvents::closed(const link::StreamKey& stream) const {
+  for (const uint64_t generation : {generation_, generation_ - 1}) {
+    const auto value = store_.get(key(generation, link::store_key(stream)));
+    if (!value) log_error("seen_events_unreadable", {{"error", value.error().to_string()}});
+    if (!value || !*value) continue;
+    Reader in(**value);
+    const link::Checkpoint checkpoint{in.varint(), in.fixed<uint32_t>()};
+    if (in.ok()) return checkpoint;
+  }
+  return {};
+}
+
 void SeenEvents::put(const Marks& marks, port::WriteBatch& to) {
   if (marks.empty()) return;
   const WallTime now = loop_.wall_now();
   const bool old = now - began_ > std::chrono::duration_cast<std::chrono::milliseconds>(kKeepFor);
-  if (old || pages_ >= pages_max_) next_generation(!old);
+  if (old || std::max(pages_, closed_) >= pages_max_) next_generation(!old);
   if (state_due_) {
     std::string state(1, static_cast<char>(kSeenVersion));
     put_varint(state, generation_);
@@ -180,6 +217,7 @@ void SeenEvents::put(const Marks& marks, port::WriteBatch& to) {
     if (!std::exchange(p.stored, true)) ++pages_;
     std::string value(1, static_cast<char>(kSeenVersion));
     p.ranges.encode(value);
+    p.samples.encode(value);
     to.put(key(generation_, m.page), std::move(value));
   }
 }
@@ -193,6 +231,7 @@ void SeenEvents::durable(const Marks& marks) {
 void SeenEvents::undo(const Marks& marks) {
   for (const Marks::Mark& m : marks.list_) {
     cache_.at(m.page).ranges.remove(m.range.first, m.range.last);
+    cache_.at(m.page).samples.remove(m.range);
     unpin(m.page);
   }
   evict();
@@ -208,7 +247,7 @@ void SeenEvents::next_generation(bool early) {
   before_began_ = began_;
   began_ = loop_.wall_now();
   state_due_ = true;
-  pages_ = 0;
+  pages_ = closed_ = 0;
   for (auto& [name, p] : cache_) p.stored = false;
   sweep_timer_->start(kSeenSweepInterval, [this] { sweep(); });
 }

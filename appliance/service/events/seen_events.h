@@ -18,7 +18,9 @@
 //                      varint number of generations that ended early because they had kPagesMax pages,
 //                      varint time of the last such end, varint time when the generation before began
 //                      (Unix seconds)
-//   d/p/<u64 generation><u64 hash of scope><16 origin><u64 stream><u64 page>   u8 version 1, RangeSet
+//   d/p/<u64 generation><u64 hash of scope><16 origin><u64 stream><u64 page>   u8 version 1, RangeSet,
+//                      optionally PageSamples, which older releases ignore
+//   d/p/<u64 generation><store key of a closed hop stream>   varint end, u32 fingerprint of its checkpoint
 // A page is 2^24 positions of a stream of lines, whose positions are bytes, or 4096 of a stream of messages. A page is
 // looked for in the generation of now and the one before, and written in the one of now. An entry with a newer version
 // is an error at load(): this node was downgraded. Of an event that covers more than two pages, the first two count.
@@ -36,8 +38,10 @@
 #include "base/result.h"
 #include "codec/event/block.h"
 #include "core/link/range_set.h"
+#include "core/link/receiver_streams.h"
 #include "port/keyed_store.h"
 #include "port/loop.h"
+#include "service/events/page_samples.h"
 #include "store/commit/committer.h"
 
 namespace ph::relay {
@@ -45,7 +49,7 @@ namespace ph::relay {
 class SeenEvents {
  public:
   static constexpr Duration kKeepFor = limits::kStreamTtl;
-  static constexpr size_t kPagesMax = 250'000;  // a generation; two are kept, about 20 MB each on disk
+  static constexpr size_t kPagesMax = 250'000;  // a generation; two are kept, 20 to 45 MB each on disk
   static constexpr size_t kCachedMax = 8192;    // pages in memory; more only while more are being written
   static constexpr size_t kSweepBatch = 1000;
   /// Maximum ranges of a page. Further events of the page are not marked: they are stored twice if they arrive on two
@@ -75,10 +79,17 @@ class SeenEvents {
   /// a duplicate is better than a loss.
   std::vector<link::Range> unseen(std::string_view scope, event::BlockKind kind, const event::EventId& id);
   /// Marks the events. Pass `marks` to put(), and then to durable() or undo().
-  void mark(std::string_view scope, event::BlockKind kind, const event::EventId& id, Marks& marks);
+  void mark(std::string_view scope, event::BlockKind kind, const event::EventId& id, Marks& marks,
+            const event::Block* sample = nullptr);
+  /// Returns true if other events may have been marked under the id of this block.
+  bool contests(std::string_view scope, const event::Block& block, Marks& marks);
   void put(const Marks& marks, port::WriteBatch& to);
   void durable(const Marks& marks);
   void undo(const Marks& marks);
+
+  /// Keeps the checkpoint of a closed stream as long as the marks of its events: a rollback can bring its file back.
+  void put_closed(const link::StreamKey& stream, link::Checkpoint checkpoint, port::WriteBatch& to);
+  link::Checkpoint closed(const link::StreamKey& stream) const;
 
   /// Return the pages of this generation, the cached pages, and how many generations ended because of kPagesMax instead
   /// of their age.
@@ -92,6 +103,7 @@ class SeenEvents {
  private:
   struct Page {
     link::RangeSet ranges;
+    PageSamples samples;
     size_t pending = 0;                            // marks that are neither durable nor undone
     bool stored = false;                           // in this generation
     std::list<const std::string*>::iterator idle;  // in idle_, while pending == 0
@@ -116,6 +128,7 @@ class SeenEvents {
   WallTime began_{};
   bool state_due_ = true;  // not in the store yet
   size_t pages_ = 0;
+  size_t closed_ = 0;  // checkpoints of this generation; they have the limit of the pages
   uint64_t ended_early_ = 0;
   WallTime last_early_{};
   WallTime before_began_{};             // the previous generation, which is also searched

@@ -213,9 +213,13 @@ TEST_F(SeenTest, a_damaged_page_has_seen_nothing_and_a_newer_store_is_refused) {
   EXPECT_EQ(other.load().error().code.name(), "relay.seen_newer");
 }
 
-// --- events that are not sent back to a site
+// --- events that are not sent back to a node
 
 namespace {
+
+event::NodeMark node_named(const std::string& name) {
+  return event::NodeMark(Random(crc32c(name)).node_id(), name);
+}
 
 port::Batch batch_of(const std::vector<std::vector<std::string>>& hops) {
   port::Batch batch{StreamId{1}, 10, 10, 0, {}};
@@ -227,7 +231,8 @@ port::Batch batch_of(const std::vector<std::vector<std::string>>& hops) {
     b.id = {kOrigin, StreamId{2}, batch.last, batch.last + 1};
     b.events = 1;
     b.topic = "t";
-    b.hops = list;
+    b.hops = {"site"};
+    for (const std::string& name : list) event::add_node(b, node_named(name)).value();
     put_varint(packed, 1);
     put_sized(packed, event::encode(b));
     ++batch.last;
@@ -239,10 +244,10 @@ port::Batch batch_of(const std::vector<std::vector<std::string>>& hops) {
 
 }  // namespace
 
-TEST(LoopStop, what_passed_a_site_becomes_one_gap_a_run) {
+TEST(LoopStop, what_passed_a_receiver_becomes_one_gap_a_run) {
   uint64_t looped = 0;
   const port::Batch from = batch_of({{"a"}, {"b", "a"}, {}, {"b"}, {"a"}});
-  const port::Batch to = without_loops(from, {"a"}, looped);
+  const port::Batch to = without_loops(from, {node_named("a"), node_named("c")}, looped);
   EXPECT_EQ(looped, 3u);
   EXPECT_EQ(to.events, 5u);
   std::vector<std::string> seen;
@@ -254,11 +259,11 @@ TEST(LoopStop, what_passed_a_site_becomes_one_gap_a_run) {
   EXPECT_THAT(seen, ElementsAre("10-12 been there 2", "12-13 1", "13-14 1", "14-15 been there 1"));
 }
 
-TEST(LoopStop, a_batch_that_passed_no_site_or_not_all_is_left_as_it_is) {
+TEST(LoopStop, a_batch_that_passed_no_receiver_is_left_as_it_is) {
   uint64_t looped = 0;
   const port::Batch from = batch_of({{"a"}, {}});
-  for (const auto& sites : {std::vector<std::string>{}, {"b"}, {"a", "b"}})
-    EXPECT_EQ(without_loops(from, sites, looped).packed.data(), from.packed.data());
+  for (const auto& nodes : {std::vector<event::NodeMark>{}, {node_named("b")}, {node_named("site")}})
+    EXPECT_EQ(without_loops(from, nodes, looped).packed.data(), from.packed.data());
   EXPECT_EQ(looped, 0u);
 }
 

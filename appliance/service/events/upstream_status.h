@@ -31,6 +31,7 @@ struct UpstreamStatus {
   uint64_t given_up_batches = 0;  // strict
   uint64_t renewed = 0;
   uint64_t looped = 0;
+  uint64_t resent = 0;
 
   /// Returns true if each receiver that was tried has failed, and none is ready. At the start an answer is awaited.
   bool unreachable() const {
@@ -53,7 +54,9 @@ struct UpstreamStatus {
                 {"upstream_given_up_batches_total", "Batches sent elsewhere because their receiver was given up."}),
       PH_METRIC(renewed, {"upstream_streams_renewed_total",
                           "Streams with a new id, because a receiver had more of their events than this node."}),
-      PH_METRIC(looped, {"upstream_looped_events_total", "Events not sent because they had passed the remote sites."}),
+      PH_METRIC(looped, {"upstream_looped_events_total", "Events not sent because a receiver has had them."}),
+      PH_METRIC(resent, {"upstream_resent_events_total",
+                         "Events sent again, because a receiver lost them before the end of their path."}),
   };
 };
 static_assert(all_declared<UpstreamStatus>(offsetof(UpstreamStatus, unacked_events)));

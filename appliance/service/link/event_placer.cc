@@ -4,10 +4,10 @@
 #include <span>
 #include <utility>
 
+#include "base/hash.h"
 #include "base/log.h"
 #include "codec/event/passed_over.h"
 #include "codec/event/self_test.h"
-#include "service/link/pending_far_acks.h"
 
 namespace ph::relay {
 namespace {
@@ -49,10 +49,16 @@ void PlacedEvents::need(commit::Participant* p) {
   if (std::find(needs.begin(), needs.end(), p) == needs.end()) needs.push_back(p);
 }
 
-EventPlacer::EventPlacer(const IntakeOptions& options, port::Loop& loop, chunk::FilesSink* sink)
-    : options_(options), loop_(loop), sink_(sink), adopted_(loop.random().stream_id()) {}
+EventPlacer::EventPlacer(const IntakeOptions& options, port::Loop& loop, chunk::FilesSink* sink,
+                         PendingFarAcks& far_acks)
+    : options_(options),
+      loop_(loop),
+      sink_(sink),
+      far_acks_(far_acks),
+      self_(options.self, options.name),
+      followers_(loop.random().stream_id()) {}
 
-void EventPlacer::place_new(link::Range position, const Slice& encoded, const Result<event::Block>& block,
+void EventPlacer::place_new(link::Range position, const Result<event::Block>& block,
                             const std::vector<link::Range>& all_fresh, PlacedEvents& placed) {
   // A frame may have many blocks and many fresh ranges: only those that touch the block are looked at.
   const auto begin = std::ranges::upper_bound(all_fresh, position.first, {}, &link::Range::last);
@@ -69,14 +75,14 @@ void EventPlacer::place_new(link::Range position, const Slice& encoded, const Re
     link::Range part{std::max(r.first, position.first), std::min(r.last, position.last)};
     if (part == position) {
       taken = block->events;
-      place(*block, encoded, position, placed);
+      place(*block, position, placed);
       break;
     }
     if (block->gap) {  // a part of the gap was reported before, so the number of events in the rest is unknown
       taken = block->events;
       event::Block rest = *block;
       rest.events = 0;
-      place(rest, Slice(event::encode(rest)), part, placed);
+      place(rest, part, placed);
       continue;
     }
     // Batches were cut elsewhere before a crash of the sender: take the lines that are new.
@@ -85,14 +91,14 @@ void EventPlacer::place_new(link::Range position, const Slice& encoded, const Re
       // continued). Its new events cannot be separated, and would be lost.
       taken = block->events;
       const uint64_t before = placed.counted.events;
-      place(*block, encoded, position, placed);
+      place(*block, position, placed);
       if (placed.counted.events > before) recut(*block, position, placed);
       break;
     }
     event::Block rest = event::cut(*block, block->id.first + (part.first - position.first),
                                    block->id.first + (part.last - position.first));
     taken += rest.events;
-    place(rest, Slice(event::encode(rest)), part, placed);
+    place(rest, part, placed);
   }
   if (!block->gap) placed.counted.duplicates += block->events - taken;
 }
@@ -124,11 +130,19 @@ void EventPlacer::reject(PlacedEvents& placed, link::Range at, uint64_t events, 
 }
 
 bool EventPlacer::looped(const event::Block& block) const {
-  bool back_home = block.id.origin == options_.self;
-  return back_home || std::find(block.hops.begin(), block.hops.end(), options_.site) != block.hops.end();
+  return event::has_passed(block, self_);
 }
 
-void EventPlacer::place(const event::Block& block, const Slice& encoded, link::Range at, PlacedEvents& placed) {
+/// Adds the sender to the hop list. Within the first site that needs the data level: a release before 0.3.0 that found
+/// its own site in the spool would not send the event to another node of this site.
+Result<> EventPlacer::add_hop(event::Block& block, const PlacedEvents& placed) const {
+  const bool same_site = placed.peer_site == options_.site;
+  if (same_site && block.hops.empty() && options_.data_level < DataLevel::v0_3_0) return {};
+  if (!same_site || block.hops.empty()) event::add_site(block, placed.peer_site);
+  return event::add_node(block, placed.peer);
+}
+
+void EventPlacer::place(const event::Block& block, link::Range at, PlacedEvents& placed) {
   if (block.gap && block.topic == event::kPassedOver) {
     placed.end_here(at);
     return;
@@ -162,60 +176,88 @@ void EventPlacer::place(const event::Block& block, const Slice& encoded, link::R
     event::Block test = block;
     test.category = event::is_self_test(block) ? options_.peers->test_category(sender, block.category) : "";
     if (test.category.empty()) return reject(placed, at, block.events, "its sender may not send this category");
-    return place_unseen(test, Slice(event::encode(test)), at, placed);
+    return place_unseen(test, at, placed);
   }
   if (!block.gap && options_.peers && !options_.peers->may_relay(sender, block.id.origin))
-    return adopt(block, encoded, at, placed);
-  place_unseen(block, encoded, at, placed);
+    return adopt(block, at, placed);
+  place_unseen(block, at, placed);
 }
 
 /// Stores an event as one of its sender, which may not relay the origin that the event names. Otherwise this node, and
 /// every node behind it, would take a later event of that origin for a duplicate.
-void EventPlacer::adopt(const event::Block& block, const Slice& encoded, link::Range at, PlacedEvents& placed) {
+void EventPlacer::adopt(const event::Block& block, link::Range at, PlacedEvents& placed) {
   event::Block own = block;
-  const uint64_t span = block.atomic() ? 1 : block.id.last - block.id.first;
-  own.id = {placed.key.sender, adopted_, adopted_next_, adopted_next_ + span};
-  adopted_next_ += span;
+  if (!own.hops.empty()) event::keep_origin(own);
+  // The same event gets the same id again, so that a copy from this sender is recognized.
+  own.id.origin = placed.key.sender;
+  own.id.stream.value = mix_bits(fnv1a(block.id.origin.bytes()) + block.id.stream.value) | 1;
   adopted_events_ += block.events;
-  const bool logged = options_.routes[options_.route_of(block.category)].log;  // files do not keep the identity
-  place_unseen(own, logged ? Slice(event::encode(own)) : encoded, at, placed);
+  place_unseen(own, at, placed);
 }
 
 /// Stores the events that did not arrive on another link before. Those that did are durable, or become durable with
 /// this group or an earlier one.
-void EventPlacer::place_unseen(const event::Block& block, const Slice& encoded, link::Range at, PlacedEvents& placed) {
-  const bool unmarked = block.gap && !event::is_self_test(block);
+void EventPlacer::place_unseen(const event::Block& block, link::Range at, PlacedEvents& placed, size_t clashes) {
+  const bool unmarked = (block.gap && !event::is_self_test(block)) || clashes == kClashesMax;
   if (unmarked || !options_.seen) {
-    store(block, encoded, at, placed, true);
+    store(block, at, placed, true);
     return;
   }
   const IntakeRoute& route = options_.routes[options_.route_of(block.category)];
   const std::string scope = route.by_category ? "r/" + route.name + "/" + block.category : "r/" + route.name;
   const std::vector<link::Range> unseen = options_.seen->unseen(scope, block.kind, block.id);
+  const bool all_new = !unseen.empty() && unseen.front() == link::Range{block.id.first, block.id.last};
+  if (!all_new && options_.seen->contests(scope, block, placed.marks)) {
+    event::Block other = block;  // each node derives the same id, so later copies are still recognized
+    other.id.stream.value = mix_bits(block.id.stream.value + 1) | 1;
+    return place_unseen(other, at, placed, clashes + 1);
+  }
   if (unseen.empty()) {
     placed.counted.duplicates += block.events;
-    placed.end_here(at);
-    return;
+    return placed.wants_far && route.log && !block.gap ? follow(block, at, placed) : placed.end_here(at);
   }
   // Refused events are not marked: they may arrive with a shorter hop list on another path.
-  const auto keep = [&](const event::Block& part, const Slice& bytes, bool last) {
-    if (store(part, bytes, at, placed, last)) options_.seen->mark(scope, part.kind, part.id, placed.marks);
+  const auto keep = [&](const event::Block& part, bool last) {
+    if (store(part, at, placed, last)) options_.seen->mark(scope, part.kind, part.id, placed.marks, &part);
   };
-  if (unseen.front() == link::Range{block.id.first, block.id.last}) return keep(block, encoded, true);
+  if (all_new) return keep(block, true);
   std::vector<event::Block> parts;
   if (!block.atomic()) parts = cut_at(block, unseen);
   if (parts.empty()) {
     const uint64_t before = placed.counted.events;
-    keep(block, encoded, true);
+    keep(block, true);
     if (placed.counted.events > before) recut(block, at, placed);
     return;
   }
   uint64_t taken = 0;
   for (const event::Block& part : parts) {
     taken += part.events;
-    keep(part, Slice(event::encode(part)), &part == &parts.back());
+    keep(part, &part == &parts.back());
   }
   placed.counted.duplicates += block.events - taken;
+}
+
+/// Delays the far acknowledgement of a duplicate, whose first copy may still wait here: a marked event follows that
+/// copy to the end of its path. Waiting for the copy itself would block two nodes that send to each other.
+void EventPlacer::follow(const event::Block& block, link::Range at, PlacedEvents& placed) {
+  const IntakeRoute& to = options_.routes[options_.route_of(block.category)];
+  PlacedEvents::Follower& follower = placed.follower;
+  if (follower.category != block.category || follower.at.last != at.first) {
+    event::Block marked;
+    marked.kind = event::BlockKind::message;
+    marked.gap = true;
+    marked.topic = event::kSelfTest;
+    marked.category = block.category;
+    marked.id = {options_.self, followers_, next_follower_, next_follower_ + 1};
+    ++next_follower_;
+    marked.hops = block.hops;
+    (void)add_hop(marked, placed);  // without the mark, it also visits the sender
+    marked.accepted_at = loop_.wall_now();
+    follower = {block.category, to.log->append(Slice(event::encode(marked)), 0, marked.accepted_at), at};
+    placed.need(to.log);
+  }
+  follower.at.last = at.last;
+  far_acks_.put(to.name, follower.sequence, placed.key, follower.at, placed.entries);
 }
 
 std::string EventPlacer::peer_of(const NodeId& sender) const {
@@ -224,8 +266,7 @@ std::string EventPlacer::peer_of(const NodeId& sender) const {
 }
 
 /// `whole`: no later part of `at` follows.
-bool EventPlacer::store(const event::Block& block, const Slice& encoded, link::Range at, PlacedEvents& placed,
-                        bool whole) {
+bool EventPlacer::store(const event::Block& block, link::Range at, PlacedEvents& placed, bool whole) {
   size_t route = options_.route_of(block.category);
   const IntakeRoute& to = options_.routes[route];
   if (options_.shares && (!to.log || to.files) &&
@@ -234,24 +275,19 @@ bool EventPlacer::store(const event::Block& block, const Slice& encoded, link::R
     return false;
   }
   if (to.log) {
-    Slice stored = encoded;
-    if (placed.peer_site != options_.site) {
-      auto hopped = event::with_hop(encoded.view(), placed.peer_site);
-      if (!hopped) {
-        reject(placed, at, block.events, hopped.error().to_string());
-        return false;
-      }
-      stored = Slice(std::move(*hopped));
-    } else {
-      stored = Slice(std::string(encoded.view()));  // a small record must not keep a whole frame alive
+    event::Block passed = block;
+    if (const auto added = add_hop(passed, placed); !added) {
+      reject(placed, at, block.events, added.error().to_string());
+      return false;
     }
+    Slice stored(event::encode(passed));
     if (stored.size() > limits::kRecordMax) {  // a frame can hold it, and the hop made it longer
       reject(placed, at, block.events, "too long for a record");
       return false;
     }
     uint64_t sequence = to.log->append(std::move(stored), block.gap ? 0 : block.events, block.accepted_at);
     placed.need(to.log);
-    if (placed.wants_far && whole) PendingFarAcks::put(to.name, sequence, placed.key, at, placed.entries);
+    if (placed.wants_far && whole) far_acks_.put(to.name, sequence, placed.key, at, placed.entries);
   } else {
     PH_ASSERT(sink_, "a route without a log leads to files");
     if (auto fault = sink_->refuses(block.category); !fault.empty()) {

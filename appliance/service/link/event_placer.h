@@ -8,8 +8,10 @@
 #include <string>
 #include <vector>
 
+#include "base/data_level.h"
 #include "base/limits.h"
 #include "codec/event/block.h"
+#include "codec/event/passed_nodes.h"
 #include "codec/link/frames.h"
 #include "core/link/receiver_streams.h"
 #include "port/keyed_store.h"
@@ -18,6 +20,7 @@
 #include "service/events/seen_events.h"
 #include "service/link/category_shares.h"
 #include "service/link/peers.h"
+#include "service/link/pending_far_acks.h"
 #include "store/chunk/files_sink.h"
 #include "store/commit/committer.h"
 
@@ -35,6 +38,8 @@ struct IntakeOptions {
   CategoryShares* shares = nullptr;                  // null: one peer may create all categories of the files sink
   const Peers* peers = nullptr;  // null: links without TLS; their peers may send and relay all events
   size_t far_ranges_max = link::ReceiverStreams::kFarRangesMax;  // per peer; at the maximum its streams are held
+  std::string name{};                                            // of this node
+  DataLevel data_level = kCurrentLevel;
 };
 
 /// A gap marker: events that a sender will never send, with the reason.
@@ -51,6 +56,7 @@ struct GapSeen {
 struct PlacedEvents {
   link::StreamKey key;
   std::string peer_site;
+  event::NodeMark peer;
   bool wants_far = false;
   std::vector<link::Reject> rejects;
   std::vector<commit::Participant*> needs;
@@ -61,6 +67,12 @@ struct PlacedEvents {
   std::set<uint64_t> recut;  // positions of blocks that are counted
   SeenEvents::Marks marks;
   std::vector<link::Range> durable_end_here;  // placed in files, looped or refused: far with the commit
+  /// The latest record of EventPlacer::follow().
+  struct Follower {
+    std::string category;
+    uint64_t sequence = 0;
+    link::Range at;
+  } follower;
 
   void end_here(link::Range at);
   void need(commit::Participant* p);
@@ -71,15 +83,15 @@ class EventPlacer {
   static constexpr size_t kRefusedRangesMax = 20'000;  // in one frame; then the rest of it is refused
   static constexpr size_t kRefusedReasonMax = 64;      // bytes
   static constexpr size_t kRefusedLogged = 10;         // logged refusals and gaps of one frame
+  static constexpr size_t kClashesMax = 8;  // ids that are tried for one event; then it is stored without a mark
 
   /// `options` must outlive this object.
-  EventPlacer(const IntakeOptions& options, port::Loop& loop, chunk::FilesSink* sink);
+  EventPlacer(const IntakeOptions& options, port::Loop& loop, chunk::FilesSink* sink, PendingFarAcks& far_acks);
 
-  /// Stores the parts of a block that are in `fresh`. `block` is the decoded form of `encoded`, which has this position
-  /// in its stream.
-  void place_new(link::Range position, const Slice& encoded, const Result<event::Block>& block,
-                 const std::vector<link::Range>& fresh, PlacedEvents& placed);
-  /// Returns true if the events have passed this site before.
+  /// Stores the parts of a block that are in `fresh`. It has this position in its stream.
+  void place_new(link::Range position, const Result<event::Block>& block, const std::vector<link::Range>& fresh,
+                 PlacedEvents& placed);
+  /// Returns true if the events have passed this node before.
   bool looped(const event::Block& block) const;
   /// Returns the name for which a sender's use of this node counts: its certificate name, or its node id in hex.
   std::string peer_of(const NodeId& sender) const;
@@ -88,18 +100,22 @@ class EventPlacer {
   uint64_t adopted() const { return adopted_events_; }
 
  private:
-  void place(const event::Block& block, const Slice& encoded, link::Range at, PlacedEvents& placed);
-  void adopt(const event::Block& block, const Slice& encoded, link::Range at, PlacedEvents& placed);
-  void place_unseen(const event::Block& block, const Slice& encoded, link::Range at, PlacedEvents& placed);
-  bool store(const event::Block& block, const Slice& encoded, link::Range at, PlacedEvents& placed, bool whole);
+  void place(const event::Block& block, link::Range at, PlacedEvents& placed);
+  void adopt(const event::Block& block, link::Range at, PlacedEvents& placed);
+  void place_unseen(const event::Block& block, link::Range at, PlacedEvents& placed, size_t clashes = 0);
+  void follow(const event::Block& block, link::Range at, PlacedEvents& placed);
+  Result<> add_hop(event::Block& block, const PlacedEvents& placed) const;
+  bool store(const event::Block& block, link::Range at, PlacedEvents& placed, bool whole);
   static void recut(const event::Block& block, link::Range at, PlacedEvents& placed);
   static void reject(PlacedEvents& placed, link::Range at, uint64_t events, std::string reason);
 
   const IntakeOptions& options_;
   port::Loop& loop_;
   chunk::FilesSink* sink_;
-  const StreamId adopted_;  // random per process: ingress stream of adopted events
-  uint64_t adopted_next_ = 0;
+  PendingFarAcks& far_acks_;
+  const event::NodeMark self_;
+  const StreamId followers_;  // ingress stream of follow()
+  uint64_t next_follower_ = 0;
   uint64_t adopted_events_ = 0;
 };
 

@@ -42,10 +42,10 @@ Intake::Intake(IntakeOptions options, port::Loop& loop, port::KeyedStore& store,
       store_(store),
       committer_(committer),
       sink_(sink),
-      placer_(options_, loop, sink),
+      far_acks_(store),
+      placer_(options_, loop, sink, far_acks_),
       streams_(link::ReceiverStreams::make(options_.far_ranges_max)),
       totals_(std::string(kCountersKey), options_.routes),
-      far_acks_(store),
       retry_(loop.make_timer()),
       sweep_(loop.make_timer()) {}
 
@@ -58,7 +58,7 @@ Result<> Intake::load() {
   std::map<link::StreamKey, uint64_t> far_owed;
   PH_TRY(store_.scan("r/", [&](ByteView key, ByteView value) {
     if (key.starts_with(PendingFarAcks::kPrefix)) {
-      PendingFarAcks::note_lowest(value, far_owed);
+      far_acks_.load(key, value, far_owed);
       return true;
     }
     const auto sender = NodeId::from_bytes(key.substr(2).substr(0, 16));
@@ -76,10 +76,31 @@ Result<> Intake::load() {
 }
 
 link::Resumed::Stream Intake::resume(const link::StreamKey& key, uint64_t settled, std::weak_ptr<IntakeClient> client) {
-  if (auto alive = client.lock(); alive && (streams_->known(key) || sessions_.held(key))) sessions_.attach(key, alive);
+  const link::Checkpoint latest = checkpoint(key);
+  if (auto alive = client.lock(); alive && (streams_->known(key) || latest.end > 0 || sessions_.held(key)))
+    sessions_.attach(key, alive);
   link::Resumed::Stream out = streams_->resume(key, settled);
   out.far_owed_from = std::min(streams_->far_owed_from(key), settled);
+  out.checkpoint = latest;
+  out.owed = far_acks_.owed(key);
   return out;
+}
+
+link::Checkpoint Intake::checkpoint(const link::StreamKey& key) const {
+  if (streams_->known(key) || !options_.seen) return streams_->checkpoint(key);
+  const auto closed = closed_.find(key);
+  return closed != closed_.end() ? closed->second : options_.seen->closed(key);
+}
+
+bool Intake::check_resumed(const link::StreamKey& key, const link::Events& events) {
+  if (events.checkpoint.end == 0) return true;
+  if (!has_session(key) && events.first < checkpoint(key).end) return false;
+  // A staged batch is stored without its checkpoint.
+  if (events.attempt != 0 && room() && streams_->open_for(peer_of(key.sender), key)) {
+    streams_->note(key, events.checkpoint);
+    dirty(key);
+  }
+  return true;
 }
 
 bool Intake::take(const link::StreamKey& key, const std::string& peer_site, const link::Events& events,
@@ -140,18 +161,19 @@ bool Intake::enter(const std::shared_ptr<Arrival>& arrival, const link::Events& 
   PlacedEvents& placed = arrival->placed;
   const link::StreamKey& key = placed.key;
   placed.wants_far = events.wants_far;
+  placed.peer = event::NodeMark(key.sender, arrival->client ? arrival->client->node_name() : "");
   arrival->whole = {events.first, events.last};
   if (!streams_->open_for(peer_of(key.sender), key)) return false;
   streams_->far(key, 0, events.far);
   auto fresh = streams_->admit(key, events.settled, events.first, events.last);
   if (!fresh) return false;
   arrival->fresh = std::move(*fresh);
+  streams_->note(key, events.checkpoint);
   if (!arrival->fresh.empty()) closing_.erase(key);  // the sender has not yet recorded that it closed the stream
   size_t index = 0;
   for_each_block(events.packed, events.first, events.last, [&](uint64_t first, uint64_t last, const Slice& block) {
     bool known = index < decoded.size();
-    placer_.place_new({first, last}, block, known ? std::move(decoded[index]) : event::decode(block), arrival->fresh,
-                      placed);
+    placer_.place_new({first, last}, known ? std::move(decoded[index]) : event::decode(block), arrival->fresh, placed);
     ++index;
   });
   for (const link::Reject& r : placed.rejects) streams_->reject(key, r.first, r.last, r.reason);
@@ -246,6 +268,7 @@ void Intake::begin(port::WriteBatch& entries) {
     else
       entries.remove(link::store_key(key));
   }
+  for (const auto& [key, latest] : std::exchange(closed_, {})) options_.seen->put_closed(key, latest, entries);
   totals_.put(entries);
 }
 
@@ -256,6 +279,7 @@ void Intake::committed(const std::shared_ptr<Arrival>& arrival, const Result<>& 
   totals_.committed(placed.counted, placed.direct, outcome.has_value());
   if (!outcome) {
     streams_->abandon(key, arrival->fresh);
+    for (const link::Range& r : arrival->fresh) far_acks_.abandon(key, r);
     if (options_.seen) options_.seen->undo(placed.marks);
     log_warn("intake_not_durable", {{"error", outcome.error().to_string()}});
     hold(key, {.text = hold_reason(outcome.error()), .logs = true, .files = true});
@@ -346,6 +370,7 @@ bool Intake::close(const link::StreamKey& key, const std::shared_ptr<IntakeClien
 void Intake::forget(const link::StreamKey& key) {
   sessions_.forget(key);
   closing_.erase(key);
+  if (const link::Checkpoint latest = streams_->checkpoint(key); latest.end > 0 && options_.seen) closed_[key] = latest;
   if (streams_->close(key)) dirty(key);
 }
 

@@ -1,7 +1,7 @@
 // Intake: stores the events of EVENTS frames from peers. Runs on the event plane's loop, between the link server and
 // the route spools or the files sink.
 //
-//   EVENTS -> new ranges (core/link/receiver_streams) -> per block: valid category? own site on its hop list? ->
+//   EVENTS -> new ranges (core/link/receiver_streams) -> per block: valid category? has passed this node? ->
 //   route -> chunk (a route with only the target files) or segment log -> one group commit with the ranges ->
 //   acknowledgement to the session that sent it
 //
@@ -52,6 +52,7 @@ class Intake : public commit::Participant {
   /// Errors: of the store, link.newer_format.
   Result<> load();
 
+  void set_data_level(DataLevel level) { options_.data_level = level; }
   std::string peer_of(const NodeId& sender) const { return placer_.peer_of(sender); }
   /// Returns true while events of the stream are written, or may lack the copy of their spool.
   bool writing(const link::StreamKey& key) const { return streams_->writing(key) || !committer_.copies().open(); }
@@ -63,6 +64,9 @@ class Intake : public commit::Participant {
   void attach(const link::StreamKey& key, const std::shared_ptr<IntakeClient>& client) {
     sessions_.attach(key, client);
   }
+  /// Returns false if the frame repeats positions of a stream that no present session has resumed: its sender may have
+  /// been rolled back to a time before it used the stream. Call it before the frame is taken or staged.
+  bool check_resumed(const link::StreamKey& key, const link::Events& events);
   /// Processes an EVENTS frame of `frame_bytes`, whose `packed` owns its uncompressed bytes. Returns false if the frame
   /// exceeds a limit (too many holes); the session must then end.
   bool take(const link::StreamKey& key, const std::string& peer_site, const link::Events& events, uint64_t frame_bytes,
@@ -127,6 +131,7 @@ class Intake : public commit::Participant {
   Result<> flush() override { return {}; }
   void finished(const Result<>&) override {}
   void dirty(const link::StreamKey& key);
+  link::Checkpoint checkpoint(const link::StreamKey& key) const;
   void sweep_idle();
   void forget(const link::StreamKey& key);
 
@@ -135,13 +140,14 @@ class Intake : public commit::Participant {
   port::KeyedStore& store_;
   commit::Committer& committer_;
   chunk::FilesSink* sink_;
+  PendingFarAcks far_acks_;
   EventPlacer placer_;
   std::unique_ptr<link::ReceiverStreams> streams_;
   StreamSessions sessions_;
   std::map<link::StreamKey, Instant> closing_;  // closed by the sender, but not on all of its connections
   std::set<link::StreamKey> dirty_;             // to be written with the next group
   IntakeTotals totals_;
-  PendingFarAcks far_acks_;
+  std::map<link::StreamKey, link::Checkpoint> closed_;  // to be written with the next group
   std::deque<GapSeen> gaps_;
   std::unique_ptr<port::Timer> retry_;
   std::unique_ptr<port::Timer> sweep_;

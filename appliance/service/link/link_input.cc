@@ -60,7 +60,9 @@ Result<> LinkInput::open_intake(const InputContext& context, const Parts& parts)
                         .stream_ttl = from.stream_ttl,
                         .seen = &parts.seen,
                         .shares = shares_.get(),
-                        .peers = peers_.get()};
+                        .peers = peers_.get(),
+                        .name = context.settings.node.name,
+                        .data_level = parts.data_level};
   intake_ = std::make_unique<Intake>(std::move(options), context.loop, context.store, context.committer, context.files);
   return intake_->load();
 }

@@ -41,6 +41,7 @@ class LinkServer::Session : public port::ConnectionHandler,
                      .target = {},
                      .incarnation = server_.options_.incarnation,
                      .features = link::features::zstd | link::features::need | link::features::ask |
+                                 link::features::marks | link::features::checkpoint | link::features::owed |
                                  (server_.staging_ ? link::features::strict : 0) |
                                  (server_.options_.takes_origin ? link::features::origin : 0) |
                                  (server_.options_.reports ? link::features::report : 0) |
@@ -95,6 +96,7 @@ class LinkServer::Session : public port::ConnectionHandler,
     send(link::Hold{stream, std::string(reason)});
   }
   void release(StreamId stream) override { send(link::Release{stream}); }
+  std::string_view node_name() const override { return hello_.name; }
   void consumed(uint64_t bytes) override {
     memory_->consumed(bytes);
     consumed_ += bytes;
@@ -160,7 +162,8 @@ class LinkServer::Session : public port::ConnectionHandler,
       interest_due_ = true;
       return;
     }
-    LocalInterest::Filters now = server_.options_.local_interest->filters_for(hello_.site, *asked_);
+    LocalInterest::Filters now = server_.options_.local_interest->filters_for(
+        std::string(event::NodeMark(hello_.node, hello_.name).text()), *asked_);
     if (!now || now == sent_filters_) return;
     link::Interest frame{.reset = !sent_filters_};
     if (frame.reset) frame.categories = {asked_->begin(), asked_->end()};
@@ -312,6 +315,7 @@ class LinkServer::Session : public port::ConnectionHandler,
   }
 
   void on_events(const link::Events& events, size_t bytes) {
+    if (!server_.intake_.check_resumed(key(events.stream), events)) return end("a known stream needs RESUME");
     brought_ = true;
     const bool had_credit = memory_->received(*this, bytes, last_input_);
     if (had_credit && take(events, bytes)) {
@@ -433,7 +437,8 @@ class LinkServer::Session : public port::ConnectionHandler,
 
   static size_t size_of(const link::Resumed::Stream& s) {
     constexpr size_t kVarint = 10;
-    size_t bytes = 8 * kVarint + 2 * kVarint * (s.accepted.size() + s.far.size()) + 3 * kVarint * s.staged.size();
+    size_t bytes =
+        11 * kVarint + 2 * kVarint * (s.owed.size() + s.accepted.size() + s.far.size()) + 3 * kVarint * s.staged.size();
     for (const link::Reject& r : s.rejects) bytes += 3 * kVarint + r.reason.size();
     return bytes;
   }

@@ -110,17 +110,17 @@ void LocalInterest::discard_answers() {
   changed_();
 }
 
-LocalInterest::Filters LocalInterest::filters_for(const std::string& site, const std::set<std::string>& categories) {
+LocalInterest::Filters LocalInterest::filters_for(const std::string& node, const std::set<std::string>& categories) {
   if (!std::exchange(in_use_, true)) used_();
   if (!known_) return nullptr;
-  if (auto it = answers_.find({site, categories}); it != answers_.end()) return it->second;
+  if (auto it = answers_.find({node, categories}); it != answers_.end()) return it->second;
   if (answers_.size() >= kAnswersMax) answers_.clear();
-  auto made = std::make_shared<const InterestEntries>(collect(site, categories));
-  answers_[{site, categories}] = made;
+  auto made = std::make_shared<const InterestEntries>(collect(node, categories));
+  answers_[{node, categories}] = made;
   return made;
 }
 
-InterestEntries LocalInterest::collect(const std::string& site, const std::set<std::string>& categories) {
+InterestEntries LocalInterest::collect(const std::string& node, const std::set<std::string>& categories) {
   InterestEntries all;
   std::set<size_t> more;  // upstreams that are asked for a category for the first time
   for (const std::string& category : categories) {
@@ -129,9 +129,9 @@ InterestEntries LocalInterest::collect(const std::string& site, const std::set<s
     for (size_t u : route.upstreams) {
       std::set<std::string>& asked = asked_[u];
       if (asked.size() < kAsksMax && asked.insert(category).second) more.insert(u);
-      add_remote(u, category, site, nullptr, all);
+      add_remote(u, category, node, nullptr, all);
     }
-    for (const std::string& t : route.templates) add_published(with_category(t, category), site, all);
+    for (const std::string& t : route.templates) add_published(with_category(t, category), node, all);
   }
   for (size_t u : more) ask_(u, asked_[u]);
   InterestEntries out;
@@ -141,12 +141,12 @@ InterestEntries LocalInterest::collect(const std::string& site, const std::set<s
   for (const link::Interest::Entry& e : out) bytes += e.filter.size();
   if (out.size() <= limits::kInterestMax && bytes <= limits::kInterestBytesMax) return out;
   ++overflows_;
-  log_warn("interest_overflowed", {{"filters", out.size()}, {"site", site}});
+  log_warn("interest_overflowed", {{"filters", out.size()}, {"node", node}});
   return {link::Interest::Entry{}};
 }
 
 /// Adds the filters for messages that this node publishes under the template.
-void LocalInterest::add_published(const std::string& topic_template, const std::string& site,
+void LocalInterest::add_published(const std::string& topic_template, const std::string& node,
                                   InterestEntries& to) const {
   const auto add = [&](const std::string& filter) {
     if (auto before = before_template(topic_template, filter)) to.insert({std::move(*before), {}});
@@ -155,33 +155,36 @@ void LocalInterest::add_published(const std::string& topic_template, const std::
   for (const auto& [filter, gone] : filters_) add(filter);
   for (const LocalInterestOptions::Taker& t : options_.takers) {
     if (t.subscribed && t.upstream) {
-      add_remote(*t.upstream, t.category, site, &topic_template, to);
+      add_remote(*t.upstream, t.category, node, &topic_template, to);
       continue;
     }
-    const auto back = [&](const RemoteInterest::Address& a) { return a.site == site; };
-    if (t.upstream && std::ranges::all_of(remote_interest_.addresses(*t.upstream), back)) continue;
+    const auto back = [&](const RemoteInterest::Address& a) { return a.node == node; };
+    if (t.upstream && std::ranges::any_of(remote_interest_.addresses(*t.upstream), back)) continue;
     for (const std::string& topic : t.topics) add(topic);
   }
 }
 
-/// Adds the filters of an upstream's remote nodes, except for those that passed the requesting site.
-void LocalInterest::add_remote(size_t upstream, const std::string& category, const std::string& site,
+/// Adds the filters of an upstream's remote nodes, except for those that passed the requesting node.
+void LocalInterest::add_remote(size_t upstream, const std::string& category, const std::string& node,
                                const std::string* topic_template, InterestEntries& to) const {
-  for (const RemoteInterest::Address& a : remote_interest_.addresses(upstream)) {
-    if (!a.site.empty() && (a.site == site || a.site == options_.site)) continue;
+  const auto& addresses = remote_interest_.addresses(upstream);
+  if (std::ranges::any_of(addresses, [&](const auto& a) { return a.node == node; })) return;  // as in without_loops()
+  for (const RemoteInterest::Address& a : addresses) {
     std::vector<std::string> here;
-    if (!a.site.empty()) here.push_back(a.site);
+    if (!a.node.empty()) here.push_back(a.node);
     if (!a.known || !a.categories.contains(category)) {
       to.insert({"", here});
       continue;
     }
     for (const link::Interest::Entry& e : a.entries) {
-      if (contains(e.via, site) || contains(e.via, options_.site) || e.via.size() + here.size() > limits::kHopsMax)
+      if (contains(e.via, node) || contains(e.via, options_.node) ||
+          std::ranges::any_of(addresses, [&](const auto& other) { return contains(e.via, other.node); }))
         continue;
       const auto before = topic_template ? before_template(*topic_template, e.filter) : e.filter;
       if (!before) continue;
       std::vector<std::string> via = e.via;
-      via.insert(via.end(), here.begin(), here.end());
+      // On a longer path a filter may outlive its subscriber, which only costs traffic.
+      if (via.size() < limits::kHopsMax) via.insert(via.end(), here.begin(), here.end());
       to.insert({*before, std::move(via)});
     }
   }

@@ -6,7 +6,7 @@
 // everything. Messages that are published here can also match routes with topics: these add their topics, or with `when
 // = "subscribed"` the filters of their upstream.
 //
-// Each filter has the list of sites on its path, and is not sent to one of them; otherwise two sites would keep each
+// Each filter has the list of nodes on its path, and is not sent to one of them; otherwise two nodes would keep each
 // other's filters alive forever. A filter that "x/#" covers is left out. With more than kInterestMax filters everything
 // matches, which is counted. A new filter is sent at once, a removed one kLinger later, so that a session that moves or
 // a client that reconnects misses no message.
@@ -42,7 +42,7 @@ struct LocalInterestOptions {
     bool subscribed = false;
     std::optional<size_t> upstream;  // nullopt: files or {mqtt}
   };
-  std::string site;
+  std::string node;  // text of its event::NodeMark, as for all nodes here
   std::vector<Route> routes;
   std::function<size_t(std::string_view category)> route_of;
   std::vector<Taker> takers;
@@ -63,9 +63,9 @@ class LocalInterest {
 
   /// Sets the filters of all sessions. `all_of_them` is false if there are more.
   void set_filters(const std::vector<std::string>& filters, bool all_of_them);
-  /// Returns the filters for a peer at `site` that sends these categories. Peers with the same request share the
+  /// Returns the filters for the peer `node` that sends these categories. Peers with the same request share the
   /// result. Null: not known yet; on_change() follows.
-  Filters filters_for(const std::string& site, const std::set<std::string>& categories);
+  Filters filters_for(const std::string& node, const std::set<std::string>& categories);
   /// Sets the callback for changes of told().
   void on_change(std::function<void()> changed) { changed_ = std::move(changed); }
   void on_ask(Ask ask) { ask_ = std::move(ask); }
@@ -79,9 +79,9 @@ class LocalInterest {
  private:
   void discard_answers();
   void linger();
-  InterestEntries collect(const std::string& site, const std::set<std::string>& categories);
-  void add_published(const std::string& topic_template, const std::string& site, InterestEntries& to) const;
-  void add_remote(size_t upstream, const std::string& category, const std::string& site,
+  InterestEntries collect(const std::string& node, const std::set<std::string>& categories);
+  void add_published(const std::string& topic_template, const std::string& node, InterestEntries& to) const;
+  void add_remote(size_t upstream, const std::string& category, const std::string& node,
                   const std::string* topic_template, InterestEntries& to) const;
 
   LocalInterestOptions options_;

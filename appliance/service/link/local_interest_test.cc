@@ -22,7 +22,7 @@ struct WishesTest : testing::Test {
   commit::Committer committer{loop, disk, store};
   std::unique_ptr<RemoteInterest> remote_interest = open();
   LocalInterestOptions options{
-      .site = "here", .routes = {}, .route_of = [](std::string_view c) { return c == "files"; }, .takers = {}};
+      .node = "here", .routes = {}, .route_of = [](std::string_view c) { return c == "files"; }, .takers = {}};
   std::unique_ptr<LocalInterest> local_interest;
 
   std::unique_ptr<RemoteInterest> open() {
@@ -32,11 +32,11 @@ struct WishesTest : testing::Test {
     return made;
   }
   /// Sends the same filters from each address of the upstream.
-  void say(const std::string& upstream, const std::string& site, std::vector<Entry> entries,
+  void say(const std::string& upstream, const std::string& node, std::vector<Entry> entries,
            std::vector<std::string> categories = {"news"}) {
     for (const std::string& address :
          upstream == "next" ? std::vector<std::string>{"a:1", "b:1"} : std::vector<std::string>{"c:1"}) {
-      remote_interest->connected(upstream, address, site, true);
+      remote_interest->connected(upstream, address, node, true);
       remote_interest->update(upstream, address, {.reset = true, .categories = categories, .added = entries});
     }
     loop.advance(2s);
@@ -45,8 +45,8 @@ struct WishesTest : testing::Test {
     local_interest = std::make_unique<LocalInterest>(options, *remote_interest, loop);
     remote_interest->on_change([this] { local_interest->remote_changed(); });
   }
-  std::vector<Entry> told(const std::string& site = "peer", const std::set<std::string>& categories = {"news"}) {
-    auto is = local_interest->filters_for(site, categories);
+  std::vector<Entry> told(const std::string& node = "peer", const std::set<std::string>& categories = {"news"}) {
+    auto is = local_interest->filters_for(node, categories);
     return is ? std::vector<Entry>(is->begin(), is->end()) : std::vector<Entry>{{"unknown", {}}};
   }
 };
@@ -195,7 +195,7 @@ TEST_F(WishesTest, demand_is_kept_over_a_restart_and_a_damaged_record_wants_ever
   remote_interest = open();
   EXPECT_FALSE(remote_interest->matches(0, "news", "b"));
   EXPECT_TRUE(remote_interest->matches(0, "news", "a"));
-  EXPECT_EQ(remote_interest->addresses(0).front().site, "far");
+  EXPECT_EQ(remote_interest->addresses(0).front().node, "far");
   std::map<std::string, std::string> records;
   store
       .scan("i/",
@@ -214,9 +214,9 @@ TEST_F(WishesTest, demand_is_kept_over_a_restart_and_a_damaged_record_wants_ever
       damage.put(key, bad);
       store.write(damage, true).value();
       remote_interest = open();
-      // The site is only a hint; everything else is covered by the frame's checksum.
-      const bool site = !cut && n >= 2 && n < 5;
-      EXPECT_EQ(remote_interest->matches(0, "news", "b"), !site) << n << " " << cut;
+      // The node is only a hint; everything else is covered by the frame's checksum.
+      const bool node = !cut && n >= 2 && n < 5;
+      EXPECT_EQ(remote_interest->matches(0, "news", "b"), !node) << n << " " << cut;
     }
 }
 

@@ -28,7 +28,8 @@ std::optional<link::HashRule> hash_rule(const settings::Balance& from) {
 }  // namespace
 
 Result<std::unique_ptr<Upstream>> open_link_output(const OutputContext& context, uint64_t incarnation,
-                                                   RemoteInterest& interest, std::set<std::string> asks) {
+                                                   RemoteInterest& interest, std::set<std::string> asks,
+                                                   RenewedIds& ids) {
   const settings::Upstream& from = context.upstream;
   UpstreamOptions options;
   options.name = from.name;
@@ -59,6 +60,7 @@ Result<std::unique_ptr<Upstream>> open_link_output(const OutputContext& context,
   options.site = context.settings.node.site;
   options.incarnation = incarnation;
   options.remote_interest = &interest;
+  options.renewed_ids = &ids;
   options.asks = std::move(asks);
   return std::make_unique<Upstream>(std::move(options), context.loop, context.network, context.sources);
 }

@@ -37,12 +37,50 @@ void PendingFarAcks::put(const std::string& route, uint64_t sequence, const link
   put_varint(value, range.first);
   put_varint(value, range.last - range.first);
   entries.put(far_key(route, sequence), value);
+  owe(route, sequence, key, range);
 }
 
-void PendingFarAcks::note_lowest(ByteView value, std::map<link::StreamKey, uint64_t>& lowest) {
+void PendingFarAcks::owe(const std::string& route, uint64_t sequence, const link::StreamKey& key, link::Range range) {
+  if (link::RangeSet& exact = owed_[key]; exact.size() < kOwedRangesMax) return exact.add(range.first, range.last);
+  Overflow& overflow = overflows_[key];
+  overflow.span = {std::min(overflow.span.first, range.first), std::max(overflow.span.last, range.last)};
+  overflow.records[route] = sequence;
+}
+
+void PendingFarAcks::abandon(const link::StreamKey& key, link::Range range) {
+  const auto it = owed_.find(key);
+  if (it == owed_.end()) return;
+  it->second.remove(range.first, range.last);
+  if (it->second.empty()) owed_.erase(it);
+}
+
+std::vector<link::Span> PendingFarAcks::owed(const link::StreamKey& key) const {
+  std::vector<link::Span> out;
+  if (const auto it = owed_.find(key); it != owed_.end())
+    for (const link::Range& r : it->second.list()) {
+      if (out.size() < kOwedRangesMax) out.push_back({r.first, r.last});
+      out.back().last = r.last;  // acknowledgements can split ranges
+    }
+  if (const auto it = overflows_.find(key); it != overflows_.end()) out.push_back(it->second.span);
+  return out;
+}
+
+uint64_t PendingFarAcks::first_awaited(port::KeyedStore& store, const std::string& route, uint64_t from) {
+  uint64_t first = UINT64_MAX;
+  const auto scanned =
+      store.scan_from(std::string(kPrefix) + route + "/", far_key(route, from), [&](ByteView key, ByteView) {
+        first = load_key(key.data() + key.size() - 8);
+        return false;
+      });
+  return scanned ? first : from;
+}
+
+void PendingFarAcks::load(ByteView entry, ByteView value, std::map<link::StreamKey, uint64_t>& lowest) {
   link::StreamKey key;
   link::Range range;
-  if (!decode_far(value, key, range)) return;
+  entry.remove_prefix(kPrefix.size());
+  if (entry.size() < 9 || !decode_far(value, key, range)) return;
+  owe(std::string(entry.substr(0, entry.size() - 9)), load_key(entry.data() + entry.size() - 8), key, range);
   uint64_t& position = lowest.try_emplace(key, range.first).first->second;
   position = std::min(position, range.first);
 }
@@ -60,10 +98,15 @@ PendingFarAcks::Reached PendingFarAcks::reached(const std::string& route, link::
       link::Ack& ack = out.acks[stream];
       ack.stream = stream.stream;
       ack.far.push_back({range.first, range.last});
+      abandon(stream, range);
     }
     out.removals.remove(std::string(key));
     return true;
   });
+  for (auto it = overflows_.begin(); records.first == 0 && it != overflows_.end();) {
+    std::erase_if(it->second.records, [&](const auto& of) { return of.first == route && of.second < records.last; });
+    it = it->second.records.empty() ? overflows_.erase(it) : std::next(it);
+  }
   if (!scanned) log_error("far_scan_failed", {{"error", scanned.error().to_string()}});
   return out;
 }

@@ -11,6 +11,7 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "codec/link/frames.h"
 #include "core/link/receiver_streams.h"
@@ -21,15 +22,21 @@ namespace ph::relay {
 class PendingFarAcks {
  public:
   static constexpr std::string_view kPrefix = "r/far/";
+  static constexpr size_t kOwedRangesMax = 256;  // of a stream, in memory
 
   explicit PendingFarAcks(port::KeyedStore& store) : store_(store) {}
 
   /// The sender of `range` waits for the record `sequence` of the route's log.
-  static void put(const std::string& route, uint64_t sequence, const link::StreamKey& key, link::Range range,
-                  port::WriteBatch& entries);
-
-  /// Lowers the position of a stream in `lowest` to the one that a stored entry waits for.
-  static void note_lowest(ByteView value, std::map<link::StreamKey, uint64_t>& lowest);
+  void put(const std::string& route, uint64_t sequence, const link::StreamKey& key, link::Range range,
+           port::WriteBatch& entries);
+  /// Takes back put() after a failed commit.
+  void abandon(const link::StreamKey& key, link::Range range);
+  /// Reads a stored entry, and lowers the position of its stream in `lowest` to the one that waits.
+  void load(ByteView entry, ByteView value, std::map<link::StreamKey, uint64_t>& lowest);
+  /// Returns the positions of the stream that wait. Beyond kOwedRangesMax, the last span also has those in between.
+  std::vector<link::Span> owed(const link::StreamKey& key) const;
+  /// Returns the first record from `from` on for which a sender waits; UINT64_MAX: none.
+  static uint64_t first_awaited(port::KeyedStore& store, const std::string& route, uint64_t from);
 
   struct Reached {
     std::map<link::StreamKey, link::Ack> acks;
@@ -44,6 +51,15 @@ class PendingFarAcks {
   std::map<std::string, link::RangeSet> take_failed() { return std::exchange(failed_, {}); }
 
  private:
+  /// Covers the positions that exceed kOwedRangesMax, until each route has passed its latest record of them.
+  struct Overflow {
+    link::Span span{UINT64_MAX, 0};
+    std::map<std::string, uint64_t> records;
+  };
+  void owe(const std::string& route, uint64_t sequence, const link::StreamKey& key, link::Range range);
+
+  std::map<link::StreamKey, link::RangeSet> owed_;
+  std::map<link::StreamKey, Overflow> overflows_;
   port::KeyedStore& store_;
   std::map<std::string, uint64_t> sent_;  // by route: all senders are informed below this sequence
   std::map<std::string, link::RangeSet> failed_;

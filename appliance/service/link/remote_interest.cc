@@ -30,7 +30,7 @@ std::string store_key(const std::string& upstream, const std::string& address) {
 /// The entries are an INTEREST frame: one format, one decoder.
 std::string encode(const RemoteInterest::Address& address) {
   std::string out(1, static_cast<char>(kRemoteInterestVersion));
-  put_sized(out, address.site);
+  put_sized(out, address.node);
   out += link::encode(link::Interest{.categories = {address.categories.begin(), address.categories.end()},
                                      .added = {address.entries.begin(), address.entries.end()}})
              .head;
@@ -40,14 +40,14 @@ std::string encode(const RemoteInterest::Address& address) {
 bool decode(ByteView value, RemoteInterest::Address& address) {
   Reader in(value);
   if (in.fixed<uint8_t>() != kRemoteInterestVersion) return false;
-  const std::string site(in.sized(UINT16_MAX));
+  const std::string node(in.sized(UINT16_MAX));
   if (!in.ok()) return false;
   auto frame = link::decode(in.rest());
   if (!frame || frame->consumed != in.rest().size()) return false;
   auto* any = std::get_if<link::Frame>(&frame->frame);
   auto* interest = any ? std::get_if<link::Interest>(any) : nullptr;
   if (!interest) return false;
-  address.site = site;
+  address.node = node;
   address.entries = {interest->added.begin(), interest->added.end()};
   address.categories = {interest->categories.begin(), interest->categories.end()};
   address.known = true;
@@ -78,7 +78,7 @@ RemoteInterest::RemoteInterest(std::vector<Upstream> upstreams, port::Loop& loop
     State& s = state_.emplace_back();
     s.name = std::move(u.name);
     for (std::string& a : u.addresses)
-      s.addresses.push_back({.name = std::move(a), .site = {}, .entries = {}, .coming = {}});
+      s.addresses.push_back({.name = std::move(a), .node = {}, .entries = {}, .coming = {}});
   }
   rebuild();
 }
@@ -107,13 +107,13 @@ RemoteInterest::Address* RemoteInterest::find(const std::string& upstream, const
   return nullptr;
 }
 
-void RemoteInterest::connected(const std::string& upstream, const std::string& address, const std::string& site,
+void RemoteInterest::connected(const std::string& upstream, const std::string& address, const std::string& node,
                                bool tells) {
   Address* a = find(upstream, address);
   if (!a) return;
   const bool everything = !tells && a->known;
-  if (a->site == site && !everything) return;
-  a->site = site;
+  if (a->node == node && !everything) return;
+  a->node = node;
   if (everything) {
     a->known = false;
     a->entries.clear();

@@ -5,7 +5,7 @@
 // match. Known filters stay valid during outages and restarts until the address sends new ones. Offline sessions of
 // remote subscribers therefore count while the link is down.
 //
-// Store, i/<sized upstream><sized address>: u8 version 1, sized site, then an INTEREST frame (codec/link/frames.h).
+// Store, i/<sized upstream><sized address>: u8 version 1, sized node, then an INTEREST frame (codec/link/frames.h).
 // Written within kPersistAfter of a change; an older state after a crash is corrected when the link is up again. A
 // damaged or newer entry counts as unknown.
 #pragma once
@@ -54,7 +54,7 @@ class RemoteInterest {
   struct Address {
     std::string name;
     bool known = false;                // false: all messages match
-    std::string site;                  // empty: never connected
+    std::string node;                  // text of its event::NodeMark; empty: never connected
     std::set<std::string> categories;  // categories of the entries; messages of other categories always match
     InterestEntries entries;
     bool answering = false;  // a response has begun but is not complete:
@@ -69,8 +69,8 @@ class RemoteInterest {
   Result<> load();
 
   // --- from upstreams, on the loop
-  // Processes a HELLO: the site of the address, and whether its node can send filters.
-  void connected(const std::string& upstream, const std::string& address, const std::string& site, bool tells);
+  // Processes a HELLO: the node of the address, and whether its node can send filters.
+  void connected(const std::string& upstream, const std::string& address, const std::string& node, bool tells);
   void update(const std::string& upstream, const std::string& address, const link::Interest& interest);
 
   // --- any thread

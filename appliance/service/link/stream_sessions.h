@@ -25,6 +25,8 @@ class IntakeClient {
   virtual void release(StreamId stream) = 0;
   /// `bytes` of frames are processed: committed, dropped or refused.
   virtual void consumed(uint64_t bytes) = 0;
+  /// Returns the name of the sending node; empty: unknown.
+  virtual std::string_view node_name() const { return {}; }
 };
 
 /// The reasons why a stream is held, until none of them exists.

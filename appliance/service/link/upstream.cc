@@ -16,6 +16,8 @@ namespace {
 // Reports of other nodes in one interval: at most this size, and this part of a link that is limited or full.
 constexpr uint64_t kRelayedReportsMax = 256UL * 1024;
 constexpr uint64_t kRelayedReportsShare = 20;
+// Of resume_timeout. A relay that only restarts should not cause a second copy of its whole queue.
+constexpr int kGoneAfterTimeouts = 6;
 constexpr std::string_view kWrongPort = "; is this a posthouse link port, and does it use TLS?";
 
 /// Returns true if the bytes begin with an alert of TLS (RFC 8446 5.1), by which a server refuses input without TLS. No
@@ -46,7 +48,7 @@ class Upstream::Link : public port::ConnectionHandler {
   void close() {
     handshake_->cancel();
     connection_.reset();
-    up_.link_ended(place());
+    ended();
   }
   void send(link::Encoded&& frame, bool answer = false) {
     if (!connection_) return;
@@ -60,6 +62,7 @@ class Upstream::Link : public port::ConnectionHandler {
     logged_ = reason;
     log_warn("upstream_disconnected", {{"upstream", up_.options_.name}, {"address", address()}, {"reason", reason}});
   }
+  const event::NodeMark& peer() const { return peer_; }
   const std::string& peer_name() const { return peer_name_; }
   /// Returns true if the peer can send its subscription filters.
   bool supports_interest() const { return connection_ && hello_received_ && supports_interest_; }
@@ -74,7 +77,7 @@ class Upstream::Link : public port::ConnectionHandler {
     const uint64_t before = std::exchange(acked_at_report_, connection_->bytes_acked());
     const uint64_t moved = acked_at_report_ - before;
     if (connection_->unsent_bytes() > 0) relayed_max = std::min(relayed_max, moved / kRelayedReportsShare);
-    connection_->send_copy(reports.frames(peer_node_, relayed_max, last_reported_, up_.loop_.now()));
+    connection_->send_copy(reports.frames(peer_.id(), relayed_max, last_reported_, up_.loop_.now()));
     return true;
   }
   /// Returns the reason if the connection cannot carry the request.
@@ -125,7 +128,7 @@ class Upstream::Link : public port::ConnectionHandler {
     if (!connection_) return;  // fail() was faster and reports itself
     handshake_->cancel();
     dead_ = std::move(connection_);  // destroyed by the next open() or with us: not from inside its own callback
-    up_.link_ended(place());
+    ended();
     const std::string cause = goodbye_.empty() ? cause_of(why) : goodbye_;
     log_end(cause);
     up_.sender_->disconnected(index_, cause, up_.loop_.now());
@@ -151,12 +154,14 @@ class Upstream::Link : public port::ConnectionHandler {
       hello_received_ = true;
       peer_name_ = hello->name;
       peer_site_ = hello->site;
-      peer_node_ = hello->node;
+      peer_ = event::NodeMark(hello->node, hello->name);
+      features_ = hello->features;
       supports_reports_ = hello->features & link::features::report;
       supports_requests_ = hello->features & link::features::ask;
       supports_interest_ = hello->features & link::features::interest;
       if (up_.options_.remote_interest)
-        up_.options_.remote_interest->connected(up_.options_.name, address(), peer_site_, supports_interest_);
+        up_.options_.remote_interest->connected(up_.options_.name, address(), std::string(peer_.text()),
+                                                supports_interest_);
       handshake_->cancel();
       log_info("upstream_connected", {{"upstream", up_.options_.name},
                                       {"address", up_.address(index_).endpoint.to_string()},
@@ -173,16 +178,34 @@ class Upstream::Link : public port::ConnectionHandler {
       if (up_.options_.remote_interest && up_.askers_[place()] == index_)
         up_.options_.remote_interest->update(up_.options_.name, address(), *interest);
       return;
+    } else if (std::holds_alternative<link::Resumed>(frame)) {
+      on_resumed(frame);
     } else {
-      auto* const resumed = std::get_if<link::Resumed>(&frame);
-      if (resumed) up_.options_.inherited.limit(*resumed);
       up_.sender_->received(index_, frame, up_.loop_.now());
-      if (resumed && up_.sender_->state(index_) == link::ReceiverState::ready) {
-        up_.apply_effects();  // a source gets the renewal first
-        for (port::EventSource* source : up_.sources_) source->answered(address());
-      }
     }
     up_.soon();
+  }
+
+  void on_resumed(link::Frame& frame) {
+    auto& resumed = std::get<link::Resumed>(frame);
+    if (up_.far_check_->take(index_, resumed)) return;
+    up_.options_.inherited.limit(resumed);
+    up_.compare(resumed);
+    up_.sender_->received(index_, frame, up_.loop_.now());
+    if (up_.sender_->state(index_) == link::ReceiverState::idle) return;
+    RenewedIds* const ids = up_.options_.renewed_ids;
+    const uint64_t renewed = up_.renewed_;
+    up_.apply_effects();  // a source gets the renewal first
+    if (ids && up_.renewed_ != renewed) ids->renew(ids_serial_);
+    if (up_.sender_->state(index_) != link::ReceiverState::ready) return;
+    if (ids) ids_serial_ = ids->serial();
+    for (port::EventSource* source : up_.sources_) source->answered(address());
+    up_.far_check_->connected(index_, features_);
+  }
+
+  void ended() {
+    up_.far_check_->disconnected(index_);
+    up_.link_ended(place());
   }
 
   size_t place() const { return index_ / up_.options_.connections; }
@@ -195,7 +218,7 @@ class Upstream::Link : public port::ConnectionHandler {
     // Closed with a short linger, so that a REFUSE is still sent. Later frames of the peer are ignored.
     connection_->close(Duration::zero());
     dead_ = std::move(connection_);
-    up_.link_ended(place());
+    ended();
     up_.loop_.post([this, alive = up_.alive_, reason = std::move(reason)] {
       if (!*alive) return;
       dead_.reset();
@@ -215,7 +238,9 @@ class Upstream::Link : public port::ConnectionHandler {
   bool hello_received_ = false;
   std::string peer_name_;
   std::string peer_site_;
-  NodeId peer_node_;
+  event::NodeMark peer_;
+  uint64_t features_ = 0;
+  uint64_t ids_serial_ = 0;  // of RenewedIds, when the receiver last resumed
   bool supports_interest_ = false;
   bool supports_reports_ = false;
   bool supports_requests_ = false;
@@ -233,8 +258,8 @@ Upstream::Upstream(UpstreamOptions options, port::Loop& loop, port::Network& net
       sources_(std::move(sources)),
       timer_(loop.make_timer()),
       rate_timer_(loop.make_timer()),
-      looped_(sources_.size()),
-      ready_(sources_.size(), true) {
+      looped_(sources_.size() + 1),
+      ready_(sources_.size() + 1, true) {
   link::SenderOptions sender;
   for (const auto& a : options_.addresses) sender.receivers.push_back({a.endpoint.to_string(), a.weight});
   options_.connections = std::max<size_t>(1, options_.connections);
@@ -247,10 +272,31 @@ Upstream::Upstream(UpstreamOptions options, port::Loop& loop, port::Network& net
   sender.strict = options_.range_owners != nullptr;
   sender.strict_before = options_.range_owners && options_.range_owners->strict_before();
   sender.strict_give_up = options_.strict_give_up;
+  sender.site = options_.site;
   sender_ = link::Sender::make(std::move(sender), loop_.random());
   for (size_t i = 0; i < options_.addresses.size() * options_.connections; ++i)
     links_.push_back(std::make_unique<Link>(*this, i));
   askers_.resize(options_.addresses.size(), SIZE_MAX);
+  watch_far();
+}
+
+void Upstream::watch_far() {
+  resender_ =
+      std::make_unique<Resender>(options_.name, loop_, options_.renewed_ids, [this](StreamId stream, link::Range r) {
+        sender_->far_reached(stream, r, loop_.now());
+        soon();
+      });
+  sources_.push_back(resender_.get());
+  FarCheck::Options check{options_.addresses.size(), options_.connections,
+                          kGoneAfterTimeouts * options_.resume_timeout};
+  if (options_.strict_give_up != Duration::max()) check.gone_after = options_.strict_give_up;
+  check.send = [this](size_t connection, const link::Resume& request) {
+    links_[connection]->send(link::encode(request));
+  };
+  check.lost = [this](StreamId stream, const link::FarWait& lost) {
+    resender_->lost(*sources_[lost.source], stream, lost.positions);
+  };
+  far_check_ = std::make_unique<FarCheck>(std::move(check), *sender_, loop_);
 }
 
 const UpstreamOptions::Address& Upstream::address(size_t receiver) const {
@@ -267,20 +313,9 @@ Upstream::~Upstream() {
 
 void Upstream::start() {
   stopped_ = false;
-  const auto configured = [this](const std::string& receiver) {
-    return std::ranges::any_of(options_.addresses, [&](const auto& a) { return a.endpoint.to_string() == receiver; });
-  };
   for (size_t i = 0; i < sources_.size(); ++i) {
     std::vector<link::SenderStream> streams;
     for (auto& s : sources_[i]->open_streams()) {
-      if (sources_[i]->wants_far() && s.far < s.settled && !s.receivers.empty() &&
-          std::ranges::none_of(s.receivers, configured)) {
-        log_warn("far_acknowledgements_given_up", {{"upstream", options_.name},
-                                                   {"route", sources_[i]->route()},
-                                                   {"reason", "the receivers of the events are no longer configured"}});
-        s.far = s.settled;
-        sources_[i]->far_advanced(s.stream, s.far);
-      }
       auto& known = streams.emplace_back(s.stream, s.settled, s.far, s.assigned, std::move(s.receivers));
       known.assigned_at = std::move(s.assigned_at);
       if (!options_.range_owners) continue;
@@ -295,6 +330,7 @@ void Upstream::start() {
     });
     sources_[i]->on_closed([this](StreamId stream) {
       sender_->close_stream(stream);
+      resender_->forget(stream);
       if (options_.range_owners) options_.range_owners->forget(stream);
       soon();
     });
@@ -349,9 +385,11 @@ void Upstream::pull() {
         ready_[i] = false;
         continue;
       }
-      *batch = without_loops(std::move(*batch), sites(), looped_[i]);
-      sender_->offer(i, {batch->stream, batch->first, batch->last, batch->events, std::move(batch->packed)},
-                     loop_.now());
+      if (options_.renewed_ids && sources_[i] != resender_.get()) options_.renewed_ids->apply(*batch);
+      *batch = without_loops(std::move(*batch), nodes(), looped_[i]);
+      sender_->offer(
+          i, {batch->stream, batch->first, batch->last, batch->events, std::move(batch->packed), batch->fingerprint},
+          loop_.now());
       apply_effects();
       ++moved;
       break;
@@ -361,14 +399,21 @@ void Upstream::pull() {
   soon();
 }
 
-/// Returns the sites at which sent events can arrive; empty while one of the receivers is unknown.
-std::vector<std::string> Upstream::sites() const {
-  std::vector<std::string> out;
-  for (const auto& l : links_) {
-    if (l->peer_site().empty()) return {};
-    if (std::ranges::find(out, l->peer_site()) == out.end()) out.push_back(l->peer_site());
-  }
+/// Returns the receivers that have been connected.
+std::vector<event::NodeMark> Upstream::nodes() const {
+  std::vector<event::NodeMark> out;
+  for (const auto& l : links_)
+    if (!l->peer().id().is_zero()) out.push_back(l->peer());
   return out;
+}
+
+void Upstream::compare(link::Resumed& answer) const {
+  for (link::Resumed::Stream& s : answer.streams)
+    for (port::EventSource* source : sources_) {
+      if (s.checkpoint.end == 0 || s.same_content) break;
+      const port::Content content = source->compare(s.stream, s.checkpoint.end, s.checkpoint.fingerprint);
+      if (content != port::Content::unknown) s.same_content = content == port::Content::same;
+    }
 }
 
 void Upstream::apply_effects() {
@@ -531,6 +576,7 @@ UpstreamStatus Upstream::status() const {
   s.away_owners = sender_->away_owners();
   s.given_up_batches = sender_->given_up_batches();
   s.renewed = renewed_;
+  s.resent = resender_->events();
   for (size_t i = 0; i < sources_.size(); ++i) {
     s.looped += looped_[i];
     if (looped_[i] > 0) s.looped_by_route.emplace_back(sources_[i]->route(), looped_[i]);
@@ -565,7 +611,8 @@ void Upstream::add_conditions(const UpstreamStatus& now, Conditions& to) const {
                       r.last_error + "; the other receivers take its events"});
   if (now.renewed)
     to.push_back({"stream_renewed", about,
-                  counted(now.renewed, "stream") + ": a receiver had more events than this node, which was rolled back",
+                  counted(now.renewed, "stream") +
+                      ": a receiver had more or other events than this node, which was rolled back",
                   now.renewed});
 }
 

@@ -13,16 +13,19 @@
 #include <string>
 #include <vector>
 
+#include "codec/event/passed_nodes.h"
 #include "core/link/reports.h"
 #include "core/link/sender.h"
 #include "port/event_source.h"
 #include "port/loop.h"
 #include "port/network.h"
 #include "service/events/output.h"
+#include "service/link/far_check.h"
 #include "service/link/inherited_positions.h"
 #include "service/link/range_owners.h"
 #include "service/link/remote_interest.h"
 #include "service/link/requester.h"
+#include "service/link/resender.h"
 
 namespace ph::relay {
 
@@ -51,6 +54,7 @@ struct UpstreamOptions {
   RemoteInterest* remote_interest = nullptr;  // Receives the subscription filters that the remote node announces.
   std::set<std::string> asks;                 // categories for which filters are requested
   InheritedPositions inherited;
+  RenewedIds* renewed_ids = nullptr;
 };
 
 class Upstream final : public UpstreamOutput {
@@ -89,7 +93,9 @@ class Upstream final : public UpstreamOutput {
   port::ConnectOptions connect_options() const;
   void link_ended(size_t place);
   void soon();
-  std::vector<std::string> sites() const;
+  std::vector<event::NodeMark> nodes() const;
+  void watch_far();
+  void compare(link::Resumed& answer) const;
   void choose_asker(size_t place);
 
   UpstreamOptions options_;
@@ -97,6 +103,8 @@ class Upstream final : public UpstreamOutput {
   port::Network& network_;
   std::vector<port::EventSource*> sources_;
   std::unique_ptr<link::Sender> sender_;
+  std::unique_ptr<Resender> resender_;  // the last of sources_
+  std::unique_ptr<FarCheck> far_check_;
   std::vector<std::unique_ptr<Link>> links_;
   /// By address: the connection that requests filters; SIZE_MAX: none. Responses on several connections would have no
   /// defined order.

@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "codec/event/block.h"
 #include "codec/event/passed_over.h"
+#include "store/spool/sent_records.h"
 
 namespace ph::spool {
 
@@ -97,6 +98,7 @@ LogQueue::Pulled LogQueue::next_in_order(StreamId stream, size_t bytes_max, bool
   batch.stream = stream;
   batch.first = handed_out_;
   std::string packed;
+  size_t last_size = 0;  // of the latest record
   while (packed.size() < std::max<size_t>(bytes_max, 1)) {
     const WallTime before = out_.empty() ? WallTime{} : out_.back().accepted_at;
     if (const Drop* d = drops_.at(handed_out_)) {
@@ -128,10 +130,14 @@ LogQueue::Pulled LogQueue::next_in_order(StreamId stream, size_t bytes_max, bool
     }
     if (!record || (!packed.empty() && packed.size() + record->block.size() > bytes_max)) break;
     hand_out(*record, packed, batch.events);
+    last_size = record->block.size();
     reader_.release();
   }
   if (packed.empty()) return out;
   batch.last = handed_out_;
+  if (const Out& last = out_.back(); options_.link && last.disposition == Disposition::deliver)
+    batch.fingerprint =
+        fingerprint_of(ByteView(packed).substr(packed.size() - last_size), last.events_after - last.events);
   batch.packed = Slice(std::move(packed));
   out.batch = std::move(batch);
   return out;

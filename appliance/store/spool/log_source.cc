@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "codec/event/block.h"
 #include "store/spool/segment_format.h"
+#include "store/spool/sent_records.h"
 
 namespace ph::spool {
 
@@ -72,7 +73,7 @@ Result<> LogSource::load() {
   persisted(true, queue_.entry());
   for (const port::OpenStream& s : open_streams())
     if (!options_.wants_far && s.far < s.settled) far_advanced(s.stream, s.settled);
-  report_far();
+  retention_.far_reported(options_.target, far_of_all());
   changed(limits_.begin(!stream_.receivers().empty()));  // the bound, or `keep`, may be another one than before
   return {};
 }
@@ -177,8 +178,8 @@ port::WriteBatch LogSource::advance_entries(StreamId stream, uint64_t settled, u
 
 void LogSource::far_advanced(StreamId stream, uint64_t far) {
   queue_.late().far_advanced(stream, far);
-  if (stream == stream_.id()) stream_.far_advanced(far);
-  report_far();
+  stream_.far_advanced(stream, far);
+  retention_.far_reported(options_.target, far_of_all());
   changed(Write::later);
 }
 
@@ -191,12 +192,35 @@ void LogSource::far_ahead(StreamId stream, uint64_t first, uint64_t last) {
   for (const link::Range& r : late.missing(first, last)) retention_.far_ahead(options_.target, r.first, r.last);
 }
 
-/// Reports the position below which all events are durable at the end of their path, late ranges included.
-void LogSource::report_far() {
+/// Returns the position below which all events are durable at the end of their path, late ranges included.
+uint64_t LogSource::far_of_all() const {
   uint64_t far = stream_.far();
   for (const LateRange& r : queue_.late().ranges())
     if (r.far < r.last) far = std::min(far, r.far);
-  retention_.far_reported(options_.target, far);
+  return far;
+}
+
+/// Returns the first position from `from` on that stays although it is settled; UINT64_MAX: none.
+uint64_t LogSource::first_kept(uint64_t from) const {
+  from = std::max(from, log_.first_sequence());
+  if (!options_.link || !options_.first_awaited || from >= queue_.settled()) return UINT64_MAX;
+  return options_.first_awaited(from);
+}
+
+uint64_t LogSource::kept_bytes() const {
+  const uint64_t from = std::max(kept_from_, stream_.far());
+  return from < queue_.settled() ? log_.bytes_from(from) - log_.bytes_from(queue_.settled()) : 0;
+}
+
+port::Content LogSource::compare(StreamId stream, uint64_t end, uint32_t fingerprint) {
+  if (stream != stream_.id() || end <= queue_.settled()) return port::Content::unknown;
+  return compare_record(log_, end, fingerprint);
+}
+
+/// All streams of this source, also late and renewed ones, have the positions of the log.
+std::optional<port::Batch> LogSource::read_again(StreamId stream, uint64_t from, uint64_t until, size_t bytes_max) {
+  if (const uint64_t kept = first_kept(from); kept > from) return port::Batch{stream, from, std::min(kept, until)};
+  return read_records(log_, stream, from, until, bytes_max);
 }
 
 std::optional<uint64_t> LogSource::set_outcome(StreamId stream, uint64_t first, uint64_t last, const Outcome& outcome) {
@@ -249,7 +273,7 @@ void LogSource::renew(StreamId stream) {
              {"reason", "a receiver knows positions that were never given: this node was rolled back"}});
   renewing_ = true;
   queue_.rewind();
-  stream_.renew([this] {
+  stream_.renew(queue_.settled(), [this] {
     renewing_ = false;
     while (!unconfirmed_.empty()) answered(std::string(unconfirmed_.begin()->first));  // no receiver has the new stream
     waiting_ = true;
@@ -362,7 +386,13 @@ void LogSource::report_settled(const CursorEntry& entry) {
     from = r.last;
   }
   if (from != 0) skipped.emplace_back(from, needed);
-  retention_.reported(options_.target, first, std::move(skipped));
+  kept_from_ = first_kept(far_of_all());
+  // A route that drops events at its limit first gives up those that a receiver has.
+  if (options_.overflow != Overflow::keep_all && kept_from_ < needed &&
+      log_.bytes_from(kept_from_) > options_.bytes_max)
+    kept_from_ = UINT64_MAX;
+  if (kept_from_ < needed) skipped.resize(entry.drops.size());
+  retention_.reported(options_.target, std::min(first, kept_from_), std::move(skipped));
 }
 
 void LogSource::persist_now(port::Task done) {

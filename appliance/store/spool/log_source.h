@@ -71,6 +71,8 @@ class LogSource final : public port::EventSource {
   void expired(StreamId stream, uint64_t first, uint64_t last) override;
   void rerouted_unasked(uint64_t events, port::Task durable) override;
   void renew(StreamId stream) override;
+  port::Content compare(StreamId stream, uint64_t end, uint32_t fingerprint) override;
+  std::optional<port::Batch> read_again(StreamId stream, uint64_t from, uint64_t until, size_t bytes_max) override;
   void on_closed(std::move_only_function<void(StreamId)> closed) override { closed_ = std::move(closed); }
   port::TargetCounters counters() const override { return queue_.counters(); }
 
@@ -79,6 +81,8 @@ class LogSource final : public port::EventSource {
   /// their segments are deleted. Runs automatically if the options require it.
   void drop_oldest(uint64_t bytes_max) { changed(limits_.drop_oldest(bytes_max)); }
   uint64_t settled() const { return queue_.settled(); }
+  /// Returns the size of the settled records that stay until their far acknowledgement.
+  uint64_t kept_bytes() const;
   uint64_t far() const { return stream_.far(); }
   /// Writes all changes now, for an orderly end. `done` runs when they are durable or have failed.
   void persist_now(port::Task done) override;
@@ -94,7 +98,8 @@ class LogSource final : public port::EventSource {
   void wake();
   void write_unconfirmed(port::WriteBatch& batch) const;
   void report_settled(const CursorEntry& entry);
-  void report_far();
+  uint64_t far_of_all() const;
+  uint64_t first_kept(uint64_t from) const;
   void changed(Write write);
   port::WriteBatch entries(const CursorEntry& entry);
   void persist();
@@ -116,10 +121,11 @@ class LogSource final : public port::EventSource {
   std::unique_ptr<port::Timer> persist_timer_;
 
   std::map<std::string, uint64_t> unconfirmed_;  // by receiver
-  size_t confirming_ = 0;                        // open writes
-  bool local_ = false;                           // moved by advance_entries()
-  bool renewing_ = false;                        // the new stream id is not durable yet
-  bool waiting_ = true;                          // next() had nothing
+  uint64_t kept_from_ = UINT64_MAX;
+  size_t confirming_ = 0;  // open writes
+  bool local_ = false;     // moved by advance_entries()
+  bool renewing_ = false;  // the new stream id is not durable yet
+  bool waiting_ = true;    // next() had nothing
   bool woken_ = false;
   bool dirty_ = false;
   bool persisting_ = false;

@@ -59,13 +59,19 @@ void StreamIdentity::will_use(const std::string& receiver, port::Task durable) {
   write(std::move(durable));
 }
 
-void StreamIdentity::renew(port::Task durable) {
+void StreamIdentity::renew(uint64_t settled, port::Task durable) {
+  if (far_ >= begins_) earlier_.clear();
+  earlier_[id_] = std::exchange(begins_, settled);
   id_ = loop_.random().stream_id();
   receivers_.clear();
   write(std::move(durable));
 }
 
-void StreamIdentity::far_advanced(uint64_t far) {
+void StreamIdentity::far_advanced(StreamId stream, uint64_t far) {
+  if (stream != id_ && !earlier_.contains(stream)) return;
+  reached_.add(stream == id_ ? begins_ : earlier_.at(stream), far);
+  far = reached_.contiguous_from(far_);
+  reached_.forget_below(far);
   if (far <= far_) return;
   far_ = far;
   far_changed_ = true;

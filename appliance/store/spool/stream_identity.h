@@ -6,12 +6,14 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <set>
 #include <string>
 #include <vector>
 
 #include "base/ids.h"
+#include "core/link/range_set.h"
 #include "port/keyed_store.h"
 #include "port/loop.h"
 #include "store/spool/segment_log.h"
@@ -34,9 +36,10 @@ class StreamIdentity {
 
   /// `durable` runs when the receiver is on disk.
   void will_use(const std::string& receiver, port::Task durable);
-  /// Continues under a new id, without receivers. `durable` runs when it is on disk.
-  void renew(port::Task durable);
-  void far_advanced(uint64_t far);
+  /// Continues at `settled` under a new id, without receivers. `durable` runs when it is on disk.
+  void renew(uint64_t settled, port::Task durable);
+  /// Takes far acknowledgements of the present id, and of earlier ones in this run.
+  void far_advanced(StreamId stream, uint64_t far);
   /// Adds the entry to a batch if the far position changed.
   void stage(port::WriteBatch& batch);
   /// The batch of the last stage() was not written.
@@ -55,6 +58,9 @@ class StreamIdentity {
   port::KeyedStore& store_;
   StreamId id_;
   uint64_t far_ = 0;
+  uint64_t begins_ = 0;                   // first position of id_, if it is from this run
+  std::map<StreamId, uint64_t> earlier_;  // the same for renewed ids
+  link::RangeSet reached_;                // far, above far_
   std::set<std::string> receivers_;
   bool far_changed_ = false;
   bool writing_ = false;

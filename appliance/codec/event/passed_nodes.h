@@ -1,0 +1,49 @@
+// The nodes that an event has passed, as evidence that a node has had it (service/events/docs/event_identity.md).
+//
+// The hop list of a block begins with the site of its origin. One later entry is '/', which no site contains, followed
+// by a mark for each node, oldest first. Releases before 0.3.0 take that entry for a site and pass it on.
+#pragma once
+
+#include <array>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "codec/event/block.h"
+
+namespace ph::event {
+
+/// A hash of a node's id, then one of its name, in printable characters. The name only tells apart the clones of a
+/// data directory: it never makes two ids equal.
+class NodeMark {
+ public:
+  static constexpr size_t kIdSize = 8;
+  static constexpr size_t kSize = 11;
+
+  /// An empty name stands for any name.
+  explicit NodeMark(const NodeId& id = {}, std::string_view name = {});
+  const NodeId& id() const { return id_; }
+  std::string_view text() const { return {text_.data(), text_.size()}; }
+
+ private:
+  NodeId id_;
+  std::array<char, kSize> text_{};
+};
+
+inline constexpr size_t kPassedNodesMax = 23;  // fill one entry of the hop list
+
+bool has_passed(const Block& block, const NodeMark& node);
+/// Returns true if the event has entered at this node, and has passed another one since.
+bool returns_from(const Block& block, const NodeId& node);
+/// Adds a site to the hop list, unless it is the latest one or the list is full.
+void add_site(Block& block, std::string_view site);
+/// Requires a site on the list. Errors: event.hop_limit.
+Result<> add_node(Block& block, const NodeMark& node);
+/// Adds the origin, unless it has a mark, before the event gets another id. Requires a site on the list.
+void keep_origin(Block& block);
+std::vector<std::string> sites_of(const Block& block);
+/// Changes the list so that it does not contain `site`, because a receiver before 0.3.0 drops events with its own
+/// site. `here` is the site of the sender.
+void hide_site(Block& block, std::string_view site, std::string_view here);
+
+}  // namespace ph::event

@@ -1,0 +1,60 @@
+#include "codec/event/passed_nodes.h"
+
+#include <gtest/gtest.h>
+
+#include "base/random.h"
+
+namespace ph::event {
+namespace {
+
+NodeMark numbered_node(uint64_t number, std::string_view name = "node") {
+  return NodeMark(Random(number).node_id(), name);
+}
+
+/// Returns an event of node 0 that has passed the nodes below `count`.
+Block passed_through(uint64_t count) {
+  Block block;
+  block.id.origin = numbered_node(0).id();
+  for (uint64_t i = 0; i < count; ++i) {
+    add_site(block, "site" + std::to_string(i));
+    add_node(block, numbered_node(i)).value();
+  }
+  return decode_header(encode(block)).value();
+}
+
+}  // namespace
+
+TEST(PassedNodes, ids_decide_and_names_only_tell_clones_apart) {
+  const Block block = passed_through(2);
+  EXPECT_TRUE(has_passed(block, numbered_node(1)));
+  EXPECT_FALSE(has_passed(block, numbered_node(2)));
+  EXPECT_FALSE(has_passed(block, numbered_node(0, "clone")));
+  EXPECT_TRUE(has_passed(passed_through(0), numbered_node(0)));
+  EXPECT_EQ(sites_of(block), (std::vector<std::string>{"site0", "site1"}));
+}
+
+TEST(PassedNodes, nodes_have_a_limit_and_sites_refuse_nothing) {
+  Block block = passed_through(kPassedNodesMax);
+  EXPECT_TRUE(has_passed(block, numbered_node(kPassedNodesMax - 1)));
+  EXPECT_EQ(add_node(block, numbered_node(99)).error().code, errors::hop_limit);
+}
+
+TEST(PassedNodes, an_adopted_event_keeps_its_origin) {
+  Block block = passed_through(0);
+  block.hops = {"from-an-older-node"};
+  keep_origin(block);
+  block.id.origin = numbered_node(1).id();
+  EXPECT_TRUE(has_passed(block, numbered_node(0)));
+}
+
+TEST(PassedNodes, an_older_receiver_does_not_find_its_site) {
+  Block far = passed_through(2), near = passed_through(1);
+  hide_site(far, "site1", "site2");
+  hide_site(far, "site0", "site2");
+  EXPECT_EQ(sites_of(far), std::vector<std::string>{"site0."});
+  EXPECT_TRUE(has_passed(far, numbered_node(1)));
+  hide_site(near, "site0", "site0");
+  EXPECT_TRUE(near.hops.empty());
+}
+
+}  // namespace ph::event

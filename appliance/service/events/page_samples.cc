@@ -1,0 +1,102 @@
+#include "service/events/page_samples.h"
+
+#include <algorithm>
+
+namespace ph::relay {
+namespace {
+
+/// Identifies a message. Its topic and payload do not, because templates and filters change them on the way.
+uint64_t accepted_ms(const event::Block& block) {
+  return static_cast<uint64_t>(to_unix_ms(block.accepted_at));
+}
+
+}  // namespace
+
+PageSamples::Form PageSamples::form_of(const event::Block& block) {
+  if (block.payload.empty() || block.piece || block.truncated || block.newline_added) return Form::none;
+  if (block.kind == event::BlockKind::lines) return block.joined ? Form::joined : Form::lines;
+  // A published line has several positions, and the time at which it was read for one of its paths.
+  return block.id.last - block.id.first == 1 ? Form::message : Form::none;
+}
+
+void PageSamples::add(const event::Block& block) {
+  Sample sample{.position = block.id.first, .form = form_of(block)};
+  if (sample.form == Form::none) return;
+  if (sample.form == Form::message) {
+    if (accepted_ms(block) == latest_ms_) return;
+    latest_ms_ = std::max(latest_ms_, accepted_ms(block));
+    sample.hash = static_cast<uint32_t>(accepted_ms(block));
+  } else {
+    // A joined event may have further lines on another path, so its end is left out.
+    sample.size = static_cast<uint32_t>(block.payload.view().find('\n')) + (block.joined ? 0 : 1);
+    sample.hash = crc32c(block.payload.view().substr(0, sample.size));
+  }
+  const auto at = std::ranges::lower_bound(samples_, sample.position, {}, &Sample::position);
+  if (at == samples_.end() || at->position != sample.position) samples_.insert(at, sample);
+  if (samples_.size() > kSamplesMax) thin_out();
+}
+
+/// Removes the sample that leaves the smallest hole in relation to its distance from the end.
+void PageSamples::thin_out() {
+  const auto hole = [this](auto at) {
+    return static_cast<double>(at[1].position - at[-1].position) /
+           static_cast<double>(samples_.back().position - at[-1].position);
+  };
+  auto least = samples_.begin() + 1;
+  for (auto at = least + 1; at + 1 != samples_.end(); ++at)
+    if (hole(at) < hole(least)) least = at;
+  samples_.erase(least);
+}
+
+void PageSamples::remove(link::Range positions) {
+  std::erase_if(samples_,
+                [&](const Sample& s) { return s.position >= positions.first && s.position < positions.last; });
+}
+
+/// Returns nullopt if the two cannot be compared.
+std::optional<bool> PageSamples::matches(const Sample& sample, const event::Block& block) {
+  if (sample.position < block.id.first || sample.position >= block.id.last || sample.form != form_of(block))
+    return std::nullopt;
+  if (sample.form == Form::message) return sample.hash == static_cast<uint32_t>(accepted_ms(block));
+  const uint64_t offset = sample.position - block.id.first;
+  if (sample.form == Form::joined && (offset > 0 || block.payload.size() <= sample.size)) return std::nullopt;
+  return sample.hash == crc32c(block.payload.view().substr(offset, sample.size));
+}
+
+bool PageSamples::contests(const event::Block& block, uint64_t known_end) {
+  bool same = false, differs = form_of(block) == Form::message && latest_ms_ != 0 && accepted_ms(block) > latest_ms_;
+  for (const Sample& sample : samples_)
+    if (const auto match = matches(sample, block)) (*match ? same : differs) = true;
+  const bool contested = block.id.first < contested_.last && block.id.last > contested_.first;
+  if (differs && !contested)
+    contested_ = {contested_.last == 0 ? block.id.first : std::min(contested_.first, block.id.first), known_end};
+  return differs || (contested && !same);
+}
+
+void PageSamples::encode(std::string& out) const {
+  if (samples_.empty() && contested_.last == 0) return;
+  for (const uint64_t n : {latest_ms_, contested_.first, contested_.last - contested_.first, uint64_t{samples_.size()}})
+    put_varint(out, n);
+  uint64_t previous = 0;
+  for (const Sample& sample : samples_) {
+    put_varint(out, sample.position - previous);
+    put_varint(out, uint64_t{sample.size} << 2 | static_cast<uint8_t>(sample.form));
+    put_fixed(out, sample.hash);
+    previous = sample.position;
+  }
+}
+
+void PageSamples::decode(Reader& in) {
+  latest_ms_ = in.varint();
+  contested_.first = in.varint();
+  contested_.last = contested_.first + in.varint();
+  uint64_t position = 0;
+  for (uint64_t left = std::min<uint64_t>(in.varint(), kSamplesMax); left > 0; --left) {
+    position += in.varint();
+    const uint64_t size = in.varint();
+    samples_.push_back({position, static_cast<uint32_t>(size >> 2), in.fixed<uint32_t>(), static_cast<Form>(size & 3)});
+  }
+  if (!in.ok()) *this = {};
+}
+
+}  // namespace ph::relay

@@ -1,0 +1,76 @@
+#include "service/link/renewed_ids.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "base/hash.h"
+#include "base/log.h"
+#include "codec/event/block.h"
+#include "core/link/packed.h"
+
+namespace ph::relay {
+namespace {
+
+constexpr uint32_t kRenewedIdsVersion = 1;
+constexpr std::string_view kRenewedIdsKey = "u/renewed";
+
+struct RenewedRecord {
+  uint32_t version = kRenewedIdsVersion;
+  std::vector<RenewedIds::Run> runs;
+  PH_FIELDS(version, runs)
+};
+
+}  // namespace
+
+RenewedIds::RenewedIds(const NodeId& self, port::Loop& loop, port::KeyedStore& store)
+    : self_(self), loop_(loop), store_(store), began_(static_cast<uint64_t>(to_unix_ms(loop.wall_now()))) {}
+
+Result<> RenewedIds::load() {
+  PH_ASSIGN(const auto stored, store_.get(kRenewedIdsKey));
+  if (!stored) return {};
+  if (const auto record = peer::unpack<RenewedRecord>(*stored); record && record->version == kRenewedIdsVersion)
+    runs_ = record->runs;
+  if (runs_.empty() || runs_.front().until != UINT64_MAX) return {};
+  runs_.front().until = began_;
+  write();
+  return {};
+}
+
+void RenewedIds::renew(uint64_t known) {
+  if (known != serial_) return;
+  if (serial_++ == 0) runs_.insert(runs_.begin(), Run{.from = began_});
+  if (runs_.size() > kRunsMax) runs_.pop_back();
+  runs_.front().salt = loop_.random().next();
+  write();
+}
+
+/// Not synced: no event of the renewed stream leaves before EventSource::will_use(), which is.
+void RenewedIds::write() {
+  port::WriteBatch batch;
+  batch.put(std::string(kRenewedIdsKey), peer::pack(RenewedRecord{.runs = runs_}));
+  if (const auto written = store_.write(batch, false); !written)
+    log_warn("renewed_ids_not_stored", {{"error", written.error().to_string()}});
+}
+
+void RenewedIds::apply(port::Batch& batch) const {
+  if (runs_.empty()) return;
+  std::string packed;
+  link::for_each_block(batch.packed, batch.first, batch.last, [&](uint64_t, uint64_t, const Slice& encoded) {
+    const auto block = event::decode_header(encoded.view());
+    // The lines of a file have the id of their hop stream, which is renewed itself.
+    if (!block || block->id.origin != self_ || !block->hops.empty() || block->id.stream == batch.stream) return;
+    const auto parts = event::split(encoded.view());
+    const auto run = std::ranges::find_if(
+        runs_, [&](const Run& r) { return parts && parts->accepted_ms >= r.from && parts->accepted_ms < r.until; });
+    if (run == runs_.end()) return;
+    if (packed.empty()) packed = batch.packed.view();
+    std::string id;
+    put_fixed<uint64_t>(id, mix_bits(block->id.stream.value ^ run->salt) | 1);
+    const size_t head_end = static_cast<size_t>(encoded.data() - batch.packed.data()) + parts->head.size();
+    packed.replace(head_end - id.size(), id.size(), id);
+  });
+  if (!packed.empty()) batch.packed = Slice(std::move(packed));
+}
+
+}  // namespace ph::relay
