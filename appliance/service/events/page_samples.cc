@@ -20,17 +20,26 @@ PageSamples::Form PageSamples::form_of(const event::Block& block) {
 }
 
 void PageSamples::add(const event::Block& block) {
-  Sample sample{.position = block.id.first, .form = form_of(block)};
-  if (sample.form == Form::none) return;
-  if (sample.form == Form::message) {
+  const Form form = form_of(block);
+  if (form == Form::none) return;
+  if (form == Form::message) {
     if (accepted_ms(block) == latest_ms_) return;
     latest_ms_ = std::max(latest_ms_, accepted_ms(block));
-    sample.hash = static_cast<uint32_t>(accepted_ms(block));
-  } else {
-    // A joined event may have further lines on another path, so its end is left out.
-    sample.size = static_cast<uint32_t>(block.payload.view().find('\n')) + (block.joined ? 0 : 1);
-    sample.hash = crc32c(block.payload.view().substr(0, sample.size));
+    return insert({block.id.first, 0, static_cast<uint32_t>(accepted_ms(block)), form});
   }
+  const ByteView lines = block.payload.view();
+  for (size_t at = 0; at < lines.size();) {
+    if (at > 0 && samples_.size() == kSamplesMax) at = lines.rfind('\n', lines.size() - 2) + 1;
+    const size_t end = lines.find('\n', at) + 1;
+    PH_ASSERT(end > at, "decoded lines end with a newline");
+    // A joined event may have further lines on another path, so its newline is left out.
+    const ByteView line = lines.substr(at, end - at - (block.joined ? 1 : 0));
+    insert({block.id.first + at, static_cast<uint32_t>(line.size()), crc32c(line), form});
+    at = end;
+  }
+}
+
+void PageSamples::insert(const Sample& sample) {
   const auto at = std::ranges::lower_bound(samples_, sample.position, {}, &Sample::position);
   if (at == samples_.end() || at->position != sample.position) samples_.insert(at, sample);
   if (samples_.size() > kSamplesMax) thin_out();

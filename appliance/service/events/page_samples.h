@@ -18,9 +18,9 @@ namespace ph::relay {
 
 class PageSamples {
  public:
-  static constexpr size_t kSamplesMax = 12;  // then older ones are thinned out
+  static constexpr size_t kSamplesMax = 24;  // then older ones are thinned out
 
-  /// Takes the first event of a block that is stored.
+  /// Takes the first and the last event of a block that is stored, and the others while there is room.
   void add(const event::Block& block);
   void remove(link::Range positions);
   /// Returns true if the block, which has known positions, may have other events there. After one difference that
@@ -41,6 +41,7 @@ class PageSamples {
   };
   static Form form_of(const event::Block& block);
   static std::optional<bool> matches(const Sample& sample, const event::Block& block);
+  void insert(const Sample& sample);
   void thin_out();
 
   std::vector<Sample> samples_;  // ascending

@@ -22,7 +22,7 @@ event::Block sampled_message(uint64_t position, int64_t ms) {
 PageSamples stored_and_read(const PageSamples& samples) {
   std::string bytes;
   samples.encode(bytes);
-  EXPECT_LT(bytes.size(), 128U);
+  EXPECT_LT(bytes.size(), 256U);
   Reader in(bytes);
   PageSamples read;
   read.decode(in);
@@ -39,6 +39,7 @@ TEST(PageSamples, other_lines_contest_the_rest_of_the_page_and_another_cut_does_
   EXPECT_FALSE(samples.contests(sampled_lines(6, "d\n"), 8));
   EXPECT_TRUE(samples.contests(sampled_lines(4, "x\n"), 8));
   samples = stored_and_read(samples);
+  samples.remove({6, 8});  // as if it were thinned out
   EXPECT_TRUE(samples.contests(sampled_lines(6, "y\n"), 8));
   EXPECT_FALSE(samples.contests(sampled_lines(4, "c\nd\n"), 8));
   EXPECT_FALSE(samples.contests(sampled_lines(2, "b\n"), 8));

@@ -49,7 +49,7 @@ namespace ph::relay {
 class SeenEvents {
  public:
   static constexpr Duration kKeepFor = limits::kStreamTtl;
-  static constexpr size_t kPagesMax = 250'000;  // a generation; two are kept, 20 to 45 MB each on disk
+  static constexpr size_t kPagesMax = 250'000;  // a generation; two are kept, 20 to 70 MB each on disk
   static constexpr size_t kCachedMax = 8192;    // pages in memory; more only while more are being written
   static constexpr size_t kSweepBatch = 1000;
   /// Maximum ranges of a page. Further events of the page are not marked: they are stored twice if they arrive on two
