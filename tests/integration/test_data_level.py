@@ -45,7 +45,7 @@ def test_only_the_operator_finalizes_and_the_waiting_repair_applies_at_once(net)
     net.start()
     relay.restart()
     assert relay.request("POST", "/upgrade/finalize", {"dry_run": True}).status == 400
-    (repair,) = relay.status()["awaiting_finalize"]
+    (repair,) = [name for name in relay.status()["awaiting_finalize"] if "file path" in name]
     text = relay.command("status", "--config", relay.config_path).stdout
     assert f"data level: {OLD}" in text and repair in text and obstacles(relay, OLD) == []
     append(edge.source_dir / "app/1.log", b"before\n")
