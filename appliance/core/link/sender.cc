@@ -24,6 +24,42 @@ bool is_progress(const Frame& frame) {
   return std::holds_alternative<Resumed>(frame) || std::holds_alternative<Credit>(frame);
 }
 
+/// Returns the end of the positions that the node behind `r` can have, over all connections to it.
+uint64_t known_below(const SenderState& state, ReceiverIndex r, const SenderQueue& s) {
+  uint64_t below = 0;
+  for (size_t other = 0; other < state.peers.size(); ++other)
+    if (other == r || state.peers[other].node == state.peers[r].node)
+      below = std::max({below, s.use[other].sent_below, s.use[other].known_below});
+  return below;
+}
+
+SenderQueue& open(SenderState& state, SenderRangeOwners& range_owners, SourceIndex source, const SenderStream& stream) {
+  auto [it, fresh] = state.streams.try_emplace(stream.stream);
+  PH_ASSERT(fresh, "a stream belongs to one source of an upstream");
+  SenderQueue& s = it->second;
+  s.id = stream.stream;
+  s.source = source;
+  s.settled = s.next = stream.settled;
+  s.assigned = stream.assigned;
+  s.far = stream.far;
+  s.use.resize(state.peers.size());
+  for (const std::string& address : stream.receivers) {
+    ++s.unasked;  // a receiver that is no longer configured is never asked: its positions stay uncertain
+    size_t place = SIZE_MAX;
+    for (size_t r = 0; r < state.peers.size(); ++r) {
+      if (state.peers[r].options.address != address || s.use[r].unasked) continue;
+      if (place == SIZE_MAX) place = state.peers[r].place;
+      if (state.peers[r].place != place) break;
+      s.use[r].state = ReceiverProgress::State::durable;
+      s.use[r].unasked = true;
+      s.use[r].settled_earlier = stream.settled;
+      if (stream.assigned_at.contains(address)) s.use[r].assigned = stream.assigned_at.at(address);
+    }
+  }
+  if (state.options.strict) range_owners.load_range_owners(s, stream);
+  return s;
+}
+
 class SenderCore final : public Sender {
  public:
   SenderCore(SenderOptions options, Random& random) : state_(std::move(options), random) {}
@@ -61,10 +97,8 @@ class SenderCore final : public Sender {
   uint64_t given_up_batches() const override { return range_owners_.given_up(); }
 
  private:
-  SenderQueue& open(SourceIndex source, const SenderStream& stream);
   void finish();
   void on(ReceiverIndex r, const Ack& ack);
-  uint64_t known_below(ReceiverIndex r, const SenderQueue& s) const;
   void on(ReceiverIndex r, const Hold& hold);
   void on(ReceiverIndex r, const Release& release);
 
@@ -84,35 +118,8 @@ SourceIndex SenderCore::add_source(std::vector<SenderStream> streams, bool wants
   PH_ASSERT(!started_, "sources are added before start()");
   SourceIndex index = state_.sources.size();
   state_.sources.emplace_back().wants_far = wants_far;
-  for (const SenderStream& s : streams) open(index, s).stored = true;
+  for (const SenderStream& s : streams) open(state_, range_owners_, index, s).stored = true;
   return index;
-}
-
-SenderQueue& SenderCore::open(SourceIndex source, const SenderStream& stream) {
-  auto [it, fresh] = state_.streams.try_emplace(stream.stream);
-  PH_ASSERT(fresh, "a stream belongs to one source of an upstream");
-  SenderQueue& s = it->second;
-  s.id = stream.stream;
-  s.source = source;
-  s.settled = s.next = stream.settled;
-  s.assigned = stream.assigned;
-  s.far = stream.far;
-  s.use.resize(state_.peers.size());
-  for (const std::string& address : stream.receivers) {
-    ++s.unasked;  // a receiver that is no longer configured is never asked: its positions stay uncertain
-    size_t place = SIZE_MAX;
-    for (size_t r = 0; r < state_.peers.size(); ++r) {
-      if (state_.peers[r].options.address != address || s.use[r].unasked) continue;
-      if (place == SIZE_MAX) place = state_.peers[r].place;
-      if (state_.peers[r].place != place) break;
-      s.use[r].state = ReceiverProgress::State::durable;
-      s.use[r].unasked = true;
-      s.use[r].settled_earlier = stream.settled;
-      if (stream.assigned_at.contains(address)) s.use[r].assigned = stream.assigned_at.at(address);
-    }
-  }
-  if (state_.options.strict) range_owners_.load_range_owners(s, stream);
-  return s;
 }
 
 void SenderCore::start(Instant now) {
@@ -179,7 +186,7 @@ void SenderCore::received(ReceiverIndex receiver, const Frame& frame, Instant no
 void SenderCore::on(ReceiverIndex r, const Ack& ack) {
   SenderQueue* s = state_.find(ack.stream);
   if (!s) return;  // closed or renewed in the meantime
-  uint64_t below = known_below(r, *s);
+  uint64_t below = known_below(state_, r, *s);
   auto known = [&](const auto& range) { return range.last <= below || range.last <= s->settled; };
   if (!std::all_of(ack.accepted.begin(), ack.accepted.end(), known) ||
       !std::all_of(ack.rejects.begin(), ack.rejects.end(), known) ||
@@ -189,22 +196,13 @@ void SenderCore::on(ReceiverIndex r, const Ack& ack) {
   for (const Reject& reject : ack.rejects) window_.note_reject(*s, reject);
   for (const Span& span : ack.accepted) window_.cover(*s, span.first, span.last);
   for (const Span& span : ack.far) {
-    s->far_acked.add(span.first, span.last);
-    s->far_unreported.add(span.first, span.last);
+    s->far_ranges.acked.add(span.first, span.last);
+    s->far_ranges.unreported.add(span.first, span.last);
   }
   for (uint64_t attempt : ack.staged) range_owners_.staged(r, *s, attempt);
   s->duplicates += ack.duplicates;
   window_.mark_dirty(*s);
   connections_.check_answers(r);
-}
-
-/// Returns the end of the positions that the node behind `r` can have, over all connections to it.
-uint64_t SenderCore::known_below(ReceiverIndex r, const SenderQueue& s) const {
-  uint64_t below = 0;
-  for (size_t other = 0; other < state_.peers.size(); ++other)
-    if (other == r || state_.peers[other].node == state_.peers[r].node)
-      below = std::max({below, s.use[other].sent_below, s.use[other].known_below});
-  return below;
 }
 
 void SenderCore::on(ReceiverIndex r, const Hold& hold) {
@@ -269,7 +267,7 @@ void SenderCore::offer(SourceIndex source, SenderBatch batch, Instant now) {
   // A stream that was unknown at start() is settled and far up to here, and no receiver has higher positions.
   if (!s)
     s = &open(
-        source,
+        state_, range_owners_, source,
         {.stream = batch.stream, .settled = batch.first, .far = batch.first, .assigned = batch.first, .receivers = {}});
   PH_ASSERT(s->source == source, "a stream belongs to one source");
   PH_ASSERT(batch.first == s->next && batch.first < batch.last, "batches of a stream follow each other");
@@ -296,7 +294,7 @@ std::map<StreamId, FarWait> SenderCore::far_waits() const {
     if (!state_.sources[s.source].wants_far || s.far >= s.settled) continue;
     FarWait& wait = out[id];
     wait.source = s.source;
-    for (const Range& r : s.far_acked.missing(s.far, s.settled)) wait.positions.add(r.first, r.last);
+    for (const Range& r : s.far_ranges.acked.missing(s.far, s.settled)) wait.positions.add(r.first, r.last);
   }
   return out;
 }
@@ -305,8 +303,8 @@ void SenderCore::far_reached(StreamId stream, Range positions, Instant now) {
   state_.now = now;
   SenderQueue* s = state_.find(stream);
   if (!s) return;
-  s->far_acked.add(positions.first, positions.last);
-  s->far_unreported.add(positions.first, positions.last);
+  s->far_ranges.acked.add(positions.first, positions.last);
+  s->far_ranges.unreported.add(positions.first, positions.last);
   window_.mark_dirty(*s);
   finish();
 }

@@ -237,24 +237,25 @@ void SenderDispatch::launch(OutboundBatch& b, ReceiverIndex r) {
   peer.in_flight_bytes += b.size;
   use.sent_below = std::max(use.sent_below, b.last);
   const auto stripped =
-      (peer.features & features::origin) ? std::nullopt : without_origin_details(b.packed, b.first, b.last);
+      (peer.hello.features & features::origin) ? std::nullopt : without_origin_details(b.packed, b.first, b.last);
   peer.stripped += stripped.has_value();
   Slice packed = stripped.value_or(b.packed);
-  if (!(peer.features & features::marks))
-    packed = with_hidden_site(packed, b.first, b.last, peer.site, state_.options.site).value_or(packed);
+  if (!(peer.hello.features & features::marks))
+    packed = with_hidden_site(packed, b.first, b.last, peer.hello.site, state_.options.site).value_or(packed);
   Slice compact = flow_.compressed(b, packed, peer);
-  Encoded frame = encode(Events{.stream = s.id,
-                                .settled = window_.settled_to_report(s),
-                                .hold_epoch = use.hold_epoch,
-                                .first = b.first,
-                                .last = b.last,
-                                .events = b.events,
-                                .codec = compact.empty() ? codecs::none : codecs::zstd,
-                                .wants_far = state_.sources[s.source].wants_far,
-                                .packed = compact.empty() ? packed : compact,
-                                .far = state_.sources[s.source].wants_far ? s.far : 0,
-                                .attempt = range_owners_.attempt_of(b),
-                                .checkpoint = (peer.features & features::checkpoint) ? s.checkpoint : Checkpoint{}});
+  Encoded frame =
+      encode(Events{.stream = s.id,
+                    .settled = window_.settled_to_report(s),
+                    .hold_epoch = use.hold_epoch,
+                    .first = b.first,
+                    .last = b.last,
+                    .events = b.events,
+                    .codec = compact.empty() ? codecs::none : codecs::zstd,
+                    .wants_far = state_.sources[s.source].wants_far,
+                    .packed = compact.empty() ? packed : compact,
+                    .far = state_.sources[s.source].wants_far ? s.far : 0,
+                    .attempt = range_owners_.attempt_of(b),
+                    .checkpoint = (peer.hello.features & features::checkpoint) ? s.checkpoint : Checkpoint{}});
   flow_.limit().take(frame.size(), state_.now);
   peer.sent += compact.empty() ? frame.size() : frame.size() - compact.size() + packed.size();
   state_.effects.emplace_back(effect::Send{r, std::move(frame)});

@@ -15,7 +15,7 @@ constexpr uint32_t kPlainAfterVain = 15;  // batches
 }  // namespace
 
 Slice SenderFlow::compressed(const OutboundBatch& b, const Slice& packed, SenderPeer& peer) {
-  if (state_.options.compress == Compress::none || !(peer.features & features::zstd)) return {};
+  if (state_.options.compress == Compress::none || !(peer.hello.features & features::zstd)) return {};
   if (state_.options.compress == Compress::automatic) {
     // Compress only if the link is the bottleneck: it is slow, and batches are waiting for it.
     if (peer.in_flight_bytes == b.size || peer.pace.rate() >= kWorthCompressing) return {};
@@ -63,7 +63,7 @@ void SenderFlow::cut_to_fit(OutboundBatch& b, const SenderPeer& peer) {
 
 void SenderFlow::send_need(ReceiverIndex r) {
   SenderPeer& peer = state_.peers[r];
-  if (!(peer.features & features::need) || std::exchange(peer.need_sent, true)) return;
+  if (!(peer.hello.features & features::need) || std::exchange(peer.need_sent, true)) return;
   state_.send(r, Need{peer.sent});
 }
 

@@ -44,8 +44,7 @@ void SenderConnections::greet(ReceiverIndex receiver, const Hello& hello) {
   peer.state = ReceiverState::resuming;
   peer.reached = true;
   peer.node = hello.node;
-  peer.site = hello.site;
-  peer.features = hello.features;
+  peer.hello = hello;
   peer.progress_at = peer.received_at = state_.now;
   peer.credit = peer.sent = peer.owed = peer.allowance = 0;
   peer.pinged = peer.need_sent = false;
@@ -117,7 +116,7 @@ bool SenderConnections::resume_stream(ReceiverIndex r, SenderQueue& s, const Res
   for (size_t other = 0; other < state_.peers.size(); ++other)  // one node may have several addresses
     if (state_.peers[other].node == state_.peers[r].node) possible = std::max(possible, s.use[other].sent_below);
   if (renewed_.contains(s.id)) {  // kept only for its far acknowledgements
-    for (const Span& span : reported.far) s.far_acked.add(span.first, std::min(span.last, s.settled));
+    for (const Span& span : reported.far) s.far_ranges.acked.add(span.first, std::min(span.last, s.settled));
     for (const Resumed::Staged& staged : reported.staged) range_owners_.discard(r, s.id, staged.attempt);
     window_.mark_dirty(s);
     return true;
@@ -131,7 +130,7 @@ bool SenderConnections::resume_stream(ReceiverIndex r, SenderQueue& s, const Res
     window_.forget_batches(s);
     // Settled events may not be at the end of their path yet. That is reported only under the old id.
     bool far_to_come = state_.sources[s.source].wants_far && s.far < s.settled;
-    for (const Span& span : reported.far) s.far_acked.add(span.first, std::min(span.last, s.settled));
+    for (const Span& span : reported.far) s.far_ranges.acked.add(span.first, std::min(span.last, s.settled));
     far_to_come ? window_.mark_dirty(s) : window_.drop_stream(s);
     return true;
   }
@@ -145,12 +144,12 @@ bool SenderConnections::resume_stream(ReceiverIndex r, SenderQueue& s, const Res
   window_.cover(s, 0, reported.settled);
   for (const Span& span : reported.accepted) window_.cover(s, span.first, span.last);
   for (const Span& span : reported.far) {
-    s.far_acked.add(span.first, std::min(span.last, below));
-    s.far_unreported.add(span.first, std::min(span.last, below));
+    s.far_ranges.acked.add(span.first, std::min(span.last, below));
+    s.far_ranges.unreported.add(span.first, std::min(span.last, below));
   }
   use.far_owed_from = reported.far_owed_from;
   use.highest = reported.highest;
-  if (const uint64_t owed_from = far_owed_from(s); owed_from > s.far) s.far_acked.add(s.far, owed_from);
+  if (const uint64_t owed_from = far_owed_from(s); owed_from > s.far) s.far_ranges.acked.add(s.far, owed_from);
   resolve(r, s);
   if (state_.options.strict) {
     range_owners_.resume_owned(r, s, reported);

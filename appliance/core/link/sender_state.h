@@ -107,8 +107,10 @@ struct SenderQueue {  // Large class: the record of a stream
   uint64_t far = 0;
   Checkpoint checkpoint;  // of the last batch offered
   RangeSet acked;         // above settled, including positions from RESUMED that are not offered yet
-  RangeSet far_acked;
-  RangeSet far_unreported;                   // of far_acked: not yet in an effect
+  struct {
+    RangeSet acked;
+    RangeSet unreported;                     // of these: not yet in an effect
+  } far_ranges;                              // above `far`
   RangeSet rejected;                         // above settled, reported as Rejected
   std::map<uint64_t, Reject> early_rejects;  // from RESUMED, not offered yet
   /// Rejects that receivers must continue to report: first position -> the time when they were settled.
@@ -157,13 +159,12 @@ struct SenderPeer {  // Large class: the record of a receiver
   size_t place = 0;  // index of its address
   ReceiverState state = ReceiverState::idle;
   NodeId node;  // from its latest HELLO
-  std::string site;
   // this connection:
   uint64_t credit = 0;
-  uint64_t sent = 0;                             // like credit: with uncompressed sizes
-  uint64_t allowance = 0;                        // unprocessed bytes that the latest CREDIT allows
-  uint64_t features = 0;                         // of its HELLO
-  uint64_t stripped = 0;                         // batches that it got without them
+  uint64_t sent = 0;       // like credit: with uncompressed sizes
+  uint64_t allowance = 0;  // unprocessed bytes that the latest CREDIT allows
+  Hello hello;
+  uint64_t stripped = 0;                         // batches that it got without origin details
   bool need_sent = false;                        // NEED was sent since the latest CREDIT
   std::map<uint64_t, OutboundBatch*> in_flight;  // in the order of sending
   size_t in_flight_bytes = 0;

@@ -355,17 +355,17 @@ void SenderWindow::advance(SenderQueue& s) {
     }
     if (!s.pending.empty()) schedule_.activate(s);  // it may have been too far above settled
   }
-  uint64_t far = std::min(s.settled, s.far_acked.contiguous_from(s.far));
+  uint64_t far = std::min(s.settled, s.far_ranges.acked.contiguous_from(s.far));
   if (far > s.far) {
     s.far = far;
-    s.far_acked.forget_below(far);
+    s.far_ranges.acked.forget_below(far);
     if (state_.sources[s.source].wants_far) state_.effects.emplace_back(effect::FarAdvanced{s.source, s.id, far});
   }
-  if (!s.far_unreported.empty()) {
+  if (!s.far_ranges.unreported.empty()) {
     if (state_.sources[s.source].wants_far)
-      for (const Range& r : s.far_unreported.within(s.far, s.settled))
+      for (const Range& r : s.far_ranges.unreported.within(s.far, s.settled))
         state_.effects.emplace_back(effect::FarAhead{s.source, s.id, r.first, r.last});
-    s.far_unreported.forget_below(s.settled);
+    s.far_ranges.unreported.forget_below(s.settled);
   }
   if (s.closing && s.batches.empty()) send_close(s);
 }

@@ -18,6 +18,38 @@ constexpr size_t kLettersMax = 64;  // dead letters that are not on disk yet; th
 // Dropped lines do not fill the window of a target, so next() itself ends the turn of the loop.
 constexpr uint64_t kConvertedPerTurn = 2 * 1024 * 1024;
 
+void ask_for_more(Parts& parts, const CursorStreams& streams, Cursor& c) {
+  parts.ledger->touch(c);
+  if (std::exchange(c.reserving, true)) return;
+  parts.ledger->when_durable([&streams, stream = c.stream] {
+    Cursor* waiting = streams.find(stream);
+    if (!waiting) return;
+    waiting->reserving = false;
+    if (has_data(*waiting)) waiting->source->ready(*waiting);
+  });
+}
+
+/// Takes the cursor behind a hole of its file. The positions of the hole are never sent, however many there are: a new
+/// stream begins behind it. False: lines before the hole are not settled yet, and settle() continues.
+bool pass_hole(Parts& parts, const CursorStreams& streams, OrderingGroups& groups, Cursor& c, uint64_t end) {
+  c.at_hole = c.settled != c.read;
+  if (c.at_hole) return false;
+  Generation& g = *c.generation;
+  log_warn("hole_skipped", {{"path", parts.path(g)}, {"from", c.read}, {"to", end}});
+  parts.stats.hole_bytes += end - c.read;
+  const StreamId before = c.stream;
+  c.source->renew_cursor(c);
+  if (!streams.find_any(before)) parts.ledger->when_durable([source = c.source, before] { source->closed(before); });
+  c.settled = c.read = c.read_when_asked = c.far_own = end;
+  if (c.past.empty()) c.far = end;
+  c.window = c.read_window = {};
+  c.in_oversize = false;
+  if (has_data(c)) return true;
+  groups.remove(c);
+  parts.retirement->consider(g);
+  return true;
+}
+
 }  // namespace
 
 AgentSource::AgentSource(Parts& parts, std::string route, TargetOptions target, CounterRecord counters)
@@ -69,17 +101,6 @@ void AgentSource::wake() {
   });
 }
 
-void AgentSource::ask_for_more(Cursor& c) {
-  parts_.ledger->touch(c);
-  if (std::exchange(c.reserving, true)) return;
-  parts_.ledger->when_durable([this, stream = c.stream] {
-    Cursor* waiting = streams_.find(stream);
-    if (!waiting) return;
-    waiting->reserving = false;
-    if (has_data(*waiting)) ready(*waiting);
-  });
-}
-
 std::optional<port::Batch> AgentSource::next(size_t bytes_max) {
   if (!parts_.running || letters_.pending() >= kLettersMax || converted_in_turn_ >= kConvertedPerTurn)
     return std::nullopt;
@@ -88,7 +109,7 @@ std::optional<port::Batch> AgentSource::next(size_t bytes_max) {
     while (!waits && !group->with_data.empty()) {
       Cursor& c = groups_.choose(*group);
       if (!may_send(c, parts_.reader->step_max(c))) {
-        ask_for_more(c);
+        ask_for_more(parts_, streams_, c);
         waits = true;  // and the group with it, so that its order stays
         break;
       }
@@ -102,7 +123,7 @@ std::optional<port::Batch> AgentSource::next(size_t bytes_max) {
         return batch;
       }
       if (outcome.no_data == SourceReader::NoData::hole) {
-        waits = !pass_hole(c, outcome.hole_end);
+        waits = !pass_hole(parts_, streams_, groups_, c, outcome.hole_end);
         continue;
       }
       c.stalled = g.size;
@@ -140,7 +161,7 @@ port::Batch AgentSource::hand_out(Cursor& c, SourceReader::Read read) {
   queued_events_ += batch.events;
   // In time, so that the next ones need not wait.
   if (c.reserved != 0 && c.reserved - std::min(c.reserved, c.read) < parts_.reader->step_max(c) * 3 / 2)
-    ask_for_more(c);
+    ask_for_more(parts_, streams_, c);
   if (read.dead_letter) {
     c.dead.push_back({batch.last, 1});
     ++c.queued_events;
@@ -306,27 +327,6 @@ void AgentSource::renew_cursor(Cursor& c) {
   c.receivers.clear();
   parts_.ledger->touch(c);
   if (has_data(c)) ready(c);
-}
-
-/// Takes the cursor behind a hole of its file. The positions of the hole are never sent, however many there are: a new
-/// stream begins behind it. False: lines before the hole are not settled yet, and settle() continues.
-bool AgentSource::pass_hole(Cursor& c, uint64_t end) {
-  c.at_hole = c.settled != c.read;
-  if (c.at_hole) return false;
-  Generation& g = *c.generation;
-  log_warn("hole_skipped", {{"path", parts_.path(g)}, {"from", c.read}, {"to", end}});
-  parts_.stats.hole_bytes += end - c.read;
-  const StreamId before = c.stream;
-  renew_cursor(c);
-  if (!streams_.find_any(before)) parts_.ledger->when_durable([this, before] { closed(before); });
-  c.settled = c.read = c.read_when_asked = c.far_own = end;
-  if (c.past.empty()) c.far = end;
-  c.window = c.read_window = {};
-  c.in_oversize = false;
-  if (has_data(c)) return true;
-  groups_.remove(c);
-  parts_.retirement->consider(g);
-  return true;
 }
 
 void AgentSource::ended(Cursor& c, uint64_t unread) {

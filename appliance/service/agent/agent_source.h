@@ -80,9 +80,7 @@ class AgentSource : public port::EventSource {
   const CounterRecord& counter_record() const { return counted_; }
 
  private:
-  void ask_for_more(Cursor& c);
   port::Batch hand_out(Cursor& c, SourceReader::Read read);
-  bool pass_hole(Cursor& c, uint64_t end);
   void settle(Cursor& c, uint64_t settled, uint64_t events, uint64_t duplicates);
 
   Parts& parts_;

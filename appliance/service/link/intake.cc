@@ -18,6 +18,32 @@ constexpr Duration kSweepInterval = std::chrono::hours(1);
 constexpr std::string_view kDiskFull = "disk full";
 constexpr std::string_view kFarRangesFull = "too many events wait for the end of their path";
 
+std::string full_queue(const IntakeOptions& options, size_t route) {
+  return "queue of route " + options.routes[route].name + " full";
+}
+
+link::Ack ack_of(const link::ReceiverStreams& streams, const PlacedEvents& placed, link::Range whole) {
+  link::Ack ack;
+  ack.stream = placed.key.stream;
+  // A part that another group admitted and lost is not ours to acknowledge.
+  for (const link::Range& r : streams.held(placed.key, whole.first, whole.last))
+    ack.accepted.push_back({r.first, r.last});
+  ack.duplicates = placed.counted.duplicates;
+  ack.rejects = placed.rejects;
+  if (placed.wants_far)
+    for (const link::Range& r : streams.far_held(placed.key, whole.first, whole.last))
+      ack.far.push_back({r.first, r.last});
+  return ack;
+}
+
+link::Checkpoint checkpoint(const link::ReceiverStreams& streams,
+                            const std::map<link::StreamKey, link::Checkpoint>& unwritten, const SeenEvents* seen,
+                            const link::StreamKey& key) {
+  if (streams.known(key) || !seen) return streams.checkpoint(key);
+  const auto closed = unwritten.find(key);
+  return closed != unwritten.end() ? closed->second : seen->closed(key);
+}
+
 }  // namespace
 
 std::string hold_reason(const Error& failure) {
@@ -76,7 +102,7 @@ Result<> Intake::load() {
 }
 
 link::Resumed::Stream Intake::resume(const link::StreamKey& key, uint64_t settled, std::weak_ptr<IntakeClient> client) {
-  const link::Checkpoint latest = checkpoint(key);
+  const link::Checkpoint latest = checkpoint(*streams_, closed_, options_.seen, key);
   if (auto alive = client.lock(); alive && (streams_->known(key) || latest.end > 0 || sessions_.held(key)))
     sessions_.attach(key, alive);
   link::Resumed::Stream out = streams_->resume(key, settled);
@@ -86,15 +112,9 @@ link::Resumed::Stream Intake::resume(const link::StreamKey& key, uint64_t settle
   return out;
 }
 
-link::Checkpoint Intake::checkpoint(const link::StreamKey& key) const {
-  if (streams_->known(key) || !options_.seen) return streams_->checkpoint(key);
-  const auto closed = closed_.find(key);
-  return closed != closed_.end() ? closed->second : options_.seen->closed(key);
-}
-
 bool Intake::check_resumed(const link::StreamKey& key, const link::Events& events) {
   if (events.checkpoint.end == 0) return true;
-  if (!has_session(key) && events.first < checkpoint(key).end) return false;
+  if (!has_session(key) && events.first < checkpoint(*streams_, closed_, options_.seen, key).end) return false;
   // A staged batch is stored without its checkpoint.
   if (events.attempt != 0 && room() && streams_->open_for(peer_of(key.sender), key)) {
     streams_->note(key, events.checkpoint);
@@ -206,10 +226,6 @@ void Intake::hold_for_retry(const link::StreamKey& key, std::string_view reason)
   hold(key, {.text = std::string(reason), .logs = true, .files = true});
 }
 
-std::string Intake::full_queue(size_t route) const {
-  return "queue of route " + options_.routes[route].name + " full";
-}
-
 /// Returns the reason why no event of the frame can be stored now: a full disk, or a blocked category. Also returns the
 /// first decoded blocks, because decoding reads each byte and an agent's frame is a single block.
 std::optional<HoldReasons> Intake::block_reason(const link::Events& events,
@@ -231,7 +247,7 @@ std::optional<HoldReasons> Intake::block_reason(const link::Events& events,
       const bool waits = !block->gap || event::is_self_test(*block);
       const auto blocked = logged || !waits ? std::string_view() : sink_->block_reason(block->category);
       if (any_full && logged && waits && options_.routes[route].full()) {
-        found = HoldReasons{.text = full_queue(route), .route = route};
+        found = HoldReasons{.text = full_queue(options_, route), .route = route};
       } else if (!blocked.empty()) {
         reasons.blocked = block->category;
         reasons.text = "category " + block->category + ": " + std::string(blocked);
@@ -304,30 +320,15 @@ void Intake::acknowledge(Arrival& arrival) {
     gaps_.push_back(std::move(gap));
   }
   if (client) {
-    client->acknowledge(key.stream, ack_of(arrival));
+    client->acknowledge(key.stream, ack_of(*streams_, placed, arrival.whole));
     client->consumed(arrival.frame_bytes);
   }
   // Checked after the commit, so that events in flight are kept; the limit is exceeded by at most one window.
   for (size_t i = 0; i < options_.routes.size(); ++i) {
     const IntakeRoute& r = options_.routes[i];
     if (r.log && std::ranges::find(placed.needs, r.log) != placed.needs.end() && r.full())
-      hold(key, {.text = full_queue(i), .route = i});
+      hold(key, {.text = full_queue(options_, i), .route = i});
   }
-}
-
-link::Ack Intake::ack_of(const Arrival& arrival) const {
-  const PlacedEvents& placed = arrival.placed;
-  link::Ack ack;
-  ack.stream = placed.key.stream;
-  // A part that another group admitted and lost is not ours to acknowledge.
-  for (const link::Range& r : streams_->held(placed.key, arrival.whole.first, arrival.whole.last))
-    ack.accepted.push_back({r.first, r.last});
-  ack.duplicates = placed.counted.duplicates;
-  ack.rejects = placed.rejects;
-  if (placed.wants_far)
-    for (const link::Range& r : streams_->far_held(placed.key, arrival.whole.first, arrival.whole.last))
-      ack.far.push_back({r.first, r.last});
-  return ack;
 }
 
 /// Holds the stream until none of the reasons exists.

@@ -120,9 +120,7 @@ class Intake : public commit::Participant {
              std::vector<Result<event::Block>>& decoded);
   void committed(const std::shared_ptr<Arrival>& arrival, const Result<>& outcome);
   void acknowledge(Arrival& arrival);
-  link::Ack ack_of(const Arrival& arrival) const;
   std::optional<HoldReasons> block_reason(const link::Events& events, std::vector<Result<event::Block>>& decoded) const;
-  std::string full_queue(size_t route) const;
   bool exists(const HoldReasons& reasons) const;
   void hold(const link::StreamKey& key, HoldReasons reasons);
   void arm_retry();
@@ -131,7 +129,6 @@ class Intake : public commit::Participant {
   Result<> flush() override { return {}; }
   void finished(const Result<>&) override {}
   void dirty(const link::StreamKey& key);
-  link::Checkpoint checkpoint(const link::StreamKey& key) const;
   void sweep_idle();
   void forget(const link::StreamKey& key);
 

@@ -11,6 +11,17 @@
 #include "service/link/request_intake.h"
 
 namespace ph::relay {
+namespace {
+
+size_t size_of(const link::Resumed::Stream& s) {
+  constexpr size_t kVarint = 10;
+  size_t bytes =
+      11 * kVarint + 2 * kVarint * (s.owed.size() + s.accepted.size() + s.far.size()) + 3 * kVarint * s.staged.size();
+  for (const link::Reject& r : s.rejects) bytes += 3 * kVarint + r.reason.size();
+  return bytes;
+}
+
+}  // namespace
 
 // Large class: one protocol state machine.
 /// A connection of a sender. It lives until the connection is closed and all of its events in memory are released,
@@ -433,14 +444,6 @@ class LinkServer::Session : public port::ConnectionHandler,
     send(answer);
     for (link::Ack& ack : more_far) send_ack(ack);
     flush();
-  }
-
-  static size_t size_of(const link::Resumed::Stream& s) {
-    constexpr size_t kVarint = 10;
-    size_t bytes =
-        11 * kVarint + 2 * kVarint * (s.owed.size() + s.accepted.size() + s.far.size()) + 3 * kVarint * s.staged.size();
-    for (const link::Reject& r : s.rejects) bytes += 3 * kVarint + r.reason.size();
-    return bytes;
   }
 
   void schedule_flush() {

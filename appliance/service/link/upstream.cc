@@ -610,10 +610,10 @@ void Upstream::add_conditions(const UpstreamStatus& now, Conditions& to) const {
         to.push_back({"receiver_unreachable", about + ", receiver " + r.address,
                       r.last_error + "; the other receivers take its events"});
   if (now.renewed)
-    to.push_back({"stream_renewed", about,
-                  counted(now.renewed, "stream") +
-                      ": a receiver had more or other events than this node, which was rolled back",
-                  now.renewed});
+    to.push_back(
+        {"stream_renewed", about,
+         counted(now.renewed, "stream") + ": a receiver had more or other events than this node, which was rolled back",
+         now.renewed});
 }
 
 }  // namespace ph::relay

@@ -216,6 +216,25 @@ void LogQueue::count_passed(Disposition disposition, uint64_t events) {
     entry_.dropped += events;
 }
 
+uint64_t LogQueue::first_kept(uint64_t from) const {
+  from = std::max(from, log_.first_sequence());
+  if (!options_.link || !options_.first_awaited || from >= settled()) return UINT64_MAX;
+  return options_.first_awaited(from);
+}
+
+uint64_t LogQueue::keep_settled(uint64_t far) {
+  kept_from_ = first_kept(far);
+  // A route that drops events at its limit first gives up those that a receiver has.
+  const bool drops = options_.overflow != Overflow::keep_all;
+  if (kept_from_ >= settled() || (drops && log_.bytes_from(kept_from_) > options_.bytes_max)) kept_from_ = UINT64_MAX;
+  return kept_from_;
+}
+
+uint64_t LogQueue::kept_bytes(uint64_t far) const {
+  const uint64_t from = std::max(kept_from_, far);
+  return from < settled() ? log_.bytes_from(from) - log_.bytes_from(settled()) : 0;
+}
+
 // --- the events that wait
 
 const Record* LogQueue::waiting(uint64_t& position) {

@@ -77,6 +77,13 @@ class LogQueue {
   uint64_t settled() const { return entry_.settled; }
   port::TargetCounters counters() const;
 
+  // --- settled records that stay until their far acknowledgement
+  /// Returns the first one from `from` on; UINT64_MAX: none.
+  uint64_t first_kept(uint64_t from) const;
+  /// Determines the records that stay from now on, and returns the first one.
+  uint64_t keep_settled(uint64_t far);
+  uint64_t kept_bytes(uint64_t far) const;
+
   // --- for BacklogLimits
   uint64_t handed_out() const { return handed_out_; }
   /// Moves `position` behind dropped and late ranges, and returns the record there; null: there is none, or it cannot
@@ -119,6 +126,7 @@ class LogQueue {
   std::deque<Out> out_;
   uint64_t handed_out_ = 0;  // position behind the last block that next() gave
   uint64_t handed_events_ = 0;
+  uint64_t kept_from_ = UINT64_MAX;
   bool drop_wanted_ = false;                      // next() waits until a dropped range is durable
   mutable std::optional<uint64_t> settled_byte_;  // SegmentLog::end_byte() at the cursor, once known
 };

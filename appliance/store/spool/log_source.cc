@@ -12,6 +12,35 @@
 #include "store/spool/sent_records.h"
 
 namespace ph::spool {
+namespace {
+
+/// Returns the position below which all events are durable at the end of their path, late ranges included.
+uint64_t far_of_all(const StreamIdentity& identity, const LogQueue& queue) {
+  uint64_t far = identity.far();
+  for (const LateRange& r : queue.late().ranges())
+    if (r.far < r.last) far = std::min(far, r.far);
+  return far;
+}
+
+std::optional<uint64_t> set_stream_outcome(const StreamIdentity& identity, LogQueue& queue, StreamId stream,
+                                           uint64_t first, uint64_t last, const Outcome& outcome) {
+  return stream == identity.id() ? queue.set_outcome(first, last, outcome)
+                                 : queue.late().set_outcome(stream, first, last, outcome);
+}
+
+void write_unconfirmed(const std::string& key, const std::map<std::string, uint64_t>& ends, port::WriteBatch& batch) {
+  std::string value;
+  for (const auto& [receiver, end] : ends) {
+    put_sized(value, receiver);
+    put_varint(value, end);
+  }
+  if (value.empty())
+    batch.remove(key);
+  else
+    batch.put(key, value);
+}
+
+}  // namespace
 
 LogSource::LogSource(LogSourceOptions options, SegmentLog& log, LogRetention& retention, port::Loop& loop,
                      port::DiskQueue& disk, port::KeyedStore& store, port::DeadLetters& dead_letters)
@@ -66,14 +95,14 @@ Result<> LogSource::load() {
     const uint64_t end = in.varint();
     if (in.ok() && it != unconfirmed_.end()) it->second = end;
   }
-  if (unconfirmed || !unconfirmed_.empty()) write_unconfirmed(batch);
+  if (unconfirmed || !unconfirmed_.empty()) write_unconfirmed(key("unconfirmed"), unconfirmed_, batch);
   PH_TRY(store_.write(batch, false));
   PH_TRY(letters_.load(queue_.settled()));
   watch_ = log_.watch([this] { apply_limits(); });
   persisted(true, queue_.entry());
   for (const port::OpenStream& s : open_streams())
     if (!options_.wants_far && s.far < s.settled) far_advanced(s.stream, s.settled);
-  retention_.far_reported(options_.target, far_of_all());
+  retention_.far_reported(options_.target, far_of_all(stream_, queue_));
   changed(limits_.begin(!stream_.receivers().empty()));  // the bound, or `keep`, may be another one than before
   return {};
 }
@@ -101,24 +130,12 @@ std::optional<port::Batch> LogSource::next(size_t bytes_max) {
   return std::move(pulled.batch);
 }
 
-void LogSource::write_unconfirmed(port::WriteBatch& batch) const {
-  std::string value;
-  for (const auto& [receiver, end] : unconfirmed_) {
-    put_sized(value, receiver);
-    put_varint(value, end);
-  }
-  if (value.empty())
-    batch.remove(key("unconfirmed"));
-  else
-    batch.put(key("unconfirmed"), value);
-}
-
 void LogSource::answered(const std::string& receiver) {
   if (renewing_ || unconfirmed_.erase(receiver) == 0) return;
   ++confirming_;
   auto removed = std::make_shared<bool>(false);
   port::WriteBatch batch;
-  write_unconfirmed(batch);
+  write_unconfirmed(key("unconfirmed"), unconfirmed_, batch);
   disk_.run([removed, batch = std::move(batch), &store = store_] { *removed = store.write(batch, true).has_value(); },
             [this, alive = alive_, removed] {
               if (!*alive) return;
@@ -179,7 +196,7 @@ port::WriteBatch LogSource::advance_entries(StreamId stream, uint64_t settled, u
 void LogSource::far_advanced(StreamId stream, uint64_t far) {
   queue_.late().far_advanced(stream, far);
   stream_.far_advanced(stream, far);
-  retention_.far_reported(options_.target, far_of_all());
+  retention_.far_reported(options_.target, far_of_all(stream_, queue_));
   changed(Write::later);
 }
 
@@ -192,26 +209,6 @@ void LogSource::far_ahead(StreamId stream, uint64_t first, uint64_t last) {
   for (const link::Range& r : late.missing(first, last)) retention_.far_ahead(options_.target, r.first, r.last);
 }
 
-/// Returns the position below which all events are durable at the end of their path, late ranges included.
-uint64_t LogSource::far_of_all() const {
-  uint64_t far = stream_.far();
-  for (const LateRange& r : queue_.late().ranges())
-    if (r.far < r.last) far = std::min(far, r.far);
-  return far;
-}
-
-/// Returns the first position from `from` on that stays although it is settled; UINT64_MAX: none.
-uint64_t LogSource::first_kept(uint64_t from) const {
-  from = std::max(from, log_.first_sequence());
-  if (!options_.link || !options_.first_awaited || from >= queue_.settled()) return UINT64_MAX;
-  return options_.first_awaited(from);
-}
-
-uint64_t LogSource::kept_bytes() const {
-  const uint64_t from = std::max(kept_from_, stream_.far());
-  return from < queue_.settled() ? log_.bytes_from(from) - log_.bytes_from(queue_.settled()) : 0;
-}
-
 port::Content LogSource::compare(StreamId stream, uint64_t end, uint32_t fingerprint) {
   if (stream != stream_.id() || end <= queue_.settled()) return port::Content::unknown;
   return compare_record(log_, end, fingerprint);
@@ -219,23 +216,19 @@ port::Content LogSource::compare(StreamId stream, uint64_t end, uint32_t fingerp
 
 /// All streams of this source, also late and renewed ones, have the positions of the log.
 std::optional<port::Batch> LogSource::read_again(StreamId stream, uint64_t from, uint64_t until, size_t bytes_max) {
-  if (const uint64_t kept = first_kept(from); kept > from) return port::Batch{stream, from, std::min(kept, until)};
+  if (const uint64_t kept = queue_.first_kept(from); kept > from)
+    return port::Batch{stream, from, std::min(kept, until)};
   return read_records(log_, stream, from, until, bytes_max);
 }
 
-std::optional<uint64_t> LogSource::set_outcome(StreamId stream, uint64_t first, uint64_t last, const Outcome& outcome) {
-  return stream == stream_.id() ? queue_.set_outcome(first, last, outcome)
-                                : queue_.late().set_outcome(stream, first, last, outcome);
-}
-
 void LogSource::expired(StreamId stream, uint64_t first, uint64_t last) {
-  set_outcome(stream, first, last, {.disposition = Disposition::expired});
+  set_stream_outcome(stream_, queue_, stream, first, last, {.disposition = Disposition::expired});
 }
 
 void LogSource::rejected(StreamId stream, uint64_t first, uint64_t last, Slice block, const std::string& reason) {
   const auto decoded = event::decode(block);
   const uint64_t events = decoded && !decoded->gap ? decoded->events : UINT64_MAX;
-  const auto all = set_outcome(stream, first, last, {Disposition::rejected, events});
+  const auto all = set_stream_outcome(stream_, queue_, stream, first, last, {Disposition::rejected, events});
   if (!all || (decoded && decoded->gap)) return;  // a gap is counted as dropped already
   port::DeadLetter letter{
       loop_.wall_now(), options_.route, options_.target, decoded ? decoded->category : std::string(),
@@ -386,13 +379,9 @@ void LogSource::report_settled(const CursorEntry& entry) {
     from = r.last;
   }
   if (from != 0) skipped.emplace_back(from, needed);
-  kept_from_ = first_kept(far_of_all());
-  // A route that drops events at its limit first gives up those that a receiver has.
-  if (options_.overflow != Overflow::keep_all && kept_from_ < needed &&
-      log_.bytes_from(kept_from_) > options_.bytes_max)
-    kept_from_ = UINT64_MAX;
-  if (kept_from_ < needed) skipped.resize(entry.drops.size());
-  retention_.reported(options_.target, std::min(first, kept_from_), std::move(skipped));
+  const uint64_t kept = queue_.keep_settled(far_of_all(stream_, queue_));
+  if (kept < needed) skipped.resize(entry.drops.size());
+  retention_.reported(options_.target, std::min(first, kept), std::move(skipped));
 }
 
 void LogSource::persist_now(port::Task done) {

@@ -82,7 +82,7 @@ class LogSource final : public port::EventSource {
   void drop_oldest(uint64_t bytes_max) { changed(limits_.drop_oldest(bytes_max)); }
   uint64_t settled() const { return queue_.settled(); }
   /// Returns the size of the settled records that stay until their far acknowledgement.
-  uint64_t kept_bytes() const;
+  uint64_t kept_bytes() const { return queue_.kept_bytes(stream_.far()); }
   uint64_t far() const { return stream_.far(); }
   /// Writes all changes now, for an orderly end. `done` runs when they are durable or have failed.
   void persist_now(port::Task done) override;
@@ -93,13 +93,9 @@ class LogSource final : public port::EventSource {
   Result<> load();
   std::string key(std::string_view name) const;
   bool move(StreamId stream, uint64_t settled);
-  std::optional<uint64_t> set_outcome(StreamId stream, uint64_t first, uint64_t last, const Outcome& outcome);
   void apply_limits();
   void wake();
-  void write_unconfirmed(port::WriteBatch& batch) const;
   void report_settled(const CursorEntry& entry);
-  uint64_t far_of_all() const;
-  uint64_t first_kept(uint64_t from) const;
   void changed(Write write);
   port::WriteBatch entries(const CursorEntry& entry);
   void persist();
@@ -121,11 +117,10 @@ class LogSource final : public port::EventSource {
   std::unique_ptr<port::Timer> persist_timer_;
 
   std::map<std::string, uint64_t> unconfirmed_;  // by receiver
-  uint64_t kept_from_ = UINT64_MAX;
-  size_t confirming_ = 0;  // open writes
-  bool local_ = false;     // moved by advance_entries()
-  bool renewing_ = false;  // the new stream id is not durable yet
-  bool waiting_ = true;    // next() had nothing
+  size_t confirming_ = 0;                        // open writes
+  bool local_ = false;                           // moved by advance_entries()
+  bool renewing_ = false;                        // the new stream id is not durable yet
+  bool waiting_ = true;                          // next() had nothing
   bool woken_ = false;
   bool dirty_ = false;
   bool persisting_ = false;
