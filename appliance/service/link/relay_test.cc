@@ -177,8 +177,8 @@ struct RelayTest : testing::Test {
 }  // namespace
 
 TEST(IntakeCounters, are_stored_in_a_fixed_order) {
-  const IntakeCounters counters{1, 300, 3, 4, 5, 6, 7, 8};
-  EXPECT_EQ(encode_counters(counters), std::string("\1\1\xAC\2\3\4\5\6\7\10", 10));
+  const IntakeCounters counters{1, 300, 3, 4, 5, 6, 7, 8, 9};
+  EXPECT_EQ(encode_counters(counters), std::string("\1\1\xAC\2\3\4\5\6\7\10\11", 11));
 }
 
 TEST_F(RelayTest, lines_arrive_once_and_the_source_is_told) {
