@@ -6,10 +6,33 @@
 
 #include <string>
 #include <thread>
+#include <tuple>
 
 #include "io/write_lease.h"
 
 namespace ph::io {
+namespace {
+
+DeletedFiles& deleted_files() {
+  static DeletedFiles deleted(2ms);
+  return deleted;
+}
+
+struct stat& latest_deletion() {
+  thread_local struct stat latest{};
+  return latest;
+}
+
+bool is_large_and_deleted(const Descriptor& file, struct stat& found) {
+  constexpr blkcnt_t kBlocksMin = 2048;  // 1 MiB
+  return ::fstat(file.get(), &found) == 0 && found.st_nlink == 0 && found.st_blocks >= kBlocksMin;
+}
+
+}  // namespace
+
+void DeletedFiles::add_unchanged(Descriptor reader) {
+  (void)thread_.run({}, [file = std::move(reader)]() mutable { file.close(); });
+}
 
 void DeletedFiles::add(Descriptor reader, off_t size) {
   const auto bytes = static_cast<uint64_t>(size);
@@ -39,11 +62,25 @@ bool DeletedFiles::has_time(const Descriptor& file) const {
 }
 
 void close_reader(Descriptor file) {
-  constexpr blkcnt_t kBlocksMin = 2048;  // 1 MiB
   struct stat found{};
-  if (::fstat(file.get(), &found) != 0 || found.st_nlink > 0 || found.st_blocks < kBlocksMin) return;
-  static DeletedFiles deleted(2ms);
-  deleted.add(std::move(file), found.st_size);
+  if (is_large_and_deleted(file, found)) deleted_files().add(std::move(file), found.st_size);
+}
+
+void close_foreign_reader(Descriptor file) {
+  struct stat found{};
+  if (!is_large_and_deleted(file, found)) return;
+  // The time tells the file from a later one with the same inode.
+  const auto key = [](const struct stat& s) {
+    return std::tuple(s.st_dev, s.st_ino, s.st_mtim.tv_sec, s.st_mtim.tv_nsec);
+  };
+  if (key(found) == key(latest_deletion()))
+    deleted_files().add(std::move(file), found.st_size);
+  else
+    deleted_files().add_unchanged(std::move(file));
+}
+
+void note_deletion(int directory, const char* name) {
+  if (::fstatat(directory, name, &latest_deletion(), AT_SYMLINK_NOFOLLOW) != 0) latest_deletion() = {};
 }
 
 }  // namespace ph::io

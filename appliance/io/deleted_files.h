@@ -4,6 +4,8 @@
 //
 // The thread closes a file at once if it may not write to it, if another descriptor of it may exist, or if 32 files or
 // a sixteenth of the free space wait. If 64 files wait, the caller closes the next one itself.
+//
+// A file that another program has deleted is never shrunk: a bind mount can still lead to it, and no lease shows that.
 #pragma once
 
 #include <atomic>
@@ -25,6 +27,8 @@ class DeletedFiles {
 
   /// Takes a descriptor of a file that has no name and this size. Threads: any.
   void add(Descriptor reader, off_t size);
+  /// Likewise, but leaves the file unchanged.
+  void add_unchanged(Descriptor reader);
 
  private:
   static constexpr size_t kFilesMax = 64;
@@ -41,5 +45,9 @@ class DeletedFiles {
 /// Closes a descriptor that was opened for reading. A large deleted file goes to the DeletedFiles of the process.
 /// Threads: any.
 void close_reader(Descriptor file);
+/// Likewise for a file of another program. It is shrunk only if note_deletion() was called for it on this thread.
+void close_foreign_reader(Descriptor file);
+/// Call before this process deletes an entry of `directory`. Only the latest call of each thread counts.
+void note_deletion(int directory, const char* name);
 
 }  // namespace ph::io

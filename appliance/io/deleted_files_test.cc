@@ -30,6 +30,7 @@ class LargeFile {
     EXPECT_EQ(::unlink(path_.c_str()), 0);
     return reader;
   }
+  const std::string& path() const { return path_; }
   off_t size() const {
     struct stat found{};
     EXPECT_EQ(::fstat(handle_.get(), &found), 0);
@@ -58,6 +59,15 @@ TEST(DeletedFiles, a_file_shrinks_although_its_reader_had_a_lease) {
   ASSERT_EQ(take_write_lease(reader.get()), port::Lease::granted);
   close_reader(std::move(reader));
   EXPECT_TRUE(file.shrinks_to(DeletedFiles::kStepBytes));
+}
+
+TEST(DeletedFiles, a_file_of_another_program_shrinks_only_if_this_process_has_deleted_it) {
+  const LargeFile tailed, spooled;
+  note_deletion(AT_FDCWD, spooled.path().c_str());
+  close_foreign_reader(tailed.open_and_delete());
+  close_foreign_reader(spooled.open_and_delete());
+  ASSERT_TRUE(spooled.shrinks_to(DeletedFiles::kStepBytes));
+  EXPECT_EQ(tailed.size(), kDeletedBytes);
 }
 
 TEST(DeletedFiles, a_file_with_a_name_stays_whole) {

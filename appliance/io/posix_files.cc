@@ -60,10 +60,11 @@ int stat_into(int directory, const char* path, int flags, port::FileStat& out) {
 
 class PosixFile final : public port::File {
  public:
-  PosixFile(std::string path, Descriptor descriptor, port::OpenMode mode)
-      : path_(std::move(path)), descriptor_(std::move(descriptor)), mode_(mode) {}
+  /// `close` may be null.
+  PosixFile(std::string path, Descriptor descriptor, void (*close)(Descriptor))
+      : path_(std::move(path)), descriptor_(std::move(descriptor)), close_(close) {}
   ~PosixFile() override {
-    if (mode_ == port::OpenMode::read) close_reader(std::move(descriptor_));
+    if (close_) close_(std::move(descriptor_));
   }
 
   Result<size_t> read_at(uint64_t offset, char* into, size_t size) override {
@@ -131,7 +132,7 @@ class PosixFile final : public port::File {
   int fd() const { return descriptor_.get(); }
   std::string path_;
   Descriptor descriptor_;
-  port::OpenMode mode_;
+  void (*close_)(Descriptor);
 };
 
 class PosixFileSystem final : public port::FileSystem {
@@ -311,7 +312,7 @@ class PosixDirectory final : public port::Directory {
     // O_NONBLOCK: a FIFO that took the file's name since it was listed does not block the open.
     Descriptor opened(open_retrying(name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY, 0, fd()));
     if (opened.get() < 0) return file_error(at(name), errno);
-    auto file = std::make_unique<PosixFile>(at(name), std::move(opened), port::OpenMode::read);
+    auto file = std::make_unique<PosixFile>(at(name), std::move(opened), &close_foreign_reader);
     PH_ASSIGN(port::FileStat found, file->stat());
     if (found.kind != FileKind::regular) return fail(port::file_errors::failed, at(name) + ": not a regular file");
     return file;
@@ -338,7 +339,10 @@ class PosixDirectory final : public port::Directory {
     return outcome(::renameat2(fd(), name.c_str(), other.fd(), new_name.c_str(), RENAME_NOREPLACE),
                    at(name) + " to " + other.at(new_name));
   }
-  Result<> unlink(const std::string& name) override { return outcome(::unlinkat(fd(), name.c_str(), 0), at(name)); }
+  Result<> unlink(const std::string& name) override {
+    note_deletion(fd(), name.c_str());
+    return outcome(::unlinkat(fd(), name.c_str(), 0), at(name));
+  }
   Result<> sync() override { return outcome(::fsync(fd()), path_); }
 
  private:
@@ -394,7 +398,8 @@ Result<std::unique_ptr<port::File>> PosixFiles::open(const std::string& path, po
   Descriptor descriptor = place.open(flags, lies_in(private_, path) ? 0600 : 0640);
   const bool foreign = place.shared() && (errno == ELOOP || errno == EISDIR || errno == ENXIO || errno == EWOULDBLOCK);
   if (descriptor.get() < 0) return file_error(path, foreign ? EACCES : errno);
-  auto file = std::make_unique<PosixFile>(path, std::move(descriptor), mode);
+  auto file =
+      std::make_unique<PosixFile>(path, std::move(descriptor), mode == port::OpenMode::read ? &close_reader : nullptr);
   if (!place.shared()) return file;
   PH_ASSIGN(port::FileStat found, file->stat());
   if (found.kind != FileKind::regular) return fail(port::file_errors::denied, path + ": not a regular file");
