@@ -59,9 +59,15 @@ Result<> EventPaths::open_files() {
 }
 
 Result<> EventPaths::open_agent() {
-  if (!settings_.agent) return {};
+  if (!settings_.agent) {
+    storage_.held_files().clear();
+    return {};
+  }
   PH_ASSIGN(agent::AgentOptions options, agent_options(settings_, ports_.machine));
   options.route_of = [this](std::string_view category) { return routes_.of_category(category); };
+  options.tail.enabled = [this] { return storage_.data_level() >= DataLevel::v0_3_0; };
+  options.tail.admit = [this](uint64_t bytes) { return storage_.data_reserve().admit_spare(bytes); };
+  options.tail.held = &storage_.held_files();
   PH_ASSIGN(agent_, agent::Agent::open(std::move(options), ports_.loop, ports_.disk, ports_.files, ports_.make_watcher,
                                        ports_.store, storage_.dead_letters(), storage_.id()));
   return {};

@@ -112,6 +112,7 @@ void fill_services(const Assembly& assembly, admin::Status& s) {
     for (const auto& f : stats.staying) s.kept_files.push_back({f.path, f.reason});
     const agent::SkippedFiles skipped = agent->skipped();
     admin::append(*s.agent, skipped);
+    admin::append(*s.agent, agent->tail_stats());
     for (const auto& f : skipped.first) s.skipped_files.push_back({f.path, f.reason});
   }
   if (const Receiver* receiver = events.receiver())

@@ -52,6 +52,8 @@ class Storage {
   relay::RequestDesk& desk() { return desk_; }
   /// Returns the totals of mirrored spools, which are kept like the reports.
   mirror::Counters& mirror_totals() { return mirror_totals_; }
+  /// Returns the deleted source files that an agent leaves to the next one at a change of the settings.
+  agent::HeldFiles& held_files() { return held_files_; }
 
  private:
   Storage(const settings::Node& settings, const Ports& ports);
@@ -68,6 +70,7 @@ class Storage {
   fleet::Registry gateways_;
   relay::RequestDesk desk_;
   mirror::Counters mirror_totals_;
+  agent::HeldFiles held_files_;
   Reserves reserves_;
   commit::DiskReserve* data_reserve_ = nullptr;
   std::unique_ptr<commit::Committer> committer_;

@@ -27,7 +27,7 @@ class EventPacker {
     const Kind kind = outcome.dropped_by                    ? Kind::dropped
                       : text.size() == end - block_.id.last ? Kind::run
                                                             : Kind::alone;
-    if (kind != kind_ || kind == Kind::alone) end_block();
+    if (kind != kind_ || kind == Kind::alone || (kind == Kind::dropped && options_.dropped_apart)) end_block();
     kind_ = kind;
     if (kind != Kind::dropped) payload_.append(text);
     ++count_;

@@ -29,6 +29,7 @@ struct PackOptions {
   bool last = false;            // no further line belongs to the last event
   size_t bytes_max = SIZE_MAX;  // the batch ends with the event that exceeds this size
   uint64_t until = UINT64_MAX;  // no event of the batch ends behind this position
+  bool dropped_apart = false;   // each dropped event is a block of its own
 };
 
 struct PackedEvents {

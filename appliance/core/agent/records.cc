@@ -55,6 +55,9 @@ std::string cursor_key(StreamId id, std::string_view target) {
 std::string counter_key(std::string_view route, std::string_view target) {
   return std::string("c/a/").append(route).append("/").append(target);
 }
+std::string loss_key(std::string_view route, std::string_view target) {
+  return std::string("c/v/").append(route).append("/").append(target);
+}
 
 std::optional<CursorName> decode_cursor_key(ByteView key) {
   if (!key.starts_with(kCursorPrefix) || key.size() < kCursorPrefix.size() + 8) return std::nullopt;

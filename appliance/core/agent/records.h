@@ -12,6 +12,7 @@
 //     sized. Version 1 ends after the receivers.
 //   c/a/ <route> / <target>            counters, version 1
 //     u8 version; varint delivered, duplicate, maybe_duplicate, dropped, dropped_bytes, dead_lettered
+//   c/v/ <route> / <target>            counters whose dropped_bytes replace those above; for sinks of this node
 //   a/targets                          present if every generation has a cursor record for each target of its route
 //   a/clean                            present while the agent is stopped cleanly
 // Fixed-size integers are little-endian. A reader that meets a newer version fails: agent.newer_version, and the agent
@@ -93,6 +94,7 @@ struct CounterRecord {
 std::string generation_key(StreamId id);
 std::string cursor_key(StreamId id, std::string_view target);
 std::string counter_key(std::string_view route, std::string_view target);
+std::string loss_key(std::string_view route, std::string_view target);
 inline constexpr std::string_view kGenerationPrefix = "a/g/";
 inline constexpr std::string_view kCursorPrefix = "a/c/";
 inline constexpr std::string_view kCleanKey = "a/clean";

@@ -140,6 +140,15 @@ constexpr Feature kFeatures[] = {
      .since = "0.3.0",
      .format = "renewed_ids",
      .restricts_access = false},
+    {.name = "records in the copies of tailed files",
+     .since = "0.3.0",
+     .format = "event_records",
+     .restricts_access = false},
+    {.name = "tail mode copies waiting lines to the node's disk",
+     .since = "0.3.0",
+     .format = "tail_copy",
+     .restricts_access = false,
+     .needs_level = true},
 };
 
 /// Returns true if the key at `path` below `at` exists, and has `value` unless that is empty. Searches each element of

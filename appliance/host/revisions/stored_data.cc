@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/data_level.h"
 #include "codec/event/block.h"
 #include "core/agent/conversion_records.h"
 #include "core/agent/records.h"
@@ -201,6 +202,15 @@ Result<> find_trees_and_conversions(const StoredData& data, Obstacles& out) {
   });
 }
 
+Result<> find_tail_copies(const StoredData& data, Obstacles& out) {
+  const std::string directory = data.present.node.data_dir + "/tail";
+  const auto entries = data.files.list(directory);
+  if (!entries && entries.error().code != port::file_errors::not_found) return std::unexpected(entries.error());
+  if (entries && !entries->empty())
+    out.add({"tail_copies", directory, "copied lines of tailed files would not be delivered", kDrain});
+  return {};
+}
+
 // --- consumers and credentials
 
 Result<> find_consumers(const StoredData& data, Obstacles& out) {
@@ -244,7 +254,7 @@ struct NewerData {
 constexpr NewerData kNewerData[] = {
     {"0.2.0", find_origin_details}, {"0.2.0", find_letters_with_origin},   {"0.2.0", find_spools_of_inputs},
     {"0.2.0", find_spool_copies},   {"0.2.0", find_trees_and_conversions}, {"0.2.0", find_consumers},
-    {"0.2.0", find_credentials},
+    {"0.2.0", find_credentials},    {"0.3.0", find_tail_copies},
 };
 
 }  // namespace
@@ -257,7 +267,10 @@ void Obstacles::add(Obstacle obstacle) {
 }
 
 bool reads_all_data(std::string_view version) {
-  return std::ranges::none_of(kNewerData, [&](const NewerData& kind) { return is_older(version, kind.since); });
+  // The data of a later level exists only in a directory with its marker, which the caller has checked.
+  return std::ranges::none_of(kNewerData, [&](const NewerData& kind) {
+    return is_older(version, kind.since) && !is_older(level_name(kUnmarkedLevel), kind.since);
+  });
 }
 
 Result<Obstacles> find_obstacles(const StoredData& data, std::string_view version) {

@@ -7,13 +7,17 @@
 #include "base/log.h"
 #include "service/agent/agent_source.h"
 #include "service/agent/conversions.h"
+#include "service/agent/disposal.h"
 #include "service/agent/generation_table.h"
 #include "service/agent/ledger.h"
+#include "service/agent/lost_files.h"
 #include "service/agent/reserved_positions.h"
 #include "service/agent/retirement.h"
 #include "service/agent/scan.h"
 #include "service/agent/source_reader.h"
 #include "service/agent/source_sync.h"
+#include "service/agent/tail_copier.h"
+#include "service/agent/tail_copy_reader.h"
 
 namespace ph::agent {
 namespace {
@@ -37,6 +41,11 @@ class AgentImpl : public Agent {
         conversions_(parts_),
         retirement_(parts_),
         sync_(parts_),
+        disposal_(parts_),
+        copy_files_(parts_, files),
+        copier_(parts_),
+        copy_reader_(parts_),
+        lost_files_(parts_),
         scanner_(parts_, std::move(watcher)) {
     parts_.table = &table_;
     parts_.ledger = &ledger_;
@@ -44,6 +53,11 @@ class AgentImpl : public Agent {
     parts_.conversions = &conversions_;
     parts_.retirement = &retirement_;
     parts_.scanner = &scanner_;
+    parts_.disposal = &disposal_;
+    parts_.copier = &copier_;
+    parts_.copy_files = &copy_files_;
+    parts_.copy_reader = &copy_reader_;
+    parts_.lost_files = &lost_files_;
     if (!parts_.options.boot_id.empty()) parts_.boot = content_hash(parts_.options.boot_id);
   }
   ~AgentImpl() override { *parts_.alive = false; }
@@ -53,14 +67,21 @@ class AgentImpl : public Agent {
   void start() override;
   void stop(port::Task done) override;
   AgentStats stats() const override;
+  TailStats tail_stats() const override {
+    TailStats out = parts_.tail_stats;
+    out.tail_copy_bytes = copy_files_.bytes();
+    return out;
+  }
   SkippedFiles skipped() const override { return scanner_.reports().skipped(); }
   std::vector<AgentAlarm> alarms() const override;
 
  private:
+  Result<std::optional<CounterRecord>> load_counters(const std::string& key);
   Result<> load_sources();
   Result<> load_generations();
   void follow_device(GenerationRecord& record) const;
   Result<> check_marker();
+  void finish(port::Task done);
   Result<> damaged(const Error& error, ByteView key);
 
   Parts parts_;
@@ -70,6 +91,11 @@ class AgentImpl : public Agent {
   Conversions conversions_;
   Retirement retirement_;
   SourceSync sync_;
+  Disposal disposal_;
+  TailCopyFiles copy_files_;
+  TailCopier copier_;
+  TailCopyReader copy_reader_;
+  LostFiles lost_files_;
   Scanner scanner_;
   std::vector<std::unique_ptr<AgentSource>> sources_;
   bool stopped_ = false;
@@ -83,19 +109,25 @@ Result<> AgentImpl::damaged(const Error& error, ByteView key) {
   return {};
 }
 
+Result<std::optional<CounterRecord>> AgentImpl::load_counters(const std::string& key) {
+  PH_ASSIGN(const auto value, parts_.store.get(key));
+  if (!value) return std::nullopt;
+  const auto record = decode_counters(*value);
+  if (record) return *record;
+  PH_TRY(damaged(record.error(), key));
+  return std::nullopt;
+}
+
 Result<> AgentImpl::load_sources() {
   for (const RouteOptions& route : parts_.options.routes) {
     auto& of_route = parts_.sources_of_route.emplace_back();
     for (const TargetOptions& target : route.targets) {
-      CounterRecord counters;
-      std::string key = counter_key(route.name, target.name);
-      PH_ASSIGN(auto value, parts_.store.get(key));
-      if (value) {
-        auto record = decode_counters(*value);
-        if (!record) PH_TRY(damaged(record.error(), key));
-        if (record) counters = *record;
-      }
+      PH_ASSIGN(const auto stored, load_counters(counter_key(route.name, target.name)));
+      PH_ASSIGN(const auto loss, load_counters(loss_key(route.name, target.name)));
+      CounterRecord counters = stored.value_or(CounterRecord{});
+      if (loss) counters.dropped_bytes = loss->dropped_bytes;
       sources_.push_back(std::make_unique<AgentSource>(parts_, route.name, target, counters));
+      if (loss) ledger_.keep_loss_apart(*sources_.back());
       of_route.push_back(sources_.back().get());
     }
   }
@@ -127,11 +159,15 @@ Result<> AgentImpl::load_generations() {
     return outcome.has_value();
   }));
   PH_TRY(outcome);
+  PH_ASSIGN(auto copies, copy_files_.load());
   for (GenerationRecord& record : records) {
     follow_device(record);
     auto of_record = std::move(cursors[record.id]);
-    table_.load(std::move(record), std::move(of_record));
+    auto copy = copies.extract(record.id);
+    table_.load(std::move(record), std::move(of_record), copy ? std::move(copy.mapped()) : TailCopy{});
   }
+  // A crash came before the record of their generation was written, or after it was removed.
+  for (auto& [generation, copy] : copies) copy_files_.release(generation, copy, UINT64_MAX);
   if (!parts_.targets_known) {  // the store is new, or of a version that wrote a cursor only when it moved
     table_.each([this](Generation& g) {
       for (auto& c : g.cursors) ledger_.touch(*c);
@@ -200,6 +236,7 @@ std::vector<port::EventSource*> AgentImpl::sources() {
 }
 
 void AgentImpl::start() {
+  if (parts_.options.tail.held) parts_.options.tail.held->clear();  // not earlier, because a reload can still fail
   // Nothing is handed out before the marker of the clean stop is gone: from here on there may be something in flight.
   ledger_.remove(std::string(kCleanKey));
   ledger_.when_durable([this] {
@@ -217,6 +254,15 @@ void AgentImpl::stop(port::Task done) {
   parts_.running = false;
   retirement_.stop();
   scanner_.stop();
+  copier_.stop([this, done = std::move(done)]() mutable {
+    disposal_.stop([this, alive = parts_.alive, last = std::move(done)]() mutable {
+      if (*alive) finish(std::move(last));
+    });
+  });
+}
+
+void AgentImpl::finish(port::Task done) {
+  lost_files_.hand_over();
   // The next start needs the generations that are in flight now.
   table_.each([this](Generation& g) {
     for (auto& c : g.cursors)
@@ -241,10 +287,11 @@ AgentStats AgentImpl::stats() const {
     out.rotated_waiting += g.in_hidden() && g.readable();
     const bool unfinished = parts_.tails(g) && all_settled(g) && has_tail(g) &&
                             parts_.loop.wall_now() - from_unix_ms(g.modified_ns / 1'000'000) > kUnfinishedAfter;
-    if ((g.staying.empty() && !unfinished) || !g.readable()) return;
+    if ((g.staying.empty() && !unfinished) || (!g.readable() && g.former.empty())) return;
     ++out.staying_total;
     if (out.staying.size() < kStayingMax)
-      out.staying.push_back({parts_.path(g), g.staying.empty() ? "its last line waits for a newline" : g.staying});
+      out.staying.push_back({g.readable() ? parts_.path(g) : copy_files_.pattern(g.id),
+                             g.staying.empty() ? "its last line waits for a newline" : g.staying});
   });
   return out;
 }
@@ -256,6 +303,7 @@ std::vector<AgentAlarm> AgentImpl::alarms() const {
   if (const uint64_t records = parts_.stats.records_damaged)
     out.push_back({"agent_records_damaged", "agent", "of source files or cursors could not be read", records});
   retirement_.add_alarms(out);
+  copier_.add_alarms(out);
   return out;
 }
 

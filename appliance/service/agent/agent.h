@@ -1,5 +1,5 @@
 // Agent: reads the files of producers and offers their lines as event sources, one per (route, target). The files are
-// the spool: there is no second copy, only cursors. Upstreams and sinks pull from the sources.
+// the spool: only tailed files whose target lags get a second copy. Upstreams and sinks pull from the sources.
 //
 //   scan          finds files and their generations               scan.h
 //   source        one target's events: fair, in order, counted    agent_source.h
@@ -9,6 +9,8 @@
 //   conversions   encoding, format and filters of each file       conversions.h
 //   ledger        generations, cursors and counters on disk       ledger.h
 //   sync          makes the lines of producers durable            source_sync.h
+//   copier        copies waiting lines of tailed files            tail_copier.h
+//   lost files    resumes in compressed rotations                 lost_files.h
 //   retirement    rotation, proof that no writer is left, deletion   retirement.h
 //
 // Cursors of different targets are independent. Owned by the event plane's loop; only store writes, syncs and
@@ -18,6 +20,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -63,6 +66,20 @@ struct CategoryOptions {
   LogFormat format = LogFormat::lines;
 };
 
+/// Descriptors of deleted files with waiting lines, by generation.
+using HeldFiles = std::map<StreamId, std::shared_ptr<port::File>>;
+
+/// Protection of the lines in tailed files (docs/tail_copies.md).
+struct TailOptions {
+  std::string directory;  // of the copies
+  /// Returns true if the data level permits new copies.
+  std::function<bool()> enabled = [] { return false; };
+  /// Fails if copies of this size would take the space that the node reserves.
+  std::function<Result<>(uint64_t bytes)> admit = [](uint64_t) { return Result<>(); };
+  size_t descriptors_max = 0;  // for tailed files; at least AgentOptions::descriptors_max
+  HeldFiles* held = nullptr;   // outlives the agents of a process
+};
+
 /// `dir` is absolute, without a trailing slash, or empty. Without `mode_set`, a directory that is not empty and has no
 /// marker of the agent is refused, because mode spool deletes delivered files.
 struct AgentOptions : settings::Agent {
@@ -75,6 +92,7 @@ struct AgentOptions : settings::Agent {
   std::vector<CategoryOptions> compiled;  // from `categories`
   std::string boot_id;                    // of the running kernel; empty: unknown, taken as never rebooted
   std::vector<RouteOptions> routes;
+  TailOptions tail;
   /// The route (index) of a category; nullopt: none, the file stays.
   std::function<std::optional<size_t>(std::string_view category)> route_of;
   /// Returns the offset at which to start a file that is seen for the first time; empty: 0. For files that another
@@ -178,6 +196,21 @@ struct AgentStats {  // Large class: one member per metric
 static_assert(all_declared<AgentStats>(sizeof(AgentStats::staying)));
 inline constexpr size_t kStayingMax = 100;
 
+struct TailStats {
+  uint64_t tail_copy_bytes = 0, tail_copied_bytes = 0, tail_copy_failures = 0, archives = 0;
+
+  using Self = TailStats;
+  static constexpr Metric<Self> kMetrics[] = {
+      PH_METRIC(tail_copy_bytes, {"agent_tail_copy_bytes", "Disk space of the copies of tailed files."}),
+      PH_METRIC(tail_copied_bytes,
+                {"agent_tail_copied_bytes_total", "Bytes written to copies of tailed files while a target lagged."}),
+      PH_METRIC(tail_copy_failures,
+                {"agent_tail_copy_failures_total", "Failed disk operations on copies of tailed files."}),
+      PH_METRIC(archives, {"agent_compressed_rotations_total", "Compressed rotations that the agent has read."}),
+  };
+};
+static_assert(all_declared<TailStats>());
+
 /// The files that are not selected, by their name or place, as of the latest scan.
 struct SkippedFiles {
   uint64_t total = 0;
@@ -212,6 +245,7 @@ class Agent {
   /// Hands out nothing more and writes everything down; `done` runs on the loop once that is on disk.
   virtual void stop(port::Task done) = 0;
   virtual AgentStats stats() const = 0;
+  virtual TailStats tail_stats() const = 0;
   virtual SkippedFiles skipped() const = 0;
   virtual std::vector<AgentAlarm> alarms() const = 0;
 };

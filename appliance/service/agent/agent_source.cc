@@ -10,6 +10,8 @@
 #include "service/agent/reserved_positions.h"
 #include "service/agent/retirement.h"
 #include "service/agent/scan.h"
+#include "service/agent/tail_copier.h"
+#include "service/agent/tail_copy_reader.h"
 
 namespace ph::agent {
 namespace {
@@ -19,6 +21,7 @@ constexpr size_t kLettersMax = 64;  // dead letters that are not on disk yet; th
 constexpr uint64_t kConvertedPerTurn = 2 * 1024 * 1024;
 
 void ask_for_more(Parts& parts, const CursorStreams& streams, Cursor& c) {
+  c.stopped = false;
   parts.ledger->touch(c);
   if (std::exchange(c.reserving, true)) return;
   parts.ledger->when_durable([&streams, stream = c.stream] {
@@ -89,12 +92,14 @@ void AgentSource::ready(Cursor& c) {
   if (c.arrivals.empty() && g.modified_ns > 0) written = std::min(written, from_unix_ms(g.modified_ns / 1'000'000));
   c.arrivals.note(c.settled, c.end.value_or(g.size), written);
   groups_.add(c);
+  parts_.copier->watch(*c.generation);
   wake();
 }
 
 void AgentSource::wake() {
   if (waking_ || !parts_.running || !groups_.any() || !on_ready_) return;
   waking_ = true;
+  parts_.copier->offered(*this);
   parts_.post([this] {
     waking_ = false;
     if (on_ready_) on_ready_();
@@ -102,6 +107,7 @@ void AgentSource::wake() {
 }
 
 std::optional<port::Batch> AgentSource::next(size_t bytes_max) {
+  parts_.copier->pulled(*this);
   if (!parts_.running || letters_.pending() >= kLettersMax || converted_in_turn_ >= kConvertedPerTurn)
     return std::nullopt;
   while (OrderingGroups::Group* group = groups_.next_turn()) {
@@ -115,7 +121,9 @@ std::optional<port::Batch> AgentSource::next(size_t bytes_max) {
       }
       Generation& g = *c.generation;
       group->at = g.order;
-      auto outcome = c.end ? parts_.reader->pass_over(c) : parts_.reader->read(c, bytes_max);
+      auto outcome = reads_copy(c) ? parts_.copy_reader->read(c, bytes_max)
+                     : c.end       ? parts_.reader->pass_over(c)
+                                   : parts_.reader->read(c, bytes_max);
       if (outcome.read) {
         port::Batch batch = hand_out(c, std::move(*outcome.read));
         if (!has_data(c)) groups_.pass(*group, c);
@@ -143,6 +151,7 @@ std::optional<port::Batch> AgentSource::next(size_t bytes_max) {
 
 port::Batch AgentSource::hand_out(Cursor& c, SourceReader::Read read) {
   port::Batch& batch = read.batch;
+  if (c.read < c.sent_before) count({.maybe_duplicate = batch.events});  // from a tail copy
   c.read = batch.last;
   c.sent_below = std::max(c.sent_below, c.read);
   c.read_window = read.window;
@@ -156,7 +165,7 @@ port::Batch AgentSource::hand_out(Cursor& c, SourceReader::Read read) {
     parts_.post([this] {
       if (std::exchange(converted_in_turn_, 0) >= kConvertedPerTurn) wake();
     });
-  c.handed.push_back({batch.last, read.window, parts_.loop.wall_now(), batch.events});
+  c.handed.push_back({batch.last, read.window, parts_.loop.wall_now(), batch.events, read.lost_bytes});
   c.queued_events += batch.events;
   queued_events_ += batch.events;
   // In time, so that the next ones need not wait.
@@ -201,6 +210,10 @@ void AgentSource::settle(Cursor& c, uint64_t settled, uint64_t events, uint64_t 
     c.settled = settled;
     while (!c.handed.empty() && c.handed.front().last <= settled) {
       c.window = c.handed.front().window;
+      if (const uint64_t lost = c.handed.front().lost_bytes; lost > 0) {
+        parts_.stats.dropped_bytes += lost;
+        count({.dropped_bytes = lost});
+      }
       c.handed.pop_front();
     }
     for (const DeadRange& d : c.dead)
@@ -285,6 +298,7 @@ void AgentSource::rerouted_unasked(uint64_t events, port::Task durable) {
 void AgentSource::count(const CounterRecord& more) {
   counted_.maybe_duplicate += more.maybe_duplicate;
   counted_.dropped_bytes += more.dropped_bytes;
+  if (more.dropped_bytes > 0) parts_.ledger->touch_loss(*this);
   parts_.ledger->touch(*this);
 }
 
@@ -295,7 +309,10 @@ void AgentSource::renew(StreamId stream) {
   log_error("stream_renewed", {{"target", target_.name},
                                {"path", parts_.path(*c->generation)},
                                {"reason", "a receiver knows more of it than this node: was it rolled back?"}});
-  if (c->end) {  // its bytes can't be read again
+  if (const uint64_t copied = c->generation->copied.end(); c->end && c->settled < copied) {
+    c->sent_before = copied;
+    if (!c->lost) c->lost = std::make_unique<Loss>(Loss{.first = copied, .handed = *c->end, .found = {}});
+  } else if (c->end) {  // its bytes can't be read again
     c->lost ? count_lost(*c) : count({.dropped_bytes = *c->end - c->settled});
     c->settled = c->read = *c->end;
     groups_.remove(*c);
@@ -312,7 +329,7 @@ void AgentSource::renew_cursor(Cursor& c) {
   c.again = false;  // the planned entries have the previous stream
   c.reserved = c.asked = c.sent_below = 0;
   c.read_when_asked = c.settled;
-  c.reserving = false;
+  c.reserving = c.stopped = false;
   queued_events_ -= std::min(c.queued_events, queued_events_);
   c.queued_events = 0;
   c.read = c.settled;
@@ -337,7 +354,8 @@ void AgentSource::ended(Cursor& c, uint64_t unread) {
 
 void AgentSource::found(StreamId stream, uint64_t first, uint64_t last) {
   Cursor* c = streams_.find(stream);
-  if (c && c->lost) c->lost->found.add(std::max(first, c->lost->first), std::min(last, *c->end));
+  if (c && c->lost && last > c->lost->first)
+    c->lost->found.add(std::max(first, c->lost->first), std::min(last, *c->end));
 }
 
 void AgentSource::count_lost(Cursor& c) {
@@ -352,6 +370,7 @@ void AgentSource::count_lost(Cursor& c) {
 
 void AgentSource::recovered(uint64_t bytes) {
   counted_.dropped_bytes -= std::min(bytes, counted_.dropped_bytes);
+  parts_.ledger->touch_loss(*this);
   parts_.ledger->touch(*this);
 }
 
@@ -374,7 +393,7 @@ port::TargetCounters AgentSource::counters() const {
   };
   streams_.each([&](const Cursor& c) {
     out.queued_bytes += c.read - c.settled;
-    if (!c.end && c.generation->size > c.read) out.unread_bytes += c.generation->size - c.read;
+    out.unread_bytes += std::max(c.end ? c.generation->copied.end() : c.generation->size, c.read) - c.read;
     if (c.handed.empty() && !has_data(c)) return;
     if (const auto written = c.arrivals.find(c.settled)) older(*written);
     if (!c.handed.empty()) older(c.handed.front().at);
@@ -389,7 +408,9 @@ port::TargetCounters AgentSource::counters() const {
 
 bool AgentSource::take_back(StreamId stream, uint64_t from) {
   Cursor* c = streams_.find(stream);
-  if (!c || c->end || !c->generation->verified || from < c->settled || from > c->read) return false;
+  if (!c || from < c->settled || from > c->read) return false;
+  const Generation& g = *c->generation;
+  if (c->end ? !g.copied.exists() || c->read > g.copied.end() : !g.verified) return false;
   const bool dead = std::ranges::any_of(c->dead, [from](const DeadRange& d) { return d.last > from; });
   const bool ends_there =
       from == c->settled || std::ranges::any_of(c->handed, [from](const Handed& h) { return h.last == from; });

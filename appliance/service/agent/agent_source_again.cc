@@ -6,15 +6,18 @@
 
 #include "base/log.h"
 #include "service/agent/agent_source.h"
+#include "service/agent/scan.h"
+#include "service/agent/tail_copy_reader.h"
 
 namespace ph::agent {
 
 port::Content AgentSource::compare(StreamId stream, uint64_t end, uint32_t fingerprint) {
   const Cursor* const c = streams_.find(stream);
-  if (!c || c->end || end <= c->settled) return port::Content::unknown;
+  if (!c || end <= c->settled) return port::Content::unknown;
   Generation& g = *c->generation;
+  if (c->end) return parts_.copy_reader->compare(*c, end, fingerprint);
   const auto file = parts_.reader->file(g);
-  if (!file) return port::Content::unknown;
+  if (!file) return parts_.copy_reader->compare(*c, end, fingerprint);
   std::string bytes(std::min<uint64_t>(end, kWindowMax), '\0');
   const auto size = (*file)->read_at(end - bytes.size(), bytes.data(), bytes.size());
   if (!size) return port::Content::unknown;
@@ -29,8 +32,9 @@ std::optional<port::Batch> AgentSource::read_again(StreamId stream, uint64_t fro
   if (!c || until <= c->far) return port::Batch{stream, from, until};
   Generation& g = *c->generation;
   if (!parts_.running || (g.readable() && !g.verified)) return std::nullopt;
-  if (!g.readable() || from >= g.size) {
+  if (from >= (g.readable() ? g.size : g.copied.end())) {
     log_error("lost_lines_not_resent", {{"target", target_.name}, {"path", parts_.path(g)}, {"bytes", until - from}});
+    if (!g.readable()) count({.dropped_bytes = until - std::max(from, c->far)});
     return port::Batch{stream, from, until};
   }
   Cursor probe;
@@ -39,13 +43,18 @@ std::optional<port::Batch> AgentSource::read_again(StreamId stream, uint64_t fro
   probe.stream = stream;
   probe.settled = probe.read = from;
   probe.in_oversize.reset();
+  probe.end = c->end;
   // The lines have waited for their continuation before.
   probe.tail_size = g.size;
   probe.split_since = probe.tail_since = parts_.loop.now() - std::chrono::hours(24);
   const auto final_size = g.final_size;
   if (until == g.size) g.final_size = until;  // a last line without a newline was sent as well
-  auto outcome = parts_.reader->read(probe, std::min<uint64_t>(bytes_max, until - from));
+  const size_t bytes = std::min<uint64_t>(bytes_max, until - from);
+  auto outcome = reads_copy(probe) ? parts_.copy_reader->read(probe, bytes) : parts_.reader->read(probe, bytes);
   if (g.final_size == until) g.final_size = final_size;
+  if (outcome.read && outcome.read->lost_bytes > 0)
+    count({.dropped_bytes = std::min(outcome.read->lost_bytes, until - from)});
+  if (outcome.no_data == SourceReader::NoData::unavailable) parts_.scanner->lost(g);
   if (outcome.read) return std::move(outcome.read->batch);
   if (outcome.no_data == SourceReader::NoData::hole) return port::Batch{stream, from, outcome.hole_end};
   return std::nullopt;

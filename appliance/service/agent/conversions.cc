@@ -91,7 +91,7 @@ void Conversions::choose(Generation& g) {
 void Conversions::restore(Generation& g, const ReadingRecord& record) {
   g.shown_path = !record.path.empty() ? record.path : g.in_hidden() ? parts_.path(g.group, "") : parts_.path(g);
   choose(g);
-  if (!g.readable() || g.cursors.empty()) return;
+  if ((!g.readable() && !g.copied.exists()) || g.cursors.empty()) return;
   const bool stopped = parts_.stopped_cleanly;
   uint64_t size = UINT64_MAX;  // a file under another name is a rotation, which does not grow
   if (const auto stat = stopped ? std::nullopt : parts_.tree.stat(g.directory, g.name).value_or(std::nullopt))
@@ -103,8 +103,9 @@ void Conversions::restore(Generation& g, const ReadingRecord& record) {
         add_pin(*c, pin.until, with_id(pin.rules));
     // If the previous rules are damaged, the present ones apply, because unchanged lines could show secrets.
     const Conversion* const before = record.rules == 0 || with_id(record.rules) ? with_id(record.rules) : g.conversion;
+    // The cursor of an ended generation is back at its settled position, but a stop has reduced its reservation.
     if (!c->receivers.empty() && !(stopped && record.complete))
-      add_pin(*c, stopped ? c->read : std::min(c->reserved, size), before);
+      add_pin(*c, stopped && g.readable() ? c->read : std::min(c->reserved, size), before);
     pinned = pinned || !c->pinned.empty();
   }
   // A sink that commits a generation writes its reading, but not the rules.

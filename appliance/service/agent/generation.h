@@ -32,6 +32,7 @@ struct Handed {
   CursorFingerprint window;  // ends at last
   WallTime at{};
   uint64_t events = 0;
+  uint64_t lost_bytes = 0;  // of a gap for a damaged copy
 };
 /// Events below `last` that went to the dead letters instead.
 struct DeadRange {
@@ -42,7 +43,7 @@ struct DeadRange {
 /// Positions that may have been in flight when the process ended, of a file that cannot be read again. They end at
 /// Cursor::end. Receivers are asked for them. Positions that neither a receiver nor a copy of the file has are dropped.
 struct Loss {
-  uint64_t first = 0;    // the settled position at that time
+  uint64_t first = 0;    // the settled position at that time, or the end of the tail copy
   uint64_t handed = 0;   // handed out up to here, according to the store
   link::RangeSet found;  // at a receiver, or in a copy of the file
   bool counted = false;  // the receivers have responded, and missing positions count as dropped
@@ -68,6 +69,27 @@ struct FormerTarget {
   uint64_t waiting = 0;  // bytes behind that, once the file was looked at
 };
 
+/// The lines of a tailed file on the node's own disk (tail_copy_files.h).
+struct TailCopy {
+  struct Part {
+    uint64_t first = 0;  // positions
+    uint64_t last = 0;
+    uint64_t bytes = 0;  // of its file
+  };
+  std::vector<Part> parts;   // ascending
+  CursorFingerprint window;  // of the source file at end()
+  bool appendable = false;   // this run has written the last part
+
+  bool exists() const { return !parts.empty(); }
+  uint64_t end() const { return parts.empty() ? 0 : parts.back().last; }
+};
+/// The frame of a tail copy that a cursor has read last.
+struct CopyPlace {
+  uint64_t part = 0;
+  uint64_t offset = 0;
+  uint64_t position = 0;
+};
+
 struct CategoryOptions;
 struct Conversion;
 
@@ -86,12 +108,14 @@ struct EventProgress {
   std::optional<uint64_t> unsent_from;   // at a stop: no receiver has got these positions in this run
   bool parts_before = false;             // a split line behind `read` may have parts before it
   std::optional<Instant> split_since;    // the line at `read` has waited for its last part since then
+  CopyPlace copy_place;
+  uint64_t read_before = 0;  // the run before has handed out at least these positions
 };
 
 struct Cursor : EventProgress {  // Large class: the record of a target's progress
   Generation* generation = nullptr;
-  AgentSource* source = nullptr;
-  StreamId stream;  // the generation's id, unless it had to be renewed for this target
+  AgentSource* source = nullptr;  // null: the cursor of the TailCopier
+  StreamId stream;                // the generation's id, unless it had to be renewed for this target
   uint64_t settled = 0;
   uint64_t far = 0;
   uint64_t read = 0;  // handed out up to here
@@ -114,7 +138,7 @@ struct Cursor : EventProgress {  // Large class: the record of a target's progre
   uint64_t asked = 0;     // of the record written last; at or behind reserved
   uint64_t read_when_asked = 0;
   uint64_t sent_below = 0;      // end of the positions that this run has handed out, or an earlier one has reserved
-  bool stopped = false;         // nothing more is reserved
+  bool stopped = false;         // nothing more is reserved until the target reads again
   bool reserving = false;       // a write was asked for
   std::vector<Past> past;       // streams before the present one, ascending
   uint64_t far_own = 0;         // of the present stream, which begins where the last past one ended
@@ -137,7 +161,14 @@ struct FileSettings {
   bool has_reading = false;  // the store has a ReadingRecord
 };
 
-struct Generation : FileSettings {  // Large class: the record of a file
+/// The state of a generation in tail mode.
+struct TailState {
+  TailCopy copied;
+  uint64_t noted_size = 0;   // size when the TailCopier last had the record written
+  bool open_tailed = false;  // the descriptor is in the reader's list of tailed files
+};
+
+struct Generation : FileSettings, TailState {  // Large class: the record of a file
   StreamId id;
   Identity identity;
   GenerationState state = GenerationState::live;
@@ -186,19 +217,27 @@ struct Generation : FileSettings {  // Large class: the record of a file
   std::vector<std::unique_ptr<Cursor>> cursors;  // one per target of its route; empty: no route
   std::vector<FormerTarget> former;              // the file is kept for them
 
+  /// Returns true if the content is read from a compressed rotation (lost_files.h).
+  bool in_archive() const { return identity == Identity{}; }
   bool in_hidden() const { return directory == kHiddenDirectory; }
   bool readable() const { return state != GenerationState::ended; }
 };
 
+/// Returns true if the next lines of the cursor come from the tail copy, because the file cannot be read.
+inline bool reads_copy(const Cursor& c) {
+  const Generation& g = *c.generation;
+  return c.read < g.copied.end() && (c.end || (g.verified && g.unreadable));
+}
 /// Whether the cursor has something that was not handed out yet: more than the partial line at which it stalled, that
 /// partial line once it is known to be final, or a loss that receivers are to be asked for.
 inline bool has_data(const Cursor& c) {
   const Generation& g = *c.generation;
   if (c.end) return c.read < *c.end;
+  if (reads_copy(c)) return true;
   if (!g.verified || g.size <= c.read) return false;
   return g.size > c.stalled || g.final_size == g.size;
 }
-/// Returns how much of its file an ended cursor has handed out.
+/// Returns how much of its file an ended cursor has handed out, or will from the tail copy.
 inline uint64_t handed_out(const Cursor& c) {
   return c.lost ? c.lost->handed : *c.end;
 }

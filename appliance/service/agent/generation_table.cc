@@ -9,7 +9,10 @@
 #include "service/agent/agent_source.h"
 #include "service/agent/conversions.h"
 #include "service/agent/ledger.h"
+#include "service/agent/lost_files.h"
 #include "service/agent/retirement.h"
+#include "service/agent/tail_copier.h"
+#include "service/agent/tail_copy_files.h"
 
 namespace ph::agent {
 
@@ -61,7 +64,8 @@ Generation& GenerationTable::add(std::unique_ptr<Generation> g) {
   return ref;
 }
 
-Generation& GenerationTable::load(GenerationRecord record, std::map<std::string, CursorRecord> cursors) {
+Generation& GenerationTable::load(GenerationRecord record, std::map<std::string, CursorRecord> cursors,
+                                  TailCopy copied) {
   auto g = std::make_unique<Generation>();
   g->id = record.id;
   g->identity = record.identity;
@@ -72,7 +76,8 @@ Generation& GenerationTable::load(GenerationRecord record, std::map<std::string,
   g->category = std::move(record.category);
   g->directory = std::move(record.directory);
   g->name = std::move(record.name);
-  g->size = g->proven = record.size;
+  g->size = g->proven = std::max(record.size, copied.end());
+  g->copied = std::move(copied);
   g->truncated = record.truncated;
   g->copy = record.copy;
   g->stored = true;
@@ -90,7 +95,7 @@ Generation& GenerationTable::load(GenerationRecord record, std::map<std::string,
       c->stream = r.stream;
       c->settled = c->stored_settled = r.settled;
       c->far = c->stored_far = r.far;
-      c->read = r.read;  // until verified: shows if events were in flight
+      c->read = c->read_before = r.read;  // until verified: shows if events were in flight
       c->end = r.end;
       c->window = c->stored_window = r.window;
       c->receivers = std::move(r.receivers);
@@ -106,18 +111,26 @@ Generation& GenerationTable::load(GenerationRecord record, std::map<std::string,
       cursors.erase(it);
     }
   }
-  if (!ref.cursors.empty() && ref.readable()) succeed(ref, cursors);
+  if (!ref.cursors.empty() || ref.copied.exists()) succeed(ref, cursors);
+  if (!ref.readable()) load_ended(ref);
+  parts_.copier->watch(ref);
   for (auto& c : ref.cursors) {
-    if (!ref.readable()) {
-      if (ref.truncated && parts_.tails(ref)) ref.kept_until = parts_.loop.now() + kCopyAwaited;
-      const uint64_t end = c->end.value_or(c->read);
-      c->dropped = std::max(ref.size, end) - end;
-      abandon(*c, end, end);
-    }
     c->source->add_stream(*c);
     if (has_data(*c)) c->source->ready(*c);
   }
   return ref;
+}
+
+void GenerationTable::load_ended(Generation& g) {
+  if (g.truncated && parts_.tails(g)) g.kept_until = parts_.loop.now() + kCopyAwaited;
+  release_former(g);
+  for (auto& c : g.cursors) {
+    if (!c->known && !c->end && g.copied.exists())  // a new target gets the lines that still exist
+      c->settled = c->read = c->far = c->far_own = std::max(c->settled, g.copied.parts.front().first);
+    const uint64_t end = std::max(c->end.value_or(c->read), g.copied.end());
+    c->dropped = std::max(g.size, end) - end;
+    abandon(*c, end, end);
+  }
 }
 
 /// `lost`: records of targets that the route had and has no more. New targets take their place; without one the lines
@@ -134,6 +147,7 @@ void GenerationTable::succeed(Generation& g, const std::map<std::string, CursorR
     if (c->source->wants_far()) c->far = c->far_own = last.far;  // the new target sends the rest again
     c->window = last.window;
     c->sent_before = last.read;
+    if (!g.readable()) c->end = last.end;
     // If an upstream was only renamed, its receivers recognise their events by the stream.
     if (lost.size() == 1) c->stream = last.stream;
     c->in_oversize.reset();
@@ -149,6 +163,7 @@ void GenerationTable::succeed(Generation& g, const std::map<std::string, CursorR
 
 void GenerationTable::keep_for_former(Generation& g) {
   std::erase_if(g.former, [&](FormerTarget& f) {
+    if (f.waiting > 0) return false;
     if (f.settled >= g.size) {
       parts_.ledger->remove(cursor_key(g.id, f.name));
       return true;
@@ -161,8 +176,10 @@ void GenerationTable::keep_for_former(Generation& g) {
   });
 }
 
-/// Counts the waiting lines of removed targets as dropped, because the generation's file is gone.
 void GenerationTable::release_former(Generation& g) {
+  if (std::ranges::any_of(g.former, [&g](const FormerTarget& f) { return f.settled < g.copied.end(); }) &&
+      !parts_.copy_files->deleted(g))
+    return keep_for_former(g);
   for (const FormerTarget& f : std::exchange(g.former, {})) {
     parts_.ledger->remove(cursor_key(g.id, f.name));
     const uint64_t dropped = std::max(g.size, f.settled) - f.settled;
@@ -211,7 +228,7 @@ void GenerationTable::recover(Cursor& c, uint64_t copy_size) {
   c.dropped -= recovered;
   if (c.lost) {
     const uint64_t before = c.lost->missing_bytes(*c.end);
-    c.lost->found.add(c.lost->first, std::min(*c.end, copy_size));
+    if (c.lost->first < std::min(*c.end, copy_size)) c.lost->found.add(c.lost->first, std::min(*c.end, copy_size));
     if (c.lost->counted) recovered += before - c.lost->missing_bytes(*c.end);
   }
   if (recovered == 0) return;
@@ -228,7 +245,8 @@ Generation& GenerationTable::create_copy(Place place, const port::FileStat& stat
     for (const auto& from : original.cursors) {
       if (from->source != c.source) continue;
       const Loss* lost = from->lost.get();
-      const uint64_t begin = std::min(lost ? lost->found.contiguous_from(lost->first) : from->read, stat.size);
+      const uint64_t begin =
+          std::min(lost ? lost->found.contiguous_from(lost->first) : from->end.value_or(from->read), stat.size);
       const uint64_t sent = !lost ? begin : lost->counted ? lost->found.highest() : *from->end;
       again[i] = std::min(std::max(begin, sent), stat.size);
       recover(*from, stat.size);
@@ -276,7 +294,7 @@ void GenerationTable::move_to_copy(Generation& g, Place place, const port::FileS
     c->stalled = 0;
     if (c->lost) {  // as after any restart: from the stored cursor, under the same id
       c->source->count_lost(*c);
-      c->settled = c->read = c->lost->first;
+      c->settled = c->read = std::min(c->settled, c->lost->first);
       c->lost.reset();
       c->read_window = c->window.end == c->read ? c->window : CursorFingerprint{};
       c->in_oversize.reset();
@@ -291,6 +309,20 @@ void GenerationTable::move_to_copy(Generation& g, Place place, const port::FileS
   if (has_tail(g)) (void)parts_.reader->file(g);
   wake(g);
   parts_.retirement->consider(g);
+}
+
+void GenerationTable::move_to_nameless(Generation& g, const port::FileStat& stat) {
+  detach(g);
+  g.identity = identity_of(stat);
+  if (!g.in_archive()) attach(g);
+  g.copy = g.unreadable = false;
+  for (auto& c : g.cursors) {
+    c->stalled = 0;
+    if (g.proven <= stat.size) continue;  // else lines were written between a copy and its truncation
+    parts_.stats.dropped_bytes += g.proven - stat.size;
+    c->source->count({.dropped_bytes = g.proven - stat.size});
+  }
+  g.size = g.proven = stat.size;
 }
 
 Generation& GenerationTable::add_new(Place place, const port::FileStat& stat) {
@@ -311,6 +343,7 @@ Generation& GenerationTable::add_new(Place place, const port::FileStat& stat) {
   Generation& ref = add(std::move(g));
   set_owner(ref, stat.owner);
   parts_.conversions->begin(ref);
+  parts_.lost_files->note_change(ref);
   for (auto& c : ref.cursors) {
     c->source->add_stream(*c);
     parts_.ledger->touch(*c);  // also before it moves: the records list the targets of the route
@@ -334,13 +367,14 @@ void GenerationTable::end(Generation& g) {
   detach(g);
   parts_.reader->close(g);
   g.state = GenerationState::ended;
+  parts_.lost_files->note_change(g);
   release_former(g);
   if (g.truncated && parts_.tails(g)) g.kept_until = parts_.loop.now() + kCopyAwaited;
   for (auto& c : g.cursors) {
     // Of a file that holds something else now, the size seen last may be the other content's.
     const uint64_t own = g.truncated ? g.proven : g.size;
     if (g.verified)
-      c->end = c->read;
+      c->end = std::max(c->read, g.copied.end());
     else
       abandon(*c, c->read, own);
     const uint64_t unread = std::max(own, *c->end) - *c->end;
@@ -355,12 +389,14 @@ void GenerationTable::end(Generation& g) {
 }
 
 void GenerationTable::abandon(Cursor& c, uint64_t handed, uint64_t size) {
-  c.lost = std::make_unique<Loss>(Loss{.first = c.settled, .handed = handed, .found = {}});
+  const uint64_t copied = std::max(c.settled, c.generation->copied.end());
+  handed = std::max(handed, copied);
+  c.lost = std::make_unique<Loss>(Loss{.first = copied, .handed = handed, .found = {}});
   // After a crash, the store may not have the last positions that were returned. Nothing behind `reserved` was ever
   // sent.
   c.end = parts_.stopped_cleanly ? handed : std::max(handed, std::min(size, c.reserved));
   c.read = c.settled;
-  if (c.receivers.empty() || c.settled == *c.end) {  // there is nothing to ask for
+  if (copied == c.settled && (c.receivers.empty() || c.settled == *c.end)) {  // there is nothing to ask for
     c.settled = c.read = *c.end;
     c.source->count_lost(c);
   }
@@ -408,6 +444,7 @@ void GenerationTable::erase(StreamId id) {
   detach(g);
   parts_.reader->close(g);
   parts_.retirement->forget(g);
+  parts_.copy_files->release(g.id, g.copied, UINT64_MAX);
   parts_.ledger->drop(g);
   for (auto& c : g.cursors) c->source->remove_stream(*c);
   auto group = groups_.find(g.group);

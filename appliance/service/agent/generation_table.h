@@ -16,11 +16,16 @@
 namespace ph::agent {
 
 class Conversions;
+class Disposal;
 class GenerationTable;
 class Ledger;
+class LostFiles;
 class Retirement;
 class Scanner;
 class SourceReader;
+class TailCopier;
+class TailCopyFiles;
+class TailCopyReader;
 
 struct Parts {
   AgentOptions options;
@@ -35,6 +40,7 @@ struct Parts {
   bool stopped_cleanly = false;  // last time
   bool running = false;          // start() is through and stop() was not called
   AgentStats stats{};
+  TailStats tail_stats{};
   std::vector<std::vector<AgentSource*>> sources_of_route{};
   std::shared_ptr<bool> alive = std::make_shared<bool>(true);  // posted tasks outlive us at shutdown
 
@@ -44,6 +50,11 @@ struct Parts {
   Scanner* scanner = nullptr;
   SourceReader* reader = nullptr;
   Conversions* conversions = nullptr;
+  TailCopier* copier = nullptr;
+  TailCopyFiles* copy_files = nullptr;
+  TailCopyReader* copy_reader = nullptr;
+  Disposal* disposal = nullptr;
+  LostFiles* lost_files = nullptr;
 
   /// The entry of a category; null: none matches.
   const CategoryOptions* options_of(std::string_view category) const;
@@ -75,7 +86,7 @@ class GenerationTable {
 
   /// Takes a stored generation in; its cursors begin as stored (by target), new targets at 0. If the route has a new
   /// target instead of one that it lost, the new one begins where the lost one stood.
-  Generation& load(GenerationRecord record, std::map<std::string, CursorRecord> cursors);
+  Generation& load(GenerationRecord record, std::map<std::string, CursorRecord> cursors, TailCopy copied);
   /// A file not seen before: a new id, cursors at 0.
   Generation& create(Place place, const port::FileStat& stat);
   /// The file of `old` now has other content: ends `old`, and counts its unread bytes as dropped.
@@ -89,7 +100,10 @@ class GenerationTable {
   /// A file not seen before that holds the bytes of `original` and can't take it over: its cursors begin where that was
   /// read to.
   Generation& create_copy(Place place, const port::FileStat& stat, Generation& original);
-  /// No more bytes can be read. Events in flight can still be settled; the rest is counted as dropped.
+  /// Continues the generation in a file without a name: a deleted one, or the content of a compressed rotation.
+  void move_to_nameless(Generation& g, const port::FileStat& stat);
+  /// No more bytes can be read. Events in flight and in the tail copy can still be settled; the rest is counted as
+  /// dropped.
   void end(Generation& g);
   /// After a power failure: moves the cursors back to the bytes that the file still has, under new stream ids. Lines
   /// after them that a receiver may have got will be sent again; they are counted in the write that makes the new ids
@@ -124,6 +138,8 @@ class GenerationTable {
 
   /// The file was verified: it is kept if a target that the route lost has not got all of it.
   void keep_for_former(Generation& g);
+  /// The file is gone: keeps its tail copy for the targets that the route lost, or else drops their lines.
+  void release_former(Generation& g);
   /// Adds an alarm for each target that a route lost while lines waited for it.
   void add_alarms(std::vector<AgentAlarm>& to) const;
   /// The file has grown to `size` without other changes: wakes the sources that can continue.
@@ -148,7 +164,7 @@ class GenerationTable {
   };
   Generation& add(std::unique_ptr<Generation> g);
   void succeed(Generation& g, const std::map<std::string, CursorRecord>& lost);
-  void release_former(Generation& g);
+  void load_ended(Generation& g);
   Generation& add_new(Place place, const port::FileStat& stat);
   void begin_at(Generation& g, uint64_t position);
   void recover(Cursor& c, uint64_t copy_size);

@@ -57,6 +57,12 @@ void Ledger::touch(AgentSource& source) {
   arm();
 }
 
+void Ledger::touch_loss(const AgentSource& source) {
+  if (!source.commits_itself() && !losses_apart_.contains(&source)) return;
+  put(loss_key(source.route(), source.target()),
+      encode(CounterRecord{.dropped_bytes = source.counter_record().dropped_bytes}));
+}
+
 void Ledger::when_durable(port::Task task) {
   waiters_.push_back(std::move(task));
   if (writing_) {
@@ -226,7 +232,7 @@ void Ledger::completed(std::shared_ptr<Flush> f) {
       c->stored_settled = w.settled;
       c->stored_far = w.far;
       c->stored_window = w.window;
-      if (c->stream == w.stream) c->reserved = w.reserved;
+      if (c->stream == w.stream) c->reserved = std::min(w.reserved, c->asked);
     }
   }
   for (auto& task : f->waiters) task();

@@ -7,6 +7,7 @@
 #pragma once
 
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -21,6 +22,11 @@ class Ledger {
   void touch(Generation& g);
   void touch(Cursor& c);
   void touch(AgentSource& source);
+  /// The dropped bytes of a target have changed. A sink of this node stores its counters only with its next event,
+  /// which may never come, so its number has a record of its own.
+  void touch_loss(const AgentSource& source);
+  /// The store has such a record of an earlier run.
+  void keep_loss_apart(const AgentSource& source) { losses_apart_.insert(&source); }
   /// Runs once everything that was touched before is on disk. Writes at once; a failed write is tried again for ever.
   void when_durable(port::Task task);
   /// Removes all records of a generation; `done` runs once that is on disk.
@@ -67,6 +73,7 @@ class Ledger {
   std::vector<Generation*> generations_;  // null: dropped
   std::vector<Cursor*> cursors_;          // likewise
   std::vector<AgentSource*> sources_;
+  std::set<const AgentSource*> losses_apart_;
   port::WriteBatch extra_;  // removals and markers
   std::vector<port::Task> waiters_;
   bool writing_ = false;

@@ -26,8 +26,14 @@ bool release_positions(Cursor& c) {
   return true;
 }
 
+bool pause_positions(Cursor& c) {
+  if (c.reserved == 0 || c.reserving || !release_positions(c)) return false;
+  c.reserved = std::min(c.reserved, c.asked);
+  return true;
+}
+
 bool may_send(const Cursor& c, uint64_t step_max) {
-  if (c.end) return true;  // no bytes leave
+  if (c.end && !reads_copy(c)) return true;  // no bytes leave
   // Before the first record with a receiver is written, all events wait for it. That record contains the limit.
   const uint64_t bound = c.reserved != 0 ? c.reserved : c.asked != 0 ? c.asked : UINT64_MAX;
   return bound >= c.read && bound - c.read >= step_max;

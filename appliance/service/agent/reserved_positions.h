@@ -16,6 +16,8 @@ void reserve_positions(Cursor& c, uint64_t step_max);
 /// Reduces the reservation to the positions that were sent, at a stop. The next run then notices a restored disk at any
 /// later position of a receiver. Returns true if the record has to be written.
 bool release_positions(Cursor& c);
+/// The same while a target takes no events. After a crash, new filters then apply to all lines of the outage.
+bool pause_positions(Cursor& c);
 /// Returns true if the next events of the cursor may be sent.
 bool may_send(const Cursor& c, uint64_t step_max);
 

@@ -8,6 +8,7 @@
 #include "service/agent/ledger.h"
 #include "service/agent/scan.h"
 #include "service/agent/source_reader.h"
+#include "service/agent/tail_copier.h"
 
 namespace ph::agent {
 namespace {
@@ -342,6 +343,7 @@ void Retirement::step_draining(Generation& g) {
   };
   auto stat = file.stat();
   if (!stat) return again();
+  if (!g.verified && !parts_.scanner->verify(g, *stat)) return again();
   if (stat->size < g.size) return parts_.table->end(g);
   if (std::exchange(g.unreadable, false)) {  // the descriptor is the only way to the bytes: reads are retried
     for (auto& c : g.cursors) c->stalled = 0;
@@ -353,7 +355,9 @@ void Retirement::step_draining(Generation& g) {
     parts_.table->grown(g, stat->size);
     return schedule(g, kDrainPoll);
   }
-  if (!all_settled(g)) return again();
+  const bool copied = parts_.copier->caught_up(g);
+  const auto awaits_far = [](const auto& c) { return c->source->wants_far() && c->far < c->settled; };
+  if (!copied && (!all_settled(g) || (parts_.tails(g) && std::ranges::any_of(g.cursors, awaits_far)))) return again();
   port::Lease lease = file.take_lease();
   bool quiet = lease == port::Lease::unsupported && parts_.loop.now() - g.drained_since > kNoProofDrain;
   if (lease == port::Lease::held || (lease == port::Lease::unsupported && !quiet)) return again();
@@ -361,7 +365,7 @@ void Retirement::step_draining(Generation& g) {
   bool whole = lease == port::Lease::unsupported || file.lease_intact();
   file.release_lease();
   if (!whole || !stat || stat->size != g.size) return again();
-  if (has_tail(g)) {
+  if (copied ? g.copied.end() < g.size : has_tail(g)) {
     g.final_size = g.size;
     parts_.table->wake(g);
     return again();
@@ -419,9 +423,12 @@ void Retirement::step_ended(Generation& g) {
     return schedule(g, g.kept_until - parts_.loop.now());
   for (const auto& c : g.cursors) {
     if (c->settled < *c->end) return;
-    if (!parts_.ledger->settled_at(*c, *c->end))
+    if (!parts_.ledger->settled_at(*c, *c->end) || !parts_.ledger->released_at(*c, g.copied.end()))
       return schedule(g, std::max<Duration>(parts_.options.flush * 2, kBackoffMin));
   }
+  parts_.table->release_former(g);
+  if (!g.former.empty())
+    return hold_and_back_off(g, "lines wait for target " + g.former.front().name + ", which its route no longer has");
   g.forgetting = true;
   parts_.ledger->forget(g, [this, id = g.id] {
     Generation* done = parts_.table->find(id);

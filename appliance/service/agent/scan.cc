@@ -8,16 +8,17 @@
 #include "base/mask.h"
 #include "codec/event/block.h"
 #include "service/agent/agent_source.h"
+#include "service/agent/file_checks.h"
 #include "service/agent/ledger.h"
+#include "service/agent/lost_files.h"
 #include "service/agent/retirement.h"
 #include "service/agent/source_reader.h"
+#include "service/agent/tail_copier.h"
 
 namespace ph::agent {
 namespace {
 
-constexpr size_t kPinnedMax = 256;  // deleted files kept alive to be read to their end; more: given up, counted
 constexpr size_t kTreeDirectoriesMax = 50'000;  // more: reported, and not entered
-constexpr Duration kAbsentRescan = std::chrono::seconds(2);
 
 }  // namespace
 
@@ -46,6 +47,8 @@ void Scanner::start() {
 
 void Scanner::stop() {
   started_ = false;
+  check_open(parts_);
+  parts_.lost_files->examine_noticed();
   watcher_.reset();
   rescan_timer_->cancel();
   poll_timer_->cancel();
@@ -71,7 +74,10 @@ Result<> Scanner::load() {
   parts_.table->each([this](const Generation& g) {
     if (in_tree(g.directory) && parts_.tree.contains(g.directory)) add_directory(g.directory);
   });
-  return scan_all();
+  PH_TRY(parts_.lost_files->load());
+  PH_TRY(scan_all());
+  parts_.table->each([this](Generation& g) { read_copy_instead(parts_, g); });
+  return {};
 }
 
 Result<> Scanner::scan_all() {
@@ -199,7 +205,7 @@ void Scanner::found_named(const std::string& directory, const std::string& name,
   Generation* g = parts_.table->by_inode(stat.device, stat.inode);
   if (!g || g->identity != identity_of(stat)) {
     if (!in_tree(directory) || trees_.lists(directory)) reports_.skip(directory, name, reason);
-    return;
+    return parts_.lost_files->noticed(directory, name, stat);
   }
   const StreamId id = g->id;
   found(directory, name, stat);
@@ -242,6 +248,7 @@ void Scanner::on_events(const std::vector<port::Watcher::Event>& events) {
     const std::string directory(path_below(root, e.directory).value_or(e.directory));
     if (looked.emplace(directory, e.name).second) look(directory, e.name);
   }
+  check_displaced();
   scan_added();
   create_fresh();
 }
@@ -257,17 +264,9 @@ void Scanner::look(const std::string& directory, const std::string& name) {
     return;
   }
   auto stat = parts_.tree.stat(directory, name);
-  if (!stat) return;
-  if (!*stat) {
-    // An open descriptor shows if its file is gone; for other files this needs several scans.
-    std::vector<Generation*> here;
-    parts_.reader->each_open([&](Generation& g) {
-      if (g.directory == directory && g.name == name) here.push_back(&g);
-    });
-    for (Generation* g : here)
-      if (auto now = g->file->stat(); now && now->links == 0) gone(*g);
-    return;
-  }
+  const Generation* const known = stat && *stat ? parts_.table->by_inode((*stat)->device, (*stat)->inode) : nullptr;
+  if (!known || known->name != name) displaced_[directory].insert(name);
+  if (!stat || !*stat) return;
   if ((*stat)->kind == port::FileKind::directory) {
     if (auto opened = parts_.tree.directory(directory)) found_directory(**opened, directory, name);
     return;
@@ -281,7 +280,7 @@ void Scanner::found(const std::string& directory, const std::string& name, const
   if (g && g->identity.birth_ns != 0 && stat.birth_ns != 0 && g->identity.birth_ns != stat.birth_ns) {
     ++parts_.stats.replaced;
     log_info("inode_reused", {{"path", parts_.path(directory, name)}, {"before", parts_.path(*g)}});
-    parts_.table->end(*g);
+    if (!parts_.lost_files->resume(*g)) parts_.table->end(*g);
     g = nullptr;
   }
   if (g) return update(*g, directory, name, stat);
@@ -366,6 +365,9 @@ void Scanner::create(Fresh& f) {
     return reports_.refuse(f.directory, f.name, fault);
   auto opened = parts_.tree.directory(f.directory);
   if (!opened) return reports_.unreadable(f.directory, f.name, opened.error());
+  // If the file was rotated since it was listed, another notification follows.
+  const auto now = (*opened)->stat(f.name).value_or(std::nullopt);
+  if (now && identity_of(*now) != identity_of(f.stat)) return;
   auto around = (*opened)->stat();
   if (!around) return reports_.unreadable(f.directory, f.name, around.error());
   if (auto reason = parts_.tree.distrust(f.directory, *around, f.stat); !reason.empty())
@@ -401,7 +403,7 @@ void Scanner::update(Generation& g, const std::string& directory, const std::str
   g.seen_in_scan = scan_;
   g.absences = 0;
   parts_.table->set_owner(g, stat.owner);
-  if ((g.directory != directory || g.name != name) && (directory == kHiddenDirectory || !leads_to(g))) {
+  if ((g.directory != directory || g.name != name) && (directory == kHiddenDirectory || !leads_to(parts_, g))) {
     if (g.verified) ++parts_.stats.renamed;
     g.directory = directory;
     g.name = name;
@@ -437,7 +439,6 @@ void Scanner::update(Generation& g, const std::string& directory, const std::str
   if (stat.size == 0 || g.state == GenerationState::retiring) parts_.retirement->consider(g);
 }
 
-/// First look at a stored generation. False: it was replaced, or cannot be read now.
 bool Scanner::verify(Generation& g, const port::FileStat& stat) {
   bool in_flight = false;
   for (const auto& c : g.cursors)
@@ -453,6 +454,10 @@ bool Scanner::verify(Generation& g, const port::FileStat& stat) {
   if (*verdict == Verdict::replaced) {
     g.verified = false;  // ends like a generation whose bytes in flight cannot be read again
     replaced(g, stat);
+    return false;
+  }
+  if (*verdict == Verdict::power_cut && stat.size < g.copied.end()) {
+    outlived_by_copy(parts_, g, stat).seen_in_scan = scan_;
     return false;
   }
   if (*verdict == Verdict::power_cut) {
@@ -483,66 +488,11 @@ bool Scanner::verify(Generation& g, const port::FileStat& stat) {
     c->sent_before = 0;
   }
   parts_.table->keep_for_former(g);
+  parts_.copier->watch(g);
   learn(g);
   parts_.table->wake(g);
   parts_.retirement->consider(g);
   return true;
-}
-
-void Scanner::lost(Generation& g) {
-  if (g.state == GenerationState::draining) {
-    if (!g.file) return parts_.table->end(g);
-    g.unreadable = true;  // its next step reads again
-    return parts_.retirement->consider(g);
-  }
-  parts_.reader->close(g);
-  if (std::exchange(g.unreadable, true)) return;  // the regular scans try again
-  rescan_within(parts_.options.delete_grace);
-}
-
-bool Scanner::readable_again(Generation& g) {
-  if (auto file = parts_.reader->file(g); !file) {
-    reports_.unreadable(g.directory, g.name, file.error());
-    return false;
-  }
-  g.unreadable = false;
-  for (auto& c : g.cursors) c->stalled = 0;
-  parts_.table->wake(g);
-  return true;
-}
-
-void Scanner::gone(Generation& g) {
-  if (g.cursors.empty()) return parts_.table->end(g);
-  if (g.file && parts_.reader->pinned() < kPinnedMax) return parts_.retirement->drain(g);
-  bool unread = std::any_of(g.cursors.begin(), g.cursors.end(), [&g](const auto& c) { return c->read < g.size; });
-  if (unread) {
-    ++parts_.stats.vanished;
-    log_warn("source_file_vanished", {{"path", parts_.path(g)}, {"size", g.size}});
-  }
-  parts_.table->end(g);
-}
-
-void Scanner::check_absent() {
-  std::vector<Generation*> absent;
-  parts_.table->each([&](Generation& g) {
-    const auto deleted = [&g] { return g.file && g.file->stat().value_or(port::FileStat{.links = 1}).links == 0; };
-    bool there = g.seen_in_scan == scan_ || (unlisted_.contains(g.directory) && !deleted());
-    if (!there && (g.state == GenerationState::live || g.state == GenerationState::retiring)) absent.push_back(&g);
-  });
-  Instant now = parts_.loop.now();
-  for (Generation* g : absent) {
-    if (g->absences++ == 0) g->absent_since = now;
-    if (g->file) {
-      if (auto stat = g->file->stat(); stat && stat->links == 0) {
-        gone(*g);
-        continue;
-      }
-    }
-    if (g->absences < 2 || now - g->absent_since < parts_.options.delete_grace) continue;
-    parts_.reader->close(*g);
-    gone(*g);
-  }
-  if (!absent.empty()) rescan_within(std::max(kAbsentRescan, parts_.options.delete_grace));
 }
 
 void Scanner::add_alarms(std::vector<AgentAlarm>& to) const {

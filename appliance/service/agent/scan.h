@@ -16,6 +16,7 @@
 #include <memory>
 #include <set>
 #include <string>
+#include <unordered_map>
 #include <vector>
 
 #include "service/agent/category_quota.h"
@@ -38,6 +39,8 @@ class Scanner {
   void start();
   void stop();
 
+  /// First look at a stored generation. False: it was replaced, or cannot be read now.
+  bool verify(Generation& g, const port::FileStat& stat);
   /// The reader found other content in the generation's file.
   void replaced(Generation& g, const port::FileStat& stat);
   /// The generation was not found under its name, or could not be read: looks for it, later.
@@ -53,6 +56,8 @@ class Scanner {
   void add_alarms(std::vector<AgentAlarm>& to) const;
 
  private:
+  static constexpr Duration kAbsentRescan = std::chrono::seconds(2);
+
   struct Fresh {
     std::string directory;
     std::string name;
@@ -77,13 +82,11 @@ class Scanner {
   void drop_directory(const std::string& directory);
   void watch(const std::string& directory);
   bool readable_again(Generation& g);
-  bool verify(Generation& g, const port::FileStat& stat);
   void update(Generation& g, const std::string& directory, const std::string& name, const port::FileStat& stat);
   void create_fresh();
   void create(Fresh& fresh);
   SourceName source_of(const std::string& directory, const std::string& name) const;
   bool is_rotation(const Generation& g) const;
-  bool leads_to(const Generation& g) const;
   bool grows(Generation& g, const port::FileStat& stat);
   void grow(Generation& g, const port::FileStat& stat);
   void learn(Generation& g);
@@ -91,6 +94,7 @@ class Scanner {
   void find_what_was_in_flight();
   void look_around(const std::string& directory);
   void check_absent();
+  void check_displaced();
   /// The descriptor of the file has no link left, or another file has its inode.
   void gone(Generation& g);
   void rescan();
@@ -114,7 +118,8 @@ class Scanner {
   FileReports reports_;
   std::set<std::string> added_;  // directories that scan_added() lists
   std::vector<std::pair<StreamId, port::FileStat>> grown_copies_;
-  std::set<std::string> around_;  // directories that are about to be listed
+  std::set<std::string> around_;                                      // directories that are about to be listed
+  std::unordered_map<std::string, std::set<std::string>> displaced_;  // names that lost their file, by directory
   uint64_t scan_ = 0;
   bool started_ = false;
 };

@@ -3,6 +3,8 @@
 
 #include "base/log.h"
 #include "service/agent/agent_source.h"
+#include "service/agent/ledger.h"
+#include "service/agent/lost_files.h"
 #include "service/agent/retirement.h"
 #include "service/agent/scan.h"
 #include "service/agent/source_reader.h"
@@ -13,6 +15,10 @@ void Scanner::replaced(Generation& g, const port::FileStat& stat) {
   ++parts_.stats.truncated;
   log_info("source_file_truncated", {{"path", parts_.path(g)}, {"size", stat.size}, {"size_before", g.size}});
   if (g.state == GenerationState::draining) return parts_.table->end(g);  // has no name to be found under again
+  if (parts_.lost_files->resume(g)) {                                     // copied, truncated and compressed
+    found(g.directory, g.name, stat);
+    return look_around(g.directory);
+  }
   g.truncated = true;
   if (is_rotation(g)) return begin_anew(g, stat);
   const std::string directory = g.directory;
@@ -52,7 +58,8 @@ bool Scanner::grows(Generation& g, const port::FileStat& stat) {
     }
   }
   if (behind || !all_settled(g) || (!g.copy && g.size > 0) || !is_rotation(g)) return true;
-  if (g.size > 0 && !copies_.still_copied(g, source_of(g.directory, g.name))) return true;
+  // A tailed file keeps its generation, and so its descriptor, because it may be deleted at any moment.
+  if ((g.size > 0 || parts_.tails(g)) && !copies_.still_copied(g, source_of(g.directory, g.name))) return true;
   begin_anew(g, stat);
   return false;
 }
@@ -66,9 +73,11 @@ void Scanner::grow(Generation& g, const port::FileStat& stat) {
 /// Another program may copy and truncate the file before its first byte is read. If that has happened since its size
 /// was seen, no copy can be recognized, and is delivered whole. These bytes then count as never seen, not as dropped.
 void Scanner::learn(Generation& g) {
+  if (parts_.tails(g)) parts_.reader->keep_open(g);
   if (g.size == 0 || g.prefix.length() > 0 || !parts_.tails(g) || !parts_.reader->learn(g)) return;
   const auto file = parts_.reader->file(g);
   const auto stat = file ? (*file)->stat() : std::unexpected(file.error());
+  parts_.ledger->touch(g);  // the prefix identifies a compressed rotation
   if (!stat || stat->size >= g.size) return;
   g.prefix = {};
   g.proven = 0;
@@ -89,12 +98,6 @@ void Scanner::find_what_was_in_flight() {
     begin_anew(*copy, **stat);
   }
   create_fresh();
-}
-
-/// A file with two names keeps the one that it was found under first.
-bool Scanner::leads_to(const Generation& g) const {
-  auto there = parts_.tree.stat(g.directory, g.name);
-  return there && *there && identity_of(**there) == g.identity;
 }
 
 }  // namespace ph::agent

@@ -6,6 +6,7 @@
 #include "base/coding.h"
 #include "base/log.h"
 #include "codec/event/passed_over.h"
+#include "core/agent/copy_frame.h"
 #include "core/agent/line_encoding.h"
 #include "service/agent/ledger.h"
 
@@ -14,7 +15,6 @@ namespace {
 
 constexpr uint64_t kHoleMin = 64 * 1024;        // shorter holes are delivered as the zeros that they read as
 constexpr uint64_t kSkipMax = 4 * 1024 * 1024;  // of an over-long line, skipped in one turn
-constexpr std::string_view kOversizeReason = "line_oversize";
 
 /// Returns how many of `size` bytes at `offset` are zero before the first other one.
 Result<uint64_t> zeros_at(port::File& file, uint64_t offset, uint64_t size) {
@@ -24,40 +24,6 @@ Result<uint64_t> zeros_at(port::File& file, uint64_t offset, uint64_t size) {
 }
 
 }  // namespace
-
-Result<port::File*> SourceReader::file(Generation& g) {
-  if (g.file) {
-    if (!g.pinned) open_.splice(open_.begin(), open_, g.place);
-    return g.file.get();
-  }
-  PH_ASSIGN(auto opened, parts_.tree.open_file(g.directory, g.name));
-  PH_ASSIGN(port::FileStat stat, opened->stat());
-  if (stat.device != g.identity.device || stat.inode != g.identity.inode)
-    return fail(errors::other_file, parts_.path(g));
-  g.file = std::move(opened);
-  open_.push_front(&g);
-  g.place = open_.begin();
-  while (open_.size() > std::max<size_t>(parts_.options.descriptors_max, 1)) close(*open_.back());
-  return g.file.get();
-}
-
-void SourceReader::close(Generation& g) {
-  if (!g.file) return;
-  if (g.pinned)
-    --pinned_;
-  else
-    open_.erase(g.place);
-  g.pinned = false;
-  g.file.reset();
-}
-
-void SourceReader::pin(Generation& g) {
-  PH_ASSERT(g.file != nullptr, "only an open file can be pinned");
-  if (g.pinned) return;
-  open_.erase(g.place);
-  g.pinned = true;
-  ++pinned_;
-}
 
 /// Returns whether the file still begins as the generation did. A read error is an error, never another content.
 Result<bool> SourceReader::verify_prefix(Generation& g, port::File& file, uint64_t size) {
@@ -406,14 +372,23 @@ Result<Verdict> SourceReader::inspect(Generation& g, const port::FileStat& stat,
   found.prefix = g.prefix.match({bytes, n});
   known.same_boot = g.boot == parts_.boot || g.boot == 0 || parts_.boot == 0;
   known.in_flight = in_flight;
-  for (const auto& c : g.cursors) {
-    known.position = std::max({known.position, c->settled, c->read});
-    const CursorFingerprint& w = c->window;
-    if (w.length == 0 || w.end > stat.size) continue;
-    PH_ASSIGN(n, f->read_at(w.end - w.length, bytes, w.length));
-    if (CursorFingerprint::of(w.end, {bytes, n}) != w) found.windows_match = false;
-  }
+  known.position = g.copied.end();
+  if (known.same_boot && parts_.tails(g)) known.position = g.proven;  // unread lines were truncated
+  for (const auto& c : g.cursors) known.position = std::max({known.position, c->settled, c->read});
+  PH_ASSIGN(found.windows_match, windows_match(g, *f, stat.size));
   return judge(known, found);
+}
+
+Result<bool> SourceReader::windows_match(const Generation& g, port::File& file, uint64_t size) {
+  std::vector<CursorFingerprint> windows = {g.copied.window};
+  for (const auto& c : g.cursors) windows.push_back(c->window);
+  char bytes[kWindowMax];
+  for (const CursorFingerprint& w : windows) {
+    if (w.length == 0 || w.end > size) continue;
+    PH_ASSIGN(const size_t n, file.read_at(w.end - w.length, bytes, w.length));
+    if (CursorFingerprint::of(w.end, {bytes, n}) != w) return false;
+  }
+  return true;
 }
 
 Result<uint64_t> SourceReader::lines(Generation& g, uint64_t from, uint64_t until) {

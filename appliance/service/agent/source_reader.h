@@ -1,6 +1,6 @@
 // SourceReader: reads bytes of a generation into a batch with one block, and verifies that they belong to that
 // generation. Keeps at most AgentOptions::descriptors_max open descriptors, one per file, and closes the least recently
-// used.
+// used. Tailed files have a limit of their own, because a descriptor keeps their lines after a deletion.
 //
 // One read is: fstat, one pread of {up to 4096 bytes before the cursor, the payload}, fstat, pread of the file's first
 // 4096 bytes. The bytes before the cursor must have the same hash as when they were sent, the size must not have
@@ -21,6 +21,8 @@ namespace ph::agent {
 
 class SourceReader {
  public:
+  static constexpr size_t kReadMin = 4096;
+
   explicit SourceReader(Parts& parts) : parts_(parts) {}
 
   struct Read {
@@ -30,7 +32,8 @@ class SourceReader {
     std::optional<Slice> dead_letter;  // encoded block of an over-long line; the batch is then a gap
     std::vector<FilteredRange> filtered{};
     bool parts_before = false;
-    size_t converted = 0;  // bytes that were read for a conversion
+    size_t converted = 0;     // bytes that were read for a conversion
+    uint64_t lost_bytes = 0;  // the batch is a gap for a damaged copy
   };
   /// Reason for a read without events.
   enum class NoData : uint8_t {
@@ -51,9 +54,13 @@ class SourceReader {
   Outcome read(Cursor& c, size_t bytes_max);
   /// A gap in place of the cursor's loss. Only the receivers that do not have these positions are sent it.
   Outcome pass_over(Cursor& c);
+  /// Returns the header of the next block of a cursor.
+  event::Block head_of(const Cursor& c, event::Block flags) const;
 
   /// Compares the file of a stored generation with its state before the restart.
   Result<Verdict> inspect(Generation& g, const port::FileStat& stat, bool in_flight);
+  /// Returns true if the first `size` bytes of a file fit the fingerprints of the cursors and of the tail copy.
+  static Result<bool> windows_match(const Generation& g, port::File& file, uint64_t size);
   /// How many events the bytes [from, until) can have made at most; lines that reach over the end do not count.
   Result<uint64_t> lines(Generation& g, uint64_t from, uint64_t until);
   /// No read() takes a cursor further than this.
@@ -65,15 +72,21 @@ class SourceReader {
 
   /// Our descriptor of the file, opened if need be. Errors: file.*, or agent.other_file if the name leads elsewhere.
   Result<port::File*> file(Generation& g);
+  /// Opens a tailed file, because the descriptor keeps its lines if it is deleted. At the limit, the waiting lines of
+  /// the least recently used file are copied before that is closed.
+  void keep_open(Generation& g);
   void close(Generation& g);
   /// Keeps the descriptor open.
   void pin(Generation& g);
-  size_t descriptors() const { return open_.size() + pinned_; }
-  size_t pinned() const { return pinned_; }
+  size_t descriptors() const { return open_.size() + tailed_.size() + pinned_; }
+  bool can_pin(const Generation& g) const;
+  /// Replaces the descriptor by one of a file without a name, and pins it.
+  void adopt(Generation& g, std::shared_ptr<port::File> file);
   /// Open generations found at a place; for files that lost their name.
   template <class Visit>
   void each_open(Visit visit) {
-    for (auto it = open_.begin(); it != open_.end();) visit(**it++);
+    for (auto* list : {&open_, &tailed_})
+      for (auto it = list->begin(); it != list->end();) visit(**it++);
   }
 
  private:
@@ -96,13 +109,12 @@ class SourceReader {
     Encoding encoding = Encoding::raw;  // of the file
   };
   Result<std::optional<Taken>> take(Cursor& c, port::File& file, size_t want, Outcome& outcome);
+  size_t open_max(bool tailed) const;
   Result<bool> verify_prefix(Generation& g, port::File& file, uint64_t size);
   Result<bool> stands_in_oversize(Cursor& c, port::File& file, Encoding encoding);
-  event::Block head_of(const Cursor& c, event::Block flags) const;
   Read block(Cursor& c, BlockBuffer buffer, size_t source_bytes, size_t payload_bytes, uint64_t events,
              event::Block flags);
   Read gap(Cursor& c, uint64_t last, CursorFingerprint window, std::string_view reason);
-  static constexpr size_t kReadMin = 4096;
   static constexpr Duration kSplitPatience = std::chrono::seconds(5);  // for the last part of a container's line
   static constexpr Duration kLockedRetry = std::chrono::milliseconds(50);
   static constexpr Duration kLockPatience = std::chrono::seconds(5);  // then a locked file is read all the same
@@ -121,8 +133,10 @@ class SourceReader {
   Result<Read> converted_piece(Cursor& c, Taken& taken, size_t size, const Reading& reading, event::Block flags);
 
   Parts& parts_;
-  std::list<Generation*> open_;  // most recently used first
+  std::list<Generation*> open_;    // most recently used first
+  std::list<Generation*> tailed_;  // likewise
   size_t pinned_ = 0;
+  size_t closing_ = 0;  // descriptors of deleted files in the Disposal
 };
 
 namespace errors {

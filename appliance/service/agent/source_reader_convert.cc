@@ -59,7 +59,8 @@ SourceReader::Outcome SourceReader::read_converted(Cursor& c, port::File& file, 
   SourceBytes source{.position = c.read, .encoding = reading.encoding, .line_max = parts_.options.line_max.value};
   PackOptions packing{.multiline = g.options ? g.options->multiline.get() : nullptr,
                       .bytes_max = std::clamp(bytes_max, kReadMin, limits::kBlockBytesMax),
-                      .until = reading.until};
+                      .until = reading.until,
+                      .dropped_apart = c.source == nullptr};
   if (reading.conversion) {
     source.format = reading.conversion->rules.format;
     packing.filter = reading.conversion->filter.get();

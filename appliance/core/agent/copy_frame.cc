@@ -1,0 +1,127 @@
+#include "core/agent/copy_frame.h"
+
+#include <utility>
+
+#include "base/coding.h"
+#include "codec/event/passed_over.h"
+#include "core/agent/conversion_records.h"
+#include "core/agent/records.h"
+
+namespace ph::agent {
+namespace {
+
+constexpr uint8_t kCopyFrameVersion = 1;
+
+}  // namespace
+
+std::string encode(const CopyFrame& frame) {
+  std::string records, body, out;
+  event::encode_records(frame.block, records);
+  put_fixed<uint64_t>(body, frame.block.last());
+  put_fixed<uint8_t>(body, kCopyFrameVersion);
+  put_fixed<uint8_t>(body, frame.in_oversize);
+  put_fixed<uint32_t>(body, frame.window.length);
+  put_fixed<uint64_t>(body, frame.window.hash);
+  put_varint(body, frame.filters.size());
+  for (const uint64_t id : frame.filters) put_fixed<uint64_t>(body, id);
+  put_sized(body, records);
+  const auto size = static_cast<uint32_t>(body.size() + 3 * sizeof(uint32_t));
+  put_fixed<uint32_t>(body, size);
+  put_fixed<uint32_t>(out, size);
+  put_fixed<uint32_t>(out, crc32c(body));
+  out.append(body);
+  return out;
+}
+
+Result<CopyFrame> decode_copy_frame(ByteView bytes) {
+  Reader in(bytes);
+  const auto size = in.fixed<uint32_t>(), checksum = in.fixed<uint32_t>();
+  if (size != bytes.size() || checksum != crc32c(in.rest())) return fail(errors::malformed, "checksum of a tail copy");
+  CopyFrame frame;
+  frame.window.end = in.fixed<uint64_t>();
+  if (in.fixed<uint8_t>() > kCopyFrameVersion) return fail(errors::newer_version, "tail copy");
+  frame.in_oversize = in.fixed<uint8_t>() != 0;
+  frame.window.length = in.fixed<uint32_t>();
+  frame.window.hash = in.fixed<uint64_t>();
+  for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) frame.filters.push_back(in.fixed<uint64_t>());
+  auto block = event::decode_records(in.sized());
+  if (!block && block.error().code == event::errors::newer_version) return fail(errors::newer_version, "tail copy");
+  if (!block || block->last() != frame.window.end || frame.window.length > kWindowMax ||
+      frame.window.length > frame.window.end || in.fixed<uint32_t>() != size || !in.at_end())
+    return fail(errors::malformed, "tail copy");
+  frame.block = std::move(*block);
+  return frame;
+}
+
+uint64_t filter_id(const filter::Rule& rule) {
+  return id_of(LineRules{.filters = {rule}});
+}
+
+std::vector<event::Record> records_of(const Slice& packed, bool escaped) {
+  std::vector<event::Record> out;
+  for (Reader in(packed.view()); !in.at_end();) {
+    const uint64_t span = in.varint();
+    const ByteView encoded = in.sized();
+    const auto block = event::decode(packed.sub(encoded.data() - packed.data(), encoded.size()));
+    PH_ASSERT(block.has_value(), "the agent has made the block");
+    if (block->gap && block->topic == event::kPassedOver)
+      out.push_back({.kind = event::RecordKind::filtered, .span = span});
+    else if (block->gap)
+      out.push_back({.kind = event::RecordKind::gap, .span = span, .bytes = kOversizeReason});
+    for (ByteView rest = block->payload.view(); !rest.empty();) {
+      const ByteView line = rest.substr(0, rest.find('\n'));
+      rest.remove_prefix(line.size() + 1);
+      out.push_back({.unterminated = block->newline_added,
+                     .truncated = block->truncated,
+                     .piece = block->piece,
+                     .escaped = escaped,
+                     .span = block->atomic() ? span : line.size() + 1,
+                     .bytes = line});
+    }
+  }
+  return out;
+}
+
+void RecordPacker::add(const event::Record& record, uint64_t last, WallTime accepted_at) {
+  const bool is_event = record.kind == event::RecordKind::event, filtered = record.kind == event::RecordKind::filtered;
+  const bool flagged = record.unterminated || record.truncated || record.piece;
+  const bool plain = is_event && !flagged && record.bytes.size() + 1 == last - position();
+  const bool continues =
+      filtered ? filtered_ > 0 : plain && block_.events > 0 && !block_.atomic() && accepted_at == block_.accepted_at;
+  if (!continues) {
+    end_block();
+    block_.accepted_at = accepted_at;
+    block_.gap = !is_event;
+    block_.topic = filtered ? event::kPassedOver : is_event ? ByteView() : record.bytes;
+    block_.newline_added = is_event && record.unterminated;
+    block_.truncated = is_event && record.truncated;
+    block_.piece = is_event && record.piece;
+    block_.joined = is_event && !flagged && !plain;
+  }
+  if (is_event) payload_.append(record.bytes).push_back('\n');
+  block_.events += is_event;
+  filtered_ += filtered;
+  block_.id.last = last;
+}
+
+void RecordPacker::end_block() {
+  const uint64_t span = block_.id.last - block_.id.first;
+  if (span == 0) return;
+  std::string header;
+  event::encode_header(block_, header);
+  put_varint(out_.packed, span);
+  put_varint(out_.packed, header.size() + payload_.size());
+  out_.packed.append(header).append(payload_);
+  out_.source_bytes += span;
+  out_.events += std::exchange(block_.events, 0);
+  if (filtered_ > 0) out_.filtered.push_back({block_.id.last, std::exchange(filtered_, 0)});
+  payload_.clear();
+  block_.id.first = block_.id.last;
+}
+
+PackedEvents RecordPacker::finish() && {
+  end_block();
+  return std::move(out_);
+}
+
+}  // namespace ph::agent

@@ -1,0 +1,58 @@
+#include "service/agent/file_checks.h"
+
+#include <algorithm>
+
+#include "service/agent/retirement.h"
+#include "service/agent/source_reader.h"
+
+namespace ph::agent {
+
+bool leads_to(Parts& parts, const Generation& g) {
+  auto there = parts.tree.stat(g.directory, g.name);
+  return there && *there && identity_of(**there) == g.identity;
+}
+
+bool is_deleted(Parts& parts, const Generation& g) {
+  return g.file && g.file->stat().value_or(port::FileStat{.links = 1}).links == 0 && !leads_to(parts, g);
+}
+
+void refresh(Parts& parts, Generation& g) {
+  if (!g.verified || g.cursors.empty()) return;
+  if (const auto stat = g.file->stat(); stat && !g.copy) parts.table->grown(g, stat->size);
+  if (is_deleted(parts, g) && parts.reader->can_pin(g)) parts.retirement->drain(g);
+}
+
+void check_open(Parts& parts) {
+  parts.table->each([&parts](Generation& g) {
+    if (!g.file || !parts.tails(g)) return;
+    refresh(parts, g);
+    if (!g.pinned) return;
+    if (g.file->take_lease() != port::Lease::held) g.final_size = g.size;
+    g.file->release_lease();
+    parts.table->wake(g);
+  });
+}
+
+void read_copy_instead(Parts& parts, Generation& g) {
+  const auto copied = [&g](const auto& c) { return c->sent_below <= g.copied.end(); };
+  if (g.verified || !g.readable() || !g.copied.exists() || g.absences > 0 || !std::ranges::all_of(g.cursors, copied))
+    return;
+  g.verified = g.unreadable = true;
+  for (auto& c : g.cursors) {
+    c->read = c->settled;
+    c->read_window = c->window;
+    c->in_oversize.reset();
+  }
+  parts.table->wake(g);
+}
+
+Generation& outlived_by_copy(Parts& parts, Generation& g, const port::FileStat& stat) {
+  ++parts.stats.power_cuts;
+  g.verified = false;
+  parts.table->end(g);
+  Generation& rest = parts.table->create_copy({g.directory, g.name, g.group, g.category, g.shown_path}, stat, g);
+  rest.copy = false;
+  return rest;
+}
+
+}  // namespace ph::agent

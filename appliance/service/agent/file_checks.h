@@ -1,0 +1,25 @@
+// Checks of single files that need no state of a scan, for the Scanner and the SourceReader.
+#pragma once
+
+#include "service/agent/generation_table.h"
+
+namespace ph::agent {
+
+/// Returns true if the name of the generation has its file. A file with two names keeps the one that it was found under
+/// first.
+bool leads_to(Parts& parts, const Generation& g);
+/// Needs an open descriptor. A file without a link can still have a name, through a bind mount.
+bool is_deleted(Parts& parts, const Generation& g);
+/// Looks at an open tailed file before its descriptor is closed, because notifications may still be on their way.
+/// Pins the descriptor if the file is deleted.
+void refresh(Parts& parts, Generation& g);
+/// Takes the last look at the tailed files before a stop.
+void check_open(Parts& parts);
+/// Delivers the tail copy of a file that the start cannot verify, as in a tree that was deleted or is not mounted. If
+/// the file returns, each read verifies it. Positions that were sent but not copied need the full check of verify().
+void read_copy_instead(Parts& parts, Generation& g);
+/// A power cut has taken lines from the file that its tail copy has. The generation ends with the copy, and a new one
+/// gets the lines that are appended from now on.
+Generation& outlived_by_copy(Parts& parts, Generation& g, const port::FileStat& stat);
+
+}  // namespace ph::agent

@@ -1,0 +1,93 @@
+// Scanner: files that cannot be read, or are gone.
+#include <algorithm>
+#include <utility>
+
+#include "base/log.h"
+#include "service/agent/file_checks.h"
+#include "service/agent/lost_files.h"
+#include "service/agent/retirement.h"
+#include "service/agent/scan.h"
+#include "service/agent/source_reader.h"
+
+namespace ph::agent {
+
+void Scanner::lost(Generation& g) {
+  if (g.state == GenerationState::draining) {
+    if (!g.file) return parts_.table->end(g);
+    g.unreadable = true;  // its next step reads again
+    return parts_.retirement->consider(g);
+  }
+  if (parts_.tails(g) && is_deleted(parts_, g)) {
+    g.unreadable = true;
+    return gone(g);
+  }
+  parts_.reader->close(g);
+  if (std::exchange(g.unreadable, true)) return;  // the regular scans try again
+  if (g.copied.exists()) parts_.table->wake(g);
+  rescan_within(parts_.options.delete_grace);
+}
+
+bool Scanner::readable_again(Generation& g) {
+  if (auto file = parts_.reader->file(g); !file) {
+    reports_.unreadable(g.directory, g.name, file.error());
+    return false;
+  }
+  g.unreadable = false;
+  for (auto& c : g.cursors) c->stalled = 0;
+  parts_.table->wake(g);
+  return true;
+}
+
+void Scanner::gone(Generation& g) {
+  if (g.cursors.empty()) return parts_.table->end(g);
+  if (g.file && parts_.reader->can_pin(g)) return parts_.retirement->drain(g);
+  if (parts_.lost_files->resume(g)) return;
+  // A later scan finds a free descriptor.
+  if (parts_.tails(g) && !parts_.reader->can_pin(g) && (g.file || parts_.lost_files->has_archives(g))) return;
+  bool unread = std::any_of(g.cursors.begin(), g.cursors.end(),
+                            [&g](const auto& c) { return std::max(c->read, g.copied.end()) < g.size; });
+  if (unread) {
+    ++parts_.stats.vanished;
+    log_warn("source_file_vanished", {{"path", parts_.path(g)}, {"size", g.size}});
+  }
+  parts_.table->end(g);
+}
+
+void Scanner::check_absent() {
+  std::vector<Generation*> absent;
+  parts_.table->each([&](Generation& g) {
+    bool there = g.seen_in_scan == scan_ || (unlisted_.contains(g.directory) && !is_deleted(parts_, g));
+    if (!there && (g.state == GenerationState::live || g.state == GenerationState::retiring)) absent.push_back(&g);
+  });
+  Instant now = parts_.loop.now();
+  for (Generation* g : absent) {
+    if (g->absences++ == 0) g->absent_since = now;
+    if (g->file) {
+      if (auto stat = g->file->stat(); stat && stat->links == 0) {
+        gone(*g);
+        continue;
+      }
+    }
+    if (g->absences < 2 || now - g->absent_since < parts_.options.delete_grace) continue;
+    // A tailed file that was moved out of sight is read to its end.
+    const uint64_t size = g->file ? g->file->stat().value_or(port::FileStat{}).size : 0;
+    if (!parts_.tails(*g) || (all_settled(*g) && size <= g->size)) parts_.reader->close(*g);
+    gone(*g);
+  }
+  if (!absent.empty()) rescan_within(std::max(kAbsentRescan, parts_.options.delete_grace));
+}
+
+/// An open descriptor shows if its file is gone; for other files this needs several scans.
+void Scanner::check_displaced() {
+  if (displaced_.empty()) return;
+  std::vector<Generation*> here;
+  parts_.reader->each_open([&](Generation& g) {
+    const auto names = displaced_.find(g.directory);
+    if (names != displaced_.end() && names->second.contains(g.name)) here.push_back(&g);
+  });
+  displaced_.clear();
+  for (Generation* g : here)
+    if (is_deleted(parts_, *g)) gone(*g);
+}
+
+}  // namespace ph::agent

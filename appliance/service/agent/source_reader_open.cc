@@ -1,0 +1,87 @@
+// SourceReader: the open descriptors.
+#include <algorithm>
+#include <utility>
+
+#include "service/agent/disposal.h"
+#include "service/agent/file_checks.h"
+#include "service/agent/source_reader.h"
+#include "service/agent/tail_copier.h"
+
+namespace ph::agent {
+namespace {
+
+constexpr size_t kPinnedMax = 256;  // deleted files kept alive to be read to their end; more: given up, counted
+
+}  // namespace
+
+Result<port::File*> SourceReader::file(Generation& g) {
+  if (!g.file) g.open_tailed = parts_.tails(g);
+  std::list<Generation*>& list = g.open_tailed ? tailed_ : open_;
+  if (g.file) {
+    if (!g.pinned) list.splice(list.begin(), list, g.place);
+    return g.file.get();
+  }
+  PH_ASSIGN(auto opened, parts_.tree.open_file(g.directory, g.name));
+  PH_ASSIGN(port::FileStat stat, opened->stat());
+  if (stat.device != g.identity.device || stat.inode != g.identity.inode)
+    return fail(errors::other_file, parts_.path(g));
+  g.file = std::move(opened);
+  list.push_front(&g);
+  g.place = list.begin();
+  if (list.size() > open_max(g.open_tailed)) {
+    parts_.copier->hurry(*list.back());
+    close(*list.back());
+  }
+  return g.file.get();
+}
+
+size_t SourceReader::open_max(bool tailed) const {
+  const size_t shared = tailed ? parts_.options.tail.descriptors_max : 0;
+  return std::max({parts_.options.descriptors_max, shared - std::min(shared, pinned_ + closing_), size_t{1}});
+}
+
+void SourceReader::keep_open(Generation& g) {
+  while (!g.file && tailed_.size() >= open_max(true)) {
+    Generation& oldest = *tailed_.back();
+    refresh(parts_, oldest);
+    if (oldest.pinned) continue;
+    parts_.copier->copy_now(oldest);
+    close(oldest);
+  }
+  (void)file(g);  // a read reports the error
+}
+
+void SourceReader::close(Generation& g) {
+  if (!g.file) return;
+  if (g.pinned && parts_.tails(g) && !g.in_archive() && closing_ < parts_.options.tail.descriptors_max) {
+    ++closing_;
+    parts_.disposal->add([file = std::move(g.file)]() mutable { file.reset(); }, [this] { --closing_; });
+  }
+  if (g.pinned)
+    --pinned_;
+  else
+    (g.open_tailed ? tailed_ : open_).erase(g.place);
+  g.pinned = false;
+  g.file.reset();
+}
+
+void SourceReader::pin(Generation& g) {
+  PH_ASSERT(g.file != nullptr, "only an open file can be pinned");
+  if (g.pinned) return;
+  (g.open_tailed ? tailed_ : open_).erase(g.place);
+  g.pinned = true;
+  ++pinned_;
+}
+
+bool SourceReader::can_pin(const Generation& g) const {
+  return pinned_ < std::max(kPinnedMax, parts_.tails(g) ? parts_.options.tail.descriptors_max : 0);
+}
+
+void SourceReader::adopt(Generation& g, std::shared_ptr<port::File> file) {
+  close(g);
+  g.file = std::move(file);
+  g.pinned = true;
+  ++pinned_;
+}
+
+}  // namespace ph::agent

@@ -1,0 +1,272 @@
+#include "service/agent/tail_copier.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/counted.h"
+#include "base/log.h"
+#include "codec/event/passed_over.h"
+#include "service/agent/agent_source.h"
+#include "service/agent/conversions.h"
+#include "service/agent/ledger.h"
+#include "service/agent/reserved_positions.h"
+#include "service/agent/retirement.h"
+#include "service/agent/scan.h"
+#include "service/agent/tail_copy_files.h"
+
+namespace ph::agent {
+namespace {
+
+constexpr Duration kCopyRound = 500ms;
+constexpr Duration kLagMax = 3s;
+constexpr Duration kDeletedLagMax = 400ms;  // a crash would lose these lines
+constexpr Duration kCopyTurn = 10ms;
+constexpr Duration kCopyAtStop = 1s;  // for files that a start can find again
+constexpr uint64_t kUnsyncedCopyMax = uint64_t{32} << 20;
+
+/// Returns the first position that the target may need again.
+uint64_t needed_from(const Cursor& c) {
+  return c.source->wants_far() ? std::min(c.far, c.settled) : c.settled;
+}
+
+uint64_t needed_from(const Generation& g) {
+  uint64_t first = g.size;
+  for (const auto& c : g.cursors) first = std::min(first, needed_from(*c));
+  return first;
+}
+
+bool lines_wait(const Generation& g) {
+  return g.readable() && g.verified &&
+         std::ranges::any_of(g.cursors, [](const auto& c) { return needed_from(*c) < c->read || has_data(*c); });
+}
+
+/// Returns true if a target needs lines before the copy, as one that was added to the route.
+bool copy_begins_late(const Generation& g) {
+  return g.copied.exists() && needed_from(g) < g.copied.parts.front().first;
+}
+
+}  // namespace
+
+void TailCopier::watch(Generation& g) {
+  if (!parts_.tails(g) && !g.copied.exists()) return;
+  watched_.try_emplace(g.id, Watched{g.size, parts_.loop.now()});
+  if (!round_timer_->pending()) round_timer_->start(kCopyRound, [this] { round(); });
+}
+
+void TailCopier::hurry(Generation& g) {
+  if (const auto it = watched_.find(g.id); it != watched_.end() && lines_wait(g)) enqueue(g, it->second);
+}
+
+void TailCopier::copy_now(Generation& g) {
+  const auto it = watched_.find(g.id);
+  if (it == watched_.end() || !parts_.running || !lines_wait(g) || caught_up(g)) return;
+  if (parts_.options.tail.enabled() && !refusal_) {
+    Cursor& c = place_cursor(g, it->second);
+    const SourceReader::Outcome outcome = parts_.reader->read(c, limits::kBlockBytesMax);
+    if (outcome.read) (void)advance(g, c, outcome);  // after a failure, the next turn reports it
+  }
+  enqueue(g, it->second);
+}
+
+bool TailCopier::caught_up(const Generation& g) const {
+  if (copy_begins_late(g)) return false;
+  const auto it = watched_.find(g.id);
+  const Cursor* const c = it == watched_.end() ? nullptr : it->second.cursor.get();
+  return (g.copied.exists() && g.copied.end() >= g.size) || (c && c->stalled == g.size && g.final_size != g.size);
+}
+
+void TailCopier::round() {
+  unprotected_ = 0;
+  for (auto it = watched_.begin(); parts_.running && it != watched_.end();) {
+    Generation* const g = parts_.table->find(it->first);
+    if (g) release(*g);
+    const bool waits = g && parts_.tails(*g) && lines_wait(*g);
+    if (!waits) it->second.size = 0;
+    if (waits && lags(*g, it->second)) {
+      for (const auto& c : g->cursors)
+        if (ignored_for(*c) >= kCopyRound && pause_positions(*c)) parts_.ledger->touch(*c);
+      note_size(*g);
+      enqueue(*g, it->second);
+      unprotected_ += !parts_.options.tail.enabled() && g->state == GenerationState::draining && !g->in_archive();
+    }
+    it = waits || it->second.queued || (g && g->copied.exists()) ? std::next(it) : watched_.erase(it);
+  }
+  turn();
+  if (!watched_.empty()) round_timer_->start(kCopyRound, [this] { round(); });
+}
+
+Duration TailCopier::ignored_for(const Cursor& c) const {
+  const auto offer = offered_.find(c.source);
+  return offer == offered_.end() ? Duration::zero() : parts_.loop.now() - offer->second;
+}
+
+bool TailCopier::lags(const Generation& g, Watched& watched) const {
+  const Instant now = parts_.loop.now();
+  if (needed_from(g) >= watched.size) {
+    watched.size = g.size;
+    watched.since = now;
+  }
+  const bool deleted = g.state == GenerationState::draining && !g.in_archive();
+  return now - watched.since >= (deleted ? kDeletedLagMax : kLagMax) ||
+         std::ranges::any_of(g.cursors, [this](const auto& c) { return ignored_for(*c) >= kLagMax; });
+}
+
+/// Only stored cursors count, because a crash takes the others back.
+void TailCopier::release(Generation& g) {
+  while (g.copied.exists()) {
+    const uint64_t end = g.copied.parts.front().last;
+    const auto needs = [&](const auto& c) { return needed_from(*c) < end || !parts_.ledger->released_at(*c, end); };
+    if (std::ranges::any_of(g.cursors, needs) ||
+        std::ranges::any_of(g.former, [end](const FormerTarget& f) { return f.settled < end; }))
+      return;
+    parts_.copy_files->release(g.id, g.copied, end);
+  }
+}
+
+/// Stores the size and prefix of a file that no target reads. If the file vanishes during a stop, they identify its
+/// compressed rotation, or else give the number of lost bytes.
+void TailCopier::note_size(Generation& g) {
+  if (g.unreadable || std::exchange(g.noted_size, g.size) == g.size) return;
+  if (g.proven < g.size) (void)parts_.reader->unchanged(g);  // the scan handles other content
+  parts_.ledger->touch(g);
+}
+
+void TailCopier::enqueue(const Generation& g, Watched& watched) {
+  if (watched.queued || g.unreadable || !parts_.options.tail.enabled() || caught_up(g)) return;
+  watched.queued = true;
+  g.state == GenerationState::draining ? queue_.push_front(g.id) : queue_.push_back(g.id);
+  if (!refusal_ && !turn_timer_->pending()) turn_timer_->start({}, [this] { turn(); });
+}
+
+void TailCopier::turn() {
+  if (!parts_.running) return;
+  TailCopyFiles& files = *parts_.copy_files;
+  const Instant until = parts_.loop.exact_now() + kCopyTurn;
+  const bool was_refused = std::exchange(refusal_, std::nullopt).has_value();
+  while (!queue_.empty() && !refusal_ && files.unsynced_bytes() < kUnsyncedCopyMax) {
+    copy_next();
+    if (!refusal_ && parts_.loop.exact_now() >= until) return turn_timer_->start(1ms, [this] { turn(); });
+  }
+  if (refusal_ && !was_refused) log_error("tail_copies_stopped", {{"error", refusal_->to_string()}});
+  if (files.unsynced_bytes() == 0 || std::exchange(syncing_, true)) return;
+  parts_.ledger->when_durable([] {});  // a start deletes the copy of a generation without a record
+  files.sync([this] {
+    syncing_ = false;
+    turn();
+  });
+}
+
+/// Copies one block of the first file of the queue.
+void TailCopier::copy_next() {
+  const StreamId id = queue_.front();
+  queue_.pop_front();
+  Watched& watched = watched_.at(id);
+  Generation* const g = parts_.table->find(id);
+  const bool due = g && lines_wait(*g) && !caught_up(*g) && parts_.options.tail.enabled();
+  const Result<bool> more = due ? copy_block(*g, place_cursor(*g, watched)) : false;
+  if (!more) refusal_ = more.error();
+  watched.queued = !more || *more;
+  if (watched.queued)
+    !more || g->state == GenerationState::draining ? queue_.push_front(id) : queue_.push_back(id);
+  else if (g)
+    parts_.retirement->consider(*g);
+}
+
+Cursor& TailCopier::place_cursor(Generation& g, Watched& watched) {
+  // Frames ascend, so the copy begins anew. The file must be there to replace it.
+  if (copy_begins_late(g) && parts_.reader->unchanged(g).value_or(false)) parts_.copy_files->clear(g);
+  const uint64_t from = std::max(needed_from(g), g.copied.end());
+  if (watched.cursor && watched.cursor->read == from) return *watched.cursor;
+  watched.cursor = std::make_unique<Cursor>();
+  Cursor& c = *watched.cursor;
+  c.generation = &g;
+  c.stream = g.id;
+  c.read = from;
+  c.in_oversize.reset();
+  c.read_window = g.copied.window;
+  for (const auto& target : g.cursors)
+    if (target->window.end == from) c.read_window = target->window;
+  return c;
+}
+
+/// Returns true if the file may have more lines.
+Result<bool> TailCopier::copy_block(Generation& g, Cursor& c) {
+  using NoData = SourceReader::NoData;
+  const SourceReader::Outcome outcome = parts_.reader->read(c, limits::kBlockBytesMax);
+  if (!outcome.read && outcome.no_data != NoData::hole) {
+    if (outcome.no_data == NoData::no_line && !outcome.again) c.stalled = g.size;
+    if (outcome.no_data == NoData::replaced) parts_.scanner->replaced(g, outcome.stat);
+    if (outcome.no_data == NoData::unavailable) parts_.scanner->lost(g);
+    return false;
+  }
+  PH_TRY(advance(g, c, outcome));
+  return c.read < g.size;
+}
+
+Result<> TailCopier::advance(Generation& g, Cursor& c, const SourceReader::Outcome& outcome) {
+  PH_TRY(store(g, c, outcome));
+  c.read = g.copied.end();
+  c.read_window = g.copied.window;
+  c.in_oversize = outcome.read && outcome.read->in_oversize;
+  c.parts_before = outcome.read && outcome.read->parts_before;
+  c.split_since.reset();
+  parts_.ledger->touch(g);
+  return {};
+}
+
+Result<> TailCopier::store(Generation& g, const Cursor& c, const SourceReader::Outcome& outcome) {
+  CopyFrame frame{.block = {g.category, parts_.node, g.id, c.read, parts_.loop.wall_now()}};
+  if (g.conversion)
+    for (const filter::Rule& rule : g.conversion->rules.filters) frame.filters.push_back(filter_id(rule));
+  auto& records = frame.block.records;
+  if (!outcome.read) {
+    records = {{.kind = event::RecordKind::gap, .span = outcome.hole_end - c.read, .bytes = event::kPassedOver}};
+    return parts_.copy_files->append(g, frame);
+  }
+  frame.in_oversize = outcome.read->in_oversize;
+  frame.window = outcome.read->window;
+  records = records_of(outcome.read->batch.packed, g.options && g.options->multiline);
+  if (outcome.read->dead_letter) {
+    const ByteView line = event::split(outcome.read->dead_letter->view())->payload;
+    records.front().kind = event::RecordKind::refused;
+    records.front().bytes = line.substr(0, line.size() - 1);
+  }
+  return parts_.copy_files->append(g, frame);
+}
+
+void TailCopier::stop(port::Task done) {
+  queue_.clear();
+  refusal_.reset();
+  for (auto& [id, watched] : watched_) watched.queued = false;
+  for (auto& [id, watched] : watched_) {
+    Generation* const g = parts_.table->find(id);
+    if (!g || !parts_.tails(*g) || !lines_wait(*g)) continue;
+    note_size(*g);
+    if (!g->in_archive()) enqueue(*g, watched);
+  }
+  // Deleted files are first in the queue, and have no time limit.
+  const Instant until = parts_.loop.exact_now() + kCopyAtStop;
+  while (!queue_.empty() && !refusal_) {
+    const Generation& next = *parts_.table->find(queue_.front());
+    if (next.state != GenerationState::draining && parts_.loop.exact_now() >= until) break;
+    copy_next();
+  }
+  round_timer_->cancel();
+  turn_timer_->cancel();
+  parts_.copy_files->sync(std::move(done));
+}
+
+void TailCopier::add_alarms(std::vector<AgentAlarm>& to) const {
+  const std::string& directory = parts_.options.tail.directory;
+  if (refusal_)
+    to.push_back({"tail_copies_stopped", directory,
+                  "waiting lines of " + counted(queue_.size(), "tailed file") +
+                      " are not copied, so a rotation can lose them: " + refusal_->to_string()});
+  else if (unprotected_ > 0 && !directory.empty())
+    to.push_back({"tail_copies_stopped", directory,
+                  "waiting lines of " + counted(unprotected_, "deleted file") +
+                      " are not copied at this data level, so a restart can lose them: run `posthouse upgrade "
+                      "finalize`"});
+}
+
+}  // namespace ph::agent
