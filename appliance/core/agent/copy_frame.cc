@@ -24,6 +24,8 @@ std::string encode(const CopyFrame& frame) {
   put_fixed<uint64_t>(body, frame.window.hash);
   put_varint(body, frame.filters.size());
   for (const uint64_t id : frame.filters) put_fixed<uint64_t>(body, id);
+  put_varint(body, frame.checkpoints.size());
+  for (const uint32_t hash : frame.checkpoints) put_fixed<uint32_t>(body, hash);
   put_sized(body, records);
   const auto size = static_cast<uint32_t>(body.size() + 3 * sizeof(uint32_t));
   put_fixed<uint32_t>(body, size);
@@ -44,10 +46,12 @@ Result<CopyFrame> decode_copy_frame(ByteView bytes) {
   frame.window.length = in.fixed<uint32_t>();
   frame.window.hash = in.fixed<uint64_t>();
   for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) frame.filters.push_back(in.fixed<uint64_t>());
+  for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) frame.checkpoints.push_back(in.fixed<uint32_t>());
   auto block = event::decode_records(in.sized());
   if (!block && block.error().code == event::errors::newer_version) return fail(errors::newer_version, "tail copy");
-  if (!block || block->last() != frame.window.end || frame.window.length > kWindowMax ||
-      frame.window.length > frame.window.end || in.fixed<uint32_t>() != size || !in.at_end())
+  if (!block || frame.checkpoints.size() > block->records.size() || block->last() != frame.window.end ||
+      frame.window.length > kWindowMax || frame.window.length > frame.window.end || in.fixed<uint32_t>() != size ||
+      !in.at_end())
     return fail(errors::malformed, "tail copy");
   frame.block = std::move(*block);
   return frame;

@@ -8,6 +8,7 @@
 //   u8      1 if the frame ends inside an oversize line
 //   u32     length, and u64 hash, of the source bytes before the end (fingerprint.h)
 //   varint  number of filters that the records have passed, then the u64 id of each
+//   varint  number of checkpoints, then each as u32: the low half of that hash at the end of each of the first records
 //   sized   records (codec/event/record.h)
 //   u32     the size again, so that a start reads only the last frame
 #pragma once
@@ -30,6 +31,7 @@ struct CopyFrame {
   bool in_oversize = false;
   CursorFingerprint window{};
   std::vector<uint64_t> filters{};
+  std::vector<uint32_t> checkpoints{};
   event::RecordBlock block{};
 };
 

@@ -17,7 +17,7 @@
 #include "service/agent/source_reader.h"
 #include "service/agent/source_sync.h"
 #include "service/agent/tail_copier.h"
-#include "service/agent/tail_copy_reader.h"
+#include "service/agent/tail_copy_files.h"
 
 namespace ph::agent {
 namespace {
@@ -44,7 +44,6 @@ class AgentImpl : public Agent {
         disposal_(parts_),
         copy_files_(parts_, files),
         copier_(parts_),
-        copy_reader_(parts_),
         lost_files_(parts_),
         scanner_(parts_, std::move(watcher)) {
     parts_.table = &table_;
@@ -56,7 +55,6 @@ class AgentImpl : public Agent {
     parts_.disposal = &disposal_;
     parts_.copier = &copier_;
     parts_.copy_files = &copy_files_;
-    parts_.copy_reader = &copy_reader_;
     parts_.lost_files = &lost_files_;
     if (!parts_.options.boot_id.empty()) parts_.boot = content_hash(parts_.options.boot_id);
   }
@@ -94,7 +92,6 @@ class AgentImpl : public Agent {
   Disposal disposal_;
   TailCopyFiles copy_files_;
   TailCopier copier_;
-  TailCopyReader copy_reader_;
   LostFiles lost_files_;
   Scanner scanner_;
   std::vector<std::unique_ptr<AgentSource>> sources_;

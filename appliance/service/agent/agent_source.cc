@@ -11,7 +11,6 @@
 #include "service/agent/retirement.h"
 #include "service/agent/scan.h"
 #include "service/agent/tail_copier.h"
-#include "service/agent/tail_copy_reader.h"
 
 namespace ph::agent {
 namespace {
@@ -121,7 +120,7 @@ std::optional<port::Batch> AgentSource::next(size_t bytes_max) {
       }
       Generation& g = *c.generation;
       group->at = g.order;
-      auto outcome = reads_copy(c) ? parts_.copy_reader->read(c, bytes_max)
+      auto outcome = reads_copy(c) ? copy_reader_.read(c, bytes_max)
                      : c.end       ? parts_.reader->pass_over(c)
                                    : parts_.reader->read(c, bytes_max);
       if (outcome.read) {

@@ -19,6 +19,7 @@
 #include "service/agent/letter_writer.h"
 #include "service/agent/ordering_groups.h"
 #include "service/agent/source_reader.h"
+#include "service/agent/tail_copy_reader.h"
 
 namespace ph::agent {
 
@@ -91,6 +92,7 @@ class AgentSource : public port::EventSource {
   OrderingGroups groups_;
   LetterWriter letters_;
   DelayedReads again_;
+  TailCopyReader copy_reader_{parts_};
   uint64_t queued_events_ = 0;
   uint64_t converted_in_turn_ = 0;  // bytes of files
   bool commits_itself_ = false;

@@ -7,7 +7,6 @@
 #include "base/log.h"
 #include "service/agent/agent_source.h"
 #include "service/agent/scan.h"
-#include "service/agent/tail_copy_reader.h"
 
 namespace ph::agent {
 
@@ -15,9 +14,9 @@ port::Content AgentSource::compare(StreamId stream, uint64_t end, uint32_t finge
   const Cursor* const c = streams_.find(stream);
   if (!c || end <= c->settled) return port::Content::unknown;
   Generation& g = *c->generation;
-  if (c->end) return parts_.copy_reader->compare(*c, end, fingerprint);
+  if (c->end) return copy_reader_.compare(*c, end, fingerprint);
   const auto file = parts_.reader->file(g);
-  if (!file) return parts_.copy_reader->compare(*c, end, fingerprint);
+  if (!file) return copy_reader_.compare(*c, end, fingerprint);
   std::string bytes(std::min<uint64_t>(end, kWindowMax), '\0');
   const auto size = (*file)->read_at(end - bytes.size(), bytes.data(), bytes.size());
   if (!size) return port::Content::unknown;
@@ -50,7 +49,7 @@ std::optional<port::Batch> AgentSource::read_again(StreamId stream, uint64_t fro
   const auto final_size = g.final_size;
   if (until == g.size) g.final_size = until;  // a last line without a newline was sent as well
   const size_t bytes = std::min<uint64_t>(bytes_max, until - from);
-  auto outcome = reads_copy(probe) ? parts_.copy_reader->read(probe, bytes) : parts_.reader->read(probe, bytes);
+  auto outcome = reads_copy(probe) ? copy_reader_.read(probe, bytes) : parts_.reader->read(probe, bytes);
   if (g.final_size == until) g.final_size = final_size;
   if (outcome.read && outcome.read->lost_bytes > 0)
     count({.dropped_bytes = std::min(outcome.read->lost_bytes, until - from)});

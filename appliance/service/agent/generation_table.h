@@ -25,7 +25,6 @@ class Scanner;
 class SourceReader;
 class TailCopier;
 class TailCopyFiles;
-class TailCopyReader;
 
 struct Parts {
   AgentOptions options;
@@ -52,7 +51,6 @@ struct Parts {
   Conversions* conversions = nullptr;
   TailCopier* copier = nullptr;
   TailCopyFiles* copy_files = nullptr;
-  TailCopyReader* copy_reader = nullptr;
   Disposal* disposal = nullptr;
   LostFiles* lost_files = nullptr;
 

@@ -27,6 +27,11 @@ int64_t in_file_time(WallTime time) {
   return (to_unix_ms(time) + 1) * 1'000'000;
 }
 
+/// Identifies a file with its rotations. Outside of trees, a group can be a whole directory.
+uint64_t series_of(const Generation& g) {
+  return content_hash(g.group) + (g.group.ends_with('/') ? content_hash(rotated(g.name).original) : 0);
+}
+
 bool made_before(const port::FileStat& stat, int64_t time_ns) {
   return (stat.birth_ns != 0 ? stat.birth_ns : stat.modified_ns) < time_ns;
 }
@@ -88,7 +93,7 @@ void LostFiles::note_change(const Generation& g) {
   if (!parts_.tails(g)) return;
   const int64_t now = store_time();
   if (g.prefix.length() == 0) return;
-  ended_at_.emplace_back(now, ended_.emplace(content_hash(g.shown_path), g.prefix));
+  ended_at_.emplace_back(now, ended_.emplace(series_of(g), g.prefix));
   if (ended_.size() <= kRememberedMax) return;
   remembered_since_ns_ = ended_at_.front().first;
   ended_.erase(ended_at_.front().second);
@@ -208,10 +213,10 @@ bool LostFiles::known(const Generation& sibling, ByteView first_bytes) {
     const Match match = prefix.match(first_bytes);
     return prefix.length() > 0 && (match == Match::same || match == Match::shorter);
   };
-  const auto [first, last] = ended_.equal_range(content_hash(sibling.shown_path));
+  const auto [first, last] = ended_.equal_range(series_of(sibling));
   bool found = std::any_of(first, last, [&](const auto& entry) { return fits(entry.second); });
   parts_.table->each_in_group(sibling.group, [&](Generation& g) {
-    if (g.shown_path != sibling.shown_path) return;
+    if (series_of(g) != series_of(sibling)) return;
     if (g.file && g.verified && g.prefix.length() == 0) (void)parts_.reader->learn(g);
     found = found || fits(g.prefix);
   });
@@ -228,6 +233,7 @@ void LostFiles::begin_unseen(const Generation& sibling, const Archive& archive) 
   Generation& g = parts_.table->create(
       {sibling.directory, archive.plain_name, sibling.group, sibling.category, sibling.shown_path}, stat);
   g.prefix = Prefix::of(file->prefix());
+  log_info("compressed_rotation_begun", {{"path", parts_.path(g.directory, archive.name)}});
   if (!parts_.reader->can_pin(g)) return;  // a scan resumes it later
   ++parts_.tail_stats.archives;
   adopt(g, file, stat);

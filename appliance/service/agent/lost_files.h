@@ -61,7 +61,7 @@ class LostFiles {
   Parts& parts_;
   std::unique_ptr<port::Timer> timer_;
   std::set<std::pair<std::string, std::string>> noticed_;  // directory and name
-  using Ended = std::multimap<uint64_t, Prefix>;           // by the hash of the shown path
+  using Ended = std::multimap<uint64_t, Prefix>;           // by a hash of the original path
   Ended ended_;
   std::deque<std::pair<int64_t, Ended::iterator>> ended_at_;
   int64_t newest_archive_ns_ = 0;    // the clock of a file server can be ahead

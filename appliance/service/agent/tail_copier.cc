@@ -45,6 +45,26 @@ bool copy_begins_late(const Generation& g) {
   return g.copied.exists() && needed_from(g) < g.copied.parts.front().first;
 }
 
+/// Returns the fingerprints of the records that a receiver may have. They tell its lines from those of a clone.
+std::vector<uint32_t> checkpoints_of(const Generation& g, const event::RecordBlock& block) {
+  uint64_t sent = 0;
+  for (const auto& c : g.cursors)
+    if (c->settled < block.last()) sent = std::max(sent, c->sent_below);
+  std::vector<uint32_t> out;
+  if (sent <= block.first) return out;
+  const uint64_t first = block.first - std::min<uint64_t>(block.first, kWindowMax);
+  std::string bytes(std::min(sent, block.last()) - first, '\0');
+  bytes.resize(g.file->read_at(first, bytes.data(), bytes.size()).value_or(0));
+  size_t end = block.first - first;
+  for (const event::Record& record : block.records) {
+    end += record.span;
+    if (end > bytes.size()) break;
+    const size_t length = std::min(end, kWindowMax);
+    out.push_back(static_cast<uint32_t>(content_hash(ByteView(bytes).substr(end - length, length))));
+  }
+  return out;
+}
+
 }  // namespace
 
 void TailCopier::watch(Generation& g) {
@@ -226,6 +246,7 @@ Result<> TailCopier::store(Generation& g, const Cursor& c, const SourceReader::O
   frame.in_oversize = outcome.read->in_oversize;
   frame.window = outcome.read->window;
   records = records_of(outcome.read->batch.packed, g.options && g.options->multiline);
+  frame.checkpoints = checkpoints_of(g, frame.block);
   if (outcome.read->dead_letter) {
     const ByteView line = event::split(outcome.read->dead_letter->view())->payload;
     records.front().kind = event::RecordKind::refused;

@@ -23,14 +23,19 @@ SourceReader::Outcome TailCopyReader::read(Cursor& c, size_t bytes_max) {
   return {.read = std::move(batch.read)};
 }
 
-/// A copy has fingerprints only at the ends of its frames. Any other position needs evidence that this disk has sent
-/// it. Without that, a clone or a later state of this node may have: counted duplicates are better than a loss.
+/// A copy has fingerprints at the ends of its frames, and of the records that may have been sent before it was made.
+/// Any other position needs evidence that this disk has sent it. Without that, a clone or a later state of this node
+/// may have: counted duplicates are better than a loss.
 port::Content TailCopyReader::compare(const Cursor& c, uint64_t end, uint32_t fingerprint) {
   const Generation& g = *c.generation;
   if (c.settled >= g.copied.end()) return port::Content::unknown;
   CopyPlace hint;
   const auto found = parts_.copy_files->find(g, end - 1, hint).value_or(std::nullopt);
   CursorFingerprint window = found ? found->frame.window : CursorFingerprint{};
+  for (uint64_t i = 0, last = found ? found->frame.block.first : 0; found && i < found->frame.checkpoints.size(); ++i) {
+    last += found->frame.block.records[i].span;
+    if (last == end) window = {end, kWindowMax, found->frame.checkpoints[i]};
+  }
   for (const Handed& handed : c.handed)
     if (handed.window.end == end) window = handed.window;
   if (window.end == end && window.length > 0)

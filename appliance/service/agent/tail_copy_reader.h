@@ -1,5 +1,5 @@
 // TailCopyReader: reads the batches of a cursor from the copy of a file that is gone (docs/tail_copies.md). The
-// events have the stream and positions that they had in the file. Owned by the agent.
+// events have the stream and positions that they had in the file. Owned by an AgentSource.
 #pragma once
 
 #include <map>
