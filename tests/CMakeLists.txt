@@ -1,6 +1,6 @@
 # Tests that use several rooms. Each folder has one kind of tests, and all can include every room.
 #   property/ golden/   *_test.cc: GoogleTest programs, label unit
-#   sim/                sim_test and cluster_sim_test, label sim. seeds.h has the variables that select seeds
+#   sim/                sim_test, cluster_sim_test and deployment_sim_test, label sim. seeds.h selects their seeds
 #   fuzz/               <name>_fuzz.cc: libFuzzer programs under the preset `fuzz`; otherwise they replay corpus/<name>/,
 #                       label fuzz
 #   integration/        test_*.py: pytest with real processes; *_test.cc: GoogleTest programs with real files and sockets;
@@ -58,7 +58,7 @@ if(PH_TESTS)
     endforeach()
   endforeach()
 
-  set(sim_parts ${here}/sim/mqtt_client.cc ${here}/sim/network.cc ${here}/sim/node.cc ${here}/sim/world.cc)
+  set(sim_parts ${here}/sim/datagrams.cc ${here}/sim/mqtt_client.cc ${here}/sim/network.cc ${here}/sim/node.cc ${here}/sim/world.cc)
   ph_units(units sim_parts ${sim_parts})
   add_library(sim_parts STATIC ${units})
   target_include_directories(sim_parts PRIVATE ${CMAKE_SOURCE_DIR}/appliance ${here})
@@ -72,9 +72,11 @@ if(PH_TESTS)
   endfunction()
   file(GLOB sim CONFIGURE_DEPENDS ${here}/sim/*.cc)
   file(GLOB cluster_sim CONFIGURE_DEPENDS ${here}/sim/cluster_*.cc)
-  list(REMOVE_ITEM sim ${sim_parts} ${cluster_sim})
+  file(GLOB deployment_sim CONFIGURE_DEPENDS ${here}/sim/deployment_*.cc)
+  list(REMOVE_ITEM sim ${sim_parts} ${cluster_sim} ${deployment_sim})
   ph_simulator(sim.seeds sim_test ${sim})
   ph_simulator(sim.cluster cluster_sim_test ${cluster_sim})
+  ph_simulator(sim.deployments deployment_sim_test ${deployment_sim})
 
   file(GLOB tests CONFIGURE_DEPENDS ${here}/integration/*_test.cc)
   foreach(source IN LISTS tests)

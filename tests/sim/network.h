@@ -33,6 +33,7 @@ struct Way {
 
 struct End;
 class Fabric;
+class Datagrams;
 
 struct Accepting {
   Loop* loop;
@@ -75,6 +76,8 @@ class Fabric {
   bool is_on(const std::string& host) const { return !off_.contains(host); }
   /// The kernel closes the connections of a dead process, also those that it had not accepted yet.
   void bury(const ProcessPtr& process);
+  /// Queues a datagram at the socket with this address, if there is one.
+  void send_datagram(const port::Endpoint& to, std::string bytes);
   size_t open_connections() const;
   World& world() { return world_; }
 
@@ -84,6 +87,7 @@ class Fabric {
   Duration travel(const std::string& from, const std::string& to, size_t bytes);
   uint16_t next_port() { return next_port_++; }
   std::map<port::Endpoint, std::vector<std::shared_ptr<Accepting>>>& listeners() { return listeners_; }
+  std::map<port::Endpoint, Datagrams*> datagram_sockets;
   void keep(const std::shared_ptr<End>& end);
 
  private:
@@ -107,6 +111,8 @@ class Network final : public port::Network {
                                             port::ConnectionHandler& handler) override;
   Result<std::unique_ptr<port::Listener>> listen(const port::Endpoint& at, port::ListenOptions options,
                                                  port::AcceptFn accept) override;
+  Result<std::unique_ptr<port::DatagramSocket>> receive_datagrams(const port::Endpoint& at,
+                                                                  port::DatagramFn receive) override;
 
  private:
   Fabric& fabric_;

@@ -241,6 +241,33 @@ void Node::reload() {
   });
 }
 
+void Node::reconfigure(const std::string& config) {
+  settings_ = parsed(config, name());
+  if (options_.adjust) options_.adjust(settings_);
+  if (running_) running_->loop->post([this] { apply_settings(); });
+}
+
+void Node::apply_settings() {
+  if (running_->stopping) return;
+  if (running_->events().changing()) {
+    world_.after(100ms, running_->process, [this] { apply_settings(); });
+    return;
+  }
+  const auto record = [this](const Result<>& outcome) {
+    if (outcome)
+      ++reloads;
+    else if (running_ && !running_->stopping)
+      last_failure = outcome.error().to_string();
+  };
+  const auto applied = assembly().apply(std::make_shared<const settings::Settings>(settings_),
+                                        {.access = node::access_material(settings_.broker.access)});
+  applied ? running_->events().when_settled(record) : record(applied);
+}
+
+bool Node::between_commits() const {
+  return running_ && !assembly().storage().committer().busy() && running_->disk->waiting() == 0;
+}
+
 void Node::stop() {
   if (!running_ || std::exchange(running_->stopping, true)) return;
   running_->assembly->stop([this, alive = alive_, process = running_->process](bool) {

@@ -82,6 +82,10 @@ class Node {
   void give_up(const std::string& address);
   /// Applies other settings to the running node: values that no check depends on, and a route that no event takes.
   void reload();
+  /// Replaces the configuration, and reloads the node if it runs. A refusal is in `last_failure`.
+  void reconfigure(const std::string& config);
+  /// Returns whether the node runs, and has committed all that it has written.
+  bool between_commits() const;
   /// An orderly end, then the process is gone.
   void stop();
   /// Replaces the store of a dead node by an empty one.
@@ -138,6 +142,7 @@ class Node {
   struct Running;
   class Watcher;
   Result<> open(Running& r);
+  void apply_settings();
   void died(Crash kind);
 
   World& world_;

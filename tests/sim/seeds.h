@@ -1,4 +1,4 @@
-// The seeds of sim_test and cluster_sim_test. Without these variables, each test has fixed seeds.
+// The seeds of the simulators. Without these variables, each test has fixed seeds.
 //
 //   PH_SIM_FIRST=N   the first seed of each range
 //   PH_SIM_SEEDS=N   the number of seeds; some tests run a multiple or a part of it

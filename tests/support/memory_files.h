@@ -97,6 +97,22 @@ class MemoryFiles : public port::Files {
     cut_names();
     no_crash();
   }
+  /// Returns an independent copy of the volume, with the same inode numbers. All of it is durable, and no file is open.
+  MemoryFiles snapshot() const {
+    MemoryFiles out = *this;
+    std::map<const Inode*, InodePtr> copies;  // hard links stay one file
+    for (auto& [path, inode] : out.entries_) {
+      InodePtr& copy = copies[inode.get()];
+      if (!copy) copy = std::make_shared<Inode>(*inode);
+      inode = copy;
+      inode->durable = inode->bytes;
+      inode->pending.clear();
+      out.cut_file(*inode);
+    }
+    out.durable_ = out.entries_;
+    out.names_.clear();
+    return out;
+  }
   /// Returns how many descriptors of named files the code under test has.
   int open_handles() const {
     int out = 0;

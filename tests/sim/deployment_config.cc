@@ -1,0 +1,103 @@
+// The configuration of each host of a deployment. Keys that the plan does not draw have their defaults, except timers.
+#include <fmt/core.h>
+
+#include <algorithm>
+
+#include "base/join.h"
+#include "sim/deployment_plan.h"
+
+namespace ph::sim {
+namespace {
+
+std::string input_tables(const Group& group, const HostPlan& host) {
+  std::string out;
+  if (std::ranges::any_of(group.inputs, is_file))
+    out += fmt::format("[agent]\ndir = '/in'\nmode = 'spool'\nrotate_age = '2s'\nrescan_interval = '{}s'\n",
+                       host.changed.contains(Key::rescan_interval) ? 3 : 2);
+  if (group.inputs.contains(InputKind::tail)) out += "[[agent.category]]\nmatch = ['tail']\nmode = 'tail'\n";
+  if (group.inputs.contains(InputKind::pods))
+    out += "[[agent.directory]]\ndir = '/pods'\nformat = 'cri'\ncategory = 'pods'\n";
+  if (group.inputs.contains(InputKind::mqtt) || group.targets.contains(TargetKind::subscriber))
+    out += "[broker]\nworkers = 1\n[[listener]]\nbind = '0.0.0.0:1883'\nallow_anonymous = true\n";
+  for (const InputKind kind : {InputKind::http, InputKind::otlp, InputKind::syslog})
+    if (group.inputs.contains(kind))
+      out += fmt::format("[[input]]\nname = '{0}'\nprotocol = '{0}'\nbind = '0.0.0.0:{1}'\ninsecure_plain = true\n{2}",
+                         name_of(kind), port_of(kind), kind == InputKind::syslog ? "" : "allow_anonymous = true\n");
+  return out;
+}
+
+std::string receiver_table(const Group& group, const HostPlan& host) {
+  std::string keys;
+  if (host.group > 0) keys += "link = '0.0.0.0:3706'\ninsecure_plain = true\n";
+  if (group.targets.contains(TargetKind::files))
+    keys += fmt::format("dir = '/events'\n[[receiver.category]]\nmatch = ['*']\nchunk_interval = '{}s'\n",
+                        host.changed.contains(Key::chunk_interval) ? 2 : 5);
+  return keys.empty() ? "" : "[receiver]\n" + keys;
+}
+
+std::string link_table(const Deployment& plan, const HostPlan& host, size_t to) {
+  std::vector<std::string> addresses;
+  for (const size_t i : plan.hosts_of(to))
+    if (plan.hosts[i].listed)
+      addresses.push_back(fmt::format("'{}{}:3706'", plan.hosts[i].name, host.misaddressed ? "-typo" : ""));
+  std::string out =
+      fmt::format("[[upstream]]\nname = '{}'\naddresses = [{}]\ninsecure_plain = true\nrequest_timeout = '5s'\n",
+                  plan.groups[to].name, join_texts(addresses));
+  if (plan.groups[host.group].strict) out += "dedup = 'strict'\n";
+  if (host.changed.contains(Key::connect_timeout)) out += "connect_timeout = '2s'\n";
+  if (host.changed.contains(Key::connections)) out += "connections = 2\n";
+  if (host.changed.contains(Key::compress)) out += "compress = 'none'\n";
+  return out;
+}
+
+/// Appends the upstream of a target, if it has one, and returns its item of `route.to`.
+std::string add_target(std::string& tables, const Deployment& plan, size_t host, TargetKind kind) {
+  if (kind == TargetKind::files) return "'files'";
+  if (kind == TargetKind::subscriber) return "{ mqtt = 'out/{category}' }";
+  const std::string server = server_of(plan.group_of(host), kind) + (plan.hosts[host].misaddressed ? "-typo" : "");
+  tables += fmt::format("[[upstream]]\nname = '{}'\ninsecure_plain = true\nrequest_timeout = '5s'\n", name_of(kind));
+  if (kind == TargetKind::broker) {
+    tables += fmt::format("protocol = 'mqtt'\naddresses = ['mqtt://{}:{}']\n", server, kServerPort + host);
+    return "{ upstream = 'broker', topic = 'out/{category}' }";
+  }
+  if (kind == TargetKind::lsd)
+    tables += fmt::format("protocol = 'lsd'\naddresses = ['{}:{}']\n", server, kServerPort);
+  else
+    tables += fmt::format("protocol = 'http'\naddresses = ['http://{}:{}/']\nformat = '{}'\n", server, kServerPort,
+                          kind == TargetKind::otlp ? "otlp" : "lines");
+  return "'" + name_of(kind) + "'";
+}
+
+std::string route_keys(const Group& group, const std::vector<std::string>& to) {
+  std::string out = fmt::format("to = [{}]\nack = '{}'\n", join_texts(to), group.far ? "far" : "local");
+  if (group.policy == QueuePolicy::expire_after)
+    out += "spool = { expire_after = '8s' }\n";
+  else if (group.policy != QueuePolicy::block)
+    out += "spool = { size_max = '1MiB', on_full = '" + name_of(group.policy) + "' }\n";
+  return out;
+}
+
+}  // namespace
+
+std::string config_of(const Deployment& plan, size_t host) {
+  const HostPlan& own = plan.hosts[host];
+  const Group& group = plan.group_of(host);
+  std::string out =
+      fmt::format("[node]\nname = '{}'\ndata_dir = '/data'\n", group.node_name.empty() ? own.name : group.node_name);
+  if (!group.site.empty()) out += "site = '" + group.site + "'\n";
+  out += input_tables(group, own) + receiver_table(group, own);
+  std::vector<std::string> to;
+  for (const size_t next : group.next) {
+    out += link_table(plan, own, next);
+    to.push_back("'" + plan.groups[next].name + "'");
+  }
+  for (const TargetKind kind : group.targets) to.push_back(add_target(out, plan, host, kind));
+  const std::string keys = route_keys(group, to);
+  const std::string filter =
+      group.filters ? fmt::format("[[route.filter]]\ndrop = '{}'\nmask = '{}'\n", kNoise, kSecret) : "";
+  if (own.changed.contains(Key::unused_route)) out += "[[route]]\nname = 'unused'\ncategories = ['unused']\n" + keys;
+  if (group.inputs.contains(InputKind::mqtt)) out += "[[route]]\nname = 'mqtt'\ntopics = ['in/#']\n" + keys + filter;
+  return out + "[[route]]\nname = 'all'\n" + keys + (group.inputs == std::set{InputKind::mqtt} ? "" : filter);
+}
+
+}  // namespace ph::sim

@@ -1,0 +1,29 @@
+// All cases in which an acknowledged event of a generated deployment need not arrive. Each is a sentence of
+// docs/guarantees.md. A seed that needs a further one has found a fault of the product.
+//
+//   filter            `route.filter` of its origin drops it
+//   queue_policy      each of its paths has a spool that drops, and it was produced before the faults had ended
+//   origin_disk       its origin lost it before a later node of the path had it. Not for MQTT with `ack = "far"`
+//   relay_disk        the same for a node on each of its paths. Not with `ack = "far"`
+//   destination_disk  the node that writes it to files had it, and lost it
+#pragma once
+
+#include <map>
+
+#include "sim/deployment_ledger.h"
+
+namespace ph::sim {
+
+/// Grants the excuses that follow from the configuration to a new event.
+void excuse_by_policy(DeliveryLedger& ledger, const Deployment& plan, size_t event, bool during_faults);
+
+/// The events on the disks at the moment of an accident.
+struct DiskLoss {
+  EventCopies before;                     // at the victim
+  EventCopies after;                      // at the victim
+  std::map<size_t, EventCopies> spooled;  // committed to the spools of other hosts, by host
+};
+
+void excuse_by_accident(DeliveryLedger& ledger, const Deployment& plan, const DiskLoss& loss);
+
+}  // namespace ph::sim

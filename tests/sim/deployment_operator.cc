@@ -1,0 +1,211 @@
+#include "sim/deployment_operator.h"
+
+#include <algorithm>
+
+#include "sim/deployment_excuses.h"
+
+namespace ph::sim {
+namespace {
+
+DiskLoss disks_before_loss(Stage& stage) {
+  const size_t victim = stage.plan.victim;
+  DiskLoss loss{.before = find_events(bytes_below(stage.hosts[victim].node->files(), "/"))};
+  for (size_t host = 0; host < stage.hosts.size(); ++host)
+    if (Node& other = *stage.hosts[host].node; host != victim && other.between_commits())
+      loss.spooled[host] = find_events(bytes_below(other.files(), "/data/spool/"));
+  return loss;
+}
+
+}  // namespace
+
+void Operator::begin() {
+  const Duration from = random_.chance(0.15) ? Duration{} : world_.between(3s, 10s);
+  const Duration length = world_.between(4s, 22s);
+  later(from, [this, length] { outage(length); });
+  if (random_.chance(0.3)) later(world_.between(0s, from + length), [this] { outage(world_.between(1s, 8s)); });
+  for (uint64_t n = random_.below(8); n > 0; --n) later(world_.between(1s, from + length + 2s), [this] { routine(); });
+  if (stage_.plan.accident == Accident::resume)
+    return later(std::chrono::seconds(stage_.plan.resume_second + 1), [] {});
+  if (stage_.plan.accident == Accident::none) return;
+  const Duration strike = from + world_.between(0s, length);
+  later(random_.chance(0.6) ? from - world_.between(0s, 3s) : world_.between(0s, strike),
+        [this, at = world_.now() + strike] { snapshot_then_strike(at); });
+}
+
+void Operator::later(Duration delay, std::function<void()> action) {
+  ++pending_;
+  world_.after(delay, nullptr, [this, action = std::move(action)] {
+    action();
+    --pending_;
+  });
+}
+
+// --- outages and routine
+
+void Operator::outage(Duration how_long) {
+  const Deployment& plan = stage_.plan;
+  // An accident costs the most while events wait at its victim.
+  const size_t sender = random_.chance(0.5) ? plan.hosts[plan.victim].group : random_.below(plan.groups.size());
+  const std::vector<size_t>& next = plan.groups[sender].next;
+  if (random_.chance(0.5)) {
+    const size_t group = next.empty() ? sender : next[random_.below(next.size())];
+    for (const size_t host : plan.hosts_of(group)) take_down(host, how_long, random_.chance(0.5));
+    return;
+  }
+  const bool network = random_.chance(0.6);
+  for (const size_t host : plan.hosts_of(sender)) network ? cut_off(host, how_long) : misaddress(host, how_long);
+}
+
+void Operator::cut_off(size_t host, Duration how_long) {
+  const Deployment& plan = stage_.plan;
+  const Group& group = plan.group_of(host);
+  const std::string& name = plan.hosts[host].name;
+  std::vector<std::string> peers;
+  for (const TargetKind kind : group.targets) peers.push_back(server_of(group, kind));
+  for (const HostPlan& other : plan.hosts)
+    if (plan.sends_to(plan.hosts[host].group, other.group)) peers.push_back(other.name);
+  const bool only_answers = random_.chance(0.3);
+  stage_.note(name + (only_answers ? " gets no answers of its targets" : " is cut off from its targets"));
+  for (const std::string& peer : peers) {
+    stage_.fabric.cut(peer, name);
+    if (!only_answers) stage_.fabric.cut(name, peer);
+  }
+  later(how_long, [this, name, peers] {
+    stage_.note(name + " reaches its targets");
+    for (const std::string& peer : peers) {
+      stage_.fabric.heal(peer, name);
+      stage_.fabric.heal(name, peer);
+    }
+  });
+}
+
+void Operator::misaddress(size_t host, Duration how_long) {
+  stage_.plan.hosts[host].misaddressed = true;
+  reload(host, "wrong addresses");
+  later(how_long, [this, host] {
+    stage_.plan.hosts[host].misaddressed = false;
+    reload(host, "correct addresses");
+  });
+}
+
+void Operator::routine() {
+  const size_t host = random_.chance(0.3) ? 0 : random_.below(stage_.hosts.size());
+  if (random_.chance(0.5)) return take_down(host, world_.between(0s, 3s), random_.chance(0.5));
+  const size_t key = random_.below(kKeyNames.size());
+  std::set<Key>& changed = stage_.plan.hosts[host].changed;
+  if (changed.erase(static_cast<Key>(key)) == 0) changed.insert(static_cast<Key>(key));
+  reload(host, std::string("another ") + kKeyNames[key]);
+}
+
+void Operator::reload(size_t host, const std::string& change) {
+  stage_.note(stage_.plan.hosts[host].name + " is reloaded with " + change);
+  stage_.hosts[host].node->reconfigure(config_of(stage_.plan, host));
+}
+
+void Operator::take_down(size_t host, Duration how_long, bool orderly) {
+  StageHost& machine = stage_.hosts[host];
+  const bool power = stage_.plan.power_cuts && random_.chance(0.5);
+  if (machine.node->up())
+    stage_.note(machine.node->name() + (orderly ? " is stopped" : power ? " loses power" : " is killed"));
+  machine.running_since = kNever;
+  machine.down_until = std::max(machine.down_until, world_.now() + how_long);
+  orderly ? machine.node->stop() : machine.node->crash(power ? Crash::power_cut : Crash::kill);
+  later(how_long, [this, host] { stage_.start(host); });
+}
+
+// --- the accident
+
+void Operator::snapshot_then_strike(Instant strike_at) {
+  Node& node = *stage_.hosts[stage_.plan.victim].node;
+  // Between two commits, each event in the files of the snapshot is one that the restored node has to deliver.
+  if (!node.between_commits()) return later(70ms, [this, strike_at] { snapshot_then_strike(strike_at); });
+  stage_.note("snapshot of " + node.name());
+  snapshot_ = Snapshot{node.files().snapshot(), node.snapshot_store()};
+  later(std::max<Duration>(strike_at - world_.now(), 1s), [this] {
+    const Accident accident = stage_.plan.accident;
+    stage_.note(name_of(accident) + " of " + stage_.plan.hosts[stage_.plan.victim].name);
+    if (accident != Accident::clone) lose_disk();
+    if (accident == Accident::clone || accident == Accident::replacement) add_machine();
+    if (random_.chance(0.4)) cut_off(stage_.plan.victim, world_.between(4s, 12s));
+    later(4s, [] {});  // new events follow the accident
+  });
+}
+
+void Operator::lose_disk() {
+  const size_t victim = stage_.plan.victim;
+  Node& node = *stage_.hosts[victim].node;
+  DiskLoss loss = disks_before_loss(stage_);
+  take_down(victim, world_.between(100ms, 2s), false);
+  change_disk(node);
+  loss.after = find_events(bytes_below(node.files(), "/"));
+  excuse_by_accident(stage_.ledger, stage_.plan, loss);
+  record_new_disk(victim);
+}
+
+void Operator::resume(Stage& future) {
+  const size_t victim = stage_.plan.victim;
+  Node& node = *stage_.hosts[victim].node;
+  const Duration age = future.world.now() - world_.now();
+  stage_.note(node.name() + " resumes from a snapshot that is " + std::to_string(age / 1s) + " s old");
+  DiskLoss loss = disks_before_loss(future);
+  // Events that the victim has not committed can still vanish in a crash.
+  if (node.between_commits()) loss.after = find_events(bytes_below(node.files(), "/"));
+  stage_.ledger.continue_with(future.ledger);
+  excuse_by_accident(stage_.ledger, stage_.plan, loss);
+  for (size_t host = 0; host < stage_.hosts.size(); ++host) {
+    if (host == victim) continue;
+    take_down(host, age + world_.between(0s, 8s), false);
+    stage_.hosts[host].node->files() = future.hosts[host].node->files().snapshot();
+    stage_.hosts[host].node->restore_store(future.hosts[host].node->snapshot_store());
+    stage_.hosts[host].disk_since = world_.now();
+  }
+}
+
+void Operator::change_disk(Node& node) {
+  const Accident accident = stage_.plan.accident;
+  test::MemoryFiles& files = node.files();
+  node.lose_store();
+  if (accident == Accident::replacement || accident == Accident::removal) {
+    files = test::MemoryFiles();
+    stage_.hosts[stage_.plan.victim].exists = false;
+    return stage_.fabric.power(node.name(), false);
+  }
+  if (accident != Accident::wipe) node.restore_store(snapshot_->store);
+  if (accident == Accident::rollback) {
+    files = snapshot_->files.snapshot();
+    return;
+  }
+  for (const char* directory : {"/data", "/events"}) {
+    remove_tree(files, directory);
+    files.make_directories(directory).value();
+    if (accident == Accident::wipe) continue;
+    for (const std::string& path : files_below(snapshot_->files, directory))
+      files.append(path, snapshot_->files.content(path));
+  }
+  files = files.snapshot();
+}
+
+void Operator::add_machine() {
+  Deployment& plan = stage_.plan;
+  const size_t added = plan.hosts.size() - 1;
+  if (plan.accident == Accident::clone) {
+    stage_.hosts[added].node->files() = snapshot_->files.snapshot();
+    stage_.hosts[added].node->restore_store(snapshot_->store);
+    record_new_disk(added);
+  }
+  stage_.hosts[added].exists = plan.hosts[added].listed = true;
+  plan.hosts[plan.victim].listed = plan.accident == Accident::clone;
+  for (size_t host = 0; host < plan.hosts.size(); ++host)
+    if (plan.sends_to(plan.hosts[host].group, plan.hosts[added].group)) reload(host, "the new address");
+}
+
+void Operator::record_new_disk(size_t host) {
+  test::MemoryFiles& files = stage_.hosts[host].node->files();
+  files.clock_ns = Duration(world_.wall().time_since_epoch()).count();
+  stage_.hosts[host].disk_since = world_.now();
+  stage_.ledger.begin_life(host);
+  for (const auto& [event, copies] : find_events(bytes_below(files, "/in/") + bytes_below(files, "/pods/")))
+    stage_.ledger.offer_again(host, stage_.ledger.events()[event].input, copies);
+}
+
+}  // namespace ph::sim

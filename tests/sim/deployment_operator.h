@@ -1,0 +1,49 @@
+// Operator: causes the outages of a deployment, reloads, restarts and kills its nodes meanwhile, and has the accident
+// of the plan. Each outage ends by itself. The operator repairs nothing else: no queue is moved, no alarm resolved.
+#pragma once
+
+#include <functional>
+#include <optional>
+
+#include "sim/deployment_stage.h"
+
+namespace ph::sim {
+
+class Operator {
+ public:
+  explicit Operator(Stage& stage) : stage_(stage), world_(stage.world), random_(stage.world.random()) {}
+
+  /// Schedules all actions.
+  void begin();
+  /// Has Accident::resume. A process cannot be copied, but a run can be repeated: `future` is the same run some seconds
+  /// later. All other machines take their disks from there, which leaves the victim in the past with its memory.
+  void resume(Stage& future);
+  bool done() const { return pending_ == 0; }
+
+ private:
+  struct Snapshot {
+    test::MemoryFiles files;
+    port::WriteBatch store;
+  };
+
+  void later(Duration delay, std::function<void()> action);
+  void outage(Duration how_long);
+  void cut_off(size_t host, Duration how_long);
+  void misaddress(size_t host, Duration how_long);
+  void routine();
+  void reload(size_t host, const std::string& change);
+  void take_down(size_t host, Duration how_long, bool orderly);
+  void snapshot_then_strike(Instant strike_at);
+  void lose_disk();
+  void change_disk(Node& node);
+  void add_machine();
+  void record_new_disk(size_t host);
+
+  Stage& stage_;
+  World& world_;
+  Random& random_;
+  size_t pending_ = 0;
+  std::optional<Snapshot> snapshot_;
+};
+
+}  // namespace ph::sim

@@ -1,0 +1,130 @@
+#include "sim/deployment_plan.h"
+
+#include <algorithm>
+
+namespace ph::sim {
+namespace {
+
+size_t add_group(Deployment& plan, const std::string& name, size_t machines) {
+  for (size_t i = 0; i < machines; ++i) plan.hosts.push_back({name + std::to_string(i), plan.groups.size()});
+  plan.groups.push_back({.name = name});
+  return plan.groups.size() - 1;
+}
+
+/// Draws edges, up to two tiers of relays, and up to two datacenters, which may also send to each other.
+void draw_topology(Deployment& plan, Random& random) {
+  const auto machines = [&] { return random.chance(0.7) ? 1 : 2 + random.below(2); };
+  size_t last = add_group(plan, "edge", random.chance(0.8) ? 1 : 2);
+  const auto append = [&](size_t from, const std::string& name, size_t count) {
+    const size_t added = add_group(plan, name, count);
+    plan.groups[from].next.push_back(added);
+    return added;
+  };
+  if (random.chance(0.1)) return;
+  if (random.chance(0.6)) last = append(last, "relay", machines());
+  if (last > 0 && random.chance(0.2)) last = append(last, "hub", machines());
+  const bool mesh = random.chance(0.1);
+  const size_t first = append(last, "fra", mesh ? 1 : machines());
+  if (!mesh && random.chance(0.8)) return;
+  const size_t second = append(random.below(last + 1), "sin", 1);
+  if (!mesh) return;
+  plan.groups[first].next.push_back(second);
+  plan.groups[second].next.push_back(first);
+}
+
+void draw_accident(Deployment& plan, Random& random) {
+  if (random.chance(0.25)) return;
+  plan.accident = static_cast<Accident>(1 + random.below(kAccidentNames.size() - 1));
+  plan.victim = random.chance(0.2) ? 0 : random.below(plan.hosts.size());
+  plan.resume_second = static_cast<int>(2 + random.below(4));
+  const size_t group = plan.hosts[plan.victim].group;
+  if (plan.accident == Accident::removal && plan.hosts_of(group).size() == 1) plan.accident = Accident::wipe;
+  if (plan.accident == Accident::replacement || plan.accident == Accident::clone)
+    plan.hosts.push_back({.name = plan.groups[group].name + "-new", .group = group, .listed = false});
+}
+
+void draw_settings(Deployment& plan, size_t index, Random& random) {
+  Group& group = plan.groups[index];
+  const size_t struck = plan.accident == Accident::none ? SIZE_MAX : plan.hosts[plan.victim].group;
+  for (uint64_t n = index == 0 ? 1 + random.below(3) : random.below(6) / 5; n > 0; --n)
+    group.inputs.insert(static_cast<InputKind>(random.below(kInputNames.size())));
+  if (random.chance(0.1)) group.pods = 70;  // more files than the agent keeps open
+  const bool last = group.next.empty() || plan.reaches(group.next[0], index);
+  for (uint64_t n = random.below(6) / 5 + (last ? 1 : 0); n > 0; --n) {
+    const auto kind = static_cast<TargetKind>(random.chance(0.5) ? 0 : random.below(kTargetNames.size()));
+    // A subscription is lost with its disk, and MQTT promises nothing to a client without one.
+    const bool loses_subscription = kind == TargetKind::subscriber && index == struck;
+    // Operator::resume() moves disks between two runs, and cannot move the state of other consumers.
+    group.targets.insert(loses_subscription || plan.accident == Accident::resume ? TargetKind::files : kind);
+  }
+  group.far = !group.inputs.empty() && random.chance(0.5);
+  group.filters = !group.inputs.empty() && random.chance(0.2);
+  // A strict sender waits for a lost receiver by design.
+  group.strict = !group.next.empty() && !plan.sends_to(index, struck) && random.chance(0.15);
+  if (!group.far && !group.next.empty() && random.chance(0.1))
+    group.policy = static_cast<QueuePolicy>(1 + random.below(kPolicyNames.size() - 1));
+  for (const TargetKind kind : group.targets) plan.destinations.push_back({index, kind});
+}
+
+}  // namespace
+
+Deployment random_deployment(Random& random) {
+  Deployment plan;
+  draw_topology(plan, random);
+  draw_accident(plan, random);
+  for (size_t i = 0; i < plan.groups.size(); ++i) draw_settings(plan, i, random);
+  const bool equal_sites = random.chance(0.2), equal_names = random.chance(0.15);
+  for (Group& group : plan.groups) {
+    if (random.chance(0.6)) group.site = equal_sites ? "berlin" : group.name;
+    if (equal_names && random.chance(0.6)) group.node_name = "localhost";
+  }
+  plan.power_cuts = random.chance(0.4);
+  return plan;
+}
+
+std::vector<size_t> Deployment::hosts_of(size_t group) const {
+  std::vector<size_t> out;
+  for (size_t i = 0; i < hosts.size(); ++i)
+    if (hosts[i].group == group) out.push_back(i);
+  return out;
+}
+
+bool Deployment::sends_to(size_t from, size_t to) const {
+  return std::ranges::count(groups[from].next, to) > 0;
+}
+
+bool Deployment::reaches(size_t from, size_t to, std::optional<size_t> without) const {
+  std::set<size_t> seen;
+  for (std::vector<size_t> open{from}; !open.empty();) {
+    const size_t at = open.back();
+    open.pop_back();
+    if (at == without || !seen.insert(at).second) continue;
+    open.insert(open.end(), groups[at].next.begin(), groups[at].next.end());
+  }
+  return seen.contains(to);
+}
+
+std::string Deployment::to_string() const {
+  std::string out;
+  for (size_t i = 0; i < groups.size(); ++i) {
+    const Group& group = groups[i];
+    for (const size_t host : hosts_of(i)) out += hosts[host].name + " ";
+    out += "[";
+    for (const InputKind kind : group.inputs) out += " " + name_of(kind);
+    out += " ] ->";
+    for (const size_t next : group.next) out += " " + groups[next].name;
+    for (const TargetKind kind : group.targets) out += " " + name_of(kind);
+    if (!group.node_name.empty()) out += ", name " + group.node_name;
+    if (!group.site.empty()) out += ", site " + group.site;
+    if (group.inputs.contains(InputKind::pods)) out += ", " + std::to_string(group.pods) + " pods";
+    if (group.far) out += ", ack far";
+    if (group.strict) out += ", strict";
+    if (group.filters) out += ", filters";
+    if (group.policy != QueuePolicy::block) out += ", " + name_of(group.policy);
+    out += "\n";
+  }
+  return out + "accident: " + name_of(accident) + (accident == Accident::none ? "" : " of " + hosts[victim].name) +
+         "\n";
+}
+
+}  // namespace ph::sim

@@ -1,0 +1,125 @@
+// Deployment: machines, their inputs and targets, and the accident that one of them will have, drawn from a seed.
+// It is plain data: deployment_run.h runs it.
+//
+// To add an input or a target, add its kind here, its keys in deployment_config.cc, and its producer or consumer.
+#pragma once
+
+#include <array>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "base/random.h"
+
+namespace ph::sim {
+
+/// The name of an input is also the category of its events.
+enum class InputKind : uint8_t { spool, tail, pods, mqtt, http, otlp, syslog };
+inline constexpr std::array kInputNames{"spool", "tail", "pods", "mqtt", "http", "otlp", "syslog"};
+
+/// The end of a path. From `http` on, it is a server that never loses data.
+enum class TargetKind : uint8_t { files, subscriber, http, otlp, broker, lsd };
+inline constexpr std::array kTargetNames{"files", "subscriber", "http", "otlp", "broker", "lsd"};
+
+enum class QueuePolicy : uint8_t { block, expire_after, drop_oldest, drop_newest };
+inline constexpr std::array kPolicyNames{"block", "expire_after", "drop_oldest", "drop_newest"};
+
+enum class Accident : uint8_t {
+  none,
+  wipe,           // the node's own directories are emptied; source files stay
+  rollback_data,  // they return to a snapshot; source files stay
+  rollback,       // the whole disk returns to a snapshot
+  replacement,    // an empty machine with another address takes over
+  removal,        // one of several machines never returns, and its address stays in the configurations
+  clone,          // a further machine starts from a snapshot, and both run
+  resume,         // a virtual machine returns to a snapshot with its memory, so its process does not restart
+};
+inline constexpr std::array kAccidentNames{"none",        "wipe",    "rollback_data", "rollback",
+                                           "replacement", "removal", "clone",         "resume"};
+
+inline std::string name_of(InputKind kind) {
+  return kInputNames[static_cast<size_t>(kind)];
+}
+inline std::string name_of(TargetKind kind) {
+  return kTargetNames[static_cast<size_t>(kind)];
+}
+inline std::string name_of(QueuePolicy kind) {
+  return kPolicyNames[static_cast<size_t>(kind)];
+}
+inline std::string name_of(Accident kind) {
+  return kAccidentNames[static_cast<size_t>(kind)];
+}
+inline bool is_file(InputKind kind) {
+  return kind <= InputKind::pods;
+}
+
+/// Machines with one configuration. They are the addresses of one upstream, so they share its events.
+struct Group {
+  std::string name;
+  std::string node_name;  // empty: that of the host
+  std::string site;       // empty: the default
+  std::set<InputKind> inputs;
+  std::set<TargetKind> targets;
+  std::vector<size_t> next;  // groups that each get all events over a link
+  bool far = false;
+  bool strict = false;
+  bool filters = false;  // drops kNoise and masks kSecret
+  QueuePolicy policy = QueuePolicy::block;
+  size_t pods = 2;
+};
+
+inline constexpr char kNoise[] = "noise";
+inline constexpr char kSecret[] = "hunter2";
+
+/// The keys that an operator switches between two values.
+enum class Key : uint8_t { connect_timeout, connections, compress, rescan_interval, chunk_interval, unused_route };
+inline constexpr std::array kKeyNames{"connect_timeout", "connections",    "compress",
+                                      "rescan_interval", "chunk_interval", "unused_route"};
+
+struct HostPlan {
+  std::string name;
+  size_t group = 0;
+  bool listed = true;         // senders have its address
+  bool misaddressed = false;  // its upstreams name hosts that do not exist
+  std::set<Key> changed;
+};
+
+/// One target of all machines of a group. Each event that can reach it must arrive at one of them.
+struct Destination {
+  size_t group = 0;
+  TargetKind kind = TargetKind::files;
+};
+
+struct Deployment {
+  std::vector<Group> groups;
+  std::vector<HostPlan> hosts;  // for a replacement or clone, the last one is the new machine
+  std::vector<Destination> destinations;
+  Accident accident = Accident::none;
+  size_t victim = 0;      // host
+  int resume_second = 0;  // the time of the snapshot for Accident::resume
+  bool power_cuts = false;
+
+  const Group& group_of(size_t host) const { return groups[hosts[host].group]; }
+  std::vector<size_t> hosts_of(size_t group) const;
+  /// Returns whether events of one group get to another one, on a path that has no group `without`.
+  bool reaches(size_t from, size_t to, std::optional<size_t> without = {}) const;
+  bool sends_to(size_t from, size_t to) const;
+  std::string to_string() const;
+};
+
+Deployment random_deployment(Random& random);
+
+/// Returns the TOML of a host.
+std::string config_of(const Deployment& plan, size_t host);
+
+inline uint16_t port_of(InputKind kind) {
+  return 8000 + static_cast<uint16_t>(kind);
+}
+/// Returns the host of the servers behind a group.
+inline std::string server_of(const Group& group, TargetKind kind) {
+  return group.name + "-" + name_of(kind);
+}
+inline constexpr uint16_t kServerPort = 9000;  // a broker has one port for each host, from this one on
+
+}  // namespace ph::sim

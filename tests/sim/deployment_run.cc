@@ -1,0 +1,125 @@
+#include "sim/deployment_run.h"
+
+#include <algorithm>
+
+namespace ph::sim {
+namespace {
+
+constexpr int kFaultSecondsMax = 120;
+constexpr int kDeliverySecondsMax = 240;
+constexpr int kReconnectSeconds = 45;  // the longest pause between two attempts of an upstream
+constexpr size_t kComplaintsMax = 10;
+
+}  // namespace
+
+DeploymentRun::DeploymentRun(uint64_t seed, Deployment plan)
+    : seed_(seed),
+      first_plan_(plan),
+      stage_(seed, std::move(plan), [this](size_t destination) { return consumers_[destination]->read(); }) {
+  for (size_t host = 0; host < stage_.hosts.size(); ++host)
+    for (const InputKind kind : stage_.plan.group_of(host).inputs)
+      sources_.push_back(
+          {host, kind, is_file(kind) ? make_writer(stage_, host, kind) : make_sender(stage_, host, kind)});
+  for (const Destination& destination : stage_.plan.destinations)
+    consumers_.push_back(make_consumer(stage_, destination));
+  operator_.begin();
+  stage_.world.run_for(1ms);  // an outage may precede the first start
+}
+
+const std::vector<std::string>& DeploymentRun::run() {
+  if (stage_.plan.accident == Accident::resume) resume_victim();
+  run_faults(kFaultSecondsMax);
+  if (complaints_.empty() && !operator_.done()) complain("the operator does not finish");
+  stage_.faults = false;
+  stage_.note("the faults have ended");
+  await_delivery();
+  if (std::ranges::any_of(stage_.plan.groups, [](const Group& group) { return group.policy != QueuePolicy::block; }))
+    for (int second = 0; second < kReconnectSeconds; ++second) pass_second();
+  if (!complaints_.empty()) return complaints_;
+
+  stage_.note("the last events");
+  const size_t first = stage_.ledger.events().size();
+  produce();
+  await_delivery();
+  for (size_t n = first; n < stage_.ledger.events().size(); ++n)
+    if (const LedgerEvent& event = stage_.ledger.events()[n]; !event.acknowledged)
+      complain("refused without a fault: " + stage_.plan.hosts[event.host].name + " " + name_of(event.input));
+  for (std::string& line : stage_.ledger.surplus()) complain(std::move(line));
+  return complaints_;
+}
+
+void DeploymentRun::run_faults(int until) {
+  for (; fault_seconds_ < until && !operator_.done() && complaints_.empty(); ++fault_seconds_) {
+    produce();
+    pass_second();
+  }
+}
+
+void DeploymentRun::resume_victim() {
+  DeploymentRun future(seed_, first_plan_);
+  future.each_second = each_second;
+  future.run_faults(first_plan_.resume_second);
+  run_faults(first_plan_.resume_second);
+  if (!complaints_.empty()) return;
+  PH_ASSERT(future.stage_.world.trace() == stage_.world.trace(), "the same seed is the same run");
+  // Without pass_second(), no producer rotates a file, so those of this run can continue on the disks of that one.
+  for (uint64_t seconds = 1 + stage_.world.random().below(3); seconds > 0; --seconds) {
+    future.produce();
+    future.stage_.world.run_for(1s);
+  }
+  operator_.resume(future.stage_);
+}
+
+/// Lets each producer make events within the next second.
+void DeploymentRun::produce() {
+  for (const Source& source : sources_) {
+    if (stage_.faults && stage_.world.random().chance(0.3)) continue;
+    stage_.world.after(stage_.world.between(1ms, 999ms), nullptr, [this, &source] {
+      if (stage_.hosts[source.host].exists) source.producer->produce();
+    });
+  }
+}
+
+void DeploymentRun::pass_second() {
+  for (size_t host = 0; host < stage_.hosts.size(); ++host) {
+    Node& node = *stage_.hosts[host].node;
+    node.files().clock_ns = std::max(node.files().clock_ns, Duration(stage_.world.wall().time_since_epoch()).count());
+    stage_.start(host);
+    if (!node.last_failure.empty()) complain(node.name() + " refuses a start or reload: " + node.last_failure);
+  }
+  stage_.world.run_for(1s);
+  if (stage_.world.spins()) complain("spins");
+  for (const Source& source : sources_) source.producer->each_second();
+  for (const auto& check : each_second) check(*this);
+}
+
+std::vector<std::string> DeploymentRun::outstanding() const {
+  std::vector<std::string> out = stage_.ledger.losses();
+  for (const StageHost& host : stage_.hosts)
+    if (host.exists && host.running_since == kNever) out.push_back("does not run: " + host.node->name());
+  for (const Source& source : sources_)
+    if (stage_.hosts[source.host].exists && source.producer->waits())
+      out.push_back("never acknowledged: " + stage_.plan.hosts[source.host].name + " " + name_of(source.kind));
+  return out;
+}
+
+void DeploymentRun::await_delivery() {
+  for (int second = 0; second < kDeliverySecondsMax; ++second) {
+    if (!complaints_.empty()) return;
+    pass_second();
+    if (second % 2 == 1 && outstanding().empty()) return;
+  }
+  for (std::string& line : outstanding()) complain(std::move(line));
+}
+
+void DeploymentRun::complain(std::string what) {
+  if (complaints_.size() < kComplaintsMax) complaints_.push_back(std::move(what));
+}
+
+std::string DeploymentRun::describe() const {
+  std::string out = "--- deployment\n" + stage_.plan.to_string() + "--- actions\n" + stage_.history + "--- nodes\n";
+  for (const StageHost& host : stage_.hosts) out += host.node->describe();
+  return out;
+}
+
+}  // namespace ph::sim

@@ -1,0 +1,61 @@
+// DeploymentRun: one seed of the generated deployments, judged by the ledger alone.
+//
+//   1. Producers make events while the operator acts.
+//   2. Both stop. Each acknowledged event without an excuse must arrive, with no further event to push it.
+//   3. Each producer makes some last events, which must arrive as well: the paths work again.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "sim/deployment_consumers.h"
+#include "sim/deployment_operator.h"
+#include "sim/deployment_producers.h"
+#include "sim/deployment_stage.h"
+
+namespace ph::sim {
+
+class DeploymentRun {
+ public:
+  DeploymentRun(uint64_t seed, Deployment plan);
+
+  /// Runs the three phases, and returns the complaints.
+  const std::vector<std::string>& run();
+  /// Lets a second pass without new events. A further check can call it after run(), to wait for its condition.
+  void pass_second();
+  void complain(std::string what);
+
+  Stage& stage() { return stage_; }
+  /// Returns the deployment, the actions of the operator, and the state of the nodes.
+  std::string describe() const;
+
+  /// Checks that run after each simulated second. They report with complain(), which ends the run.
+  /// Accident::resume copies them to a second run.
+  std::vector<std::function<void(DeploymentRun&)>> each_second;
+
+ private:
+  struct Source {
+    size_t host = 0;
+    InputKind kind = InputKind::spool;
+    std::unique_ptr<EventProducer> producer;
+  };
+  /// Runs the first phase until the operator is done, or until that second of it.
+  void run_faults(int until);
+  void resume_victim();
+  void produce();
+  std::vector<std::string> outstanding() const;
+  void await_delivery();
+
+  const uint64_t seed_;
+  const Deployment first_plan_;
+  int fault_seconds_ = 0;
+  Stage stage_;
+  Operator operator_{stage_};
+  std::vector<std::unique_ptr<EventConsumer>> consumers_;  // by destination
+  std::vector<Source> sources_;
+  std::vector<std::string> complaints_;
+};
+
+}  // namespace ph::sim

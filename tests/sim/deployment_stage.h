@@ -1,0 +1,48 @@
+// Stage: the running machines of a deployment, and the state that its producers, consumers and operator share.
+#pragma once
+
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "sim/client_history.h"
+#include "sim/deployment_ledger.h"
+#include "sim/deployment_plan.h"
+#include "sim/node.h"
+
+namespace ph::sim {
+
+struct StageHost {
+  std::unique_ptr<Node> node;
+  bool exists = true;
+  Instant down_until{};
+  Instant running_since = kNever;  // without a request to stop
+  Instant disk_since{};            // its latest accident
+};
+
+struct Stage {
+  Stage(uint64_t seed, Deployment deployment, DeliveryLedger::Read read);
+
+  /// Starts the node, unless it runs or has to stay down.
+  void start(size_t host);
+  /// Enters a new event in the ledger, and returns its number.
+  size_t produce(size_t host, InputKind input);
+  /// Adds a line to the history that a failure prints.
+  void note(const std::string& action);
+
+  Deployment plan;
+  World world;
+  Fabric fabric{world};
+  DeliveryLedger ledger;
+  std::vector<StageHost> hosts;
+  bool faults = true;
+  std::string history;
+};
+
+/// Returns the regular files whose path begins with `prefix`.
+std::vector<std::string> files_below(test::MemoryFiles& files, std::string_view prefix);
+std::string bytes_below(test::MemoryFiles& files, std::string_view prefix);
+/// Durably deletes a directory with its content.
+void remove_tree(test::MemoryFiles& files, const std::string& directory);
+
+}  // namespace ph::sim

@@ -1,0 +1,76 @@
+// Deployments and operators that a seed generates (deployment_run.h). seeds.h describes the environment.
+#include <gtest/gtest.h>
+
+#include "base/join.h"
+#include "sim/deployment_run.h"
+#include "sim/seeds.h"
+
+namespace ph::sim {
+namespace {
+
+constexpr const char* kDeploymentCommand = "tools/dev sim --deployments --seed ";
+constexpr uint64_t kSampleSeeds = 100;
+
+Deployment deployment_of(uint64_t seed) {
+  Random random(seed ^ 0xDE9107);
+  return random_deployment(random);
+}
+
+TEST(Deployments, each_acknowledged_event_arrives) {
+  std::map<std::string, uint64_t> totals;
+  for_each_seed(kDeploymentCommand, seed_range(number_from("PH_SIM_SEEDS", kSampleSeeds)), [&](uint64_t seed) {
+    DeploymentRun run(seed, deployment_of(seed));
+    running_command.insert(0, run.stage().plan.to_string());  // for a crash; PH_SIM_LOG=1 adds the actions
+    const std::vector<std::string>& complaints = run.run();
+    EXPECT_TRUE(complaints.empty()) << join_texts(complaints, "\n") << "\n" << run.describe();
+    print_trace(run.stage().world.trace());
+    for (const auto& [flow, counts] : run.stage().ledger.counts()) {
+      totals["arrived"] += counts.arrived;
+      totals["lost"] += counts.lost;
+      for (const auto& [why, events] : counts.excused) totals[kExcuseNames[static_cast<size_t>(why)]] += events;
+    }
+  });
+  for (const auto& [fate, events] : totals) std::puts((fate + ": " + std::to_string(events)).c_str());
+}
+
+TEST(Deployments, the_sample_has_each_input_target_and_accident) {
+  std::set<InputKind> inputs;
+  std::set<TargetKind> targets;
+  std::set<Accident> accidents;
+  for (uint64_t seed = 1; seed <= kSampleSeeds; ++seed) {
+    const Deployment plan = deployment_of(seed);
+    accidents.insert(plan.accident);
+    inputs.insert(plan.groups[0].inputs.begin(), plan.groups[0].inputs.end());
+    for (const Destination& destination : plan.destinations) targets.insert(destination.kind);
+  }
+  EXPECT_EQ(inputs.size(), kInputNames.size());
+  EXPECT_EQ(targets.size(), kTargetNames.size());
+  EXPECT_EQ(accidents.size(), kAccidentNames.size());
+}
+
+TEST(Deployments, the_ledger_reports_events_that_vanish_without_an_excuse) {
+  const RunningSeed running(kDeploymentCommand, 1);
+  DeploymentRun run(1, {.groups = {{.name = "gw", .inputs = {InputKind::spool}, .targets = {TargetKind::files}}},
+                        .hosts = {{.name = "gw"}},
+                        .destinations = {Destination{}}});
+  ASSERT_EQ(run.run(), std::vector<std::string>());
+  Node& node = *run.stage().hosts[0].node;
+  const DeliveryLedger& ledger = run.stage().ledger;
+  const Flow flow{0, node.id(), "spool"};
+  EXPECT_EQ(ledger.counts().at(flow).arrived, ledger.events().size());
+  remove_tree(node.files(), "/events");
+  EXPECT_EQ(ledger.counts().at(flow).lost, ledger.events().size());
+  EXPECT_EQ(ledger.losses().size(), 1U);
+}
+
+TEST(Deployments, the_same_seed_is_the_same_run) {
+  const auto trace = [](uint64_t seed) {
+    DeploymentRun run(seed, deployment_of(seed));
+    run.run();
+    return std::pair(run.stage().world.trace(), run.describe());
+  };
+  for_each_seed(kDeploymentCommand, seed_range(2), [&](uint64_t seed) { EXPECT_EQ(trace(seed), trace(seed)); });
+}
+
+}  // namespace
+}  // namespace ph::sim
