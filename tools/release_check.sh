@@ -3,13 +3,14 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-steps=(seeds mutants analyzer releases gcc release package debian-12 debian-13 races fuzz long image-x86-64 image-arm64 appliance container)
+steps=(seeds deployments mutants analyzer releases gcc release package debian-12 debian-13 races fuzz long image-x86-64 image-arm64 appliance container)
 
 usage() {
   cat <<'TEXT'
 usage: tools/dev release-check [STEP...]      default: all steps, in this order
 
   seeds          the simulators with 300 new seeds; PH_SIM_FIRST=N repeats the run that has printed N
+  deployments    5,000 generated deployments in the simulator, and new ones with real processes for 30 minutes
   mutants        the cluster simulator finds each removed rule
   analyzer       the lint, with the static analyzer on each new C++ file
   releases       upgrades, rollbacks and mixed clusters with the programs of the earlier releases
@@ -34,6 +35,12 @@ run_step() {
       export PH_SIM_FIRST=${PH_SIM_FIRST:-$((1000000 + SRANDOM % 1000000000))}
       echo "To repeat these seeds: PH_SIM_FIRST=$PH_SIM_FIRST tools/dev release-check seeds"
       tools/dev sim 300
+      ;;
+    deployments)
+      tools/dev sim --deployments 5000
+      tools/dev install test
+      tools/dev build dev posthouse
+      PH_FULL=1 PH_DEPLOYMENT_SECONDS=1800 pytest-3 -q tests/integration/test_deployments.py
       ;;
     mutants) tools/dev sim --mutants ;;
     analyzer) tools/dev lint --analyze ;;
