@@ -9,11 +9,11 @@
 namespace ph::sim {
 namespace {
 
-std::string input_tables(const Group& group, const HostPlan& host) {
+std::string input_tables(const Group& group, const HostPlan& host, bool long_files) {
   std::string out;
   if (std::ranges::any_of(group.inputs, is_file))
-    out += fmt::format("[agent]\ndir = '/in'\nmode = 'spool'\nrotate_age = '2s'\nrescan_interval = '{}s'\n",
-                       host.changed.contains(Key::rescan_interval) ? 3 : 2);
+    out += fmt::format("[agent]\ndir = '/in'\nmode = 'spool'\nrotate_age = '{}s'\nrescan_interval = '{}s'\n",
+                       long_files ? 60 : 2, host.changed.contains(Key::rescan_interval) ? 3 : 2);
   if (group.inputs.contains(InputKind::tail)) out += "[[agent.category]]\nmatch = ['tail']\nmode = 'tail'\n";
   if (group.inputs.contains(InputKind::pods))
     out += "[[agent.directory]]\ndir = '/pods'\nformat = 'cri'\ncategory = 'pods'\n";
@@ -85,7 +85,7 @@ std::string config_of(const Deployment& plan, size_t host) {
   std::string out =
       fmt::format("[node]\nname = '{}'\ndata_dir = '/data'\n", group.node_name.empty() ? own.name : group.node_name);
   if (!group.site.empty()) out += "site = '" + group.site + "'\n";
-  out += input_tables(group, own) + receiver_table(group, own);
+  out += input_tables(group, own, plan.long_files) + receiver_table(group, own);
   std::vector<std::string> to;
   for (const size_t next : group.next) {
     out += link_table(plan, own, next);

@@ -79,6 +79,7 @@ Deployment random_deployment(Random& random) {
     if (equal_names && random.chance(0.6)) group.node_name = "localhost";
   }
   plan.power_cuts = random.chance(0.4);
+  plan.long_files = random.chance(0.5);
   return plan;
 }
 

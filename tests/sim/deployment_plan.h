@@ -96,8 +96,9 @@ struct Deployment {
   std::vector<HostPlan> hosts;  // for a replacement or clone, the last one is the new machine
   std::vector<Destination> destinations;
   Accident accident = Accident::none;
-  size_t victim = 0;      // host
-  int resume_second = 0;  // the time of the snapshot for Accident::resume
+  size_t victim = 0;        // host
+  int resume_second = 0;    // the time of the snapshot for Accident::resume
+  bool long_files = false;  // the agent rotates no spool file during the faults, so its streams outlast a snapshot
   bool power_cuts = false;
 
   const Group& group_of(size_t host) const { return groups[hosts[host].group]; }

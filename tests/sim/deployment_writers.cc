@@ -47,7 +47,7 @@ class SpoolWriter final : public FileWriter {
  public:
   using FileWriter::FileWriter;
   void produce() override {
-    if (random.chance(0.2)) ++file_;
+    if (random.chance(0.2) && !stage.plan.long_files) ++file_;
     write(fmt::format("/in/spool/2026{:06}.log", file_), 1 + random.below(3));
   }
 
