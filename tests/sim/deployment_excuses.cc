@@ -6,27 +6,28 @@
 namespace ph::sim {
 namespace {
 
-bool queue_may_drop(const Deployment& plan, const LedgerEvent& event, const Destination& to) {
-  // Follows the paths on which no queue drops. A policy spares source files, and the targets on its own node.
-  const size_t origin = plan.hosts[event.host].group;
+/// Returns whether the event has a path from this host on which no queue drops, and which avoids the group `without`.
+/// A policy spares source files, and the targets on its own node.
+bool has_safe_path(const Deployment& plan, const LedgerEvent& event, size_t host, const Destination& to,
+                   std::optional<size_t> without) {
   const auto drops = [&](size_t g) {
-    return plan.groups[g].policy != QueuePolicy::block && !(g == origin && is_file(event.input));
+    return plan.groups[g].policy != QueuePolicy::block && !(g == plan.hosts[event.host].group && is_file(event.input));
   };
-  std::set<size_t> safe{origin};
+  std::set<size_t> reached{plan.hosts[host].group};
   for (size_t round = 0; round < plan.groups.size(); ++round)
-    for (const size_t g : safe)
-      if (!drops(g)) safe.insert(plan.groups[g].next.begin(), plan.groups[g].next.end());
-  return !safe.contains(to.group) || (drops(to.group) && to.kind >= TargetKind::http);
+    for (const size_t g : reached)
+      if (g != without && !drops(g)) reached.insert(plan.groups[g].next.begin(), plan.groups[g].next.end());
+  return reached.contains(to.group) && to.group != without && !(drops(to.group) && to.kind >= TargetKind::http);
 }
 
 std::optional<Excuse> disk_excuse(const Deployment& plan, const DiskLoss& loss, size_t number, const LedgerEvent& event,
                                   const Destination& to) {
   const size_t struck = plan.hosts[plan.victim].group;
-  if (loss.after.contains(number) || plan.reaches(plan.hosts[event.host].group, to.group, struck)) return std::nullopt;
+  if (loss.after.contains(number) || has_safe_path(plan, event, event.host, to, struck)) return std::nullopt;
   if (to.group == struck && to.kind == TargetKind::files && loss.before.contains(number))
     return Excuse::destination_disk;
   const auto passed_on = [&](const auto& other) {
-    return other.second.contains(number) && plan.reaches(plan.hosts[other.first].group, to.group, struck);
+    return other.second.contains(number) && has_safe_path(plan, event, other.first, to, struck);
   };
   if (std::ranges::any_of(loss.spooled, passed_on)) return std::nullopt;
   const bool far = plan.group_of(event.host).far;
@@ -38,9 +39,10 @@ std::optional<Excuse> disk_excuse(const Deployment& plan, const DiskLoss& loss, 
 }  // namespace
 
 void excuse_by_policy(DeliveryLedger& ledger, const Deployment& plan, size_t event, bool during_faults) {
+  const LedgerEvent& made = ledger.events()[event];
   for (size_t d = 0; d < plan.destinations.size(); ++d) {
-    if (ledger.events()[event].noise) ledger.excuse(event, d, Excuse::filter);
-    if (during_faults && queue_may_drop(plan, ledger.events()[event], plan.destinations[d]))
+    if (made.noise) ledger.excuse(event, d, Excuse::filter);
+    if (during_faults && !has_safe_path(plan, made, made.host, plan.destinations[d], std::nullopt))
       ledger.excuse(event, d, Excuse::queue_policy);
   }
 }

@@ -4,7 +4,7 @@
 //   filter            `route.filter` of its origin drops it
 //   queue_policy      each of its paths has a spool that drops, and it was produced before the faults had ended
 //   origin_disk       its origin lost it before a later node of the path had it. Not for MQTT with `ack = "far"`
-//   relay_disk        the same for a node on each of its paths. Not with `ack = "far"`
+//   relay_disk        the same for a node on each of its paths that do not drop. Not with `ack = "far"`
 //   destination_disk  the node that writes it to files had it, and lost it
 #pragma once
 

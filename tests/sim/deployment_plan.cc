@@ -94,12 +94,12 @@ bool Deployment::sends_to(size_t from, size_t to) const {
   return std::ranges::count(groups[from].next, to) > 0;
 }
 
-bool Deployment::reaches(size_t from, size_t to, std::optional<size_t> without) const {
+bool Deployment::reaches(size_t from, size_t to) const {
   std::set<size_t> seen;
   for (std::vector<size_t> open{from}; !open.empty();) {
     const size_t at = open.back();
     open.pop_back();
-    if (at == without || !seen.insert(at).second) continue;
+    if (!seen.insert(at).second) continue;
     open.insert(open.end(), groups[at].next.begin(), groups[at].next.end());
   }
   return seen.contains(to);

@@ -5,7 +5,6 @@
 #pragma once
 
 #include <array>
-#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -103,8 +102,8 @@ struct Deployment {
 
   const Group& group_of(size_t host) const { return groups[hosts[host].group]; }
   std::vector<size_t> hosts_of(size_t group) const;
-  /// Returns whether events of one group get to another one, on a path that has no group `without`.
-  bool reaches(size_t from, size_t to, std::optional<size_t> without = {}) const;
+  /// Returns whether events of one group get to another one.
+  bool reaches(size_t from, size_t to) const;
   bool sends_to(size_t from, size_t to) const;
   std::string to_string() const;
 };

@@ -16,21 +16,39 @@ Deployment deployment_of(uint64_t seed) {
   return random_deployment(random);
 }
 
+std::map<Flow, FlowCounts> run_seed(uint64_t seed) {
+  DeploymentRun run(seed, deployment_of(seed));
+  running_command.insert(0, run.stage().plan.to_string());  // for a crash; PH_SIM_LOG=1 adds the actions
+  const std::vector<std::string>& complaints = run.run();
+  EXPECT_TRUE(complaints.empty()) << join_texts(complaints, "\n") << "\n" << run.describe();
+  print_trace(run.stage().world.trace());
+  return run.stage().ledger.counts();
+}
+
 TEST(Deployments, each_acknowledged_event_arrives) {
   std::map<std::string, uint64_t> totals;
   for_each_seed(kDeploymentCommand, seed_range(number_from("PH_SIM_SEEDS", kSampleSeeds)), [&](uint64_t seed) {
-    DeploymentRun run(seed, deployment_of(seed));
-    running_command.insert(0, run.stage().plan.to_string());  // for a crash; PH_SIM_LOG=1 adds the actions
-    const std::vector<std::string>& complaints = run.run();
-    EXPECT_TRUE(complaints.empty()) << join_texts(complaints, "\n") << "\n" << run.describe();
-    print_trace(run.stage().world.trace());
-    for (const auto& [flow, counts] : run.stage().ledger.counts()) {
+    for (const auto& [flow, counts] : run_seed(seed)) {
       totals["arrived"] += counts.arrived;
       totals["lost"] += counts.lost;
       for (const auto& [why, events] : counts.excused) totals[kExcuseNames[static_cast<size_t>(why)]] += events;
     }
   });
   for (const auto& [fate, events] : totals) std::puts((fate + ": " + std::to_string(events)).c_str());
+}
+
+/// Cases that are too rare for the sample. A change of the generator gives these seeds other deployments.
+TEST(Deployments, seeds_that_once_failed) {
+  constexpr uint64_t kSeeds[] = {
+      111,   // an edge resumes from a snapshot of its memory
+      146,   // a clone runs beside its original
+      260,   // a stream is renewed after its file has vanished
+      640,   // pods vanish that the agent has no descriptor of
+      482,   // a far acknowledgement in a mesh
+      1214,  // the volume of an edge is rolled back
+  };
+  for (const uint64_t seed : kSeeds)
+    if (number_from("PH_SIM_SEED", seed) == seed) for_each_seed(kDeploymentCommand, {seed, seed + 1}, run_seed);
 }
 
 TEST(Deployments, the_sample_has_each_input_target_and_accident) {
