@@ -113,6 +113,7 @@ def test_a_new_directory_takes_the_level_of_its_cluster(make_cluster, etcd):
     as_upgraded(old)
     cluster.start()
     wait_until(lambda: level_of(new) == OLD, 30)
+    new.wait_log("data_level_changed")  # a lower level applies before it is stored
     new.kill()
     assert level_of(old) == OLD and obstacles(new, OLD) == []
     plyvel.DB(str(new.data / "store")).close()

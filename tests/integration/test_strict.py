@@ -114,7 +114,7 @@ def test_an_owner_that_will_never_come_back_is_given_up_by_hand(net, rng):
     edge.tables["upstream"][0]["addresses"] = [other.link]
     edge.write_config()
     edge.start()
-    wait_until(lambda: waits(edge), 20, lambda: edge.status()["upstreams"])
+    wait_until(lambda: len(waits(edge)) == 1, 20, lambda: edge.status()["upstreams"])  # the other owner has answered
     (alarm,) = waits(edge)
     assert "configured" in alarm["text"], alarm
 
