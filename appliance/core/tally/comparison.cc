@@ -1,0 +1,320 @@
+#include "core/tally/comparison.h"
+
+#include <algorithm>
+#include <set>
+#include <tuple>
+#include <utility>
+
+#include "base/counted.h"
+#include "core/tally/coverage.h"
+
+namespace ph::tally {
+namespace {
+
+constexpr uint64_t kConfirmationMs = 7'000;  // more than the interval of tallies
+constexpr std::string_view kAdopted =
+    "a relay has brought events of origins that it may not relay; name them in `relays` of its [[receiver.peer]]";
+
+/// Moves at most `wanted` out of `rest`.
+uint64_t take_from(uint64_t& rest, uint64_t wanted) {
+  const uint64_t taken = std::min(rest, wanted);
+  rest -= taken;
+  return taken;
+}
+
+void add_drops(Row& row, const std::string& node, const Drops& drops, uint64_t& rest) {
+  for (size_t i = 0; i < drops.size(); ++i)
+    if (const uint64_t events = take_from(rest, drops[i]); events > 0) {
+      row.drops.push_back({node, i < kPolicies.size() ? kPolicies[i] : "other", events});
+      row.dropped += events;
+    }
+}
+
+void add_stored(Row& row, const View& view) {
+  uint64_t rest = excess(view.stored, view.lost);
+  add_drops(row, view.name, view.drops, rest);
+  row.on_the_way += take_from(rest, view.queued);
+  row.arrived += rest;
+}
+
+/// The comparison for one upstream of the origin.
+class Comparison {
+ public:
+  Comparison(const Coverage& coverage, Finding& finding, const Circumstances& circumstances)
+      : coverage_(coverage), latest_(*coverage.latest), finding_(finding), circumstances_(circumstances) {
+    uint64_t delivered = 0, accepted = 0;
+    for (const View* view : coverage.views) {
+      stored_ += excess(view->stored, view->lost);
+      accepted += view->stored;
+      if (view->merges || latest_.repeats) merged_ += view->duplicates;
+    }
+    for (const Coverage::Step& step : coverage.steps) {
+      dropped_ += step.dropped;
+      merged_ += step.hop->merged;
+      if (step.last) delivered += step.hop->sent;
+    }
+    bool direct = false;  // then no relay can have lost the events
+    for (const View* view : coverage.views)
+      for (const Received& any : view->tallies) {
+        delivered = std::max(delivered, any.tally.hops.back().sent);
+        direct = direct || any.tally.hops.size() == 1;
+      }
+    // A receiver without files that has lost its counts may well have passed the events on before.
+    if (std::ranges::none_of(coverage.views, &View::files) && (delivered > accepted || direct))
+      forgotten_ = excess(delivered + (coverage.passed() ? ahead(*coverage.passed()).least : 0), accepted);
+  }
+
+  Row run() {
+    if (coverage_.passed()) follow_run(*coverage_.passed());
+    share_findings();
+    if (std::exchange(finding_.bounds, coverage_.bounds.total()) != coverage_.bounds.total())
+      finding_.bounds_used = finding_.bounds;
+    finding_.sent_most = std::max(finding_.sent_most, latest_.hops.front().sent);
+    if (const Watermark* const passed = coverage_.passed()) {
+      const Ahead overtaking = ahead(*passed);
+      if (overtaking.bounded) use_upper_bound(*passed, overtaking.most);
+      use_lower_bound(*passed, overtaking.least);
+    }
+    fill_numbers();
+    fill_state();
+    return std::move(row_);
+  }
+
+ private:
+  /// A surplus holds only for the successors of its run: it may be the events that a clone of the origin counts.
+  void follow_run(const Watermark& passed) {
+    const uint32_t run = passed.runs.empty() ? 0 : passed.runs.back();
+    if (run != finding_.run && std::ranges::count(passed.runs, finding_.run) == 0) {
+      finding_.sent_most += std::exchange(finding_.surplus, 0);
+      finding_.new_surplus = {};
+    }
+    finding_.sent_in_run = std::max(passed.sent, std::exchange(finding_.run, run) == run ? finding_.sent_in_run : 0);
+  }
+
+  /// An operator may have resolved the alarm at another receiver.
+  void share_findings() {
+    for (const View* view : coverage_.views)
+      for (const Finding& other : view->findings) {
+        if (other.upstream != finding_.upstream) continue;
+        finding_.resolved = std::max(finding_.resolved, other.resolved);
+        finding_.unconfirmed_resolved = std::max(finding_.unconfirmed_resolved, other.unconfirmed_resolved);
+        if (other.run == finding_.run) finding_.surplus = std::max(finding_.surplus, other.surplus);
+      }
+  }
+
+  Ahead ahead(const Watermark& watermark) const {
+    Ahead out{.bounded = true};
+    for (const View* view : coverage_.views) {
+      const auto path = std::ranges::find_if(coverage_.paths, [&](const Coverage::Path& p) {
+        const Watermark& its = p.received->tally.passed;
+        return p.view == view && its.made_ms == watermark.made_ms && its.sent == watermark.sent;
+      });
+      const Ahead part = path == coverage_.paths.end() ? Ahead() : path->received->ahead;
+      out = {out.least + part.least, out.most + part.most, out.bounded && part.bounded};
+    }
+    return out;
+  }
+
+  bool is_old(uint64_t since_ms, uint64_t age_ms = kLastingMs) {
+    const bool old = circumstances_.now_ms - since_ms >= age_ms;  // also if the clock was set back
+    row_.provisional = row_.provisional || !old;
+    return old;
+  }
+
+  bool has_lasted(Lasting& lasting, uint64_t events) {
+    if (lasting.events != events) lasting = {events, events > 0 ? circumstances_.now_ms : 0};
+    return events > 0 && is_old(lasting.since_ms);
+  }
+
+  /// Corrects the finding by events that have arrived after all.
+  void use_upper_bound(const Watermark& passed, uint64_t ahead_most) {
+    const uint64_t expected = passed.sent + finding_.surplus + ahead_most;
+    const uint64_t absent = excess(expected, stored_);
+    if (passed.whole_before_ms > coverage_.bounds.newest_ms)
+      finding_.bounds_used = std::min(finding_.bounds_used, absent);
+    // An origin that was rolled back has forgotten events, which does not bring them back.
+    const uint64_t forgotten_by_origin = excess(finding_.sent_most, passed.sent);
+    const bool at_rest = forgotten_by_origin == 0 && ahead_most == 0;  // otherwise later events are among the drops
+    const uint64_t missing_most =
+        excess(expected + forgotten_by_origin, stored_ + (at_rest ? dropped_ + forgotten_ : 0));
+    finding_.missing = std::min(finding_.missing, missing_most);
+    finding_.resolved = std::min(finding_.resolved, missing_most);
+    if (excess(absent, dropped_ + finding_.bounds_used) <= finding_.resolved && finding_.missing <= finding_.resolved)
+      finding_.from_ms = passed.made_ms;
+    // A surplus would hide as many missing events for ever. Two copies of one memory snapshot share a run.
+    const uint64_t known_missing = finding_.sent_most > latest_.hops.front().sent ? finding_.missing : 0;
+    if (has_lasted(finding_.new_surplus, excess(stored_ + known_missing, expected)) &&
+        passed.sent >= finding_.sent_in_run) {
+      finding_.surplus += std::exchange(finding_.new_surplus, {}).events;
+      finding_.sent_most = passed.sent;
+    }
+  }
+
+  void use_lower_bound(const Watermark& passed, uint64_t ahead_least) {
+    const uint64_t missing = excess(passed.sent + finding_.surplus + ahead_least,
+                                    stored_ + dropped_ + merged_ + forgotten_ + finding_.bounds_used);
+    if (missing <= finding_.missing) finding_.suspected_ms = 0;
+    if (missing <= finding_.missing || another_path_delivers() || awaits_confirmation()) return;
+    finding_.suspected_ms = 0;
+    // If no event was sent since the ends agreed, another receiver has lost earlier ones.
+    if (finding_.from_ms == 0 || finding_.from_ms >= latest_.active_ms) finding_.from_ms = latest_.since_ms;
+    finding_.missing = missing;
+    finding_.to_ms = std::max(finding_.from_ms, std::min(passed.made_ms, latest_.active_ms));
+  }
+
+  /// The last bytes of a lost relay may still be in the network, and only the next tally may show that this node has
+  /// forgotten events. A comparison with further views does not wait, because it may not be repeated.
+  bool awaits_confirmation() {
+    const bool certain = coverage_.views.front()->files && std::ranges::none_of(coverage_.steps, &Coverage::Step::gone);
+    if (certain || coverage_.views.size() > 1) return false;
+    if (finding_.suspected_ms == 0) finding_.suspected_ms = circumstances_.now_ms;
+    return !is_old(finding_.suspected_ms, kConfirmationMs);
+  }
+
+  /// Returns true while a redundant path works off a backlog, which may have the events.
+  bool another_path_delivers() {
+    for (const View* view : coverage_.views)
+      for (const Received& other : view->tallies) {
+        const auto is_gone = [&](const Coverage::Step& s) { return s.gone && other.tally.passes(s.hop->node); };
+        if (std::ranges::count(coverage_.paths, &other, &Coverage::Path::received) > 0 ||
+            std::ranges::any_of(coverage_.steps, is_gone))
+          continue;
+        if (other.tally.passed.sent < std::min(coverage_.passed()->sent, taken_of(other.tally)) &&
+            other.tally.passed.made_ms + kLastingMs < coverage_.passed()->made_ms && !is_old(other.at_ms))
+          return true;
+      }
+    return false;
+  }
+
+  static uint64_t taken_of(const Tally& tally) {
+    const Hop& origin = tally.hops.front();
+    return origin.sent + origin.queued + sum(origin.drops);
+  }
+
+  void fill_numbers() {
+    row_.flow = latest_.flow();
+    row_.origin = latest_.hops.front().name;
+    row_.taken = taken_of(latest_);
+    row_.tally_ms = latest_.made_ms;
+    row_.unread_bytes = latest_.unread_bytes;
+    row_.vanished_bytes = latest_.vanished_bytes;
+    row_.surplus = finding_.surplus + finding_.new_surplus.events;
+    row_.resolved = std::min(finding_.missing, finding_.resolved);
+    row_.missing = finding_.missing - row_.resolved;
+    if (row_.missing > 0) std::tie(row_.from_ms, row_.to_ms) = std::tie(finding_.from_ms, finding_.to_ms);
+    uint64_t rest = excess(*row_.taken + row_.surplus, stored_ + finding_.missing);
+    for (const Coverage::Step& step : coverage_.steps) add_drops(row_, step.hop->name, step.hop->drops, rest);
+    for (const Coverage::Step& step : coverage_.steps) {
+      const uint64_t queued = take_from(rest, step.gone ? 0 : step.hop->queued);
+      const bool stranded = circumstances_.origin_replaced && &step == &coverage_.steps.front();
+      (stranded ? row_.unknown : row_.on_the_way) += queued;
+      if (queued > 0) row_.reason = counted(queued, "event") + " queued at " + step.hop->name;
+    }
+    for (const View* view : coverage_.views) add_stored(row_, *view);
+    row_.arrived += take_from(rest, merged_);
+    fill_unknown(rest);
+  }
+
+  void fill_unknown(uint64_t rest) {
+    const auto add = [this](uint64_t events, std::string_view reason) {
+      row_.unknown += events;
+      if (events > 0) row_.reason = reason;
+      return events;
+    };
+    const Bounds& bounds = coverage_.bounds;
+    if (!coverage_.gap.empty()) add(std::exchange(rest, 0), coverage_.gap);
+    uint64_t bounded = take_from(rest, finding_.bounds_used);
+    row_.elsewhere = take_from(bounded, bounds.elsewhere);
+    add(take_from(bounded, bounds.adopted), kAdopted);
+    add(take_from(bounded, bounds.uncounted), "a node had no room to count them");
+    add(bounded, coverage_.untraced);
+    const uint64_t unconfirmed =
+        (coverage_.relay_gone ? bounded : 0) +
+        add(take_from(rest, forgotten_), "this node has acknowledged events, but has no record of their delivery");
+    if (circumstances_.origin_replaced && row_.unknown + rest + row_.unread_bytes > 0) {
+      row_.unknown += std::exchange(rest, 0);
+      row_.reason = "another node has the name " + row_.origin + " now; events that waited at the old one may be lost";
+    }
+    row_.on_the_way += rest;
+    // Events that overtake the tally lower the number for a moment, which must not end the alarm.
+    const Watermark* const passed = coverage_.passed();
+    const bool exact = passed && ahead(*passed).bounded && ahead(*passed).most == 0;
+    const uint64_t events = exact ? unconfirmed : std::max(passed ? unconfirmed : 0, finding_.unconfirmed.events);
+    if (has_lasted(finding_.unconfirmed, events)) row_.unconfirmed = excess(events, finding_.unconfirmed_resolved);
+  }
+
+  void fill_state() {
+    const auto set = [this](State state, std::string reason) {
+      row_.state = state;
+      if (!reason.empty()) row_.reason = std::move(reason);
+    };
+    uint64_t received_ms = 0;
+    for (const Coverage::Path& path : coverage_.paths) received_ms = std::max(received_ms, path.received->at_ms);
+    const uint64_t untallied = excess(stored_ + finding_.missing, *row_.taken + row_.surplus);
+    if (row_.missing > 0) return set(State::missing, {});
+    if (row_.unknown > 0 || (circumstances_.origin_replaced && row_.unread_bytes > 0)) return set(State::unknown, {});
+    if (finding_.new_surplus.events > 0)
+      return set(State::unknown, counted(finding_.new_surplus.events, "event") +
+                                     " more than the origin counts: duplicates, or it was restored or cloned");
+    if (untallied > 0)
+      return set(is_old(received_ms) ? State::unknown : State::on_the_way,
+                 counted(untallied, "event") + " arrived after the last tally");
+    if (row_.unread_bytes > 0)
+      return set(State::on_the_way, counted(row_.unread_bytes, "byte") + " of source files not read yet");
+    set(row_.on_the_way > 0 ? State::on_the_way : State::complete, {});
+  }
+
+  const Coverage& coverage_;
+  const Tally& latest_;
+  Finding& finding_;
+  const Circumstances& circumstances_;
+  uint64_t stored_ = 0;
+  uint64_t dropped_ = 0;  // by relays
+  uint64_t merged_ = 0;
+  uint64_t forgotten_ = 0;
+  Row row_;
+};
+
+Row without_tally(std::span<const View* const> views) {
+  Row row;
+  row.flow = views.front()->flow;
+  row.reason = "no tally yet; a release before 0.3.0 sends none, and none follows an event into another category";
+  for (const View* view : views) {
+    add_stored(row, *view);
+    row.arrived += view->bounds.adopted;
+    if (view->bounds.adopted > 0) row.reason = kAdopted;
+  }
+  return row;
+}
+
+}  // namespace
+
+std::string_view name_of(State state) {
+  constexpr std::string_view kNames[] = {"missing", "unknown", "on_the_way", "complete"};
+  return kNames[static_cast<size_t>(state)];
+}
+
+Row compare(std::span<const View* const> views, std::vector<Finding>& findings, const Circumstances& circumstances) {
+  std::set<uint64_t> upstreams;
+  for (const View* view : views)
+    for (const Received& received : view->tallies) upstreams.insert(received.tally.hops.front().upstream);
+  std::erase_if(findings, [&](const Finding& f) { return !upstreams.contains(f.upstream); });
+  Row best = without_tally(views);
+  std::optional<std::tuple<uint64_t, uint64_t, bool, uint64_t>> best_rank;
+  bool provisional = false;
+  for (const uint64_t upstream : upstreams) {
+    auto finding = std::ranges::find(findings, upstream, &Finding::upstream);
+    if (finding == findings.end()) finding = findings.insert(finding, {.upstream = upstream});
+    const Coverage coverage = cover(views, upstream);
+    Row row = Comparison(coverage, *finding, circumstances).run();
+    provisional = provisional || row.provisional;
+    const std::tuple rank(row.missing, row.unconfirmed, coverage.has(*views.front()), coverage.latest->active_ms);
+    if (best_rank && rank <= *best_rank) continue;
+    best_rank = rank;
+    best = std::move(row);
+  }
+  best.provisional = provisional;
+  return best;
+}
+
+}  // namespace ph::tally

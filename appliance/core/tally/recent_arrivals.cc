@@ -1,0 +1,40 @@
+#include "core/tally/recent_arrivals.h"
+
+namespace ph::tally {
+
+void RecentArrivals::add(const event::EventId& id, uint64_t events, uint64_t accepted_ms, Instant now) {
+  for (size_t back = 1; back <= std::min(runs_.size(), kHeadsMax); ++back) {
+    Run& run = runs_[runs_.size() - back];
+    if (now - run.began >= kRunMax) break;
+    if (run.stream != id.stream.value || run.last > id.first) continue;
+    run.last = id.last;
+    run.events += events;
+    run.newest_ms = std::max(run.newest_ms, accepted_ms);
+    return;
+  }
+  runs_.push_back({id.stream.value, id.first, id.last, events, accepted_ms, now});
+}
+
+void RecentArrivals::forget_before(Instant time) {
+  auto kept = runs_.begin();
+  for (; kept != runs_.end() && kept->began < time; ++kept) skip(kept->newest_ms);
+  runs_.erase(runs_.begin(), kept);
+  if (runs_.empty()) runs_.shrink_to_fit();
+}
+
+// Only positions raise `least`, from which alarms follow: the clock of the origin may jump.
+Ahead RecentArrivals::ahead_of(const Watermark& watermark) const {
+  Ahead out{.bounded = skipped_ms_ < watermark.whole_before_ms};
+  for (const Run& run : runs_) {
+    const auto head = std::ranges::find(watermark.heads, run.stream, &Head::stream);
+    if (head == watermark.heads.end()) {
+      if (run.newest_ms >= watermark.whole_before_ms) out.most += run.events;
+    } else if (run.last > head->end) {  // each event has at least one position
+      out.least += excess(run.events, excess(head->end, run.first));
+      out.most += std::min(run.events, run.last - head->end);
+    }
+  }
+  return out;
+}
+
+}  // namespace ph::tally

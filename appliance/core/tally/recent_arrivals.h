@@ -1,0 +1,50 @@
+// RecentArrivals: the positions of the events of one flow that have arrived in the last seconds. Events overtake
+// watermarks, and each such event would hide a missing one, so a flow that never pauses could not be audited without
+// them. Pure.
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <vector>
+
+#include "base/time.h"
+#include "codec/event/block.h"
+#include "core/tally/tally.h"
+
+namespace ph::tally {
+
+/// The number of events that have arrived, but that a watermark does not count.
+struct Ahead {
+  uint64_t least = 0;
+  uint64_t most = 0;
+  bool bounded = false;  // `most` is known
+  PH_FIELDS(least, most, bounded)
+};
+
+class RecentArrivals {
+ public:
+  static constexpr Duration kKept = 30s;
+  static constexpr Duration kRunMax = 20ms;  // events of one stream within this time share a run
+
+  void add(const event::EventId& id, uint64_t events, uint64_t accepted_ms, Instant now);
+  /// Notes events whose positions are not kept.
+  void skip(uint64_t accepted_ms) { skipped_ms_ = std::max(skipped_ms_, accepted_ms); }
+  void forget_before(Instant time);
+  size_t runs() const { return runs_.size(); }
+  Ahead ahead_of(const Watermark& watermark) const;
+
+ private:
+  /// `events` of the positions [first, last). Other flows or receivers may have the remaining ones.
+  struct Run {
+    uint64_t stream;
+    uint64_t first;
+    uint64_t last;
+    uint64_t events;
+    uint64_t newest_ms;
+    Instant began;
+  };
+  std::vector<Run> runs_;
+  uint64_t skipped_ms_ = 0;
+};
+
+}  // namespace ph::tally
