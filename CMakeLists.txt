@@ -24,7 +24,7 @@ set(PH_SANITIZE "" CACHE STRING "comma-separated sanitizers")
 # With sanitizers, clang compiles twice as fast without optimization, so only code that runs for long is optimized.
 set(PH_HOT_OPTIMIZATION "" CACHE STRING "optimization level of the simulators and of the rooms in which tests spend their time")
 set(PH_HOT_ROOMS "^(base|codec|core|port|store|service_(agent|bridge|broker|cluster|events|http_output|link|lsd|mirror|replica))")
-set(PH_COLD_ROOMS "^core_(http_output|migrate|security|settings)$")  # exceptions from PH_HOT_ROOMS
+set(PH_COLD_ROOMS "^core_(http_output|migrate|security|settings|tally)$")  # exceptions from PH_HOT_ROOMS
 
 find_program(CCACHE ccache)
 if(CCACHE)
@@ -139,13 +139,15 @@ set(PH_USES_io_tls ${MBEDTLS_LIBRARY} ${MBEDX509_LIBRARY} ${MBEDCRYPTO_LIBRARY} 
 set(PH_USES_io_kafka PkgConfig::RDKAFKA)
 set(PH_USES_store_access ph_store_table)
 set(PH_USES_service_tables Boost::headers ph_service_http)
-set(PH_USES_store_spool ph_store_commit)
+set(PH_USES_store_tally ph_store_commit)
+set(PH_USES_store_spool ph_store_tally)
 set(PH_USES_service_admin Boost::headers ph_service_http ph_service_config)
 set(PH_USES_service_broker Boost::headers ph_service_http)
 set(PH_USES_service_cluster ph_service_broker)
 set(PH_USES_service_replica ph_service_cluster)
 set(PH_USES_core_cluster ph_core_mqtt_topics)
 set(PH_USES_service_consumers ph_service_admin)
+set(PH_USES_service_tally ph_service_admin)
 set(PH_USES_service_upgrade ph_service_admin)
 set(PH_USES_service_fleet ph_service_admin)
 set(PH_USES_service_dashboard ph_service_admin)

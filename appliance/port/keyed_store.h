@@ -6,7 +6,8 @@
 //   d/  event deduplication      i/  interest of peers in topics     l/  dead letters: pending actions
 //   p/  receiver: peers          q/  receiver: shares of categories  g/  receiver: staged batches
 //   t/  regular tables           j/  replicas of journals            o/  upstream: owners of ranges
-//   k/  inputs: idempotency keys
+//   k/  inputs: idempotency keys e/  named consumers                 y/  fleet: gateways
+//   v/  path audit
 #pragma once
 
 #include <functional>

@@ -4,6 +4,7 @@
 
 #include "base/coding.h"
 #include "base/limits.h"
+#include "codec/event/summary.h"
 
 namespace ph::event {
 namespace {
@@ -170,6 +171,21 @@ std::optional<Parts> split(ByteView encoded) {
   parts.payload = in.rest();
   parts.tail.remove_suffix(parts.payload.size());
   return parts;
+}
+
+Summary summarize(ByteView encoded) {
+  Reader in(encoded);
+  in.fixed<uint8_t>();
+  const auto flags = in.fixed<uint8_t>();
+  Summary out;
+  out.category = in.sized();
+  out.origin = in.take(16);
+  out.stream = in.fixed<uint64_t>();
+  out.last = in.varint();
+  out.last += in.varint();
+  out.events = in.varint();
+  out.accepted_ms = in.varint();
+  return in.ok() && (flags & Flag::gap) == 0 && !out.category.empty() ? out : Summary();
 }
 
 void join(const Parts& parts, std::string& out) {
