@@ -39,6 +39,10 @@
 #include "port/keyed_store.h"
 #include "port/loop.h"
 
+namespace ph::tally {
+class Book;
+}
+
 namespace ph::agent {
 
 using settings::Oversize;
@@ -49,6 +53,7 @@ struct TargetOptions {
   /// For a category with a backlog: number of batches from its newest file for each batch of older files; 0: strictly
   /// in order.
   uint32_t live_share = 3;
+  tally::Book* book = nullptr;  // of the path audit
 };
 struct RouteOptions {
   std::string name;

@@ -60,6 +60,7 @@ AgentSource::AgentSource(Parts& parts, std::string route, TargetOptions target, 
       target_(std::move(target)),
       counted_(counters),
       streams_(target_.wants_far),
+      counts_(parts, target_, streams_),
       groups_(target_.live_share, parts.loop),
       letters_(parts,
                [this] {
@@ -90,6 +91,7 @@ void AgentSource::ready(Cursor& c) {
   // Bytes that the agent finds, as after a restart, are at least as old as the last change of their file.
   if (c.arrivals.empty() && g.modified_ns > 0) written = std::min(written, from_unix_ms(g.modified_ns / 1'000'000));
   c.arrivals.note(c.settled, c.end.value_or(g.size), written);
+  counts_.note_waiting();
   groups_.add(c);
   parts_.copier->watch(*c.generation);
   wake();
@@ -202,6 +204,7 @@ void AgentSource::settle(Cursor& c, uint64_t settled, uint64_t events, uint64_t 
     log_error("settled_beyond_read", {{"target", target_.name}, {"settled", settled}, {"read", c.read}});
     settled = c.read;
   }
+  const CounterRecord before = counted_;
   counted_.delivered += events;
   counted_.duplicate += duplicates;
   uint64_t passed = events;
@@ -211,7 +214,7 @@ void AgentSource::settle(Cursor& c, uint64_t settled, uint64_t events, uint64_t 
       c.window = c.handed.front().window;
       if (const uint64_t lost = c.handed.front().lost_bytes; lost > 0) {
         parts_.stats.dropped_bytes += lost;
-        count({.dropped_bytes = lost});
+        count({.dropped_bytes = lost}, &c);
       }
       c.handed.pop_front();
     }
@@ -225,6 +228,7 @@ void AgentSource::settle(Cursor& c, uint64_t settled, uint64_t events, uint64_t 
       counted_.dropped += c.filtered.front().events;
     if (c.lost && settled == *c.end) count_lost(c);
   }
+  counts_.settled(c, before, counted_);
   // At the end of the sent events the queue is empty, even if the caller counted other numbers.
   passed = c.settled == c.read ? c.queued_events : std::min(passed, c.queued_events);
   c.queued_events -= passed;
@@ -294,7 +298,8 @@ void AgentSource::rerouted_unasked(uint64_t events, port::Task durable) {
   persist_now(std::move(durable));
 }
 
-void AgentSource::count(const CounterRecord& more) {
+void AgentSource::count(const CounterRecord& more, const Cursor* unread_by) {
+  if (unread_by) counts_.vanished(*unread_by, more.dropped_bytes, 0);
   counted_.maybe_duplicate += more.maybe_duplicate;
   counted_.dropped_bytes += more.dropped_bytes;
   if (more.dropped_bytes > 0) parts_.ledger->touch_loss(*this);
@@ -312,7 +317,7 @@ void AgentSource::renew(StreamId stream) {
     c->sent_before = copied;
     if (!c->lost) c->lost = std::make_unique<Loss>(Loss{.first = copied, .handed = *c->end, .found = {}});
   } else if (c->end) {  // its bytes can't be read again
-    c->lost ? count_lost(*c) : count({.dropped_bytes = *c->end - c->settled});
+    c->lost ? count_lost(*c) : count({.dropped_bytes = *c->end - c->settled}, c);
     c->settled = c->read = *c->end;
     groups_.remove(*c);
   } else {
@@ -348,7 +353,7 @@ void AgentSource::renew_cursor(Cursor& c) {
 void AgentSource::ended(Cursor& c, uint64_t unread) {
   resume(c.stream);
   groups_.remove(c);
-  if (unread > 0) count({.dropped_bytes = unread});
+  if (unread > 0) count({.dropped_bytes = unread}, &c);
 }
 
 void AgentSource::found(StreamId stream, uint64_t first, uint64_t last) {
@@ -364,10 +369,11 @@ void AgentSource::count_lost(Cursor& c) {
   log_warn("source_bytes_dropped",
            {{"target", target_.name}, {"path", parts_.path(*c.generation)}, {"bytes", missing}});
   parts_.stats.dropped_bytes += missing;
-  count({.dropped_bytes = missing});
+  count({.dropped_bytes = missing}, &c);
 }
 
-void AgentSource::recovered(uint64_t bytes) {
+void AgentSource::recovered(const Cursor& c, uint64_t bytes) {
+  counts_.vanished(c, 0, bytes);
   counted_.dropped_bytes -= std::min(bytes, counted_.dropped_bytes);
   parts_.ledger->touch_loss(*this);
   parts_.ledger->touch(*this);

@@ -18,6 +18,7 @@
 #include "service/agent/generation_table.h"
 #include "service/agent/letter_writer.h"
 #include "service/agent/ordering_groups.h"
+#include "service/agent/source_counts.h"
 #include "service/agent/source_reader.h"
 #include "service/agent/tail_copy_reader.h"
 
@@ -65,14 +66,14 @@ class AgentSource : public port::EventSource {
   /// Gives the cursor a new stream, which begins at its settled position.
   void renew_cursor(Cursor& c);
   /// Adds `maybe_duplicate`, events that may arrive twice, and `dropped_bytes`, whose file was lost.
-  void count(const CounterRecord& more);
+  void count(const CounterRecord& more, const Cursor* unread_by = nullptr);
   /// The stream's records are removed: calls on_closed.
   void closed(StreamId stream);
   void wake();
   /// Counts the part of the cursor's loss that neither a receiver nor a copy of the file has. Once.
   void count_lost(Cursor& c);
   /// Of dropped bytes, those that a copy of the file has.
-  void recovered(uint64_t bytes);
+  void recovered(const Cursor& c, uint64_t bytes);
 
   /// Whether the target's sink writes cursors itself, together with its data.
   bool commits_itself() const { return commits_itself_; }
@@ -81,6 +82,7 @@ class AgentSource : public port::EventSource {
   const CounterRecord& counter_record() const { return counted_; }
 
  private:
+  friend class Ledger;  // stores counts_ with the cursors
   port::Batch hand_out(Cursor& c, SourceReader::Read read);
   void settle(Cursor& c, uint64_t settled, uint64_t events, uint64_t duplicates);
 
@@ -89,6 +91,7 @@ class AgentSource : public port::EventSource {
   TargetOptions target_;
   CounterRecord counted_;
   CursorStreams streams_;
+  SourceCounts counts_;
   OrderingGroups groups_;
   LetterWriter letters_;
   DelayedReads again_;

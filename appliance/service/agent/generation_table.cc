@@ -232,7 +232,7 @@ void GenerationTable::recover(Cursor& c, uint64_t copy_size) {
     if (c.lost->counted) recovered += before - c.lost->missing_bytes(*c.end);
   }
   if (recovered == 0) return;
-  c.source->recovered(recovered);
+  c.source->recovered(c, recovered);
   parts_.stats.dropped_bytes -= std::min(recovered, parts_.stats.dropped_bytes);
 }
 
@@ -320,7 +320,7 @@ void GenerationTable::move_to_nameless(Generation& g, const port::FileStat& stat
     c->stalled = 0;
     if (g.proven <= stat.size) continue;  // else lines were written between a copy and its truncation
     parts_.stats.dropped_bytes += g.proven - stat.size;
-    c->source->count({.dropped_bytes = g.proven - stat.size});
+    c->source->count({.dropped_bytes = g.proven - stat.size}, &*c);
   }
   g.size = g.proven = stat.size;
 }

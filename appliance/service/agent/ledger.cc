@@ -172,6 +172,7 @@ void Ledger::build(Flush& f) {
       kept_sources.push_back(s);
     } else if (!s->commits_itself()) {
       f.batch.put(counter_key(s->route(), s->target()), encode(s->counter_record()));
+      s->counts_.stage(f.batch);
       f.sources.push_back(s);
     }
   }
@@ -213,6 +214,7 @@ void Ledger::completed(std::shared_ptr<Flush> f) {
         for (auto& c : g->cursors)
           if (c->source == w.source) touch(*c);
     for (AgentSource* s : f->sources) touch(*s);
+    for (AgentSource* s : f->sources) s->counts_.not_written();
     port::WriteBatch newer = std::move(extra_);
     extra_ = std::move(f->extra);
     extra_.append(std::move(newer));

@@ -28,37 +28,39 @@ Result<std::unique_ptr<EntryFilters>> EntryFilters::open(const settings::Setting
   return out;
 }
 
-void EntryFilters::filter_lines(size_t route, Slice& lines, uint64_t& events, Dropped& dropped) {
+void EntryFilters::filter_lines(size_t route, const std::string& category, Slice& lines, uint64_t& events,
+                                Dropped& dropped) {
   const filter::Filter* const filter = (*routes_)[route].filter.get();
   if (!filter) return;
   const auto [count, overruns] = filter->apply_to_lines(lines);
   mask_overruns_ += overruns;
   if (count == 0) return;
   events -= count;
-  dropped[route] += count;
+  dropped[{route, category}] += count;
 }
 
-bool EntryFilters::filter_message(size_t route, Slice& payload, Dropped& dropped) {
+bool EntryFilters::filter_message(size_t route, const std::string& category, Slice& payload, Dropped& dropped) {
   const filter::Filter* const filter = (*routes_)[route].filter.get();
   if (!filter) return true;
   filter::Filter::Outcome outcome = filter->apply(payload.view());
   if (outcome.masked) payload = Slice(std::move(*outcome.masked));
   mask_overruns_ += outcome.overrun;
-  if (outcome.dropped_by) ++dropped[route];
+  if (outcome.dropped_by) ++dropped[{route, category}];
   return !outcome.dropped_by;
 }
 
 std::function<void(bool)> EntryFilters::count(Dropped dropped, port::WriteBatch& entries) {
   if (dropped.empty()) return [](bool) {};
-  for (const auto& [index, events] : dropped) {
-    Route& route = (*routes_)[index];
+  for (const auto& [of, events] : dropped) {
+    Route& route = (*routes_)[of.first];
     std::string value(1, kFilterCountVersion);
     put_varint(value, route.next += events);
     entries.put(route.key, std::move(value));
+    if (on_dropped_) on_dropped_(of.first, of.second, events);
   }
   return [routes = routes_, dropped = std::move(dropped)](bool durable) {
-    for (const auto& [index, events] : dropped) {
-      Route& route = (*routes)[index];
+    for (const auto& [of, events] : dropped) {
+      Route& route = (*routes)[of.first];
       if (durable)
         route.durable += events;
       else

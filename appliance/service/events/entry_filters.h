@@ -10,6 +10,7 @@
 #include <map>
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "base/result.h"
@@ -21,15 +22,19 @@ namespace ph::relay {
 
 class EntryFilters {
  public:
-  using Dropped = std::map<size_t, uint64_t>;  // events, by the index of their route
+  using Dropped = std::map<std::pair<size_t, std::string>, uint64_t>;  // events, by index of the route and category
+  using OnDropped = std::function<void(size_t route, const std::string& category, uint64_t events)>;
 
   /// Errors: of the store, filter.invalid.
   static Result<std::unique_ptr<EntryFilters>> open(const settings::Settings& settings, port::KeyedStore& store);
 
+  /// Sets a callback that count() runs, so that it can add to the same commit.
+  void on_dropped(OnDropped dropped) { on_dropped_ = std::move(dropped); }
+
   /// Filters whole lines, and reduces `events` by the dropped ones.
-  void filter_lines(size_t route, Slice& lines, uint64_t& events, Dropped& dropped);
+  void filter_lines(size_t route, const std::string& category, Slice& lines, uint64_t& events, Dropped& dropped);
   /// Masks the payload of a message. Returns false if the message is dropped.
-  bool filter_message(size_t route, Slice& payload, Dropped& dropped);
+  bool filter_message(size_t route, const std::string& category, Slice& payload, Dropped& dropped);
   /// Adds the new totals to the entries of a commit. Call the result with the success of that commit; the call may
   /// come after the end of this object.
   [[nodiscard]] std::function<void(bool durable)> count(Dropped dropped, port::WriteBatch& entries);
@@ -51,6 +56,7 @@ class EntryFilters {
   };
   std::shared_ptr<std::vector<Route>> routes_ = std::make_shared<std::vector<Route>>();
   uint64_t mask_overruns_ = 0;
+  OnDropped on_dropped_;
 };
 
 }  // namespace ph::relay

@@ -55,7 +55,7 @@ void LineWriter::write(const std::vector<Lines>& lines, port::WriteBatch entries
   EntryFilters::Dropped dropped;
   for (Lines part : lines) {
     const size_t route = route_of_(part.category);
-    filters_.filter_lines(route, part.text, part.count, dropped);
+    filters_.filter_lines(route, part.category, part.text, part.count, dropped);
     if (part.text.empty()) continue;
     const IntakeCounters counted{.events = part.count, .bytes = part.text.size()};
     add_metrics(all, counted);

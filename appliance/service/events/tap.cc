@@ -48,7 +48,7 @@ void Tap::Waiting::part_done(const Result<>& part) {
 
 bool Tap::filter(size_t route, const Slice& payload, event::Block& block, EntryFilters::Dropped& dropped) const {
   block.payload = payload;
-  return !filters_ || filters_->filter_message(route, block.payload, dropped);
+  return !filters_ || filters_->filter_message(route, routes_[route].category, block.payload, dropped);
 }
 
 void Tap::take(port::Message message, port::WriteBatch with, std::move_only_function<void(Result<>)> done) {

@@ -222,7 +222,7 @@ class LsdServer::Session : public port::ConnectionHandler, public std::enable_sh
     block.payload = Slice(std::move(payload));
     const size_t route = server_.options_.route_of(block.category);
     if (EntryFilters* const filters = server_.options_.filters) {
-      filters->filter_lines(route, block.payload, block.events, request.dropped);
+      filters->filter_lines(route, block.category, block.payload, block.events, request.dropped);
       block.node_name = filters->node_name(route);
     }
     if (block.events == 0) return;

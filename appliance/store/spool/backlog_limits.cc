@@ -1,4 +1,6 @@
 #include "store/spool/backlog_limits.h"
+#include "store/tally/books.h"
+#include "store/tally/spool_counts.h"
 
 #include <algorithm>
 
@@ -54,6 +56,8 @@ Write BacklogLimits::drop_while(const Surplus& surplus, uint64_t CursorEntry::* 
     const Record* r = queue_.waiting(position);
     if (!r || !surplus(*r, queue_.dropped_bytes_from(position))) return write;
     position = r->sequence + 1;
+    const auto policy = reason == &CursorEntry::dropped_full ? tally::Count::spool_full : tally::Count::too_old;
+    if (options_.book) tally::count_dropped(*options_.book, r->block.view(), policy);
     write = std::max(write, drop({r->first, position, r->events, r->end_byte, r->bytes}, reason));
   }
 }
@@ -75,9 +79,12 @@ Write BacklogLimits::drop_newest() {
   for (uint64_t kept_end = group_byte;;) {
     auto r = cursor->next();
     if (!r || !*r) return Write::none;  // unreadable records stay; they exceed the limit by one group
-    if (waiting + (*r)->end_byte - group_byte > options_.bytes_max)
-      return drop({(*r)->first, end, log_.durable_events() - (*r)->events_before, end_byte, end_byte - kept_end},
-                  &CursorEntry::dropped_full);
+    if (waiting + (*r)->end_byte - group_byte > options_.bytes_max) {
+      const Drop rest{(*r)->first, end, log_.durable_events() - (*r)->events_before, end_byte, end_byte - kept_end};
+      for (; options_.book && r && *r; r = cursor->next())
+        tally::count_dropped(*options_.book, (*r)->block.view(), tally::Count::spool_full);
+      return drop(rest, &CursorEntry::dropped_full);
+    }
     kept_end = (*r)->end_byte;
   }
 }

@@ -6,6 +6,7 @@
 #include "codec/event/block.h"
 #include "codec/event/passed_over.h"
 #include "store/spool/sent_records.h"
+#include "store/tally/books.h"
 
 namespace ph::spool {
 
@@ -149,6 +150,7 @@ void LogQueue::hand_out(const Record& r, std::string& packed, uint64_t& events) 
   handed_out_ = r.sequence + 1;
   handed_events_ = r.events_before + r.events;
   out_.push_back({handed_out_, handed_events_, r.events, r.end_byte, r.accepted_at, disposition_of(r)});
+  if (options_.book && disposition_of(r) == Disposition::released) options_.book->source.exact = false;
 }
 
 /// Hands out a gap block for the positions up to `out.last`.

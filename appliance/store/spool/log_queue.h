@@ -16,6 +16,7 @@
 #include "store/spool/late_delivery.h"
 #include "store/spool/record_reader.h"
 #include "store/spool/segment_log.h"
+#include "store/tally/spool_counts.h"
 
 namespace ph::spool {
 
@@ -36,6 +37,7 @@ struct LogSourceOptions {
   /// Returns the first position from `from` on whose far acknowledgement a producer or sender waits for. The log keeps
   /// settled records from there on, because a receiver may lose them. Null: it keeps none.
   std::function<uint64_t(uint64_t from)> first_awaited{};
+  tally::Book* book = nullptr;  // of the path audit
 };
 
 /// When a changed entry must be written.
@@ -71,6 +73,7 @@ class LogQueue {
   }
   void count_duplicates(uint64_t events) { entry_.duplicate += events; }
   void count_maybe_duplicates(uint64_t events) { entry_.maybe_duplicate += events; }
+  tally::SpoolCounts& counts() { return counts_; }
   LateDelivery& late() { return late_; }
   const LateDelivery& late() const { return late_; }
 
@@ -122,6 +125,7 @@ class LogQueue {
   CursorEntry entry_;  // `drops` and `late` are empty: drops_ and late_ have them
   DroppedRanges drops_;
   LateDelivery late_;
+  tally::SpoolCounts counts_;
   bool late_turn_ = false;  // next() begins with late_
   std::deque<Out> out_;
   uint64_t handed_out_ = 0;  // position behind the last block that next() gave

@@ -10,6 +10,7 @@
 #include "codec/event/block.h"
 #include "store/spool/segment_format.h"
 #include "store/spool/sent_records.h"
+#include "store/tally/books.h"
 
 namespace ph::spool {
 namespace {
@@ -24,6 +25,8 @@ uint64_t far_of_all(const StreamIdentity& identity, const LogQueue& queue) {
 
 std::optional<uint64_t> set_stream_outcome(const StreamIdentity& identity, LogQueue& queue, StreamId stream,
                                            uint64_t first, uint64_t last, const Outcome& outcome) {
+  const auto count = outcome.disposition == Disposition::expired ? tally::Count::expired : tally::Count::dead_letter;
+  queue.counts().refused(stream, first, last, count, outcome.events);
   return stream == identity.id() ? queue.set_outcome(first, last, outcome)
                                  : queue.late().set_outcome(stream, first, last, outcome);
 }
@@ -79,6 +82,7 @@ Result<> LogSource::load() {
   if (stored && !cursor)
     return fail(errors::damaged, key("cursor") + " in the store is damaged or newer than this version");
   PH_TRY(queue_.begin(cursor));
+  if (options_.book) queue_.counts().begin(*options_.book, queue_.counters().queued);
   port::WriteBatch batch;  // not synced: nothing leaves before will_use(), which is
   // The far position of a lost stream is unknown until the far end reports it.
   PH_TRY(stream_.load(cursor ? 0 : queue_.settled(), batch));
@@ -126,6 +130,7 @@ std::optional<port::Batch> LogSource::next(size_t bytes_max) {
   if (renewing_ || confirming_ > 0 || letters_.full()) return std::nullopt;
   LogQueue::Pulled pulled = queue_.next(stream_.id(), bytes_max, local_);
   waiting_ = !pulled.batch;
+  if (pulled.batch) queue_.counts().handed_out(*pulled.batch, pulled.batch->stream == stream_.id());
   changed(pulled.write);
   return std::move(pulled.batch);
 }
@@ -169,11 +174,15 @@ void LogSource::apply_limits() {
 bool LogSource::move(StreamId stream, uint64_t settled) {
   if (queue_.late().has(stream)) {
     queue_.advance_late(stream, settled);
-    return true;
+  } else if (stream == stream_.id()) {
+    queue_.advance(settled);
+    limits_.settled(queue_.settled());
+  } else {
+    return false;
   }
-  if (stream != stream_.id()) return false;
-  queue_.advance(settled);
-  limits_.settled(queue_.settled());
+  queue_.counts().settled(stream, settled);
+  if (queue_.settled() == log_.durable_end() && log_.pending_bytes() == 0 && queue_.late().events(UINT64_MAX) == 0)
+    queue_.counts().emptied();
   return true;
 }
 
@@ -255,6 +264,7 @@ void LogSource::will_use(StreamId stream, const std::string& receiver, port::Tas
 }
 
 void LogSource::renew(StreamId stream) {
+  queue_.counts().rewind(stream);
   if (queue_.late().has(stream)) {
     queue_.late().renew(stream);
     return changed(Write::now);
@@ -287,6 +297,7 @@ void LogSource::changed(Write write) {
 port::WriteBatch LogSource::entries(const CursorEntry& entry) {
   port::WriteBatch batch;
   letters_.stage(entry.settled, batch);
+  if (options_.book) options_.book->stage(batch);
   batch.put(key("cursor"), encode(entry));
   if (options_.keep) batch.put(key("waited"), limits_.encode_ages());
   return batch;
@@ -326,6 +337,7 @@ void LogSource::persist() {
     persisting_ = false;
     if (!job->done) {
       stream_.not_written();
+      if (options_.book) options_.book->not_written();
       std::move(count_waiters_.begin(), count_waiters_.end(), std::back_inserter(job->counted));
       count_waiters_ = std::move(job->counted);
     }

@@ -44,6 +44,7 @@ LogImpl::LogImpl(SegmentLogOptions options, port::Files& files, port::KeyedStore
 
 uint64_t LogImpl::append(Slice block, uint64_t events, WallTime accepted_at) {
   PH_ASSERT(block.size() <= limits::kRecordMax, "a record fits a frame");
+  if (options_.on_append) options_.on_append(block.view());
   pending_bytes_ += block.size();
   pending_.push_back({next_, events, accepted_at, std::move(block)});
   return next_++;

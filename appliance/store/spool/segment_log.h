@@ -32,6 +32,7 @@ struct SegmentLogOptions {
   std::string directory;  // <data_dir>/spool/<name>
   uint64_t segment_bytes = 64ull << 20;
   commit::DiskReserve* reserve = nullptr;  // appends may not use its reserve; null: none
+  std::function<void(ByteView block)> on_append{};
 };
 
 /// A record for a cursor: an encoded block and its number of events. It covers the positions [first, sequence], which

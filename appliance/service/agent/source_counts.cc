@@ -1,0 +1,78 @@
+#include "service/agent/source_counts.h"
+
+#include <algorithm>
+#include <tuple>
+#include <vector>
+
+#include "store/tally/books.h"
+
+namespace ph::agent {
+
+SourceCounts::SourceCounts(const Parts& parts, const TargetOptions& target, const CursorStreams& streams)
+    : parts_(parts), target_(target), streams_(streams) {
+  if (!target.book) return;
+  target.book->source.refresh = [this] { refresh(); };
+  if (target.wants_far)
+    target.book->source.barrier = [this](bool received) { return received ? [] { return true; } : barrier(); };
+}
+
+void SourceCounts::settled(const Cursor& c, const CounterRecord& before, const CounterRecord& after) {
+  tally::Entry* const entry = target_.book ? target_.book->entry(parts_.node.bytes(), c.generation->category) : nullptr;
+  if (!entry) return;
+  entry->add(tally::Count::sent, after.delivered - before.delivered);
+  entry->add(tally::Count::filter, after.dropped - before.dropped);
+  entry->add(tally::Count::dead_letter, after.dead_lettered - before.dead_lettered);
+  entry->set_head(c.stream, c.settled);
+}
+
+void SourceCounts::vanished(const Cursor& c, uint64_t bytes, uint64_t recovered) {
+  tally::Entry* const entry = target_.book ? target_.book->entry(parts_.node.bytes(), c.generation->category) : nullptr;
+  if (entry)
+    entry->add(tally::Count::vanished_bytes, bytes - std::min(recovered, (*entry)[tally::Count::vanished_bytes]));
+}
+
+void SourceCounts::stage(port::WriteBatch& batch) const {
+  if (target_.book) target_.book->stage(batch);
+}
+
+void SourceCounts::not_written() const {
+  if (target_.book) target_.book->not_written();
+}
+
+void SourceCounts::refresh() {
+  if (!std::exchange(changed_, false) && waiting_.empty()) return;
+  for (auto& [category, waiting] : waiting_) waiting = {};
+  streams_.each([this](const Cursor& c) {
+    const uint64_t unread = has_data(c) ? tally::excess(c.end.value_or(c.generation->size), c.read) : 0;
+    if (c.queued_events + unread == 0) return;
+    auto& [events, bytes] = waiting_[c.generation->category];
+    events += c.queued_events;
+    bytes += unread;
+  });
+  for (const auto& [category, waiting] : waiting_) {
+    tally::Entry* const entry = target_.book->entry(parts_.node.bytes(), category);
+    if (!entry || std::pair(entry->in_flight, entry->unread_bytes) == waiting) continue;
+    std::tie(entry->in_flight, entry->unread_bytes) = waiting;
+    target_.book->touch(*entry);
+  }
+  std::erase_if(waiting_, [](const auto& each) { return each.second.first + each.second.second == 0; });
+}
+
+/// Lines that a relay loses are sent again, so none is missing before its far acknowledgement.
+std::function<bool()> SourceCounts::barrier() const {
+  std::vector<std::tuple<StreamId, const AgentSource*, uint64_t>> open;
+  streams_.each([&](const Cursor& c) {
+    if (c.far < c.settled) open.emplace_back(c.generation->id, c.source, c.settled);
+  });
+  return [&table = *parts_.table, open = std::move(open)]() mutable {
+    for (; !open.empty(); open.pop_back()) {
+      const auto& [id, source, position] = open.back();
+      const Generation* const g = table.find(id);
+      for (size_t i = 0; g && i < g->cursors.size(); ++i)
+        if (g->cursors[i]->source == source && g->cursors[i]->far < position) return false;
+    }
+    return true;
+  };
+}
+
+}  // namespace ph::agent
