@@ -28,6 +28,7 @@
 //  route
 //  23 ASK      id, u8 kind, u8 hops, sized origin, sized body
 //  24 ANSWER   id, u8 status (unknown ones: unavailable), sized body
+//  25 TALLY    sized body
 //   route      sized route, sized upstream, list of { sized node, sized site }, u8 state (unknown ones: connecting),
 //              sized cause, waiting bytes, waiting events, events a minute, lag (ms), time to drain (ms + 1; 0: none)
 //   entry      sized filter, list of sized site (at most kHopsMax)
@@ -78,12 +79,13 @@ enum class Type : uint8_t {
   interest,
   report,
   ask,
-  answer
+  answer,
+  tally
 };
 constexpr const char* kNames[] = {"",         "HELLO",  "REFUSE",  "RESUME", "RESUMED", "EVENTS", "ACK",
                                   "CREDIT",   "HOLD",   "RELEASE", "CLOSE",  "PING",    "PONG",   "GOODBYE",
                                   "DECIDE",   "NEED",   "",        "",       "",        "",       "INTEREST_ASK",
-                                  "INTEREST", "REPORT", "ASK",     "ANSWER"};
+                                  "INTEREST", "REPORT", "ASK",     "ANSWER", "TALLY"};
 bool is_known(uint8_t type) {
   return type < std::size(kNames) && *kNames[type];
 }
@@ -294,6 +296,10 @@ void put_state(std::string& out, const NodeState& state) {
     put_fixed(out, state.alarms[i].severity);
     put_name(out, state.alarms[i].about);
   }
+}
+Type put(std::string& out, const Tally& f) {
+  put_sized(out, f.body);
+  return Type::tally;
 }
 Type put(std::string& out, const Report& f) {
   out.append(f.origin.bytes());
@@ -552,6 +558,9 @@ void get(Reader& r, Report& f, bool& good) {
   for (RouteReport& route : f.routes) get_route(r, route, good);
   if (!r.at_end()) get_state(r, f.state.emplace(), good);
 }
+void get(Reader& r, Tally& f, bool&) {
+  f.body = r.sized();
+}
 void get(Reader& r, Ask& f, bool&) {
   f.id = r.varint();
   f.kind = static_cast<Ask::Kind>(r.fixed<uint8_t>());
@@ -617,6 +626,8 @@ Result<Frame> parse_any(Type type, ByteView body) {
       return parse<Ask>(type, body);
     case Type::answer:
       return parse<Answer>(type, body);
+    case Type::tally:
+      return parse<Tally>(type, body);
   }
   return fail(errors::malformed, "type");
 }

@@ -11,10 +11,10 @@
 // ignore additional bytes at the end of a body, so fields can be added there.
 //
 // Order on a connection: both nodes send HELLO at once. If the accepting node refuses a HELLO, it sends REFUSE and
-// closes the connection. The connecting node is the sender: it sends RESUME, then EVENTS, CLOSE, NEED and REPORT. The
-// receiver sends RESUMED, ACK, CREDIT, HOLD, RELEASE, and INTEREST after INTEREST_ASK. Both may send PING when idle
-// (PONG repeats its token) and GOODBYE before an orderly close. The connecting node may send ASK at any time, also
-// without HELLO; each one gets an ANSWER.
+// closes the connection. The connecting node is the sender: it sends RESUME, then EVENTS, CLOSE, NEED, REPORT and
+// TALLY. The receiver sends RESUMED, ACK, CREDIT, HOLD, RELEASE, and INTEREST after INTEREST_ASK. Both may send PING
+// when idle (PONG repeats its token) and GOODBYE before an orderly close. The connecting node may send ASK at any time,
+// also without HELLO; each one gets an ANSWER.
 //
 // Strict (feature bit 1): a receiver only stages EVENTS with an attempt: they are durable, but in no output file. It
 // reports them in ACK.staged. The sender then records the only owner of these positions and sends DECIDE, which
@@ -66,6 +66,7 @@ inline constexpr uint64_t need = 1 << 5;         // receivers only: the node sen
 inline constexpr uint64_t report = 1 << 6;       // receivers only: the node uses REPORT
 inline constexpr uint64_t origin = 1 << 7;       // receivers only: the node stores blocks with origin details
 inline constexpr uint64_t ask = 1 << 8;          // receivers only: the node responds to ASK
+inline constexpr uint64_t tally = 1 << 9;        // receivers only: the node counts events by origin, and uses TALLY
 inline constexpr uint64_t marks = 1 << 10;       // receivers only: the node drops no event because of its sites
 inline constexpr uint64_t checkpoint = 1 << 11;  // receivers only: EVENTS.checkpoint, RESUMED.checkpoint
 inline constexpr uint64_t owed = 1 << 12;        // receivers only: RESUMED.owed
@@ -232,13 +233,19 @@ struct Interest {
   bool operator==(const Interest&) const = default;
 };
 
+/// Sender: the counts of one origin and category, for the path audit. Only for receivers with features::tally.
+struct Tally {
+  std::string body;  // core/tally/tally.h
+  bool operator==(const Tally&) const = default;
+};
+
 namespace codecs {
 inline constexpr uint8_t none = 0;
 inline constexpr uint8_t zstd = 1;  // see compression.h
 }  // namespace codecs
 
 using Frame = std::variant<Hello, Refuse, Resume, Resumed, Events, Ack, Credit, Hold, Release, CloseStream, Ping, Pong,
-                           Goodbye, Decide, InterestAsk, Interest, Need, Report, Ask, Answer>;
+                           Goodbye, Decide, InterestAsk, Interest, Need, Report, Ask, Answer, Tally>;
 
 /// A frame to send: small fields first, then for EVENTS the packed blocks, which are shared and not copied.
 struct Encoded {

@@ -178,8 +178,8 @@ void EventPlacer::place(const event::Block& block, link::Range at, PlacedEvents&
     if (test.category.empty()) return reject(placed, at, block.events, "its sender may not send this category");
     return place_unseen(test, at, placed);
   }
-  if (!block.gap && options_.peers && !options_.peers->may_relay(sender, block.id.origin))
-    return adopt(block, at, placed);
+  placed.adopting = !block.gap && options_.peers && !options_.peers->may_relay(sender, block.id.origin);
+  if (placed.adopting) return adopt(block, at, placed);
   place_unseen(block, at, placed);
 }
 
@@ -213,7 +213,7 @@ void EventPlacer::place_unseen(const event::Block& block, link::Range at, Placed
     return place_unseen(other, at, placed, clashes + 1);
   }
   if (unseen.empty()) {
-    placed.counted.duplicates += block.events;
+    count_duplicates(block, block.events, placed);
     return placed.wants_far && route.log && !block.gap ? follow(block, at, placed) : placed.end_here(at);
   }
   // Refused events are not marked: they may arrive with a shorter hop list on another path.
@@ -234,7 +234,12 @@ void EventPlacer::place_unseen(const event::Block& block, link::Range at, Placed
     taken += part.events;
     keep(part, &part == &parts.back());
   }
-  placed.counted.duplicates += block.events - taken;
+  count_duplicates(block, block.events - taken, placed);
+}
+
+void EventPlacer::count_duplicates(const event::Block& block, uint64_t events, PlacedEvents& placed) const {
+  placed.counted.duplicates += events;
+  if (options_.tallies) options_.tallies->arrived(block, events, port::TallySink::Arrival::duplicate);
 }
 
 /// Delays the far acknowledgement of a duplicate, whose first copy may still wait here: a marked event follows that
@@ -306,6 +311,9 @@ bool EventPlacer::store(const event::Block& block, link::Range at, PlacedEvents&
   if (!block.gap) {
     placed.counted.events += block.events;
     placed.counted.bytes += block.payload.size();
+    using Arrival = port::TallySink::Arrival;
+    if (options_.tallies)
+      options_.tallies->arrived(block, block.events, placed.adopting ? Arrival::adopted : Arrival::stored);
   }
   return true;
 }

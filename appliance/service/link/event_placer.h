@@ -16,6 +16,7 @@
 #include "core/link/receiver_streams.h"
 #include "port/keyed_store.h"
 #include "port/loop.h"
+#include "port/tallies.h"
 #include "service/events/intake_totals.h"
 #include "service/events/seen_events.h"
 #include "service/link/category_shares.h"
@@ -40,6 +41,7 @@ struct IntakeOptions {
   size_t far_ranges_max = link::ReceiverStreams::kFarRangesMax;  // per peer; at the maximum its streams are held
   std::string name{};                                            // of this node
   DataLevel data_level = kCurrentLevel;
+  port::TallySink* tallies = nullptr;
 };
 
 /// A gap marker: events that a sender will never send, with the reason.
@@ -66,6 +68,7 @@ struct PlacedEvents {
   std::vector<GapSeen> gaps;
   std::set<uint64_t> recut;  // positions of blocks that are counted
   SeenEvents::Marks marks;
+  bool adopting = false;                      // the present block
   std::vector<link::Range> durable_end_here;  // placed in files, looped or refused: far with the commit
   /// The latest record of EventPlacer::follow().
   struct Follower {
@@ -106,6 +109,7 @@ class EventPlacer {
   void follow(const event::Block& block, link::Range at, PlacedEvents& placed);
   Result<> add_hop(event::Block& block, const PlacedEvents& placed) const;
   bool store(const event::Block& block, link::Range at, PlacedEvents& placed, bool whole);
+  void count_duplicates(const event::Block& block, uint64_t events, PlacedEvents& placed) const;
   static void recut(const event::Block& block, link::Range at, PlacedEvents& placed);
   static void reject(PlacedEvents& placed, link::Range at, uint64_t events, std::string reason);
 

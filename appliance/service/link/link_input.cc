@@ -62,7 +62,8 @@ Result<> LinkInput::open_intake(const InputContext& context, const Parts& parts)
                         .shares = shares_.get(),
                         .peers = peers_.get(),
                         .name = context.settings.node.name,
-                        .data_level = parts.data_level};
+                        .data_level = parts.data_level,
+                        .tallies = parts.tallies};
   intake_ = std::make_unique<Intake>(std::move(options), context.loop, context.store, context.committer, context.files);
   return intake_->load();
 }
@@ -93,6 +94,7 @@ Result<> LinkInput::open_server(const InputContext& context, const Parts& parts)
                             .memory = from.memory_max.value,
                             .local_interest = parts.interest,
                             .peers = peers_.get(),
+                            .tallies = parts.tallies,
                             .reports = &parts.reports,
                             .gateways = &parts.gateways,
                             .takes_origin = settings::stores_origin(context.settings, parts.data_level),

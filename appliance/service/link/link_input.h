@@ -34,6 +34,7 @@ class LinkInput final : public Input {
     uint64_t segment_bytes = 0;             // maximum size of a file of a log
     RequestDesk* desk = nullptr;
     DataLevel data_level = kCurrentLevel;
+    port::TallySink* tallies = nullptr;
   };
   /// Requires `receiver.link`. Errors: of the store, file.*, net.bad_address.
   static Result<std::unique_ptr<LinkInput>> open(const InputContext& context, const Parts& parts);

@@ -56,6 +56,7 @@ class LinkServer::Session : public port::ConnectionHandler,
                                  (server_.staging_ ? link::features::strict : 0) |
                                  (server_.options_.takes_origin ? link::features::origin : 0) |
                                  (server_.options_.reports ? link::features::report : 0) |
+                                 (server_.options_.tallies ? link::features::tally : 0) |
                                  (server_.options_.local_interest ? link::features::interest : 0),
                      .wall_time = server_.loop_.wall_now()});
   }
@@ -300,6 +301,8 @@ class LinkServer::Session : public port::ConnectionHandler,
       on_ask(*ask);
     } else if (auto* report = std::get_if<link::Report>(&frame)) {
       if (!reports_.take(hello_, std::move(*report), last_input_)) ++server_.stats_.reports_refused;
+    } else if (auto* tally = std::get_if<link::Tally>(&frame)) {
+      if (!reports_.take(hello_, *tally)) ++server_.stats_.tallies_refused;
     } else if (auto* ping = std::get_if<link::Ping>(&frame)) {
       send(link::Pong{ping->token});
     } else if (auto* bye = std::get_if<link::Goodbye>(&frame)) {
@@ -464,8 +467,8 @@ class LinkServer::Session : public port::ConnectionHandler,
   std::shared_ptr<link::ReceiverMemory> memory_;
   std::unique_ptr<port::Connection> connection_;
   link::Hello hello_;
-  ReportIntake reports_{
-      {server_.options_.self, server_.options_.peers, server_.options_.reports, server_.options_.gateways}};
+  ReportIntake reports_{{server_.options_.self, server_.options_.peers, server_.options_.reports,
+                         server_.options_.gateways, server_.options_.tallies}};
   RequestIntake requests_;
   uint64_t rules_revision_ = 0;  // of Peers, at the last check
   uint64_t target_ = 0;

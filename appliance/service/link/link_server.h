@@ -24,6 +24,7 @@
 #include "core/link/reports.h"
 #include "port/loop.h"
 #include "port/network.h"
+#include "port/tallies.h"
 #include "service/link/duplicate_node_id.h"
 #include "service/link/intake.h"
 #include "service/link/local_interest.h"
@@ -42,6 +43,7 @@ struct LinkServerOptions {
   uint64_t memory = limits::kReceiverMemory;  // for events that are not committed yet, over all connections
   LocalInterest* local_interest = nullptr;    // null: filters are not sent to peers
   Peers* peers = nullptr;                     // null: without TLS the names of peers are not verified
+  port::TallySink* tallies = nullptr;         // null: senders send none
   link::Reports* reports = nullptr;           // null: senders send none
   fleet::Registry* gateways = nullptr;        // null: senders are not listed
   bool takes_origin = false;                  // false: senders remove the origin details of blocks
@@ -60,6 +62,7 @@ struct LinkServerStats {
   uint64_t memory_waits = 0;
   uint64_t over_credit = 0;
   uint64_t reports_refused = 0;
+  uint64_t tallies_refused = 0;
 
   using Self = LinkServerStats;
   static constexpr Metric<Self> kMetrics[] = {
@@ -76,6 +79,8 @@ struct LinkServerStats {
        {"receiver_memory_peak_bytes", "Maximum of receiver_memory_bytes since the start."}},
       PH_METRIC(memory_waits, {"receiver_memory_waits_total", "Frames that waited for memory."}),
       PH_METRIC(over_credit, {"receiver_over_credit_total", "Frames that exceeded the credit of their sender."}),
+      PH_METRIC(tallies_refused, {"receiver_tallies_refused_total",
+                                  "Tallies of the path audit that were not valid, not permitted, or had no room."}),
       PH_METRIC(reports_refused, {"receiver_reports_refused_total",
                                   "Link reports without room, or of an origin that their sender may not relay."}),
   };

@@ -21,6 +21,14 @@ bool ReportIntake::take(const link::Hello& sender, link::Report report, Instant 
   return parts_.reports && parts_.reports->receive(sender.node, std::move(report), now);
 }
 
+bool ReportIntake::take(const link::Hello& sender, const link::Tally& tally) const {
+  const auto permits = [&](const NodeId& origin, std::string_view category) {
+    return !parts_.peers ||
+           (parts_.peers->may_relay(sender.node, origin) && parts_.peers->may_send(sender.node, category));
+  };
+  return parts_.tallies && parts_.tallies->take(sender.node, sender.name, tally.body, permits);
+}
+
 void ReportIntake::list_relayed(const link::Hello& sender, const link::Report& report, Instant now) const {
   if (!parts_.gateways || report.origin == parts_.self) return;
   // The right to relay one origin is no right to report under the name of another one.

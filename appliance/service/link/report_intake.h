@@ -5,6 +5,7 @@
 #include "codec/link/frames.h"
 #include "core/fleet/registry.h"
 #include "core/link/reports.h"
+#include "port/tallies.h"
 #include "service/link/peers.h"
 
 namespace ph::relay {
@@ -19,11 +20,14 @@ class ReportIntake {
     const Peers* peers = nullptr;         // null: without TLS each sender may relay each origin
     link::Reports* reports = nullptr;     // null: all reports are refused
     fleet::Registry* gateways = nullptr;  // null: senders are not listed
+    port::TallySink* tallies = nullptr;   // null: all tallies are refused
   };
   explicit ReportIntake(const Parts& parts) : parts_(parts) {}
 
   /// Returns false if the report is refused. Requires an accepted HELLO, as does note_input().
   bool take(const link::Hello& sender, link::Report report, Instant now);
+  /// Passes a tally to the path audit, if the sender may send its events.
+  bool take(const link::Hello& sender, const link::Tally& tally) const;
   /// `at`: when the last bytes of the sender arrived.
   void note_input(const link::Hello& sender, Instant at);
 

@@ -41,7 +41,7 @@ class Upstream::Link : public port::ConnectionHandler {
   void open() {
     opened_ = hello_received_ = false;
     goodbye_.clear();
-    acked_at_report_ = 0;
+    acked_at_report_ = acked_at_tallies_ = 0;
     ++attempt_;
     connection_ = up_.network_.connect(up_.address(index_).endpoint, up_.connect_options(), *this);
   }
@@ -79,6 +79,19 @@ class Upstream::Link : public port::ConnectionHandler {
     if (connection_->unsent_bytes() > 0) relayed_max = std::min(relayed_max, moved / kRelayedReportsShare);
     connection_->send_copy(reports.frames(peer_.id(), relayed_max, last_reported_, up_.loop_.now()));
     return true;
+  }
+  /// Tallies get the same share of a limited or full link as relayed reports.
+  void send_tallies(uint64_t bytes_max) {
+    if (!connection_ || !hello_received_) return;
+    const uint64_t acked = connection_->bytes_acked(), moved = acked - std::exchange(acked_at_tallies_, acked);
+    if (connection_->unsent_bytes() > 0) bytes_max = std::min(bytes_max, moved / kRelayedReportsShare);
+    while (tally_bytes_ < bytes_max) {
+      std::optional<std::string> body = up_.options_.tallies->next(address());
+      if (!body) break;
+      tally_bytes_ += body->size();
+      send(link::encode(link::Tally{std::move(*body)}));
+    }
+    tally_bytes_ -= std::min(tally_bytes_, bytes_max);
   }
   /// Returns the reason if the connection cannot carry the request.
   std::string request(const link::Ask& ask) {
@@ -159,6 +172,7 @@ class Upstream::Link : public port::ConnectionHandler {
       supports_reports_ = hello->features & link::features::report;
       supports_requests_ = hello->features & link::features::ask;
       supports_interest_ = hello->features & link::features::interest;
+      if (up_.options_.tallies) up_.options_.tallies->connected(address(), *hello);
       if (up_.options_.remote_interest)
         up_.options_.remote_interest->connected(up_.options_.name, address(), std::string(peer_.text()),
                                                 supports_interest_);
@@ -246,6 +260,8 @@ class Upstream::Link : public port::ConnectionHandler {
   bool supports_requests_ = false;
   NodeId last_reported_;  // origin
   uint64_t acked_at_report_ = 0;
+  uint64_t acked_at_tallies_ = 0;
+  uint64_t tally_bytes_ = 0;  // sent beyond their share
   std::string goodbye_;
   std::string logged_;  // the latest reason in the log
 };
@@ -510,6 +526,13 @@ void Upstream::report(const link::Reports& reports) {
   for (size_t first = 0; first < links_.size(); first += options_.connections)
     for (size_t i = first; i < first + options_.connections; ++i)
       if (links_[i]->report(reports, relayed_max)) break;
+}
+
+void Upstream::send_tallies() {
+  uint64_t bytes_max = kRelayedReportsMax;
+  if (const auto rate = options_.rate ? options_.rate(loop_.wall_now()) : std::nullopt)
+    bytes_max = std::min<uint64_t>(bytes_max, *rate / kRelayedReportsShare / options_.addresses.size());
+  for (size_t i = 0; i < links_.size(); i += options_.connections) links_[i]->send_tallies(bytes_max);
 }
 
 port::ConnectOptions Upstream::connect_options() const {

@@ -19,6 +19,7 @@
 #include "port/event_source.h"
 #include "port/loop.h"
 #include "port/network.h"
+#include "port/tallies.h"
 #include "service/events/output.h"
 #include "service/link/far_check.h"
 #include "service/link/inherited_positions.h"
@@ -55,6 +56,7 @@ struct UpstreamOptions {
   std::set<std::string> asks;                 // categories for which filters are requested
   InheritedPositions inherited;
   RenewedIds* renewed_ids = nullptr;
+  port::TallySource* tallies = nullptr;
 };
 
 class Upstream final : public UpstreamOutput {
@@ -78,6 +80,10 @@ class Upstream final : public UpstreamOutput {
   void ask(const std::set<std::string>& categories);
   /// Sends reports on one connection to each receiver. Call it each link::kReportInterval.
   void report(const link::Reports& reports);
+  /// Call it before start(). `tallies` must outlive the upstream.
+  void use_tallies(port::TallySource& tallies) { options_.tallies = &tallies; }
+  /// Sends the tallies that are due, on the first connection to each receiver. Call it each second.
+  void send_tallies();
   /// Returns the sender of requests to the receivers of this upstream.
   Requester& requester();
 

@@ -1,0 +1,39 @@
+// Tallies: the path audit, as the links of a node use it (core/tally/docs/README.md). Event plane's loop.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "base/bytes.h"
+#include "base/ids.h"
+#include "codec/event/block.h"
+#include "codec/link/frames.h"
+
+namespace ph::port {
+
+/// The tallies for the receivers of one upstream.
+class TallySource {
+ public:
+  virtual ~TallySource() = default;
+  /// Reports the node that has answered at an address, before it gets events. All tallies are then due there again.
+  virtual void connected(const std::string& address, const link::Hello& hello) = 0;
+  /// Returns the next tally that this receiver does not have.
+  virtual std::optional<std::string> next(const std::string& address) = 0;
+};
+
+class TallySink {
+ public:
+  enum class Arrival : uint8_t { stored, duplicate, adopted };
+  using Permits = std::function<bool(const NodeId& origin, std::string_view category)>;
+
+  virtual ~TallySink() = default;
+  /// Counts `events` of a block in the next group commit.
+  virtual void arrived(const event::Block& block, uint64_t events, Arrival arrival) = 0;
+  /// Returns false if the tally is refused: it is not valid, not permitted, or there is no room.
+  virtual bool take(const NodeId& sender, const std::string& name, ByteView tally, const Permits& permits) = 0;
+};
+
+}  // namespace ph::port
