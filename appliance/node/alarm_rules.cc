@@ -6,6 +6,7 @@
 #include "base/counted.h"
 #include "service/admin/access_api.h"
 #include "service/admin/text_table.h"
+#include "service/tally/path_audit.h"
 
 namespace ph::node {
 namespace {
@@ -241,6 +242,7 @@ void AlarmRules::add_protocol_alarms(std::vector<admin::Alarm>& to) const {
       add(to, "upstream_unreachable", "upstream " + s.name, "no receiver reachable (" + reasons_of(s) + ")");
     upstream->add_conditions(s, conditions);
   }
+  if (tally::PathAudit* const audit = assembly_.events().audit()) audit->auditor().add_conditions(conditions);
   for (relay::Condition& c : conditions) add(to, c.code, std::move(c.about), std::move(c.text), c.count);
   if (const auto kept = assembly_.events().seen().short_memory())
     add(to, "seen_forgotten_early", "event identities",

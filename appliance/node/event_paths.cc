@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "node/audit_wiring.h"
 #include "node/mirrored_logs.h"
 #include "node/options.h"
 #include "node/queue_decisions.h"
@@ -14,6 +15,7 @@ EventPaths::EventPaths(SettingsPtr settings, const Ports& ports, Storage& storag
       storage_(storage),
       incarnation_(ports.loop.random().next()),
       routes_(route_rules(settings_.routes)),
+      books_(std::make_unique<tally::Books>(storage.id(), ports.loop, storage.committer())),
       seen_(std::make_unique<relay::SeenEvents>(ports.loop, ports.store, storage.committer())),
       queues_(std::make_unique<RouteQueues>(settings_, ports, storage)),
       interest_(std::make_unique<Interest>(settings_, routes_, ports)),
@@ -25,7 +27,7 @@ EventPaths::~EventPaths() {
 }
 
 std::vector<commit::Participant*> EventPaths::participants() const {
-  std::vector<commit::Participant*> out;
+  std::vector<commit::Participant*> out{books_.get()};
   if (files_) out.push_back(files_.get());
   for (spool::SegmentLog* log : queues_->logs()) out.push_back(log);
   if (receiver_)
@@ -36,9 +38,15 @@ std::vector<commit::Participant*> EventPaths::participants() const {
 Result<> EventPaths::open(const std::string& queue_decisions) {
   PH_TRY(seen_->load());
   PH_ASSIGN(filters_, relay::EntryFilters::open(settings_, ports_.store));
+  PH_TRY(books_->load(ports_.store));
+  filters_->on_dropped([this](size_t route, const std::string& category, uint64_t events) {
+    tally::Book& log = books_->book(tally::Book::Kind::log, settings_.routes[route].name);
+    if (tally::Entry* const entry = log.entry(books_->self(), category))
+      books_->add_to_group(*entry, tally::Count::filter, events);
+  });
   PH_TRY(open_files());
-  PH_TRY(carry_out_queue_decisions(queue_decisions, settings_, routes_, ports_.files, ports_.store));
-  PH_ASSIGN(queues_, RouteQueues::open(settings_, ports_, storage_));
+  PH_TRY(carry_out_queue_decisions(queue_decisions, settings_, routes_, ports_.files, ports_.store, *books_));
+  PH_ASSIGN(queues_, RouteQueues::open(settings_, ports_, storage_, *books_));
   PH_TRY(open_agent());
   PH_ASSIGN(interest_, Interest::open(settings_, routes_, ports_, storage_.committer()));
   open_tap();
@@ -68,6 +76,10 @@ Result<> EventPaths::open_agent() {
   options.tail.enabled = [this] { return storage_.data_level() >= DataLevel::v0_3_0; };
   options.tail.admit = [this](uint64_t bytes) { return storage_.data_reserve().admit_spare(bytes); };
   options.tail.held = &storage_.held_files();
+  for (agent::RouteOptions& route : options.routes)
+    for (agent::TargetOptions& target : route.targets)
+      if (is_link(settings_, target.name))
+        target.book = &books_->book(tally::Book::Kind::files, route.name, target.name);
   PH_ASSIGN(agent_, agent::Agent::open(std::move(options), ports_.loop, ports_.disk, ports_.files, ports_.make_watcher,
                                        ports_.store, storage_.dead_letters(), storage_.id()));
   return {};
@@ -109,6 +121,21 @@ relay::SelfTestSource* EventPaths::self_test(const std::string& route, const std
   return nullptr;
 }
 
+Result<> EventPaths::open_audit() {
+  PH_ASSIGN(auto links, audited_links(settings_));
+  PH_ASSIGN(audit_, tally::PathAudit::open({.books = *books_,
+                                            .loop = ports_.loop,
+                                            .store = ports_.store,
+                                            .committer = storage_.committer(),
+                                            .node_name = settings_.node.name,
+                                            .links = std::move(links),
+                                            .sources = sources(),
+                                            .targets_of = audited_targets(settings_, routes_),
+                                            .run = static_cast<uint32_t>(incarnation_)}));
+  for (relay::Upstream* link : targets_->links()) link->use_tallies(audit_->outbox(link->name()));
+  return {};
+}
+
 Result<> EventPaths::connect(const BrokerSide& broker, EventTls tls, LineInputs& line_inputs) {
   PH_ASSIGN(copies_, open_spool_copies(settings_, ports_, storage_, *queues_, broker.cluster));
   open_self_tests();
@@ -126,6 +153,7 @@ Result<> EventPaths::connect(const BrokerSide& broker, EventTls tls, LineInputs&
                                      .tls = tls,
                                      .incarnation = incarnation_,
                                      .cluster = broker.cluster.peers}));
+  PH_TRY(open_audit());
   if (settings_.receiver || !settings_.inputs.empty()) {
     if (settings_.receiver && !settings_.receiver->link.empty()) {
       interest_->open_to_peers(storage_.id(), broker.collect_filters);
@@ -145,7 +173,8 @@ Result<> EventPaths::connect(const BrokerSide& broker, EventTls tls, LineInputs&
                                          .files = files_.get(),
                                          .interest = interest_->local(),
                                          .tls = std::move(tls),
-                                         .incarnation = incarnation_}));
+                                         .incarnation = incarnation_,
+                                         .tallies = audit_.get()}));
   }
   // Now that all that wait for it exist: a queue reports at once what a crash may have kept from them.
   queues_->on_far([this](const std::string& log, link::Range records) {
@@ -158,6 +187,7 @@ Result<> EventPaths::connect(const BrokerSide& broker, EventTls tls, LineInputs&
 void EventPaths::disconnect() {
   receiver_.reset();
   targets_ = std::make_unique<Targets>(settings_);
+  audit_.reset();
   copies_.reset();
 }
 
@@ -166,10 +196,14 @@ Result<> EventPaths::start() {
   if (receiver_) PH_TRY(receiver_->start());
   targets_->start();
   if (agent_) agent_->start();
+  audit_->start([this] {
+    for (relay::Upstream* link : targets_->links()) link->send_tallies();
+  });
   return {};
 }
 
 void EventPaths::finish() {
+  if (audit_) audit_->tick();  // the receivers get a last tally
   targets_->finish();
   if (receiver_) receiver_->stop();
   if (copies_) copies_->announce_stop();
@@ -179,13 +213,14 @@ void EventPaths::stop(port::Task done) {
   targets_->stop();
   if (copies_) copies_->stop();
   const auto sources = queues_->used_sources();
-  const auto left = std::make_shared<size_t>(1 + sources.size() + (settings_.inputs.empty() ? 0 : 1));
+  const auto left = std::make_shared<size_t>(2 + sources.size() + (settings_.inputs.empty() ? 0 : 1));
   const auto ended = [left, done = std::make_shared<port::Task>(std::move(done))] {
     if (--*left == 0) (*done)();
   };
   for (spool::LogSource* s : sources) s->persist_now(ended);
   // Commits end in order, so the last lines of the inputs are then durable.
   if (!settings_.inputs.empty()) storage_.committer().request({}, {}, [ended](const Result<>&) { ended(); });
+  audit_ ? audit_->stop(ended) : ended();
   agent_ ? agent_->stop(ended) : ended();
 }
 

@@ -25,6 +25,10 @@
 #include "service/mirror/spool_copies.h"
 #include "store/chunk/files_sink.h"
 
+namespace ph::tally {
+class PathAudit;
+}
+
 namespace ph::node {
 
 /// The broker, as far as the event plane uses it.
@@ -75,7 +79,8 @@ class EventPaths {
   agent::Agent* agent() const { return agent_.get(); }  // null: no source directory
   Interest& interest() const { return *interest_; }
   const Targets& targets() const { return *targets_; }
-  Receiver* receiver() const { return receiver_.get(); }  // null: accepts no events from the network
+  Receiver* receiver() const { return receiver_.get(); }    // null: accepts no events from the network
+  tally::PathAudit* audit() const { return audit_.get(); }  // null before connect()
   mirror::Status copies() const { return copies_ ? copies_->status() : mirror::Status{storage_.mirror_totals()}; }
   relay::SelfTestSource* self_test(const std::string& route, const std::string& target) const;
 
@@ -83,6 +88,7 @@ class EventPaths {
   Result<> open_files();
   Result<> open_agent();
   void open_tap();
+  Result<> open_audit();
   void open_self_tests();
   std::vector<commit::Participant*> participants() const;
 
@@ -92,6 +98,7 @@ class EventPaths {
   Storage& storage_;
   const uint64_t incarnation_;
   const route::RouteTable routes_;
+  std::unique_ptr<tally::Books> books_;
   std::unique_ptr<relay::SeenEvents> seen_;
   std::unique_ptr<relay::EntryFilters> filters_;
   std::unique_ptr<chunk::FilesSink> files_;
@@ -101,6 +108,7 @@ class EventPaths {
   std::unique_ptr<relay::Tap> tap_;
   std::vector<std::unique_ptr<relay::SelfTestSource>> self_tests_;
   std::unique_ptr<mirror::SpoolCopies> copies_;
+  std::unique_ptr<tally::PathAudit> audit_;
   std::unique_ptr<Targets> targets_;
   std::unique_ptr<Receiver> receiver_;
 };

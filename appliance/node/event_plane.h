@@ -88,7 +88,8 @@ class EventPlane {
   agent::Agent* agent() const { return paths_->agent(); }  // null: no source directory
   Interest& interest() const { return paths_->interest(); }
   const Targets& targets() const { return paths_->targets(); }
-  Receiver* receiver() const { return paths_->receiver(); }  // null: accepts no events from the network
+  Receiver* receiver() const { return paths_->receiver(); }    // null: accepts no events from the network
+  tally::PathAudit* audit() const { return paths_->audit(); }  // null: the paths are not open
   mirror::Status copies() const { return paths_->copies(); }
   /// Null if the target has no marked events.
   relay::SelfTestSource* self_test(const std::string& route, const std::string& target) const {

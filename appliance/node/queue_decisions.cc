@@ -86,8 +86,10 @@ class QueueSettler {
     return {};
   }
 
-  Result<> drop(const TargetName& of) {
+  Result<> drop(const TargetName& of, tally::Books& books) {
     const auto drop_log = [&](const std::string& log, bool) -> Result<> {
+      if (log != admin::retry_log_name(of.route, of.target))  // its events count as dead letters
+        PH_TRY(store_.write(tally::count_dropped_queue(books, log, of.target), false));
       PH_TRY(spool::forget_reader(store_, log, of.target));
       const bool route_stays =
           std::ranges::find(settings_.routes, log, &settings::Route::name) != settings_.routes.end();
@@ -150,7 +152,8 @@ class QueueSettler {
 }  // namespace
 
 Result<> carry_out_queue_decisions(const std::string& text, const settings::Settings& settings,
-                                   const route::RouteTable& routes, port::Files& files, port::KeyedStore& store) {
+                                   const route::RouteTable& routes, port::Files& files, port::KeyedStore& store,
+                                   tally::Books& books) {
   if (text.empty()) return {};
   const auto decisions = parse_decisions(text);
   if (!decisions) {
@@ -165,7 +168,7 @@ Result<> carry_out_queue_decisions(const std::string& text, const settings::Sett
     return {};
   }
   for (const auto& [from, to] : decisions->moves) PH_TRY(settler.move(from, to));
-  for (const TargetName& of : decisions->drops) PH_TRY(settler.drop(of));
+  for (const TargetName& of : decisions->drops) PH_TRY(settler.drop(of, books));
   port::WriteBatch done;
   done.put(std::string(kSettledKey), decisions->id);
   return store.write(done, true);

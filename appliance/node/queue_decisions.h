@@ -14,6 +14,7 @@
 #include "core/settings/settings.h"
 #include "port/files.h"
 #include "port/keyed_store.h"
+#include "store/tally/spool_counts.h"
 
 namespace ph::node {
 
@@ -21,6 +22,7 @@ namespace ph::node {
 /// and the agent are opened. A crash repeats it. Decisions that are malformed or made for another configuration are
 /// logged and ignored. Errors: of the store, file.*.
 Result<> carry_out_queue_decisions(const std::string& text, const settings::Settings& settings,
-                                   const route::RouteTable& routes, port::Files& files, port::KeyedStore& store);
+                                   const route::RouteTable& routes, port::Files& files, port::KeyedStore& store,
+                                   tally::Books& books);
 
 }  // namespace ph::node

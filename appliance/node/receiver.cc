@@ -12,17 +12,6 @@ constexpr relay::OpenInputs kInputProtocols[] = {
     relay::open_lsd_input,
 };
 
-/// Returns true if the targets of the route distinguish categories. MQTT topics without {category} do not.
-bool distinguishes_categories(const settings::Route& route) {
-  return std::ranges::any_of(route.to, [](const settings::Target& t) {
-    return t.kind != settings::Target::Kind::mqtt || t.text.find("{category}") != t.text.npos;
-  });
-}
-
-bool leads_to_files(const settings::Route& route) {
-  return std::ranges::any_of(route.to, [](const auto& t) { return t.kind == settings::Target::Kind::files; });
-}
-
 std::vector<relay::IntakeRoute> intake_routes(const ReceiverContext& context) {
   std::vector<relay::IntakeRoute> out;
   for (size_t i = 0; i < context.settings.routes.size(); ++i) {
@@ -40,6 +29,16 @@ std::function<size_t(std::string_view category)> route_of(const ReceiverContext&
 }
 
 }  // namespace
+
+bool distinguishes_categories(const settings::Route& route) {
+  return std::ranges::any_of(route.to, [](const settings::Target& t) {
+    return t.kind != settings::Target::Kind::mqtt || t.text.find("{category}") != t.text.npos;
+  });
+}
+
+bool leads_to_files(const settings::Route& route) {
+  return std::ranges::any_of(route.to, [](const auto& t) { return t.kind == settings::Target::Kind::files; });
+}
 
 Result<std::unique_ptr<Receiver>> Receiver::open(const ReceiverContext& context) {
   const Ports& ports = context.ports;
@@ -66,7 +65,8 @@ Result<std::unique_ptr<Receiver>> Receiver::open(const ReceiverContext& context)
                                                  .incarnation = context.incarnation,
                                                  .segment_bytes = ports.machine.segment_bytes,
                                                  .desk = &context.storage.desk(),
-                                                 .data_level = context.storage.data_level()}));
+                                                 .data_level = context.storage.data_level(),
+                                                 .tallies = context.tallies}));
     out->link_ = link.get();
     out->inputs_.push_back(std::move(link));
   }

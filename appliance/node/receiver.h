@@ -20,6 +20,10 @@
 
 namespace ph::node {
 
+/// Returns true if the targets of the route distinguish categories. MQTT topics without {category} do not.
+bool distinguishes_categories(const settings::Route& route);
+bool leads_to_files(const settings::Route& route);
+
 /// The objects that the receiver uses. Only pointers may be null.
 struct ReceiverContext {
   const settings::Settings& settings;
@@ -34,6 +38,7 @@ struct ReceiverContext {
   relay::LocalInterest* interest = nullptr;  // of this node, for peers that ask
   EventTls tls;
   uint64_t incarnation = 0;  // a random number that differs in each run of the event plane
+  port::TallySink* tallies = nullptr;
 };
 
 class Receiver {

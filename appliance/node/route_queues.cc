@@ -4,10 +4,12 @@
 
 #include "base/limits.h"
 #include "core/settings/inputs.h"
+#include "node/audit_wiring.h"
 #include "service/admin/dead_letter_service.h"
 #include "service/bridge/options.h"
 #include "service/link/pending_far_acks.h"
 #include "store/spool/handover.h"
+#include "store/tally/spool_counts.h"
 
 namespace ph::node {
 namespace {
@@ -51,8 +53,9 @@ RouteQueues::RouteQueues(const settings::Settings& settings, const Ports& ports,
       has_link_(settings.receiver && !settings.receiver->link.empty()) {}
 
 Result<std::unique_ptr<RouteQueues>> RouteQueues::open(const settings::Settings& settings, const Ports& ports,
-                                                       Storage& storage) {
+                                                       Storage& storage, tally::Books& books) {
   std::unique_ptr<RouteQueues> out(new RouteQueues(settings, ports, storage));
+  out->books_ = &books;
   for (const settings::Route& r : settings.routes) PH_TRY(out->open_route(r));
   for (const settings::Upstream& u : settings.upstreams)
     if (u.protocol == settings::Protocol::mqtt) PH_TRY(out->open_received(u));
@@ -78,6 +81,9 @@ bool RouteQueues::wants_far(const settings::Route& route) const {
 Result<std::unique_ptr<spool::SegmentLog>> RouteQueues::open_log(const std::string& name,
                                                                  spool::SegmentLogOptions options) {
   options.name = name;
+  options.on_append = [&books = *books_, &book = books_->book(tally::Book::Kind::log, name)](ByteView block) {
+    tally::count_appended(books, book, block);
+  };
   options.directory = directory_ + "/" + name;
   options.segment_bytes = std::min(options.segment_bytes, ports_.machine.segment_bytes);
   return spool::SegmentLog::open(std::move(options), ports_.files, ports_.store, ports_.loop.random());
@@ -86,8 +92,12 @@ Result<std::unique_ptr<spool::SegmentLog>> RouteQueues::open_log(const std::stri
 Result<std::unique_ptr<spool::LogSource>> RouteQueues::open_source(spool::LogSourceOptions options,
                                                                    spool::SegmentLog& log,
                                                                    spool::LogRetention& retention) {
-  const auto upstream = std::ranges::find(settings_.upstreams, options.target, &settings::Upstream::name);
-  options.link = upstream != settings_.upstreams.end() && upstream->protocol == settings::Protocol::link;
+  using Kind = tally::Book::Kind;
+  options.link = is_link(settings_, options.target);
+  const bool retries = log.name() == admin::retry_log_name(options.route, options.target);
+  tally::Book& book = books_->book(retries ? Kind::retries : Kind::spool, log.name(), options.target);
+  book.source.log = &books_->book(Kind::log, log.name());
+  options.book = &book;
   const auto route = std::ranges::find(settings_.routes, options.route, &settings::Route::name);
   if (route != settings_.routes.end() && route->ack == settings::Ack::far)
     options.first_awaited = [](uint64_t from) { return from; };
@@ -95,8 +105,10 @@ Result<std::unique_ptr<spool::LogSource>> RouteQueues::open_source(spool::LogSou
     options.first_awaited = [&store = ports_.store, &log](uint64_t from) {
       return relay::PendingFarAcks::first_awaited(store, log.name(), from);
     };
-  return spool::LogSource::open(std::move(options), log, retention, ports_.loop, ports_.disk, ports_.store,
-                                storage_.dead_letters());
+  PH_ASSIGN(auto source, spool::LogSource::open(options, log, retention, ports_.loop, ports_.disk, ports_.store,
+                                                storage_.dead_letters()));
+  connect_book(book, *source, log, options);
+  return source;
 }
 
 Result<> RouteQueues::open_route(const settings::Route& route) {

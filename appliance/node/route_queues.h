@@ -16,6 +16,10 @@
 #include "store/spool/orphans.h"
 #include "store/spool/segment_log.h"
 
+namespace ph::tally {
+class Books;
+}
+
 namespace ph::node {
 
 struct RouteQueue {
@@ -43,7 +47,7 @@ class RouteQueues {
  public:
   /// Errors: of the store, file.*, spool.newer_version.
   static Result<std::unique_ptr<RouteQueues>> open(const settings::Settings& settings, const Ports& ports,
-                                                   Storage& storage);
+                                                   Storage& storage, tally::Books& books);
   /// Makes an object without queues, which uses no disk.
   RouteQueues(const settings::Settings& settings, const Ports& ports, Storage& storage);
 
@@ -85,6 +89,7 @@ class RouteQueues {
   const settings::Settings& settings_;
   const Ports& ports_;
   Storage& storage_;
+  tally::Books* books_ = nullptr;  // null: there are no queues
   const std::string directory_;
   const bool has_link_;                                    // peers may ask when their events reached the end
   std::map<std::string, std::vector<std::string>> known_;  // targets by log

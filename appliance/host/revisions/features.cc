@@ -128,6 +128,8 @@ constexpr Feature kFeatures[] = {
      .since = "0.3.0",
      .format = "inherited_positions",
      .restricts_access = false},
+    {.name = "path audit", .since = "0.3.0", .format = "tally_counts", .restricts_access = false},
+    {.name = "path audit", .since = "0.3.0", .format = "tally_record", .restricts_access = false},
     {.name = "relays keep the node name and file path of events without a setting",
      .since = "0.3.0",
      .restricts_access = false,

@@ -87,7 +87,8 @@ constexpr AlarmKind kAlarmKinds[] = {
      "system.encrypt is set, but the data partition was made without encryption.",
      "Remove the key. Or use a TPM 2.0 and a signed image, and run `posthouse reset all`, which deletes all data."},
     {"dead_letters", Severity::warning, "A target has refused events permanently.",
-     "`posthouse dead-letter list` shows the reasons. Remove them and run `posthouse dead-letter retry --all`, or give "
+     "`posthouse dead-letter list` shows the reasons. Correct them and run `posthouse dead-letter retry --all`, or "
+     "give "
      "the events up with `posthouse dead-letter remove`."},
     {"dead_letters_deleted", Severity::warning,
      "A route had more dead letters than it keeps, so the oldest ones were deleted.",
@@ -117,6 +118,14 @@ constexpr AlarmKind kAlarmKinds[] = {
     {"events_damaged", Severity::error, "Events of a queue were damaged on disk, and did not reach their target.",
      "Check the disk, and send the events again if their producer has them. Then run `posthouse alarms resolve "
      "events_damaged`."},
+    {"events_missing", Severity::critical,
+     "An origin has sent events that have not arrived, wait at no node, and were dropped by no policy.",
+     "Run `posthouse audit --path`, and look for a relay or receiver that has lost its disk or was restored. Send the "
+     "interval again if a copy exists. Then run `posthouse alarms resolve events_missing`."},
+    {"events_unconfirmed", Severity::warning,
+     "Events were last seen at a node that is no longer on their path, or at this one before it lost its disk.",
+     "Start a relay until its queues are empty. For a receiver, look for the events at its targets. Then run "
+     "`posthouse alarms resolve events_unconfirmed`."},
     {"file_unreadable", Severity::error, "The agent cannot read a source file or directory. Its events wait.",
      "Make it readable for the user of the node, or check the disk."},
     {"files_not_deleted", Severity::error,
@@ -208,6 +217,10 @@ constexpr AlarmKind kAlarmKinds[] = {
      "Source files were deleted while they waited for a target that their route no longer has.",
      "If the lines are needed, configure the target, and write them again. Then run `posthouse alarms resolve "
      "orphaned_bytes_lost`."},
+    {"path_audit_full", Severity::warning,
+     "The path audit has 65,536 pairs of origin and category, or 16,384 of one origin. Further ones are delivered, but "
+     "not audited.",
+     "Use fewer categories. A restart forgets the half that has been quiet for the longest time."},
     {"peer_categories_refused", Severity::error,
      "A sender has brought receiver.peer_categories_max categories. Its new ones become dead letters there.",
      "Remove the directories of its old categories, or raise receiver.peer_categories_max."},

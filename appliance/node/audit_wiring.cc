@@ -1,0 +1,53 @@
+#include "node/audit_wiring.h"
+
+#include <algorithm>
+
+#include "node/receiver.h"
+#include "service/events/output_context.h"
+
+namespace ph::node {
+
+bool is_link(const settings::Settings& settings, const std::string& target) {
+  const auto upstream = std::ranges::find(settings.upstreams, target, &settings::Upstream::name);
+  return upstream != settings.upstreams.end() && upstream->protocol == settings::Protocol::link;
+}
+
+Result<std::vector<tally::ConfiguredUpstream>> audited_links(const settings::Settings& settings) {
+  std::vector<tally::ConfiguredUpstream> out;
+  for (const settings::Upstream& upstream : settings.upstreams) {
+    if (upstream.protocol != settings::Protocol::link) continue;
+    PH_ASSIGN(const auto addresses, relay::addresses_of(upstream));
+    out.push_back({.name = upstream.name});
+    for (const auto& address : addresses) out.back().addresses.push_back(address.endpoint.to_string());
+  }
+  return out;
+}
+
+tally::TargetsOf audited_targets(const settings::Settings& settings, const route::RouteTable& routes) {
+  std::vector<tally::RouteTargets> all;
+  for (const settings::Route& route : settings.routes) {
+    all.push_back({.files = leads_to_files(route), .merges = !distinguishes_categories(route)});
+    for (const settings::Target& target : route.to)
+      (is_link(settings, target.name()) ? all.back().links : all.back().here).push_back(target.name());
+  }
+  all.emplace_back();  // for categories without a route
+  return [&routes, all = std::move(all)](std::string_view category) -> const tally::RouteTargets& {
+    return all[routes.of_category(category).value_or(all.size() - 1)];
+  };
+}
+
+void connect_book(tally::Book& book, spool::LogSource& source, const spool::SegmentLog& log,
+                  const spool::LogSourceOptions& options) {
+  book.source.queued = [&source] { return source.counters().queued; };
+  const auto has_left = [&source, awaited = options.first_awaited](uint64_t end) {
+    // The source sends events again whose far acknowledgement it awaits.
+    return std::ranges::all_of(source.open_streams(), [&](const port::OpenStream& s) {
+      return s.settled >= end && (s.far >= end || !awaited || awaited(s.far) >= end);
+    });
+  };
+  book.source.barrier = [&source, &log, has_left](bool received) -> tally::Book::Barrier {
+    return std::bind_front(has_left, received ? log.durable_end() : source.settled());
+  };
+}
+
+}  // namespace ph::node

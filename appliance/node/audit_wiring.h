@@ -1,0 +1,21 @@
+// Connects the path audit with the settings and the spools of a node.
+#pragma once
+
+#include <string>
+
+#include "core/event_routes/route_table.h"
+#include "core/settings/settings.h"
+#include "service/tally/path_audit.h"
+#include "store/spool/log_source.h"
+
+namespace ph::node {
+
+bool is_link(const settings::Settings& settings, const std::string& target);
+/// Errors: net.bad_address.
+Result<std::vector<tally::ConfiguredUpstream>> audited_links(const settings::Settings& settings);
+/// `routes` must outlive the result.
+tally::TargetsOf audited_targets(const settings::Settings& settings, const route::RouteTable& routes);
+void connect_book(tally::Book& book, spool::LogSource& source, const spool::SegmentLog& log,
+                  const spool::LogSourceOptions& options);
+
+}  // namespace ph::node

@@ -1,0 +1,248 @@
+#include "service/tally/auditor.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/counted.h"
+#include "base/json_text.h"
+#include "service/tally/target_totals.h"
+
+namespace ph::tally {
+namespace {
+
+constexpr size_t kCategoriesShown = 3;
+constexpr std::string_view kFurtherOrigins = "further origins";
+
+uint64_t events_behind(std::string_view code, const Row& row) {
+  if (code == kMissingAlarm) return row.missing;
+  return code == kUnconfirmedAlarm ? row.unconfirmed : 0;
+}
+
+/// Returns the rows behind the alarms of one code, by their subjects.
+std::map<std::string, std::vector<const Row*>> alarm_subjects(std::string_view code, const std::set<Flow>& flows,
+                                                              const std::map<Flow, Row>& rows) {
+  std::map<std::string, std::vector<const Row*>> out;
+  for (const Flow& flow : flows) {
+    const Row& row = rows.at(flow);
+    if (events_behind(code, row) == 0) continue;
+    const std::string about = "origin " + origin_name(row);
+    out[out.size() < Auditor::kAlarmsMax || out.contains(about) ? about : std::string(kFurtherOrigins)].push_back(&row);
+  }
+  return out;
+}
+
+}  // namespace
+
+std::string origin_name(const Row& row) {
+  return row.origin.empty() ? to_hex(origin_of(row.flow)) : row.origin;
+}
+
+std::string missing_text(const Row& row) {
+  const auto time = [](uint64_t ms) { return to_rfc3339(from_unix_ms(static_cast<int64_t>(ms))); };
+  return counted(row.missing, "event") + " missing, sent between " + time(row.from_ms) + " and " + time(row.to_ms);
+}
+
+Auditor::Auditor(Books& books, Records& records, port::Loop& loop, std::string node_name, TargetsOf targets_of)
+    : books_(books),
+      book_(books.book(Book::Kind::arrivals)),
+      records_(records),
+      loop_(loop),
+      node_name_(std::move(node_name)),
+      targets_of_(std::move(targets_of)) {}
+
+// --- arrivals
+
+Auditor::Arrivals& Auditor::arrivals_of(const Entry& entry) {
+  const auto [at, is_new] = arrivals_.try_emplace(&entry);
+  if (is_new) {
+    at->second.ends_here = !targets_of_(category_of(entry.flow->flow)).here.empty();
+    at->second.recent.skip(entry.newest_ms);
+  }
+  return at->second;
+}
+
+void Auditor::arrived(const event::Block& block, uint64_t events, port::TallySink::Arrival arrival) {
+  using Arrival = port::TallySink::Arrival;
+  if (block.gap || events == 0 || block.id.origin.bytes() == books_.self()) return;
+  Entry* const entry = book_.entry(block.id.origin.bytes(), block.category);
+  if (!entry) return;
+  if (arrival == Arrival::duplicate) return books_.add_to_group(*entry, Count::duplicate, events);
+  Arrivals& arrivals = arrivals_of(*entry);
+  const auto accepted_ms = static_cast<uint64_t>(to_unix_ms(block.accepted_at));
+  entry->newest_ms = std::max(entry->newest_ms, accepted_ms);
+  books_.add_to_group(*entry, arrival == Arrival::adopted ? Count::adopted : Count::taken, events);
+  if (arrival == Arrival::adopted || !arrivals.ends_here) return;
+  books_.add_to_group(*entry, Count::stored, events);
+  if (runs_ >= kRunsMax) return arrivals.recent.skip(accepted_ms);
+  const size_t before = arrivals.recent.runs();
+  arrivals.recent.add(block.id, events, accepted_ms, loop_.now());
+  runs_ += arrivals.recent.runs() - before;
+  if (before == 0) with_runs_.insert(&arrivals);
+}
+
+void Auditor::forget_arrivals(Instant before) {
+  runs_ = 0;
+  std::erase_if(with_runs_, [&](Arrivals* arrivals) {
+    arrivals->recent.forget_before(before);
+    runs_ += arrivals->recent.runs();
+    return arrivals->recent.runs() == 0;
+  });
+}
+
+// --- views
+
+std::optional<View> Auditor::view_of(const Flow& flow) {
+  const Entry* const entry = book_.find(flow);
+  const FlowRecord* const record = records_.find(flow);
+  const Exit* const exit = record ? record->exit(Exit::kHere) : nullptr;
+  if (!entry || !exit) return std::nullopt;
+  const auto is_open = [](const Finding& finding) { return finding.missing > finding.resolved; };
+  if (!exit->routed && std::ranges::none_of(record->findings, is_open)) return std::nullopt;
+  // The events of a failed commit are not counted, and arrive again.
+  if (std::exchange(failed_groups_, books_.failed_groups()) != books_.failed_groups()) forget_arrivals(Instant::max());
+  const RouteTargets& targets = targets_of_(category_of(flow));
+  View view{.flow = flow,
+            .node = std::string(books_.self()),
+            .name = node_name_,
+            .stored = (*entry)[Count::stored],
+            .duplicates = (*entry)[Count::duplicate],
+            .merges = targets.merges,
+            .files = targets.files,
+            .bounds = exit->bounds,
+            .tallies = record->tallies,
+            .findings = record->findings};
+  if (!exit->routed) view.bounds.add({.elsewhere = kNumberMax / 2, .newest_ms = kNumberMax});
+  if (view.tallies.empty() && !records_.is_relay(origin_of(flow))) view.bounds.adopted = (*entry)[Count::adopted];
+  if (view.tallies.empty() && view.stored + view.bounds.adopted == 0) return std::nullopt;
+  for (Received& received : view.tallies) received.ahead = arrivals_of(*entry).recent.ahead_of(received.tally.passed);
+  for (const std::string& target : targets.here) {
+    TargetTotals totals = totals_of(books_of(books_, std::span(&target, 1)), flow);
+    view.lost = std::max(view.lost, totals.lost);
+    if (totals.queued + sum(totals.drops) <= view.queued + sum(view.drops)) continue;
+    view.queued = totals.queued;
+    view.drops = std::move(totals.drops);
+  }
+  return view;
+}
+
+std::vector<View> Auditor::views() {
+  std::vector<View> out;
+  for (const auto& [flow, entry] : book_.entries())
+    if (std::optional<View> view = view_of(flow)) out.push_back(std::move(*view));
+  return out;
+}
+
+void Auditor::set_members(std::vector<View> views) {
+  for (const auto& [flow, earlier] : std::exchange(members_, {})) changed_.insert(flow);
+  for (View& view : views) {
+    changed_.insert(view.flow);
+    std::vector<View>& of_flow = members_[view.flow];
+    of_flow.push_back(std::move(view));
+  }
+}
+
+// --- comparisons
+
+void Auditor::changed(const Flow& flow) {
+  const FlowRecord* const record = records_.find(flow);
+  if (!record || !record->exit(Exit::kHere)) return;
+  any_changed_ = true;
+  changed_.insert(flow);
+  if (record->tallies.empty()) return;
+  const Hop& origin = record->tallies.back().tally.hops.front();
+  if (first_tallies_.size() >= Books::kFlowsMax) first_tallies_.clear();
+  uint64_t& first_ms = first_tallies_[origin.name].try_emplace(origin.node, record->first_ms).first->second;
+  first_ms = std::min(first_ms, record->first_ms);
+}
+
+/// Two nodes may have one name, so this only turns "on the way" into "unknown".
+bool Auditor::is_replaced(const View& view) const {
+  if (view.tallies.empty()) return false;
+  const Tally& tally = view.tallies.back().tally;
+  const auto named = first_tallies_.find(tally.hops.front().name);
+  return named != first_tallies_.end() && std::ranges::any_of(named->second, [&](const auto& other) {
+           return other.first != origin_of(view.flow) && other.second > tally.made_ms;
+         });
+}
+
+std::optional<Row> Auditor::compare_flow(const Flow& flow, const std::vector<const View*>& others) {
+  const std::optional<View> own = view_of(flow);
+  std::vector<const View*> views;
+  const auto add = [&views](const View& view) {
+    if (std::ranges::count(views, view.node, &View::node) == 0) views.push_back(&view);
+  };
+  if (own) add(*own);
+  for (const View* view : others) add(*view);
+  if (const auto members = members_.find(flow); members != members_.end())
+    for (const View& view : members->second) add(view);
+  if (views.empty()) return std::nullopt;
+  std::vector<Finding> findings = views.front()->findings;
+  Row row = compare(views, findings, {books_.now_ms(), is_replaced(*views.front())});
+  const bool alarms = row.missing + row.unconfirmed > 0;
+  if (own && findings != own->findings)
+    records_.change(flow, alarms ? Duration() : Records::kWriteDelay).findings = std::move(findings);
+  return row;
+}
+
+void Auditor::update() {
+  forget_arrivals(loop_.now() - RecentArrivals::kKept);
+  for (const Flow& flow : std::exchange(changed_, {})) {
+    alarmed_.erase(flow);
+    rows_.erase(flow);
+    std::optional<Row> row = compare_flow(flow, {});
+    if (!row) continue;
+    if (row->provisional) changed_.insert(flow);
+    // A member that has no part in a flow cannot resolve its alarm.
+    if (row->missing + row->unconfirmed > 0 && records_.find(flow)) alarmed_.insert(flow);
+    rows_.emplace(flow, std::move(*row));
+  }
+}
+
+std::vector<Row> Auditor::compare_all(const std::vector<View>& others) {
+  std::map<Flow, std::vector<const View*>> shared;
+  for (const View& view : others) shared[view.flow].push_back(&view);
+  std::vector<Row> out;
+  for (const auto& [flow, views] : shared) out.push_back(*compare_flow(flow, views));
+  for (const auto& [flow, row] : rows_)
+    if (shared.contains(flow) || row.state == State::on_the_way) changed_.insert(flow);  // see is_replaced()
+  update();
+  for (const auto& [flow, row] : rows_)
+    if (!shared.contains(flow)) out.push_back(row);
+  return out;
+}
+
+// --- alarms
+
+void Auditor::add_conditions(relay::Conditions& to) const {
+  for (const std::string_view code : {kMissingAlarm, kUnconfirmedAlarm})
+    for (const auto& [about, rows] : alarm_subjects(code, alarmed_, rows_)) {
+      std::string text;
+      for (const Row* row : std::span(rows).first(std::min(rows.size(), kCategoriesShown))) {
+        text.append(text.empty() ? "" : "; ").append("category ").append(category_of(row->flow)).append(": ");
+        text += code == kMissingAlarm ? missing_text(*row) : counted(row->unconfirmed, "event") + ": " + row->reason;
+      }
+      if (rows.size() > kCategoriesShown) text += "; and " + std::to_string(rows.size() - kCategoriesShown) + " more";
+      to.push_back({code, about, std::move(text)});
+    }
+  if (refused() > 0)
+    to.push_back({"path_audit_full", "path audit", "new pairs of origin and category are not counted"});
+}
+
+std::vector<std::string> Auditor::resolve(std::string_view code, std::string_view about) {
+  std::vector<std::string> ended;
+  for (const auto& [subject, rows] : alarm_subjects(code, alarmed_, rows_)) {
+    if (!about.empty() && about != subject) continue;
+    ended.push_back(subject);
+    for (const Row* row : rows) {
+      for (Finding& finding : records_.change(row->flow).findings) {
+        if (code == kMissingAlarm) finding.resolved = finding.missing;
+        if (code == kUnconfirmedAlarm) finding.unconfirmed_resolved = finding.unconfirmed.events;
+      }
+      changed(row->flow);
+    }
+  }
+  update();
+  return ended;
+}
+
+}  // namespace ph::tally

@@ -1,0 +1,96 @@
+// Auditor: counts the events that arrive over links, and compares the flows that end at this node with their tallies.
+// Event plane's loop.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <set>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "core/tally/comparison.h"
+#include "port/tallies.h"
+#include "service/events/condition.h"
+#include "service/tally/records.h"
+
+namespace ph::tally {
+
+inline constexpr std::string_view kMissingAlarm = "events_missing";
+inline constexpr std::string_view kUnconfirmedAlarm = "events_unconfirmed";
+
+/// The targets of the route of a category.
+struct RouteTargets {
+  std::vector<std::string> links;
+  std::vector<std::string> here;  // all others
+  bool files = false;             // as in View
+  bool merges = false;
+};
+using TargetsOf = std::function<const RouteTargets&(std::string_view category)>;
+
+class Auditor {
+ public:
+  static constexpr size_t kRunsMax = 65'536;  // of recent arrivals; beyond it, a flow is exact only in its pauses
+  static constexpr size_t kAlarmsMax = 20;    // one more stands for all further origins
+
+  /// The referenced objects outlive the auditor.
+  Auditor(Books& books, Records& records, port::Loop& loop, std::string node_name, TargetsOf targets_of);
+
+  void arrived(const event::Block& block, uint64_t events, port::TallySink::Arrival arrival);
+  void changed(const Flow& flow);
+  /// Compares the flows that have changed.
+  void update();
+
+  std::vector<View> views();
+  /// Sets the views of the other members of the cluster, for all further comparisons.
+  void set_members(std::vector<View> views);
+  /// Returns whether a flow that ends here has changed since the last call.
+  bool take_changed() { return std::exchange(any_changed_, false); }
+  /// Compares all flows now, together with the views of further receivers.
+  std::vector<Row> compare_all(const std::vector<View>& others = {});
+  /// Returns the results of the last update().
+  const std::map<Flow, Row>& rows() const { return rows_; }
+  /// Returns the number of times since the start that a flow had no room.
+  uint64_t refused() const { return books_.refused(); }
+
+  void add_conditions(relay::Conditions& to) const;
+  /// Accepts the losses behind an alarm; an empty `about` means each origin. Returns the subjects of the ended alarms.
+  std::vector<std::string> resolve(std::string_view code, std::string_view about);
+
+ private:
+  struct Arrivals {
+    bool ends_here = false;
+    RecentArrivals recent;
+  };
+  Arrivals& arrivals_of(const Entry& entry);
+  void forget_arrivals(Instant before);
+  std::optional<View> view_of(const Flow& flow);
+  bool is_replaced(const View& view) const;
+  std::optional<Row> compare_flow(const Flow& flow, const std::vector<const View*>& others);
+
+  Books& books_;
+  Book& book_;
+  Records& records_;
+  port::Loop& loop_;
+  const std::string node_name_;
+  const TargetsOf targets_of_;
+  std::map<const Entry*, Arrivals> arrivals_;
+  std::set<Arrivals*> with_runs_;
+  size_t runs_ = 0;
+  uint64_t failed_groups_ = 0;
+  std::map<std::string, std::map<std::string, uint64_t>> first_tallies_;  // times, by name and id of the origin
+  std::map<Flow, std::vector<View>> members_;
+  std::set<Flow> changed_;
+  std::map<Flow, Row> rows_;
+  std::set<Flow> alarmed_;
+  bool any_changed_ = false;
+};
+
+/// Returns the name of the origin, or else its id.
+std::string origin_name(const Row& row);
+/// Returns "3 events missing, sent between ... and ...".
+std::string missing_text(const Row& row);
+
+}  // namespace ph::tally

@@ -1,0 +1,170 @@
+#include "service/tally/path_audit.h"
+
+#include <algorithm>
+#include <set>
+#include <utility>
+
+#include "base/utf8.h"
+
+namespace ph::tally {
+namespace {
+
+/// Returns the limit of the events of a flow so far. A predecessor of this node may have had some of them.
+Bounds events_so_far(const Entry* arrived, const FlowRecord& record) {
+  Bounds out;
+  if (arrived) out = {.elsewhere = (*arrived)[Count::taken], .newest_ms = arrived->newest_ms};
+  for (const Received& received : record.tallies) {
+    out.elsewhere = std::max(out.elsewhere, received.tally.hops.front().sent);
+    out.newest_ms = std::max(out.newest_ms, received.tally.active_ms);
+  }
+  return out;
+}
+
+}  // namespace
+
+PathAudit::PathAudit(Parts parts)
+    : parts_(std::move(parts)),
+      arrivals_(parts_.books.book(Book::Kind::arrivals)),
+      records_(parts_.loop, parts_.committer),
+      auditor_(parts_.books, records_, parts_.loop, parts_.node_name, parts_.targets_of),
+      timer_(parts_.loop.make_timer()) {}
+
+Result<std::unique_ptr<PathAudit>> PathAudit::open(Parts parts) {
+  parts.node_name.resize(beginning(parts.node_name, kNameMax).size());
+  std::unique_ptr<PathAudit> out(new PathAudit(std::move(parts)));
+  PH_TRY(out->records_.load(out->parts_.store, out->parts_.books));
+  out->open_outboxes();
+  for (const auto& [flow, entries] : out->parts_.books.flows()) {
+    out->set_exits(flow);
+    out->distribute(flow);
+  }
+  out->distribute_changes();
+  out->auditor_.update();
+  return out;
+}
+
+void PathAudit::open_outboxes() {
+  std::map<std::string, std::vector<port::EventSource*>> sources;
+  for (port::EventSource* source : parts_.sources) sources[source->target()].push_back(source);
+  for (ConfiguredUpstream& link : parts_.links) {
+    for (port::EventSource* source : sources[link.name])
+      for (const port::OpenStream& stream : source->open_streams()) link.used = link.used || !stream.receivers.empty();
+    for (const Book* book : books_of(parts_.books, std::span(&link.name, 1)))
+      link.used = link.used || book->total(Count::sent) > 0;
+  }
+  std::vector<UpstreamHistory>& histories = records_.upstreams();
+  const std::vector<UpstreamHistory> before = histories;
+  configure(histories, parts_.links, parts_.node_name);
+  for (UpstreamHistory& history : histories) {
+    if (history.runs.size() >= kRunsKept) history.runs.erase(history.runs.begin());
+    history.runs.push_back(parts_.run);
+    if (std::ranges::count(before, history) == 0)
+      history.changed_ms = std::max(history.changed_ms + 1, parts_.books.now_ms());
+    if (history.configured)
+      outboxes_.emplace_back(
+          Outbox::Parts{parts_.books, records_, history, parts_.node_name, sources[history.names.back()]});
+  }
+  if (histories != before) records_.write_upstreams();
+}
+
+/// Compares the route of a flow with the stored one. A new target must not miss the events from before its time.
+void PathAudit::set_exits(const Flow& flow) {
+  const bool own = origin_of(flow) == parts_.books.self();
+  const RouteTargets& targets = parts_.targets_of(category_of(flow));
+  std::set<uint64_t> routed;
+  if (!own && !targets.here.empty()) routed.insert(Exit::kHere);
+  for (const Outbox& outbox : outboxes_)
+    if (own || std::ranges::count(targets.links, outbox.history().names.back()) > 0)
+      routed.insert(outbox.history().number);
+  const FlowRecord* const known = records_.find(flow);
+  const auto is_unchanged = [&](const Exit& exit) { return exit.routed == routed.contains(exit.upstream); };
+  if (known && std::ranges::all_of(known->exits, is_unchanged) &&
+      std::ranges::all_of(routed, [&](uint64_t upstream) { return known->exit(upstream) != nullptr; }))
+    return;
+  FlowRecord& record = records_.change(flow);
+  for (const uint64_t upstream : routed)
+    if (!record.exit(upstream))
+      record.exits.push_back({.upstream = upstream, .routed = !known, .untraced_periods = periods_[upstream]});
+  for (Exit& exit : record.exits) {
+    if (std::exchange(exit.routed, routed.contains(exit.upstream)) || !exit.routed) continue;
+    exit.bounds.elsewhere = 0;
+    exit.bounds.add(events_so_far(arrivals_.find(flow), record));
+  }
+}
+
+void PathAudit::distribute(const Flow& flow) {
+  if (!records_.find(flow)) set_exits(flow);
+  for (Outbox& outbox : outboxes_) outbox.changed(flow);
+  auditor_.changed(flow);
+}
+
+void PathAudit::distribute_changes() {
+  for (const Flow& flow : parts_.books.take_changed()) distribute(flow);
+  for (Outbox& outbox : outboxes_) {
+    const UpstreamHistory& history = outbox.history();
+    if (std::exchange(periods_[history.number], history.untraced_periods) != history.untraced_periods)
+      outbox.bound_untraced();
+  }
+}
+
+bool PathAudit::take(const NodeId& sender, const std::string& name, ByteView bytes, const Permits& permits) {
+  std::optional<Tally> tally = decode(bytes);
+  if (!tally || tally->hops.back().node != sender.bytes() || tally->passes(parts_.books.self())) return false;
+  const Flow flow = tally->flow();
+  if (!permits(*NodeId::from_bytes(origin_of(flow)), tally->category)) return false;
+  const bool is_new = !arrivals_.find(flow);
+  Entry* const entry = arrivals_.entry(origin_of(flow), tally->category);
+  if (!entry) return false;
+  if (is_new) parts_.books.add_to_group(*entry, Count::taken, 0);  // a record without counts is deleted at the start
+  Hop& last = tally->hops.back();
+  last.name = beginning(name, kNameMax);  // with TLS, that of the certificate
+  const Entry* const of_sender = arrivals_.find(last.node + tally->category);
+  if (of_sender && tally->hops.size() > 1 && (*of_sender)[Count::adopted] > 0) {
+    last.bounds.add({.adopted = (*of_sender)[Count::adopted], .newest_ms = of_sender->newest_ms});
+    auditor_.changed(of_sender->flow->flow);
+  }
+  if (!is_valid(*tally)) return false;
+  if (!records_.find(flow)) set_exits(flow);
+  if (parts_.books.has_forgotten() && records_.find(flow)->first_ms == 0)
+    for (Exit& exit : records_.change(flow).exits)
+      exit.bounds.add({.uncounted = tally->hops.front().sent, .newest_ms = tally->active_ms});
+  arrivals_.touch(*entry);
+  return records_.put(std::move(*tally), parts_.books.now_ms());
+}
+
+void PathAudit::start(std::function<void()> send) {
+  send_ = std::move(send);
+  timer_->start(kTick, [this] { tick(); });
+}
+
+void PathAudit::tick() {
+  if (!send_) return;
+  for (const auto& [prefix, book] : parts_.books.all())
+    if (book.source.refresh) book.source.refresh();
+  distribute_changes();
+  for (Outbox& outbox : outboxes_) outbox.update(parts_.loop.now());
+  send_();
+  auditor_.update();
+  records_.write_if_due();
+  timer_->start(kTick, [this] { tick(); });
+}
+
+void PathAudit::stop(port::Task done) {
+  send_ = nullptr;
+  timer_->cancel();
+  distribute_changes();
+  write(std::move(done));
+}
+
+port::TallySource& PathAudit::outbox(const std::string& upstream) {
+  const auto found = std::ranges::find(outboxes_, upstream, [](const Outbox& o) { return o.history().names.back(); });
+  PH_ASSERT(found != outboxes_.end(), "each link has an outbox");
+  return *found;
+}
+
+Auditor& PathAudit::auditor() {
+  distribute_changes();
+  return auditor_;
+}
+
+}  // namespace ph::tally

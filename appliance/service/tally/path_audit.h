@@ -1,0 +1,70 @@
+// PathAudit: the part of a node in the audit of whole paths (core/tally/docs/README.md), for one version of its routes.
+// It passes changed flows to the outbox of each link and to the auditor. Event plane's loop.
+#pragma once
+
+#include <deque>
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "service/tally/auditor.h"
+#include "service/tally/outbox.h"
+
+namespace ph::tally {
+
+class PathAudit final : public port::TallySink {
+ public:
+  static constexpr Duration kTick = 1s;
+
+  /// The referenced objects outlive the audit.
+  struct Parts {
+    Books& books;
+    port::Loop& loop;
+    port::KeyedStore& store;
+    commit::Committer& committer;
+    std::string node_name;
+    std::vector<ConfiguredUpstream> links;  // open() sets `used`
+    std::vector<port::EventSource*> sources;
+    TargetsOf targets_of;
+    uint32_t run = 1;  // random
+  };
+  /// Requires that all sources have their books. Errors: of the store.
+  static Result<std::unique_ptr<PathAudit>> open(Parts parts);
+
+  /// Calls `send` each kTick, when the outboxes are up to date.
+  void start(std::function<void()> send);
+  /// Updates and sends the tallies now.
+  void tick();
+  /// `done` runs when all records are durable.
+  void write(port::Task done) { records_.write(std::move(done)); }
+  void stop(port::Task done);
+
+  /// Requires one of the links.
+  port::TallySource& outbox(const std::string& upstream);
+  Auditor& auditor();
+
+  void arrived(const event::Block& block, uint64_t events, Arrival arrival) override {
+    auditor_.arrived(block, events, arrival);
+  }
+  bool take(const NodeId& sender, const std::string& name, ByteView bytes, const Permits& permits) override;
+
+ private:
+  explicit PathAudit(Parts parts);
+  void open_outboxes();
+  void set_exits(const Flow& flow);
+  void distribute(const Flow& flow);
+  void distribute_changes();
+
+  Parts parts_;
+  Book& arrivals_;
+  Records records_;
+  Auditor auditor_;
+  std::deque<Outbox> outboxes_;
+  std::map<uint64_t, uint64_t> periods_;  // by upstream: its untraced periods before the first event of a new flow
+  std::function<void()> send_;
+  std::unique_ptr<port::Timer> timer_;
+};
+
+}  // namespace ph::tally

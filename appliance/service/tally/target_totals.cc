@@ -1,0 +1,65 @@
+#include "service/tally/target_totals.h"
+
+#include <algorithm>
+
+namespace ph::tally {
+namespace {
+
+void add_heads(std::vector<Head>& to, const std::vector<Head>& more) {
+  for (const Head& head : more)
+    if (to.size() < kHeadsMax) to.push_back(head);
+}
+
+void add_waiting(TargetTotals& to, const Book& book, const Entry& entry, const Flow& flow) {
+  uint64_t queued = entry.in_flight;
+  if (const Entry* const appended = book.source.log ? book.source.log->find(flow) : nullptr) {
+    queued = excess((*appended)[Count::taken], entry.done());
+    if (!book.source.exact) queued = std::min(queued, book.source.queued());
+    to.drops[static_cast<size_t>(Count::filter)] += (*appended)[Count::filter];
+    to.since_ms = std::min(to.since_ms, appended->since_ms);
+  }
+  to.queued += queued;
+  to.unread_bytes += entry.unread_bytes;
+  // Only a spool has `newest_ms`, because only a spool sends in the order of time.
+  if (queued + entry.unread_bytes > 0) to.whole_before_ms = std::min(to.whole_before_ms, entry.newest_ms);
+  if (!book.source.exact) to.whole_before_ms = 0;
+}
+
+}  // namespace
+
+std::vector<const Book*> books_of(const Books& books, std::span<const std::string> names) {
+  std::vector<const Book*> out;
+  for (const auto& [prefix, book] : books.all())
+    if (std::ranges::count(names, book.target()) > 0) out.push_back(&book);
+  return out;
+}
+
+TargetTotals totals_of(std::span<const Book* const> books, const Flow& flow) {
+  TargetTotals out{.drops = Drops(kPolicies.size())};
+  uint64_t retried = 0;
+  for (const Book* book : books) {
+    const Entry* const entry = book->find(flow);
+    add_waiting(out, *book, entry ? *entry : Entry(), flow);
+    if (!entry) continue;
+    out.sent += (*entry)[Count::sent];
+    out.lost += (*entry)[Count::lost];
+    out.vanished_bytes += (*entry)[Count::vanished_bytes];
+    for (size_t i = 0; i < kPolicies.size(); ++i) out.drops[i] += entry->counts[i];
+    out.since_ms = std::min(out.since_ms, entry->since_ms);
+    out.active_ms = std::max(out.active_ms, entry->changed_ms);
+    add_heads(out.heads, entry->heads);
+    if (book->kind() == Book::Kind::retries) retried += entry->done() - (*entry)[Count::skipped];
+    if (book->kind() == Book::Kind::spool && (*entry)[Count::sent] > 0) ++out.spools;
+  }
+  // Two spools can be at different positions of one stream.
+  const auto has_heads = [&](const Book* b) {
+    return b->source.log && b->kind() == Book::Kind::spool && b->find(flow);
+  };
+  if (std::ranges::count_if(books, has_heads) > 1) out.heads.clear();
+  uint64_t& dead_letters = out.drops[static_cast<size_t>(Count::dead_letter)];
+  dead_letters = excess(dead_letters, retried);
+  while (!out.drops.empty() && out.drops.back() == 0) out.drops.pop_back();
+  return out;
+}
+
+}  // namespace ph::tally
