@@ -9,6 +9,7 @@
 #include "cli/cli.h"
 #include "cli/dead_letter.h"
 #include "cli/node.h"
+#include "cli/path_audit.h"
 #include "io/level_store.h"
 #include "io/posix_files.h"
 #include "io/random_seed.h"
@@ -129,10 +130,13 @@ void add_spool_verbs(CLI::App& app, int& code) {
   CLI::App* audited = app.add_subcommand("audit", "check the sums of this node, and list the data that it has lost");
   audited->footer(
       "Exit: 0 the sums agree, even if losses are listed; 1 they differ, or no node answers; 2 invalid arguments or "
-      "configuration.");
+      "configuration.\nWith --path, 1 means that events are missing, or that --origin and --category match nothing.");
   auto a = std::make_shared<NodeOptions>();
   add_node_options(*audited, *a);
-  audited->callback([a, &code] { code = audit(*a); });
+  audited->callback([a, &code, of_path = add_path_audit(*audited)] {
+    const std::optional<int> result = of_path(*a);
+    code = result ? *result : audit(*a);
+  });
 }
 
 }  // namespace ph::cli

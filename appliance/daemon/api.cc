@@ -18,6 +18,7 @@
 #include "service/admin/prometheus.h"
 #include "service/admin/rebalance_api.h"
 #include "service/dashboard/browser.h"
+#include "service/tally/auditor.h"
 
 namespace ph {
 namespace {
@@ -48,9 +49,9 @@ Result<> Api::open(const TlsContexts& tls) {
   for (const std::string_view path : admin::kMetricsPaths)
     routes_.get(std::string(path),
                 [this](const http::ExchangePtr& exchange) {
-                  exchange->respond(http::Response{
-                      .body = admin::to_prometheus(parts_.monitor.status()) + parts_.fleet.gateway_metrics(),
-                      .fields = {{"Content-Type", std::string(admin::kMetricsType)}}});
+                  exchange->respond(http::Response{.body = admin::to_prometheus(parts_.monitor.status()) +
+                                                           parts_.fleet.gateway_metrics() + audit_->metrics(),
+                                                   .fields = {{"Content-Type", std::string(admin::kMetricsType)}}});
                 },
                 {.summary = "Returns the metrics as text for Prometheus.", .shape = http::Shape::text});
   admin::add_alarm_routes(routes_, parts_.monitor.alarms());
@@ -69,6 +70,7 @@ Result<> Api::open(const TlsContexts& tls) {
                              {"done", "boolean", "Whether other receivers get them now."}}}});
   parts_.fleet.add_routes(routes_);
   add_node_api();
+  add_path_audit();
   add_broker_routes();
   add_dashboard();
   probes_ = std::make_unique<Probes>(
@@ -179,6 +181,14 @@ void Api::add_node_api() {
       listeners, machine, [this] { return parts_.monitor.uptime_seconds(); },
       [this] { return parts_.assembly.cluster(); }});
   node_api_->add_routes(routes_);
+}
+
+void Api::add_path_audit() {
+  audit_ = std::make_unique<tally::AuditApi>(parts_.ports.loop, routes_, *forwarder_,
+                                             [this] { return parts_.assembly.events().audit(); });
+  for (const std::string_view code : {tally::kMissingAlarm, tally::kUnconfirmedAlarm})
+    parts_.monitor.incidents().add_resolver(
+        std::string(code), [this, code](const std::string& about) { return audit_->resolve(code, about); });
 }
 
 void Api::add_dashboard() {

@@ -20,6 +20,7 @@
 #include "service/admin/node_api.h"
 #include "service/admin/rebalancer.h"
 #include "service/http/server.h"
+#include "service/tally/audit_api.h"
 
 namespace ph {
 
@@ -61,6 +62,7 @@ class Api {
   void add_network_routes();
   void add_node_api();
   void add_dashboard();
+  void add_path_audit();
   void forget_receiver(const http::ExchangePtr& exchange) const;
   Result<std::unique_ptr<http::Server>> serve_network(const settings::Api& api, const TlsContexts& tls);
 
@@ -74,6 +76,7 @@ class Api {
   std::unique_ptr<admin::ClusterApi> cluster_api_;
   std::unique_ptr<admin::Rebalancer> rebalancer_;  // null: the node is in no cluster
   std::unique_ptr<ConsumerApi> consumers_;
+  std::unique_ptr<tally::AuditApi> audit_;
   std::unique_ptr<Upgrade> upgrade_;
   std::unique_ptr<http::Server> socket_;
   std::unique_ptr<http::Server> network_;  // null: `api.bind` is not set
