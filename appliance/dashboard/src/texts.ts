@@ -417,6 +417,18 @@ export const t = {
   storedLines: text("Stored", "保存済み"),
   consumer: text("Consumer", "コンシューマー"),
   consumers: text("Consumers", "コンシューマー"),
+  pathAudit: text("Path audit", "経路の監査"),
+  pathAuditHint: text(
+    "The events that each origin has taken, compared with those that have arrived here.",
+    "各送信元が受け付けたイベントと、ここに到着したイベントの比較です。",
+  ),
+  eventOrigin: text("Origin", "送信元"),
+  eventsTaken: text("Taken", "受付済み"),
+  eventsArrived: text("Arrived", "到着済み"),
+  eventsOnTheWay: text("On the way", "転送中"),
+  eventsMissing: text("Missing", "欠落"),
+  eventsComplete: text("Complete", "完了"),
+  lastTally: text("Last tally", "最終集計"),
   consumersHint: text(
     "Retention keeps the events that a named consumer has not confirmed, up to a limit.",
     "名前付きコンシューマーが未確認のイベントは、上限まで保持されます。",

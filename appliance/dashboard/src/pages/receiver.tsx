@@ -9,6 +9,7 @@ import { Badge, Fact, Name } from "../components/values";
 import { formatBytes, formatDuration, formatNumber, printable } from "../format";
 import { linkTo, queryText, useAddress } from "../state/address";
 import { t } from "../texts";
+import { PathAudit } from "./path_audit";
 
 interface Category {
   category: string;
@@ -77,6 +78,7 @@ function Receiver({ node }: AtNode) {
           {!files && <Empty text={t.noReceiver} />}
           {consumers.length > 0 && !category && <Consumers rows={consumers} />}
           {files && (category ? <Chunks node={node} category={category} /> : <Categories node={node} />)}
+          {receiver && !category && <PathAudit node={node} />}
         </>
       )}
     </Loaded>
