@@ -4,6 +4,8 @@ Each mutant of tests/sim/cluster_mutants.toml removes one rule from a copy of a 
 The linker reads it before the libraries of the build, so its functions replace those of the original. The mutant's
 directed test has to fail, and so does its `seed` if it has one, or else one of the first 500. Both have to pass
 without the mutant.
+
+The mutants of tests/sim/audit_mutants.toml lose events instead, which the path audit has to report.
 """
 
 import os
@@ -17,11 +19,13 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
 PROGRAM = "tests/cluster_sim_test"
+AUDIT_PROGRAM = "tests/deployment_sim_test"
+AUDIT_TEST = "Deployments.the_audit_reports_exactly_the_events_that_a_mutant_drops"
 SEEDS_MAX = 500
 
 
-def load():
-    return tomllib.loads((ROOT / "tests/sim/cluster_mutants.toml").read_text())
+def load(kind="cluster"):
+    return tomllib.loads((ROOT / f"tests/sim/{kind}_mutants.toml").read_text())
 
 
 def mutate(mutant):
@@ -38,9 +42,10 @@ def build(mutant, build_dir, program):
     The mutant runs only briefly, so it has no optimization and no debug information. Its path is the same in each run, for the
     compiler cache.
     """
-    commands = subprocess.check_output(["ninja", "-t", "commands", PROGRAM], cwd=build_dir, text=True).splitlines()
+    original = AUDIT_PROGRAM if "places" in mutant else PROGRAM
+    commands = subprocess.check_output(["ninja", "-t", "commands", original], cwd=build_dir, text=True).splitlines()
     source, compiled = program.with_suffix(".cc"), program.with_suffix(".o")
-    source.write_text(mutate(mutant))
+    source.write_text('#include "base/coding.h"\n' + mutate(mutant))
     compiler = shlex.split(next(line for line in reversed(commands) if "/sim_parts.dir/" in line and " -c " in line))
     subprocess.run([*compiler[: compiler.index("-MD")], "-w", "-O0", "-g0", "-c", source, "-o", compiled], cwd=build_dir,
                    check=True)
@@ -67,6 +72,9 @@ def failing_seed(program, test, first_choice):
 
 def examine(mutant, program, original):
     """Returns whether the simulator finds the mutant, and a description."""
+    if "places" in mutant:
+        output = "".join(failure(program, AUDIT_TEST, PH_SIM_MUTANT=place) for place in mutant["places"])
+        return not output, output or f"the audit reports the loss at {', '.join(mutant['places'])}"
     suite = mutant.get("suite", "Cluster")
     directed, seeds = f"{suite}Scenario.{mutant['test']}", f"{suite}Seeds.keep_all_promises"
     if not failure(program, directed):
@@ -84,7 +92,7 @@ def examine(mutant, program, original):
 
 
 def main(build_dir, *names):
-    mutants = load()
+    mutants = load() | load("audit")
     if unknown := set(names) - set(mutants):
         return f"no such mutant: {', '.join(sorted(unknown))}"
     folder = Path(build_dir).resolve() / "mutants"

@@ -11,7 +11,7 @@ usage: tools/dev release-check [STEP...]      default: all steps, in this order
 
   seeds          the simulators with 300 new seeds; PH_SIM_FIRST=N repeats the run that has printed N
   deployments    5,000 generated deployments in the simulator, and new ones with real processes for 30 minutes
-  mutants        the cluster simulator finds each removed rule
+  mutants        the cluster simulator finds each removed rule, and the path audit each dropped block
   analyzer       the lint, with the static analyzer on each new C++ file
   releases       upgrades, rollbacks and mixed clusters with the programs of the earlier releases
   gcc            unit tests, simulators and the fuzz corpus, built by the compiler of releases

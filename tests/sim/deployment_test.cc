@@ -1,7 +1,9 @@
 // Deployments and operators that a seed generates (deployment_run.h). seeds.h describes the environment.
 #include <gtest/gtest.h>
+#include <cstdlib>
 
 #include "base/join.h"
+#include "sim/deployment_audit.h"
 #include "sim/deployment_run.h"
 #include "sim/seeds.h"
 
@@ -16,10 +18,12 @@ Deployment deployment_of(uint64_t seed) {
   return random_deployment(random);
 }
 
-std::map<Flow, FlowCounts> run_seed(uint64_t seed) {
+std::map<Flow, FlowCounts> run_seed(uint64_t seed, std::map<std::string, uint64_t>& totals) {
   DeploymentRun run(seed, deployment_of(seed));
   running_command.insert(0, run.stage().plan.to_string());  // for a crash; PH_SIM_LOG=1 adds the actions
+  AuditCheck audit(run);
   const std::vector<std::string>& complaints = run.run();
+  if (complaints.empty()) audit.finish(totals);
   EXPECT_TRUE(complaints.empty()) << join_texts(complaints, "\n") << "\n" << run.describe();
   print_trace(run.stage().world.trace());
   return run.stage().ledger.counts();
@@ -28,7 +32,7 @@ std::map<Flow, FlowCounts> run_seed(uint64_t seed) {
 TEST(Deployments, each_acknowledged_event_arrives) {
   std::map<std::string, uint64_t> totals;
   for_each_seed(kDeploymentCommand, seed_range(number_from("PH_SIM_SEEDS", kSampleSeeds)), [&](uint64_t seed) {
-    for (const auto& [flow, counts] : run_seed(seed)) {
+    for (const auto& [flow, counts] : run_seed(seed, totals)) {
       totals["arrived"] += counts.arrived;
       totals["lost"] += counts.lost;
       for (const auto& [why, events] : counts.excused) totals[kExcuseNames[static_cast<size_t>(why)]] += events;
@@ -46,9 +50,17 @@ TEST(Deployments, seeds_that_once_failed) {
       640,   // pods vanish that the agent has no descriptor of
       482,   // a far acknowledgement in a mesh
       1214,  // the volume of an edge is rolled back
+      1589,  // a receiver is wiped while its address is mistyped
+      1734,  // a clone settles positions at another relay
+      2120,  // a clone has other lines in a masked tail copy
+      2215,  // a relay in front of a mesh is wiped
+      3171,  // a receiver without files is wiped
+      4398,  // events of a wiped relay arrive after the tally of its successor
   };
+  std::map<std::string, uint64_t> totals;
   for (const uint64_t seed : kSeeds)
-    if (number_from("PH_SIM_SEED", seed) == seed) for_each_seed(kDeploymentCommand, {seed, seed + 1}, run_seed);
+    if (number_from("PH_SIM_SEED", seed) == seed)
+      for_each_seed(kDeploymentCommand, {seed, seed + 1}, [&](uint64_t) { run_seed(seed, totals); });
 }
 
 TEST(Deployments, the_sample_has_each_input_target_and_accident) {
@@ -79,6 +91,27 @@ TEST(Deployments, the_ledger_reports_events_that_vanish_without_an_excuse) {
   remove_tree(node.files(), "/events");
   EXPECT_EQ(ledger.counts().at(flow).lost, ledger.events().size());
   EXPECT_EQ(ledger.losses().size(), 1U);
+}
+
+/// With PH_SIM_MUTANT, the program has a mutant of audit_mutants.toml, which drops one block without a trace.
+TEST(Deployments, the_audit_reports_exactly_the_events_that_a_mutant_drops) {
+  const RunningSeed running(kDeploymentCommand, 1);
+  DeploymentRun run(1, {.groups = {{.name = "gw", .inputs = {InputKind::spool, InputKind::http}, .next = {1}},
+                                   {.name = "relay", .next = {2}},
+                                   {.name = "dc", .targets = {TargetKind::http}}},
+                        .hosts = {{"gw", 0}, {"relay", 1}, {"dc", 2}},
+                        .destinations = {{2, TargetKind::http}}});
+  const AuditCheck audit(run);
+  run.run();
+  for (int second = 0; second < 60; ++second) run.pass_second();
+  const AuditCheck::Rows rows = audit.rows();
+  uint64_t lost = 0;
+  for (const auto& [flow, counts] : run.stage().ledger.counts()) {
+    const tally::Row& row = rows.at({2, flow.origin, flow.category});
+    EXPECT_EQ(row.missing + row.unconfirmed, counts.lost) << flow.category << ": " << row.reason;
+    lost += counts.lost;
+  }
+  EXPECT_EQ(lost > 0, std::getenv("PH_SIM_MUTANT") != nullptr) << lost;
 }
 
 TEST(Deployments, the_same_seed_is_the_same_run) {

@@ -17,3 +17,9 @@ def test_mutant_changes_its_file_and_has_a_directed_test(name):
     assert mutant.get("seed", 1) > 0
     test = f"TEST_F({mutant.get('suite', 'Cluster')}Scenario, {mutant['test']})"
     assert any(test in path.read_text() for path in (TREE / "tests/sim").glob("cluster_*test.cc"))
+
+
+@pytest.mark.parametrize("name", mutants.load("audit"))
+def test_audit_mutant_changes_its_file_and_its_test_exists(name):
+    assert "PH_SIM_MUTANT" in mutants.mutate(mutants.load("audit")[name])
+    assert f"TEST({mutants.AUDIT_TEST.replace('.', ', ')})" in (TREE / "tests/sim/deployment_test.cc").read_text()
