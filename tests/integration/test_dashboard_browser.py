@@ -18,6 +18,7 @@ from harness.fake_appliance import FakeAppliance
 from harness.forms import long_form
 from harness.net import Net
 from harness.node import UnixConnection, binary
+from harness.path_audit import deliver, has_row, wipe
 from harness.senders import TO_FILES, input_node, post
 from harness.waiting import wait_until
 
@@ -85,6 +86,19 @@ def test_the_receiver_page_counts_the_lines_of_each_input(browser, net):
     browser.sign_in(node)
     browser.run("showsView", "receiver", "Inputs", LOOKS)
     browser.run("seesRows", "Inputs", [r"in http 127.0.0.1:\d+ 0 3 0 0 0"])
+
+
+def test_the_receiver_page_shows_the_missing_events_of_an_origin(browser, net):
+    dc = net.node("dc", receiver={}, routes=TO_FILES, api={"bind": f"127.0.0.1:{net.ports.take()}"}).start()
+    edge = net.edge("shop-17", [dc]).start()
+    deliver(edge, 30)
+    wipe(dc)
+    deliver(edge, 12)
+    has_row([dc], taken=42, missing=30)
+    add_account(dc)
+    browser.sign_in(dc)
+    browser.run("showsView", "receiver", "Path audit", LOOKS)
+    browser.run("seesRows", "Path audit", ["shop-17 orders Missing 42 12 0 0 30 "])
 
 
 def test_a_new_key_of_a_consumer_reads_only_its_categories(browser, net):

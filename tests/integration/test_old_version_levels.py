@@ -4,6 +4,7 @@ import json
 from harness import kafka, levels, previous, senders
 from harness.appending import append, wait_lines
 from harness.levels import OLD, as_upgraded, check_rollback, finalize, level_of, snapshot, upgrade, wait_obstacles
+from harness.path_audit import deliver, has_row, wipe
 from harness.waiting import wait_until
 import pytest
 
@@ -92,3 +93,26 @@ def test_a_new_member_of_an_old_cluster_can_be_rolled_back(make_cluster, release
     identity = new.status()["node_id"]
     assert switch(new, old.program).status()["node_id"] == identity
     cluster.wait_agreed()
+
+
+@pytest.mark.parametrize("older", ["edge", "relay", "dc"])
+def test_the_path_audit_knows_nothing_behind_an_older_node_and_is_exact_after_its_update(net, program, release, older):
+    dc = net.receiver("dc")
+    relay = net.relay("relay", [dc])
+    edge = net.edge("edge", [relay])
+    node = {"edge": edge, "relay": relay, "dc": dc}[older]
+    node.program = release("0.2.0")
+    net.start()
+    deliver(edge, 50)
+    net.wait_drained()
+    if node is not dc:
+        assert "0.3.0" in has_row([dc], state="unknown", taken=None, arrived=50)["reason"]
+    switch(node, program)
+    wait_until(lambda: deliver(edge, 1) or dc.request("GET", "/audit/path").document["count"] and edge.total("delivered") > 55,
+               step=1)
+    has_row([dc], missing=0, on_the_way=0, state="unknown" if node is dc else "complete")
+    dc.stop()
+    deliver(edge, 7)
+    wipe(relay)
+    dc.start()
+    has_row([dc], missing=7)

@@ -96,6 +96,15 @@ def test_reversal_returns_the_queue(gateway):
     assert not {"spool_orphaned", "source_orphaned", "source_bytes_lost", "orphaned_bytes_lost"} & alarms(gateway)
 
 
+def test_the_path_audit_names_a_dropped_queue(gateway):
+    far = gateway.net.receiver().start()
+    start(gateway, {"old": nowhere(gateway)}, [{"name": "up", "topics": ["up/#"], "to": ["old"]}, {"name": "all", "to": ["old"]}])
+    fresh = with_routes(gateway, {"new": far.link}, [{**TO_NEW[0], "name": "other"}, TO_NEW[1]])
+    assert gateway.run("apply", "--no-confirm", "--drop-queued", "old", text=fresh)[0] == 0
+    (row,) = wait_until(lambda: far.request("GET", "/audit/path?category=up").document["data"], 30)
+    assert [(drop["policy"], drop["events"]) for drop in row["drops"]] == [("drop_queued", MESSAGES)] and row["missing"] == 0
+
+
 def test_dropped_queue_leaves_nothing_behind(gateway):
     far = gateway.net.receiver()
     far.start()

@@ -1,0 +1,28 @@
+"""Steps of the tests of the path audit, with one origin and the category `orders`."""
+import shutil
+
+from harness.deployment_audit import audit
+from harness.waiting import wait_until
+from harness.writers import append
+
+
+def deliver(edge, count):
+    """Writes lines, and waits until the next node has them."""
+    before = edge.total("delivered")
+    append(edge.source_dir / "orders/1.log", b"".join(b"order %d\n" % (before + number) for number in range(count)))
+    wait_until(lambda: edge.total("delivered") == before + count, 30, edge.status)
+
+
+def wipe(node):
+    node.kill()
+    for name in ("data", "events"):
+        shutil.rmtree(node.folder / name, ignore_errors=True)
+    node.start()
+
+
+def has_row(receivers, **fields):
+    """Waits until the only row of the audit has these values, and returns it."""
+    def row():
+        rows = audit(receivers)["data"]
+        return len(rows) == 1 and {name: rows[0][name] for name in fields} == fields and rows[0]
+    return wait_until(row, 60, lambda: f"{fields} in {audit(receivers)}", step=0.2)
