@@ -81,6 +81,9 @@ bool RouteQueues::wants_far(const settings::Route& route) const {
 Result<std::unique_ptr<spool::SegmentLog>> RouteQueues::open_log(const std::string& name,
                                                                  spool::SegmentLogOptions options) {
   options.name = name;
+  options.on_damaged = [&store = ports_.store, name](uint64_t first, uint64_t last) {
+    relay::PendingFarAcks::withhold(store, name, {first, last});
+  };
   options.on_append = [&books = *books_, &book = books_->book(tally::Book::Kind::log, name)](ByteView block) {
     tally::count_appended(books, book, block);
   };

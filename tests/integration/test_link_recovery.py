@@ -163,3 +163,26 @@ def test_a_sender_that_is_rolled_back_loses_nothing_new(net, count):
     relay.start()
     for category in ("clicks", "web"):
         arrive(far, category, old=100, mid=200, new=count)
+
+
+@pytest.mark.parametrize("fault", ["deleted", "flipped", "repaired"])
+def test_events_that_are_damaged_at_a_relay_are_sent_again(net, fault):
+    far = net.receiver()
+    relay = net.relay("relay", [far]).start()
+    edge = net.edge("edge", [relay], agent=QUICK_AGENT, routes=FAR, input=http_input(net)).start()
+    write(edge, "file", 500)
+    post(edge, "web", 100)
+    delivered(edge, 600)
+    relay.stop()
+    (segment,) = relay.data.glob("spool/all/*.seg")
+    if fault == "deleted":
+        segment.unlink()
+    else:
+        segment.write_bytes(segment.read_bytes().replace(writers.line("file", 7), writers.line("evil", 7)))
+    if fault == "repaired":
+        assert relay.command("spool", "repair", "-c", str(relay.config_path)).returncode == 0
+    far.start()
+    relay.start()
+    arrive(far, "clicks", file=500)
+    arrive(far, "web", web=100)
+    assert relay.total("dropped") > 0

@@ -204,7 +204,8 @@ void EventPlacer::place_unseen(const event::Block& block, link::Range at, Placed
     return;
   }
   const IntakeRoute& route = options_.routes[options_.route_of(block.category)];
-  const std::string scope = route.by_category ? "r/" + route.name + "/" + block.category : "r/" + route.name;
+  std::string scope = route.by_category ? "r/" + route.name + "/" + block.category : "r/" + route.name;
+  if (const uint64_t losses = route.log ? far_acks_.losses(route.name) : 0) scope.insert(0, std::to_string(losses));
   const std::vector<link::Range> unseen = options_.seen->unseen(scope, block.kind, block.id);
   const bool all_new = !unseen.empty() && unseen.front() == link::Range{block.id.first, block.id.last};
   if (!all_new && options_.seen->contests(scope, block, placed.marks)) {

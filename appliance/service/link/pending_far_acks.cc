@@ -8,13 +8,15 @@
 namespace ph::relay {
 namespace {
 
+constexpr std::string_view kLossesPrefix = "u/lost/";
+
 std::string far_key(const std::string& route, uint64_t sequence) {
   std::string key = std::string(PendingFarAcks::kPrefix) + route + "/";
   put_key(key, sequence);
   return key;
 }
 
-bool decode_far(ByteView value, link::StreamKey& key, link::Range& range) {
+bool decode_far(ByteView value, link::StreamKey& key, link::Range& range, bool* withheld = nullptr) {
   Reader in(value);
   auto sender = NodeId::from_bytes(in.take(16));
   key.target = in.fixed<uint64_t>();
@@ -23,6 +25,7 @@ bool decode_far(ByteView value, link::StreamKey& key, link::Range& range) {
   range.last = range.first + in.varint();
   if (!in.ok() || !sender) return false;
   key.sender = *sender;
+  if (withheld) *withheld = !in.at_end();
   return true;
 }
 
@@ -75,6 +78,30 @@ uint64_t PendingFarAcks::first_awaited(port::KeyedStore& store, const std::strin
   return scanned ? first : from;
 }
 
+void PendingFarAcks::withhold(port::KeyedStore& store, const std::string& route, link::Range records) {
+  port::WriteBatch batch;
+  const std::string end = far_key(route, records.last);
+  auto outcome = store.scan_from(std::string(kPrefix) + route + "/", far_key(route, records.first),
+                                 [&](ByteView key, ByteView value) {
+                                   link::StreamKey stream;
+                                   link::Range range;
+                                   bool withheld = false;
+                                   if (key < end && decode_far(value, stream, range, &withheld) && !withheld)
+                                     batch.put(std::string(key), std::string(value) + '\1');
+                                   return key < end;
+                                 });
+  // Ordered before the cursor that passes the records; if this is lost, they are read again.
+  if (outcome && !batch.empty()) outcome = store.write(batch, false);
+  if (!outcome) log_error("far_scan_failed", {{"error", outcome.error().to_string()}});
+}
+
+uint64_t PendingFarAcks::losses(const std::string& route) {
+  if (const auto known = losses_.find(route); known != losses_.end()) return known->second;
+  const auto stored = store_.get(std::string(kLossesPrefix) + route);
+  if (!stored) return UINT64_MAX;  // no mark has this number
+  return losses_[route] = *stored ? Reader(**stored).varint() : 0;
+}
+
 void PendingFarAcks::load(ByteView entry, ByteView value, std::map<link::StreamKey, uint64_t>& lowest) {
   link::StreamKey key;
   link::Range range;
@@ -87,6 +114,7 @@ void PendingFarAcks::load(ByteView entry, ByteView value, std::map<link::StreamK
 
 PendingFarAcks::Reached PendingFarAcks::reached(const std::string& route, link::Range records) {
   Reached out;
+  bool lost = false;
   const std::string end = far_key(route, records.last);
   // Not from the beginning: the store would walk over all that was removed since it was compacted.
   const std::string begin = far_key(route, std::max(sent_[route], records.first));
@@ -94,7 +122,12 @@ PendingFarAcks::Reached PendingFarAcks::reached(const std::string& route, link::
     if (key >= end) return false;
     link::StreamKey stream;
     link::Range range;
-    if (decode_far(value, stream, range)) {
+    bool withheld = false;
+    const bool valid = decode_far(value, stream, range, &withheld);
+    if (withheld) {
+      lost = true;
+      abandon(stream, range);
+    } else if (valid) {
       link::Ack& ack = out.acks[stream];
       ack.stream = stream.stream;
       ack.far.push_back({range.first, range.last});
@@ -103,6 +136,11 @@ PendingFarAcks::Reached PendingFarAcks::reached(const std::string& route, link::
     out.removals.remove(std::string(key));
     return true;
   });
+  if (lost) {
+    std::string count;
+    put_varint(count, losses_[route] = losses(route) + 1);
+    out.removals.put(std::string(kLossesPrefix) + route, std::move(count));
+  }
   for (auto it = overflows_.begin(); records.first == 0 && it != overflows_.end();) {
     std::erase_if(it->second.records, [&](const auto& of) { return of.first == route && of.second < records.last; });
     it = it->second.records.empty() ? overflows_.erase(it) : std::next(it);

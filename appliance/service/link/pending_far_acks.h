@@ -3,7 +3,8 @@
 // by the intake, on the event plane's loop.
 //
 // Store, r/far/<route>/<u64 sequence of the record, big-endian>: 16 sender, u64 target, u64 stream, varint first,
-// varint length.
+// varint length; then one byte if the record is damaged, which older releases ignore.
+// u/lost/<route>: varint losses().
 #pragma once
 
 #include <cstdint>
@@ -38,6 +39,12 @@ class PendingFarAcks {
   /// Returns the first record from `from` on for which a sender waits; UINT64_MAX: none.
   static uint64_t first_awaited(port::KeyedStore& store, const std::string& route, uint64_t from);
 
+  /// Notes damaged records. They get no acknowledgement, so their senders keep the events and send them again.
+  static void withhold(port::KeyedStore& store, const std::string& route, link::Range records);
+  /// Returns how often the route has lost events that are sent again. Their ids are lost, too, so each time all marks
+  /// of the route in SeenEvents become void: a duplicate is better than a loss.
+  uint64_t losses(const std::string& route);
+
   struct Reached {
     std::map<link::StreamKey, link::Ack> acks;
     port::WriteBatch removals;
@@ -63,6 +70,7 @@ class PendingFarAcks {
   port::KeyedStore& store_;
   std::map<std::string, uint64_t> sent_;  // by route: all senders are informed below this sequence
   std::map<std::string, link::RangeSet> failed_;
+  std::map<std::string, uint64_t> losses_;
 };
 
 }  // namespace ph::relay

@@ -130,6 +130,7 @@ Record LogCursor::gap(uint64_t until, uint64_t events_after, WallTime accepted_a
   block.events = r.events;
   block.accepted_at = accepted_at;
   r.block = Slice(event::encode(block));
+  if (!r.released && log_.options_.on_damaged) log_.options_.on_damaged(r.first, until);
   if (damage_ && !r.released)
     log_.found({damage_->segment, damage_->offset, damage_->bytes, r.first, until, r.events, events_, damage_->reason});
   damage_.reset();

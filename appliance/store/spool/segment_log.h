@@ -33,6 +33,8 @@ struct SegmentLogOptions {
   uint64_t segment_bytes = 64ull << 20;
   commit::DiskReserve* reserve = nullptr;  // appends may not use its reserve; null: none
   std::function<void(ByteView block)> on_append{};
+  /// Runs each time a cursor passes the damaged records [first, last).
+  std::function<void(uint64_t first, uint64_t last)> on_damaged{};
 };
 
 /// A record for a cursor: an encoded block and its number of events. It covers the positions [first, sequence], which

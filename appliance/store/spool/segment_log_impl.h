@@ -84,6 +84,7 @@ class LogImpl final : public SegmentLog {
   bool released(uint64_t first, uint64_t last) const override { return contains(released_, first, last); }
 
  private:
+  friend class LogCursor;
   struct Pending {
     uint64_t sequence;
     uint64_t events;
