@@ -113,6 +113,8 @@ bool SenderConnections::resume_stream(ReceiverIndex r, SenderQueue& s, const Res
       !std::all_of(reported.rejects.begin(), reported.rejects.end(), known))
     return false;
   uint64_t possible = std::max(std::min(s.assigned, use.assigned), s.settled);
+  // Only a sender raises `settled`. Beyond the positions of earlier runs, that was a clone with events of its own.
+  const bool cloned = use.sent_below > 0 && reported.settled > std::max(possible, use.known_below);
   for (size_t other = 0; other < state_.peers.size(); ++other)  // one node may have several addresses
     if (state_.peers[other].node == state_.peers[r].node) possible = std::max(possible, s.use[other].sent_below);
   if (renewed_.contains(s.id)) {  // kept only for its far acknowledgements
@@ -122,7 +124,7 @@ bool SenderConnections::resume_stream(ReceiverIndex r, SenderQueue& s, const Res
     return true;
   }
   if (reported.same_content == true) possible = std::max(possible, reported.checkpoint.end);
-  if (below > possible || reported.same_content == false) {
+  if (cloned || below > possible || reported.same_content == false) {
     // The disk of this node was restored from an older copy: it would assign the same positions twice.
     state_.effects.emplace_back(effect::Renew{s.source, s.id});
     for (const Resumed::Staged& staged : reported.staged) range_owners_.discard(r, s.id, staged.attempt);
