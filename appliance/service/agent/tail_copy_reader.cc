@@ -40,8 +40,10 @@ port::Content TailCopyReader::compare(const Cursor& c, uint64_t end, uint32_t fi
     if (handed.window.end == end) window = handed.window;
   if (window.end == end && window.length > 0)
     return static_cast<uint32_t>(window.hash) == fingerprint ? port::Content::same : port::Content::different;
-  // A stop or an outage reduces the reservation to the sent positions. After a crash it lies far ahead.
-  const uint64_t sent = std::max({c.read_before, c.sent_before, c.sent_below <= g.size ? c.sent_below : 0});
+  // A stop or an outage reduces the reservation to the sent positions. After a crash it lies far ahead. The
+  // checkpoints of this run were compared above, so another one among its positions is that of a clone.
+  const bool reserved = c.sent_below > c.read && c.sent_below <= g.size;
+  const uint64_t sent = std::max({c.read_before, c.sent_before, reserved ? c.sent_below : 0});
   return end > sent ? port::Content::different : port::Content::unknown;
 }
 
