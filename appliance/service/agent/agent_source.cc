@@ -152,7 +152,7 @@ std::optional<port::Batch> AgentSource::next(size_t bytes_max) {
 
 port::Batch AgentSource::hand_out(Cursor& c, SourceReader::Read read) {
   port::Batch& batch = read.batch;
-  if (c.read < c.sent_before) count({.maybe_duplicate = batch.events});  // from a tail copy
+  if (c.read < c.sent_before) count({.maybe_duplicate = batch.events}, nullptr);  // from a tail copy
   c.read = batch.last;
   c.sent_below = std::max(c.sent_below, c.read);
   c.read_window = read.window;
@@ -294,7 +294,7 @@ void AgentSource::rejected(StreamId stream, uint64_t first, uint64_t last, Slice
 }
 
 void AgentSource::rerouted_unasked(uint64_t events, port::Task durable) {
-  count({.maybe_duplicate = events});
+  count({.maybe_duplicate = events}, nullptr);
   persist_now(std::move(durable));
 }
 
@@ -321,7 +321,8 @@ void AgentSource::renew(StreamId stream) {
     c->settled = c->read = *c->end;
     groups_.remove(*c);
   } else {
-    count({.maybe_duplicate = parts_.reader->lines(*c->generation, c->settled, c->generation->size).value_or(0)});
+    count({.maybe_duplicate = parts_.reader->lines(*c->generation, c->settled, c->generation->size).value_or(0)},
+          nullptr);
   }
   renew_cursor(*c);
   if (c->end) parts_.retirement->consider(*c->generation);

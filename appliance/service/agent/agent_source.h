@@ -66,7 +66,8 @@ class AgentSource : public port::EventSource {
   /// Gives the cursor a new stream, which begins at its settled position.
   void renew_cursor(Cursor& c);
   /// Adds `maybe_duplicate`, events that may arrive twice, and `dropped_bytes`, whose file was lost.
-  void count(const CounterRecord& more, const Cursor* unread_by = nullptr);
+  /// `unread_by`: the cursor, if it had not sent these bytes.
+  void count(const CounterRecord& more, const Cursor* unread_by);
   /// The stream's records are removed: calls on_closed.
   void closed(StreamId stream);
   void wake();

@@ -33,7 +33,7 @@ std::optional<port::Batch> AgentSource::read_again(StreamId stream, uint64_t fro
   if (!parts_.running || (g.readable() && !g.verified)) return std::nullopt;
   if (from >= (g.readable() ? g.size : g.copied.end())) {
     log_error("lost_lines_not_resent", {{"target", target_.name}, {"path", parts_.path(g)}, {"bytes", until - from}});
-    if (!g.readable()) count({.dropped_bytes = until - std::max(from, c->far)});
+    if (!g.readable()) count({.dropped_bytes = until - std::max(from, c->far)}, nullptr);
     return port::Batch{stream, from, until};
   }
   Cursor probe;
@@ -52,7 +52,7 @@ std::optional<port::Batch> AgentSource::read_again(StreamId stream, uint64_t fro
   auto outcome = reads_copy(probe) ? copy_reader_.read(probe, bytes) : parts_.reader->read(probe, bytes);
   if (g.final_size == until) g.final_size = final_size;
   if (outcome.read && outcome.read->lost_bytes > 0)
-    count({.dropped_bytes = std::min(outcome.read->lost_bytes, until - from)});
+    count({.dropped_bytes = std::min(outcome.read->lost_bytes, until - from)}, nullptr);
   if (outcome.no_data == SourceReader::NoData::unavailable) parts_.scanner->lost(g);
   if (outcome.read) return std::move(outcome.read->batch);
   if (outcome.no_data == SourceReader::NoData::hole) return port::Batch{stream, from, outcome.hole_end};

@@ -259,7 +259,7 @@ Generation& GenerationTable::create_copy(Place place, const port::FileStat& stat
     log_warn("copy_not_read", {{"path", parts_.path(g)}, {"error", learned.error().to_string()}});
   for (size_t i = 0; i < g.cursors.size(); ++i)
     if (auto lines = parts_.reader->lines(g, g.cursors[i]->read, again[i]); lines && *lines > 0)
-      g.cursors[i]->source->count({.maybe_duplicate = *lines});
+      g.cursors[i]->source->count({.maybe_duplicate = *lines}, nullptr);
   g.size = g.proven = stat.size;
   wake(g);
   parts_.retirement->consider(g);
@@ -415,7 +415,7 @@ Result<> GenerationTable::renew_all(Generation& g, uint64_t size) {
   for (size_t i = 0; i < g.cursors.size(); ++i) {
     Cursor& c = *g.cursors[i];
     c.settled = c.read = std::min(c.settled, size);
-    c.source->count({.maybe_duplicate = again[i]});
+    c.source->count({.maybe_duplicate = again[i]}, nullptr);
     c.source->renew_cursor(c);
   }
   parts_.ledger->touch(g);

@@ -484,7 +484,7 @@ bool Scanner::verify(Generation& g, const port::FileStat& stat) {
     c->read_window = c->window.end == c->read ? c->window : CursorFingerprint{};
     c->in_oversize.reset();
     if (auto lines = parts_.reader->lines(g, c->read, std::min(c->sent_before, g.size)); lines && *lines > 0)
-      c->source->count({.maybe_duplicate = *lines});
+      c->source->count({.maybe_duplicate = *lines}, nullptr);
     c->sent_before = 0;
   }
   parts_.table->keep_for_former(g);
