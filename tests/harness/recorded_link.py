@@ -9,6 +9,7 @@ from harness import link
 from harness.waiting import patience
 
 FRAME_HEAD, DECIDE = 12, 14
+CHECKPOINT_FEATURE = 1 << 11
 LAST_TOKEN = link.varint(7777)  # its PONG shows that the receiver has read all frames
 
 
@@ -61,6 +62,9 @@ def greeted(hello, receiver):
         peer.send(hello)
         answer = peer.wait_for(link.HELLO, link.REFUSE)
         assert answer[0] == link.HELLO, answer
+        reader = link.Reader(answer[1][20:])  # behind the versions and the node id
+        _ = [reader.sized() for _ in range(3)], reader.fixed("16s"), reader.varint()
+        peer.features = reader.varint()
         yield peer
 
 
@@ -78,6 +82,19 @@ def wait_for_answer(peer, events):
             return
 
 
+def without_checkpoint(events):
+    """Returns the frame as a sender writes it for a receiver without that feature."""
+    body = bytearray(events[FRAME_HEAD:])
+    reader = link.Reader(body)
+    _ = reader.fixed("Q"), [reader.varint() for _ in range(6)], reader.fixed("B")
+    flags = reader.fixed("B")
+    body[reader.at - 1] &= ~4
+    begin = reader.at = reader.at + (8 if flags & 2 else 0)
+    if flags & 4:
+        _ = reader.varint(), reader.fixed("I")
+    return link.frame(link.EVENTS, bytes(body[:begin] + body[reader.at:]))
+
+
 def replay(recording, receiver):
     """Sends each frame after the answer to the one before."""
     (hello, *frames), rest = split_frames(recording)
@@ -85,7 +102,7 @@ def replay(recording, receiver):
     with greeted(hello, receiver) as peer:
         for frame in frames:
             if frame[5] == link.EVENTS:
-                peer.send_events(frame)
+                peer.send_events(frame if peer.features & CHECKPOINT_FEATURE else without_checkpoint(frame))
                 wait_for_answer(peer, frame)
             else:
                 peer.send(frame)
