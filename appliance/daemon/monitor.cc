@@ -127,6 +127,7 @@ void Monitor::update_alarms() {
 
 void Monitor::watch_alarms() {
   api_.sample();
+  memory_.sample();
   update_alarms();
   history_.save(parts_.loop.now());
   alarm_timer_->start(kAlarmInterval, [this] { watch_alarms(); });

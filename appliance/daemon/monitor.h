@@ -10,6 +10,7 @@
 
 #include "daemon/fleet.h"
 #include "daemon/lag.h"
+#include "daemon/peak_memory.h"
 #include "daemon/tls_contexts.h"
 #include "io/level_store.h"
 #include "io/loop.h"
@@ -86,6 +87,7 @@ class Monitor {
   std::function<void(std::vector<admin::Alarm>&)> add_config_alarms_;
   std::string failed_update_;  // version; empty: there is none
   LoopLag worker_lag_;
+  PeakMemory memory_;
   std::unique_ptr<port::Timer> alarm_timer_;
   std::unique_ptr<port::Timer> route_timer_;
 };
