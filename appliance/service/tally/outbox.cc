@@ -7,6 +7,11 @@
 namespace ph::tally {
 namespace {
 
+template <class Value>
+Value unpacked(const std::string& bytes) {
+  return peer::unpack<Value>(bytes).value_or(Value());
+}
+
 /// Returns true if a shorter path brings the same events. A mesh has too many paths to pass all of them on.
 bool is_redundant(const Tally& tally, const std::vector<Received>& all) {
   const auto undivided = [](const Hop& hop) {
@@ -79,7 +84,8 @@ void Outbox::bound_untraced() {
 // --- tallies
 
 Hop Outbox::make_hop(const Flow& flow, const TargetTotals& totals) const {
-  const Exit& exit = *parts_.records.find(flow)->exit(history().number);
+  const FlowRecord* const record = parts_.records.find(flow);
+  const Exit exit = record ? *record->exit(history().number) : Exit();
   Hop hop{.node = std::string(parts_.books.self()),
           .name = parts_.node_name,
           .upstream = history().number,
@@ -104,16 +110,17 @@ void Outbox::offer_own(const Flow& flow) {
   Hop hop = make_hop(flow, totals);
   hop.sent += totals.lost;
   Slot& slot = slots_[flow][""];
-  slot.offered = {now_ms, hop.sent, std::min(totals.whole_before_ms, now_ms + 1), totals.heads, {}, history().runs};
-  slot.tally = {.category = std::string(category_of(flow)),
-                .since_ms = std::min(totals.since_ms, now_ms),
-                .active_ms = totals.active_ms,
-                .made_ms = now_ms,
-                .unread_bytes = totals.unread_bytes,
-                .vanished_bytes = totals.vanished_bytes,
-                .repeats = totals.spools > 1,
-                .hops = {std::move(hop)},
-                .passed = slot.tally.passed};
+  slot.offered = peer::pack(
+      Watermark{now_ms, hop.sent, std::min(totals.whole_before_ms, now_ms + 1), totals.heads, {}, history().runs});
+  slot.tally = encode(Tally{.category = std::string(category_of(flow)),
+                            .since_ms = std::min(totals.since_ms, now_ms),
+                            .active_ms = totals.active_ms,
+                            .made_ms = now_ms,
+                            .unread_bytes = totals.unread_bytes,
+                            .vanished_bytes = totals.vanished_bytes,
+                            .repeats = totals.spools > 1,
+                            .hops = {std::move(hop)},
+                            .passed = unpacked<Tally>(slot.tally).passed});
   own_.waiting.insert(flow);
 }
 
@@ -124,7 +131,7 @@ void Outbox::offer_received(const Flow& flow) {
   const bool routed = record.exit(history().number)->routed;
   Slots& slots = slots_[flow];
   // A receiver that no longer gets the category needs one last watermark.
-  const auto has_passed = [](const auto& each) { return each.second.tally.passed.made_ms != 0; };
+  const auto has_passed = [](const auto& each) { return unpacked<Tally>(each.second.tally).passed.made_ms != 0; };
   if (!routed && !slots.empty() && std::ranges::all_of(slots, has_passed)) return;
   const Hop hop = make_hop(flow, totals_of(books_, flow));
   Slots before = std::exchange(slots, {});
@@ -133,12 +140,15 @@ void Outbox::offer_received(const Flow& flow) {
     if (tally.hops.size() == kPathHopsMax || is_redundant(tally, record.tallies)) continue;
     Slot& slot = slots[tally.path()] = std::move(before[tally.path()]);
     // After a restart or rollback, an earlier node no longer stands for its previous watermarks.
-    if (tally.passed.made_ms == 0 || tally.passed.sent < slot.offered.sent) slot.held = slot.tally.passed = {};
-    slot.offered = tally.passed;
-    slot.tally.passed = std::exchange(slot.tally, tally).passed;
-    Hop& last = slot.tally.hops.emplace_back(hop);
+    if (tally.passed.made_ms == 0 || tally.passed.sent < unpacked<Watermark>(slot.offered).sent)
+      slot = {.hash = slot.hash};
+    slot.offered = tally.passed.made_ms == 0 ? "" : peer::pack(tally.passed);
+    Tally longer = tally;
+    longer.passed = unpacked<Tally>(slot.tally).passed;
+    Hop& last = longer.hops.emplace_back(hop);
     if (tally.repeats) last.merged = (*arrived)[Count::duplicate];
     if (!routed) last.bounds.add({.elsewhere = tally.hops.front().sent, .newest_ms = tally.active_ms});
+    slot.tally = encode(longer);
   }
   received_.waiting.insert(flow);
 }
@@ -149,9 +159,11 @@ void Outbox::advance(Round& round, std::set<Flow>& changed) {
     if (!round.barriers.empty()) return;
     for (const Flow& flow : round.held)
       for (auto& [path, slot] : slots_[flow]) {
-        if (slot.held.made_ms == 0) continue;
-        slot.tally.passed = std::exchange(slot.held, {});
-        slot.tally.passed.dropped.push_back(sum(slot.tally.hops.back().drops));
+        if (slot.held.empty()) continue;
+        auto tally = unpacked<Tally>(slot.tally);
+        tally.passed = unpacked<Watermark>(std::exchange(slot.held, {}));
+        tally.passed.dropped.push_back(sum(tally.hops.back().drops));
+        slot.tally = encode(tally);
       }
     changed.merge(round.held);
     round.held = std::exchange(round.waiting, {});
@@ -168,7 +180,7 @@ bool Outbox::publish(const Flow& flow) {
   if (found == slots_.end()) return false;
   bool any = false;
   for (auto& [path, slot] : found->second) {
-    const size_t hash = std::hash<std::string>()(encode(slot.tally));
+    const size_t hash = std::hash<std::string>()(slot.tally);
     if (std::exchange(slot.hash, hash) == hash) continue;
     any = true;
     for (auto& [address, due] : due_) due.keys.emplace(flow, path);
@@ -197,7 +209,7 @@ std::optional<std::string> Outbox::next(const std::string& address) {
     due.last = std::move(due.keys.extract(key == due.keys.end() ? due.keys.begin() : key).value());
     const Slots& slots = slots_.at(due.last.first);
     const auto slot = slots.find(due.last.second);
-    if (slot != slots.end() && !slot->second.tally.passes(due.node)) return encode(slot->second.tally);
+    if (slot != slots.end() && !unpacked<Tally>(slot->second.tally).passes(due.node)) return slot->second.tally;
   }
   return std::nullopt;
 }

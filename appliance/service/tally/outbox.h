@@ -47,10 +47,11 @@ class Outbox final : public port::TallySource {
   std::optional<std::string> next(const std::string& address) override;
 
  private:
+  /// The members are encoded, which takes a third of the memory. An empty watermark is none.
   struct Slot {
-    Watermark offered;  // the latest one
-    Watermark held;
-    Tally tally;
+    std::string offered;  // the latest watermark
+    std::string held;
+    std::string tally;
     size_t hash = 0;  // of the tally that was last due
   };
   using Slots = std::map<std::string, Slot>;  // by the path to this node

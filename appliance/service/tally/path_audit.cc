@@ -70,6 +70,8 @@ void PathAudit::open_outboxes() {
 /// Compares the route of a flow with the stored one. A new target must not miss the events from before its time.
 void PathAudit::set_exits(const Flow& flow) {
   const bool own = origin_of(flow) == parts_.books.self();
+  const auto has_untraced = [](const Outbox& outbox) { return outbox.history().untraced_periods > 0; };
+  if (own && !records_.find(flow) && std::ranges::none_of(outboxes_, has_untraced)) return;  // nothing to record
   const RouteTargets& targets = parts_.targets_of(category_of(flow));
   std::set<uint64_t> routed;
   if (!own && !targets.here.empty()) routed.insert(Exit::kHere);
@@ -102,8 +104,11 @@ void PathAudit::distribute_changes() {
   for (const Flow& flow : parts_.books.take_changed()) distribute(flow);
   for (Outbox& outbox : outboxes_) {
     const UpstreamHistory& history = outbox.history();
-    if (std::exchange(periods_[history.number], history.untraced_periods) != history.untraced_periods)
-      outbox.bound_untraced();
+    if (periods_[history.number] == history.untraced_periods) continue;
+    for (const auto& [flow, entries] : parts_.books.flows())
+      if (!records_.find(flow)) set_exits(flow);
+    periods_[history.number] = history.untraced_periods;
+    outbox.bound_untraced();
   }
 }
 
