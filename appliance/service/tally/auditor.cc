@@ -222,7 +222,7 @@ void Auditor::add_conditions(relay::Conditions& to) const {
         text += code == kMissingAlarm ? missing_text(*row) : counted(row->unconfirmed, "event") + ": " + row->reason;
       }
       if (rows.size() > kCategoriesShown) text += "; and " + std::to_string(rows.size() - kCategoriesShown) + " more";
-      to.push_back({code, about, std::move(text)});
+      to.push_back({code == kMissingAlarm ? "events_missing" : "events_unconfirmed", about, std::move(text)});
     }
   if (refused() > 0)
     to.push_back({"path_audit_full", "path audit", "new pairs of origin and category are not counted"});

@@ -6,6 +6,7 @@
 
 #include "base/counted.h"
 #include "base/json_text.h"
+#include "base/metrics.h"
 #include "service/admin/json_field.h"
 #include "service/admin/json_text.h"
 #include "service/admin/prometheus.h"
@@ -171,14 +172,16 @@ std::string rows_metrics(const std::map<Flow, Row>& rows) {
     unknown += row.state == State::unknown ? 1 : 0;
   }
   std::string out;
-  const auto describe = [&out](std::string_view name, std::string_view help) {
-    out += fmt::format("# HELP posthouse_{0} {1}\n# TYPE posthouse_{0} gauge\n", name, help);
+  const auto describe = [&out](const MetricFamily& family) {
+    out += fmt::format("# HELP posthouse_{0} {1}\n# TYPE posthouse_{0} gauge\n", family.name, family.help);
   };
-  describe("path_missing_events", "Events of all origins that the path audit misses, without resolved ones.");
+  describe(
+      MetricFamily{"path_missing_events", "Events of all origins that the path audit misses, without resolved ones."});
   out += fmt::format("posthouse_path_missing_events {}\n", missing);
-  describe("path_unknown_rows", "Pairs of origin and category for which the path audit has no answer.");
+  describe(MetricFamily{"path_unknown_rows", "Pairs of origin and category for which the path audit has no answer."});
   out += fmt::format("posthouse_path_unknown_rows {}\n", unknown);
-  describe("path_events", "Events by origin and state: taken, and the numbers of the path audit that are not 0.");
+  describe(MetricFamily{"path_events",
+                        "Events by origin and state: taken, and the numbers of the path audit that are not 0."});
   for (const auto& [origin, sums] : origins) {
     constexpr std::string_view kSample = "posthouse_path_events{{origin=\"{}\",state=\"{}\"}} {}\n";
     out += fmt::format(kSample, origin, "taken", sums.taken);
