@@ -1,4 +1,4 @@
-"""Starts, measures and ends the server processes of storm.py and peers.py."""
+"""Starts, measures and ends the server processes of benchmarks."""
 import contextlib
 import os
 import pathlib
@@ -87,3 +87,9 @@ class Server:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGKILL)
         self.process.wait()
+
+
+def mosquitto(stack, folder, text):
+    folder.mkdir()
+    (folder / "conf").write_text(f"user root\nallow_anonymous true\n{text}\n")
+    return Server(stack, folder / "log", [find("mosquitto", "BENCH_MOSQUITTO"), "-c", folder / "conf"])

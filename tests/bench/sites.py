@@ -1,0 +1,71 @@
+"""tools/dev bench sites: MQTT from publishers at one site to subscribers at another, compared with Mosquitto's bridge.
+
+QoS 1, 100 bytes, 50 pairs, no TLS. The figure is the CPU time of both servers for each message that a subscriber got.
+posthouse syncs at both sites before it acknowledges; Mosquitto keeps the messages in memory.
+"""
+import argparse
+import contextlib
+import pathlib
+import statistics
+import subprocess
+
+from harness.client import Session
+from servers import fresh_net, mosquitto
+
+TREE = pathlib.Path(__file__).resolve().parents[2]
+
+
+def link(net, stack):
+    far = net.node("far", receiver={"dir": None}, listener=True, routes=[{"name": "all", "to": [{"mqtt": "{topic}"}]}]).start()
+    near = net.node("near", listener=True, upstreams={"far": [far.link]},
+                    routes=[{"name": "load", "topics": ["load/#"], "to": ["far"]}]).start()
+    return [(one.mqtt_port, one.pid) for one in (near, far)]
+
+
+def bridge(net, stack):
+    """With its default queue of 1,000 messages, Mosquitto would be measured by how fast it drops them."""
+    def start(name, more=""):
+        port = net.ports.take()
+        text = f"max_queued_messages 0\nset_tcp_nodelay true\nlistener {port} 127.0.0.1\n{more}"
+        return port, mosquitto(stack, net.folder / name, text).wait_port(port).pid
+    far = start("far")
+    return [start("near", f"connection far\naddress 127.0.0.1:{far[0]}\ntopic load/# out 1"), far]
+
+
+def measure(asked, system, program, rate):
+    with fresh_net(program, "sites") as net, contextlib.ExitStack() as stack:
+        (near_port, near_pid), (far_port, far_pid) = system(net, stack)
+        probe = Session(far_port, "probe", clean=True)
+        probe.subscribe("load/probe", 0)
+        Session(near_port, "probe", clean=True).publish("load/probe", b"x", 1)
+        probe.message()
+        words = subprocess.check_output(
+            [asked.load, f"127.0.0.1:{near_port}", "pair", "qos=1", "payload=100", "publishers=50", f"rate={rate}",
+             f"seconds={asked.seconds}", f"pid={near_pid}", f"subscribers_port={far_port}", f"subscribers_pid={far_pid}"],
+            text=True).split()
+    return dict(zip(words[::2], map(float, words[1::2])))
+
+
+def main():
+    parser = argparse.ArgumentParser(prog="tools/dev bench sites", description=__doc__)
+    parser.add_argument("--program", default=TREE / "build/release/posthouse")
+    parser.add_argument("--beside", metavar="PROGRAM", help="another build of posthouse")
+    parser.add_argument("--load", default=TREE / "build/release/tests/mqtt_load")
+    parser.add_argument("--rates", type=int, nargs="+", default=[1000, 20_000, 0], help="messages a second; 0: full speed")
+    parser.add_argument("--seconds", type=int, default=5)
+    parser.add_argument("--runs", type=int, default=3)
+    asked = parser.parse_args()
+    systems = {"posthouse": (link, asked.program), "Mosquitto": (bridge, None)}
+    if asked.beside:
+        systems["other build"] = (link, asked.beside)
+    for rate in asked.rates:
+        runs = [{name: measure(asked, *system, rate) for name, system in systems.items()} for _ in range(asked.runs)]
+        for name in systems:
+            median = {key: statistics.median(run[name][key] for run in runs) for key in runs[0][name]}
+            print(f"{rate or 'full speed':>10} {name:12} {1e6 / median['per_cpu_second']:7.1f} us of CPU, "
+                  f"{median['delivered_per_s']:7,.0f} of {median['sent_per_s']:7,.0f} a second delivered, "
+                  f"p50 {median['p50_us'] / 1000:.1f} ms, p99 {median['p99_us'] / 1000:.1f} ms", flush=True)
+
+
+if __name__ == "__main__":
+    main()
