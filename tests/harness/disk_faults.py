@@ -18,7 +18,12 @@ class Disk:
         return self.node.wait_ready(60)
 
     def fail(self, kind, folder):
-        text = f"{kind} {int(FAULTS[kind])} {folder}".encode()
+        self.order(f"{kind} {int(FAULTS[kind])} {folder}".encode())
+
+    def slow_down(self, sync_ms, folder):
+        self.order(f"slow {sync_ms} {folder}".encode())
+
+    def order(self, text):
         with open(self.control, "r+b", buffering=0) as out:
             out.seek(1)
             out.write(text[1:] + b"\0")

@@ -7,6 +7,7 @@
 //   all    reads, writes, syncs and everything by name fail
 //   gone   everything by name fails, open files still work: the file system was unmounted
 //   hang   no call returns until the fault is over
+//   slow   each sync takes as many milliseconds as the field of the errno says
 #include <dirent.h>
 #include <dlfcn.h>
 #include <fcntl.h>
@@ -41,7 +42,7 @@ const std::atomic<char>* control() {
   return mapped;
 }
 
-enum class Call { read, write, sync, name, new_name };
+enum class Call { read, write, sync, truncate, name, new_name };
 
 /// Returns the errno with which the call fails; 0: it works. Waits while the disk hangs.
 int fault(Call call, const char* path) {
@@ -57,6 +58,10 @@ int fault(Call call, const char* path) {
     if (std::strcmp(kind, "read") == 0) return call == Call::read ? error : 0;
     if (std::strcmp(kind, "write") == 0) return call == Call::write || call == Call::new_name ? error : 0;
     if (std::strcmp(kind, "gone") == 0) return named ? error : 0;
+    if (std::strcmp(kind, "slow") == 0) {
+      if (call == Call::sync) ::usleep(1000 * error);
+      return 0;
+    }
     if (std::strcmp(kind, "hang") != 0) return error;
     ::usleep(1000);
   }
@@ -111,11 +116,11 @@ ssize_t pwrite64(int fd, const void* data, size_t size, off64_t at) {
 }
 int ftruncate(int fd, off_t size) noexcept {
   PH_NEXT(ftruncate);
-  return fails(Call::sync, fd) ? -1 : real(fd, size);
+  return fails(Call::truncate, fd) ? -1 : real(fd, size);
 }
 int ftruncate64(int fd, off64_t size) noexcept {
   PH_NEXT(ftruncate64);
-  return fails(Call::sync, fd) ? -1 : real(fd, size);
+  return fails(Call::truncate, fd) ? -1 : real(fd, size);
 }
 int fsync(int fd) {
   PH_NEXT(fsync);
