@@ -109,6 +109,12 @@ class PosixFile final : public port::File {
     return out;
   }
 
+  Result<> set_modified(int64_t wall_ns) override {
+    const timespec times[] = {{0, UTIME_OMIT}, {wall_ns / 1'000'000'000, wall_ns % 1'000'000'000}};
+    if (::futimens(fd(), times) != 0) return file_error(path_, errno);
+    return {};
+  }
+
   Result<port::Extent> data_from(uint64_t offset) override {
     const off_t first = ::lseek(fd(), static_cast<off_t>(offset), SEEK_DATA);
     if (first < 0 && errno == ENXIO) {
@@ -261,16 +267,22 @@ void inherit_group_rights(const Place& place, const std::string& path) {
     log_warn("group_rights_not_set", {{"path", path}, {"error", std::strerror(errno)}});
 }
 
-/// Lists an open directory; a descriptor below 0 is the error in errno.
-Result<std::vector<port::DirectoryEntry>> entries_of(Descriptor descriptor, const std::string& path) {
-  if (descriptor.get() < 0) return file_error(path, errno);
-  std::unique_ptr<DIR, int (*)(DIR*)> directory(::fdopendir(descriptor.get()), &::closedir);
-  if (!directory) return file_error(path, errno);
-  descriptor.release();
+class PosixListing final : public port::Listing {
+ public:
+  PosixListing(std::string path, DIR* directory) : path_(std::move(path)), directory_(directory, &::closedir) {}
+  Result<std::vector<port::DirectoryEntry>> next(size_t max) override;
+
+ private:
+  std::string path_;
+  std::unique_ptr<DIR, int (*)(DIR*)> directory_;
+};
+
+Result<std::vector<port::DirectoryEntry>> PosixListing::next(size_t max) {
   std::vector<port::DirectoryEntry> entries;
-  while (true) {
+  while (entries.size() < max) {
     errno = 0;
-    const dirent* entry = ::readdir(directory.get());
+    const dirent* entry = ::readdir(directory_.get());
+    if (!entry && errno != 0) return file_error(path_, errno);
     if (!entry) break;
     std::string name = entry->d_name;
     if (name == "." || name == "..") continue;
@@ -278,14 +290,26 @@ Result<std::vector<port::DirectoryEntry>> entries_of(Descriptor descriptor, cons
     if (entry->d_type == DT_UNKNOWN) {
       port::FileStat found;
       // An entry that is gone by now is listed as `other`.
-      if (stat_into(::dirfd(directory.get()), name.c_str(), AT_SYMLINK_NOFOLLOW, found) == 0) kind = found.kind;
+      if (stat_into(::dirfd(directory_.get()), name.c_str(), AT_SYMLINK_NOFOLLOW, found) == 0) kind = found.kind;
     } else {
       kind = kind_of(DTTOIF(entry->d_type));
     }
     entries.push_back({std::move(name), kind, entry->d_ino});
   }
-  if (errno != 0) return file_error(path, errno);
   return entries;
+}
+
+/// Begins to list an open directory; a descriptor below 0 is the error in errno.
+Result<std::unique_ptr<port::Listing>> listing_of(Descriptor descriptor, const std::string& path) {
+  DIR* const directory = descriptor.get() < 0 ? nullptr : ::fdopendir(descriptor.get());
+  if (!directory) return file_error(path, errno);
+  descriptor.release();
+  return std::make_unique<PosixListing>(path, directory);
+}
+
+Result<std::vector<port::DirectoryEntry>> entries_of(Descriptor descriptor, const std::string& path) {
+  PH_ASSIGN(const auto listing, listing_of(std::move(descriptor), path));
+  return listing->next(SIZE_MAX);
 }
 
 class PosixDirectory final : public port::Directory {
@@ -300,6 +324,9 @@ class PosixDirectory final : public port::Directory {
   }
   Result<std::vector<port::DirectoryEntry>> list() override {
     return entries_of(Descriptor(open_retrying(".", O_RDONLY | O_DIRECTORY, 0, fd())), path_);
+  }
+  Result<std::unique_ptr<port::Listing>> begin_listing() override {
+    return listing_of(Descriptor(open_retrying(".", O_RDONLY | O_DIRECTORY, 0, fd())), path_);
   }
   Result<std::optional<port::FileStat>> stat(const std::string& name) override {
     port::FileStat out;
@@ -541,7 +568,8 @@ Result<std::unique_ptr<port::FileSystem>> PosixFiles::file_system(const std::str
 Result<port::DiskSpace> PosixFiles::space(const std::string& path) {
   struct statvfs system{};
   if (::statvfs(path.c_str(), &system) != 0) return file_error(path, errno);
-  return port::DiskSpace{system.f_blocks * system.f_frsize, system.f_bavail * system.f_frsize};
+  return port::DiskSpace{system.f_blocks * system.f_frsize, system.f_bavail * system.f_frsize, system.f_files,
+                         system.f_favail};
 }
 
 }  // namespace ph::io

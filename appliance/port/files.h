@@ -64,6 +64,8 @@ class File {
   virtual Result<> sync() = 0;
   virtual Result<> truncate(uint64_t size) = 0;
   virtual Result<FileStat> stat() = 0;
+  /// Sets the modification time, for a copy that replaces another file.
+  virtual Result<> set_modified(int64_t /*wall_ns*/) { return {}; }
   /// Returns the first range with data at or after `offset`, up to the next hole. If only a hole follows, both ends are
   /// the file's size. File systems that report no holes return everything from `offset` on.
   virtual Result<Extent> data_from(uint64_t offset) { return Extent{offset, UINT64_MAX}; }
@@ -94,6 +96,15 @@ struct DirectoryEntry {
   uint64_t inode;
 };
 
+/// Reads a directory in parts, for directories that can have millions of entries.
+class Listing {
+ public:
+  virtual ~Listing() = default;
+  /// Returns the next `max` entries, unsorted, without "." and ".."; fewer only at the end. Entries that are made or
+  /// removed meanwhile may be returned or not.
+  virtual Result<std::vector<DirectoryEntry>> next(size_t max) = 0;
+};
+
 /// An open directory, for directories that other users can change. The handle stays valid if its path is renamed or
 /// replaced. A `name` is a single entry, never a path, and no operation follows symbolic links. All threads may use it.
 class Directory {
@@ -103,6 +114,7 @@ class Directory {
   virtual Result<FileStat> stat() = 0;
   /// Returns the entries, unsorted, without "." and "..".
   virtual Result<std::vector<DirectoryEntry>> list() = 0;
+  virtual Result<std::unique_ptr<Listing>> begin_listing() = 0;
   /// Returns nullopt if the entry does not exist.
   virtual Result<std::optional<FileStat>> stat(const std::string& name) = 0;
   /// Opens a regular file for reading. Other types are "file.failed"; a FIFO never blocks.
@@ -119,9 +131,24 @@ class Directory {
   virtual Result<> sync() = 0;
 };
 
+/// Runs `visit` for each entry of the directory, with little memory.
+template <class Visit>
+Result<> each_entry(Directory& directory, Visit visit) {
+  constexpr size_t kPart = 1024;
+  PH_ASSIGN(const auto listing, directory.begin_listing());
+  for (size_t got = kPart; got == kPart;) {
+    PH_ASSIGN(const auto entries, listing->next(kPart));
+    for (const DirectoryEntry& entry : entries) visit(entry);
+    got = entries.size();
+  }
+  return {};
+}
+
 struct DiskSpace {
   uint64_t total = 0;
   uint64_t available = 0;  // to an unprivileged writer
+  uint64_t inodes = 0;     // 0: the file system has no fixed number
+  uint64_t inodes_available = 0;
 };
 
 class Files {

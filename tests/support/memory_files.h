@@ -78,6 +78,7 @@ class MemoryFiles : public port::Files {
   // --- settings of a test
   std::function<std::optional<Error>(FileOp, const std::string& path)> fault;
   uint64_t capacity = UINT64_MAX;
+  uint64_t inodes = 0;        // that space() reports; each name uses one
   bool reports_full = false;  // space() has nothing available, but writes succeed
   uint32_t user_id = 0;       // of the code under test
   uint64_t device = 7;
@@ -279,7 +280,8 @@ class MemoryFiles : public port::Files {
   }
   Result<port::DiskSpace> space(const std::string&) override {
     uint64_t u = used();
-    return port::DiskSpace{capacity, capacity > u && !reports_full ? capacity - u : 0};
+    return port::DiskSpace{capacity, capacity > u && !reports_full ? capacity - u : 0, inodes,
+                           inodes - std::min<uint64_t>(inodes, entries_.size())};
   }
 
  private:
@@ -342,6 +344,10 @@ class MemoryFiles : public port::Files {
       if (auto f = fs_.faulted(FileOp::stat, path_)) return *f;
       return fs_.stat_of(*inode_);
     }
+    Result<> set_modified(int64_t wall_ns) override {
+      inode_->modified_ns = wall_ns;
+      return {};
+    }
     port::Lease take_lease() override {
       if (!inode_->lease_supported) return port::Lease::unsupported;
       if (inode_->foreign_handles > 0 || inode_->own_handles > 1) return port::Lease::held;
@@ -362,6 +368,20 @@ class MemoryFiles : public port::Files {
     bool has_lease_ = false;
   };
 
+  class MemoryListing : public port::Listing {
+   public:
+    explicit MemoryListing(std::vector<port::DirectoryEntry> entries) : entries_(std::move(entries)) {}
+    Result<std::vector<port::DirectoryEntry>> next(size_t max) override {
+      std::vector<port::DirectoryEntry> out;
+      while (out.size() < max && at_ < entries_.size()) out.push_back(std::move(entries_[at_++]));
+      return out;
+    }
+
+   private:
+    std::vector<port::DirectoryEntry> entries_;
+    size_t at_ = 0;
+  };
+
   /// Keeps to its directory when that is renamed.
   class MemoryDirectory : public port::Directory {
    public:
@@ -369,6 +389,10 @@ class MemoryFiles : public port::Files {
         : fs_(fs), inode_(std::move(inode)), path_(std::move(path)) {}
     Result<port::FileStat> stat() override { return fs_.stat_of(*inode_); }
     Result<std::vector<port::DirectoryEntry>> list() override { return fs_.list(path()); }
+    Result<std::unique_ptr<port::Listing>> begin_listing() override {
+      PH_ASSIGN(auto entries, list());
+      return std::make_unique<MemoryListing>(std::move(entries));
+    }
     Result<std::optional<port::FileStat>> stat(const std::string& name) override { return fs_.stat(at(name)); }
     Result<std::unique_ptr<port::File>> open(const std::string& name) override {
       return fs_.open(at(name), port::OpenMode::read);
