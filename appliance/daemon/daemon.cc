@@ -98,7 +98,7 @@ void Daemon::warn_of_limits() const {
 Result<> Daemon::open_ports() {
   const std::string& dir = settings_->node.data_dir;
   PH_TRY(files_.make_directories(dir));
-  for (const char* name : {"spool", "staged", "copies", "dead-letters", "files", "tail"})
+  for (const char* name : {"spool", "staged", "copies", "dead-letters", "files", "tail-copies"})
     files_.keep_private(dir + "/" + name);
   PH_ASSIGN(store_, io::LevelStore::open_in(dir));
   const auto membership = members::read_record(files_, dir);  // the membership reports a damaged record

@@ -54,7 +54,7 @@ Result<agent::AgentOptions> agent_options(const settings::Settings& settings, co
   options.descriptors_max = std::min(options.descriptors_max, machine.descriptor_share);
   // Three eighths of the descriptors of the process.
   options.tail.descriptors_max = 3 * std::min(machine.descriptor_share, options.files_max);
-  options.tail.directory = settings.node.data_dir + "/tail";
+  options.tail.directory = settings.node.data_dir + "/tail-copies";
   options.boot_id = machine.boot_id;
   for (const auto& r : settings.routes) {
     agent::RouteOptions& route = options.routes.emplace_back();

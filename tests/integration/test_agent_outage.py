@@ -46,7 +46,7 @@ class Site:
         wait_until(self.node.waiting)
 
     def copied(self):
-        return b"".join(path.read_bytes() for path in (self.node.data / "tail").glob("*"))
+        return b"".join(path.read_bytes() for path in (self.node.data / "tail-copies").glob("*"))
 
     def wait_copied(self):
         wait_until(lambda: self.lines[-1][:7].encode() in self.copied())
@@ -214,13 +214,13 @@ def test_lines_that_a_relay_has_lost_are_sent_again_from_the_copy(net, site):
 
 @needs_root
 def test_copies_stop_at_half_of_the_free_disk_and_nothing_is_dropped(site, small_disk):  # noqa: F811
-    small_disk(site.node.data / "tail", "4m")
+    small_disk(site.node.data / "tail-copies", "4m")
     site.start()
     site.write(5000, text="x" * 1000)
     site.wait_noticed()
     site.log.unlink()
     wait_until(lambda: "tail_copies_stopped" in alarms(site.node))
-    assert 1 << 20 < bytes_below(site.node.data / "tail") <= free_bytes(site.node.data / "tail")
+    assert 1 << 20 < bytes_below(site.node.data / "tail-copies") <= free_bytes(site.node.data / "tail-copies")
     site.route["origin"] = True
     assert reload(site.node) is None
     site.check_arrived()
@@ -287,3 +287,10 @@ def test_a_mounted_log_that_the_host_has_deleted_stays_whole(site, small_disk, t
         site.check_arrived()
     finally:
         subprocess.run(["umount", "-l", site.log], check=True)
+
+
+def test_a_source_directory_named_tail_may_be_in_the_data_directory_as_in_0_2_0(net):
+    far = net.receiver().start()
+    edge = net.edge("gw", [far], agent={"dir": net.folder / "gw/data/tail"}).start()
+    append(edge.source_dir / "app.log", text_of(["one"]))
+    assert wait_lines(far, "app", 1) == ["one"]

@@ -660,7 +660,7 @@ class Check {  // Large class: one function per table
   }
   /// Returns the directory of the node's state that contains `dir` or is `dir`; empty if there is none.
   std::string part_of_state(const std::string& dir) const {
-    for (const char* name : {"store", "spool", "staged", "files", "dead-letters", "tail"})
+    for (const char* name : {"store", "spool", "staged", "files", "dead-letters", "tail-copies"})
       if (const std::string own = s_.node.data_dir + "/" + name; paths_overlap(dir, own) && path_within(dir, own))
         return own;
     return "";

@@ -203,7 +203,7 @@ Result<> find_trees_and_conversions(const StoredData& data, Obstacles& out) {
 }
 
 Result<> find_tail_copies(const StoredData& data, Obstacles& out) {
-  const std::string directory = data.present.node.data_dir + "/tail";
+  const std::string directory = data.present.node.data_dir + "/tail-copies";
   const auto entries = data.files.list(directory);
   if (!entries && entries.error().code != port::file_errors::not_found) return std::unexpected(entries.error());
   if (entries && !entries->empty())
