@@ -123,9 +123,9 @@ Result<Region> Region::of_disk(const std::string& disk) {
 
 Result<Region> Region::to_read_file(const std::string& path) {
   host::Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
-  struct stat status;
-  if (!file.open() || ::fstat(file.get(), &status) != 0) return fail_errno(disk_errors::failed, path, errno);
-  return Region(std::move(file), path, 0, static_cast<uint64_t>(status.st_size));
+  const off_t end = file.open() ? ::lseek(file.get(), 0, SEEK_END) : -1;
+  if (end < 0) return fail_errno(disk_errors::failed, path, errno);
+  return Region(std::move(file), path, 0, static_cast<uint64_t>(end));
 }
 
 Result<Region> Region::of_file(const std::string& path, uint64_t bytes) {

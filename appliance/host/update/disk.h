@@ -50,10 +50,12 @@ class Region {
   static Result<Region> to_read(const std::string& disk, const Partition& partition);
   /// Opens a whole disk for writing, exclusively like a partition.
   static Result<Region> of_disk(const std::string& disk);
+  /// Opens a file or a whole disk for reading.
   static Result<Region> to_read_file(const std::string& path);
   /// Opens or creates a file and sets its length.
   static Result<Region> of_file(const std::string& path, uint64_t bytes);
 
+  const std::string& name() const { return name_; }
   uint64_t bytes() const { return bytes_; }
   Result<> read(uint64_t offset, std::span<char> into) const;
   Result<> write(uint64_t offset, std::span<const char> from) const;
