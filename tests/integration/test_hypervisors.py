@@ -103,6 +103,30 @@ ethernets:
     assert_accepted(output)
 
 
+def test_the_configuration_has_routes_metrics_and_gateways_on_the_link(appliance):  # noqa: F811
+    tables = """[[system.interface]]
+name = "eth0"
+addresses = ["192.0.2.10/32", "2001:db8::10/128"]
+gateway = "198.51.100.1"
+gateway6 = "2001:db8:1::1"
+metric = 50
+route = [{to = "198.18.0.0/15"}]
+[[system.interface]]
+name = "other"
+metric = 77
+[[system.interface.route]]
+to = "10.20.0.0/16"
+via = "203.0.113.1"
+metric = 9
+"""
+    output = appliance(f"printf '%s' '{NODE}{tables}' >/etc/posthouse/posthouse.toml; posthouse system apply\n"
+                       + networkd(f"{ROUTES} && {LEASE} && ip route | grep -q 10.20"))
+    for route, metric in (("default via 198.51.100.1 dev eth0", 50), ("default via 2001:db8:1::1 dev eth0", 50),
+                          ("198.18.0.0/15 dev eth0", 50), ("203.0.113.0/24 dev other", 77), ("10.20.0.0/16 via 203.0.113.1 dev other", 9)):
+        assert line_of(output, route, f"metric {metric} "), output
+    assert_accepted(output)
+
+
 def test_networkd_accepts_the_files_of_a_bond_and_a_vlan(appliance, tmp_path):  # noqa: F811
     options = ("802.3ad\n      lacp-rate: fast\n      transmit-hash-policy: layer3+4\n      ad-select: count\n"
                "      min-links: 1\n      up-delay: 1s\n      down-delay: 400\n      fail-over-mac-policy: none")

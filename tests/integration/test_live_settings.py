@@ -134,7 +134,8 @@ class Everything:
             fleet={"watch": [{"name": "lab-*"}], "manager": {}},
             input=[{"name": "web", "protocol": "otlp", "bind": f"127.0.0.1:{self.port()}", "token": [{"name": "shop", "secret": "s"}]}],
             tls={"ca": authority.ca, "cert": cert, "key": key, "crl": authority.crl},
-            system={"interface": [{"name": "eth0"}], "consumer": [{"name": "billing", "keys": [], "categories": ["clicks"]}]},
+            system={"interface": [{"name": "eth0", "route": [{"to": "10.30.0.0/16"}]}],
+                    "consumer": [{"name": "billing", "keys": [], "categories": ["clicks"]}]},
             broker={
                 "rewrite": [{"from": "old/+", "to": "new/{1}"}], "auto_subscribe": [{"filter": "inbox/%c"}],
                 "authn": {"password_file": folder / "users"}, "authz": {}, "jwt": {"secret_file": folder / "jwt.secret"},
@@ -334,7 +335,8 @@ SECTIONS = [
 def test_each_section_under_load(everything, full):
     node, clients = everything.node, 1000
     keys = reference(node.command("config", "reference").stdout)
-    assert {key.rsplit(".", 1)[0] for key in keys} - {"node", "api", "cluster.store", "system", "system.interface"} \
+    of_machine = {"system", "system.interface", "system.interface.route"}
+    assert {key.rsplit(".", 1)[0] for key in keys} - {"node", "api", "cluster.store"} - of_machine \
         == {key.rsplit(".", 1)[0] for key in SECTIONS}
     node.start()
     known = everything.changes()

@@ -1,4 +1,4 @@
-// The keys of [system], [[system.interface]] and [[system.consumer]].
+// The keys of [system], [[system.interface]] with its routes, and [[system.consumer]].
 #include "core/settings/system.h"
 
 #include "core/settings/key.h"
@@ -18,6 +18,7 @@ Key<System> proxy_key() {
 constexpr uint32_t kMtuMin = 1280;  // IPv6 requires it
 constexpr uint32_t kMtuMax = 9216;
 constexpr uint32_t kVlanMax = 4094;
+constexpr uint32_t kRouteMetricMax = 65535;
 
 const Table<System>& system_table() {
   static const Table<System> table(
@@ -48,6 +49,9 @@ const Table<System>& system_table() {
               "Encryption of the data partition. `tpm2`: the TPM of this machine keeps the key, and the console shows "
               "a recovery key. Only the configuration that the first start imports has an effect, and the one that a "
               "start after `posthouse reset all` imports. It needs an image that was built with --secure-boot."),
+          duration("uplink_check", &System::uplink_check, 100ms, 10min,
+                   "Interval of the checks of the preferred uplink, if an interface has a `metric`. Three failures "
+                   "cause a failover, and six successes a failback."),
       },
       {"interface", "consumer"});
   return table;
@@ -68,11 +72,18 @@ const Table<Interface>& interface_table() {
               .like("true"),
           texts("addresses", &Interface::addresses, "Fixed addresses, each with the length of its network prefix.")
               .like("[\"192.0.2.10/24\", \"2001:db8::10/64\"]"),
-          text("gateway", &Interface::gateway, "IPv4 address of the default gateway, in a network of `addresses`.")
-              .like("\"192.0.2.1\""),
+          text("gateway", &Interface::gateway, "IPv4 address of the default gateway.").like("\"192.0.2.1\""),
           text("gateway6", &Interface::gateway6,
                "IPv6 address of the default gateway. Default: from router advertisements.")
               .like("\"fe80::1\""),
+          integer(
+              "metric", &Interface::metric, 1, kRouteMetricMax,
+              "Metric of the routes, also of those from DHCP. It enables failover: traffic uses the default gateway "
+              "with the lowest metric that reaches an upstream. Default: 0 for `gateway`, 1024 for DHCP and IPv6.")
+              .like("100"),
+          flag("on_link", &Interface::on_link,
+               "Accept gateways outside of the networks of `addresses`. Default: true for an address with /32 or /128.")
+              .like("true"),
           integer("mtu", &Interface::mtu, kMtuMin, kMtuMax,
                   "Maximum packet size in bytes. Default: that of the device.")
               .like("1500"),
@@ -90,6 +101,21 @@ const Table<Interface>& interface_table() {
                                                  {"balance-xor", BondMode::balance_xor}},
                                                 "How the bond distributes packets. All modes except active-backup need "
                                                 "a switch that is configured for them."),
+      },
+      {"route"});
+  return table;
+}
+
+const Table<StaticRoute>& static_route_table() {
+  static const Table<StaticRoute> table(
+      "system.interface.route", true, "A static IP route over this interface.",
+      {
+          text("to", &StaticRoute::to, "Destination network, or one address.").like("\"10.20.0.0/16\"").needed(),
+          text("via", &StaticRoute::via, "Address of the router. Default: the destination is on the link.")
+              .like("\"192.0.2.2\""),
+          integer("metric", &StaticRoute::metric, 1, kRouteMetricMax,
+                  "Of two routes to one destination, the lower metric wins. Default: that of the interface.")
+              .like("100"),
       });
   return table;
 }
@@ -116,18 +142,23 @@ const Table<ConsumerKeys>& consumer_keys_table() {
 }  // namespace
 
 std::vector<TableInfo> system_tables() {
-  return {system_table().info(), interface_table().info(), consumer_keys_table().info()};
+  return {system_table().info(), interface_table().info(), static_route_table().info(), consumer_keys_table().info()};
 }
 
 void write_system(const System& from, std::string& out) {
   system_table().write(from, out);
-  interface_table().write(from.interfaces, out);
+  for (const Interface& own : from.interfaces) {
+    interface_table().write(own, out);
+    static_route_table().write(own.routes, out);
+  }
   consumer_keys_table().write(from.consumers, out);
 }
 
 void read_system(const Value& table, System& into, Diagnostics& out) {
   system_table().read(table, into, out);
   read_rows(table, "interface", interface_table(), into.interfaces, out);
+  for (size_t i = 0; i < into.interfaces.size(); ++i)
+    read_rows(table.find("interface")->value.items[i], "route", static_route_table(), into.interfaces[i].routes, out);
   read_rows(table, "consumer", consumer_keys_table(), into.consumers, out);
 }
 

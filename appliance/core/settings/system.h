@@ -2,9 +2,9 @@
 // appliance image applies it (host/system); on other machines the distribution's own tools own these settings.
 //
 // check_system() guarantees to its readers: every interface has either a MAC address or a name that Linux accepts;
-// names and addresses are unique; every gateway is in a network of its interface; the networks of two interfaces do not
-// overlap; VLAN parents exist, and no bond member has a table of its own. Values contain no line break and no control
-// character, except for certificates, which consist of whole PEM blocks.
+// names and addresses are unique; every gateway is in a network of its interface, unless that has `on_link`; the
+// networks of two interfaces do not overlap; VLAN parents exist, and no bond member has a table of its own. Values
+// contain no line break and no control character, except for certificates, which consist of whole PEM blocks.
 #pragma once
 
 #include <cstdint>
@@ -13,6 +13,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/time.h"
 #include "core/settings/diagnostic.h"
 #include "core/settings/document.h"
 
@@ -21,6 +22,12 @@ namespace ph::settings {
 struct TableInfo;
 
 enum class BondMode : uint8_t { active_backup, lacp, balance_rr, balance_xor };
+
+struct StaticRoute {
+  std::string to;   // "10.20.0.0/16"
+  std::string via;  // empty: the destination is on the link
+  std::optional<uint32_t> metric;
+};
 
 struct Interface {
   std::string name;                    // of a device, or of the VLAN or bond that is created
@@ -34,6 +41,9 @@ struct Interface {
   std::string parent;             // name or MAC address of the interface that carries the VLAN
   std::vector<std::string> bond;  // names or MAC addresses of the members; not empty: this interface is a bond
   BondMode bond_mode = BondMode::active_backup;
+  std::optional<uint32_t> metric;
+  std::optional<bool> on_link;  // parse() sets it for a gateway outside of a /32 or /128
+  std::vector<StaticRoute> routes;
 
   /// The name, or the MAC address if there is none.
   const std::string& id() const { return name.empty() ? mac : name; }
@@ -65,6 +75,7 @@ struct System {
   DiskEncryption encrypt = DiskEncryption::none;
   std::vector<Interface> interfaces;
   std::vector<ConsumerKeys> consumers;
+  Duration uplink_check = 10s;
 };
 
 std::vector<TableInfo> system_tables();

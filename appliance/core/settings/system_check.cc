@@ -4,6 +4,7 @@
 #include <array>
 #include <map>
 #include <set>
+#include <tuple>
 
 #include "codec/event/block.h"
 #include "core/security/address.h"
@@ -238,6 +239,12 @@ class SystemCheck {
       if (auto network = address(own, own.addresses[i], row.item("addresses", i))) networks.push_back(*network);
     gateway(own, own.gateway, "gateway", networks, row);
     gateway(own, own.gateway6, "gateway6", networks, row);
+    if (own.routes.size() > kListMax)
+      out_.error(row.place("route"), "more than " + std::to_string(kListMax) + " routes");
+    for (size_t i = 0; i < std::min(own.routes.size(), kListMax); ++i)
+      route(own, own.routes[i], networks, row.row("route", i));
+    if (own.metric && *own.dhcp && own.gateway.empty())
+      unique_route(*security::parse_network("0.0.0.0/0"), own.metric, "default gateway", row.place("metric"));
     if (!*own.dhcp && own.addresses.empty() && !carries_vlan(own))
       out_.error(row.place("dhcp"), "interface " + in_quotes(own.id()) + " has neither `dhcp` nor `addresses`",
                  "only the parent of a VLAN can be without addresses");
@@ -274,7 +281,7 @@ class SystemCheck {
     used_.push_back({own.id(), *network, place});
     return network;
   }
-  void gateway(const Interface& own, const std::string& text, const std::string& key,
+  void gateway(Interface& own, const std::string& text, const std::string& key,
                const std::vector<security::Network>& networks, const At& row) {
     if (!row.has(key)) return;
     const bool v4 = key == "gateway";
@@ -286,20 +293,58 @@ class SystemCheck {
                  other ? std::string("write it as `") + (v4 ? "gateway6" : "gateway") + "`" : "");
       return;
     }
-    const bool same = std::ranges::any_of(networks, [&](const auto& n) { return n.base == *address; });
-    const bool inside = std::ranges::any_of(networks, [&](const auto& n) { return n.contains(*address); });
-    if (same)
-      out_.error(place, "`" + key + "` is the interface's own address");
-    else if (own.addresses.empty() && v4)
+    if (own.addresses.empty() && v4)
       out_.error(place, "`gateway` needs `addresses`", "DHCP provides its own gateway");
-    else if (!inside && !is_link_local(*address) && networks.size() == own.addresses.size())
+    else
+      next_hop(own, text, key, networks, place);
+    unique_route(*security::parse_network(v4 ? "0.0.0.0/0" : "::/0"), own.metric, "default gateway", place);
+  }
+  /// A router outside of the interface's networks is usually a typing error, except beside a single address.
+  void next_hop(Interface& own, const std::string& text, const std::string& key,
+                const std::vector<security::Network>& networks, Place place) {
+    const security::Address address = *security::parse_address(text);
+    const auto any = [&](auto holds) { return std::ranges::any_of(networks, holds); };
+    if (any([&](const auto& n) { return n.base == address; }))
+      return out_.error(place, "`" + key + "` is the interface's own address");
+    if (any([&](const auto& n) { return n.contains(address); }) || is_link_local(address) ||
+        networks.size() != own.addresses.size())
+      return;
+    if (const std::string fault = address_fault({address}); !fault.empty())
+      return out_.error(place, in_quotes(text) + " " + fault);
+    if (key == "via" && *own.dhcp) return;  // the network of the lease is unknown
+    if (!own.on_link && any([&](const auto& n) { return n.prefix == 128 && n.base.is_v4() == address.is_v4(); }))
+      own.on_link = true;
+    if (!own.on_link.value_or(false))
       out_.error(place,
                  "gateway " + in_quotes(text) + " is outside of the networks of interface " + in_quotes(own.id()),
-                 "check the address and the prefix length");
-    const auto [first, fresh] = gateways_.emplace(v4, place.line);
+                 "check the address and the prefix length; if both are right, set `on_link = true` for the interface");
+  }
+  void unique_route(const security::Network& to, std::optional<uint32_t> metric, const std::string& what, Place place) {
+    const uint32_t of_kernel = to.base.is_v4() ? 0 : 1024;
+    const auto [first, fresh] = routes_.emplace(std::tuple(to.base, to.prefix, metric.value_or(of_kernel)), place.line);
     if (!fresh)
-      out_.error(place, "a second default gateway; the first is at line " + std::to_string(first->second),
-                 "only one interface has the default gateway");
+      out_.error(place,
+                 "a second " + what + " with the same metric; the first is at line " + std::to_string(first->second),
+                 "give the backup a higher one, such as `metric = 2000`");
+  }
+  void route(Interface& own, const StaticRoute& one, const std::vector<security::Network>& networks, const At& row) {
+    if (!row.has("to")) return;
+    const Place place = row.place("to");
+    const auto to = security::parse_network(one.to);
+    if (one.to == "default" || (to && to->prefix == (to->base.is_v4() ? 96 : 0)))
+      return out_.error(place, "`to` is the default route", "set `gateway` or `gateway6` for the interface");
+    if (!to || one.to.contains('%'))
+      return out_.error(place, in_quotes(one.to) + " is no network", "write \"10.20.0.0/16\"");
+    if (const security::Network whole{masked(*to, false), to->prefix}; whole != *to)
+      return out_.error(place, in_quotes(one.to) + " is not the first address of its network",
+                        "write " + in_quotes(security::to_string(whole)));
+    unique_route(*to, one.metric ? one.metric : own.metric, "route to " + in_quotes(one.to), place);
+    if (!row.has("via")) return;
+    const auto via = security::parse_address(one.via);
+    if (!via || via->is_v4() != to->base.is_v4() || one.via.contains('%'))
+      return out_.error(row.place("via"), "`via` is " + in_quotes(one.via) + ", which is no IPv" +
+                                              (to->base.is_v4() ? "4" : "6") + " address");
+    next_hop(own, one.via, "via", networks, row.place("via"));
   }
   bool carries_vlan(const Interface& own) const {
     return std::ranges::any_of(s_.interfaces, [&](const Interface& i) { return i.vlan && i.parent == own.id(); });
@@ -351,7 +396,7 @@ class SystemCheck {
   Diagnostics& out_;
   std::map<std::string, uint32_t> lines_;  // interface by id
   std::vector<Used> used_;
-  std::map<bool, uint32_t> gateways_;  // true: IPv4
+  std::map<std::tuple<security::Address, uint8_t, uint32_t>, uint32_t> routes_;  // line by destination and metric
   std::set<std::pair<std::string, uint32_t>> vlans_;
   std::set<std::string> members_;
 };

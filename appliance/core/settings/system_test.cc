@@ -172,6 +172,17 @@ INSTANTIATE_TEST_SUITE_P(
                 "bond member \"enp1s0\" has an own [[system.interface]]"},
         Refused{kOne + "[[system.interface]]\nname = \"bond0\"\nbond = [\"e2\", \"e2\"]", "15",
                 "bond member \"e2\" is there twice"},
+        Refused{kOne + "metric = 5\n[[system.interface]]\nname = \"b\"\nmetric = 5", "10", "a second default gateway"},
+        Refused{kFixed + "on_link = true\ngateway = \"224.0.0.1\"", "11",
+                "\"224.0.0.1\" is not the address of a machine"},
+        Refused{kFixed + "route = [{to = \"default\"}]", "16", "`to` is the default route"},
+        Refused{kFixed + "route = [{to = \"plant\"}]", "16", "\"plant\" is no network"},
+        Refused{kFixed + "route = [{to = \"10.1.2.3/8\"}]", "16", "\"10.1.2.3/8\" is not the first address"},
+        Refused{kFixed + "route = [{via = \"fe80::1\", to = \"10.0.0.0/8\"}]", "17",
+                "`via` is \"fe80::1\", which is no IPv4"},
+        Refused{kFixed + "route = [{via = \"192.0.3.1\", to = \"10.0.0.0/8\"}]", "17",
+                "gateway \"192.0.3.1\" is outside"},
+        Refused{kFixed + "route = [{to = \"10.0.0.0/8\"},\n{to = \"10.0.0.0/8\"}]", "7", "a second route to"},
         Refused{kOne + "bond_mode = \"802.3ad\"", "13", "`bond_mode` needs `bond`"}));
 
 }  // namespace

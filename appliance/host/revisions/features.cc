@@ -128,6 +128,10 @@ constexpr Feature kFeatures[] = {
      .since = "0.3.0",
      .format = "inherited_positions",
      .restricts_access = false},
+    {.name = "static routes", .since = "0.3.0", .key = "system.interface.route", .restricts_access = false},
+    {.name = "on-link gateways", .since = "0.3.0", .key = "system.interface.on_link", .restricts_access = false},
+    {.name = "uplink failover", .since = "0.3.0", .key = "system.interface.metric", .restricts_access = false},
+    {.name = "uplink failover", .since = "0.3.0", .key = "system.uplink_check", .restricts_access = false},
     {.name = "path audit", .since = "0.3.0", .format = "tally_counts", .restricts_access = false},
     {.name = "path audit", .since = "0.3.0", .format = "tally_record", .restricts_access = false},
     {.name = "relays keep the node name and file path of events without a setting",
@@ -164,6 +168,13 @@ bool has_key(const settings::Value& at, std::string_view path, std::string_view 
   return inner && has_key(inner->value, path.substr(std::min(path.size(), name.size() + 1)), value);
 }
 
+/// Returns true if other values enable the key, although it is not written: a gateway outside of a /32.
+bool implies_key(std::string_view configuration, std::string_view path) {
+  if (path != "system.interface.on_link") return false;
+  const auto system = settings::parse_system(configuration);
+  return system && std::ranges::any_of(system->interfaces, [](const auto& own) { return own.on_link.has_value(); });
+}
+
 }  // namespace
 
 Features features() {
@@ -183,7 +194,8 @@ std::vector<Feature> unreadable_features(std::string_view configuration, std::st
   const settings::Value root = settings::read_document(configuration, ignored);  // with the names as they are written
   std::vector<Feature> out;
   for (const Feature& feature : table)
-    if (is_older(version, feature.since) && !feature.key.empty() && has_key(root, feature.key, feature.value))
+    if (is_older(version, feature.since) && !feature.key.empty() &&
+        (has_key(root, feature.key, feature.value) || implies_key(configuration, feature.key)))
       out.push_back(feature);
   return out;
 }

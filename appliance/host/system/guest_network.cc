@@ -8,18 +8,18 @@
 namespace ph::host {
 namespace {
 
-using DeviceKind = GuestDevice::Kind;
+using DeviceKind = NetworkDevice::Kind;
 
 /// Checks the references between the devices.
-void check_devices(const std::vector<GuestDevice>& devices, NetworkReader& in) {
+void check_devices(const std::vector<NetworkDevice>& devices, NetworkReader& in) {
   std::set<std::string> ids, macs, members;
-  for (const GuestDevice& device : devices) {
+  for (const NetworkDevice& device : devices) {
     if (!ids.insert(device.id).second) in.invalid(device.place, "two devices have the name " + excerpt(device.id));
     if (device.kind == DeviceKind::card && !device.mac.empty() && !macs.insert(device.mac).second)
       in.invalid(device.place, "two cards have the MAC address " + device.mac);
     if (device.kind == DeviceKind::bond && device.members.empty()) in.invalid(device.place, "the bond has no members");
     for (const std::string& id : device.members) {
-      const auto member = std::ranges::find(devices, id, &GuestDevice::id);
+      const auto member = std::ranges::find(devices, id, &NetworkDevice::id);
       if (member == devices.end() || member->kind != DeviceKind::card)
         in.invalid(device.place, "the member " + excerpt(id) + " is no card of this file");
       else if (!members.insert(id).second)
@@ -30,41 +30,37 @@ void check_devices(const std::vector<GuestDevice>& devices, NetworkReader& in) {
     if (!device.primary.empty() && std::ranges::find(device.members, device.primary) == device.members.end())
       in.invalid(device.place, "the primary " + excerpt(device.primary) + " is no member of the bond");
   }
-  for (const GuestDevice& device : devices) {
+  for (const NetworkDevice& device : devices) {
     if (device.kind != DeviceKind::vlan) continue;
-    const auto parent = std::ranges::find(devices, device.parent, &GuestDevice::id);
+    const auto parent = std::ranges::find(devices, device.parent, &NetworkDevice::id);
     if (parent == devices.end() || parent->kind == DeviceKind::vlan || members.contains(device.parent))
       in.invalid(device.place, "the link " + excerpt(device.parent) + " is no bond and no card outside of a bond");
   }
-  if (!devices.empty() && std::ranges::none_of(devices, &GuestDevice::addressed))
+  if (!devices.empty() && std::ranges::none_of(devices, &NetworkDevice::addressed))
     in.invalid(devices.front().place, "no device gets an address");
 }
 
 /// Gives the name servers and routes that belong to no device to the devices with addresses.
 void distribute_shared(NetworkDraft& draft) {
-  std::vector<GuestDevice>& devices = draft.devices;
+  std::vector<NetworkDevice>& devices = draft.devices;
   // Proxmox writes only name servers if no card has an IP configuration. All cards then use DHCP.
   if (devices.empty() && (!draft.names.servers.empty() || !draft.names.search.empty() || !draft.routes.empty()))
     devices.push_back({.dhcp4 = true, .dhcp6 = true});
-  for (GuestDevice& device : devices) {
+  for (NetworkDevice& device : devices) {
     if (!device.addressed()) continue;
     NameService& own = device.names;
     own.servers.insert(own.servers.end(), draft.names.servers.begin(), draft.names.servers.end());
     own.search.insert(own.search.end(), draft.names.search.begin(), draft.names.search.end());
   }
-  for (const GuestRoute& route : draft.routes) {
+  for (const NetworkRoute& route : draft.routes) {
     auto device =
-        std::ranges::find_if(devices, [&](const GuestDevice& d) { return route.via && d.reaches(*route.via); });
-    if (device == devices.end()) device = std::ranges::find_if(devices, &GuestDevice::addressed);
+        std::ranges::find_if(devices, [&](const NetworkDevice& d) { return route.via && d.reaches(*route.via); });
+    if (device == devices.end()) device = std::ranges::find_if(devices, &NetworkDevice::addressed);
     if (device != devices.end()) device->routes.push_back(route);
   }
 }
 
 }  // namespace
-
-bool GuestDevice::reaches(const security::Address& address) const {
-  return std::ranges::any_of(addresses, [&](const security::Network& own) { return own.contains(address); });
-}
 
 Result<GuestNetwork> read_guest_network(NetworkFormat format, std::string_view text) {
   NetworkReader in;

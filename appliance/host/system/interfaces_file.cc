@@ -51,7 +51,7 @@ void read_stanza_names(const Stanza& stanza, NameService& to, NetworkReader& in)
   }
 }
 
-void read_stanza(const Stanza& stanza, GuestDevice& device, NetworkReader& in) {
+void read_stanza(const Stanza& stanza, NetworkDevice& device, NetworkReader& in) {
   const YamlNode& options = stanza.options;
   // The broadcast address follows from the netmask.
   in.only_keys(options, {"address", "netmask", "broadcast", "gateway", "metric", "mtu", "hwaddress", "dns-nameservers",
@@ -86,7 +86,7 @@ NetworkDraft read_interfaces_file(std::string_view text, NetworkReader& in) {
       read_stanza_names(stanza, out.names, in);
       continue;
     }
-    auto device = std::ranges::find(out.devices, stanza.name.text, &GuestDevice::id);
+    auto device = std::ranges::find(out.devices, stanza.name.text, &NetworkDevice::id);
     if (device == out.devices.end())
       device = out.devices.insert(
           device, {.id = stanza.name.text, .place = stanza.name.place, .name = in.pattern(stanza.name)});

@@ -7,13 +7,13 @@
 namespace ph::host {
 namespace {
 
-void read_v1_route(const YamlNode& route, std::vector<GuestRoute>& to, NetworkReader& in) {
+void read_v1_route(const YamlNode& route, std::vector<NetworkRoute>& to, NetworkReader& in) {
   in.only_keys(route, {"type", "destination", "network", "netmask", "prefix", "gateway", "metric"});
   in.add_route(to, route["network"] ? route["network"] : in.required(route, "destination"),
                route["prefix"] ? route["prefix"] : route["netmask"], route["gateway"], route["metric"]);
 }
 
-void read_v1_subnet(const YamlNode& subnet, GuestDevice& device, NetworkReader& in) {
+void read_v1_subnet(const YamlNode& subnet, NetworkDevice& device, NetworkReader& in) {
   in.only_keys(subnet, {"type", "control", "address", "netmask", "prefix", "gateway", "metric", "dns_nameservers",
                         "dns_search", "routes", "ipv4", "ipv6"});
   if (subnet["control"].text == "manual") in.unsupported(subnet["control"].place, "unsupported control `manual`");
@@ -25,8 +25,10 @@ void read_v1_subnet(const YamlNode& subnet, GuestDevice& device, NetworkReader& 
     device.lease4.metric = in.number(subnet["metric"]);
   } else if (type == "dhcp6" || type == "ipv6_dhcpv6-stateful") {
     device.dhcp6 = true;
+    device.lease6.metric = in.number(subnet["metric"]);
   } else if (type == "ipv6_slaac" || type == "ipv6_dhcpv6-stateless") {
     device.advertisements = true;
+    device.lease6.metric = in.number(subnet["metric"]);
   } else if (type != "manual") {
     in.unsupported(subnet["type"].place, "unsupported type " + excerpt(type));
     return;
@@ -36,23 +38,23 @@ void read_v1_subnet(const YamlNode& subnet, GuestDevice& device, NetworkReader& 
   for (const YamlNode& route : in.items(subnet["routes"])) read_v1_route(route, device.routes, in);
 }
 
-GuestDevice read_v1_device(const YamlNode& entry, std::string_view type, NetworkReader& in) {
+NetworkDevice read_v1_device(const YamlNode& entry, std::string_view type, NetworkReader& in) {
   const NetworkReader::Words common = {"type", "id", "name", "mac_address", "mtu", "subnets", "accept-ra"};
   const YamlNode& name = in.required(entry, "name");
-  GuestDevice out{.id = in.text(name), .place = entry.place, .mac = in.mac(entry["mac_address"])};
+  NetworkDevice out{.id = in.text(name), .place = entry.place, .mac = in.mac(entry["mac_address"])};
   if (type == "physical") {
     in.only_keys(entry, common);
     // Beside a MAC address, the name is the one that cloud-init would give to the card.
     if (out.mac.empty()) out.name = in.pattern(name);
   } else if (type == "bond") {
     in.only_keys(entry, common, {"bond_interfaces", "params"});
-    out.kind = GuestDevice::Kind::bond;
+    out.kind = NetworkDevice::Kind::bond;
     out.name = in.device_name(name);
     for (const YamlNode& member : in.items(entry["bond_interfaces"])) out.members.push_back(in.text(member));
     for (const YamlNode& option : in.entries(entry["params"])) in.set_bond_option(out, option);
   } else {
     in.only_keys(entry, common, {"vlan_link", "vlan_id"});
-    out.kind = GuestDevice::Kind::vlan;
+    out.kind = NetworkDevice::Kind::vlan;
     out.name = in.device_name(name);
     out.parent = in.text(in.required(entry, "vlan_link"));
     out.vlan = in.number(in.required(entry, "vlan_id"), 0, 4094).value_or(0);
@@ -81,7 +83,7 @@ NetworkDraft read_version_1(const YamlNode& root, NetworkReader& in) {
   for (const YamlNode* entry : name_servers) {
     in.only_keys(*entry, {"type", "address", "search", "interface"});
     const YamlNode& only = (*entry)["interface"];
-    const auto device = std::ranges::find(out.devices, in.text(only), &GuestDevice::id);
+    const auto device = std::ranges::find(out.devices, in.text(only), &NetworkDevice::id);
     if (only && device == out.devices.end())
       in.invalid(only.place, excerpt(only.text) + " is no device of this file");
     else
@@ -104,7 +106,7 @@ LeaseUse read_v2_overrides(const YamlNode& node, NetworkReader& in) {
   return out;
 }
 
-void read_v2_addressing(const YamlNode& node, GuestDevice& out, NetworkReader& in) {
+void read_v2_addressing(const YamlNode& node, NetworkDevice& out, NetworkReader& in) {
   out.mtu = in.mtu(node["mtu"]);
   out.dhcp4 = in.flag(node["dhcp4"]).value_or(false);
   out.dhcp6 = in.flag(node["dhcp6"]).value_or(false);
@@ -134,14 +136,14 @@ void read_v2_addressing(const YamlNode& node, GuestDevice& out, NetworkReader& i
   }
 }
 
-GuestDevice read_v2_device(const YamlNode& node, GuestDevice::Kind kind, NetworkReader& in) {
+NetworkDevice read_v2_device(const YamlNode& node, NetworkDevice::Kind kind, NetworkReader& in) {
   // The appliance has one renderer, and its start waits for no device, so `renderer` and `optional` change nothing.
   const NetworkReader::Words common = {"dhcp4",     "dhcp6",    "dhcp4-overrides", "dhcp6-overrides", "accept-ra",
                                        "addresses", "gateway4", "gateway6",        "nameservers",     "routes",
                                        "mtu",       "renderer", "optional"};
   const YamlNode id{.kind = YamlNode::Kind::scalar, .text = node.key, .place = node.place};
-  GuestDevice out{.kind = kind, .id = node.key, .place = node.place};
-  if (kind == GuestDevice::Kind::card) {
+  NetworkDevice out{.kind = kind, .id = node.key, .place = node.place};
+  if (kind == NetworkDevice::Kind::card) {
     in.only_keys(node, common, {"match", "set-name"});
     const YamlNode& match = node["match"];
     if (!in.only_keys(match, {"name", "macaddress", "driver"})) in.invalid(match.place, "`match` cannot select a card");
@@ -152,11 +154,11 @@ GuestDevice read_v2_device(const YamlNode& node, GuestDevice::Kind kind, Network
     out.name = in.device_name(id);
     out.mac = in.mac(node["macaddress"]);
   }
-  if (kind == GuestDevice::Kind::bond) {
+  if (kind == NetworkDevice::Kind::bond) {
     in.only_keys(node, common, {"macaddress", "interfaces", "parameters"});
     for (const YamlNode& member : in.items(node["interfaces"])) out.members.push_back(in.text(member));
     for (const YamlNode& option : in.entries(node["parameters"])) in.set_bond_option(out, option);
-  } else if (kind == GuestDevice::Kind::vlan) {
+  } else if (kind == NetworkDevice::Kind::vlan) {
     in.only_keys(node, common, {"macaddress", "id", "link"});
     out.parent = in.text(in.required(node, "link"));
     out.vlan = in.number(in.required(node, "id"), 0, 4094).value_or(0);
@@ -169,8 +171,8 @@ NetworkDraft read_version_2(const YamlNode& root, NetworkReader& in) {
   NetworkDraft out;
   in.only_keys(root, {"version", "renderer", "ethernets", "bonds", "vlans"});
   for (const auto& [key, kind] :
-       {std::pair("ethernets", GuestDevice::Kind::card), std::pair("bonds", GuestDevice::Kind::bond),
-        std::pair("vlans", GuestDevice::Kind::vlan)})
+       {std::pair("ethernets", NetworkDevice::Kind::card), std::pair("bonds", NetworkDevice::Kind::bond),
+        std::pair("vlans", NetworkDevice::Kind::vlan)})
     for (const YamlNode& node : in.entries(root[key]))
       if (node.key != "renderer") out.devices.push_back(read_v2_device(node, kind, in));
   return out;

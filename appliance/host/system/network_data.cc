@@ -19,13 +19,13 @@ void read_services(const YamlNode& services, NameService& to, NetworkReader& in)
   }
 }
 
-GuestDevice read_link(const YamlNode& link, const std::vector<GuestDevice>& earlier, NetworkReader& in) {
+NetworkDevice read_link(const YamlNode& link, const std::vector<NetworkDevice>& earlier, NetworkReader& in) {
   const NetworkReader::Words common = {"id", "type", "name", "vif_id", "mtu", "ethernet_mac_address"};
-  GuestDevice out{.id = in.text(in.required(link, "id")), .place = link.place, .mtu = in.mtu(link["mtu"])};
+  NetworkDevice out{.id = in.text(in.required(link, "id")), .place = link.place, .mtu = in.mtu(link["mtu"])};
   const std::string type = in.text(link["type"]);
   if (type == "bond") {
-    out.kind = GuestDevice::Kind::bond;
-    out.name = "bond" + std::to_string(std::ranges::count(earlier, out.kind, &GuestDevice::kind));
+    out.kind = NetworkDevice::Kind::bond;
+    out.name = "bond" + std::to_string(std::ranges::count(earlier, out.kind, &NetworkDevice::kind));
     out.mac = in.mac(link["ethernet_mac_address"]);
     for (const YamlNode& member : in.items(link["bond_links"])) out.members.push_back(in.text(member));
     for (const YamlNode& value : in.entries(link))
@@ -33,12 +33,12 @@ GuestDevice read_link(const YamlNode& link, const std::vector<GuestDevice>& earl
         in.set_bond_option(out, value);
   } else if (type == "vlan") {
     in.only_keys(link, common, {"vlan_link", "vlan_id", "vlan_mac_address"});
-    out.kind = GuestDevice::Kind::vlan;
+    out.kind = NetworkDevice::Kind::vlan;
     out.vlan = in.number(in.required(link, "vlan_id"), 0, 4094).value_or(0);
     out.parent = in.text(in.required(link, "vlan_link"));
     out.mac = in.mac(link["vlan_mac_address"]);
     out.name = "vlan" + std::to_string(out.vlan);
-    if (std::ranges::find(earlier, out.name, &GuestDevice::name) != earlier.end())
+    if (std::ranges::find(earlier, out.name, &NetworkDevice::name) != earlier.end())
       out.name += "-" + std::to_string(earlier.size());
   } else {  // the other types name the switch of the host: "ovs", "bridge", "phy"
     in.only_keys(link, common);
@@ -47,7 +47,7 @@ GuestDevice read_link(const YamlNode& link, const std::vector<GuestDevice>& earl
   return out;
 }
 
-void read_link_network(const YamlNode& network, GuestDevice& device, NetworkReader& in) {
+void read_link_network(const YamlNode& network, NetworkDevice& device, NetworkReader& in) {
   in.only_keys(network, {"id", "type", "link", "network_id", "ip_address", "netmask", "gateway", "routes", "services",
                          "dns_nameservers", "dns_search"});
   const std::string type = in.text(in.required(network, "type"));
@@ -83,7 +83,7 @@ NetworkDraft read_network_data(const YamlNode& root, NetworkReader& in) {
   for (const YamlNode& link : in.items(root["links"])) out.devices.push_back(read_link(link, out.devices, in));
   for (const YamlNode& network : in.items(root["networks"])) {
     const YamlNode& link = in.required(network, "link");
-    const auto device = std::ranges::find(out.devices, in.text(link), &GuestDevice::id);
+    const auto device = std::ranges::find(out.devices, in.text(link), &NetworkDevice::id);
     if (device == out.devices.end())
       in.invalid(link.place, excerpt(link.text) + " is no link of this file");
     else

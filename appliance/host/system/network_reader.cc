@@ -218,7 +218,7 @@ std::optional<security::Address> NetworkReader::gateway(const YamlNode& node) {
   return parsed && parsed->base != whole_family(parsed->base).base ? std::optional(parsed->base) : std::nullopt;
 }
 
-void NetworkReader::add_address(GuestDevice& to, const YamlNode& address, const YamlNode& mask) {
+void NetworkReader::add_address(NetworkDevice& to, const YamlNode& address, const YamlNode& mask) {
   const auto parsed = network(address, mask, true);
   if (!parsed) return;
   const security::Address& own = parsed->base;
@@ -229,11 +229,11 @@ void NetworkReader::add_address(GuestDevice& to, const YamlNode& address, const 
   to.addresses.push_back(*parsed);
 }
 
-void NetworkReader::add_gateway(GuestDevice& to, const YamlNode& gateway, const YamlNode& metric) {
+void NetworkReader::add_gateway(NetworkDevice& to, const YamlNode& gateway, const YamlNode& metric) {
   if (const auto via = this->gateway(gateway)) to.routes.push_back({whole_family(*via), via, number(metric)});
 }
 
-void NetworkReader::add_route(std::vector<GuestRoute>& to, const YamlNode& destination, const YamlNode& mask,
+void NetworkReader::add_route(std::vector<NetworkRoute>& to, const YamlNode& destination, const YamlNode& mask,
                               const YamlNode& gateway, const YamlNode& metric) {
   const auto via = this->gateway(gateway);
   std::optional<security::Network> target;
@@ -271,7 +271,7 @@ void NetworkReader::add_names(NameService& to, const YamlNode& servers, const Ya
   }
 }
 
-void NetworkReader::set_bond_option(GuestDevice& bond, const YamlNode& value) {
+void NetworkReader::set_bond_option(NetworkDevice& bond, const YamlNode& value) {
   if (!value) return;
   std::string key = value.key;
   std::ranges::replace(key, '_', '-');

@@ -52,16 +52,16 @@ class NetworkReader {
   std::string pattern(const YamlNode& node);
 
   /// Adds an address, whose prefix length follows a slash or is in `mask`: a number or a netmask.
-  void add_address(GuestDevice& to, const YamlNode& address, const YamlNode& mask = {});
+  void add_address(NetworkDevice& to, const YamlNode& address, const YamlNode& mask = {});
   /// Adds a default route.
-  void add_gateway(GuestDevice& to, const YamlNode& gateway, const YamlNode& metric = {});
-  void add_route(std::vector<GuestRoute>& to, const YamlNode& destination, const YamlNode& mask,
+  void add_gateway(NetworkDevice& to, const YamlNode& gateway, const YamlNode& metric = {});
+  void add_route(std::vector<NetworkRoute>& to, const YamlNode& destination, const YamlNode& mask,
                  const YamlNode& gateway, const YamlNode& metric);
   /// Adds the items of both lists. An item may hold several words.
   void add_names(NameService& to, const YamlNode& servers, const YamlNode& search);
   /// Sets an option of a bond. The key has the spelling of any format: "bond-miimon", "bond_miimon", "miimon",
   /// "mii-monitor-interval".
-  void set_bond_option(GuestDevice& bond, const YamlNode& value);
+  void set_bond_option(NetworkDevice& bond, const YamlNode& value);
 
  private:
   void expected(const YamlNode& node, std::string_view what);
@@ -76,9 +76,9 @@ class NetworkReader {
 
 /// The content of a file before the checks of its references.
 struct NetworkDraft {
-  std::vector<GuestDevice> devices;
-  NameService names;               // for all devices
-  std::vector<GuestRoute> routes;  // without a device
+  std::vector<NetworkDevice> devices;
+  NameService names;                 // for all devices
+  std::vector<NetworkRoute> routes;  // without a device
 };
 
 /// Returns the words between spaces and tabs.

@@ -37,10 +37,22 @@ IPv6AcceptRA=yes
 
 [DHCPv4]
 UseHostname=no
+UseDNS=yes
+UseNTP=yes
+UseDomains=no
 UseMTU=yes
+UseRoutes=yes
 
 [DHCPv6]
 UseHostname=no
+UseDNS=yes
+UseNTP=yes
+UseDomains=no
+
+[IPv6AcceptRA]
+UseDNS=yes
+UseGateway=yes
+UseMTU=yes
 )");
 }
 
@@ -63,14 +75,6 @@ gateway = "192.0.2.1"
 gateway6 = "fe80::1"
 )");
   EXPECT_EQ(all_text(network_files(*settings.system)), R"(=== 80-posthouse-dhcp.network
-=== 10-posthouse-bond0.netdev
-[NetDev]
-Name=bond0
-Kind=bond
-
-[Bond]
-MIIMonitorSec=100ms
-Mode=active-backup
 === 10-posthouse-bond0+enp1s0.network
 [Match]
 Name=enp1s0
@@ -83,6 +87,14 @@ PermanentMACAddress=52:54:00:00:00:02
 
 [Network]
 Bond=bond0
+=== 10-posthouse-bond0.netdev
+[NetDev]
+Name=bond0
+Kind=bond
+
+[Bond]
+MIIMonitorSec=100ms
+Mode=active-backup
 === 10-posthouse-bond0.network
 [Match]
 Name=bond0
@@ -111,13 +123,21 @@ LinkLocalAddressing=ipv6
 DHCP=no
 IPv6AcceptRA=yes
 Address=192.0.2.10/24
-Address=2001:db8::10/64
+Address=2001:db8:0:0:0:0:0:10/64
+
+[Route]
+Destination=0.0.0.0/0
 Gateway=192.0.2.1
-Gateway=fe80::1
+
+[Route]
+Destination=0:0:0:0:0:0:0:0/0
+Gateway=fe80:0:0:0:0:0:0:1
+GatewayOnLink=yes
 
 [IPv6AcceptRA]
 UseDNS=no
 UseGateway=no
+UseMTU=yes
 UseAutonomousPrefix=no
 DHCPv6Client=no
 )");
