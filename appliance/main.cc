@@ -33,6 +33,7 @@
 #include "cli/suggest.h"
 #include "cli/support.h"
 #include "cli/system.h"
+#include "cli/system_time.h"
 #include "cli/top.h"
 #include "cli/topics.h"
 #include "cli/upgrade.h"
@@ -60,6 +61,7 @@ int main(int argc, char** argv) {
   cli::add_spool_verbs(app, code);
   cli::add_route_verbs(app, code);
   cli::add_system_verbs(app, code);
+  cli::add_time_verb(*app.get_subcommand("system"), code);
   cli::add_access_verbs(app, code);
   cli::add_clients_verbs(app, code);
   cli::add_topic_verbs(app, code);

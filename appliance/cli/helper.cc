@@ -14,6 +14,7 @@
 #include "cli/pki.h"
 #include "cli/support.h"
 #include "cli/system.h"
+#include "cli/system_time.h"
 #include "cli/upgrade.h"
 #include "host/notify.h"
 #include "host/revisions/node_service.h"
@@ -30,6 +31,7 @@ host::HelperActions helper_actions() {
   update::add_image_actions(actions, preview_boot);
   add_upgrade_actions(actions, kServiceConfiguration);
   add_system_actions(actions);
+  add_time_action(actions);
   return actions;
 }
 

@@ -1,6 +1,7 @@
 #include "io/clock.h"
 
 #include <sys/timex.h>
+#include <unistd.h>
 
 #include <chrono>
 #include <ctime>
@@ -24,7 +25,10 @@ Duration thread_cpu_time() {
 
 bool clock_synchronized() {
   timex state{};  // modes = 0: reads
-  return ::adjtimex(&state) != TIME_ERROR && (state.status & STA_UNSYNC) == 0;
+  if (const int result = ::adjtimex(&state); result >= 0)
+    return result != TIME_ERROR && (state.status & STA_UNSYNC) == 0;
+  // ProtectClock= of the unit forbids even this call. Only systemd-timesyncd has a file with the answer.
+  return ::access("/run/systemd/timesync", F_OK) != 0 || ::access("/run/systemd/timesync/synchronized", F_OK) == 0;
 }
 
 }  // namespace ph::io

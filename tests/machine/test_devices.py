@@ -160,7 +160,7 @@ def test_a_bond_and_its_vlan(machine, folder):
 def test_three_power_cuts_during_changes_of_the_configuration(machine):
     """Each one leaves the old or the new file. The clock continues from the saved time, because the battery's is wrong."""
     assert int(machine.run("date +%s")) >= int(machine.run("stat --format %Y /usr/lib/os-release"))
-    saved = int(machine.run("date --set '+3 days' +%s && posthouse system save-clock"))
+    saved = int(machine.run("t=$(date -d '+3 days' +%s); posthouse system set-time $(date -Iseconds -d @$t) >/dev/null && echo $t"))
     used = machine.run(f"cat {CONFIGURATION}")
     for cut in range(3):
         changed = f"{BASE}# {cut} {'x' * 5000}\n"

@@ -1,0 +1,16 @@
+// `posthouse system set-time`, for an appliance without a time server.
+#pragma once
+
+#include "host/helper/helper.h"
+
+namespace CLI {
+class App;  // NOLINT(readability-identifier-naming): the library's name
+}
+
+namespace ph::cli {
+
+void add_time_action(host::HelperActions& actions);
+/// Adds the verb to the group `system`.
+void add_time_verb(CLI::App& system, int& code);
+
+}  // namespace ph::cli
