@@ -15,12 +15,14 @@
 #include "cli/helper.h"
 #include "host/helper/command.h"
 #include "host/helper/durable_file.h"
+#include "host/notify.h"
 #include "host/system/clock.h"
 #include "host/system/console.h"
 #include "host/system/first_boot.h"
 #include "host/system/machine.h"
 #include "host/system/places.h"
 #include "host/system/reset.h"
+#include "host/system/uplink_watch.h"
 #include "host/update/data_partition.h"
 #include "host/update/machine.h"
 #include "io/api_client.h"
@@ -157,6 +159,13 @@ int follow_cluster(const SystemOptions& o) {
   return kDone;
 }
 
+int follow_uplinks(const SystemOptions& o) {
+  if (const auto refused = foreign_machine()) return report_error(kFailed, *refused);
+  log_configure(LogLevel::info, host::journald_reads_stderr());
+  if (auto done = host::watch_uplinks(o.config); !done) return report_error(kFailed, done.error());
+  return kDone;
+}
+
 int show_machine(const SystemOptions& o) {
   const auto text = io::read_config_text(o.config);
   if (!text) return report_error(kInvalid, text.error());
@@ -272,6 +281,9 @@ void add_machine_verbs(CLI::App& app, const SharedSystemOptions& o, int& code) {
   system->add_subcommand("follow-members", "keep the firewall open for the members of the cluster")
       ->group("")
       ->callback([o, &code] { code = follow_cluster(*o); });
+  system->add_subcommand("watch-uplinks", "send the traffic over an uplink that reaches an upstream")
+      ->group("")
+      ->callback([o, &code] { code = follow_uplinks(*o); });
   CLI::App* clock = system->add_subcommand("save-clock", "store the time as the earliest one of the next start");
   clock->group("");
   clock->callback([&code] { code = keep_clock(); });

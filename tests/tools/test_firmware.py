@@ -61,7 +61,7 @@ def test_units_of_the_root_helper_verify(tmp_path):
 @needs("systemd-analyze")
 def test_units_of_the_machine_verify_and_start_in_order(tmp_path):
     names = ("posthouse-firstboot.service", "posthouse-system.service", "posthouse-clock.service", "posthouse-clock.timer",
-             "posthouse-members.service")
+             "posthouse-members.service", "posthouse-uplink.service")
     for name in names:
         text = (FIRMWARE / "systemd" / name).read_text().replace("/usr/bin/posthouse", shutil.which("true"))
         assert "\nConditionPathExists=/usr/lib/posthouse/appliance\n" in text
