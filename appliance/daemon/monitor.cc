@@ -7,6 +7,8 @@
 #include <set>
 
 #include "host/revisions/features.h"
+#include "host/system/clock.h"
+#include "host/system/uplink_watch.h"
 #include "host/update/machine.h"
 #include "host/update/versions.h"
 #include "io/clock.h"
@@ -111,8 +113,9 @@ node::MachineFacts Monitor::facts() const {
   for (const auto& loop : parts_.worker_loops) out.accept_pauses += loop->counters().accept_pauses.get();
   if (add_config_alarms_) add_config_alarms_(out.of_configuration);
   if (io::is_appliance())
-    out.appliance = node::MachineFacts::Appliance{
-        io::clock_synchronized(), io::is_encrypted(parts_.assembly.settings()->node.data_dir), failed_update_};
+    out.appliance = node::MachineFacts::Appliance{io::clock_synchronized() || host::clock_was_set(),
+                                                  io::is_encrypted(parts_.assembly.settings()->node.data_dir),
+                                                  failed_update_, host::uplink_faults()};
   return out;
 }
 

@@ -52,6 +52,22 @@ void add_expiring(std::vector<admin::Alarm>& to, const MachineFacts::Expiring& o
     add(to, "certificate_expires", one.file, when + "; issue a new certificate and reload the node");
 }
 
+/// A wrong clock shows as invalid certificates, so their alarms name it, and its own alarm then has no delay. The
+/// errors of TLS reach the alarms of upstreams only as text.
+void add_clock_alarm(std::vector<admin::Alarm>& to, WallTime now, bool overdue) {
+  const std::string shows = "the clock is not synchronized and shows " + admin::rfc3339(now).substr(0, 10);
+  for (admin::Alarm& alarm : to) {
+    if (!alarm.text.contains("certificate") ||
+        !(alarm.text.contains("expired") || alarm.text.contains("not valid yet")))
+      continue;
+    alarm.text += "; check the date first: " + shows;
+    overdue = true;
+  }
+  if (overdue)
+    add(to, "clock_unsynchronized", "clock",
+        shows + "; check the network and the time servers, or run `posthouse system set-time`");
+}
+
 void add_consumer_alarms(std::vector<admin::Alarm>& to, const chunk::Consumers& consumers,
                          const settings::Files& files) {
   for (const auto& [category, named] : consumers.all())
@@ -92,6 +108,8 @@ std::vector<admin::Alarm> AlarmRules::conditions(const MachineFacts& facts) {
   for (const MachineFacts::Expiring& one : facts.expiring) add_expiring(to, one, loop_.wall_now());
   if (const auto trouble = assembly_.access().key_set_trouble(); !trouble.empty())
     add(to, "jwks_unreachable", "broker.jwt", trouble + "; tokens are checked with the last keys that were read");
+  if (facts.appliance && !facts.appliance->clock_synchronized)
+    add_clock_alarm(to, loop_.wall_now(), loop_.now() - started_ > kClockPatience);
   return to;
 }
 
@@ -108,8 +126,7 @@ void AlarmRules::add_machine_alarms(const MachineFacts& facts, std::vector<admin
     add(to, "configuration_not_applied", "configuration",
         facts.reload_error + "; the settings that were not applied keep their previous values");
   if (!facts.appliance) return;
-  if (loop_.now() - started_ > kClockPatience && !facts.appliance->clock_synchronized)
-    add(to, "clock_unsynchronized", "clock", "no time server was reached; check the network and the time servers");
+  for (const auto& [name, text] : facts.appliance->uplink_faults) add(to, "uplink_down", "interface " + name, text);
   if (!facts.appliance->failed_update.empty())
     add(to, "update_failed", "version " + facts.appliance->failed_update,
         "this version failed its health check, and the previous one runs again; posthouse image list shows both");

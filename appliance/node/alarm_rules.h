@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -36,7 +37,8 @@ struct MachineFacts {
   struct Appliance {
     bool clock_synchronized = true;
     bool data_encrypted = true;
-    std::string failed_update;  // version; empty: there is none
+    std::string failed_update;                         // version; empty: there is none
+    std::map<std::string, std::string> uplink_faults;  // by interface
   };
   std::optional<Appliance> appliance;
 };

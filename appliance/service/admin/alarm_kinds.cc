@@ -46,8 +46,10 @@ constexpr AlarmKind kAlarmKinds[] = {
      "Let consumers delete whole chunks only. The log line chunk_is_shorter_than_committed names the file. Then run "
      "`posthouse alarms resolve chunks_shortened`."},
     {"clock_unsynchronized", Severity::warning,
-     "The appliance has reached no time server for five minutes since its start. Certificates may seem invalid.",
-     "Check that the time servers are reachable on UDP port 123, or name your own in [system]."},
+     "The appliance has reached no time server since its start, and five minutes have passed or a certificate seems "
+     "invalid.",
+     "Check that the time servers are reachable on UDP port 123, or name your own in [system]. Without one, run "
+     "`posthouse system set-time`."},
     {"cluster_clock_offset", Severity::warning,
      "The clocks of two nodes differ, so an older retained message can replace a newer one.",
      "Synchronize both machines with a time server."},
@@ -319,6 +321,9 @@ constexpr AlarmKind kAlarmKinds[] = {
     {"update_failed", Severity::error,
      "A new version of the appliance has failed its health check, and the previous one runs again.",
      "Collect the cause with `posthouse support`, then install a corrected version with `posthouse image update`."},
+    {"uplink_down", Severity::warning,
+     "An uplink of the appliance has no gateway, or reaches no upstream while another one does.",
+     "Check its cable, router or SIM card. The traffic returns to the preferred uplink by itself."},
     {"upstream_discards", Severity::error,
      "An OTLP server has accepted requests, but rejected some of their events. It does not name them, and its protocol "
      "forbids another attempt.",
