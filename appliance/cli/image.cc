@@ -16,6 +16,7 @@
 #include "host/update/actions.h"
 #include "host/update/client.h"
 #include "host/update/health.h"
+#include "host/update/interfaces.h"
 
 namespace ph::cli {
 namespace {
@@ -51,6 +52,14 @@ int health(const ImageOptions& o) {
   std::fflush(stdout);  // the restart may end this process
   auto restarted = host::run_checked({"systemctl", "reboot"});
   return restarted ? kDone : report_error(kFailed, restarted.error());
+}
+
+int record_network() {
+  log_configure(LogLevel::info, host::journald_reads_stderr());
+  const auto machine = update::find_machine();
+  if (!machine) return report_error(kFailed, machine.error());
+  update::record_interfaces(*machine);
+  return kDone;
 }
 
 void add_update_verb(CLI::App& image, int& code, const std::shared_ptr<ImageOptions>& o) {
@@ -113,7 +122,9 @@ void add_image_verbs(CLI::App& app, int& code) {
   gate->add_option("--within", o->within_seconds, "maximum duration in seconds")->capture_default_str();
   gate->add_option("--steady", o->steady_seconds, "seconds that all checks must succeed in a row")
       ->capture_default_str();
-  gate->callback([o, &code] { code = health(*o); });
+  const CLI::Option* record =
+      gate->add_flag("--record", "only store the working interfaces, for the next version's gate");
+  gate->callback([o, record, &code] { code = record->count() > 0 ? record_network() : health(*o); });
 }
 
 }  // namespace ph::cli

@@ -6,6 +6,7 @@
 
 #include <cerrno>
 #include <fstream>
+#include <optional>
 #include <sstream>
 #include <thread>
 
@@ -14,6 +15,7 @@
 #include "host/helper/descriptor.h"
 #include "host/update/boot_files.h"
 #include "host/update/install.h"
+#include "host/update/interfaces.h"
 #include "host/update/versions.h"
 #include "io/clock.h"
 
@@ -112,11 +114,20 @@ bool listens(const std::string& sockets, uint16_t port) {
   return false;
 }
 
+Check network_check(const Machine& machine, const std::string& previous) {
+  // A good version runs no check, so the journal is read only at the first call.
+  return {"network", [machine, previous, before = std::optional<LinkStates>()]() mutable {
+            if (!before) before = previous.empty() ? LinkStates{} : previous_interfaces(machine, previous);
+            return check_interfaces(*before, present_interfaces());
+          }};
+}
+
 std::vector<Check> local_checks(const Machine& machine) {
   return {{"daemon", [] { return command_succeeds({"systemctl", "is-active", "--quiet", "posthouse.service"}); }},
           {"firewall", [] { return command_succeeds({"nft", "list", "table", "inet", "posthouse"}); }},
           {"data", [directory = machine.state] { return data_writable(directory); }},
-          {"ssh", ssh_listens}};
+          {"ssh", ssh_listens},
+          network_check(machine, other_version(machine))};
 }
 
 Result<> mark_good(const Machine& machine) {
@@ -152,6 +163,7 @@ Result<Health> run_health_gate(const Machine& machine, const std::vector<Check>&
   const Result<> passed = pass_gate(checks, times);
   if (passed) {
     PH_TRY(record_good(machine, versions));
+    forget_interfaces(machine);
     log_info("version_blessed", {{"version", machine.version}});
     return Health{Verdict::good, "version " + machine.version + " passed the health gate"};
   }
@@ -160,6 +172,7 @@ Result<Health> run_health_gate(const Machine& machine, const std::vector<Check>&
   if (!other) return std::unexpected(passed.error());
   versions.set(machine.version, machine.root_hash, VersionState::failed);
   save(versions);
+  forget_interfaces(machine);
   return Health{Verdict::start_other,
                 fmt::format("version {} failed the health gate ({}); version {} starts instead", machine.version,
                             passed.error().detail, *other),

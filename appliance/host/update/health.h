@@ -41,7 +41,10 @@ struct Health {
   std::string other{};  // with start_other: the version that starts
 };
 
-/// Returns the checks of the appliance: daemon ready, firewall loaded, data writable, SSH listening.
+/// Returns the check of interfaces.h. `previous`: the version in the other slot; empty on a new machine.
+Check network_check(const Machine& machine, const std::string& previous);
+
+/// Returns the checks of the appliance: daemon ready, firewall loaded, data writable, SSH listening, network.
 std::vector<Check> local_checks(const Machine& machine);
 
 /// Runs the gate if the running build needs it, and records the result. The error is that of the failed check if no

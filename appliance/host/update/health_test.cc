@@ -1,6 +1,7 @@
 #include "host/update/health.h"
 
 #include "host/update/boot_files.h"
+#include "host/update/interfaces.h"
 #include "support/test_machine.h"
 
 namespace ph::update {
@@ -48,6 +49,18 @@ TEST_F(HealthGate, returns_to_the_other_version_if_a_check_fails) {
   EXPECT_NE(health->text.find("daemon: x.down"), std::string::npos) << health->text;
   EXPECT_EQ(health->other, "1.0.0");
   EXPECT_TRUE(is(VersionState::failed));
+  EXPECT_EQ(next_version(*BootFiles(machine_.boot).list()), "1.0.0");
+}
+
+TEST_F(HealthGate, returns_to_the_other_version_if_an_interface_is_lost) {
+  std::string interfaces = R"("lost0": "ipv4")";
+  for (const auto& present : present_interfaces()) interfaces += ", \"" + present.first + R"(": "present")";
+  io::write_file(machine_.state + "/interfaces.json", R"({"version": "1.0.0", "interfaces": {)" + interfaces + "}}");
+  record_interfaces(machine_);  // a shutdown before the end of the gate
+  EXPECT_TRUE(network_check(machine_, "").run());
+  const auto health = run_health_gate(machine_, {network_check(machine_, "1.0.0")}, kQuick);
+  ASSERT_TRUE(health);
+  EXPECT_TRUE(health->text.contains("lost0 worked before the update, and is missing")) << health->text;
   EXPECT_EQ(next_version(*BootFiles(machine_.boot).list()), "1.0.0");
 }
 

@@ -12,6 +12,7 @@
 #include "base/log.h"
 #include "host/helper/descriptor.h"
 #include "host/update/boot_files.h"
+#include "host/update/interfaces.h"
 #include "host/update/version.h"
 #include "host/update/versions.h"
 
@@ -234,6 +235,7 @@ Result<> install_update(const Machine& machine, const UpdateHeader& header, cons
   versions.set(update.version, update.root_hash, VersionState::installed);
   versions.set_rollback_to(compare_versions(update.version, machine.version) < 0 ? update.version : "");
   if (auto saved = versions.save(); !saved) log_warn("versions_not_saved", {{"error", saved.error().to_string()}});
+  record_interfaces(machine);
   PH_TRY(boot.activate(update.version));
   // The loader prefers the newest version. An older one starts only if the running one is excluded.
   if (compare_versions(update.version, machine.version) < 0) PH_TRY(boot.exclude(machine.version));
