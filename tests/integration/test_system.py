@@ -77,6 +77,7 @@ exec env TERM=dumb posthouse console"""), appliance.environment)
         fingerprints = [word for word in page.split() if word.startswith("SHA256:")]
         assert len(fingerprints) == 2 and fingerprints[0] == fingerprints[1], page  # of ssh-keygen and of the console
         assert "posthouse.toml:1:1: wrong?[31m" in page, page
+        assert "Nobody can log in yet" in page and "Choose 2" in page, page
         console.write("9")
         assert "There is no item 9" in console.read_until("Press Enter")
         console.write("")
@@ -92,7 +93,7 @@ exec env TERM=dumb posthouse console"""), appliance.environment)
         console.write(KEY)
         assert "The key is valid now" in console.read_until("Press Enter")
         console.write("")
-        console.read_until("Number: ")
+        assert "Nobody can log in" not in console.read_until("Number: ")
         console.write("7")
         console.read_until("nothing: ")
         console.write("config")

@@ -134,6 +134,8 @@ PageFacts collect_facts(std::string_view version, const std::string& socket) {
   if (const auto answer = io::ask_api(socket, {.target = std::string(dashboard::kSetupCodePath)}))
     out.setup_code = dashboard::setup_code_in(*answer);
   if (out.addresses.empty()) out.without_driver = cards_without_driver();
+  const auto keys = read_file(std::string(kAuthorizedKeys), kReportMax);
+  out.has_administrator = !keys || !keys->empty();  // the file is missing until the boot has applied the settings
   out.recovery_key = read_file(std::string(kRecoveryKey), kReportMax).value_or(std::string());
   return out;
 }
@@ -155,6 +157,11 @@ std::string status_page(const PageFacts& facts) {
   } else {
     out += fmt::format("  {:<12} not running\n", "node");
   }
+  if (!facts.has_administrator)
+    out +=
+        "\n  Nobody can log in yet: this machine has no SSH key of an administrator.\n"
+        "  Choose 2 and enter a public key, or attach a stick with the label POSTHOUSE\n"
+        "  and the file authorized_keys, and choose 3. Then run: ssh admin@ADDRESS\n";
   if (!facts.recovery_key.empty())
     out += fmt::format(
         "\n  Recovery key of the encrypted data, for a start without this machine's TPM:\n\n    {}\n\n"

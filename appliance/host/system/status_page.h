@@ -19,6 +19,7 @@ struct PageFacts {
   std::string recovery_key{};                                  // until an administrator has noted it
   std::string setup_code{};                                    // until the dashboard has an administrator
   std::optional<std::string> without_driver{};                 // lines of devices, if the machine has no network card
+  bool has_administrator = true;                               // sshd accepts a key
 };
 
 /// Reads the facts of this machine. `socket`: of the node's API.
