@@ -107,34 +107,55 @@ Result<> take_baseline(const std::string& root, const std::optional<NetworkFile>
   return write_copy(root, "baseline", kBaselineTaken);
 }
 
+struct InstanceFile {
+  std::string_view name;
+  InstanceData data;
+};
+
+/// Returns the user data and the meta data of a source, with the keys of its administrators in `keys`.
+std::vector<InstanceFile> instance_files(const SettingsSource& source, ProvisioningReport& report) {
+  std::vector<InstanceFile> out;
+  bool allows_keys = true;
+  const auto add = [&](std::string_view name, InstanceData (*read)(std::string_view)) {
+    const auto text = read_from(source, name);
+    if (!text && !is_missing(text)) report.errors.push_back(source.name + ": " + text.error().to_string());
+    if (!text) return;
+    out.push_back({name, read(*text)});
+    if (!allows_keys) out.back().data.keys.clear();
+    allows_keys = allows_keys && out.back().data.allows_meta_keys;
+  };
+  add("user-data", read_user_data);
+  add(kOpenStackUserData, read_user_data);
+  if (source.hypervisor) {
+    add(kMetaData, read_meta_data);
+    add(kOpenStackMetaData, read_openstack_meta_data);
+    add("vendor-data", read_vendor_data);
+  }
+  // Users without stated rights are the administrators only if the source has no others.
+  const bool has_others = read_from(source, "authorized_keys") ||
+                          std::ranges::any_of(out, [](const InstanceFile& file) { return !file.data.keys.empty(); });
+  for (auto& [name, data] : out) {
+    if (has_others)
+      data.faults.insert(data.faults.end(), data.user_faults.begin(), data.user_faults.end());
+    else
+      data.keys = data.user_keys;
+  }
+  return out;
+}
+
 }  // namespace
 
 std::string import_instance(const std::string& root, const std::vector<const SettingsSource*>& sources,
                             ProvisioningReport& report) {
-  struct File {
-    std::string_view name;
-    InstanceData (*read)(std::string_view);
-  };
-  constexpr std::array<File, 4> kFiles = {{{"user-data", read_user_data},
-                                           {kOpenStackUserData, read_user_data},
-                                           {kMetaData, read_meta_data},
-                                           {kOpenStackMetaData, read_openstack_meta_data}}};
   std::string keys;
   bool named = false;
   for (const SettingsSource* source : sources) {
-    if (!source->hypervisor) continue;
-    for (const File& file : kFiles) {
-      const auto text = read_from(*source, file.name);
-      // provision.h reads user data, too, and reports its errors.
-      if (!text && !is_missing(text) && file.read != read_user_data)
-        report.errors.push_back(source->name + ": " + text.error().to_string());
-      if (!text) continue;
-      const InstanceData data = file.read(*text);
-      const std::string name(file.name);
+    for (const auto& [name, data] : instance_files(*source, report)) {
       for (const std::string& fault : data.faults)
         report.errors.push_back(fmt::format("{}: {}{}", source->name, name, fault));
       for (const std::string& key : data.keys) keys += key + "\n";
-      if (!data.keys.empty()) report.imported.push_back("SSH keys in " + name + " from " + source->name);
+      if (!data.keys.empty()) report.imported.push_back(fmt::format("SSH keys in {} from {}", name, source->name));
+      if (!source->hypervisor) continue;
       named = named || data.preserve_hostname;
       if (named || data.hostname.empty()) continue;
       named = true;

@@ -30,7 +30,7 @@ namespace ph::host {
 inline constexpr std::string_view kHypervisorState = "/var/lib/posthouse-system/hypervisor";
 inline constexpr std::string_view kOpenStackUserData = "openstack/latest/user_data";
 
-/// Stores the host name of the first source that has one. Returns the SSH keys in the meta data, as lines.
+/// Stores the host name of the first source that has one. Returns the SSH keys of administrators, as lines.
 std::string import_instance(const std::string& root, const std::vector<const SettingsSource*>& sources,
                             ProvisioningReport& report);
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <boost/json.hpp>
 
+#include "base/ascii.h"
 #include "base/printable.h"
 #include "base/saved_text.h"
 #include "core/settings/system.h"
@@ -34,10 +35,87 @@ void take_keys(std::string_view lines, const std::string& place, InstanceData& o
   }
 }
 
-/// `public-keys` is a text, a list, or a mapping from names to keys.
+/// Keys are a text, a list, or a mapping from names to keys.
 void take_keys_below(const YamlNode& node, InstanceData& out) {
   take_keys(node.text, ":" + node.place.with(""), out);
   for (const YamlNode& child : node.children) take_keys_below(child, out);
+}
+
+/// cloud-init accepts hyphens in the options of a user.
+const YamlNode& user_option(const YamlNode& user, std::string name) {
+  if (const YamlNode& value = user[name]) return value;
+  std::ranges::replace(name, '_', '-');
+  return user[name];
+}
+
+/// Returns whether a rule of sudo or doas, or one in a list, permits each command as root.
+bool permits_all(const YamlNode& rules) {
+  std::string rule = rules.text;
+  if (const auto words = words_in(rule); !words.empty() && words.front() == "permit")
+    return !rule.contains(" cmd ") && (!rule.contains(" as ") || words.back() == "root");
+  std::erase(rule, ' ');
+  const bool as_root = !rule.contains('(') || rule.contains("(ALL") || rule.contains("(root");
+  return (as_root && rule.ends_with("ALL") && !rule.contains('!')) || std::ranges::any_of(rules.children, permits_all);
+}
+
+/// Groups are a text with commas, a list, or the keys of a mapping.
+bool has_admin_group(const YamlNode& groups) {
+  std::string names = groups.text + " " + groups.key;
+  std::ranges::replace(names, ',', ' ');
+  return std::ranges::any_of(
+             words_in(names),
+             [](std::string_view name) { return name == "sudo" || name == "wheel" || name == "admin"; }) ||
+         std::ranges::any_of(groups.children, has_admin_group);
+}
+
+/// Returns the option that limits the user; empty if there is none. The login `admin` cannot obey such a limit.
+std::string limit_of(const YamlNode& user) {
+  const std::string& shell = user["shell"].text;
+  const std::string program = shell.substr(shell.rfind('/') + 1);
+  if (user["shell"] && (!program.ends_with("sh") || program == "rbash" || program == "rssh")) return "shell";
+  for (const char* name : {"expiredate", "inactive", "ssh_redirect_user"}) {
+    const YamlNode& value = user_option(user, name);
+    if (NetworkReader in; value && (in.flag(value) == true || !in.fault().empty())) return name;
+  }
+  if (has_admin_group(user["groups"]) || permits_all(user["sudo"]) || permits_all(user["doas"])) return {};
+  // `sudo: null` denies, too.
+  for (const YamlNode& option : user.children)
+    if (option.key == "sudo" || option.key == "doas") return option.key;
+  return {};
+}
+
+void take_user(const YamlNode& user, const std::string& name, const YamlNode& keys, InstanceData& out) {
+  if (const YamlNode& ids = user_option(user, "ssh_import_id"); ids && out.faults.size() < kUnsupportedMax)
+    out.faults.push_back(":" + ids.place.with("unsupported key `ssh_import_id`"));
+  if (!keys) return;
+  const std::string refusal = ":" + keys.place.with("the keys of user " + excerpt(name) + " are not imported: ");
+  if (const std::string limit = limit_of(user); !limit.empty()) {
+    if (out.faults.size() < kUnsupportedMax) out.faults.push_back(refusal + "`" + limit + "` limits this user");
+    return;
+  }
+  const auto before = std::ssize(out.keys);
+  take_keys_below(keys, out);
+  if (name == "default" || name == "root" || name == "admin" || user["sudo"] || user["doas"] ||
+      has_admin_group(user["groups"]))
+    return;
+  out.user_keys.insert(out.user_keys.end(), out.keys.begin() + before, out.keys.end());
+  out.keys.erase(out.keys.begin() + before, out.keys.end());
+  if (out.user_faults.size() < kUnsupportedMax)
+    out.user_faults.push_back(refusal + "an administrator needs `groups: sudo`");
+}
+
+/// `user` describes the default user, who also gets the keys of the top level and of the meta data. `users` is a list,
+/// or a mapping by name.
+void take_users(const YamlNode& root, InstanceData& out) {
+  const YamlNode& first = root["user"];
+  if (!limit_of(first).empty()) out.allows_meta_keys = false;
+  if (root["ssh_authorized_keys"]) take_user(first, "default", root["ssh_authorized_keys"], out);
+  take_user(first, "default", user_option(first, "ssh_authorized_keys"), out);
+  for (const YamlNode& user : root["users"].children) {
+    if (user.key == "ssh_authorized_keys")
+      out.faults.push_back(":" + user.place.with("each user of `users` begins with `- `"));
+    take_user(user, user["name"] ? user["name"].text : user.key, user_option(user, "ssh_authorized_keys"), out);
+  }
 }
 
 /// Returns the mapping of a file, and takes the host name from the first of the keys that it has.
@@ -61,21 +139,31 @@ YamlNode mapping_with_hostname(std::string_view text, NetworkReader::Words keys,
 
 InstanceData read_user_data(std::string_view text) {
   InstanceData out;
-  if (!text.starts_with("#cloud-config")) {
-    if (text.find_first_not_of(" \t\r\n") != text.npos)
-      out.faults.emplace_back(":1:1: unsupported format; the first line must be `#cloud-config`");
+  const size_t begin = text.find_first_not_of(" \t\r\n");
+  if (begin == text.npos) return out;
+  if (ascii_lower(text.substr(begin, text.find_first_of(" \t\r\n", begin) - begin)) != "#cloud-config") {
+    out.faults.emplace_back(":1:1: unsupported format; the first line must be `#cloud-config`");
     return out;
   }
   const YamlNode root = mapping_with_hostname(text, {"hostname", "fqdn"}, out);
   NetworkReader in;
   // Proxmox writes the keys of the second list without a request of its user.
-  in.only_keys(root, {"hostname", "fqdn", "preserve_hostname", "ssh_authorized_keys"},
-               {"manage_etc_hosts", "user", "users", "disable_root", "chpasswd", "package_upgrade"});
+  in.only_keys(
+      root, {"hostname", "fqdn", "preserve_hostname", "ssh_authorized_keys", "allow_public_ssh_keys", "user", "users"},
+      {"manage_etc_hosts", "disable_root", "chpasswd", "package_upgrade"});
   in.only_keys(root["chpasswd"].kind == YamlNode::Kind::map ? root["chpasswd"] : YamlNode{}, {"expire"});
   out.preserve_hostname = in.flag(root["preserve_hostname"]).value_or(false);
+  out.allows_meta_keys = in.flag(root["allow_public_ssh_keys"]).value_or(true);
+  take_users(root, out);
   if (!in.fault().empty()) out.faults.push_back(":" + in.fault());
   for (const std::string& message : in.unused()) out.faults.push_back(":" + message);
   return out;
+}
+
+InstanceData read_vendor_data(std::string_view text) {
+  const auto root = parse_yaml(text);
+  if (root && root->text.empty() && root->children.empty()) return {};
+  return {.faults = {":1:1: unsupported file; use user-data"}};
 }
 
 InstanceData read_meta_data(std::string_view text) {
@@ -84,6 +172,8 @@ InstanceData read_meta_data(std::string_view text) {
   take_keys_below(root["public-keys"], out);
   if (const YamlNode& network = root["network-interfaces"])
     out.faults.push_back(":" + network.place.with("unsupported key `network-interfaces`; use network-config"));
+  if (const YamlNode& seed = root["seedfrom"])
+    out.faults.push_back(":" + seed.place.with("unsupported key `seedfrom`; put the files on the volume"));
   return out;
 }
 

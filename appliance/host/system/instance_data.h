@@ -9,16 +9,21 @@
 namespace ph::host {
 
 struct InstanceData {
-  std::string hostname;             // without its domain; empty if the file has no valid one
-  bool preserve_hostname = false;   // the host name of other files must not be used
-  std::vector<std::string> keys;    // valid lines of authorized_keys
-  std::string network_file;         // of a volume config-2, in the format NetworkFormat::interfaces
-  std::vector<std::string> faults;  // each follows the name of the file: ":3:1: unsupported key `runcmd`"
-  std::string damage;               // a fault that leaves `network_file` unknown; it is also in `faults`
+  std::string hostname;                  // without its domain; empty if the file has no valid one
+  bool preserve_hostname = false;        // the host name of other files must not be used
+  std::vector<std::string> keys;         // valid lines of authorized_keys
+  std::vector<std::string> user_keys;    // of users who may log in, but have no stated rights
+  std::vector<std::string> user_faults;  // for the case that `user_keys` are not imported
+  bool allows_meta_keys = true;          // false: the keys of the meta data must not be used
+  std::string network_file;              // of a volume config-2, in the format NetworkFormat::interfaces
+  std::vector<std::string> faults;       // each follows the name of the file: ":3:1: unsupported key `runcmd`"
+  std::string damage;                    // a fault that leaves `network_file` unknown; it is also in `faults`
 };
 
-/// Reads `user-data` of cloud-init. Its SSH keys are those of keys_in_cloud_config() in provision.h.
+/// Reads `user-data` of cloud-init. `keys` are those of the default user and of users with the rights of root.
 InstanceData read_user_data(std::string_view text);
+/// Reports `vendor-data` that has any content. The operator has not written it, so it names no administrator.
+InstanceData read_vendor_data(std::string_view text);
 /// Reads `meta-data` of a volume cidata. Other keys describe the instance, and are no faults.
 InstanceData read_meta_data(std::string_view text);
 /// Reads `meta_data.json` of a volume config-2, likewise.

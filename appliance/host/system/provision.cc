@@ -205,12 +205,11 @@ class Provision {
       error("no configuration: " + fallback.error().to_string());
   }
 
-  void keys(std::string accepted) {
-    for (const char* name : {"authorized_keys", "user-data", kOpenStackUserData.data()}) {
-      const auto found = find(name, kSmallFileMax);
-      if (!found) continue;
-      const bool cloud = std::string_view(name) != "authorized_keys";
-      const std::string text = cloud ? keys_in_cloud_config(found->text) : plain_text(found->text);
+  void keys(const std::string& of_instance) {
+    std::string accepted;
+    const char* const name = "authorized_keys";
+    if (const auto found = find(name, kSmallFileMax)) {
+      const std::string text = plain_text(found->text);
       const size_t before = accepted.size();
       for (size_t at = 0, line_number = 1; at < text.size(); ++line_number) {
         const size_t end = std::min(text.find('\n', at), text.size());
@@ -224,6 +223,7 @@ class Provision {
       }
       if (accepted.size() > before) imported(name, *found->source);
     }
+    accepted += of_instance;
     // A source without a valid key changes nothing: an empty file must not lock out the administrators.
     if (!accepted.empty()) store(kLocalKeys, accepted, 0644);
   }
@@ -333,23 +333,6 @@ std::optional<settings::System> system_in(const std::vector<SettingsSource>& sou
     if (const auto text = io::read_config_text(path(source, "posthouse.toml")); text && !text->empty())
       return settings::parse_system(plain_text(*text));
   return std::nullopt;
-}
-
-std::string keys_in_cloud_config(std::string_view text) {
-  std::string out;
-  if (!text.starts_with("#cloud-config")) return out;
-  while (!text.empty()) {
-    const size_t end = std::min(text.find('\n'), text.size());
-    std::string_view line = text.substr(0, end);
-    text.remove_prefix(std::min(end + 1, text.size()));
-    line.remove_prefix(std::min(line.find_first_not_of(" \t"), line.size()));
-    if (!line.starts_with("- ")) continue;
-    line.remove_prefix(std::min(line.find_first_not_of(" \t", 1), line.size()));
-    while (!line.empty() && std::string_view("\r \"'").contains(line.back())) line.remove_suffix(1);
-    if (!line.empty() && (line[0] == '"' || line[0] == '\'')) line.remove_prefix(1);
-    if (settings::ssh_key_fault(line).empty()) out.append(line).append("\n");
-  }
-  return out;
 }
 
 Result<> erase_file(const std::string& path) {

@@ -53,9 +53,6 @@ ProvisioningReport provision(const std::string& root, const std::vector<Settings
 /// Returns the table [system] of the configuration that provision() would import; nullopt if there is no valid one.
 std::optional<settings::System> system_in(const std::vector<SettingsSource>& sources);
 
-/// Returns the SSH keys in a cloud-config: list items that are keys, whatever they belong to.
-std::string keys_in_cloud_config(std::string_view text);
-
 /// Overwrites the file with zeros, syncs and removes it. Flash memory may keep an old copy of the bytes.
 Result<> erase_file(const std::string& path);
 
