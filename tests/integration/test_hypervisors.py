@@ -157,6 +157,26 @@ def test_a_lease_sets_the_mtu_unless_the_configuration_has_one(appliance, table,
     assert_accepted(output)
 
 
+@pytest.mark.parametrize("instance, hardware, imports, is_copy", [("one", "b", False, False), ("two", "a", True, False),
+                                                                  ("two", "b", True, True)])
+def test_a_copy_of_a_template_gets_its_own_identity(appliance, instance, hardware, imports, is_copy):  # noqa: F811
+    output = appliance(f"""
+mount -t tmpfs tmpfs /sys/class; mkdir -p /sys/class/dmi/id /run/seed; cd /var/lib/posthouse-system
+systemd-id128 new >machine-id
+start() {{
+  echo $2 >/sys/class/dmi/id/product_uuid
+  ssh-keygen -q -t ed25519 -N '' -C key-of-$3 -f /run/$3
+  echo "{{instance-id: $1, local-hostname: $3, public-keys: $(cat /run/$3.pub)}}" >/run/seed/posthouse.meta-data
+  CREDENTIALS_DIRECTORY=/run/seed posthouse firstboot
+  echo identity $(hostname) $(cat machine-id) $(cut -d ' ' -f 2 ssh/ssh_host_ed25519_key.pub)
+}}
+start one a template; start {instance} {hardware} clone; start {instance} {hardware} later; cat authorized_keys
+""")
+    template, clone, later = (line.split()[1:] for line in line_of(output, "identity "))
+    assert [a != b for a, b in zip(template, clone)] == [is_copy] * 3 and later == clone, output
+    assert ("key-of-clone" in output) == imports and "key-of-later" not in output and "error" not in output, output
+
+
 def test_a_virtual_function_gets_no_address_of_its_card(appliance, tmp_path):  # noqa: F811
     """No test machine has the PCI bus of Hyper-V, so the test writes the result of the rule into the database of udev."""
     rule = (ROOT / "firmware/system/usr/lib/udev/rules.d/62-posthouse-virtual-function.rules").read_text()

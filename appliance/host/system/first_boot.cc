@@ -10,6 +10,7 @@
 #include "host/helper/durable_file.h"
 #include "host/system/clock.h"
 #include "host/system/hypervisor.h"
+#include "host/system/instance.h"
 #include "host/system/machine.h"
 #include "host/system/places.h"
 #include "host/system/reset.h"
@@ -107,8 +108,15 @@ ProvisioningReport first_boot(bool always) {
   ProvisioningReport report;
   {
     std::vector<MountedVolume> mounted;
-    const std::vector<SettingsSource> sources = find_sources(always, mounted, errors);
+    std::vector<SettingsSource> sources = find_sources(always, mounted, errors);
+    if (!always && compare_instance("", sources) == InstanceChange::copied) {
+      note(leave_template(""));
+      note(create_host_keys(std::string(kHostKeys)));
+      (void)run_command(
+          {"systemctl", "--no-block", "try-restart", "systemd-journald.service"});  // for the new machine id
+    }
     report = provision("", sources, always);
+    if (!always) note(record_instance("", sources));
     note(record_hypervisor_volume("", std::ranges::any_of(mounted, &MountedVolume::from_hypervisor)));
   }
   note(set_imported_hostname());

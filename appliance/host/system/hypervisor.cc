@@ -11,6 +11,7 @@
 
 #include "core/settings/system.h"
 #include "host/helper/durable_file.h"
+#include "host/system/instance.h"
 #include "host/system/instance_data.h"
 #include "io/text_file.h"
 #include "port/files.h"
@@ -155,7 +156,7 @@ std::string import_instance(const std::string& root, const std::vector<const Set
         report.errors.push_back(fmt::format("{}: {}{}", source->name, name, fault));
       for (const std::string& key : data.keys) keys += key + "\n";
       if (!data.keys.empty()) report.imported.push_back(fmt::format("SSH keys in {} from {}", name, source->name));
-      if (!source->hypervisor) continue;
+      if (!source->hypervisor || source->instance == InstanceChange::edited) continue;
       named = named || data.preserve_hostname;
       if (named || data.hostname.empty()) continue;
       named = true;
@@ -166,6 +167,12 @@ std::string import_instance(const std::string& root, const std::vector<const Set
     }
   }
   return keys;
+}
+
+std::string instance_id(const SettingsSource& source) {
+  if (!source.hypervisor) return {};
+  if (const auto text = read_from(source, kMetaData)) return read_meta_data(*text).id;
+  return read_openstack_meta_data(read_from(source, kOpenStackMetaData).value_or("{}")).id;
 }
 
 void import_guest_network(const std::string& root, const std::vector<SettingsSource>& sources, bool again,
@@ -229,11 +236,11 @@ std::vector<std::string> ethernet_cards(const std::string& root) {
 }
 
 bool expects_hypervisor_volume(const std::string& root) {
-  return read_copy(root, "no-volume").empty();
+  return read_copy(root, "no-volume") != hardware_line(root);
 }
 
 Result<> record_hypervisor_volume(const std::string& root, bool present) {
-  return write_copy(root, "no-volume", present ? "" : "\n");
+  return write_copy(root, "no-volume", present ? "" : hardware_line(root));
 }
 
 }  // namespace ph::host

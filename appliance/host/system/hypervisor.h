@@ -11,7 +11,7 @@
 //   hostname    the name and a newline
 //   network     the last valid file: a line with its name on the volume, which selects the format, then its text
 //   examined    the same for the last file, valid or not; a start reports a file only if it differs
-//   no-volume   exists if the last start had no volume of a hypervisor
+//   no-volume   exists if the last start had no volume of a hypervisor; it has the hardware_line() of instance.h
 //   baseline    "pending" from an update of 0.1.0 until a volume has been read; otherwise "taken"
 //
 // An update never changes the address. Version 0.1.0 ignored the network of the volume, so the file that the update
@@ -34,6 +34,9 @@ inline constexpr std::string_view kOpenStackUserData = "openstack/latest/user_da
 std::string import_instance(const std::string& root, const std::vector<const SettingsSource*>& sources,
                             ProvisioningReport& report);
 
+/// Returns the instance id in the meta data of a hypervisor; empty if the source has none.
+std::string instance_id(const SettingsSource& source);
+
 /// Stores the network of the first source that describes one. An invalid file or a missing volume leaves the stored
 /// network; a volume with meta data but no network removes it. `again`: imports an unchanged file, too.
 void import_guest_network(const std::string& root, const std::vector<SettingsSource>& sources, bool again,
@@ -48,7 +51,8 @@ GuestNetwork stored_guest_network(const std::string& root);
 /// Returns the names of the Ethernet cards in the order of their bus addresses.
 std::vector<std::string> ethernet_cards(const std::string& root);
 
-/// Returns whether a start has to wait for a volume of the hypervisor: false if the previous start had none.
+/// Returns whether a start has to wait for a volume of the hypervisor: false if the previous start on this hardware had
+/// none.
 bool expects_hypervisor_volume(const std::string& root);
 Result<> record_hypervisor_volume(const std::string& root, bool present);
 

@@ -169,6 +169,7 @@ InstanceData read_vendor_data(std::string_view text) {
 InstanceData read_meta_data(std::string_view text) {
   InstanceData out;
   const YamlNode root = mapping_with_hostname(text, {"local-hostname", "hostname"}, out);
+  out.id = root["instance-id"].text;
   take_keys_below(root["public-keys"], out);
   if (const YamlNode& network = root["network-interfaces"])
     out.faults.push_back(":" + network.place.with("unsupported key `network-interfaces`; use network-config"));
@@ -195,6 +196,7 @@ InstanceData read_openstack_meta_data(std::string_view text) {
     const boost::json::value* value = root.find_pointer(pointer, failed);
     return value && value->is_string() ? std::string_view(value->get_string()) : std::string_view();
   };
+  out.id = string_at("/uuid");
   if (const std::string_view name = string_at("/hostname"); !name.empty()) take_hostname(name, ": hostname: ", out);
   if (const boost::json::value* keys = root.find_pointer("/public_keys", failed); keys && keys->is_object())
     for (const auto& entry : keys->get_object())

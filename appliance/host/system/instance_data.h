@@ -9,6 +9,7 @@
 namespace ph::host {
 
 struct InstanceData {
+  std::string id;                        // of the instance
   std::string hostname;                  // without its domain; empty if the file has no valid one
   bool preserve_hostname = false;        // the host name of other files must not be used
   std::vector<std::string> keys;         // valid lines of authorized_keys

@@ -73,7 +73,7 @@ class Provision {
       const bool forced = std::filesystem::exists(path(source, "force")) &&
                           imported_before.find(digest) == std::string::npos &&
                           !imported_before.contains(digest_of(source, true));
-      if (always || !mark || forced) due_.push_back(&source);
+      if (always || !mark || forced || source.instance != InstanceChange::none) due_.push_back(&source);
       if (!mark || forced) seen += digest;
     }
     if (!due_.empty()) {

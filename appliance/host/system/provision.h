@@ -16,6 +16,7 @@
 // A power cut at any moment repeats the import at the next start. The mark that it is done is written last.
 #pragma once
 
+#include <cstdint>
 #include <functional>
 #include <optional>
 #include <string>
@@ -26,12 +27,20 @@
 
 namespace ph::host {
 
+/// The meaning of the instance id on the volume of a hypervisor. A source with a new id is due.
+enum class InstanceChange : uint8_t {
+  none,
+  edited,  // the same machine with other settings; it keeps its name
+  copied,  // another machine
+};
+
 struct SettingsSource {
   std::string name;
   std::string directory;
   std::string prefix;                         // of file names: "posthouse." for credentials
   std::function<Result<>()> make_writable{};  // empty: nothing can be erased there
   bool hypervisor = false;                    // the files of hypervisor.h count only in such a source
+  InstanceChange instance = InstanceChange::none;
 
   /// Returns the path of a file in this source.
   std::string file(std::string_view file_name) const;
