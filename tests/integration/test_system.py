@@ -102,3 +102,24 @@ exec env TERM=dumb posthouse console"""), appliance.environment)
         assert "nothing was changed" in console.read_until("Press Enter")
     finally:
         console.close()
+
+
+# Namespaces share the clock, so these commands run without the right to set it.
+KEEPING_THE_CLOCK = "setpriv --bounding-set -sys_time --inh-caps -sys_time"
+
+
+def test_set_time_is_available_over_ssh_and_checks_its_input(appliance):
+    def set_time(time):
+        return appliance(f'SSH_ORIGINAL_COMMAND="system set-time {time}" {KEEPING_THE_CLOCK} posthouse ssh 2>&1; echo "exit $?"')
+
+    for time, text, code in (("2027-02-30T10:00:00Z", "write the time", 2), ("2027-01-31T10:00:00", "with its zone", 2),
+                             ("1969-01-01T00:00:00Z", "before the build", 2), ("$(date -Iseconds)", "not permitted", 1)):
+        output = set_time(time)
+        assert text in output and f"exit {code}" in output, output
+
+
+@pytest.mark.parametrize("mark, used", [("", False), ("earliest\\n", True)])
+def test_a_start_uses_a_saved_time_in_the_future_only_if_it_was_confirmed(appliance, mark, used):
+    output = appliance(f"""printf "$(date -d '+7 years' +%s)\\n{mark}" >/var/lib/posthouse-system/clock
+{KEEPING_THE_CLOCK} posthouse firstboot; echo "exit $?" """)
+    assert ("the clock" in output) == used and f"exit {int(used)}" in output, output

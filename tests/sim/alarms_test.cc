@@ -107,6 +107,8 @@ TEST_F(AlarmsSim, a_full_disk_of_the_receiver_is_the_cause_of_the_senders_stall)
 TEST_F(AlarmsSim, facts_of_the_machine_raise_alarms_after_their_delays) {
   const node::MachineFacts without_time{.appliance = node::MachineFacts::Appliance{.clock_synchronized = false}};
   EXPECT_EQ(codes(edge, without_time), Codes{}) << "a time server needs a while";
+  EXPECT_EQ(codes(edge, {.expiring = {{"node.crt", edge.status().now}}, .appliance = without_time.appliance}),
+            (Codes{"certificate_expires", "clock_unsynchronized"}));
   EXPECT_EQ(codes(edge, {.accept_pauses = 1}), Codes{"descriptors_exhausted"});
   world.run_for(6min);
   EXPECT_EQ(codes(edge, {.accept_pauses = 1}), Codes{}) << "the last pause is long ago";

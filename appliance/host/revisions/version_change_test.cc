@@ -47,6 +47,12 @@ TEST(Features, a_configuration_is_readable_from_its_newest_feature) {
   EXPECT_EQ(readable_from(with_listener("unknown = 1\n"), "4.0", kLaterFeatures), "4.0");
 }
 
+TEST(Features, a_gateway_outside_of_a_single_address_is_new_without_a_new_key) {
+  const std::string card = with_listener("[[system.interface]]\nname = \"wan\"\ngateway = \"192.0.2.1\"\n");
+  EXPECT_EQ(readable_from(card + "addresses = [\"192.0.2.9/24\"]\n", "4.0", features()), "0.1.0");
+  EXPECT_EQ(readable_from(card + "addresses = [\"192.0.2.9/32\"]\n", "4.0", features()), "0.3.0");
+}
+
 TEST(VersionChange, has_no_effect_if_the_version_has_all_features) {
   const std::string file = with_listener(kDebugLevel);
   const HelperAnswer answer = effects_of({"10.0", file, 2, file, {}}, kLaterFeatures);
