@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Installs missing Debian packages for building, testing and linting posthouse. Works on Debian 12 and 13, as root or
-# through sudo. It asks dpkg first, so it takes a tenth of a second if no package is missing.
+# through sudo. It asks dpkg first, so it takes a tenth of a second if no package is missing. On another system it lists the
+# dependencies, and succeeds if they exist; with apt, as on Ubuntu, it installs the missing ones.
 #   tools/install.sh [build] [dashboard] [test] [interop] [browser] [demo] [lint] [fuzz] [chroot] [package] [image]
 #                    [container]      (default: all)
 # interop installs MQTT.js and the exporters of OpenTelemetry, in the versions of tests/interop/package-lock.json, to build/interop.
@@ -11,16 +12,16 @@ say() { printf '\n\033[1m%s\033[0m\n' "$*" >&2; }
 
 . /etc/os-release
 servers=()  # for tests; tests/suite.toml permits their skip on other releases
-case "${VERSION_ID:-13}" in
-  12) boost=libboost1.81-dev servers=(clickhouse-server) ;;
-  13) boost=libboost1.83-dev ;;
+case "${ID:-}${VERSION_ID:-13}" in
+  debian12) boost=libboost1.81-dev servers=(clickhouse-server) ;;
+  debian13) boost=libboost1.83-dev ;;
   *) boost=libboost-dev ;;
 esac
 
 build=(g++ cmake ninja-build pkg-config ccache mold "$boost" libmbedtls-dev libssl-dev libleveldb-dev libsnappy-dev
   libcrypt-dev libtomlplusplus-dev libsystemd-dev libfmt-dev libspdlog-dev libcli11-dev libzstd-dev zlib1g-dev libre2-dev libgtest-dev
   libgmock-dev libbenchmark-dev libprotozero-dev librdkafka-dev libyaml-dev)
-containers=(binutils ca-certificates python3-yaml skopeo tzdata umoci)
+containers=(binutils ca-certificates patchelf python3-yaml skopeo tzdata umoci)
 test=(fdisk python3 python3-pytest python3-paho-mqtt python3-plyvel mosquitto mosquitto-clients prometheus fail2ban faketime
   procps strace openssl haproxy etcd-server iproute2 git groff-base nftables openssh-client systemd dbus-daemon
   e2fsprogs mount mtools qemu-utils jq curl xz-utils zstd tzdata rsyslog rsyslog-gnutls kcat "${containers[@]}" "${servers[@]}")
@@ -46,11 +47,6 @@ for set in "${sets[@]}"; do
     *) echo "tools/install.sh: no such set: $set (build dashboard test interop browser demo lint fuzz chroot package image container)" >&2; exit 2 ;;
   esac
 done
-
-if ! command -v dpkg-query >/dev/null; then
-  echo "This is not Debian; the packages to install by its own means are like Debian's: ${wanted[*]}" >&2
-  exit 1
-fi
 
 # Installs the clients for Node.js, unless build/interop has these versions.
 node_modules() {
@@ -82,7 +78,21 @@ missing_now() {
   comm -13 <(dpkg-query -W -f='${binary:Package} ${db:Status-Status}\n' 2>/dev/null |
     awk '$2 == "installed" { sub(/:.*/, "", $1); print $1 }' | sort -u) <(printf '%s\n' "${wanted[@]}" | sort -u | sed '/^$/d')
 }
-mapfile -t missing < <(missing_now)
+has_apt() { command -v dpkg-query >/dev/null && command -v apt-get >/dev/null; }
+if has_apt; then
+  mapfile -t missing < <(missing_now)
+else
+  mapfile -t missing < <(printf '%s\n' "${wanted[@]}" | sort -u | sed '/^$/d')
+fi
+if [ ${#missing[@]} -gt 0 ] && { [ "${ID:-}" != debian ] || ! has_apt; }; then
+  say "This is not Debian. The dependencies of '${sets[*]}', by the names of Debian's packages:"
+  absent=$("$(dirname "$(readlink -f "$0")")/dependencies.sh" "${missing[@]}")
+  mapfile -t missing < <(printf %s "$absent")
+  if [ ${#missing[@]} -gt 0 ] && ! has_apt; then
+    echo "Install the missing ones with the tools of this system, and repeat the command. CXX and CPATH name other places." >&2
+    exit 1
+  fi
+fi
 if [ ${#missing[@]} -eq 0 ]; then
   node_modules
   dashboard_modules

@@ -1,0 +1,88 @@
+#!/usr/bin/env bash
+# For systems other than Debian: looks for the content of each Debian package that the arguments name, wherever it came from.
+# Lists each dependency on standard error, and the names of the missing ones on standard output.
+set -euo pipefail
+
+# Prints the kind and the name of a file by which a package is recognized.
+sign_of() {
+  case "$1" in
+    g++) echo compiler "C++23 with <expected>, such as g++ 12" ;;
+    cmake) echo cmake 3.25 ;;
+    libboost*) echo boost 1.81 ;;
+    ccache | mold | ca-certificates | fonts-inter | libclang-rt-*) echo optional ;;
+    libbenchmark-dev) echo header benchmark/benchmark.h ;;
+    libcli11-dev) echo header CLI/CLI.hpp ;;
+    libcrypt-dev) echo header crypt.h ;;
+    libfmt-dev) echo header fmt/format.h ;;
+    libgmock-dev) echo header gmock/gmock.h ;;
+    libgtest-dev) echo header gtest/gtest.h ;;
+    libleveldb-dev) echo header leveldb/db.h ;;
+    libmbedtls-dev) echo header mbedtls/ssl.h ;;
+    libprotozero-dev) echo header protozero/pbf_reader.hpp ;;
+    librdkafka-dev) echo header librdkafka/rdkafka.h ;;
+    libre2-dev) echo header re2/re2.h ;;
+    libsnappy-dev) echo header snappy.h ;;
+    libspdlog-dev) echo header spdlog/spdlog.h ;;
+    libssl-dev) echo header openssl/core.h ;;
+    libsystemd-dev) echo header systemd/sd-bus.h ;;
+    libtomlplusplus-dev) echo header toml++/toml.h ;;
+    libyaml-dev) echo header yaml.h ;;
+    libzstd-dev) echo header zstd.h ;;
+    zlib1g-dev) echo header zlib.h ;;
+    python3-paho-mqtt) echo module paho.mqtt ;;
+    python3-*) echo module "${1#python3-}" ;;
+    debian-archive-keyring) echo file /usr/share/keyrings/debian-archive-keyring.gpg ;;
+    ovmf) echo file /usr/share/OVMF ;;
+    qemu-efi-aarch64) echo file /usr/share/AAVMF ;;
+    rsyslog-gnutls) echo file '/usr/lib*/rsyslog/lmnsd_gtls.so' ;;
+    tzdata) echo file /usr/share/zoneinfo ;;
+    u-boot-qemu) echo file /usr/lib/u-boot/qemu_arm64 ;;
+    binutils) echo program readelf ;;
+    dpkg-dev) echo program dpkg-shlibdeps ;;
+    e2fsprogs) echo program mkfs.ext4 ;;
+    fail2ban) echo program fail2ban-regex ;;
+    iproute2) echo program ip ;;
+    llvm-19) echo program llvm-symbolizer-19 ;;
+    mosquitto-clients) echo program mosquitto_pub ;;
+    nftables) echo program nft ;;
+    nodejs) echo program node ;;
+    openssh-client) echo program ssh ;;
+    procps) echo program ps ;;
+    qemu-system-arm) echo program qemu-system-aarch64 ;;
+    qemu-system-x86) echo program qemu-system-x86_64 ;;
+    qemu-utils) echo program qemu-img ;;
+    rsyslog) echo program rsyslogd ;;
+    systemd) echo program systemctl ;;
+    universal-ctags) echo program ctags ;;
+    etcd-server | groff-base | ninja-build | xz-utils) echo program "${1%-*}" ;;
+    *) echo program "$1" ;;
+  esac
+}
+
+holds() { # CONDITION [HEADER]: asks the preprocessor, so that CXX and CPATH apply
+  printf '#include <%s>\n#if !(%s)\n#error\n#endif\n' "${2:-version}" "$1" | "${CXX:-c++}" -std=c++2b -E -x c++ -
+}
+
+exists() { # KIND NAME
+  case "$1" in
+    compiler) holds 'defined __cpp_lib_expected' ;;
+    cmake) { echo "cmake version $2"; cmake --version | sed -n 1p; } | sort --version-sort --check ;;
+    boost) holds "BOOST_VERSION / 100 % 1000 >= ${2#1.}" boost/version.hpp ;;
+    header) holds "__has_include(<$2>)" ;;
+    module) python3 -c "import $2" ;;
+    file) compgen -G "$2" ;;
+    program) PATH=$PATH:/usr/sbin:/sbin command -v "$2" ;;
+  esac >/dev/null 2>&1
+}
+
+for package; do
+  read -r kind name < <(sign_of "$package")
+  state=found
+  if [ "$kind" = optional ]; then
+    state=-
+  elif ! exists "$kind" "$name"; then
+    state=MISSING
+    echo "$package"
+  fi
+  printf '  %-8s %-24s %s\n' "$state" "$package" "$kind $name" >&2
+done
