@@ -3,7 +3,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-steps=(seeds deployments mutants analyzer releases gcc release package debian-12 debian-13 races fuzz long image-x86-64 image-arm64 appliance container)
+steps=(seeds deployments mutants analyzer releases gcc release package debian-12 debian-13 races fuzz long image-x86-64 image-arm64 appliance container portable)
 
 usage() {
   cat <<'TEXT'
@@ -26,6 +26,7 @@ usage: tools/dev release-check [STEP...]      default: all steps, in this order
   image-arm64    the same for ARM64
   appliance      the other tests of the image: updates, rollbacks, encryption and Secure Boot
   container      the container image is built for both architectures; that of this machine runs its tests
+  portable       the portable archives are built and used; that for x86-64 is installed, upgraded and removed
 TEXT
 }
 
@@ -70,6 +71,7 @@ run_step() {
       tools/dev build dev posthouse # the manager of test_managed_fleet.py
       tools/dev image test 'not test_boot.py'
       ;;
+    portable) tools/dev package --portable --try ;;
     container)
       tools/dev container build
       tools/dev container test

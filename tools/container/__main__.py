@@ -3,6 +3,7 @@
   build   writes to build/container: `oci`, an OCI image layout with all architectures, and for each of them
           posthouse_VERSION_ARCH.tar for `docker load` and `podman load`
   test    runs the image of this machine's architecture in namespaces (tests/integration/test_container.py)
+  portable  writes the same program and libraries as archives to build/portable (`tools/dev package --portable`)
 """
 import argparse
 import os
@@ -17,6 +18,7 @@ import contents  # noqa: E402
 import elf  # noqa: E402
 import oci  # noqa: E402
 import packages  # noqa: E402
+import portable  # noqa: E402
 import program  # noqa: E402
 import roots  # noqa: E402
 
@@ -51,6 +53,18 @@ def verb_build(options: argparse.Namespace) -> None:
         raise SystemExit(f"tools/dev container: the maximum is {BYTES_MAX / 1e6:.0f} MB")
 
 
+def verb_portable(options: argparse.Namespace) -> None:
+    archives = []
+    for architecture, path in programs_of(options).items():
+        with packages.fresh_root(architecture) as root:
+            files = portable.files(root, path, packages.compiled_in_licences(root, etcd=False))
+            name = f"posthouse_{build.version()}_{architecture}"
+            archives.append(portable.write(files, options.output, name, build.commit_time()))
+        print(f"{architecture}: {archives[-1].stat().st_size / 1e6:.1f} MB, {archives[-1]}", flush=True)
+    if options.try_archives:
+        raise SystemExit(subprocess.run([roots.TREE / "tests/package/try_portable.py", *archives]).returncode)
+
+
 def verb_test(options: argparse.Namespace) -> None:
     layout = options.output.resolve() / "oci"
     if not (layout / "index.json").exists():
@@ -62,17 +76,20 @@ def verb_test(options: argparse.Namespace) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(prog="tools/dev container", description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("verb", nargs="?", choices=("build", "test"), default="build")
+    verbs = {"build": verb_build, "test": verb_test, "portable": verb_portable}
+    parser.add_argument("verb", nargs="?", choices=verbs, default="build")
     parser.add_argument("--arch", action="append", choices=sorted(roots.DEBIAN),
                         help="may be repeated; default: those of --program, or else both")
     parser.add_argument("--program", action="append", type=pathlib.Path, default=[], metavar="FILE",
                         help="a posthouse that was compiled for Debian 13, instead of compiling one; may be repeated")
-    parser.add_argument("--output", type=pathlib.Path, default=roots.TREE / "build/container", help="default: build/container")
+    parser.add_argument("--output", type=pathlib.Path, help="default: build/container, or build/portable")
+    parser.add_argument("--try", dest="try_archives", action="store_true", help="portable: then test the archives")
     options = parser.parse_args()
+    options.output = options.output or roots.TREE / "build" / ("portable" if options.verb == "portable" else "container")
     if os.geteuid():  # for the package scripts, and for namespaces
         kept = [f"{name}={value}" for name, value in os.environ.items() if name.startswith("PH_")]
         os.execvp("sudo", ["sudo", *kept, sys.executable, *sys.argv])
-    (verb_build if options.verb == "build" else verb_test)(options)
+    verbs[options.verb](options)
 
 
 main()

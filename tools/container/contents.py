@@ -51,25 +51,35 @@ def copy(root: DebianRoot, path: str, to: Layer, mode: int = 0o644) -> str:
     return real
 
 
+def with_libraries(root: DebianRoot, paths: list[str]) -> dict[str, str]:
+    """Returns these files and all that they load, each with its path without links."""
+    waiting = list(paths)
+    found: dict[str, str] = {}
+    while waiting:
+        if (path := waiting.pop()) not in found:
+            found[path] = root.resolve(path)[0]
+            waiting += elf.needed(root.outside(found[path]))
+    return found
+
+
+def notices(root: DebianRoot, used: set[str]) -> Layer:
+    """Returns the licences and the list of these packages."""
+    names = (fields(root.stanzas[package])["Package"] for package in used)
+    layer = {f"/usr/share/doc/{name}/copyright": Entry(root.copyright(name)) for name in names}
+    # Scanners for vulnerabilities read this file. It also names the source packages.
+    layer["/var/lib/dpkg/status"] = Entry("".join(f"{root.stanzas[package]}\n\n" for package in sorted(used)).encode())
+    return layer
+
+
 def system(root: DebianRoot, posthouse: pathlib.Path) -> Layer:
     """Returns all files but the program."""
     layer = dict(OWN_FILES)
     used = {package for package in root.stanzas if package.partition(":")[0] in DATA.values()}
     for path in DATA:
         copy(root, path, layer)
-    waiting, seen = [ETCD, *elf.needed(posthouse)], set()
-    while waiting:
-        real = copy(root, waiting.pop(), layer, 0o755)
-        if real not in seen:
-            seen.add(real)
-            used.add(root.owner(real))
-            waiting += elf.needed(root.outside(real))
-    for package in used:
-        name = fields(root.stanzas[package])["Package"]
-        layer[f"/usr/share/doc/{name}/copyright"] = Entry(root.copyright(name))
-    # Scanners for vulnerabilities read this file. It also names the source packages.
-    layer["/var/lib/dpkg/status"] = Entry("".join(f"{root.stanzas[package]}\n\n" for package in sorted(used)).encode())
-    return layer
+    for path in with_libraries(root, [ETCD, *elf.needed(posthouse)]):
+        used.add(root.owner(copy(root, path, layer, 0o755)))
+    return layer | notices(root, used)
 
 
 def program(posthouse: pathlib.Path) -> Layer:

@@ -32,7 +32,7 @@ def packages_in_etcd(root: DebianRoot) -> list[str]:
     """Returns a binary package of each source package that is linked into etcd."""
     etcd = fields(root.stanzas[root.owner(contents.ETCD)])
     sources = set(re.findall(r"([^\s,]+) \(", f"{etcd.get('Built-Using', '')}, {etcd.get('Static-Built-Using', '')}"))
-    roots.run_in(root.folder, ["sh", "-ec", "apt-get -qq update; apt-cache dumpavail >/available"])
+    roots.run_in(root.folder, ["sh", "-ec", "apt-cache dumpavail >/available"])
     smallest: dict[str, tuple[int, str]] = {}
     for stanza in root.outside("/available").read_text().strip().split("\n\n"):
         found = fields(stanza)
@@ -63,9 +63,10 @@ def module_licences() -> Layer:
                 for name in MODULES}
 
 
-def compiled_in_licences(root: DebianRoot) -> Layer:
+def compiled_in_licences(root: DebianRoot, etcd: bool = True) -> Layer:
     """Returns the licences of the code in posthouse and etcd that has no file of its own."""
-    names = [*HEADERS, *packages_in_etcd(root)]
+    roots.run_in(root.folder, ["apt-get", "-qq", "update"])
+    names = [*HEADERS, *(packages_in_etcd(root) if etcd else [])]
     roots.run_in(root.folder, ["sh", "-ec", 'mkdir -m 777 /licences; cd /licences; apt-get -qq download "$@"', "sh", *names])
     return module_licences() | {f"/usr/share/doc/{package.name.partition('_')[0]}/copyright": Entry(copyright_in(package))
                                 for package in root.outside("/licences").glob("*.deb")}

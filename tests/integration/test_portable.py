@@ -1,0 +1,82 @@
+"""The program of the portable archive in a root that has no other library or program. PH_PORTABLE names an archive of
+`tools/dev package --portable`; without it, the tests make one of the program under test and the libraries of this machine.
+tests/package/try_portable.py tests the install script."""
+import os
+import pathlib
+import shutil
+import socket
+import ssl
+import subprocess
+import sys
+
+from harness import namespaces, readers, writers
+from harness.containers import TREE
+from harness.node import binary
+from harness.pki import Pki
+from harness.waiting import wait_until
+import pytest
+
+pytestmark = pytest.mark.skipif(not namespaces.available(), reason="needs root, for namespaces")
+
+ENTER = """#!/bin/sh
+exec unshare --mount sh -ec '
+  for folder in /proc /dev "{shared}"; do mkdir -p "{root}$folder"; mount --rbind "$folder" "{root}$folder"; done
+  exec chroot "{root}" /opt/posthouse/bin/posthouse "$@"' sh "$@"
+"""
+
+
+def build_archive(folder):
+    sys.path.append(str(TREE / "tools/container"))
+    import portable
+    from debian_root import DebianRoot
+
+    subprocess.run(["strip", "-o", folder / "stripped", binary()], check=True)
+    return portable.write(portable.files(DebianRoot(pathlib.Path("/")), folder / "stripped", {}), folder, "test", 0, 0)
+
+
+@pytest.fixture(scope="module")
+def root(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("portable")
+    for name in ("opt/posthouse", "etc"):
+        (folder / name).mkdir(parents=True)
+    archive = os.environ.get("PH_PORTABLE") or build_archive(folder)
+    subprocess.run(["tar", "-xf", archive, "--strip-components=1", "-C", folder / "opt/posthouse"], check=True)
+    (folder / "etc/hosts").write_text("127.0.0.1 far.test\n")
+    (folder / "etc/nsswitch.conf").write_text("passwd: sss files systemd\nhosts: myhostname files\n")  # with absent modules
+    yield folder
+    shutil.rmtree(folder)
+
+
+@pytest.fixture
+def pki(net, root):
+    """An authority. It and all nodes of `net` use the program of the archive."""
+    net.program = net.folder / "enter"
+    net.program.write_text(ENTER.format(root=root, shared=net.folder))
+    net.program.chmod(0o755)
+    return Pki(net, "pki")
+
+
+def test_the_agent_delivers_each_line_over_tls_and_a_kill(net, pki):
+    far = net.node("far", receiver={}, routes=[{"name": "all", "to": ["files"]}], tls=pki.issue("far", "--dns", "far.test"))
+    edge = net.edge("edge", [far], upstream={"addresses": [f"far.test:{far.link_port}"]}, tls=pki.issue("edge"))
+    far.start(120)
+    for first in (0, 1000):
+        writers.append_lines(edge.source_dir / "clicks/1.log", "edge", first, 1000)
+        edge.start(120)
+        wait_until(lambda: len(readers.lines_so_far(far.events_dir, "clicks")) >= first + 1000, 120, edge.log, step=0.2)
+        edge.kill()
+    readers.check_once([readers.lines_so_far(far.events_dir, "clicks")], {"edge": 2000})
+
+
+def test_a_listener_speaks_tls_13(net, pki):
+    own = pki.issue("broker")
+    node = net.node("broker", tls=own, listener=[{"name": "tls", "bind": f"127.0.0.1:{net.ports.take()}", "tls": True}])
+    node.start(120)
+    context = ssl.create_default_context(cafile=own["ca"])
+    context.load_cert_chain(own["cert"], own["key"])
+    with context.wrap_socket(socket.create_connection(("127.0.0.1", node.mqtt_port), 120), server_hostname="127.0.0.1") as client:
+        client.sendall(b"\x10\x0d\x00\x04MQTT\x04\x02\x00\x3c\x00\x01c")
+        assert client.recv(4) == b"\x20\x02\x00\x00"
+        if "PH_PORTABLE" not in os.environ and client.version() != "TLSv1.3":
+            pytest.skip("this build has no TLS 1.3")
+        assert client.version() == "TLSv1.3"
