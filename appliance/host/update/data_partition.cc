@@ -40,8 +40,10 @@ void load_modules() {
 }
 
 Result<> attach(const std::string& device, const std::string& key_file, const std::string& options) {
-  PH_TRY(host::run_checked({"systemd-cryptsetup", "attach", std::string(kVolume), device, key_file, options},
-                           {.timeout = kTpmTimeout}));
+  // Without `discard`, dm-crypt drops the weekly TRIM. It reveals which blocks are free, and no content.
+  PH_TRY(
+      host::run_checked({"systemd-cryptsetup", "attach", std::string(kVolume), device, key_file, options + ",discard"},
+                        {.timeout = kTpmTimeout}));
   return {};
 }
 

@@ -7,6 +7,7 @@
 #include <array>
 #include <cerrno>
 #include <fstream>
+#include <set>
 #include <vector>
 
 #include "host/helper/descriptor.h"
@@ -26,8 +27,10 @@ struct Terminal {
 
 std::vector<Terminal> open_consoles() {
   std::vector<Terminal> out;
-  std::ifstream names("/sys/class/tty/console/active");
-  for (std::string name; names >> name;)
+  std::set<std::string> names{"tty0"};  // no console of the kernel if ARM64 firmware names a serial one
+  std::ifstream active("/sys/class/tty/console/active");
+  for (std::string name; active >> name;) names.insert(name);
+  for (const std::string& name : names)
     if (host::Descriptor device(::open(("/dev/" + name).c_str(), O_RDWR | O_NOCTTY | O_NONBLOCK | O_CLOEXEC));
         device.open())
       out.push_back({std::move(device), {}});
