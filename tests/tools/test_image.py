@@ -11,7 +11,10 @@ import pytest
 
 TREE = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(TREE / "tools/image"))
+import board_loader  # noqa: E402
 import release  # noqa: E402
+import roots  # noqa: E402
+import security_updates  # noqa: E402
 import settings_partition  # noqa: E402
 
 
@@ -74,6 +77,46 @@ def test_seed_writes_into_the_partition_for_settings(tmp_path):
     assert settings_partition.names(image) == ["posthouse.toml"]
     read = subprocess.run(["mtype", "-i", f"{image}@@{offset}", "::posthouse.toml"], stdout=subprocess.PIPE, check=True)
     assert read.stdout == b"second"
+
+
+@needs("sfdisk")
+def test_partitions_move_behind_the_loader_of_a_board(tmp_path):
+    image = tmp_path / "disk.raw"
+    image.write_bytes(bytes(1 << 20) + b"a" * (1 << 20) + b"b" * (1 << 20) + bytes(20480))
+    table = "label: gpt\nstart=2048, size=2048, name=esp\nstart=4096, size=2048, name=root, attrs=GUID:60\n"
+    subprocess.run(["sfdisk", "--quiet", "--no-tell-kernel", image], input=table, text=True, check=True)
+
+    def described():
+        return re.findall("label-id.*| size=.*", subprocess.check_output(["sfdisk", "--dump", image], text=True))
+
+    before = described()
+    board_loader.make_room(image)
+    assert described() == before and len(before) == 3
+    assert list(settings_partition.partitions(image)) == [("esp", 16 << 20, 1 << 20), ("root", 17 << 20, 1 << 20)]
+    assert image.read_bytes()[32 << 10:18 << 20] == bytes((16 << 20) - (32 << 10)) + b"a" * (1 << 20) + b"b" * (1 << 20)
+
+
+def test_a_cached_root_is_outdated_until_a_build_has_the_latest_updates(tmp_path, monkeypatch):
+    published = tmp_path / "dists/security/InRelease"
+    published.parent.mkdir(parents=True)
+    monkeypatch.setattr(roots, "CACHE", tmp_path)
+    monkeypatch.setattr(roots, "sources", lambda: [f"deb [] copy:{tmp_path} security main"])
+
+    def build():
+        with security_updates.pending("image") as outdated:
+            return outdated
+
+    published.write_text("first")
+    assert [build(), build()] == [True, False]
+    published.write_text("second")
+    with pytest.raises(KeyboardInterrupt), security_updates.pending("image"):
+        raise KeyboardInterrupt
+    assert [build(), build()] == [True, False]
+    published.unlink()
+    with pytest.raises(SystemExit, match="cannot check .*InRelease for security updates"):
+        build()
+    monkeypatch.setenv("PH_IMAGE_FROZEN", "1")
+    assert not build()
 
 
 def test_seed_refuses_a_file_without_partitions(tmp_path):

@@ -9,11 +9,13 @@ import subprocess
 import sys
 import tempfile
 
+import board_loader
 import foreign
 import hardware
 import program
 import release
 import roots
+import security_updates
 
 OUTPUT = roots.TREE / "build/image"
 
@@ -57,6 +59,8 @@ def apt_tree(folder):
         "Signed-By: /usr/share/keyrings/debian-archive-keyring.gpg\n"
         for mirror, suite in (line.split()[2:4] for line in roots.sources())))
     (options / "90machine.conf").write_text("".join(f"{option};\n" for option in roots.apt_options()))
+    # By default, apt continues with its old lists if a mirror does not answer.
+    (options / "91current.conf").write_text('APT::Update::Error-Mode "any";\n')
 
 
 def mkosi(arguments, environment):
@@ -102,9 +106,12 @@ def build(options):
                      f"--workspace-directory={roots.CACHE}/workspace", f"--sandbox-tree={apt}:/", f"--extra-tree={staged}:/",
                      *([f"--extra-tree={pathlib.Path(options.extra).resolve()}:/"] if options.extra else []),
                      *signatures(options.secure_boot), f"--source-date-epoch={epoch}", f"--environment=SUPPORT_END={support_end:%Y-%m-%d}",
-                     f"--environment=FIRMWARE={':'.join(hardware.firmware())}", "--force", "build"]
-        with foreign.programs(options.arch):
-            mkosi(arguments, {"SOURCE_DATE_EPOCH": str(epoch)})
+                     f"--environment=FIRMWARE={':'.join(hardware.firmware())}", "--force"]
+        with security_updates.pending(f"image-{options.arch}") as outdated, foreign.programs(options.arch):
+            # A second --force discards the cached roots of image and initrd, and the package lists.
+            mkosi([*arguments, *(["--force"] if outdated else []), "build"], {"SOURCE_DATE_EPOCH": str(epoch)})
+    if options.arch == "arm64":
+        board_loader.make_room((made / f"posthouse_{number}_arm64.raw").resolve())
     created = datetime.datetime.fromtimestamp(epoch, datetime.timezone.utc)
     return release.publish(made, output, f"posthouse_{number}_{options.arch}", number, f"{created:%Y-%m-%dT%H:%M:%SZ}",
                            options.arch, key)

@@ -5,6 +5,7 @@ import shutil
 import subprocess
 
 import roots
+import security_updates
 
 # Sources that the binary depends on, besides the packages in the compiler's folder.
 SOURCES = ["appliance", "CMakeLists.txt", "CMakePresets.json", "tools/dashboard.cmake", "tools/precompiled.cmake",
@@ -25,13 +26,18 @@ def digest(architecture, version):
 
 def build(architecture, version):
     """Returns the path of the stripped program; compiles it if the cache has none of these sources."""
-    kept = roots.CACHE / "programs" / f"posthouse-{architecture}-{digest(architecture, version)[:24]}"
+    root = roots.compiler(architecture)
+    packages = security_updates.upgrade(root)[:8]  # the program contains the libraries that are only headers
+    kept = roots.CACHE / "programs" / f"posthouse-{architecture}-{digest(architecture, version)[:24]}-{packages}"
     if kept.exists():
         return kept
-    root = roots.compiler(architecture)
     folder, compiled = roots.CACHE / f"build-{architecture}", roots.CACHE / "ccache"
+    stamp = folder / f"packages-{packages}"
+    if not stamp.exists():  # an updated header has the date of its package, so ninja can miss it
+        shutil.rmtree(folder, ignore_errors=True)
     for path in (folder, compiled, kept.parent):
         path.mkdir(parents=True, exist_ok=True)
+    stamp.touch()
     print(f"posthouse is compiled for Debian 13, {architecture} (some minutes, once for each state of the sources).",
           flush=True)
     # The dashboard is the same for each system, so the compiler's folder needs neither Node.js nor a network.

@@ -13,6 +13,7 @@ import subprocess
 TREE = pathlib.Path(__file__).resolve().parents[2]
 CACHE = pathlib.Path(os.environ.get("PH_IMAGE_CACHE") or TREE / "build/image-cache").resolve()
 SUITE = "trixie"
+SECURITY_MIRROR = "http://security.debian.org/debian-security"  # if this machine uses none
 DEBIAN = {"x86-64": "amd64", "arm64": "arm64"}
 
 TOOLS = """apt-utils binutils ca-certificates cpio cryptsetup-bin debian-archive-keyring dosfstools e2fsprogs erofs-utils dpkg-dev fdisk
@@ -60,9 +61,7 @@ def sources():
             archive = archive or site
     if not archive:
         raise SystemExit("tools/dev image: apt on this machine has no Debian mirror (apt-get update)")
-    suites = [(archive, SUITE), (archive, f"{SUITE}-updates")]
-    if security:
-        suites.append((security, f"{SUITE}-security"))
+    suites = [(archive, SUITE), (archive, f"{SUITE}-updates"), (security or SECURITY_MIRROR, f"{SUITE}-security")]
     key = "[signed-by=/usr/share/keyrings/debian-archive-keyring.gpg]"
     return [f"deb {key} {mirror} {suite} main" for mirror, suite in suites]
 
