@@ -47,6 +47,22 @@ def test_no_unit_failed(machine):
     assert machine.run("systemctl --failed --no-legend --plain") == ""
 
 
+def test_the_console_has_the_status_and_no_error_of_udev(machine):
+    machine.wait(lambda: "SHA256:" in machine.serial(), "the status page", machine.seconds() + 120)
+    assert "udev" not in machine.serial() and "No such file" not in machine.serial()
+    assert machine.run("systemctl is-active getty@tty1") == "active"
+
+
+def test_free_blocks_of_the_data_partition_are_trimmed(machine):
+    assert machine.run("systemctl is-active fstrim.timer") == "active"
+    assert "/var: " in machine.run("systemctl start fstrim && journalctl --sync && journalctl -t fstrim | grep trimmed", limit=300)
+
+
+def test_only_arm64_has_room_for_the_loader_of_a_board(machine):
+    first = min(start for _, start, _ in settings_partition.partitions(machine.disk))
+    assert first == {"x86-64": 1 << 20, "arm64": 16 << 20}[machine.architecture]
+
+
 def test_root_is_verified_and_read_only(machine):
     source, options = machine.run("findmnt --noheadings --output SOURCE,OPTIONS /").split()
     assert source == "/dev/mapper/root" and "ro" in options.split(",")
