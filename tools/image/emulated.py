@@ -35,6 +35,7 @@ class Hardware:
     card: str = "virtio-net-pci"
     u_boot: bool = False  # for ARM64, instead of EDK II
     without: tuple[str, ...] = ()  # modules that the kernel refuses to load
+    boot_first: bool = True  # False: the boot order in the variables of the firmware applies
 
     def disk_arguments(self, disk: pathlib.Path) -> list[str]:
         """Returns the arguments of QEMU for the disk.
@@ -49,7 +50,8 @@ class Hardware:
             drives.append(f"{drive},id=view,snapshot=on,file.locking=off")
             devices.append("virtio-blk-pci,drive=view")
             without.append("virtio_blk")
-        devices[-1] += ",bootindex=0"
+        if self.boot_first:
+            devices[-1] += ",bootindex=0"
         strings = [f"type=11,value=io.systemd.stub.kernel-cmdline-extra=module_blacklist={',,'.join(without)}"] if without else []
         return [word for option, values in (("-drive", drives), ("-device", devices), ("-smbios", strings))
                 for value in values for word in (option, value)]

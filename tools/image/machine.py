@@ -194,16 +194,20 @@ class Machine:
         text = self.log.read_text(errors="replace") if self.log.exists() else ""
         return re.sub(r"\x1b\[[0-9;?=]*[A-Za-z]|\r", "", text)
 
-    def processors(self) -> str:
-        """Returns the registers and the interrupt state of the processors. They locate a hang that prints nothing."""
+    def monitor(self, *commands: str) -> str:
+        """Runs commands of QEMU's monitor, and returns their output."""
         answer = b""
         with socket.socket(socket.AF_UNIX) as monitor, contextlib.suppress(OSError):
             monitor.settimeout(2)
             monitor.connect(f"{self.folder}/monitor")
-            monitor.sendall(b"info status\ninfo registers -a\nx/8i $pc\ninfo lapic 0\ninfo lapic 1\n")
+            monitor.sendall("".join(f"{command}\n" for command in commands).encode())
             while part := monitor.recv(65536):
                 answer += part
-        lines = answer.decode(errors="replace").splitlines()
+        return answer.decode(errors="replace")
+
+    def processors(self) -> str:
+        """Returns the registers and the interrupt state of the processors. They locate a hang that prints nothing."""
+        lines = self.monitor("info status", "info registers -a", "x/8i $pc", "info lapic 0", "info lapic 1").splitlines()
         return "\n".join(line for line in lines if "\x1b" not in line and not line.startswith(("FPR", "XMM", "Q")))
 
     def wait(self, reached, what, limit):
