@@ -2,6 +2,7 @@
 import subprocess
 
 FILE = "/etc/posthouse/posthouse.toml"
+LIMIT = 900  # seconds for a step on a busy machine without KVM
 
 
 def create_key(path):
@@ -26,6 +27,22 @@ class Administrator:
         done = subprocess.run(self.arguments(*words), input=text, capture_output=True, text=True, timeout=limit)
         done.args = words  # the options of ssh would only hide the reason of a failure
         return done
+
+    def must(self, *words, text=""):
+        done = self.run(*words, text=text, limit=LIMIT)
+        assert done.returncode == 0, done
+        return done.stdout
+
+    def can_log_in(self):
+        """Tries the key with a new connection."""
+        ssh, *rest = self.arguments("version")
+        done = subprocess.run([ssh, "-o", "ControlPath=none", "-o", "ConnectTimeout=120", *rest], stdin=subprocess.DEVNULL,
+                              capture_output=True, text=True, timeout=LIMIT)
+        assert done.returncode == 0 or "Permission denied" in done.stderr, done.stderr
+        return done.returncode == 0
+
+    def fingerprint(self):
+        return subprocess.run(["ssh-keygen", "-lf", self.key], capture_output=True, text=True, check=True).stdout.split()[1]
 
     def wait(self, limit=240):
         self.machine.wait(lambda: self.run("version").returncode == 0, "SSH", self.machine.seconds() + limit)

@@ -86,6 +86,21 @@ def signed_update(tmp_path_factory):
     return next(folder.glob("*.update"))
 
 
+@pytest.fixture(scope="session")
+def driverless_update(tmp_path_factory):
+    """An update to version 99.0.0 that loads no driver for the network card. PH_DRIVERLESS_UPDATE names one that exists already."""
+    if "PH_DRIVERLESS_UPDATE" in os.environ:
+        return pathlib.Path(os.environ["PH_DRIVERLESS_UPDATE"])
+    folder = tmp_path_factory.mktemp("driverless")
+    (folder / "extra/etc/modprobe.d").mkdir(parents=True)
+    (folder / "extra/etc/modprobe.d/test.conf").write_text("blacklist virtio_net\n")
+    with roots.locked("x86-64"):
+        binary = program.build("x86-64", build.version())
+    subprocess.run([sys.executable, TOOLS, "build", "--version", "99.0.0", "--output", folder, "--extra", folder / "extra",
+                    "--program", binary], check=True, timeout=1800)
+    return next(folder.glob("*.update"))
+
+
 @pytest.fixture(scope="module")
 def network():
     made = container.Network()

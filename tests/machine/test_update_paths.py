@@ -3,7 +3,6 @@ variables and cannot count the starts of a version."""
 import json
 import os
 import pathlib
-import re
 import subprocess
 import sys
 
@@ -13,12 +12,12 @@ import program
 import pytest
 import release
 import roots
-from administrator import Administrator
+from administrator import LIMIT, Administrator
 from machine import free_port
+from updates import install, wait_for_slots
 
 from harness import previous
 
-LIMIT = 900  # seconds for a step on a busy machine without KVM
 BASE = """[[listener]]
 name = "mqtt"
 bind = "[::]:1883"
@@ -53,33 +52,12 @@ ExecStartPre=/bin/sh -c '! grep -q "^# hold" /etc/posthouse/posthouse.toml'
 """
 
 
-def must(admin, *words, text=""):
-    done = admin.run(*words, text=text, limit=LIMIT)
-    assert done.returncode == 0, done
-    return done.stdout
-
-
 def power_on(new_machine, folder, key, configuration, **options):
     (folder / "posthouse.toml").write_text(configuration)
     (folder / "authorized_keys").write_bytes(key.with_suffix(".pub").read_bytes())
     machine = new_machine(files=[folder / "posthouse.toml", folder / "authorized_keys"], shell=False, **options).start()
     machine.wait_for_mqtt(LIMIT)
     return Administrator(machine, key).wait(LIMIT)
-
-
-def wait_for_slots(admin, *patterns):
-    """Waits until each pattern matches a row of `image list`, also over restarts."""
-    def listed():
-        rows = admin.run("image", "list").stdout
-        return all(re.search(f"^{pattern}", rows, re.M) for pattern in patterns)
-
-    admin.machine.wait(listed, f"the slots {patterns}", admin.machine.seconds() + LIMIT)
-
-
-def install(admin, update):
-    with open(update, "rb") as file:
-        subprocess.run(admin.arguments("image", "update", "-"), stdin=file, check=True, timeout=2 * LIMIT)
-    admin.run("system", "reboot")  # the connection may end before the answer
 
 
 @pytest.fixture(scope="module", params=previous.BY_VERSION)
@@ -109,7 +87,7 @@ def test_a_release_updates_to_this_image_and_returns(new_machine, released, key,
 
     def read(category, count):
         def lines():
-            return must(admin, "events", "read", category).splitlines()
+            return admin.must("events", "read", category).splitlines()
 
         machine.wait(lambda: len(lines()) >= count, "the events", machine.seconds() + LIMIT)
         return lines()
@@ -118,24 +96,34 @@ def test_a_release_updates_to_this_image_and_returns(new_machine, released, key,
     publish("before")
     install(admin, pathlib.Path(os.environ["PH_IMAGE"]).with_suffix(".update"))
     wait_for_slots(admin, f"{new} +good +running")
-    must(admin, "config", "apply", "--no-confirm", text=BASE + NEWER)
+    admin.must("config", "apply", "--no-confirm", text=BASE + NEWER)
     subprocess.run(["curl", "-sSf", "--noproxy", "*", "-d", "a secret", f"http://127.0.0.1:{machine.ports[8080]}/events/clicks"],
                    check=True, timeout=LIMIT)
     publish("updated")
-    must(admin, "events", "confirm", "clicks", "--consumer", "billing", "end")
+    admin.must("events", "confirm", "clicks", "--consumer", "billing", "end")
 
     admin.run("image", "rollback", "--reboot")
     wait_for_slots(admin, f"{old} +good +running")
     publish("returned")
-    assert json.loads(must(admin, "audit", "--json"))["sound"]
+    assert json.loads(admin.must("audit", "--json"))["sound"]
 
     admin.run("image", "rollback", "--reboot")
     wait_for_slots(admin, f"{new} +good +running")
     machine.wait_for_mqtt(machine.seconds() + LIMIT)
     assert read("pay", 3) == ["before", "updated", "returned"]
     assert [json.loads(line)["payload"] for line in read("clicks", 1)] == ["a ***"]
-    assert "billing" in must(admin, "events", "consumers")
+    assert "billing" in admin.must("events", "consumers")
     machine.power_cut()
+
+
+def test_a_release_returns_from_an_update_without_the_network_driver(new_machine, released, driverless_update, key, tmp_path):
+    """The releases have not recorded which interfaces worked."""
+    old, image = released
+    admin = power_on(new_machine, tmp_path, key, BASE, image=image)
+    wait_for_slots(admin, f"{old} +good +running")
+    install(admin, driverless_update)
+    wait_for_slots(admin, f"{old} +good +running", "99.0.0 +failed")
+    admin.machine.power_cut()
 
 
 @pytest.fixture(scope="module")
@@ -169,7 +157,7 @@ def test_a_board_with_u_boot_updates_and_returns(newer, board):
 
 
 def test_a_board_with_u_boot_replaces_a_version_that_never_becomes_ready(newer, board):
-    must(board, "config", "apply", "--no-confirm", text="# hold\n" + BASE)
+    board.must("config", "apply", "--no-confirm", text="# hold\n" + BASE)
     install(board, newer)
     wait_for_slots(board, f"{build.version()} +good +running", "99.0.0 +failed")
     board.machine.wait_for_mqtt(board.machine.seconds() + LIMIT)

@@ -5,6 +5,9 @@ import os
 import pathlib
 import re
 import shutil
+import subprocess
+
+from administrator import LIMIT
 
 
 class Server(http.server.BaseHTTPRequestHandler):
@@ -40,3 +43,18 @@ def wait_until_good(machine, limit=300):
             return running(machine)[1] == "good"
 
     machine.wait(good, "the running version is good", machine.seconds() + limit)
+
+
+def wait_for_slots(admin, *patterns):
+    """Waits until each pattern matches a row of `image list`, also over restarts."""
+    def listed():
+        rows = admin.run("image", "list").stdout
+        return all(re.search(f"^{pattern}", rows, re.M) for pattern in patterns)
+
+    admin.machine.wait(listed, f"the slots {patterns}", admin.machine.seconds() + LIMIT)
+
+
+def install(admin, update):
+    with open(update, "rb") as file:
+        subprocess.run(admin.arguments("image", "update", "-"), stdin=file, check=True, timeout=2 * LIMIT)
+    admin.run("system", "reboot")  # the connection may end before the answer
