@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "base/bytes.h"
 #include "base/result.h"
@@ -38,5 +39,16 @@ std::string end();
 
 /// Returns the entry of a header block; nullopt for a block of zeros. Entries other than regular files are errors.
 Result<std::optional<Entry>> parse_header(ByteView block);
+
+/// Returns true if the bytes begin with a header of POSIX or GNU tar.
+bool is_archive(ByteView bytes);
+
+struct File {
+  std::string name;
+  ByteView bytes;
+};
+/// Returns the regular files of a complete archive that another program has made. Skips directories and extended
+/// headers; links and other entries are errors.
+Result<std::vector<File>> read_files(ByteView archive);
 
 }  // namespace ph::tar
