@@ -5,6 +5,7 @@
 #include <charconv>
 
 #include "base/join.h"
+#include "core/settings/credentials.h"
 #include "core/settings/difference.h"
 #include "core/settings/scope.h"
 #include "core/settings/secrets.h"
@@ -194,7 +195,12 @@ void ConfigApi::add_changes(http::Router& router) {
   change("/apply", &ConfigApi::apply, "Changes the cluster settings on all nodes.",
          {text, base, confirm, moves, drops});
   change("/rollback", &ConfigApi::rollback, "Uses the cluster settings of an earlier revision again.",
-         {{"revision", "integer", "Default: the one before the newest."}, base, confirm, moves, drops});
+         {{"revision", "integer", "Default: the one before the newest."},
+          base,
+          confirm,
+          moves,
+          drops,
+          {"restore_credentials", "boolean", "Also restore the users and keys that were removed since."}});
   change("/confirm", &ConfigApi::decide<true>, "Keeps the pending change.", {waiting});
   change("/revert", &ConfigApi::decide<false>, "Takes the pending change back.", {waiting});
   change("/nodes/{name}/skip", &ConfigApi::skip<false>, "Leaves out the revision that fails on a node.", {});
@@ -375,8 +381,13 @@ Result<> ConfigApi::apply(const http::ExchangePtr& exchange, const Body& body) {
 Result<> ConfigApi::rollback(const http::ExchangePtr& exchange, const Body& body) {
   const uint64_t number = revision_field(body, "revision").value_or(applier_.newest(applier_.newest().number).number);
   PH_ASSIGN(config::Overlay overlay, config::read_overlay(tables_, number));
-  PH_ASSIGN(config::Proposal proposal, proposal_of(*exchange, body, std::move(overlay.keys)));
-  proposal.revision.origin = "rollback to " + std::to_string(number);
+  const settings::CorrectedText corrected =
+      settings::keep_removals(overlay.keys.empty() ? settings::cluster_keys(target_.file()) : overlay.keys,
+                              settings::cluster_keys(text_in_use()));
+  const json::value* const whole = body.if_contains("restore_credentials");
+  const bool corrects = !corrected.kept.empty() && !(whole && *whole == true);
+  PH_ASSIGN(config::Proposal proposal, proposal_of(*exchange, body, corrects ? corrected.text : overlay.keys));
+  proposal.revision.origin = "rollback to " + std::to_string(number) + (corrects ? " without removed credentials" : "");
   coordinator_.propose(std::move(proposal), responder(exchange));
   return {};
 }

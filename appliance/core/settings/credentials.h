@@ -1,0 +1,27 @@
+// Keeps a rollback from admitting a user, a key or a certificate that was removed after the earlier revision. Pure.
+//
+// The functions return a text unchanged if it needs no correction. A corrected text may lose its comments.
+#pragma once
+
+#include <functional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace ph::settings {
+
+struct CorrectedText {
+  std::string text;
+  std::vector<std::string> kept;  // the settings that do not return, for the operator; without secrets
+};
+
+/// Returns `earlier` with the revocation lists that `present` has for the same authorities.
+CorrectedText keep_revocations(std::string_view earlier, std::string_view present);
+
+/// Like keep_revocations(). In addition, a credential is valid in the result only if it is valid in `present`.
+CorrectedText keep_removals(std::string_view earlier, std::string_view present);
+
+/// Returns the text without the chosen items of system.admin_keys.
+std::string without_admin_keys(std::string_view text, const std::function<bool(std::string_view key)>& chosen);
+
+}  // namespace ph::settings
