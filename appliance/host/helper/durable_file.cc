@@ -67,6 +67,24 @@ Result<std::string> read_file(const std::string& path, size_t bytes_max) {
   }
 }
 
+Result<std::optional<std::string>> read_if_present(const std::string& path, size_t bytes_max) {
+  auto bytes = read_file(path, bytes_max);
+  if (bytes) return std::optional(std::move(*bytes));
+  if (bytes.error().code == port::file_errors::not_found) return std::optional<std::string>();
+  return std::unexpected(bytes.error());
+}
+
+Result<> make_directories(const std::string& path) {
+  if (::access(path.c_str(), F_OK) == 0) return {};
+  const std::string parent = directory_of(path);
+  PH_TRY(make_directories(parent));
+  const FileRights above = rights_of(parent);
+  if (::mkdir(path.c_str(), 0700) != 0) return file_failure(path);
+  if (::chown(path.c_str(), above.user, above.group) != 0 && ::geteuid() == 0) return file_failure(path);
+  if (::chmod(path.c_str(), above.mode & 0777) != 0) return file_failure(path);
+  return sync_directory(parent);
+}
+
 Result<> sync_directory(const std::string& path) {
   const Descriptor directory(::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
   if (!directory.open() || ::fsync(directory.get()) != 0) return file_failure(path);

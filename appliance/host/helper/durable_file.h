@@ -3,6 +3,7 @@
 
 #include <sys/types.h>
 
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -22,6 +23,13 @@ FileRights rights_of(const std::string& path);
 
 /// Returns the file's bytes. Errors: file.not_found, file.failed; also if the file is longer than `bytes_max`.
 Result<std::string> read_file(const std::string& path, size_t bytes_max);
+
+/// Like read_file(), but returns nullopt for a missing file.
+Result<std::optional<std::string>> read_if_present(const std::string& path, size_t bytes_max);
+
+/// Makes the missing directories of an absolute path durably. Each gets the rights of the one above it, which decides
+/// the group that reads the files.
+Result<> make_directories(const std::string& path);
 
 /// Writes the bytes to a new file, syncs it, renames it to `path` and syncs the directory. If `path` is a symbolic
 /// link, the file that it leads to is replaced.

@@ -91,6 +91,12 @@ void HelperActions::add(std::string name, uint64_t body_bytes_max, HelperAction 
   PH_ASSERT(added, "each action of the helper has one implementation");
 }
 
+void HelperActions::refuse(const std::string& reason, const std::function<bool(std::string_view)>& stays) {
+  for (auto& [name, entry] : entries_)
+    if (!stays(name))
+      entry.run = [reason](HelperRequest&, const Progress&) { return HelperAnswer{kExitFailed, reason, {}}; };
+}
+
 HelperAnswer HelperActions::run(HelperRequest request, const std::function<BodyReader(uint64_t)>& body,
                                 const Progress& progress) const {
   const auto found = entries_.find(request.action);

@@ -57,6 +57,8 @@ class HelperActions {
  public:
   /// Adds an action that accepts at most `body_bytes_max` bytes of body. The name must be new.
   void add(std::string name, uint64_t body_bytes_max, HelperAction run);
+  /// Makes all actions fail with `reason`, except for those that `stays` selects.
+  void refuse(const std::string& reason, const std::function<bool(std::string_view name)>& stays);
   /// Runs the action of the request with a body from `body`. An unknown action and an exception give exit code 2 and 1.
   HelperAnswer run(HelperRequest request, const std::function<BodyReader(uint64_t bytes_max)>& body,
                    const Progress& progress) const;
