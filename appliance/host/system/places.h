@@ -3,15 +3,12 @@
 
 #include <string_view>
 
+#include "host/inventory/inventory.h"
+
 namespace ph::host {
 
-inline constexpr std::string_view kConfiguration = "/etc/posthouse/posthouse.toml";
-inline constexpr std::string_view kTlsDirectory = "/etc/posthouse/tls";
 /// State of the machine, which the daemon cannot write. It outlives updates.
 inline constexpr std::string_view kMachineState = "/var/lib/posthouse-system";
-inline constexpr std::string_view kHostKeys = "/var/lib/posthouse-system/ssh";
-inline constexpr std::string_view kLocalKeys = "/var/lib/posthouse-system/authorized_keys";
-inline constexpr std::string_view kImportedNetworks = "/var/lib/posthouse-system/network";
 inline constexpr std::string_view kClock = "/var/lib/posthouse-system/clock";
 /// Exists after the first import.
 inline constexpr std::string_view kProvisioned = "/var/lib/posthouse-system/provisioned";
