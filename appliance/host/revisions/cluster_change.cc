@@ -121,6 +121,7 @@ HelperAnswer ClusterChange::ask(std::string method, std::string_view path, const
 }
 
 HelperAnswer ClusterChange::change(std::string_view path, json::object body, const ChangeOptions& options) const {
+  if (options.restore_credentials) body["restore_credentials"] = true;
   if (options.base) body["base"] = *options.base;
   if (options.confirm) body["confirm_seconds"] = *options.confirm / 1s;
   if (!options.queues.moves.empty()) body["moves"] = json::value_from(options.queues.moves);
@@ -136,14 +137,14 @@ bool ClusterChange::keeps_cluster_keys(const json::object& checked) {
   return !texts_at(checked, "node_keys").empty() && checked.at("as_file") == true;
 }
 
-HelperAnswer ClusterChange::diff(const std::string& text) {
+HelperAnswer ClusterChange::diff(const std::string& text, const FileSet& files) {
   HelperAnswer out = ask("POST", "/diff", {{"text", text}});
   if (out.exit != 0) return out;
-  if (keeps_cluster_keys(out.document)) return file_.diff(text);
+  if (keeps_cluster_keys(out.document)) return file_.diff(text, files);
   const std::vector<std::string> node_keys = texts_at(out.document, "node_keys");
   for (const std::string& key : texts_at(out.document, "changed"))
     if (std::ranges::count(node_keys, key) == 0) out.text += key + ": live, on all nodes\n";
-  if (!node_keys.empty()) return with_file(std::move(out), file_.diff(text));
+  if (!node_keys.empty() || !files.empty()) return with_file(std::move(out), file_.diff(text, files));
   if (out.document["valid"] == false)
     out.exit = kInvalid;
   else if (out.text.empty())
@@ -161,8 +162,9 @@ HelperAnswer ClusterChange::diff(const std::string& text) {
 HelperAnswer ClusterChange::apply(const std::string& text, const ChangeOptions& options) {
   HelperAnswer checked = ask("POST", "/check", {{"text", text}});
   if (checked.exit != 0) return checked;
-  if (keeps_cluster_keys(checked.document)) return file_.apply(text, options);
-  if (!texts_at(checked.document, "node_keys").empty()) return apply_both(text, options);
+  const bool only_files = !options.files.empty() && checked.document["as_file"] == true;
+  if (only_files || keeps_cluster_keys(checked.document)) return file_.apply(text, options);
+  if (!texts_at(checked.document, "node_keys").empty() || !options.files.empty()) return apply_both(text, options);
   if (checked.document["valid"] == false) return refusal(kInvalid, diagnostics_text(checked.document));
   HelperAnswer out = change("/apply", {{"text", text}}, options);
   out.text.insert(0, diagnostics_text(checked.document));
@@ -173,7 +175,8 @@ HelperAnswer ClusterChange::apply_both(const std::string& text, const ChangeOpti
   // If the cluster keys of the new file take effect at once, so must the decisions about queues.
   const bool file_applies = io::with_stored_keys(text) == text;
   HelperAnswer file = file_.apply(text, {.confirm = options.confirm.value_or(kStartGuard),
-                                         .queues = file_applies ? options.queues : QueueDecision{}});
+                                         .queues = file_applies ? options.queues : QueueDecision{},
+                                         .files = options.files});
   if (file.exit != 0) return file;
   if (const auto node = find_node({text})) socket_ = node->socket;
   for (const Instant until = io::steady_now() + kRejoinMax; io::steady_now() < until;

@@ -17,9 +17,11 @@ class ClusterChange {
 
   /// Returns false for a single node.
   bool shared() const { return shared_; }
-  HelperAnswer diff(const std::string& text);
-  /// If node keys differ, replaces the file first, and takes it back if the cluster refuses its keys.
+  HelperAnswer diff(const std::string& text, const FileSet& files);
+  /// If node keys or files differ, replaces the file first, and takes it back if the cluster refuses its keys.
   HelperAnswer apply(const std::string& text, const ChangeOptions& options);
+  /// Files belong to this node.
+  HelperAnswer apply_files(const ChangeOptions& options) { return file_.apply_files(options); }
   HelperAnswer rollback(std::optional<uint64_t> revision, const ChangeOptions& options);
   HelperAnswer confirm();
   HelperAnswer revert(std::optional<uint64_t> revision);

@@ -16,15 +16,18 @@
 #include "core/settings/secrets.h"
 #include "core/settings/tree.h"
 #include "host/helper/durable_file.h"
+#include "host/inventory/inventory.h"
+#include "host/revisions/file_history.h"
 #include "host/revisions/refusal.h"
 #include "host/revisions/rollback_check.h"
+#include "host/revisions/rollback_target.h"
 #include "host/revisions/running_node.h"
+#include "host/revisions/stored_credentials.h"
 #include "host/revisions/version_change.h"
 #include "io/api_client.h"
 #include "io/clock.h"
 #include "io/cluster_keys_file.h"
 #include "io/config_file.h"
-#include "io/config_files.h"
 #include "port/files.h"
 #include "service/admin/access_api.h"
 #include "service/admin/json_field.h"
@@ -47,13 +50,14 @@ HelperAnswer failure(const Error& error) {
 }
 
 /// Parses the text and checks the files that it names. All errors and warnings go to `diagnostics`.
-std::optional<settings::Settings> check(const std::string& text, std::string& diagnostics) {
-  settings::Outcome outcome = settings::parse(text, io::host_name());
+std::optional<settings::Settings> check(const std::string& text, const std::string& directory, FileSet& files,
+                                        std::string& diagnostics) {
+  settings::Outcome outcome = check_with_files(text, io::host_name(), directory, files);
   settings::Diagnostics marks;  // the output of a node has marks, which must not become the secrets
   settings::Value tree = settings::read_tree(text);
   settings::restore_secrets(tree, {}, marks);
   for (settings::Diagnostic& mark : marks.take()) outcome.diagnostics.push_back(std::move(mark));
-  io::check_files(outcome);
+  std::ranges::stable_sort(outcome.diagnostics, {}, &settings::Diagnostic::place);
   diagnostics = outcome.to_string("posthouse.toml");
   if (outcome.errors() > 0) return std::nullopt;
   const std::string used = io::with_stored_keys(text);
@@ -98,6 +102,22 @@ uint64_t revision_for(const std::string& version, uint64_t held, const RevisionL
   return chosen;
 }
 
+/// Ends the pending state of a revision.
+Result<> keep_revision(RevisionLog& log, uint64_t number) {
+  log.set_pending({});
+  log.set_state(number, RevisionState::applied);
+  log.set_current(number);
+  PH_TRY(log.save());
+  correct_fallback_revisions(log);
+  return {};
+}
+
+std::vector<std::string> names_of(const FileSet& files) {
+  std::vector<std::string> out;
+  for (const auto& [name, bytes] : files) out.push_back(name);
+  return out;
+}
+
 json::array to_array(const std::vector<std::string>& from) {
   return json::array(from.begin(), from.end());
 }
@@ -130,15 +150,11 @@ HelperAnswer would_lose(const std::vector<Queue>& queues) {
 struct ConfigChange::Change {
   std::string before, after, origin, warnings;
   QueuePlan queues;
+  FileSet files;
 };
 
 ConfigChange::ConfigChange(std::string file, std::string version, Service& service)
-    : file_(std::move(file)),
-      directory_(std::filesystem::path(file_).parent_path().string()),
-      version_(std::move(version)),
-      service_(service) {
-  if (directory_.empty()) directory_ = ".";
-}
+    : file_(std::move(file)), directory_(config_directory(file_)), version_(std::move(version)), service_(service) {}
 
 Result<RevisionLog> ConfigChange::open(Duration wait) const {
   auto log = RevisionLog::open(directory_ + "/revisions", wait);
@@ -177,10 +193,10 @@ Result<> ConfigChange::record_edited(RevisionLog& log) const {
   return log.save();
 }
 
-HelperAnswer ConfigChange::diff(const std::string& given) {
+HelperAnswer ConfigChange::diff(const std::string& given, FileSet files) {
   const std::string text = with_secrets(given, read_current());
   std::string diagnostics;
-  const auto fresh = check(text, diagnostics);
+  const auto fresh = check(text, directory_, files, diagnostics);
   if (!fresh) return refusal(kInvalid, diagnostics);
   const RevisionLog log = RevisionLog::read(directory_ + "/revisions");
   std::string before = read_current();
@@ -193,12 +209,14 @@ HelperAnswer ConfigChange::diff(const std::string& given) {
   for (const std::string& key : changed.live) out += key + ": live\n";
   for (const std::string& key : changed.restart) out += key + ": restarts the daemon\n";
   for (const Queue& q : planned->undecided) out += "unsent events without a reader: " + text_of(q) + "\n";
-  if (changed.none()) out += "no difference\n";
+  for (const std::string& name : names_of(files)) out += "file " + name + ": live\n";
+  if (changed.none() && files.empty()) out += "no difference\n";
   return {0,
           out,
           {{"schema", 1},
            {"live", to_array(changed.live)},
            {"restart", to_array(changed.restart)},
+           {"files", to_array(names_of(files))},
            {"queues", to_array(planned->undecided)}}};
 }
 
@@ -207,6 +225,29 @@ HelperAnswer ConfigChange::apply(const std::string& text, const ChangeOptions& o
   auto log = open(kChangeLockWait);
   if (!log) return failure(log.error());
   return change(*log, with_secrets(text, read_current()), options, "apply");
+}
+
+HelperAnswer ConfigChange::apply_files(const ChangeOptions& options) {
+  auto log = open(kChangeLockWait);
+  if (!log) return failure(log.error());
+  return change(*log, read_current(), options, "files " + join_texts(names_of(options.files)));
+}
+
+Result<> ConfigChange::apply_at_boot(const Bundle& bundle) {
+  PH_ASSIGN(RevisionLog log, open(kLockWait));
+  if (log.pending()) PH_TRY(take_back(log, RevisionState::reverted, true));
+  std::string notes;
+  const std::string text = without_removed_admins(bundle.configuration.value_or(read_current()), notes);
+  PH_ASSIGN(const uint64_t number, log.add(text, {.applied_at = io::wall_now(),
+                                                  .version = version_,
+                                                  .origin = "import",
+                                                  .state = RevisionState::pending}));
+  PH_TRY(record_files(log, number, directory_, bundle.files));
+  log.set_pending(PendingChange{number, log.current(), io::wall_now(), {}});
+  PH_TRY(log.save());
+  PH_TRY(write_file_set(directory_, bundle.files));
+  PH_TRY(replace_file(file_, text, rights_of(file_)));
+  return keep_revision(log, number);
 }
 
 HelperAnswer ConfigChange::rollback(std::optional<uint64_t> revision, const ChangeOptions& options) {
@@ -220,9 +261,20 @@ HelperAnswer ConfigChange::rollback(std::optional<uint64_t> revision, const Chan
     if (const auto used = log->text(log->current()); used && *used != file) revision = log->current();
     if (!revision) return refusal(kFailed, "there is no earlier revision");
   }
-  const auto text = log->text(*revision);
-  if (!text) return failure(text.error());
-  return change(*log, *text, options, "rollback to " + std::to_string(*revision));
+  const auto earlier = rollback_target(*log, *revision, directory_, options.restore_credentials);
+  if (!earlier) return failure(earlier.error());
+  if (!options.confirm && removes_last_key(earlier->text))
+    return refusal(kFailed, "that revision has no valid SSH key; add one with `posthouse system add-key` first");
+  ChangeOptions with_files = options;
+  with_files.files = earlier->files;
+  HelperAnswer answer = change(*log, earlier->text, with_files, "rollback to " + std::to_string(*revision));
+  answer.document["kept"] = to_array(earlier->kept);
+  if (!earlier->kept.empty())
+    answer.text += fmt::format(
+        "\nNot rolled back, so that removed credentials stay invalid: {}\n"
+        "If they were removed by mistake: posthouse config rollback {} --restore-credentials",
+        join_texts(earlier->kept), *revision);
+  return answer;
 }
 
 HelperAnswer ConfigChange::change(RevisionLog& log, const std::string& text, const ChangeOptions& options,
@@ -235,9 +287,11 @@ HelperAnswer ConfigChange::change(RevisionLog& log, const std::string& text, con
     return refusal(kStaleBase, fmt::format("posthouse.toml is revision {}, not {}: another change came between", held,
                                            *options.base));
   Change next{.before = log.text(log.current()).value_or(std::string()), .after = text, .origin = std::move(origin)};
-  const auto fresh = check(text, next.warnings);
+  next.files = options.files;
+  const auto fresh = check(text, directory_, next.files, next.warnings);
   if (!fresh) return refusal(kInvalid, next.warnings);
-  if (text == next.before && text == file)
+  next.after = without_removed_admins(text, next.warnings);
+  if (next.after == next.before && next.after == file && next.files.empty())
     return {0,
             fmt::format("{}revision {} is in use already; nothing was changed", next.warnings, log.current()),
             {{"schema", 1}, {"revision", log.current()}, {"state", "unchanged"}}};
@@ -275,9 +329,11 @@ HelperAnswer ConfigChange::activate(RevisionLog& log, const Change& next, const 
   if (!number) return failure(number.error());
   log.set_pending(PendingChange{*number, previous, until, next.queues.moves});
   log.set_version(version_);
-  auto ready = log.save();
+  auto ready = record_files(log, *number, directory_, next.files);
+  if (ready) ready = log.save();
   if (ready) ready = service_.revert_after(*number, delay);
   if (ready) ready = write_queues(std::to_string(*number), next.queues);
+  if (ready) ready = write_file_set(directory_, next.files);
   if (ready) ready = replace_file(file_, next.after, rights_of(file_));
   if (!ready) {
     const auto back = take_back(log, RevisionState::failed, true);
@@ -296,19 +352,19 @@ HelperAnswer ConfigChange::activate(RevisionLog& log, const Change& next, const 
                         {"revision", *number},
                         {"previous", previous},
                         {"state", options.confirm ? "pending" : "applied"},
+                        {"files", to_array(names_of(next.files))},
                         {"live", to_array(changed.live)},
                         {"restart", to_array(changed.restart)}};
   std::string text = next.warnings + fmt::format("revision {} is in use", *number);
+  if (!next.files.empty()) text += "; changed in " + directory_ + ": " + join_texts(names_of(next.files));
   if (!changed.restart.empty()) text += "; the daemon was restarted for: " + join_texts(changed.restart);
   if (options.confirm) {
     document["confirm_until"] = admin::rfc3339(until);
     text += fmt::format("\nIt needs confirmation: run `posthouse config confirm` before {}, or revision {} returns.",
                         admin::rfc3339(until), previous);
-  } else {
-    log.set_pending({});
-    log.set_state(*number, RevisionState::applied);
   }
-  if (const auto saved = log.save(); !saved) return failure(saved.error());
+  if (const auto saved = options.confirm ? log.save() : keep_revision(log, *number); !saved)
+    return failure(saved.error());
   if (!options.confirm) service_.cancel_revert(*number);
   return {0, std::move(text), std::move(document)};
 }
@@ -358,10 +414,11 @@ Result<> ConfigChange::reload(const std::string& socket, const std::string& next
 Result<> ConfigChange::take_back(RevisionLog& log, RevisionState state, bool at_boot) {
   const PendingChange pending = *log.pending();
   const std::string now = read_current();
-  std::string previous;
-  if (pending.previous != 0) {
-    PH_ASSIGN(previous, log.text(pending.previous));
-  }
+  PH_ASSIGN(const RollbackTarget earlier, revert_target(log, directory_, state == RevisionState::reverted));
+  const std::string& previous = earlier.text;
+  if (pending.previous != 0 && log.text(pending.previous) != previous)
+    PH_TRY(log.replace_text(pending.previous, previous));
+  PH_TRY(write_file_set(directory_, earlier.files));
   QueuePlan queues;
   for (const QueueMove& m : pending.moves) queues.moves.push_back(m.reversed());
   PH_TRY(write_queues(std::to_string(pending.revision) + "-reverted", queues));
@@ -369,7 +426,7 @@ Result<> ConfigChange::take_back(RevisionLog& log, RevisionState state, bool at_
   if (pending.previous == 0) std::filesystem::remove(file_);
   // The change stays pending until the daemon uses the previous revision: a crash in between repeats this at boot.
   Result<> used;
-  if (!at_boot && (previous != now || !find_node({previous}))) used = use(now, previous);
+  if (!at_boot && (previous != now || !earlier.files.empty() || !find_node({previous}))) used = use(now, previous);
   log.set_state(pending.revision, state);
   log.set_current(pending.previous);
   log.set_pending({});
@@ -388,10 +445,7 @@ HelperAnswer ConfigChange::confirm() {
   if (!log) return failure(log.error());
   if (!log->pending()) return refusal(kFailed, "no change waits for confirmation");
   const uint64_t number = log->pending()->revision;
-  log->set_pending({});
-  log->set_state(number, RevisionState::applied);
-  log->set_current(number);  // the process that applied it may have ended before
-  if (const auto saved = log->save(); !saved) return failure(saved.error());
+  if (const auto saved = keep_revision(*log, number); !saved) return failure(saved.error());
   service_.cancel_revert(number);
   return {
       0, fmt::format("revision {} is confirmed", number), {{"schema", 1}, {"revision", number}, {"state", "applied"}}};

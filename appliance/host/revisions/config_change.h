@@ -1,10 +1,11 @@
-// ConfigChange: `posthouse config diff | apply | confirm | rollback | history | revert`. Changes posthouse.toml, makes
-// the daemon use it, and reverts the change if the daemon does not start with it or if it is not confirmed.
+// ConfigChange: `posthouse config diff | apply | confirm | rollback | history | revert`. Changes posthouse.toml and the
+// files beside it, makes the daemon use it, and reverts the change if the daemon does not start with it or if it is not
+// confirmed.
 //
 // Order of steps, so that the machine comes back with a working configuration after a crash at any of them:
-//   1. store the text as a new revision; store that it is pending; both durable
+//   1. store the text and the files as a new revision; store that it is pending; both durable
 //   2. start the timer that takes the change back
-//   3. replace posthouse.toml
+//   3. replace the files, then posthouse.toml
 //   4. apply [system], then reload or restart the daemon and wait until it is ready
 //   5. without --confirm: mark the revision as applied, and stop the timer
 // An edit of posthouse.toml by other means becomes the current revision when the node uses it, not before. So the
@@ -21,6 +22,7 @@
 #include <string>
 
 #include "host/helper/helper.h"
+#include "host/inventory/file_set.h"
 #include "host/revisions/queues.h"
 #include "host/revisions/revision_log.h"
 #include "host/revisions/service.h"
@@ -36,6 +38,8 @@ struct ChangeOptions {
   std::optional<uint64_t> base;     // refuse unless this revision is the current one
   std::optional<Duration> confirm;  // take the change back after this time; nullopt: keep it
   QueueDecision queues;
+  FileSet files{};                   // change together with the text
+  bool restore_credentials = false;  // a rollback also restores removed users and keys
 };
 
 class ConfigChange {
@@ -43,10 +47,15 @@ class ConfigChange {
   /// `file`: posthouse.toml. `version`: of the running system; see running_version().
   ConfigChange(std::string file, std::string version, Service& service);
 
-  HelperAnswer diff(const std::string& text);
+  HelperAnswer diff(const std::string& text, FileSet files = {});
   HelperAnswer apply(const std::string& text, const ChangeOptions& options);
-  /// Applies the text of a revision again, as a new revision. Default: the one that was in use before the current one;
-  /// the current one if posthouse.toml was edited and the node does not use the edit.
+  /// Changes only the files of the options.
+  HelperAnswer apply_files(const ChangeOptions& options);
+  /// Like apply(), before the daemon starts. Reverts a pending change first. Requires that the caller has checked the
+  /// bundle. Queues without a reader stay on the disk.
+  Result<> apply_at_boot(const Bundle& bundle);
+  /// Applies the text and the files of a revision again, as a new revision. Default: the one that was in use before the
+  /// current one; the current one if posthouse.toml was edited and the node does not use the edit.
   HelperAnswer rollback(std::optional<uint64_t> revision, const ChangeOptions& options);
   /// Returns true if a change waits for confirmation.
   bool pending() const;

@@ -108,4 +108,63 @@ TEST_F(ConfigChangeTest, returns_to_a_revision_that_the_node_has_used_after_a_po
   }
 }
 
+class FileRevisions : public ConfigChangeTest {
+ protected:
+  FileRevisions() {
+    write(text("info"));
+    EXPECT_EQ(apply({{"psk", "a:01\nb:02\n"}, {"jwt", "one"}, {"hq/password", "one"}}).exit, 0);
+  }
+  HelperAnswer apply(FileSet files, std::optional<Duration> confirm = {}, int power_cut = -1) const {
+    const std::string with_files =
+        text("info") + "[broker.psk]\nfile = '" + root_ + "/psk'\n[broker.jwt]\nsecret_file = '" + root_ +
+        "/jwt'\n[[upstream]]\nname = 'hq'\nprotocol = 'mqtt'\naddresses = ['mqtt://127.0.0.1:1']\nusername = 'gw'\n"
+        "password = { file = '" +
+        root_ + "/hq/password' }\n";
+    return run([&](ConfigChange& c) { return c.apply(with_files, {.confirm = confirm, .files = files}); }, power_cut);
+  }
+  int roll_back(uint64_t to, bool credentials = false) const {
+    return run([&](ConfigChange& c) { return c.rollback(to, {.restore_credentials = credentials}); }).exit;
+  }
+  std::string content(const std::string& name) const { return read_file(root_ + "/" + name, 4096).value_or("missing"); }
+};
+
+TEST_F(FileRevisions, return_after_a_power_cut_or_without_confirmation) {
+  for (int cut = 0; cut < 4; ++cut) {
+    try {
+      EXPECT_EQ(apply({{"jwt", "two"}, {"tls/new", "two"}}, 1min, cut).exit, 0);
+      EXPECT_EQ(content("tls/new"), "two");
+    } catch (const PowerCut&) {
+    }
+    EXPECT_EQ(run([](ConfigChange& c) { return c.boot(); }).exit, 0);
+    EXPECT_EQ(content("jwt"), "one") << cut;
+    EXPECT_EQ(content("tls/new"), "missing") << cut;
+  }
+}
+
+TEST_F(FileRevisions, roll_back_except_for_removed_credentials) {
+  ASSERT_EQ(apply({{"hq/password", "two"}}).exit, 0);
+  ASSERT_EQ(apply({{"psk", "b:03\nc:04\n"}, {"jwt", "two"}, {"hq/password", "three"}}).exit, 0);
+  ASSERT_EQ(roll_back(2), 0);
+  EXPECT_EQ(content("hq/password") + content("jwt") + content("psk"), "onetwob:03\n");
+  ASSERT_EQ(roll_back(3, true), 0);
+  EXPECT_EQ(content("hq/password") + content("jwt") + content("psk"), "twoonea:01\nb:02\n");
+}
+
+TEST_F(FileRevisions, leave_a_file_that_another_program_has_replaced) {
+  ASSERT_EQ(apply({{"hq/password", "two"}}).exit, 0);
+  ASSERT_TRUE(write_file_set(root_, {{"hq/password", "renewed"}}));
+  ASSERT_EQ(roll_back(2), 0);
+  EXPECT_EQ(content("hq/password"), "renewed");
+}
+
+TEST_F(ConfigChangeTest, an_older_release_selects_no_removed_credential) {
+  write(text("info") + "[[broker.psk_identity]]\nidentity = 'gone'\nkey = '01'\n");
+  const std::string newer = text("warn") + "[fleet]\ngateways_max = 5\n";
+  ASSERT_EQ(run([&](ConfigChange& c) { return c.apply(newer, {}); }).exit, 0);
+  ServiceWithPowerCut service(-1);
+  ASSERT_EQ(ConfigChange(file(), "0.1.0", service).boot().exit, 0);
+  const std::string selected = read_file(file(), 4096).value();
+  EXPECT_TRUE(selected.contains("info") && !selected.contains("gone")) << selected;
+}
+
 }  // namespace ph::host

@@ -161,9 +161,14 @@ Result<std::string> RevisionLog::text(uint64_t number) const {
 Result<uint64_t> RevisionLog::add(std::string_view text, Revision revision) {
   revision.number = next_;
   revision.readable_from = readable_from(text, revision.version, features());
-  PH_TRY(replace_file(path_of(next_), text, {0600, ::geteuid(), ::getegid()}));
+  PH_TRY(remove_file(files_path(next_)));  // of a change that ended before its save()
+  PH_TRY(replace_text(next_, text));
   revisions_.push_back(std::move(revision));
   return next_++;
+}
+
+Result<> RevisionLog::replace_text(uint64_t number, std::string_view text) {
+  return replace_file(path_of(number), text, {0600, ::geteuid(), ::getegid()});
 }
 
 void RevisionLog::set_state(uint64_t number, RevisionState state) {
@@ -173,9 +178,16 @@ void RevisionLog::set_state(uint64_t number, RevisionState state) {
 
 Result<> RevisionLog::save() {
   std::vector<uint64_t> removed;
-  const size_t surplus = revisions_.size() - std::min(revisions_.size(), kRevisionsMax);
+  size_t surplus = revisions_.size();
+  for (uint64_t bytes = 0; surplus > 0 && revisions_.size() - surplus < kRevisionsMax; --surplus) {
+    std::error_code none;
+    const uint64_t size = std::filesystem::file_size(files_path(revisions_[surplus - 1].number), none);
+    if (!none) bytes += size;
+    if (bytes > kRevisionFilesMax) break;
+  }
   std::erase_if(revisions_, [&](const Revision& r) {
-    const bool used = r.number == current_ || (pending_ && r.number == pending_->previous);
+    const bool used =
+        r.number == current_ || (pending_ && (r.number == pending_->previous || r.number == pending_->revision));
     if (removed.size() == surplus || used) return false;
     removed.push_back(r.number);
     return true;
@@ -200,7 +212,8 @@ Result<> RevisionLog::save() {
                           {"pending", std::move(pending)},
                           {"revisions", std::move(rows)}};
   PH_TRY(replace_file(directory_ + "/state.json", json::serialize(root), {0600, ::geteuid(), ::getegid()}));
-  for (const uint64_t number : removed) ::unlink(path_of(number).c_str());
+  for (const uint64_t number : removed)
+    for (const std::string& path : {path_of(number), files_path(number)}) ::unlink(path.c_str());
   return {};
 }
 

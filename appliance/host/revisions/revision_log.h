@@ -1,7 +1,8 @@
 // RevisionLog: the numbered revisions of posthouse.toml, and the change that waits for confirmation.
 //
 // Files in <directory of posthouse.toml>/revisions/, mode 0700:
-//   <number>.toml  text of a revision; never changed
+//   <number>.toml  text of a revision; changed only to remove credentials (stored_credentials.h)
+//   <number>.files the files that it has changed (file_history.h); releases before 0.3.0 ignore it
 //   state.json     {"schema": 1, "current": number, "version": text, "pending": null or
 //                   {"revision", "previous", "until_ms", "moves": [[route, target, route, target], ...]},
 //                   "revisions": [{"revision", "applied_at_ms", "version", "applied_by", "origin", "state"}, ...]}
@@ -25,6 +26,8 @@
 namespace ph::host {
 
 inline constexpr size_t kRevisionsMax = 100;
+/// Maximum size of all <number>.files. Beyond it, the oldest revisions are removed, too.
+inline constexpr size_t kRevisionFilesMax = 48UL << 20;
 
 enum class RevisionState : uint8_t {
   pending,   // in use, not confirmed
@@ -72,9 +75,11 @@ class RevisionLog {
   const Revision* find(uint64_t number) const;
   /// Returns the text of a revision. Errors: revisions.unknown, file.*
   Result<std::string> text(uint64_t number) const;
+  std::string files_path(uint64_t number) const { return directory_ + "/" + std::to_string(number) + ".files"; }
 
   /// Stores the text durably as the next revision and returns its number. The state changes with the next save().
   Result<uint64_t> add(std::string_view text, Revision revision);
+  Result<> replace_text(uint64_t number, std::string_view text);
   void set_state(uint64_t number, RevisionState state);
   void set_current(uint64_t number) { current_ = number; }
   void set_version(std::string version) { version_ = std::move(version); }
