@@ -8,19 +8,20 @@
 #include <memory>
 #include <optional>
 
-#include "base/saved_text.h"
 #include "cli/cli.h"
 #include "cli/config_check.h"
+#include "cli/config_files.h"
 #include "cli/helper.h"
 #include "cli/node.h"
 #include "codec/http/url.h"
-#include "core/settings/document.h"
 #include "core/settings/units.h"
 #include "host/helper/descriptor.h"
+#include "host/inventory/inventory.h"
 #include "host/revisions/cluster_change.h"
 #include "host/revisions/config_change.h"
 #include "host/revisions/node_service.h"
 #include "host/revisions/revert_timer.h"
+#include "io/config_file.h"
 #include "service/admin/config_api.h"
 #include "service/admin/json_field.h"
 
@@ -56,12 +57,13 @@ std::vector<std::string> list_argument(const host::HelperRequest& request, std::
 std::string read_options(const host::HelperRequest& request, host::ChangeOptions& out) {
   out.base = number_argument(request, "base");
   out.queues = {list_argument(request, "moves"), list_argument(request, "drops")};
+  out.restore_credentials = request.flag("restore_credentials");
   return read_confirm(request.text("confirm"), out);
 }
 
 /// Performs an action with a host::ConfigChange or a host::ClusterChange.
 template <class Change>
-host::HelperAnswer perform_change(Change& change, host::HelperRequest& request) {
+host::HelperAnswer perform_change(Change& change, const std::string& path, host::HelperRequest& request) {
   const std::optional<uint64_t> revision = number_argument(request, "revision");
   if (request.action == "config-confirm") return change.confirm();
   if (request.action == "config-history") return change.history();
@@ -69,17 +71,19 @@ host::HelperAnswer perform_change(Change& change, host::HelperRequest& request) 
   host::ChangeOptions options;
   if (std::string wrong = read_options(request, options); !wrong.empty()) return {kInvalid, wrong, {}};
   if (request.action == "config-rollback") return change.rollback(revision, options);
-  auto text = request.body.read_all();
-  if (text) text = decode_text(std::move(*text));
-  if (!text) return {kInvalid, text.error().to_string(), {}};
-  return request.action == "config-diff" ? change.diff(*text) : change.apply(*text, options);
+  const std::string present = io::read_config_text(path).value_or("");
+  auto bundle = requested_bundle(request, present, host::config_directory(path));
+  if (!bundle) return {kInvalid, bundle.error().to_string(), {}};
+  if (request.action == "config-diff") return change.diff(bundle->configuration.value_or(present), bundle->files);
+  options.files = std::move(bundle->files);
+  return bundle->configuration ? change.apply(*bundle->configuration, options) : change.apply_files(options);
 }
 
 // --- the verbs
 
 struct ConfigOptions {
-  std::string config, file = "-", confirm;
-  bool no_confirm = false, json = false, boot = false, local = false;
+  std::string config, file = "-", confirm, name;
+  bool no_confirm = false, json = false, boot = false, local = false, restore_credentials = false;
   std::optional<uint64_t> base, revision;
   std::optional<uint32_t> after;  // seconds
   std::vector<std::string> moves, drops;
@@ -89,6 +93,8 @@ using SharedConfigOptions = std::shared_ptr<ConfigOptions>;
 json::object arguments_of(const ConfigOptions& o) {
   json::object out;
   if (o.local) out["local"] = true;
+  if (o.restore_credentials) out["restore_credentials"] = true;
+  if (!o.name.empty()) out["name"] = o.name;
   if (o.base) out["base"] = *o.base;
   if (o.revision) out["revision"] = *o.revision;
   if (!o.confirm.empty()) out["confirm"] = o.confirm;
@@ -139,22 +145,26 @@ void add_change_options(CLI::App& verb, const SharedConfigOptions& o) {
 
 void add_changes(CLI::App& config, const SharedConfigOptions& o, int& code) {
   CLI::App* diff = add_verb(config, o, "diff", "compare FILE with the configuration in use");
-  diff->add_option("FILE", o->file, "configuration file; default: standard input");
+  diff->add_option("FILE", o->file, "as for `config apply`; default: standard input");
   diff->callback([o, &code] { code = perform_with_file("config-diff", *o); });
 
   CLI::App* apply = add_verb(config, o, "apply", "use FILE as the configuration, as a new revision");
-  apply->add_option("FILE", o->file, "configuration file; default: standard input, with --confirm 5m");
+  apply->add_option(
+      "FILE", o->file,
+      "configuration, or a tar archive with it and files that it names; default: standard input, with --confirm 5m");
   add_change_options(*apply, o);
   apply->callback([o, &code] {
     if (o->file == "-" && !o->no_confirm && o->confirm.empty()) o->confirm = kConfirmDefault;
     code = perform_with_file("config-apply", *o);
   });
 
-  CLI::App* rollback = add_verb(config, o, "rollback", "use the text of an earlier revision again");
+  CLI::App* rollback = add_verb(config, o, "rollback", "use the text and the files of an earlier revision again");
   rollback->add_option(
       "REVISION", o->revision,
       "its number; default: the revision before the current one, or the current one if the node does not use the "
       "edited file");
+  rollback->add_flag("--restore-credentials", o->restore_credentials,
+                     "also restore the users, tokens and keys that later revisions have removed");
   add_change_options(*rollback, o);
   rollback->callback([o, &code] { code = perform_config("config-rollback", *o); });
 
@@ -170,6 +180,28 @@ void add_changes(CLI::App& config, const SharedConfigOptions& o, int& code) {
   revert->add_option("--after", o->after)->group("");  // only for host::RevertTimer
   revert->callback([o, &code] {
     code = o->after ? revert_later(*o) : perform_config(o->boot ? "config-boot" : "config-revert", *o);
+  });
+}
+
+void add_file_changes(CLI::App& config, const SharedConfigOptions& o, int& code) {
+  add_verb(config, o, "files", "list the files of the configuration, without their contents")->callback([o, &code] {
+    code = perform_config("config-files", *o);
+  });
+  const auto add = [&](const char* name, const char* help) {
+    CLI::App* verb = add_verb(config, o, name, help);
+    verb->add_option("NAME", o->name, "path below the directory of the configuration, such as tls/ca.crl")->required();
+    add_confirm_options(*verb, o->confirm, o->no_confirm);
+    verb->footer("Exit: as for `config apply`.");
+    return verb;
+  };
+  CLI::App* put = add("put", "store a certificate, key or other file of the configuration, as a new revision");
+  put->add_option("FILE", o->file, "its content; default: standard input, with --confirm 5m");
+  put->callback([o, &code] {
+    if (o->file == "-" && !o->no_confirm && o->confirm.empty()) o->confirm = kConfirmDefault;
+    code = perform_with_file("config-put", *o);
+  });
+  add("remove", "delete a file that the configuration does not name, as a new revision")->callback([o, &code] {
+    code = perform_config("config-remove", *o);
   });
 }
 
@@ -224,16 +256,18 @@ void add_config_actions(host::HelperActions& actions, const std::string& file) {
     const std::string path = file.empty() ? kServiceConfiguration : file;
     if (const auto became = host::become_user_of_node(path); !became)
       return host::HelperAnswer{kFailed, became.error().to_string(), {}};
+    if (request.action == "config-files") return list_config_files(path);
     const auto service = host::service_of(path, file);
     host::ConfigChange local(path, host::running_version(PH_VERSION), *service);
     if (request.action == "config-boot") return local.boot();
     const bool from_timer = request.action == "config-revert" && request.arguments.contains("revision");
     if (!from_timer && !request.flag("local"))
-      if (auto cluster = host::ClusterChange::find(path, local)) return perform_change(*cluster, request);
-    return perform_change(local, request);
+      if (auto cluster = host::ClusterChange::find(path, local)) return perform_change(*cluster, path, request);
+    return perform_change(local, path, request);
   };
-  for (const char* name : {"config-diff", "config-apply"}) actions.add(name, settings::kDocumentMax, action);
-  for (const char* name : {"config-rollback", "config-confirm", "config-history", "config-revert", "config-boot"})
+  for (const char* name : {"config-diff", "config-apply", "config-put"}) actions.add(name, host::kNodeFilesMax, action);
+  for (const char* name : {"config-rollback", "config-confirm", "config-history", "config-revert", "config-boot",
+                           "config-files", "config-remove"})
     actions.add(name, 0, action);
 }
 
@@ -243,6 +277,7 @@ void add_config_verbs(CLI::App& app, int& code) {
   const auto o = std::make_shared<ConfigOptions>();
   add_config_readers(*config, code);
   add_changes(*config, o, code);
+  add_file_changes(*config, o, code);
   add_config_log_verbs(*config, code);
 }
 

@@ -101,9 +101,10 @@ int revoke(const PkiOptions& o) {
   const auto revoked = io::pki_revoke(o.directory, r);
   if (revoked && revoked->front().name.empty())
     fmt::print(stderr, "note: the authority has no record of this serial number; check that it is the right one\n");
-  return print_certificates(
-      o, revoked,
-      "Copy " + io::pki_list_file(o.directory) + " to each node, name it in `crl` of [tls], and reload the node.\n");
+  return print_certificates(o, revoked,
+                            "Name the list in `crl` of [tls], and send it to each node:\n  ssh admin@gw posthouse "
+                            "config put tls/ca.crl --no-confirm < " +
+                                io::pki_list_file(o.directory) + "\n");
 }
 
 struct ConfiguredNode {

@@ -1,0 +1,19 @@
+// The files beside the configuration, for the actions of `posthouse config`. No action returns the content of a file:
+// secrets leave a machine only in a backup.
+#pragma once
+
+#include <string>
+
+#include "host/helper/helper.h"
+#include "host/inventory/file_set.h"
+
+namespace ph::cli {
+
+/// Returns the change that `config diff`, `apply`, `put` or `remove` requests. `present` is the text of posthouse.toml.
+Result<host::Bundle> requested_bundle(host::HelperRequest& request, const std::string& present,
+                                      const std::string& directory);
+
+/// Performs `config files` for the configuration at `path`.
+host::HelperAnswer list_config_files(const std::string& path);
+
+}  // namespace ph::cli
