@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include <CLI/CLI.hpp>
+#include <algorithm>
 #include <cerrno>
 #include <cstdio>
 #include <filesystem>
@@ -30,6 +31,7 @@ namespace {
 namespace json = boost::json;
 
 constexpr uint64_t kBackupMax = 2ULL << 30;  // of a restored archive
+constexpr std::string_view kMachineEntries = "machine/";
 
 struct BackupOptions {
   std::string file = "-", config, confirm;
@@ -63,6 +65,8 @@ Result<> write_backup(const BackupOptions& o, const settings::Settings& settings
     paths.push_back(json::object{{"path", file.path}, {"mode", file.mode}});
     PH_TRY(archive.add("files/" + std::to_string(paths.size()), file.bytes));
   }
+  for (const host::BackupFile& file : files.machine)
+    PH_TRY(archive.add(std::string(kMachineEntries) + file.path, file.bytes));
   std::string from;
   uint64_t number = 0;
   do {
@@ -137,6 +141,8 @@ Result<ReadBackup> read_backup(const BackupOptions& o, int descriptor) {
       return fail(host::archive_errors::damaged, "its files are larger than those of any backup");
     if (name == "posthouse.toml") out.files.configuration = std::move(bytes);
     if (name.starts_with("files/")) out.files.files.push_back({{}, 0640, std::move(bytes)});
+    if (name.starts_with(kMachineEntries))
+      out.files.machine.push_back({name.substr(kMachineEntries.size()), 0640, std::move(bytes)});
     if (!name.starts_with("records/")) return {};
     PH_ASSIGN(const host::Descriptor page, descriptor_of(bytes));
     PH_TRY(perform_backup(o, "restore.page", {{"number", ++out.pages}}, page.get()));
@@ -145,6 +151,17 @@ Result<ReadBackup> read_backup(const BackupOptions& o, int descriptor) {
   PH_ASSIGN(out.manifest, host::read_archive("backup", body, take));
   PH_TRY(name_files(out.manifest, out.files.files));
   return out;
+}
+
+/// Restores SSH keys, network files and identity. Returns a note for the operator.
+Result<std::string> restore_machine(const BackupOptions& o, const host::NodeFiles& files) {
+  if (files.machine.empty()) return "";
+  PH_ASSIGN(const host::Descriptor body, descriptor_of(json::serialize(host::to_json({.machine = files.machine}))));
+  PH_ASSIGN(const json::object done, perform_backup(o, "restore.machine", {}, body.get()));
+  if (const std::string skipped = admin::text_field(done, "skipped"); !skipped.empty())
+    return "\nThis machine has no use for: " + skipped;
+  const bool host_keys = std::ranges::any_of(files.machine, [](const auto& f) { return f.path.starts_with("ssh/"); });
+  return host_keys ? "\nThis machine now has the SSH host keys of the backup." : "";
 }
 
 int restore(const BackupOptions& o) {
@@ -159,13 +176,17 @@ int restore(const BackupOptions& o) {
   if (answer.exit != kDone) return print(answer, o.json);
   // Only the configuration returns if nothing confirms it, so the records of the node are not replaced before that.
   const bool pending = admin::text_field(answer.document, "state") == "pending";
+  const Result<std::string> note = pending ? "" : restore_machine(o, read->files);
+  if (!note) return report_error(kFailed, note.error());
+  answer.text += *note;
   if (const auto used = perform_backup(o, "restore.records", {{"records", read->pages > 0 && !pending}}); !used)
     return report_error(kFailed, used.error());
   answer.text = fmt::format("restored the backup of {} from {}\n{}", admin::text_field(read->manifest, "node"),
                             admin::text_field(read->manifest, "made_at"), answer.text);
-  if (read->pages > 0 && pending)
+  if ((read->pages > 0 || !read->files.machine.empty()) && pending)
     answer.text +=
-        "\nUsers, rules, bans and retained messages are not restored yet. After `posthouse config confirm`, run the "
+        "\nUsers, rules, bans, retained messages and the machine's keys are not restored yet. After `posthouse config "
+        "confirm`, run the "
         "same command again with --no-confirm.";
   const json::value* temporary = answer.document.if_contains("temporary_certificate");
   if (temporary && temporary->is_bool() && temporary->get_bool())
@@ -181,9 +202,10 @@ int restore(const BackupOptions& o) {
 void add_backup_verbs(CLI::App& app, int& code) {
   const auto o = std::make_shared<BackupOptions>();
   CLI::App* save = app.add_subcommand(
-      "backup", "write configuration, certificates, users, rules, bans and retained messages to FILE");
+      "backup", "write configuration, certificates, SSH keys, users, rules, bans and retained messages to FILE");
   save->add_option("FILE", o->file, "a tar archive; default: standard output");
-  save->add_flag("--private-keys", o->private_keys, "include the private keys of the node and their certificates");
+  save->add_flag("--private-keys", o->private_keys,
+                 "include the private keys of the node, their certificates, and the SSH host keys");
   save->add_option("-c,--config", o->config, "configuration of another node than the service's");
   save->footer(
       "Keep the file secret: it always contains password hashes and the secrets of the configuration, such as keys and "

@@ -4,8 +4,9 @@
 #include <unistd.h>
 
 #include <cerrno>
-#include <filesystem>
 
+#include "base/join.h"
+#include "base/printable.h"
 #include "cli/backup.h"
 #include "cli/cli.h"
 #include "cli/config.h"
@@ -38,39 +39,47 @@ host::HelperAnswer read_files(const std::string& config, const host::HelperReque
   return files ? host::HelperAnswer{kDone, {}, host::to_json(*files)} : failure_of(kFailed, files.error());
 }
 
-/// Writes the files, then applies the configuration. If the node does not start with it, everything is taken back.
-/// `service`: as of systemd_service().
-host::HelperAnswer replace_files(const std::string& config, const std::string& service, host::HelperRequest& request) {
-  const auto body = request.body.read_all();
-  if (!body) return failure_of(kInvalid, body.error());
+Result<host::NodeFiles> files_in_body(host::HelperRequest& request) {
+  PH_ASSIGN(const std::string body, request.body.read_all());
   boost::system::error_code failed;
-  const boost::json::value document = boost::json::parse(*body, failed);
-  if (failed || !document.is_object()) return {kInvalid, "the request is not JSON", {}};
-  const auto files = host::node_files_of(document.get_object());
+  const boost::json::value document = boost::json::parse(body, failed);
+  if (failed || !document.is_object()) return fail(kBackupFailed, "the request is not JSON");
+  return host::node_files_of(document.get_object());
+}
+
+host::HelperAnswer replace_machine_files(const std::string& config, const std::string& service,
+                                         host::HelperRequest& request) {
+  const auto files = files_in_body(request);
+  if (!files) return failure_of(kInvalid, files.error());
+  const auto settings = load_settings(config);
+  if (!settings) return {kInvalid, "the configuration is not valid", {}};
+  const auto skipped = host::restore_machine_files(*files, settings->node.data_dir);
+  if (!skipped) return failure_of(kFailed, skipped.error());
+  if (const auto used = host::service_of(config, service)->apply_system(); !used)
+    return failure_of(kFailed, used.error());
+  return {kDone, {}, {{"skipped", printable(join_texts(*skipped))}}};
+}
+
+/// Applies the configuration and its files as one revision. `service`: as of systemd_service().
+host::HelperAnswer replace_files(const std::string& config, const std::string& service, host::HelperRequest& request) {
+  const auto files = files_in_body(request);
   if (!files) return failure_of(kInvalid, files.error());
   host::ChangeOptions options;
   if (const std::string wrong = read_confirm(request.text("confirm"), options); !wrong.empty())
     return {kInvalid, wrong, {}};
   if (const auto became = host::become_user_of_node(config); !became) return failure_of(kFailed, became.error());
-  const std::string directory = std::filesystem::absolute(config).parent_path().string();
-  host::FileChange change(directory);
+  for (const host::BackupFile& saved : files->files) options.files[saved.path] = saved.bytes;
+  options.restore_credentials = true;
   bool temporary = false;
-  Result<> written = change.write(files->files);
-  if (const auto settings = settings::parse(files->configuration, io::host_name()).settings; written && settings) {
-    const auto made = host::make_temporary_certificate(*settings, directory);
-    if (!made) written = std::unexpected(made.error());
-    temporary = made.value_or(false);
-  }
-  if (!written) {
-    change.take_back();
-    return failure_of(kFailed, written.error());
+  if (const auto settings = settings::parse(files->configuration, io::host_name()).settings) {
+    const auto made = host::make_temporary_certificate(*settings, host::config_directory(config), options.files);
+    if (!made) return failure_of(kFailed, made.error());
+    temporary = *made;
   }
   const auto node = host::service_of(config, service);
   host::ConfigChange file(config, host::running_version(PH_VERSION), *node);
   host::HelperAnswer answer = file.apply(files->configuration, options);
-  if (answer.exit != kDone)
-    change.take_back();
-  else if (auto log = host::ClusterChange::find(config, file); log && !log->shared())
+  if (auto log = host::ClusterChange::find(config, file); answer.exit == kDone && log && !log->shared())
     answer.text += "\n" + log->rollback(0, options).text;  // the backup also replaces the changes of the API
   answer.document["temporary_certificate"] = answer.exit == kDone && temporary;
   return answer;
@@ -153,6 +162,9 @@ void add_backup_actions(host::HelperActions& actions, const std::string& service
               [config](HelperRequest& request, const Progress&) { return keep_page(config, request); });
   actions.add("restore.files", 2 * host::kNodeFilesMax, [config, service](HelperRequest& request, const Progress&) {
     return replace_files(config, service, request);
+  });
+  actions.add("restore.machine", 2 * host::kNodeFilesMax, [config, service](HelperRequest& request, const Progress&) {
+    return replace_machine_files(config, service, request);
   });
   actions.add("restore.records", 0, [config, service](HelperRequest& request, const Progress&) {
     return use_pages(config, service, request);

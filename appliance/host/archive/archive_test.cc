@@ -126,19 +126,6 @@ TEST(NodeFiles, a_path_cannot_leave_the_directory) {
   }
 }
 
-TEST(NodeFiles, a_change_can_be_taken_back) {
-  std::string directory = testing::TempDir() + "filesXXXXXX";
-  ASSERT_TRUE(::mkdtemp(directory.data()));
-  ASSERT_TRUE(replace_file(directory + "/a", "old", {0600, ::getuid(), ::getgid()}));
-  FileChange change(directory);
-  ASSERT_TRUE(change.write({{"a", 0640, "new"}, {"tls/b", 0600, "new"}}));
-  EXPECT_EQ(*read_file(directory + "/tls/b", 10), "new");
-  change.take_back();
-  EXPECT_EQ(*read_file(directory + "/a", 10), "old");
-  EXPECT_FALSE(std::filesystem::exists(directory + "/tls/b"));
-  std::filesystem::remove_all(directory);
-}
-
 TEST(OutputFile, does_not_write_to_a_file_that_is_there_already) {
   std::string directory = testing::TempDir() + "outputXXXXXX";
   ASSERT_TRUE(::mkdtemp(directory.data()));

@@ -28,14 +28,6 @@ namespace json = boost::json;
 
 constexpr ErrorCode kBadConfiguration{"config.invalid"};
 
-/// Returns the path below `directory`; empty if it is elsewhere.
-std::string inner_path(const std::string& path, const std::string& directory) {
-  const std::string plain = settings::plain_path(path);
-  return settings::path_within(plain, directory) && plain.size() > directory.size() + 1
-             ? plain.substr(directory.size() + 1)
-             : std::string();
-}
-
 /// Returns whether a restore may write to the path below the directory of the configuration.
 bool is_inner_path(std::string_view path) {
   return !path.empty() && path.front() != '/' && path.find('\0') == path.npos &&
@@ -50,20 +42,23 @@ Result<NodeFiles> read_node_files(const std::string& path, bool private_keys) {
   out.configuration = io::with_stored_keys(text);
   const settings::Outcome outcome = settings::parse(out.configuration, io::host_name());
   if (!outcome.settings) return fail(kBadConfiguration, path + ": `posthouse config check` lists the errors");
-  const std::string directory = settings::plain_path(fs::absolute(path).parent_path().string());
   size_t size = out.configuration.size();
-  for (const settings::NamedFile& file : outcome.files) {
-    using Kind = settings::NamedFile::Kind;
-    if (!private_keys && (file.kind == Kind::key || file.kind == Kind::certificate)) continue;
-    const std::string inner = inner_path(file.path, directory);
-    if (inner.empty()) {
+  for (const ConfigFile& file : config_files(out.configuration, config_directory(path))) {
+    if (!private_keys && file.is_identity()) continue;
+    if (file.name.empty()) {
       out.left_out.push_back(file.path);
       continue;
     }
-    if (std::ranges::find(out.files, inner, &BackupFile::path) != out.files.end()) continue;
+    if (std::ranges::find(out.files, file.name, &BackupFile::path) != out.files.end()) continue;
     PH_ASSIGN(std::string bytes, read_file(file.path, kNodeFilesMax));
     size += bytes.size();
-    out.files.push_back({inner, rights_of(file.path).mode, std::move(bytes)});
+    out.files.push_back({file.name, rights_of(file.path).mode, std::move(bytes)});
+  }
+  const MachinePlaces places{"", outcome.settings->node.data_dir, io::is_appliance()};
+  for (const MachineFile& file : machine_files(places)) {
+    if (!private_keys && file.is_identity()) continue;
+    PH_ASSIGN(std::string bytes, read_machine_file(places, file));
+    out.machine.push_back({file.name, rights_of(file.path).mode, std::move(bytes)});
   }
   if (size > kNodeFilesMax) return fail(port::file_errors::failed, "the configuration and its files have over 8 MiB");
   return out;
@@ -73,8 +68,11 @@ json::object to_json(const NodeFiles& from) {
   json::array files;
   for (const BackupFile& f : from.files)
     files.push_back(json::object{{"path", f.path}, {"mode", f.mode}, {"bytes", security::base64_encode(f.bytes)}});
+  json::object machine;
+  for (const BackupFile& f : from.machine) machine[f.path] = security::base64_encode(f.bytes);
   return {{"configuration", security::base64_encode(from.configuration)},
           {"files", std::move(files)},
+          {"machine", std::move(machine)},
           {"left_out", json::value_from(from.left_out)}};
 }
 
@@ -97,40 +95,35 @@ Result<NodeFiles> node_files_of(const json::object& document) {
     out.files.push_back(
         {std::move(path), static_cast<uint32_t>(admin::number_field(file, "mode") & 0777), std::move(*bytes)});
   }
+  if (const json::value* machine = document.if_contains("machine"); machine && machine->is_object())
+    for (const auto& file : machine->get_object()) {
+      auto bytes = bytes_of(machine->get_object(), file.key());
+      if (!bytes) return damaged();
+      out.machine.push_back({.path = std::string(file.key()), .bytes = std::move(*bytes)});
+    }
   if (const json::value* left_out = document.if_contains("left_out"); left_out && left_out->is_array())
     for (const json::value& path : left_out->get_array())
       if (path.is_string()) out.left_out.emplace_back(path.get_string());
   return out;
 }
 
-Result<> FileChange::write(const std::vector<BackupFile>& files) {
-  for (const BackupFile& file : files) {
-    const std::string path = directory_ + "/" + file.path;
-    auto before = read_file(path, kNodeFilesMax);
-    if (!before && before.error().code != port::file_errors::not_found) return std::unexpected(before.error());
-    FileRights rights = rights_of(path);
-    std::error_code failed;
-    fs::create_directories(fs::path(path).parent_path(), failed);
-    if (failed) return fail(port::file_errors::failed, path + ": " + failed.message(), failed.value());
-    previous_.push_back({path, before ? std::optional(std::move(*before)) : std::nullopt, rights.mode});
-    if (!previous_.back().bytes) rights = rights_of(path);  // of the new directory
-    rights.mode = file.mode;
-    PH_TRY(replace_file(path, file.bytes, rights));
+Result<std::vector<std::string>> restore_machine_files(const NodeFiles& files, const std::string& data_dir) {
+  const MachinePlaces places{"", data_dir, io::is_appliance()};
+  std::vector<std::string> skipped;
+  for (const BackupFile& saved : files.machine) {
+    if (const auto file = machine_file(places, saved.path))
+      PH_TRY(write_machine_file(places, *file, saved.bytes));
+    else
+      skipped.push_back(saved.path);
   }
-  return {};
+  return skipped;
 }
 
-void FileChange::take_back() {
-  for (const Previous& p : previous_) {
-    FileRights rights = rights_of(p.path);
-    rights.mode = p.mode;
-    static_cast<void>(p.bytes ? replace_file(p.path, *p.bytes, rights) : remove_file(p.path));
-  }
-  previous_.clear();
-}
-
-Result<bool> make_temporary_certificate(const settings::Settings& settings, const std::string& directory) {
-  if (!settings.tls || ::access(settings.tls->key.c_str(), F_OK) == 0) return false;
+Result<bool> make_temporary_certificate(const settings::Settings& settings, const std::string& directory,
+                                        FileSet& files) {
+  if (!settings.tls || files.contains(inner_path(settings.tls->key, directory)) ||
+      ::access(settings.tls->key.c_str(), F_OK) == 0)
+    return false;
   if (inner_path(settings.tls->key, directory).empty() || inner_path(settings.tls->cert, directory).empty())
     return false;
   std::string authority = "/tmp/posthouse-XXXXXX";
@@ -140,8 +133,7 @@ Result<bool> make_temporary_certificate(const settings::Settings& settings, cons
     PH_ASSIGN(const io::PkiIssued issued, io::pki_issue(authority, {settings.node.name, {}, {}}));
     for (const auto& [from, to] :
          {std::pair(issued.key_file, settings.tls->key), std::pair(issued.certificate_file, settings.tls->cert)}) {
-      PH_ASSIGN(const std::string pem, read_file(from, kNodeFilesMax));
-      PH_TRY(replace_file(to, pem, rights_of(to)));
+      PH_ASSIGN(files[inner_path(to, directory)], read_file(from, kNodeFilesMax));
     }
     return {};
   };

@@ -1,6 +1,7 @@
 // The configuration of a node with the files that it names, for `posthouse backup` and `posthouse restore`.
 //
-// Entries of the archive: posthouse.toml; files/N for each file; records/N (records.h). It has no spools, cursors and
+// Entries of the archive: posthouse.toml; files/N for each file; machine/NAME for the other settings
+// (host/inventory/inventory.h), which releases before 0.3.0 skip; records/N (records.h). It has no spools, cursors and
 // sessions, and no node id: receivers would take the events of the restored node for repetitions.
 //
 // Only files in the directory of the configuration belong to a backup, because a restore writes them as root. The
@@ -14,6 +15,8 @@
 
 #include "base/result.h"
 #include "core/settings/settings.h"
+#include "host/inventory/file_set.h"
+#include "host/inventory/inventory.h"
 
 namespace ph::host {
 
@@ -27,10 +30,8 @@ struct NodeFiles {
   std::string configuration;
   std::vector<BackupFile> files;
   std::vector<std::string> left_out;  // absolute paths, for a note
+  std::vector<BackupFile> machine{};  // `path` is MachineFile::name
 };
-
-/// Maximum size of all files together.
-inline constexpr size_t kNodeFilesMax = 8UL << 20;
 
 /// Reads the configuration at `path` and its files. Errors: of files, config.* if it is not valid.
 Result<NodeFiles> read_node_files(const std::string& path, bool private_keys);
@@ -38,25 +39,12 @@ boost::json::object to_json(const NodeFiles& files);
 /// Errors: archive.damaged, also for a path that leaves the directory.
 Result<NodeFiles> node_files_of(const boost::json::object& document);
 
-/// The files of a directory that a restore replaces. take_back() brings the previous ones back.
-class FileChange {
- public:
-  explicit FileChange(std::string directory) : directory_(std::move(directory)) {}
-  Result<> write(const std::vector<BackupFile>& files);
-  void take_back();
+/// Writes NodeFiles::machine. Returns the names of the files that this kind of machine does not have.
+Result<std::vector<std::string>> restore_machine_files(const NodeFiles& files, const std::string& data_dir);
 
- private:
-  struct Previous {
-    std::string path;
-    std::optional<std::string> bytes;  // nullopt: the file did not exist
-    uint32_t mode;
-  };
-  std::string directory_;
-  std::vector<Previous> previous_;
-};
-
-/// Makes a key and a certificate for [tls] if the key does not exist and both belong into `directory`. No peer trusts
-/// the certificate, but the node can start. Returns whether it made them.
-Result<bool> make_temporary_certificate(const settings::Settings& settings, const std::string& directory);
+/// Adds a key and a certificate for [tls] to `files` if the key does not exist and both belong into `directory`. No
+/// peer trusts the certificate, but the node can start. Returns whether it made them.
+Result<bool> make_temporary_certificate(const settings::Settings& settings, const std::string& directory,
+                                        FileSet& files);
 
 }  // namespace ph::host
