@@ -13,6 +13,7 @@
 #include "core/settings/parse.h"
 #include "host/helper/command.h"
 #include "host/helper/durable_file.h"
+#include "host/inventory/admin_keys.h"
 #include "host/system/firewall.h"
 #include "host/system/guest_network_files.h"
 #include "host/system/hypervisor.h"
@@ -165,7 +166,9 @@ MachinePlan plan_machine(std::string_view configuration, const LocalState& local
   for (SystemFile& file : guest_network_files(local.guest_network, system, local.cards))
     plan.files.push_back(std::move(file));
   for (SystemFile& file : service_files(system)) plan.files.push_back(std::move(file));
-  plan.files.push_back({std::string(kAuthorizedKeys), merged_keys(system.admin_keys, local.authorized_keys)});
+  plan.files.push_back(
+      {std::string(kAuthorizedKeys),
+       without_barred_keys(merged_keys(system.admin_keys, local.authorized_keys), local.removed_keys)});
   if (!system.consumers.empty())
     plan.files.push_back({std::string(kConsumerKeys), consumer_keys(system, settings.node.data_dir)});
   if (!system.ca_certificates.empty()) {
@@ -180,6 +183,7 @@ LocalState read_local_state(const std::string& root) {
   LocalState out;
   out.membership = [root](const std::string& data_dir) { return stored_membership(root + data_dir); };
   out.authorized_keys = text_or_empty(root + std::string(kLocalKeys));
+  out.removed_keys = text_or_empty(root + std::string(kRemovedKeys));
   out.ca_bundle = text_or_empty(root + std::string(kSystemBundle));
   out.hostname = default_hostname(root);
   out.guest_network = stored_guest_network(root);

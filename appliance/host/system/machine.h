@@ -32,6 +32,7 @@ struct LocalState {
   std::string hostname = "posthouse";                                      // if the configuration has no name
   GuestNetwork guest_network{};                                            // of the hypervisor
   std::vector<std::string> cards{};                                        // in the order of their bus addresses
+  std::string removed_keys{};                                              // admin_keys.h
 };
 
 /// The planned state of the machine. Pure.
