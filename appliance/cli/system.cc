@@ -12,10 +12,15 @@
 #include "base/counted.h"
 #include "base/log.h"
 #include "cli/cli.h"
+#include "cli/config.h"
 #include "cli/helper.h"
+#include "cli/ssh.h"
+#include "cli/system_keys.h"
 #include "host/helper/command.h"
 #include "host/helper/durable_file.h"
 #include "host/notify.h"
+#include "host/revisions/config_change.h"
+#include "host/revisions/rollback_target.h"
 #include "host/system/clock.h"
 #include "host/system/console.h"
 #include "host/system/first_boot.h"
@@ -37,8 +42,8 @@ constexpr size_t kKeysMax = 1 << 20;
 
 struct SystemOptions {
   std::string config = std::string(host::kConfiguration);
-  std::string socket, key, what;
-  bool import = false, yes = false, discard_events = false, json = false, noted = false;
+  std::string socket, what, confirm;
+  bool import = false, yes = false, discard_events = false, json = false, noted = false, again = false;
 };
 using SharedSystemOptions = std::shared_ptr<SystemOptions>;
 
@@ -61,19 +66,6 @@ void add_appliance_action(host::HelperActions& actions, std::string name, Run ru
 }
 
 // --- actions
-
-host::HelperAnswer add_admin_key(const host::HelperRequest& request) {
-  const std::string key = request.text("key");
-  if (const std::string fault = settings::ssh_key_fault(key); !fault.empty()) return {kInvalid, fault, {}};
-  // First the file that outlives a restart, then the one that sshd reads.
-  for (const std::string_view place : {host::kLocalKeys, host::kAuthorizedKeys}) {
-    const std::string file(place);
-    const std::string keys = host::read_file(file, kKeysMax).value_or(std::string());
-    if (auto done = host::replace_file(file, host::merged_keys({}, keys + "\n" + key), {0644, 0, 0}); !done)
-      return answer_of(done.error());
-  }
-  return {kDone, "The key is valid now: ssh admin@" + io::host_name(), {}};
-}
 
 host::HelperAnswer set_power(const host::HelperRequest& request) {
   const std::string what = request.text("what");
@@ -133,14 +125,33 @@ host::HelperAnswer start_reset(const host::HelperRequest& request) {
   return {kDone, "The machine restarts and deletes the data.", {}};
 }
 
-host::HelperAnswer import_settings(const host::HelperRequest&) {
-  const host::ProvisioningReport report = host::first_boot(true);
-  std::string text = report.to_string();
+host::HelperAnswer import_settings(const host::HelperRequest& request) {
+  host::ChangeOptions options;
+  if (std::string wrong = read_confirm(request.text("confirm"), options); !wrong.empty()) return {kInvalid, wrong, {}};
+  const auto service = host::systemd_service({});
+  host::ConfigChange local(kServiceConfiguration, host::running_version(PH_VERSION), *service);
+  const std::string name_before = io::host_name();
+  std::string applied;
+  const auto apply = [&](const host::Bundle& bundle) -> Result<> {
+    PH_TRY(host::set_imported_hostname());  // the default of node.name
+    if (bundle.configuration && !options.confirm && host::removes_last_key(*bundle.configuration))
+      return fail(host::kBadSettingsFile, "it would leave no valid SSH key; add one to authorized_keys");
+    options.files = bundle.files;
+    const host::HelperAnswer answer =
+        bundle.configuration ? local.apply(*bundle.configuration, options) : local.apply_files(options);
+    if (answer.exit != kDone) return fail(host::kBadSettingsFile, answer.text);
+    applied = answer.text + "\n";
+    return {};
+  };
+  host::ProvisioningReport report = host::first_boot({true, request.flag("again"), apply});
   if (!report.imported.empty()) {
-    auto used = host::run_checked({"systemctl", "restart", "posthouse-system.service", "posthouse.service"},
-                                  {.timeout = std::chrono::minutes(3)});
-    if (!used) text += "error: " + used.error().to_string() + "\n";
+    auto used = service->apply_system();
+    if (used && io::host_name() != name_before) used = service->restart();
+    if (!used) report.errors.push_back(used.error().to_string());
   }
+  std::string text = report.to_string() + applied;
+  for (const std::string& file : report.unchanged) text += "skipped " + file + ": unchanged\n";
+  if (report.imported.empty() && !report.unchanged.empty()) text += "--again also imports unchanged files.\n";
   if (text.empty()) text = "No volume with settings was found.";
   return {report.errors.empty() ? kDone : kFailed, text, {}};
 }
@@ -189,9 +200,13 @@ int keep_clock() {
 }
 
 int first_boot(const SystemOptions& o) {
-  if (o.import) return perform("import-settings", {}, -1, o.json);
+  if (o.import) return perform("import-settings", {{"again", o.again}, {"confirm", o.confirm}}, -1, o.json);
   if (const auto refused = foreign_machine()) return report_error(kFailed, *refused);
-  const host::ProvisioningReport report = host::first_boot(false);
+  const auto apply = [](const host::Bundle& bundle) {
+    const auto service = host::systemd_service({});
+    return host::ConfigChange(kServiceConfiguration, host::running_version(PH_VERSION), *service).apply_at_boot(bundle);
+  };
+  const host::ProvisioningReport report = host::first_boot({.apply = apply});
   std::fputs(report.to_string().c_str(), stdout);
   return report.errors.empty() ? kDone : kFailed;
 }
@@ -265,9 +280,7 @@ void add_machine_verbs(CLI::App& app, const SharedSystemOptions& o, int& code) {
   show->add_option("PART", o->what, "files or firewall")->check(CLI::IsMember({"files", "firewall"}));
   show->add_option("-c,--config", o->config, "configuration file, - for standard input")->capture_default_str();
   show->callback([o, &code] { code = show_machine(*o); });
-  CLI::App* key = system->add_subcommand("add-key", "allow an administrator to log in over SSH");
-  key->add_option("KEY", o->key, "public key, one line in quotes")->required();
-  key->callback([o, &code] { code = perform("add-admin-key", {{"key", o->key}}, -1, false); });
+  add_key_verbs(*system, code);
   for (const char* name : {"reboot", "poweroff"})
     system->add_subcommand(name, std::string(name) == "reboot" ? "restart the machine" : "power the machine off")
         ->callback([name, &code] { code = perform("power", {{"what", name}}, -1, false); });
@@ -293,6 +306,8 @@ void add_machine_verbs(CLI::App& app, const SharedSystemOptions& o, int& code) {
 
 void add_system_actions(host::HelperActions& actions) {
   add_appliance_action(actions, "add-admin-key", add_admin_key);
+  add_appliance_action(actions, "list-admin-keys", list_admin_keys);
+  add_appliance_action(actions, "remove-admin-key", remove_admin_key);
   add_appliance_action(actions, "power", set_power);
   add_appliance_action(actions, "reset", start_reset);
   add_appliance_action(actions, "import-settings", import_settings);
@@ -305,7 +320,12 @@ void add_system_verbs(CLI::App& app, int& code) {
   add_machine_verbs(app, o, code);
 
   CLI::App* first = app.add_subcommand("firstboot", "prepare the appliance; started by systemd at each boot");
-  first->add_flag("--import", o->import, "import settings from a stick or the FAT partition now");
+  CLI::Option* now =
+      first->add_flag("--import", o->import, "import the new and changed settings of a stick or the FAT partition now");
+  now->required(over_ssh());
+  first->add_flag("--again", o->again, "also import unchanged files; with a stick, only its own")->needs(now);
+  first->add_option("--confirm", o->confirm, "roll the configuration back after this time unless it is confirmed")
+      ->needs(now);
   first->callback([o, &code] { code = first_boot(*o); });
 
   CLI::App* reset = app.add_subcommand("reset", "delete the configuration, the data or everything, and restart");

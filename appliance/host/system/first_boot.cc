@@ -12,6 +12,7 @@
 #include "host/system/hypervisor.h"
 #include "host/system/instance.h"
 #include "host/system/machine.h"
+#include "host/system/node_units.h"
 #include "host/system/places.h"
 #include "host/system/reset.h"
 #include "host/system/volumes.h"
@@ -55,6 +56,8 @@ std::vector<SettingsSource> find_sources(bool always, std::vector<MountedVolume>
     mounted.push_back(std::move(*mount));
     const MountedVolume* own = &mounted.back();
     out.push_back({volume.name, own->directory(), "", [own] { return own->make_writable(); }, volume.hypervisor});
+    std::error_code missing;
+    out.back().stick = !volume.hypervisor && std::filesystem::canonical(kOwnSettings, missing) != volume.device;
   }
   return out;
 }
@@ -85,7 +88,7 @@ std::optional<settings::System> prepared_system() {
   return system_in(find_sources(true, mounted, ignored));
 }
 
-ProvisioningReport first_boot(bool always) {
+ProvisioningReport first_boot(const ImportOptions& options) {
   std::vector<std::string> errors;
   const auto note = [&errors](const auto& result) {
     if (!result) errors.push_back(result.error().to_string());
@@ -106,17 +109,19 @@ ProvisioningReport first_boot(bool always) {
     note(run_checked({"systemd-tmpfiles", "--create", "posthouse-appliance.conf", "posthouse.conf"}));
   note(create_host_keys(std::string(kHostKeys)));
   ProvisioningReport report;
-  {
+  if (const std::string notice = moved_notice(); !notice.empty()) {
+    errors.push_back(notice);
+  } else {
     std::vector<MountedVolume> mounted;
-    std::vector<SettingsSource> sources = find_sources(always, mounted, errors);
-    if (!always && compare_instance("", sources) == InstanceChange::copied) {
+    std::vector<SettingsSource> sources = find_sources(options.requested, mounted, errors);
+    if (!options.requested && compare_instance("", sources) == InstanceChange::copied) {
       note(leave_template(""));
       note(create_host_keys(std::string(kHostKeys)));
       (void)run_command(
           {"systemctl", "--no-block", "try-restart", "systemd-journald.service"});  // for the new machine id
     }
-    report = provision("", sources, always);
-    if (!always) note(record_instance("", sources));
+    report = provision("", sources, options);
+    if (!options.requested) note(record_instance("", sources));
     note(record_hypervisor_volume("", std::ranges::any_of(mounted, &MountedVolume::from_hypervisor)));
   }
   note(set_imported_hostname());

@@ -11,9 +11,8 @@
 
 namespace ph::host {
 
-/// Prepares this machine. The report is also stored for the console. `always`: import settings although the machine has
-/// some, because a person requests it.
-ProvisioningReport first_boot(bool always);
+/// Prepares this machine. The report is also stored for the console.
+ProvisioningReport first_boot(const ImportOptions& options);
 
 /// Returns the table [system] of the configuration that the first start will import, if that table is valid. The initrd
 /// needs it before there is a place to import to.

@@ -40,7 +40,7 @@ class Hypervisor : public testing::Test {
     io::write_file(volume_ / file, text.replace(text.find(from), from.size(), to));
   }
   ProvisioningReport start(bool always = false) {
-    return provision(root_.path(), {{"volume", volume_.path(), "", {}, true}}, always);
+    return provision(root_.path(), {{"volume", volume_.path(), "", {}, true}}, {.requested = always});
   }
   MachinePlan plan(const std::string& tables = "") {
     return plan_machine(std::string(kListener) + tables, read_local_state(root_.path()));

@@ -8,9 +8,11 @@
 #include <array>
 #include <cerrno>
 #include <filesystem>
+#include <map>
 #include <optional>
 
 #include "base/mask.h"
+#include "base/saved_text.h"
 #include "core/settings/at.h"
 #include "core/settings/document.h"
 #include "core/settings/parse.h"
@@ -19,13 +21,12 @@
 #include "core/settings/tree.h"
 #include "host/helper/descriptor.h"
 #include "host/helper/durable_file.h"
+#include "host/inventory/admin_keys.h"
+#include "host/system/due_sources.h"
 #include "host/system/hypervisor.h"
 #include "host/system/places.h"
 #include "io/config_file.h"
-#include "io/config_files.h"
 #include "io/random_seed.h"
-#include "io/text_file.h"
-#include "io/tls/crypto.h"
 #include "io/tls/tls.h"
 #include "port/files.h"
 
@@ -33,18 +34,8 @@ namespace ph::host {
 namespace {
 
 constexpr size_t kSmallFileMax = 256 * 1024;
-constexpr size_t kNetworkFilesMax = 64;
-constexpr size_t kRememberedMax = 64;  // digests of imported sources
-constexpr std::array<std::string_view, 3> kCertificateFiles = {"ca.crt", "node.crt", "node.key"};
-
-std::string hex(std::string_view bytes) {
-  std::string out;
-  for (unsigned char c : bytes) {
-    out += "0123456789abcdef"[c >> 4];
-    out += "0123456789abcdef"[c & 15];
-  }
-  return out;
-}
+constexpr ptrdiff_t kNetworkFilesMax = 64;
+constexpr std::array<const char*, 3> kCertificateFiles = {"ca.crt", "node.crt", "node.key"};
 
 /// Windows editors begin a text with a byte order mark and end its lines with CR LF.
 std::string plain_text(std::string text) {
@@ -61,94 +52,41 @@ std::string path(const SettingsSource& source, std::string_view name) {
 
 class Provision {
  public:
-  Provision(std::string root, const std::vector<SettingsSource>& sources) : root_(std::move(root)), all_(sources) {}
+  Provision(const std::string& root, const std::vector<SettingsSource>& sources, const ImportOptions& options)
+      : root_(root), all_(sources), options_(options), due_(root, sources, options, report_) {}
 
-  ProvisioningReport run(bool always) {
-    std::string imported_before;
-    const auto mark = read_file(root_ + std::string(kProvisioned), kSmallFileMax);
-    if (mark) imported_before = *mark;
-    std::string seen;
-    for (const SettingsSource& source : all_) {
-      const std::string digest = digest_of(source) + "\n";
-      const bool forced = std::filesystem::exists(path(source, "force")) &&
-                          imported_before.find(digest) == std::string::npos &&
-                          !imported_before.contains(digest_of(source, true));
-      if (always || !mark || forced || source.instance != InstanceChange::none) due_.push_back(&source);
-      if (!mark || forced) seen += digest;
-    }
-    if (!due_.empty()) {
-      const std::string instance_keys = import_instance(root_, due_, report_);
-      certificates();
-      keys(instance_keys);
+  ProvisioningReport run() {
+    if (!due_.all().empty()) {
+      note(keys(import_instance(root_, due_.all(), report_)));
       networks();
       configuration();
     }
-    import_guest_network(root_, all_, always || !mark, report_);
-    default_configuration();
-    remember(imported_before, seen, !mark);
+    import_guest_network(root_, all_, options_.requested || due_.first(), report_);
+    if (!std::filesystem::exists(file_)) note(default_configuration(""));
+    note(due_.finish());
     return std::move(report_);
   }
 
  private:
-  struct Found {
-    const SettingsSource* source;
-    std::string text;
-  };
+  /// By ConfigFile::name.
+  using Supplied = std::map<std::string, SuppliedFile>;
 
-  void error(std::string text) { report_.errors.push_back(std::move(text)); }
-  void imported(std::string_view name, const SettingsSource& source) {
-    report_.imported.push_back(std::string(name) + " from " + source.name);
+  bool note(const Result<>& result) {
+    if (!result) report_.errors.push_back(result.error().to_string());
+    return result.has_value();
   }
-
-  /// The content of a source without its private key, which is erased after the first import.
-  /// `raw`: as version 0.1.0 recorded it, with byte order marks. An update must not import such a source again.
-  static std::string digest_of(const SettingsSource& source, bool raw = false) {
-    const auto read = [raw](const std::string& file) {
-      return raw ? read_file(file, settings::kDocumentMax) : io::read_config_text(file);
-    };
-    std::vector<std::string> names;
-    std::error_code missing;
-    for (const auto& entry : std::filesystem::directory_iterator(source.directory, missing))
-      if (names.size() < 1000 && entry.is_regular_file(missing) && entry.path().filename() != "node.key")
-        names.push_back(entry.path().filename().string());
-    std::ranges::sort(names);
-    std::string all;
-    for (const std::string& name : names)
-      all += name + "\n" +
-             hex(io::MbedCrypto().digest(port::Hash::sha256,
-                                         read(source.directory + "/" + name).value_or(std::string()))) +
-             "\n";
-    return hex(io::MbedCrypto().digest(port::Hash::sha256, all));
+  void refuse(const SuppliedFile& file, const std::string& reason) {
+    report_.errors.push_back(file.source->name + ": " + file.name + reason);
+    due_.refused(file);
   }
-
-  /// The file from the first source that has it. An empty file counts as missing.
-  std::optional<Found> find(std::string_view name, size_t bytes_max) {
-    for (const SettingsSource* source : due_) {
-      auto text = io::read_text(path(*source, name), bytes_max);
-      if (text && !text->empty()) return Found{source, std::move(*text)};
-      if (!text && text.error().code != port::file_errors::not_found)
-        error(source->name + ": " + text.error().to_string());
-    }
+  void imported(const SuppliedFile& file) { report_.imported.push_back(file.name + " from " + file.source->name); }
+  std::optional<SuppliedFile> find_text(const std::string& name, size_t bytes_max) {
+    auto file = due_.find(name);
+    if (!file) return file;
+    const auto text = decode_text(file->bytes);
+    if (text && text->size() <= bytes_max) return SuppliedFile{file->source, name, plain_text(*text)};
+    refuse(*file, ": " + (text ? "more than " + std::to_string(bytes_max) + " bytes" : text.error().to_string()));
     return std::nullopt;
-  }
-  bool store(std::string_view file, std::string_view text, mode_t mode) {
-    const std::string to = root_ + std::string(file);
-    std::error_code failed;
-    const std::filesystem::path directory = std::filesystem::path(to).parent_path();
-    if (!std::filesystem::exists(directory)) {
-      std::filesystem::create_directories(directory, failed);
-      // Like the directory above it, which decides the group that reads the files.
-      const FileRights above = rights_of(directory.parent_path().string());
-      if (::chown(directory.c_str(), above.user, above.group) != 0) error(directory.string() + ": owner not set");
-      std::filesystem::permissions(directory, std::filesystem::perms(above.mode & 0777), failed);
-    }
-    FileRights rights = rights_of(to);
-    rights.mode = mode;
-    if (auto written = replace_file(to, text, rights); !written) {
-      error(written.error().to_string());
-      return false;
-    }
-    return true;
   }
 
   /// The files of a shared invitation have a mask as node.name. Replaces it by the present name if that matches, or
@@ -164,7 +102,7 @@ class Provision {
     std::string name = name_in(io::read_config_text(root_ + std::string(kConfiguration)).value_or("")).text;
     if (name.empty() || !mask_matches(mask.text, name)) {
       name = mask.text;
-      name.replace(name.rfind('*'), 1, hex(io::random_bytes(5)));
+      name.replace(name.rfind('*'), 1, to_hex(io::random_bytes(5)));
       std::erase(name, '*');
     }
     size_t at = 0;
@@ -173,142 +111,171 @@ class Provision {
     return at == text.npos ? text : text.replace(at, mask.text.size(), name);
   }
 
+  /// Imports the configuration with its files. If the first one is invalid, the certificates are still imported.
   void configuration() {
-    const auto found = find("posthouse.toml", settings::kDocumentMax);
-    if (!found) return;
-    const std::string text = with_own_name(plain_text(found->text));
-    settings::Diagnostics ignored;
-    if (settings::read_document(text, ignored).entries.empty() && ignored.errors() == 0) return;  // comments only
-    const std::optional<settings::System> system = settings::parse_system(text);
-    settings::Outcome outcome = settings::parse(text, default_hostname(root_));
-    io::check_files(outcome);
-    std::erase_if(outcome.diagnostics, [](const auto& d) { return d.severity != settings::Severity::error; });
-    if (outcome.diagnostics.empty()) {
-      if (store(kConfiguration, text, 0640)) imported("posthouse.toml", *found->source);
-      return;
+    const Supplied own = certificates();
+    auto file = find_text("posthouse.toml", settings::kDocumentMax);
+    settings::Diagnostics syntax;
+    if (file && settings::read_document(file->bytes, syntax).entries.empty() && syntax.errors() == 0)
+      file.reset();  // comments only
+    if (file) {
+      const std::string text = with_own_name(file->bytes);
+      const auto changed = change(text, own);
+      if (changed) return imported(*file);
+      refuse(*file, (due_.first() ? " is invalid, the default configuration is used\n"
+                                  : " is not imported, the configuration stays\n") +
+                        changed.error().detail);
+      if (!due_.first()) return;
+      note(default_configuration(text));
     }
-    error(found->source->name + ": posthouse.toml is invalid, the default configuration is used\n" +
-          outcome.to_string("posthouse.toml"));
-    const auto fallback = io::read_config_text(root_ + std::string(kDefaultConfiguration));
-    if (!fallback) return;
-    const std::string machine = system ? settings::sections_of(text, "system") : std::string();
-    const std::string joined = settings::without_sections(*fallback, "system") + "\n" + machine;
-    const bool usable = !machine.empty() && settings::parse(joined, default_hostname(root_)).settings;
-    store(kConfiguration, usable ? joined : *fallback, 0640);
-  }
-  void default_configuration() {
-    if (std::filesystem::exists(root_ + std::string(kConfiguration))) return;
-    const auto fallback = io::read_config_text(root_ + std::string(kDefaultConfiguration));
-    if (fallback)
-      store(kConfiguration, *fallback, 0640);
-    else
-      error("no configuration: " + fallback.error().to_string());
+    if (!std::filesystem::exists(file_)) note(default_configuration(""));
+    if (const auto changed = change(std::nullopt, own); !changed)
+      report_.errors.push_back("the files of the configuration are not imported\n" + changed.error().detail);
   }
 
-  void keys(const std::string& of_instance) {
-    std::string accepted;
-    const char* const name = "authorized_keys";
-    if (const auto found = find(name, kSmallFileMax)) {
-      const std::string text = plain_text(found->text);
-      const size_t before = accepted.size();
-      for (size_t at = 0, line_number = 1; at < text.size(); ++line_number) {
-        const size_t end = std::min(text.find('\n', at), text.size());
-        const std::string line = text.substr(at, end - at);
-        at = end + 1;
-        if (line.find_first_not_of(" \t") == std::string::npos || line[0] == '#') continue;
-        if (const std::string fault = settings::ssh_key_fault(line); !fault.empty())
-          error(found->source->name + ": " + name + ":" + std::to_string(line_number) + ": " + fault);
-        else
-          accepted += line + "\n";
-      }
-      if (accepted.size() > before) imported(name, *found->source);
+  /// Checks and stores a configuration, or the present one, with `supplied` and the new files that it names.
+  Result<> change(const std::optional<std::string>& fresh, Supplied supplied) {
+    const std::string text = fresh.value_or(io::read_config_text(file_).value_or(""));
+    const std::vector<ConfigFile> named = config_files(text, directory_);
+    for (const ConfigFile& file : named)
+      if (auto found = find_named(named, file)) supplied.emplace(file.name, std::move(*found));
+    if (!fresh && supplied.empty()) return {};
+    Bundle bundle{fresh, {}};
+    for (const auto& [name, file] : supplied) bundle.files[name] = file.bytes;
+    Result<> stored = store(text, bundle);
+    for (const auto& [name, file] : supplied) {
+      const auto use = std::ranges::find(named, name, &ConfigFile::name);
+      if (!stored)
+        due_.refused(file);
+      else if (read_file(std::filesystem::path(directory_) / name, kNodeFilesMax) != file.bytes)
+        report_.errors.push_back(file.source->name + ": " + file.name + " is older than the list of this machine");
+      else
+        taken(file, file.name == "node.key" || (use != named.end() && use->is_private_key()));
     }
-    accepted += of_instance;
-    // A source without a valid key changes nothing: an empty file must not lock out the administrators.
-    if (!accepted.empty()) store(kLocalKeys, accepted, 0644);
+    return stored;
+  }
+  /// A source has the file under its name, or in its top folder.
+  std::optional<SuppliedFile> find_named(const std::vector<ConfigFile>& named, const ConfigFile& file) {
+    if (file.name.empty()) return std::nullopt;
+    const bool missing = !std::filesystem::exists(file.path);
+    if (auto found = due_.find(file.name, missing)) return found;
+    const std::string last = std::filesystem::path(file.name).filename();
+    const ConfigFile* meant = find_config_file(named, last);
+    return last != file.name && meant && meant->name == file.name ? due_.find(last, missing) : std::nullopt;
+  }
+  Result<> store(const std::string& text, Bundle& bundle) {
+    settings::Outcome outcome = check_with_files(text, default_hostname(root_), directory_, bundle.files);
+    std::erase_if(outcome.diagnostics, [](const auto& d) { return d.severity != settings::Severity::error; });
+    if (!outcome.diagnostics.empty()) return fail(kBadSettingsFile, outcome.to_string("posthouse.toml"));
+    if (!due_.first() && options_.apply) return options_.apply(bundle);
+    PH_TRY(write_file_set(directory_, bundle.files));
+    return replace_file(file_, text, rights_of(file_));
+  }
+  void taken(const SuppliedFile& file, bool private_key) {
+    imported(file);
+    if (!private_key || !file.source->make_writable || !std::filesystem::exists(file.source->file(file.name))) return;
+    auto erased = file.source->make_writable();
+    if (erased) erased = erase_file(file.source->file(file.name));
+    if (!erased)
+      report_.errors.push_back(file.source->name + ": " + file.name +
+                               " is still there, erase it yourself: " + erased.error().to_string());
+  }
+
+  /// Stores the default configuration, with the [system] of an invalid one.
+  Result<> default_configuration(const std::string& invalid) {
+    PH_ASSIGN(const std::string fallback, io::read_config_text(root_ + std::string(kDefaultConfiguration)));
+    const std::string machine = settings::parse_system(invalid) ? settings::sections_of(invalid, "system") : "";
+    const std::string joined = settings::without_sections(fallback, "system") + "\n" + machine;
+    const bool usable = !machine.empty() && settings::parse(joined, default_hostname(root_)).settings;
+    PH_TRY(make_directories(directory_));
+    return replace_file(file_, usable ? joined : fallback, rights_of(file_));
+  }
+
+  Result<> keys(const std::string& of_hypervisor) {
+    PH_ASSIGN(AdminKeys own, AdminKeys::open(root_));
+    if (const auto file = find_text("authorized_keys", kSmallFileMax))
+      if (change_keys(own, due_.key_changes(file->source, valid_keys(*file)))) imported(*file);
+    change_keys(own, due_.key_changes(nullptr, key_lines(of_hypervisor)));
+    return own.save();
+  }
+  std::vector<std::string> valid_keys(const SuppliedFile& file) {
+    std::vector<std::string> out;
+    for (size_t at = 0, number = 1; at < file.bytes.size(); ++number) {
+      const size_t end = std::min(file.bytes.find('\n', at), file.bytes.size());
+      const std::string line(without_blanks(std::string_view(file.bytes).substr(at, end - at)));
+      at = end + 1;
+      if (line.empty() || line[0] == '#') continue;
+      if (const std::string fault = settings::ssh_key_fault(line); !fault.empty())
+        refuse(file, ":" + std::to_string(number) + ": " + fault);
+      else
+        out.push_back(line);
+    }
+    return out;
+  }
+  /// Returns true if a key was added or dropped.
+  bool change_keys(AdminKeys& own, DueSources::KeyChanges changes) {
+    for (const std::string& line : std::exchange(changes.added, {})) {
+      if (own.is_barred(key_fingerprint(line))) {
+        report_.barred.push_back(key_fingerprint(line));
+        continue;
+      }
+      own.add(line);
+      changes.added.push_back(line);
+    }
+    for (const std::string& fingerprint : changes.dropped)
+      if (own.valid().size() > 1) own.drop(fingerprint);
+    return !changes.added.empty() || !changes.dropped.empty();
   }
 
   void networks() {
-    std::vector<std::string> taken;
-    for (const SettingsSource* source : due_) {
-      std::error_code missing;
-      for (const auto& entry : std::filesystem::directory_iterator(source->directory, missing)) {
-        std::string name = entry.path().filename().string();
-        if (!name.ends_with(".network") || name.starts_with('.')) continue;
-        if (name.starts_with(source->prefix)) name.erase(0, source->prefix.size());
-        if (std::ranges::find(taken, name) != taken.end()) continue;
-        const auto text = read_file(entry.path().string(), kSmallFileMax);
-        if (!text || text->find("[Match]") == text->npos || taken.size() == kNetworkFilesMax) {
-          error(source->name + ": " + name + ": " +
-                (!text                              ? text.error().to_string()
-                 : taken.size() == kNetworkFilesMax ? "too many files"
-                                                    : "no section [Match]"));
-          continue;
-        }
-        if (taken.empty()) remove_networks();
-        taken.push_back(name);
-        if (store(std::string(kImportedNetworks) + "/" + name, plain_text(*text), 0644)) imported(name, *source);
-      }
+    const MachinePlaces places{.root = root_, .appliance = true};
+    for (const std::string& name : due_.names()) {
+      const auto place = machine_file(places, "network/" + name);
+      const auto file = place ? find_text(name, kSmallFileMax) : std::nullopt;
+      if (!file) continue;
+      const bool removes = file->bytes.find_first_not_of(" \n") == std::string::npos;
+      if (!removes && !file->bytes.contains("[Match]"))
+        refuse(*file, ": no section [Match]");
+      else if (!removes && !std::filesystem::exists(place->path) &&
+               std::ranges::count(machine_files(places), place->part, &MachineFile::part) >= kNetworkFilesMax)
+        refuse(*file, ": too many files");
+      else if (const auto done = removes ? remove_file(place->path) : write_machine_file(places, *place, file->bytes))
+        imported(*file);
+      else
+        refuse(*file, ": " + done.error().to_string());
     }
-  }
-  void remove_networks() {
-    std::error_code failed;
-    std::filesystem::remove_all(root_ + std::string(kImportedNetworks), failed);
   }
 
   /// The three files are checked together with those that the machine has, because a certificate without its key, or a
   /// key of another certificate, keeps the daemon from its start.
-  void certificates() {
-    std::array<std::optional<Found>, kCertificateFiles.size()> found;
-    for (size_t i = 0; i < found.size(); ++i) found[i] = find(kCertificateFiles[i], kSmallFileMax);
-    if (std::ranges::none_of(found, [](const auto& f) { return f.has_value(); })) return;
-    const std::string staging = "/run/posthouse-system/import";
-    std::error_code failed;
-    std::filesystem::create_directories(root_ + staging, failed);
-    std::filesystem::permissions(root_ + staging, std::filesystem::perms::owner_all, failed);
+  Supplied certificates() {
+    Supplied out;
     std::array<std::string, kCertificateFiles.size()> files;
-    for (size_t i = 0; i < found.size(); ++i) {
-      const std::string name = "/" + std::string(kCertificateFiles[i]);
-      if (found[i] && store(staging + name, found[i]->text, 0600))
-        files[i] = root_ + staging + name;
-      else if (const std::string own = root_ + std::string(kTlsDirectory) + name; std::filesystem::exists(own))
-        files[i] = own;
+    for (size_t i = 0; i < files.size(); ++i) {
+      const std::string name = std::string("tls/") + kCertificateFiles[i], own = directory_ + "/" + name;
+      if (std::filesystem::exists(own)) files[i] = own;
+      if (auto found = due_.find(kCertificateFiles[i])) {
+        files[i] = found->source->file(found->name);
+        out.emplace(name, std::move(*found));
+      }
     }
+    if (out.empty()) return out;
     const bool pair = !files[1].empty() && !files[2].empty();
     const auto read = port::TlsContext::read(
         {.ca_file = files[0], .certificate_file = pair ? files[1] : "", .key_file = pair ? files[2] : ""});
-    if (!read)
-      error("certificates are not imported: " + read.error().to_string());
-    else if (found[1] && !pair)
-      error("certificates are not imported: node.crt has no node.key");
-    else
-      for (size_t i = 0; i < found.size(); ++i)
-        if (found[i]) certificate(kCertificateFiles[i], *found[i]);
-    std::filesystem::remove_all(root_ + staging, failed);
-  }
-  void certificate(std::string_view name, const Found& found) {
-    const bool secret = name == "node.key";
-    if (!store(std::string(kTlsDirectory) + "/" + std::string(name), found.text, secret ? 0640 : 0644)) return;
-    imported(name, *found.source);
-    if (!secret || !found.source->make_writable) return;
-    auto erased = found.source->make_writable();
-    if (erased) erased = erase_file(path(*found.source, name));
-    if (!erased)
-      error(found.source->name + ": node.key is still there, erase it yourself: " + erased.error().to_string());
+    if (read && (pair || !out.contains("tls/node.crt"))) return out;
+    report_.errors.push_back("certificates are not imported: " +
+                             (read ? "node.crt has no node.key" : read.error().to_string()));
+    for (const auto& [name, file] : out) due_.refused(file);
+    return {};
   }
 
-  void remember(const std::string& before, const std::string& seen, bool first) {
-    if (!first && seen.empty()) return;
-    std::string text = before + seen;
-    while (std::ranges::count(text, '\n') > static_cast<std::ptrdiff_t>(kRememberedMax))
-      text.erase(0, text.find('\n') + 1);
-    store(kProvisioned, text, 0644);
-  }
-
-  std::string root_;
+  const std::string& root_;
+  const std::string file_ = root_ + std::string(kConfiguration), directory_ = config_directory(file_);
   const std::vector<SettingsSource>& all_;
-  std::vector<const SettingsSource*> due_;
+  const ImportOptions& options_;
   ProvisioningReport report_;
+  DueSources due_;
 };
 
 }  // namespace
@@ -321,11 +288,13 @@ std::string ProvisioningReport::to_string() const {
   std::string out;
   for (const std::string& line : errors) out += "error: " + line + (line.ends_with('\n') ? "" : "\n");
   for (const std::string& line : imported) out += "imported " + line + "\n";
+  for (const std::string& key : barred) out += "skipped the removed key " + key + "; `system add-key` admits it\n";
   return out;
 }
 
-ProvisioningReport provision(const std::string& root, const std::vector<SettingsSource>& sources, bool always) {
-  return Provision(root, sources).run(always);
+ProvisioningReport provision(const std::string& root, const std::vector<SettingsSource>& sources,
+                             const ImportOptions& options) {
+  return Provision(root, sources, options).run();
 }
 
 std::optional<settings::System> system_in(const std::vector<SettingsSource>& sources) {

@@ -3,15 +3,16 @@
 //
 //   posthouse.toml             the configuration
 //   authorized_keys            SSH keys of administrators, beside those of the configuration
-//   *.network                  files of systemd-networkd, for what [[system.interface]] cannot express
-//   ca.crt node.crt node.key   certificates; the key is erased at its source once it is stored here
-//   user-data                  of cloud-init: SSH keys in it are accepted; hypervisor.h has the other files of
-//   cloud-init force                      import this source again, once for each change of its files
+//   *.network                  files of systemd-networkd, for what [[system.interface]] cannot express; empty: removes
+//   it ca.crt node.crt node.key   certificates, also if the configuration does not name them yet other files those that
+//   the configuration names; private keys are erased at their source user-data                  of cloud-init;
+//   hypervisor.h has its files force                      import this source at the next start, once for each change of
+//   its files
 //
-// Each file is optional. The first source that has a file provides it. Sources are imported at the first start; a later
-// one imports only those with `force`. An invalid file is reported and the others are imported: with an invalid
-// configuration the machine uses the default one, with the [system] of the invalid one if that table is valid, so that
-// it stays reachable.
+// Each file is optional. Sources are imported at the first start; a later one imports only those with `force`. The
+// first source in which a file is new or changed provides it, and all other settings of the machine stay. An invalid
+// file is reported and the others are imported. If the first configuration is invalid, the machine uses the default
+// one, with the [system] of the invalid one if that table is valid, so that it stays reachable.
 //
 // A power cut at any moment repeats the import at the next start. The mark that it is done is written last.
 #pragma once
@@ -19,11 +20,13 @@
 #include <cstdint>
 #include <functional>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
 #include "base/result.h"
 #include "core/settings/system.h"
+#include "host/inventory/file_set.h"
 
 namespace ph::host {
 
@@ -40,6 +43,7 @@ struct SettingsSource {
   std::string prefix;                         // of file names: "posthouse." for credentials
   std::function<Result<>()> make_writable{};  // empty: nothing can be erased there
   bool hypervisor = false;                    // the files of hypervisor.h count only in such a source
+  bool stick = false;                         // does not belong to the machine
   InstanceChange instance = InstanceChange::none;
 
   /// Returns the path of a file in this source.
@@ -49,15 +53,25 @@ struct SettingsSource {
 struct ProvisioningReport {
   std::vector<std::string> imported;
   std::vector<std::string> errors;
+  std::vector<std::string> barred;  // fingerprints of skipped SSH keys
+  std::set<std::string> unchanged;  // files that were skipped
   std::string to_string() const;
+};
+
+struct ImportOptions {
+  bool requested = false;  // by a person: all sources are due
+  bool again = false;      // unchanged files count, too
+  /// Stores a checked change as a revision. The first import has no revision to return to, and does not call it.
+  std::function<Result<>(const Bundle&)> apply{};
 };
 
 /// Default configuration of the image.
 inline constexpr std::string_view kDefaultConfiguration = "/usr/lib/posthouse/settings/posthouse.toml";
 
 /// Imports the sources that are due into the machine whose files lie below `root`. Afterwards there is a configuration,
-/// if the image has a default one. `always`: all sources are due, because a person requests it.
-ProvisioningReport provision(const std::string& root, const std::vector<SettingsSource>& sources, bool always = false);
+/// if the image has a default one.
+ProvisioningReport provision(const std::string& root, const std::vector<SettingsSource>& sources,
+                             const ImportOptions& options = {});
 
 /// Returns the table [system] of the configuration that provision() would import; nullopt if there is no valid one.
 std::optional<settings::System> system_in(const std::vector<SettingsSource>& sources);

@@ -7,6 +7,7 @@
 #include <filesystem>
 
 #include "host/system/first_boot.h"
+#include "host/system/import_record.h"
 #include "host/system/places.h"
 #include "io/tls/pki.h"
 #include "support/test_files.h"
@@ -38,7 +39,7 @@ class Provisioning : public testing::Test {
   }
   SettingsSource source(const std::string& name) {
     fs::create_directories(volumes_ / name);
-    return {name, volumes_ / name, "", [] { return Result<>(); }};
+    return {name, volumes_ / name, "", [] { return Result<>(); }, false, name == "stick"};
   }
   ProvisioningReport import(const std::vector<SettingsSource>& sources) { return provision(root_.path(), sources); }
   std::string own(std::string_view path) const { return io::read_file(root_.path() + std::string(path)); }
@@ -52,7 +53,8 @@ TEST_F(Provisioning, mask_of_a_shared_invitation_becomes_a_name_that_stays) {
   EXPECT_THAT(import({seed}).errors, IsEmpty());
   const std::string first = own(kConfiguration);
   EXPECT_THAT(first, testing::ContainsRegex("name = \"shop-[0-9a-f]{10}\""));
-  EXPECT_THAT(provision(root_.path(), {seed}, true).imported, ElementsAre("posthouse.toml from seed"));
+  EXPECT_THAT(provision(root_.path(), {seed}, {.requested = true, .again = true}).imported,
+              ElementsAre("posthouse.toml from seed"));
   EXPECT_EQ(own(kConfiguration), first);
 }
 
@@ -123,6 +125,9 @@ TEST_F(Provisioning, reports_an_invalid_configuration_and_keeps_the_machine_reac
   // If the fault is in [system] itself, nothing of the file can be used.
   put(volumes_ / "partition/posthouse.toml", kValid + interface + "gateway = \"192.0.3.1\"\n");
   put(volumes_ / "partition/force", "");
+  EXPECT_THAT(import(sources).to_string(), HasSubstr("the configuration stays"));
+  EXPECT_EQ(own(kConfiguration), kDefault + "\n" + interface);
+  fs::remove(root_.path() + std::string(kProvisioned));
   EXPECT_THAT(import(sources).to_string(), HasSubstr("is outside of the networks"));
   EXPECT_EQ(own(kConfiguration), kDefault);
 }
@@ -149,7 +154,7 @@ TEST_F(Provisioning, erases_a_private_key_after_its_import) {
   EXPECT_EQ(own("/etc/posthouse/tls/node.key"), secret);
   EXPECT_FALSE(fs::exists(volumes_ / "partition/node.key"));
   EXPECT_EQ(io::read_file(volumes_ / "same-bytes"), std::string(secret.size(), '\0'));
-  EXPECT_FALSE(fs::exists(root_ / "run/posthouse-system/import"));
+  EXPECT_EQ(std::distance(fs::directory_iterator(root_ / "etc/posthouse"), {}), 2);  // no copy of the check remains
 }
 
 TEST_F(Provisioning, accepts_credentials_and_the_keys_of_a_cloud_config) {
@@ -165,6 +170,64 @@ TEST_F(Provisioning, accepts_credentials_and_the_keys_of_a_cloud_config) {
   EXPECT_EQ(own(kLocalKeys), kAnna + "\n" + kBert + "\n");
   EXPECT_EQ(own(kConfiguration), kValid);
   EXPECT_TRUE(fs::exists(root_ / "var/lib/posthouse-system/network/wan.network"));
+}
+
+/// A machine that was configured over SSH after its first start. The parameter: that start was of release 0.2.0.
+class LaterImport : public Provisioning, public testing::WithParamInterface<bool> {
+ protected:
+  LaterImport() {
+    put(partition_.file("posthouse.toml"), "# factory\n" + kValid);
+    put(partition_.file("authorized_keys"), kAnna);
+    put(partition_.file("lan.network"), "[Match]\nName=lan\n");
+    import({partition_});
+    if (GetParam()) fs::remove(root_.path() + std::string(kImportRecord));
+    put(root_.path() + std::string(kConfiguration), changed_);
+  }
+  ProvisioningReport request() { return provision(root_.path(), {stick_, partition_}, {.requested = true}); }
+
+  const SettingsSource stick_ = source("stick"), partition_ = source("partition");
+  const std::string changed_ = kValid + "[broker.jwt]\nsecret_file = '" + root_ / "etc/posthouse/jwt/secret'\n";
+};
+INSTANTIATE_TEST_SUITE_P(Releases, LaterImport, testing::Bool());
+
+TEST_P(LaterImport, adds_only_the_files_of_a_stick) {
+  put(stick_.file("authorized_keys"), kBert);
+  put(stick_.file("wan.network"), "[Match]\nName=wan\n");
+  put(stick_.file("secret"), "s3");
+  EXPECT_THAT(request().imported,
+              ElementsAre("authorized_keys from stick", "wan.network from stick", "secret from stick"));
+  EXPECT_EQ(own(kConfiguration), changed_);
+  EXPECT_EQ(own(kLocalKeys), kAnna + "\n" + kBert + "\n");
+  EXPECT_EQ(own("/etc/posthouse/jwt/secret"), "s3");
+  EXPECT_EQ(request().to_string(), "");
+  EXPECT_TRUE(fs::exists(root_ / "var/lib/posthouse-system/network/lan.network"));
+  put(stick_.file("lan.network"), "");
+  request();
+  EXPECT_FALSE(fs::exists(root_ / "var/lib/posthouse-system/network/lan.network"));
+}
+
+TEST_P(LaterImport, follows_an_edit_of_the_keys_on_the_partition) {
+  import({partition_});
+  put(partition_.file("authorized_keys"), kBert);
+  put(partition_.file("force"), "");
+  EXPECT_THAT(import({partition_}).imported, ElementsAre("authorized_keys from partition"));
+  EXPECT_EQ(own(kLocalKeys), kBert + "\n");
+  EXPECT_EQ(own(kConfiguration), changed_);
+}
+
+TEST_P(LaterImport, skips_the_first_configuration_on_a_stick_that_is_used_again) {
+  put(root_ / "etc/posthouse/revisions/1.toml", "# first\n" + kValid);
+  put(stick_.file("posthouse.toml"), "# first\r\n" + kValid);
+  put(stick_.file("authorized_keys"), kBert);
+  EXPECT_THAT(request().imported, ElementsAre("authorized_keys from stick"));
+}
+
+TEST_P(LaterImport, tries_a_configuration_again_when_its_missing_file_arrives) {
+  put(stick_.file("posthouse.toml"), kValid + "[broker.jwt]\nsecret_file = '" + root_ / "etc/posthouse/key'\n");
+  EXPECT_THAT(request().errors, ElementsAre(HasSubstr("key: No such file")));
+  EXPECT_EQ(own(kConfiguration), changed_);
+  put(stick_.file("key"), "s3");
+  EXPECT_THAT(request().imported, ElementsAre("key from stick", "posthouse.toml from stick"));
 }
 
 TEST(HostKeys, are_created_once) {

@@ -1,0 +1,186 @@
+#include "host/system/due_sources.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <filesystem>
+
+#include "core/settings/document.h"
+#include "host/helper/durable_file.h"
+#include "host/inventory/admin_keys.h"
+#include "host/system/places.h"
+#include "io/config_file.h"
+#include "io/tls/crypto.h"
+
+namespace ph::host {
+namespace {
+
+namespace fs = std::filesystem;
+
+constexpr size_t kSourceFilesMax = 1000;
+constexpr size_t kMarkBytesMax = 256 * 1024;
+constexpr ptrdiff_t kMarkedSourcesMax = 64;
+// Entries of the record beside those of files.
+constexpr std::string_view kWholeSourceEntry = "/", kKeysEntry = "/keys";
+
+std::string hex_sha256(std::string_view bytes) {
+  return to_hex(io::MbedCrypto().digest(port::Hash::sha256, bytes));
+}
+
+/// Returns the digest in kProvisioned, which earlier releases read and write, too. It lacks node.key, which is erased.
+/// `raw`: as version 0.1.0 recorded it, with byte order marks. An update must not import such a source again.
+std::string source_digest(const SettingsSource& source, bool raw = false) {
+  std::set<fs::path> files;
+  std::error_code missing;
+  for (const auto& entry : fs::directory_iterator(source.directory, missing))
+    if (files.size() < kSourceFilesMax && entry.is_regular_file(missing) && entry.path().filename() != "node.key")
+      files.insert(entry.path());
+  std::string all;
+  for (const fs::path& file : files) {
+    const auto text = raw ? read_file(file, settings::kDocumentMax) : io::read_config_text(file);
+    all += file.filename().string() + "\n" + hex_sha256(text.value_or("")) + "\n";
+  }
+  return hex_sha256(all);
+}
+
+std::string file_digest(const SettingsSource& source, const std::string& name) {
+  return hex_sha256(read_file(source.file(name), kNodeFilesMax).value_or(""));
+}
+
+/// Returns the name without the device, which can differ at the next start.
+std::string recorded_name(const SettingsSource& source) {
+  return source.stick ? ImportRecord::kSticks : source.name.substr(0, source.name.find(" ("));
+}
+
+/// Lists the upper folders first, so that the limit cuts off the unrelated files of a stick.
+std::vector<std::string> source_files(const SettingsSource& source) {
+  std::vector<std::string> out, folders = {""};
+  for (size_t i = 0; i < folders.size(); ++i) {
+    std::error_code missing;
+    for (const auto& entry : fs::directory_iterator(fs::path(source.directory) / folders[i], missing)) {
+      std::string name = entry.path().filename();
+      if (out.size() + folders.size() > kSourceFilesMax) return out;
+      if (name.starts_with('.') || name == "System Volume Information") continue;  // of macOS and Windows
+      if (name != "posthouse.toml" && name.starts_with(source.prefix)) name.erase(0, source.prefix.size());
+      if (entry.is_regular_file(missing)) out.push_back(folders[i] + name);
+      if (entry.is_directory(missing)) folders.push_back(folders[i] + name + "/");
+    }
+  }
+  return out;
+}
+
+}  // namespace
+
+DueSources::DueSources(const std::string& root, const std::vector<SettingsSource>& sources,
+                       const ImportOptions& options, ProvisioningReport& report)
+    : root_(root), report_(report) {
+  if (auto mark = read_file(root + std::string(kProvisioned), kMarkBytesMax)) mark_ = std::move(*mark);
+  if (mark_) record_ = ImportRecord::read(root);
+  const bool updated = mark_ && !fs::exists(root + std::string(kImportRecord));
+  for (const SettingsSource& source : sources) {
+    const std::string digest = source_digest(source);
+    const bool marked = mark_ && (mark_->contains(digest) || mark_->contains(source_digest(source, true)));
+    const bool forced = !marked && fs::exists(source.file("force"));
+    // An earlier release has kept no record. Its mark proves that a source is unchanged. For the volumes that belong
+    // to the machine, their state at the update counts as seen.
+    if (marked ? !record_.has(recorded_name(source), kWholeSourceEntry, digest) : updated && !forced && !source.stick)
+      record(source);
+    if (first() || forced || options.requested || source.instance != InstanceChange::none) due_.push_back(&source);
+    if (first() || (forced && only_force_is_new(source))) whole_.insert(&source);
+  }
+  // With a stick, the operator means its files, and not also the factory's.
+  const bool has_stick = std::ranges::any_of(sources, &SettingsSource::stick);
+  for (const SettingsSource* source : due_)
+    if (options.again && source->stick == has_stick) whole_.insert(source);
+}
+
+std::set<std::string> DueSources::names() const {
+  std::set<std::string> out;
+  for (const SettingsSource* source : due_)
+    for (std::string& name : source_files(*source)) out.insert(std::move(name));
+  return out;
+}
+
+std::string DueSources::digest_with_configuration(const std::string& digest) const {
+  return digest + " " + hex_sha256(io::read_config_text(root_ + std::string(kConfiguration)).value_or(""));
+}
+
+bool DueSources::is_new(const SettingsSource& source, const std::string& name) const {
+  const std::string digest = file_digest(source, name);
+  const std::vector<std::string> seen = record_.digests(recorded_name(source), name);
+  if (std::ranges::count(seen, digest) > 0) return false;
+  if (std::ranges::any_of(seen, [&](const std::string& entry) { return entry.starts_with(digest); }))  // refused()
+    return std::ranges::count(seen, digest_with_configuration(digest)) > 0;
+  if (name != "posthouse.toml" || (!seen.empty() && !source.stick)) return true;
+  // The record can lack the file with which an earlier release has set up the machine, but revision 1 has its text.
+  std::string text = io::read_config_text(source.file(name)).value_or("");
+  std::erase(text, '\r');
+  return io::read_config_text(root_ + std::string(kConfigDirectory) + "/revisions/1.toml") != text &&
+         io::read_config_text(root_ + std::string(kDefaultConfiguration)) != text;
+}
+
+/// A new `force` without any other change is the request to import everything again.
+bool DueSources::only_force_is_new(const SettingsSource& source) const {
+  return std::ranges::all_of(source_files(source),
+                             [&](const std::string& name) { return is_new(source, name) == (name == "force"); });
+}
+
+std::optional<SuppliedFile> DueSources::find(const std::string& name, bool needed) {
+  for (const SettingsSource* source : due_) {
+    if (refused_.contains({source, name})) continue;
+    auto bytes = read_if_present(source->file(name), kNodeFilesMax);
+    if (!bytes) report_.errors.push_back(source->name + ": " + bytes.error().to_string());
+    if (!bytes || !*bytes || ((*bytes)->empty() && !name.ends_with(".network"))) continue;
+    if (needed || whole_.contains(source) || is_new(*source, name))
+      return SuppliedFile{source, name, std::move(**bytes)};
+    report_.unchanged.insert(name + " on " + source->name);
+  }
+  return std::nullopt;
+}
+
+DueSources::KeyChanges DueSources::key_changes(const SettingsSource* source, const std::vector<std::string>& lines) {
+  KeyChanges out;
+  if (lines.empty()) return out;  // an empty or invalid file must not lock out the administrators
+  const std::string name = source ? recorded_name(*source) : "cloud-init";
+  const bool whole = source ? whole_.contains(source) : !whole_.empty();
+  std::vector<std::string> fingerprints;
+  for (const std::string& line : lines) {
+    fingerprints.push_back(key_fingerprint(line));
+    if (whole || !record_.has(name, kKeysEntry, fingerprints.back())) out.added.push_back(line);
+  }
+  // The user data of a stick must neither replace the keys of the hypervisor, nor count as some of them.
+  const auto has_user_data = [](const SettingsSource* s) { return s->stick && fs::exists(s->file("user-data")); };
+  if (source || std::ranges::none_of(due_, has_user_data)) out.dropped = record_.set(name, kKeysEntry, fingerprints);
+  return out;
+}
+
+void DueSources::record(const SettingsSource& source) {
+  std::vector<std::string> files = source_files(source);
+  // FAT ignores the case of names, and shows them as they were typed.
+  for (const char* name : {"posthouse.toml", "authorized_keys", "ca.crt", "node.crt", "node.key"})
+    if (fs::exists(source.file(name))) files.emplace_back(name);
+  for (const std::string& name : files) {
+    const std::string digest = file_digest(source, name);
+    record_.set(recorded_name(source), name,
+                {refused_.contains({&source, name}) ? digest_with_configuration(digest) : digest});
+  }
+  record_.set(recorded_name(source), kWholeSourceEntry, {source_digest(source)});
+  std::vector<std::string> keys = key_lines(io::read_config_text(source.file("authorized_keys")).value_or(""));
+  std::erase_if(keys, [](const std::string& line) { return !settings::ssh_key_fault(line).empty(); });
+  key_changes(&source, keys);
+}
+
+Result<> DueSources::finish() {
+  std::string mark = mark_.value_or("");
+  for (const SettingsSource* source : due_) {
+    record(*source);
+    const std::string digest = source_digest(*source);
+    if ((first() || fs::exists(source->file("force"))) && !mark.contains(digest)) mark += digest + "\n";
+  }
+  PH_TRY(record_.save(root_));
+  while (std::ranges::count(mark, '\n') > kMarkedSourcesMax) mark.erase(0, mark.find('\n') + 1);
+  if (mark == mark_) return {};
+  return replace_file(root_ + std::string(kProvisioned), mark, {0644, ::geteuid(), ::getegid()});
+}
+
+}  // namespace ph::host
