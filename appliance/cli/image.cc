@@ -114,9 +114,11 @@ void add_image_verbs(CLI::App& app, int& code) {
       "Lists the enabled features that the other version cannot read, the keys that change, and the restrictions of "
       "access that end. Refuses if that version would lose or reject stored data, and names the remedy.");
   action("disks", "disks that `image install` can use", "image-disks");
-  CLI::App* install = action("install", "copy the running system to another disk", "image-install");
+  CLI::App* install =
+      action("install", "move this machine to another disk, with its settings and waiting events", "image-install");
   install->add_option("DISK", o->disk, "name of the disk, such as sda")->required();
   install->add_flag("--yes", o->yes, "overwrite a disk that contains data");
+  install->footer("The node stops, and continues when the machine starts from that disk.");
 
   CLI::App* gate = app.add_subcommand("health", "health gate of a new version; started by systemd at each boot");
   gate->add_option("--within", o->within_seconds, "maximum duration in seconds")->capture_default_str();

@@ -23,14 +23,6 @@ using host::HelperRequest;
 constexpr int kFailed = 1, kInvalid = 2;
 constexpr uint64_t kUpdateMax = 3 * kPartMax;
 
-HelperAnswer answer_of(const Error& error) {
-  const bool invalid = error.code == file_errors::not_an_update || error.code == file_errors::bad_manifest ||
-                       error.code == file_errors::newer_format || error.code == copy_errors::no_disk;
-  return {invalid ? kInvalid : kFailed,
-          error.detail.empty() ? error.to_string() : error.detail,
-          {{"schema", 1}, {"code", error.code.name()}, {"message", error.detail}}};
-}
-
 HelperAnswer done(std::string text, json::object document = {}) {
   document["schema"] = 1;
   return {0, std::move(text), std::move(document)};
@@ -166,17 +158,6 @@ HelperAnswer rollback(const OpenMachine& open, const HelperRequest& request, con
   return with_effects(done(restart(request, *version), {{"version", *version}}), effects);
 }
 
-HelperAnswer install(const OpenMachine& open, const HelperRequest& request, const host::Progress& progress) {
-  auto disk = find_disk(request.text("disk"));
-  if (!disk) return answer_of(disk.error());
-  auto copied = copy_system(open.machine, *disk, request.flag("overwrite"), progress);
-  if (!copied) return answer_of(copied.error());
-  const auto carried = carry_settings(*disk);
-  std::string text = "version " + open.machine.version + " is on " + *disk + "; remove the running medium and restart";
-  if (!carried) text += "\nthe settings of this machine were not copied: " + carried.error().to_string();
-  return done(std::move(text), {{"disk", *disk}, {"settings", carried.has_value()}});
-}
-
 HelperAnswer disks(const OpenMachine& open) {
   auto found = list_disks(open.machine);
   if (!found) return answer_of(found.error());
@@ -191,6 +172,14 @@ HelperAnswer disks(const OpenMachine& open) {
 }
 
 }  // namespace
+
+HelperAnswer answer_of(const Error& error) {
+  const bool invalid = error.code == file_errors::not_an_update || error.code == file_errors::bad_manifest ||
+                       error.code == file_errors::newer_format || error.code == copy_errors::no_disk;
+  return {invalid ? kInvalid : kFailed,
+          error.detail.empty() ? error.to_string() : error.detail,
+          {{"schema", 1}, {"code", error.code.name()}, {"message", error.detail}}};
+}
 
 Result<OpenMachine> open_machine() {
   OpenMachine open;
@@ -215,7 +204,6 @@ void add_image_actions(host::HelperActions& actions, const PreviewBoot& preview,
   add("image-good", 0, [](auto& m, auto&, auto&) { return good(m); });
   add("image-rollback", 0, [preview](auto& m, auto& r, auto&) { return rollback(m, r, preview); });
   add("image-disks", 0, [](auto& m, auto&, auto&) { return disks(m); });
-  add("image-install", 0, install);
 }
 
 }  // namespace ph::update

@@ -36,4 +36,7 @@ using PreviewBoot = std::function<host::HelperAnswer(const std::string& version)
 void add_image_actions(host::HelperActions& actions, const PreviewBoot& preview,
                        const MachineSource& source = open_machine);
 
+/// Returns the answer of an action of `posthouse image` that has failed.
+host::HelperAnswer answer_of(const Error& error);
+
 }  // namespace ph::update

@@ -7,6 +7,7 @@
 #include <fstream>
 
 #include "host/helper/command.h"
+#include "host/update/bootable_disk.h"
 #include "host/update/data_partition.h"
 
 namespace ph::update {
@@ -15,15 +16,6 @@ namespace {
 constexpr uint64_t kCopyPiece = 4ULL * 1024 * 1024;
 constexpr uint64_t kCopySyncEvery = 64ULL * 1024 * 1024;
 constexpr uint64_t kAlignment = 1024UL * 1024;
-constexpr std::string_view kSettingsLabel = "POSTHOUSE";
-constexpr std::string_view kNetworkFolder = "/var/lib/posthouse-system/network";
-// Files of the machine, and their names on a settings partition.
-constexpr std::pair<std::string_view, std::string_view> kSettingsFiles[] = {
-    {"/etc/posthouse/posthouse.toml", "posthouse.toml"},
-    {"/var/lib/posthouse-system/authorized_keys", "authorized_keys"},
-    {"/etc/posthouse/tls/ca.crt", "ca.crt"},
-    {"/etc/posthouse/tls/node.crt", "node.crt"},
-    {"/etc/posthouse/tls/node.key", "node.key"}};
 
 std::string first_line(const std::string& path) {
   std::string line;
@@ -90,32 +82,6 @@ Result<> copy_partition(const Region& from, const Region& to, uint64_t offset) {
 
 }  // namespace
 
-Result<> copy_settings(const std::string& root, const std::string& folder) {
-  std::vector<std::pair<std::filesystem::path, std::string>> files;
-  for (const auto& [from, name] : kSettingsFiles) files.emplace_back(root + std::string(from), name);
-  std::error_code error;
-  std::filesystem::directory_iterator at(root + std::string(kNetworkFolder), error);
-  for (const std::filesystem::directory_iterator end; !error && at != end; at.increment(error))
-    files.emplace_back(at->path(), at->path().filename());
-  for (const auto& [from, name] : files) {
-    if (!std::filesystem::exists(from, error)) continue;
-    std::filesystem::copy_file(from, folder + "/" + name, std::filesystem::copy_options::overwrite_existing, error);
-    if (error) return fail_errno(disk_errors::failed, name, error.value());
-  }
-  return {};
-}
-
-Result<> carry_settings(const std::string& disk) {
-  (void)host::run_command({"udevadm", "settle", "--timeout=20"});  // makes the devices of the new partitions
-  PH_ASSIGN(const auto table, read_partitions(disk));
-  for (const Partition& p : table.partitions) {
-    if (p.label != kSettingsLabel) continue;
-    PH_ASSIGN(const FatMount mount, FatMount::mount(partition_device(disk, p.number), "settings"));
-    return copy_settings("", mount.place());
-  }
-  return fail(disk_errors::bad_table, disk + " has no settings partition");
-}
-
 Result<std::vector<DiskInfo>> list_disks(const Machine& machine) {
   std::vector<DiskInfo> out;
   std::error_code error;
@@ -140,26 +106,32 @@ Result<std::string> find_disk(const std::string& name) {
   return "/dev/" + base;
 }
 
-Result<> copy_system(const Machine& machine, const std::string& disk, bool overwrite, const Report& report) {
+Result<> copy_system(const Machine& machine, const std::string& disk, const CopyOptions& options,
+                     const Report& report) {
   if (is_same_file(disk, machine.disk)) return fail(disk_errors::in_use, disk + " holds the running system");
+  PH_TRY(check_sector_size(disk));
   PH_ASSIGN(const std::string content, content_of(disk));
-  if (!content.empty() && !overwrite)
+  if (!content.empty() && !options.overwrite)
     return fail(copy_errors::has_data, disk + " contains " + content + "; --yes overwrites the disk");
   PH_ASSIGN(const auto table, read_partitions(machine.disk));
   PH_ASSIGN(const Slots slots, find_slots(table, machine));
-  const std::vector<Partition> partitions = partitions_of_image(table);
+  std::vector<Partition> partitions = partitions_of_image(table);
   uint64_t end = 0;
   for (const Partition& p : partitions) end = std::max(end, p.offset + p.bytes);
+  const auto own_data = std::ranges::find(table.partitions, kDataLabel, &Partition::label);
+  if (own_data == table.partitions.end()) return fail(disk_errors::bad_table, machine.disk + " has no data partition");
+  Partition data = *own_data;
+  data.offset = (end + kAlignment - 1) / kAlignment * kAlignment;
+  const uint64_t needed = data.offset + std::max(kDataBytesMin, data_bytes_needed(options.data.directory)) + kAlignment;
   {
     PH_ASSIGN(const Region target, Region::of_disk(disk));
-    if (target.bytes() < end + kDataBytesMin + kAlignment)
+    if (target.bytes() < needed)
       return fail(copy_errors::too_small, disk + " has " + std::to_string(target.bytes() >> 20) +
-                                              " MiB; the system needs " +
-                                              std::to_string((end + kDataBytesMin + kAlignment) >> 20) + " MiB");
+                                              " MiB; the system with its data needs " + std::to_string(needed >> 20) +
+                                              " MiB");
+    data.bytes = (target.bytes() / kAlignment - 1) * kAlignment - data.offset;  // the last MiB has the backup table
     // Without a table, an interrupted copy cannot start, and the machine still starts from the old disk.
-    PH_TRY(target.write(0, std::string(kAlignment, '\0')));
-    PH_TRY(target.write(target.bytes() - kAlignment, std::string(kAlignment, '\0')));
-    PH_TRY(target.sync());
+    PH_TRY(clear_disk(target, machine.disk, table));
     for (const Partition& p : partitions) {
       if (slots.other.version().empty() &&
           (p.number == slots.other.root.number || p.number == slots.other.verity.number))
@@ -169,7 +141,12 @@ Result<> copy_system(const Machine& machine, const std::string& disk, bool overw
       PH_TRY(copy_partition(source, target, p.offset));
     }
   }
-  auto made = host::run_checked({"sfdisk", "--quiet", "--wipe", "never", "--wipe-partitions", "never", disk},
+  report("stopping the node, and copying " + data.label);
+  PH_TRY(options.stop_writers());
+  PH_ASSIGN(const Region source, Region::to_read(machine.disk, *own_data));
+  PH_TRY(copy_data(options.data, source, disk, data));
+  partitions.push_back(data);
+  auto made = host::run_checked({"sfdisk", "--quiet", "--lock", "--wipe", "never", "--wipe-partitions", "never", disk},
                                 {.input = script_of(partitions, machine), .timeout = 60s});
   if (!made) return std::unexpected(made.error());
   return {};

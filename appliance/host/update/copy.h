@@ -1,13 +1,15 @@
 // Copies the running system to another disk: from the USB stick that was flashed to the internal disk.
 //
-// The copy has the same partitions as a flashed image, so the new disk makes its data partition at its first boot. It
+// The copy has the same partitions; the one for data (data_copy.h) takes the rest of the disk. The copy
 // gets its own disk id and boot partition id. The ids of root and hash tree stay equal, because they are the root hash;
 // the loader's disk decides which ones are used.
 #pragma once
 
+#include <functional>
 #include <string>
 #include <vector>
 
+#include "host/update/data_copy.h"
 #include "host/update/install.h"
 #include "host/update/machine.h"
 
@@ -19,7 +21,7 @@ inline constexpr ErrorCode has_data{"update.disk_has_data"};
 inline constexpr ErrorCode too_small{"update.disk_too_small"};
 }  // namespace copy_errors
 
-/// Space for the data partition, which the first boot makes.
+/// Minimum size of the data partition.
 inline constexpr uint64_t kDataBytesMin = 1ULL * 1024 * 1024 * 1024;
 
 struct DiskInfo {
@@ -35,15 +37,14 @@ Result<std::vector<DiskInfo>> list_disks(const Machine& machine);
 /// Returns the device of a disk that a user named: "sda" or "/dev/sda".
 Result<std::string> find_disk(const std::string& name);
 
-/// Copies the system. A disk that contains anything is refused without `overwrite`; the disk of the running system and
-/// disks in use are always refused.
-Result<> copy_system(const Machine& machine, const std::string& disk, bool overwrite, const Report& report);
+struct CopyOptions {
+  bool overwrite = false;
+  DataCopy data;
+  std::function<Result<>()> stop_writers;  // called as late as possible before the data are read
+};
 
-/// Copies the settings below `root` to `folder`, under the names that the first boot of a machine imports:
-/// configuration, keys of administrators, network files, certificates.
-Result<> copy_settings(const std::string& root, const std::string& folder);
-
-/// Copies the settings of this machine to the settings partition of a disk that copy_system() wrote.
-Result<> carry_settings(const std::string& disk);
+/// Copies the system and its data. A disk that contains anything is refused without `overwrite`; the disk of the
+/// running system and disks in use are always refused.
+Result<> copy_system(const Machine& machine, const std::string& disk, const CopyOptions& options, const Report& report);
 
 }  // namespace ph::update

@@ -12,13 +12,17 @@ class CopySystem : public TestMachine {
     target_ = files_ / "target";
     std::ofstream(target_).close();
     std::filesystem::resize_file(target_, kDataBytesMin + (64ULL << 20));
+    std::filesystem::create_directories(files_ / "var/spool");
+    io::write_file(files_ / "var/posthouse.toml", "[node]\n");
   }
 
   Result<> copy(bool overwrite = false) {
-    return copy_system(machine_, target_, overwrite, [](std::string_view) {});
+    return copy_system(machine_, target_, {overwrite, {files_ / "var", {files_ / "var/posthouse.toml"}}, stop_},
+                       [](std::string_view) {});
   }
 
   std::string target_;
+  std::function<Result<>()> stop_ = [] { return Result<>(); };
 };
 
 TEST_F(CopySystem, makes_a_disk_that_starts_by_itself) {
@@ -27,8 +31,8 @@ TEST_F(CopySystem, makes_a_disk_that_starts_by_itself) {
   const auto source = read_partitions(machine_.disk), target = read_partitions(target_);
   ASSERT_TRUE(source && target);
   EXPECT_NE(target->disk_id, source->disk_id);
-  ASSERT_EQ(target->partitions.size(), 5U);  // the first boot makes the data partition
-  for (size_t i = 0; i < target->partitions.size(); ++i) {
+  ASSERT_EQ(target->partitions.size(), 6U);
+  for (size_t i = 0; i + 1 < target->partitions.size(); ++i) {
     const Partition &from = source->partitions[i], &to = target->partitions[i];
     EXPECT_EQ(std::tie(to.type, to.label, to.attributes, to.bytes),
               std::tie(from.type, from.label, from.attributes, from.bytes));
@@ -55,7 +59,7 @@ TEST_F(CopySystem, refuses_a_disk_with_data) {
   EXPECT_EQ(read_partitions(target_)->disk_id, before->disk_id);
   const auto copied = copy(true);
   EXPECT_TRUE(copied) << copied.error().to_string();
-  EXPECT_EQ(read_partitions(target_)->partitions.size(), 5U);
+  EXPECT_EQ(read_partitions(target_)->partitions.size(), 6U);
 }
 
 TEST_F(CopySystem, refuses_its_own_disk_and_a_small_one) {
@@ -67,20 +71,34 @@ TEST_F(CopySystem, refuses_its_own_disk_and_a_small_one) {
   expect_running_untouched();
 }
 
-TEST(CopySettings, uses_the_names_that_the_first_boot_imports) {
-  const io::TemporaryDirectory root, target;
-  for (const char* folder : {"etc/posthouse/tls", "var/lib/posthouse-system/network"})
-    std::filesystem::create_directories(root / folder);
-  io::write_file(root / "etc/posthouse/posthouse.toml", "[node]\n");
-  io::write_file(root / "etc/posthouse/tls/node.key.1", "key");
-  std::filesystem::create_symlink("node.key.1", root / "etc/posthouse/tls/node.key");
-  io::write_file(root / "var/lib/posthouse-system/network/10-lan.network", "[Match]\n");
-  io::write_file(target / "posthouse.toml", "a longer text of the image");
-  ASSERT_TRUE(copy_settings(root.path(), target.path()));
-  EXPECT_EQ(io::read_file(target / "posthouse.toml"), "[node]\n");
-  EXPECT_EQ(io::read_file(target / "node.key"), "key");
-  EXPECT_EQ(io::read_file(target / "10-lan.network"), "[Match]\n");
-  EXPECT_FALSE(std::filesystem::exists(target / "authorized_keys"));
+TEST_F(CopySystem, has_the_last_event_before_the_node_stopped) {
+  stop_ = [this] {
+    io::write_file(files_ / "var/spool/1", "event");
+    return Result<>();
+  };
+  ASSERT_TRUE(copy());
+  const Partition data = read_partitions(target_)->partitions.back();
+  EXPECT_EQ(data.label, "posthouse-data");
+  EXPECT_GE(data.bytes, kDataBytesMin);
+  EXPECT_EQ(
+      host::run_checked({"debugfs", "-R", "cat /spool/1", target_ + "?offset=" + std::to_string(data.offset)}).value(),
+      "event");
+}
+
+TEST_F(CopySystem, cannot_start_without_its_data) {
+  stop_ = [this] {
+    std::filesystem::remove_all(files_ / "var");
+    return Result<>();
+  };
+  EXPECT_FALSE(copy());
+  EXPECT_FALSE(read_partitions(target_));
+}
+
+TEST_F(CopySystem, leaves_a_disk_alone_that_is_too_small_for_the_data) {
+  must_run({"sfdisk", "--quiet", target_}, "label: gpt\nsize=20MiB\n");
+  std::filesystem::resize_file(files_ / "var/posthouse.toml", kDataBytesMin);
+  EXPECT_EQ(copy(true).error().code, copy_errors::too_small);
+  EXPECT_TRUE(read_partitions(target_));
 }
 
 TEST(FindDisk, accepts_only_names_of_disks) {

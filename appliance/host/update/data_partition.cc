@@ -20,7 +20,6 @@ namespace ph::update {
 namespace {
 
 constexpr std::string_view kLuksMagic("LUKS\xba\xbe", 6);
-constexpr uint64_t kLuksHeaderBytes = 16ULL << 20;  // systemd-repart puts the data behind these
 constexpr std::string_view kVolume = "posthouse-data";
 constexpr Duration kTpmTimeout = 2min, kFormatTimeout = 10min, kTypingTimeout = 2min, kTableTimeout = 1min;
 

@@ -27,6 +27,7 @@ inline constexpr ErrorCode locked{"data.locked"};
 }  // namespace data_errors
 
 inline constexpr std::string_view kDataLabel = "posthouse-data", kEraseLabel = "posthouse-erase";
+inline constexpr uint64_t kLuksHeaderBytes = 16ULL << 20;  // systemd-repart puts the data behind these
 
 struct DataOptions {
   std::function<bool()> encrypt;  // called if a partition has to be made

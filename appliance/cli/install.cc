@@ -1,0 +1,79 @@
+#include "cli/install.h"
+
+#include <algorithm>
+
+#include "cli/cli.h"
+#include "host/inventory/inventory.h"
+#include "host/revisions/refusal.h"
+#include "host/revisions/revert_timer.h"
+#include "host/revisions/revision_log.h"
+#include "host/system/node_units.h"
+#include "host/update/actions.h"
+#include "host/update/bootable_disk.h"
+#include "host/update/copy.h"
+#include "io/config_file.h"
+
+namespace ph::cli {
+namespace {
+
+std::vector<std::string> paths_of_settings() {
+  const std::string text = io::read_config_text(kServiceConfiguration).value_or("");
+  std::vector<std::string> out = {kServiceConfiguration};
+  for (const host::ConfigFile& file : host::config_files(text, std::string(host::kConfigDirectory)))
+    out.push_back(file.path);
+  const settings::Node node = settings::parse(text, io::host_name()).settings.value_or(settings::Settings{}).node;
+  for (const host::MachineFile& file : host::machine_files({"", node.data_dir, true})) out.push_back(file.path);
+  return out;
+}
+
+host::HelperAnswer install_on_disk(const host::HelperRequest& request, const host::Progress& progress) {
+  const auto open = update::open_machine();
+  if (!open) return update::answer_of(open.error());
+  const auto disk = update::find_disk(request.text("disk"));
+  if (!disk) return update::answer_of(disk.error());
+  // The lock excludes changes of the configuration, and a second installation.
+  const auto revisions = host::RevisionLog::open(host::revisions_of(kServiceConfiguration), 2s);
+  if (!revisions) return update::answer_of(revisions.error());
+  if (revisions->pending())
+    return host::refusal(host::kOtherPending, "a change of the configuration is pending; confirm or revert it first");
+  bool stopped = false;
+  const auto stop = [&stopped] {
+    stopped = true;
+    return host::begin_move();
+  };
+  const auto copied = update::copy_system(open->machine, *disk,
+                                          {request.flag("overwrite"), {"/var", paths_of_settings()}, stop}, progress);
+  if (!copied) {
+    host::HelperAnswer answer = update::answer_of(copied.error());
+    if (const auto resumed = stopped ? host::cancel_move() : Result<>(); !resumed)
+      answer.text += "\nthe node has not started again: " + resumed.error().to_string();
+    return answer;
+  }
+  std::string text = "version " + open->machine.version + " is on " + *disk +
+                     ", with the identity, the settings and the waiting events of this machine\n"
+                     "The node is stopped until it starts from there: remove the running medium and restart";
+  if (const auto marked = host::finish_move(); !marked)
+    text += "\nDo not start this medium again: " + marked.error().to_string();
+  const auto entry = update::add_boot_entry(*disk, open->machine.architecture);
+  if (!entry) text += "\n" + entry.error().detail;
+  return {
+      kDone, std::move(text), {{"schema", 1}, {"disk", *disk}, {"settings", true}, {"boot_entry", entry.has_value()}}};
+}
+
+}  // namespace
+
+void add_install_action(host::HelperActions& actions) {
+  actions.add("image-install", 0, install_on_disk);
+}
+
+void refuse_changes_after_install(host::HelperActions& actions) {
+  static constexpr std::string_view kAllowed[] = {
+      "backup.",  "config-boot", "config-files", "config-history", "image-disks", "image-list", "list-admin-keys",
+      "pki.show", "power",       "reset",        "restart-node",   "show-log",    "support"};
+  if (const std::string notice = host::moved_notice(); !notice.empty())
+    actions.refuse(notice, [](std::string_view name) {
+      return std::ranges::any_of(kAllowed, [name](std::string_view allowed) { return name.starts_with(allowed); });
+    });
+}
+
+}  // namespace ph::cli

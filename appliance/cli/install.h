@@ -1,0 +1,13 @@
+// The action of `posthouse image install`: moves the system, the settings and the events of this machine to a disk.
+#pragma once
+
+#include "host/helper/helper.h"
+
+namespace ph::cli {
+
+void add_install_action(host::HelperActions& actions);
+
+/// On a medium that was copied, refuses the actions whose changes the new disk would lack. Call it last.
+void refuse_changes_after_install(host::HelperActions& actions);
+
+}  // namespace ph::cli
