@@ -19,6 +19,7 @@
 #include "cli/helper.h"
 #include "cli/image.h"
 #include "cli/journal.h"
+#include "cli/maintenance.h"
 #include "cli/manual.h"
 #include "cli/messages.h"
 #include "cli/migrate.h"
@@ -73,6 +74,7 @@ int main(int argc, char** argv) {
   cli::add_fleet_verbs(app, code);
   cli::add_rebalance_verbs(app, code);
   cli::add_probe_verbs(app, code);
+  cli::add_maintenance_verbs(app, code);
   cli::add_journal_verb(app, code);
   cli::add_helper_verb(app, code);
   cli::add_image_verbs(app, code);

@@ -10,8 +10,11 @@
 #include "cli/cli.h"
 #include "cli/config.h"
 #include "cli/image.h"
+#include "cli/install.h"
+#include "cli/maintenance.h"
 #include "cli/node.h"
 #include "cli/pki.h"
+#include "cli/spool.h"
 #include "cli/support.h"
 #include "cli/system.h"
 #include "cli/system_time.h"
@@ -32,6 +35,10 @@ host::HelperActions helper_actions() {
   add_upgrade_actions(actions, kServiceConfiguration);
   add_system_actions(actions);
   add_time_action(actions);
+  add_maintenance_actions(actions);
+  add_spool_action(actions);
+  add_install_action(actions);
+  refuse_changes_after_install(actions);
   return actions;
 }
 

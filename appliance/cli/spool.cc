@@ -8,13 +8,19 @@
 
 #include "cli/cli.h"
 #include "cli/dead_letter.h"
+#include "cli/helper.h"
 #include "cli/node.h"
 #include "cli/path_audit.h"
+#include "cli/ssh.h"
+#include "host/helper/command.h"
+#include "host/revisions/revert_timer.h"
+#include "host/system/node_units.h"
 #include "io/level_store.h"
 #include "io/posix_files.h"
 #include "io/random_seed.h"
 #include "io/stopped_store.h"
 #include "service/admin/audit.h"
+#include "service/admin/json_field.h"
 #include "service/admin/spool_text.h"
 #include "store/spool/spool_check.h"
 #include "store/spool/spool_rescue.h"
@@ -23,10 +29,11 @@ namespace ph::cli {
 namespace {
 
 constexpr ErrorCode kNoRoute{"cli.no_route"};
+constexpr Duration kSpoolVerbMax = std::chrono::hours(6);
 
 struct SpoolOptions : NodeOptions {
   std::string route;
-  bool give_up_unreadable = false;
+  bool give_up_unreadable = false, stop_node = false;
 };
 
 /// Returns the directories of the logs that the verb applies to: the route's own log, and its retry logs.
@@ -88,6 +95,41 @@ int spool(const std::string& verb, const SpoolOptions& o) {
   return code;
 }
 
+/// Runs the verb in a child process, because opening the store gives up root.
+host::HelperAnswer spool_of_service(const host::HelperRequest& request, const host::Progress& progress) {
+  const std::string verb = request.text("verb");
+  if (verb != "list" && verb != "check" && verb != "repair") return {kInvalid, "list, check or repair", {}};
+  std::vector<std::string> command = {host::own_program(), "spool", verb, "--config", kServiceConfiguration};
+  if (const std::string route = request.text("route"); !route.empty()) command.push_back("--route=" + route);
+  if (request.flag("json")) command.emplace_back("--json");
+  if (request.flag("give_up_unreadable")) command.emplace_back("--give-up-unreadable");
+  progress("stopping the node");
+  if (const auto stopped = host::stop_node(); !stopped) return {kFailed, stopped.error().to_string(), {}};
+  const auto done = host::run_command(command, {.timeout = kSpoolVerbMax});
+  host::HelperAnswer answer = done ? host::HelperAnswer{done->exit, done->errors, {{"output", done->output}}}
+                                   : host::HelperAnswer{kFailed, done.error().to_string() + "\n", {}};
+  if (const auto started = host::start_node(); !started) {
+    answer.exit = kFailed;
+    answer.text += "the node has not started again: " + started.error().to_string();
+  }
+  return answer;
+}
+
+int spool_through_helper(const std::string& verb, const SpoolOptions& o) {
+  if (!o.stop_node)
+    return report_error(
+        kInvalid,
+        {"cli.bad_input", "this command needs a stopped node; --stop-node stops it, and starts it again afterwards"});
+  if (!chosen_config(o.config).empty())
+    return report_error(kInvalid, {"cli.bad_input", "--stop-node is only for the node of posthouse.service"});
+  const host::HelperAnswer answer = host::perform(
+      helper_actions(), "spool",
+      {{"verb", verb}, {"route", o.route}, {"json", o.json}, {"give_up_unreadable", o.give_up_unreadable}});
+  fmt::print("{}", admin::text_field(answer.document, "output"));
+  if (!answer.text.empty()) fmt::print(stderr, "{}\n", answer.text);
+  return answer.exit;
+}
+
 int audit(const NodeOptions& o) {
   int code = kDone;
   const auto status = ask_node(o, {.target = "/api/v5/status"}, code);
@@ -102,6 +144,10 @@ int audit(const NodeOptions& o) {
 }
 
 }  // namespace
+
+void add_spool_action(host::HelperActions& actions) {
+  actions.add("spool", 0, spool_of_service);
+}
 
 void add_spool_verbs(CLI::App& app, int& code) {
   auto o = std::make_shared<SpoolOptions>();
@@ -119,10 +165,14 @@ void add_spool_verbs(CLI::App& app, int& code) {
     CLI::App* sub = spool->add_subcommand(name, what);
     add_node_options(*sub, *o);
     sub->add_option("--route", o->route, "only the queues of this route");
+    sub->add_flag("--stop-node", o->stop_node,
+                  "stop posthouse.service, and start it again afterwards; required over SSH");
     if (std::string_view(name) == "repair")
       sub->add_flag("--give-up-unreadable", o->give_up_unreadable,
                     "also replace what the disk fails to read; without this flag a disk error ends the repair");
-    sub->callback([o, &code, called = std::string(name)] { code = ph::cli::spool(called, *o); });
+    sub->callback([o, &code, called = std::string(name)] {
+      code = o->stop_node || over_ssh() ? spool_through_helper(called, *o) : ph::cli::spool(called, *o);
+    });
   }
   add_dead_letter_verbs(*spool, code)->group("");  // its name in earlier versions
   add_dead_letter_verbs(app, code);

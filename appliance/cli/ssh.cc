@@ -22,8 +22,7 @@ constexpr const char* kConsumerSocket = "POSTHOUSE_SSH_SOCKET";
 constexpr ErrorCode kSshFailed{"ssh.failed"};
 
 /// Verbs that are available over SSH; a new one is not, until it is added here. A verb of a group is "GROUP VERB"; a
-/// group without an entry of this kind has all its verbs. The others of `spool` open the store of a stopped node, which
-/// administrators may not read.
+/// group without an entry of this kind has all its verbs.
 constexpr std::string_view kVerbs[] = {"accounts",
                                        "acl",
                                        "alarms",
@@ -37,6 +36,7 @@ constexpr std::string_view kVerbs[] = {"accounts",
                                        "console",
                                        "dead-letter",
                                        "events",
+                                       "firstboot",
                                        "fleet",
                                        "fleet apply",
                                        "fleet certificates",
@@ -66,13 +66,15 @@ constexpr std::string_view kVerbs[] = {"accounts",
                                        "route",
                                        "selftest",
                                        "spool",
-                                       "spool dead-letter",
                                        "status",
                                        "subscribe",
                                        "subscriptions",
                                        "support",
                                        "system",
                                        "system add-key",
+                                       "system keys",
+                                       "system remove-key",
+                                       "system restart-node",
                                        "system set-time",
                                        "system show",
                                        "system recovery-key",

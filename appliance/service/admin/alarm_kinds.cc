@@ -20,7 +20,7 @@ constexpr AlarmKind kAlarmKinds[] = {
     {"categories_full", Severity::error,
      "The receiver has receiver.categories_max categories. Events of new ones become dead letters at their senders.",
      "Remove the directories of old categories, or raise receiver.categories_max. Then run `posthouse dead-letter "
-     "retry --all` on the senders."},
+     "retry --all` on the senders. On an appliance, raise the limit."},
     {"categories_refused", Severity::error,
      "A local user has begun more categories within a day than agent.owner_categories_max permits. Its new files are "
      "not read.",
@@ -28,7 +28,8 @@ constexpr AlarmKind kAlarmKinds[] = {
     {"category_blocked", Severity::error,
      "The place of a category in receiver.dir holds another file, or the node may not write there. Its events wait or "
      "go beside it.",
-     "Remove the entry that the alarm names, or give the node the right to write there."},
+     "Remove the entry that the alarm names, or give the node the right to write there. On an appliance, `posthouse "
+     "system reboot` checks the file system."},
     {"category_names_clash", Severity::warning,
      "Two categories get the same name in the address of an HTTP server, so the second one has a suffix.",
      "Rename a category, or create the name with the suffix at the server."},
@@ -39,7 +40,7 @@ constexpr AlarmKind kAlarmKinds[] = {
      "install`."},
     {"chunks_damaged", Severity::error, "A reader has skipped a damaged file of received events.",
      "Check the disk, and restore the file that the reader has named from another receiver. Then run `posthouse alarms "
-     "resolve chunks_damaged`."},
+     "resolve chunks_damaged`. On an appliance, read these events at the other receiver instead."},
     {"chunks_shortened", Severity::error,
      "A file of received events lacks acknowledged lines. Another program has truncated it, or the disk does not obey "
      "fsync.",
@@ -77,7 +78,7 @@ constexpr AlarmKind kAlarmKinds[] = {
     {"configuration_not_applied", Severity::warning,
      "A reload was refused, or cluster settings in posthouse.toml have no effect.",
      "Correct the errors that `posthouse config check FILE` prints. Then reload, or run `posthouse config apply "
-     "FILE`."},
+     "FILE`. On an appliance, pass the file as standard input."},
     {"consumer_lagging", Severity::warning,
      "A named consumer has not confirmed more than half of receiver.consumer_lag_max. Beyond that size, retention "
      "deletes its events.",
@@ -100,23 +101,28 @@ constexpr AlarmKind kAlarmKinds[] = {
      "Free space, or run `posthouse dead-letter remove`."},
     {"descriptors_exhausted", Severity::warning,
      "The process has as many open files and sockets as it may have. New connections wait.",
-     "Raise LimitNOFILE of posthouse.service, and restart the node."},
+     "Raise LimitNOFILE of posthouse.service, and restart the node. On an appliance, the limit is fixed: spread the "
+     "clients over more nodes."},
     {"disk_failing", Severity::error,
      "The disk returns read errors, so the node cannot start. It tries again each second.",
-     "Check the disk and its cable; the kernel's log has the errors. Delete nothing: the data may be intact."},
+     "Check the disk and its cable; the kernel's log has the errors. Delete nothing: the data may be intact. On an "
+     "appliance, `posthouse log show --kernel` prints that log."},
     {"disk_full", Severity::critical,
      "A file system has reached node.disk_reserve. The node keeps all acknowledged data, and accepts no more.",
-     "Free space, or let the queues drain. To prevent it, set receiver.retain_size and route.spool.size_max."},
+     "Free space, or let the queues drain. To prevent it, set receiver.retain_size and route.spool.size_max. On an "
+     "appliance, set these limits, or enlarge the disk and run `posthouse system reboot`."},
     {"disk_restored", Severity::error,
      "The node has started from an older copy of its disk. Sessions continue from their replica.",
      "Make sure that the node with the replica runs. Events that this node had queued after the copy are lost unless "
      "route.spool.copies is 2. Then run `posthouse alarms resolve disk_restored`."},
     {"etcd_failed", Severity::error,
      "The etcd member of this core does not run, or its version does not suit the cluster.",
-     "Install the package etcd-server in the version that the alarm names. The node restarts etcd by itself."},
+     "Install the package etcd-server in the version that the alarm names. The node restarts etcd by itself. On an "
+     "appliance, etcd comes with `posthouse image update`."},
     {"etcd_quota", Severity::error,
      "The database of etcd is nearly full. At its quota, users, rules and configuration cannot be changed.",
-     "Raise cluster.store.quota on all cores, and restart them one at a time."},
+     "Raise cluster.store.quota on all cores, and restart them one at a time. On an appliance, use `posthouse system "
+     "restart-node`."},
     {"events_damaged", Severity::error, "Events of a queue were damaged on disk, and did not reach their target.",
      "Check the disk, and send the events again if their producer has them. Then run `posthouse alarms resolve "
      "events_damaged`."},
@@ -129,19 +135,22 @@ constexpr AlarmKind kAlarmKinds[] = {
      "Start a relay until its queues are empty. For a receiver, look for the events at its targets. Then run "
      "`posthouse alarms resolve events_unconfirmed`."},
     {"file_unreadable", Severity::error, "The agent cannot read a source file or directory. Its events wait.",
-     "Make it readable for the user of the node, or check the disk."},
+     "Make it readable for the user of the node, or check the disk. On an appliance, `posthouse log show --kernel` has "
+     "the errors of the disk."},
     {"files_not_deleted", Severity::error,
      "The agent may not rename or delete delivered source files, so they fill the disk.",
      "Let the group posthouse-spool write to the directory. Outside /var/spool/posthouse, add it to ReadWritePaths of "
-     "posthouse.service."},
+     "posthouse.service. On an appliance, keep agent.dir in /var/spool/posthouse."},
     {"files_not_written", Severity::critical, "Received events cannot be written to receiver.dir. Their senders wait.",
-     "Check that the directory is mounted and writable for the node. The alarm ends with the next written event."},
+     "Check that the directory is mounted and writable for the node. The alarm ends with the next written event. On an "
+     "appliance, `posthouse system reboot` checks and mounts the data partition."},
     {"files_records_damaged", Severity::error,
      "The journal or the stored state of the received files is damaged. A plain log can lack lines.",
      "Check the disk. The log names the records. Then run `posthouse alarms resolve files_records_damaged`."},
     {"fleet_agent_missing", Severity::warning,
      "fleet.allow permits plans, but the fleet agent does not run, so the node takes none.",
-     "Start posthouse-fleet.service. Without systemd, run `posthouse fleet agent` on the same machine."},
+     "Start posthouse-fleet.service. Without systemd, run `posthouse fleet agent` on the same machine. On an "
+     "appliance, `posthouse log show` has the cause, and `posthouse system reboot` starts it."},
     {"fleet_certificate_missing", Severity::error,
      "The gateway cannot enrol, or cannot renew its certificate. Without a valid one, its events wait.",
      "Remove the cause that the alarm names. Each receiver of the gateway needs fleet.issuers. `posthouse fleet "
@@ -172,7 +181,8 @@ constexpr AlarmKind kAlarmKinds[] = {
      "return, run `posthouse fleet forget NAME`."},
     {"group_commit_failed", Severity::critical,
      "A file of events cannot be written or synced. The node acknowledges none of its events.",
-     "Check the disk and the rights of the file that the alarm names. The node continues by itself."},
+     "Check the disk and the rights of the file that the alarm names. The node continues by itself. On an appliance, "
+     "`posthouse log show --kernel` has the errors of the disk."},
     {"input_blocked", Severity::error,
      "An input cannot store the lines of a category. Requests are refused, connections of syslog wait, and its "
      "datagrams are dropped when the memory is used up.",
@@ -182,7 +192,7 @@ constexpr AlarmKind kAlarmKinds[] = {
      "Use fewer fields in input.category, or raise input.categories_max and receiver.categories_max."},
     {"input_drops", Severity::error, "Datagrams of syslog were dropped by the kernel, or at input.memory_max.",
      "Let the senders use TCP, or raise input.memory_max and net.core.rmem_max. Handle the alarm input_blocked first. "
-     "Then run `posthouse alarms resolve input_drops`."},
+     "Then run `posthouse alarms resolve input_drops`. On an appliance, net.core.rmem_max is fixed."},
     {"input_lines_lost", Severity::error,
      "The node has stopped while lines of syslog waited in memory for room on disk.",
      "Handle the alarm input_blocked before the next stop. Then run `posthouse alarms resolve input_lines_lost`."},
@@ -222,10 +232,12 @@ constexpr AlarmKind kAlarmKinds[] = {
     {"path_audit_full", Severity::warning,
      "The path audit has 65,536 pairs of origin and category, or 16,384 of one origin. Further ones are delivered, but "
      "not audited.",
-     "Use fewer categories. A restart forgets the half that has been quiet for the longest time."},
+     "Use fewer categories. A restart forgets the half that has been quiet for the longest time. On an appliance, use "
+     "`posthouse system restart-node`."},
     {"peer_categories_refused", Severity::error,
      "A sender has brought receiver.peer_categories_max categories. Its new ones become dead letters there.",
-     "Remove the directories of its old categories, or raise receiver.peer_categories_max."},
+     "Remove the directories of its old categories, or raise receiver.peer_categories_max. On an appliance, raise the "
+     "limit."},
     {"peer_without_role", Severity::error,
      "A sender's certificate has no role, so its links are refused. Its events wait.",
      "If it is one of your nodes, add the table that the alarm prints, or issue it a certificate with `posthouse pki "
@@ -237,7 +249,8 @@ constexpr AlarmKind kAlarmKinds[] = {
      "Start that receiver, or remove its address from the upstream."},
     {"records_quarantined", Severity::error,
      "A spool has damaged records. Their events are counted as lost, and the others are delivered.",
-     "Check the disk. Stop the node, and run `posthouse spool repair`."},
+     "Check the disk. Stop the node, and run `posthouse spool repair`. On an appliance, run `posthouse spool repair "
+     "--stop-node`."},
     {"replicas_missing", Severity::error,
      "The durable sessions of this node have fewer replicas than configured, so a lost disk could lose them.",
      "Start the missing cores; `posthouse cluster status` names them."},
@@ -245,9 +258,9 @@ constexpr AlarmKind kAlarmKinds[] = {
      "Handle the alarm disk_full or spool_full of this node."},
     {"revocation_list_expired", Severity::error,
      "A revocation list has expired. No certificate of its authority can connect.",
-     "Install a new list, and reload the node."},
+     "Install a new list, and reload the node. On an appliance, use `posthouse config put NAME`."},
     {"revocation_list_expires", Severity::warning, "A revocation list expires soon.",
-     "Install a new list, and reload the node."},
+     "Install a new list, and reload the node. On an appliance, use `posthouse config put NAME`."},
     {"rollout_stopped", Severity::error,
      "Too many gateways have failed with their plan. No further gateway of the group applies it.",
      "`posthouse fleet status GROUP` shows the causes. Apply corrected plans, or run `posthouse fleet resume` or "
@@ -264,13 +277,14 @@ constexpr AlarmKind kAlarmKinds[] = {
      "Let the rotation rename files and keep them for longer. Write the lines again if a copy exists. Then run "
      "`posthouse alarms resolve source_bytes_lost`."},
     {"source_orphaned", Severity::error, "Source files wait for a target that their route no longer has.",
-     "Configure the target again, or delete the files that `posthouse status --verbose` lists."},
+     "Configure the target again, or delete the files that `posthouse status --verbose` lists. On an appliance, "
+     "configure the target, and then remove it with `posthouse config apply --drop-queued ROUTE/TARGET`."},
     {"source_refused", Severity::error,
      "The agent does not read an entry of its directories: it is private and belongs to no producer, is no regular "
      "file, or "
      "its name is no valid category.",
      "If it has events, give it the group posthouse-spool, replace the link by the file, or rename it. Otherwise move "
-     "it away."},
+     "it away. On an appliance, keep agent.dir in /var/spool/posthouse, where only the node writes."},
     {"spool_copy_damaged", Severity::error,
      "The copy of a failed node's spool is damaged. The events of the damaged part are lost.",
      "Check the disk. If the failed node returns with its disk, it sends these events. Then run `posthouse alarms "
@@ -285,14 +299,16 @@ constexpr AlarmKind kAlarmKinds[] = {
      "Restore the target that `posthouse status` shows as waiting, or raise route.spool.size_max."},
     {"spool_orphaned", Severity::error, "Acknowledged events wait for a route or target that is no longer configured.",
      "Configure it again, and reload. To remove it with its events, then run `posthouse config apply FILE "
-     "--move-queued ROUTE/TARGET=NEW` or `--drop-queued ROUTE/TARGET`."},
+     "--move-queued ROUTE/TARGET=NEW` or `--drop-queued ROUTE/TARGET`. On an appliance, each step is a `posthouse "
+     "config apply`, with the file as standard input."},
     {"spool_unreadable", Severity::error, "The disk returns read errors for a spool. Its events wait.",
      "Check the disk and its cable. If it stays unreadable, stop the node and run `posthouse spool repair "
-     "--give-up-unreadable`."},
+     "--give-up-unreadable`. On an appliance, run `posthouse spool repair --give-up-unreadable --stop-node`."},
     {"store_damaged", Severity::error,
      "The store has damage that its journal cannot repair. The node accepts and sends nothing that depends on it.",
      "Stop the node, keep a copy of node.data_dir, and replace the disk. Move its directories store and store.journal "
-     "away, then start the node and run `posthouse restore`. Sessions are lost, and events can arrive twice."},
+     "away, then start the node and run `posthouse restore`. Sessions are lost, and events can arrive twice. On an "
+     "appliance, `posthouse system restart-node --new-store` moves them."},
     {"store_journal_damaged", Severity::error,
      "The second copy of the store's last changes was damaged. The store itself is complete.",
      "Check the disk. Then run `posthouse alarms resolve store_journal_damaged`."},
@@ -305,7 +321,7 @@ constexpr AlarmKind kAlarmKinds[] = {
     {"store_write_failed", Severity::critical,
      "The store cannot be written. The node acknowledges nothing that needs it, and repeats the write.",
      "Check that node.data_dir is mounted and writable; the kernel's log has errors of the disk. The node continues by "
-     "itself."},
+     "itself. On an appliance, `posthouse log show --kernel` prints that log."},
     {"stream_renewed", Severity::warning,
      "This node has started from an older copy of its disk, so a receiver had more of its events. Some can arrive "
      "twice.",
