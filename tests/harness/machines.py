@@ -8,6 +8,8 @@ import os
 import pathlib
 import subprocess
 
+import pytest
+
 from harness.unit_runner import UnitRunner
 from harness.waiting import patience, wait_for_step
 
@@ -15,8 +17,12 @@ TREE = pathlib.Path(__file__).resolve().parents[2]
 SECONDS = 120
 ENTER = "nsenter --mount --net --uts --target"
 SSH = f"""#!/bin/sh
-host=${{1#*@}}
+host=${{1#*@}} user=${{1%@*}}
 shift
+if [ "$user" = admin ]; then  # restricted_login.py
+  export SSH_ORIGINAL_COMMAND="$*"
+  set -- "cd /; exec setpriv --reuid 804 --regid posthouse-admin --groups posthouse /run/program ssh"
+fi
 exec {ENTER} "$(cat "$SITE/${{host%.example}}/pid")" "$SITE/shell" "$*"
 """
 SHELL = """#!/bin/sh
@@ -27,6 +33,8 @@ service=$SITE/$(uname -n)/service
 case "${0##*/} $*" in
   "systemctl start posthouse") set -- restart posthouse.service ;;
   "systemctl stop posthouse") set -- stop posthouse.service ;;
+  "systemctl restart posthouse-system.service") umask 022 && exec posthouse system apply ;;
+  systemctl*posthouse-fleet.service) echo "$*" >>"$service/other units" && exit ;;
   systemctl*posthouse*) ;;
   systemctl*) echo "$*" >>"$service/other units" && exit ;;
 esac
@@ -142,3 +150,12 @@ class Site:
         for process in self.processes:
             process.kill()
             process.communicate()
+
+
+@pytest.fixture
+def site(program, tmp_path):
+    if os.geteuid() != 0:
+        pytest.skip("needs root, for the namespaces of the machines")
+    made = Site(program, tmp_path)
+    yield made
+    made.end()

@@ -1,6 +1,5 @@
 """Runs the commands of the manual's recipes as they are written, on machines with the layout of the package (machines.py)."""
 import json
-import os
 import pathlib
 import re
 import shutil
@@ -9,19 +8,10 @@ import subprocess
 import pytest
 
 from harness import clickhouse
-from harness.machines import Site
+from harness.machines import site  # noqa: F401
 from harness.pki import Authority
 from harness.recipes import DOCS, Recipe
 from harness.waiting import wait_until
-
-
-@pytest.fixture
-def site(program, tmp_path):
-    if os.geteuid() != 0:
-        pytest.skip("needs root, for the namespaces of the machines")
-    made = Site(program, tmp_path)
-    yield made
-    made.end()
 
 
 @pytest.fixture
@@ -188,7 +178,7 @@ def test_a_node_sends_to_a_foreign_broker(site, recipe):
     read = start_headquarters(site, gateway)
     steps = recipe("Send to a third-party broker", "bridge.md")
     gateway.write("posthouse.toml", steps.toml[0])
-    gateway.write("/etc/posthouse/hq.password", "secret17\n")
+    gateway.write("hq.password", "secret17\n")
     steps.run_next(gateway)
     assert read() == "site1/sensors/1 21.5\n"
 

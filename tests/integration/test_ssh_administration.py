@@ -1,0 +1,191 @@
+"""An appliance after its first day, through the restricted login (restricted_login.py)."""
+import json
+
+import pytest
+
+from harness.machines import site  # noqa: F401
+from harness.recipes import Recipe
+from harness.restricted_login import Appliance
+from harness.waiting import wait_until
+
+ANNA, BERT, CLEO = (f"ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI{letter}ABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4f {name}"
+                    for letter, name in zip("ABC", ("anna", "bert", "cleo")))
+CONFIG = "/etc/posthouse/posthouse.toml"
+PLAIN = '[[listener]]\nname = "plain"\nbind = "127.0.0.1:1883"\n'
+QUEUE = PLAIN + """[[upstream]]
+name = "far"
+addresses = ["127.0.0.1:3706"]
+tls = false
+[[route]]
+name = "pay"
+topics = ["pay/#"]
+to = ["far"]
+"""
+TLS = PLAIN + """[[listener]]
+name = "devices"
+bind = "127.0.0.1:8883"
+tls = true
+client_certificate = "required"
+[tls]
+ca = "/etc/posthouse/tls/ca.crt"
+cert = "/etc/posthouse/tls/gw.crt"
+key = "/etc/posthouse/tls/gw.key"
+"""
+
+
+@pytest.fixture
+def gw(site):
+    return Appliance(site, "gw", {"posthouse.toml": "# factory\n" + PLAIN, "authorized_keys": ANNA + "\n"})
+
+
+def connects(gw, login):
+    return gw.machine.attempt(f"mosquitto_pub -h 127.0.0.1 -t a -m 1 -q 1 {login}").returncode == 0
+
+
+def test_an_import_takes_only_what_has_changed(gw):
+    gw.apply(QUEUE)
+    gw.ssh("publish pay/1 5 --qos 1")
+    gw.ssh(f"system add-key {CLEO}")
+    gw.supply({"authorized_keys": f"{ANNA}\n{BERT}\n"})
+    assert "skipped posthouse.toml" in gw.ssh("firstboot --import")
+    assert gw.read(CONFIG) == QUEUE and gw.administrators() == ["anna", "bert", "cleo"]
+    assert "unsent events would have no reader" in gw.refused("firstboot --import --again", 1)
+    gw.supply({"posthouse.toml": "# second\n" + QUEUE})
+    gw.ssh("firstboot --import --confirm 5m")
+    assert gw.read(CONFIG) == "# second\n" + QUEUE
+    gw.supply({"posthouse.toml": "# third\n" + QUEUE, "force": ""})
+    gw.boot()
+    assert gw.read(CONFIG) == "# third\n" + QUEUE
+    gw.ssh("config rollback")
+    assert gw.read(CONFIG) == QUEUE
+
+
+def test_no_rollback_ends_a_revocation(gw):
+    def admitted():
+        return [name for name in "abc" if connects(gw, f"-p 8883 --cafile ca/ca.crt --cert ca/{name}.crt --key ca/{name}.key")]
+    gw.machine.run("posthouse pki init ca; posthouse pki issue ca gw --ip 127.0.0.1; "
+                   "for name in a b c; do posthouse pki issue ca $name --role client; done; posthouse pki revoke ca a; cp ca/ca.crl old.crl")
+    gw.apply(TLS, "ca/ca.crt", "ca/gw.crt", "ca/gw.key")
+    assert admitted() == ["a", "b", "c"]
+    gw.apply(TLS + 'crl = "/etc/posthouse/tls/ca.crl"\n', "ca/ca.crl", flags="")
+    gw.ssh("config revert")
+    assert admitted() == ["b", "c"]
+    gw.ssh("backup > backup")
+    gw.machine.run("posthouse pki revoke ca b")
+    gw.ssh("config put tls/ca.crl < ca/ca.crl")
+    gw.ssh("config confirm")
+    for command in ("config rollback", "config put ca.crl < old.crl", "restore --no-confirm < backup"):
+        assert "revokes more certificates" in gw.ssh(command)
+        assert admitted() == ["c"]
+    assert "/etc/posthouse/tls/ca.crl" in gw.refused("config put ca.crl < next.toml", 2)
+    assert "No such file" in gw.refused("config remove tls/gw.key", 2)
+    assert {row["name"]: row["used_by"] for row in json.loads(gw.ssh("config files --json"))["data"]} == {
+        "tls/ca.crl": ["tls.crl"], "tls/ca.crt": ["tls.ca"], "tls/gw.crt": ["tls.cert"], "tls/gw.key": ["tls.key"]}
+
+
+def test_the_authority_of_an_upstream_travels_and_returns(gw):
+    gw.machine.run("posthouse pki init ca; posthouse pki init other; posthouse pki issue ca hq --dns localhost")
+    gw.machine.write("hq.conf", "user root\nallow_anonymous true\nlistener 8883 127.0.0.1\ncertfile ca/hq.crt\nkeyfile ca/hq.key\n")
+    gw.machine.serve("mosquitto -c hq.conf", 8883)
+    bridge = QUEUE.replace("127.0.0.1:3706", "mqtts://localhost:8883").replace("tls = false", 'protocol = "mqtt"\nca = "/etc/posthouse/hq/ca.crt"')
+    gw.apply(bridge, "other/ca.crt")
+    gw.ssh("publish pay/1 5 --qos 1 --retain")
+    gw.ssh("config put hq/ca.crt < ca/ca.crt")
+    assert gw.machine.run("mosquitto_sub -p 8883 --cafile ca/ca.crt -t pay/1 -C 1") == "5\n"
+    gw.boot()
+    assert gw.read("/etc/posthouse/hq/ca.crt") == gw.read("other/ca.crt")
+
+
+@pytest.mark.parametrize("through", ["file", "log"])
+def test_a_rollback_restores_a_removed_user_only_on_request(gw, through):
+    hashed = gw.ssh("users hash -p secret").strip()
+    for names in (["ann", "bob"], ["ann"]):
+        text = PLAIN + "".join(f'[[broker.user]]\nusername = "{name}"\npassword_hash = "{hashed}"\n' for name in names)
+        if through == "file":
+            gw.apply(text)
+        else:
+            gw.machine.write("body", json.dumps({"text": text}))
+            gw.machine.run("curl -sS --fail-with-body --unix-socket /run/posthouse/api.sock --json @body http://gw/api/v5/configs/apply")
+    gw.ssh("config rollback")
+    assert connects(gw, "-u ann -P secret") and not connects(gw, "-u bob -P secret")
+    gw.ssh(f"config rollback {2 if through == 'file' else 1} --restore-credentials")
+    assert connects(gw, "-u bob -P secret")
+
+
+def test_a_removed_key_stays_removed(gw):
+    with_keys = PLAIN + f'[system]\nadmin_keys = ["{BERT}", "{CLEO}"]  # on call\n'
+    gw.apply(with_keys, flags="")
+    assert "pending" in gw.refused("system remove-key anna", 1)
+    gw.ssh("config confirm")
+    gw.ssh("backup > backup")
+    keys = {row["comment"]: row["fingerprint"] for row in json.loads(gw.ssh("system keys --json"))["data"]}
+    assert keys["anna"] in gw.machine.run(f"echo {ANNA} | ssh-keygen -l -f -")
+    gw.ssh(f"system remove-key {keys['anna']}")
+    gw.ssh("system remove-key bert")
+    assert gw.administrators() == ["cleo"] and "# on call" in gw.read(CONFIG)
+    # Earlier releases read only these files.
+    assert gw.machine.attempt("grep -rE ' (anna|bert)' /etc/posthouse /var/lib/posthouse-system").stdout == ""
+    assert "last key" in gw.refused("system remove-key cleo", 1)
+    assert "no key matches" in gw.refused("system remove-key dora", 2)
+    assert "no valid SSH key" in gw.refused("config rollback 1", 1)
+    assert "no valid SSH key" in gw.refused("firstboot --import --again", 1)
+    assert "was removed" in gw.apply(with_keys)
+    gw.ssh("restore --no-confirm < backup")
+    gw.boot()
+    assert gw.administrators() == ["cleo"] and "bert" not in gw.read(CONFIG)
+    gw.ssh(f"system add-key {BERT}")
+    assert gw.administrators() == ["bert", "cleo"]
+
+
+def test_a_backup_has_the_keys_and_the_identity(site, gw):
+    state = "/var/lib/posthouse-system"
+    gw.supply({"wan.network": "[Match]\nName=wan\n"})
+    gw.ssh("firstboot --import")
+    gw.machine.run("posthouse pki init ca")
+    gw.apply(QUEUE.replace("tls = false\n", "") + '[tls]\nca = "/etc/posthouse/tls/ca.crt"\n[fleet]\nupstream = "far"\n', "ca/ca.crt")
+    assert "PRIVATE KEY" not in gw.ssh("backup | tar -xO --exclude 'records/*'")
+    new = Appliance(site, "new", {"authorized_keys": BERT})
+    gw.ssh("backup --private-keys | ssh admin@new posthouse restore --no-confirm")
+    assert new.administrators() == ["anna", "bert"]
+    for path in (f"{state}/ssh/ssh_host_ed25519_key", f"{state}/network/wan.network", "/var/lib/posthouse/fleet/node.key"):
+        assert new.machine.run(f"stat -c '%U %a' {path}; cat {path}") == gw.machine.run(f"stat -c '%U %a' {path}; cat {path}")
+
+
+def test_the_spool_and_the_store_are_repaired_without_a_shell(gw):
+    def queued():
+        return sum(row["queued"] for row in json.loads(gw.ssh("status --json"))["routes"])
+    gw.apply(QUEUE)
+    gw.ssh("publish pay/1 5 --qos 1")
+    assert "--stop-node" in gw.refused("spool check", 2)
+    assert "pay" in gw.ssh("spool check --stop-node") and json.loads(gw.ssh("spool repair --stop-node --json"))
+    assert "no configured route" in gw.refused("spool list --stop-node --route none", 2) and queued() == 1
+    assert gw.ssh("log show --since 1h").splitlines()[-1] in gw.machine.service.log()
+    gw.machine.run("systemctl stop posthouse; echo damage > /var/lib/posthouse/store/CURRENT")
+    gw.refused("system restart-node", 1)
+    assert "--yes" in gw.refused("system restart-node --new-store", 1)
+    gw.ssh("system restart-node --new-store --yes")
+    assert queued() == 1
+
+
+def test_a_medium_that_was_installed_from_takes_no_changes(gw):
+    gw.machine.run("systemctl stop posthouse; touch /var/lib/posthouse-system/moved")
+    for command in (f"system add-key {BERT}", "config rollback", "system restart-node"):
+        assert "has moved to another disk" in gw.refused(command, 1)
+    gw.ssh("system restart-node --resume")
+    gw.ssh(f"system add-key {BERT}")
+    assert connects(gw, "")
+
+
+def test_the_recipes_work_on_an_appliance(site):
+    def run_next(recipe):
+        return fra.run(recipe.scripts.pop(0).replace("ssh root@", "ssh admin@"))
+    fra, edge = site["fra-1"], Appliance(site, "edge-17")
+    lines, bridge, cloud = Recipe("Edge to datacenter"), Recipe("Bridge two nodes"), Recipe("Send to AWS IoT or Azure")
+    fra.write("fra-1.toml", lines.toml[0] + bridge.toml[1])
+    fra.write("edge-17.toml", lines.toml[1] + bridge.toml[0])
+    assert "2 of 2 paths work" in run_next(lines)
+    assert run_next(bridge).endswith("sensors/hall 21.5\n")
+    wait_until(lambda: not any(row["queued"] for row in json.loads(edge.ssh("status --json"))["routes"]), 60)
+    fra.write("aws.toml", cloud.toml[0].replace("example-ats.iot.eu-central-1.amazonaws.com", "localhost"))
+    fra.run("posthouse pki issue authority aws; cp authority/aws.* .; " + cloud.scripts[0].replace("admin@gw", "admin@edge-17"))
+    assert "aws" in edge.ssh("upstream list")
