@@ -9,10 +9,13 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <atomic>
 #include <cerrno>
 #include <cstdio>
 #include <cstring>
 #include <memory>
+#include <system_error>
+#include <thread>
 
 #include "base/log.h"
 #include "io/deleted_files.h"
@@ -557,6 +560,26 @@ Result<> PosixFiles::sync_directory(const std::string& path) {
   const Descriptor directory = place.open(O_RDONLY | O_DIRECTORY);
   if (directory.get() < 0) return file_error(path, errno);
   return outcome(::fsync(directory.get()), path);
+}
+
+Result<> PosixFiles::sync_together(const std::vector<port::File*>& files, const std::vector<std::string>& directories) {
+  constexpr size_t kThreadsMax = 16;
+  std::vector<Result<>> outcomes(files.size() + directories.size());
+  std::atomic<size_t> next = 0;
+  const auto work = [&] {
+    for (size_t i = next++; i < outcomes.size(); i = next++)
+      outcomes[i] = i < files.size() ? files[i]->sync() : sync_directory(directories[i - files.size()]);
+  };
+  std::vector<std::jthread> threads;
+  try {
+    while (threads.size() + 1 < kThreadsMax && next + 1 < outcomes.size() && threads.size() + 1 < outcomes.size())
+      threads.emplace_back(work);
+  } catch (const std::system_error&) {  // at the limit of threads, the others do the work
+  }
+  work();
+  threads.clear();
+  for (Result<>& each : outcomes) PH_TRY(std::move(each));
+  return {};
 }
 
 Result<std::unique_ptr<port::FileSystem>> PosixFiles::file_system(const std::string& path) {

@@ -38,6 +38,7 @@ class PosixFiles final : public port::Files {
   Result<> replace_symlink(const std::string& target, const std::string& link) override;
   Result<std::string> read_symlink(const std::string& path) override;
   Result<> sync_directory(const std::string& path) override;
+  Result<> sync_together(const std::vector<port::File*>& files, const std::vector<std::string>& directories) override;
   Result<port::DiskSpace> space(const std::string& path) override;
   Result<std::unique_ptr<port::FileSystem>> file_system(const std::string& path) override;
 

@@ -174,6 +174,13 @@ class Files {
   virtual Result<std::string> read_symlink(const std::string& path) = 0;
   /// fsync of a directory: makes creations, renames and removals in it durable.
   virtual Result<> sync_directory(const std::string& path) = 0;
+  /// Syncs files and directories in any order. If the syncs overlap, they share a commit of the file system's journal.
+  /// After a failure the state of all of them is undefined.
+  virtual Result<> sync_together(const std::vector<File*>& files, const std::vector<std::string>& directories) {
+    for (File* file : files) PH_TRY(file->sync());
+    for (const std::string& directory : directories) PH_TRY(sync_directory(directory));
+    return {};
+  }
   virtual Result<DiskSpace> space(const std::string& path) = 0;
   /// Returns the file system that contains `path`.
   virtual Result<std::unique_ptr<FileSystem>> file_system(const std::string& path) = 0;
