@@ -14,12 +14,13 @@ constexpr ByteView kMagic = "PHJRNL\r\n";
 constexpr uint32_t kVersion = 1;
 constexpr size_t kHeadBytes = 32;
 constexpr uint64_t kPageBytes = 4096;
-constexpr ByteView kRecordMagic = "PSB1";
+constexpr ByteView kRecordMagic = "PSB";
 constexpr size_t kRecordHeadBytes = 24;
 constexpr ByteView kSuffix = ".jnl";
 constexpr ByteView kDigits = "0123456789abcdef";
 
 enum EntryKind : uint8_t { kPut = 1, kDelete = 2 };
+enum RecordForm : char { kFirst = '1', kChained = '2', kCompressed = '3' };  // the last byte of the magic
 
 /// Lower-case hex, all of `text`.
 std::optional<uint64_t> parse_hex(ByteView text) {
@@ -73,8 +74,8 @@ std::optional<port::WriteBatch> decode_body(ByteView body) {
 
 struct Record {
   uint64_t number = 0;
-  size_t bytes = 0;
-  port::WriteBatch batch;
+  char form = kFirst;
+  ByteView body;
 };
 
 /// The record at the front of `bytes`, if a whole one stands there.
@@ -85,9 +86,8 @@ std::optional<Record> record_at(ByteView bytes, uint32_t seed) {
   if (length > bytes.size() - kRecordHeadBytes) return std::nullopt;
   ByteView body = bytes.substr(kRecordHeadBytes, length);
   if (load_fixed<uint32_t>(bytes.data() + 20) != crc32c(body, seed)) return std::nullopt;
-  auto batch = decode_body(body);
-  if (!batch) return std::nullopt;
-  return Record{load_fixed<uint64_t>(bytes.data() + 8), kRecordHeadBytes + length, std::move(*batch)};
+  const char form = bytes[kRecordMagic.size()];
+  return Record{load_fixed<uint64_t>(bytes.data() + 8), form, body};
 }
 
 /// Reads files in the order of their numbers and keeps the run.
@@ -108,9 +108,14 @@ class Reading {
       unread(path, 0);
     }
     while (at < bytes.size()) {
-      if (auto record = record_at(bytes.substr(at), seed_of(salt))) {
-        at += record->bytes;
-        take(path, std::move(*record));
+      if (const auto record = record_at(bytes.substr(at), seed_of(salt)); record && take(path, *record)) {
+        at += kRecordHeadBytes + record->body.size();
+        continue;
+      }
+      const size_t next_page = std::min<size_t>((at / kPageBytes + 1) * kPageBytes, bytes.size());
+      if (const auto record = record_at(bytes.substr(next_page), seed_of(salt));
+          record && record->number == std::max(out_.last + 1, first)) {
+        at = next_page;
         continue;
       }
       unread(path, at);
@@ -125,7 +130,19 @@ class Reading {
            load_fixed<uint32_t>(bytes.data() + kMagic.size()) > kVersion &&
            load_fixed<uint32_t>(bytes.data() + kHeadBytes - 4) == crc32c(bytes.substr(0, kHeadBytes - 4));
   }
-  void take(const std::string& path, Record&& record) {
+  /// Returns false if the record does not count.
+  bool take(const std::string& path, const Record& record) {
+    if (record.form != kFirst && (out_.run.empty() || record.number != out_.last + 1)) return false;
+    const auto expanded = record.form == kCompressed ? chain_.expand(record.body) : std::nullopt;
+    if (!expanded && record.form != kFirst && record.form != kChained) return false;
+    const ByteView body = expanded ? ByteView(*expanded) : record.body;
+    auto batch = decode_body(body);
+    if (!batch) return false;
+    if (record.form == kFirst) {
+      chain_.clear();
+      out_.last_chain = record.number;
+    }
+    chain_.add(body);
     if (record.number != out_.last + 1) {
       if (out_.last != 0) unread(path, 0);
       out_.run.clear();
@@ -138,7 +155,8 @@ class Reading {
     }
     out_.last = record.number;
     out_.highest = std::max(out_.highest, record.number);
-    out_.run.push_back(std::move(record.batch));
+    out_.run.push_back(std::move(*batch));
+    return true;
   }
   void unread(const std::string& path, size_t at) {
     if (unread_.empty()) unread_ = path + " at " + std::to_string(at);
@@ -146,6 +164,7 @@ class Reading {
 
   JournalContent& out_;
   std::string unread_;
+  RecordChain chain_;
 };
 
 /// Writes page by page. A single large write can become one large piece of the page cache on some file systems, and
@@ -202,15 +221,21 @@ Result<JournalContent> StoreJournal::read() {
     PH_ASSIGN(size_t size, file->read_at(0, bytes.data(), bytes.size()));
     bytes.resize(size);
     PH_TRY(reading.file(path, segment.first, segment.salt, bytes));
+    // A killed process leaves unsynced records, and a power cut must not make a gap before the next file. If this
+    // fails, such a gap is reported, but LevelDB has the batches.
+    if (&segment == &segments_.back()) (void)file->sync();
   }
   return out;
 }
 
 Result<> StoreJournal::begin(uint64_t number) {
   file_.reset();
-  Segment segment{number, load_fixed<uint32_t>(random_bytes(4).data()), counted_};
+  Segment segment{number, load_fixed<uint32_t>(random_bytes(4).data()), counted_, true};
   PH_TRY(files_.make_directories(directory_));
-  auto made = make_file(path_of(segment), head_of(number, segment.salt, boot()));
+  const std::string head = head_of(number, segment.salt, boot());
+  const bool reuse = chained_ && segments_.size() > 1 && counted_ - segments_.front().counted_at >= tabled_after_;
+  zeroed_ = kZeroedBytes;
+  auto made = reuse ? reuse_oldest(path_of(segment), head) : make_file(path_of(segment), head);
   if (!made) {
     (void)files_.unlink(path_of(segment));  // on a full disk this is tried every second
     return std::unexpected(std::move(made).error());
@@ -218,7 +243,7 @@ Result<> StoreJournal::begin(uint64_t number) {
   segments_.push_back(segment);
   file_ = std::move(*made);
   size_ = kHeadBytes;
-  zeroed_ = kZeroedBytes;
+  unsynced_bytes_ = 0;
   drop_tabled();
   return {};
 }
@@ -233,26 +258,62 @@ Result<std::unique_ptr<port::File>> StoreJournal::make_file(const std::string& p
   return file;
 }
 
-Result<> StoreJournal::append(uint64_t number, const port::WriteBatch& batch) {
-  if (size_ >= kSegmentBytes) {
-    PH_TRY(file_->sync());
-    PH_TRY(begin(number));
-  }
+/// Saves the zeros, which are as many bytes as the records.
+Result<std::unique_ptr<port::File>> StoreJournal::reuse_oldest(const std::string& path, ByteView head) {
+  const auto oldest = files_.stat(path_of(segments_.front())).value_or(std::nullopt);
+  // The pages of a file that was read at the start may be in large pieces (see write_zeroed()).
+  const bool suits = oldest && oldest->links == 1 && oldest->size <= 2 * kSegmentBytes && segments_.front().own;
+  if (!suits) return make_file(path, std::string(head));
+  PH_TRY(files_.rename(path_of(segments_.front()), path));
+  segments_.pop_front();
+  PH_TRY(files_.sync_directory(directory_));  // first: the new head under the old name would be damage
+  PH_ASSIGN(auto file, files_.open(path, port::OpenMode::write_create));
+  PH_TRY(file->write_at(0, head));
+  PH_TRY(file->sync());
+  zeroed_ = oldest->size;
+  return file;
+}
+
+/// Makes the record in `buffer_`.
+void StoreJournal::encode(uint64_t number, const port::WriteBatch& batch, bool synced) {
   buffer_.assign(kRecordHeadBytes, '\0');
   for (const auto& entry : batch.entries()) {
     buffer_.push_back(static_cast<char>(entry.value ? kPut : kDelete));
     put_sized(buffer_, entry.key);
     if (entry.value) put_sized(buffer_, *entry.value);
   }
-  if (buffer_.size() - kRecordHeadBytes > UINT32_MAX) return fail(store_errors::failed, "a batch of more than 4 GiB");
+  const bool follows = chained_ && unsynced_bytes_ > 0;
+  if (!follows) chain_.clear();
+  const ByteView body = ByteView(buffer_).substr(kRecordHeadBytes);
+  const auto frame = follows && !synced ? chain_.compress(body) : std::nullopt;
+  chain_.add(body);
+  if (frame) buffer_.replace(kRecordHeadBytes, std::string::npos, *frame);
   std::string head(kRecordMagic);
+  head.push_back(frame ? kCompressed : follows ? kChained : kFirst);
   uint32_t seed = seed_of(segments_.back().salt);
   put_fixed(head, static_cast<uint32_t>(buffer_.size() - kRecordHeadBytes));
   put_fixed(head, number);
   put_fixed(head, crc32c(head, seed));
   put_fixed(head, crc32c(ByteView(buffer_).substr(kRecordHeadBytes), seed));
   buffer_.replace(0, kRecordHeadBytes, head);
+}
+
+Result<> StoreJournal::append(uint64_t number, const port::WriteBatch& batch, bool synced) {
+  if (size_ >= kSegmentBytes) {
+    PH_TRY(file_->sync());
+    PH_TRY(begin(number));
+  }
+  encode(number, batch, synced);
+  if (buffer_.size() - kRecordHeadBytes > UINT32_MAX) return fail(store_errors::failed, "a batch of more than 4 GiB");
   size_t bytes = buffer_.size();
+  // The previous sync predicts the size of this one.
+  const uint64_t expected = synced ? bytes : std::max<uint64_t>(bytes, last_synced_bytes_);
+  const uint64_t room = kPageBytes - size_ % kPageBytes;
+  if (chained_ && unsynced_bytes_ == 0 && expected > room && expected <= kPageBytes) {
+    size_ += room;
+    counted_ += room;
+  }
+  unsynced_bytes_ += bytes;
   if (size_ + bytes > zeroed_) {
     zeroed_ = (size_ + bytes + kZeroedBytes - 1) / kZeroedBytes * kZeroedBytes;
     buffer_.resize(zeroed_ - size_, '\0');
@@ -266,6 +327,7 @@ Result<> StoreJournal::append(uint64_t number, const port::WriteBatch& batch) {
 }
 
 Result<> StoreJournal::sync() {
+  last_synced_bytes_ = std::exchange(unsynced_bytes_, 0);
   return file_->sync();
 }
 

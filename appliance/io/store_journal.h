@@ -17,6 +17,14 @@
 //           u32 CRC-32C of the salt and the body
 //           body: entries, each u8 1 put, sized key, sized value, or u8 2 delete, sized key (sized: varint, bytes)
 //
+// From data level 0.3.0 on:
+//   - a record that is written before the sync of the previous one is chained: it has the magic "PSB2", or "PSB3" if
+//   its
+//     body is compressed (record_chain.h). A power cut can keep it and lose an earlier page, so it counts only directly
+//     after the previous batch;
+//   - a record may begin at the next multiple of 4,096, so that a sync writes one page instead of two;
+//   - a new file may be an old one with another name and head. Its old records have another salt.
+//
 // A length has a checksum of its own, so that a flipped one can't pass for a torn tail while anything whole follows:
 // unreadable bytes are searched for the next whole record. Only if there is none are they a torn tail. Because of the
 // salt, no value, which may be a client's message, can be mistaken for a record.
@@ -31,6 +39,7 @@
 #include <vector>
 
 #include "io/posix_files.h"
+#include "io/record_chain.h"
 #include "port/keyed_store.h"
 
 namespace ph::io {
@@ -41,6 +50,7 @@ struct JournalContent {
   uint64_t first = 1;
   uint64_t last = 0;
   std::vector<port::WriteBatch> run;
+  uint64_t last_chain = 0;  // the last batch that is not chained; those before it were synced
   /// The greatest number that any batch is known to have had, whether it can be read or not.
   uint64_t highest = 0;
   uint32_t boot = 0;       // in which its last file was begun
@@ -63,12 +73,17 @@ class StoreJournal {
 
   /// Of the machine's present boot, as in JournalContent::boot; 0 if it has none.
   static uint32_t boot();
+  /// Permits the forms of data level 0.3.0.
+  void set_chained(bool on) { chained_ = on; }
+  bool chained() const { return chained_; }
+  /// Returns the bytes that count for `tabled_after` so far.
+  uint64_t counted() const { return counted_; }
   /// Reads everything; changes nothing. A missing directory is an empty journal.
   Result<JournalContent> read();
   /// Starts to append batches from `number` on, in a new file.
   Result<> begin(uint64_t number);
-  /// Writes the batch `number`. After a failure of this or of sync() only begin() may follow.
-  Result<> append(uint64_t number, const port::WriteBatch& batch);
+  /// Writes the batch `number`. After a failure of this or of sync() only begin() may follow. `synced`: sync() is next.
+  Result<> append(uint64_t number, const port::WriteBatch& batch, bool synced = true);
   /// Drops every file but the one that is written to: a gap before it makes them useless.
   void drop_older();
   /// Everything appended is durable.
@@ -79,10 +94,13 @@ class StoreJournal {
     uint64_t first = 0;
     uint32_t salt = 0;
     uint64_t counted_at = 0;  // counted_ when the last batch of it was written
+    bool own = false;         // begun since the journal was read
   };
   std::string path_of(const Segment& segment) const;
   Result<> list();
   Result<std::unique_ptr<port::File>> make_file(const std::string& path, std::string head);
+  Result<std::unique_ptr<port::File>> reuse_oldest(const std::string& path, ByteView head);
+  void encode(uint64_t number, const port::WriteBatch& batch, bool synced);
   void drop_tabled();
   bool drop_oldest();
 
@@ -96,6 +114,10 @@ class StoreJournal {
   uint64_t zeroed_ = 0;  // the file is zeros from size_ to here: a sync that changes no file size is the cheaper one
   uint64_t counted_ = 0;
   std::string buffer_;
+  bool chained_ = false;
+  RecordChain chain_;
+  uint64_t unsynced_bytes_ = 0;
+  uint64_t last_synced_bytes_ = 0;
 };
 
 }  // namespace ph::io
