@@ -24,6 +24,9 @@ constexpr size_t kWriteBufferBytes = 1024 * 1024;
 // Batches that are not in a synced table are in at most two memtables, each of which is full except for its last batch.
 // The journal keeps the same amount again, so that it also covers a table whose entry in the manifest is lost.
 constexpr uint64_t kTabledAfter = 8 * kWriteBufferBytes;
+// That needs batches that fill memtables, which held entries do not. So each period of this many bytes in the journal
+// fills a memtable, or ends with a flush of it. A transient entry goes to LevelDB at the end of its second period.
+constexpr uint64_t kPeriodBytes = 2 * kWriteBufferBytes;
 constexpr size_t kFindingsMax = 8;
 constexpr std::string_view kCommitKey = "!/commit";
 constexpr size_t kCacheBytes = 1024 * 1024;
@@ -113,6 +116,8 @@ Result<std::unique_ptr<LevelStore>> LevelStore::open_in(const std::string& data_
   }
   PH_ASSIGN(auto store, open(store_directory(data_dir)));
   if (is_new) PH_TRY(store->set_data_level(kCurrentLevel));
+  PH_ASSIGN(const DataLevel level, store->data_level());
+  store->journal_.set_chained(level >= DataLevel::v0_3_0);
   return store;
 }
 
@@ -123,7 +128,20 @@ Result<DataLevel> LevelStore::data_level() const {
 Result<> LevelStore::set_data_level(DataLevel level) {
   const std::lock_guard writer(writing_);  // excludes reopen()
   if (write_failed_) PH_TRY(reopen());     // a closed store has no lock
-  return write_data_level(directory_, level);
+  const bool chained = level >= DataLevel::v0_3_0;
+  if (journal_.chained() && !chained) {  // an older release must find all entries, and no record that it cannot read
+    PH_TRY(write_held());
+    write_failed_ = true;
+    flush_memtable();
+    PH_TRY(apply({}, true));  // fails if the flush has failed
+    journal_.set_chained(false);
+    PH_TRY(journal_.begin(number_ + 1));
+    journal_.drop_older();
+    write_failed_ = false;
+  }
+  PH_TRY(write_data_level(directory_, level));
+  journal_.set_chained(chained);
+  return {};
 }
 
 std::vector<StoreFinding> LevelStore::findings() const {
@@ -200,14 +218,17 @@ Result<> LevelStore::bring_up_to_date(const JournalContent& journal) {
                                            ", its journal says that there were " + std::to_string(journal.highest) +
                                            " and does not hold those between");
   if (covered && have <= journal.last) {  // otherwise the store has newer batches than the journal
-    PH_ASSIGN(size_t restored, restore(journal, have));
+    PH_ASSIGN(size_t restored, restore(journal, have, {}));
     if (restored) found("store_keys_restored", directory_ + ": " + counted(restored, "key") + " missing or old");
+  } else {
+    PH_TRY(restore(journal, have, port::kTransientKeys));
   }
   if (have < journal.highest) {
     uint64_t missing = journal.highest - have;
     log_warn("store_replayed", {{"path", directory_}, {"batches", missing}});
-    // The page cache outlives the process, so a killed process can only lose its last batch.
-    if (missing > 1 && journal.boot != 0 && journal.boot == StoreJournal::boot() && findings().empty())
+    // The page cache outlives the process, so a killed process can only lose the batches since its last sync.
+    if (have + 1 < journal.last_chain && journal.boot != 0 && journal.boot == StoreJournal::boot() &&
+        findings().empty())
       found("store_log_damaged",
             directory_ + ": " + std::to_string(missing) + " batches were missing although the machine did not restart");
     port::WriteBatch rest;
@@ -232,11 +253,13 @@ Result<> LevelStore::bring_up_to_date(const JournalContent& journal) {
 }
 
 /// Compares the result of the journal's batches up to `committed` with the store, and corrects differences, because
-/// LevelDB silently skips a zeroed page of its log. Returns the number of corrected keys.
-Result<size_t> LevelStore::restore(const JournalContent& journal, uint64_t committed) {
+/// LevelDB silently skips a zeroed page of its log. Returns the number of corrected keys, without the transient
+/// ones, which LevelDB usually lacks.
+Result<size_t> LevelStore::restore(const JournalContent& journal, uint64_t committed, ByteView prefix) {
   std::map<std::string_view, const std::optional<std::string>*> latest;
   for (uint64_t number = journal.first; number <= std::min(journal.last, committed); ++number)
-    for (const auto& entry : journal.run[number - journal.first].entries()) latest[entry.key] = &entry.value;
+    for (const auto& entry : journal.run[number - journal.first].entries())
+      if (entry.key.starts_with(prefix)) latest[entry.key] = &entry.value;
   port::WriteBatch differing;
   for (const auto& [key, value] : latest) {
     PH_ASSIGN(auto stored, read(key));
@@ -249,7 +272,8 @@ Result<size_t> LevelStore::restore(const JournalContent& journal, uint64_t commi
   if (differing.empty()) return 0;
   number_ = committed;
   PH_TRY(apply(differing, true));
-  return differing.entries().size();
+  return std::ranges::count_if(differing.entries(),
+                               [](const auto& e) { return !e.key.starts_with(port::kTransientKeys); });
 }
 
 Result<uint64_t> LevelStore::committed() {
@@ -288,6 +312,10 @@ Result<> LevelStore::reopen() {
     log_error("store_reopen_failed", {{"error", opened.error().to_string()}});
     return opened;
   }
+  // The journal may have lost unsynced batches that the process has seen.
+  if (number_ < held_number_) PH_TRY(write_held());
+  held_.clear();
+  period_ = {journal_.counted(), 0};
   write_failed_ = false;
   log_warn("store_reopened", {{"path", directory_}});
   return {};
@@ -295,6 +323,7 @@ Result<> LevelStore::reopen() {
 
 Result<std::optional<std::string>> LevelStore::get(ByteView key) {
   std::shared_lock lock(mutex_);
+  if (auto held = held_.find(key)) return std::move(*held);
   return read(key);
 }
 
@@ -310,10 +339,18 @@ Result<std::optional<std::string>> LevelStore::read(ByteView key) {
 Result<> LevelStore::scan_from(ByteView prefix, ByteView from, const std::function<bool(ByteView, ByteView)>& visit) {
   std::shared_lock lock(mutex_);
   if (!database_) return fail(store_errors::failed, directory_ + ": closed by a failed write");
-  std::unique_ptr<leveldb::Iterator> at(database_->NewIterator(verified(false)));
-  for (at->Seek(slice(from)); at->Valid() && view(at->key()).starts_with(prefix); at->Next())
-    if (view(at->key()) != kCommitKey && !visit(view(at->key()), view(at->value()))) return {};
+  std::unique_ptr<leveldb::Iterator> at;
+  const HeldEntries::Map held = held_.copy(prefix, from, [&] { at.reset(database_->NewIterator(verified(false))); });
+  auto next = held.begin();
+  for (at->Seek(slice(from)); at->Valid() && view(at->key()).starts_with(prefix); at->Next()) {
+    const ByteView key = view(at->key());
+    for (; next != held.end() && next->first <= key; ++next)
+      if (next->second && !visit(next->first, *next->second)) return {};
+    if (key != kCommitKey && !held.contains(key) && !visit(key, view(at->value()))) return {};
+  }
   if (!at->status().ok()) return read_failed(at->status());
+  for (; next != held.end(); ++next)
+    if (next->second && !visit(next->first, *next->second)) break;
   return {};
 }
 
@@ -367,14 +404,48 @@ Result<> LevelStore::write(const port::WriteBatch& batch, bool synced) {
 
 Result<> LevelStore::write_numbered(const port::WriteBatch& batch, bool synced) {
   write_failed_ = true;  // until it is done: a failure may leave half of it anywhere
-  if (auto kept = journal_.append(number_ + 1, batch); !kept) return journal_error(directory_, kept.error());
+  const bool period_ends = journal_.chained() && journal_.counted() - period_.began >= kPeriodBytes;
+  const bool aged = period_ends && held_.age();
+  const bool holds = journal_.chained() && held_.concerns(batch);
+  synced = synced || (period_ends && holds);
+  if (auto kept = journal_.append(number_ + 1, batch, synced); !kept) return journal_error(directory_, kept.error());
   if (synced)
     if (auto kept = journal_.sync(); !kept) return journal_error(directory_, kept.error());
   ++number_;
   std::shared_lock lock(mutex_);
-  PH_TRY(apply(batch, false));
+  if (holds) held_number_ = number_;
+  if (!holds) {
+    PH_TRY(apply(batch, false));
+  } else if (const port::WriteBatch due = held_.add(batch, synced); synced) {
+    PH_TRY(apply(due, false));
+    held_.applied();
+  }
+  if (period_ends) {
+    if (aged || period_.applied_bytes < kWriteBufferBytes) flush_memtable();
+    period_ = {journal_.counted(), 0};
+  }
   write_failed_ = false;
   return {};
+}
+
+/// Writes all held entries to the journal and to LevelDB, as one more batch.
+Result<> LevelStore::write_held() {
+  if (held_.empty()) return {};
+  write_failed_ = true;
+  const port::WriteBatch all = held_.all();
+  const Result<> kept = journal_.append(number_ + 1, all).and_then([this] { return journal_.sync(); });
+  if (!kept) return journal_error(directory_, kept.error());
+  ++number_;
+  PH_TRY(apply(all, false));
+  held_.clear();
+  write_failed_ = false;
+  return {};
+}
+
+/// A compaction begins with the memtable, and no table has the empty key. After a failure the next write fails.
+void LevelStore::flush_memtable() {
+  const leveldb::Slice none;
+  database_->CompactRange(&none, &none);
 }
 
 Result<> LevelStore::apply(const port::WriteBatch& batch, bool synced) {
@@ -388,6 +459,7 @@ Result<> LevelStore::apply(const port::WriteBatch& batch, bool synced) {
   std::string number;
   put_fixed(number, number_);
   updates.Put(slice(kCommitKey), slice(number));
+  period_.applied_bytes += updates.ApproximateSize();
   leveldb::WriteOptions options;
   options.sync = synced;
   auto status = database_->Write(options, &updates);

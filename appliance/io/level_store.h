@@ -7,6 +7,8 @@
 // never skipped: paranoid checks are on, every read verifies its checksum, and a store that is damaged, or older than
 // its journal, does not open ("store.damaged" with the path).
 //
+// From data level 0.3.0 on, LevelDB gets some entries later or never (held_entries.h).
+//
 // After a failed write the log may end in half a record, and later records could not be read. The store therefore
 // closes for writing after the first failure, and the next write opens it again when the disk has space. Reads continue
 // meanwhile.
@@ -25,6 +27,7 @@
 #include <vector>
 
 #include "base/data_level.h"
+#include "io/held_entries.h"
 #include "io/store_journal.h"
 #include "port/keyed_store.h"
 
@@ -90,10 +93,12 @@ class LevelStore final : public port::KeyedStore {
   Result<> open_database();
   Result<> open_without_log(const Error& why);
   Result<> bring_up_to_date(const JournalContent& journal);
-  Result<size_t> restore(const JournalContent& journal, uint64_t committed);
+  Result<size_t> restore(const JournalContent& journal, uint64_t committed, ByteView prefix);
   Result<uint64_t> committed();
   Result<std::optional<std::string>> read(ByteView key);
   Result<> write_numbered(const port::WriteBatch& batch, bool synced);
+  Result<> write_held();
+  void flush_memtable();
   std::unexpected<Error> read_failed(const leveldb::Status& status);
   Result<> apply(const port::WriteBatch& batch, bool synced);
   void found(std::string_view code, std::string detail);
@@ -107,7 +112,13 @@ class LevelStore final : public port::KeyedStore {
   bool write_failed_ = false;  // under writing_
   StoreJournal journal_;       // under writing_
   uint64_t number_ = 0;        // of the last batch; under writing_
-  std::shared_mutex mutex_;    // shared: use of database_; exclusive: its replacement
+  HeldEntries held_;
+  uint64_t held_number_ = 0;  // of the last batch that passed held_; under writing_
+  struct Period {
+    uint64_t began = 0;  // StoreJournal::counted()
+    uint64_t applied_bytes = 0;
+  } period_;                 // under writing_
+  std::shared_mutex mutex_;  // shared: use of database_; exclusive: its replacement
   std::unique_ptr<leveldb::DB> database_;
   mutable std::mutex findings_mutex_;
   std::vector<StoreFinding> findings_;  // as trouble_ under findings_mutex_

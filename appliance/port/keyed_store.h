@@ -7,7 +7,7 @@
 //   p/  receiver: peers          q/  receiver: shares of categories  g/  receiver: staged batches
 //   t/  regular tables           j/  replicas of journals            o/  upstream: owners of ranges
 //   k/  inputs: idempotency keys e/  named consumers                 y/  fleet: gateways
-//   v/  path audit
+//   v/  path audit               w/  copies of unsynced appends
 #pragma once
 
 #include <functional>
@@ -21,6 +21,10 @@
 #include "base/result.h"
 
 namespace ph::port {
+
+/// Prefix of entries that are put once and removed within minutes. They are as durable as others, but a store may avoid
+/// writing them to its tables.
+inline constexpr std::string_view kTransientKeys = "w/";
 
 /// Puts and deletes, applied in order and atomically.
 class WriteBatch {
