@@ -7,6 +7,8 @@
 
 #include <cerrno>
 
+#include "store/commit/write_copies.h"
+
 namespace ph::io {
 namespace {
 
@@ -26,7 +28,12 @@ Result<> continue_as_owner(const std::string& directory) {
 
 Result<std::unique_ptr<LevelStore>> open_stopped_store(const std::string& data_dir) {
   PH_TRY(continue_as_owner(data_dir));
-  return LevelStore::open_in(data_dir);
+  PH_ASSIGN(auto store, LevelStore::open_in(data_dir));
+  // After a power cut, the commands would take the missing end of a log for damage.
+  PosixFiles files;
+  for (const char* logs : {"spool/", "staged/", "copies/"})
+    PH_TRY(commit::restore_files(files, *store, data_dir, logs));
+  return store;
 }
 
 }  // namespace ph::io

@@ -1,0 +1,140 @@
+#include "store/commit/write_copies.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/coding.h"
+#include "base/log.h"
+
+namespace ph::commit {
+namespace {
+
+constexpr char kWriteCopyVersion = 1;
+constexpr uint64_t kAnchorBytes = 64;
+constexpr ErrorCode kUnknownCopy{"commit.unknown_copy"};
+
+struct StoredFile {
+  std::string path;
+  FileIdentity identity;
+  std::vector<WriteCopy> copies;
+};
+
+/// Adds an entry to its file. The files stay in the order of their first entries, because the bytes of one can be the
+/// anchor of a later one. Returns false if the entry cannot be decoded.
+bool add_stored(ByteView key, ByteView value, std::vector<StoredFile>& all) {
+  Reader in(value);
+  if (key.size() != port::kTransientKeys.size() + 8 || in.fixed<char>() != kWriteCopyVersion) return false;
+  const ByteView path = in.sized();
+  const FileIdentity identity{in.varint(), static_cast<int64_t>(in.varint()), in.varint(), in.fixed<uint32_t>()};
+  const uint64_t offset = in.varint();
+  if (!in.ok()) return false;
+  auto file = std::ranges::find_if(all, [&](const StoredFile& f) { return f.identity == identity && f.path == path; });
+  if (file == all.end()) file = all.insert(file, {std::string(path), identity, {}});
+  file->copies.push_back({load_key(key.data() + port::kTransientKeys.size()), offset, std::string(in.rest())});
+  return true;
+}
+
+Result<bool> is_at(port::Files& files, const std::string& path, const FileIdentity& identity) {
+  PH_ASSIGN(const auto named, files.stat(path));
+  if (!named || named->kind != port::FileKind::regular || named->size < identity.anchor_end) return false;
+  if (identity.has_inode_of(*named)) return true;
+  if (named->links > 1) return false;  // another user may have linked a foreign file here
+  PH_ASSIGN(const auto file, files.open(path, port::OpenMode::read));
+  PH_ASSIGN(const FileIdentity found, identify(*file, identity.anchor_end));
+  return found.anchor_crc == identity.anchor_crc;
+}
+
+/// Returns the present path of a file, which may have been renamed within its directory; empty if it is gone.
+Result<std::string> locate(port::Files& files, const std::string& path, const FileIdentity& identity) {
+  PH_ASSIGN(const bool in_place, is_at(files, path, identity));
+  if (in_place) return path;
+  if (identity.birth_ns == 0) return std::string();  // a new file can have the inode of a deleted one
+  const std::string directory = path.substr(0, path.rfind('/'));
+  PH_ASSIGN(const auto entries, files.list(directory));
+  const auto entry = std::ranges::find(entries, identity.inode, &port::DirectoryEntry::inode);
+  if (entry == entries.end()) return std::string();
+  const std::string renamed = directory + "/" + entry->name;
+  PH_ASSIGN(const auto found, files.stat(renamed));
+  return found && identity.has_inode_of(*found) ? renamed : std::string();
+}
+
+Result<> restore_file(port::Files& files, const std::string& path, const StoredFile& stored) {
+  PH_ASSIGN(const std::string present, locate(files, path, stored.identity));
+  if (present.empty()) return {};
+  PH_ASSIGN(const auto file, files.open(present, port::OpenMode::write_create));
+  // Also if the file shows the bytes: after a failed sync the kernel keeps pages that it never writes.
+  PH_TRY(write_again(*file, stored.copies));
+  return file->sync();
+}
+
+}  // namespace
+
+Result<std::string> read_exactly(port::File& file, uint64_t offset, uint64_t size) {
+  std::string bytes(size, '\0');
+  PH_ASSIGN(const size_t read, file.read_at(offset, bytes.data(), bytes.size()));
+  if (read != size) return fail(port::file_errors::failed, "another program has truncated the file");
+  return bytes;
+}
+
+Result<FileIdentity> identify(port::File& file, uint64_t anchor_end) {
+  PH_ASSIGN(const port::FileStat found, file.stat());
+  const uint64_t size = std::min(anchor_end, kAnchorBytes);
+  PH_ASSIGN(const std::string anchor, read_exactly(file, anchor_end - size, size));
+  return FileIdentity{found.inode, found.birth_ns, anchor_end, crc32c(anchor)};
+}
+
+std::string copy_key(uint64_t number) {
+  std::string key(port::kTransientKeys);
+  put_key(key, number);
+  return key;
+}
+
+std::string encode_copy(ByteView path, const FileIdentity& file, const WriteCopy& copy) {
+  std::string out(1, kWriteCopyVersion);
+  put_sized(out, path);
+  for (const uint64_t number : {file.inode, static_cast<uint64_t>(file.birth_ns), file.anchor_end})
+    put_varint(out, number);
+  put_fixed(out, file.anchor_crc);
+  put_varint(out, copy.offset);
+  out += copy.bytes;
+  return out;
+}
+
+Result<> write_again(port::File& file, const std::vector<WriteCopy>& copies) {
+  PH_ASSIGN(const port::FileStat found, file.stat());
+  uint64_t size = found.size;
+  for (const WriteCopy& copy : copies) {
+    if (copy.offset > size) break;
+    PH_TRY(file.write_at(copy.offset, copy.bytes));
+    size = std::max(size, copy.offset + copy.bytes.size());
+  }
+  return {};
+}
+
+Result<uint64_t> restore_files(port::Files& files, port::KeyedStore& store, const std::string& data_dir,
+                               ByteView below) {
+  std::vector<StoredFile> all;
+  bool known = true;
+  PH_TRY(store.scan(port::kTransientKeys,
+                    [&](ByteView key, ByteView value) { return known = add_stored(key, value, all); }));
+  if (!known) return fail(kUnknownCopy, data_dir + ": the store has unsynced writes of a newer posthouse");
+  uint64_t next = 0;
+  port::WriteBatch removals;
+  for (const StoredFile& stored : all) {
+    next = std::max(next, stored.copies.back().number + 1);
+    if (!stored.path.starts_with(below)) continue;
+    const std::string path = stored.path.starts_with('/') ? stored.path : data_dir + "/" + stored.path;
+    const Result<> restored = restore_file(files, path, stored);
+    if (!restored && restored.error().code == port::file_errors::denied) {
+      // Other users can change the rights of a chunk, which must not stop the node. The next start tries again.
+      log_error("file_not_restored", {{"error", restored.error().to_string()}});
+      continue;
+    }
+    if (!restored && restored.error().code != port::file_errors::not_found) return std::unexpected(restored.error());
+    for (const WriteCopy& copy : stored.copies) removals.remove(copy_key(copy.number));
+  }
+  if (!removals.empty()) PH_TRY(store.write(removals, true));
+  return next;
+}
+
+}  // namespace ph::commit

@@ -1,0 +1,52 @@
+// WriteCopy: the bytes of an append whose file is not synced yet, as an entry of the store (deferred_syncs.h). A start
+// writes them to the file again, before any other code reads it.
+//
+// Store entry w/<u64 key number>, from data level 0.3.0 on; integers are varints unless noted:
+//   u8 version 1; sized path, relative if it is below the data directory; inode; birth time; end of the anchor;
+//   u32 CRC-32C of the anchor; offset; the bytes
+//
+// The anchor is the last 64 bytes before the first unsynced append. It identifies the file on a copy of the disk, where
+// the inode differs. A file with another inode and another anchor has replaced the original, and stays unchanged.
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+#include "port/files.h"
+#include "port/keyed_store.h"
+
+namespace ph::commit {
+
+struct FileIdentity {
+  uint64_t inode = 0;
+  int64_t birth_ns = 0;
+  uint64_t anchor_end = 0;
+  uint32_t anchor_crc = 0;
+
+  bool has_inode_of(const port::FileStat& file) const { return file.inode == inode && file.birth_ns == birth_ns; }
+  auto operator<=>(const FileIdentity&) const = default;
+};
+
+struct WriteCopy {
+  uint64_t number = 0;
+  uint64_t offset = 0;
+  std::string bytes;
+};
+
+/// Returns the identity of a file whose bytes before `anchor_end` are durable. Errors: file.*.
+Result<FileIdentity> identify(port::File& file, uint64_t anchor_end);
+/// Errors: file.*, also if the file ends before the last byte.
+Result<std::string> read_exactly(port::File& file, uint64_t offset, uint64_t size);
+
+std::string copy_key(uint64_t number);
+std::string encode_copy(ByteView path, const FileIdentity& file, const WriteCopy& copy);
+
+/// Writes the copies to their file, without a sync. Ends where another program has truncated it, and leaves no hole.
+Result<> write_again(port::File& file, const std::vector<WriteCopy>& copies);
+
+/// Writes the stored copies of the paths that begin with `below` to their files, syncs these, and removes the entries.
+/// Returns the next unused number. Errors: file.*, of the store, commit.unknown_copy; all entries then stay.
+Result<uint64_t> restore_files(port::Files& files, port::KeyedStore& store, const std::string& data_dir,
+                               ByteView below = {});
+
+}  // namespace ph::commit
