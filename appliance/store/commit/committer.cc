@@ -2,13 +2,18 @@
 
 #include <algorithm>
 #include <memory>
+#include <utility>
 
 #include "base/log.h"
+#include "store/commit/deferred_syncs.h"
 
 namespace ph::commit {
 namespace {
 
 constexpr uint64_t kStoreCopies = 3;  // journal, log and table
+// Without the time of a sync between them, groups would shrink to single events under load.
+constexpr Duration kGroupSpacing = std::chrono::milliseconds(1);
+constexpr Duration kLingerMax = std::chrono::milliseconds(10);
 
 }  // namespace
 
@@ -20,8 +25,13 @@ struct Committer::Group {
   Result<> outcome;
   bool flushed = false;
   Result<> stored;
+  bool awaited = false;
+  bool synced = true;
+  bool syncs_earlier = false;  // writes of the store, so it is synced even without entries
 
-  void write(port::KeyedStore& store) {
+  bool stores() const { return !entries.empty() || syncs_earlier; }
+
+  void write(port::KeyedStore& store, DeferredSyncs* deferred) {
     for (const Growth& g : growth)
       if (outcome) outcome = g.reserve->admit(g.bytes);
     for (Participant* p : participants)
@@ -29,8 +39,12 @@ struct Committer::Group {
     if (!outcome) entries = {};
     if (outcome)
       for (Participant* p : participants) p->add_flushed(entries);
+    if (outcome && !synced)
+      for (Participant* p : participants) synced = !p->may_finish_unsynced(entries) || synced;
     for (Request& r : requests)
       if (outcome || r.alone) entries.append(std::move(r.entries));
+    if (deferred && !outcome) deferred->abandon();
+    if (deferred) deferred->commit(entries, synced);
     flushed = true;
     store_entries(store);
   }
@@ -53,7 +67,7 @@ struct Committer::Group {
     return sum;
   }
 
-  void store_entries(port::KeyedStore& store) { stored = entries.empty() ? Result<>() : store.write(entries, true); }
+  void store_entries(port::KeyedStore& store) { stored = stores() ? store.write(entries, synced) : Result<>(); }
 
   void report() {
     for (Participant* p : participants) {
@@ -64,8 +78,17 @@ struct Committer::Group {
   }
 };
 
-Committer::Committer(port::Loop& loop, port::DiskQueue& disk, port::KeyedStore& store, DiskReserve* store_reserve)
-    : loop_(loop), disk_(disk), store_(store), store_reserve_(store_reserve), retry_(loop.make_timer()) {}
+Committer::Committer(port::Loop& loop, port::DiskQueue& disk, port::KeyedStore& store, DiskReserve* store_reserve,
+                     DeferredSyncs* deferred)
+    : loop_(loop),
+      disk_(disk),
+      store_(store),
+      store_reserve_(store_reserve),
+      deferred_(deferred),
+      linger_(loop.make_timer()),
+      retry_(loop.make_timer()) {
+  next_sync_.timer = loop.make_timer();
+}
 
 Committer::~Committer() {
   *alive_ = false;
@@ -74,7 +97,7 @@ Committer::~Committer() {
 void Committer::touch(Participant& participant) {
   if (std::find(dirty_.begin(), dirty_.end(), &participant) == dirty_.end()) {
     dirty_.push_back(&participant);
-    ++participant.groups_;
+    if (participant.groups_++ == 0) participant.deferred_ = deferred_;  // otherwise the disk thread may read it
   }
   schedule();
 }
@@ -84,25 +107,52 @@ void Committer::forget(Participant& participant) {
 }
 
 void Committer::request(std::vector<Participant*> needs, port::WriteBatch entries,
-                        std::move_only_function<void(const Result<>&)> done) {
+                        std::move_only_function<void(const Result<>&)> done, Sync sync) {
   for (Participant* p : needs) touch(*p);
-  requests_.push_back({std::move(needs), std::move(entries), std::move(done)});
+  add({std::move(needs), std::move(entries), std::move(done), false, sync});
+}
+
+void Committer::request_alone(port::WriteBatch entries, std::move_only_function<void()> done, Sync sync) {
+  add({{}, std::move(entries), [done = std::move(done)](const Result<>&) mutable { done(); }, true, sync});
+}
+
+void Committer::add(Request request) {
+  urgent_ = urgent_ || request.sync == Sync::awaited;
+  requests_.push_back(std::move(request));
   schedule();
 }
 
-void Committer::request_alone(port::WriteBatch entries, std::move_only_function<void()> done) {
-  requests_.push_back({{}, std::move(entries), [done = std::move(done)](const Result<>&) mutable { done(); }, true});
+bool Committer::defers() const {
+  return deferred_ && deferred_->enabled();
+}
+
+void Committer::after_next_sync(port::Task done) {
+  next_sync_.tasks.push_back(std::move(done));
+  sync_by(next_sync_.previous + kUnsyncedMax);
+}
+
+void Committer::sync_by(Instant deadline) {
+  next_sync_.owed = true;
+  if (!next_sync_.timer->pending())
+    next_sync_.timer->start(std::max<Duration>(deadline - loop_.now(), Duration::zero()), [this] { hurry(); });
+}
+
+void Committer::hurry() {
+  if (!next_sync_.owed) return;
+  next_sync_.due = urgent_ = true;
   schedule();
 }
 
 void Committer::schedule() {
-  if (busy_ || scheduled_) return;
+  if (busy_ || scheduled_ || (linger_->pending() && !urgent_)) return;
   scheduled_ = true;
   // Posted, not run at once: the rest of this turn joins the group.
   loop_.post([this, alive = alive_] {
     if (!*alive) return;
     scheduled_ = false;
-    if (!busy_) launch();
+    if (busy_) return;
+    if (urgent_ || !defers() || loop_.now() >= linger_until_) return launch();
+    linger_->start(linger_until_ - loop_.now(), [this] { launch(); });
   });
 }
 
@@ -119,17 +169,50 @@ std::shared_ptr<Committer::Group> Committer::gather() {
   return group;
 }
 
+/// Decides whether the requests need a sync. If so, the writes that wait for the next sync join the group.
+void Committer::choose_sync(Group& group) {
+  bool needed = next_sync_.due, may_wait = group.participants.empty();
+  for (const Request& r : group.requests) {
+    if (r.alone && r.entries.empty()) continue;
+    (r.sync == Sync::later && defers() ? may_wait : needed) = true;
+    group.awaited = group.awaited || r.sync == Sync::awaited;
+  }
+  group.synced = needed || !may_wait;
+  if (!group.synced) return;
+  group.syncs_earlier = std::exchange(next_sync_.owed, false);
+  next_sync_.due = false;
+  next_sync_.timer->cancel();
+  for (port::Task& task : std::exchange(next_sync_.tasks, {}))
+    group.requests.push_back({{}, {}, [done = std::move(task)](const Result<>&) mutable { done(); }, true});
+}
+
+void Committer::note_written(const Group& group) {
+  const Instant now = loop_.now();
+  // A client that has waited often sends its next message at once. A group that begins before that costs it a sync.
+  const Duration for_client = std::min<Duration>((now - launched_at_) / 4, kLingerMax);
+  linger_until_ = std::max(launched_at_ + kGroupSpacing, group.awaited ? now + for_client : now);
+  if (deferred_) deferred_->group_ended();
+  if (!group.stores()) return;
+  if (group.synced)
+    next_sync_.previous = now;
+  else
+    sync_by(launched_at_ + kUnsyncedMax);
+}
+
 void Committer::launch() {
-  if (dirty_.empty() && requests_.empty()) return;
+  linger_->cancel();
+  urgent_ = false;
+  if (dirty_.empty() && requests_.empty() && !next_sync_.due) return;
   busy_ = true;
   launched_at_ = loop_.now();
   ++groups_;
   auto group = gather();
+  choose_sync(*group);
   // Merged batches of sessions are often empty. An empty request() still waits for the earlier jobs of the disk thread.
   const auto needs_disk = [](const Request& r) { return !r.alone || !r.entries.empty(); };
-  if (group->participants.empty() && std::ranges::none_of(group->requests, needs_disk))
+  if (group->participants.empty() && !group->syncs_earlier && std::ranges::none_of(group->requests, needs_disk))
     return complete(std::move(group));
-  disk_.run([group, &store = store_] { group->write(store); },
+  disk_.run([group, &store = store_, deferred = deferred_] { group->write(store, deferred); },
             [this, alive = alive_, group] {
               if (*alive) complete(group);
             });
@@ -150,6 +233,7 @@ void Committer::complete(std::shared_ptr<Group> group) {
   }
   busy_ = false;
   durations_.add(loop_.now() - launched_at_);
+  note_written(*group);
   trouble_.reset();
   std::shared_ptr<Group> behind;
   if (!group->outcome) {
@@ -164,7 +248,7 @@ void Committer::complete(std::shared_ptr<Group> group) {
   }
   group->report();
   if (behind) behind->report();
-  if (!dirty_.empty() || !requests_.empty()) schedule();
+  if (!dirty_.empty() || !requests_.empty() || next_sync_.due) schedule();
 }
 
 }  // namespace ph::commit

@@ -6,11 +6,12 @@
 //   on the disk thread each participant writes and syncs its files (flush); then one synced store batch commits the
 //                      entries of all participants and requests
 //   on the loop        finished() of each participant, then the callbacks of the requests, in order
-// A group succeeds or fails as a whole. A failed group also fails the requests that arrived while it was written,
-// because later entries depend on earlier ones (the ranges of a stream, a cursor). No event of a failed group was
-// acknowledged; files are reverted to their stored state.
-// A group that would use the reserve of a disk fails before it writes a byte (disk_reserve.h). Entries alone do not
-// count, because moving cursors is the way in which a full disk becomes empty.
+// With DeferredSyncs, small appends need no sync of their files, and the requests decide when the store is synced
+// (Sync; docs/commits.md of this floor). A power cut removes whole unsynced groups, from the last one backwards. A
+// group succeeds or fails as a whole. A failed group also fails the requests that arrived while it was written, because
+// later entries depend on earlier ones (the ranges of a stream, a cursor). No event of a failed group was acknowledged;
+// files are reverted to their stored state. A group that would use the reserve of a disk fails before it writes a byte
+// (disk_reserve.h). Entries alone do not count, because moving cursors is the way in which a full disk becomes empty.
 // A failed write of the store is different: the batch may be durable nevertheless, because the store reads its log
 // again. It is therefore repeated every kStoreRetry until it succeeds. Until then no request is acknowledged, which is
 // the back-pressure.
@@ -32,6 +33,15 @@
 
 namespace ph::commit {
 
+class DeferredSyncs;
+
+/// The deadline of a request. A group has the earliest one of its requests.
+enum class Sync : uint8_t {
+  awaited,  // a client or peer waits: the group begins at once, and is synced before `done`
+  soon,     // synced before `done`, but the group may wait some milliseconds for an awaited request
+  later,    // no acknowledgement depends on it. At `done` it survives the process; the sync follows within a second
+};
+
 /// Bytes that a flush() will add to a file system.
 struct Growth {
   DiskReserve* reserve = nullptr;
@@ -50,6 +60,9 @@ class Participant {
   virtual Result<> flush() = 0;
   /// Disk thread, after a successful flush(): adds entries that need the result, such as the inode of a new file.
   virtual void add_flushed(port::WriteBatch& entries) { (void)entries; }
+  /// Disk thread, after add_flushed(), if no request needs the sync: returns true if finished() may precede it. The
+  /// group can no longer fail, and a result of false makes it synced.
+  virtual bool may_finish_unsynced(port::WriteBatch& /*entries*/) { return false; }
   /// Loop: the group is durable, or has failed and must be reverted. If another participant failed, flush() may not
   /// have been called.
   virtual void finished(const Result<>& outcome) = 0;
@@ -58,17 +71,24 @@ class Participant {
   /// participant until then, unless the loop has ended.
   bool committing() const { return groups_ > 0; }
 
+ protected:
+  /// Returns null before the first group, and if the committer has none.
+  DeferredSyncs* deferred_syncs() const { return deferred_; }
+
  private:
   friend class Committer;
+  DeferredSyncs* deferred_ = nullptr;
   size_t groups_ = 0;
 };
 
 class Committer {
  public:
   static constexpr Duration kStoreRetry = std::chrono::seconds(1);
+  static constexpr Duration kUnsyncedMax = std::chrono::seconds(1);
   /// `store_reserve` belongs to the file system of the store; entries that are written together with growth count for
-  /// it.
-  Committer(port::Loop& loop, port::DiskQueue& disk, port::KeyedStore& store, DiskReserve* store_reserve = nullptr);
+  /// it. Unless `deferred` is enabled, each request counts as Sync::awaited.
+  Committer(port::Loop& loop, port::DiskQueue& disk, port::KeyedStore& store, DiskReserve* store_reserve = nullptr,
+            DeferredSyncs* deferred = nullptr);
   ~Committer();
 
   /// Marks `participant` as having pending writes. Repeated calls within a group have no effect.
@@ -77,14 +97,18 @@ class Committer {
   void forget(Participant& participant);
   /// Requests a commit of `entries` together with the pending writes of `needs`. `done` gets the result.
   void request(std::vector<Participant*> needs, port::WriteBatch entries,
-               std::move_only_function<void(const Result<>&)> done);
+               std::move_only_function<void(const Result<>&)> done, Sync sync = Sync::awaited);
   /// Requests a commit of `entries` that depend on no file and no other entry. They are written even if the rest of
   /// their group fails. `done` runs when they are durable, in the order of the requests.
-  void request_alone(port::WriteBatch entries, std::move_only_function<void()> done);
+  void request_alone(port::WriteBatch entries, std::move_only_function<void()> done, Sync sync = Sync::awaited);
+  /// Runs `done` when the writes that the store has now are durable. They share the next sync, within kUnsyncedMax.
+  void after_next_sync(port::Task done);
+  /// Begins that sync now.
+  void hurry();
   /// Returns the barrier that the acknowledgement of a durable event has to pass.
   CopyBarrier& copies() { return copies_; }
-  /// Returns true while a group is written.
-  bool busy() const { return busy_; }
+  /// Returns true while a group is written, or waits for further requests.
+  bool busy() const { return busy_ || linger_->pending(); }
   uint64_t groups() const { return groups_; }
   uint64_t store_failures() const { return store_failures_; }
   /// Returns how long groups took, from their begin until they were durable or failed.
@@ -98,9 +122,15 @@ class Committer {
     port::WriteBatch entries;
     std::move_only_function<void(const Result<>&)> done;
     bool alone = false;
+    Sync sync = Sync::awaited;
   };
   struct Group;
+  bool defers() const;
+  void add(Request request);
   void schedule();
+  void choose_sync(Group& group);
+  void sync_by(Instant deadline);
+  void note_written(const Group& group);
   void launch();
   void complete(std::shared_ptr<Group> group);
   std::shared_ptr<Group> gather();
@@ -109,11 +139,23 @@ class Committer {
   port::DiskQueue& disk_;
   port::KeyedStore& store_;
   DiskReserve* store_reserve_;
+  DeferredSyncs* deferred_;
   CopyBarrier copies_;
   std::vector<Participant*> dirty_;
   std::vector<Request> requests_;
   bool busy_ = false;
   bool scheduled_ = false;
+  bool urgent_ = false;     // the next group begins at once
+  Instant linger_until_{};  // otherwise at this time
+  std::unique_ptr<port::Timer> linger_;
+  /// The sync that unsynced writes wait for.
+  struct NextSync {
+    bool owed = false;
+    bool due = false;
+    Instant previous{};
+    std::vector<port::Task> tasks;
+    std::unique_ptr<port::Timer> timer;
+  } next_sync_;
   uint64_t groups_ = 0;
   uint64_t store_failures_ = 0;
   Instant launched_at_{};

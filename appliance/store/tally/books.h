@@ -147,6 +147,7 @@ class Books final : public commit::Participant {
   // commit::Participant
   void begin(port::WriteBatch& entries) override;
   Result<> flush() override { return {}; }
+  bool may_finish_unsynced(port::WriteBatch&) override { return true; }
   void finished(const Result<>& outcome) override;
 
  private:

@@ -1,0 +1,187 @@
+// The committer with deferred syncs: the number and the time of syncs, and the files after a power cut.
+#include "store/commit/deferred_syncs.h"
+
+#include <gtest/gtest.h>
+
+#include "base/log.h"
+#include "store/commit/committer.h"
+#include "support/manual_loop.h"
+#include "support/memory_files.h"
+#include "support/memory_store.h"
+
+namespace ph::commit {
+namespace {
+
+struct Appender : Participant {
+  void begin(port::WriteBatch&) override { writing = std::exchange(pending, {}); }
+  Result<> flush() override {
+    PH_TRY(file->write_at(size, writing));
+    if (!deferred_syncs()->defer(path, *file, size, size + writing.size())) PH_TRY(file->sync());
+    return fails ? fail("test.failed") : Result<>();
+  }
+  void add_flushed(port::WriteBatch& entries) override { entries.put("size", std::to_string(size + writing.size())); }
+  bool may_finish_unsynced(port::WriteBatch&) override { return agrees; }
+  void finished(const Result<>& outcome) override { size += outcome ? writing.size() : 0; }
+
+  std::string path = "/data/logs/a", pending, writing;
+  std::unique_ptr<port::File> file;
+  uint64_t size = 5;
+  bool agrees = true, fails = false;
+};
+
+struct Deferring : testing::Test {
+  Deferring() {
+    log_configure(LogLevel::off, false);
+    files.append(log.path, "head ");
+    files.make_durable(log.path);
+    log.file = files.open(log.path, port::OpenMode::write_create).value();
+    deferred.enable(true);
+  }
+  /// Returns the syncs of the store at the moment of the answer; -1 without a success.
+  int append(const std::string& bytes, Sync sync = Sync::awaited) {
+    int syncs = -1;
+    log.pending = bytes;
+    committer.request(
+        {&log}, {}, [&](const Result<>& done) { syncs = done ? static_cast<int>(store.syncs) : -1; }, sync);
+    loop.advance(100ms);
+    return syncs;
+  }
+  std::string on_disk() { return files.inode(log.path)->durable; }
+  /// Loses all unsynced bytes of the file at `path`, and returns its content after a start.
+  std::string restored(const std::string& path, const std::string& data_dir = "/data") {
+    files.inode(path)->pending.clear();
+    files.cut_power();
+    store.cut_power(loop.random());
+    EXPECT_TRUE(restore_files(files, store, data_dir));
+    return files.inode(path)->durable;
+  }
+  void fail_syncs() {
+    files.fault = [this](test::FileOp op, const std::string& path) -> std::optional<Error> {
+      if (op != test::FileOp::sync) return std::nullopt;
+      files.inode(path)->pending.clear();  // as the kernel does
+      return Error{port::file_errors::failed, path, 5};
+    };
+  }
+
+  test::ManualLoop loop;
+  test::ManualDisk disk{loop};
+  test::MemoryFiles files;
+  test::MemoryStore store;
+  DeferredSyncs deferred{loop, disk, files, store, "/data"};
+  Committer committer{loop, disk, store, nullptr, &deferred};
+  Appender log;
+};
+
+TEST_F(Deferring, an_awaited_append_costs_one_sync_and_survives_a_power_cut) {
+  EXPECT_EQ(append("one "), 1);
+  EXPECT_EQ(append("two"), 2);
+  EXPECT_EQ(on_disk(), "head ");
+  EXPECT_EQ(restored(log.path), "head one two");
+  EXPECT_EQ(store.size(), 1U);
+}
+
+TEST_F(Deferring, appends_without_a_waiter_share_one_sync_within_a_second) {
+  for (int i = 0; i < 10; ++i) EXPECT_EQ(append("x", Sync::later), 0);
+  EXPECT_EQ(store.syncs, 1U);
+  loop.advance(10s);
+  EXPECT_EQ(store.syncs, 1U);
+  EXPECT_EQ(restored(log.path), "head xxxxxxxxxx");
+}
+
+TEST_F(Deferring, a_waiter_or_a_participant_makes_the_group_synced) {
+  EXPECT_EQ(append("a", Sync::later), 0);
+  uint64_t syncs = 0;
+  committer.request({}, {}, [&](const Result<>&) { syncs = store.syncs; });
+  loop.run_posted();
+  EXPECT_EQ(syncs, 1U);
+  EXPECT_EQ(append("b", Sync::soon), 2);
+  log.agrees = false;
+  EXPECT_EQ(append("c", Sync::later), 3);
+}
+
+TEST_F(Deferring, a_cursor_shares_the_next_sync_or_gets_one) {
+  append("a");
+  uint64_t syncs = 0;
+  committer.after_next_sync([&] { syncs = store.syncs; });
+  append("b", Sync::later);
+  EXPECT_EQ(syncs, 0U);
+  EXPECT_EQ(append("c"), 2);
+  EXPECT_EQ(syncs, 2U);
+  committer.after_next_sync([&] { syncs = store.syncs; });
+  loop.advance(Committer::kUnsyncedMax);
+  EXPECT_EQ(syncs, 3U);
+}
+
+TEST_F(Deferring, a_lower_data_level_leaves_no_copy_and_syncs_each_group) {
+  append("a", Sync::later);
+  deferred.enable(false);
+  loop.run_posted();
+  EXPECT_EQ(on_disk(), "head a");
+  EXPECT_EQ(append("b", Sync::later), 2);
+  EXPECT_EQ(on_disk(), "head ab");
+  EXPECT_EQ(store.size(), 1U);
+}
+
+TEST_F(Deferring, copies_are_bounded_in_size_and_time) {
+  append(std::string(DeferredSyncs::kAppendMax + 1, 'x'));
+  EXPECT_EQ(on_disk().size(), log.size);
+  for (int i = 0; i < 100; ++i) {
+    append(std::string(DeferredSyncs::kAppendMax, 'x'));
+    EXPECT_LT(store.bytes(), DeferredSyncs::kCheckpointBytes);
+  }
+  loop.advance(DeferredSyncs::kCheckpointAfter);
+  EXPECT_EQ(on_disk().size(), log.size);
+  EXPECT_EQ(store.size(), 1U);
+  EXPECT_EQ(files.open_handles(), 1);
+}
+
+TEST_F(Deferring, a_failed_checkpoint_stops_acknowledgements_and_is_written_again) {
+  append("one");
+  fail_syncs();
+  loop.advance(DeferredSyncs::kCheckpointAfter);
+  EXPECT_EQ(append("two"), -1);
+  EXPECT_FALSE(restore_files(files, store, "/data"));
+  EXPECT_EQ(store.size(), 2U);
+  files.fault = nullptr;
+  loop.advance(DeferredSyncs::kCheckpointAfter);
+  EXPECT_EQ(on_disk(), "head one");
+  EXPECT_EQ(store.size(), 1U);
+}
+
+TEST_F(Deferring, a_failed_group_leaves_no_copy) {
+  log.fails = true;
+  EXPECT_EQ(append("refused"), -1);
+  log.fails = false;
+  append("ok");
+  EXPECT_EQ(restored(log.path), "head ok");
+}
+
+TEST_F(Deferring, a_renamed_file_is_restored_and_its_successor_is_not_changed) {
+  append("one");
+  ASSERT_TRUE(files.rename(log.path, "/data/logs/b"));
+  files.append(log.path, "another file");
+  files.make_durable(log.path);
+  EXPECT_EQ(restored("/data/logs/b"), "head one");
+  EXPECT_EQ(files.content(log.path), "another file");
+}
+
+TEST_F(Deferring, a_copy_of_the_data_directory_restores_its_own_files) {
+  append("one");
+  files.append("/copy/logs/a", "head ");
+  files.make_durable("/copy/logs/a");
+  EXPECT_EQ(restored("/copy/logs/a", "/copy"), "head one");
+}
+
+TEST_F(Deferring, a_deleted_file_stays_deleted_and_an_unknown_entry_stops_the_start) {
+  append("one");
+  ASSERT_TRUE(files.unlink(log.path));
+  EXPECT_TRUE(restore_files(files, store, "/data"));
+  EXPECT_FALSE(files.exists(log.path));
+  port::WriteBatch newer;
+  newer.put(copy_key(7), "\2");
+  ASSERT_TRUE(store.write(newer, true));
+  EXPECT_FALSE(restore_files(files, store, "/data"));
+}
+
+}  // namespace
+}  // namespace ph::commit
