@@ -128,6 +128,8 @@ class EventSource {
   /// Returns the store entries that advanced() would write. Sinks on this node commit them together with the data. The
   /// source has advanced when this returns, so the sink must commit the entries or stop the process.
   virtual WriteBatch advance_entries(StreamId stream, uint64_t settled, uint64_t events) = 0;
+  /// Returns true if the source syncs the store before it deletes the events that advance_entries() has passed.
+  virtual bool syncs_before_release() const { return false; }
   /// Reports that all positions below `far` are durable at the end of the path.
   virtual void far_advanced(StreamId stream, uint64_t far) = 0;
   /// Reports that [first, last) is durable at the end of its path, while earlier positions wait for other targets

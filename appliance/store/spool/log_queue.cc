@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "codec/event/block.h"
 #include "codec/event/passed_over.h"
+#include "store/spool/reserved_sequences.h"
 #include "store/spool/sent_records.h"
 #include "store/tally/books.h"
 
@@ -130,9 +131,13 @@ LogQueue::Pulled LogQueue::next_in_order(StreamId stream, size_t bytes_max, bool
       continue;
     }
     if (!record || (!packed.empty() && packed.size() + record->block.size() > bytes_max)) break;
+    // A receiver can have a part of a filler. The sender cannot cut there, and would repeat the rest of the batch.
+    const bool alone = is_filler(*record);
+    if (alone && !packed.empty()) break;
     hand_out(*record, packed, batch.events);
     last_size = record->block.size();
     reader_.release();
+    if (alone) break;
   }
   if (packed.empty()) return out;
   batch.last = handed_out_;
@@ -290,6 +295,7 @@ port::TargetCounters LogQueue::counters() const {
   if (out_.empty()) first = peek(behind_gaps(entry_.settled));
   const uint64_t bytes = settled_byte_ ? log_.end_byte() - *settled_byte_ : log_.bytes_from(entry_.settled);
   c.queued_bytes += bytes - std::min(bytes, undelivered_bytes);
+  if (entry_.events == log_.durable_events()) return c;  // a filler has no age
   const WallTime oldest = !out_.empty() ? out_.front().accepted_at : first ? first->accepted_at : WallTime{};
   if (oldest != WallTime{}) c.oldest_unacked = std::min(c.oldest_unacked.value_or(oldest), oldest);
   return c;

@@ -37,7 +37,8 @@ struct LogSourceOptions {
   /// Returns the first position from `from` on whose far acknowledgement a producer or sender waits for. The log keeps
   /// settled records from there on, because a receiver may lose them. Null: it keeps none.
   std::function<uint64_t(uint64_t from)> first_awaited{};
-  tally::Book* book = nullptr;  // of the path audit
+  tally::Book* book = nullptr;             // of the path audit
+  commit::Committer* committer = nullptr;  // whose syncs the cursor shares; null: it has its own
 };
 
 /// When a changed entry must be written.

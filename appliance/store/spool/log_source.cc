@@ -15,6 +15,10 @@
 namespace ph::spool {
 namespace {
 
+std::string target_key(const SegmentLog& log, const LogSourceOptions& options, std::string_view name) {
+  return store_prefix(log.name()) + "t/" + options.target + "/" + std::string(name);
+}
+
 /// Returns the position below which all events are durable at the end of their path, late ranges included.
 uint64_t far_of_all(const StreamIdentity& identity, const LogQueue& queue) {
   uint64_t far = identity.far();
@@ -56,8 +60,9 @@ LogSource::LogSource(LogSourceOptions options, SegmentLog& log, LogRetention& re
       queue_(options_, log, loop, [this] { wake(); }),
       limits_(options_, log, loop, queue_, [this] { apply_limits(); }),
       letters_(
-          key("dead/"), disk, store, dead_letters, [this] { wake(); }, [this] { changed(Write::later); }),
-      stream_(key("stream"), log, loop, disk, store),
+          target_key(log_, options_, "dead/"), disk, store, dead_letters, [this] { wake(); },
+          [this] { changed(Write::later); }),
+      stream_(target_key(log_, options_, "stream"), log, loop, disk, store),
       persist_timer_(loop.make_timer()) {}
 
 LogSource::~LogSource() {
@@ -72,26 +77,23 @@ Result<std::unique_ptr<LogSource>> LogSource::open(LogSourceOptions options, Seg
   return source;
 }
 
-std::string LogSource::key(std::string_view name) const {
-  return store_prefix(log_.name()) + "t/" + options_.target + "/" + std::string(name);
-}
-
 Result<> LogSource::load() {
-  PH_ASSIGN(auto stored, store_.get(key("cursor")));
+  PH_ASSIGN(auto stored, store_.get(target_key(log_, options_, "cursor")));
   const auto cursor = stored ? decode_cursor(*stored) : std::nullopt;
   if (stored && !cursor)
-    return fail(errors::damaged, key("cursor") + " in the store is damaged or newer than this version");
+    return fail(errors::damaged,
+                target_key(log_, options_, "cursor") + " in the store is damaged or newer than this version");
   PH_TRY(queue_.begin(cursor));
   if (options_.book) queue_.counts().begin(*options_.book, queue_.counters().queued);
   port::WriteBatch batch;  // not synced: nothing leaves before will_use(), which is
   // The far position of a lost stream is unknown until the far end reports it.
   PH_TRY(stream_.load(cursor ? 0 : queue_.settled(), batch));
-  batch.put(key("cursor"), encode(queue_.entry()));
-  PH_ASSIGN(auto waited, store_.get(key("waited")));
+  batch.put(target_key(log_, options_, "cursor"), encode(queue_.entry()));
+  PH_ASSIGN(auto waited, store_.get(target_key(log_, options_, "waited")));
   if (waited && options_.keep && !limits_.load_ages(*waited))
     log_warn("spool_ages_lost", {{"route", options_.route}, {"target", options_.target}});
-  if (waited && !options_.keep) batch.remove(key("waited"));
-  PH_ASSIGN(const auto unconfirmed, store_.get(key("unconfirmed")));
+  if (waited && !options_.keep) batch.remove(target_key(log_, options_, "waited"));
+  PH_ASSIGN(const auto unconfirmed, store_.get(target_key(log_, options_, "unconfirmed")));
   if (options_.link)
     for (const std::string& receiver : stream_.receivers()) unconfirmed_[receiver] = log_.durable_end();
   for (Reader in(unconfirmed ? ByteView(*unconfirmed) : ByteView()); in.ok() && !in.at_end();) {
@@ -99,7 +101,8 @@ Result<> LogSource::load() {
     const uint64_t end = in.varint();
     if (in.ok() && it != unconfirmed_.end()) it->second = end;
   }
-  if (unconfirmed || !unconfirmed_.empty()) write_unconfirmed(key("unconfirmed"), unconfirmed_, batch);
+  if (unconfirmed || !unconfirmed_.empty())
+    write_unconfirmed(target_key(log_, options_, "unconfirmed"), unconfirmed_, batch);
   PH_TRY(store_.write(batch, false));
   PH_TRY(letters_.load(queue_.settled()));
   watch_ = log_.watch([this] { apply_limits(); });
@@ -140,7 +143,7 @@ void LogSource::answered(const std::string& receiver) {
   ++confirming_;
   auto removed = std::make_shared<bool>(false);
   port::WriteBatch batch;
-  write_unconfirmed(key("unconfirmed"), unconfirmed_, batch);
+  write_unconfirmed(target_key(log_, options_, "unconfirmed"), unconfirmed_, batch);
   disk_.run([removed, batch = std::move(batch), &store = store_] { *removed = store.write(batch, true).has_value(); },
             [this, alive = alive_, removed] {
               if (!*alive) return;
@@ -288,8 +291,9 @@ void LogSource::renew(StreamId stream) {
 
 void LogSource::changed(Write write) {
   if (write == Write::none) return;
-  dirty_ = true;
+  due_ = std::max(due_, write);
   if (write == Write::now && !persisting_) return persist();
+  if (write == Write::now && options_.committer) options_.committer->hurry();
   if (!persist_timer_->pending()) persist_timer_->start(options_.persist_after, [this] { persist(); });
 }
 
@@ -298,15 +302,15 @@ port::WriteBatch LogSource::entries(const CursorEntry& entry) {
   port::WriteBatch batch;
   letters_.stage(entry.settled, batch);
   if (options_.book) options_.book->stage(batch);
-  batch.put(key("cursor"), encode(entry));
-  if (options_.keep) batch.put(key("waited"), limits_.encode_ages());
+  batch.put(target_key(log_, options_, "cursor"), encode(entry));
+  if (options_.keep) batch.put(target_key(log_, options_, "waited"), limits_.encode_ages());
   return batch;
 }
 
 void LogSource::persist() {
   if (persisting_) return;
   persisting_ = true;
-  dirty_ = false;
+  const bool urgent = std::exchange(due_, Write::none) == Write::now;
   limits_.write_begins();
   persist_timer_->cancel();
   struct Job {
@@ -318,10 +322,12 @@ void LogSource::persist() {
   auto job = std::make_shared<Job>();
   job->counted = std::exchange(count_waiters_, {});
   stream_.stage(job->batch);
+  // Segments are deleted only after the sync, so a regular write can wait for that of a group.
+  const bool own_sync = urgent || !options_.committer || !job->counted.empty();
   port::Task run;
   if (local_) {
-    run = [job, &store = store_, cursor = key("cursor")] {
-      if (!job->batch.empty() && !store.write(job->batch, true)) return;
+    run = [job, own_sync, &store = store_, cursor = target_key(log_, options_, "cursor")] {
+      if ((own_sync || !job->batch.empty()) && !store.write(job->batch, own_sync)) return;
       const auto value = store.get(cursor);
       const auto entry = value && *value ? decode_cursor(**value) : std::nullopt;
       job->done = entry.has_value();
@@ -330,9 +336,9 @@ void LogSource::persist() {
   } else {
     job->entry = queue_.stage();
     job->batch.append(entries(job->entry));
-    run = [job, &store = store_] { job->done = store.write(job->batch, true).has_value(); };
+    run = [job, own_sync, &store = store_] { job->done = store.write(job->batch, own_sync).has_value(); };
   }
-  disk_.run(std::move(run), [this, alive = alive_, job] {
+  auto ended = [this, alive = alive_, job] {
     if (!*alive) return;
     persisting_ = false;
     if (!job->done) {
@@ -341,12 +347,18 @@ void LogSource::persist() {
       std::move(count_waiters_.begin(), count_waiters_.end(), std::back_inserter(job->counted));
       count_waiters_ = std::move(job->counted);
     }
-    bool again = dirty_ && job->done && (!after_persist_.empty() || !count_waiters_.empty());
+    bool again = due_ != Write::none && job->done &&
+                 (!after_persist_.empty() || !count_waiters_.empty() || !persist_timer_->pending());
     persisted(job->done, job->entry);
     if (job->done)
       for (port::Task& task : job->counted) task();
     if (again) return persist();
     for (port::Task& task : std::exchange(after_persist_, {})) task();
+  };
+  disk_.run(std::move(run), [this, alive = alive_, job, own_sync, ended] {
+    if (!*alive || own_sync || !job->done) return ended();
+    options_.committer->after_next_sync(ended);
+    if (due_ == Write::now) options_.committer->hurry();
   });
 }
 
@@ -369,7 +381,7 @@ void LogSource::persisted(bool written, const CursorEntry& entry) {
   const bool late_behind = std::ranges::any_of(
       late.ranges(), [&](const LateRange& r) { return std::ranges::find(entry.late, r) == entry.late.end(); });
   const bool behind = local_ && (entry.settled < queue_.settled() || late_behind);
-  if (dirty_ || behind || !letters_.empty()) changed(Write::later);
+  if (due_ != Write::none || behind || !letters_.empty()) changed(Write::later);
 }
 
 /// Reports the parts of the log that this target needs no more, because `entry` is on disk.
@@ -398,10 +410,7 @@ void LogSource::report_settled(const CursorEntry& entry) {
 
 void LogSource::persist_now(port::Task done) {
   after_persist_.push_back(std::move(done));
-  if (persisting_)
-    dirty_ = true;
-  else
-    persist();
+  changed(Write::now);
 }
 
 }  // namespace ph::spool

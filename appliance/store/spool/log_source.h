@@ -15,7 +15,7 @@
 // of the log until the receiver has answered. No record leaves while the entry is being changed.
 //
 // The cursor moves in one of two ways, never both:
-//   advanced()         an upstream: the cursor is written within persist_after, in one synced batch with the counters
+//   advanced()         an upstream: the cursor is written within persist_after, in one batch with the counters
 //   advance_entries()  a sink of this node: it commits the cursor with its data. This source then only reads the stored
 //                      cursor, because writing it earlier could skip data that is not durable
 //
@@ -65,6 +65,7 @@ class LogSource final : public port::EventSource {
   void answered(const std::string& receiver) override;
   void advanced(StreamId stream, uint64_t settled, uint64_t events, uint64_t duplicates) override;
   port::WriteBatch advance_entries(StreamId stream, uint64_t settled, uint64_t events) override;
+  bool syncs_before_release() const override { return true; }
   void far_advanced(StreamId stream, uint64_t far) override;
   void far_ahead(StreamId stream, uint64_t first, uint64_t last) override;
   void rejected(StreamId stream, uint64_t first, uint64_t last, Slice block, const std::string& reason) override;
@@ -91,7 +92,6 @@ class LogSource final : public port::EventSource {
   LogSource(LogSourceOptions options, SegmentLog& log, LogRetention& retention, port::Loop& loop, port::DiskQueue& disk,
             port::KeyedStore& store, port::DeadLetters& dead_letters);
   Result<> load();
-  std::string key(std::string_view name) const;
   bool move(StreamId stream, uint64_t settled);
   void apply_limits();
   void wake();
@@ -122,7 +122,7 @@ class LogSource final : public port::EventSource {
   bool renewing_ = false;                        // the new stream id is not durable yet
   bool waiting_ = true;                          // next() had nothing
   bool woken_ = false;
-  bool dirty_ = false;
+  Write due_ = Write::none;  // of the changes since the last write began
   bool persisting_ = false;
   std::vector<port::Task> after_persist_;
   std::vector<port::Task> count_waiters_;  // run once the counters as they are now are durable

@@ -39,6 +39,7 @@
 //   end            DurableEnd, in the batch of every group: u8 version, 2; varints in the order of its members.
 //                  Version 1 had them as u64
 //   r/<first>      two u64 keys, one in the value: [first, last) was released although older records are kept
+//   reserved       reserved_sequences.h
 //   floor          u64 key: everything below was released
 //   q/<segment><offset>  two u64 keys in one: a damaged place that was seen (value: Damage), until its segment goes
 //   x/<segment>    u64 key: a failed group left bytes in this file behind that offset (0: all of it); they never count

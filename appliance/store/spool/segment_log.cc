@@ -4,6 +4,7 @@
 
 #include "base/coding.h"
 #include "base/log.h"
+#include "store/commit/deferred_syncs.h"
 #include "store/spool/cleanup.h"
 #include "store/spool/segment_log_impl.h"
 
@@ -12,12 +13,44 @@ namespace {
 constexpr size_t kWriteSize = 4 << 20;       // bytes gathered for one write
 constexpr size_t kDamageKeysMax = 10'000;    // damaged places remembered one by one; more are only counted
 constexpr uint64_t kDrainedBytes = 1 << 20;  // an active segment longer than this goes as soon as all of it is released
+
+uint64_t bytes_of(const auto& records) {
+  uint64_t bytes = 0;
+  for (const auto& p : records) bytes += p.block.size();
+  return bytes;
+}
+
+void prune_damaged(const SegmentLogOptions& options, port::Files& files, port::KeyedStore& store) {
+  auto entries = files.list(options.directory);
+  if (!entries) return;
+  std::vector<std::string> kept;
+  for (const auto& e : *entries)
+    if (e.name.ends_with(".seg.damaged") || e.name.ends_with(".seg.rescued")) kept.push_back(e.name);
+  if (kept.size() <= SegmentLog::kDamagedKept) return;
+  std::sort(kept.begin(), kept.end());
+  port::WriteBatch forget;
+  for (size_t i = 0; i + SegmentLog::kDamagedKept < kept.size(); ++i) {
+    log_warn("spool_damaged_segment_dropped", {{"spool", options.name}, {"segment", kept[i]}});
+    log_failed_cleanup(files.unlink(options.directory + "/" + kept[i]));
+    std::string places = store_prefix(options.name) + "q/";
+    put_key(places, parse_segment_name(ByteView(kept[i]).substr(0, kept[i].rfind('.'))).value_or(0));
+    log_failed_cleanup(store.scan(places, [&](ByteView place, ByteView) {
+      forget.remove(std::string(place));
+      return true;
+    }));
+  }
+  if (!forget.empty())
+    log_failed_cleanup(store.write(forget, false));  // an entry that stays names a segment that is gone
+}
+
 }  // namespace
 
 Result<std::unique_ptr<SegmentLog>> SegmentLog::open(SegmentLogOptions options, port::Files& files,
                                                      port::KeyedStore& store, Random& random) {
   PH_ASSIGN(auto recovered, recover(options, files, store, random));
-  return std::make_unique<LogImpl>(std::move(options), files, store, std::move(recovered));
+  auto log = std::make_unique<LogImpl>(std::move(options), files, store, std::move(recovered));
+  PH_TRY(log->skip_reserved());
+  return log;
 }
 
 LogImpl::LogImpl(SegmentLogOptions options, port::Files& files, port::KeyedStore& store, Recovered recovered)
@@ -28,8 +61,7 @@ LogImpl::LogImpl(SegmentLogOptions options, port::Files& files, port::KeyedStore
       next_(recovered.end.next),
       floor_(std::min(recovered.floor, recovered.end.end)),
       released_(std::move(recovered.released)),
-      quarantined_(recovered.quarantined),
-      looked_after_(recovered.looked_after),
+      quarantined_{recovered.quarantined, recovered.looked_after},
       directory_(recovered.directory),
       active_(std::move(recovered.active)) {
   uint64_t base = 0;
@@ -50,10 +82,20 @@ uint64_t LogImpl::append(Slice block, uint64_t events, WallTime accepted_at) {
   return next_++;
 }
 
-uint64_t LogImpl::bytes_of(const std::vector<Pending>& records) {
-  uint64_t bytes = 0;
-  for (const Pending& p : records) bytes += p.block.size();
-  return bytes;
+Result<> LogImpl::skip_reserved() {
+  PH_ASSIGN(const auto reserved, stored_number(store_, reserved_.key()));
+  if (!reserved) return {};
+  port::WriteBatch entries;
+  entries.remove(reserved_.key());
+  if (*reserved <= end_.end) return store_.write(entries, true);
+  next_ = std::max(next_, *reserved);
+  append(filler_block(end_.epoch, end_.end, next_ + 1), 0, options_.opened_at);
+  begin(entries);
+  PH_TRY(flush());
+  add_flushed(entries);
+  PH_TRY(store_.write(entries, true));
+  finished({});
+  return {};
 }
 
 // --- group commit
@@ -146,15 +188,17 @@ size_t LogImpl::encode_into(Part& part, Group& group, size_t from) {
   return batch.size();
 }
 
-Result<> LogImpl::write_out(Part& part) {
-  if (part.buffer.empty()) return {};
-  PH_TRY(part.file->write_at(part.end - part.buffer.size(), part.buffer));
-  part.buffer.clear();
+Result<> LogImpl::Part::write_out() {
+  if (buffer.empty()) return {};
+  PH_TRY(file->write_at(end - buffer.size(), buffer));
+  buffer.clear();
   return {};
 }
 
 Result<> LogImpl::finish(Part& part) {
-  PH_TRY(write_out(part));
+  PH_TRY(part.write_out());
+  commit::DeferredSyncs* const deferred = part.is_new ? nullptr : deferred_syncs();
+  if (deferred && deferred->defer(path(part.segment), *part.file, part.offset, part.end)) return {};
   PH_TRY(part.file->sync());
   if (part.is_new) PH_TRY(files_.sync_directory(options_.directory));
   return {};
@@ -164,7 +208,7 @@ Result<> LogImpl::write_group(Group& group) {
   for (size_t at = 0; at < group.records.size();) {
     PH_ASSIGN(Part* const part, part_for(group, group.records[at]));
     at += encode_into(*part, group, at);
-    if (part->buffer.size() >= kWriteSize) PH_TRY(write_out(*part));
+    if (part->buffer.size() >= kWriteSize) PH_TRY(part->write_out());
   }
   return group.parts.empty() ? Result<>() : finish(group.parts.back());
 }
@@ -279,7 +323,7 @@ uint64_t LogImpl::begins(Segments::iterator segment) {
 void LogImpl::found(const Damage& d) {
   if (damage_.contains({d.segment, d.offset})) return;
   if (damage_.size() < kDamageKeysMax) damage_.insert({d.segment, d.offset});
-  quarantined_ += d.last - d.first;
+  quarantined_.records += d.last - d.first;
   log_error("spool_record_damaged", {{"spool", options_.name},
                                      {"segment", segment_name(d.segment)},
                                      {"offset", d.offset},
@@ -289,7 +333,7 @@ void LogImpl::found(const Damage& d) {
                                      {"reason", d.reason}});
   port::WriteBatch batch;
   std::string number, place = key("q/");
-  put_key(number, quarantined_);
+  put_key(number, quarantined_.records);
   put_key(place, d.segment);
   put_key(place, d.offset);
   batch.put(key("quarantined"), number);
@@ -361,35 +405,13 @@ void LogImpl::retire(Segments::iterator segment) {
   if (!gone && gone.error().code != port::file_errors::not_found)
     log_warn("spool_segment_not_deleted",
              {{"spool", options_.name}, {"segment", segment_name(first)}, {"error", gone.error().to_string()}});
+  if (deferred_syncs()) deferred_syncs()->checkpoint();  // its descriptor would keep the space
   auto following = segments_.erase(segment);
   unreadable_.erase(first);
   for (LogCursor* cursor : *cursors_) cursor->let_go(first, following == segments_.end() ? end_.end : following->first);
   if (!damaged) return;
   damage_.erase(from, until);  // the store keeps the lost ranges, for a rescue (spool_rescue.h)
-  prune_damaged();
-}
-
-void LogImpl::prune_damaged() {
-  auto entries = files_.list(options_.directory);
-  if (!entries) return;
-  std::vector<std::string> kept;
-  for (const auto& e : *entries)
-    if (e.name.ends_with(".seg.damaged") || e.name.ends_with(".seg.rescued")) kept.push_back(e.name);
-  if (kept.size() <= kDamagedKept) return;
-  std::sort(kept.begin(), kept.end());
-  port::WriteBatch forget;
-  for (size_t i = 0; i + kDamagedKept < kept.size(); ++i) {
-    log_warn("spool_damaged_segment_dropped", {{"spool", options_.name}, {"segment", kept[i]}});
-    log_failed_cleanup(files_.unlink(options_.directory + "/" + kept[i]));
-    std::string places = key("q/");
-    put_key(places, parse_segment_name(ByteView(kept[i]).substr(0, kept[i].rfind('.'))).value_or(0));
-    log_failed_cleanup(store_.scan(places, [&](ByteView place, ByteView) {
-      forget.remove(std::string(place));
-      return true;
-    }));
-  }
-  if (!forget.empty())
-    log_failed_cleanup(store_.write(forget, false));  // an entry that stays names a segment that is gone
+  prune_damaged(options_, files_, store_);
 }
 
 // --- figures
@@ -400,8 +422,8 @@ SpoolStats LogImpl::stats() const {
   s.next_sequence = end_.end;
   for (const auto& [first, segment] : segments_) s.bytes += segment.bytes;
   s.segments = segments_.size();
-  s.quarantined = quarantined_;
-  s.unrepaired = quarantined_ - std::min(looked_after_, quarantined_);
+  s.quarantined = quarantined_.records;
+  s.unrepaired = quarantined_.records - std::min(quarantined_.looked_after, quarantined_.records);
   s.unreadable = unreadable_.size();
   if (!unreadable_.empty()) s.read_error = unreadable_.begin()->second.text;
   return s;

@@ -2,6 +2,8 @@
 // of segment_format.h and segment_batch.h describe the format byte by byte. Owned by the event plane's loop; flush()
 // runs on the disk thread. Guarantees:
 //   - a reader never sees past the durable end; a sequence is never used twice, also across an empty log and restarts;
+//   - with `readable_unsynced`, that end includes records that no client waits for, up to a second before their sync
+//     (reserved_sequences.h);
 //   - after a crash, bytes behind the durable end are cut; below it nothing is ever cut: a damaged record is
 //     quarantined with its bytes, counted, alarmed, and read as a gap;
 //   - a read error is not damage: only a checksum that does not match bytes that were read, or a file that is missing
@@ -35,6 +37,8 @@ struct SegmentLogOptions {
   std::function<void(ByteView block)> on_append{};
   /// Runs each time a cursor passes the damaged records [first, last).
   std::function<void(uint64_t first, uint64_t last)> on_damaged{};
+  bool readable_unsynced = false;  // the records of requests with commit::Sync::later
+  WallTime opened_at{};            // the time of a filler
 };
 
 /// A record for a cursor: an encoded block and its number of events. It covers the positions [first, sequence], which
@@ -87,6 +91,8 @@ class SegmentLog : public commit::Participant {
   /// Appends to the pending group and gives the record's sequence. Not readable before the group is durable.
   /// Requires block.size() <= limits::kRecordMax. The caller then touches its Committer, or makes a request of it.
   virtual uint64_t append(Slice block, uint64_t events, WallTime accepted_at) = 0;
+  /// Gives up the reserved sequences at an orderly end, so that the next start skips none. Commit `entries`.
+  virtual void release_sequences(port::WriteBatch& entries) = 0;
   /// Bytes of records that are appended and not durable yet.
   virtual uint64_t pending_bytes() const = 0;
   /// Sequence behind the last durable record.

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "base/watchers.h"
+#include "store/spool/reserved_sequences.h"
 #include "store/spool/segment_format.h"
 #include "store/spool/segment_log.h"
 #include "store/spool/segment_reader.h"
@@ -38,16 +39,20 @@ class LogImpl final : public SegmentLog {
   using Segments = std::map<uint64_t, Segment>;  // by first sequence
 
   LogImpl(SegmentLogOptions options, port::Files& files, port::KeyedStore& store, Recovered recovered);
+  /// Commits a filler for the sequences that the previous run has reserved.
+  Result<> skip_reserved();
 
   // commit::Participant
   void begin(port::WriteBatch& entries) override;
   commit::Growth growth() const override;
   Result<> flush() override;
   void add_flushed(port::WriteBatch& entries) override;
+  bool may_finish_unsynced(port::WriteBatch& entries) override { return reserved_.covers(group_->end.end, entries); }
   void finished(const Result<>& outcome) override;
 
   // SegmentLog
   uint64_t append(Slice block, uint64_t events, WallTime accepted_at) override;
+  void release_sequences(port::WriteBatch& entries) override { reserved_.release(entries); }
   uint64_t pending_bytes() const override { return pending_bytes_; }
   uint64_t durable_end() const override { return end_.end; }
   uint64_t first_sequence() const override { return floor_; }
@@ -101,6 +106,7 @@ class LogImpl final : public SegmentLog {
     std::vector<Mark> marks;
     std::shared_ptr<port::File> file;
     std::string buffer;  // not written yet; it ends at `end`
+    Result<> write_out();
   };
   struct Group {
     std::vector<Pending> records;
@@ -115,13 +121,11 @@ class LogImpl final : public SegmentLog {
   Result<Part*> part_for(Group& group, const Pending& record);
   size_t encode_into(Part& part, Group& group, size_t from);
   Result<> write_group(Group& group);
-  Result<> write_out(Part& part);
   Result<> finish(Part& part);
   void undo_parts(std::vector<Part>& parts);
   void name_leftovers(port::WriteBatch& entries, Group& group);
   void retire_released();
   void retire(Segments::iterator segment);
-  void prune_damaged();
   std::string key(std::string_view name) const { return store_prefix(options_.name) + std::string(name); }
 
   const SegmentLogOptions options_;
@@ -130,11 +134,14 @@ class LogImpl final : public SegmentLog {
   Segments segments_;
   DurableEnd end_;
   uint64_t next_;  // above end_.next while records are pending
+  ReservedSequences reserved_{options_};
   uint64_t floor_;
   uint64_t end_byte_ = 0;
   Ranges released_;  // above floor_
-  uint64_t quarantined_;
-  uint64_t looked_after_;
+  struct Quarantined {
+    uint64_t records;
+    uint64_t looked_after;
+  } quarantined_;
   std::set<std::pair<uint64_t, uint64_t>> damage_;  // segment, offset
   struct ReadError {
     uint64_t position;
@@ -143,7 +150,6 @@ class LogImpl final : public SegmentLog {
   std::map<uint64_t, ReadError> unreadable_;  // by segment
   const port::FileStat directory_;            // of options_.directory, as it was opened
   bool seal_ = false;                         // seal() was called while a group was being written
-  static uint64_t bytes_of(const std::vector<Pending>& records);
   std::vector<Pending> pending_;
   uint64_t pending_bytes_ = 0;  // in pending_ and group_
   bool doomed_ = false;  // begin() was called again before finished(): that second group fails with the first one

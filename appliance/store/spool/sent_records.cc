@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "store/spool/late_delivery.h"
+#include "store/spool/reserved_sequences.h"
 
 namespace ph::spool {
 
@@ -18,7 +19,7 @@ port::Content compare_record(SegmentLog& log, uint64_t end, uint32_t fingerprint
   if (end <= log.first_sequence() || log.released(end - 1, end)) return port::Content::unknown;
   const auto cursor = log.read_from(end - 1);
   const auto record = cursor->next();
-  if (!record || !*record || (*record)->damaged) return port::Content::unknown;
+  if (!record || !*record || (*record)->damaged || is_filler(**record)) return port::Content::unknown;
   const bool same = fingerprint_of((*record)->block.view(), (*record)->events_before) == fingerprint;
   return same ? port::Content::same : port::Content::different;
 }
