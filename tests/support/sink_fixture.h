@@ -14,6 +14,7 @@
 #include "store/chunk/consumers.h"
 #include "store/chunk/files_sink.h"
 #include "store/chunk/unpacked.h"
+#include "store/commit/deferred_syncs.h"
 #include "support/manual_loop.h"
 #include "support/memory_files.h"
 #include "support/memory_store.h"
@@ -46,24 +47,30 @@ class SinkFixture {
   test::MemoryStore store;
   std::unique_ptr<test::ManualLoop> loop;
   std::unique_ptr<test::ManualDisk> disk;
+  std::unique_ptr<commit::DeferredSyncs> deferred;
   std::unique_ptr<commit::Committer> committer;
   std::unique_ptr<commit::DiskReserve> reserve;
   std::unique_ptr<Consumers> consumers;
   std::unique_ptr<FilesSink> sink;
   uint64_t disk_reserve = 0;  // 0: none
+  bool defers_syncs = false;  // from the next start on
   std::string start_error;
 
   bool start() {
+    deferred.reset();
     WallTime last = loop ? loop->wall_now() : WallTime{};
     loop = std::make_unique<test::ManualLoop>();
     loop->set_wall(last);
     disk = std::make_unique<test::ManualDisk>(*loop);
-    committer = std::make_unique<commit::Committer>(*loop, *disk, store);
+    if (defers_syncs) deferred = std::make_unique<commit::DeferredSyncs>(*loop, *disk, files, store, "/data");
+    if (deferred) deferred->enable(true);
+    committer = std::make_unique<commit::Committer>(*loop, *disk, store, nullptr, deferred.get());
     if (disk_reserve > 0) reserve = std::make_unique<commit::DiskReserve>(*loop, files, options.dir, disk_reserve);
     options.reserve = reserve.get();
     consumers = std::make_unique<Consumers>(*loop, *committer);
     options.consumers = consumers.get();
-    const Result<> loaded = consumers->load(store);
+    Result<> loaded = deferred ? deferred->recover() : Result<>();
+    if (loaded) loaded = consumers->load(store);
     auto opened = loaded ? FilesSink::open(options, *loop, files, store, *committer) : std::unexpected(loaded.error());
     start_error = opened ? "" : opened.error().to_string();
     if (opened) sink = std::move(*opened);

@@ -24,7 +24,9 @@ std::optional<Instant> ChunkCategory::rotation_due() const {
   return open->first_write + interval;
 }
 
-Result<> ChunkWriter::flush(std::vector<ChunkWork>& group, Instant now, uint32_t today) {
+Result<> ChunkWriter::flush(std::vector<ChunkWork>& group, Instant now, uint32_t today,
+                            commit::DeferredSyncs* deferred) {
+  deferred_ = deferred;
   bool has_lines = std::any_of(group.begin(), group.end(), [](const ChunkWork& w) { return !w.lines.empty(); });
   directories_.clear();
   PH_ASSERT(touched_.empty(), "a group ends with committed() or failed()");
@@ -33,6 +35,10 @@ Result<> ChunkWriter::flush(std::vector<ChunkWork>& group, Instant now, uint32_t
     return has_lines ? taken : Result<>();
   }
   group_now_ = now;
+  if (Result<> synced = sync_closing(group, now); !synced) {
+    log_error("closed_chunk_not_synced", {{"error", synced.error().to_string()}});
+    return has_lines ? synced : Result<>();
+  }
   move_links();
   Result<> recovered = recover_waiting(group);
   for (ChunkWork& work : group) {
@@ -49,6 +55,23 @@ Result<> ChunkWriter::flush(std::vector<ChunkWork>& group, Instant now, uint32_t
   if (Result<> taken = take_back(); !taken)
     log_error("failed_group_not_taken_back", {{"error", taken.error().to_string()}});
   return written;
+}
+
+/// Syncs the chunks that a link is about to pass. A consumer may then move them to a place where a start would not find
+/// them, or read them before the start.
+Result<> ChunkWriter::sync_closing(const std::vector<ChunkWork>& group, Instant now) {
+  if (!deferred_) return {};
+  std::set<std::string> closing;
+  for (const ChunkCategory* c : links_owed_) closing.insert(c->path);
+  for (const ChunkWork& work : group) {
+    const auto due = work.category->rotation_due();
+    if (due ? *due <= now : work.lines.empty()) closing.insert(work.category->path);
+  }
+  return deferred_->sync_within(closing);
+}
+
+bool ChunkWriter::only_appended() const {
+  return !owes() && std::ranges::none_of(touched_, [](const ChunkCategory* c) { return c->pieces.back().fresh; });
 }
 
 /// Fails if the group has lines of a category with a part that is not reverted yet.
@@ -70,10 +93,11 @@ Result<> ChunkWriter::write_group(std::vector<ChunkWork>& group, Instant now, ui
   }
   PH_TRY(reserve(touched_));
   PH_TRY(sync_.begin(pieces));
+  needs_sync_ = false;
   for (ChunkWork& work : group)
     if (!work.lines.empty()) PH_TRY(blame(*work.category, write_pieces(*work.category, work.lines, today)));
-  for (const std::string& directory : directories_) PH_TRY(sync_.directory(directory));
-  return sync_.end();
+  for (const std::string& directory : directories_) sync_.directory_at_end(directory);
+  return needs_sync_ ? sync_.end() : Result<>();
 }
 
 Result<> ChunkWriter::plan(ChunkCategory& c, const std::vector<Slice>& lines, Instant now, uint32_t today) {
@@ -195,10 +219,16 @@ Result<bool> ChunkWriter::write_piece(ChunkCategory& c, ChunkPiece& piece, const
     PH_ASSIGN(piece.stored, compressor_.member(piece.chunk.compression, part, [&](ByteView b) { return out.add(b); }));
   }
   PH_TRY(out.finish());
-  PH_TRY(sync_.file(*file));
   std::string path = path_of(c, piece.chunk);
   PH_ASSIGN(auto named, files_.stat(path));
-  if (named && id_of(*named) == piece.chunk.file) return true;
+  if (named && id_of(*named) == piece.chunk.file) {
+    const bool stays_open = !piece.fresh && c.pieces.size() == 1;
+    if (stays_open && deferred_ && deferred_->defer(path, *file, piece.chunk.size, piece.chunk.size + piece.stored))
+      return true;
+    sync_.file_at_end(open_.share(path));
+    needs_sync_ = true;
+    return true;
+  }
   // These lines come again in the next chunk. The cut must be durable before them: this node does not look at the old
   // chunk again, and a power cut could bring the lines back.
   Result<> cut = file->truncate(piece.chunk.size);

@@ -31,6 +31,7 @@
 #include "base/time.h"
 #include "port/keyed_store.h"
 #include "store/chunk/disk_files.h"
+#include "store/commit/deferred_syncs.h"
 
 namespace ph::chunk {
 
@@ -105,8 +106,10 @@ class ChunkWriter {
         sync_(files, directory_, sync_each_max) {}
 
   /// Writes and syncs a group. Work without lines is maintenance (recovery, rotation) and never fails the group.
-  /// Errors: file.*, store errors, chunk.names_used_up.
-  Result<> flush(std::vector<ChunkWork>& group, Instant now, uint32_t today);
+  /// Errors: file.*, store errors, chunk.names_used_up. `deferred` may be null; it takes the syncs of open chunks.
+  Result<> flush(std::vector<ChunkWork>& group, Instant now, uint32_t today, commit::DeferredSyncs* deferred);
+  /// Returns true if the last flush() has added lines only to chunks that were open and stay so.
+  bool only_appended() const;
   void add_entries(port::WriteBatch& entries) const;
   /// The group of the last flush() is durable. Returns true if links must now be moved.
   bool committed();
@@ -118,6 +121,7 @@ class ChunkWriter {
 
  private:
   // Maintenance.
+  Result<> sync_closing(const std::vector<ChunkWork>& group, Instant now);
   void move_links();
   Result<> move_link(ChunkCategory& c);
   Result<> keep_up(ChunkCategory& c, Instant now, uint32_t today);
@@ -161,6 +165,8 @@ class ChunkWriter {
   Compressor& compressor_;
   std::string directory_;
   GroupSync sync_;
+  commit::DeferredSyncs* deferred_ = nullptr;
+  bool needs_sync_ = false;  // the group being written has files that were not deferred
   std::string buffer_;
   std::vector<ChunkCategory*> touched_;    // of the group being written
   std::vector<ChunkCategory*> take_back_;  // categories with pieces to revert

@@ -61,17 +61,32 @@ Result<> GatheredWrite::finish() {
 }
 
 Result<> GroupSync::begin(size_t expected) {
-  whole_.reset();
+  abandon();
   if (expected <= each_max_) return {};
   PH_ASSIGN(whole_, files_.file_system(directory_));
   return {};
 }
 
+void GroupSync::file_at_end(std::shared_ptr<port::File> f) {
+  if (!whole_) files_at_end_.push_back(std::move(f));
+}
+
+void GroupSync::directory_at_end(const std::string& path) {
+  if (!whole_) directories_at_end_.push_back(path);
+}
+
 Result<> GroupSync::end() {
-  if (!whole_) return {};
-  Result<> synced = whole_->sync();
-  whole_.reset();
+  std::vector<port::File*> open;
+  for (const auto& f : files_at_end_) open.push_back(f.get());
+  Result<> synced = whole_ ? whole_->sync() : files_.sync_together(open, directories_at_end_);
+  abandon();
   return synced;
+}
+
+void GroupSync::abandon() {
+  whole_.reset();
+  files_at_end_.clear();
+  directories_at_end_.clear();
 }
 
 void CutBytes::save(port::File& from, uint64_t begin, uint64_t end, const std::string& name) {

@@ -7,6 +7,7 @@
 #include <memory>
 #include <string>
 #include <unordered_map>
+#include <vector>
 
 #include "base/bytes.h"
 #include "base/result.h"
@@ -24,13 +25,15 @@ class OpenFiles {
   /// Returns the file with this identity at `path`; nullptr if the path is another file or does not exist.
   Result<port::File*> existing(const std::string& path, FileId id);
   port::File* adopt(const std::string& path, std::unique_ptr<port::File> file);
+  /// Returns an open file, which stays open for the caller.
+  std::shared_ptr<port::File> share(const std::string& path) const { return by_path_.at(path)->file; }
   void close(const std::string& path);
   size_t size() const { return by_path_.size(); }
 
  private:
   struct Entry {
     std::string path;
-    std::unique_ptr<port::File> file;
+    std::shared_ptr<port::File> file;
   };
   port::Files& files_;
   size_t max_;
@@ -49,16 +52,21 @@ class GroupSync {
   Result<> begin(size_t expected);
   Result<> file(port::File& f) { return whole_ ? Result<>() : f.sync(); }
   Result<> directory(const std::string& path) { return whole_ ? Result<>() : files_.sync_directory(path); }
+  /// The same, but together with the others in end(), so that a slow disk delays the group once.
+  void file_at_end(std::shared_ptr<port::File> f);
+  void directory_at_end(const std::string& path);
   /// Makes all files since begin() durable, or fails for all of them.
   Result<> end();
   /// The step failed: sync further files one by one.
-  void abandon() { whole_.reset(); }
+  void abandon();
 
  private:
   port::Files& files_;
   std::string directory_;
   size_t each_max_;
   std::unique_ptr<port::FileSystem> whole_;
+  std::vector<std::shared_ptr<port::File>> files_at_end_;
+  std::vector<std::string> directories_at_end_;
 };
 
 /// Writes consecutive bytes from many slices with few calls. Small slices are gathered in `buffer`, which the owner

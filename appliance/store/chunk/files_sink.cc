@@ -65,6 +65,7 @@ class SinkImpl final : public FilesSink {
   commit::Growth growth() const override;
   Result<> flush() override;
   void add_flushed(port::WriteBatch& entries) override;
+  bool may_finish_unsynced(port::WriteBatch& entries) override;
   void finished(const Result<>& outcome) override;
 
  private:
@@ -255,8 +256,8 @@ Result<> SinkImpl::flush() {
   if (group.unread) return std::unexpected(*group.unread);
   if (Result<> mounted = check_mounted(); !mounted) return group.bytes > 0 ? mounted : Result<>();
   sizes_.run(group.scans);  // first: it may make room
-  PH_TRY(chunk_writer_.flush(group.chunks, group.now, group.today));
-  return plain_writer_.flush(group.plain);
+  PH_TRY(chunk_writer_.flush(group.chunks, group.now, group.today, deferred_syncs()));
+  return plain_writer_.flush(group.plain, deferred_syncs());
 }
 
 void SinkImpl::add_flushed(port::WriteBatch& entries) {
@@ -264,6 +265,12 @@ void SinkImpl::add_flushed(port::WriteBatch& entries) {
   plain_writer_.add_entries(entries);
   // Chunks and rejections of this group are in the next one's totals: they are counted when it is durable.
   totals_.put(groups_.front().totals(), cut_.bytes(), entries);
+}
+
+/// A start cuts an open chunk to its stored size. A link that has moved and a plain log cannot be taken back.
+bool SinkImpl::may_finish_unsynced(port::WriteBatch&) {
+  const Group& group = groups_.front();
+  return group.chunks.size() == group.categories.size() && chunk_writer_.only_appended() && !plain_writer_.owes();
 }
 
 void SinkImpl::finished(const Result<>& outcome) {

@@ -9,6 +9,7 @@
 // committed size, after saving the cut bytes, and is never extended. After a failed write or sync the file is
 // abandoned: it keeps its committed size, and the next group goes to a new chunk. Each group makes its own gzip member
 // or zstd frame, so a committed size always ends one (compressor.h).
+// A small append to an open chunk has a copy in the store batch instead of the fdatasync (commit/deferred_syncs.h).
 //
 // Retention and quotas (stored_sizes.h, retention.h) read a few directories with each group. A quota is compared with
 // the last result plus the bytes appended since. It can be exceeded by one frame of lines, and by files of other

@@ -229,12 +229,13 @@ void crash(SinkFixture& f, Random& random) {
 
 TEST(FilesSink, agrees_with_a_naive_receiver_through_faults_crashes_and_wandering_clocks) {
   size_t acknowledged = 0;
-  for (uint64_t seed = 1; seed <= 300; ++seed) {
+  for (uint64_t seed = 1; seed <= 500; ++seed) {
     SCOPED_TRACE("seed " + std::to_string(seed));
     SinkFixture f(seed);
     f.options.categories = {{.match = {"b*"}, .chunk_max = {1000}, .chunk_interval = 2s},
                             {.match = {}, .chunk_max = {150}, .compress = kCompressions[seed % 2]}};
     f.heals_store = true;
+    f.defers_syncs = seed > 300;
     f.options.sync_each_max = seed % 3 == 0 ? 32 : seed % 3 - 1;
     f.restart();
     Model model(f);

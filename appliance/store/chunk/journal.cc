@@ -182,7 +182,10 @@ Result<> Journal::append(std::string_view category, Compression how, const std::
   return {};
 }
 
-Result<uint64_t> Journal::sync() {
+Result<uint64_t> Journal::sync(uint64_t from, commit::DeferredSyncs* deferred) {
+  const bool may_defer = deferred && !fresh_ && from > first_;
+  if (may_defer && deferred->defer(path_of(first_), *file_, kHeader + (from - first_), kHeader + (at_ - first_)))
+    return at_;
   PH_TRY(file_->sync());
   if (fresh_) PH_TRY(files_.sync_directory(directory_));
   fresh_ = false;

@@ -33,6 +33,7 @@
 #include "base/result.h"
 #include "port/files.h"
 #include "store/chunk/category_entry.h"
+#include "store/commit/deferred_syncs.h"
 
 namespace ph::chunk {
 
@@ -68,8 +69,8 @@ class Journal {
   /// Begins a group at the committed end, and overwrites bytes of an earlier group after it.
   Result<> begin(uint64_t end);
   Result<> append(std::string_view category, Compression how, const std::vector<Slice>& bytes, std::string& buffer);
-  /// Makes the group durable and returns its end.
-  Result<uint64_t> sync();
+  /// Makes the group that began at `from` durable and returns its end. `deferred` may be null.
+  Result<uint64_t> sync(uint64_t from, commit::DeferredSyncs* deferred);
   /// The bytes after the committed end are unreliable: the next group begins a new segment.
   void abandon() { file_.reset(); }
   /// Deletes segments that are completely below `position`.

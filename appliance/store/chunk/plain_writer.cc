@@ -48,7 +48,7 @@ Result<> PlainWriter::open(const std::function<PlainCategory&(std::string_view n
       });
 }
 
-Result<> PlainWriter::flush(std::vector<PlainWork>& group) {
+Result<> PlainWriter::flush(std::vector<PlainWork>& group, commit::DeferredSyncs* deferred) {
   Result<> ready = ask_store();
   if (ready) {
     next_mark_ = mark_;
@@ -63,18 +63,18 @@ Result<> PlainWriter::flush(std::vector<PlainWork>& group) {
   }
   journal_.release_below(mark_.copied);
   if (group.empty()) return {};
-  Result<> appended = append(group);
+  Result<> appended = append(group, deferred);
   if (!appended) journal_.abandon();
   return appended;
 }
 
-Result<> PlainWriter::append(std::vector<PlainWork>& group) {
+Result<> PlainWriter::append(std::vector<PlainWork>& group, commit::DeferredSyncs* deferred) {
   PH_TRY(journal_.begin(mark_.end));
   for (PlainWork& work : group) {
     PH_TRY(compress(work));
     PH_TRY(journal_.append(work.category->name, work.category->compression, work.lines, buffer_));
   }
-  PH_ASSIGN(next_mark_.end, journal_.sync());
+  PH_ASSIGN(next_mark_.end, journal_.sync(mark_.end, deferred));
   journaled_ = std::move(group);
   wrote_ = true;
   return {};
@@ -244,10 +244,7 @@ Result<> PlainWriter::write(Copy& copy) {
   GatheredWrite out(*file, copy.to.offset, buffer_);
   for (const Slice& s : copy.bytes) PH_TRY(out.add(s.view()));
   PH_TRY(out.finish());
-  if (Result<> synced = sync_.file(*file); !synced) {
-    open_.close(copy.path);
-    return synced;
-  }
+  sync_.file_at_end(open_.share(copy.path));  // never deferred: other programs move and truncate a plain log
   copy.after = {copy.to.file, copy.to.offset + size_of(copy.bytes), copy.compression};
   return {};
 }

@@ -70,7 +70,7 @@ class PlainWriter {
   /// At start: finds the records of the journal that may not be copied yet.
   Result<> open(const std::function<PlainCategory&(std::string_view name)>& category);
   /// Copies the previous group, then makes this group durable in the journal.
-  Result<> flush(std::vector<PlainWork>& group);
+  Result<> flush(std::vector<PlainWork>& group, commit::DeferredSyncs* deferred);
   void add_entries(port::WriteBatch& entries) const;
   /// The group of the last flush() is durable. Returns true if its lines must now be copied.
   bool committed();
@@ -99,7 +99,7 @@ class PlainWriter {
   bool denies(const std::string& path, FileId file);
   Result<std::optional<std::string>> find(FileId id, uint64_t size_min);
   Result<> write(Copy& copy);
-  Result<> append(std::vector<PlainWork>& group);
+  Result<> append(std::vector<PlainWork>& group, commit::DeferredSyncs* deferred);
   Result<> compress(PlainWork& work);
 
   port::Files& files_;

@@ -246,13 +246,14 @@ TEST_F(PlainLog, crash_at_any_operation_writes_every_line_once) {
 /// so that all of them together must hold every committed line once, in order.
 TEST(PlainLogLife, agrees_with_a_naive_log_through_rotations_faults_and_crashes) {
   size_t stored = 0;
-  for (uint64_t seed = 1; seed <= 200; ++seed) {
+  for (uint64_t seed = 1; seed <= 300; ++seed) {
     SCOPED_TRACE("seed " + std::to_string(seed));
     SinkFixture f(seed);
     const Compression how = kCompressions[seed % 3];
     const std::string name = "/srv/events/log" + std::string(suffix_of(how));
     f.options.categories = {{.match = {}, .mode = FileMode::plain, .compress = how}};
     f.options.sync_each_max = seed % 2 ? 32 : 0;
+    f.defers_syncs = seed > 200;
     f.restart();
     Random random(seed * 131);
     std::vector<std::pair<size_t, std::string>> batches;
@@ -308,6 +309,7 @@ TEST(PlainLogLife, agrees_with_a_naive_log_through_rotations_faults_and_crashes)
     f.store.fail_writes = false;
     f.advance(3s);
     ASSERT_EQ(write(), "ok");
+    f.advance(10ms);  // the copy is a group without a waiter
     std::string expected;
     for (const auto& [number, lines] : batches)
       if (f.is_stored(number)) expected += lines, ++stored;
@@ -343,7 +345,7 @@ class JournalFile : public testing::Test {
       j.append("cat" + std::to_string(i), Compression::none, {Slice("line " + std::to_string(i) + "\n")}, buffer)
           .value();
     }
-    end = j.sync().value();
+    end = j.sync(end, nullptr).value();
   }
   std::vector<std::string> read(uint64_t from = 0) {
     Journal j(files, "/j");
