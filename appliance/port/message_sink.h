@@ -73,8 +73,8 @@ class MessageSink {
   /// published again after a restart is not delivered twice. settle() then advances the cursor.
   virtual bool remembers() const { return false; }
   /// All messages of the stream below `upto` are acknowledged. Commits `cursor` and deletes the stored positions in one
-  /// batch, then runs `done` on the event plane's loop.
-  virtual void settle(StreamId stream, uint64_t upto, WriteBatch cursor, Task done) {
+  /// batch, then runs `done` on the event plane's loop. Without `synced`, that may be a second before the sync.
+  virtual void settle(StreamId stream, uint64_t upto, WriteBatch cursor, Task done, bool /*synced*/) {
     (void)stream, (void)upto, (void)cursor, (void)done;
   }
 };

@@ -101,22 +101,24 @@ void BridgeQueue::write(bridge::Received message) {
     entries.put(key(message.packet_id), {});
     packet_ids_.insert(message.packet_id);
   }
-  committer_.request({&log_}, std::move(entries),
-                     [this, alive = alive_, finished, session = session_,
-                      message = std::move(message)](const Result<>& outcome) mutable {
-                       if (!*alive) return;
-                       if (outcome) {
-                         ++stats_.stored;
-                         return committer_.copies().wait([alive, finished, message = std::move(message)] {
-                           if (*alive) finished(message);
-                         });
-                       }
-                       log_warn("bridge_queue_waits",
-                                {{"upstream", options_.name}, {"error", outcome.error().to_string()}});
-                       if (session != session_) message.packet_id = 0;
-                       held_.push_back(std::move(message));
-                       if (!retry_->pending()) retry_->start(kRetryAfter, [this] { retry(); });
-                     });
+  const commit::Sync sync = message.qos == 0 ? commit::Sync::later : commit::Sync::awaited;
+  committer_.request(
+      {&log_}, std::move(entries),
+      [this, alive = alive_, finished, session = session_,
+       message = std::move(message)](const Result<>& outcome) mutable {
+        if (!*alive) return;
+        if (outcome) {
+          ++stats_.stored;
+          return committer_.copies().wait([alive, finished, message = std::move(message)] {
+            if (*alive) finished(message);
+          });
+        }
+        log_warn("bridge_queue_waits", {{"upstream", options_.name}, {"error", outcome.error().to_string()}});
+        if (session != session_) message.packet_id = 0;
+        held_.push_back(std::move(message));
+        if (!retry_->pending()) retry_->start(kRetryAfter, [this] { retry(); });
+      },
+      sync);
 }
 
 /// Writes the held messages again, in their order. The first that has to wait holds the others.

@@ -201,10 +201,10 @@ session::Counters Broker::stats() const {
   return sum(workers_.front()->context().counters_of_all);
 }
 
-void Broker::settle(StreamId stream, uint64_t upto, port::WriteBatch cursor, port::Task done) {
+void Broker::settle(StreamId stream, uint64_t upto, port::WriteBatch cursor, port::Task done, bool synced) {
   if (const auto before = published_.find(stream.value); before != published_.end() && before->second < upto)
     published_.erase(before);
-  journal_->settle(stream.value, upto, std::move(cursor), std::move(done));
+  journal_->settle(stream.value, upto, std::move(cursor), std::move(done), synced);
 }
 
 void Broker::publish(port::Message message, std::move_only_function<void(Result<>)> done) {

@@ -85,7 +85,7 @@ class Broker final : public port::MessageSink {
   /// mailbox is full: try again later), broker.bad_topic.
   void publish(port::Message message, std::move_only_function<void(Result<>)> done) override;
   bool remembers() const override { return journal_ != nullptr; }
-  void settle(StreamId stream, uint64_t upto, port::WriteBatch cursor, port::Task done) override;
+  void settle(StreamId stream, uint64_t upto, port::WriteBatch cursor, port::Task done, bool synced) override;
 
   /// Reads the topic filters of all sessions, online and offline, without their groups, at most `max`; `rest`: there
   /// are more. `got` runs on the event loop. Afterwards options.on_filters is called once for any number of changes.

@@ -396,9 +396,12 @@ TEST_P(DurableEvents, reach_each_session_once) {
         if (--*left > 0 || mine != life) return;
         port::WriteBatch moved;
         moved.put("cursor", std::to_string(upto));
-        rig.broker().settle(StreamId{7}, upto, std::move(moved), [&, upto, mine] {
-          if (mine == life && upto < kEvents) publish(upto);
-        });
+        rig.broker().settle(
+            StreamId{7}, upto, std::move(moved),
+            [&, upto, mine] {
+              if (mine == life && upto < kEvents) publish(upto);
+            },
+            true);
       });
     }
   };

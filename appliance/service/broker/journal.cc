@@ -266,7 +266,7 @@ void Journal::extend_numbers() {
   });
 }
 
-void Journal::settle(uint64_t stream, uint64_t upto, port::WriteBatch cursor, port::Task done) {
+void Journal::settle(uint64_t stream, uint64_t upto, port::WriteBatch cursor, port::Task done, bool synced) {
   if (settled_.size() >= kSettledMax) settled_.clear();
   uint64_t& below = settled_[stream];
   const std::string prefix = keys::of(keys::kGot, stream);
@@ -278,7 +278,9 @@ void Journal::settle(uint64_t stream, uint64_t upto, port::WriteBatch cursor, po
   });
   if (!scanned) count_damaged();
   below = std::max(below, upto);
-  committer_.request_alone(std::move(cursor), std::move(done));
+  // In a cluster, the subscribers of other nodes outlive a power cut here, and would get a second of messages again.
+  committer_.request_alone(std::move(cursor), std::move(done),
+                           synced || writer_ ? commit::Sync::awaited : commit::Sync::later);
 }
 
 // --- erasing sessions

@@ -136,7 +136,7 @@ class Journal {
 
   /// Event loop: commits the cursor of an event source. The same batch erases the records about the stream's events
   /// below `upto` that sessions have (m/k/).
-  void settle(uint64_t stream, uint64_t upto, port::WriteBatch cursor, port::Task done);
+  void settle(uint64_t stream, uint64_t upto, port::WriteBatch cursor, port::Task done, bool synced);
 
   /// Call when a record could not be read.
   void count_damaged(uint64_t records = 1) { damaged_.fetch_add(records, std::memory_order_relaxed); }

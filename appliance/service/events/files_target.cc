@@ -154,7 +154,7 @@ void FilesTarget::write() {
       if (refused_.contains({batch.stream, first})) return;  // as it was answered then: it may be another one now
       if (auto block = event::decode(encoded); block && !block->gap) sink_.append(*block);
     });
-  committer_.request({&sink_}, entries_, [this, alive = alive_](const Result<>& outcome) {
+  const auto written = [this, alive = alive_](const Result<>& outcome) {
     if (!*alive) return;
     if (!outcome) {
       log_warn("files_target_waits", {{"route", source_.route()}, {"error", outcome.error().to_string()}});
@@ -168,7 +168,8 @@ void FilesTarget::write() {
     refused_.clear();
     entries_ = {};
     soon();
-  });
+  };
+  committer_.request({&sink_}, entries_, written, commit::Sync::soon);
 }
 
 }  // namespace ph::relay

@@ -37,7 +37,7 @@ void LineGate::limit(std::string& category, uint64_t lines) {
 }
 
 void LineGate::write(const std::vector<Lines>& lines, port::WriteBatch entries,
-                     std::function<void(const Result<>&)> done) {
+                     std::function<void(const Result<>&)> done, commit::Sync sync) {
   uint64_t count = 0, bytes = 0;
   for (const Lines& part : lines) {
     count += part.count;
@@ -45,21 +45,23 @@ void LineGate::write(const std::vector<Lines>& lines, port::WriteBatch entries,
   }
   counters_.waiting += count;
   counters_.waiting_bytes += bytes;
-  writer_->write(lines, std::move(entries),
-                 [weak = weak_from_this(), count, bytes, done = std::move(done)](const Result<>& outcome) {
-                   const auto gate = weak.lock();
-                   if (!gate) return;
-                   gate->counters_.waiting -= count;
-                   gate->counters_.waiting_bytes -= bytes;
-                   if (outcome) {
-                     gate->counters_.stored += count;
-                     gate->counters_.stored_bytes += bytes;
-                   } else {
-                     gate->note_obstacle(outcome.error().to_string());
-                   }
-                   done(outcome);
-                   gate->made_room();
-                 });
+  writer_->write(
+      lines, std::move(entries),
+      [weak = weak_from_this(), count, bytes, done = std::move(done)](const Result<>& outcome) {
+        const auto gate = weak.lock();
+        if (!gate) return;
+        gate->counters_.waiting -= count;
+        gate->counters_.waiting_bytes -= bytes;
+        if (outcome) {
+          gate->counters_.stored += count;
+          gate->counters_.stored_bytes += bytes;
+        } else {
+          gate->note_obstacle(outcome.error().to_string());
+        }
+        done(outcome);
+        gate->made_room();
+      },
+      sync);
 }
 
 void LineGate::add(const std::string& category, ByteView line) {
@@ -139,7 +141,7 @@ void LineGate::flush() {
   if (!waiting_.empty() && !retry_->pending()) retry_->start(kRetryAfter, [this] { flush_soon(); });
   if (lines.empty()) return;
   ++flushes_;
-  write(lines, {}, [this, lines](const Result<>& outcome) {
+  const auto written = [this, lines](const Result<>& outcome) {
     --flushes_;
     if (outcome) return flush_soon();
     put_back(lines);
@@ -148,7 +150,8 @@ void LineGate::flush() {
       failed_ = false;
       flush_soon();
     });
-  });
+  };
+  write(lines, {}, written, commit::Sync::later);
 }
 
 void LineGate::put_back(const std::vector<Lines>& lines) {

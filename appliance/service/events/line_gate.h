@@ -41,7 +41,8 @@ class LineGate : public std::enable_shared_from_this<LineGate> {
   void limit(std::string& category, uint64_t lines);
 
   /// As LineWriter::write(). Requires a writer().
-  void write(const std::vector<Lines>& lines, port::WriteBatch entries, std::function<void(const Result<>&)> done);
+  void write(const std::vector<Lines>& lines, port::WriteBatch entries, std::function<void(const Result<>&)> done,
+             commit::Sync sync = commit::Sync::awaited);
 
   /// Adds one line, with its newline, also to a full gate.
   void add(const std::string& category, ByteView line);

@@ -48,7 +48,7 @@ event::Block LineWriter::make_block(const Lines& lines, size_t route) {
 }
 
 void LineWriter::write(const std::vector<Lines>& lines, port::WriteBatch entries,
-                       std::function<void(const Result<>&)> done) {
+                       std::function<void(const Result<>&)> done, commit::Sync sync) {
   std::vector<commit::Participant*> needs;
   IntakeCounters all;
   IntakeTotals::ByRoute direct;
@@ -72,14 +72,16 @@ void LineWriter::write(const std::vector<Lines>& lines, port::WriteBatch entries
   totals_.add(all, direct);
   totals_.put(entries);
   auto counted = filters_.count(std::move(dropped), entries);
-  committer_.request(std::move(needs), std::move(entries),
-                     [this, alive = alive_, all, direct = std::move(direct), &copies = committer_.copies(),
-                      counted = std::move(counted), done = std::move(done)](const Result<>& outcome) mutable {
-                       counted(outcome.has_value());
-                       if (*alive) totals_.committed(all, direct, outcome.has_value());
-                       if (!outcome) return done(outcome);
-                       copies.wait([done = std::move(done)] { done({}); });
-                     });
+  committer_.request(
+      std::move(needs), std::move(entries),
+      [this, alive = alive_, all, direct = std::move(direct), &copies = committer_.copies(),
+       counted = std::move(counted), done = std::move(done)](const Result<>& outcome) mutable {
+        counted(outcome.has_value());
+        if (*alive) totals_.committed(all, direct, outcome.has_value());
+        if (!outcome) return done(outcome);
+        copies.wait([done = std::move(done)] { done({}); });
+      },
+      sync);
 }
 
 }  // namespace ph::relay

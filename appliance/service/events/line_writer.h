@@ -39,8 +39,9 @@ class LineWriter {
   std::optional<Obstacle> obstacle(const std::string& category);
   /// Filters the lines, and commits them together with `entries`. Requires that their categories have no obstacle.
   /// `done` runs when all copies are durable, which may be after the end of this object. After an error no line is
-  /// stored.
-  void write(const std::vector<Lines>& lines, port::WriteBatch entries, std::function<void(const Result<>&)> done);
+  /// stored. With commit::Sync::later, `done` may precede the sync.
+  void write(const std::vector<Lines>& lines, port::WriteBatch entries, std::function<void(const Result<>&)> done,
+             commit::Sync sync);
 
   const IntakeTotals& totals() const { return totals_; }
 

@@ -119,13 +119,15 @@ void MqttTarget::publish_batch() {
 void MqttTarget::settle(uint64_t upto, uint64_t events, port::Task then) {
   ++settling_;
   const StreamId stream = batch_->stream;
-  sink_.settle(stream, upto, source_.advance_entries(stream, upto, events),
-               [this, alive = alive_, stream, upto, then = std::move(then)]() mutable {
-                 if (!*alive) return;
-                 --settling_;
-                 source_.far_advanced(stream, upto);
-                 if (!stopped_) then();
-               });
+  sink_.settle(
+      stream, upto, source_.advance_entries(stream, upto, events),
+      [this, alive = alive_, stream, upto, then = std::move(then)]() mutable {
+        if (!*alive) return;
+        --settling_;
+        source_.far_advanced(stream, upto);
+        if (!stopped_) then();
+      },
+      !source_.syncs_before_release());
 }
 
 void MqttTarget::unpack() {

@@ -107,19 +107,21 @@ void Tap::take(port::Message message, port::WriteBatch with, std::move_only_func
   auto counted = dropped.empty() ? nullptr : filters_->count(std::move(dropped), with);
   waiting_bytes_ += bytes;
   ++writing_;
-  committer_.request(std::move(needs), std::move(with),
-                     [this, alive = alive_, waiting, bytes, copied, far = std::move(far),
-                      counted = std::move(counted)](const Result<>& outcome) {
-                       if (counted) counted(outcome.has_value());
-                       if (!*alive) return;
-                       waiting_bytes_ -= bytes;
-                       --writing_;
-                       ++(outcome ? counters_.events : counters_.refused);
-                       if (!outcome)
-                         for (const auto& [route, sequence] : far) forget_far(*route, sequence, waiting, outcome);
-                       if (!outcome || !copied) return waiting->part_done(outcome);
-                       committer_.copies().wait([waiting] { waiting->part_done({}); });
-                     });
+  committer_.request(
+      std::move(needs), std::move(with),
+      [this, alive = alive_, waiting, bytes, copied, far = std::move(far),
+       counted = std::move(counted)](const Result<>& outcome) {
+        if (counted) counted(outcome.has_value());
+        if (!*alive) return;
+        waiting_bytes_ -= bytes;
+        --writing_;
+        ++(outcome ? counters_.events : counters_.refused);
+        if (!outcome)
+          for (const auto& [route, sequence] : far) forget_far(*route, sequence, waiting, outcome);
+        if (!outcome || !copied) return waiting->part_done(outcome);
+        committer_.copies().wait([waiting] { waiting->part_done({}); });
+      },
+      block.qos == 0 ? commit::Sync::later : commit::Sync::awaited);
 }
 
 bool Tap::pass_on(event::Block block, const std::string& topic, const std::string& route,
