@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/log.h"
+#include "service/agent/agent_source.h"
 
 namespace ph::agent {
 namespace {
@@ -24,6 +25,15 @@ int rounds_to_omit(const Generation& g) {
   return settled == g.size ? 4 : 1;
 }
 
+/// Returns true if the targets have all lines, or lack only the last ones since the file had `earlier_size`. Delivered
+/// lines are durable there, and the sync of a growing file writes about 25 kB.
+bool targets_keep_up(const Generation& g, uint64_t earlier_size) {
+  return g.state == GenerationState::live && std::ranges::all_of(g.cursors, [&](const auto& cursor) {
+           const uint64_t safe = cursor->source->wants_far() ? std::min(cursor->far, cursor->settled) : cursor->settled;
+           return safe == g.size || safe > earlier_size;
+         });
+}
+
 }  // namespace
 
 void SourceSync::schedule() {
@@ -33,8 +43,13 @@ void SourceSync::schedule() {
 void SourceSync::begin_round() {
   if (waiting_.empty()) {
     const auto before = std::exchange(omitted_, {});
+    const auto earlier = std::exchange(sizes_, {});
     parts_.table->each([&](const Generation& g) {
       if (!needs_sync(g)) return;
+      if (targets_keep_up(g, earlier.contains(g.id) ? earlier.at(g.id) : g.synced)) {
+        sizes_[g.id] = g.size;
+        return;
+      }
       const int rounds = before.contains(g.id) ? before.at(g.id) : 0;
       if (rounds < rounds_to_omit(g))
         omitted_[g.id] = rounds + 1;

@@ -24,8 +24,9 @@ class SourceSync {
 
   Parts& parts_;
   std::unique_ptr<port::Timer> timer_;
-  std::vector<StreamId> waiting_;    // each generation at most once
-  std::map<StreamId, int> omitted_;  // rounds in a row without this generation, because its deletion is near
+  std::vector<StreamId> waiting_;       // each generation at most once
+  std::map<StreamId, int> omitted_;     // rounds in a row without this generation, because its deletion is near
+  std::map<StreamId, uint64_t> sizes_;  // at the previous round, of the generations whose targets kept up
   size_t left_in_round_ = 0;
 };
 
