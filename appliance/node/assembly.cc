@@ -137,6 +137,7 @@ void Assembly::write_all(std::move_only_function<void(bool)> done) {
   };
   const Instant deadline = ports_.loop.now() + kWriteBound;
   await(idle, deadline, [this, deadline, done = std::move(done)](bool clean) mutable {
+    storage_->deferred_syncs().checkpoint(true);
     // Jobs run in order: when this one is done, all others are.
     const auto last = std::make_shared<bool>(false);
     ports_.disk.run([] {}, [last] { *last = true; });

@@ -213,13 +213,15 @@ void EventPaths::stop(port::Task done) {
   targets_->stop();
   if (copies_) copies_->stop();
   const auto sources = queues_->used_sources();
-  const auto left = std::make_shared<size_t>(2 + sources.size() + (settings_.inputs.empty() ? 0 : 1));
+  const auto left = std::make_shared<size_t>(3 + sources.size());
   const auto ended = [left, done = std::make_shared<port::Task>(std::move(done))] {
     if (--*left == 0) (*done)();
   };
   for (spool::LogSource* s : sources) s->persist_now(ended);
+  port::WriteBatch released;
+  for (spool::SegmentLog* log : queues_->logs()) log->release_sequences(released);
   // Commits end in order, so the last lines of the inputs are then durable.
-  if (!settings_.inputs.empty()) storage_.committer().request({}, {}, [ended](const Result<>&) { ended(); });
+  storage_.committer().request({}, std::move(released), [ended](const Result<>&) { ended(); });
   audit_ ? audit_->stop(ended) : ended();
   agent_ ? agent_->stop(ended) : ended();
 }

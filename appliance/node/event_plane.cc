@@ -198,6 +198,7 @@ void EventPlane::clear() {
   // Both work in order: when these are done, everything of the old paths is in the store.
   *writes_ += 2;
   storage_.committer().request({}, {}, [writes = writes_](const Result<>&) { --*writes; });
+  storage_.deferred_syncs().checkpoint();
   ports_.disk.run([] {}, [writes = writes_] { --*writes; });
   step_ = Step::clear;
 }

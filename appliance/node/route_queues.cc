@@ -81,6 +81,7 @@ bool RouteQueues::wants_far(const settings::Route& route) const {
 Result<std::unique_ptr<spool::SegmentLog>> RouteQueues::open_log(const std::string& name,
                                                                  spool::SegmentLogOptions options) {
   options.name = name;
+  options.opened_at = ports_.loop.wall_now();
   options.on_damaged = [&store = ports_.store, name](uint64_t first, uint64_t last) {
     relay::PendingFarAcks::withhold(store, name, {first, last});
   };
@@ -101,6 +102,9 @@ Result<std::unique_ptr<spool::LogSource>> RouteQueues::open_source(spool::LogSou
   tally::Book& book = books_->book(retries ? Kind::retries : Kind::spool, log.name(), options.target);
   book.source.log = &books_->book(Kind::log, log.name());
   options.book = &book;
+  // A link asks its receivers after a power cut. For other upstreams, an older cursor means more duplicates.
+  if (options.link || std::ranges::count(settings_.upstreams, options.target, &settings::Upstream::name) == 0)
+    options.committer = &storage_.committer();
   const auto route = std::ranges::find(settings_.routes, options.route, &settings::Route::name);
   if (route != settings_.routes.end() && route->ack == settings::Ack::far)
     options.first_awaited = [](uint64_t from) { return from; };
@@ -124,6 +128,7 @@ Result<> RouteQueues::open_route(const settings::Route& route) {
   PH_ASSIGN(const bool has_log, needs_log(route));
   if (!has_log) return {};
   spool::SegmentLogOptions options{.reserve = &storage_.data_reserve()};
+  options.readable_unsynced = route.spool.copies <= 1;  // a copy must not be ahead of its log
   if (route.spool.size_max) {
     queue.bytes_max = route.spool.size_max->value;
     // Whole segments are deleted, so a small queue needs small ones.
@@ -168,8 +173,10 @@ Result<> RouteQueues::open_retry(const std::string& route, const std::string& ta
 Result<> RouteQueues::open_received(const settings::Upstream& upstream) {
   const settings::Target target{.kind = settings::Target::Kind::mqtt, .text = "{topic}", .topic = {}, .strip = {}};
   const std::string name = relay::received_name(upstream.name);
-  PH_ASSIGN(received_.emplace_back(),
-            open_queue(name, {.reserve = &storage_.data_reserve()}, name, target.name(), false));
+  // A cluster may keep a copy of this log.
+  const spool::SegmentLogOptions options{.reserve = &storage_.data_reserve(),
+                                         .readable_unsynced = !settings_.cluster.enabled()};
+  PH_ASSIGN(received_.emplace_back(), open_queue(name, options, name, target.name(), false));
   return {};
 }
 

@@ -22,7 +22,11 @@ Result<std::unique_ptr<Storage>> Storage::open(const settings::Node& settings, c
   const std::string& dir = settings.data_dir;
   PH_ASSIGN(commit::DiskReserve * reserve, out->reserve_of(dir));
   out->data_reserve_ = reserve;
-  out->committer_ = std::make_unique<commit::Committer>(ports.loop, ports.disk, ports.store, reserve);
+  out->deferred_ = std::make_unique<commit::DeferredSyncs>(ports.loop, ports.disk, ports.files, ports.store, dir);
+  PH_TRY(out->deferred_->recover());
+  out->set_data_level(ports.data_level);
+  out->committer_ =
+      std::make_unique<commit::Committer>(ports.loop, ports.disk, ports.store, reserve, out->deferred_.get());
   out->dead_letters_ =
       std::make_unique<dead_letter::DeadLetterFiles>(dir + "/dead-letters", ports.files, dead_letter::kFileBytes,
                                                      [reserve](uint64_t bytes) { return reserve->admit_spare(bytes); });
@@ -48,6 +52,11 @@ Result<> Storage::load_id(const std::string& directory) {
   PH_TRY(files_.sync_directory(directory));
   log_info("node_id_made", {{"node_id", id_.hex()}, {"data_dir", directory}});
   return {};
+}
+
+void Storage::set_data_level(DataLevel level) {
+  data_level_ = level;
+  deferred_->enable(level >= DataLevel::v0_3_0);
 }
 
 void Storage::set_disk_reserve(Bytes reserve) {

@@ -17,6 +17,7 @@
 #include "service/mirror/status.h"
 #include "store/chunk/consumers.h"
 #include "store/commit/committer.h"
+#include "store/commit/deferred_syncs.h"
 #include "store/commit/disk_reserve.h"
 #include "store/dead_letter/dead_letters.h"
 #include "store/table/table_store.h"
@@ -33,8 +34,9 @@ class Storage {
   const NodeId& id() const { return id_; }
   DataLevel data_level() const { return data_level_; }
   /// Only for Assembly::use_data_level().
-  void set_data_level(DataLevel level) { data_level_ = level; }
+  void set_data_level(DataLevel level);
   commit::Committer& committer() const { return *committer_; }
+  commit::DeferredSyncs& deferred_syncs() const { return *deferred_; }
   dead_letter::DeadLetterFiles& dead_letters() const { return *dead_letters_; }
   chunk::Consumers& consumers() const { return *consumers_; }
   table::TableStore& tables() const { return *tables_; }
@@ -73,6 +75,7 @@ class Storage {
   agent::HeldFiles held_files_;
   Reserves reserves_;
   commit::DiskReserve* data_reserve_ = nullptr;
+  std::unique_ptr<commit::DeferredSyncs> deferred_;
   std::unique_ptr<commit::Committer> committer_;
   std::unique_ptr<dead_letter::DeadLetterFiles> dead_letters_;
   std::unique_ptr<chunk::Consumers> consumers_;

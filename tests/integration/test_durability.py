@@ -6,7 +6,7 @@ import shutil
 import signal
 import subprocess
 
-from harness import link, writers
+from harness import link, readers, writers
 from harness.waiting import patience, wait_until
 import pytest
 
@@ -26,7 +26,7 @@ class Trace:
         self.node, self.path = node, node.folder / "strace"
 
     def __enter__(self):
-        self.process = subprocess.Popen(["strace", "-f", "-y", "-xx", "-s", "96", "-e", self.CALLS, "-e", "signal=none",
+        self.process = subprocess.Popen(["strace", "-f", "-y", "-xx", "-s", "4096", "-e", self.CALLS, "-e", "signal=none",
                                          "-o", str(self.path), "-p", str(self.node.pid)], stderr=subprocess.PIPE)
         os.set_blocking(self.process.stderr.fileno(), False)
         said = b""
@@ -73,32 +73,29 @@ def unhex(text):
     return re.sub(r"<((?:\\x[0-9a-f]{2})+)>", lambda m: "<" + bytes.fromhex(m[1].replace("\\x", "")).decode() + ">", text)
 
 
-def only_a_cursor(call):
-    """Returns whether the write has one entry, the position of a reader. The store writes it at any time, also while an
-    acknowledgement leaves, which does not depend on it."""
-    return "".join(f"\\x{byte:02x}" for byte in b"/cursor") in call and '"..., ' not in call
-
-
-def check_order(calls, data_file, acknowledgement):
-    """Each time an acknowledgement is sent, all that was written to the data file before is synced, and so is its commit in
-    the store's journal. Other writes to the journal, such as alarms, come at any time. Returns the number of acknowledgements."""
-    dirty, logged, uncommitted, count = set(), set(), False, 0
+def check_order(calls, data_file, acknowledgement, commit_key):
+    """Each time an acknowledgement is sent, all that was written to the data file before is durable: synced in that file before
+    its commit, or copied into the commit. The commit, a record with `commit_key` in the store's journal, is synced. Other
+    records, such as cursors, come at any time. Returns the number of acknowledgements, and that of syncs of the data file."""
+    dirty, journal, uncommitted, count, syncs = {}, {}, False, 0, 0
     for call in calls:
         path = (re.search(r"^\w+\(\d+<([^>]*)>", call) or [None, ""])[1]
+        data = bytes.fromhex((re.search(r'"((?:\\x[0-9a-f]{2})*)"', call) or [None, ""])[1].replace("\\x", ""))
         if re.match(WRITES + r"\(", call) and re.search(data_file, path):
-            dirty.add(path)
-            uncommitted = True
-        elif re.match(WRITES + r"\(", call) and path.endswith(".jnl") and uncommitted and not only_a_cursor(call):
-            assert not dirty, f"the store says committed before the sync of {dirty}"
-            logged.add(path)
-        elif re.match(r"f(?:data)?sync\(", call):
-            dirty.discard(path)
-            uncommitted = uncommitted and path not in logged
-            logged.discard(path)
+            dirty.setdefault(path, []).append(data)
+            journal, uncommitted = {}, True
+        elif re.match(WRITES + r"\(", call) and path.endswith(".jnl"):
+            journal[path] = journal.get(path, b"") + data
+        elif re.match(r"f(?:data)?sync\(", call) and re.search(data_file, path):
+            assert path not in dirty or commit_key not in b"".join(journal.values()), f"committed before the sync of {path}"
+            syncs += dirty.pop(path, None) is not None
+        elif re.match(r"f(?:data)?sync\(", call) and commit_key in (records := journal.pop(path, b"")):
+            assert all(data in records for writes in dirty.values() for data in writes), f"neither synced nor copied: {dirty}"
+            dirty, uncommitted = {}, False
         elif re.match(SENDS + r"\(", call) and re.search(acknowledgement, call):
-            assert not uncommitted, f"acknowledged before the commit; not synced: {dirty | logged}: {call[:200]}"
+            assert not uncommitted, f"acknowledged before the sync of the commit: {call[:200]}"
             count += 1
-    return count
+    return count, syncs
 
 
 # The first frame of a send: length, version 1, type 6, reserved.
@@ -114,12 +111,13 @@ def test_a_receiver_acknowledges_what_is_on_disk(net):
     with Trace(far) as trace:
         # One at a time, so that nothing else is being written while an acknowledgement leaves.
         for n in range(20):
-            payload = b"line %02d\n" % n
+            payload = b"line %02d\n" % n * (5000 if n == 10 else 1)  # one is too large for a copy
             peer.send_events(link.events("clicks", payload, at, peer.node))
             at += len(payload)
             while link.read_ack(peer.wait_for(link.ACK)[1])["accepted"][-1][1] < at:
                 pass
-    assert check_order(trace.calls, r"/clicks/clicks-", ACK) == 20
+    acknowledged, syncs = check_order(trace.calls, r"/clicks/clicks-", ACK, b"f/totals")
+    assert acknowledged == 20 and 2 <= syncs <= 1 + far.status()["files"]["chunks"]
     peer.close()
     net.stop()
 
@@ -134,9 +132,29 @@ def test_puback_follows_the_spools_sync(net):
     with Trace(edge) as trace:
         for n in range(5):
             subprocess.run([*publish, f"m{n}"], check=True, timeout=patience(10))
-    assert check_order(trace.calls, r"/spool/", PUBACK) == 5
+    assert check_order(trace.calls, r"/spool/", PUBACK, b"s/pay/end") == (5, 0)
     far.start()
     net.wait_drained()
+    net.stop()
+
+
+def test_a_start_restores_the_unsynced_end_of_a_spool(net):
+    far = net.receiver("far")
+    edge = net.edge("edge", [far], listener=True, routes=[
+        {"name": "all", "to": ["next"]}, {"name": "pay", "topics": ["pay/#"], "to": ["next"]}]).start()
+    synced = {}
+    for n, qos in enumerate("1101000"):
+        subprocess.run(["mosquitto_pub", "-p", str(edge.mqtt_port), "-t", "pay/1", "-q", qos, "-m", f"m{n}"], check=True,
+                       timeout=patience(10))
+        wait_until(lambda n=n: sum(row["in"] for row in edge.status()["routes"]) > n, 10)
+        synced = synced or {path: path.stat().st_size for path in edge.data_dir.glob("spool/pay/*.seg")}
+    edge.kill()
+    (segment, size), = synced.items()
+    os.truncate(segment, size)  # as a power cut may do
+    edge.start()
+    far.start()
+    net.wait_drained()
+    assert re.findall(rb"m\d", b"".join(readers.lines(far.events_dir, "pay"))) == [b"m%d" % n for n in range(7)]
     net.stop()
 
 

@@ -47,7 +47,12 @@ void EventPlane::check_acknowledged() {
   Tokens safe;  // durable behind the edges
   for (const auto& [name, node] : nodes_) {
     const bool edge = name.starts_with("e"), receiver = name.starts_with("d");
-    for (const auto& [path, bytes] : node->files().durable_files()) {
+    auto durable = node->files().durable_files();
+    for (const ByteView copy : node->store().durable_values(port::kTransientKeys)) {  // write_copies.h
+      const std::string path(Reader(copy.substr(1)).sized());
+      durable.emplace_back(path.starts_with('/') ? path : "/data/" + path, copy);
+    }
+    for (const auto& [path, bytes] : durable) {
       if (shape_.far && !receiver && !(edge && path.starts_with("/data/spool/"))) continue;
       if (edge && path.starts_with("/in/")) continue;
       find_tokens(bytes, safe);

@@ -66,6 +66,14 @@ class MemoryStore : public port::KeyedStore {
     now_ = durable_;
   }
 
+  /// Returns the values with this key prefix that certainly survive a power cut.
+  std::vector<ByteView> durable_values(ByteView prefix) const {
+    std::vector<ByteView> out;
+    for (auto it = durable_.lower_bound(prefix); it != durable_.end() && it->first.starts_with(prefix); ++it)
+      out.emplace_back(it->second);
+    return out;
+  }
+
   size_t size() const { return now_.size(); }
   uint64_t bytes() const {
     uint64_t sum = 0;

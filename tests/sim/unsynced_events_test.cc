@@ -1,0 +1,130 @@
+// QoS 0 messages, which leave an edge before their sync, among QoS 1 messages. Edge, relay and receiver are killed and
+// lose power; the files of the receiver decide.
+#include <fmt/core.h>
+#include <gtest/gtest.h>
+
+#include <sstream>
+
+#include "node/assembly.h"
+#include "service/tally/path_audit.h"
+#include "sim/node.h"
+#include "sim/seeds.h"
+
+namespace ph::sim {
+namespace {
+
+class UnsyncedRun {
+ public:
+  explicit UnsyncedRun(uint64_t seed) : seed_(seed), world_(seed) {}
+
+  void run() {
+    Node* const nodes[] = {&edge_, &edge_, &edge_, &relay_, &receiver_};
+    for (Node* node : {&receiver_, &relay_, &edge_}) node->start();
+    Random& random = world_.random();
+    for (int round = 0; round < 8; ++round) {
+      Node& victim = *nodes[random.below(std::size(nodes))];
+      const Crash kind = random.chance(0.7) ? Crash::power_cut : Crash::kill;
+      trickle(20 + random.below(20));
+      if (random.chance(0.2)) edge_.reload();
+      random.chance(0.5) ? victim.arm(kind, random.below(8)) : victim.crash(kind);
+      trickle(4);
+      victim.crash(kind);
+      victim.start();
+    }
+    trickle(10);
+    ASSERT_TRUE(world_.run_until([this] { return edge_.idle() && relay_.idle() && receiver_.idle(); }, 120s))
+        << edge_.describe() << relay_.describe();
+    world_.run_for(20s);  // for the tallies
+    check();
+  }
+
+  /// Returns the events that have arrived although a power cut has removed them from the edge.
+  uint64_t only_at_receiver() const { return receiver_.intake().events - edge_.rows().at(0).counters.in; }
+
+ private:
+  struct Sent {
+    uint8_t qos = 0;
+    std::optional<Instant> stored_at;  // nullopt: it need not arrive
+  };
+
+  NodeOptions options(const std::string& name, const std::string& next) {
+    std::string config = "[node]\ndata_dir = '/data'\n[receiver]\ndir = '/events'\n";
+    if (name != "edge") config += "link = '0.0.0.0:3706'\ninsecure_plain = true\n";
+    config += "[[receiver.category]]\nmatch = ['*']\nformat = 'raw'\n";
+    if (!next.empty())
+      config += fmt::format("[[upstream]]\nname = 'next'\naddresses = ['{}:3706']\ninsecure_plain = true\n{}", next,
+                            seed_ % 5 == 0 ? "dedup = 'strict'\n" : "");
+    config += fmt::format("[[route]]\nname = 'all'\nto = ['{}']\n", next.empty() ? "files" : "next");
+    NodeOptions out{.name = name, .config = config, .segment_bytes = 8192, .disk_stall_chance = 0};
+    if (name != "edge") return out;
+    out.config += seed_ % 3 == 0 ? "topics = ['m']\nack = 'far'\n" : "topics = ['m']\n";
+    out.on_crash = [this](Crash kind) {
+      constexpr Duration kDiskTime = 100ms;
+      const Instant safe = world_.now() - commit::Committer::kUnsyncedMax - kDiskTime;
+      for (Sent& sent : sent_)
+        if (kind == Crash::power_cut && sent.qos == 0 && sent.stored_at > safe) sent.stored_at.reset();
+    };
+    return out;
+  }
+
+  void trickle(uint64_t messages) {
+    for (; messages > 0; --messages, world_.run_for(world_.between(0ms, 200ms))) {
+      if (!edge_.up()) continue;
+      const size_t number = sent_.size();
+      port::Message message;
+      message.topic = "m";
+      message.payload = Slice(std::to_string(number));
+      message.qos = sent_.emplace_back().qos = world_.random().chance(0.08) ? 1 : 0;
+      edge_.assembly().events().tap()->take(std::move(message), {}, [this, number](const Result<>& stored) {
+        if (stored) sent_[number].stored_at = world_.now();
+      });
+    }
+  }
+
+  void check() {
+    std::multiset<size_t> arrived;
+    for (const std::string& path : receiver_.files().paths()) {
+      if (!path.starts_with("/events/") || path.ends_with("_current")) continue;
+      std::istringstream lines(receiver_.files().content(path));
+      for (size_t number = 0; lines >> number;) arrived.insert(number);
+    }
+    for (size_t number = 0; number < sent_.size(); ++number) {
+      EXPECT_LE(arrived.count(number), 1U) << number;
+      EXPECT_TRUE(!sent_[number].stored_at || arrived.contains(number)) << number << " is lost";
+    }
+    EXPECT_TRUE(sent_.back().stored_at);
+    for (const Node* node : {&edge_, &relay_})
+      for (const Node::Row& row : node->rows()) EXPECT_EQ(row.counters.in, row.counters.delivered) << node->describe();
+    EXPECT_EQ(relay_.intake().gaps, 0U);
+    // A second stream would mean that the edge has used a position twice, and has taken that for a rollback.
+    size_t streams = 0;
+    const std::string prefix = "r/" + std::string(edge_.id().bytes());
+    EXPECT_TRUE(relay_.store().scan(prefix, [&](ByteView, ByteView) { return ++streams > 0; }));
+    EXPECT_EQ(streams, 1U);
+    const auto& rows = receiver_.assembly().events().audit()->auditor().rows();
+    EXPECT_EQ(rows.size(), 1U);
+    for (const auto& [flow, row] : rows) EXPECT_EQ(row.missing, 0U);
+  }
+
+  const uint64_t seed_;
+  std::vector<Sent> sent_;
+  World world_;
+  Fabric fabric_{world_};
+  Node edge_{world_, fabric_, options("edge", "relay")};
+  Node relay_{world_, fabric_, options("relay", "dc")};
+  Node receiver_{world_, fabric_, options("dc", "")};
+};
+
+TEST(UnsyncedEvents, a_power_cut_costs_at_most_a_second_of_them_and_no_other_event) {
+  const SeedRange seeds = seed_range(number_from("PH_SIM_SEEDS", 15));
+  uint64_t ahead = 0;
+  for_each_seed(kSimCommand, seeds, [&](uint64_t seed) {
+    UnsyncedRun run(seed);
+    run.run();
+    ahead += run.only_at_receiver();
+  });
+  EXPECT_TRUE(seeds.end - seeds.first < 5 || ahead > 0) << "no event has left before its sync";
+}
+
+}  // namespace
+}  // namespace ph::sim
