@@ -2,6 +2,7 @@
 // becomes empty, and the store's maintenance, without which a node that was killed on a full disk could not start. All
 // writers of events (spools, received files) ask here first and stop at the reserve. Bursts cannot exceed it. Writes by
 // other processes are not controlled. One object for each file system, shared by all its writers.
+// It has blocks and inodes, because small files use up the inodes first.
 //
 // admit(), on the disk thread, enforces the reserve for each group. room(), on the loop, lets sources hold their events
 // back earlier: after a refusal it returns false until there is space for the refused bytes. A full disk then costs one
@@ -44,6 +45,10 @@ class DiskReserve {
   std::optional<uint64_t> spare() const;
   /// Any thread. Returns true if half of the reserve is gone. Events stop at the reserve, so they are not the cause.
   bool exhausted() const;
+  /// Any thread. Returns the file system without its reserve; nullopt if it cannot be determined.
+  std::optional<port::DiskSpace> usable() const;
+  /// Returns the number of inodes in the reserve.
+  static uint64_t inodes_of(const port::DiskSpace& space);
   /// Loop. Returns true if events can be accepted. The result may be kLookEvery old.
   bool room();
   /// Loop. Returns the reason for the last false result of room(); nullopt if there is space.

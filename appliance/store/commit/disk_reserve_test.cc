@@ -99,5 +99,22 @@ TEST_F(Floor, of_a_disk_that_cannot_be_asked_stops_nothing) {
   EXPECT_TRUE(unknown.admit(1ull << 40));
 }
 
+TEST(DiskReserveInodes, stop_events_although_bytes_are_free) {
+  test::ManualLoop loop;
+  test::MemoryFiles files;
+  files.inodes = 200;
+  DiskReserve reserve(loop, files, "/", 1000);
+  for (int n = 0; n < 167; ++n) files.append("/" + std::to_string(n), "");
+  EXPECT_TRUE(reserve.admit(1));
+  EXPECT_FALSE(reserve.admit_spare(1));
+  files.append("/last", "");
+  EXPECT_EQ(reserve.admit(1).error().code, port::file_errors::no_space);
+  ASSERT_FALSE(reserve.room());
+  EXPECT_TRUE(reserve.shortage()->contains("31 of 200 inodes"));
+  for (int n = 0; n < 9; ++n) files.unlink("/" + std::to_string(n)).value();
+  loop.advance(1s);
+  EXPECT_TRUE(reserve.room());
+}
+
 }  // namespace
 }  // namespace ph::commit
