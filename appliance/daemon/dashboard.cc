@@ -165,7 +165,7 @@ dashboard::MachineView Dashboard::machine() const {
   const admin::Status status = parts_.status();
   dashboard::MachineView out{
       .appliance = io::is_appliance(), .version = status.version, .certificates = status.certificates_expire};
-  for (const auto& [directory, bytes] : status.disk_free_bytes)
+  for (const auto& [directory, disk] : status.disks)
     if (const auto space = parts_.ports.files.space(directory)) out.disks[directory] = *space;
   if (const auto found = update::find_machine()) add_appliance_versions(*found, out);
   return out;

@@ -140,7 +140,7 @@ void fill_disks(const Assembly& assembly, const Ports& ports, admin::Status& s) 
   s.histograms.push_back({kCommits, {{"store", "events"}}, assembly.storage().committer().durations()});
   for (const auto& [device, reserve] : assembly.storage().reserves())
     if (const auto space = ports.files.space(reserve->directory()))
-      s.disk_free_bytes[reserve->directory()] = space->available;
+      s.disks[reserve->directory()] = {space->total, space->available, space->inodes, space->inodes_available};
 }
 
 }  // namespace

@@ -18,6 +18,9 @@ constexpr MetricFamily kAlarms{"alarms", "Active alarms."};
 constexpr MetricFamily kUnresolvedLoss{"unresolved_loss",
                                        "Lost data that no operator has resolved, by alarm and unit."};
 constexpr MetricFamily kDiskFree{"disk_free_bytes", "Free space of the file system."};
+constexpr MetricFamily kDiskSize{"disk_size_bytes", "Size of the file system."};
+constexpr MetricFamily kDiskInodes{"disk_inodes", "Inodes of the file system, if it has a fixed number."};
+constexpr MetricFamily kDiskFreeInodes{"disk_free_inodes", "Free inodes of such a file system."};
 constexpr MetricFamily kCertificate{"certificate_expiry_timestamp_seconds",
                                     "Unix time at which the certificate expires."};
 constexpr MetricFamily kLag{"route_lag_seconds", "Age of the oldest event that is not delivered."};
@@ -232,7 +235,13 @@ std::string to_prometheus(const Status& s) {
     if (*section) out.add(**section);
   if (s.files) add_files(*s.files, out);
   if (s.tables) out.add(s.tables->numbers);
-  for (const auto& [path, bytes] : s.disk_free_bytes) out.add(kDiskFree, {{"path", path}}, bytes);
+  for (const auto& [path, disk] : s.disks) {
+    out.add(kDiskFree, {{"path", path}}, disk.free_bytes);
+    out.add(kDiskSize, {{"path", path}}, disk.bytes);
+    if (disk.inodes == 0) continue;
+    out.add(kDiskInodes, {{"path", path}}, disk.inodes);
+    out.add(kDiskFreeInodes, {{"path", path}}, disk.free_inodes);
+  }
   for (const auto& [path, at] : s.certificates_expire) out.add(kCertificate, {{"path", path}}, to_unix_ms(at) / 1000);
   out.add(s.network);
   out.add(kClock, {}, s.clock_synchronized ? 1 : 0);

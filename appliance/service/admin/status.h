@@ -186,6 +186,13 @@ struct AlarmRows {
   std::vector<LossRow> lost;
 };
 
+struct DiskRow {
+  uint64_t bytes = 0;
+  uint64_t free_bytes = 0;
+  uint64_t inodes = 0;  // 0: the file system has no fixed number
+  uint64_t free_inodes = 0;
+};
+
 struct Status : FileRows, SenderRows, LevelRows, AlarmRows {  // Large class: one member per part of the document
   std::string node;
   std::string site;
@@ -208,7 +215,7 @@ struct Status : FileRows, SenderRows, LevelRows, AlarmRows {  // Large class: on
   std::optional<FilesRow> files;
   std::optional<Numbers> mqtt;
   std::optional<ClusterView> cluster;
-  std::map<std::string, uint64_t> disk_free_bytes;      // by directory
+  std::map<std::string, DiskRow> disks;                 // by directory
   std::map<std::string, WallTime> certificates_expire;  // by file
   Numbers network;                                      // of the event plane's loop
   // Only metrics:
