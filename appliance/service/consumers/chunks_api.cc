@@ -28,7 +28,8 @@ constexpr admin::Column<CommittedChunk> kClosedChunkColumns[] = {
 
 Result<std::string> closed_chunks_page(const chunk::CategoryPlace& place, chunk::ChunkName first, size_t limit) {
   PH_ASSIGN(const auto chunks, CommittedChunks::open(place));
-  PH_ASSIGN(const std::vector<std::string> files, chunks.files_from(first));
+  const size_t wanted = limit + admin::kRowsMax;  // retention may delete the first ones meanwhile
+  PH_ASSIGN(const std::vector<std::string> files, chunks.files_from(first, wanted));
   boost::json::array rows;
   boost::json::object meta{{"limit", limit}, {"hasnext", false}};
   for (const std::string& file : files) {

@@ -1,13 +1,15 @@
 // LagMeter: measures the lag of all named consumers in rounds, one category at a time. The pause between two rounds
-// grows with the number of chunks, so that measuring takes a small share of a core. Event plane's loop.
+// grows with their duration, so that measuring takes a small share of a core. Event plane's loop.
 #pragma once
 
 #include <cstddef>
+#include <map>
 #include <memory>
 #include <string>
 #include <vector>
 
 #include "service/consumers/context.h"
+#include "store/chunk/chunk_index.h"
 
 namespace ph::consumers {
 
@@ -30,6 +32,7 @@ class LagMeter {
   void measure_after(const std::string& previous);
 
   const Context& context_;
+  std::map<std::string, std::shared_ptr<chunk::ChunkIndex>> indexes_;  // by category; only the running job uses one
   Instant round_began_{};
   std::vector<port::Task> of_round_;
   std::vector<port::Task> of_next_round_;

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "store/chunk/section.h"
+
 namespace ph::chunk {
 namespace {
 
@@ -26,7 +28,7 @@ Result<LineBatch> ChunkReader::next(size_t bytes) {
   if (!range_.follow && !last_) last_ = chunks.end();
   LineBatch out;
   for (size_t count = 0; count < kChunksOfBatchMax && !out.at_end; ++count) {
-    PH_ASSIGN(const auto chunk, next_chunk(chunks));
+    PH_ASSIGN(const auto chunk, next_chunk(chunks, out));
     out.at_end = !chunk;
     if (!chunk) break;
     if (range_.since && chunk->written_at < *range_.since) {
@@ -44,17 +46,22 @@ Result<LineBatch> ChunkReader::next(size_t bytes) {
 }
 
 /// Returns the chunk of the position, if it has further bytes, or else the next one in the range.
-Result<std::optional<CommittedChunk>> ChunkReader::next_chunk(const CommittedChunks& chunks) {
+Result<std::optional<CommittedChunk>> ChunkReader::next_chunk(const CommittedChunks& chunks, LineBatch& to) {
   if (last_ && at_ >= *last_) return std::nullopt;
   PH_ASSIGN(auto chunk, chunks.first_from(at_.chunk));
   if (chunk && chunk->end() <= at_) {
-    PH_ASSIGN(chunk, chunks.first_from(next_name(at_.chunk, 0)));
+    // A repacked chunk whose end is damaged seems to end before its positions.
+    if (chunk->closed && chunk->end_offset < at_.offset && compression_of(chunk->file) != Compression::none) {
+      to.damaged.push_back(chunk->file);
+      move_to({next_name(at_.chunk, 0)});
+    }
+    PH_ASSIGN(chunk, chunks.first_from(next_name(chunk->name, 0)));
   }
   if (!chunk || (last_ && Position{chunk->name} >= *last_)) return std::nullopt;
   if (range_.until && chunk->name != at_.chunk &&
       chunk->written_at - std::chrono::ceil<std::chrono::milliseconds>(range_.chunk_interval) > *range_.until)
     return std::nullopt;
-  if (last_ && chunk->name == last_->chunk) chunk->bytes = std::min(chunk->bytes, last_->offset);
+  if (last_ && chunk->name == last_->chunk) chunk->end_offset = std::min(chunk->end_offset, last_->offset);
   return chunk;
 }
 
@@ -64,8 +71,11 @@ Result<> ChunkReader::read_chunk(const CommittedChunks& chunks, const CommittedC
   auto file = chunks.read(chunk);
   if (!file && file.error().code == port::file_errors::not_found) return {};  // the next batch finds its successor
   if (!file) return std::unexpected(std::move(file).error());
-  Result<> outcome = compression_of(chunk.file) == Compression::none ? copy_lines(**file, chunk.bytes, bytes, to.lines)
-                                                                     : inflate_lines(**file, chunk, bytes, to.lines);
+  const Compression how = compression_of(chunk.file);
+  PH_ASSIGN(const auto repacked, former_size(**file, how));  // it may have been replaced since it was found
+  Result<> outcome = how == Compression::none ? copy_lines(**file, chunk.end_offset, bytes, to.lines)
+                     : repacked               ? unpack_lines(**file, chunk, bytes, to.lines)
+                                              : inflate_lines(**file, chunk, bytes, to.lines);
   if (outcome || outcome.error().code != errors::damaged) return outcome;
   to.damaged.push_back(chunk.file);
   move_to(chunk.end());
@@ -101,10 +111,10 @@ Result<> ChunkReader::inflate_lines(port::File& file, const CommittedChunk& chun
   Inflation& state = *inflation_;
   std::string buffer;
   ByteView input;
-  while (state.in_member || state.consumed < chunk.bytes) {
+  while (state.in_member || state.consumed < chunk.end_offset) {
     if (input.empty()) {
       buffer.clear();
-      const uint64_t left = chunk.bytes - std::min(chunk.bytes, state.consumed);
+      const uint64_t left = chunk.end_offset - std::min(chunk.end_offset, state.consumed);
       PH_TRY(append_from(file, state.consumed, std::min<uint64_t>(left, Decompressor::kStepBytes), buffer));
       input = buffer;
     }
@@ -120,6 +130,26 @@ Result<> ChunkReader::inflate_lines(port::File& file, const CommittedChunk& chun
   }
   if (!state.rest.empty()) to.append(state.rest).push_back('\n');
   move_to(chunk.end());
+  return {};
+}
+
+/// Reads a repacked chunk by its former frames, so that each line keeps its position.
+Result<> ChunkReader::unpack_lines(port::File& file, const CommittedChunk& chunk, size_t bytes, std::string& to) {
+  while (at_ < chunk.end() && to.size() < bytes) {
+    PH_ASSIGN(const Section section, read_section(file, compression_of(chunk.file), at_.offset));
+    ByteView rest = section.lines;
+    uint64_t end = section.first;
+    for (const Section::Frame& frame : section.frames) {
+      const ByteView lines = rest.substr(0, frame.line_bytes);
+      rest.remove_prefix(lines.size());
+      end += frame.size;
+      if (end <= at_.offset) continue;
+      const size_t skipped = std::min<uint64_t>(at_.inflated, lines.size());
+      to.append(lines.substr(skipped));
+      move_to({chunk.name, end, at_.inflated - skipped});
+      if (at_ >= chunk.end() || to.size() >= bytes) break;
+    }
+  }
   return {};
 }
 

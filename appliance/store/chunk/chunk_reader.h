@@ -60,10 +60,11 @@ class ChunkReader {
     bool in_member = false;
   };
 
-  Result<std::optional<CommittedChunk>> next_chunk(const CommittedChunks& chunks);
+  Result<std::optional<CommittedChunk>> next_chunk(const CommittedChunks& chunks, LineBatch& to);
   Result<> read_chunk(const CommittedChunks& chunks, const CommittedChunk& chunk, size_t bytes, LineBatch& to);
   Result<> copy_lines(port::File& file, uint64_t end, size_t bytes, std::string& to);
   Result<> inflate_lines(port::File& file, const CommittedChunk& chunk, size_t bytes, std::string& to);
+  Result<> unpack_lines(port::File& file, const CommittedChunk& chunk, size_t bytes, std::string& to);
   void take_inflated(std::string& to, size_t produced);
   void move_to(const Position& position);
 

@@ -1,6 +1,9 @@
 #include "store/chunk/committed_chunks.h"
 
 #include <algorithm>
+#include <set>
+
+#include "store/chunk/section.h"
 
 namespace ph::chunk {
 namespace {
@@ -37,11 +40,16 @@ Result<std::optional<CommittedChunk>> CommittedChunks::find(const std::string& f
   PH_ASSIGN(const auto stat, directory_->stat(file));
   if (!stat || stat->kind != port::FileKind::regular) return std::nullopt;
   CommittedChunk out{*name, file, stat->size, from_unix_ms(stat->modified_ns / 1'000'000), *name < linked_};
+  auto end = end_offset(*directory_, file, stat->size);
+  if (!end && end.error().code == port::file_errors::not_found) return std::nullopt;
+  PH_ASSIGN(out.end_offset, std::move(end));
   const auto limit = [&](const ChunkMark& mark) {
-    if (mark.name == *name && (!out.closed || mark.file == id_of(*stat))) out.bytes = std::min(out.bytes, mark.size);
+    if (mark.name == *name && (!out.closed || mark.file == id_of(*stat)))
+      out.end_offset = std::min(out.end_offset, mark.size);
   };
   limit(stored_.last);
   std::ranges::for_each(stored_.abandoned, limit);
+  out.bytes = std::min(out.bytes, out.end_offset);
   return out;
 }
 
@@ -52,23 +60,29 @@ Result<std::optional<CommittedChunk>> CommittedChunks::first_from(ChunkName name
     PH_ASSIGN(auto found, find(to_file_name(category_, name, how)));
     if (found) return found;
   }
-  PH_ASSIGN(const std::vector<std::string> files, files_from(name));
-  for (const std::string& file : files) {
-    PH_ASSIGN(auto found, find(file));
-    if (found) return found;
+  constexpr size_t kCandidates = 1024;  // retention may delete the first ones meanwhile
+  for (;;) {
+    PH_ASSIGN(const std::vector<std::string> files, files_from(name, kCandidates));
+    for (const std::string& file : files) {
+      PH_ASSIGN(auto found, find(file));
+      if (found) return found;
+    }
+    if (files.size() < kCandidates) return std::nullopt;
+    name = *parse_file_name(category_, files.back());
+    ++name.counter;
   }
-  return std::nullopt;
 }
 
-Result<std::vector<std::string>> CommittedChunks::files_from(ChunkName name) const {
-  std::vector<std::string> out;
-  if (!directory_) return out;
-  PH_ASSIGN(auto entries, directory_->list());
-  for (port::DirectoryEntry& entry : entries)
+Result<std::vector<std::string>> CommittedChunks::files_from(ChunkName name, size_t max) const {
+  if (!directory_) return {};
+  std::set<std::string> first;
+  PH_TRY(port::each_entry(*directory_, [&](const port::DirectoryEntry& entry) {
+    if (entry.kind != port::FileKind::regular || (first.size() == max && entry.name > *first.rbegin())) return;
     if (const auto own = parse_file_name(category_, entry.name); own && *own >= name && counts(*own))
-      out.push_back(std::move(entry.name));
-  std::ranges::sort(out);
-  return out;
+      first.insert(entry.name);
+    if (first.size() > max) first.erase(std::prev(first.end()));
+  }));
+  return std::vector(first.begin(), first.end());
 }
 
 Position CommittedChunks::end() const {

@@ -34,9 +34,10 @@ struct CommittedChunk {
   std::string file;
   uint64_t bytes = 0;  // committed
   WallTime written_at{};
-  bool closed = false;  // its name sorts before the target of `_current`
+  bool closed = false;      // its name sorts before the target of `_current`
+  uint64_t end_offset = 0;  // more than `bytes` if the chunk is repacked (section.h)
 
-  Position end() const { return {name, bytes}; }
+  Position end() const { return {name, end_offset}; }
 };
 
 class CommittedChunks {
@@ -48,10 +49,15 @@ class CommittedChunks {
   Result<std::optional<CommittedChunk>> first_from(ChunkName name) const;
   /// Returns nullopt if the file is missing, or is no committed chunk.
   Result<std::optional<CommittedChunk>> find(const std::string& file) const;
-  /// Returns the sorted names of the files of all chunks from `name` on. Reads the directory.
-  Result<std::vector<std::string>> files_from(ChunkName name) const;
+  /// Returns the sorted names of the files of the first `max` chunks from `name` on. Reads the directory.
+  Result<std::vector<std::string>> files_from(ChunkName name, size_t max) const;
   /// Returns the position behind the last committed line.
   Position end() const;
+
+  /// Returns the name before which all chunks are closed.
+  ChunkName first_open() const { return linked_ ? linked_ : stored_.last.name; }
+  /// Returns null if the category has no directory.
+  port::Directory* directory() const { return directory_.get(); }
 
   Result<std::unique_ptr<port::File>> read(const CommittedChunk& chunk) const { return directory_->open(chunk.file); }
   /// Requires a closed chunk.

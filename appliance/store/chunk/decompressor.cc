@@ -9,6 +9,12 @@
 namespace ph::chunk {
 namespace {
 
+/// Leaves the new bytes undefined: to clear them costs more than to inflate a small frame.
+void add_step(std::string& out) {
+  const size_t size = out.size() + Decompressor::kStepBytes;
+  out.resize_and_overwrite(size, [size](char*, size_t) { return size; });
+}
+
 class GzipMembers final : public Decompressor {
  public:
   GzipMembers() = default;
@@ -20,7 +26,7 @@ class GzipMembers final : public Decompressor {
 
   Result<Step> step(ByteView input, std::string& out) override {
     const size_t before = out.size();
-    out.resize(before + kStepBytes);
+    add_step(out);
     stream_.next_in = reinterpret_cast<Bytef*>(const_cast<char*>(input.data()));
     stream_.avail_in = static_cast<uInt>(input.size());
     stream_.next_out = reinterpret_cast<Bytef*>(out.data() + before);
@@ -43,7 +49,7 @@ class ZstdFrames final : public Decompressor {
 
   Result<Step> step(ByteView input, std::string& out) override {
     const size_t before = out.size();
-    out.resize(before + kStepBytes);
+    add_step(out);
     ZSTD_inBuffer from{input.data(), input.size(), 0};
     ZSTD_outBuffer to{out.data() + before, kStepBytes, 0};
     const size_t left = ZSTD_decompressStream(context_.get(), &to, &from);
