@@ -1,5 +1,5 @@
-// Category: the state of one category in the files sink. The sink's loop owns it, except for `chunks` and `plain`,
-// which belong to the disk thread while a group is written.
+// Category: the state of one category in the files sink. The sink's loop owns it, except for `chunks`, `index` and
+// `plain`, which belong to the disk thread while a group is written.
 #pragma once
 
 #include <cstdint>
@@ -46,6 +46,7 @@ struct Category {
   Holding holding;              // as of the last scan
   std::vector<Slice> lines;
   ChunkCategory chunks;
+  ChunkIndex index;
   PlainCategory plain;
 
   /// Returns the directory of chunks, or the file.

@@ -281,7 +281,7 @@ void SinkImpl::finished(const Result<>& outcome) {
     at_once = succeed(group);
   else
     fail_group(group, outcome.error());
-  sizes_.finished(group.scans, group.flushed);
+  sizes_.finished(group.scans);
   for (size_t i = 0; i < group.categories.size(); ++i) {
     const uint64_t bytes = group.category_bytes[i];
     sizes_.written(*group.categories[i], bytes, outcome.has_value());

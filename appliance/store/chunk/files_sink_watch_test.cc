@@ -214,5 +214,42 @@ TEST_F(Watched, looks_go_on_while_every_group_fails) {
   EXPECT_LE(closed("c").size(), 2u);
 }
 
+TEST_F(Watched, work_does_not_grow_with_the_number_of_chunks) {
+  for (uint32_t n = 1; n <= 5000; ++n) f.files.append("/srv/events/c/" + to_file_name("c", {20260712, n}), "x\n");
+  write_chunk("c", 2);
+  size_t examined = 0;
+  std::map<uint64_t, size_t> by_group;
+  f.files.fault = [&](test::FileOp op, const std::string&) {
+    examined += op == test::FileOp::list ? 5000 : 1;
+    ++by_group[f.committer->groups()];
+    return std::nullopt;
+  };
+  use({.retain_size = Bytes{1 << 30}});
+  look();
+  EXPECT_EQ(f.sink->stats().stored_chunks, 5001U);
+  for (const auto& [group, count] : by_group) EXPECT_LT(count, 1100U) << group;
+  examined = 0;
+  for (int i = 0; i < 10; ++i) write_chunk("c", 2);
+  look();
+  EXPECT_EQ(f.sink->stats().stored_chunks, 5011U);
+  EXPECT_LT(examined, 600U);
+  f.files.fault = nullptr;
+}
+
+TEST_F(Watched, a_size_limit_also_keeps_inodes_free_but_not_at_the_cost_of_all_chunks) {
+  f.files.inodes = 160;
+  use({.match = {"c"}, .retain_size = Bytes{1 << 30}});
+  write_chunk("unlimited", 2);
+  for (int i = 0; i < 80; ++i) write_chunk("c", 2);
+  look();
+  EXPECT_EQ(f.files.space("/")->inodes_available, 96U);
+  EXPECT_EQ(closed("c").back(), 80);
+  for (int i = 0; i < 100; ++i) f.files.append("/other/" + std::to_string(i), "");
+  look();
+  EXPECT_EQ(closed("c").size(), 16U);
+  EXPECT_EQ(over_max(*f.sink).chunks, 64U);
+  EXPECT_THAT(closed("unlimited"), ElementsAre(1));
+}
+
 }  // namespace
 }  // namespace ph::chunk

@@ -3,29 +3,13 @@
 #include <algorithm>
 
 #include "base/log.h"
+#include "store/chunk/section.h"
 
 namespace ph::chunk {
 namespace {
 
 int64_t nanoseconds(WallTime t) {
   return std::chrono::duration_cast<std::chrono::nanoseconds>(t.time_since_epoch()).count();
-}
-
-/// Everything below the link's target is complete and never written to again.
-bool is_closed(const ChunkCategory& c, std::string_view file) {
-  auto name = parse_file_name(c.name, file);
-  return name && c.recovered && c.linked && *name < c.linked;
-}
-
-/// Returns how many of the oldest closed chunks no consumer keeps. `bytes`: of all chunks, including the open one.
-size_t count_free(const std::vector<ClosedChunk>& closed, uint64_t bytes, const KeepRule& rule) {
-  size_t count = 0;
-  for (const ClosedChunk& chunk : closed) {
-    if (rule.needed && chunk.end() > *rule.needed && bytes <= rule.needed_max) break;
-    bytes -= chunk.bytes;
-    ++count;
-  }
-  return count;
 }
 
 }  // namespace
@@ -47,55 +31,97 @@ std::chrono::nanoseconds AgeClock::age_of(int64_t modified_ns) const {
   return std::chrono::nanoseconds(wall_ns_ - modified_ns - (modified_ns <= before_jump_ns_ ? jumped_ns_ : 0));
 }
 
-Result<Holding> Retention::look(const ChunkCategory& c, const KeepRule& rule, const AgeClock& clock) {
+Result<Holding> Retention::look(const AgeClock& clock, int64_t& budget) {
   Holding found;
-  auto listing = files_.list(c.path);
-  if (!listing && listing.error().code == port::file_errors::not_found) return found;
-  if (!listing) return std::unexpected(std::move(listing).error());
-  std::vector<ClosedChunk> closed;
-  for (const port::DirectoryEntry& e : *listing) {
-    if (e.kind != port::FileKind::regular || !parse_file_name(c.name, e.name)) continue;
-    PH_ASSIGN(auto stat, files_.stat(c.path + "/" + e.name));
-    if (!stat) continue;  // its consumer took it
-    found.bytes += stat->size;
-    if (!is_closed(c, e.name)) continue;
-    found.closed_bytes += stat->size;
-    closed.push_back({e.name, stat->size, stat->modified_ns, *parse_file_name(c.name, e.name)});
+  PH_ASSIGN(found.complete, index_.update(directory_, first_open(), budget, rule_.recounted));
+  PH_ASSIGN(const uint64_t open_bytes, measure_open());
+  while (found.complete) {
+    PH_ASSIGN(const auto next, removable(open_bytes));
+    if (!next) break;
+    const bool old = rule_.keep && clock.age_of(next->modified_ns) > *rule_.keep;
+    const bool much = rule_.max && index_.total().disk > *rule_.max;
+    if (!old && !much) {
+      PH_ASSIGN(const Usage for_consumers, kept(open_bytes));
+      found.removable = index_.total();
+      found.removable -= for_consumers;
+      found.oldest_ns = next->modified_ns;
+      break;
+    }
+    PH_ASSIGN(const bool removed, remove(*next, old ? deleted_.expired : deleted_.over_max));
+    if (!removed) break;
+    budget -= kUnlinkCost;
+    found.complete = budget > 0;
   }
-  std::ranges::sort(closed, {}, &ClosedChunk::file);
-  closed.resize(count_free(closed, found.bytes, rule));
-  auto next = closed.begin();
-  for (; next != closed.end() && found.expired.chunks + found.over_max.chunks < kRemovedPerLook; ++next) {
-    const bool old = rule.keep && clock.age_of(next->modified_ns) > *rule.keep;
-    const bool much = rule.max && found.closed_bytes > *rule.max;
-    if (!old && !much) break;
-    if (!unlink(c, *next)) break;
-    (old ? found.expired : found.over_max).add(next->bytes);
-    found.deleted.push_back(next->end());
-    found.bytes -= next->bytes;
-    found.closed_bytes -= next->bytes;
-  }
-  found.closed_bytes = 0;
-  for (auto chunk = next; chunk != closed.end(); ++chunk) found.closed_bytes += chunk->bytes;
-  const auto left = static_cast<size_t>(closed.end() - next);
-  found.more = left > kOldestMax;
-  found.oldest.assign(std::make_move_iterator(next),
-                      std::make_move_iterator(next + static_cast<ptrdiff_t>(std::min(left, kOldestMax))));
+  found.bytes = index_.total().disk + open_bytes;
+  found.chunks = index_.total().chunks;
   return found;
 }
 
-uint64_t Retention::remove(const ChunkCategory& c, const ClosedChunk& chunk) {
-  if (!is_closed(c, chunk.file)) return 0;
-  auto stat = files_.stat(c.path + "/" + chunk.file);
-  if (!stat || !*stat || (*stat)->size != chunk.bytes || (*stat)->modified_ns != chunk.modified_ns) return 0;
-  return unlink(c, chunk) ? chunk.bytes : 0;
+Result<Usage> Retention::remove_oldest(Holding& holding) {
+  holding.oldest_ns.reset();
+  PH_ASSIGN(const uint64_t open_bytes, rule_.needed ? measure_open() : Result<uint64_t>(0));
+  PH_ASSIGN(const auto chunk, removable(open_bytes));
+  if (!chunk) return Usage{};
+  PH_ASSIGN(const bool removed, remove(*chunk, deleted_.over_max));
+  if (!removed) return Usage{};
+  holding.removable -= chunk->usage;
+  if (const auto next = removable(open_bytes).value_or(std::nullopt)) holding.oldest_ns = next->modified_ns;
+  return chunk->usage;
 }
 
-bool Retention::unlink(const ChunkCategory& c, const ClosedChunk& chunk) {
-  Result<> gone = files_.unlink(c.path + "/" + chunk.file);
+/// Everything below the link's target is complete and never written to again. The link is unknown before the recovery.
+ChunkName Retention::first_open() const {
+  return category_.recovered && category_.linked ? category_.linked : category_.stored.last.name;
+}
+
+Result<uint64_t> Retention::measure_open() {
+  uint64_t bytes = 0;
+  for (ChunkName name = first_open(); name; name = next_name(name, 0)) {
+    PH_ASSIGN(const auto found, directory_.find(name));
+    bytes += found ? found->usage.bytes : 0;
+    if (!found || name >= category_.stored.last.name) break;
+  }
+  return bytes;
+}
+
+/// Returns the oldest chunk, if it is closed and no consumer keeps it.
+Result<std::optional<ChunkFile>> Retention::removable(uint64_t open_bytes) {
+  PH_ASSIGN(auto chunk, index_.oldest(directory_));
+  if (!chunk || !category_.recovered || chunk->name >= category_.linked) return std::nullopt;
+  if (rule_.needed && index_.total().bytes + open_bytes <= rule_.needed_max && end_of(*chunk) > *rule_.needed)
+    return std::nullopt;
+  return chunk;
+}
+
+/// Returns the closed chunks that stay for a consumer. Beyond its limit they are estimated from the average chunk.
+Result<Usage> Retention::kept(uint64_t open_bytes) {
+  if (!rule_.needed) return Usage{};
+  PH_ASSIGN(const auto first, directory_.find(rule_.needed->chunk));
+  const bool confirmed = first && end_of(*first) <= *rule_.needed;
+  PH_ASSIGN(const Usage needed, index_.from(directory_, confirmed ? next_name(first->name, 0) : rule_.needed->chunk));
+  const uint64_t max = rule_.needed_max - std::min(rule_.needed_max, open_bytes);
+  if (needed.bytes <= max || needed.chunks == 0) return needed;
+  const uint64_t chunks = max / std::max<uint64_t>(needed.bytes / needed.chunks, 1);
+  return Usage{chunks, max, chunks * (needed.disk / needed.chunks)};
+}
+
+/// A chunk whose end cannot be read counts as unconfirmed until its consumers are in the next one.
+Position Retention::end_of(const ChunkFile& chunk) const {
+  const auto end = end_offset(directory_.files(), chunk.file, chunk.usage.bytes);
+  if (end) return {chunk.name, *end};
+  return {chunk.name, std::max(chunk.usage.bytes, rule_.needed->chunk == chunk.name ? rule_.needed->offset + 1 : 0)};
+}
+
+Result<bool> Retention::remove(const ChunkFile& chunk, Removed& counter) {
+  const Position end = rule_.needed ? end_of(chunk) : Position{chunk.name, chunk.usage.bytes};
+  const Result<> gone = directory_.files().unlink(chunk.file);
   if (!gone && gone.error().code != port::file_errors::not_found)
-    log_warn("chunk_not_removed", {{"category", c.name}, {"error", gone.error().to_string()}});
-  return gone.has_value();
+    log_warn("chunk_not_removed", {{"category", category_.name}, {"error", gone.error().to_string()}});
+  if (!gone) return false;
+  counter.add(chunk.usage.bytes);
+  deleted_.ends.push_back(end);
+  PH_TRY(index_.remove_oldest(directory_, chunk));
+  return true;
 }
 
 }  // namespace ph::chunk

@@ -1,6 +1,7 @@
 // Retention: deletes closed chunks by age and by size, the oldest first. It never deletes the target of `_current` or a
 // later chunk, so never the open one, and keeps the chunks that a named consumer needs, up to a limit. Owned by the
-// files sink; scans and removals run on the disk thread in its flush(), a few categories with each group.
+// files sink; it runs on the disk thread in its flush(), and examines a limited number of files with each group.
+// Sizes are those of the blocks on disk.
 //
 // The age of a chunk is the time since its last write. A clock that jumps ahead makes no file old: the jump is
 // subtracted for files that were written before it. Only jumps while this process runs are detected.
@@ -12,6 +13,7 @@
 #include <vector>
 
 #include "base/time.h"
+#include "store/chunk/chunk_index.h"
 #include "store/chunk/chunk_writer.h"
 #include "store/chunk/position.h"
 
@@ -22,6 +24,7 @@ struct KeepRule {
   std::optional<uint64_t> max;          // bytes of closed chunks
   std::optional<Position> needed = {};  // of the slowest named consumer
   uint64_t needed_max = 0;              // bytes of the newest chunks that stay for it
+  uint64_t recounted = ChunkIndex::kRecounted;
 };
 
 /// Determines the age of a file with a clock that may jump.
@@ -39,15 +42,6 @@ class AgeClock {
   int64_t before_jump_ns_ = 0;  // files written up to this time have the time of the clock before the jump
 };
 
-struct ClosedChunk {
-  std::string file;
-  uint64_t bytes = 0;
-  int64_t modified_ns = 0;
-  ChunkName name = {};
-
-  Position end() const { return {name, bytes}; }
-};
-
 struct Removed {
   uint64_t chunks = 0;
   uint64_t bytes = 0;
@@ -60,30 +54,47 @@ struct Removed {
 
 /// Result of a scan.
 struct Holding {
-  uint64_t bytes = 0;               // of all chunks that remain
-  uint64_t closed_bytes = 0;        // of those that are closed, and do not stay for a consumer
-  std::vector<ClosedChunk> oldest;  // of these, at most kOldestMax
-  bool more = false;                // there are further ones
-  Removed expired;
-  Removed over_max;
-  std::vector<Position> deleted;  // ends of the deleted chunks
+  uint64_t bytes = 0;                // of all chunks that remain
+  uint64_t chunks = 0;               // closed ones
+  Usage removable;                   // closed chunks that do not stay for a consumer
+  std::optional<int64_t> oldest_ns;  // modification time of the first of these
+  bool complete = true;              // false: the budget ended the scan, and the next one continues
 };
 
+/// The chunks of one category that a group has deleted.
+struct Deletions {
+  Removed expired;
+  Removed over_max;
+  std::vector<Position> ends;
+};
+
+/// One category during one group.
 class Retention {
  public:
-  static constexpr size_t kOldestMax = 16;
-  static constexpr size_t kRemovedPerLook = 256;
+  static constexpr int64_t kUnlinkCost = 4;  // in a budget, where a stat costs 1
 
-  explicit Retention(port::Files& files) : files_(files) {}
+  Retention(port::Directory& directory, const ChunkCategory& c, ChunkIndex& index, const KeepRule& rule,
+            Deletions& deleted)
+      : directory_(directory, c.name), category_(c), index_(index), rule_(rule), deleted_(deleted) {}
 
-  /// Scans the category and deletes chunks by its rule. A file that cannot be deleted stays and is tried again.
-  Result<Holding> look(const ChunkCategory& c, const KeepRule& rule, const AgeClock& clock);
-  /// Deletes one more chunk, if it is still closed and unchanged. Returns the number of freed bytes.
-  uint64_t remove(const ChunkCategory& c, const ClosedChunk& chunk);
+  /// Updates the index and deletes chunks by the rule. A file that cannot be deleted stays and is tried again.
+  Result<Holding> look(const AgeClock& clock, int64_t& budget);
+  /// Deletes the oldest chunk for a limit of all categories, and updates the result of look(). Returns the freed space.
+  Result<Usage> remove_oldest(Holding& holding);
 
  private:
-  bool unlink(const ChunkCategory& c, const ClosedChunk& chunk);
-  port::Files& files_;
+  Result<std::optional<ChunkFile>> removable(uint64_t open_bytes);
+  Result<bool> remove(const ChunkFile& chunk, Removed& counter);
+  Result<Usage> kept(uint64_t open_bytes);
+  Result<uint64_t> measure_open();
+  Position end_of(const ChunkFile& chunk) const;
+  ChunkName first_open() const;
+
+  ChunkDirectory directory_;
+  const ChunkCategory& category_;
+  ChunkIndex& index_;
+  const KeepRule& rule_;
+  Deletions& deleted_;
 };
 
 }  // namespace ph::chunk

@@ -11,9 +11,13 @@ namespace ph::chunk {
 namespace {
 
 constexpr Duration kRoundEvery = std::chrono::seconds(10);  // of each category with retention or a quota
-constexpr Duration kRoundSoon = std::chrono::seconds(1);    // while a quota is used up, or there is more to remove
+constexpr Duration kRoundSoon = std::chrono::seconds(1);    // while a quota is used up
 constexpr size_t kScansPerGroup = 64;
-constexpr size_t kRemovalsPerGroup = 256;
+constexpr int64_t kFilesPerGroup = 512;  // examined; the lines of the group wait for that
+// Retention by size keeps this many reserves of inodes free, because dead letters stop at two.
+constexpr uint64_t kInodeReserves = 3;
+// It deletes for inodes only while chunks have this part of all: other files must not cost a node all of its chunks.
+constexpr uint64_t kInodeShare = 10;
 constexpr std::string_view kOneUsedUp = "quota exceeded";
 constexpr std::string_view kAllUsedUp = "quota of all received files exceeded";
 
@@ -22,14 +26,20 @@ void add(Removed& sum, const Removed& more) {
   sum.bytes += more.bytes;
 }
 
+/// Returns the number of inodes that retention has to free, and the number of all.
+std::pair<uint64_t, uint64_t> missing_inodes(port::Files& files, const std::string& directory) {
+  const port::DiskSpace space = files.space(directory).value_or(port::DiskSpace{});
+  const uint64_t wanted = kInodeReserves * commit::DiskReserve::inodes_of(space);
+  return {wanted - std::min(wanted, space.inodes_available), space.inodes};
+}
+
 }  // namespace
 
 void ScanWork::count_removed(Totals& to) const {
-  add(to.over_max, over_max);
+  for (const Removal& r : removals) add(to.over_max, r.deleted.over_max);
   for (const Scan& s : scans) {
-    if (!s.found) continue;
-    add(to.expired, s.found->expired);
-    add(to.over_max, s.found->over_max);
+    add(to.expired, s.deleted.expired);
+    add(to.over_max, s.deleted.over_max);
   }
 }
 
@@ -40,7 +50,6 @@ StoredSizes::StoredSizes(const FilesSinkOptions& options, const Categories& cate
       files_(files),
       loop_(loop),
       due_(std::move(due)),
-      retention_(files),
       timer_(loop.make_timer()) {}
 
 bool StoredSizes::needed() const {
@@ -62,107 +71,138 @@ void StoredSizes::begin_round() {
   for (const auto& [name, c] : categories_.all())
     if (watched(*c) && !c->unread) to_scan_.push_back(c.get());
   if (to_scan_.empty()) return timer_->start(kRoundEvery, [this] { begin_round(); });
-  scanning_ = true;
-  removed_all_ = true;
   due_();
+}
+
+KeepRule StoredSizes::rule_of(const Category& c) const {
+  KeepRule rule{c.options->retain_age ? c.options->retain_age : options_.retain_age};
+  if (c.options->retain_size) rule.max = c.options->retain_size->value;
+  if (options_.consumers) rule.needed = options_.consumers->first_needed(c.chunks.name);
+  rule.needed_max = options_.consumer_lag_max.value;
+  if (!used_up(c).empty()) rule.recounted = kFilesPerGroup;  // events wait for the deletion of any chunk
+  return rule;
 }
 
 ScanWork StoredSizes::next_work() {
   ScanWork work;
+  if (idle() || std::exchange(working_, true)) return work;
   work.ages = ages_;
-  for (size_t n = 0; n < kScansPerGroup && !to_scan_.empty(); ++n) {
-    work.scans.push_back({to_scan_.front()});
-    if (options_.consumers) work.scans.back().needed = options_.consumers->first_needed(to_scan_.front()->chunks.name);
-    to_scan_.pop_front();
-  }
-  for (size_t n = 0; n < kRemovalsPerGroup && !to_remove_.empty(); ++n) {
-    work.removals.push_back(std::move(to_remove_.front()));
-    to_remove_.pop_front();
-  }
+  for (size_t n = 0; n < std::min(kScansPerGroup, to_scan_.size()); ++n)
+    work.scans.push_back({to_scan_[n], rule_of(*to_scan_[n])});
+  if (!work.scans.empty()) return work;
+  work.excess = excess_;
+  for (const auto& [name, c] : categories_.all())
+    if (has_size_rule(*c) && c->holding.oldest_ns) work.removals.push_back({c.get(), rule_of(*c), c->holding});
+  PH_ASSERT(!work.removals.empty(), "an excess consists of removable chunks");
   return work;
 }
 
 void StoredSizes::run(ScanWork& work) {
-  for (ScanWork::Scan& s : work.scans) scan(s, work.ages);
-  for (ScanWork::Removal& r : work.removals) {
-    r.done = retention_.remove(r.category->chunks, r.chunk) > 0;
-    if (r.done) work.over_max.add(r.chunk.bytes);
-  }
-}
-
-void StoredSizes::scan(ScanWork::Scan& scan, const AgeClock& ages) {
-  const Category& c = *scan.category;
-  KeepRule rule{c.options->retain_age ? c.options->retain_age : options_.retain_age};
-  if (c.options->retain_size) rule.max = c.options->retain_size->value;
-  rule.needed = scan.needed;
-  rule.needed_max = options_.consumer_lag_max.value;
-  if (c.has_chunks()) scan.found = retention_.look(c.chunks, rule, ages);
-  if (!scan.found || c.options->mode != FileMode::plain) return;
-  if (auto stat = files_.stat(c.plain.path()); stat && *stat) scan.found->bytes += (*stat)->size;
-}
-
-void StoredSizes::report_deleted(ScanWork& work) const {
-  const auto report = [this](const Category& c, const Position& end) {
-    if (options_.consumers) options_.consumers->chunk_deleted(c.chunks.name, end);
-  };
+  work.ran = true;
+  int64_t budget = kFilesPerGroup;
   for (ScanWork::Scan& s : work.scans)
-    if (s.found)
-      for (const Position& end : std::exchange(s.found->deleted, {})) report(*s.category, end);
-  for (const ScanWork::Removal& r : work.removals)
-    if (r.done) report(*r.category, r.chunk.end());
+    if (budget > 0) s.found = scan(s, work.ages, budget);
+  if (!work.removals.empty()) remove_oldest(work);
 }
 
-void StoredSizes::finished(ScanWork& work, bool ran) {
-  report_deleted(work);
-  for (ScanWork::Scan& s : work.scans) {
+Result<Holding> StoredSizes::scan(ScanWork::Scan& scan, const AgeClock& ages, int64_t& budget) {
+  Category& c = *scan.category;
+  Holding found;
+  const auto directory = c.has_chunks() ? files_.open_directory(c.chunks.path) : fail(port::file_errors::not_found);
+  if (directory) {
+    PH_ASSIGN(found, Retention(**directory, c.chunks, c.index, scan.rule, scan.deleted).look(ages, budget));
+  } else if (directory.error().code == port::file_errors::not_found) {
+    c.index = {};
+  } else {
+    return std::unexpected(directory.error());
+  }
+  if (c.options->mode != FileMode::plain) return found;
+  if (auto stat = files_.stat(c.plain.path()); stat && *stat) found.bytes += (*stat)->size;
+  return found;
+}
+
+/// Removes the oldest chunks of all categories.
+void StoredSizes::remove_oldest(ScanWork& work) {
+  const auto age = [](const ScanWork::Removal& r) { return r.holding.oldest_ns.value_or(INT64_MAX); };
+  for (int64_t budget = kFilesPerGroup; budget > 0 && work.excess != Usage{}; budget -= Retention::kUnlinkCost) {
+    ScanWork::Removal& r = *std::ranges::min_element(work.removals, {}, age);
+    Category& c = *r.category;
+    const auto directory = files_.open_directory(c.chunks.path);
+    const Usage freed =
+        directory
+            ? Retention(**directory, c.chunks, c.index, r.rule, r.deleted).remove_oldest(r.holding).value_or(Usage{})
+            : Usage{};
+    r.freed += freed;
+    work.excess -= freed;
+    if (freed.chunks > 0 && r.holding.oldest_ns) continue;
+    // If chunks remain, another program is deleting them, or they cannot be deleted. Others must not go instead.
+    r.holding.oldest_ns.reset();
+    work.excess -= std::exchange(r.holding.removable, {});
+    if (std::ranges::none_of(work.removals, [](const auto& each) { return each.holding.oldest_ns.has_value(); }))
+      work.excess = {};
+  }
+}
+
+void StoredSizes::report(const Category& c, const Deletions& deleted) const {
+  if (!options_.consumers) return;
+  for (const Position& end : deleted.ends) options_.consumers->chunk_deleted(c.chunks.name, end);
+}
+
+void StoredSizes::set_holding(Category& c, const Holding& holding) {
+  c.holding = holding;
+  // An incomplete scan may not have seen the latest writes.
+  const uint64_t bytes = holding.complete ? holding.bytes : std::max(holding.bytes, c.stored_bytes);
+  stored_bytes_ += bytes - c.stored_bytes;  // relative to the last scan, so the sum never becomes negative
+  c.stored_bytes = bytes;
+}
+
+void StoredSizes::finished(ScanWork& work) {
+  if (work.scans.empty() && work.removals.empty()) return;
+  working_ = false;
+  for (const ScanWork::Scan& s : work.scans) {
+    if (!s.found) break;
     Category& c = *s.category;
-    if (!ran) {  // its group failed before it came to that
-      to_scan_.push_back(&c);
-      continue;
-    }
-    if (!s.found) {
-      log_warn("category_not_looked_at", {{"category", c.chunks.name}, {"error", s.found.error().to_string()}});
-      continue;
-    }
-    c.holding = std::move(*s.found);
-    // relative to the last scan, so the sum never becomes negative
-    stored_bytes_ += c.holding.bytes - c.stored_bytes;
-    c.stored_bytes = c.holding.bytes;
-    if (c.holding.expired.chunks + c.holding.over_max.chunks == Retention::kRemovedPerLook) removed_all_ = false;
-    if (!options_.retain_size) c.holding.oldest.clear();
+    report(c, s.deleted);
+    if (*s.found) set_holding(c, **s.found);
+    if (*s.found && !c.holding.complete) break;
+    if (!*s.found)
+      log_warn("category_not_looked_at", {{"category", c.chunks.name}, {"error", s.found->error().to_string()}});
+    to_scan_.pop_front();
   }
-  if (!ran)
-    for (ScanWork::Removal& r : work.removals) to_remove_.push_front(std::move(r));
-  if (!idle()) return due_();
-  if (scanning_ && !work.scans.empty()) end_round();
+  for (ScanWork::Removal& r : work.removals) {
+    report(*r.category, r.deleted);
+    r.holding.bytes = r.category->stored_bytes - std::min(r.category->stored_bytes, r.freed.disk);
+    r.holding.chunks -= std::min(r.holding.chunks, r.freed.chunks);
+    set_holding(*r.category, r.holding);
+  }
+  excess_ = !work.scans.empty() && to_scan_.empty() ? excess() : work.excess;
+  if (idle()) return end_round();
+  // Without its file system a group ends at once, and the next one would follow without a pause.
+  work.ran ? due_() : timer_->start(kRoundSoon, [this] { due_(); });
 }
 
-/// Selects the oldest chunks to remove because of the total size, and schedules the next round.
+/// Returns how much the oldest chunks of all categories exceed the total size, or the inodes of the file system.
+Usage StoredSizes::excess() const {
+  Usage removable, out;
+  for (const auto& [name, c] : categories_.all())
+    if (has_size_rule(*c) && c->holding.oldest_ns) removable += c->holding.removable;
+  if (removable.chunks == 0) return out;
+  if (options_.retain_size) out.disk = removable.disk - std::min(removable.disk, options_.retain_size->value);
+  const auto [missing, inodes] = missing_inodes(files_, options_.dir);
+  out.chunks = std::min(missing, removable.chunks - std::min(removable.chunks, inodes / kInodeShare));
+  return out;
+}
+
 void StoredSizes::end_round() {
-  scanning_ = false;
-  uint64_t closed = 0;
-  std::vector<ScanWork::Removal> oldest;
-  int64_t known_until = INT64_MAX;  // behind it a category may have older ones that were not listed
+  bool used = false;
+  chunks_ = 0;
+  removable_ = {};
   for (const auto& [name, c] : categories_.all()) {
-    closed += c->holding.closed_bytes;
-    if (c->holding.more)
-      known_until = std::min(known_until, c->holding.oldest.empty() ? INT64_MAX : c->holding.oldest.back().modified_ns);
-    for (ClosedChunk& chunk : c->holding.oldest) oldest.push_back({c.get(), std::move(chunk)});
-    c->holding.oldest.clear();
+    chunks_ += c->holding.chunks;
+    removable_ += c->holding.removable;
+    used = used || !used_up(*c).empty();
   }
-  uint64_t excess =
-      options_.retain_size && closed > options_.retain_size->value ? closed - options_.retain_size->value : 0;
-  std::ranges::stable_sort(oldest, {}, [](const ScanWork::Removal& r) { return r.chunk.modified_ns; });
-  for (ScanWork::Removal& r : oldest) {
-    if (excess == 0 || r.chunk.modified_ns > known_until) break;
-    excess -= std::min(excess, r.chunk.bytes);
-    to_remove_.push_back(std::move(r));
-  }
-  const bool used =
-      std::ranges::any_of(categories_.all(), [this](const auto& c) { return !used_up(*c.second).empty(); });
-  const bool soon = used || excess > 0 || !removed_all_;
-  timer_->start(soon ? kRoundSoon : kRoundEvery, [this] { begin_round(); });
-  if (!to_remove_.empty()) due_();
+  timer_->start(used ? kRoundSoon : kRoundEvery, [this] { begin_round(); });
 }
 
 // --- quotas

@@ -1,6 +1,6 @@
-// StoredSizes: the sizes of the files that exist, for retention and quotas. It scans a few directories with each group,
-// and removes closed chunks that exceed a limit. Owned by the files sink, on the event plane's loop; run() is for the
-// disk thread.
+// StoredSizes: the sizes of the files that exist, for retention and quotas. It examines a limited number of files with
+// each group, and removes closed chunks that exceed a limit. Owned by the files sink, on the event plane's loop; run()
+// is for the disk thread.
 #pragma once
 
 #include <cstdint>
@@ -19,22 +19,26 @@
 
 namespace ph::chunk {
 
-/// The scans and removals of one group.
+/// The work of one group: scans of single categories, or removals for the limits of all.
 struct ScanWork {
   struct Scan {
     Category* category = nullptr;
-    std::optional<Position> needed = {};
-    Result<Holding> found = {};
+    KeepRule rule;
+    std::optional<Result<Holding>> found = {};  // nullopt: the group did not get to it
+    Deletions deleted = {};
   };
   struct Removal {
     Category* category = nullptr;
-    ClosedChunk chunk;
-    bool done = false;
+    KeepRule rule;
+    Holding holding;
+    Usage freed = {};
+    Deletions deleted = {};
   };
   std::vector<Scan> scans;
   std::vector<Removal> removals;
-  Removed over_max;  // by removals
+  Usage excess;  // that the removals have to free
   AgeClock ages;
+  bool ran = false;
 
   /// Adds the removed chunks to `to`.
   void count_removed(Totals& to) const;
@@ -51,11 +55,10 @@ class StoredSizes {
   /// Returns false if no setting needs the sizes.
   bool needed() const;
   /// Returns true if no scan or removal waits.
-  bool idle() const { return to_scan_.empty() && to_remove_.empty(); }
+  bool idle() const { return to_scan_.empty() && excess_ == Usage{}; }
   ScanWork next_work();
   void run(ScanWork& work);
-  /// `ran`: run() was called for the work.
-  void finished(ScanWork& work, bool ran);
+  void finished(ScanWork& work);
 
   /// The pending bytes of a category grew.
   void appended(Category& c, uint64_t bytes);
@@ -64,6 +67,8 @@ class StoredSizes {
   /// Files of this size were removed by other programs.
   void forget(uint64_t bytes) { stored_bytes_ -= bytes; }
   uint64_t bytes() const { return stored_bytes_; }
+  uint64_t chunks() const { return chunks_; }
+  const Usage& removable() const { return removable_; }
 
   /// Returns the quota that is used up; empty if there is none.
   std::string_view used_up(const Category& c, Planned planned = {}) const;
@@ -72,8 +77,13 @@ class StoredSizes {
 
  private:
   bool watched(const Category& c) const;
-  void scan(ScanWork::Scan& scan, const AgeClock& ages);
-  void report_deleted(ScanWork& work) const;
+  KeepRule rule_of(const Category& c) const;
+  bool has_size_rule(const Category& c) const { return options_.retain_size || c.options->retain_size; }
+  Result<Holding> scan(ScanWork::Scan& scan, const AgeClock& ages, int64_t& budget);
+  void remove_oldest(ScanWork& work);
+  void report(const Category& c, const Deletions& deleted) const;
+  void set_holding(Category& c, const Holding& holding);
+  Usage excess() const;
   void end_round();
 
   const FilesSinkOptions& options_;
@@ -81,12 +91,12 @@ class StoredSizes {
   port::Files& files_;
   port::Loop& loop_;
   std::function<void()> due_;
-  Retention retention_;
   AgeClock ages_;
   std::deque<Category*> to_scan_;
-  std::deque<ScanWork::Removal> to_remove_;
-  bool scanning_ = false;      // between begin_round() and end_round()
-  bool removed_all_ = true;    // no file is left that a rule requires to remove
+  Usage excess_;               // that is still to be removed in this round
+  bool working_ = false;       // a group has work of this object
+  uint64_t chunks_ = 0;        // closed ones, as of the last round
+  Usage removable_;            // likewise
   uint64_t stored_bytes_ = 0;  // of all categories' files
   uint64_t promised_bytes_ = 0;
   std::unique_ptr<port::Timer> timer_;
