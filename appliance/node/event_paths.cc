@@ -60,6 +60,7 @@ Result<> EventPaths::open_files() {
   chunk::FilesSinkOptions options = files_sink_options(settings_, ports_.machine);
   options.here = {storage_.id(), settings_.node.name, settings_.node.site};
   options.consumers = &storage_.consumers();
+  options.repacks = [this] { return storage_.data_level() >= DataLevel::v0_3_0; };
   PH_ASSIGN(options.reserve, storage_.reserve_of(options.dir));
   PH_ASSIGN(files_,
             chunk::FilesSink::open(std::move(options), ports_.loop, ports_.files, ports_.store, storage_.committer()));

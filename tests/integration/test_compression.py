@@ -4,7 +4,7 @@ import subprocess
 import time
 
 import pytest
-from harness import readers, writers
+from harness import link, readers, writers
 from harness.forms import cases
 from harness.waiting import wait_until
 
@@ -83,4 +83,22 @@ def test_two_thousand_compressed_categories_cost_little_memory(net):
         compress = ("zstd", "gzip")[n % 2]
         readers.check_once([all_lines(far, f"{'zg'[n % 2]}{n:05d}", compress, "chunks")], {"s": 20})
     assert far.note_rss() < 64 * MIB, far.peak_rss
+    net.stop()
+
+
+@pytest.mark.parametrize("compress", READERS)
+def test_a_chunk_of_single_lines_is_small_and_a_consumer_continues_in_it(net, compress):
+    far = net.receiver("far", category=[{"match": ["*"], "compress": compress, "chunk_max": "6000B", "chunk_interval": "1h"}]).start()
+    peer = link.Peer.resumed(far.link_port)
+    lines, consumed = [writers.line("s", n, 100) for n in range(61)], ""
+    for n, line in enumerate(lines):
+        peer.send(link.events("slow", line, 100 * n, peer.node))
+        peer.wait_for(link.ACK)
+        if n == 60:
+            wait_until(lambda: far.status()["files"]["repacked_chunks"] == 1, 20, far.log)
+        if n in (40, 60):
+            consumed += far.command("events", "read", "slow", "--consumer", "billing", "-c", far.config_path).stdout
+    assert consumed.encode() == b"".join(lines)
+    assert all_lines(far, "slow", compress, "chunks") == [line[:-1] for line in lines]
+    assert files(far, "slow", compress, "chunks")[0].stat().st_size < 600
     net.stop()

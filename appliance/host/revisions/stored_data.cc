@@ -11,6 +11,8 @@
 #include "core/security/records.h"
 #include "host/revisions/features.h"
 #include "host/revisions/queues.h"
+#include "io/data_level_marker.h"
+#include "io/level_store.h"
 #include "node/options.h"
 #include "service/admin/dead_letter_service.h"
 #include "service/link/staging.h"
@@ -213,6 +215,18 @@ Result<> find_tail_copies(const StoredData& data, Obstacles& out) {
 
 // --- consumers and credentials
 
+Result<> find_repacked_chunks(const StoredData& data, Obstacles& out) {
+  const auto level = io::read_data_level(io::store_directory(data.present.node.data_dir));
+  if (!data.present.receiver || level.value_or(kUnmarkedLevel) == kUnmarkedLevel) return {};
+  return each_row(data, chunk::kConsumerKeys, [&](ByteView key, ByteView) -> Result<> {
+    key.remove_prefix(chunk::kConsumerKeys.size());
+    if (settings::options_of(*data.present.receiver, key.substr(0, key.find('/'))).compress != settings::Compress::none)
+      out.add({"repacked_chunks", "consumer " + std::string(key), "its position in a compressed chunk would be misread",
+               "Remove the consumer."});
+    return {};
+  });
+}
+
 Result<> find_consumers(const StoredData& data, Obstacles& out) {
   if (!data.next.receiver) return {};
   const settings::Files& files = *data.next.receiver;
@@ -254,7 +268,7 @@ struct NewerData {
 constexpr NewerData kNewerData[] = {
     {"0.2.0", find_origin_details}, {"0.2.0", find_letters_with_origin},   {"0.2.0", find_spools_of_inputs},
     {"0.2.0", find_spool_copies},   {"0.2.0", find_trees_and_conversions}, {"0.2.0", find_consumers},
-    {"0.2.0", find_credentials},    {"0.3.0", find_tail_copies},
+    {"0.2.0", find_credentials},    {"0.3.0", find_tail_copies},           {"0.3.0", find_repacked_chunks},
 };
 
 }  // namespace

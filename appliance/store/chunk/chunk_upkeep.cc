@@ -2,9 +2,54 @@
 #include <algorithm>
 
 #include "base/log.h"
+#include "store/chunk/chunk_index.h"
 #include "store/chunk/chunk_writer.h"
 
 namespace ph::chunk {
+
+/// Counts the frames of a committed group.
+void ChunkWriter::note_frames(ChunkCategory& c) const {
+  for (const ChunkPiece& piece : c.pieces) {
+    // A chunk that this group both begins and fills has one frame.
+    if (repacking_ && piece.fresh && &piece == &c.pieces.back() && piece.chunk.compression != Compression::none)
+      c.repacks.push_back({piece.chunk});
+    if (c.repacks.empty() || c.repacks.back().chunk.name != piece.chunk.name) continue;
+    Repack& progress = c.repacks.back();
+    progress.chunk.size = piece.chunk.size + piece.stored;
+    progress.line_bytes += piece.bytes;
+    ++progress.frames;
+  }
+}
+
+/// Runs before any link moves, and replaces the chunks that a link is about to pass.
+void ChunkWriter::repack(const std::vector<ChunkWork>& group, Instant now) {
+  std::vector<std::pair<Repack, std::string>> ended;
+  std::set<const ChunkCategory*> visited;  // a category has one copy at a time
+  const auto visit = [&](ChunkCategory& c) {
+    if (c.repacks.empty() || c.stuck || !visited.insert(&c).second) return;
+    Repack& first = c.repacks.front();
+    const std::string path = path_of(c, first.chunk);
+    if (!repacking_ || first.chunk.name < c.linked) repacker_.give_up(first, path);
+    if (auto due = c.rotation_due(); due && *due <= now) end_open(c);
+    if (c.open && c.open->chunk.name == first.chunk.name) {
+      if (first.section_due()) repacker_.copy(first, path);
+      return;
+    }
+    ended.emplace_back(first, path);
+    std::erase_if(c.repacks, [&c](const Repack& r) { return !c.open || r.chunk.name != c.open->chunk.name; });
+  };
+  for (ChunkCategory* c : links_owed_) visit(*c);
+  for (const ChunkWork& work : group) visit(*work.category);
+  if (ended.empty()) return;
+  const auto worth = std::ranges::count_if(ended, [](const auto& e) { return e.first.worthwhile(); });
+  if (!sync_.begin(static_cast<size_t>(worth))) sync_.abandon();
+  for (auto& [progress, path] : ended) repacker_.complete(progress, path, sync_);
+  const bool durable = sync_.end().has_value();
+  for (auto& [progress, path] : ended) {
+    if (!durable) repacker_.give_up(progress, path);
+    counters_.repacked += repacker_.replace(progress, path) ? 1 : 0;
+  }
+}
 
 void ChunkWriter::move_links() {
   std::vector<ChunkCategory*> left;
@@ -90,30 +135,59 @@ Result<> ChunkWriter::recover_waiting(std::vector<ChunkWork>& group) {
   return synced;
 }
 
-Result<> ChunkWriter::recover(ChunkCategory& c) {
-  c.greatest = std::max({c.greatest, c.stored.last.name, c.stored.reserved_last});
-  auto listing = files_.list(c.path);
-  if (!listing && listing.error().code == port::file_errors::not_found) {
-    c.recovered = true;
+/// Visits the names that matter for a recovery. All commits wait for it, so a large directory is not read to its end if
+/// the link and the store show where the newest chunks are. If a new name turns out to be taken, `all` are read.
+Result<> ChunkWriter::each_name(const ChunkCategory& c, const std::string& link, bool all,
+                                const std::function<void(const std::string&)>& visit) {
+  constexpr size_t kListedMax = 4096;
+  PH_ASSIGN(const auto opened, files_.open_directory(c.path));
+  const auto linked = parse_file_name(c.name, link);
+  if (all || !linked || c.stored.reserved_first.date != c.stored.reserved_last.date)
+    return port::each_entry(*opened, [&](const port::DirectoryEntry& e) { visit(e.name); });
+  PH_ASSIGN(const auto listing, opened->begin_listing());
+  PH_ASSIGN(const auto entries, listing->next(kListedMax));
+  if (entries.size() < kListedMax) {
+    for (const port::DirectoryEntry& e : entries) visit(e.name);
     return {};
   }
-  if (!listing) return std::unexpected(std::move(listing).error());
+  std::set<std::string> names{link, c.name + Repacker::kCopySuffix};
+  for (ChunkName name = c.stored.reserved_first; name && name <= c.stored.reserved_last; ++name.counter)
+    names.insert(to_file_name(c.name, name, c.stored.reserved_compression));
+  for (const std::string& name : names) {
+    PH_ASSIGN(const auto there, opened->stat(name));
+    if (there) visit(name);
+  }
+  ChunkDirectory directory(*opened, c.name);
+  for (ChunkName name = next_name(c.greatest, 0); name; name = next_name(name, 0)) {
+    PH_ASSIGN(const auto later, directory.find(name));
+    if (!later) break;
+    visit(later->file);
+  }
+  return {};
+}
+
+Result<> ChunkWriter::recover(ChunkCategory& c) {
+  const bool again = static_cast<bool>(c.greatest);
+  c.greatest = std::max({c.greatest, c.stored.last.name, c.stored.reserved_last});
   std::string link;
   if (auto target = files_.read_symlink(c.path + "/" + current_link_name(c.name)))
     link = target->substr(target->rfind('/') + 1);
   if (auto name = parse_file_name(c.name, link)) c.greatest = std::max(c.greatest, *name);
   c.linked = {};
   std::vector<std::string> unhappened;
-  for (const port::DirectoryEntry& e : *listing) {
-    auto name = parse_file_name(c.name, e.name);
-    if (!name) continue;
+  Result<> listed = each_name(c, link, again, [&](const std::string& file) {
+    if (!again && file == c.name + Repacker::kCopySuffix) (void)files_.unlink(c.path + "/" + file);
+    auto name = parse_file_name(c.name, file);
+    if (!name) return;
     c.greatest = std::max(c.greatest, *name);
     bool reserved = c.stored.reserved_first && c.stored.reserved_first <= *name && *name <= c.stored.reserved_last;
-    if (reserved && e.name == to_file_name(c.name, *name, c.stored.reserved_compression))
-      unhappened.push_back(e.name);
-    else if (e.name == link)
+    if (reserved && file == to_file_name(c.name, *name, c.stored.reserved_compression))
+      unhappened.push_back(file);
+    else if (file == link)
       c.linked = *name;
-  }
+  });
+  c.recovered = !listed && listed.error().code == port::file_errors::not_found;
+  if (!listed) return c.recovered ? Result<>() : listed;
   PH_TRY(cut_back(c, c.stored.last));
   for (const ChunkMark& mark : c.stored.abandoned) PH_TRY(cut_back(c, mark));
   for (const std::string& name : unhappened) PH_TRY(remove_unhappened(c, name));

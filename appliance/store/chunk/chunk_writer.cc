@@ -39,6 +39,7 @@ Result<> ChunkWriter::flush(std::vector<ChunkWork>& group, Instant now, uint32_t
     log_error("closed_chunk_not_synced", {{"error", synced.error().to_string()}});
     return has_lines ? synced : Result<>();
   }
+  repack(group, now);
   move_links();
   Result<> recovered = recover_waiting(group);
   for (ChunkWork& work : group) {
@@ -296,6 +297,7 @@ bool ChunkWriter::committed() {
   bool owed = false;
   for (ChunkCategory* c : touched_) {
     for (const ChunkPiece& piece : c->pieces) counters_.chunks += piece.fresh ? 1 : 0;
+    note_frames(*c);
     ChunkPiece& last = c->pieces.back();
     last.chunk.size += last.stored;
     c->stored.last = last.chunk;

@@ -22,6 +22,7 @@
 // directory that refuses the changes: only this category waits.
 #pragma once
 
+#include <functional>
 #include <optional>
 #include <set>
 #include <span>
@@ -31,6 +32,7 @@
 #include "base/time.h"
 #include "port/keyed_store.h"
 #include "store/chunk/disk_files.h"
+#include "store/chunk/repacker.h"
 #include "store/commit/deferred_syncs.h"
 
 namespace ph::chunk {
@@ -67,6 +69,7 @@ struct ChunkCategory {
   };
   std::optional<Open> open;
   std::optional<ChunkMark> superseded;  // an empty chunk to remove before the link moves past it
+  std::vector<Repack> repacks;          // compressed chunks that the link has not passed, oldest first
   bool link_owed = false;
   bool removal_owed = false;        // chunks were removed, and their directory must be synced
   std::vector<ChunkPiece> pieces;   // of the group being written, or of one to be reverted
@@ -86,10 +89,11 @@ struct ChunkWork {
 };
 
 struct ChunkCounters {
-  uint64_t chunks = 0;        // begun
-  uint64_t vanished = 0;      // open chunks that another program removed or replaced
-  uint64_t shortened = 0;     // chunks found shorter than their committed size
-  uint64_t abandoned = 0;     // chunks closed because a write or sync failed
+  uint64_t chunks = 0;     // begun
+  uint64_t vanished = 0;   // open chunks that another program removed or replaced
+  uint64_t shortened = 0;  // chunks found shorter than their committed size
+  uint64_t abandoned = 0;  // chunks closed because a write or sync failed
+  uint64_t repacked = 0;
   uint64_t late_commits = 0;  // groups that were reported as failed but are durable
 };
 
@@ -117,11 +121,14 @@ class ChunkWriter {
   void failed();
   /// Returns true if links must be moved or a group must be reverted: call flush() again.
   bool owes() const { return !links_owed_.empty() || !take_back_.empty() || !stuck_.empty(); }
+  void set_repacking(bool enabled) { repacking_ = enabled; }
   const ChunkCounters& counters() const { return counters_; }
 
  private:
   // Maintenance.
   Result<> sync_closing(const std::vector<ChunkWork>& group, Instant now);
+  void repack(const std::vector<ChunkWork>& group, Instant now);
+  void note_frames(ChunkCategory& c) const;
   void move_links();
   Result<> move_link(ChunkCategory& c);
   Result<> keep_up(ChunkCategory& c, Instant now, uint32_t today);
@@ -129,6 +136,8 @@ class ChunkWriter {
   // Recovery.
   Result<> recover_waiting(std::vector<ChunkWork>& group);
   Result<> recover(ChunkCategory& c);
+  Result<> each_name(const ChunkCategory& c, const std::string& link, bool all,
+                     const std::function<void(const std::string&)>& visit);
   Result<> cut_back(ChunkCategory& c, const ChunkMark& mark);
   Result<> remove_unhappened(ChunkCategory& c, const std::string& name);
   Result<> adopt_empty(ChunkCategory& c, const std::string& link);
@@ -167,6 +176,8 @@ class ChunkWriter {
   GroupSync sync_;
   commit::DeferredSyncs* deferred_ = nullptr;
   bool needs_sync_ = false;  // the group being written has files that were not deferred
+  Repacker repacker_{files_, open_, compressor_};
+  bool repacking_ = false;
   std::string buffer_;
   std::vector<ChunkCategory*> touched_;    // of the group being written
   std::vector<ChunkCategory*> take_back_;  // categories with pieces to revert

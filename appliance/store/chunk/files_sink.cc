@@ -33,6 +33,7 @@ struct Group {
   uint32_t today = 0;
   uint64_t events = 0;
   uint64_t bytes = 0;
+  bool repacks = false;
   bool flushed = false;
   std::optional<Error> unread;  // set: the group has lines of a category with unreadable state, and fails
 
@@ -216,6 +217,7 @@ void SinkImpl::begin(port::WriteBatch&) {
   Group& group = groups_.emplace_back();
   group.now = loop_.now();
   group.today = date_of(loop_.wall_now(), options_.utc());
+  group.repacks = options_.repacks();
   group.events = std::exchange(pending_events_, 0);
   group.bytes = std::exchange(pending_bytes_, 0);
   group.categories.swap(queued_);
@@ -256,6 +258,7 @@ Result<> SinkImpl::flush() {
   if (group.unread) return std::unexpected(*group.unread);
   if (Result<> mounted = check_mounted(); !mounted) return group.bytes > 0 ? mounted : Result<>();
   sizes_.run(group.scans);  // first: it may make room
+  chunk_writer_.set_repacking(group.repacks);
   PH_TRY(chunk_writer_.flush(group.chunks, group.now, group.today, deferred_syncs()));
   return plain_writer_.flush(group.plain, deferred_syncs());
 }
@@ -384,6 +387,10 @@ FilesSinkStats SinkImpl::stats() const {
   s.over_quota = totals.over_quota;
   s.recovered_cut_bytes = totals.cut;
   s.stored_bytes = sizes_.needed() ? sizes_.bytes() : 0;
+  s.stored_chunks = sizes_.chunks();
+  s.removable_chunks = sizes_.removable().chunks;
+  s.removable_bytes = sizes_.removable().disk;
+  s.repacked_chunks = chunk_counters_.repacked;
   s.open_categories = categories_.all().size();
   s.pending_bytes = pending_bytes_;
   s.vanished_chunks = chunk_counters_.vanished;

@@ -8,10 +8,10 @@
 // committed size, entries of the caller}, then the acknowledgement. After a start the open chunk is truncated to its
 // committed size, after saving the cut bytes, and is never extended. After a failed write or sync the file is
 // abandoned: it keeps its committed size, and the next group goes to a new chunk. Each group makes its own gzip member
-// or zstd frame, so a committed size always ends one (compressor.h).
+// or zstd frame, so a committed size always ends one (compressor.h). Small ones are joined later (repacker.h).
 // A small append to an open chunk has a copy in the store batch instead of the fdatasync (commit/deferred_syncs.h).
 //
-// Retention and quotas (stored_sizes.h, retention.h) read a few directories with each group. A quota is compared with
+// Retention and quotas (stored_sizes.h, retention.h) examine a few files with each group. A quota is compared with
 // the last result plus the bytes appended since. It can be exceeded by one frame of lines, and by files of other
 // programs.
 //
@@ -54,12 +54,13 @@ struct FilesSinkOptions : settings::Files {
   size_t sync_each_max = 32;
   commit::DiskReserve* reserve = nullptr;  // of the directory's file system; no lines are written to its reserve
   Consumers* consumers = nullptr;          // null: there are no named ones
+  std::function<bool()> repacks = [] { return true; };  // false: the data level has no repacked chunks
   envelope::Here here{};
   // An envelope can be much longer than its event. At this size of unwritten lines, categories with envelopes wait.
   uint64_t unwritten_max = 128UL << 20;
 };
 
-struct FilesSinkStats {
+struct FilesSinkStats {  // Large class: one member per metric
   // since the sink was created; stored in the batch of the counted lines
   uint64_t events = 0;
   uint64_t bytes = 0;
@@ -74,11 +75,15 @@ struct FilesSinkStats {
   // now
   uint64_t open_categories = 0;
   uint64_t stored_bytes = 0;   // as of the last scan; 0 without retention and quotas
+  uint64_t stored_chunks = 0;  // likewise
+  uint64_t removable_chunks = 0;
+  uint64_t removable_bytes = 0;
   uint64_t pending_bytes = 0;  // limited by the windows of the callers
   // since the start
   uint64_t vanished_chunks = 0;
   uint64_t shortened_chunks = 0;
   uint64_t abandoned_chunks = 0;
+  uint64_t repacked_chunks = 0;
   uint64_t damaged_entries = 0;
   uint64_t late_commits = 0;
   uint64_t maybe_duplicate = 0;
@@ -100,7 +105,12 @@ struct FilesSinkStats {
       PH_METRIC(over_max_bytes, {"files_over_size_bytes_total", "Bytes of these chunks."}),
       PH_METRIC(over_quota, {"files_over_quota_total", "Events refused because of a quota."}),
       PH_METRIC(open_categories, {"files_open_categories", "Categories in use."}),
-      PH_METRIC(stored_bytes, {"files_stored_bytes", "Size of all files."}),
+      PH_METRIC(stored_bytes, {"files_stored_bytes", "Disk space of all files."}),
+      PH_METRIC(stored_chunks,
+                {"files_stored_chunks", "Closed chunks under retention or a quota; each uses an inode."}),
+      PH_METRIC(removable_chunks, {"files_removable_chunks", "Those of them that no named consumer keeps."}),
+      PH_METRIC(removable_bytes, {"files_removable_bytes", "Disk space of these chunks."}),
+      PH_METRIC(repacked_chunks, {"files_chunks_repacked_total", "Chunks that were compressed again as a whole."}),
       PH_METRIC(pending_bytes, {"files_pending_bytes", "Events that are not on disk yet."}),
       PH_METRIC(vanished_chunks,
                 {"files_chunks_vanished_total", "Open chunks that another program removed or replaced."}),
