@@ -36,6 +36,7 @@ std::vector<commit::Participant*> EventPaths::participants() const {
 }
 
 Result<> EventPaths::open(const std::string& queue_decisions) {
+  seen_->use_parts_if([this] { return storage_.data_level() >= DataLevel::v0_3_0; });
   PH_TRY(seen_->load());
   PH_ASSIGN(filters_, relay::EntryFilters::open(settings_, ports_.store));
   PH_TRY(books_->load(ports_.store));

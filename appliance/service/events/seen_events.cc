@@ -1,6 +1,7 @@
 #include "service/events/seen_events.h"
 
 #include <algorithm>
+#include <unordered_set>
 #include <utility>
 
 #include "base/coding.h"
@@ -13,11 +14,24 @@ namespace {
 constexpr std::string_view kStateKey = "d/state";
 constexpr std::string_view kPagePrefix = "d/p/";
 constexpr size_t kPageKeySize = kPagePrefix.size() + 48;
+constexpr size_t kPartKeySize = kPageKeySize + 2;
 constexpr uint8_t kSeenVersion = 1;
+constexpr uint8_t kSeenPartsVersion = 2;
 constexpr Duration kSeenSweepInterval = std::chrono::milliseconds(200);
 
 int page_bits(event::BlockKind kind) {
   return kind == event::BlockKind::message ? 12 : 24;
+}
+
+uint64_t part_size(event::BlockKind kind) {
+  return kind == event::BlockKind::message ? 1U << 8U : 1U << 15U;
+}
+
+void append_range(std::vector<link::Range>& to, link::Range range) {
+  if (!to.empty() && to.back().last == range.first)
+    to.back().last = range.last;
+  else
+    to.push_back(range);
 }
 
 /// Returns the end of the positions that are looked at. Only a single event covers more than two pages, and its
@@ -58,7 +72,7 @@ Result<> SeenEvents::load() {
     }
   }
   PH_TRY(store_.scan(key(generation_, {}), [this](ByteView found, ByteView) {
-    ++(found.size() == kPageKeySize ? pages_ : closed_);
+    if (found.size() != kPartKeySize) ++(found.size() == kPageKeySize ? pages_ : closed_);
     return true;
   }));
   if (generation_ > 1) sweep_timer_->start(kSeenSweepInterval, [this] { sweep(); });
@@ -87,14 +101,46 @@ void SeenEvents::for_each_page(std::string_view scope, event::BlockKind kind, co
     const uint64_t end = std::min(last, number == UINT64_MAX >> bits ? UINT64_MAX : (number + 1) << bits);
     name.resize(stem);
     put_key(name, number);
-    visit(page(name), link::Range{at, end});
+    visit(*page(name), link::Range{at, end});
     at = end;
   }
+}
+
+template <class Visit>
+void SeenEvents::for_each_part(Pages::value_type& whole, event::BlockKind kind, link::Range range, Visit visit) {
+  const uint64_t size = part_size(kind);
+  pin(whole.second);  // reading a part evicts other entries
+  for (uint64_t at = range.first; at < range.last;) {
+    const uint64_t end = at + std::min(range.last - at, size - at % size);
+    const uint64_t number = at % (uint64_t{1} << page_bits(kind)) / size;
+    visit(*page(whole.first + static_cast<char>(number >> 8U) + static_cast<char>(number)), link::Range{at, end});
+    at = end;
+  }
+  unpin(whole.first);
+}
+
+/// Returns the positions that neither a page nor its parts have.
+std::vector<link::Range> SeenEvents::missing(Pages::value_type& whole, event::BlockKind kind, link::Range range) {
+  std::vector<link::Range> gaps = whole.second.ranges.missing(range.first, range.last);
+  if (range.first >= whole.second.parts_end) return gaps;
+  std::vector<link::Range> out;
+  for (const link::Range& gap : gaps)
+    for_each_part(whole, kind, gap, [&](const Pages::value_type& part, link::Range inner) {
+      for (const link::Range& r : part.second.ranges.missing(inner.first, inner.last)) append_range(out, r);
+    });
+  return out;
+}
+
+/// A page has room for few ranges of the size of a part, and one that touches another does not make it longer.
+bool SeenEvents::belongs_in_parts(const Page& whole, event::BlockKind kind, link::Range range) const {
+  return whole.ranges.size() >= kPageRanges && range.last - range.first < part_size(kind) &&
+         !whole.ranges.intersects(range.first - 1, range.last + 1) && parts_permitted_();
 }
 
 SeenEvents::Pages::iterator SeenEvents::page(const std::string& name) {
   auto [it, fresh] = cache_.try_emplace(name);
   Page& p = it->second;
+  p.used = loop_.now();
   if (!fresh) {
     if (p.pending == 0) idle_.splice(idle_.end(), idle_, p.idle);
     return it;
@@ -104,7 +150,9 @@ SeenEvents::Pages::iterator SeenEvents::page(const std::string& name) {
     if (!value) log_error("seen_events_unreadable", {{"error", value.error().to_string()}});
     if (!value || !*value) continue;
     Reader in(**value);
-    if (in.fixed<uint8_t>() == kSeenVersion && p.ranges.decode(in)) {
+    const auto version = in.fixed<uint8_t>();
+    p.parts_end = version == kSeenPartsVersion ? in.varint() : 0;
+    if ((version == kSeenVersion || version == kSeenPartsVersion) && p.ranges.decode(in)) {
       p.samples.decode(in);
       p.stored = generation == generation_;
       break;
@@ -128,8 +176,9 @@ void SeenEvents::unpin(const std::string& name) {
 }
 
 void SeenEvents::evict() {
-  while (cache_.size() > kCachedMax && !idle_.empty()) {
+  while (!idle_.empty()) {
     auto it = cache_.find(*idle_.front());
+    if (cache_.size() <= kCachedMax && loop_.now() - it->second.used < kCachedFor) return;
     idle_.pop_front();
     cache_.erase(it);
   }
@@ -137,12 +186,8 @@ void SeenEvents::evict() {
 
 std::vector<link::Range> SeenEvents::unseen(std::string_view scope, event::BlockKind kind, const event::EventId& id) {
   std::vector<link::Range> out;
-  for_each_page(scope, kind, id, [&](Pages::iterator it, link::Range range) {
-    for (const link::Range& r : it->second.ranges.missing(range.first, range.last))
-      if (!out.empty() && out.back().last == r.first)
-        out.back().last = r.last;
-      else
-        out.push_back(r);
+  for_each_page(scope, kind, id, [&](Pages::value_type& whole, link::Range range) {
+    for (const link::Range& r : missing(whole, kind, range)) append_range(out, r);
   });
   if (!out.empty() && out.back().last == end_of(kind, id)) out.back().last = id.last;
   return out;
@@ -150,26 +195,39 @@ std::vector<link::Range> SeenEvents::unseen(std::string_view scope, event::Block
 
 void SeenEvents::mark(std::string_view scope, event::BlockKind kind, const event::EventId& id, Marks& marks,
                       const event::Block* sample) {
-  for_each_page(scope, kind, id, [&](Pages::iterator it, link::Range range) {
-    if (it->second.ranges.size() >= kPageRangesMax) return;
+  const auto add = [&](Pages::value_type& to, link::Range range) {
+    pin(to.second);
+    to.second.ranges.add(range.first, range.last);
+    marks.list_.push_back({to.first, range});
+  };
+  for_each_page(scope, kind, id, [&](Pages::value_type& whole, link::Range range) {
+    Page& p = whole.second;
+    if (p.ranges.size() >= kPageRangesMax) return;
     // Only new ranges, because undo() removes all of them.
-    for (const link::Range& r : it->second.ranges.missing(range.first, range.last)) {
-      pin(it->second);
-      if (sample && r.first == id.first) it->second.samples.add(*sample);
-      it->second.ranges.add(r.first, r.last);
-      marks.list_.push_back({it->first, r});
+    for (const link::Range& r : missing(whole, kind, range)) {
+      if (sample && r.first == id.first) p.samples.add(*sample);
+      if (!belongs_in_parts(p, kind, r)) {
+        add(whole, r);
+        continue;
+      }
+      for_each_part(whole, kind, r, add);
+      p.parts_end = std::max(p.parts_end, r.last);
+      pin(p);
+      marks.list_.push_back({whole.first, r});  // stores the end and the samples
     }
   });
 }
 
 bool SeenEvents::contests(std::string_view scope, const event::Block& block, Marks& marks) {
   bool found = false;
-  for_each_page(scope, block.kind, block.id, [&](Pages::iterator it, link::Range range) {
-    Page& p = it->second;
-    if (!p.ranges.intersects(range.first, range.last) || !p.samples.contests(block, p.ranges.highest())) return;
+  for_each_page(scope, block.kind, block.id, [&](Pages::value_type& whole, link::Range range) {
+    Page& p = whole.second;
+    const uint64_t known_end = std::max(p.ranges.highest(), p.parts_end);
+    if (range.first >= known_end || missing(whole, block.kind, range) == std::vector{range}) return;
+    if (!p.samples.contests(block, known_end)) return;
     found = true;
     pin(p);
-    marks.list_.push_back({it->first, {}});  // stores the contested range
+    marks.list_.push_back({whole.first, {}});  // stores the contested range
   });
   return found;
 }
@@ -209,16 +267,20 @@ void SeenEvents::put(const Marks& marks, port::WriteBatch& to) {
     put_varint(state, static_cast<uint64_t>(to_unix_ms(before_began_)) / 1000);
     to.put(std::string(kStateKey), std::move(state));
   }
+  std::unordered_set<std::string_view> written;
   const std::string* last = nullptr;
   for (const Marks::Mark& m : marks.list_) {
     if (last && *last == m.page) continue;
     last = &m.page;
+    if (!written.insert(m.page).second) continue;
     Page& p = cache_.at(m.page);
-    if (!std::exchange(p.stored, true)) ++pages_;
-    std::string value(1, static_cast<char>(kSeenVersion));
+    std::string name = key(generation_, m.page);
+    if (!std::exchange(p.stored, true) && name.size() == kPageKeySize) ++pages_;
+    std::string value(1, static_cast<char>(p.parts_end > 0 ? kSeenPartsVersion : kSeenVersion));
+    if (p.parts_end > 0) put_varint(value, p.parts_end);
     p.ranges.encode(value);
     p.samples.encode(value);
-    to.put(key(generation_, m.page), std::move(value));
+    to.put(std::move(name), std::move(value));
   }
 }
 

@@ -20,13 +20,20 @@
 //                      (Unix seconds)
 //   d/p/<u64 generation><u64 hash of scope><16 origin><u64 stream><u64 page>   u8 version 1, RangeSet,
 //                      optionally PageSamples, which older releases ignore
+//                      A page with parts begins with u8 2, varint end of the positions in its parts
+//   <key of a page><u16 part>   u8 version 1, RangeSet
 //   d/p/<u64 generation><store key of a closed hop stream>   varint end, u32 fingerprint of its checkpoint
 // A page is 2^24 positions of a stream of lines, whose positions are bytes, or 4096 of a stream of messages. A page is
 // looked for in the generation of now and the one before, and written in the one of now. An entry with a newer version
 // is an error at load(): this node was downgraded. Of an event that covers more than two pages, the first two count.
+//
+// Each commit writes its pages whole. A node that gets every second line of a stream would write longer and longer
+// pages, so from data level 0.3.0 on, a page with kPageRanges puts further small ranges into parts: entries of their
+// own for 2^15 bytes or 256 messages.
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <list>
 #include <memory>
 #include <optional>
@@ -51,6 +58,8 @@ class SeenEvents {
   static constexpr Duration kKeepFor = limits::kStreamTtl;
   static constexpr size_t kPagesMax = 250'000;  // a generation; two are kept, 20 to 70 MB each on disk
   static constexpr size_t kCachedMax = 8192;    // pages in memory; more only while more are being written
+  static constexpr Duration kCachedFor = std::chrono::seconds(30);  // after their last use
+  static constexpr size_t kPageRanges = 32;
   static constexpr size_t kSweepBatch = 1000;
   /// Maximum ranges of a page. Further events of the page are not marked: they are stored twice if they arrive on two
   /// paths.
@@ -74,6 +83,8 @@ class SeenEvents {
   ~SeenEvents();
   /// Errors: of the store, relay.seen_newer.
   Result<> load();
+  /// `permitted` returns false while the data level has no parts.
+  void use_parts_if(std::function<bool()> permitted) { parts_permitted_ = std::move(permitted); }
 
   /// Returns the parts of the positions that are new in the scope, ascending. If the store cannot be read, all are new:
   /// a duplicate is better than a loss.
@@ -104,6 +115,8 @@ class SeenEvents {
   struct Page {
     link::RangeSet ranges;
     PageSamples samples;
+    uint64_t parts_end = 0;  // its parts have no later position
+    Instant used{};
     size_t pending = 0;                            // marks that are neither durable nor undone
     bool stored = false;                           // in this generation
     std::list<const std::string*>::iterator idle;  // in idle_, while pending == 0
@@ -112,6 +125,10 @@ class SeenEvents {
 
   template <class Visit>
   void for_each_page(std::string_view scope, event::BlockKind kind, const event::EventId& id, Visit visit);
+  template <class Visit>
+  void for_each_part(Pages::value_type& whole, event::BlockKind kind, link::Range range, Visit visit);
+  std::vector<link::Range> missing(Pages::value_type& whole, event::BlockKind kind, link::Range range);
+  bool belongs_in_parts(const Page& whole, event::BlockKind kind, link::Range range) const;
   Pages::iterator page(const std::string& name);
   void pin(Page& page);
   void unpin(const std::string& name);
@@ -124,6 +141,7 @@ class SeenEvents {
   port::KeyedStore& store_;
   commit::Committer& committer_;
   const size_t pages_max_;
+  std::function<bool()> parts_permitted_ = [] { return true; };
   uint64_t generation_ = 1;
   WallTime began_{};
   bool state_due_ = true;  // not in the store yet

@@ -71,6 +71,7 @@ TEST_F(SeenTest, an_event_is_seen_in_its_scope_also_after_a_restart) {
 
 TEST_F(SeenTest, a_page_has_a_maximum_of_ranges_and_can_be_read_again) {
   constexpr uint64_t kMax = SeenEvents::kPageRangesMax;
+  seen->use_parts_if([] { return false; });
   SeenEvents::Marks marks;
   for (uint64_t i = 0; i <= kMax; ++i) seen->mark("s", BlockKind::lines, id(2 * i, 2 * i + 1), marks);
   port::WriteBatch entries;
@@ -265,6 +266,41 @@ TEST(LoopStop, a_batch_that_passed_no_receiver_is_left_as_it_is) {
   for (const auto& nodes : {std::vector<event::NodeMark>{}, {node_named("b")}, {node_named("site")}})
     EXPECT_EQ(without_loops(from, nodes, looped).packed.data(), from.packed.data());
   EXPECT_EQ(looped, 0u);
+}
+
+TEST_F(SeenTest, every_second_line_costs_the_same_however_many_came_before) {
+  size_t most = 0;
+  for (uint64_t at = 0; at < 400'000; at += 200) {
+    SeenEvents::Marks marks;
+    port::WriteBatch entries;
+    seen->mark("s", BlockKind::lines, id(at, at + 100), marks);
+    seen->put(marks, entries);
+    size_t bytes = 0;
+    for (const auto& entry : entries.entries()) bytes += entry.value->size();
+    most = std::max(most, bytes);
+    store.write(entries, true).value();
+    seen->durable(marks);
+    loop.advance(1s);
+  }
+  EXPECT_LT(most, 500U);
+  EXPECT_LE(seen->cached(), 3U);
+  seen = open();
+  EXPECT_EQ(seen->pages(), 1U);
+  EXPECT_EQ(seen->unseen("s", BlockKind::lines, id(0, 400'000)).size(), 2000U);
+}
+
+TEST_F(SeenTest, pages_with_parts_agree_with_one_set) {
+  Random random(9);
+  link::RangeSet model;
+  for (int step = 0; step < 2000; ++step) {
+    const uint64_t first = random.below(12'000), last = first + 1 + random.below(step % 100 == 0 ? 600 : 3);
+    ASSERT_EQ(seen->unseen("s", BlockKind::message, id(first, last)), model.missing(first, last)) << step;
+    const bool succeeds = random.chance(0.8);
+    take("s", BlockKind::message, id(first, last), succeeds);
+    if (succeeds) model.add(first, last);
+    if (step % 300 == 0) seen = open();
+    if (step == 1000) loop.advance(SeenEvents::kKeepFor + 1h);
+  }
 }
 
 }  // namespace ph::relay
