@@ -15,6 +15,7 @@
 #include "daemon/container_volume.h"
 #include "daemon/daemon.h"
 #include "daemon/first_login.h"
+#include "daemon/spare_inodes.h"
 #include "daemon/supervisor.h"
 #include "daemon/wait.h"
 #include "host/notify.h"
@@ -129,6 +130,7 @@ int run_node(const std::string& config, Supervisor& supervisor) {
   if (!stored)
     log_error("cluster_keys_ignored",
               {{"error", stored.error().to_string()}, {"effect", "the node starts with its file"}});
+  free_inodes_for_start(*settings);
   std::unique_ptr<Daemon> node;
   std::unique_ptr<WaitingStart> waiting;
   for (;;) {

@@ -63,6 +63,7 @@ Monitor::Monitor(const Parts& parts)
       incidents_([this](port::WriteBatch entries, port::Task durable) {
         parts_.assembly.storage().committer().request_alone(std::move(entries), std::move(durable));
       }),
+      spare_inodes_(parts.ports.files, parts.assembly.settings()->node.data_dir),
       alarm_timer_(parts.loop.make_timer()),
       route_timer_(parts.loop.make_timer()) {}
 
@@ -131,6 +132,7 @@ void Monitor::update_alarms() {
 void Monitor::watch_alarms() {
   api_.sample();
   memory_.sample();
+  parts_.store.trouble() ? spare_inodes_.release() : spare_inodes_.refill();
   update_alarms();
   history_.save(parts_.loop.now());
   alarm_timer_->start(kAlarmInterval, [this] { watch_alarms(); });

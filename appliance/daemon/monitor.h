@@ -11,6 +11,7 @@
 #include "daemon/fleet.h"
 #include "daemon/lag.h"
 #include "daemon/peak_memory.h"
+#include "daemon/spare_inodes.h"
 #include "daemon/tls_contexts.h"
 #include "io/level_store.h"
 #include "io/loop.h"
@@ -88,6 +89,7 @@ class Monitor {
   std::string failed_update_;  // version; empty: there is none
   LoopLag worker_lag_;
   PeakMemory memory_;
+  SpareInodes spare_inodes_;
   std::unique_ptr<port::Timer> alarm_timer_;
   std::unique_ptr<port::Timer> route_timer_;
 };

@@ -12,9 +12,10 @@ def small_disk(tmp_path):
     """Mounts a small file system at a folder."""
     mounted = []
 
-    def mount(path, size):
+    def mount(path, size, inodes=None):
         path.mkdir(parents=True, exist_ok=True)
-        if subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={size}", "tmpfs", str(path)]).returncode != 0:
+        options = f"size={size}" + (f",nr_inodes={inodes}" if inodes else "")
+        if subprocess.run(["mount", "-t", "tmpfs", "-o", options, "tmpfs", str(path)]).returncode != 0:
             pytest.skip("needs root, to mount a tmpfs")
         mounted.append(path)
     yield mount

@@ -50,6 +50,16 @@ Result<Consumer> decode_consumer(ByteView bytes) {
 
 }  // namespace
 
+Result<std::optional<Position>> read_first_needed(port::KeyedStore& store, std::string_view category) {
+  std::optional<Position> least;
+  PH_TRY(store.scan(fmt::format("{}{}/", kConsumerKeys, category), [&](ByteView, ByteView value) {
+    const Position position = decode_consumer(value).value_or(Consumer{}).position;
+    least = std::min(least.value_or(position), position);
+    return true;
+  }));
+  return least;
+}
+
 Result<> Consumers::load(port::KeyedStore& store) {
   Result<> outcome;
   PH_TRY(store.scan(kConsumerKeys, [&](ByteView key, ByteView value) {

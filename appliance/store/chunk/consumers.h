@@ -128,6 +128,9 @@ class Consumers {
   ConsumerCounters counters_;
 };
 
+/// Returns the least position of the stored consumers of a category; nullopt if it has none.
+Result<std::optional<Position>> read_first_needed(port::KeyedStore& store, std::string_view category);
+
 namespace consumer_errors {
 inline constexpr ErrorCode invalid{"consumer.invalid"};
 inline constexpr ErrorCode foreign{"consumer.foreign"};
