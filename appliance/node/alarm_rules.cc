@@ -90,6 +90,7 @@ std::optional<std::vector<admin::Alarm>> AlarmRules::check(const MachineFacts& f
 std::vector<admin::Alarm> AlarmRules::conditions(const MachineFacts& facts) {
   std::vector<admin::Alarm> to;
   add_store_alarms(facts, to);
+  add_disk_forecasts(to);
   add_spool_alarms(to);
   if (const auto& receiver = assembly_.settings()->receiver; receiver && !receiver->dir.empty())
     add_consumer_alarms(to, assembly_.storage().consumers(), *receiver);
@@ -175,6 +176,34 @@ void AlarmRules::add_store_alarms(const MachineFacts& facts, std::vector<admin::
   if (std::string why = files->stats().alarm; !why.empty() && !committer.trouble() && !told)
     add(to, why.find(port::file_errors::no_space.name()) == why.npos ? "files_not_written" : "disk_full",
         "receiver.dir", why);
+}
+
+void AlarmRules::add_disk_forecasts(std::vector<admin::Alarm>& to) {
+  const auto& receiver = assembly_.settings()->receiver;
+  const chunk::FilesSink* const sink = assembly_.events().files();
+  const bool limited = sink && receiver && receiver->retain_size;
+  const auto chunks = limited ? files_.stat(receiver->dir).value_or(std::nullopt) : std::nullopt;
+  for (const auto& [device, reserve] : assembly_.storage().reserves()) {
+    std::optional<port::DiskSpace> space = reserve->usable();
+    if (!space) continue;
+    if (chunks && chunks->device == device) {  // growth that retention will end is no reason for an alarm
+      const chunk::FilesSinkStats stats = sink->stats();
+      const uint64_t to_come =
+          receiver->retain_size->value - std::min(receiver->retain_size->value, stats.removable_bytes);
+      if (to_come < space->available) space->available -= to_come;
+      space->inodes_available += stats.removable_chunks;
+    }
+    commit::DiskForecast &blocks = block_forecasts_[device], &inodes = inode_forecasts_[device];
+    blocks.sample(loop_.now(), space->available);
+    inodes.sample(loop_.now(), space->inodes_available);
+    const Duration left =
+        std::min(blocks.time_left().value_or(Duration::max()), inodes.time_left().value_or(Duration::max()));
+    if (left == Duration::max() || !reserve->room()) continue;
+    const auto hours = static_cast<uint64_t>(left / 1h) + 1;
+    add(to, "disk_filling", reserve->directory(),
+        std::string("at the present rate, the free ") + (left == blocks.time_left() ? "space is" : "inodes are") +
+            " used up within " + (hours > 48 ? counted((hours + 23) / 24, "day") : counted(hours, "hour")));
+  }
 }
 
 /// Accepting paused within the last kDryFor: new clients may have to wait, or are refused.

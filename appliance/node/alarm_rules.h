@@ -13,6 +13,7 @@
 #include "service/admin/alarms.h"
 #include "service/admin/cluster_view.h"
 #include "service/admin/rebalancer.h"
+#include "store/commit/disk_forecast.h"
 
 namespace ph::node {
 
@@ -47,7 +48,7 @@ class AlarmRules {
  public:
   /// `started`: when the process began to open the node.
   AlarmRules(const Assembly& assembly, const Ports& ports, const RouteWatch& routes, Instant started)
-      : assembly_(assembly), loop_(ports.loop), routes_(routes), started_(started) {}
+      : assembly_(assembly), loop_(ports.loop), files_(ports.files), routes_(routes), started_(started) {}
 
   /// Returns all present conditions, for admin::Alarms::update(). Returns nullopt while a reload replaces the paths of
   /// events, which is no reason to raise or end an alarm.
@@ -57,6 +58,7 @@ class AlarmRules {
 
  private:
   void add_store_alarms(const MachineFacts& facts, std::vector<admin::Alarm>& to) const;
+  void add_disk_forecasts(std::vector<admin::Alarm>& to);
   void add_spool_alarms(std::vector<admin::Alarm>& to) const;
   void add_protocol_alarms(std::vector<admin::Alarm>& to) const;
   void add_route_alarms(std::vector<admin::Alarm>& to) const;
@@ -66,9 +68,11 @@ class AlarmRules {
 
   const Assembly& assembly_;
   port::Loop& loop_;
+  port::Files& files_;
   const RouteWatch& routes_;
   const Instant started_;
   admin::ClusterAlarms cluster_alarms_;
+  std::map<uint64_t, commit::DiskForecast> block_forecasts_, inode_forecasts_;  // by device
   uint64_t accept_pauses_seen_ = 0;
   Instant accept_paused_at_{};
 };

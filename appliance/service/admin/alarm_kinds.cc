@@ -107,8 +107,13 @@ constexpr AlarmKind kAlarmKinds[] = {
      "The disk returns read errors, so the node cannot start. It tries again each second.",
      "Check the disk and its cable; the kernel's log has the errors. Delete nothing: the data may be intact. On an "
      "appliance, `posthouse log show --kernel` prints that log."},
+    {"disk_filling", Severity::warning,
+     "At the present rate, a file system runs out of space or inodes within about a week.",
+     "Set receiver.retain_size or route.spool.size_max, end the outage that fills a queue, or enlarge the disk. For "
+     "inodes, also raise receiver.category.chunk_interval."},
     {"disk_full", Severity::critical,
-     "A file system has reached node.disk_reserve. The node keeps all acknowledged data, and accepts no more.",
+     "A file system has reached node.disk_reserve, or its last inodes. The node keeps all acknowledged data, and "
+     "accepts no more.",
      "Free space, or let the queues drain. To prevent it, set receiver.retain_size and route.spool.size_max. On an "
      "appliance, set these limits, or enlarge the disk and run `posthouse system reboot`."},
     {"disk_restored", Severity::error,
