@@ -1,6 +1,7 @@
 #include "service/dashboard/categories_api.h"
 
 #include <algorithm>
+#include <set>
 
 #include "service/admin/columns.h"
 #include "service/admin/list_page.h"
@@ -80,9 +81,9 @@ class CategoryScan {
     if (category.starts_with('.') || category.contains('/') || category.contains('\0'))
       return fail(port::file_errors::not_found);
     PH_ASSIGN(const auto root, files_.open_directory(path_));
-    PH_ASSIGN(Chunks found, find_chunks(*root, category));
+    PH_ASSIGN(Chunks found, find_chunks(*root, category, 0, page_.skip + page_.rows_max));
     std::ranges::reverse(found.rows);
-    return page_of(found.rows.size(), [&](size_t i) {
+    return page_of(found.count, [&](size_t i) {
       examine(*found.directory, found.rows[i]);
       return admin::row_json(kChunkColumns, found.rows[i]);
     });
@@ -92,17 +93,27 @@ class CategoryScan {
   struct Chunks {
     std::unique_ptr<port::Directory> directory;
     std::vector<ChunkRow> rows;  // oldest first; not examined
+    size_t count = 0;            // of all
+    size_t closed = 0;
   };
 
-  Result<Chunks> find_chunks(port::Directory& root, const std::string& category) const {
+  /// Counts all chunks, but keeps only so many of the oldest and the newest: a category can have millions.
+  Result<Chunks> find_chunks(port::Directory& root, const std::string& category, size_t oldest_max,
+                             size_t newest_max) const {
     Chunks out;
     PH_ASSIGN(out.directory, root.open_directory(category));
-    PH_ASSIGN(const auto entries, out.directory->list());
     const auto link = files_.read_symlink(path_ + "/" + category + "/" + chunk::current_link_name(category));
-    for (const port::DirectoryEntry& entry : entries)
-      if (chunk::parse_file_name(category, entry.name))
-        out.rows.push_back({entry.name, link && entry.name >= ByteView(*link).substr(link->rfind('/') + 1)});
-    std::ranges::sort(out.rows, {}, &ChunkRow::name);
+    const auto open = [&](ByteView name) { return link && name >= ByteView(*link).substr(link->rfind('/') + 1); };
+    std::set<std::string> oldest, newest;
+    PH_TRY(port::each_entry(*out.directory, [&](const port::DirectoryEntry& entry) {
+      if (!chunk::parse_file_name(category, entry.name) || !newest.insert(entry.name).second) return;
+      ++out.count;
+      out.closed += open(entry.name) ? 0 : 1;
+      if (newest.size() > newest_max) oldest.insert(newest.extract(newest.begin()));
+      if (oldest.size() > oldest_max) oldest.erase(std::prev(oldest.end()));
+    }));
+    oldest.merge(newest);
+    for (const std::string& name : oldest) out.rows.push_back({name, open(name)});
     return out;
   }
 
@@ -120,15 +131,16 @@ class CategoryScan {
       examine(root, file);
       return {.name = entry.name, .plain = true, .bytes = file.bytes, .written = file.written};
     }
-    auto found = find_chunks(root, entry.name);
-    CategoryRow out{.name = entry.name, .complete = found && found->rows.size() <= examined_max};
+    auto found = find_chunks(root, entry.name, std::max<size_t>(examined_max, 1) - 1, 1);
+    CategoryRow out{.name = entry.name, .complete = found && found->count <= examined_max};
     if (!found) return out;
+    out.chunks = found->count;
+    out.backlog_chunks = found->closed;
     for (ChunkRow& file : found->rows) {
-      if (++out.chunks < examined_max || out.chunks == found->rows.size()) examine(*found->directory, file);
+      examine(*found->directory, file);
       out.bytes += file.bytes;
       out.written = std::max(out.written, file.written);
       if (file.open) continue;
-      ++out.backlog_chunks;
       out.backlog_bytes += file.bytes;
       if (!out.oldest) out.oldest = file.written;
     }
