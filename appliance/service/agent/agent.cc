@@ -165,7 +165,7 @@ Result<> AgentImpl::load_generations() {
   }
   // A crash came before the record of their generation was written, or after it was removed.
   for (auto& [generation, copy] : copies) copy_files_.release(generation, copy, UINT64_MAX);
-  if (!parts_.targets_known) {  // the store is new, or of a version that wrote a cursor only when it moved
+  if (!parts_.last_run.targets_known) {  // the store is new, or of a version that wrote a cursor only when it moved
     table_.each([this](Generation& g) {
       for (auto& c : g.cursors) ledger_.touch(*c);
     });
@@ -213,9 +213,9 @@ Result<> AgentImpl::check_marker() {
 Result<> AgentImpl::load() {
   PH_TRY(check_marker());
   PH_ASSIGN(auto clean, parts_.store.get(kCleanKey));
-  parts_.stopped_cleanly = clean.has_value();
+  parts_.last_run.stopped_cleanly = clean.has_value();
   PH_ASSIGN(auto targets, parts_.store.get(kTargetsKey));
-  parts_.targets_known = targets.has_value();
+  parts_.last_run.targets_known = targets.has_value();
   PH_TRY(load_sources());
   PH_TRY(load_generations());
   PH_TRY(conversions_.load([this](const Error& error, ByteView key) { return damaged(error, key); }));
@@ -279,7 +279,7 @@ AgentStats AgentImpl::stats() const {
   scanner_.status(out);
   out.generations = table_.size();
   out.descriptors = reader_.descriptors();
-  for (const auto& s : sources_) out.held_groups += s->held_groups();
+  for (const auto& s : sources_) out.held_groups += s->groups().held();
   table_.each([&](const Generation& g) {
     out.rotated_waiting += g.in_hidden() && g.readable();
     const bool unfinished = parts_.tails(g) && all_settled(g) && has_tail(g) &&

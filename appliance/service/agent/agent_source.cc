@@ -5,6 +5,7 @@
 
 #include "base/log.h"
 #include "codec/event/block.h"
+#include "service/agent/backlogs.h"
 #include "service/agent/conversions.h"
 #include "service/agent/ledger.h"
 #include "service/agent/reserved_positions.h"
@@ -60,7 +61,8 @@ AgentSource::AgentSource(Parts& parts, std::string route, TargetOptions target, 
       target_(std::move(target)),
       counted_(counters),
       streams_(target_.wants_far),
-      counts_(parts, target_, streams_),
+      waiting_(parts, *this, streams_),
+      counts_(parts, target_, streams_, waiting_),
       groups_(target_.live_share, parts.loop),
       letters_(parts,
                [this] {
@@ -77,11 +79,13 @@ AgentSource::AgentSource(Parts& parts, std::string route, TargetOptions target, 
 
 void AgentSource::add_stream(Cursor& c) {
   streams_.add(c);
+  waiting_.added(c);
 }
 
 void AgentSource::remove_stream(Cursor& c) {
   resume(c.stream);
   streams_.remove(c);
+  waiting_.removed(c);
   groups_.remove(c);
 }
 
@@ -92,6 +96,7 @@ void AgentSource::ready(Cursor& c) {
   if (c.arrivals.empty() && g.modified_ns > 0) written = std::min(written, from_unix_ms(g.modified_ns / 1'000'000));
   c.arrivals.note(c.settled, c.end.value_or(g.size), written);
   counts_.note_waiting();
+  waiting_.changed(c);
   groups_.add(c);
   parts_.copier->watch(*c.generation);
   wake();
@@ -112,9 +117,11 @@ std::optional<port::Batch> AgentSource::next(size_t bytes_max) {
   if (!parts_.running || letters_.pending() >= kLettersMax || converted_in_turn_ >= kConvertedPerTurn)
     return std::nullopt;
   while (OrderingGroups::Group* group = groups_.next_turn()) {
+    parts_.backlogs->pulled(*group->name, target_.live_share > 0);
     bool waits = false;
     while (!waits && !group->with_data.empty()) {
       Cursor& c = groups_.choose(*group);
+      waiting_.changed(c);
       if (!may_send(c, parts_.reader->step_max(c))) {
         ask_for_more(parts_, streams_, c);
         waits = true;  // and the group with it, so that its order stays
@@ -394,16 +401,10 @@ port::TargetCounters AgentSource::counters() const {
   out.dead_lettered = counted_.dead_lettered;
   out.queued = queued_events_;
   out.in = out.delivered + out.dropped + out.dead_lettered + out.queued;
-  auto older = [&out](WallTime at) {
-    if (!out.oldest_unacked || at < *out.oldest_unacked) out.oldest_unacked = at;
-  };
-  streams_.each([&](const Cursor& c) {
-    out.queued_bytes += c.read - c.settled;
-    out.unread_bytes += std::max(c.end ? c.generation->copied.end() : c.generation->size, c.read) - c.read;
-    if (c.handed.empty() && !has_data(c)) return;
-    if (const auto written = c.arrivals.find(c.settled)) older(*written);
-    if (!c.handed.empty()) older(c.handed.front().at);
-  });
+  const WaitingLines::Sum waiting = waiting_.sum();
+  out.queued_bytes = waiting.queued_bytes;
+  out.unread_bytes = waiting.unread_bytes;
+  out.oldest_unacked = waiting.oldest;
   return out;
 }
 

@@ -79,11 +79,11 @@ class AgentSource : public port::EventSource {
   /// Whether the target's sink writes cursors itself, together with its data.
   bool commits_itself() const { return commits_itself_; }
   size_t letters_pending() const { return letters_.pending(); }
-  size_t held_groups() const { return groups_.held(); }
+  const OrderingGroups& groups() const { return groups_; }
   const CounterRecord& counter_record() const { return counted_; }
 
  private:
-  friend class Ledger;  // stores counts_ with the cursors
+  friend class Ledger;  // stores counts_ with the cursors, and tells waiting_ of their changes
   port::Batch hand_out(Cursor& c, SourceReader::Read read);
   void settle(Cursor& c, uint64_t settled, uint64_t events, uint64_t duplicates);
 
@@ -92,6 +92,7 @@ class AgentSource : public port::EventSource {
   TargetOptions target_;
   CounterRecord counted_;
   CursorStreams streams_;
+  WaitingLines waiting_;
   SourceCounts counts_;
   OrderingGroups groups_;
   LetterWriter letters_;

@@ -92,7 +92,7 @@ void Conversions::restore(Generation& g, const ReadingRecord& record) {
   g.shown_path = !record.path.empty() ? record.path : g.in_hidden() ? parts_.path(g.group, "") : parts_.path(g);
   choose(g);
   if ((!g.readable() && !g.copied.exists()) || g.cursors.empty()) return;
-  const bool stopped = parts_.stopped_cleanly;
+  const bool stopped = parts_.last_run.stopped_cleanly;
   uint64_t size = UINT64_MAX;  // a file under another name is a rotation, which does not grow
   if (const auto stat = stopped ? std::nullopt : parts_.tree.stat(g.directory, g.name).value_or(std::nullopt))
     if (identity_of(*stat) == g.identity) size = stat->size;

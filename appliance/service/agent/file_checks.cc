@@ -12,6 +12,20 @@ bool leads_to(Parts& parts, const Generation& g) {
   return there && *there && identity_of(**there) == g.identity;
 }
 
+std::optional<std::map<std::string, port::FileStat>> files_in_place(Parts& parts, const std::string& directory) {
+  const auto opened = parts.tree.directory(directory);
+  std::map<std::string, port::FileStat> out;
+  bool all = opened.has_value();
+  // Not only its group: a file may have been moved here from another directory.
+  parts.table->each([&](const Generation& g) {
+    if (!all || g.directory != directory || !g.readable() || g.state == GenerationState::draining) return;
+    const auto there = (*opened)->stat(g.name).value_or(std::nullopt);
+    all = there && identity_of(*there) == g.identity;
+    if (all) out[g.name] = *there;
+  });
+  return all ? std::optional(std::move(out)) : std::nullopt;
+}
+
 bool is_deleted(Parts& parts, const Generation& g) {
   return g.file && g.file->stat().value_or(port::FileStat{.links = 1}).links == 0 && !leads_to(parts, g);
 }

@@ -21,5 +21,7 @@ void read_copy_instead(Parts& parts, Generation& g);
 /// A power cut has taken lines from the file that its tail copy has. The generation ends with the copy, and a new one
 /// gets the lines that are appended from now on.
 Generation& outlived_by_copy(Parts& parts, Generation& g, const port::FileStat& stat);
+/// Returns the known files of a category's directory by name; nullopt if one of them is not in its place.
+std::optional<std::map<std::string, port::FileStat>> files_in_place(Parts& parts, const std::string& directory);
 
 }  // namespace ph::agent

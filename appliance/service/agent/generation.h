@@ -158,6 +158,7 @@ struct FileSettings {
   const Conversion* conversion = nullptr;    // null: the lines stay as they are
   const RouteOptions* route = nullptr;
   std::string shown_path;    // by which the file was selected, without the suffix of a rotation
+  bool overdue = false;      // it has waited in a backlog, and is rotated as soon as it is delivered
   bool has_reading = false;  // the store has a ReadingRecord
 };
 

@@ -141,7 +141,7 @@ void GenerationTable::succeed(Generation& g, const std::map<std::string, CursorR
   const CursorRecord& last = std::ranges::min_element(lost, by_settled)->second;
   bool succeeded = false;
   for (auto& c : g.cursors) {
-    if (c->known || !parts_.targets_known) continue;
+    if (c->known || !parts_.last_run.targets_known) continue;
     succeeded = true;
     c->settled = c->read = c->read_when_asked = c->far = c->far_own = last.settled;
     if (c->source->wants_far()) c->far = c->far_own = last.far;  // the new target sends the rest again
@@ -331,7 +331,8 @@ Generation& GenerationTable::add_new(Place place, const port::FileStat& stat) {
   while (generations_.contains(g->id));
   g->identity = identity_of(stat);
   g->boot = parts_.boot;
-  g->order = next_order_++;
+  g->order = place.order != 0 ? place.order : next_order_++;
+  g->overdue = place.order != 0;
   g->group = std::move(place.group);
   g->category = std::move(place.category);
   g->directory = std::move(place.directory);
@@ -394,7 +395,7 @@ void GenerationTable::abandon(Cursor& c, uint64_t handed, uint64_t size) {
   c.lost = std::make_unique<Loss>(Loss{.first = copied, .handed = handed, .found = {}});
   // After a crash, the store may not have the last positions that were returned. Nothing behind `reserved` was ever
   // sent.
-  c.end = parts_.stopped_cleanly ? handed : std::max(handed, std::min(size, c.reserved));
+  c.end = parts_.last_run.stopped_cleanly ? handed : std::max(handed, std::min(size, c.reserved));
   c.read = c.settled;
   if (copied == c.settled && (c.receivers.empty() || c.settled == *c.end)) {  // there is nothing to ask for
     c.settled = c.read = *c.end;

@@ -15,6 +15,7 @@
 
 namespace ph::agent {
 
+class Backlogs;
 class Conversions;
 class Disposal;
 class GenerationTable;
@@ -26,6 +27,11 @@ class SourceReader;
 class TailCopier;
 class TailCopyFiles;
 
+struct LastRun {
+  bool targets_known = false;  // each of its cursors has a record
+  bool stopped_cleanly = false;
+};
+
 struct Parts {
   AgentOptions options;
   port::Loop& loop;
@@ -34,10 +40,9 @@ struct Parts {
   port::KeyedStore& store;
   port::DeadLetters& dead_letters;
   NodeId node;
-  uint64_t boot = 0;             // hash of options.boot_id; 0: unknown
-  bool targets_known = false;    // every cursor of the run before has a record
-  bool stopped_cleanly = false;  // last time
-  bool running = false;          // start() is through and stop() was not called
+  uint64_t boot = 0;  // hash of options.boot_id; 0: unknown
+  LastRun last_run{};
+  bool running = false;  // start() is through and stop() was not called
   AgentStats stats{};
   TailStats tail_stats{};
   std::vector<std::vector<AgentSource*>> sources_of_route{};
@@ -53,6 +58,7 @@ struct Parts {
   TailCopyFiles* copy_files = nullptr;
   Disposal* disposal = nullptr;
   LostFiles* lost_files = nullptr;
+  Backlogs* backlogs = nullptr;
 
   /// The entry of a category; null: none matches.
   const CategoryOptions* options_of(std::string_view category) const;
@@ -73,6 +79,7 @@ struct Place {
   std::string group;
   std::string category;
   std::string shown_path{};
+  uint64_t order = 0;  // from reserve_orders(); 0: behind all others
 };
 
 /// Default maximum number of tracked files; further ones stay where they are, and the status lists them.
@@ -109,6 +116,9 @@ class GenerationTable {
   Result<> renew_all(Generation& g, uint64_t size);
   /// Removes a generation whose records are deleted from the store.
   void erase(StreamId id);
+
+  /// Returns the first of `count` places in the order, for files that get their generations after younger ones.
+  uint64_t reserve_orders(uint64_t count) { return (next_order_ += count) - count; }
 
   Generation* find(StreamId id);
   Generation* by_inode(uint64_t device, uint64_t inode);

@@ -48,6 +48,7 @@ void Ledger::touch(Generation& g) {
 
 void Ledger::touch(Cursor& c) {
   list(cursors_, c);
+  c.source->waiting_.changed(c);
   if (!c.generation->stored) touch(*c.generation);
   arm();
 }

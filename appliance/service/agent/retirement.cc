@@ -20,6 +20,7 @@ constexpr Duration kNoProofRetry = std::chrono::minutes(5);
 constexpr Duration kNoProofDrain = std::chrono::minutes(1);  // quiet for so long: taken as closed
 constexpr int kEmptyAgeFactor = 60;                          // empty files are rotated after so many rotate_ages
 constexpr size_t kGroupKeptMax = 64;  // generations of a group; more: none is kept for its copy's sake
+constexpr size_t kRetriedMax = 512;   // files of a group in kBackoffMax
 constexpr size_t kRefusalsMax = 20;   // directories with an alarm
 constexpr size_t kGroupWaitingMax =
     64;  // rotated files of one group that are not acknowledged; more: it grows in place
@@ -124,7 +125,7 @@ void Retirement::consider(Generation& g) {
       Instant now = parts_.loop.now();
       Instant due =
           g.first_seen + (g.size > 0 ? parts_.options.rotate_age : parts_.options.rotate_age * kEmptyAgeFactor);
-      if (g.size > parts_.options.rotate_size.value) due = now;
+      if (g.size > parts_.options.rotate_size.value || (g.overdue && g.size > 0 && all_settled(g))) due = now;
       if (g.size > 0 || due <= now) schedule(g, std::max({due, g.not_before, now}) - now);
       return;
     }
@@ -195,7 +196,14 @@ void Retirement::step_live(Generation& g) {
     note_refusal(std::string(kHiddenDirectory), *no_hidden_directory_);
     return hold(g, no_hidden_directory_->to_string(), kBackoffMax);
   }
-  if (too_many_waiting(g)) return hold(g, "too many rotated files wait for acknowledgement", kBackoffMax);
+  if (!(g.overdue && all_settled(g)) && too_many_waiting(g)) {
+    // The files of a long backlog take turns, so that their retries together cost no more than those of a short one.
+    const auto turns = static_cast<int>(1 + parts_.table->group_size(g.group) / kRetriedMax);
+    hold(g, "too many rotated files wait for acknowledgement", turns * kBackoffMax);
+    g.overdue = g.overdue || turns > 1;
+    g.not_before = parts_.loop.now() + kBackoffMax;
+    return;
+  }
   g.state = GenerationState::retiring;
   if (!all_settled(g)) unacknowledged_[g.group].insert(g.id);
   parts_.ledger->touch(g);

@@ -30,7 +30,21 @@ Scanner::Scanner(Parts& parts, WatcherFactory make_watcher)
       copies_(parts),
       quota_(parts.options.owner_categories_max),
       trees_(parts),
-      reports_(parts) {}
+      reports_(parts),
+      backlogs_(parts, {.list =
+                            [this](const std::string& directory) {
+                              scan_listed(directory);
+                              create_fresh();
+                            },
+                        .create =
+                            [this](const auto& directory, const auto& name, const auto& stat, uint64_t order) {
+                              Fresh fresh{directory, name, stat, source_of(directory, name),
+                                          parts_.path(directory, name)};
+                              fresh.order = order;
+                              create(fresh);
+                            }}) {
+  parts.backlogs = &backlogs_;
+}
 
 void Scanner::start() {
   started_ = true;
@@ -94,6 +108,12 @@ Result<> Scanner::scan_all() {
   if (scanned) {
     added_ = directories_;
     added_.erase("");
+    for (const std::string& directory : watched_) {
+      const auto known = backlogs_.omits_listing(directory) ? files_in_place(parts_, directory) : std::nullopt;
+      if (!known) continue;
+      added_.erase(directory);
+      for (const auto& [name, stat] : *known) found_named(directory, name, stat);
+    }
     scan_added();
   }
   reports_.end_scan();
@@ -175,17 +195,28 @@ void Scanner::watch(const std::string& directory) {
 }
 
 Result<> Scanner::scan_directory(const std::string& directory) {
-  PH_ASSIGN(auto opened, parts_.tree.directory(directory));
-  PH_ASSIGN(auto entries, opened->list());
-  for (const port::DirectoryEntry& entry : entries) {
+  if (backlogs_.has(directory)) {
+    backlogs_.take(fresh_, 0, fresh_inodes_, false);
+    backlogs_.begin_listing(directory);
+  }
+  size_t from = fresh_.size();
+  const auto opened = parts_.tree.directory(directory);
+  const auto visit = [&](const port::DirectoryEntry& entry) {
     if (entry.kind == port::FileKind::directory)
-      found_directory(*opened, directory, entry.name);
+      found_directory(**opened, directory, entry.name);
     else if (entry.kind == port::FileKind::regular)
-      scan_entry(*opened, directory, entry.name);
+      scan_entry(**opened, directory, entry.name);
     else
       found_other(directory, entry.name, entry.kind);
-  }
-  return {};
+    if (fresh_.size() <= from + Backlogs::kWindow) return;
+    backlogs_.take(fresh_, from, fresh_inodes_, true);
+    from = fresh_.size();
+  };
+  Result<> listed = opened ? port::each_entry(**opened, visit) : std::unexpected(opened.error());
+  backlogs_.take(fresh_, std::min(from, fresh_.size()), fresh_inodes_, true);
+  const bool removed = !listed && listed.error().code == port::file_errors::not_found;
+  backlogs_.end_listing(directory, removed || (listed && !unlisted_.contains(directory)));
+  return listed;
 }
 
 void Scanner::scan_entry(port::Directory& opened, const std::string& directory, const std::string& name) {
@@ -343,7 +374,8 @@ void Scanner::create_fresh() {
     Generation* g = parts_.table->find(id);
     if (g && g->readable() && stat.size > g->size && grows(*g, stat)) grow(*g, stat);
   }
-  if (fresh_.empty()) return;
+  backlogs_.take(fresh_, 0, fresh_inodes_, false);
+  if (fresh_.empty()) return backlogs_.refill();
   std::map<std::pair<std::string, std::string>, int64_t> born;  // of each original
   for (const Fresh& f : fresh_) {
     auto [it, added] = born.try_emplace({f.directory, f.source.original}, f.stat.birth_ns);
@@ -358,6 +390,7 @@ void Scanner::create_fresh() {
   fresh.swap(fresh_);
   fresh_inodes_.clear();
   for (Fresh& f : fresh) create(f);
+  backlogs_.refill();
 }
 
 void Scanner::create(Fresh& f) {
@@ -378,7 +411,7 @@ void Scanner::create(Fresh& f) {
   const uint32_t owner = f.directory.empty() ? f.stat.owner : around->owner;
   if (f.directory != kHiddenDirectory && !quota_.admit(owner, f.source.category, parts_.loop.now()))
     return reports_.stays(f.directory, f.name, "its user has too many categories");
-  Place place{f.directory, f.name, group_of(f.directory, f.source.original), f.source.category, f.shown_path};
+  Place place{f.directory, f.name, group_of(f.directory, f.source.original), f.source.category, f.shown_path, f.order};
   if (f.directory == kHiddenDirectory) {
     parts_.table->create(std::move(place), f.stat).seen_in_scan = scan_;
     return;
@@ -442,7 +475,7 @@ void Scanner::update(Generation& g, const std::string& directory, const std::str
 bool Scanner::verify(Generation& g, const port::FileStat& stat) {
   bool in_flight = false;
   for (const auto& c : g.cursors)
-    in_flight |= !c->receivers.empty() && (!parts_.stopped_cleanly || c->read > c->settled);
+    in_flight |= !c->receivers.empty() && (!parts_.last_run.stopped_cleanly || c->read > c->settled);
   auto verdict = parts_.reader->inspect(g, stat, in_flight);
   if (!verdict) {
     ++parts_.stats.read_failures;
@@ -502,6 +535,11 @@ void Scanner::add_alarms(std::vector<AgentAlarm>& to) const {
 
 void Scanner::status(AgentStats& stats) const {
   reports_.status(stats);
+  backlogs_.each(nullptr, [&](const std::string& category, const Backlogs::Sum& sum) {
+    stats.staying_total += sum.files;
+    if (stats.staying.size() < kStayingMax)
+      stats.staying.push_back({parts_.path(category, ""), "files behind older ones: " + std::to_string(sum.files)});
+  });
   stats.over_quota = quota_.refused();
   stats.directories_watched = watched_.size();
   stats.directories_polled = started_ ? directories_.size() - watched_.size() : 0;

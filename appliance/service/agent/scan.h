@@ -19,6 +19,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "service/agent/backlogs.h"
 #include "service/agent/category_quota.h"
 #include "service/agent/copy_watch.h"
 #include "service/agent/file_reports.h"
@@ -58,14 +59,7 @@ class Scanner {
  private:
   static constexpr Duration kAbsentRescan = std::chrono::seconds(2);
 
-  struct Fresh {
-    std::string directory;
-    std::string name;
-    port::FileStat stat;
-    SourceName source;
-    std::string shown_path{};
-    int64_t group_birth = 0;  // of the oldest new rotation of the same original
-  };
+  using Fresh = FreshFile;
   /// A file at a place: its generation is updated or replaced, or noted to be made by create_fresh().
   void found(const std::string& directory, const std::string& name, const port::FileStat& stat);
   void on_events(const std::vector<port::Watcher::Event>& events);
@@ -116,6 +110,7 @@ class Scanner {
   CategoryQuota quota_;
   TreeSelection trees_;
   FileReports reports_;
+  Backlogs backlogs_;
   std::set<std::string> added_;  // directories that scan_added() lists
   std::vector<std::pair<StreamId, port::FileStat>> grown_copies_;
   std::set<std::string> around_;                                      // directories that are about to be listed

@@ -8,8 +8,9 @@
 
 namespace ph::agent {
 
-SourceCounts::SourceCounts(const Parts& parts, const TargetOptions& target, const CursorStreams& streams)
-    : parts_(parts), target_(target), streams_(streams) {
+SourceCounts::SourceCounts(const Parts& parts, const TargetOptions& target, const CursorStreams& streams,
+                           const WaitingLines& lines)
+    : parts_(parts), target_(target), streams_(streams), lines_(lines) {
   if (!target.book) return;
   target.book->source.refresh = [this] { refresh(); };
   if (target.wants_far)
@@ -42,13 +43,8 @@ void SourceCounts::not_written() const {
 void SourceCounts::refresh() {
   if (!std::exchange(changed_, false) && waiting_.empty()) return;
   for (auto& [category, waiting] : waiting_) waiting = {};
-  streams_.each([this](const Cursor& c) {
-    const uint64_t unread = has_data(c) ? tally::excess(c.end.value_or(c.generation->size), c.read) : 0;
-    if (c.queued_events + unread == 0) return;
-    auto& [events, bytes] = waiting_[c.generation->category];
-    events += c.queued_events;
-    bytes += unread;
-  });
+  const WaitingLines::Sum sum = lines_.sum();
+  for (const auto& [category, waiting] : sum.by_category) waiting_[category] = waiting;
   for (const auto& [category, waiting] : waiting_) {
     tally::Entry* const entry = target_.book->entry(parts_.node.bytes(), category);
     if (!entry || std::pair(entry->in_flight, entry->unread_bytes) == waiting) continue;

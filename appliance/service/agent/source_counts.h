@@ -10,13 +10,15 @@
 #include "service/agent/agent.h"
 #include "service/agent/cursor_streams.h"
 #include "service/agent/generation_table.h"
+#include "service/agent/waiting_lines.h"
 
 namespace ph::agent {
 
 class SourceCounts {
  public:
   /// Does nothing if the target has no book. The arguments must outlive this object.
-  SourceCounts(const Parts& parts, const TargetOptions& target, const CursorStreams& streams);
+  SourceCounts(const Parts& parts, const TargetOptions& target, const CursorStreams& streams,
+               const WaitingLines& lines);
 
   /// Adds the change of the target's counters by which the cursor has moved.
   void settled(const Cursor& c, const CounterRecord& before, const CounterRecord& after);
@@ -34,6 +36,7 @@ class SourceCounts {
   const Parts& parts_;
   const TargetOptions& target_;
   const CursorStreams& streams_;
+  const WaitingLines& lines_;
   std::map<std::string, std::pair<uint64_t, uint64_t>> waiting_;  // events in flight and unread bytes, by category
   bool changed_ = true;
 };

@@ -4,6 +4,7 @@
 
 #include "base/log.h"
 #include "service/agent/agent_source.h"
+#include "service/agent/backlogs.h"
 
 namespace ph::agent {
 namespace {
@@ -57,6 +58,7 @@ void SourceSync::begin_round() {
         waiting_.push_back(g.id);
     });
   }
+  if (of_backlogs_.empty()) of_backlogs_ = parts_.backlogs->take_unsynced();
   left_in_round_ = kRoundFilesMax;
   sync_next();
 }
@@ -72,8 +74,8 @@ std::shared_ptr<port::File> SourceSync::descriptor_of(const Generation& g) const
   return std::move(*opened);
 }
 
-void SourceSync::sync_next() {
-  if (!parts_.running) return;
+/// Returns null if the round is over.
+std::shared_ptr<port::File> SourceSync::next_file() {
   while (left_in_round_ > 0 && !waiting_.empty()) {
     Generation* g = parts_.table->find(waiting_.back());
     waiting_.pop_back();
@@ -82,6 +84,19 @@ void SourceSync::sync_next() {
     auto file = descriptor_of(*g);
     if (!file) continue;
     g->synced = g->size;  // also if the sync fails: the kernel does not write these pages again
+    return file;
+  }
+  while (left_in_round_ > 0 && !of_backlogs_.empty()) {
+    const auto [directory, name] = std::move(of_backlogs_.extract(of_backlogs_.begin()).value());
+    --left_in_round_;
+    if (auto opened = parts_.tree.open_file(directory, name)) return std::move(*opened);
+  }
+  return nullptr;
+}
+
+void SourceSync::sync_next() {
+  if (!parts_.running) return;
+  if (auto file = next_file()) {
     auto outcome = std::make_shared<Result<>>();
     parts_.disk.run_aside([outcome, file = std::move(file)] { *outcome = file->sync(); },
                           [this, alive = parts_.alive, outcome] {
@@ -93,7 +108,7 @@ void SourceSync::sync_next() {
                           });
     return;
   }
-  parts_.stats.syncs_postponed += waiting_.size();
+  parts_.stats.syncs_postponed += waiting_.size() + of_backlogs_.size();
   schedule();
 }
 

@@ -4,6 +4,8 @@
 
 #include <map>
 #include <memory>
+#include <set>
+#include <string>
 #include <vector>
 
 #include "service/agent/generation_table.h"
@@ -20,6 +22,7 @@ class SourceSync {
  private:
   void begin_round();
   void sync_next();
+  std::shared_ptr<port::File> next_file();
   std::shared_ptr<port::File> descriptor_of(const Generation& g) const;
 
   Parts& parts_;
@@ -27,6 +30,7 @@ class SourceSync {
   std::vector<StreamId> waiting_;       // each generation at most once
   std::map<StreamId, int> omitted_;     // rounds in a row without this generation, because its deletion is near
   std::map<StreamId, uint64_t> sizes_;  // at the previous round, of the generations whose targets kept up
+  std::set<std::pair<std::string, std::string>> of_backlogs_;  // directory and name
   size_t left_in_round_ = 0;
 };
 

@@ -22,6 +22,7 @@ constexpr Duration kLagMax = 3s;
 constexpr Duration kDeletedLagMax = 400ms;  // a crash would lose these lines
 constexpr Duration kCopyTurn = 10ms;
 constexpr Duration kCopyAtStop = 1s;  // for files that a start can find again
+constexpr size_t kWokenPerRound = 64;
 constexpr uint64_t kUnsyncedCopyMax = uint64_t{32} << 20;
 
 /// Returns the first position that the target may need again.
@@ -70,6 +71,7 @@ std::vector<uint32_t> checkpoints_of(const Generation& g, const event::RecordBlo
 void TailCopier::watch(Generation& g) {
   if (!parts_.tails(g) && !g.copied.exists()) return;
   watched_.try_emplace(g.id, Watched{g.size, parts_.loop.now()});
+  awake_.insert(g.id);
   if (!round_timer_->pending()) round_timer_->start(kCopyRound, [this] { round(); });
 }
 
@@ -97,22 +99,34 @@ bool TailCopier::caught_up(const Generation& g) const {
 
 void TailCopier::round() {
   unprotected_ = 0;
-  for (auto it = watched_.begin(); parts_.running && it != watched_.end();) {
-    Generation* const g = parts_.table->find(it->first);
-    if (g) release(*g);
-    const bool waits = g && parts_.tails(*g) && lines_wait(*g);
-    if (!waits) it->second.size = 0;
-    if (waits && lags(*g, it->second)) {
-      for (const auto& c : g->cursors)
-        if (ignored_for(*c) >= kCopyRound && pause_positions(*c)) parts_.ledger->touch(*c);
-      note_size(*g);
-      enqueue(*g, it->second);
-      unprotected_ += !parts_.options.tail.enabled() && g->state == GenerationState::draining && !g->in_archive();
-    }
-    it = waits || it->second.queued || (g && g->copied.exists()) ? std::next(it) : watched_.erase(it);
+  for (size_t n = std::min(kWokenPerRound, watched_.size()); n > 0; --n) {
+    const auto next = watched_.upper_bound(last_woken_);
+    last_woken_ = (next == watched_.end() ? watched_.begin() : next)->first;
+    awake_.insert(last_woken_);
   }
+  if (parts_.running)
+    for (const StreamId id : std::vector(awake_.begin(), awake_.end())) examine(id);
   turn();
   if (!watched_.empty()) round_timer_->start(kCopyRound, [this] { round(); });
+}
+
+void TailCopier::examine(StreamId id) {
+  Watched& watched = watched_.at(id);
+  Generation* const g = parts_.table->find(id);
+  if (g) release(*g);
+  const bool waits = g && parts_.tails(*g) && lines_wait(*g);
+  if (!waits) watched.size = 0;
+  const bool lagging = waits && lags(*g, watched);
+  if (lagging) {
+    for (const auto& c : g->cursors)
+      if (ignored_for(*c) >= kCopyRound && pause_positions(*c)) parts_.ledger->touch(*c);
+    note_size(*g);
+    enqueue(*g, watched);
+    unprotected_ += !parts_.options.tail.enabled() && g->state == GenerationState::draining && !g->in_archive();
+  }
+  if (watched.queued) return;
+  if (!waits || (lagging && caught_up(*g))) awake_.erase(id);
+  if (!waits && !(g && g->copied.exists())) watched_.erase(id);
 }
 
 Duration TailCopier::ignored_for(const Cursor& c) const {

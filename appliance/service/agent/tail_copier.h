@@ -9,6 +9,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <vector>
 
 #include "service/agent/generation_table.h"
@@ -45,6 +46,7 @@ class TailCopier {
   };
 
   void round();
+  void examine(StreamId id);
   Duration ignored_for(const Cursor& c) const;
   bool lags(const Generation& g, Watched& watched) const;
   void release(Generation& g);
@@ -62,6 +64,8 @@ class TailCopier {
   std::unique_ptr<port::Timer> turn_timer_;
   std::map<const AgentSource*, Instant> offered_;
   std::map<StreamId, Watched> watched_;
+  std::set<StreamId> awake_;  // the others have a complete copy, and take turns in the rounds
+  StreamId last_woken_;
   std::deque<StreamId> queue_;    // of files with lines to copy, which take turns
   std::optional<Error> refusal_;  // why the first file of the queue waits
   size_t unprotected_ = 0;        // deleted files whose lines wait at a data level without copies
