@@ -159,7 +159,8 @@ const Table<Category>& category_table() {
               .like("\"7d\"")
               .formerly("keep"),
           size("retain_size", &Category::retain_size, 4_KiB, kTiB,
-               "Maximum size of the category. When it is exceeded, its oldest closed chunks are deleted.")
+               "Maximum disk space of the category. Beyond it, or if inodes run short, its oldest closed chunks are "
+               "deleted.")
               .like("\"1GiB\"")
               .formerly("max"),
           size("quota", &Category::quota, 4_KiB, kTiB,
@@ -210,7 +211,7 @@ const Table<Receiver>& receiver_table() {
               .formerly("keep"),
           size<Receiver, std::optional<Bytes>>(
               "retain_size", &Receiver::retain_size, 1_MiB, {kTiB.value * 1024},
-              "Maximum size of all categories together. When it is exceeded, the oldest closed chunks "
+              "Maximum disk space of all categories. Beyond it, or if inodes run short, the oldest closed chunks "
               "are deleted.")
               .like("\"50GiB\"")
               .formerly("max"),
