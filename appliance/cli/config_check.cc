@@ -82,12 +82,16 @@ class ConnectionProbe final : public port::ConnectionHandler {
   bool done_ = false;
 };
 
+/// A node raises its timeouts on a slow link, but the check has only one attempt.
+constexpr Duration kSlowConnectTimeout = 8s;
+
 /// Begins to connect to the receiver at `address`.
 void start_probe(ConnectionProbe& probe, const settings::Upstream& upstream, const std::string& address,
                  const TlsContexts& tls, port::Network& network) {
   port::ConnectOptions options{.server_name = upstream.server_name,
-                               .connect_timeout = upstream.connect_timeout,
-                               .proxy = relay::proxy_of(upstream)};
+                               .connect_timeout = std::max(upstream.connect_timeout, kSlowConnectTimeout),
+                               .proxy = relay::proxy_of(upstream),
+.handshake_timeout = 2 * io::kHandshakeTimeout};
   const auto use_tls = [&](const TlsUse& use) {
     if (const auto found = tls.find(use); found != tls.end()) options.tls = found->second;
   };
@@ -107,7 +111,7 @@ Result<boost::json::array> try_receivers(const settings::Settings& settings) {
   PH_ASSIGN(const TlsContexts tls, read_tls(settings));
   io::IoLoop loop;
   std::vector<std::unique_ptr<ConnectionProbe>> probes;
-  Duration longest{};
+  Duration longest = kSlowConnectTimeout;
   for (const settings::Upstream& upstream : settings.upstreams)
     for (const settings::Address& address : upstream.addresses) {
       probes.push_back(std::make_unique<ConnectionProbe>(loop, upstream.name, address.address));

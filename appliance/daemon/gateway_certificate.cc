@@ -17,6 +17,7 @@ namespace {
 
 /// Longer than the return of 10,000 gateways to a restarted manager, which further handshakes would delay.
 constexpr int kPollsOfDoubt = 6;
+constexpr int kLongerIfRefused = 5;  // each request costs a TLS handshake
 
 Result<> make_gateway_key(const settings::Settings& settings) {
   PH_TRY(io::PosixFiles().make_directories(settings::fleet_directory(settings.node.data_dir)));
@@ -144,8 +145,10 @@ void GatewayCertificate::install(const link::Answer& answer) {
         if (facts->self_signed) {
           configure();
         } else {
-          if (std::exchange(end_, facts->until) != facts->until)
+          if (std::exchange(end_, facts->until) != facts->until) {
             log_info("certificate_installed", {{"until", admin::rfc3339(facts->until)}});
+            if (!parts_.assembly.events().changing()) parts_.assembly.events().targets().forget_refusals();
+}
           confirmed(false);
         }
         busy_ = false;
@@ -158,7 +161,7 @@ void GatewayCertificate::retry(const std::string& reason, bool certain) {
   busy_ = false;
   if (!parts_.in_use().fleet.enrols) return;
   const Duration longest = kPollsOfDoubt * parts_.in_use().fleet.poll;
-  pause_ = needed_ ? std::min(2 * pause_, longest) : longest;
+  pause_ = std::clamp(2 * pause_, needed_ ? Duration() : longest, certain ? kLongerIfRefused * longest : longest);
   due_ = loop.now() + loop.random().jitter(pause_);
   if ((certain || needed_) && std::exchange(trouble_, reason) != reason)
     log_warn("certificate_not_received", {{"reason", reason}});

@@ -225,6 +225,7 @@ Result<> Daemon::reload(settings::Settings fresh, std::string queue_decisions) {
   for (const auto& [use, context] : read) used[use]->use(context->options(), context->material());
   tls_ = std::move(used);
   loop_.check_tls_peers();
+  if (!assembly_->events().changing()) assembly_->events().targets().forget_refusals();
   for (const auto& other : std::span(worker_loops_).first(worker_threads_.size()))
     other->post([loop = other.get()] { loop->check_tls_peers(); });
   api_->set_log_level(next->log.level);

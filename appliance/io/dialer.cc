@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <set>
 #include <utility>
 
 #include "base/printable.h"
@@ -15,6 +16,8 @@
 
 namespace ph::io {
 namespace {
+
+constexpr size_t kRedialsOpenMax = 32;  // sockets
 
 /// Returns the addresses with alternating families. The first address stays the first one.
 Addresses alternating(const Addresses& addresses) {
@@ -32,7 +35,7 @@ Addresses alternating(const Addresses& addresses) {
 
 /// The connection to one address.
 struct Dialer::Try final : EventTarget {
-  Try(Dialer& dialer, int socket, std::string peer) : owner(dialer), descriptor(socket), address(std::move(peer)) {}
+  Try(Dialer& dialer, int socket, const boost::asio::ip::tcp::endpoint& peer) : owner(dialer), descriptor(socket), to(peer), address(address_text(peer)) {}
   void on_event(uint32_t) override {
     if (descriptor < 0) return;
     const auto dialer = owner.shared_from_this();
@@ -41,6 +44,7 @@ struct Dialer::Try final : EventTarget {
 
   Dialer& owner;   // valid while there is a descriptor
   int descriptor;  // -1: the attempt has ended
+  boost::asio::ip::tcp::endpoint to;
   std::string address;
   uint32_t watched = 0;
 };
@@ -50,6 +54,8 @@ Dialer::Dialer(LoopState& loop, port::Endpoint to, const port::ConnectOptions& o
       to_(std::move(to)),
       proxy_(options.proxy),
       timeout_(options.connect_timeout),
+      proxy_timeout_(std::max(options.handshake_timeout, loop.handshake_timeout)),
+      redial_after_(options.redial_after),
       done_(std::move(done)),
       timer_(loop.timers) {}
 
@@ -78,23 +84,37 @@ void Dialer::dial(const Addresses& addresses) {
   try_next();
 }
 
+/// Returns false if the attempt has failed at once.
+bool Dialer::begin(const boost::asio::ip::tcp::endpoint& to) {
+  const int descriptor = ::socket(to.protocol().family(), SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+  int error = descriptor < 0 ? errno : 0;
+  Try& attempt = *open_.emplace_back(std::make_shared<Try>(*this, descriptor, to));
+  if (error == 0 && ::connect(descriptor, to.data(), static_cast<socklen_t>(to.size())) != 0) error = errno;
+  if (error == 0 || error == EINPROGRESS || error == EINTR)
+    error = loop_.watch(descriptor, attempt, attempt.watched, EPOLLOUT);
+  if (error == 0) return true;
+  last_ = net_error(attempt.address, error);
+  close(attempt);
+  return false;
+}
+
 void Dialer::try_next() {
-  while (!untried_.empty()) {
-    const auto to = untried_.back();
-    untried_.pop_back();
-    const int descriptor = ::socket(to.protocol().family(), SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-    int error = descriptor < 0 ? errno : 0;
-    Try& attempt = *open_.emplace_back(std::make_shared<Try>(*this, descriptor, address_text(to)));
-    if (error == 0 && ::connect(descriptor, to.data(), static_cast<socklen_t>(to.size())) != 0) error = errno;
-    if (error == 0 || error == EINPROGRESS || error == EINTR)
-      error = loop_.watch(descriptor, attempt, attempt.watched, EPOLLOUT);
-    if (error == 0) break;
-    last_ = net_error(attempt.address, error);
-    close(attempt);
-  }
+  for (bool begun = false; !begun && !untried_.empty(); untried_.pop_back()) begun = begin(untried_.back());
   if (open_.empty()) return finish(nullptr);
   if (!untried_.empty()) return timer_.start(std::min(kAttemptDelay, timeout_ / 2), [this] { try_next(); });
-  timer_.start(timeout_, [this] {
+  await_answer(timeout_);
+}
+
+void Dialer::await_answer(Duration left) {
+  if (redial_after_ > Duration::zero() && left > redial_after_)
+    return timer_.start(redial_after_, [this, left] {
+      std::set<boost::asio::ip::tcp::endpoint> silent;
+      for (const auto& attempt : open_) silent.insert(attempt->to);
+      for (const auto& to : silent)
+        if (open_.size() < kRedialsOpenMax) begin(to);
+      await_answer(left - redial_after_);
+    });
+  timer_.start(left, [this] {
     last_ = Error{port::net_errors::timeout, open_.back()->address + ": no answer", 0};
     finish(nullptr);
   });
@@ -143,7 +163,7 @@ void Dialer::ask_proxy(Try& attempt) {
   if (::send(attempt.descriptor, request.data(), request.size(), MSG_NOSIGNAL) != std::ssize(request) ||
       loop_.watch(attempt.descriptor, attempt, attempt.watched, EPOLLIN) != 0)
     return proxy_failed("the connection broke");
-  timer_.start(loop_.handshake_timeout, [this] { proxy_failed("no answer to CONNECT"); });
+  timer_.start(proxy_timeout_, [this] { proxy_failed("no answer to CONNECT", ETIMEDOUT); });
 }
 
 /// Reads only the head of the response, because the bytes behind it belong to the server.
@@ -167,8 +187,8 @@ void Dialer::read_proxy(Try& attempt) {
   finish(&attempt);
 }
 
-void Dialer::proxy_failed(const std::string& reason) {
-  last_ = Error{port::net_errors::proxy, proxy_->at.to_string() + ": " + reason, 0};
+void Dialer::proxy_failed(const std::string& reason, int os_error) {
+  last_ = Error{port::net_errors::proxy, proxy_->at.to_string() + ": " + reason, os_error};
   finish(nullptr);
 }
 
@@ -177,7 +197,8 @@ void Dialer::finish(Try* winner) {
   timer_.cancel();
   if (proxy_ && !winner)
     last_ = Error{port::net_errors::proxy,
-                  to_.to_string() + ": proxy " + proxy_->at.to_string() + ": " + port::connection_cause(last_), 0};
+                  to_.to_string() + ": proxy " + proxy_->at.to_string() + ": " + port::connection_cause(last_),
+ last_.code == port::net_errors::timeout ? ETIMEDOUT : last_.os_error};
   Result<Dialed> outcome = std::unexpected(last_);
   if (winner) {
     (void)loop_.watch(winner->descriptor, *winner, winner->watched, 0);

@@ -4,7 +4,7 @@
 // kAttemptDelay or at a failure, and earlier attempts stay open. The first connection wins.
 //
 // Limits: port::kLookupTimeout for the name, connect_timeout after the beginning of the last attempt, and
-// LoopState::handshake_timeout for the response of a proxy.
+// the handshake timeout for the response of a proxy.
 #pragma once
 
 #include <boost/asio/ip/tcp.hpp>
@@ -40,19 +40,23 @@ class Dialer final : public std::enable_shared_from_this<Dialer> {
  private:
   struct Try;
   void dial(const Addresses& addresses);
+  bool begin(const boost::asio::ip::tcp::endpoint& to);
   void try_next();
+  void await_answer(Duration left);
   void answered(Try& attempt);
   void give_up(Try& attempt, Error why);
   void close(Try& attempt);
   void ask_proxy(Try& attempt);
   void read_proxy(Try& attempt);
-  void proxy_failed(const std::string& reason);
+  void proxy_failed(const std::string& reason, int os_error = 0);
   void finish(Try* winner);
 
   LoopState& loop_;
   const port::Endpoint to_;
   const std::optional<port::Proxy> proxy_;
   const Duration timeout_;
+  const Duration proxy_timeout_;
+  const Duration redial_after_;
   Done done_;
   LoopTimer timer_;
   std::vector<boost::asio::ip::tcp::endpoint> untried_;  // the next one is the last

@@ -131,7 +131,7 @@ class Socket final : public EventTarget, public std::enable_shared_from_this<Soc
   void secure(const std::shared_ptr<port::TlsContext>& context, bool server, const std::string& server_name);
   void handshake_soon();
   void handshake_computed();
-  void handshake_failed(std::string_view why);
+  void handshake_failed(std::string_view why, int os_error = 0);
   void log_failed_handshake(std::string_view why);
   void opened(bool input_expected = false);
   void close_descriptor();
@@ -209,7 +209,7 @@ class Socket final : public EventTarget, public std::enable_shared_from_this<Soc
   std::shared_ptr<ListenerState> listener_;    // that accepted it
   PeerBudget::Place place_;                    // of an accepted socket
   port::Peer peer_;
-  Instant open_by_{};    // of an accepted socket with such a bound
+  Instant open_by_{};    // if its options have such a bound
   Instant queued_at_{};  // since when its handshake waits for us
   int write_error_ = 0;  // the kernel refused a write; reported after the input is read to its end
   Phase phase_ = Phase::connecting;

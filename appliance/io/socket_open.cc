@@ -92,8 +92,10 @@ void Socket::connect_failed(Error why) {
 }
 
 void Socket::connected() {
+  if (!attempt_->options.tcp_keepalive) set_option(descriptor_, SOL_SOCKET, SO_KEEPALIVE, 0);
   if (!attempt_->options.tls) return opened();
   auto options = std::move(attempt_->options);
+  if (options.handshake_timeout > Duration::zero()) open_by_ = steady_now() + options.handshake_timeout;
   secure(options.tls, false, options.server_name.empty() ? attempt_->to.host : options.server_name);
 }
 
@@ -110,6 +112,7 @@ void Socket::accepted(int descriptor, port::Peer from, std::shared_ptr<ListenerS
   listener_ = std::move(listener);
   peer_ = std::move(from);
   peer_.accepted = steady_now();
+  if (!listener_->options.tcp_keepalive) set_option(descriptor_, SOL_SOCKET, SO_KEEPALIVE, 0);
   if (listener_->options.open_timeout > Duration::zero()) open_by_ = peer_.accepted + listener_->options.open_timeout;
   if (listener_->options.proxy_protocol) {
     phase_ = Phase::announcing;
@@ -163,7 +166,7 @@ void Socket::handshake_now() {
     if (got > 0) loop_.counters.bytes_read.add(static_cast<size_t>(got));
     if (got == 0) tls_->end_input();
     if (got < 0 && errno != EAGAIN && errno != EWOULDBLOCK && errno != EINTR)
-      return handshake_failed(std::strerror(errno));
+      return handshake_failed(std::strerror(errno), errno);
   }
   if (!handshake_begun_) loop_.counters.handshakes_begun.add();
   const TlsSession::Step step = tls_->compute(mbed::Arithmetic::pause);
@@ -189,7 +192,7 @@ void Socket::handshake_computed() {
   if (open_by_ != Instant{}) {  // clients are not charged for delays caused by this node
     const Duration waited = steady_now() - queued_at_;
     open_by_ += waited;
-    peer_.accepted += waited;
+    if (listener_) peer_.accepted += waited;
   }
   if (!std::exchange(handshake_begun_, true) || open_by_ != Instant{}) set_opening_deadline();
   const TlsSession::Outcome outcome = tls_->handshake();
@@ -220,7 +223,7 @@ void Socket::handshake_computed() {
       break;
     case TlsSession::Outcome::closed:
     case TlsSession::Outcome::failed:
-      handshake_failed(tls_->failure());
+      handshake_failed(tls_->failure(), outcome == TlsSession::Outcome::closed ? ECONNRESET : 0);
       break;
   }
 }
@@ -244,9 +247,9 @@ void Socket::log_failed_handshake(std::string_view why) {
   log_info("tls_handshake_failed", {{"listener", here}, {"peer", peer_.address}, {"reason", why}});
 }
 
-void Socket::handshake_failed(std::string_view why) {
+void Socket::handshake_failed(std::string_view why, int os_error) {
   log_failed_handshake(why);
-  why_ = std::make_unique<Error>(Error{port::net_errors::tls, peer_.address + ": " + std::string(why), 0});
+  why_ = std::make_unique<Error>(Error{port::net_errors::tls, peer_.address + ": " + std::string(why), os_error});
   // The alert is on its way: let it arrive before the socket goes.
   phase_ = Phase::draining;
   ::shutdown(descriptor_, SHUT_WR);
@@ -290,8 +293,11 @@ void Socket::set_deadline(Duration after) {
 }
 
 void Socket::set_opening_deadline() {
-  if (open_by_ == Instant{}) return set_deadline(loop_.handshake_timeout);
-  set_deadline(std::clamp(open_by_ - steady_now(), Duration::zero(), loop_.handshake_timeout));
+  const bool extended = listener_ && handshake_begun_ && listener_->options.handshake_timeout > Duration::zero();
+  const Duration step = extended ? listener_->options.handshake_timeout : loop_.handshake_timeout;
+  if (open_by_ == Instant{}) return set_deadline(step);
+  const Duration left = std::max(open_by_ - steady_now(), Duration::zero());
+  set_deadline(listener_ ? std::min(left, step) : left);
 }
 
 void Socket::deadline_passed() {
@@ -312,7 +318,7 @@ void Socket::deadline_passed() {
         break;
       }
       log_failed_handshake("it took too long");
-      finish(Error{port::net_errors::tls, peer_.address + ": the TLS handshake took too long", 0});
+      finish(Error{port::net_errors::tls, peer_.address + ": the TLS handshake took too long", ETIMEDOUT});
       break;
     case Phase::upgrading:
       finish(Error{port::net_errors::websocket, peer_.address + ": the WebSocket upgrade took too long", 0});

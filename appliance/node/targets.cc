@@ -39,14 +39,14 @@ std::shared_ptr<port::TlsContext> tls_of(const settings::Upstream& upstream, con
   return own == tls.upstreams.end() ? nullptr : own->second;
 }
 
-relay::OutputContext output_context(const settings::Upstream& upstream, const TargetsContext& context) {
+relay::OutputContext output_context(const settings::Upstream& upstream, const TargetsContext& context, port::Network& network) {
   const Ports& ports = context.ports;
   relay::OutputContext out{.settings = context.settings,
                            .upstream = upstream,
                            .sources = sources_of(upstream.name, context),
                            .self = context.storage.id(),
                            .loop = ports.loop,
-                           .network = ports.network,
+                           .network = network,
                            .store = ports.store,
                            .committer = context.storage.committer(),
                            .crypto = ports.crypto,
@@ -101,7 +101,7 @@ void Targets::open_mqtt(const TargetsContext& context) {
 
 Result<> Targets::open_link(const settings::Upstream& from, const TargetsContext& context) {
   PH_ASSIGN(auto upstream,
-            relay::open_link_output(output_context(from, context), context.incarnation, context.interest.remote(),
+            relay::open_link_output(output_context(from, context, new_network(context.ports)), context.incarnation, context.interest.remote(),
                                     context.interest.categories_of(from.name), *renewed_ids_));
   links_.push_back(upstream.get());
   upstreams_.push_back(upstream.get());
@@ -112,10 +112,18 @@ Result<> Targets::open_link(const settings::Upstream& from, const TargetsContext
 Result<> Targets::open_server(const settings::Upstream& from, const TargetsContext& context) {
   const auto* const protocol = std::ranges::find(kOutputProtocols, from.protocol, &OutputProtocol::protocol);
   PH_ASSERT(protocol != std::end(kOutputProtocols), "each protocol of the settings has a row");
-  PH_ASSIGN(auto upstream, protocol->open(output_context(from, context)));
+  PH_ASSIGN(auto upstream, protocol->open(output_context(from, context, new_network(context.ports))));
   upstreams_.push_back(upstream.get());
   outputs_.push_back(std::move(upstream));
   return {};
+}
+
+port::Network& Targets::new_network(const Ports& ports) {
+  return *networks_.emplace_back(std::make_unique<relay::UpstreamNetwork>(ports.loop, ports.network));
+}
+
+void Targets::forget_refusals() const {
+  for (const auto& network : networks_) network->forget_refusals();
 }
 
 void Targets::start() {

@@ -17,6 +17,7 @@
 #include "port/peers.h"
 #include "service/events/output.h"
 #include "service/events/tap.h"
+#include "service/events/upstream_network.h"
 #include "service/link/upstream.h"
 
 namespace ph::node {
@@ -59,13 +60,17 @@ class Targets {
   /// Returns the upstreams of all protocols, those of the link first.
   const std::vector<relay::UpstreamOutput*>& upstreams() const { return upstreams_; }
   const std::vector<relay::Upstream*>& links() const { return links_; }
+  /// Lets upstreams try refusing servers again, because credentials may have changed.
+  void forget_refusals() const;
 
  private:
+  port::Network& new_network(const Ports& ports);
   void open_mqtt(const TargetsContext& context);
   Result<> open_link(const settings::Upstream& from, const TargetsContext& context);
   Result<> open_server(const settings::Upstream& from, const TargetsContext& context);
 
   const settings::Settings& settings_;
+  std::vector<std::unique_ptr<relay::UpstreamNetwork>> networks_;  // one for each upstream
   std::unique_ptr<relay::RenewedIds> renewed_ids_;
   std::vector<std::unique_ptr<relay::Output>> outputs_;  // the upstreams are the last ones
   std::vector<relay::UpstreamOutput*> upstreams_;

@@ -36,6 +36,7 @@ struct Endpoint {
 Result<Endpoint> parse_endpoint(std::string_view text);
 
 /// Error codes of on_close() and listen(). The detail has the address and the system's error message.
+/// With `tls` and `proxy`, os_error is set if the network is the cause: ETIMEDOUT after a timeout.
 namespace net_errors {
 inline constexpr ErrorCode closed{"net.closed"};            // orderly close by the peer
 inline constexpr ErrorCode closed_here{"net.closed_here"};  // after close()
@@ -126,6 +127,9 @@ class Connection {
   /// (ListenOptions). Returns false if the listener is full and this peer has most of its connections; the handler must
   /// refuse the peer.
   virtual bool authenticated(ByteView /*name*/) { return true; }
+  /// Reports that the server has refused this node for a reason that only an operator can remove. Call it before
+  /// close(). The network of an upstream then pauses its attempts (service/events/upstream_network.h).
+  virtual void refused(const std::string& /*reason*/) {}
   /// Returns the bytes that send() accepted and the kernel has not yet taken.
   virtual size_t unsent_bytes() const = 0;
   /// Requests on_drained() when unsent_bytes() <= mark.
@@ -155,11 +159,19 @@ struct Proxy {
 
 inline constexpr Duration kLookupTimeout = 15s;  // of a name; enough for two dead name servers
 
+/// Enough for TLS over a round trip of 6 s with a few lost packets.
+inline constexpr Duration kSlowHandshakeTimeout = 60s;
+
 struct ConnectOptions {
   std::shared_ptr<TlsContext> tls;
   std::string server_name;                             // name that the peer's certificate must have; default: the host
   Duration connect_timeout = std::chrono::seconds(1);  // for each address of a name, without its lookup
   std::optional<Proxy> proxy{};
+  Duration handshake_timeout{};  // for TLS, and for the response of a proxy; zero: the default of the loop
+  // Not zero: while an attempt has no answer, a further one begins after this time, and the first answer wins. TCP
+  // doubles the time between its SYNs, so a long connect_timeout alone would delay the end of an outage.
+  Duration redial_after{};
+  bool tcp_keepalive = true;  // false: the protocol has a heartbeat of its own
 };
 
 struct ListenOptions {
@@ -185,6 +197,8 @@ struct ListenOptions {
   std::vector<std::string> websocket_origins;  // not empty: web origins that may connect; "*" matches within a label
   Duration open_timeout{};                     // from accept to on_open(); zero: only the limits of each phase apply
   CertificateField certificate_field = CertificateField::common_name;
+  Duration handshake_timeout{};  // for TLS, from the first message of the client; zero: the default of the loop
+  bool tcp_keepalive = true;     // false: the protocol has a heartbeat of its own
 };
 
 class Listener {

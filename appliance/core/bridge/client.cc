@@ -35,6 +35,12 @@ bool is_unclear(ReasonCode reason) {
   return reason == ReasonCode::unspecified_error || reason == ReasonCode::implementation_specific_error;
 }
 
+/// Returns true if the reason of a CONNACK lasts until an operator acts.
+bool is_about_login(ReasonCode reason) {
+  return reason == ReasonCode::bad_user_name_or_password || reason == ReasonCode::not_authorized ||
+         reason == ReasonCode::banned || reason == ReasonCode::client_identifier_not_valid;
+}
+
 /// Returns true if the reason of a DISCONNECT can be a property of the last message.
 bool is_about_message(ReasonCode reason) {
   return reason == ReasonCode::not_authorized || reason == ReasonCode::topic_name_invalid ||
@@ -411,7 +417,9 @@ void Client::on_connack(const mqtt::Connack& packet, Instant now) {
   if (mqtt::is_error(packet.reason)) {
     --unanswered_;
     if (packet.reason == ReasonCode::unsupported_protocol_version) bridge_flag_.refused();
-    return fail("refused: " + describe(packet.reason, packet.properties), now);
+    std::string reason = "refused: " + describe(packet.reason, packet.properties);
+    end(reason, Cause::other, now);
+    return effects_.push_back(effect::Disconnect{std::move(reason), is_about_login(packet.reason)});
   }
   const mqtt::Properties& p = packet.properties;
   if (p.maximum_qos.value_or(2) == 0) return fail("the broker accepts only QoS 0, with which events can be lost", now);

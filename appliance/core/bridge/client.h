@@ -82,6 +82,7 @@ namespace effect {
 struct Connect {};   // call opened() or closed()
 struct Disconnect {  // closed() must not follow
   std::string reason;
+  bool login_refused = false;
 };
 struct Send {
   std::string bytes;

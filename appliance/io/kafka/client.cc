@@ -92,6 +92,8 @@ std::vector<std::pair<const char*, std::string>> properties_of(const port::Kafka
     out.insert(
         out.end(),
         {{"sasl.mechanism", from.mechanism}, {"sasl.username", from.username}, {"sasl.password", from.password}});
+  // TCP, TLS, versions and SCRAM take seven round trips, which must fit into this time. Its default is 30 s.
+  if (login) out.emplace_back("socket.connection.setup.timeout.ms", "60000");
   if (from.tls)
     out.insert(out.end(), {{"ssl.ca.location", from.ca_file}, {"ssl.endpoint.identification.algorithm", "https"}});
   if (from.tls && !from.certificate_file.empty())

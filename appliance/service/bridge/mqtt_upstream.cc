@@ -360,6 +360,7 @@ void MqttUpstream::apply(bridge::Effect& effect) {
     connect();
   } else if (const auto* end = std::get_if<fx::Disconnect>(&effect)) {
     if (!connection_) return;
+    if (end->login_refused) connection_->refused(end->reason);
     if (!end->reason.empty()) connection_failed(end->reason);
     connection_->close(kLastPackets);
     dead_ = std::move(connection_);
@@ -400,7 +401,8 @@ void MqttUpstream::connect() {
   port::ConnectOptions how{.tls = broker.tls ? options_.tls : nullptr,
                            .server_name = options_.server_name,
                            .connect_timeout = options_.connect_timeout,
-                           .proxy = options_.proxy};
+                           .proxy = options_.proxy,
+.tcp_keepalive = options_.client.keep_alive == Duration::zero()};
   port::ConnectionHandler& handler = *this;
   if (broker.websocket_path.empty())
     connection_ = network_.connect(broker.endpoint, std::move(how), handler);

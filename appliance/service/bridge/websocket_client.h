@@ -38,6 +38,7 @@ class WebSocketClient final : public port::Connection, private port::ConnectionH
   size_t unsent_bytes() const override { return inner_->unsent_bytes(); }
   void notify_below(size_t mark) override { inner_->notify_below(mark); }
   void pause_reading(bool paused) override { inner_->pause_reading(paused); }
+  void refused(const std::string& reason) override { inner_->refused(reason); }
   void close(Duration linger) override;
   const port::Peer& peer() const override { return inner_->peer(); }
   uint64_t bytes_acked() const override { return inner_->bytes_acked(); }
