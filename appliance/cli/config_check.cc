@@ -91,7 +91,7 @@ void start_probe(ConnectionProbe& probe, const settings::Upstream& upstream, con
   port::ConnectOptions options{.server_name = upstream.server_name,
                                .connect_timeout = std::max(upstream.connect_timeout, kSlowConnectTimeout),
                                .proxy = relay::proxy_of(upstream),
-.handshake_timeout = 2 * io::kHandshakeTimeout};
+                               .handshake_timeout = 2 * io::kHandshakeTimeout};
   const auto use_tls = [&](const TlsUse& use) {
     if (const auto found = tls.find(use); found != tls.end()) options.tls = found->second;
   };

@@ -148,7 +148,7 @@ void GatewayCertificate::install(const link::Answer& answer) {
           if (std::exchange(end_, facts->until) != facts->until) {
             log_info("certificate_installed", {{"until", admin::rfc3339(facts->until)}});
             if (!parts_.assembly.events().changing()) parts_.assembly.events().targets().forget_refusals();
-}
+          }
           confirmed(false);
         }
         busy_ = false;

@@ -35,7 +35,8 @@ Addresses alternating(const Addresses& addresses) {
 
 /// The connection to one address.
 struct Dialer::Try final : EventTarget {
-  Try(Dialer& dialer, int socket, const boost::asio::ip::tcp::endpoint& peer) : owner(dialer), descriptor(socket), to(peer), address(address_text(peer)) {}
+  Try(Dialer& dialer, int socket, const boost::asio::ip::tcp::endpoint& peer)
+      : owner(dialer), descriptor(socket), to(peer), address(address_text(peer)) {}
   void on_event(uint32_t) override {
     if (descriptor < 0) return;
     const auto dialer = owner.shared_from_this();
@@ -198,7 +199,7 @@ void Dialer::finish(Try* winner) {
   if (proxy_ && !winner)
     last_ = Error{port::net_errors::proxy,
                   to_.to_string() + ": proxy " + proxy_->at.to_string() + ": " + port::connection_cause(last_),
- last_.code == port::net_errors::timeout ? ETIMEDOUT : last_.os_error};
+                  last_.code == port::net_errors::timeout ? ETIMEDOUT : last_.os_error};
   Result<Dialed> outcome = std::unexpected(last_);
   if (winner) {
     (void)loop_.watch(winner->descriptor, *winner, winner->watched, 0);

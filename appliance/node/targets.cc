@@ -39,7 +39,8 @@ std::shared_ptr<port::TlsContext> tls_of(const settings::Upstream& upstream, con
   return own == tls.upstreams.end() ? nullptr : own->second;
 }
 
-relay::OutputContext output_context(const settings::Upstream& upstream, const TargetsContext& context, port::Network& network) {
+relay::OutputContext output_context(const settings::Upstream& upstream, const TargetsContext& context,
+                                    port::Network& network) {
   const Ports& ports = context.ports;
   relay::OutputContext out{.settings = context.settings,
                            .upstream = upstream,
@@ -100,9 +101,9 @@ void Targets::open_mqtt(const TargetsContext& context) {
 }
 
 Result<> Targets::open_link(const settings::Upstream& from, const TargetsContext& context) {
-  PH_ASSIGN(auto upstream,
-            relay::open_link_output(output_context(from, context, new_network(context.ports)), context.incarnation, context.interest.remote(),
-                                    context.interest.categories_of(from.name), *renewed_ids_));
+  PH_ASSIGN(auto upstream, relay::open_link_output(output_context(from, context, new_network(context.ports)),
+                                                   context.incarnation, context.interest.remote(),
+                                                   context.interest.categories_of(from.name), *renewed_ids_));
   links_.push_back(upstream.get());
   upstreams_.push_back(upstream.get());
   outputs_.push_back(std::move(upstream));

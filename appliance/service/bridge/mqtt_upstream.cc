@@ -402,7 +402,7 @@ void MqttUpstream::connect() {
                            .server_name = options_.server_name,
                            .connect_timeout = options_.connect_timeout,
                            .proxy = options_.proxy,
-.tcp_keepalive = options_.client.keep_alive == Duration::zero()};
+                           .tcp_keepalive = options_.client.keep_alive == Duration::zero()};
   port::ConnectionHandler& handler = *this;
   if (broker.websocket_path.empty())
     connection_ = network_.connect(broker.endpoint, std::move(how), handler);

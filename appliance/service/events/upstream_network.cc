@@ -140,7 +140,8 @@ std::unique_ptr<port::Connection> UpstreamNetwork::connect(const port::Endpoint&
                                                            port::ConnectionHandler& handler) {
   std::shared_ptr<History>& history = histories_[{to, options.tls.get()}];
   if (!history) history = std::make_shared<History>();
-  const auto refusers = std::ranges::count_if(histories_, [](const auto& of) { return of.second->refusals.has_value(); });
+  const auto refusers =
+      std::ranges::count_if(histories_, [](const auto& of) { return of.second->refusals.has_value(); });
   const Duration pause_max = kRefusalPauseMax * std::clamp(static_cast<int>(refusers), 1, kRefusersMax);
   auto attempt = std::make_unique<Attempt>(loop_, history, pause_max, handler);
   attempt->start(network_, to, std::move(options));
