@@ -122,7 +122,7 @@ include(tools/precompiled.cmake)
 
 # Libraries that each room needs.
 set(PH_USES_base fmt::fmt spdlog::spdlog)
-set(PH_USES_codec_link PkgConfig::ZSTD)
+set(PH_USES_codec_link PkgConfig::ZSTD PkgConfig::ZLIB)
 set(PH_USES_codec_http Boost::headers)
 set(PH_USES_core_link PkgConfig::RE2)
 set(PH_USES_core_filter PkgConfig::RE2 ph_core_envelope)
