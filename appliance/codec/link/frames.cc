@@ -25,10 +25,12 @@
 //  20 INTEREST_ASK  list of sized category
 //  21 INTEREST  u8 flags (bit 0 reset, bit 1 more), list of sized category, list of entry added, list of entry removed
 //  22 REPORT   16 origin, sized name, sized site, u64 serial, u32 age (ms), u8 hops, u8 flags (bit 0 down), list of
-//  route
+//              route; then the state of the node, if it has one; then u32 heartbeat (ms), unless it is 0
 //  23 ASK      id, u8 kind, u8 hops, sized origin, sized body
 //  24 ANSWER   id, u8 status (unknown ones: unavailable), sized body
 //  25 TALLY    sized body
+//  26 HEARTBEAT  u32 interval (ms), u32 relayed (ms), u8 hops
+//  27 DELTA    see delta.h
 //   route      sized route, sized upstream, list of { sized node, sized site }, u8 state (unknown ones: connecting),
 //              sized cause, waiting bytes, waiting events, events a minute, lag (ms), time to drain (ms + 1; 0: none)
 //   entry      sized filter, list of sized site (at most kHopsMax)
@@ -80,12 +82,13 @@ enum class Type : uint8_t {
   report,
   ask,
   answer,
-  tally
+  tally,
+  heartbeat
 };
-constexpr const char* kNames[] = {"",         "HELLO",  "REFUSE",  "RESUME", "RESUMED", "EVENTS", "ACK",
-                                  "CREDIT",   "HOLD",   "RELEASE", "CLOSE",  "PING",    "PONG",   "GOODBYE",
-                                  "DECIDE",   "NEED",   "",        "",       "",        "",       "INTEREST_ASK",
-                                  "INTEREST", "REPORT", "ASK",     "ANSWER", "TALLY"};
+constexpr const char* kNames[] = {"",         "HELLO",  "REFUSE",  "RESUME", "RESUMED", "EVENTS",   "ACK",
+                                  "CREDIT",   "HOLD",   "RELEASE", "CLOSE",  "PING",    "PONG",     "GOODBYE",
+                                  "DECIDE",   "NEED",   "",        "",       "",        "",         "INTEREST_ASK",
+                                  "INTEREST", "REPORT", "ASK",     "ANSWER", "TALLY",   "HEARTBEAT"};
 bool is_known(uint8_t type) {
   return type < std::size(kNames) && *kNames[type];
 }
@@ -313,7 +316,14 @@ Type put(std::string& out, const Report& f) {
   put_varint(out, count);
   for (size_t i = 0; i < count; ++i) put_route(out, f.routes[i]);
   if (f.state) put_state(out, *f.state);
+  if (f.state && f.heartbeat_ms > 0) put_fixed(out, f.heartbeat_ms);
   return Type::report;
+}
+Type put(std::string& out, const Heartbeat& f) {
+  put_fixed(out, f.interval_ms);
+  put_fixed(out, f.relayed_ms);
+  put_fixed(out, f.hops);
+  return Type::heartbeat;
 }
 Type put(std::string& out, const Ask& f) {
   put_varint(out, f.id);
@@ -557,9 +567,15 @@ void get(Reader& r, Report& f, bool& good) {
   f.routes.resize(get_small_count(r, Report::kRoutesMax, good));
   for (RouteReport& route : f.routes) get_route(r, route, good);
   if (!r.at_end()) get_state(r, f.state.emplace(), good);
+  if (r.rest().size() >= sizeof f.heartbeat_ms) f.heartbeat_ms = r.fixed<uint32_t>();
 }
 void get(Reader& r, Tally& f, bool&) {
   f.body = r.sized();
+}
+void get(Reader& r, Heartbeat& f, bool&) {
+  f.interval_ms = r.fixed<uint32_t>();
+  f.relayed_ms = r.fixed<uint32_t>();
+  f.hops = r.fixed<uint8_t>();
 }
 void get(Reader& r, Ask& f, bool&) {
   f.id = r.varint();
@@ -626,6 +642,8 @@ Result<Frame> parse_any(Type type, ByteView body) {
       return parse<Ask>(type, body);
     case Type::answer:
       return parse<Answer>(type, body);
+    case Type::heartbeat:
+      return parse<Heartbeat>(type, body);
     case Type::tally:
       return parse<Tally>(type, body);
   }

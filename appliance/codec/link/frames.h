@@ -70,6 +70,8 @@ inline constexpr uint64_t tally = 1 << 9;        // receivers only: the node cou
 inline constexpr uint64_t marks = 1 << 10;       // receivers only: the node drops no event because of its sites
 inline constexpr uint64_t checkpoint = 1 << 11;  // receivers only: EVENTS.checkpoint, RESUMED.checkpoint
 inline constexpr uint64_t owed = 1 << 12;        // receivers only: RESUMED.owed
+inline constexpr uint64_t heartbeat = 1 << 13;   // the node uses HEARTBEAT
+inline constexpr uint64_t delta = 1 << 14;       // receivers only: the node accepts DELTA (delta.h)
 }  // namespace features
 
 struct Hello {
@@ -239,13 +241,22 @@ struct Tally {
   bool operator==(const Tally&) const = default;
 };
 
+/// Receiver: the longest silence that it permits, after HELLO and when that changes. Sender: in response, the interval
+/// that it has chosen; it then sends all reports again, and further ones on change (core/link/docs/heartbeat.md).
+struct Heartbeat {
+  uint32_t interval_ms = 0;
+  uint32_t relayed_ms = 0;  // receiver only: the limit for the nodes whose reports the sender passes on
+  uint8_t hops = 0;         // receiver only: relays that this limit has passed
+  bool operator==(const Heartbeat&) const = default;
+};
+
 namespace codecs {
 inline constexpr uint8_t none = 0;
 inline constexpr uint8_t zstd = 1;  // see compression.h
 }  // namespace codecs
 
 using Frame = std::variant<Hello, Refuse, Resume, Resumed, Events, Ack, Credit, Hold, Release, CloseStream, Ping, Pong,
-                           Goodbye, Decide, InterestAsk, Interest, Need, Report, Ask, Answer, Tally>;
+                           Goodbye, Decide, InterestAsk, Interest, Need, Report, Ask, Answer, Tally, Heartbeat>;
 
 /// A frame to send: small fields first, then for EVENTS the packed blocks, which are shared and not copied.
 struct Encoded {

@@ -2,6 +2,7 @@
 // (core/link/docs/reports.md). The bytes are in frames.cc.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -9,6 +10,7 @@
 #include <vector>
 
 #include "base/ids.h"
+#include "base/time.h"
 
 namespace ph::link {
 
@@ -75,7 +77,21 @@ struct Report {
   bool down = false;    // the first receiver has lost the origin since
   std::vector<RouteReport> routes;
   std::optional<NodeState> state;  // release 0.1.0 neither sends it nor passes it on
+  uint32_t heartbeat_ms = 0;       // the next report may take this long if nothing changes; only with `state`
   bool operator==(const Report&) const = default;
 };
+
+inline constexpr Duration kReportInterval = 5s;  // also the shortest heartbeat
+inline constexpr Duration kHeartbeat = 90s;
+inline constexpr Duration kHeartbeatMax = 4min;  // mobile networks commonly forget a silent connection after five
+
+/// Returns an interval of a peer within the bounds.
+inline Duration heartbeat_of(uint32_t ms) {
+  return std::clamp<Duration>(std::chrono::milliseconds(ms), kReportInterval, kHeartbeatMax);
+}
+/// Returns the time by which the next report of the origin may be later than that of an older release.
+inline Duration extra_silence(const Report& report) {
+  return heartbeat_of(report.heartbeat_ms) - kReportInterval;
+}
 
 }  // namespace ph::link
