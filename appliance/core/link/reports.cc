@@ -31,7 +31,7 @@ bool Reports::receive(const NodeId& sender, Report report, Instant now) {
     Entry& entry = known->second;
     // An age does not include the time in transit, so a copy that has gone round a circle of relays seems newer.
     const bool copy = entry.report.serial == report.serial;
-    if (copy && entry.sender == sender) entry.report.down = report.down;
+    if (copy && entry.sender == sender) amend(entry, report.down, report.heartbeat_ms);
     if (copy || made <= entry.made) return true;
   }
   const size_t weight = report_weight(report);
@@ -42,7 +42,7 @@ bool Reports::receive(const NodeId& sender, Report report, Instant now) {
   if (known != entries_.end()) erase(known);
   weight_ += weight;
   weights_[sender] += weight;
-  const Entry& stored = entries_[origin] = {std::move(report), sender, made};
+  const Entry& stored = entries_[origin] = {std::move(report), sender, made, ++changes_};
   origins_[stored.name()].push_back(origin);
   limit(stored.name());
   return true;
@@ -58,9 +58,22 @@ void Reports::limit(const Name& name) {
   }
 }
 
+void Reports::amend(Entry& entry, bool down, uint32_t heartbeat_ms) {
+  if (entry.report.down != down || entry.report.heartbeat_ms != heartbeat_ms) entry.change = ++changes_;
+  entry.report.down = down;
+  entry.report.heartbeat_ms = heartbeat_ms;
+}
+
 void Reports::disconnected(const NodeId& sender) {
-  if (const auto known = entries_.find(sender); known != entries_.end() && known->second.sender == sender)
-    known->second.report.down = true;
+  size_t relayed = weights_.contains(sender) ? weights_.at(sender) : 0;
+  if (const auto known = entries_.find(sender); known != entries_.end() && known->second.sender == sender) {
+    amend(known->second, true, 0);
+    relayed -= report_weight(known->second.report);
+  }
+  if (relayed == 0) return;
+  // Without their relay, the silence of these nodes no longer means that nothing has changed.
+  for (auto& [origin, entry] : entries_)
+    if (entry.sender == sender) amend(entry, entry.report.down, 0);
 }
 
 Reports::Entries::iterator Reports::erase(Entries::iterator entry) {
@@ -76,6 +89,9 @@ Reports::Entries::iterator Reports::erase(Entries::iterator entry) {
 void Reports::expire(Instant now) {
   const Duration keep = weight_ > kWeightMax / 2 ? kKeepCrowded : kKeep;
   for (auto it = entries_.begin(); it != entries_.end();) it = now - it->second.made > keep ? erase(it) : std::next(it);
+  for (auto& [origin, entry] : entries_)
+    if (entry.report.hops == 1 && is_overdue(entry.report, now - entry.made))
+      amend(entry, true, entry.report.heartbeat_ms);
 }
 
 std::vector<Report> Reports::list(Instant now) const {
@@ -93,6 +109,17 @@ std::string Reports::frames(const NodeId& receiver, size_t bytes, NodeId& cursor
     if (it->first != receiver && it->second.sender != receiver) others += encode(it->second.aged(now)).head;
   }
   return encode(own_.aged(now)).head + others;
+}
+
+std::optional<Report> Reports::next_changed(const NodeId& receiver, Cursor& cursor, Instant now) const {
+  if (cursor.origin.is_zero()) cursor.round = changes_;
+  for (auto it = entries_.upper_bound(cursor.origin); it != entries_.end(); ++it) {
+    if (it->second.change <= cursor.known || it->first == receiver || it->second.sender == receiver) continue;
+    cursor.origin = it->first;
+    return it->second.aged(now);
+  }
+  cursor = {.known = cursor.round};
+  return std::nullopt;
 }
 
 }  // namespace ph::link

@@ -12,14 +12,16 @@
 #include <utility>
 #include "base/time.h"
 #include "codec/link/report.h"
+#include "core/link/heartbeat.h"
 
 namespace ph::link {
 
-inline constexpr Duration kReportInterval = 5s;
-
-/// Returns true if two newer reports are missing. Each relay may delay a report by one interval.
+/// Returns true if the next report is late by two intervals. Each relay may delay a report by one interval.
+inline bool is_overdue(const Report& report, Duration age) {
+  return age > extra_silence(report) + kReportInterval * (2 + report.hops);
+}
 inline bool is_overdue(const Report& report) {
-  return std::chrono::milliseconds(report.age_ms) > kReportInterval * (2 + report.hops);
+  return is_overdue(report, std::chrono::milliseconds(report.age_ms));
 }
 
 class Reports {
@@ -42,17 +44,32 @@ class Reports {
   /// after the origin `cursor`, which is advanced, so that all origins take turns.
   std::string frames(const NodeId& receiver, size_t bytes, NodeId& cursor, Instant now) const;
 
+  /// The position of a connection in its round over all origins.
+  struct Cursor {
+    NodeId origin;
+    uint64_t known = 0;  // the receiver has the changes up to this one
+    uint64_t round = 0;  // the last change before this round
+  };
+  Report own(Instant now) const { return own_.aged(now); }
+  /// Returns the next report of another node that `receiver` lacks; nullopt ends a round.
+  std::optional<Report> next_changed(const NodeId& receiver, Cursor& cursor, Instant now) const;
+
+  const RelayLimit& relay_limit() const { return relay_limit_; }
+  void set_relay_limit(const RelayLimit& limit) { relay_limit_ = limit; }
+
  private:
   using Name = std::pair<NodeId, std::string>;  // the relay, or zero for a report of the sender itself, and the name
   struct Entry {
     Report report;
     NodeId sender;
     Instant made{};
+    uint64_t change = 0;
     Report aged(Instant now) const;
     Name name() const { return {sender == report.origin ? NodeId() : sender, report.name}; }
   };
   using Entries = std::map<NodeId, Entry>;  // by origin
   Entries::iterator erase(Entries::iterator entry);
+  void amend(Entry& entry, bool down, uint32_t heartbeat_ms);
   void limit(const Name& name);
 
   Entry own_;
@@ -60,6 +77,8 @@ class Reports {
   std::map<NodeId, size_t> weights_;             // by sender
   std::map<Name, std::vector<NodeId>> origins_;  // in the order of their last reports
   size_t weight_ = 0;
+  uint64_t changes_ = 0;
+  RelayLimit relay_limit_;
 };
 
 }  // namespace ph::link
