@@ -44,7 +44,8 @@ Gateway gateway_of(const link::Report& report, ByteView via, Instant contact) {
                          .site = clean_name(report.site),
                          .serial = report.serial,
                          .down = report.down,
-                         .state = report.state},
+                         .state = report.state,
+                         .heartbeat_ms = report.heartbeat_ms},
               .totals = {.routes = report.routes.size()},
               .via = clean_name(via),
               .contact = contact};

@@ -26,11 +26,15 @@ bool same_facts(const Gateway& one, const Gateway& other) {
          one.forgotten == other.forgotten;
 }
 
+Duration away_after(const Gateway& gateway) {
+  return Registry::kAwayAfter + link::extra_silence(gateway.report);
+}
+
 }  // namespace
 
 State Row::state(Instant now) const {
   if (silent) return State::silent;
-  return report.down || now - contact > Registry::kAwayAfter ? State::away : State::online;
+  return report.down || now - contact > away_after(*this) ? State::away : State::online;
 }
 
 void Registry::configure(Options options) {
@@ -73,7 +77,7 @@ Row* Registry::row_for(const std::string& name, Instant now) {
 void Registry::replace(Row& row, Gateway gateway, bool first_hand, Instant now) {
   if (gateway.report.origin != row.report.origin) {
     // A node that was installed again changes the id once. Two nodes with one name take turns.
-    if (gateway.report.origin == row.former && gateway.contact < row.former_at + kAwayAfter)
+    if (gateway.report.origin == row.former && gateway.contact < row.former_at + away_after(gateway))
       row.shared_until = now + kShownFor;
     row.former = row.report.origin;
     row.former_at = row.contact;
@@ -179,7 +183,9 @@ void Registry::sweep(Instant now) {
       it = rows_.erase(it);
       continue;
     }
-    const bool overdue = !row.forgotten && row.silent_after && age > *row.silent_after;
+    // A shorter `silent_after` needs a moment to reach the gateway, which keeps its earlier heartbeat until then.
+    const bool agreed = !row.report.down && age <= link::extra_silence(row.report) + 2 * link::kReportInterval;
+    const bool overdue = !row.forgotten && !agreed && row.silent_after && age > *row.silent_after;
     const bool silent = overdue && (row.silent || now - *started_ > *row.silent_after);
     if (std::exchange(row.silent, silent) != silent) row.stored.reset();
     ++it;
@@ -191,7 +197,7 @@ Registry::Unstored Registry::take_unstored(size_t rows_max, bool exact, Instant 
   std::erase_if(out.deleted, [this](const std::string& name) { return rows_.contains(name); });
   for (Row& row : rows_ | std::views::values) {
     if (out.rows.size() == rows_max) break;
-    const bool ended = exact || now - row.contact > kAwayAfter;
+    const bool ended = exact || now - row.contact > away_after(row);
     if (row.stored && (row.contact == *row.stored || (!ended && row.contact < *row.stored + kStoreEvery))) continue;
     row.stored = row.contact;
     out.rows.push_back(&row);

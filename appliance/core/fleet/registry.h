@@ -39,7 +39,7 @@ struct Row : Gateway {
 
 class Registry {
  public:
-  /// Longer than a relay needs to pass on the reports of 10,000 gateways.
+  /// Longer than a relay needs to pass on the reports of 10,000 gateways. A longer heartbeat adds to it.
   static constexpr Duration kAwayAfter = 1min;
   /// After a crash, the last contact of a gateway is too early by at most this time.
   static constexpr Duration kStoreEvery = 10min;
@@ -91,6 +91,8 @@ class Registry {
   const Row* find(ByteView name) const;
   bool is_forgotten(ByteView name) const;
   const Options& options() const { return options_; }
+  /// Returns nullopt if no table watches the name.
+  std::optional<Duration> silent_after(ByteView name) const;
   uint64_t changes() const { return changes_; }
   /// Returns how often a new name has found no room.
   uint64_t refused() const { return refused_; }
@@ -100,7 +102,6 @@ class Registry {
   Row* row_for(const std::string& name, Instant now);
   void replace(Row& row, Gateway gateway, bool first_hand, Instant now);
   void set_down(Row& row, bool down);
-  std::optional<Duration> silent_after(ByteView name) const;
 
   std::optional<Instant> started_;
   Options options_;
