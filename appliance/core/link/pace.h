@@ -3,6 +3,7 @@
 #pragma once
 
 #include <algorithm>
+#include <cmath>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -26,6 +27,13 @@ class Pace {
   static constexpr Duration kPauseMax = 4s;
   static constexpr uint64_t kRateMin = 50'000 / 8;  // bytes per second of the slowest supported link
 
+  static constexpr size_t kShortBatchMin = 2 * 1024;
+  static constexpr size_t kShortFlightMin = 6 * 1024;
+
+  Pace() = default;
+  /// `short_queue`: keeps less in flight on a slow link, at the cost of a slower start on a long and fast one.
+  explicit Pace(bool short_queue) : short_queue_(short_queue) {}
+
   /// State of the connection when a batch was sent.
   struct Departure {
     Instant at{};
@@ -38,11 +46,14 @@ class Pace {
   /// Call when a batch is sent while `in_flight` other bytes are unacknowledged.
   Departure sent(size_t bytes, size_t in_flight, Instant now) {
     const bool alone = in_flight == 0;
+    if (alone) fade(now);
     if (alone) acked_at_ = delay_at_ = now;
     return {now, acked_at_, acked_, alone, in_flight + bytes >= flight_bytes() / 2};
   }
   void acked(const Departure& left, size_t bytes, Instant now) {
     acked_ += bytes;
+    fade(now);
+    recent_ += static_cast<double>(bytes);
     acked_at_ = now;
     const Duration trip = now - left.at;
     delay_ = left.alone || delay_ == Duration{} ? trip : std::min(delay_, trip);
@@ -70,8 +81,10 @@ class Pace {
   /// Returns the maximum of unacknowledged bytes: the bytes of half a second, or of two round trips if these take
   /// longer.
   size_t flight_bytes() const {
-    if (rate() == 0) return kFlightFirst;
+    if (rate() == 0 && !short_queue_) return kFlightFirst;
     const double bytes = static_cast<double>(rate()) * std::chrono::duration<double>(flight_time()).count();
+    // A traffic shaper lets a burst pass at full speed, so the flight grows only by the bytes that have arrived.
+    if (short_queue_) return std::max(kShortFlightMin, static_cast<size_t>(std::min(bytes, kShortFlightMin + recent_)));
     return std::max(kFlightMin, static_cast<size_t>(std::min(bytes, 1e15)));
   }
   /// Returns the end of a pause in which no new batch should be sent, so that the delay of the empty link can be
@@ -84,17 +97,23 @@ class Pace {
 
   /// Returns the length of the next batch: a quarter of the flight, at most the bytes of one second.
   size_t batch_bytes() const {
+    if (short_queue_) return std::clamp(flight_bytes() / 8, kShortBatchMin, kBatchMax);
     if (rate() == 0) return kBatchFirst;
     return static_cast<size_t>(std::clamp<uint64_t>(std::min(rate(), flight_bytes() / 4), kBatchMin, kBatchMax));
   }
   /// Returns the length above which a batch that was made for a faster receiver is cut.
-  size_t batch_max() const { return rate() == 0 ? kBatchFirst : 2 * batch_bytes(); }
+  size_t batch_max() const { return rate() == 0 && !short_queue_ ? kBatchFirst : 2 * batch_bytes(); }
   /// Returns the time that the link may need for `bytes`.
   Duration time_for(size_t bytes) const { return std::chrono::milliseconds(bytes * 1000 / std::max(rate(), kRateMin)); }
 
  private:
   Duration flight_time() const { return std::max(kFlightTime, 2 * delay_); }
+  void fade(Instant now) {
+    if (short_queue_) recent_ *= std::exp(-std::chrono::duration<double>(now - acked_at_) / flight_time());
+  }
 
+  bool short_queue_ = false;
+  double recent_ = 0;   // with short_queue_: about the bytes acknowledged within the last flight_time()
   uint64_t acked_ = 0;  // total bytes
   Instant acked_at_{};
   uint64_t round_ = 0;  // acked_ at the beginning of the current round trip

@@ -70,6 +70,13 @@ class SenderCore final : public Sender {
   void connected(ReceiverIndex receiver, const Hello& peer, Instant now) override;
   void disconnected(ReceiverIndex receiver, std::string reason, Instant now) override;
   void received(ReceiverIndex receiver, const Frame& frame, Instant now) override;
+  void set_heartbeat(ReceiverIndex receiver, Duration interval) override {
+    connections_.set_heartbeat(receiver, interval);
+  }
+  void ping_early(ReceiverIndex receiver, Instant now) override {
+    state_.now = now;
+    connections_.ping_early(receiver);
+  }
   void durable(SourceIndex source, StreamId stream, ReceiverIndex receiver, Instant now) override;
   void counted(SourceIndex source, StreamId stream, Instant now) override;
   bool still_parked(StreamId stream, uint64_t from) override { return parking_.check_parked(stream, from); }
@@ -118,6 +125,7 @@ SourceIndex SenderCore::add_source(std::vector<SenderStream> streams, bool wants
   PH_ASSERT(!started_, "sources are added before start()");
   SourceIndex index = state_.sources.size();
   state_.sources.emplace_back().wants_far = wants_far;
+  if (index < state_.options.priorities.size()) state_.sources.back().priority = state_.options.priorities[index];
   for (const SenderStream& s : streams) open(state_, range_owners_, index, s).stored = true;
   return index;
 }
@@ -177,7 +185,7 @@ void SenderCore::received(ReceiverIndex receiver, const Frame& frame, Instant no
     peer.pinged = false;
   } else if (const auto* goodbye = std::get_if<Goodbye>(&frame)) {
     connections_.drop(receiver, "the receiver closed the connection: " + goodbye->reason);
-  } else {
+  } else if (!std::holds_alternative<Answer>(frame)) {
     connections_.drop(receiver, "a frame that only a sender sends");
   }
   finish();
@@ -201,6 +209,10 @@ void SenderCore::on(ReceiverIndex r, const Ack& ack) {
   }
   for (uint64_t attempt : ack.staged) range_owners_.staged(r, *s, attempt);
   s->duplicates += ack.duplicates;
+  if (!ack.accepted.empty() || !ack.staged.empty()) {
+    s->use[r].vain_holds = 0;
+    if (std::exchange(s->use[r].probing, false)) schedule_.activate(*s);
+  }
   window_.mark_dirty(*s);
   connections_.check_answers(r);
 }
@@ -209,6 +221,8 @@ void SenderCore::on(ReceiverIndex r, const Hold& hold) {
   SenderQueue* s = state_.find(hold.stream);
   if (!s) return;
   parking_.add_hold(r, *s, hold.reason);
+  ++s->use[r].vain_holds;
+  s->use[r].probing = false;
   schedule_.activate(*s);
   // The receiver has only acknowledged batches: it drops all others, and they may go elsewhere.
   std::vector<OutboundBatch*> back;
@@ -272,6 +286,7 @@ void SenderCore::offer(SourceIndex source, SenderBatch batch, Instant now) {
   PH_ASSERT(s->source == source, "a stream belongs to one source");
   PH_ASSERT(batch.first == s->next && batch.first < batch.last, "batches of a stream follow each other");
   s->next = batch.last;
+  flow_.offered(source, batch.packed.size());
   if (batch.fingerprint != 0) s->checkpoint = {batch.last, batch.fingerprint};
   // Leaves space for the frame header.
   if (batch.packed.size() > limits::kFrameMax - 256)
@@ -352,6 +367,7 @@ std::vector<ReceiverStatus> SenderCore::receivers() const {
 void SenderCore::connected(ReceiverIndex receiver, const Hello& hello, Instant now) {
   state_.now = now;
   if (state_.peers[receiver].state != ReceiverState::connecting) return;
+  flow_.connected(receiver);
   connections_.greet(receiver, hello);
   finish();
 }

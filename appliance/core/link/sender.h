@@ -56,7 +56,8 @@ namespace ph::link {
 using ReceiverIndex = size_t;  // a connection, see SenderOptions::connections
 using SourceIndex = size_t;
 
-/// Compression of EVENTS for receivers that support it. automatic: while the link is slower than compression.
+/// Compression of EVENTS for receivers that support it. automatic: while that costs little CPU time, or the link is
+/// slower than compression.
 enum class Compress : uint8_t { none, zstd, automatic };
 
 struct SenderOptions {
@@ -92,7 +93,8 @@ struct SenderOptions {
   bool strict_before = false;
   /// Maximum time to wait for an unreachable owner. Its ranges then go elsewhere, counted as rerouted.
   Duration strict_give_up = Duration::max();
-  std::string site{};  // of this node
+  std::string site{};                  // of this node
+  std::vector<uint32_t> priorities{};  // by source; missing ones are 0 (docs/priority.md)
 };
 
 /// Consecutive blocks of one stream, like port::Batch, which code in core/ cannot include.
@@ -282,9 +284,13 @@ class Sender {
   virtual void reached(ReceiverIndex receiver) = 0;
   virtual void connected(ReceiverIndex receiver, const Hello& peer, Instant now) = 0;
   virtual void disconnected(ReceiverIndex receiver, std::string reason, Instant now) = 0;
-  /// Processes RESUMED, ACK, CREDIT, HOLD, RELEASE, PING, PONG and GOODBYE. A frame that violates the protocol, such as
-  /// an ACK of positions that were never sent, causes a Disconnect with a reason.
+  /// Processes RESUMED, ACK, CREDIT, HOLD, RELEASE, PING, PONG and GOODBYE; ANSWER is only a sign of life. A frame that
+  /// violates the protocol, such as an ACK of positions that were never sent, causes a Disconnect with a reason.
   virtual void received(ReceiverIndex receiver, const Frame& frame, Instant now) = 0;
+  /// Sets the time without input after which this connection gets a PING. Default: a third of request_timeout.
+  virtual void set_heartbeat(ReceiverIndex receiver, Duration interval) = 0;
+  /// Sends a PING now if half of that time has passed, so that it shares a packet with another frame.
+  virtual void ping_early(ReceiverIndex receiver, Instant now) = 0;
   virtual void durable(SourceIndex source, StreamId stream, ReceiverIndex receiver, Instant now) = 0;
 
   /// The count of ReroutedUnasked for the stream is on disk.
@@ -308,6 +314,7 @@ class Sender {
   virtual size_t room() const = 0;
   /// The same for one source. Also 0 while many of its bytes are parked because of HOLD, so that the share of other
   /// sources stays free, and while one of its streams has kSpanMax batches above its settled position.
+  /// A source with a priority has room for one batch more than the others.
   virtual size_t room(SourceIndex source) const = 0;
   /// Returns the maximum length of the next batch: at most the bytes that the slowest receiver takes in a second.
   virtual size_t batch_bytes() const = 0;

@@ -62,7 +62,7 @@ bool SenderDispatch::pump_in_turns(SenderQueue& s) {
   // durable(), RELEASE or a receiver that becomes ready activates it again
   if (picked == Pick::stream_waits) return false;
   if (picked == Pick::found) {
-    flow_.cut_to_fit(b, state_.peers[chosen]);
+    flow_.cut_to_fit(b, chosen);
     launch(b, chosen);
   }
   schedule_.activate(s);
@@ -75,7 +75,7 @@ SenderDispatch::Pick SenderDispatch::pick(SenderQueue& s, ReceiverIndex& chosen)
   std::vector<ReceiverIndex> candidates, durable;
   for (size_t r = 0; r < state_.peers.size(); ++r) {
     const SenderPeer& peer = state_.peers[r];
-    if (peer.state != ReceiverState::ready || s.use[r].held) continue;
+    if (peer.state != ReceiverState::ready || s.use[r].held || s.use[r].probing) continue;
     if (!flow_.has_room(peer, weights)) {
       if (!flow_.has_credit(peer)) flow_.send_need(r);
       full = true;
@@ -84,6 +84,8 @@ SenderDispatch::Pick SenderDispatch::pick(SenderQueue& s, ReceiverIndex& chosen)
     candidates.push_back(r);
     if (s.use[r].state == ReceiverProgress::State::durable) durable.push_back(r);
   }
+  // The turn came because of the room of a receiver that gets only a probe. Its response activates the stream.
+  full = full && std::ranges::none_of(s.use, &ReceiverProgress::probing);
   if (candidates.empty()) return full ? Pick::receivers_full : Pick::stream_waits;
   if (std::find(durable.begin(), durable.end(), s.intended) != durable.end()) {
     chosen = std::exchange(s.intended, kNoReceiver);
@@ -136,6 +138,7 @@ bool SenderDispatch::pump_hashed(SenderQueue& s) {
     if (runs.empty() || r == kNoReceiver) continue;
     const SenderPeer& peer = state_.peers[r];
     if (peer.state != ReceiverState::ready || s.use[r].held) continue;  // a change of this activates the stream
+    if (s.use[r].probing) continue;                                     // the response activates it again
     if (s.use[r].state != ReceiverProgress::State::durable) {
       if (s.use[r].state == ReceiverProgress::State::unused) request_use(s, r);
       continue;  // durable() activates it again
@@ -149,7 +152,7 @@ bool SenderDispatch::pump_hashed(SenderQueue& s) {
       continue;
     }
     if (count_copies(s, b)) return launched;  // counted() activates it again
-    flow_.cut_to_fit(b, peer);
+    flow_.cut_to_fit(b, r);
     launch(b, r);
     launched = true;
   }
@@ -235,6 +238,7 @@ void SenderDispatch::launch(OutboundBatch& b, ReceiverIndex r) {
   peer.in_flight.emplace_hint(peer.in_flight.end(), b.flight, &b);
   b.departure = peer.pace.sent(b.size, peer.in_flight_bytes, state_.now);
   peer.in_flight_bytes += b.size;
+  use.probing = use.doubtful();
   use.sent_below = std::max(use.sent_below, b.last);
   const auto stripped =
       (peer.hello.features & features::origin) ? std::nullopt : without_origin_details(b.packed, b.first, b.last);
@@ -242,22 +246,19 @@ void SenderDispatch::launch(OutboundBatch& b, ReceiverIndex r) {
   Slice packed = stripped.value_or(b.packed);
   if (!(peer.hello.features & features::marks))
     packed = with_hidden_site(packed, b.first, b.last, peer.hello.site, state_.options.site).value_or(packed);
-  Slice compact = flow_.compressed(b, packed, peer);
   Encoded frame =
-      encode(Events{.stream = s.id,
-                    .settled = window_.settled_to_report(s),
-                    .hold_epoch = use.hold_epoch,
-                    .first = b.first,
-                    .last = b.last,
-                    .events = b.events,
-                    .codec = compact.empty() ? codecs::none : codecs::zstd,
-                    .wants_far = state_.sources[s.source].wants_far,
-                    .packed = compact.empty() ? packed : compact,
-                    .far = state_.sources[s.source].wants_far ? s.far : 0,
-                    .attempt = range_owners_.attempt_of(b),
-                    .checkpoint = (peer.hello.features & features::checkpoint) ? s.checkpoint : Checkpoint{}});
-  flow_.limit().take(frame.size(), state_.now);
-  peer.sent += compact.empty() ? frame.size() : frame.size() - compact.size() + packed.size();
+      flow_.frame_for(r, b,
+                      Events{.stream = s.id,
+                             .settled = window_.settled_to_report(s),
+                             .hold_epoch = use.hold_epoch,
+                             .first = b.first,
+                             .last = b.last,
+                             .events = b.events,
+                             .wants_far = state_.sources[s.source].wants_far,
+                             .packed = std::move(packed),
+                             .far = state_.sources[s.source].wants_far ? s.far : 0,
+                             .attempt = range_owners_.attempt_of(b),
+                             .checkpoint = (peer.hello.features & features::checkpoint) ? s.checkpoint : Checkpoint{}});
   state_.effects.emplace_back(effect::Send{r, std::move(frame)});
 }
 

@@ -11,12 +11,48 @@ namespace {
 // bytes per second; on a faster link compression does not pay
 constexpr uint64_t kWorthCompressing = 32 * 1024 * 1024;
 constexpr uint32_t kPlainAfterVain = 15;  // batches
+// Compression of this many bytes per second takes a few thousandths of a core. A short batch has a fixed cost.
+constexpr uint64_t kTrickleRate = 1024 * 1024;
+constexpr size_t kTrickleCostMin = 32 * 1024;
+constexpr size_t kProbeBytes = 512;
 
 }  // namespace
 
-Slice SenderFlow::compressed(const OutboundBatch& b, const Slice& packed, SenderPeer& peer) {
+void SenderFlow::offered(SourceIndex source, size_t bytes) {
+  SenderSource& s = state_.sources[source];
+  if (s.priority > 0) s.lead = total_room() > 0 ? 0 : s.lead + bytes;
+}
+
+Encoded SenderFlow::frame_for(ReceiverIndex r, const OutboundBatch& b, Events events) {
+  SenderPeer& peer = state_.peers[r];
+  const size_t plain = events.packed.size();
+  const bool trickle = state_.options.compress != Compress::none && is_trickle(plain);
+  const bool delta = trickle && (peer.hello.features & features::delta) && plain + kFrameHead <= kDeltaMax;
+  if (Slice compact = delta ? Slice() : compressed(b, events.packed, peer, trickle); !compact.empty()) {
+    events.codec = codecs::zstd;
+    events.packed = std::move(compact);
+  }
+  Encoded frame = encode(std::move(events));
+  peer.sent += frame.head.size() + plain;
+  if (delta) frame = deltas_[r].wrap(std::move(frame));
+  rate_.take(frame.size(), state_.now);
+  for (SenderSource& other : state_.sources)
+    if (other.priority > state_.sources[b.stream->source].priority) other.lead -= std::min(other.lead, b.size);
+  return frame;
+}
+
+/// Returns true if so little is sent that compression costs nothing to speak of. The rate of such a link is unknown,
+/// and its bytes may be paid for.
+bool SenderFlow::is_trickle(size_t bytes) {
+  if (trickle_.excess(state_.now) > RateBucket::kBurst) return false;
+  trickle_.take(std::max(bytes, kTrickleCostMin), kTrickleRate, state_.now);
+  return true;
+}
+
+/// Returns the compressed bytes of the batch; empty: send it uncompressed.
+Slice SenderFlow::compressed(const OutboundBatch& b, const Slice& packed, SenderPeer& peer, bool trickle) {
   if (state_.options.compress == Compress::none || !(peer.hello.features & features::zstd)) return {};
-  if (state_.options.compress == Compress::automatic) {
+  if (state_.options.compress == Compress::automatic && !trickle) {
     // Compress only if the link is the bottleneck: it is slow, and batches are waiting for it.
     if (peer.in_flight_bytes == b.size || peer.pace.rate() >= kWorthCompressing) return {};
     if (peer.plain_left > 0) {
@@ -36,10 +72,15 @@ bool SenderFlow::has_credit(const SenderPeer& peer) const {
   return peer.sent + state_.options.frame_min <= peer.credit;
 }
 
-void SenderFlow::cut_to_fit(OutboundBatch& b, const SenderPeer& peer) {
-  const uint64_t left = std::min<uint64_t>(peer.credit - peer.sent, peer.pace.batch_max() + kFrameHead);
+void SenderFlow::cut_to_fit(OutboundBatch& b, ReceiverIndex r) {
+  const SenderPeer& peer = state_.peers[r];
+  const size_t most = b.stream->use[r].doubtful() ? kProbeBytes : peer.pace.batch_max();
+  const uint64_t left = std::min<uint64_t>(peer.credit - peer.sent, most + kFrameHead);
   if (b.size + kFrameHead <= left || b.stream->batches.size() >= kSpanMax) return;
-  const auto at = cut_point(b.packed, b.first, b.last, left - std::min<uint64_t>(left, kFrameHead));
+  auto at = cut_point(b.packed, b.first, b.last, left - std::min<uint64_t>(left, kFrameHead));
+  // A probe whose first event is longer must not become the whole batch.
+  for (size_t more = 2 * most; !at && most == kProbeBytes && more < b.size; more *= 2)
+    at = cut_point(b.packed, b.first, b.last, more);
   if (!at) return;
   std::vector<OutboundBatch> pieces;
   uint64_t events = 0;
@@ -131,7 +172,10 @@ size_t SenderFlow::total_room() const {
 size_t SenderFlow::room_of(SourceIndex source) const {
   const SenderSource& s = state_.sources[source];
   if (s.parked >= state_.options.window_bytes / 2 || s.stretched > 0) return 0;
-  return total_room();
+  const size_t room = total_room();
+  if (room > 0 || s.priority == 0 || !state_.any_ready()) return room;
+  const size_t batch = std::min(next_batch_bytes(), state_.options.window_bytes / 8);
+  return s.lead < batch && window_.charged() + batch <= 2 * state_.options.window_bytes ? batch : 0;
 }
 
 }  // namespace ph::link

@@ -23,6 +23,11 @@ uint64_t far_owed_from(const SenderQueue& s) {
 namespace {
 
 constexpr int kProbeOutageShare = 60;  // delays are at most this part of the duration of the outage
+constexpr Duration kYoungOutage = 1min;
+constexpr int kStuckOutageShare = 10;
+constexpr Duration kStuckDelayMax = 10min;
+constexpr int kConnectTimeoutsMax = 4;
+constexpr Duration kPingAfterMax = 30s;  // without HEARTBEAT, a receiver closes a connection that is silent for 90 s
 
 }  // namespace
 
@@ -45,6 +50,8 @@ void SenderConnections::greet(ReceiverIndex receiver, const Hello& hello) {
   peer.reached = true;
   peer.node = hello.node;
   peer.hello = hello;
+  timing_[receiver].heartbeat = std::min(state_.options.request_timeout / 3, kPingAfterMax);
+  if (state_.now - peer.progress_at < state_.options.request_timeout / 2) timing_[receiver].connect_timeouts = 1;
   peer.progress_at = peer.received_at = state_.now;
   peer.credit = peer.sent = peer.owed = peer.allowance = 0;
   peer.pinged = peer.need_sent = false;
@@ -96,7 +103,6 @@ void SenderConnections::on_resumed(ReceiverIndex r, const Resumed& resumed) {
   peer.asked.pop_front();
   if (!peer.asked.empty()) return;
   peer.state = ReceiverState::ready;
-  peer.dropped_us = false;
   peer.retry_delay = state_.options.probe_min;
   if (state_.options.strict) range_owners_.publish_owned(r);
   parking_.look_at_all_parking();
@@ -186,29 +192,45 @@ bool SenderConnections::is_renewed(StreamId stream) const {
 
 void SenderConnections::check_connection(ReceiverIndex r, bool may_connect) {
   SenderPeer& peer = state_.peers[r];
-  const bool late = state_.now >= answer_due(peer);
+  const bool late = state_.now >= answer_due(r);
   switch (peer.state) {
     case ReceiverState::idle:
       if (may_connect && state_.now >= peer.retry_at) connect(r);
       break;
     case ReceiverState::connecting:
-      if (late) drop(r, "not connected within the request timeout");
+      if (!late) break;
+      timing_[r].connect_timeouts = std::min(2 * timing_[r].connect_timeouts, kConnectTimeoutsMax);
+      drop(r, "not connected within the request timeout");
       break;
     case ReceiverState::resuming:
       if (late) drop(r, "no RESUMED within the request timeout");
       break;
     case ReceiverState::ready:
       if (awaits_answer(r) && late) {
+        const bool loaded = peer.in_flight_bytes > Pace::kShortFlightMin;
         drop(r, "no progress within the request timeout");
+        // TCP repairs a loss behind all that is queued, so the flight itself may have been the cause.
+        if (loaded) peer.pace = Pace(true);
       } else if (peer.overtaken_flight != 0 && state_.now - peer.overtaken_at >= state_.options.request_timeout) {
         drop(r, "a batch stayed unanswered while later ones were acknowledged");
-      } else if (!awaits_answer(r) && state_.now - peer.received_at >= state_.options.request_timeout / 3) {
-        peer.pinged = true;
-        peer.progress_at = state_.now;
-        state_.send(r, Ping{state_.random.next()});
+      } else if (!awaits_answer(r) && state_.now - peer.received_at >= timing_[r].heartbeat) {
+        ping(r);
       }
   }
   expire(r);
+}
+
+void SenderConnections::ping(ReceiverIndex r) {
+  state_.peers[r].pinged = true;
+  state_.peers[r].progress_at = state_.now;
+  state_.send(r, Ping{});
+}
+
+void SenderConnections::ping_early(ReceiverIndex r) {
+  const SenderPeer& peer = state_.peers[r];
+  if (peer.state == ReceiverState::ready && !awaits_answer(r) &&
+      state_.now - peer.received_at >= timing_[r].heartbeat / 2)
+    ping(r);
 }
 
 Instant SenderConnections::connections_due() const {
@@ -218,9 +240,9 @@ Instant SenderConnections::connections_due() const {
     if (peer.state == ReceiverState::idle) {
       due = std::min(due, peer.retry_at);
     } else if (peer.state != ReceiverState::ready || awaits_answer(r)) {
-      due = std::min(due, answer_due(peer));
+      due = std::min(due, answer_due(r));
     } else {
-      due = std::min(due, peer.received_at + state_.options.request_timeout / 3);
+      due = std::min(due, peer.received_at + timing_[r].heartbeat);
     }
     if (state_.options.hash && peer.state != ReceiverState::ready && !peer.keyless)
       due = std::min(due, peer.away_since + state_.options.resume_timeout);
@@ -251,8 +273,10 @@ bool SenderConnections::awaits_answer(ReceiverIndex r) const {
 
 /// Returns when the receiver is disconnected if it makes no progress. Adds the time that the oldest batch in flight
 /// needs: a long line cannot be cut, and takes minutes on a slow link.
-Instant SenderConnections::answer_due(const SenderPeer& peer) const {
-  const Instant due = peer.progress_at + state_.options.request_timeout;
+Instant SenderConnections::answer_due(ReceiverIndex r) const {
+  const SenderPeer& peer = state_.peers[r];
+  const int timeouts = peer.state == ReceiverState::connecting ? timing_[r].connect_timeouts : 1;
+  const Instant due = peer.progress_at + timeouts * state_.options.request_timeout;
   return peer.in_flight.empty() ? due : due + peer.pace.time_for(peer.in_flight.begin()->second->size);
 }
 
@@ -265,7 +289,8 @@ void SenderConnections::lost(ReceiverIndex r, std::string reason) {
   SenderPeer& peer = state_.peers[r];
   const bool was_connected = peer.state == ReceiverState::ready || peer.state == ReceiverState::resuming;
   if (peer.state == ReceiverState::ready) peer.away_since = state_.now;
-  if (peer.reached && peer.state != ReceiverState::ready) peer.dropped_us = true;
+  peer.failure = peer.reached && !was_connected ? SenderPeer::Failure::before_hello : SenderPeer::Failure::unreached;
+  if (peer.state == ReceiverState::resuming) peer.failure = SenderPeer::Failure::before_resumed;
   peer.state = ReceiverState::idle;
   ++peer.failures;
   peer.last_error = std::move(reason);
@@ -287,7 +312,7 @@ void SenderConnections::lost(ReceiverIndex r, std::string reason) {
   }
   peer.in_flight.clear();
   peer.in_flight_bytes = 0;
-  peer.pace = {};  // the next path may be slower
+  if (was_connected) peer.pace = Pace(state_.has_priorities());  // the next path may be slower
   if (was_connected) parking_.look_at_all_parking();
   forget_connection(r);
   if (state_.options.strict) range_owners_.lose_range_owners(r);
@@ -319,19 +344,23 @@ void SenderConnections::forget_connection(ReceiverIndex r) {
   for (auto& [id, s] : state_.streams) {
     ReceiverProgress& use = s.use[r];
     use.asked = false;
-    use.hold_epoch = 0;
+    use.hold_epoch = use.vain_holds = 0;
+    use.probing = false;
     if (std::exchange(use.held, nullptr)) parking_.remove_holder(s);
   }
 }
 
 /// Returns the maximum delay between attempts. An attempt at a lost receiver costs almost nothing, so after a short
-/// outage the receiver is used again within a second or two; after an hour, seconds no longer matter. A receiver that
-/// responds and then closes the connection has a high load, so the delay increases at once. The receiver itself limits
-/// the rate of new connections (kAcceptsASecond).
+/// outage the receiver is used again within a second or two; after an hour, seconds no longer matter. That includes a
+/// load balancer that accepts and closes connections. The receiver itself limits their rate (kAcceptsASecond). One that
+/// sends HELLO but no RESUMED has a hanging disk, and each attempt costs a whole handshake.
 Duration SenderConnections::longest_delay(const SenderPeer& peer) const {
-  if (peer.dropped_us) return state_.options.probe_max;
-  Duration quick = std::min(state_.options.probe_quick, state_.options.probe_max);
-  return std::clamp((state_.now - peer.away_since) / kProbeOutageShare, quick, state_.options.probe_max);
+  const Duration outage = state_.now - peer.away_since, most = state_.options.probe_max;
+  const Duration quick = std::min(state_.options.probe_quick, most);
+  if (outage < kYoungOutage) return quick;
+  if (peer.failure == SenderPeer::Failure::before_resumed)
+    return std::clamp(outage / kStuckOutageShare, most, std::max(most, kStuckDelayMax));
+  return peer.failure == SenderPeer::Failure::before_hello ? most : std::clamp(outage / kProbeOutageShare, quick, most);
 }
 
 /// After resume_timeout without a response, the uncertain batches of the receiver go elsewhere. With one receiver they

@@ -42,15 +42,23 @@ class SenderConnections {
   /// holds a stream of this sender, it has no space to publish them. That can last, so PING checks whether the receiver
   /// still runs.
   bool awaits_answer(ReceiverIndex r) const;
+  void set_heartbeat(ReceiverIndex r, Duration interval) { timing_[r].heartbeat = interval; }
+  void ping_early(ReceiverIndex r);
   void drop(ReceiverIndex r, std::string reason);
   void lost(ReceiverIndex r, std::string reason);
 
  private:
+  struct Timing {
+    Duration heartbeat{};
+    int connect_timeouts = 1;  // request timeouts for the next attempt to reach HELLO
+  };
+
+  void ping(ReceiverIndex r);
   void ask(ReceiverIndex r);
   bool resume_stream(ReceiverIndex r, SenderQueue& s, const Resumed::Stream& reported);
   void resolve(ReceiverIndex r, SenderQueue& s);
   bool may_go_elsewhere(const OutboundBatch& b) const;
-  Instant answer_due(const SenderPeer& peer) const;
+  Instant answer_due(ReceiverIndex r) const;
   void lose_staged(ReceiverIndex r);
   void forget_connection(ReceiverIndex r);
   Duration longest_delay(const SenderPeer& peer) const;
@@ -63,6 +71,7 @@ class SenderConnections {
   SenderSchedule& schedule_;
   SenderWindow& window_;
   std::set<StreamId> renewed_;
+  std::vector<Timing> timing_ = std::vector<Timing>(state_.peers.size());
 };
 
 }  // namespace ph::link

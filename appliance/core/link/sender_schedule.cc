@@ -9,7 +9,9 @@ void SenderSchedule::activate(SenderQueue& s) {
   if (s.pending.empty()) return;
   Turns::Receivers takers = takers_of(s);
   const bool any = std::ranges::find(takers, true) != takers.end();
-  any ? turns_.add(s.turn, std::move(takers)) : turns_.remove(s.turn);
+  // A backlog with a priority takes turns here. Its share is decided when the sources are pulled.
+  const bool urgent = state_.sources[s.source].priority > 0 && s.pending.size() == 1 && !state_.options.hash;
+  any ? turns_.add(s.turn, std::move(takers), urgent) : turns_.remove(s.turn);
   count_waiting(s, any);
 }
 

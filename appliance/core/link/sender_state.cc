@@ -13,6 +13,7 @@ SenderState::SenderState(SenderOptions given, Random& randomness) : options(std:
       peer.options = options.receivers[place];
       peer.options.weight = std::max<uint32_t>(1, peer.options.weight);
       peer.place = place;
+      peer.pace = Pace(has_priorities());
       peer.retry_delay = options.probe_min;
     }
   }
@@ -29,6 +30,10 @@ void SenderState::send(ReceiverIndex r, const Frame& frame) {
 
 bool SenderState::any_ready() const {
   return std::ranges::any_of(peers, [](const SenderPeer& p) { return p.state == ReceiverState::ready; });
+}
+
+bool SenderState::has_priorities() const {
+  return std::ranges::any_of(options.priorities, [](uint32_t priority) { return priority > 0; });
 }
 
 }  // namespace ph::link

@@ -84,6 +84,10 @@ struct ReceiverProgress {
   uint64_t settled_earlier = 0;       // by the earlier runs, if they used this receiver
   uint64_t far_owed_from = 0;         // of its RESUMED
   uint64_t highest = 0;               // of its RESUMED
+  uint32_t vain_holds = 0;            // HOLDs since it last took events of the stream
+  bool probing = false;               // a probe has no response yet
+  /// Returns true if the receiver has released the stream and then stored nothing, so it only gets a short probe.
+  bool doubtful() const { return vain_holds >= 2; }
 };
 
 /// Strict: the only receiver that may publish a range, from the moment it has staged the range.
@@ -183,10 +187,11 @@ struct SenderPeer {  // Large class: the record of a receiver
   uint32_t plain_left = 0;  // number of batches to send uncompressed, because the last compression saved too little
   Instant retry_at{};
   Duration retry_delay{};
-  Instant away_since{};     // when it was last ready, or the start time
-  bool reached = false;     // the current attempt became a connection
-  bool dropped_us = false;  // it has closed a connection before it was ready
-  uint64_t uncertain = 0;   // batches with this receiver among `maybe`
+  Instant away_since{};  // when it was last ready, or the start time
+  bool reached = false;  // the current attempt became a connection
+  enum class Failure : uint8_t { unreached, before_hello, before_resumed };
+  Failure failure = Failure::unreached;  // how far the last attempt has come
+  uint64_t uncertain = 0;                // batches with this receiver among `maybe`
   Instant lost_at{};
   bool keyless = false;  // lost for so long that its partitions went to others
   bool expired = false;  // its uncertain batches may go elsewhere
@@ -198,6 +203,8 @@ struct SenderPeer {  // Large class: the record of a receiver
 
 struct SenderSource {
   bool wants_far = false;
+  uint32_t priority = 0;
+  size_t lead = 0;  // bytes offered while the other sources had no room, less those of lower priorities sent since
   size_t parked = 0;
   uint64_t stretched = 0;
   bool starving = true;  // room() was 0 at the last check
@@ -210,6 +217,7 @@ struct SenderState {
   SenderQueue* find(StreamId stream);
   void send(ReceiverIndex r, const Frame& frame);
   bool any_ready() const;
+  bool has_priorities() const;
 
   SenderOptions options;
   Random& random;

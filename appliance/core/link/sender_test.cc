@@ -546,11 +546,11 @@ TEST(Sender, probes_with_growing_delays_that_hello_does_not_reset) {
   Ready s(1);
   s.lose(0);
   Duration longest{}, first{};
-  for (int i = 0; i < 20; ++i) {
+  for (const Instant end = s.now() + 100s; s.now() < end;) {
     Instant lost = s.now();
     while (!has(s.take(), "connect r0")) s.pass(10ms);
     Duration waited = s.now() - lost;
-    if (i == 0) first = waited;
+    if (first == 0s) first = waited;
     longest = std::max(longest, waited);
     s.connected(0);
     s.lose(0);
@@ -587,12 +587,14 @@ TEST(Sender, probes_each_second_while_an_outage_is_young) {
   EXPECT_LE(late, 10s + 20ms);
 }
 
-// If a receiver accepts connections and closes them, with or without HELLO, the back-off increases each time.
+// If a receiver accepts connections and closes them, with or without HELLO, the back-off increases after the first
+// minute. Before, it may be a load balancer whose receiver restarts.
 TEST(Sender, probes_who_drops_it_with_growing_delays) {
   Ready s(1);
   s.lose(0);
   Duration longest{};
-  for (int i = 0; i < 12; ++i) {
+  for (const Instant away = s.now(); s.now() < away + 100s;) {
+    EXPECT_TRUE(s.now() > away + 1min || longest < 2s);
     Instant lost = s.now();
     while (!has(s.take(), "connect r0")) s.pass(10ms);
     longest = std::max(longest, s.now() - lost);

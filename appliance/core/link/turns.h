@@ -42,8 +42,8 @@ class Turns {
   };
 
   /// Adds the stream behind the others of its group. A waiting stream keeps its turn, unless `any_of` has additional
-  /// receivers.
-  void add(Place& place, Receivers any_of) {
+  /// receivers. `first`: adds it before the others.
+  void add(Place& place, Receivers any_of, bool first = false) {
     if (place.listed) {
       bool covered = true;
       for (size_t r = 0; r < any_of.size(); ++r) covered = covered && (!any_of[r] || place.group->first[r]);
@@ -51,7 +51,7 @@ class Turns {
       remove(place);
     }
     place.group = groups_.try_emplace(std::move(any_of)).first;
-    place.at = place.group->second.insert(place.group->second.end(), &place);
+    place.at = place.group->second.insert(first ? place.group->second.begin() : place.group->second.end(), &place);
     place.listed = true;
     ++size_;
   }
