@@ -315,6 +315,7 @@ void Intake::acknowledge(Arrival& arrival) {
   const auto& client = arrival.client;
   if (arrival.done) arrival.done(true);
   streams_->commit(key, arrival.fresh);
+  sessions_.stored(key);
   for (GapSeen& gap : placed.gaps) {
     if (gaps_.size() == kGapsShown) gaps_.pop_front();
     gaps_.push_back(std::move(gap));
@@ -352,7 +353,7 @@ void Intake::after_writes(port::Task task) {
 void Intake::arm_retry() {
   if (retry_->pending()) return;
   retry_->start(kRetryAfter, [this] {
-    sessions_.release([this](const HoldReasons& reasons) { return exists(reasons); });
+    sessions_.release([this](const HoldReasons& reasons) { return exists(reasons); }, loop_.now());
     if (sessions_.held_streams() > 0) arm_retry();
     for (const auto& [route, failed] : far_acks_.take_failed())
       for (const link::Range& records : failed.list()) far_reached(route, records);

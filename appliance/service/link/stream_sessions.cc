@@ -4,6 +4,11 @@
 #include <utility>
 
 namespace ph::relay {
+namespace {
+
+constexpr Duration kQuickAttemptsFor = 3s;
+
+}  // namespace
 
 StreamSessions::Session& StreamSessions::session(const Key& key, const Client& client) {
   auto& all = sessions_[key];
@@ -31,6 +36,7 @@ StreamSessions::Client StreamSessions::any(const Key& key) const {
 void StreamSessions::forget(const Key& key) {
   sessions_.erase(key);
   held_.erase(key);
+  stored(key);
 }
 
 void StreamSessions::sweep() {
@@ -38,6 +44,11 @@ void StreamSessions::sweep() {
     return std::ranges::all_of(of.second, [](const Session& s) { return s.client.expired(); });
   });
   std::erase_if(held_, [this](const auto& of) { return of.second.hold_sent && !sessions_.contains(of.first); });
+  std::erase_if(released_, [this](const auto& of) { return !sessions_.contains(of.first); });
+  std::erase_if(attempts_, [this](const auto& of) {
+    const auto stream = sessions_.lower_bound({of.first, 0, {}});
+    return stream == sessions_.end() || stream->first.sender != of.first;
+  });
 }
 
 bool StreamSessions::accepts(const Key& key, uint32_t epoch, const Client& client) {
@@ -53,7 +64,9 @@ bool StreamSessions::accepts(const Key& key, uint32_t epoch, const Client& clien
 uint64_t StreamSessions::hold(const Key& key, HoldReasons reasons) {
   if (held_.contains(key)) return 0;
   const uint64_t serial = next_hold_++;
-  held_[key] = {std::move(reasons), serial};
+  // Senders compete for the room in a queue, and one that pauses would lose each time.
+  const bool again = released_.erase(key) > 0 && reasons.route == SIZE_MAX && reasons.far_full.empty();
+  held_[key] = {.reasons = std::move(reasons), .serial = serial, .again = again};
   return serial;
 }
 
@@ -80,21 +93,44 @@ link::PauseReasons StreamSessions::pause_reasons() const {
   return out;
 }
 
-void StreamSessions::release(const std::function<bool(const HoldReasons&)>& exists) {
-  for (auto it = held_.begin(); it != held_.end();) {
-    if (!it->second.hold_sent || exists(it->second.reasons)) {
-      ++it;
-      continue;
-    }
-    const Key key = it->first;
-    it = held_.erase(it);
-    auto sessions = sessions_.find(key);
-    if (sessions == sessions_.end()) continue;
-    for (Session& s : sessions->second) {
-      auto client = s.client.lock();
-      if (std::exchange(s.hold_sent, false) && client) client->release(key.stream);
-    }
+void StreamSessions::release(const std::function<bool(const HoldReasons&)>& exists, Instant now) {
+  std::vector<Key> free;
+  std::map<NodeId, std::vector<Key>> doubtful;
+  for (const auto& [key, held] : held_)
+    if (held.hold_sent && !exists(held.reasons)) (held.again ? doubtful[key.sender] : free).push_back(key);
+  for (const Key& key : free) release(key);
+  for (auto& [sender, waiting] : doubtful)
+    for (const Key& key : next_attempts(std::move(waiting), now)) release(key);
+}
+
+/// Returns those of the streams of one sender that may try again now.
+std::vector<StreamSessions::Key> StreamSessions::next_attempts(std::vector<Key> waiting, Instant now) {
+  Attempts& attempts = attempts_.try_emplace(waiting.front().sender, Attempts{now, now}).first->second;
+  if (now - attempts.next > link::kHeartbeatMax) attempts = {now, now};  // another fault
+  if (now - attempts.since < kQuickAttemptsFor) return waiting;
+  if (now < attempts.next) return {};
+  // Streams without a connection cost nothing, and prove nothing.
+  const auto connected = std::ranges::partition(waiting, [this](const Key& key) { return !any(key); });
+  if (connected.empty()) return waiting;
+  const Key oldest = std::ranges::min(connected, {}, [this](const Key& key) { return held_.at(key).serial; });
+  attempts.next = now + std::min(now - attempts.since, std::max(any(oldest)->heartbeat, link::kHeartbeat) / 2);
+  waiting.erase(connected.begin(), connected.end());
+  waiting.push_back(oldest);
+  return waiting;
+}
+
+void StreamSessions::release(const Key& key) {
+  released_[key] = held_.extract(key).mapped().again;
+  const auto sessions = sessions_.find(key);
+  if (sessions == sessions_.end()) return;
+  for (Session& s : sessions->second) {
+    auto client = s.client.lock();
+    if (std::exchange(s.hold_sent, false) && client) client->release(key.stream);
   }
+}
+
+void StreamSessions::stored(const Key& key) {
+  if (const auto released = released_.extract(key); released && released.mapped()) attempts_.erase(key.sender);
 }
 
 }  // namespace ph::relay

@@ -27,6 +27,8 @@ class IntakeClient {
   virtual void consumed(uint64_t bytes) = 0;
   /// Returns the name of the sending node; empty: unknown.
   virtual std::string_view node_name() const { return {}; }
+
+  Duration heartbeat{};  // that the sender has chosen; zero: none
 };
 
 /// The reasons why a stream is held, until none of them exists.
@@ -62,8 +64,11 @@ class StreamSessions {
   /// Sends HOLD to all present sessions. HOLD promises that unacknowledged events are not stored here, so the caller
   /// first waits for events of the stream that are being written. RELEASE waits for HOLD.
   void send_hold(const Key& key, uint64_t serial);
-  /// Releases the streams for which `exists` returns false.
-  void release(const std::function<bool(const HoldReasons&)>& exists);
+  /// Releases the streams for which `exists` returns false. Only an attempt shows whether a failing disk works again,
+  /// and the sender pays for each. So after vain attempts, the streams of a sender take turns with growing pauses.
+  void release(const std::function<bool(const HoldReasons&)>& exists, Instant now);
+  /// Notes that events of the stream are durable.
+  void stored(const Key& key);
   bool held(const Key& key) const { return held_.contains(key); }
   size_t held_streams() const { return held_.size(); }
   /// Returns the reasons of these streams, as their senders get them.
@@ -79,12 +84,22 @@ class StreamSessions {
     HoldReasons reasons;
     uint64_t serial = 0;
     bool hold_sent = false;
+    bool again = false;  // nothing was stored since the last RELEASE
   };
+  /// The vain attempts of one sender.
+  struct Attempts {
+    Instant since{};
+    Instant next{};
+  };
+  void release(const Key& key);
+  std::vector<Key> next_attempts(std::vector<Key> waiting, Instant now);
   Session& session(const Key& key, const Client& client);
   static void send_hold_to(Session& session, StreamId stream, std::string_view text);
 
   std::map<Key, std::vector<Session>> sessions_;
   std::map<Key, Held> held_;
+  std::map<Key, bool> released_;  // and nothing stored since; with Held::again
+  std::map<NodeId, Attempts> attempts_;
   uint64_t next_hold_ = 1;
 };
 
