@@ -5,6 +5,7 @@
 
 #include "base/limits.h"
 #include "base/log.h"
+#include "codec/link/delta.h"
 #include "core/security/peer_network.h"
 #include "service/link/handshake.h"
 #include "service/link/report_intake.h"
@@ -53,6 +54,7 @@ class LinkServer::Session : public port::ConnectionHandler,
                      .incarnation = server_.options_.incarnation,
                      .features = link::features::zstd | link::features::need | link::features::ask |
                                  link::features::marks | link::features::checkpoint | link::features::owed |
+                                 link::features::delta | link::features::heartbeat |
                                  (server_.staging_ ? link::features::strict : 0) |
                                  (server_.options_.takes_origin ? link::features::origin : 0) |
                                  (server_.options_.reports ? link::features::report : 0) |
@@ -67,18 +69,20 @@ class LinkServer::Session : public port::ConnectionHandler,
     size_t taken = 0;
     while (!closing_) {
       if (resuming_ || connection_->answers_full()) return {taken, 0};
-      auto decoded = link::decode(bytes.substr(taken));
-      if (!decoded) {
-        protocol_error(decoded.error().to_string());
+      auto next = deltas_.peek(bytes.substr(taken));
+      if (!next) {
+        protocol_error(next.error().to_string());
         return {bytes.size(), 0};
       }
+      link::Decoded* const decoded = &next->decoded;
       if (!admitted_or_small(*decoded)) return {taken, 0};
       if (closing_) break;
       // In steps, so that a long frame over a slow way is seen to move.
       if (decoded->consumed == 0) return {taken, std::min(decoded->wanted, bytes.size() - taken + kProgressStep)};
       if (auto* frame = std::get_if<link::Frame>(&decoded->frame)) on_frame(*frame, decoded->consumed);
       memory_->finished(*this);
-      taken += decoded->consumed;
+      deltas_.pass(*next);
+      taken += next->taken;
     }
     return {bytes.size(), 0};
   }
@@ -147,16 +151,18 @@ class LinkServer::Session : public port::ConnectionHandler,
     if (closing_ || (ready_ && peers && peers->revision() != rules_revision_ && !keeps_node_id())) return;
     if (std::exchange(interest_due_, false)) send_interest();
     if (ready_) reports_.note_input(hello_, last_input_);
+    if (const auto limits = ready_ ? reports_.new_limits(hello_) : std::nullopt) send(*limits);
+    const bool verified = !connection_->peer().certificate_name.empty();
     if (!ready_ && requests_.used()) {
       if (!requests_.active(now)) end("no further request");
-    } else if (!ready_ && now - opened_ > limits::kHandshakeTimeout) {
+    } else if (!ready_ && now - opened_ > (verified ? port::kSlowHandshakeTimeout : limits::kHandshakeTimeout)) {
       ++server_.stats_.handshake_timeouts;
       log_warn("link_handshake_timed_out", {{"peer", peer()}});
       closing_ = true;
       connection_->close(Duration::zero());
     } else if (waiting() || resuming_ || connection_->answers_full()) {
       return;  // this node does not read
-    } else if (now - last_input_ > kIdleTimeout) {
+    } else if (now - last_input_ > heartbeat + kIdleTimeout) {
       log_warn("link_session_silent", {{"peer", peer()}, {"node", hello_.name}});
       closing_ = true;
       connection_->close(Duration::zero());
@@ -303,6 +309,8 @@ class LinkServer::Session : public port::ConnectionHandler,
       if (!reports_.take(hello_, std::move(*report), last_input_)) ++server_.stats_.reports_refused;
     } else if (auto* tally = std::get_if<link::Tally>(&frame)) {
       if (!reports_.take(hello_, *tally)) ++server_.stats_.tallies_refused;
+    } else if (auto* chosen = std::get_if<link::Heartbeat>(&frame)) {
+      heartbeat = link::heartbeat_of(chosen->interval_ms);
     } else if (auto* ping = std::get_if<link::Ping>(&frame)) {
       send(link::Pong{ping->token});
     } else if (auto* bye = std::get_if<link::Goodbye>(&frame)) {
@@ -387,6 +395,7 @@ class LinkServer::Session : public port::ConnectionHandler,
     reports_.note_input(hello_, last_input_);
     log_info("link_session_opened",
              {{"peer", peer()}, {"node", hello.name}, {"site", hello.site}, {"target", hello.target}});
+    if (const auto limits = reports_.new_limits(hello_)) send(*limits);
     flush();
   }
 
@@ -470,6 +479,7 @@ class LinkServer::Session : public port::ConnectionHandler,
   ReportIntake reports_{{server_.options_.self, server_.options_.peers, server_.options_.reports,
                          server_.options_.gateways, server_.options_.tallies}};
   RequestIntake requests_;
+  link::DeltaReader deltas_;
   uint64_t rules_revision_ = 0;  // of Peers, at the last check
   uint64_t target_ = 0;
   Instant opened_ = server_.loop_.now();
@@ -515,7 +525,9 @@ Result<> LinkServer::start() {
                             {.tls = options_.tls,
                              .connections_max = options_.connections_max,
                              .accepts_a_second = kAcceptsASecond,
-                             .idle_accepts_a_second = options_.tls ? kIdleAcceptsASecond : 0},
+                             .idle_accepts_a_second = options_.tls ? kIdleAcceptsASecond : 0,
+                             .handshake_timeout = port::kSlowHandshakeTimeout,
+                             .tcp_keepalive = false},
                             [this](std::unique_ptr<port::Connection>&& c) { return accepted(std::move(c)); }));
   log_info("link_listening", {{"address", listener_->local().to_string()}, {"tls", options_.tls != nullptr}});
   tick();

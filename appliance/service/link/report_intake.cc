@@ -1,6 +1,7 @@
 #include "service/link/report_intake.h"
 
 #include <algorithm>
+#include <utility>
 
 namespace ph::relay {
 
@@ -16,6 +17,7 @@ bool ReportIntake::take(const link::Hello& sender, link::Report report, Instant 
     list_relayed(sender, report, now);
   } else {
     if (parts_.gateways && report.origin != parts_.self) parts_.gateways->refused_relay(sender.name, now);
+    refused_ = true;
     return false;
   }
   return parts_.reports && parts_.reports->receive(sender.node, std::move(report), now);
@@ -40,6 +42,25 @@ void ReportIntake::note_input(const link::Hello& sender, Instant at) {
   if (!parts_.gateways || at <= contact_at_ + kContactStep) return;
   contact_at_ = at;
   parts_.gateways->heard(sender.node, sender.name, sender.site, at);
+}
+
+std::optional<link::Heartbeat> ReportIntake::new_limits(const link::Hello& sender) {
+  if (!(sender.features & link::features::heartbeat)) return std::nullopt;
+  link::RelayLimit relayed = parts_.reports ? parts_.reports->relay_limit() : link::RelayLimit();
+  Duration own = relayed.interval;
+  if (parts_.gateways) {
+    if (const auto watched = parts_.gateways->silent_after(fleet::clean_name(sender.name)))
+      own = std::min(own, link::heartbeat_within(*watched));
+    // The names behind a relay are not known in advance.
+    for (const fleet::Watch& watch : parts_.gateways->options().watches)
+      relayed = std::min(relayed, link::RelayLimit{link::heartbeat_within(watch.silent_after)});
+  }
+  const link::Heartbeat limits{static_cast<uint32_t>(own / 1ms), static_cast<uint32_t>(relayed.interval / 1ms),
+                               relayed.hops};
+  const uint64_t revision = parts_.peers ? parts_.peers->revision() : 0;
+  const bool new_rights = std::exchange(rules_revision_, revision) != revision && std::exchange(refused_, false);
+  if (std::exchange(limits_, limits) == limits && !new_rights) return std::nullopt;
+  return limits;
 }
 
 }  // namespace ph::relay

@@ -31,10 +31,16 @@ class ReportIntake {
   /// `at`: when the last bytes of the sender arrived.
   void note_input(const link::Hello& sender, Instant at);
 
+  /// Returns the HEARTBEAT for the sender if it is new: at first, and when limits or rights have changed.
+  std::optional<link::Heartbeat> new_limits(const link::Hello& sender);
+
  private:
   void list_relayed(const link::Hello& sender, const link::Report& report, Instant now) const;
 
   const Parts parts_;
+  link::Heartbeat limits_;               // as sent
+  uint64_t rules_revision_ = 0;          // at that time
+  bool refused_ = false;                 // a relayed report since
   Instant contact_at_ = Instant::min();  // the last one that the registry has from this connection
 };
 
