@@ -1,6 +1,7 @@
 #include "daemon/fleet_member.h"
 
 #include "base/log.h"
+#include "core/settings/fleet.h"
 #include "host/helper/durable_file.h"
 #include "service/events/output_context.h"
 #include "service/fleet/api.h"
@@ -108,7 +109,8 @@ void FleetMember::take_standing(const Answer& answer) {
   const bool receives = !options().issuers.empty();
   if (receives && standing->revocations != stored_revocations_)
     return fetch_revocations(std::make_shared<fleet::Document>(standing->revocations, ""));
-  uint64_t pause_ms = (receives || standing->renew ? soon : kPollsOfStanding * options().poll) / 1ms;
+  uint64_t pause_ms =
+      (receives || standing->renew ? soon : kPollsOfStanding * settings::idle_poll(parts_.in_use())) / 1ms;
   if (standing->valid_ms > 0) pause_ms = std::min(pause_ms, standing->valid_ms);
   end_contact({}, std::chrono::milliseconds(pause_ms));
 }
@@ -211,7 +213,7 @@ void FleetMember::add_alarms(std::vector<admin::Alarm>& to) const {
   else if (!trouble_.empty() && trouble_since_ < long_ago)
     to.push_back({"fleet_manager_unreachable", "upstream " + options().upstream, trouble_});
   if (options().allow.empty()) return;
-  if (agent_heard_ < long_ago)
+  if (agent_heard_ < loop_.now() - kPollsBeforeAlarm * settings::idle_poll(parts_.in_use()))
     to.push_back({"fleet_agent_missing", "fleet", "plans are permitted, but the fleet agent does not ask for them"});
   if (is_failure(progress_.phase))
     to.push_back({"fleet_plan_failed", "plan " + std::to_string(progress_.serial),

@@ -37,7 +37,8 @@ const Table<Fleet>& fleet_table() {
                "Local time in which a plan may restart the machine for an update. Default: any time.")
               .like("\"02:00-05:00\""),
           duration("poll", &Fleet::poll, 1s, 3min,
-                   "Mean time between two requests for a plan. A relay fetches revocations three times as often."),
+                   "Mean time between two requests for a plan; ten times as long on an idle metered upstream. A relay "
+                   "fetches revocations three times as often."),
           size("updates_max", &Fleet::updates_max, Bytes{0}, kTiB,
                "Disk space of a manager or relay for updates. Above it, the oldest file that no rollout needs is "
                "deleted."),
@@ -92,6 +93,13 @@ void write_fleet(const Fleet& from, std::string& out) {
   fleet_table().write(from, out);
   manager_table().write(from.manager, out);
   watch_table().write(from.list.watches, out);
+}
+
+Duration idle_poll(const Settings& settings) {
+  constexpr int kMeteredPolls = 10;
+  for (const Upstream& upstream : settings.upstreams)
+    if (upstream.metered && upstream.name == settings.fleet.upstream) return kMeteredPolls * settings.fleet.poll;
+  return settings.fleet.poll;
 }
 
 }  // namespace ph::settings

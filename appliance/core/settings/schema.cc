@@ -364,6 +364,9 @@ const Table<Route>& route_table() {
               "When a source file or PUBLISH is released. local: when the next node (for MQTT: this "
               "node) has the events on disk. far: when the last node on the path to every target has "
               "them on disk."),
+          integer("priority", &Route::priority, 0, 9,
+                  "On a link to another node, routes with a higher priority are sent first. The others keep a share. "
+                  "Above 0, events never wait for a batch of `upstream.metered`."),
           choice<Route, Forward, Forward>(
               "forward", &Route::forward, {{"all", Forward::all}, {"subscribed", Forward::subscribed}},
               "For a route with topics and one upstream. all: send all messages. subscribed: store "

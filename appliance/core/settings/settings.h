@@ -90,6 +90,7 @@ struct Route {
   std::optional<MessageFormat> format;
   bool origin = false;
   std::vector<filter::Rule> filters{};
+  uint32_t priority = 0;
   bool is_default() const { return categories.empty() && topics.empty(); }
   bool operator==(const Route&) const = default;
 };

@@ -170,14 +170,19 @@ std::vector<Key<Upstream>> link_keys() {
            {"zstd", LinkCompress::zstd},
            {"auto", LinkCompress::automatic},
            {"gzip", LinkCompress::gzip}},
-          "Compression on the link. auto: zstd while events are waiting and a receiver takes less "
-          "than 32 MiB/s. With protocol = \"lsd\" or \"http\": gzip or, by default, none. With \"kafka\" also zstd."),
+          "Compression on the link. auto: up to 1 MiB/s always, and above that while events are waiting and a receiver "
+          "takes less than 32 MiB/s. With protocol = \"lsd\" or \"http\": gzip or, by default, none. With \"kafka\" "
+          "also zstd."),
+      flag("metered", &Upstream::metered,
+           "Trade latency for fewer bytes: events of routes without a `priority` wait up to 30 s for a batch, and "
+           "heartbeats, reports and requests for plans are rarer."),
       integer("live_ratio", &Upstream::live_ratio, 0, 100,
               "If a category has a backlog of old files: number of batches from its newest file for "
               "each batch from older files. 0: strictly oldest first.")
           .formerly("live_share"),
       duration("connect_timeout", &Upstream::connect_timeout, 100ms, 60s,
-               "Timeout for the connection to each address of a name. The lookup of the name has 15 s in addition."),
+               "Timeout for the first connection to each address of a name. After a timeout it grows, up to 16 s. The "
+               "lookup of the name has 15 s in addition."),
       upstream_proxy_key(),
       duration("request_timeout", &Upstream::request_timeout, 1s, std::chrono::hours(1),
                "Timeout without progress after which the events of a receiver go to another one."),
@@ -285,6 +290,7 @@ const std::vector<KeyUse>& key_uses() {
   using enum Protocol;
   static const std::vector<KeyUse> uses = {
       {"balance", {link}},
+      {"metered", {link}},
       {"rate", {link, mqtt}},
       {"window_max", {link, lsd, mqtt, kafka}},
       {"resume_timeout", {link}},

@@ -66,6 +66,7 @@ struct Upstream {
   RateSchedule rate;
   uint32_t connections = 1;  // per address; parse() sets 4 for protocol lsd if the key is missing
   LinkCompress compress = LinkCompress::automatic;
+  bool metered = false;
   uint32_t live_ratio = 3;  // batches of new events for each batch of a backlog
   Duration connect_timeout = 1s;
   std::string proxy;  // URL (proxy.h); empty: none

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "base/log.h"
+#include "core/settings/fleet.h"
 #include "host/helper/durable_file.h"
 #include "host/revisions/revert_timer.h"
 #include "host/update/install.h"
@@ -59,7 +60,8 @@ Error FleetAgent::run() {
 
 Duration FleetAgent::pause() {
   if (std::exchange(news_, false)) return {};
-  const Duration poll = random_.jitter(config_.settings.fleet.poll);
+  const Duration poll =
+      random_.jitter(is_under_way(state_.phase) ? config_.settings.fleet.poll : settings::idle_poll(config_.settings));
   return soak_end_ ? std::min(poll, std::max<Duration>(*soak_end_ - io::steady_now(), 1s)) : poll;
 }
 
