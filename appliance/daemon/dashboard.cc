@@ -198,7 +198,7 @@ void Dashboard::report_links() {
                              .state = parts_.state()},
                             loop.now());
   storage.reports().expire(loop.now());
-  for (const auto& upstream : parts_.assembly.events().targets().links()) upstream->report(storage.reports());
+  relay::send_reports(storage.reports(), parts_.assembly.events().targets().links());
 }
 
 }  // namespace ph

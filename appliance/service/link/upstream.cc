@@ -9,13 +9,14 @@
 #include "base/log.h"
 #include "service/events/loop_stop.h"
 #include "service/link/handshake.h"
+#include "service/link/reporter.h"
 
 namespace ph::relay {
 namespace {
 
-// Reports of other nodes in one interval: at most this size, and this part of a link that is limited or full.
+// Reports of other nodes in one interval: at most this size.
 constexpr uint64_t kRelayedReportsMax = 256UL * 1024;
-constexpr uint64_t kRelayedReportsShare = 20;
+constexpr Duration kMeteredProbeMax = 1min;
 // Of resume_timeout. A relay that only restarts should not cause a second copy of its whole queue.
 constexpr int kGoneAfterTimeouts = 6;
 constexpr std::string_view kWrongPort = "; is this a posthouse link port, and does it use TLS?";
@@ -24,6 +25,10 @@ constexpr std::string_view kWrongPort = "; is this a posthouse link port, and do
 /// link frame does, because its fifth byte is the version 1.
 bool is_tls_alert(ByteView bytes) {
   return bytes.size() >= 5 && bytes[0] == 21 && bytes[1] == 3 && bytes[3] == 0 && bytes[4] == 2;
+}
+
+bool is_full(const link::Sender& sender) {
+  return sender.room() == 0 && sender.unacked_bytes() > 0;
 }
 
 }  // namespace
@@ -41,7 +46,7 @@ class Upstream::Link : public port::ConnectionHandler {
   void open() {
     opened_ = hello_received_ = false;
     goodbye_.clear();
-    acked_at_report_ = acked_at_tallies_ = 0;
+    heartbeat_max_.reset();
     ++attempt_;
     connection_ = up_.network_.connect(up_.address(index_).endpoint, up_.connect_options(), *this);
   }
@@ -53,7 +58,9 @@ class Upstream::Link : public port::ConnectionHandler {
   void send(link::Encoded&& frame, bool answer = false) {
     if (!connection_) return;
     if (answer) return connection_->answer(frame.head);
+    const size_t bytes = frame.size();
     send_frame(*connection_, std::move(frame));
+    if (reporter_) reporter_->frame_sent(bytes);
   }
   /// Logs why a connection ended, or could not be opened. A receiver that stays unreachable is logged once for each
   /// cause.
@@ -71,27 +78,16 @@ class Upstream::Link : public port::ConnectionHandler {
     send(link::encode(link::InterestAsk{{asks.begin(), asks.end()}}));
   }
   const std::string& peer_site() const { return peer_site_; }  // from its latest HELLO; empty: never connected
+  const link::RelayLimit& relay_limit() const { return relay_limit_; }
   /// Returns false if the connection cannot carry reports.
-  bool report(const link::Reports& reports, uint64_t relayed_max) {
-    if (!connection_ || !hello_received_ || !supports_reports_) return false;
-    const uint64_t before = std::exchange(acked_at_report_, connection_->bytes_acked());
-    const uint64_t moved = acked_at_report_ - before;
-    if (connection_->unsent_bytes() > 0) relayed_max = std::min(relayed_max, moved / kRelayedReportsShare);
-    connection_->send_copy(reports.frames(peer_.id(), relayed_max, last_reported_, up_.loop_.now()));
+  bool report(const link::Reports& reports, Reporter::Budget budget) {
+    if (!reporter_ || !(features_ & link::features::report)) return false;
+    if (heartbeat_max_ && chosen_heartbeat() != reporter_->heartbeat()) agree();
+    if (reporter_->report(reports, budget)) up_.sender_->ping_early(index_, up_.loop_.now());
     return true;
   }
-  /// Tallies get the same share of a limited or full link as relayed reports.
-  void send_tallies(uint64_t bytes_max) {
-    if (!connection_ || !hello_received_) return;
-    const uint64_t acked = connection_->bytes_acked(), moved = acked - std::exchange(acked_at_tallies_, acked);
-    if (connection_->unsent_bytes() > 0) bytes_max = std::min(bytes_max, moved / kRelayedReportsShare);
-    while (tally_bytes_ < bytes_max) {
-      std::optional<std::string> body = up_.options_.tallies->next(address());
-      if (!body) break;
-      tally_bytes_ += body->size();
-      send(link::encode(link::Tally{std::move(*body)}));
-    }
-    tally_bytes_ -= std::min(tally_bytes_, bytes_max);
+  void send_tallies(Reporter::Budget budget, bool held) {
+    if (reporter_) reporter_->send_tallies(*up_.options_.tallies, address(), budget, held);
   }
   /// Returns the reason if the connection cannot carry the request.
   std::string request(const link::Ask& ask) {
@@ -100,14 +96,17 @@ class Upstream::Link : public port::ConnectionHandler {
     if (connection_->unsent_bytes() > up_.options_.window_bytes + limits::kFrameMax)
       return "the receiver does not read";
     send(link::encode(ask));
+    reporter_->request_sent();
     return {};
   }
 
   // --- port::ConnectionHandler
   void on_open(port::Connection&) override {
     opened_ = true;
-    handshake_->start(limits::kHandshakeTimeout,
-                      [this] { fail("no answer: connected, but no HELLO within the handshake timeout"); });
+    handshake_->start(hello_timeout_, [this] {
+      hello_timeout_ = std::min(2 * hello_timeout_, port::kSlowHandshakeTimeout);
+      fail("no answer: connected, but no HELLO within the handshake timeout");
+    });
     up_.sender_->reached(index_);
     send(link::encode(link::Hello{.node = up_.options_.self,
                                   .name = up_.options_.node_name,
@@ -116,14 +115,17 @@ class Upstream::Link : public port::ConnectionHandler {
                                   .incarnation = up_.options_.incarnation,
                                   .channel = channel_,
                                   .attempt = attempt_,
+                                  .features = link::features::heartbeat,
                                   .wall_time = up_.loop_.wall_now()}));
   }
   port::Consumed on_data(port::Connection&, ByteView bytes) override {
+    const Instant before = std::exchange(input_at_, up_.loop_.now());
+    if (hello_received_) idle_limit_.survived(input_at_ - before);
     size_t taken = 0;
     while (connection_) {
       if (connection_->answers_full()) return {taken, 0};
       if (!hello_received_ && is_tls_alert(bytes.substr(taken))) {
-        fail("the receiver uses TLS, and this upstream does not (upstream.tls)");
+        refused("the receiver uses TLS, and this upstream does not (upstream.tls)");
         break;
       }
       auto decoded = link::decode(bytes.substr(taken));
@@ -156,20 +158,24 @@ class Upstream::Link : public port::ConnectionHandler {
   }
 
   void on_frame(link::Frame& frame) {
-    if (auto* refuse = std::get_if<link::Refuse>(&frame)) return fail("refused: " + refuse->reason);
+    if (auto* refuse = std::get_if<link::Refuse>(&frame)) return refused("refused: " + refuse->reason);
     if (auto* bye = std::get_if<link::Goodbye>(&frame)) goodbye_ = "the receiver closed the connection: " + bye->reason;
     if (auto* hello = std::get_if<link::Hello>(&frame)) {
       if (hello_received_) return fail("a second HELLO");
       if (auto reason = handshake_fault(*hello, connection_->peer(), up_.options_.self); !reason.empty()) {
         send(link::encode(link::Refuse{reason}));
-        return fail(reason);
+        return refused(reason);
       }
       hello_received_ = true;
       peer_name_ = hello->name;
       peer_site_ = hello->site;
       peer_ = event::NodeMark(hello->node, hello->name);
       features_ = hello->features;
-      supports_reports_ = hello->features & link::features::report;
+      reporter_.emplace(Reporter::Options{up_.options_.metered, up_.options_.compress != link::Compress::none}, *hello,
+                        *connection_, up_.loop_);
+      // A receiver of an older release expects a new report of each origin in each interval.
+      if ((features_ & link::features::report) && !(features_ & link::features::heartbeat))
+        relay_limit_ = {link::kReportInterval};
       supports_requests_ = hello->features & link::features::ask;
       supports_interest_ = hello->features & link::features::interest;
       if (up_.options_.tallies) up_.options_.tallies->connected(address(), *hello);
@@ -186,8 +192,10 @@ class Upstream::Link : public port::ConnectionHandler {
     } else if (!hello_received_) {
       return fail("a frame before HELLO");
     } else if (auto* answer = std::get_if<link::Answer>(&frame)) {
+      up_.sender_->received(index_, frame, up_.loop_.now());
       if (up_.requester_) up_.requester_->answered(place(), std::move(*answer));
-      return;
+    } else if (auto* most = std::get_if<link::Heartbeat>(&frame)) {
+      on_heartbeat(*most);
     } else if (auto* interest = std::get_if<link::Interest>(&frame)) {
       if (up_.options_.remote_interest && up_.askers_[place()] == index_)
         up_.options_.remote_interest->update(up_.options_.name, address(), *interest);
@@ -195,6 +203,7 @@ class Upstream::Link : public port::ConnectionHandler {
     } else if (std::holds_alternative<link::Resumed>(frame)) {
       on_resumed(frame);
     } else {
+      if (std::holds_alternative<link::Ack>(frame)) reporter_->acknowledged();
       up_.sender_->received(index_, frame, up_.loop_.now());
     }
     up_.soon();
@@ -217,7 +226,32 @@ class Upstream::Link : public port::ConnectionHandler {
     up_.far_check_->connected(index_, features_);
   }
 
+  void on_heartbeat(const link::Heartbeat& most) {
+    heartbeat_max_ = link::heartbeat_of(most.interval_ms);
+    relay_limit_ = {};
+    if (most.hops < limits::kHopsMax)
+      relay_limit_ = {link::heartbeat_of(most.relayed_ms), static_cast<uint8_t>(most.hops + 1)};
+    agree();
+  }
+  Duration chosen_heartbeat() const {
+    const Duration wish = up_.options_.metered ? link::kHeartbeatMax : link::kHeartbeat;
+    return std::min({wish, *heartbeat_max_, idle_limit_.interval(up_.loop_.now())});
+  }
+  void agree() {
+    reporter_->agree(chosen_heartbeat());
+    // A short request_timeout asks for a quick failover, also of an idle link.
+    if (up_.options_.metered || up_.options_.request_timeout >= limits::kRequestTimeout)
+      up_.sender_->set_heartbeat(index_, std::max(reporter_->heartbeat(), link::IdleLimit::kMin));
+  }
+
+  void refused(std::string reason) {
+    connection_->refused(reason);
+    fail(std::move(reason));
+  }
+
   void ended() {
+    if (reporter_) idle_limit_.broke(std::min(up_.loop_.now() - input_at_, reporter_->heartbeat()), up_.loop_.now());
+    reporter_.reset();
     up_.far_check_->disconnected(index_);
     up_.link_ended(place());
   }
@@ -256,12 +290,13 @@ class Upstream::Link : public port::ConnectionHandler {
   uint64_t features_ = 0;
   uint64_t ids_serial_ = 0;  // of RenewedIds, when the receiver last resumed
   bool supports_interest_ = false;
-  bool supports_reports_ = false;
   bool supports_requests_ = false;
-  NodeId last_reported_;  // origin
-  uint64_t acked_at_report_ = 0;
-  uint64_t acked_at_tallies_ = 0;
-  uint64_t tally_bytes_ = 0;  // sent beyond their share
+  std::optional<Reporter> reporter_;       // from HELLO to the end of the connection
+  std::optional<Duration> heartbeat_max_;  // of the receiver
+  link::RelayLimit relay_limit_;
+  link::IdleLimit idle_limit_;
+  Instant input_at_{};
+  Duration hello_timeout_ = limits::kHandshakeTimeout;
   std::string goodbye_;
   std::string logged_;  // the latest reason in the log
 };
@@ -274,9 +309,12 @@ Upstream::Upstream(UpstreamOptions options, port::Loop& loop, port::Network& net
       sources_(std::move(sources)),
       timer_(loop.make_timer()),
       rate_timer_(loop.make_timer()),
-      looped_(sources_.size() + 1),
-      ready_(sources_.size() + 1, true) {
+      turns_(options_.metered, loop, [this] { soon(); }),
+      looped_(sources_.size() + 1) {
   link::SenderOptions sender;
+  for (const port::EventSource* source : sources_)
+    turns_.add(*source, sender.priorities.emplace_back(options_.priorities[source->route()]));
+  if (options_.metered) sender.probe_max = kMeteredProbeMax;
   for (const auto& a : options_.addresses) sender.receivers.push_back({a.endpoint.to_string(), a.weight});
   options_.connections = std::max<size_t>(1, options_.connections);
   sender.connections = options_.connections;
@@ -303,6 +341,7 @@ void Upstream::watch_far() {
         soon();
       });
   sources_.push_back(resender_.get());
+  turns_.add(*resender_, 0);
   FarCheck::Options check{options_.addresses.size(), options_.connections,
                           kGoneAfterTimeouts * options_.resume_timeout};
   if (options_.strict_give_up != Duration::max()) check.gone_after = options_.strict_give_up;
@@ -340,10 +379,7 @@ void Upstream::start() {
     }
     size_t index = sender_->add_source(std::move(streams), sources_[i]->wants_far());
     PH_ASSERT(index == i, "sources are numbered in order");
-    sources_[i]->on_ready([this, i] {
-      ready_[i] = true;
-      soon();
-    });
+    sources_[i]->on_ready([this, i] { turns_.wake(i); });
     sources_[i]->on_closed([this](StreamId stream) {
       sender_->close_stream(stream);
       resender_->forget(stream);
@@ -390,27 +426,22 @@ void Upstream::pull() {
   // A turn moves a bounded amount, so that the loop gets to its sockets between.
   constexpr int kBatchesPerTurn = 16;
   for (int moved = 0; moved < kBatchesPerTurn;) {
-    if (sender_->room() == 0) return;
-    size_t tried = 0;
-    for (; tried < sources_.size(); ++tried) {
-      size_t i = next_source_++ % sources_.size();
-      size_t room = ready_[i] ? sender_->room(i) : 0;
-      if (room == 0) continue;
-      auto batch = sources_[i]->next(std::min(room, sender_->batch_bytes()));
-      if (!batch) {
-        ready_[i] = false;
-        continue;
-      }
-      if (options_.renewed_ids && sources_[i] != resender_.get()) options_.renewed_ids->apply(*batch);
-      *batch = without_loops(std::move(*batch), nodes(), looped_[i]);
-      sender_->offer(
-          i, {batch->stream, batch->first, batch->last, batch->events, std::move(batch->packed), batch->fingerprint},
-          loop_.now());
-      apply_effects();
-      ++moved;
-      break;
+    const auto turn = turns_.next([this](size_t source) { return sender_->room(source) > 0; });
+    if (!turn) return;
+    const size_t i = *turn;
+    auto batch = sources_[i]->next(std::min(sender_->room(i), sender_->batch_bytes()));
+    if (!batch) {
+      turns_.drained(i);
+      continue;
     }
-    if (tried == sources_.size()) return;
+    turns_.served(i, sender_->room() > 0);
+    if (options_.renewed_ids && sources_[i] != resender_.get()) options_.renewed_ids->apply(*batch);
+    *batch = without_loops(std::move(*batch), nodes(), looped_[i]);
+    sender_->offer(
+        i, {batch->stream, batch->first, batch->last, batch->events, std::move(batch->packed), batch->fingerprint},
+        loop_.now());
+    apply_effects();
+    ++moved;
   }
   soon();
 }
@@ -473,8 +504,7 @@ void Upstream::apply(link::SenderEffect& effect) {
     ++renewed_;
     if (options_.range_owners) options_.range_owners->forget(n->stream);
     sources_[n->source]->renew(n->stream);
-    ready_[n->source] = true;
-    soon();
+    turns_.wake(n->source);
   } else if (auto* o = std::get_if<fx::Own>(&effect)) {
     options_.range_owners->own(o->stream, {o->first, o->last, o->attempt, address(o->receiver).endpoint.to_string()},
                                [this, alive = alive_, o = *o] {
@@ -522,21 +552,43 @@ void Upstream::report(const link::Reports& reports) {
   uint64_t relayed_max = kRelayedReportsMax;
   if (const auto rate = options_.rate ? options_.rate(loop_.wall_now()) : std::nullopt)
     relayed_max = std::min<uint64_t>(
-        relayed_max, *rate / kRelayedReportsShare * (link::kReportInterval / 1s) / options_.addresses.size());
+        relayed_max, *rate / Reporter::kShare * (link::kReportInterval / 1s) / options_.addresses.size());
   for (size_t first = 0; first < links_.size(); first += options_.connections)
     for (size_t i = first; i < first + options_.connections; ++i)
-      if (links_[i]->report(reports, relayed_max)) break;
+      if (links_[i]->report(reports, {relayed_max, is_full(*sender_)})) break;
+  if (!stopped_) pump();
+}
+
+link::RelayLimit Upstream::relay_limit() const {
+  link::RelayLimit out;
+  for (const auto& l : links_) out = std::min(out, l->relay_limit());
+  return out;
+}
+
+void send_reports(link::Reports& reports, const std::vector<Upstream*>& links) {
+  link::RelayLimit limit;
+  for (Upstream* upstream : links) {
+    upstream->report(reports);
+    limit = std::min(limit, upstream->relay_limit());
+  }
+  reports.set_relay_limit(limit);
 }
 
 void Upstream::send_tallies() {
   uint64_t bytes_max = kRelayedReportsMax;
   if (const auto rate = options_.rate ? options_.rate(loop_.wall_now()) : std::nullopt)
-    bytes_max = std::min<uint64_t>(bytes_max, *rate / kRelayedReportsShare / options_.addresses.size());
-  for (size_t i = 0; i < links_.size(); i += options_.connections) links_[i]->send_tallies(bytes_max);
+    bytes_max = std::min<uint64_t>(bytes_max, *rate / Reporter::kShare / options_.addresses.size());
+  const std::vector<link::ReceiverStatus> receivers = sender_->receivers();
+  for (size_t i = 0; i < links_.size(); i += options_.connections)
+    links_[i]->send_tallies({bytes_max, is_full(*sender_)}, receivers[i].held_streams > 0);
 }
 
 port::ConnectOptions Upstream::connect_options() const {
-  return {options_.tls, options_.server_name, options_.connect_timeout, options_.proxy};
+  return {.tls = options_.tls,
+          .server_name = options_.server_name,
+          .connect_timeout = options_.connect_timeout,
+          .proxy = options_.proxy,
+          .tcp_keepalive = false};
 }
 
 Requester& Upstream::requester() {

@@ -3,10 +3,11 @@
 // loop.
 //
 // Each address has one or several connections (Link). The sources are those of all routes with this upstream. They are
-// pulled in turn, so a long backlog delays a quiet source by at most one batch.
+// pulled in turn (source_turns.h), so a long backlog delays a quiet source by at most one batch.
 #pragma once
 
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <set>
@@ -27,6 +28,7 @@
 #include "service/link/remote_interest.h"
 #include "service/link/requester.h"
 #include "service/link/resender.h"
+#include "service/link/source_turns.h"
 
 namespace ph::relay {
 
@@ -57,6 +59,8 @@ struct UpstreamOptions {
   InheritedPositions inherited;
   RenewedIds* renewed_ids = nullptr;
   port::TallySource* tallies = nullptr;
+  bool metered = false;
+  std::map<std::string, uint32_t> priorities;  // by route; missing ones are 0
 };
 
 class Upstream final : public UpstreamOutput {
@@ -80,6 +84,8 @@ class Upstream final : public UpstreamOutput {
   void ask(const std::set<std::string>& categories);
   /// Sends reports on one connection to each receiver. Call it each link::kReportInterval.
   void report(const link::Reports& reports);
+  /// Returns the longest heartbeat that the receivers permit for the senders of this node.
+  link::RelayLimit relay_limit() const;
   /// Call it before start(). `tallies` must outlive the upstream.
   void use_tallies(port::TallySource& tallies) { options_.tallies = &tallies; }
   /// Sends the tallies that are due, on the first connection to each receiver. Call it each second.
@@ -118,14 +124,17 @@ class Upstream final : public UpstreamOutput {
   std::unique_ptr<Requester> requester_;  // null before the first request
   std::unique_ptr<port::Timer> timer_;
   std::unique_ptr<port::Timer> rate_timer_;
-  size_t next_source_ = 0;
+  SourceTurns turns_;
   uint64_t renewed_ = 0;
   std::vector<uint64_t> looped_;  // by source
-  std::vector<bool> ready_;       // sources that may have events
   bool pump_posted_ = false;
   bool finishing_ = false;
   bool stopped_ = true;
   std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
 };
+
+/// Sends the reports on all links of a node, and notes their limits for its senders. Call it each
+/// link::kReportInterval.
+void send_reports(link::Reports& reports, const std::vector<Upstream*>& links);
 
 }  // namespace ph::relay
