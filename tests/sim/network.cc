@@ -69,7 +69,8 @@ struct End : std::enable_shared_from_this<End> {
   }
   void send_segment(std::string bytes) {
     if (!peer) return;
-    const Way& way = outward;
+    Way& way = fabric.way(host, peer_host);
+    way.carried += bytes.size();
     const auto wire = Duration(static_cast<int64_t>(1e9 * static_cast<double>(bytes.size()) / way.bytes_per_second));
     wire_free = std::max(wire_free, world().now()) + wire;
     last_arrival = std::max(last_arrival, wire_free + way.latency + own_delay + world().between(0ns, way.jitter));
@@ -427,13 +428,15 @@ std::unique_ptr<port::Connection> Network::connect(const port::Endpoint& to, por
   near->handler = &handler;
   auto connection = std::make_unique<Connection>(near, to.to_string());
   fabric_.keep(near);
-  world.after(fabric_.travel(host_, there.host, 0), nullptr,
-              [this_fabric = &fabric_, near, to = there, port = fabric_.next_port()] {
-                const bool lost = this_fabric->loses_connects(near->host, to.host) ||
-                                  this_fabric->way(near->host, to.host).cut ||
-                                  this_fabric->way(to.host, near->host).cut || !this_fabric->is_on(to.host);
-                if (!lost) syn_arrived(*this_fabric, near, to, port);
-              });
+  const auto syn = [this_fabric = &fabric_, near, to = there, port = fabric_.next_port()] {
+    const bool lost = this_fabric->loses_connects(near->host, to.host) || this_fabric->way(near->host, to.host).cut ||
+                      this_fabric->way(to.host, near->host).cut || !this_fabric->is_on(to.host);
+    if (!lost && !near->peer) syn_arrived(*this_fabric, near, to, port);
+  };
+  const Duration travel = fabric_.travel(host_, there.host, 0);
+  world.after(travel, nullptr, syn);
+  for (Duration at = options.redial_after; at > 0s && at < options.connect_timeout; at += options.redial_after)
+    world.after(at + travel, near->process, syn);
   world.after(options.connect_timeout, near->process, [near] {
     if (near->state == End::State::connecting) near->breaks(port::net_errors::timeout, "not connected in time");
   });

@@ -29,6 +29,7 @@ struct Way {
   Duration jitter = 1ms;
   double bytes_per_second = 50e6;
   bool cut = false;
+  uint64_t carried = 0;  // bytes of the programs
 };
 
 struct End;
