@@ -4,7 +4,7 @@ same link.
 Both go through tools/delay_proxy. Prints, per run, megabytes per second of a raw stream and of lines through posthouse,
 and their ratio; lines count from the first append to the last one delivered, so the start of the stream is included.
 With --live SECONDS it prints instead the latency of lines of another category while a backlog drains over the same
-link.
+link. --mobile prints the rows of long_way_mobile.py.
 """
 import argparse
 import pathlib
@@ -15,6 +15,7 @@ import statistics
 import threading
 import time
 
+import long_way_mobile
 from harness import readers
 from harness.net import Net
 from harness.proxy import DelayProxy
@@ -131,10 +132,14 @@ def main():
     options.add_argument("--window", help="upstream.window_max")
     options.add_argument("--connections", type=int, help="upstream.connections")
     options.add_argument("--live", type=int, metavar="SECONDS", help="delays of live lines beside a backlog")
+    options.add_argument("--mobile", nargs="?", const=".", metavar="REGEX", help="rows of slow and lossy links")
     options.add_argument("--preset", default="release")
     asked = options.parse_args()
     build = TREE / f"build/{asked.preset}"
     folder = TREE / "build/bench/long_way"
+    if asked.mobile:
+        shutil.rmtree(folder, ignore_errors=True)
+        raise SystemExit(0 if long_way_mobile.run(build / "posthouse", folder, asked.mobile) else 1)
     way = {"delay_ms": asked.round_trip // 2, "rate": asked.rate, "queue": 4 * MIB}
     upstream = {key: value for key, value in (("window_max", asked.window), ("connections", asked.connections)) if value}
     ratios = []
