@@ -37,16 +37,16 @@ const std::vector<AgentSource*>* Backlogs::sources_if_deferrable(const FreshFile
 }
 
 void Backlogs::take(std::vector<FreshFile>& fresh, size_t from, Inodes& inodes, bool listed) {
-  struct Found {
+  struct Listed {
     size_t files = 0;
     bool is_new = false;
     std::optional<port::FileStat> rights;
   };
   const auto first = fresh.begin() + static_cast<ptrdiff_t>(from);
-  std::map<std::string, Found> directories;
+  std::map<std::string, Listed> directories;
   for (auto file = first; file != fresh.end(); ++file) ++directories[file->directory].files;
   const auto taken = [&](const FreshFile& file) {
-    Found& found = directories[file.directory];
+    Listed& found = directories[file.directory];
     const auto* const sources = sources_if_deferrable(file);
     if (!sources || (!has(file.directory) && unread_files(*sources, file.directory) + found.files <= kWindow))
       return false;
