@@ -13,9 +13,9 @@ namespace ph::admin {
 namespace {
 
 /// Alarms that the node derives from its disk, for events that no sum covers.
-constexpr std::string_view kOutsideTheSums[] = {"categories_refused", "cluster_spool_orphaned", "events_missing",
-                                                "file_unreadable",    "records_quarantined",    "source_orphaned",
-                                                "source_refused",     "spool_copy_stranded",    "spool_orphaned"};
+constexpr std::string_view kOutsideTheSums[] = {
+    "categories_refused",  "cluster_spool_orphaned", "events_missing", "events_unconfirmed",  "file_unreadable",
+    "records_quarantined", "source_orphaned",        "source_refused", "spool_copy_stranded", "spool_orphaned"};
 
 boost::json::object open_finding(std::string_view code, std::string_view about, std::string_view text) {
   return {{"code", code}, {"about", about}, {"text", text}, {"resolved", false}};

@@ -88,6 +88,12 @@ TEST(Audit, claims_nothing_for_a_waiting_node_or_the_losses_of_an_older_one) {
   }
 }
 
+TEST(Audit, is_incomplete_while_events_are_unconfirmed) {
+  const auto got = audit(R"({"node_id":"1","routes":[],"lost":[],"alarms":[{"code":"events_unconfirmed"}]})");
+  ASSERT_TRUE(got);
+  EXPECT_FALSE(got->complete());
+}
+
 TEST(Audit, what_is_no_status_document_is_an_error) {
   for (const char* text : {"", "[]", "{}", "{\"routes\":1}", "{"})
     EXPECT_EQ(audit(text).error().code, errors::malformed);
