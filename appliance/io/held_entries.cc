@@ -9,14 +9,14 @@ void add_entry(port::WriteBatch& to, const std::string& key, const HeldEntries::
   value ? to.put(key, *value) : to.remove(key);
 }
 
-bool is_transient(const port::WriteBatch::Entry& entry) {
+bool has_transient_key(const port::WriteBatch::Entry& entry) {
   return entry.key.starts_with(port::kTransientKeys);
 }
 
 }  // namespace
 
 bool HeldEntries::concerns(const port::WriteBatch& batch) const {
-  return behind_ || !unsynced_.empty() || std::ranges::any_of(batch.entries(), is_transient);
+  return behind_ || !unsynced_.empty() || std::ranges::any_of(batch.entries(), has_transient_key);
 }
 
 port::WriteBatch HeldEntries::add(const port::WriteBatch& batch, bool synced) {
@@ -26,7 +26,7 @@ port::WriteBatch HeldEntries::add(const port::WriteBatch& batch, bool synced) {
   behind_ = true;
   port::WriteBatch out;
   for (const port::WriteBatch::Entry& entry : batch.entries()) {
-    if (is_transient(entry) && !unsynced_.contains(entry.key)) {
+    if (has_transient_key(entry) && !unsynced_.contains(entry.key)) {
       const bool held = young_.erase(entry.key) + old_.erase(entry.key) > 0;
       if (entry.value) young_.emplace_hint(young_.end(), entry.key, entry.value);
       if (entry.value || held) continue;
