@@ -125,7 +125,7 @@ void add_image_verbs(CLI::App& app, int& code) {
   gate->add_option("--steady", o->steady_seconds, "seconds that all checks must succeed in a row")
       ->capture_default_str();
   const CLI::Option* record =
-      gate->add_flag("--record", "only store the working interfaces, for the next version's gate");
+      gate->add_flag("--record")->description("only store the working interfaces, for the next version's gate");
   gate->callback([o, record, &code] { code = record->count() > 0 ? record_network() : health(*o); });
 }
 

@@ -433,7 +433,8 @@ Result<> LevelStore::write_held() {
   if (held_.empty()) return {};
   write_failed_ = true;
   const port::WriteBatch all = held_.all();
-  const Result<> kept = journal_.append(number_ + 1, all).and_then([this] { return journal_.sync(); });
+  Result<> kept = journal_.append(number_ + 1, all);
+  if (kept) kept = journal_.sync();
   if (!kept) return journal_error(directory_, kept.error());
   ++number_;
   PH_TRY(apply(all, false));
