@@ -86,11 +86,12 @@ TEST_P(RepackerTest, retention_keeps_the_chunk_until_its_last_line_is_confirmed)
 }
 
 TEST_P(RepackerTest, a_power_cut_at_any_step_loses_no_line) {
-  for (uint64_t seed = 0; seed < 60; ++seed) {
+  for (uint64_t seed = 0; seed < 160; ++seed) {
     SinkFixture node(seed + 1);
+    node.defers_syncs = seed >= 60;
     use(node);
     const std::string lines = trickle(node, 5);
-    node.crash_after(1 + seed % 12);
+    node.crash_after(1 + seed % (node.defers_syncs ? 25 : 12));
     try {
       node.advance(6s);
     } catch (const test::SimulatedCrash&) {

@@ -165,6 +165,19 @@ TEST_F(Deferring, a_renamed_file_is_restored_and_its_successor_is_not_changed) {
   EXPECT_EQ(files.content(log.path), "another file");
 }
 
+TEST_F(Deferring, the_copies_for_a_disk_that_is_not_mounted_wait_for_the_next_start) {
+  append("one");
+  EXPECT_TRUE(restore_files(files, store, "/empty"));
+  EXPECT_EQ(restored(log.path), "head one");
+}
+
+TEST_F(Deferring, a_file_that_has_all_bytes_keeps_its_time) {
+  append("one");
+  files.inode(log.path)->modified_ns = 77;
+  EXPECT_TRUE(restore_files(files, store, "/data"));
+  EXPECT_EQ(files.inode(log.path)->modified_ns, 77);
+}
+
 TEST_F(Deferring, a_copy_of_the_data_directory_restores_its_own_files) {
   append("one");
   files.append("/copy/logs/a", "head ");

@@ -11,12 +11,14 @@ namespace {
 
 constexpr char kWriteCopyVersion = 1;
 constexpr uint64_t kAnchorBytes = 64;
+constexpr uint64_t kWaitingBytesMax = 4 << 20;  // of the copies whose files cannot be reached; the oldest are dropped
 constexpr ErrorCode kUnknownCopy{"commit.unknown_copy"};
 
 struct StoredFile {
   std::string path;
   FileIdentity identity;
   std::vector<WriteCopy> copies;
+  uint64_t stored_bytes = 0;
 };
 
 /// Adds an entry to its file. The files stay in the order of their first entries, because the bytes of one can be the
@@ -31,29 +33,34 @@ bool add_stored(ByteView key, ByteView value, std::vector<StoredFile>& all) {
   auto file = std::ranges::find_if(all, [&](const StoredFile& f) { return f.identity == identity && f.path == path; });
   if (file == all.end()) file = all.insert(file, {std::string(path), identity, {}});
   file->copies.push_back({load_key(key.data() + port::kTransientKeys.size()), offset, std::string(in.rest())});
+  file->stored_bytes += value.size();
   return true;
 }
 
 Result<bool> is_at(port::Files& files, const std::string& path, const FileIdentity& identity) {
   PH_ASSIGN(const auto named, files.stat(path));
   if (!named || named->kind != port::FileKind::regular || named->size < identity.anchor_end) return false;
-  if (identity.has_inode_of(*named)) return true;
-  if (named->links > 1) return false;  // another user may have linked a foreign file here
+  const bool same_inode = identity.has_inode_of(*named);
+  if (same_inode && identity.birth_ns != 0) return true;
+  if (!same_inode && named->links > 1) return false;  // another user may have linked a foreign file here
   PH_ASSIGN(const auto file, files.open(path, port::OpenMode::read));
   PH_ASSIGN(const FileIdentity found, identify(*file, identity.anchor_end));
   return found.anchor_crc == identity.anchor_crc;
 }
 
 /// Returns the present path of a file, which may have been renamed within its directory; empty if it is gone.
+/// Errors: file.*; not_found if the directory is missing.
 Result<std::string> locate(port::Files& files, const std::string& path, const FileIdentity& identity) {
   PH_ASSIGN(const bool in_place, is_at(files, path, identity));
   if (in_place) return path;
-  if (identity.birth_ns == 0) return std::string();  // a new file can have the inode of a deleted one
   const std::string directory = path.substr(0, path.rfind('/'));
-  PH_ASSIGN(const auto entries, files.list(directory));
-  const auto entry = std::ranges::find(entries, identity.inode, &port::DirectoryEntry::inode);
-  if (entry == entries.end()) return std::string();
-  const std::string renamed = directory + "/" + entry->name;
+  PH_ASSIGN(const auto opened, files.open_directory(directory));
+  if (identity.birth_ns == 0) return std::string();  // a new file can have the inode of a deleted one
+  std::string renamed;
+  PH_TRY(port::each_entry(*opened, [&](const port::DirectoryEntry& entry) {
+    if (entry.inode == identity.inode) renamed = directory + "/" + entry.name;
+  }));
+  if (renamed.empty()) return renamed;
   PH_ASSIGN(const auto found, files.stat(renamed));
   return found && identity.has_inode_of(*found) ? renamed : std::string();
 }
@@ -62,8 +69,12 @@ Result<> restore_file(port::Files& files, const std::string& path, const StoredF
   PH_ASSIGN(const std::string present, locate(files, path, stored.identity));
   if (present.empty()) return {};
   PH_ASSIGN(const auto file, files.open(present, port::OpenMode::write_create));
+  PH_ASSIGN(const port::FileStat before, file->stat());
   // Also if the file shows the bytes: after a failed sync the kernel keeps pages that it never writes.
   PH_TRY(write_again(*file, stored.copies));
+  // Readers and retention take this time for that of a chunk's last line.
+  const WriteCopy& last = stored.copies.back();
+  if (last.offset + last.bytes.size() <= before.size) (void)file->set_modified(before.modified_ns);
   return file->sync();
 }
 
@@ -118,19 +129,24 @@ Result<uint64_t> restore_files(port::Files& files, port::KeyedStore& store, cons
   PH_TRY(store.scan(port::kTransientKeys,
                     [&](ByteView key, ByteView value) { return known = add_stored(key, value, all); }));
   if (!known) return fail(kUnknownCopy, data_dir + ": the store has unsynced writes of a newer posthouse");
-  uint64_t next = 0;
+  uint64_t next = 0, later_bytes = 0;
+  for (const StoredFile& stored : all) later_bytes += stored.stored_bytes;
   port::WriteBatch removals;
   for (const StoredFile& stored : all) {
     next = std::max(next, stored.copies.back().number + 1);
+    later_bytes -= stored.stored_bytes;
     if (!stored.path.starts_with(below)) continue;
     const std::string path = stored.path.starts_with('/') ? stored.path : data_dir + "/" + stored.path;
-    const Result<> restored = restore_file(files, path, stored);
-    if (!restored && restored.error().code == port::file_errors::denied) {
-      // Other users can change the rights of a chunk, which must not stop the node. The next start tries again.
-      log_error("file_not_restored", {{"error", restored.error().to_string()}});
-      continue;
+    if (const Result<> restored = restore_file(files, path, stored); !restored) {
+      // Other users can change or remove a directory of chunks, which must not stop the node. Its disk may also be
+      // mounted too late, so the next start tries again.
+      const ErrorCode code = restored.error().code;
+      if (code != port::file_errors::denied && code != port::file_errors::not_found)
+        return std::unexpected(restored.error());
+      const bool waits = later_bytes < kWaitingBytesMax;
+      log_warn("file_not_restored", {{"error", restored.error().to_string()}, {"copies", waits ? "kept" : "dropped"}});
+      if (waits) continue;
     }
-    if (!restored && restored.error().code != port::file_errors::not_found) return std::unexpected(restored.error());
     for (const WriteCopy& copy : stored.copies) removals.remove(copy_key(copy.number));
   }
   if (!removals.empty()) PH_TRY(store.write(removals, true));
