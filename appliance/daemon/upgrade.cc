@@ -21,6 +21,11 @@ Result<> store_data_level(port::Files& files, io::LevelStore& store, const node:
                           DataLevel level) {
   PH_ASSIGN(const host::Obstacles found, host::find_obstacles({files, store, *settings, *settings}, level_name(level)));
   if (!found.rows.empty()) return fail(upgrade::errors::refused, found.rows[0].about + ": " + found.rows[0].effect);
+  if (level < DataLevel::v0_3_0) {  // the checkpoint before this job may have failed
+    bool unsynced = false;
+    PH_TRY(store.scan(port::kTransientKeys, [&unsynced](ByteView, ByteView) { return unsynced = true; }));
+    if (unsynced) return fail(upgrade::errors::refused, "some files could not be synced; see the log");
+  }
   return store.set_data_level(level);
 }
 
