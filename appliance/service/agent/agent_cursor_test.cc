@@ -108,6 +108,31 @@ TEST(Agent, a_file_shorter_after_a_power_cut_goes_on_at_its_size_under_a_new_str
   EXPECT_EQ(b.agent->stats().truncated, 0u);
 }
 
+TEST(Agent, lines_that_replace_delivered_and_unsynced_ones_after_a_power_cut_arrive) {
+  // The kernel has written `kept` of 400 lines, and the producer appends `added` before the agent starts.
+  for (const auto& [kept, added] : {std::pair{300, 0}, {300, 5}, {300, 200}, {353, 5}, {353, 200}}) {
+    AgentBench b;
+    b.options.tail.enabled = [] { return true; };
+    b.start();
+    for (int second = 0; second < 40; ++second) {
+      b.append("x.log", numbered("L", 1 + 10 * second, 10));
+      b.pass(1s);
+    }
+    b.pass(3s);
+    EXPECT_LE(b.agent->stats().syncs, 3U);
+    b.kill();
+    b.files.shrink(b.at("x.log"), numbered("L", 1, kept).size());
+    b.append("x.log", numbered("M", 1, added));
+    b.options.boot_id = "boot-2";
+    b.start();
+    b.pass(2s);
+    const int again = kept % 10;
+    EXPECT_EQ(b.far().lines,
+              lines_of("x", numbered("L", 1, 400) + numbered("L", kept - again + 1, again) + numbered("M", 1, added)));
+    EXPECT_GE(b.puller().source.counters().maybe_duplicate, static_cast<uint64_t>(again));
+  }
+}
+
 TEST(Agent, other_lines_at_positions_sent_before_a_power_cut_are_not_taken_for_duplicates) {
   AgentBench b;
   b.append("x.log", numbered("L", 1, 50));

@@ -169,7 +169,13 @@ struct TailState {
   bool open_tailed = false;  // the descriptor is in the reader's list of tailed files
 };
 
-struct Generation : FileSettings, TailState {  // Large class: the record of a file
+/// See file_marks.h.
+struct FileMarks {
+  std::vector<CursorFingerprint> marks;  // ascending
+  bool marks_stored = false;
+};
+
+struct Generation : FileSettings, TailState, FileMarks {  // Large class: the record of a file
   StreamId id;
   Identity identity;
   GenerationState state = GenerationState::live;

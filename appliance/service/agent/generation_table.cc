@@ -8,6 +8,7 @@
 #include "base/mask.h"
 #include "service/agent/agent_source.h"
 #include "service/agent/conversions.h"
+#include "service/agent/file_marks.h"
 #include "service/agent/ledger.h"
 #include "service/agent/lost_files.h"
 #include "service/agent/retirement.h"
@@ -404,10 +405,11 @@ void GenerationTable::abandon(Cursor& c, uint64_t handed, uint64_t size) {
   parts_.ledger->touch(c);
 }
 
-Result<> GenerationTable::renew_all(Generation& g, uint64_t size) {
+Result<> GenerationTable::renew_all(Generation& g, uint64_t size, uint64_t intact) {
   std::vector<uint64_t> again;
   for (const auto& c : g.cursors) {
-    uint64_t from = std::min(c->settled, size), until = c->receivers.empty() ? from : std::min(c->reserved, size);
+    const uint64_t from = std::min(c->settled, intact);
+    const uint64_t until = std::min(std::max(c->settled, c->receivers.empty() ? 0 : c->reserved), size);
     PH_ASSIGN(uint64_t lines, parts_.reader->lines(g, from, std::max(from, until)));
     again.push_back(lines);
   }
@@ -415,10 +417,11 @@ Result<> GenerationTable::renew_all(Generation& g, uint64_t size) {
   g.size = g.proven = size;
   for (size_t i = 0; i < g.cursors.size(); ++i) {
     Cursor& c = *g.cursors[i];
-    c.settled = c.read = std::min(c.settled, size);
+    c.settled = c.read = std::min(c.settled, intact);
     c.source->count({.maybe_duplicate = again[i]}, nullptr);
     c.source->renew_cursor(c);
   }
+  if (std::erase_if(g.marks, [intact](const auto& mark) { return mark.end > intact; }) > 0) store_marks(parts_, g);
   parts_.ledger->touch(g);
   return {};
 }

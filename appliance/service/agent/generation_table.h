@@ -110,10 +110,10 @@ class GenerationTable {
   /// No more bytes can be read. Events in flight and in the tail copy can still be settled; the rest is counted as
   /// dropped.
   void end(Generation& g);
-  /// After a power failure: moves the cursors back to the bytes that the file still has, under new stream ids. Lines
+  /// After a power failure: moves the cursors back to the `intact` bytes of the file, under new stream ids. Lines
   /// after them that a receiver may have got will be sent again; they are counted in the write that makes the new ids
   /// durable. If the file cannot be read, returns an error and changes nothing.
-  Result<> renew_all(Generation& g, uint64_t size);
+  Result<> renew_all(Generation& g, uint64_t size, uint64_t intact);
   /// Removes a generation whose records are deleted from the store.
   void erase(StreamId id);
 

@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "core/agent/conversion_records.h"
 #include "service/agent/agent_source.h"
+#include "service/agent/file_marks.h"
 #include "service/agent/reserved_positions.h"
 
 namespace ph::agent {
@@ -78,6 +79,7 @@ void Ledger::forget(Generation& g, port::Task done) {
   drop(g);
   for (const auto& c : g.cursors) extra_.remove(cursor_key(g.id, c->source->target()));
   extra_.remove(generation_key(g.id));
+  extra_.remove(marks_key(g.id));
   if (g.has_reading) extra_.remove(reading_key(g.id));
   waiters_.push_back(std::move(done));
   arm();  // lazily: nothing waits for it but the receivers' memory

@@ -9,6 +9,7 @@
 #include "codec/event/block.h"
 #include "service/agent/agent_source.h"
 #include "service/agent/file_checks.h"
+#include "service/agent/file_marks.h"
 #include "service/agent/ledger.h"
 #include "service/agent/lost_files.h"
 #include "service/agent/retirement.h"
@@ -477,11 +478,13 @@ bool Scanner::verify(Generation& g, const port::FileStat& stat) {
   for (const auto& c : g.cursors)
     in_flight |= !c->receivers.empty() && (!parts_.last_run.stopped_cleanly || c->read > c->settled);
   auto verdict = parts_.reader->inspect(g, stat, in_flight);
-  if (!verdict) {
+  const auto intact = verdict ? recover_marks(parts_, g, stat.size) : std::unexpected(verdict.error());
+  if (!intact) {
     ++parts_.stats.read_failures;
-    reports_.unreadable(g.directory, g.name, verdict.error());
+    reports_.unreadable(g.directory, g.name, intact.error());
     return false;
   }
+  if (intact->value_or(0) > 0) verdict = Verdict::power_cut;
   g.verified = true;
   g.modified_ns = stat.modified_ns;
   if (*verdict == Verdict::replaced) {
@@ -495,7 +498,7 @@ bool Scanner::verify(Generation& g, const port::FileStat& stat) {
   }
   if (*verdict == Verdict::power_cut) {
     uint64_t size_before = g.size;
-    if (auto renewed = parts_.table->renew_all(g, stat.size); !renewed) {
+    if (auto renewed = parts_.table->renew_all(g, stat.size, intact->value_or(stat.size)); !renewed) {
       ++parts_.stats.read_failures;
       g.verified = false;
       reports_.unreadable(g.directory, g.name, renewed.error());

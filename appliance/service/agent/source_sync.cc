@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "service/agent/agent_source.h"
 #include "service/agent/backlogs.h"
+#include "service/agent/file_marks.h"
 
 namespace ph::agent {
 namespace {
@@ -27,11 +28,13 @@ int rounds_to_omit(const Generation& g) {
 }
 
 /// Returns true if the targets have all lines, or lack only the last ones since the file had `earlier_size`. Delivered
-/// lines are durable there, and the sync of a growing file writes about 25 kB.
+/// lines are durable there, and the sync of a growing file writes about 25 kB. A target on this node never counts,
+/// because it gets no line twice after a power cut.
 bool targets_keep_up(const Generation& g, uint64_t earlier_size) {
-  return g.state == GenerationState::live && std::ranges::all_of(g.cursors, [&](const auto& cursor) {
+  return g.state == GenerationState::live && !g.copied.exists() &&
+         std::ranges::all_of(g.cursors, [&](const auto& cursor) {
            const uint64_t safe = cursor->source->wants_far() ? std::min(cursor->far, cursor->settled) : cursor->settled;
-           return safe == g.size || safe > earlier_size;
+           return !cursor->source->commits_itself() && (safe == g.size || safe > earlier_size);
          });
 }
 
@@ -45,9 +48,12 @@ void SourceSync::begin_round() {
   if (waiting_.empty()) {
     const auto before = std::exchange(omitted_, {});
     const auto earlier = std::exchange(sizes_, {});
-    parts_.table->each([&](const Generation& g) {
+    parts_.table->each([&](Generation& g) {
       if (!needs_sync(g)) return;
-      if (targets_keep_up(g, earlier.contains(g.id) ? earlier.at(g.id) : g.synced)) {
+      const bool omits =
+          parts_.options.tail.enabled() &&
+          mark_instead_of_sync(parts_, g, targets_keep_up(g, earlier.contains(g.id) ? earlier.at(g.id) : g.synced));
+      if (omits) {
         sizes_[g.id] = g.size;
         return;
       }

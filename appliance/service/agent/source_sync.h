@@ -29,7 +29,7 @@ class SourceSync {
   std::unique_ptr<port::Timer> timer_;
   std::vector<StreamId> waiting_;       // each generation at most once
   std::map<StreamId, int> omitted_;     // rounds in a row without this generation, because its deletion is near
-  std::map<StreamId, uint64_t> sizes_;  // at the previous round, of the generations whose targets kept up
+  std::map<StreamId, uint64_t> sizes_;  // at the previous round, of the generations that it has left to their marks
   std::set<std::pair<std::string, std::string>> of_backlogs_;  // directory and name
   size_t left_in_round_ = 0;
 };
