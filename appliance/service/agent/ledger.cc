@@ -13,6 +13,8 @@
 namespace ph::agent {
 
 /// A write: its records for the disk thread, and the callbacks for its end.
+constexpr uint64_t kTrickleBytes = 16 << 10;
+
 struct Ledger::Flush {
   port::WriteBatch batch;
   Result<> outcome;
@@ -131,7 +133,17 @@ CursorRecord Ledger::record_of(const Cursor& c) {
 }
 
 void Ledger::arm() {
-  if (!writing_ && !timer_->pending()) timer_->start(parts_.options.flush, [this] { flush(); });
+  if (writing_ || timer_->pending()) return;
+  timer_->start(parts_.options.flush, [this] {
+    // Each write costs a page of flash, so the cursors of a steady trickle wait for a second period.
+    const auto trickles = [](const Cursor* c) {
+      return c && c->generation->marks_stored && c->generation->state == GenerationState::live &&
+             c->settled < c->stored_settled + kTrickleBytes;
+    };
+    if (!waiters_.empty() || !generations_.empty() || cursors_.empty() || !std::ranges::all_of(cursors_, trickles))
+      return flush();
+    timer_->start(parts_.options.flush, [this] { flush(); });
+  });
 }
 
 void Ledger::build(Flush& f) {

@@ -1,5 +1,5 @@
 // Ledger: generations, cursors and counters on disk. Changes are written in one synced batch on the disk thread, at
-// most AgentOptions::flush after the first one. Callers that need a record on disk at once use when_durable().
+// most AgentOptions::flush after the first one, or twice that at a trickle. when_durable() writes at once.
 //
 // The stored records may be older than the delivered events, but never newer. If a dead letter of a target is not on
 // disk yet, neither its cursor nor its counters are stored. Targets whose sink commits the cursor with its data
