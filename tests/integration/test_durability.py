@@ -147,7 +147,7 @@ def test_a_start_restores_the_unsynced_end_of_a_spool(net):
         subprocess.run(["mosquitto_pub", "-p", str(edge.mqtt_port), "-t", "pay/1", "-q", qos, "-m", f"m{n}"], check=True,
                        timeout=patience(10))
         wait_until(lambda n=n: sum(row["in"] for row in edge.status()["routes"]) > n, 10)
-        synced = synced or {path: path.stat().st_size for path in edge.data_dir.glob("spool/pay/*.seg")}
+        synced = synced or {path: path.stat().st_size for path in edge.data.glob("spool/pay/*.seg")}
     edge.kill()
     (segment, size), = synced.items()
     os.truncate(segment, size)  # as a power cut may do
