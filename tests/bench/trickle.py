@@ -42,6 +42,7 @@ def options():
     parser.add_argument("--only", default="", metavar="REGEX", help="rows whose names match, such as `^flash` or `metered`")
     parser.add_argument("--check", action="store_true", help="fail if a count exceeds its limit in trickle_limits.toml")
     parser.add_argument("--seconds", type=int, default=300, help="duration of the rows `flash`")
+    parser.add_argument("--fresh", action="store_true", help="rows `flash`: count the first minutes after a start")
     parser.add_argument("--settle", type=int, default=600, help="seconds before the rows `wire` begin to count")
     parser.add_argument("--wire-seconds", type=int, default=1200, help="duration of the rows `wire`")
     for name, default in {"program": "build/release/posthouse", "disk-fault": "build/dev/tests/libdisk_fault.so",

@@ -1,4 +1,5 @@
 """For trickle.py: the rows that count bytes and flushes at a disk, for 10 events of 100 bytes a second."""
+import base64
 import functools
 import os
 import time
@@ -7,7 +8,7 @@ import trickle_systems as systems
 from trickle_systems import Examples, Readings
 
 RATE, SIZE, DAY = 10, 100, 86400
-WARM_SECONDS = 10
+WARM_SECONDS, FILL_MESSAGES_MAX = 10, 5000
 SYSLOG = [{"name": "devices", "protocol": "syslog", "bind": f"127.0.0.1:{systems.SYSLOG_PORT}"}]
 SENDERS = {"QoS 0": lambda edge: systems.publisher(0), "QoS 1": lambda edge: systems.publisher(1),
            "syslog": lambda edge: systems.syslog_sender(),
@@ -22,6 +23,17 @@ def measure(asked, disk, load):
     return {"GB a day": written / asked.seconds * DAY / 1e9, "flushes a second": flushes / asked.seconds}
 
 
+def fill_journal(disk):
+    """A node zeroes the first 10 MiB of its store's journal, once after a start. That is no daily cost."""
+    first, send = min(disk.path.glob("data/store.journal/*.jnl")), systems.publisher(1)
+    for _ in range(FILL_MESSAGES_MAX):
+        if not first.exists():
+            return
+        send(base64.b64encode(os.urandom(11_000)))
+        time.sleep(0.02)  # the journal gets only small groups
+    raise AssertionError("the journal is not reused; measure with --fresh")
+
+
 def posthouse(asked, rig, sender, role="edge", up=True):
     """Measures the disk of the node with that role."""
     examples, disks = Examples(rig, asked.examples), {role: rig.flash(role)}
@@ -31,6 +43,8 @@ def posthouse(asked, rig, sender, role="edge", up=True):
     if up:
         examples.start_far(*far)
     edge = examples.node("edge", "edge-17", far[-1:], disks.get("edge"), input=SYSLOG).start()
+    if not asked.fresh:
+        fill_journal(disks[role])
     readings = Readings(SENDERS[sender](edge), SIZE)
     figures = measure(asked, disks[role], functools.partial(readings.run, RATE))
     if not up:
