@@ -8,6 +8,7 @@
 #include "core/settings/document.h"
 #include "host/helper/durable_file.h"
 #include "host/inventory/admin_keys.h"
+#include "host/system/hypervisor.h"
 #include "host/system/places.h"
 #include "io/config_file.h"
 #include "io/tls/crypto.h"
@@ -21,7 +22,8 @@ constexpr size_t kSourceFilesMax = 1000;
 constexpr size_t kMarkBytesMax = 256 * 1024;
 constexpr ptrdiff_t kMarkedSourcesMax = 64;
 // Entries of the record beside those of files.
-constexpr std::string_view kWholeSourceEntry = "/", kKeysEntry = "/keys";
+constexpr const char* kWholeSourceEntry = "/";
+constexpr const char* kKeysEntry = "/keys in ";
 
 std::string hex_sha256(std::string_view bytes) {
   return to_hex(io::MbedCrypto().digest(port::Hash::sha256, bytes));
@@ -50,6 +52,17 @@ std::string file_digest(const SettingsSource& source, const std::string& name) {
 /// Returns the name without the device, which can differ at the next start.
 std::string recorded_name(const SettingsSource& source) {
   return source.stick ? ImportRecord::kSticks : source.name.substr(0, source.name.find(" ("));
+}
+
+/// Returns the entry with all states of a source that this release has seen. They accumulate like the files of sticks,
+/// or a return to an earlier state would look like an import by an earlier release.
+std::string state_entry(const SettingsSource& source) {
+  return kWholeSourceEntry + recorded_name(source);
+}
+
+/// Returns the name under which the latest files of one stick are recorded.
+std::string one_stick(const SettingsSource& source) {
+  return std::string(ImportRecord::kSticks) + " " + source.serial;
 }
 
 /// Lists the upper folders first, so that the limit cuts off the unrelated files of a stick.
@@ -83,8 +96,8 @@ DueSources::DueSources(const std::string& root, const std::vector<SettingsSource
     const bool forced = !marked && fs::exists(source.file("force"));
     // An earlier release has kept no record. Its mark proves that a source is unchanged. For the volumes that belong
     // to the machine, their state at the update counts as seen.
-    if (marked ? !record_.has(recorded_name(source), kWholeSourceEntry, digest) : updated && !forced && !source.stick)
-      record(source);
+    if (marked ? !record_.has(ImportRecord::kSticks, state_entry(source), digest) : updated && !forced && !source.stick)
+      record_earlier_import(source);
     if (first() || forced || options.requested || source.instance != InstanceChange::none) due_.push_back(&source);
     if (first() || (forced && only_force_is_new(source))) whole_.insert(&source);
   }
@@ -107,6 +120,9 @@ std::string DueSources::digest_with_configuration(const std::string& digest) con
 
 bool DueSources::is_new(const SettingsSource& source, const std::string& name) const {
   const std::string digest = file_digest(source, name);
+  // An edit counts also if it returns to a text that an earlier import has seen.
+  if (const auto last = record_.digests(one_stick(source), name); source.stick && !last.empty() && last[0] != digest)
+    return true;
   const std::vector<std::string> seen = record_.digests(recorded_name(source), name);
   if (std::ranges::count(seen, digest) > 0) return false;
   if (std::ranges::any_of(seen, [&](const std::string& entry) { return entry.starts_with(digest); }))  // refused()
@@ -138,20 +154,31 @@ std::optional<SuppliedFile> DueSources::find(const std::string& name, bool neede
   return std::nullopt;
 }
 
-DueSources::KeyChanges DueSources::key_changes(const SettingsSource* source, const std::vector<std::string>& lines) {
+DueSources::KeyChanges DueSources::key_changes(const SettingsSource& source, const std::string& file,
+                                               const std::vector<std::string>& lines) {
   KeyChanges out;
   if (lines.empty()) return out;  // an empty or invalid file must not lock out the administrators
-  const std::string name = source ? recorded_name(*source) : "cloud-init";
-  const bool whole = source ? whole_.contains(source) : !whole_.empty();
+  const std::string entry = kKeysEntry + file;
   std::vector<std::string> fingerprints;
   for (const std::string& line : lines) {
     fingerprints.push_back(key_fingerprint(line));
-    if (whole || !record_.has(name, kKeysEntry, fingerprints.back())) out.added.push_back(line);
+    // The operator has brought the stick for the keys on it, whichever stick had them before.
+    if (whole_.contains(&source) || source.stick || !record_.has(recorded_name(source), entry, fingerprints.back()))
+      out.added.push_back(line);
   }
-  // The user data of a stick must neither replace the keys of the hypervisor, nor count as some of them.
-  const auto has_user_data = [](const SettingsSource* s) { return s->stick && fs::exists(s->file("user-data")); };
-  if (source || std::ranges::none_of(due_, has_user_data)) out.dropped = record_.set(name, kKeysEntry, fingerprints);
+  if (!source.stick) out.dropped = record_.set(recorded_name(source), entry, fingerprints);
   return out;
+}
+
+/// Of cloud-init's keys, only the valid ones count as seen: earlier releases have overlooked some forms of YAML.
+void DueSources::record_earlier_import(const SettingsSource& source) {
+  record(source);
+  const std::vector<std::string> valid =
+      key_lines(read_file(root_ + std::string(kLocalKeys), kKeyFileMax).value_or(""));
+  for (auto& [file, lines] : instance_keys(source)) {
+    std::erase_if(lines, [&](const std::string& line) { return std::ranges::count(valid, line) == 0; });
+    key_changes(source, file, lines);
+  }
 }
 
 void DueSources::record(const SettingsSource& source) {
@@ -163,11 +190,12 @@ void DueSources::record(const SettingsSource& source) {
     const std::string digest = file_digest(source, name);
     record_.set(recorded_name(source), name,
                 {refused_.contains({&source, name}) ? digest_with_configuration(digest) : digest});
+    if (source.stick && !source.serial.empty()) record_.set(one_stick(source), name, {digest});
   }
-  record_.set(recorded_name(source), kWholeSourceEntry, {source_digest(source)});
+  record_.set(ImportRecord::kSticks, state_entry(source), {source_digest(source)});
   std::vector<std::string> keys = key_lines(io::read_config_text(source.file("authorized_keys")).value_or(""));
   std::erase_if(keys, [](const std::string& line) { return !settings::ssh_key_fault(line).empty(); });
-  key_changes(&source, keys);
+  key_changes(source, "authorized_keys", keys);
 }
 
 Result<> DueSources::finish() {

@@ -37,8 +37,8 @@ class DueSources {
     std::vector<std::string> added;    // lines
     std::vector<std::string> dropped;  // fingerprints
   };
-  /// Compares the SSH keys of a source with its previous ones. Null: the keys of the hypervisor.
-  KeyChanges key_changes(const SettingsSource* source, const std::vector<std::string>& lines);
+  /// Compares the SSH keys of a file with its previous ones. A stick drops none.
+  KeyChanges key_changes(const SettingsSource& source, const std::string& file, const std::vector<std::string>& lines);
 
   /// Stores that the import is done.
   Result<> finish();
@@ -47,6 +47,7 @@ class DueSources {
   bool is_new(const SettingsSource& source, const std::string& name) const;
   bool only_force_is_new(const SettingsSource& source) const;
   void record(const SettingsSource& source);
+  void record_earlier_import(const SettingsSource& source);
   std::string digest_with_configuration(const std::string& digest) const;
 
   const std::string& root_;

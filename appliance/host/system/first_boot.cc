@@ -56,6 +56,7 @@ std::vector<SettingsSource> find_sources(bool always, std::vector<MountedVolume>
     mounted.push_back(std::move(*mount));
     const MountedVolume* own = &mounted.back();
     out.push_back({volume.name, own->directory(), "", [own] { return own->make_writable(); }, volume.hypervisor});
+    out.back().serial = volume.serial;
     std::error_code missing;
     out.back().stick = !volume.hypervisor && std::filesystem::canonical(kOwnSettings, missing) != volume.device;
   }

@@ -146,16 +146,20 @@ std::vector<InstanceFile> instance_files(const SettingsSource& source, Provision
 
 }  // namespace
 
-std::string import_instance(const std::string& root, const std::vector<const SettingsSource*>& sources,
-                            ProvisioningReport& report) {
-  std::string keys;
+std::vector<InstanceKeys> instance_keys(const SettingsSource& source) {
+  std::vector<InstanceKeys> out;
+  ProvisioningReport ignored;  // import_instance() reports the faults
+  for (auto& [name, data] : instance_files(source, ignored)) out.push_back({std::string(name), std::move(data.keys)});
+  return out;
+}
+
+void import_instance(const std::string& root, const std::vector<const SettingsSource*>& sources,
+                     ProvisioningReport& report) {
   bool named = false;
   for (const SettingsSource* source : sources) {
     for (const auto& [name, data] : instance_files(*source, report)) {
       for (const std::string& fault : data.faults)
         report.errors.push_back(fmt::format("{}: {}{}", source->name, name, fault));
-      for (const std::string& key : data.keys) keys += key + "\n";
-      if (!data.keys.empty()) report.imported.push_back(fmt::format("SSH keys in {} from {}", name, source->name));
       if (!source->hypervisor || source->instance == InstanceChange::edited) continue;
       named = named || data.preserve_hostname;
       if (named || data.hostname.empty()) continue;
@@ -166,7 +170,6 @@ std::string import_instance(const std::string& root, const std::vector<const Set
         report.errors.push_back(stored.error().to_string());
     }
   }
-  return keys;
 }
 
 std::string instance_id(const SettingsSource& source) {

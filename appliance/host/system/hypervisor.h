@@ -30,9 +30,16 @@ namespace ph::host {
 inline constexpr std::string_view kHypervisorState = "/var/lib/posthouse-system/hypervisor";
 inline constexpr std::string_view kOpenStackUserData = "openstack/latest/user_data";
 
-/// Stores the host name of the first source that has one. Returns the SSH keys of administrators, as lines.
-std::string import_instance(const std::string& root, const std::vector<const SettingsSource*>& sources,
-                            ProvisioningReport& report);
+/// The SSH keys of administrators in one file of cloud-init.
+struct InstanceKeys {
+  std::string file;
+  std::vector<std::string> lines;
+};
+std::vector<InstanceKeys> instance_keys(const SettingsSource& source);
+
+/// Stores the host name of the first source that has one, and reports the faults of the files.
+void import_instance(const std::string& root, const std::vector<const SettingsSource*>& sources,
+                     ProvisioningReport& report);
 
 /// Returns the instance id in the meta data of a hypervisor; empty if the source has none.
 std::string instance_id(const SettingsSource& source);

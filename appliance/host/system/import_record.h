@@ -15,8 +15,8 @@ inline constexpr std::string_view kImportRecord = "/var/lib/posthouse-system/imp
 
 class ImportRecord {
  public:
-  /// All sticks are this one source, because nothing tells them apart. Their entries accumulate, and the oldest ones
-  /// are the first to go when the record has kEntriesMax.
+  /// All sticks are this one source, because files get copied between them. Their entries accumulate, and the oldest
+  /// ones are the first to go when the record has kEntriesMax.
   static constexpr const char* kSticks = "stick";
   static constexpr size_t kEntriesMax = 4096;
 

@@ -19,7 +19,11 @@ class CloudKeys : public testing::Test {
     write("user-data", head + document);
     const SettingsSource source{.name = "cidata", .directory = volume_.path(), .hypervisor = true};
     report_ = {};
-    return import_instance(volume_.path(), {&source}, report_);
+    import_instance(volume_.path(), {&source}, report_);
+    std::string keys;
+    for (const InstanceKeys& file : instance_keys(source))
+      for (const std::string& line : file.lines) keys += line + "\n";
+    return keys;
   }
 
   const std::string key_ = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4f";

@@ -12,6 +12,7 @@
 #include <optional>
 
 #include "base/mask.h"
+#include "base/printable.h"
 #include "base/saved_text.h"
 #include "core/settings/at.h"
 #include "core/settings/document.h"
@@ -57,7 +58,8 @@ class Provision {
 
   ProvisioningReport run() {
     if (!due_.all().empty()) {
-      note(keys(import_instance(root_, due_.all(), report_)));
+      note(keys());
+      import_instance(root_, due_.all(), report_);
       networks();
       configuration();
     }
@@ -191,11 +193,14 @@ class Provision {
     return replace_file(file_, usable ? joined : fallback, rights_of(file_));
   }
 
-  Result<> keys(const std::string& of_hypervisor) {
+  Result<> keys() {
     PH_ASSIGN(AdminKeys own, AdminKeys::open(root_));
     if (const auto file = find_text("authorized_keys", kSmallFileMax))
-      if (change_keys(own, due_.key_changes(file->source, valid_keys(*file)))) imported(*file);
-    change_keys(own, due_.key_changes(nullptr, key_lines(of_hypervisor)));
+      if (change_keys(own, due_.key_changes(*file->source, file->name, valid_keys(*file)))) imported(*file);
+    for (const SettingsSource* source : due_.all())
+      for (const auto& [file, lines] : instance_keys(*source))
+        if (change_keys(own, due_.key_changes(*source, file, lines)))
+          report_.imported.push_back("SSH keys in " + file + " from " + source->name);
     return own.save();
   }
   std::vector<std::string> valid_keys(const SuppliedFile& file) {
@@ -222,8 +227,11 @@ class Provision {
       own.add(line);
       changes.added.push_back(line);
     }
-    for (const std::string& fingerprint : changes.dropped)
-      if (own.valid().size() > 1) own.drop(fingerprint);
+    for (const AdminKey& key : own.valid()) {
+      if (std::ranges::count(changes.dropped, key.fingerprint) == 0 || own.valid().size() == 1) continue;
+      own.drop(key.fingerprint);
+      if (!key.configured) report_.dropped.push_back(key.fingerprint + " " + printable(key.comment));
+    }
     return !changes.added.empty() || !changes.dropped.empty();
   }
 
@@ -288,6 +296,7 @@ std::string ProvisioningReport::to_string() const {
   std::string out;
   for (const std::string& line : errors) out += "error: " + line + (line.ends_with('\n') ? "" : "\n");
   for (const std::string& line : imported) out += "imported " + line + "\n";
+  for (const std::string& key : dropped) out += "removed the key " + key + ", which its file no longer has\n";
   for (const std::string& key : barred) out += "skipped the removed key " + key + "; `system add-key` admits it\n";
   return out;
 }
@@ -307,7 +316,7 @@ std::optional<settings::System> system_in(const std::vector<SettingsSource>& sou
 Result<> erase_file(const std::string& path) {
   {
     const Descriptor file(::open(path.c_str(), O_WRONLY | O_NOFOLLOW | O_CLOEXEC));
-    struct stat found{};
+    struct stat found {};
     if (!file.open() || ::fstat(file.get(), &found) != 0) return fail_errno(port::file_errors::failed, path, errno);
     const std::string zeros(static_cast<size_t>(found.st_size), '\0');
     for (size_t at = 0; at < zeros.size();) {

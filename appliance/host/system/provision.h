@@ -3,11 +3,11 @@
 //
 //   posthouse.toml             the configuration
 //   authorized_keys            SSH keys of administrators, beside those of the configuration
-//   *.network                  files of systemd-networkd, for what [[system.interface]] cannot express; empty: removes
-//   it ca.crt node.crt node.key   certificates, also if the configuration does not name them yet other files those that
-//   the configuration names; private keys are erased at their source user-data                  of cloud-init;
-//   hypervisor.h has its files force                      import this source at the next start, once for each change of
-//   its files
+//   *.network                  for systemd-networkd, beyond [[system.interface]]; an empty one removes its namesake
+//   ca.crt node.crt node.key   certificates, also if the configuration does not name them yet
+//   other files                those that the configuration names; private keys are erased at their source
+//   user-data                  of cloud-init; hypervisor.h has its files
+//   force                      import this source at the next start, once for each change of its files
 //
 // Each file is optional. Sources are imported at the first start; a later one imports only those with `force`. The
 // first source in which a file is new or changed provides it, and all other settings of the machine stay. An invalid
@@ -45,6 +45,7 @@ struct SettingsSource {
   bool hypervisor = false;                    // the files of hypervisor.h count only in such a source
   bool stick = false;                         // does not belong to the machine
   InstanceChange instance = InstanceChange::none;
+  std::string serial{};  // of the file system; may be empty
 
   /// Returns the path of a file in this source.
   std::string file(std::string_view file_name) const;
@@ -53,8 +54,9 @@ struct SettingsSource {
 struct ProvisioningReport {
   std::vector<std::string> imported;
   std::vector<std::string> errors;
-  std::vector<std::string> barred;  // fingerprints of skipped SSH keys
-  std::set<std::string> unchanged;  // files that were skipped
+  std::vector<std::string> barred;   // fingerprints of skipped SSH keys
+  std::vector<std::string> dropped;  // SSH keys that their source no longer has
+  std::set<std::string> unchanged;   // files that were skipped
   std::string to_string() const;
 };
 

@@ -85,7 +85,7 @@ TEST_F(Provisioning, takes_each_file_from_the_first_source_that_has_it) {
   EXPECT_EQ(own(kConfiguration), "[node]\nname = \"gw-17\"\n" + kValid);
   EXPECT_EQ(own(kLocalKeys), kAnna + "\n");
   EXPECT_EQ(own("/var/lib/posthouse-system/network/wan.network"), "[Match]\nName=wan\n");
-  struct stat rights{};
+  struct stat rights {};
   ASSERT_EQ(::stat((root_.path() + std::string(kConfiguration)).c_str(), &rights), 0);
   EXPECT_EQ(rights.st_mode & 0777, 0640u);
 }
@@ -228,6 +228,28 @@ TEST_P(LaterImport, tries_a_configuration_again_when_its_missing_file_arrives) {
   EXPECT_EQ(own(kConfiguration), changed_);
   put(stick_.file("key"), "s3");
   EXPECT_THAT(request().imported, ElementsAre("key from stick", "posthouse.toml from stick"));
+}
+
+TEST_P(LaterImport, takes_an_edit_that_returns_to_an_earlier_text) {
+  import({partition_});
+  for (SettingsSource edited : {partition_, stick_}) {
+    edited.serial = "1A2B-3C4D";
+    for (const char* comment : {"# second\n", "# factory\n", "# second\n"}) {
+      put(edited.file("posthouse.toml"), comment + kValid);
+      provision(root_.path(), {edited}, {.requested = true});
+      EXPECT_EQ(own(kConfiguration), comment + kValid) << edited.name;
+    }
+  }
+}
+
+TEST_P(LaterImport, leaves_the_keys_of_a_source_that_is_not_due) {
+  SettingsSource first = source("credentials"), second = source("cidata");
+  put(first.file("user-data"), "#cloud-config\nssh_authorized_keys: [" + kBert + "]");
+  put(second.file("user-data"), "#cloud-config\nssh_authorized_keys: [" + kAnna + "]");
+  provision(root_.path(), {first, second}, {.requested = true});
+  second.instance = InstanceChange::edited;
+  EXPECT_EQ(import({first, second}).to_string(), "");
+  EXPECT_THAT(own(kLocalKeys), testing::AllOf(HasSubstr(kAnna), HasSubstr(kBert)));
 }
 
 TEST(HostKeys, are_created_once) {

@@ -74,7 +74,8 @@ std::vector<Volume> settings_volumes(std::string_view lsblk, const std::string& 
       const std::string path = member(device, "path");
       const char* provided = member(device, "label").ends_with("-2") ? "volume config-2" : "volume cidata";
       const std::string name = *order == 0 ? provided : *order == 1 ? "volume POSTHOUSE" : "settings partition";
-      found.emplace_back(*order, Volume{path, member(device, "fstype"), name + " (" + path + ")", *order == 0});
+      found.emplace_back(*order, Volume{path, member(device, "fstype"), name + " (" + path + ")", *order == 0,
+                                        member(device, "uuid")});
     });
   }
   std::ranges::stable_sort(found, {}, [](const auto& f) { return std::pair(f.first, f.second.device); });
@@ -91,7 +92,7 @@ void wait_for_devices() {
 Result<std::vector<Volume>> find_settings_volumes() {
   // Without the column NAME, lsblk does not show which disk a partition belongs to.
   PH_ASSIGN(const std::string devices,
-            run_checked({"lsblk", "--json", "--output", "NAME,PATH,LABEL,FSTYPE,PARTLABEL"}));
+            run_checked({"lsblk", "--json", "--output", "NAME,PATH,LABEL,FSTYPE,PARTLABEL,UUID"}));
   std::error_code missing;
   const std::filesystem::path own = std::filesystem::canonical(kOwnSettings, missing);
   return settings_volumes(devices, missing ? std::string() : own.string());

@@ -22,6 +22,7 @@ struct Volume {
   std::string type;         // "vfat" or "iso9660"
   std::string name;         // for messages
   bool hypervisor = false;  // cidata or config-2
+  std::string serial{};     // of the file system
   bool operator==(const Volume&) const = default;
 };
 
