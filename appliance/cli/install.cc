@@ -4,9 +4,9 @@
 
 #include "cli/cli.h"
 #include "host/inventory/inventory.h"
-#include "host/revisions/refusal.h"
 #include "host/revisions/revert_timer.h"
 #include "host/revisions/revision_log.h"
+#include "host/revisions/stored_credentials.h"
 #include "host/system/node_units.h"
 #include "host/update/actions.h"
 #include "host/update/bootable_disk.h"
@@ -21,8 +21,8 @@ std::vector<std::string> paths_of_settings() {
   std::vector<std::string> out = {kServiceConfiguration};
   for (const host::ConfigFile& file : host::config_files(text, std::string(host::kConfigDirectory)))
     out.push_back(file.path);
-  const settings::Node node = settings::parse(text, io::host_name()).settings.value_or(settings::Settings{}).node;
-  for (const host::MachineFile& file : host::machine_files({"", node.data_dir, true})) out.push_back(file.path);
+  for (const host::MachineFile& file : host::machine_files({"", host::configured_data_dir(), true}))
+    out.push_back(file.path);
   return out;
 }
 
@@ -32,12 +32,15 @@ host::HelperAnswer install_on_disk(const host::HelperRequest& request, const hos
   const auto disk = update::find_disk(request.text("disk"));
   if (!disk) return update::answer_of(disk.error());
   // The lock excludes changes of the configuration, and a second installation.
-  const auto revisions = host::RevisionLog::open(host::revisions_of(kServiceConfiguration), 2s);
+  auto revisions = host::RevisionLog::open(host::revisions_of(kServiceConfiguration), 2s);
   if (!revisions) return update::answer_of(revisions.error());
-  if (revisions->pending())
-    return host::refusal(host::kOtherPending, "a change of the configuration is pending; confirm or revert it first");
   bool stopped = false;
-  const auto stop = [&stopped] {
+  const auto stop = [&]() -> Result<> {
+    // The disk gets the configuration in use, which its first start must not take back.
+    if (const auto pending = revisions->pending()) {
+      PH_TRY(host::keep_revision(*revisions, pending->revision));
+      progress("revision " + std::to_string(pending->revision) + " is confirmed");
+    }
     stopped = true;
     return host::begin_move();
   };
@@ -51,7 +54,7 @@ host::HelperAnswer install_on_disk(const host::HelperRequest& request, const hos
   }
   std::string text = "version " + open->machine.version + " is on " + *disk +
                      ", with the identity, the settings and the waiting events of this machine\n"
-                     "The node is stopped until it starts from there: remove the running medium and restart";
+                     "The node is stopped until the next start: remove the running medium and restart";
   if (const auto marked = host::finish_move(); !marked)
     text += "\nDo not start this medium again: " + marked.error().to_string();
   const auto entry = update::add_boot_entry(*disk, open->machine.architecture);
@@ -68,8 +71,8 @@ void add_install_action(host::HelperActions& actions) {
 
 void refuse_changes_after_install(host::HelperActions& actions) {
   static constexpr std::string_view kAllowed[] = {
-      "backup.",  "config-boot", "config-files", "config-history", "image-disks", "image-list", "list-admin-keys",
-      "pki.show", "power",       "reset",        "restart-node",   "show-log",    "support"};
+      "backup.",         "config-boot", "config-files", "config-history", "image-disks",  "image-install", "image-list",
+      "list-admin-keys", "pki.show",    "power",        "reset",          "restart-node", "show-log",      "support"};
   if (const std::string notice = host::moved_notice(); !notice.empty())
     actions.refuse(notice, [](std::string_view name) {
       return std::ranges::any_of(kAllowed, [name](std::string_view allowed) { return name.starts_with(allowed); });

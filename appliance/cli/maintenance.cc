@@ -61,9 +61,8 @@ Result<> set_store_aside() {
 }
 
 Result<> restart_service(const host::HelperRequest& request) {
-  if (const std::string notice = host::moved_notice(); !notice.empty())
-    return request.flag("resume") && std::filesystem::exists(host::kMoved) ? host::cancel_move()
-                                                                           : fail(kNotRestarted, notice);
+  if (request.flag("resume") && std::filesystem::exists(host::kMoved)) return host::cancel_move();
+  if (const std::string notice = host::moved_notice(); !notice.empty()) return fail(kNotRestarted, notice);
   if (!request.flag("new_store")) return host::start_node();
   if (!io::is_appliance())
     return fail(kNotRestarted, "--new-store is for the appliance; move the directories yourself");

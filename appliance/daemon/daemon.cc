@@ -4,6 +4,7 @@
 
 #include "base/limits.h"
 #include "base/log.h"
+#include "daemon/copied_data.h"
 #include "host/notify.h"
 #include "io/clock.h"
 #include "io/config_file.h"
@@ -101,6 +102,7 @@ Result<> Daemon::open_ports() {
   for (const char* name : {"spool", "staged", "copies", "dead-letters", "files", "tail-copies"})
     files_.keep_private(dir + "/" + name);
   PH_ASSIGN(store_, io::LevelStore::open_in(dir));
+  PH_TRY(adopt_copied_data(*settings_, files_, *store_));
   const auto membership = members::read_record(files_, dir);  // the membership reports a damaged record
   PH_TRY(host::replace_records(*store_, dir, membership && membership->in_cluster()));
   disk_ = std::make_unique<io::IoDiskQueue>(loop_);

@@ -3,11 +3,13 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <filesystem>
 #include <map>
 #include <set>
 
 #include "host/revisions/features.h"
 #include "host/system/clock.h"
+#include "host/system/node_units.h"
 #include "host/system/uplink_watch.h"
 #include "host/update/machine.h"
 #include "host/update/versions.h"
@@ -113,6 +115,9 @@ node::MachineFacts Monitor::facts() const {
     out.store_findings.push_back({finding.code, "store", finding.detail});
   for (const auto& loop : parts_.worker_loops) out.accept_pauses += loop->counters().accept_pauses.get();
   if (add_config_alarms_) add_config_alarms_(out.of_configuration);
+  if (std::error_code denied; io::is_appliance() && std::filesystem::exists(host::kMoved, denied))
+    out.of_configuration.push_back(
+        {"machine_moved", "disk", "the old medium has started instead of the installed disk"});
   if (io::is_appliance())
     out.appliance = node::MachineFacts::Appliance{io::clock_synchronized() || host::clock_was_set(),
                                                   io::is_encrypted(parts_.assembly.settings()->node.data_dir),

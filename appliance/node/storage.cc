@@ -1,13 +1,9 @@
 #include "node/storage.h"
 
 #include "base/log.h"
+#include "node/node_id_key.h"
 
 namespace ph::node {
-namespace {
-
-constexpr std::string_view kNodeIdKey = "n/id";
-
-}  // namespace
 
 Storage::Storage(const settings::Node& settings, const Ports& ports)
     : loop_(ports.loop),

@@ -168,7 +168,7 @@ def test_the_spool_and_the_store_are_repaired_without_a_shell(gw):
 
 
 def test_a_medium_that_was_installed_from_takes_no_changes(gw):
-    gw.machine.run("systemctl stop posthouse; touch /var/lib/posthouse-system/moved")
+    gw.machine.run("systemctl stop posthouse; touch /var/lib/posthouse-system/moved /run/posthouse-system/moving")
     for command in (f"system add-key {BERT}", "config rollback", "system restart-node"):
         assert "has moved to another disk" in gw.refused(command, 1)
     gw.ssh("system restart-node --resume")

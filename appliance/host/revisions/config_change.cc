@@ -102,16 +102,6 @@ uint64_t revision_for(const std::string& version, uint64_t held, const RevisionL
   return chosen;
 }
 
-/// Ends the pending state of a revision.
-Result<> keep_revision(RevisionLog& log, uint64_t number) {
-  log.set_pending({});
-  log.set_state(number, RevisionState::applied);
-  log.set_current(number);
-  PH_TRY(log.save());
-  correct_fallback_revisions(log);
-  return {};
-}
-
 std::vector<std::string> names_of(const FileSet& files) {
   std::vector<std::string> out;
   for (const auto& [name, bytes] : files) out.push_back(name);

@@ -10,6 +10,7 @@
 #include "io/config_file.h"
 
 namespace ph::host {
+namespace {
 
 void correct_fallback_revisions(RevisionLog& log) {
   const auto present = log.text(log.current());
@@ -25,6 +26,17 @@ void correct_fallback_revisions(RevisionLog& log) {
         !log.replace_text(r.number, corrected.text))
       log_warn("revision_kept_credentials", {{"revision", r.number}, {"version", oldest}});
   }
+}
+
+}  // namespace
+
+Result<> keep_revision(RevisionLog& log, uint64_t number) {
+  log.set_pending({});
+  log.set_state(number, RevisionState::applied);
+  log.set_current(number);
+  PH_TRY(log.save());
+  correct_fallback_revisions(log);
+  return {};
 }
 
 Result<> erase_admin_key(RevisionLog& log, const std::string& file, const std::string& fingerprint) {

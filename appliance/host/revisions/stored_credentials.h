@@ -8,9 +8,9 @@
 
 namespace ph::host {
 
-/// Applies the removals of the current revision to each one that an older release would select instead of it. A failure
-/// is logged, because the change itself is complete.
-void correct_fallback_revisions(RevisionLog& log);
+/// Ends the pending state of a revision, and applies its removals to each one that an older release would select
+/// instead of it. A failure of the latter is only logged, because the change itself is complete.
+Result<> keep_revision(RevisionLog& log, uint64_t number);
 
 /// Deletes an SSH key from system.admin_keys of all revisions, and of the configuration `file`.
 Result<> erase_admin_key(RevisionLog& log, const std::string& file, const std::string& fingerprint);

@@ -158,12 +158,12 @@ DueSources::KeyChanges DueSources::key_changes(const SettingsSource& source, con
                                                const std::vector<std::string>& lines) {
   KeyChanges out;
   if (lines.empty()) return out;  // an empty or invalid file must not lock out the administrators
+  const bool whole = whole_.contains(&source) || (source.stick && is_new(source, file));
   const std::string entry = kKeysEntry + file;
   std::vector<std::string> fingerprints;
   for (const std::string& line : lines) {
     fingerprints.push_back(key_fingerprint(line));
-    // The operator has brought the stick for the keys on it, whichever stick had them before.
-    if (whole_.contains(&source) || source.stick || !record_.has(recorded_name(source), entry, fingerprints.back()))
+    if (whole || (!source.stick && !record_.has(recorded_name(source), entry, fingerprints.back())))
       out.added.push_back(line);
   }
   if (!source.stick) out.dropped = record_.set(recorded_name(source), entry, fingerprints);

@@ -63,6 +63,16 @@ std::vector<SettingsSource> find_sources(bool always, std::vector<MountedVolume>
   return out;
 }
 
+/// For the clone of a virtual machine, and for a medium that installs one machine after another.
+Result<> renew_identity_of_copy(std::vector<SettingsSource>& sources) {
+  const bool reused = moved_on_other_hardware();
+  if (compare_instance("", sources) != InstanceChange::copied && !reused) return {};
+  const Result<> left = leave_template("");
+  PH_TRY(create_host_keys(std::string(kHostKeys)));  // also after a failure, or sshd would have none
+  (void)run_command({"systemctl", "--no-block", "try-restart", "systemd-journald.service"});  // for the new machine id
+  return left && reused ? become_new_node() : left;
+}
+
 }  // namespace
 
 Result<> create_host_keys(const std::string& directory) {
@@ -110,17 +120,10 @@ ProvisioningReport first_boot(const ImportOptions& options) {
     note(run_checked({"systemd-tmpfiles", "--create", "posthouse-appliance.conf", "posthouse.conf"}));
   note(create_host_keys(std::string(kHostKeys)));
   ProvisioningReport report;
-  if (const std::string notice = moved_notice(); !notice.empty()) {
-    errors.push_back(notice);
-  } else {
+  {
     std::vector<MountedVolume> mounted;
     std::vector<SettingsSource> sources = find_sources(options.requested, mounted, errors);
-    if (!options.requested && compare_instance("", sources) == InstanceChange::copied) {
-      note(leave_template(""));
-      note(create_host_keys(std::string(kHostKeys)));
-      (void)run_command(
-          {"systemctl", "--no-block", "try-restart", "systemd-journald.service"});  // for the new machine id
-    }
+    if (!options.requested) note(renew_identity_of_copy(sources));
     report = provision("", sources, options);
     if (!options.requested) note(record_instance("", sources));
     note(record_hypervisor_volume("", std::ranges::any_of(mounted, &MountedVolume::from_hypervisor)));

@@ -1,5 +1,4 @@
-// Stops and starts the services of the node, and keeps them stopped on a medium that `image install` has copied. Events
-// that the node acknowledged there would be missing on the new disk, and two nodes would have one identity.
+// Stops and starts the services of the node, also for `image install` (host/inventory/docs/README.md).
 #pragma once
 
 #include <string>
@@ -9,9 +8,17 @@
 
 namespace ph::host {
 
-/// While one of these files exists, systemd does not start the node (10-moved.conf). The first is not copied, and ends
-/// with a power cut.
-inline constexpr std::string_view kMoving = "/run/posthouse-system/moving", kMoved = "/var/lib/posthouse-system/moved";
+/// While this file exists, systemd does not start the node (10-moved.conf): events that it acknowledged would be
+/// missing on the new disk. A restart of the machine ends that, because the firmware may start only the old medium.
+inline constexpr std::string_view kMoving = "/run/posthouse-system/moving";
+/// Exists only on a medium that was copied. It has the hardware_line() of the machine, then its MAC addresses.
+inline constexpr std::string_view kMoved = "/var/lib/posthouse-system/moved";
+/// Empty files in node.data_dir, which the next start of the node obeys and removes (daemon/copied_data.h).
+inline constexpr const char* kCopiedMark = "/copied";
+inline constexpr const char* kNewNodeMark = "/new-node-id";
+
+/// Returns node.data_dir of the appliance.
+std::string configured_data_dir();
 
 /// Returns the reason why the node must not run here, with the next step; empty if it may.
 std::string moved_notice();
@@ -25,5 +32,10 @@ Result<> begin_move();
 Result<> finish_move();
 /// Undoes both, and starts the services.
 Result<> cancel_move();
+
+/// Returns true if this medium was copied on one machine, and has started on another one.
+bool moved_on_other_hardware();
+/// Makes the node of such a medium a new one with the same settings, because the copy has kept the node id.
+Result<> become_new_node();
 
 }  // namespace ph::host

@@ -316,7 +316,7 @@ std::optional<settings::System> system_in(const std::vector<SettingsSource>& sou
 Result<> erase_file(const std::string& path) {
   {
     const Descriptor file(::open(path.c_str(), O_WRONLY | O_NOFOLLOW | O_CLOEXEC));
-    struct stat found {};
+    struct stat found{};
     if (!file.open() || ::fstat(file.get(), &found) != 0) return fail_errno(port::file_errors::failed, path, errno);
     const std::string zeros(static_cast<size_t>(found.st_size), '\0');
     for (size_t at = 0; at < zeros.size();) {

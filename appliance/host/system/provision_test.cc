@@ -85,7 +85,7 @@ TEST_F(Provisioning, takes_each_file_from_the_first_source_that_has_it) {
   EXPECT_EQ(own(kConfiguration), "[node]\nname = \"gw-17\"\n" + kValid);
   EXPECT_EQ(own(kLocalKeys), kAnna + "\n");
   EXPECT_EQ(own("/var/lib/posthouse-system/network/wan.network"), "[Match]\nName=wan\n");
-  struct stat rights {};
+  struct stat rights{};
   ASSERT_EQ(::stat((root_.path() + std::string(kConfiguration)).c_str(), &rights), 0);
   EXPECT_EQ(rights.st_mode & 0777, 0640u);
 }

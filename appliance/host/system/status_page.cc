@@ -15,6 +15,7 @@
 #include "core/security/base64.h"
 #include "host/helper/command.h"
 #include "host/helper/durable_file.h"
+#include "host/system/node_units.h"
 #include "host/system/places.h"
 #include "host/system/reset.h"
 #include "io/api_client.h"
@@ -85,6 +86,7 @@ std::string paragraph(std::string_view heading, std::string_view text) {
 
 /// The report of the last import, until a newer configuration replaces the imported one.
 std::string current_problems() {
+  if (const std::string notice = moved_notice(); !notice.empty()) return "error: " + notice + "\n";
   struct stat report{}, configuration{};
   if (::stat(std::string(kProvisioningReport).c_str(), &report) != 0) return {};
   const bool newer = ::stat(std::string(kConfiguration).c_str(), &configuration) == 0 &&

@@ -2,7 +2,7 @@
 //
 // The copy has all files instead of a selection, so it has the identity, the settings and the waiting events. mke2fs
 // writes them into the new file system: the partition may be smaller than the original, and nothing is mounted. Files
-// get other inodes, so the agent reads the source files that it has not deleted yet from their beginning.
+// get other inodes, which the node learns at its next start (daemon/copied_data.h).
 #pragma once
 
 #include <string>

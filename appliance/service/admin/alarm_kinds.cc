@@ -205,6 +205,10 @@ constexpr AlarmKind kAlarmKinds[] = {
      "The node cannot read broker.jwt.jwks_url. It checks tokens with the stored keys, so tokens of new keys are "
      "refused.",
      "Check the URL, the network and broker.jwt.jwks_ca."},
+    {"machine_moved", Severity::warning,
+     "The appliance runs from a medium that `image install` has copied. The copy lacks all later events and changes.",
+     "Run `posthouse image install` again, remove this medium, and reboot. To give up the copy instead, run "
+     "`posthouse system restart-node --resume`."},
     {"member_given_up", Severity::error, "An operator has removed a node together with data that only this node had.",
      "`posthouse audit` lists the lost data. Then run `posthouse alarms resolve member_given_up`."},
     {"memory_short", Severity::critical,
