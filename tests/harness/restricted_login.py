@@ -1,6 +1,7 @@
 """Turns a machine of machines.py into an appliance. `ssh admin@NAME` runs the forced command as the user admin, who reaches root
 only through the real root helper. A directory of systemd credentials stands for the settings partition, because a kernel may lack FAT.
 """
+import json
 import subprocess
 
 from harness.machines import TREE
@@ -16,6 +17,8 @@ mkdir -p /usr/lib/posthouse /var/lib/posthouse-system/hypervisor /run/posthouse-
 cp -r {SYSTEM}/posthouse/appliance {SYSTEM}/posthouse/settings /usr/lib/posthouse
 uname -n >/var/lib/posthouse-system/hypervisor/hostname
 touch /run/program /run/posthouse-system/clock-raised
+mount -t tmpfs hardware /sys/class
+mkdir -p /sys/class/dmi/id
 mount --bind "$SITE/bin/posthouse" /run/program
 """
 
@@ -39,7 +42,8 @@ class Appliance:
         for name, text in files.items():
             self.machine.write("/srv/settings/posthouse." + name.removeprefix("posthouse."), text)
 
-    def boot(self):
+    def boot(self, hardware="same"):
+        self.machine.run(f"echo {hardware} >/sys/class/dmi/id/product_uuid")
         self.machine.run(f"systemctl stop posthouse; {AS_SERVICE} posthouse firstboot; posthouse config revert --boot; "
                          "posthouse system apply; systemctl start posthouse")
 
@@ -56,6 +60,12 @@ class Appliance:
     def apply(self, text, *files, flags="--no-confirm"):
         self.machine.write("next.toml", text)
         return self.machine.run(f"tar -c next.toml {' '.join(files)} | ssh admin@{self.name} posthouse config apply {flags}")
+
+    def status(self):
+        return json.loads(self.machine.attempt("posthouse status --json").stdout)
+
+    def alarms(self):
+        return [alarm["code"] for alarm in self.status()["alarms"]]
 
     def read(self, path):
         return self.machine.run(f"cat {path}")

@@ -11,6 +11,7 @@ from harness.waiting import wait_until
 ANNA, BERT, CLEO = (f"ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI{letter}ABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4f {name}"
                     for letter, name in zip("ABC", ("anna", "bert", "cleo")))
 CONFIG = "/etc/posthouse/posthouse.toml"
+STATE = "/var/lib/posthouse-system"
 PLAIN = '[[listener]]\nname = "plain"\nbind = "127.0.0.1:1883"\n'
 QUEUE = PLAIN + """[[upstream]]
 name = "far"
@@ -40,6 +41,18 @@ def gw(site):
 
 def connects(gw, login):
     return gw.machine.attempt(f"mosquitto_pub -h 127.0.0.1 -t a -m 1 -q 1 {login}").returncode == 0
+
+
+def receiver(site):
+    far = site["far"]
+    far.write("far.toml", '[receiver]\nlink = "[::]:3706"\ndir = "/var/lib/posthouse/events"\ninsecure_plain = true\n'
+              '[[route]]\nname = "all"\nto = ["files"]\n')
+    far.run("posthouse config apply far.toml")
+    return far
+
+
+def received(far):
+    return far.attempt("cat /var/lib/posthouse/events/pay/pay-*").stdout.split()
 
 
 def test_an_import_takes_only_what_has_changed(gw):
@@ -138,7 +151,6 @@ def test_a_removed_key_stays_removed(gw):
 
 
 def test_a_backup_has_the_keys_and_the_identity(site, gw):
-    state = "/var/lib/posthouse-system"
     gw.supply({"wan.network": "[Match]\nName=wan\n"})
     gw.ssh("firstboot --import")
     gw.machine.run("posthouse pki init ca")
@@ -147,7 +159,7 @@ def test_a_backup_has_the_keys_and_the_identity(site, gw):
     new = Appliance(site, "new", {"authorized_keys": BERT})
     gw.ssh("backup --private-keys | ssh admin@new posthouse restore --no-confirm")
     assert new.administrators() == ["anna", "bert"]
-    for path in (f"{state}/ssh/ssh_host_ed25519_key", f"{state}/network/wan.network", "/var/lib/posthouse/fleet/node.key"):
+    for path in (f"{STATE}/ssh/ssh_host_ed25519_key", f"{STATE}/network/wan.network", "/var/lib/posthouse/fleet/node.key"):
         assert new.machine.run(f"stat -c '%U %a' {path}; cat {path}") == gw.machine.run(f"stat -c '%U %a' {path}; cat {path}")
 
 
@@ -174,6 +186,69 @@ def test_a_medium_that_was_installed_from_takes_no_changes(gw):
     gw.ssh("system restart-node --resume")
     gw.ssh(f"system add-key {BERT}")
     assert connects(gw, "")
+
+
+@pytest.mark.parametrize("hardware", ["same", "other"])
+def test_the_old_medium_still_works_and_is_a_new_node_on_other_hardware(site, gw, hardware):
+    def identity():
+        return gw.status()["node_id"], gw.read(f"{STATE}/ssh/ssh_host_ed25519_key.pub")
+    far = receiver(site)
+    gw.apply(QUEUE.replace("127.0.0.1:3706", "far:3706").replace("tls = false", "insecure_plain = true") + 'format = "raw"\n')
+    gw.ssh("publish pay/1 first --qos 1")
+    wait_until(lambda: received(far) == ["first"], 60)
+    far.run("systemctl stop posthouse")
+    gw.ssh("publish pay/1 second --qos 1")
+    gw.ssh("users add ann -p secret")
+    before = identity()
+    gw.machine.run(f"echo same >{STATE}/moved")
+    gw.boot(hardware)
+    assert [a == b for a, b in zip(before, identity())] == [hardware == "same"] * 2
+    assert ("machine_moved" in gw.alarms()) == (hardware == "same")
+    assert connects(gw, "-u ann -P secret") and not connects(gw, "-u ann -P wrong")
+    far.run("systemctl start posthouse")
+    gw.ssh("publish pay/1 third --qos 1")
+    wait_until(lambda: received(far) == ["first", "second", "third"], 60, lambda: received(far))
+    after = identity()
+    gw.ssh("system restart-node --resume")
+    assert identity() == after and "machine_moved" not in gw.alarms()
+
+
+@pytest.mark.parametrize("mode", ["spool", "tail"])
+def test_source_files_continue_on_an_installed_disk(site, gw, mode):
+    def write(first, last):
+        gw.machine.run(f"seq {first} {last} >>/var/spool/posthouse/pay.log")
+
+    def arrives(last):
+        wait_until(lambda: received(far) == [str(n + 1) for n in range(last)], 60, lambda: len(received(far)))
+    far = receiver(site)
+    gw.apply(QUEUE.replace("127.0.0.1:3706", "far:3706").replace("tls = false", "insecure_plain = true").replace(
+        'topics = ["pay/#"]', "") + f'[agent]\ndir = "/var/spool/posthouse"\nmode = "{mode}"\n')
+    write(1, 2000)
+    arrives(2000)
+    far.run("systemctl stop posthouse")
+    write(2001, 4000)
+    if mode == "tail":
+        wait_until(lambda: gw.machine.attempt("find /var/lib/posthouse/tail-copies -type f").stdout, 60)
+    gw.machine.run("systemctl stop posthouse; touch /var/lib/posthouse/copied")
+    for machine in (gw.machine, far):
+        machine.run("for one in /var/{lib,spool}/posthouse; do cp -a $one $one.new; rm -r $one; mv $one.new $one; done; "
+                    "systemctl start posthouse")
+    write(4001, 5000)
+    arrives(5000)
+    assert "source_bytes_lost" not in gw.alarms()
+
+
+def test_a_new_instance_id_imports_only_the_changed_keys(site):
+    def seed(instance, *keys):
+        return {"meta-data": f"instance-id: {instance}", "user-data": f"#cloud-config\nssh_authorized_keys: {json.dumps(keys)}"}
+    gw = Appliance(site, "gw", {"posthouse.toml": PLAIN, **seed(1, ANNA, BERT)})
+    gw.apply(QUEUE)
+    gw.ssh("system remove-key bert")
+    for instance, hardware, keys, valid in ((2, "same", (ANNA, BERT, CLEO), ["anna", "cleo"]), (3, "same", (CLEO,), ["cleo"]),
+                                            (4, "same", (BERT,), ["cleo"]), (5, "clone", (ANNA, BERT, CLEO), ["anna", "cleo"])):
+        gw.supply(seed(instance, *keys))
+        gw.boot(hardware)
+        assert gw.administrators() == valid and gw.read(CONFIG) == QUEUE, instance
 
 
 def test_the_recipes_work_on_an_appliance(site):
