@@ -14,6 +14,7 @@
 #include "host/helper/command.h"
 #include "host/helper/durable_file.h"
 #include "host/system/node_units.h"
+#include "io/api_client.h"
 #include "io/config_file.h"
 #include "io/level_store.h"
 #include "service/admin/json_field.h"
@@ -72,12 +73,24 @@ Result<> restart_service(const host::HelperRequest& request) {
   return moved;
 }
 
+/// systemd counts a node that waits for its disk as started. Such a node has no id yet.
+bool node_waits_to_start() {
+  const auto settings = load_settings(kServiceConfiguration);
+  if (!settings) return false;
+  const auto status = io::ask_api(settings->api.socket, {.target = "/api/v5/status"});
+  if (!status) return false;
+  boost::system::error_code failed;
+  const boost::json::value document = boost::json::parse(status->body, failed);
+  return document.is_object() && admin::text_field(document.get_object(), "node_id").empty();
+}
+
 }  // namespace
 
 void add_maintenance_actions(host::HelperActions& actions) {
   actions.add("show-log", 0, show_journal);
   actions.add("restart-node", 0, [](const host::HelperRequest& request, const host::Progress&) -> host::HelperAnswer {
     if (const auto done = restart_service(request); !done) return {kFailed, done.error().to_string(), {}};
+    if (node_waits_to_start()) return {kFailed, "the node cannot use its data; `posthouse status` has the remedy", {}};
     return {kDone, "The node is ready.", {}};
   });
 }
