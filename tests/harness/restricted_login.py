@@ -7,6 +7,11 @@ import subprocess
 from harness.machines import TREE
 from harness.waiting import wait_for_step
 
+ANNA, BERT, CLEO = (f"ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI{letter}ABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4f {name}"
+                    for letter, name in zip("ABC", ("anna", "bert", "cleo")))
+CONFIG = "/etc/posthouse/posthouse.toml"
+STATE = "/var/lib/posthouse-system"
+PLAIN = '[[listener]]\nname = "plain"\nbind = "127.0.0.1:1883"\n'
 SYSTEM = TREE / "firmware/system/usr/lib"
 # The clock belongs to the machine that runs the tests.
 AS_SERVICE = "env CREDENTIALS_DIRECTORY=/srv/settings setpriv --bounding-set -sys_time"
@@ -21,6 +26,10 @@ mount -t tmpfs hardware /sys/class
 mkdir -p /sys/class/dmi/id
 mount --bind "$SITE/bin/posthouse" /run/program
 """
+
+
+def connects(gw, login):
+    return gw.machine.attempt(f"mosquitto_pub -h 127.0.0.1 -t a -m 1 -q 1 {login}").returncode == 0
 
 
 class Appliance:

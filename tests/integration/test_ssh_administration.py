@@ -5,14 +5,9 @@ import pytest
 
 from harness.machines import site  # noqa: F401
 from harness.recipes import Recipe
-from harness.restricted_login import Appliance
+from harness.restricted_login import ANNA, BERT, CLEO, CONFIG, PLAIN, STATE, Appliance, connects
 from harness.waiting import wait_until
 
-ANNA, BERT, CLEO = (f"ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI{letter}ABAgMEBQYHCAkKCwwNDg8QERITFBUWFxgZGhscHR4f {name}"
-                    for letter, name in zip("ABC", ("anna", "bert", "cleo")))
-CONFIG = "/etc/posthouse/posthouse.toml"
-STATE = "/var/lib/posthouse-system"
-PLAIN = '[[listener]]\nname = "plain"\nbind = "127.0.0.1:1883"\n'
 QUEUE = PLAIN + """[[upstream]]
 name = "far"
 addresses = ["127.0.0.1:3706"]
@@ -37,10 +32,6 @@ key = "/etc/posthouse/tls/gw.key"
 @pytest.fixture
 def gw(site):
     return Appliance(site, "gw", {"posthouse.toml": "# factory\n" + PLAIN, "authorized_keys": ANNA + "\n"})
-
-
-def connects(gw, login):
-    return gw.machine.attempt(f"mosquitto_pub -h 127.0.0.1 -t a -m 1 -q 1 {login}").returncode == 0
 
 
 def receiver(site):
