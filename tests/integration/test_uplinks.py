@@ -29,16 +29,16 @@ END
 """
 NODE = '[node]\nname = "{name}"\ndata_dir = "{folder}/data"\n[api]\nsocket = "/run/api.sock"\n'
 RECEIVER = '[receiver]\nlink = "[::]:3706"\ndir = "{folder}/events"\ninsecure_plain = true\n[[route]]\nname = "all"\n' \
-           'categories = ["*"]\nto = ["files"]\n'
+           'to = ["files"]\n'
 SENDER = """[agent]
 dir = "{folder}/in"
+mode = "spool"
 [[upstream]]
 name = "dc"
 addresses = ["{upstream}:3706"]
 insecure_plain = true
 [[route]]
 name = "all"
-categories = ["*"]
 to = ["dc"]
 [system]
 uplink_check = "300ms"
@@ -112,6 +112,8 @@ class Site:
         self.gateway.run(PREPARE)
         self.gateway.start("/usr/lib/systemd/systemd-networkd")
         self.wait(lambda: self.gateway.run("ip route; ip -6 route").count("default") == 4 and "3706" in self.far.run("ss -Hltn"))
+        # IPv6 works only after the detection of duplicate addresses, which is longer than three checks of this test.
+        self.wait(lambda: not any(host.run("ip -6 address show tentative") for host in (self.gateway, self.far)))
         self.gateway.start(RUN)
 
     def log(self):

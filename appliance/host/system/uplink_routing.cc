@@ -162,8 +162,8 @@ Result<> UplinkRouting::reset_other_connections(const std::string& active) const
     if (sources.empty() || !family.gateways.contains(active)) continue;
     std::string filter = fmt::format("( {} ) and sport >= :{}", join_texts(sources, " or "), kEphemeralPortMin);
     for (const security::Network& near : family.near)
-      filter +=
-          fmt::format(" and not dst {}/{}", in_socket_filter(near.base), near.prefix - (near.base.is_v4() ? 96 : 0));
+      filter += near.base.is_v4() ? fmt::format(" and not dst {}/{}", near.base.to_string(), near.prefix - 96)
+                                  : fmt::format(" and not dst [{}/{}]", near.base.to_string(), near.prefix);
     // A listener may have a port in the range of outgoing connections.
     PH_ASSIGN(const std::string listeners, run_checked({"ss", "-Htn", "state", "listening"}));
     std::istringstream words(listeners);
