@@ -201,13 +201,12 @@ HelperAnswer ConfigChange::diff(const std::string& given, FileSet files) {
   for (const Queue& q : planned->undecided) out += "unsent events without a reader: " + text_of(q) + "\n";
   for (const std::string& name : names_of(files)) out += "file " + name + ": live\n";
   if (changed.none() && files.empty()) out += "no difference\n";
-  return {0,
-          out,
-          {{"schema", 1},
-           {"live", to_array(changed.live)},
-           {"restart", to_array(changed.restart)},
-           {"files", to_array(names_of(files))},
-           {"queues", to_array(planned->undecided)}}};
+  json::object document{{"schema", 1},
+                        {"live", to_array(changed.live)},
+                        {"restart", to_array(changed.restart)},
+                        {"queues", to_array(planned->undecided)}};
+  if (!files.empty()) document["files"] = to_array(names_of(files));
+  return {0, out, std::move(document)};
 }
 
 HelperAnswer ConfigChange::apply(const std::string& text, const ChangeOptions& options) {
@@ -342,9 +341,9 @@ HelperAnswer ConfigChange::activate(RevisionLog& log, const Change& next, const 
                         {"revision", *number},
                         {"previous", previous},
                         {"state", options.confirm ? "pending" : "applied"},
-                        {"files", to_array(names_of(next.files))},
                         {"live", to_array(changed.live)},
                         {"restart", to_array(changed.restart)}};
+  if (!next.files.empty()) document["files"] = to_array(names_of(next.files));
   std::string text = next.warnings + fmt::format("revision {} is in use", *number);
   if (!next.files.empty()) text += "; changed in " + directory_ + ": " + join_texts(names_of(next.files));
   if (!changed.restart.empty()) text += "; the daemon was restarted for: " + join_texts(changed.restart);
