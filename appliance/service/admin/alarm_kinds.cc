@@ -362,7 +362,7 @@ constexpr AlarmKind kAlarmKinds[] = {
      "Start that receiver. If it will not return, run `posthouse upstream forget`; its events can then arrive twice."},
     {"upstream_unreachable", Severity::error, "No receiver of an upstream is reachable. The events wait on this node.",
      "On a slow link, wait a minute: the timeouts grow. Otherwise start the receiver, or correct the address, the "
-     "firewall or the certificate, and reload this node. `posthouse config check --connect FILE` tries each address."},
+     "firewall or the certificate. `posthouse config check --connect FILE` tries each address."},
 };
 static_assert(std::ranges::is_sorted(kAlarmKinds, {}, &AlarmKind::code));
 
