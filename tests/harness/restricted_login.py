@@ -1,5 +1,6 @@
 """Turns a machine of machines.py into an appliance. `ssh admin@NAME` runs the forced command as the user admin, who reaches root
-only through the real root helper. A directory of systemd credentials stands for the settings partition, because a kernel may lack FAT.
+only through the real root helper. A directory of systemd credentials stands for the settings partition, because a
+kernel may lack FAT.
 """
 import json
 import subprocess

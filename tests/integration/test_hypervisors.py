@@ -122,7 +122,8 @@ metric = 9
     output = appliance(f"printf '%s' '{NODE}{tables}' >/etc/posthouse/posthouse.toml; posthouse system apply\n"
                        + networkd(f"{ROUTES} && {LEASE} && ip route | grep -q 10.20"))
     for route, metric in (("default via 198.51.100.1 dev eth0", 50), ("default via 2001:db8:1::1 dev eth0", 50),
-                          ("198.18.0.0/15 dev eth0", 50), ("203.0.113.0/24 dev other", 77), ("10.20.0.0/16 via 203.0.113.1 dev other", 9)):
+                          ("198.18.0.0/15 dev eth0", 50), ("203.0.113.0/24 dev other", 77),
+                          ("10.20.0.0/16 via 203.0.113.1 dev other", 9)):
         assert line_of(output, route, f"metric {metric} "), output
     assert_accepted(output)
 

@@ -4,7 +4,7 @@ from harness.machines import site  # noqa: F401
 from harness.restricted_login import ANNA, BERT, CLEO, CONFIG, PLAIN, Appliance, connects
 
 
-def test_the_settings_survive_an_update_and_its_rollback(site, program):
+def test_the_settings_survive_an_update_and_its_rollback(site, program):  # noqa: F811
     def run_version(path):
         (site.folder / "bin/posthouse").unlink()
         (site.folder / "bin/posthouse").symlink_to(path)

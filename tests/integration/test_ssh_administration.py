@@ -30,11 +30,11 @@ key = "/etc/posthouse/tls/gw.key"
 
 
 @pytest.fixture
-def gw(site):
+def gw(site):  # noqa: F811
     return Appliance(site, "gw", {"posthouse.toml": "# factory\n" + PLAIN, "authorized_keys": ANNA + "\n"})
 
 
-def receiver(site):
+def receiver(site):  # noqa: F811
     far = site["far"]
     far.write("far.toml", '[receiver]\nlink = "[::]:3706"\ndir = "/var/lib/posthouse/events"\ninsecure_plain = true\n'
               '[[route]]\nname = "all"\nto = ["files"]\n')
@@ -68,7 +68,8 @@ def test_no_rollback_ends_a_revocation(gw):
     def admitted():
         return [name for name in "abc" if connects(gw, f"-p 8883 --cafile ca/ca.crt --cert ca/{name}.crt --key ca/{name}.key")]
     gw.machine.run("posthouse pki init ca; posthouse pki issue ca gw --ip 127.0.0.1; "
-                   "for name in a b c; do posthouse pki issue ca $name --role client; done; posthouse pki revoke ca a; cp ca/ca.crl old.crl")
+                   "for name in a b c; do posthouse pki issue ca $name --role client; done; "
+                   "posthouse pki revoke ca a; cp ca/ca.crl old.crl")
     gw.apply(TLS, "ca/ca.crt", "ca/gw.crt", "ca/gw.key")
     assert admitted() == ["a", "b", "c"]
     gw.apply(TLS + 'crl = "/etc/posthouse/tls/ca.crl"\n', "ca/ca.crl", flags="")
@@ -89,9 +90,11 @@ def test_no_rollback_ends_a_revocation(gw):
 
 def test_the_authority_of_an_upstream_travels_and_returns(gw):
     gw.machine.run("posthouse pki init ca; posthouse pki init other; posthouse pki issue ca hq --dns localhost")
-    gw.machine.write("hq.conf", "user root\nallow_anonymous true\nlistener 8883 127.0.0.1\ncertfile ca/hq.crt\nkeyfile ca/hq.key\n")
+    gw.machine.write("hq.conf", "user root\nallow_anonymous true\nlistener 8883 127.0.0.1\n"
+                     "certfile ca/hq.crt\nkeyfile ca/hq.key\n")
     gw.machine.serve("mosquitto -c hq.conf", 8883)
-    bridge = QUEUE.replace("127.0.0.1:3706", "mqtts://localhost:8883").replace("tls = false", 'protocol = "mqtt"\nca = "/etc/posthouse/hq/ca.crt"')
+    bridge = QUEUE.replace("127.0.0.1:3706", "mqtts://localhost:8883").replace(
+        "tls = false", 'protocol = "mqtt"\nca = "/etc/posthouse/hq/ca.crt"')
     gw.apply(bridge, "other/ca.crt")
     gw.ssh("publish pay/1 5 --qos 1 --retain")
     gw.ssh("config put hq/ca.crt < ca/ca.crt")
@@ -109,7 +112,8 @@ def test_a_rollback_restores_a_removed_user_only_on_request(gw, through):
             gw.apply(text)
         else:
             gw.machine.write("body", json.dumps({"text": text}))
-            gw.machine.run("curl -sS --fail-with-body --unix-socket /run/posthouse/api.sock --json @body http://gw/api/v5/configs/apply")
+            gw.machine.run("curl -sS --fail-with-body --unix-socket /run/posthouse/api.sock "
+                           "--json @body http://gw/api/v5/configs/apply")
     gw.ssh("config rollback")
     assert connects(gw, "-u ann -P secret") and not connects(gw, "-u bob -P secret")
     gw.ssh(f"config rollback {2 if through == 'file' else 1} --restore-credentials")
@@ -141,11 +145,12 @@ def test_a_removed_key_stays_removed(gw):
     assert gw.administrators() == ["bert", "cleo"]
 
 
-def test_a_backup_has_the_keys_and_the_identity(site, gw):
+def test_a_backup_has_the_keys_and_the_identity(site, gw):  # noqa: F811
     gw.supply({"wan.network": "[Match]\nName=wan\n"})
     gw.ssh("firstboot --import")
     gw.machine.run("posthouse pki init ca")
-    gw.apply(QUEUE.replace("tls = false\n", "") + '[tls]\nca = "/etc/posthouse/tls/ca.crt"\n[fleet]\nupstream = "far"\n', "ca/ca.crt")
+    gw.apply(QUEUE.replace("tls = false\n", "") + '[tls]\nca = "/etc/posthouse/tls/ca.crt"\n[fleet]\nupstream = "far"\n',
+             "ca/ca.crt")
     assert "PRIVATE KEY" not in gw.ssh("backup | tar -xO --exclude 'records/*'")
     new = Appliance(site, "new", {"authorized_keys": BERT})
     gw.ssh("backup --private-keys | ssh admin@new posthouse restore --no-confirm")
@@ -180,7 +185,7 @@ def test_a_medium_that_was_installed_from_takes_no_changes(gw):
 
 
 @pytest.mark.parametrize("hardware", ["same", "other"])
-def test_the_old_medium_still_works_and_is_a_new_node_on_other_hardware(site, gw, hardware):
+def test_the_old_medium_still_works_and_is_a_new_node_on_other_hardware(site, gw, hardware):  # noqa: F811
     def identity():
         return gw.status()["node_id"], gw.read(f"{STATE}/ssh/ssh_host_ed25519_key.pub")
     far = receiver(site)
@@ -205,7 +210,7 @@ def test_the_old_medium_still_works_and_is_a_new_node_on_other_hardware(site, gw
 
 
 @pytest.mark.parametrize("mode", ["spool", "tail"])
-def test_source_files_continue_on_an_installed_disk(site, gw, mode):
+def test_source_files_continue_on_an_installed_disk(site, gw, mode):  # noqa: F811
     def write(first, last):
         gw.machine.run(f"seq {first} {last} >>/var/spool/posthouse/pay.log")
 
@@ -229,7 +234,7 @@ def test_source_files_continue_on_an_installed_disk(site, gw, mode):
     assert "source_bytes_lost" not in gw.alarms()
 
 
-def test_a_new_instance_id_imports_only_the_changed_keys(site):
+def test_a_new_instance_id_imports_only_the_changed_keys(site):  # noqa: F811
     def seed(instance, *keys):
         return {"meta-data": f"instance-id: {instance}", "user-data": f"#cloud-config\nssh_authorized_keys: {json.dumps(keys)}"}
     gw = Appliance(site, "gw", {"posthouse.toml": PLAIN, **seed(1, ANNA, BERT)})
@@ -242,7 +247,7 @@ def test_a_new_instance_id_imports_only_the_changed_keys(site):
         assert gw.administrators() == valid and gw.read(CONFIG) == QUEUE, instance
 
 
-def test_the_recipes_work_on_an_appliance(site):
+def test_the_recipes_work_on_an_appliance(site):  # noqa: F811
     def run_next(recipe):
         return fra.run(recipe.scripts.pop(0).replace("ssh root@", "ssh admin@"))
     fra, edge = site["fra-1"], Appliance(site, "edge-17")

@@ -55,8 +55,9 @@ def test_environment_of_the_client_is_not_passed_on(program, tmp_path):
 # These commands use the keys of an authority, which stay on the operator's machine.
 AT_THE_OPERATOR = ("pki init", "pki issue", "pki list", "pki revoke", "pki sign", "fleet init")
 NEEDS_A_SHELL = re.compile(
-    r"systemctl|journalctl|\.service|chmod|chgrp|kernel's log|net\.core|[Ii]nstall the package|\breload\b|[Ss]top (the node|it)\b|"
-    r"\brestart\b|(?:[Rr]emove|[Dd]elete|[Mm]ove|restore) (the|its) (director|file|entry)|mounted|it readable|the group|the rights of the file")
+    r"systemctl|journalctl|\.service|chmod|chgrp|kernel's log|net\.core|[Ii]nstall the package|\breload\b|"
+    r"[Ss]top (the node|it)\b|\brestart\b|(?:[Rr]emove|[Dd]elete|[Mm]ove|restore) (the|its) (director|file|entry)|"
+    r"mounted|it readable|the group|the rights of the file")
 APPLIANCE_FORM = re.compile(r"[Oo]n an\s+appliance")
 
 
@@ -71,7 +72,8 @@ def works_over_ssh(program, command):
         usage = ssh(program, " ".join(verbs) + " --help").stdout
         if f"Usage: posthouse {' '.join(verbs)} " not in usage:
             return False
-    return all(flag in usage for flag in re.findall(r"--[a-z-]+", command)) and ("--stop-node" in usage) == ("--stop-node" in command)
+    flags = re.findall(r"--[a-z-]+", command)
+    return all(flag in usage for flag in flags) and ("--stop-node" in usage) == ("--stop-node" in command)
 
 
 def obstacles(program, text):

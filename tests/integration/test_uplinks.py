@@ -1,4 +1,4 @@
-"""Failover between uplinks, with the real networkd, firewall, watcher and nodes. The datacenter's namespace is also both routers."""
+"""Failover between uplinks, with the real networkd, firewall, watcher and nodes. The far host is also both routers."""
 import json
 import subprocess
 
@@ -90,7 +90,8 @@ class Host:
 
     def start(self, command):
         with open(self.folder / "log", "ab") as log:
-            self.processes.append(subprocess.Popen([*self.shell, "exec " + command], stdout=log, stderr=log, env=self.environment))
+            self.processes.append(subprocess.Popen([*self.shell, "exec " + command], stdout=log, stderr=log,
+                                                   env=self.environment))
         return self.processes[-1]
 
     def end(self):
