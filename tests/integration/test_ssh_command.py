@@ -56,7 +56,7 @@ def test_environment_of_the_client_is_not_passed_on(program, tmp_path):
 AT_THE_OPERATOR = ("pki init", "pki issue", "pki list", "pki revoke", "pki sign", "fleet init")
 NEEDS_A_SHELL = re.compile(
     r"systemctl|journalctl|\.service|chmod|chgrp|kernel's log|net\.core|[Ii]nstall the package|\breload\b|"
-    r"[Ss]top (the node|it)\b|\brestart\b|(?:[Rr]emove|[Dd]elete|[Mm]ove|restore) (the|its) (director|file|entry)|"
+    r"[Ss]top (the node|it)\b|\brestart\b(?!-node)|(?:[Rr]emove|[Dd]elete|[Mm]ove|restore) (the|its) (director|file|entry)|"
     r"mounted|it readable|the group|the rights of the file")
 APPLIANCE_FORM = re.compile(r"[Oo]n an\s+appliance")
 
