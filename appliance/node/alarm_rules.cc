@@ -187,11 +187,10 @@ void AlarmRules::add_disk_forecasts(std::vector<admin::Alarm>& to) {
     std::optional<port::DiskSpace> space = reserve->usable();
     if (!space) continue;
     if (chunks && chunks->device == device) {  // growth that retention will end is no reason for an alarm
-      const chunk::FilesSinkStats stats = sink->stats();
-      const uint64_t to_come =
-          receiver->retain_size->value - std::min(receiver->retain_size->value, stats.removable_bytes);
+      const chunk::Usage removable = sink->removable();
+      const uint64_t to_come = receiver->retain_size->value - std::min(receiver->retain_size->value, removable.disk);
       if (to_come < space->available) space->available -= to_come;
-      space->inodes_available += stats.removable_chunks;
+      space->inodes_available += removable.chunks;
     }
     commit::DiskForecast &blocks = block_forecasts_[device], &inodes = inode_forecasts_[device];
     blocks.sample(loop_.now(), space->available);

@@ -61,6 +61,7 @@ class SinkImpl final : public FilesSink {
     return watchers_.add(std::move(seen));
   }
   FilesSinkStats stats() const override;
+  Usage removable() const override { return sizes_.removable(); }
 
   void begin(port::WriteBatch& entries) override;
   commit::Growth growth() const override;
@@ -388,8 +389,6 @@ FilesSinkStats SinkImpl::stats() const {
   s.recovered_cut_bytes = totals.cut;
   s.stored_bytes = sizes_.needed() ? sizes_.bytes() : 0;
   s.stored_chunks = sizes_.chunks();
-  s.removable_chunks = sizes_.removable().chunks;
-  s.removable_bytes = sizes_.removable().disk;
   s.repacked_chunks = chunk_counters_.repacked;
   s.open_categories = categories_.all().size();
   s.pending_bytes = pending_bytes_;

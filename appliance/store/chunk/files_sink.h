@@ -33,6 +33,7 @@
 #include "port/files.h"
 #include "port/keyed_store.h"
 #include "port/loop.h"
+#include "store/chunk/chunk_index.h"
 #include "store/chunk/retention.h"
 #include "store/commit/committer.h"
 
@@ -60,7 +61,7 @@ struct FilesSinkOptions : settings::Files {
   uint64_t unwritten_max = 128UL << 20;
 };
 
-struct FilesSinkStats {  // Large class: one member per metric
+struct FilesSinkStats {
   // since the sink was created; stored in the batch of the counted lines
   uint64_t events = 0;
   uint64_t bytes = 0;
@@ -76,8 +77,6 @@ struct FilesSinkStats {  // Large class: one member per metric
   uint64_t open_categories = 0;
   uint64_t stored_bytes = 0;   // as of the last scan; 0 without retention and quotas
   uint64_t stored_chunks = 0;  // likewise
-  uint64_t removable_chunks = 0;
-  uint64_t removable_bytes = 0;
   uint64_t pending_bytes = 0;  // limited by the windows of the callers
   // since the start
   uint64_t vanished_chunks = 0;
@@ -108,8 +107,6 @@ struct FilesSinkStats {  // Large class: one member per metric
       PH_METRIC(stored_bytes, {"files_stored_bytes", "Disk space of all files."}),
       PH_METRIC(stored_chunks,
                 {"files_stored_chunks", "Closed chunks under retention or a quota; each uses an inode."}),
-      PH_METRIC(removable_chunks, {"files_removable_chunks", "Those of them that no named consumer keeps."}),
-      PH_METRIC(removable_bytes, {"files_removable_bytes", "Disk space of these chunks."}),
       PH_METRIC(repacked_chunks, {"files_chunks_repacked_total", "Chunks that were compressed again as a whole."}),
       PH_METRIC(pending_bytes, {"files_pending_bytes", "Events that are not on disk yet."}),
       PH_METRIC(vanished_chunks,
@@ -176,6 +173,8 @@ class FilesSink : public commit::Participant {
   /// Runs `seen` for each block of events that is appended, until the returned handle is destroyed.
   [[nodiscard]] virtual std::shared_ptr<void> watch(std::function<void(const event::Block&)> seen) = 0;
   virtual FilesSinkStats stats() const = 0;
+  /// Returns the closed chunks that no named consumer keeps, as of the last scan.
+  virtual Usage removable() const = 0;
 };
 
 }  // namespace ph::chunk
