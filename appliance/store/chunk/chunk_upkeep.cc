@@ -41,14 +41,34 @@ void ChunkWriter::repack(const std::vector<ChunkWork>& group, Instant now) {
   for (ChunkCategory* c : links_owed_) visit(*c);
   for (const ChunkWork& work : group) visit(*work.category);
   if (ended.empty()) return;
+  const Result<> replaced = replace_by_copies(ended);
+  if (replaced) return;
+  sync_.abandon();
+  log_warn("chunk_not_repacked", {{"error", replaced.error().to_string()}});
+  for (auto& [progress, path] : ended) repacker_.give_up(progress, path);
+}
+
+Result<> ChunkWriter::replace_by_copies(std::vector<std::pair<Repack, std::string>>& ended) {
   const auto worth = std::ranges::count_if(ended, [](const auto& e) { return e.first.worthwhile(); });
-  if (!sync_.begin(static_cast<size_t>(worth))) sync_.abandon();
-  for (auto& [progress, path] : ended) repacker_.complete(progress, path, sync_);
-  const bool durable = sync_.end().has_value();
+  PH_TRY(sync_.begin(static_cast<size_t>(worth)));
+  std::set<std::string> directories;
   for (auto& [progress, path] : ended) {
-    if (!durable) repacker_.give_up(progress, path);
-    counters_.repacked += repacker_.replace(progress, path) ? 1 : 0;
+    repacker_.complete(progress, path, sync_);
+    if (!progress.given_up) directories.insert(path.substr(0, path.rfind('/')));
   }
+  PH_TRY(sync_.end());
+  if (directories.empty()) return {};
+  // A start can neither cut a repacked chunk nor write deferred appends to it. So the final size must be durable
+  // first, and so must the removal of these appends from the store.
+  if (deferred_) {
+    PH_TRY(deferred_->sync_within(directories));
+    PH_TRY(settle_store(store_));
+  }
+  PH_TRY(sync_.begin(directories.size()));
+  for (auto& [progress, path] : ended) counters_.repacked += repacker_.replace(progress, path) ? 1 : 0;
+  // Programs resume at byte offsets of closed chunks, so a power cut must not bring the former bytes back.
+  for (const std::string& directory : directories) sync_.directory_at_end(directory);
+  return sync_.end();
 }
 
 void ChunkWriter::move_links() {
@@ -205,7 +225,9 @@ Result<> ChunkWriter::cut_back(ChunkCategory& c, const ChunkMark& mark) {
   if (!mark.name) return {};
   std::string path = path_of(c, mark);
   PH_ASSIGN(auto stat, files_.stat(path));
-  if (!stat || id_of(*stat) != mark.file) return {};
+  if (!stat) return {};
+  // A killed process may have repacked the chunk without a sync of its name.
+  if (id_of(*stat) != mark.file) return mark.compression == Compression::none ? Result<>() : sync_.directory(c.path);
   if (stat->size < mark.size) {
     ++counters_.shortened;
     log_error("chunk_is_shorter_than_committed", {{"file", path}, {"bytes", stat->size}, {"committed", mark.size}});

@@ -128,6 +128,7 @@ class ChunkWriter {
   // Maintenance.
   Result<> sync_closing(const std::vector<ChunkWork>& group, Instant now);
   void repack(const std::vector<ChunkWork>& group, Instant now);
+  Result<> replace_by_copies(std::vector<std::pair<Repack, std::string>>& ended);
   void note_frames(ChunkCategory& c) const;
   void move_links();
   Result<> move_link(ChunkCategory& c);

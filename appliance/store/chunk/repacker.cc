@@ -40,13 +40,13 @@ void Repacker::complete(Repack& repack, const std::string& path, GroupSync& sync
     PH_ASSIGN(const port::FileStat original, unchanged(repack, path));
     PH_ASSIGN(port::File* const file, copy_of(repack, path));
     PH_TRY(file->set_modified(original.modified_ns));  // readers select chunks by the time of their last line
-    return sync.file(*file);
+    sync.file_at_end(open_.share(copy_path(path)));
+    return {};
   };
   check(synced(), repack, path);
   open_.close(copy_path(path));
 }
 
-/// Needs no sync of the directory: if a power cut takes the rename back, the chunk has the same lines and positions.
 bool Repacker::replace(Repack& repack, const std::string& path) {
   if (repack.given_up) return false;
   const auto renamed = [&]() -> Result<> {

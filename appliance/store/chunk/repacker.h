@@ -39,7 +39,7 @@ class Repacker {
 
   /// Copies the new lines of the chunk at `path`.
   void copy(Repack& repack, const std::string& path);
-  /// Copies the rest of a chunk that gets no further lines, and syncs the copy.
+  /// Copies the rest of a chunk that gets no further lines, and adds the copy to `sync`.
   void complete(Repack& repack, const std::string& path, GroupSync& sync);
   /// Replaces the chunk by its durable copy. Returns false if the chunk stays.
   bool replace(Repack& repack, const std::string& path);

@@ -10,8 +10,9 @@ namespace {
 class RepackerTest : public testing::TestWithParam<Compression> {
  protected:
   RepackerTest() { use(f); }
-  static void use(SinkFixture& node) {
+  static void use(SinkFixture& node, bool defers_syncs = true) {
     node.options.categories = {{.compress = GetParam()}};
+    node.defers_syncs = defers_syncs;
     node.restart();
   }
   /// Writes each line in a group of its own.
@@ -85,23 +86,39 @@ TEST_P(RepackerTest, retention_keeps_the_chunk_until_its_last_line_is_confirmed)
   EXPECT_EQ(f.consumers->find("c", "slow")->missed_bytes, 0U);
 }
 
-TEST_P(RepackerTest, a_power_cut_at_any_step_loses_no_line) {
-  for (uint64_t seed = 0; seed < 160; ++seed) {
+TEST_P(RepackerTest, a_crash_at_any_step_keeps_lines_and_positions_and_changes_no_closed_chunk) {
+  constexpr uint64_t kSteps = 25;
+  size_t completed = 0;
+  for (uint64_t seed = 0; seed < 16 * kSteps; ++seed) {
+    SCOPED_TRACE(seed);
     SinkFixture node(seed + 1);
-    node.defers_syncs = seed >= 60;
-    use(node);
+    use(node, seed >= 4 * kSteps);
+    const CategoryPlace at{node.files, node.store, node.options.dir, "c"};
     const std::string lines = trickle(node, 5);
-    node.crash_after(1 + seed % (node.defers_syncs ? 25 : 12));
+    const LineBatch begun = ChunkReader(at, {}).next(lines.size() / 2).value();
+    node.crash_after(1 + seed % kSteps);
     try {
       node.advance(6s);
+      completed += node.sink->stats().repacked_chunks;
+      EXPECT_TRUE(node.store.durable_values(port::kTransientKeys).empty());
     } catch (const test::SimulatedCrash&) {
     }
+    node.no_crash();
+    if (seed % 2 == 0) {  // only the process ends at first
+      node.restart();
+      node.advance(6s);
+    }
+    const bool closed = !path().ends_with(node.link("c"));
+    const std::string seen = node.files.content(path());
     node.cut_power();
     ASSERT_TRUE(node.start()) << node.start_error;
     node.advance(6s);
-    EXPECT_EQ(node.consume("c"), lines) << seed;
+    EXPECT_TRUE(!closed || node.files.content(path()) == seen);
+    EXPECT_EQ(begun.lines + ChunkReader(at, {.after = begun.end}).next(1 << 20)->lines, lines);
+    EXPECT_EQ(node.consume("c"), lines);
     EXPECT_FALSE(node.files.exists("/srv/events/c/c_repack"));
   }
+  EXPECT_GT(completed, 0U) << "the crashes do not reach the last step";
 }
 
 TEST_P(RepackerTest, a_full_disk_leaves_the_chunk_as_it_was_written) {
