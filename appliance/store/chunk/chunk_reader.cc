@@ -50,9 +50,12 @@ Result<std::optional<CommittedChunk>> ChunkReader::next_chunk(const CommittedChu
   if (last_ && at_ >= *last_) return std::nullopt;
   PH_ASSIGN(auto chunk, chunks.first_from(at_.chunk));
   if (chunk && chunk->end() <= at_) {
-    // A repacked chunk whose end is damaged seems to end before its positions.
+    // A repacked chunk whose end is damaged seems to end before its positions. So does an intact chunk from which a
+    // power cut has taken unacknowledged lines.
     if (chunk->closed && chunk->end_offset < at_.offset && compression_of(chunk->file) != Compression::none) {
-      to.damaged.push_back(chunk->file);
+      PH_ASSIGN(const auto file, chunks.read(*chunk));
+      PH_ASSIGN(const bool intact, is_as_written(*file, compression_of(chunk->file)));
+      if (!intact) to.damaged.push_back(chunk->file);
       move_to({next_name(at_.chunk, 0)});
     }
     PH_ASSIGN(chunk, chunks.first_from(next_name(chunk->name, 0)));

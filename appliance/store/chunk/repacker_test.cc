@@ -121,6 +121,26 @@ TEST_P(RepackerTest, a_crash_at_any_step_keeps_lines_and_positions_and_changes_n
   EXPECT_GT(completed, 0U) << "the crashes do not reach the last step";
 }
 
+TEST_P(RepackerTest, a_position_in_lines_that_a_power_cut_took_is_no_damage) {
+  size_t taken = 0;
+  for (int round = 0; round < 10; ++round) {
+    trickle(f, 3);
+    f.sink->append(lines_block("c", "unacknowledged\n"));
+    f.committer->request({f.sink.get()}, {}, [](const Result<>&) {}, commit::Sync::later);
+    f.advance(20ms);
+    const LineBatch before = read({}, 1 << 20);
+    f.cut_power();
+    ASSERT_TRUE(f.start()) << f.start_error;
+    f.advance(20ms);
+    taken += before.lines.size() - read({}, 1 << 20).lines.size();
+    const std::string later = trickle(f, 2);
+    const LineBatch after = read(before.end, 1 << 20);
+    EXPECT_EQ(after.lines, later);
+    EXPECT_TRUE(after.damaged.empty());
+  }
+  EXPECT_GT(taken, 0U);
+}
+
 TEST_P(RepackerTest, a_full_disk_leaves_the_chunk_as_it_was_written) {
   const std::string lines = trickle(f, 10);
   f.files.capacity = f.files.used() + 10;

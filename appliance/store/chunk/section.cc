@@ -155,6 +155,27 @@ Result<std::optional<uint64_t>> former_size(port::File& file, Compression how) {
   return footer ? std::optional(footer->former_last) : std::nullopt;
 }
 
+Result<bool> is_as_written(port::File& file, Compression how) {
+  PH_ASSIGN(const auto decompressor, Decompressor::make(how));
+  std::string buffer(Decompressor::kStepBytes, '\0'), lines;
+  ByteView input;
+  Section::Frame frame;
+  for (uint64_t offset = 0;; lines.clear()) {
+    if (input.empty()) {
+      PH_ASSIGN(const size_t got, file.read_at(offset, buffer.data(), buffer.size()));
+      if (got == 0 && frame.size == 0) return offset > 0;
+      input = ByteView(buffer).substr(0, got);
+      offset += got;
+    }
+    const auto step = decompressor->step(input, lines);
+    if (!step || step->consumed + step->produced == 0) return false;
+    input.remove_prefix(step->consumed);
+    frame.size += step->consumed;
+    frame.line_bytes += step->produced;
+    if (step->member_ended && std::exchange(frame, {}).line_bytes == 0) return false;
+  }
+}
+
 Result<uint64_t> end_offset(port::Directory& directory, const std::string& name, uint64_t size) {
   if (compression_of(name) == Compression::none) return size;
   PH_ASSIGN(const auto file, directory.open(name));

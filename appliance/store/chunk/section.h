@@ -47,6 +47,9 @@ Result<Section> read_section(port::File& file, Compression how, uint64_t offset)
 
 /// Returns the former size of a repacked chunk; nullopt for other files. Errors: file.*.
 Result<std::optional<uint64_t>> former_size(port::File& file, Compression how);
+/// Returns true if the file consists of intact members or frames with lines, unlike a repacked or damaged one. Reads
+/// all of it. Errors: file.*, chunk.compressor.
+Result<bool> is_as_written(port::File& file, Compression how);
 /// Returns the offset of the position at the end of a chunk with `size` bytes. Errors: file.*.
 Result<uint64_t> end_offset(port::Directory& directory, const std::string& name, uint64_t size);
 
