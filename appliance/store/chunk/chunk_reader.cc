@@ -21,11 +21,29 @@ Result<> append_from(port::File& file, uint64_t offset, size_t size, std::string
   return *got == size ? Result<>() : fail(port::file_errors::failed, "a chunk was truncated while it was read");
 }
 
+/// Returns a name before which all chunks are older than `since`; no name if none is found. Times of chunks need not
+/// ascend, but the first chunk of a date was begun when the clock was later than ever before.
+Result<ChunkName> first_of_earlier_day(const CommittedChunks& chunks, const std::string& category, WallTime since) {
+  constexpr int kDaysBack = 366;
+  for (int back = -1; back < kDaysBack; ++back) {  // the local date can be ahead of UTC
+    const ChunkName name{date_of(since - back * 24h, true), 1};
+    for (const Compression how : kCompressions) {
+      PH_ASSIGN(const auto found, chunks.find(to_file_name(category, name, how)));
+      if (found && found->written_at < since && date_of(found->written_at + 14h, true) >= name.date) return name;
+    }
+  }
+  return ChunkName{};
+}
+
 }  // namespace
 
 Result<LineBatch> ChunkReader::next(size_t bytes) {
   PH_ASSIGN(const CommittedChunks chunks, CommittedChunks::open(place_));
   if (!range_.follow && !last_) last_ = chunks.end();
+  if (range_.since && at_ == range_.after) {
+    PH_ASSIGN(const ChunkName first, first_of_earlier_day(chunks, place_.category, *range_.since));
+    move_to(std::max(at_, Position{first}));
+  }
   LineBatch out;
   for (size_t count = 0; count < kChunksOfBatchMax && !out.at_end; ++count) {
     PH_ASSIGN(const auto chunk, next_chunk(chunks, out));

@@ -149,6 +149,18 @@ TEST_P(ChunkReaderTest, times_select_the_chunks_that_can_have_such_lines) {
   EXPECT_EQ(between(times[2] + 1ms, times[2] + 1h), "");
 }
 
+TEST_P(ChunkReaderTest, a_read_since_a_time_does_not_examine_earlier_days) {
+  for (int day = 0; day < 5; ++day) {
+    f.loop->set_wall(f.loop->wall_now() + 24h);
+    for (int n = 0; n < 3; ++n) write_closed(std::to_string(day) + "\n");
+  }
+  f.files.fault = [](test::FileOp, const std::string& path) {
+    EXPECT_THAT(path, testing::Not(testing::ContainsRegex("2026-07-1[456]")));
+    return std::nullopt;
+  };
+  EXPECT_EQ(read({.since = f.loop->wall_now() - 24h - 25s}).lines, "3\n4\n4\n4\n");
+}
+
 TEST_P(ChunkReaderTest, deleted_chunks_and_symbolic_links_are_passed_over) {
   for (const char* line : {"a\n", "b\n", "c\n", "d\n"}) write_closed(line);
   f.files.unlink(path_of(2)).value();
