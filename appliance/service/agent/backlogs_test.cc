@@ -93,5 +93,19 @@ TEST_F(BacklogsTest, a_waiting_file_is_synced) {
   EXPECT_EQ(b.files.inode(b.at("c/f300"))->durable.size(), kLine);
 }
 
+TEST_F(BacklogsTest, a_file_that_grows_among_many_tracked_ones_is_synced_in_the_next_round) {
+  b.options.sync = 1s;
+  for (int n = 0; n < kFiles; ++n) b.append("c" + std::to_string(n % 7) + "/f" + std::to_string(n), "first\n");
+  b.start();
+  for (int round = 0; round < 15; ++round) b.loop.advance(1s);
+  ASSERT_EQ(b.agent->stats().generations, uint64_t{kFiles});
+  for (int round = 0; round < 4; ++round) {
+    b.append("c0/f0", "more\n");
+    b.notice();
+    b.loop.advance(1s);
+    EXPECT_EQ(b.files.inode(b.at("c0/f0"))->durable, b.files.content(b.at("c0/f0")));
+  }
+}
+
 }  // namespace
 }  // namespace ph::agent

@@ -454,6 +454,7 @@ void GenerationTable::erase(StreamId id) {
   auto group = groups_.find(g.group);
   group->second.erase({g.order, g.id.value});
   if (group->second.empty()) groups_.erase(group);
+  woken_.erase(id);
   generations_.erase(it);
 }
 
@@ -481,6 +482,7 @@ void GenerationTable::grown(Generation& g, uint64_t size) {
 }
 
 void GenerationTable::wake(Generation& g) {
+  woken_.insert(g.id);
   for (auto& c : g.cursors)
     if (has_data(*c)) c->source->ready(*c);
 }

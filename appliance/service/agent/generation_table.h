@@ -4,9 +4,11 @@
 
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <string_view>
 #include <unordered_map>
+#include <utility>
 #include <vector>
 
 #include "service/agent/agent.h"
@@ -154,6 +156,8 @@ class GenerationTable {
   void grown(Generation& g, uint64_t size);
   /// Wakes the sources for which the generation has data.
   void wake(Generation& g);
+  /// Returns the generations that were woken since the last call.
+  std::set<StreamId> take_woken() { return std::exchange(woken_, {}); }
 
  private:
   struct Inode {
@@ -191,6 +195,7 @@ class GenerationTable {
   uint64_t orphaned_bytes_lost_ = 0;
   std::unordered_map<uint32_t, size_t> files_of_;  // by owner
   uint64_t next_order_ = 1;
+  std::set<StreamId> woken_;
 };
 
 inline Identity identity_of(const port::FileStat& stat) {

@@ -39,12 +39,12 @@ class OrderingGroups {
   /// The cursor has data.
   void add(Cursor& c);
   void remove(Cursor& c);
-  /// Returns true if a group waits for its turn.
   /// Returns the number of files with data in a group.
   size_t unread(const std::string& group) const {
     const auto found = groups_.find(group);
     return found == groups_.end() ? 0 : found->second.with_data.size();
   }
+  /// Returns true if a group waits for its turn.
   bool any() const { return !turns_.empty(); }
 
   /// Begins the turn of the next group. Null: there is none. End the turn by end_turn() or suspend().

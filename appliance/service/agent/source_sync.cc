@@ -11,6 +11,7 @@ namespace ph::agent {
 namespace {
 
 constexpr size_t kRoundFilesMax = 64;
+constexpr size_t kSweptPerRound = 256;  // on average
 
 bool needs_sync(const Generation& g) {
   const bool has_name = g.state == GenerationState::live || g.state == GenerationState::retiring;
@@ -44,19 +45,35 @@ void SourceSync::schedule() {
   if (parts_.options.sync > Duration::zero()) timer_->start(parts_.options.sync, [this] { begin_round(); });
 }
 
+/// Visits the files that have changed or are undecided. The others take part less often the more there are, so the
+/// files of a long outage do not make the rounds longer.
+void SourceSync::each_candidate(const std::function<void(Generation&)>& visit) {
+  std::set<StreamId> ids = parts_.table->take_woken();
+  ids.merge(std::exchange(undecided_, {}));
+  if (rounds_to_sweep_ == 0) {
+    rounds_to_sweep_ = parts_.table->size() / kSweptPerRound;
+    return parts_.table->each(visit);
+  }
+  --rounds_to_sweep_;
+  for (const StreamId id : ids)
+    if (Generation* const g = parts_.table->find(id)) visit(*g);
+}
+
 void SourceSync::begin_round() {
   if (waiting_.empty()) {
     const auto before = std::exchange(omitted_, {});
     const auto earlier = std::exchange(sizes_, {});
-    parts_.table->each([&](Generation& g) {
+    each_candidate([&](Generation& g) {
       if (!needs_sync(g)) return;
       const bool omits =
           parts_.options.tail.enabled() &&
           mark_instead_of_sync(parts_, g, targets_keep_up(g, earlier.contains(g.id) ? earlier.at(g.id) : g.synced));
       if (omits) {
         sizes_[g.id] = g.size;
+        if (!targets_keep_up(g, g.size)) undecided_.insert(g.id);
         return;
       }
+      undecided_.insert(g.id);
       const int rounds = before.contains(g.id) ? before.at(g.id) : 0;
       if (rounds < rounds_to_omit(g))
         omitted_[g.id] = rounds + 1;

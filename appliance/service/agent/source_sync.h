@@ -2,6 +2,7 @@
 // time, beside the commits of the node. A round has a limit; the remaining files are first in the next round.
 #pragma once
 
+#include <functional>
 #include <map>
 #include <memory>
 #include <set>
@@ -21,6 +22,7 @@ class SourceSync {
 
  private:
   void begin_round();
+  void each_candidate(const std::function<void(Generation&)>& visit);
   void sync_next();
   std::shared_ptr<port::File> next_file();
   std::shared_ptr<port::File> descriptor_of(const Generation& g) const;
@@ -31,6 +33,8 @@ class SourceSync {
   std::map<StreamId, int> omitted_;     // rounds in a row without this generation, because its deletion is near
   std::map<StreamId, uint64_t> sizes_;  // at the previous round, of the generations that it has left to their marks
   std::set<std::pair<std::string, std::string>> of_backlogs_;  // directory and name
+  std::set<StreamId> undecided_;                               // the next round examines them again
+  size_t rounds_to_sweep_ = 0;
   size_t left_in_round_ = 0;
 };
 
