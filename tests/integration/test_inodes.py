@@ -2,6 +2,7 @@
 import errno
 import os
 import shutil
+import time
 
 import pytest
 from harness import readers, writers
@@ -75,6 +76,17 @@ def test_retention_frees_the_inodes_of_an_earlier_release_but_no_unconfirmed_chu
     assert unconfirmed.stat().st_size == writers.LINE_BYTES
     assert not old_chunk(far, "slow", 1).exists() and old_chunk(far, "slow", 300).exists()
     assert os.statvfs(far.data).f_favail >= 32
+
+
+def test_an_alarm_comes_before_the_inodes_run_out(site):
+    far, _ = site
+    for number in range(1, INODES // 2):
+        old_chunk(far, "slow", number).write_bytes(b"old\n")
+        time.sleep(0.3)
+        if "disk_filling" in alarm_codes(far):
+            break
+    alarms = {alarm["code"]: alarm["text"] for alarm in far.status()["alarms"]}
+    assert "inodes" in alarms["disk_filling"] and "disk_full" not in alarms
 
 
 def test_a_size_limit_counts_blocks(site):

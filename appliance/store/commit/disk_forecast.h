@@ -29,7 +29,7 @@ class DiskForecast {
   };
   static double decline(const Scale& scale);
 
-  std::array<Scale, 4> scales_{{{1min, 1h}, {15min, 3 * 24h}, {6h, 7 * 24h}, {24h, 7 * 24h}}};
+  std::array<Scale, 5> scales_{{{10s, 10min}, {1min, 1h}, {15min, 3 * 24h}, {6h, 7 * 24h}, {24h, 7 * 24h}}};
   std::optional<Duration> left_;
 };
 

@@ -13,7 +13,8 @@ constexpr uint64_t kDayMinutes = 24 * 60;
 std::optional<uint64_t> first_alarm(const std::function<uint64_t(uint64_t minute)>& available) {
   DiskForecast forecast;
   for (uint64_t minute = 0; minute < 30 * kDayMinutes; ++minute) {
-    forecast.sample(Instant{} + std::chrono::minutes(minute), available(minute));
+    for (Duration within = 0s; within < 1min; within += 10s)
+      forecast.sample(Instant{} + std::chrono::minutes(minute) + within, available(minute));
     if (forecast.time_left()) return minute;
   }
   return std::nullopt;
