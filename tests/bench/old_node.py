@@ -13,9 +13,12 @@ import pathlib
 import re
 import sys
 import time
+from collections.abc import Callable, Iterator
 
 from harness import readers, writers
 from harness.client import Session
+from harness.net import Net
+from harness.node import Node
 from harness.waiting import wait_until
 from servers import cpu_seconds, fresh_net
 
@@ -27,7 +30,7 @@ PARTS = ("chunks", "streams", "letters", "files", "tailed", "spool")
 
 
 @contextlib.contextmanager
-def memory_limit(node):
+def memory_limit(node: Node) -> Iterator[None]:
     """Makes the node start in a control group of its own."""
     own = re.search(r"^\d+:memory:(.*)$", pathlib.Path("/proc/self/cgroup").read_text(), re.M)
     parent, limit = (f"/sys/fs/cgroup/memory{own[1]}", "memory.limit_in_bytes") if own else ("/sys/fs/cgroup", "memory.max")
@@ -45,7 +48,7 @@ def memory_limit(node):
         group.rmdir()
 
 
-def make_node(net, name, far):
+def make_node(net: Net, name: str, far: Node, also_local: bool) -> Node:
     logs = net.folder / name / "logs"
     logs.mkdir(parents=True)
     return net.node(name, listener=True, upstreams={"far": [far.link]},
@@ -54,10 +57,10 @@ def make_node(net, name, far):
                               "category": [{"match": ["local_full"], "quota": "4KiB"}]},
                     routes=[{"name": "local", "categories": ["local_*"], "to": ["files"]},
                             {"name": "sensors", "topics": ["sensors/#"], "category": "sensors", "to": ["far"]},
-                            {"name": "rest", "to": ["far"]}])
+                            {"name": "rest", "to": ["far", "files"] if also_local else ["far"]}])
 
 
-def add_chunks(node, days, per_day):
+def add_chunks(node: Node, days: int, per_day: int) -> None:
     for age in range(days, 0, -1):
         day = datetime.datetime.now() - datetime.timedelta(days=age)
         stem = f"{node.events_dir}/local_slow/local_slow-{day:%Y-%m-%d}_"
@@ -68,12 +71,12 @@ def add_chunks(node, days, per_day):
             os.link(first, f"{stem}{number:06}")
 
 
-def add_files(folder, count):
+def add_files(folder: pathlib.Path, count: int) -> None:
     for number in range(count):
         writers.append(folder / f"f{number:06}.log", writers.line(f"f{number}", 0, LINE))
 
 
-def add_messages(node, count):
+def add_messages(node: Node, count: int) -> None:
     client = Session(node.mqtt_port, "history", clean=True)
     for first in range(0, count, 100):
         numbers = range(first, min(first + 100, count))
@@ -84,7 +87,7 @@ def add_messages(node, count):
     client.disconnect()
 
 
-def add_history(net, node, amounts):
+def add_history(net: Net, node: Node, amounts: dict[str, int]) -> None:
     """Leaves the node stopped."""
     node.start()
     writers.append(node.source_dir / "local_slow/first.log", b"first\n")
@@ -102,17 +105,17 @@ def add_history(net, node, amounts):
     add_files(node.source_dir / "minutes", amounts["files"])
 
 
-def megabytes(node, field):
+def megabytes(node: Node, field: str) -> float:
     return int(re.search(rf"{field}:\s+(\d+)", pathlib.Path(f"/proc/{node.pid}/status").read_text())[1]) * 1024 / 1e6
 
 
-def cpu_during(nodes, action):
+def cpu_during(nodes: list[Node], action: Callable[[], None]) -> list[float]:
     before = [cpu_seconds([node.pid]) for node in nodes]
     action()
     return [cpu_seconds([node.pid]) - then for node, then in zip(nodes, before)]
 
 
-def trickle(nodes, steps, waits):
+def trickle(nodes: list[Node], steps: int, waits: list[list[float]]) -> None:
     """Gives each node a message, a line for the upstream and a line for its own files, ten times a second."""
     clients = [Session(node.mqtt_port, "live", clean=True) for node in nodes]
     for step in range(steps):
@@ -126,12 +129,12 @@ def trickle(nodes, steps, waits):
         time.sleep(0.1)
 
 
-def check_delivery(far, amounts, steps):
+def check_delivery(far: Node, amounts: dict[str, int], steps: int) -> None:
     far.start()
     total = amounts["files"] + amounts["tailed"] + amounts["spool"] + 2 * steps
     wait_until(lambda: far.total("delivered") >= total, 1800, far.status)
 
-    def single(stem, count):
+    def single(stem: str, count: int) -> dict[str, int]:
         return {f"{stem}{number}": 1 for number in range(count)}
     for category, written in {"minutes": single("f", amounts["files"]) | single("live", steps),
                               "tailed": single("f", amounts["tailed"]),
@@ -139,14 +142,14 @@ def check_delivery(far, amounts, steps):
         readers.check_once([readers.lines(far.events_dir, category)], written)
 
 
-def compare(asked):
+def compare(asked: argparse.Namespace) -> list[str]:
     """Prints the rows, and returns the titles of those in which the old node exceeds RATIO_MAX."""
     full = {"chunks": 365, "streams": 7 * 1440, "letters": 100_000, "files": 30 * 1440, "tailed": 30 * 24,
             "spool": int(30 * 86400 * asked.rate)}
     amounts = {part: count if part in asked.parts else 1 for part, count in full.items()}
     with fresh_net(asked.program, "old-node") as net, contextlib.ExitStack() as stack:
         far = net.receiver("far")
-        new, old = nodes = [make_node(net, name, far) for name in ("new", "old")]
+        new, old = nodes = [make_node(net, name, far, asked.also_local) for name in ("new", "old")]
         add_history(net, new, dict.fromkeys(PARTS, 1))
         add_history(net, old, amounts)
         add_chunks(old, amounts["chunks"], asked.chunks_a_day)
@@ -174,7 +177,7 @@ def compare(asked):
         return [title for title, (of_new, of_old) in limited.items() if of_old > RATIO_MAX * of_new]
 
 
-def main(arguments=None):
+def main() -> str | None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--program", type=lambda path: pathlib.Path(path).absolute(), default=TREE / "build/release/posthouse")
     parser.add_argument("--check", action="store_true", help=f"fail if CPU or memory are over {RATIO_MAX} times as high")
@@ -183,8 +186,9 @@ def main(arguments=None):
     parser.add_argument("--chunks-a-day", type=int, default=1440, help="17280 is one each 5 s")
     parser.add_argument("--rate", type=float, default=1, help="messages a second during the outage")
     parser.add_argument("--parts", nargs="*", choices=PARTS, default=PARTS, help="of the history, to find the one that costs")
+    parser.add_argument("--also-local", action="store_true", help="source files also go to a target that works")
     parser.add_argument("--no-delivery", action="store_true", help="end before the upstream returns")
-    asked = parser.parse_args(arguments)
+    asked = parser.parse_args()
     if os.geteuid() != 0:
         parser.error("the memory limit needs root")
     exceeded = compare(asked)
