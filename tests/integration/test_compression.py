@@ -97,7 +97,7 @@ def test_a_chunk_of_single_lines_is_small_and_a_consumer_continues_in_it(net, co
         if n == 60:
             wait_until(lambda: far.status()["files"]["repacked_chunks"] == 1, 20, far.log)
         if n in (40, 60):
-            consumed += far.command("events", "read", "slow", "--consumer", "billing", "-c", far.config_path).stdout
+            consumed += far.command("events", "read", "slow", "--consumer", "billing", "--exec", "cat", "-c", far.config_path).stdout
     assert consumed.encode() == b"".join(lines)
     assert all_lines(far, "slow", compress, "chunks") == [line[:-1] for line in lines]
     assert files(far, "slow", compress, "chunks")[0].stat().st_size < 600
