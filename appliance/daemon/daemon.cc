@@ -113,6 +113,7 @@ Result<> Daemon::open_ports() {
   };
   ports_.emplace(node::Ports{loop_, loop_, *disk_, files_, *store_, crypto_, make_watcher, this_machine(files_), {}});
   PH_ASSIGN(ports_->data_level, store_->data_level());
+  ports_->machine.memory_bytes = io::memory_size();
   ports_->read_secret = io::read_secret;
   ports_->kafka = &kafka_;
   ports_->cluster_host = cluster_host_.get();
@@ -133,7 +134,7 @@ void Daemon::open_broker_ports() {
   jobs_ = std::make_unique<io::IoJobPool>(kHashThreads, kHashesWaitingMax);
   compaction_ = std::make_unique<StoreCompaction>(*store_, loop_);
   ports_->broker.jobs = jobs_.get();
-  ports_->broker.memory_bytes = io::memory_size();
+  ports_->broker.memory_bytes = ports_->machine.memory_bytes;
   log_info("broker_sized", {{"workers", ports_->broker.workers.size()}, {"memory_bytes", ports_->broker.memory_bytes}});
   ports_->broker.version = PH_VERSION;
   ports_->broker.run_workers = [this] {

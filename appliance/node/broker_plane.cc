@@ -21,6 +21,12 @@ void limit_memory(const settings::OverloadProtection& from, const BrokerPorts& p
   out.overload.resident_max = limit;
   out.overload.resident_bytes = ports.resident_bytes;
   out.overload.release_memory = ports.release_memory;
+  if (from.memory_max) return;
+  // Refusing clients would not shrink the agent's backlog, so it may use most of the other half of the memory.
+  out.overload.resident_bytes = [all = ports.resident_bytes, agent = ports.agent_bytes, most = limit / 4 * 3] {
+    const uint64_t resident = all();
+    return resident - std::min({resident, agent->load(), most});
+  };
 }
 
 /// Returns random bytes that are the same at each start. If the salt of SCRAM changed with a restart, it would reveal

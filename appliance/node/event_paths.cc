@@ -8,6 +8,11 @@
 #include "node/queue_decisions.h"
 
 namespace ph::node {
+namespace {
+
+constexpr uint64_t kTrackedFileBytes = 2560;  // measured with two targets
+
+}  // namespace
 
 EventPaths::EventPaths(SettingsPtr settings, const Ports& ports, Storage& storage)
     : opened_with_(std::move(settings)),
@@ -71,6 +76,7 @@ Result<> EventPaths::open_files() {
 Result<> EventPaths::open_agent() {
   if (!settings_.agent) {
     storage_.held_files().clear();
+    *ports_.broker.agent_bytes = 0;
     return {};
   }
   PH_ASSIGN(agent::AgentOptions options, agent_options(settings_, ports_.machine));
@@ -82,9 +88,22 @@ Result<> EventPaths::open_agent() {
     for (agent::TargetOptions& target : route.targets)
       if (is_link(settings_, target.name))
         target.book = &books_->book(tally::Book::Kind::files, route.name, target.name);
+  // Further files wait on disk. A node that ran out of memory would do so again after each start.
+  const uint64_t memory = ports_.machine.memory_bytes;
+  if (memory > 0) options.files_max = std::min<uint64_t>(options.files_max, memory / 5 * 4 / kTrackedFileBytes);
   PH_ASSIGN(agent_, agent::Agent::open(std::move(options), ports_.loop, ports_.disk, ports_.files, ports_.make_watcher,
                                        ports_.store, storage_.dead_letters(), storage_.id()));
+  if (ports_.broker.memory_bytes == 0) return {};
+  agent_timer_ = ports_.loop.make_timer();
+  measure_agent();
   return {};
+}
+
+void EventPaths::measure_agent() {
+  const uint64_t files = agent_->stats().generations;
+  *ports_.broker.agent_bytes = files * kTrackedFileBytes;
+  // stats() visits each file.
+  agent_timer_->start(2s + std::chrono::milliseconds(files / 4), [this] { measure_agent(); });
 }
 
 void EventPaths::open_tap() {

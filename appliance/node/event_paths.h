@@ -87,6 +87,7 @@ class EventPaths {
  private:
   Result<> open_files();
   Result<> open_agent();
+  void measure_agent();
   void open_tap();
   Result<> open_audit();
   void open_self_tests();
@@ -104,6 +105,7 @@ class EventPaths {
   std::unique_ptr<chunk::FilesSink> files_;
   std::unique_ptr<RouteQueues> queues_;
   std::unique_ptr<agent::Agent> agent_;
+  std::unique_ptr<port::Timer> agent_timer_;
   std::unique_ptr<Interest> interest_;
   std::unique_ptr<relay::Tap> tap_;
   std::vector<std::unique_ptr<relay::SelfTestSource>> self_tests_;

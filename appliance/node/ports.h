@@ -2,6 +2,7 @@
 // simulated time, disks and networks. All other code of a node is the same in both.
 #pragma once
 
+#include <atomic>
 #include <functional>
 #include <map>
 #include <memory>
@@ -29,6 +30,7 @@ struct Machine {
   std::string boot_id;                             // another one after each boot; empty: unknown
   size_t descriptor_share = SIZE_MAX;              // files that one part of the node may keep open for speed
   uint64_t segment_bytes = limits::kSegmentBytes;  // maximum size of a file of a log
+  uint64_t memory_bytes = 0;                       // of the machine or control group; 0: unknown
 };
 
 /// The ports of the broker.
@@ -42,6 +44,8 @@ struct BrokerPorts {
   std::function<void()> run_workers = [] {};
   /// Returns the resident memory of this process; 0: unknown.
   std::function<uint64_t()> resident_bytes = [] { return uint64_t{0}; };
+  /// The part of it that the agent needs for its files. The event plane writes it, and the workers read it.
+  std::shared_ptr<std::atomic<uint64_t>> agent_bytes = std::make_shared<std::atomic<uint64_t>>(0);
   /// Returns free memory to the system. The workers call both functions on their threads.
   std::function<void()> release_memory = [] {};
   /// Gives the space of deleted records with this prefix back to the file system, then runs `done` on the event

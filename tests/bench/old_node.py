@@ -52,6 +52,7 @@ def make_node(net: Net, name: str, far: Node, also_local: bool) -> Node:
     logs = net.folder / name / "logs"
     logs.mkdir(parents=True)
     return net.node(name, listener=True, upstreams={"far": [far.link]},
+                    broker={"overload_protection": {"enable": True}},  # the default, which the harness turns off
                     agent={"directory": [{"dir": logs, "category": "tailed"}]},
                     receiver={"retain_size": "100GiB", "retain_age": "400d", "on_quota": "dead_letter",
                               "category": [{"match": ["local_full"], "quota": "4KiB"}]},
@@ -162,6 +163,7 @@ def compare(asked: argparse.Namespace) -> list[str]:
         start = [cpu_seconds([node.pid]) for node in nodes]
         busy = cpu_during(nodes, lambda: trickle(nodes, steps, waits))
         idle = cpu_during(nodes, lambda: time.sleep(asked.seconds))
+        Session(old.mqtt_port, "late", clean=True).publish("unrouted", b"still served", 1)
         limited = {"CPU per event, us": [1e6 * used / (3 * steps) for used in busy],
                    "idle CPU, ms a second": [1e3 * used / asked.seconds for used in idle],
                    "memory, MB": [megabytes(node, "VmRSS") for node in nodes]}

@@ -5,7 +5,7 @@ import pathlib
 import subprocess
 
 import pytest
-from harness import wire
+from harness import wire, writers
 from harness.api import Api, add_key
 from harness.client import Closed, Session
 from harness.disks import alarm_codes, needs_root
@@ -120,16 +120,36 @@ def test_incomplete_packets_from_many_addresses(net):
         client.close()
 
 
-@needs_root
-def test_the_limit_of_a_control_group_replaces_the_memory_of_the_machine(net, tmp_path):
+def pretend_memory(node, size):
     if "0::/" not in pathlib.Path("/proc/self/cgroup").read_text() or subprocess.run(
             ["unshare", "--mount", "mount", "-t", "tmpfs", "none", "/sys/fs/cgroup"]).returncode != 0:
         pytest.skip("needs root and control groups of version 2")
+    program, node.program = node.program, node.folder / "contained"
+    node.program.write_text("#!/bin/sh\nexec unshare --mount sh -c 'mount -t tmpfs none /sys/fs/cgroup && "
+                            f"echo {size} > /sys/fs/cgroup/memory.max && exec \"$@\"' sh {program} \"$@\"\n")
+    node.program.chmod(0o755)
+
+
+@needs_root
+def test_source_files_that_wait_for_one_of_two_targets_keep_no_client_out(net):
+    files = 12_000
+    node = net.node("gw", listener=True, broker={"workers": 1, "overload_protection": {"lag_max": "60s"}}, agent={}, receiver={},
+                    upstreams={"far": [net.receiver("far").link]}, routes=[{"name": "all", "to": ["far", "files"]}])
+    pretend_memory(node, 96 * MIB)
+    node.start()
+    for number in range(files):
+        writers.append(node.source_dir / f"minutes/f{number}.log", b"line\n")
+    wait_until(lambda: node.status()["files"]["events"] == files, 120, node.status)
+    node.restart()
+    assert node.note_rss() > 36 * MIB, "the backlog does not reach the limit for CONNECT"
+    wait_until(lambda: node.status()["agent"]["syncs"] > 0 and "memory_short" not in alarm_codes(node), 30)
+    Session(node.mqtt_port, "late", clean=True).publish("t", b"served", 1)
+
+
+@needs_root
+def test_the_limit_of_a_control_group_replaces_the_memory_of_the_machine(net):
     port = net.ports.take()
     node = net.node("gw", listener=True, api={"bind": f"127.0.0.1:{port}"})
-    node.program = tmp_path / "contained"
-    node.program.write_text("#!/bin/sh\nexec unshare --mount sh -c 'mount -t tmpfs none /sys/fs/cgroup && "
-                            f"echo {512 * MIB} > /sys/fs/cgroup/memory.max && exec \"$@\"' sh {net.program} \"$@\"\n")
-    node.program.chmod(0o755)
+    pretend_memory(node, 512 * MIB)
     api = Api(port, add_key(node.start(), "ops", "viewer"))
     assert api.get("/api/v5/nodes")[0]["memory_total"] == "512.00M"
