@@ -1,11 +1,46 @@
 // Links, rotation without lines, and recovery of a category.
 #include <algorithm>
+#include <functional>
 
 #include "base/log.h"
 #include "store/chunk/chunk_index.h"
 #include "store/chunk/chunk_writer.h"
 
 namespace ph::chunk {
+namespace {
+
+/// Visits the names that matter for a recovery. All commits wait for it, so a large directory is not read to its end if
+/// the link and the store show where the newest chunks are. If a new name turns out to be taken, `all` are read.
+Result<> each_recent_name(port::Files& files, const ChunkCategory& c, const std::string& link, bool all,
+                          const std::function<void(const std::string&)>& visit) {
+  constexpr size_t kListedMax = 4096;
+  PH_ASSIGN(const auto opened, files.open_directory(c.path));
+  const auto linked = parse_file_name(c.name, link);
+  if (all || !linked || c.stored.reserved_first.date != c.stored.reserved_last.date)
+    return port::each_entry(*opened, [&](const port::DirectoryEntry& e) { visit(e.name); });
+  PH_ASSIGN(const auto listing, opened->begin_listing());
+  PH_ASSIGN(const auto entries, listing->next(kListedMax));
+  if (entries.size() < kListedMax) {
+    for (const port::DirectoryEntry& e : entries) visit(e.name);
+    return {};
+  }
+  std::set<std::string> names{link, c.name + Repacker::kCopySuffix};
+  for (ChunkName name = c.stored.reserved_first; name && name <= c.stored.reserved_last; ++name.counter)
+    names.insert(to_file_name(c.name, name, c.stored.reserved_compression));
+  for (const std::string& name : names) {
+    PH_ASSIGN(const auto there, opened->stat(name));
+    if (there) visit(name);
+  }
+  ChunkDirectory directory(*opened, c.name);
+  for (ChunkName name = next_name(c.greatest, 0); name; name = next_name(name, 0)) {
+    PH_ASSIGN(const auto later, directory.find(name));
+    if (!later) break;
+    visit(later->file);
+  }
+  return {};
+}
+
+}  // namespace
 
 /// Counts the frames of a committed group.
 void ChunkWriter::note_frames(ChunkCategory& c) const {
@@ -155,37 +190,6 @@ Result<> ChunkWriter::recover_waiting(std::vector<ChunkWork>& group) {
   return synced;
 }
 
-/// Visits the names that matter for a recovery. All commits wait for it, so a large directory is not read to its end if
-/// the link and the store show where the newest chunks are. If a new name turns out to be taken, `all` are read.
-Result<> ChunkWriter::each_name(const ChunkCategory& c, const std::string& link, bool all,
-                                const std::function<void(const std::string&)>& visit) {
-  constexpr size_t kListedMax = 4096;
-  PH_ASSIGN(const auto opened, files_.open_directory(c.path));
-  const auto linked = parse_file_name(c.name, link);
-  if (all || !linked || c.stored.reserved_first.date != c.stored.reserved_last.date)
-    return port::each_entry(*opened, [&](const port::DirectoryEntry& e) { visit(e.name); });
-  PH_ASSIGN(const auto listing, opened->begin_listing());
-  PH_ASSIGN(const auto entries, listing->next(kListedMax));
-  if (entries.size() < kListedMax) {
-    for (const port::DirectoryEntry& e : entries) visit(e.name);
-    return {};
-  }
-  std::set<std::string> names{link, c.name + Repacker::kCopySuffix};
-  for (ChunkName name = c.stored.reserved_first; name && name <= c.stored.reserved_last; ++name.counter)
-    names.insert(to_file_name(c.name, name, c.stored.reserved_compression));
-  for (const std::string& name : names) {
-    PH_ASSIGN(const auto there, opened->stat(name));
-    if (there) visit(name);
-  }
-  ChunkDirectory directory(*opened, c.name);
-  for (ChunkName name = next_name(c.greatest, 0); name; name = next_name(name, 0)) {
-    PH_ASSIGN(const auto later, directory.find(name));
-    if (!later) break;
-    visit(later->file);
-  }
-  return {};
-}
-
 Result<> ChunkWriter::recover(ChunkCategory& c) {
   const bool again = static_cast<bool>(c.greatest);
   c.greatest = std::max({c.greatest, c.stored.last.name, c.stored.reserved_last});
@@ -195,7 +199,7 @@ Result<> ChunkWriter::recover(ChunkCategory& c) {
   if (auto name = parse_file_name(c.name, link)) c.greatest = std::max(c.greatest, *name);
   c.linked = {};
   std::vector<std::string> unhappened;
-  Result<> listed = each_name(c, link, again, [&](const std::string& file) {
+  Result<> listed = each_recent_name(files_, c, link, again, [&](const std::string& file) {
     if (!again && file == c.name + Repacker::kCopySuffix) (void)files_.unlink(c.path + "/" + file);
     auto name = parse_file_name(c.name, file);
     if (!name) return;

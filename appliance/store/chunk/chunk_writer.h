@@ -22,7 +22,6 @@
 // directory that refuses the changes: only this category waits.
 #pragma once
 
-#include <functional>
 #include <optional>
 #include <set>
 #include <span>
@@ -137,8 +136,6 @@ class ChunkWriter {
   // Recovery.
   Result<> recover_waiting(std::vector<ChunkWork>& group);
   Result<> recover(ChunkCategory& c);
-  Result<> each_name(const ChunkCategory& c, const std::string& link, bool all,
-                     const std::function<void(const std::string&)>& visit);
   Result<> cut_back(ChunkCategory& c, const ChunkMark& mark);
   Result<> remove_unhappened(ChunkCategory& c, const std::string& name);
   Result<> adopt_empty(ChunkCategory& c, const std::string& link);
