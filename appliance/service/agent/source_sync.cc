@@ -65,9 +65,11 @@ void SourceSync::begin_round() {
     const auto earlier = std::exchange(sizes_, {});
     each_candidate([&](Generation& g) {
       if (!needs_sync(g)) return;
+      // The previous round may have left out a delivered file, which then ended at its last mark.
+      const uint64_t known = std::max(g.synced, g.marks.empty() ? 0 : g.marks.back().end);
       const bool omits =
           parts_.options.tail.enabled() &&
-          mark_instead_of_sync(parts_, g, targets_keep_up(g, earlier.contains(g.id) ? earlier.at(g.id) : g.synced));
+          mark_instead_of_sync(parts_, g, targets_keep_up(g, earlier.contains(g.id) ? earlier.at(g.id) : known));
       if (omits) {
         sizes_[g.id] = g.size;
         if (!targets_keep_up(g, g.size)) undecided_.insert(g.id);
