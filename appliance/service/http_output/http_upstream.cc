@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "codec/lsd/frames.h"
 #include "service/events/retry_delay.h"
+#include "service/events/upstream_network.h"
 
 namespace ph::relay {
 namespace {
@@ -25,6 +26,7 @@ constexpr unsigned kProbeEvery = 16;  // attempts of an unanswered request for e
 constexpr uint64_t kQuickRefusals = 2000;
 constexpr Duration kUnprovenInterval = 1s;
 constexpr Duration kRefusingShownAfter = 10s;
+constexpr int kUnauthorizedShare = 4;  // a pause is this part of the time for which the login has been refused
 
 /// Returns false if the server cannot have received the request.
 bool was_sent(const Error& error) {
@@ -375,6 +377,7 @@ void HttpUpstream::probe(size_t index) {
 
 void HttpUpstream::send(Post& post, size_t index) {
   const HttpUpstreamOptions::Server& server = options_.servers[index];
+  Server& state = servers_[index];
   const std::string name = names_ ? names_->name_of(post.request.category) : std::string();
   const post::Values values{post.request.category, options_.body.site, options_.node, post.request.id, name};
   http::Request request{.method = "POST", .target = post::fill_target(server.target, values)};
@@ -388,7 +391,12 @@ void HttpUpstream::send(Post& post, size_t index) {
     const auto value = options_.authorization();
     if (!value) return server_failed(index, value.error().to_string());
     request.fields.add("Authorization", *value);
+    const size_t credentials = std::hash<std::string>{}(*value);
+    if (std::exchange(state.credentials, credentials) != credentials) state.unauthorized.reset();
   }
+  // Each attempt with refused credentials would upload a whole batch.
+  if (state.unauthorized && loop_.now() < state.unauthorized->pause_until)
+    return server_failed(index, state.last_error);
   request.body = post::body_of(post.request, options_.body);
   if (options_.gzip) {
     request.body = lsd::gzip(request.body);
@@ -421,6 +429,12 @@ void HttpUpstream::answered(Post& post, const Result<http::Response>& response) 
   } else {
     answer.outcome = was_sent(response.error()) ? post::Outcome::unanswered : post::Outcome::busy;
     answer.reason = port::connection_cause(response.error());
+  }
+  if (auto& unauthorized = servers_[post.server].unauthorized; response && response->status == 401) {
+    const Instant now = loop_.now(), since = unauthorized ? unauthorized->since : now;
+    unauthorized = {since, now + std::min((now - since) / kUnauthorizedShare, UpstreamNetwork::kRefusalPauseMax)};
+  } else if (response) {
+    unauthorized.reset();
   }
   const bool uncertain = response ? response->status >= 500 : was_sent(response.error());
   const bool taken = answer.outcome == post::Outcome::accepted || answer.outcome == post::Outcome::refused;

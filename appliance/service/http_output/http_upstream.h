@@ -117,6 +117,11 @@ class HttpUpstream final : public UpstreamOutput {
   struct Delivery;
   struct Post;
   struct Sifting;
+  /// Responses of 401 in a row.
+  struct Unauthorized {
+    Instant since{};
+    Instant pause_until{};
+  };
   struct Server {
     bool ready = false;
     Instant not_before{};
@@ -125,6 +130,8 @@ class HttpUpstream final : public UpstreamOutput {
     uint64_t attempts = 0;
     std::string last_error;
     std::optional<std::pair<Instant, std::string>> discarded;  // the last partial success, with its reason
+    size_t credentials = 0;                                    // hash of the last Authorization
+    std::optional<Unauthorized> unauthorized;
     Instant probe_at{};
     std::unique_ptr<ServerProbe> probe;
   };

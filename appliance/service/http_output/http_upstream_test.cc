@@ -249,7 +249,7 @@ TEST_F(HttpUpstreamTest, waits_as_long_as_the_server_asks_for_and_until_it_accep
   settle(10min);
   EXPECT_THAT(source.letters, IsEmpty()) << "the login may be corrected";
   EXPECT_EQ(receiver().last_error, "HTTP 401 Unauthorized");
-  EXPECT_LT(server.requests.size(), 200u) << "attempts become rare";
+  EXPECT_LT(server.requests.size(), 30u) << "attempts become rare";
   token = "new";
   settle(20s);
   EXPECT_EQ(server.accepted, "one\n");
