@@ -14,6 +14,7 @@ class Requester::SideLink final : public port::ConnectionHandler {
     connection_ = owner.network_.connect(owner.options_.receivers[receiver], std::move(options), *this);
   }
 
+  bool opened() const { return open_; }
   bool ended() const { return ended_; }
   void send(const link::Ask& ask) {
     unsent_ += link::encode(ask).head;
@@ -90,8 +91,10 @@ void Requester::send(Request request) {
   }
   if (request.side) request.side->send(request.ask);
   request.timer = loop_.make_timer();
-  request.timer->start(kTimeout, [this, id] {
+  // A new connection needs five round trips for its first piece of an update.
+  request.timer->start(request.side && slow_ ? 2 * kTimeout : kTimeout, [this, id] {
     Request late = std::move(open_.extract(id).mapped());
+    slow_ = slow_ || (late.side && late.side->opened());
     if (for_updates_[late.receiver] == late.side) for_updates_[late.receiver].reset();  // the peer may be gone
     end_attempt(std::move(late), link::Answer::unavailable("no answer in time"));
   });

@@ -61,6 +61,7 @@ class Requester {
   port::Network& network_;
   std::map<uint64_t, Request> open_;
   std::vector<std::shared_ptr<SideLink>> for_updates_;  // by receiver, which closes an idle one
+  bool slow_ = false;                                   // a side link has opened, but its answer was late
   uint64_t last_id_ = 0;
   size_t preferred_;
 };
