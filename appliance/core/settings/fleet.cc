@@ -71,7 +71,7 @@ const Table<fleet::Watch>& watch_table() {
               .needed()
               .like("\"shop-*\""),
           duration("silent_after", &fleet::Watch::silent_after, 15s, 365 * kDay,
-                   "Time without a contact after which the alarm begins. A gateway reports every 5 s."),
+                   "Time without a contact after which the alarm begins. A short one shortens the heartbeat."),
       });
   return table;
 }

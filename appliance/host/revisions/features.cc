@@ -128,6 +128,8 @@ constexpr Feature kFeatures[] = {
      .since = "0.3.0",
      .format = "inherited_positions",
      .restricts_access = false},
+    {.name = "metered links", .since = "0.3.0", .key = "upstream.metered", .restricts_access = false},
+    {.name = "priorities of routes", .since = "0.3.0", .key = "route.priority", .restricts_access = false},
     {.name = "static routes", .since = "0.3.0", .key = "system.interface.route", .restricts_access = false},
     {.name = "on-link gateways", .since = "0.3.0", .key = "system.interface.on_link", .restricts_access = false},
     {.name = "uplink failover", .since = "0.3.0", .key = "system.interface.metric", .restricts_access = false},
