@@ -5,6 +5,7 @@ import types
 
 import trickle_systems as systems
 from harness import disks, managed
+from harness.disk_faults import Disk
 from trickle_rig import DATACENTER, GATEWAY, run
 from trickle_systems import Examples, Readings
 
@@ -108,6 +109,25 @@ def cannot_store(asked, rig, metered, full):
     return figures
 
 
+def broken_disk(asked, rig, metered, fault):
+    """The fault begins after the first event, and shows only in a commit."""
+    examples = Examples(rig, asked.examples)
+    far = examples.node("datacenter", "fra-1")
+    disk = Disk(far, asked.disk_fault)
+    with rig.datacenter():
+        disk.start()
+    start_edge(examples.node("edge", "edge-17", [far]), metered)
+    readings = Readings(systems.publisher(1), SIZE)
+    readings.send_next()
+    readings.check_arrived(far.events_dir)
+    disk.fail(fault, far.events_dir)
+    readings.run(1000, 2)
+    figures = monthly(asked, rig, functools.partial(readings.run, 1))
+    disk.heal()
+    readings.check_arrived(far.events_dir)
+    return figures
+
+
 def messages(asked, rig, metered):
     examples = Examples(rig, asked.examples)
     far = examples.node("datacenter", "fra-1")
@@ -124,7 +144,9 @@ def idle_mosquitto(asked, rig, name):
 CASES = {"idle, one address": functools.partial(idle, addresses=1), "idle, two addresses": functools.partial(idle, addresses=2),
          "idle, enrolled": enrolled, "revoked certificate": functools.partial(refused, revoked=True),
          "wrong name": functools.partial(refused, revoked=False), "full receiver": functools.partial(cannot_store, full=True),
-         "failing receiver": functools.partial(cannot_store, full=False), "a message a second": messages}
+         "failing receiver": functools.partial(cannot_store, full=False),
+         "failing writes": functools.partial(broken_disk, fault="write"),
+         "hanging disk": functools.partial(broken_disk, fault="hang"), "a message a second": messages}
 ROWS = {name + ", metered" * metered: functools.partial(case, metered=metered)
         for metered in (False, True) for name, case in CASES.items()}
 PEERS = {"Mosquitto, idle": functools.partial(idle_mosquitto, name=DATACENTER),
