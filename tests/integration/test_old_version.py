@@ -5,7 +5,7 @@ import sys
 from harness import far_update, fleet, managed, previous, readers, recorded_site, writers
 from harness.net import QUICK_AGENT
 from harness.recorded_site import publish, stored_numbers
-from harness.waiting import wait_until
+from harness.waiting import holds_for, wait_until
 import pytest
 
 each_release = pytest.mark.parametrize("release", previous.RELEASES, ids=str)
@@ -147,3 +147,22 @@ def test_a_release_without_a_fleet_sends_to_a_manager_and_admits_no_enrolled_gat
     manager.tables["fleet"], manager.program = table, program
     manager.write_config()
     managed.wait_alarm(manager.start(), "rollout_stopped", "shop-1")
+
+
+def test_a_metered_gateway_keeps_the_heartbeat_that_an_older_node_on_its_path_expects(net, program):
+    """Both datacenters raise an alarm after 15 s without a report, which is a sixteenth of the metered heartbeat."""
+    old = previous.BY_VERSION["0.2.0"].program(program)
+    datacenters = []
+    for name in ("old", "new"):
+        far = net.node(f"far-{name}", receiver={}, routes=managed.TO_FILES, fleet=fleet.WATCH)
+        relay = net.relay(f"relay-{name}", [far])
+        (far if name == "old" else relay).program = old
+        edge = net.edge(f"shop-{name}", [relay], upstream={"metered": True}, routes=[{"name": "all", "to": ["next"], "priority": 1}])
+        writers.append_lines(edge.source_dir / "clicks/1.log", "s", 0, 10)
+        datacenters.append((far, {relay.name: "online", edge.name: "online"}))
+    net.start()
+    for far, states in datacenters:
+        fleet.wait_states(far, states)
+    holds_for(lambda: not any(fleet.alarms(far) for far, _ in datacenters), 30, "no gateway is silent")
+    for far, _ in datacenters:
+        readers.check_once([readers.lines(far.events_dir, "clicks")], {"s": 10})
