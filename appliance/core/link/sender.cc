@@ -106,8 +106,6 @@ class SenderCore final : public Sender {
  private:
   void finish();
   void on(ReceiverIndex r, const Ack& ack);
-  void on(ReceiverIndex r, const Hold& hold);
-  void on(ReceiverIndex r, const Release& release);
 
   SenderState state_;
   SenderPartitions partitions_{state_};
@@ -176,9 +174,9 @@ void SenderCore::received(ReceiverIndex receiver, const Frame& frame, Instant no
   } else if (const auto* resumed = std::get_if<Resumed>(&frame)) {
     connections_.on_resumed(receiver, *resumed);
   } else if (const auto* hold = std::get_if<Hold>(&frame)) {
-    on(receiver, *hold);
+    connections_.on_hold(receiver, *hold);
   } else if (const auto* release = std::get_if<Release>(&frame)) {
-    on(receiver, *release);
+    connections_.on_release(receiver, *release);
   } else if (const auto* ping = std::get_if<Ping>(&frame)) {
     state_.effects.emplace_back(effect::Send{receiver, encode(Pong{ping->token}), true});
   } else if (std::holds_alternative<Pong>(frame)) {
@@ -215,37 +213,6 @@ void SenderCore::on(ReceiverIndex r, const Ack& ack) {
   }
   window_.mark_dirty(*s);
   connections_.check_answers(r);
-}
-
-void SenderCore::on(ReceiverIndex r, const Hold& hold) {
-  SenderQueue* s = state_.find(hold.stream);
-  if (!s) return;
-  parking_.add_hold(r, *s, hold.reason);
-  ++s->use[r].vain_holds;
-  s->use[r].probing = false;
-  schedule_.activate(*s);
-  // The receiver has only acknowledged batches: it drops all others, and they may go elsewhere.
-  std::vector<OutboundBatch*> back;
-  for (auto& [first, b] : s->batches)
-    if (b.at == r && !SenderRangeOwners::publishes(b, r)) back.push_back(&b);
-  for (OutboundBatch* b : back) {
-    window_.take_from_flight(*b);
-    window_.make_pending(*b);
-  }
-  connections_.check_answers(r);
-}
-
-void SenderCore::on(ReceiverIndex r, const Release& release) {
-  SenderQueue* s = state_.find(release.stream);
-  if (!s) return;
-  const bool awaited = connections_.awaits_answer(r);
-  const std::string* const reason = std::exchange(s->use[r].held, nullptr);
-  if (!reason) return;
-  parking_.look_at_parking(*s);
-  state_.peers[r].held.remove(reason);
-  if (!awaited && connections_.awaits_answer(r)) state_.peers[r].progress_at = state_.now;
-  parking_.remove_holder(*s);
-  schedule_.activate(*s);
 }
 
 void SenderCore::durable(SourceIndex, StreamId stream, ReceiverIndex receiver, Instant now) {

@@ -190,6 +190,37 @@ bool SenderConnections::is_renewed(StreamId stream) const {
   return renewed_.contains(stream);
 }
 
+void SenderConnections::on_hold(ReceiverIndex r, const Hold& hold) {
+  SenderQueue* s = state_.find(hold.stream);
+  if (!s) return;
+  parking_.add_hold(r, *s, hold.reason);
+  ++s->use[r].vain_holds;
+  s->use[r].probing = false;
+  schedule_.activate(*s);
+  // The receiver has only acknowledged batches: it drops all others, and they may go elsewhere.
+  std::vector<OutboundBatch*> back;
+  for (auto& [first, b] : s->batches)
+    if (b.at == r && !SenderRangeOwners::publishes(b, r)) back.push_back(&b);
+  for (OutboundBatch* b : back) {
+    window_.take_from_flight(*b);
+    window_.make_pending(*b);
+  }
+  check_answers(r);
+}
+
+void SenderConnections::on_release(ReceiverIndex r, const Release& release) {
+  SenderQueue* s = state_.find(release.stream);
+  if (!s) return;
+  const bool awaited = awaits_answer(r);
+  const std::string* const reason = std::exchange(s->use[r].held, nullptr);
+  if (!reason) return;
+  parking_.look_at_parking(*s);
+  state_.peers[r].held.remove(reason);
+  if (!awaited && awaits_answer(r)) state_.peers[r].progress_at = state_.now;
+  parking_.remove_holder(*s);
+  schedule_.activate(*s);
+}
+
 void SenderConnections::check_connection(ReceiverIndex r, bool may_connect) {
   SenderPeer& peer = state_.peers[r];
   const bool late = state_.now >= answer_due(r);

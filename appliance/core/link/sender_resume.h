@@ -42,6 +42,8 @@ class SenderConnections {
   /// holds a stream of this sender, it has no space to publish them. That can last, so PING checks whether the receiver
   /// still runs.
   bool awaits_answer(ReceiverIndex r) const;
+  void on_hold(ReceiverIndex r, const Hold& hold);
+  void on_release(ReceiverIndex r, const Release& release);
   void set_heartbeat(ReceiverIndex r, Duration interval) { timing_[r].heartbeat = interval; }
   void ping_early(ReceiverIndex r);
   void drop(ReceiverIndex r, std::string reason);

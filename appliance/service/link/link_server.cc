@@ -155,7 +155,7 @@ class LinkServer::Session : public port::ConnectionHandler,
     const bool verified = !connection_->peer().certificate_name.empty();
     if (!ready_ && requests_.used()) {
       if (!requests_.active(now)) end("no further request");
-    } else if (!ready_ && now - opened_ > (verified ? port::kSlowHandshakeTimeout : limits::kHandshakeTimeout)) {
+    } else if (!ready_ && now - since_ > (verified ? port::kSlowHandshakeTimeout : limits::kHandshakeTimeout)) {
       ++server_.stats_.handshake_timeouts;
       log_warn("link_handshake_timed_out", {{"peer", peer()}});
       closing_ = true;
@@ -209,7 +209,7 @@ class LinkServer::Session : public port::ConnectionHandler,
   bool speaks_to(uint64_t target) const { return ready_ && !closing_ && target_ == target; }
   /// Whether its sender has asked about all of its streams: before anything else, and as soon as it is connected.
   bool has_asked(Instant now) const {
-    return ready_ && !closing_ && (brought_ || now - introduced_at_ >= Staging::kAskedAfter);
+    return ready_ && !closing_ && (brought_ || now - since_ >= Staging::kAskedAfter);
   }
   const link::Hello& hello() const { return hello_; }
 
@@ -390,7 +390,7 @@ class LinkServer::Session : public port::ConnectionHandler,
       return refuse("the node is at its maximum of connections, and most of them are of this peer");
     target_ = link::target_hash(hello.target);
     ready_ = true;
-    introduced_at_ = last_input_;
+    since_ = last_input_;
     server_.introduced(*this);
     reports_.note_input(hello_, last_input_);
     log_info("link_session_opened",
@@ -482,9 +482,8 @@ class LinkServer::Session : public port::ConnectionHandler,
   link::DeltaReader deltas_;
   uint64_t rules_revision_ = 0;  // of Peers, at the last check
   uint64_t target_ = 0;
-  Instant opened_ = server_.loop_.now();
+  Instant since_ = server_.loop_.now();  // when it was accepted; once ready, the time of its HELLO
   Instant last_input_;
-  Instant introduced_at_{};
   bool ready_ = false;
   bool answered_ = false;  // our HELLO, with a RESUME
   bool brought_ = false;   // EVENTS

@@ -38,8 +38,8 @@ Result<std::unique_ptr<Upstream>> open_link_output(const OutputContext& context,
   options.server_name = from.server_name;
   options.connections = from.connections;
   options.compress = static_cast<link::Compress>(from.compress);
-  options.metered = from.metered;
-  for (const settings::Route& route : context.settings.routes) options.priorities[route.name] = route.priority;
+  options.schedule.metered = from.metered;
+  for (const settings::Route& route : context.settings.routes) options.schedule.priorities[route.name] = route.priority;
   options.hash = hash_rule(from.balance);
   if (from.rate.bounded())
     options.rate = [schedule = from.rate](WallTime now) { return schedule.at(local_minute(now)); };

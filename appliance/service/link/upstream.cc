@@ -171,8 +171,8 @@ class Upstream::Link : public port::ConnectionHandler {
       peer_site_ = hello->site;
       peer_ = event::NodeMark(hello->node, hello->name);
       features_ = hello->features;
-      reporter_.emplace(Reporter::Options{up_.options_.metered, up_.options_.compress != link::Compress::none}, *hello,
-                        *connection_, up_.loop_);
+      reporter_.emplace(Reporter::Options{up_.options_.schedule.metered, up_.options_.compress != link::Compress::none},
+                        *hello, *connection_, up_.loop_);
       // A receiver of an older release expects a new report of each origin in each interval.
       if ((features_ & link::features::report) && !(features_ & link::features::heartbeat))
         relay_limit_ = {link::kReportInterval};
@@ -234,13 +234,13 @@ class Upstream::Link : public port::ConnectionHandler {
     agree();
   }
   Duration chosen_heartbeat() const {
-    const Duration wish = up_.options_.metered ? link::kHeartbeatMax : link::kHeartbeat;
+    const Duration wish = up_.options_.schedule.metered ? link::kHeartbeatMax : link::kHeartbeat;
     return std::min({wish, *heartbeat_max_, idle_limit_.interval(up_.loop_.now())});
   }
   void agree() {
     reporter_->agree(chosen_heartbeat());
     // A short request_timeout asks for a quick failover, also of an idle link.
-    if (up_.options_.metered || up_.options_.request_timeout >= limits::kRequestTimeout)
+    if (up_.options_.schedule.metered || up_.options_.request_timeout >= limits::kRequestTimeout)
       up_.sender_->set_heartbeat(index_, std::max(reporter_->heartbeat(), link::IdleLimit::kMin));
   }
 
@@ -309,12 +309,12 @@ Upstream::Upstream(UpstreamOptions options, port::Loop& loop, port::Network& net
       sources_(std::move(sources)),
       timer_(loop.make_timer()),
       rate_timer_(loop.make_timer()),
-      turns_(options_.metered, loop, [this] { soon(); }),
+      turns_(options_.schedule.metered, loop, [this] { soon(); }),
       looped_(sources_.size() + 1) {
   link::SenderOptions sender;
   for (const port::EventSource* source : sources_)
-    turns_.add(*source, sender.priorities.emplace_back(options_.priorities[source->route()]));
-  if (options_.metered) sender.probe_max = kMeteredProbeMax;
+    turns_.add(*source, sender.priorities.emplace_back(options_.schedule.priorities[source->route()]));
+  if (options_.schedule.metered) sender.probe_max = kMeteredProbeMax;
   for (const auto& a : options_.addresses) sender.receivers.push_back({a.endpoint.to_string(), a.weight});
   options_.connections = std::max<size_t>(1, options_.connections);
   sender.connections = options_.connections;

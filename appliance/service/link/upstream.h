@@ -59,8 +59,11 @@ struct UpstreamOptions {
   InheritedPositions inherited;
   RenewedIds* renewed_ids = nullptr;
   port::TallySource* tallies = nullptr;
-  bool metered = false;
-  std::map<std::string, uint32_t> priorities;  // by route; missing ones are 0
+  struct Schedule {
+    bool metered = false;
+    std::map<std::string, uint32_t> priorities;  // by route; missing ones are 0
+  };
+  Schedule schedule;
 };
 
 class Upstream final : public UpstreamOutput {
