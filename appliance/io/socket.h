@@ -131,7 +131,7 @@ class Socket final : public EventTarget, public std::enable_shared_from_this<Soc
   void secure(const std::shared_ptr<port::TlsContext>& context, bool server, const std::string& server_name);
   void handshake_soon();
   void handshake_computed();
-  void handshake_failed(std::string_view why, int os_error = 0);
+  void handshake_failed(std::string_view why, int os_error);
   void log_failed_handshake(std::string_view why);
   void opened(bool input_expected = false);
   void close_descriptor();

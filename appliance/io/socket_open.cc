@@ -203,7 +203,8 @@ void Socket::handshake_computed() {
   if (sent == 0) set_option(descriptor_, IPPROTO_TCP, TCP_QUICKACK, 1);
   switch (outcome) {
     case TlsSession::Outcome::ok:
-      if (const char* why = tls_->refusal_by(*loop_.secured.at(this))) return handshake_failed(why);  // after a reload
+      if (const char* why = tls_->refusal_by(*loop_.secured.at(this)))
+        return handshake_failed(why, 0);  // after a reload
       loop_.counters.handshakes.add();
       if (tls_->resumed()) loop_.counters.tls_resumed.add();
       (tls_->uses_libcrypto() ? loop_.counters.tls_by_libcrypto : loop_.counters.tls_by_mbedtls).add();
