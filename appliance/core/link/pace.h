@@ -28,7 +28,9 @@ class Pace {
   static constexpr uint64_t kRateMin = 50'000 / 8;  // bytes per second of the slowest supported link
 
   static constexpr size_t kShortBatchMin = 2 * 1024;
-  static constexpr size_t kShortFlightMin = 6 * 1024;
+  static constexpr size_t kShortFlightMin = 4 * 1024;
+  static constexpr Duration kHeadStart = 5ms;  // of the batch that measures the delay, below kSlowRate
+  static constexpr uint64_t kSlowRate = 256 * 1024;
 
   Pace() = default;
   /// `short_queue`: keeps less in flight on a slow link, at the cost of a slower start on a long and fast one.
@@ -56,7 +58,10 @@ class Pace {
     recent_ += static_cast<double>(bytes);
     acked_at_ = now;
     const Duration trip = now - left.at;
-    delay_ = left.alone || delay_ == Duration{} ? trip : std::min(delay_, trip);
+    // One slow commit of the receiver must not lengthen a short queue until the next measurement.
+    const Duration alone = short_queue_ ? std::min<Duration>(trip, delay_ * 5 / 4 + 100ms) : trip;
+    delay_ = delay_ == Duration{} ? trip : left.alone ? alone : std::min(delay_, trip);
+    if (short_queue_) queued_ = std::min(trip - delay_, delay_ * 3 / 4);
     const Duration since = now - left.acked_at;
     if (since <= Duration{}) return;
     const auto rate =
@@ -91,6 +96,9 @@ class Pace {
   /// measured again; nullopt: no pause. The pause has a limit, so a slow flight does not stop other receivers.
   std::optional<Instant> pause(Instant now) const {
     const Duration age = now - delay_at_;
+    // Batches that leave together share a record of TLS, which is read only as a whole. The delay would then include
+    // the time of the flight, and each would lengthen the other.
+    if (short_queue_ && age < kHeadStart && rate() < kSlowRate) return delay_at_ + kHeadStart;
     if (age < kDelayFor || age % kDelayFor >= kPauseMax) return std::nullopt;
     return now + (kPauseMax - age % kDelayFor);
   }
@@ -102,17 +110,21 @@ class Pace {
     return static_cast<size_t>(std::clamp<uint64_t>(std::min(rate(), flight_bytes() / 4), kBatchMin, kBatchMax));
   }
   /// Returns the length above which a batch that was made for a faster receiver is cut.
-  size_t batch_max() const { return rate() == 0 && !short_queue_ ? kBatchFirst : 2 * batch_bytes(); }
+  size_t batch_max() const {
+    if (short_queue_ && rate() < kSlowRate) return batch_bytes();
+    return rate() == 0 ? kBatchFirst : 2 * batch_bytes();
+  }
   /// Returns the time that the link may need for `bytes`.
   Duration time_for(size_t bytes) const { return std::chrono::milliseconds(bytes * 1000 / std::max(rate(), kRateMin)); }
 
  private:
-  Duration flight_time() const { return std::max(kFlightTime, 2 * delay_); }
+  Duration flight_time() const { return std::max(kFlightTime, 2 * delay_ - queued_); }
   void fade(Instant now) {
     if (short_queue_) recent_ *= std::exp(-std::chrono::duration<double>(now - acked_at_) / flight_time());
   }
 
   bool short_queue_ = false;
+  Duration queued_{};   // with short_queue_: how long the last batch has waited on its way
   double recent_ = 0;   // with short_queue_: about the bytes acknowledged within the last flight_time()
   uint64_t acked_ = 0;  // total bytes
   Instant acked_at_{};

@@ -46,6 +46,18 @@ TEST(Pace, a_source_that_has_little_says_nothing_of_the_link) {
   EXPECT_EQ(pace.flight_bytes(), flight);
 }
 
+TEST(Pace, a_short_queue_measures_with_one_batch_and_ignores_one_slow_commit) {
+  Pace pace(true);
+  Instant at{};
+  for (const Duration trip : {200ms, 200ms, 200ms, 5000ms}) {
+    const Pace::Departure one = pace.sent(2000, 0, at);
+    EXPECT_EQ(pace.pause(at), at + Pace::kHeadStart);
+    EXPECT_FALSE(pace.pause(at + Pace::kHeadStart));
+    pace.acked(one, 2000, at += trip);
+    EXPECT_LE(pace.flight_bytes(), 5000U);
+  }
+}
+
 TEST(SendRate, lets_through_the_rate_and_a_tenth_of_a_second_at_once) {
   SendRate rate;
   EXPECT_TRUE(rate.open(Instant{}));
