@@ -19,6 +19,7 @@ from harness import namespaces, readers
 from harness.client import Session
 from harness.net import Net
 from harness.pki import Pki
+from harness.proxy import DelayProxy
 from harness.waiting import wait_until
 
 NEAR, FAR = "198.18.0.1", "198.18.0.2"  # of the range for benchmarks, RFC 2544
@@ -146,6 +147,27 @@ def return_after_outage(net, way):
     return "a live event arrives in " + ", ".join(delays)
 
 
+def return_behind_balancer(net, _way):
+    """The proxy accepts and closes connections while the receiver is away. Without TLS."""
+    far, delays = net.receiver(), []
+    with DelayProxy(far.link_port, delay_ms=10, rate=1_250_000, program=net.program.parent / "tools/delay_proxy") as proxy:
+        edge = net.node("edge", agent={}, listener=True, upstreams={"far": [proxy.address]},
+                        routes=[{"name": "live", "topics": ["live"], "to": ["far"]}, {"name": "all", "to": ["far"]}])
+        (edge.source_dir / "backlog").mkdir()
+        (edge.source_dir / "backlog/1.log").write_text(100 * (random.randbytes(750_000).hex("\n", 250) + "\n"))
+        device = Session(edge.start().mqtt_port, "panel", clean=True)
+        for seconds in (5, 15, 45):
+            time.sleep(seconds)
+            far.start()
+            for _ in range(10):
+                begun = time.monotonic()
+                device.send_publish("live", b"now")
+                wait_until(lambda: len(readers.lines(far.events_dir, "live")) > len(delays), PATIENCE)
+                delays.append(time.monotonic() - begun)
+            far.kill()
+    return f"the first live events need {', '.join(f'{one:.1f}' for one in delays[::10])} s, the slowest {max(delays):.1f} s"
+
+
 # title -> (kbit/s, seconds of a round trip, loss), case
 ROWS = {f"{protocol}, {name}": (way, functools.partial(delivery, protocol=protocol))
         for protocol in ("link", "mqtt", "http", "lsd")
@@ -156,6 +178,7 @@ ROWS |= {"link, round trip of 6 s, 32 kbit/s, 5 % loss": ((32, 6, 0.05), functoo
          "priority, 64 kbit/s, uncompressed": ((64, 0.1, 0), functools.partial(alarms_behind_backlog, compress="none")),
          "compress auto": ((256, 0.1, 0), functools.partial(compression, compress="auto")),
          "compress zstd": ((256, 0.1, 0), functools.partial(compression, compress="zstd")),
+         "outage behind a load balancer": ((10_000, 0.02, 0), return_behind_balancer),
          "outage, 10 Mbit/s": ((10_000, 0.02, 0), return_after_outage)}
 
 
