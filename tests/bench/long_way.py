@@ -15,7 +15,6 @@ import statistics
 import threading
 import time
 
-import long_way_mobile
 from harness import readers
 from harness.net import Net
 from harness.proxy import DelayProxy
@@ -138,6 +137,7 @@ def main():
     build = TREE / f"build/{asked.preset}"
     folder = TREE / "build/bench/long_way"
     if asked.mobile:
+        import long_way_mobile  # not at the top: tests import this file from another folder
         shutil.rmtree(folder, ignore_errors=True)
         raise SystemExit(0 if long_way_mobile.run(build / "posthouse", folder, asked.mobile) else 1)
     way = {"delay_ms": asked.round_trip // 2, "rate": asked.rate, "queue": 4 * MIB}
