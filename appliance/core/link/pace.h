@@ -30,6 +30,8 @@ class Pace {
   static constexpr size_t kShortBatchMin = 2 * 1024;
   static constexpr size_t kShortFlightMin = 4 * 1024;
   static constexpr Duration kHeadStart = 5ms;  // of the batch that measures the delay, below kSlowRate
+  static constexpr Duration kLongDelay = 2s;
+  static constexpr uint64_t kNarrowRate = 16 * 1024;
   static constexpr uint64_t kSlowRate = 256 * 1024;
 
   Pace() = default;
@@ -61,7 +63,9 @@ class Pace {
     // One slow commit of the receiver must not lengthen a short queue until the next measurement.
     const Duration alone = short_queue_ ? std::min<Duration>(trip, delay_ * 5 / 4 + 100ms) : trip;
     delay_ = delay_ == Duration{} ? trip : left.alone ? alone : std::min(delay_, trip);
-    if (short_queue_) queued_ = std::min(trip - delay_, delay_ * 3 / 4);
+    // Elsewhere the correction would gain little, and would mistake the slow start of TCP for a full link.
+    const bool narrow = short_queue_ && this->rate() < kNarrowRate && delay_ < kLongDelay;
+    queued_ = narrow ? std::min(trip - delay_, delay_ * 3 / 4) : Duration();
     const Duration since = now - left.acked_at;
     if (since <= Duration{}) return;
     const auto rate =
@@ -88,8 +92,10 @@ class Pace {
   size_t flight_bytes() const {
     if (rate() == 0 && !short_queue_) return kFlightFirst;
     const double bytes = static_cast<double>(rate()) * std::chrono::duration<double>(flight_time()).count();
+    const size_t least = std::max<size_t>(kShortFlightMin, kRateMin * static_cast<uint64_t>(delay_ / 1ms) / 1000);
     // A traffic shaper lets a burst pass at full speed, so the flight grows only by the bytes that have arrived.
-    if (short_queue_) return std::max(kShortFlightMin, static_cast<size_t>(std::min(bytes, kShortFlightMin + recent_)));
+    if (short_queue_)
+      return std::max(least, static_cast<size_t>(std::min(bytes, static_cast<double>(least) + recent_)));
     return std::max(kFlightMin, static_cast<size_t>(std::min(bytes, 1e15)));
   }
   /// Returns the end of a pause in which no new batch should be sent, so that the delay of the empty link can be

@@ -58,6 +58,12 @@ TEST(Pace, a_short_queue_measures_with_one_batch_and_ignores_one_slow_commit) {
   }
 }
 
+TEST(Pace, a_short_queue_fills_a_round_trip_of_the_slowest_link_at_once) {
+  Pace pace(true);
+  pace.acked(pace.sent(2000, 0, Instant{}), 2000, Instant{6s});
+  EXPECT_EQ(pace.flight_bytes(), 6 * Pace::kRateMin);
+}
+
 TEST(SendRate, lets_through_the_rate_and_a_tenth_of_a_second_at_once) {
   SendRate rate;
   EXPECT_TRUE(rate.open(Instant{}));
