@@ -67,8 +67,9 @@ class Shop:
         self.datacenter = managed.Fleet(net, "--ip", SERVERS).add_manager().start(LIMIT)
         self.plant = Pki(net, "plant")
         listener = {"name": "tls", "bind": f"127.0.0.1:{net.ports.take()}", "tls": True, "client_certificate": "required"}
+        routes = [{"name": "power", "topics": ["power/#"], "format": "raw", "to": ["files"]}, {"name": "rest", "to": ["files"]}]
         self.cloud = net.node("cloud", listener=[listener], tls=self.plant.issue("cloud", "--ip", SERVERS), receiver={},
-                              routes=[{"name": "power", "topics": ["power/#"], "format": "raw", "to": ["files"]}]).start(LIMIT)
+                              routes=routes).start(LIMIT)
         self.meters = {name: self.plant.issue(name) for name in ("kept", "stolen", "scrapped")}
         seed, address = self.folder / "seed", f"{SERVERS}:{self.datacenter.link_port}"
         fleet_verbs.must(self.datacenter, "fleet", "invite", "shop-1", seed, "--address", address)
@@ -136,7 +137,7 @@ class Shop:
         host_key = subprocess.run(["ssh-keyscan", "-T", "120", "-t", "ed25519", "-p", str(self.machine.ports[22]), "127.0.0.1"],
                                   capture_output=True, text=True, check=True).stdout
         listings = ("config export", "config files", "system keys", "users list", "acl list")
-        return [host_key, self.document("status")["node"]["id"], *map(self.admin.must, listings)]
+        return [host_key, self.document("status")["node_id"], *map(self.admin.must, listings)]
 
 
 @pytest.fixture(scope="module")
@@ -203,7 +204,8 @@ def test_files_travel_with_the_configuration(shop):
     shop.plant.run("revoke", shop.plant.folder, "stolen")
     shop.admin.must("config", "put", "ca.crl", text=revoked.read_text())
     assert shop.admitted_meters() == {"kept"}
-    shop.admin.must("config", "rollback")
+    shop.admin.must("config", "confirm")
+    shop.admin.must("config", "rollback", "--no-confirm")
     assert shop.admitted_meters() == {"kept"}, "a rollback restores no revoked certificate"
 
     assert shop.admin.run("config", "put", "../authorized_keys", text="text").returncode == 2
