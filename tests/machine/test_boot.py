@@ -11,6 +11,7 @@ from administrator import Administrator
 
 TREE = pathlib.Path(__file__).resolve().parents[2]
 STARTS = 5 if os.environ.get("PH_FULL") else 1
+FIRST_PARTITION = {"x86-64": 1 << 20, "arm64": 16 << 20}
 
 
 @pytest.fixture(scope="module", params=["x86-64", "arm64"])
@@ -60,7 +61,7 @@ def test_free_blocks_of_the_data_partition_are_trimmed(machine):
 
 def test_only_arm64_has_room_for_the_loader_of_a_board(machine):
     first = min(start for _, start, _ in settings_partition.partitions(machine.disk))
-    assert first == {"x86-64": 1 << 20, "arm64": 16 << 20}[machine.architecture]
+    assert first == FIRST_PARTITION[machine.architecture]
 
 
 def test_root_is_verified_and_read_only(machine):
@@ -74,7 +75,7 @@ def test_data_partition_fills_the_disk(machine):
     table = json.loads(machine.run("lsblk --bytes --json --output NAME,PARTLABEL,SIZE,MOUNTPOINTS /dev/vda"))
     disk = table["blockdevices"][0]
     parts = {part["partlabel"]: part for part in disk["children"]}
-    assert sum(part["size"] for part in disk["children"]) > disk["size"] - (8 << 20)
+    assert sum(part["size"] for part in disk["children"]) > disk["size"] - FIRST_PARTITION[machine.architecture] - (7 << 20)
     assert "/var" in parts["posthouse-data"]["mountpoints"]
     assert machine.data_bytes() > 0.9 * parts["posthouse-data"]["size"]
     assert [part["partlabel"] for part in disk["children"]].count("_empty") == 2, "the second pair of root and hashes"
