@@ -33,11 +33,13 @@ class Administrator:
         assert done.returncode == 0, done
         return done.stdout
 
+    def unshared(self, *words):
+        """Returns the ssh command for a new connection. It has no keepalive, which would wait behind the data of an upload."""
+        ssh, *rest = self.arguments(*words)
+        return [ssh, "-o", "ControlPath=none", "-o", "ConnectTimeout=120", "-o", "ServerAliveInterval=0", *rest]
+
     def can_log_in(self):
-        """Tries the key with a new connection."""
-        ssh, *rest = self.arguments("version")
-        done = subprocess.run([ssh, "-o", "ControlPath=none", "-o", "ConnectTimeout=120", *rest], stdin=subprocess.DEVNULL,
-                              capture_output=True, text=True, timeout=LIMIT)
+        done = subprocess.run(self.unshared("version"), stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=LIMIT)
         assert done.returncode == 0 or "Permission denied" in done.stderr, done.stderr
         return done.returncode == 0
 

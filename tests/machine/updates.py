@@ -56,5 +56,5 @@ def wait_for_slots(admin, *patterns):
 
 def install(admin, update):
     with open(update, "rb") as file:
-        subprocess.run(admin.arguments("image", "update", "-"), stdin=file, check=True, timeout=2 * LIMIT)
+        subprocess.run(admin.unshared("image", "update", "-"), stdin=file, check=True, timeout=2 * LIMIT)
     admin.run("system", "reboot")  # the connection may end before the answer
