@@ -29,7 +29,7 @@ class Flash:
         run("truncate", "--size=8GB", image)
         # Otherwise the kernel writes these tables during the measurement.
         run("mkfs.ext4", "-q", "-b", 4096, "-E", "lazy_itable_init=0,lazy_journal_init=0", image)
-        run("mount", "-o", "loop,noatime", image, path)
+        run("mount", "-o", "loop,noatime,lazytime", image, path)
         stack.callback(run, "umount", "--lazy", path)
 
     def counts(self):
