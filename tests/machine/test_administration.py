@@ -242,6 +242,7 @@ def test_the_same_machine_starts_from_its_internal_disk(shop, colleague):
     assert [disk["name"] for disk in shop.document("image", "disks")["data"]] == ["vda", "vdb"]
     assert shop.identity() == before
     shop.check_sales()
+    assert "source_bytes_lost" not in shop.admin.must("status"), "the files of the journal have new inodes"
     assert shop.publish("door", ["1"], "-u", "clerk", "-P", "a long password") == ""
     assert shop.publish("door", ["1"], "-u", "clerk", "-P", "another password") != ""
     assert "Not authorized" in shop.publish("safe/code", ["1"], "-u", "clerk", "-P", "a long password")
