@@ -15,7 +15,7 @@ INODES = 600
 
 
 @pytest.fixture
-def site(net, small_disk):
+def site(net, small_disk):  # noqa: F811
     """Yields a receiver with its data and chunks on one disk, and a function that sends it one more line."""
     far = net.receiver("far", dir=net.folder / "far/data/events")
     small_disk(far.data, "256m", INODES)
