@@ -12,7 +12,8 @@ VERB_TITLES = r"(?!Options|Positionals)[A-Z][\w ]+"
 TABLE = re.compile(r"#\[\[?([\w.]+)\]\]?")
 # The first argument of an alarm is its code: add(to, "code", ...), to.push_back({"code", ...}), found("code", ...).
 ALARM_SOURCE = re.compile(r"\b(?:Alarm|AgentAlarm|Conditions|BlockedCategory|Obstacle|StoreFinding)\b|alarms_\.update")
-ALARM_START = re.compile(r'\badd\(\s*to,|\bfound\(|\b(?:to|out|wrong)\.push_back\(\s*\{|alarms_\.update\(\{\{|\breturn \{(?=")')
+ALARM_START = re.compile(r'\badd\(\s*to,|\bfound\(|\b(?:to|out|wrong|of_configuration)\.push_back\(\s*\{'
+                         r'|alarms_\.update\(\{\{|\breturn \{(?=")')
 FIRST_ARGUMENT = re.compile(r"(?:[^,()]|\([^()]*(?:\([^()]*\)[^()]*)*\))*")
 # The values of these labels come from the scenario or the machine.
 FREE_LABELS = {"code", "method", "node", "path", "peer", "receiver", "route", "severity", "target", "upstream", "version",
