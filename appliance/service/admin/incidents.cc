@@ -128,7 +128,8 @@ void Incidents::save(port::Task durable) {
     put_sized(value, key.first);
     put_sized(value, key.second);
     put_sized(value, record.text);
-    for (const uint64_t number : {record.open, record.resolved, record.count}) put_varint(value, number);
+    // The next start finds `ahead` again, as the difference to the count that it is given.
+    for (const uint64_t number : {record.open, record.resolved, record.count + record.ahead}) put_varint(value, number);
     put_varint(value, static_cast<uint64_t>(to_unix_ms(record.since)));
     entries.put(std::string(kIncidentPrefix).append(key.first).append("/").append(key.second), std::move(value));
   }

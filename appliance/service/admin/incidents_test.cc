@@ -69,6 +69,8 @@ TEST_F(IncidentsTest, a_count_that_a_crash_set_back_neither_ends_nor_doubles_the
   report("source_bytes_lost", 9);
   restart();
   EXPECT_EQ(report("source_bytes_lost", 0), "9 bytes lost");
+  restart();
+  EXPECT_EQ(report("source_bytes_lost", 0), "9 bytes lost");
   EXPECT_EQ(report("source_bytes_lost", 9), "9 bytes lost");
 }
 
