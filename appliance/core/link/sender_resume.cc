@@ -329,6 +329,9 @@ void SenderConnections::lost(ReceiverIndex r, std::string reason) {
   // Two thirds of the delay, with jitter of half of that: never above the delay, and not at the same time as other
   // nodes.
   peer.retry_at = state_.now + state_.random.jitter(peer.retry_delay * 2 / 3);
+  // Accepted attempts cost the peer something, so they must be more than one second apart, yet less than two.
+  if (peer.failure != SenderPeer::Failure::unreached && state_.now - peer.away_since < kYoungOutage)
+    peer.retry_at = state_.now + peer.retry_delay * 3 / 4 + (peer.retry_at - state_.now) / 4;
   peer.retry_delay = peer.retry_delay * 2;
   if (state_.options.strict) lose_staged(r);
   if (!peer.in_flight.empty() && peer.uncertain == 0) {
@@ -388,7 +391,8 @@ void SenderConnections::forget_connection(ReceiverIndex r) {
 Duration SenderConnections::longest_delay(const SenderPeer& peer) const {
   const Duration outage = state_.now - peer.away_since, most = state_.options.probe_max;
   const Duration quick = std::min(state_.options.probe_quick, most);
-  if (outage < kYoungOutage) return quick;
+  if (outage < kYoungOutage)
+    return peer.failure == SenderPeer::Failure::unreached ? quick : std::min(quick * 8 / 5, most);
   if (peer.failure == SenderPeer::Failure::before_resumed)
     return std::clamp(outage / kStuckOutageShare, most, std::max(most, kStuckDelayMax));
   return peer.failure == SenderPeer::Failure::before_hello ? most : std::clamp(outage / kProbeOutageShare, quick, most);
