@@ -210,7 +210,10 @@ Result<> ChunkWriter::recover(ChunkCategory& c) {
     else if (file == link)
       c.linked = *name;
   });
-  c.recovered = !listed && listed.error().code == port::file_errors::not_found;
+  const bool missing = !listed && listed.error().code == port::file_errors::not_found;
+  // If the whole file system is away, it returns with its uncommitted lines, so the recovery must wait for it.
+  if (missing) PH_TRY(files_.make_directories(directory_));
+  c.recovered = missing;
   if (!listed) return c.recovered ? Result<>() : listed;
   PH_TRY(cut_back(c, c.stored.last));
   for (const ChunkMark& mark : c.stored.abandoned) PH_TRY(cut_back(c, mark));
