@@ -98,7 +98,17 @@ Result<> ChunkWriter::write_group(std::vector<ChunkWork>& group, Instant now, ui
   for (ChunkWork& work : group)
     if (!work.lines.empty()) PH_TRY(blame(*work.category, write_pieces(*work.category, work.lines, today)));
   for (const std::string& directory : directories_) sync_.directory_at_end(directory);
-  return needs_sync_ ? sync_.end() : Result<>();
+  if (!needs_sync_) return {};
+  PH_TRY(sync_.end());
+  for (const ChunkCategory* c : touched_) {
+    for (const ChunkPiece& piece : c->pieces) {
+      if (!piece.fresh) continue;
+      const std::string path = path_of(*c, piece.chunk);
+      PH_ASSIGN(const auto named, files_.stat(path));
+      if (!named) return fail(port::file_errors::failed, path + ": deleted during its sync");
+    }
+  }
+  return {};
 }
 
 Result<> ChunkWriter::plan(ChunkCategory& c, const std::vector<Slice>& lines, Instant now, uint32_t today) {
@@ -226,9 +236,14 @@ Result<bool> ChunkWriter::write_piece(ChunkCategory& c, ChunkPiece& piece, const
     const bool stays_open = !piece.fresh && c.pieces.size() == 1;
     if (stays_open && deferred_ && deferred_->defer(path, *file, piece.chunk.size, piece.chunk.size + piece.stored))
       return true;
-    sync_.file_at_end(open_.share(path));
     needs_sync_ = true;
-    return true;
+    if (piece.fresh) {
+      sync_.file_at_end(open_.share(path));
+      return true;
+    }
+    PH_TRY(sync_.file(*file));
+    PH_ASSIGN(const auto after, files_.stat(path));  // a sync is long enough for a deletion
+    if (after && id_of(*after) == piece.chunk.file) return true;
   }
   // These lines come again in the next chunk. The cut must be durable before them: this node does not look at the old
   // chunk again, and a power cut could bring the lines back.

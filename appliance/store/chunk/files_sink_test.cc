@@ -369,6 +369,17 @@ TEST(FilesSink, open_chunk_deleted_between_write_and_commit_costs_no_line) {
   EXPECT_EQ(f.file("c", "c-2026-07-13_000002"), "b\n");
 }
 
+TEST(FilesSink, new_chunk_deleted_during_its_sync_is_not_acknowledged) {
+  SinkFixture f;
+  f.files.fault = [&](FileOp op, const std::string& path) -> std::optional<Error> {
+    if (op == FileOp::sync && path.ends_with("_000001") && f.files.exists(path)) f.files.unlink(path).value();
+    return std::nullopt;
+  };
+  EXPECT_NE(f.write("c", "a\n"), "ok");
+  EXPECT_EQ(f.write("c", "a\n"), "ok");
+  EXPECT_EQ(f.file("c", "c-2026-07-13_000002"), "a\n");
+}
+
 TEST(FilesSink, lines_come_once_if_the_file_system_vanishes_during_a_write_and_the_power_fails_later) {
   for (uint64_t seed = 1; seed <= 8; ++seed) {
     SinkFixture f(seed);
