@@ -113,6 +113,7 @@ TEST(Agent, lines_that_replace_delivered_and_unsynced_ones_after_a_power_cut_arr
   for (const auto& [kept, added] : {std::pair{300, 0}, {300, 5}, {300, 200}, {353, 5}, {353, 200}}) {
     AgentBench b;
     b.options.tail.enabled = [] { return true; };
+    b.options.sync = 1s;
     b.start();
     for (int second = 0; second < 40; ++second) {
       b.append("x.log", numbered("L", 1 + 10 * second, 10));
