@@ -277,6 +277,9 @@ Instant SenderConnections::connections_due() const {
     }
     if (state_.options.hash && peer.state != ReceiverState::ready && !peer.keyless)
       due = std::min(due, peer.away_since + state_.options.resume_timeout);
+    if (const Duration limit = state_.options.strict_give_up;
+        limit != Duration::max() && peer.state != ReceiverState::ready && state_.now - peer.away_since < limit)
+      due = std::min(due, peer.away_since + limit);
     if (peer.overtaken_flight != 0) due = std::min(due, peer.overtaken_at + state_.options.request_timeout);
     if (!peer.in_flight.empty()) due = std::min(due, peer.pace.pause(state_.now).value_or(Instant::max()));
     if (peer.uncertain && !peer.expired && state_.options.receivers.size() > 1 && peer.state != ReceiverState::resuming)
