@@ -67,6 +67,9 @@ Result<DeferredSyncs::ByPath::iterator> DeferredSyncs::track(const std::string& 
     return known;
   }
   if (unsynced_.size() >= kFilesMax) return fail(port::file_errors::failed, path);
+  // Lines on another disk must survive the loss of the disk that has the store.
+  PH_ASSIGN(const auto data, files_.stat(data_dir_));
+  if (data && data->device != written.device) return fail(port::file_errors::failed, path);
   PH_ASSIGN(auto own, files_.open(path, port::OpenMode::write_create));
   PH_ASSIGN(const FileIdentity identity, identify(*own, offset));
   if (!identity.has_inode_of(written)) return fail(port::file_errors::not_found, path);
