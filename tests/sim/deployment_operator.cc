@@ -9,7 +9,11 @@ namespace {
 
 DiskLoss disks_before_loss(Stage& stage) {
   const size_t victim = stage.plan.victim;
-  DiskLoss loss{.before = find_events(bytes_below(stage.hosts[victim].node->files(), "/"))};
+  Node& struck = *stage.hosts[victim].node;
+  std::string stored = bytes_below(struck.files(), "/");
+  // Between a power cut and the next start, small appends are only in the store of the same disk.
+  for (const ByteView copy : struck.store().durable_values(port::kTransientKeys)) stored += copy;
+  DiskLoss loss{.before = find_events(stored)};
   for (size_t host = 0; host < stage.hosts.size(); ++host)
     if (Node& other = *stage.hosts[host].node; host != victim && other.between_commits())
       loss.spooled[host] = find_events(bytes_below(other.files(), "/data/spool/"));
