@@ -438,7 +438,7 @@ std::unique_ptr<port::Connection> Network::connect(const port::Endpoint& to, por
   for (Duration at = options.redial_after; at > 0s && at < options.connect_timeout; at += options.redial_after)
     world.after(at + travel, near->process, syn);
   world.after(options.connect_timeout, near->process, [near] {
-    if (near->state == End::State::connecting) near->breaks(port::net_errors::timeout, "not connected in time");
+    if (near->state == End::State::connecting) near->breaks(port::net_errors::timeout, "connect: no answer");
   });
   return connection;
 }
