@@ -5,6 +5,8 @@
 namespace ph::host {
 namespace {
 
+using namespace std::chrono_literals;
+
 constexpr std::chrono::seconds kBuilt{1'790'000'000}, kToday{1'800'000'000}, kIn2033{2'000'000'000};
 
 TEST(Clock, saves_only_the_uptime_of_a_start_in_the_future) {
