@@ -28,8 +28,8 @@ class Pace {
   static constexpr uint64_t kRateMin = 50'000 / 8;  // bytes per second of the slowest supported link
 
   static constexpr size_t kShortBatchMin = 2 * 1024;
-  static constexpr size_t kShortFlightMin = 4 * 1024;
-  static constexpr Duration kHeadStart = 5ms;  // of the batch that measures the delay, below kSlowRate
+  static constexpr size_t kShortFlightMin = 4608;  // more than two batches with their headers
+  static constexpr Duration kHeadStart = 5ms;      // of the batch that measures the delay, below kSlowRate
   static constexpr Duration kLongDelay = 2s;
   static constexpr uint64_t kNarrowRate = 16 * 1024;
   static constexpr uint64_t kSlowRate = 256 * 1024;
