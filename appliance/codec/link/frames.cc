@@ -567,7 +567,7 @@ void get(Reader& r, Report& f, bool& good) {
   f.routes.resize(get_small_count(r, Report::kRoutesMax, good));
   for (RouteReport& route : f.routes) get_route(r, route, good);
   if (!r.at_end()) get_state(r, f.state.emplace(), good);
-  if (r.rest().size() >= sizeof f.heartbeat_ms) f.heartbeat_ms = r.fixed<uint32_t>();
+  if (!r.at_end()) f.heartbeat_ms = r.fixed<uint32_t>();
 }
 void get(Reader& r, Tally& f, bool&) {
   f.body = r.sized();

@@ -156,6 +156,8 @@ TEST(LinkFrames, refuses_every_truncated_body_with_a_right_crc) {
     Frame older = frame;  // a report that ends before its state is one of release 0.1.0
     if (auto* const report = std::get_if<Report>(&older)) report->state.reset();
     if (auto* const resumed = std::get_if<Resumed>(&older)) resumed->streams[0].far_owed_from = 0;  // of 0.2.0
+    Frame without_heartbeat = frame;                                                                // of 0.2.0
+    if (auto* const report = std::get_if<Report>(&without_heartbeat)) report->heartbeat_ms = 0;
     for (size_t n = 12; n < bytes.size(); ++n) {
       std::string bad = bytes.substr(0, n);
       auto length = static_cast<uint32_t>(n - 12);
@@ -163,7 +165,7 @@ TEST(LinkFrames, refuses_every_truncated_body_with_a_right_crc) {
       uint32_t crc = crc32c(std::string_view(bad).substr(12), crc32c(std::string_view(bad).substr(4, 4)));
       std::memcpy(bad.data() + 8, &crc, 4);
       auto decoded = decode(bad);
-      if (bad == wire(older)) {
+      if (bad == wire(older) || bad == wire(without_heartbeat)) {
         EXPECT_TRUE(decoded);
         continue;
       }
