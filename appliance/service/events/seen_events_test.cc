@@ -126,7 +126,7 @@ TEST_F(SeenTest, a_page_costs_the_same_however_many_are_being_written) {
 
 TEST_F(SeenTest, every_other_message_of_a_long_stream_costs_bounded_entries) {
   for (uint64_t n = 0; n < 3 * 4096; n += 2) take("s", BlockKind::message, id(n, n + 1));
-  EXPECT_EQ(stored(), 3u);
+  EXPECT_EQ(stored(), 3u * (1 + 4096 / 256)) << "each page and its parts";
   seen = open();
   EXPECT_EQ(seen->pages(), 3u);
   EXPECT_EQ(seen->unseen("s", BlockKind::message, id(0, 2 * 4096)).size(), size_t{2 * 2048});
