@@ -159,7 +159,7 @@ TEST_F(FileRevisions, leave_a_file_that_another_program_has_replaced) {
 
 TEST_F(ConfigChangeTest, an_older_release_selects_no_removed_credential) {
   write(text("info") + "[[broker.psk_identity]]\nidentity = 'gone'\nkey = '01'\n");
-  const std::string newer = text("warn") + "[fleet]\ngateways_max = 5\n";
+  const std::string newer = text("warn") + "[fleet]\ngateways_max = 50\n";
   ASSERT_EQ(run([&](ConfigChange& c) { return c.apply(newer, {}); }).exit, 0);
   ServiceWithPowerCut service(-1);
   ASSERT_EQ(ConfigChange(file(), "0.1.0", service).boot().exit, 0);
