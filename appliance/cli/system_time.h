@@ -3,8 +3,8 @@
 
 #include "host/helper/helper.h"
 
-namespace CLI {
-class App;  // NOLINT(readability-identifier-naming): the library's name
+namespace CLI {  // NOLINT(readability-identifier-naming): the library's name
+class App;
 }
 
 namespace ph::cli {

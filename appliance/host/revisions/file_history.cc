@@ -32,7 +32,10 @@ Result<std::vector<ChangedFile>> changed_files(const RevisionLog& log, uint64_t 
   std::vector<ChangedFile> out;
   if (!text) return out;
   const auto content = [](const json::value& value) {
-    return value.is_null() ? FileContent() : security::base64_decode(std::string_view(value.as_string())).value();
+    if (value.is_null()) return FileContent();
+    FileContent bytes = security::base64_decode(std::string_view(value.as_string()));
+    if (!bytes) throw std::bad_optional_access();
+    return bytes;
   };
   try {
     const json::value root = json::parse(*text);
