@@ -9,6 +9,7 @@ from harness import link
 from harness.waiting import patience
 
 FRAME_HEAD, DECIDE = 12, 14
+DELTA_FEATURE = 1 << 14
 CHECKPOINT_FEATURE = 1 << 11
 LAST_TOKEN = link.varint(7777)  # its PONG shows that the receiver has read all frames
 
@@ -20,6 +21,23 @@ def split_frames(data):
         frames.append(data[:size])
         data = data[size:]
     return frames, data
+
+
+def at_features(hello):
+    reader = link.Reader(hello)
+    reader.at = 20  # behind the versions and the node id
+    _ = [reader.sized() for _ in range(3)], reader.fixed("16s"), reader.varint()
+    return reader
+
+
+def without_delta(frame):
+    """Hides DELTA in a receiver's HELLO, because a recording is also replayed to releases that lack it."""
+    if frame[5] != link.HELLO:
+        return frame
+    body = frame[FRAME_HEAD:]
+    reader = at_features(body)
+    head = body[:reader.at] + link.varint(reader.varint() & ~DELTA_FEATURE)
+    return link.frame(link.HELLO, head + body[reader.at:])
 
 
 class Recorder(threading.Thread):
@@ -40,10 +58,11 @@ class Recorder(threading.Thread):
                         self.forward(near, far)
 
     def forward(self, near, far):
-        self.frames, rest = [], b""
+        self.frames, rest, far_rest = [], b"", b""
         while data := (source := select.select([near, far], [], [])[0][0]).recv(65536):
             if source is far:
-                near.sendall(data)
+                answers, far_rest = split_frames(far_rest + data)
+                near.sendall(b"".join(map(without_delta, answers)))
                 continue
             frames, rest = split_frames(rest + data)
             self.frames += frames
@@ -62,9 +81,7 @@ def greeted(hello, receiver):
         peer.send(hello)
         answer = peer.wait_for(link.HELLO, link.REFUSE)
         assert answer[0] == link.HELLO, answer
-        reader = link.Reader(answer[1][20:])  # behind the versions and the node id
-        _ = [reader.sized() for _ in range(3)], reader.fixed("16s"), reader.varint()
-        peer.features = reader.varint()
+        peer.features = at_features(answer[1]).varint()
         yield peer
 
 
