@@ -50,6 +50,12 @@ Result<> write_time(const std::string& file, ClockTime time) {
   return replace_file(file, std::to_string(time.count()) + kEarliestMark, {0644, 0, 0});
 }
 
+/// Only an appliance has the directory. Without the note, the build time stands for the boot.
+Result<> note_boot(ClockTime earliest) {
+  const Result<> written = write_time(kEarliestBoot, earliest);
+  return !written && written.error().os_error == ENOENT ? Result<>() : written;
+}
+
 Result<> set_system_clock(ClockTime time) {
   const timeval value{time.count(), 0};
   if (::settimeofday(&value, nullptr) != 0) return fail_errno(port::file_errors::failed, "the clock", errno);
@@ -91,7 +97,7 @@ Result<> raise_clock(const std::string& file) {
   const ClockReading clock = read_clock();
   const ClockTime earliest = earliest_time(text.value_or(""), clock);
   if (earliest > clock.now) PH_TRY(set_system_clock(earliest));
-  PH_TRY(write_time(kEarliestBoot, earliest - clock.uptime));
+  PH_TRY(note_boot(earliest - clock.uptime));
   return text || text.error().code == port::file_errors::not_found ? Result<>() : std::unexpected(text.error());
 }
 
@@ -99,7 +105,7 @@ Result<> save_clock(const std::string& file) {
   const ClockReading clock = read_clock();
   const auto boot = time_in(read_file(kEarliestBoot, kClockFileMax).value_or(""));
   const ClockTime time = time_to_save(boot.value_or(clock.built), clock);
-  if (clock.synchronized) PH_TRY(write_time(kEarliestBoot, time - clock.uptime));
+  if (clock.synchronized) PH_TRY(note_boot(time - clock.uptime));
   return write_time(file, time);
 }
 
@@ -110,7 +116,7 @@ Result<> set_clock(const std::string& file, ClockTime time) {
   PH_TRY(set_system_clock(time));
   Result<> hardware = set_hardware_clock(time);
   ::unlink(kTimesyncdStamp);  // a restart of systemd-timesyncd would raise the clock to the time of this file
-  PH_TRY(write_time(kEarliestBoot, time - clock.uptime));
+  PH_TRY(note_boot(time - clock.uptime));
   PH_TRY(replace_file(kClockWasSet, "", {0644, 0, 0}));
   PH_TRY(write_time(file, time));
   return hardware;
