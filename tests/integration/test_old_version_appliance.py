@@ -12,6 +12,7 @@ def test_the_settings_survive_an_update_and_its_rollback(site, program):  # noqa
             machine.run(f"mount --bind {path} /run/program")
     old = previous.BY_VERSION["0.2.0"].program(program)
     run_version(old)
+    site["gw"].run(f"chgrp posthouse {CONFIG}")  # an image has no such file yet, so it gets the group of its directory
     gw = Appliance(site, "gw", {"posthouse.toml": "# factory\n" + PLAIN, "authorized_keys": ANNA})
     hashed = gw.ssh("users hash -p secret").strip()
     ann, bob = (f'[[broker.user]]\nusername = "{name}"\npassword_hash = "{hashed}"\n' for name in ("ann", "bob"))

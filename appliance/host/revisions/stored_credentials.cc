@@ -4,6 +4,7 @@
 
 #include "base/log.h"
 #include "core/settings/credentials.h"
+#include "core/settings/tree.h"
 #include "host/helper/durable_file.h"
 #include "host/inventory/admin_keys.h"
 #include "host/revisions/features.h"
@@ -11,6 +12,22 @@
 
 namespace ph::host {
 namespace {
+
+/// Release 0.1.0 cannot disable a user, so such a user gets a digest of zeros, which no password has.
+std::string with_locked_users(const std::string& text) {
+  settings::Value tree = settings::read_tree(text);
+  settings::Entry* const broker = tree.find("broker");
+  settings::Entry* const users = broker ? broker->value.find("user") : nullptr;
+  if (!users) return text;
+  settings::Value locked{.kind = settings::Value::Kind::string};
+  locked.text = "$7$100000$" + std::string(22, 'A') + "==$" + std::string(86, 'A') + "==";
+  for (settings::Value& user : users->value.items) {
+    const auto disables = [](const settings::Entry& entry) { return entry.key == "disabled" && entry.value.boolean; };
+    if (user.find("password_hash") && std::erase_if(user.entries, disables) > 0)
+      user.find("password_hash")->value = locked;
+  }
+  return settings::write_tree(std::move(tree));
+}
 
 void correct_fallback_revisions(RevisionLog& log) {
   const auto present = log.text(log.current());
@@ -20,10 +37,11 @@ void correct_fallback_revisions(RevisionLog& log) {
   for (const Revision& r : std::views::reverse(log.revisions())) {
     if (r.state != RevisionState::applied || !is_older(r.readable_from, oldest)) continue;
     oldest = r.readable_from;
-    const auto corrected = settings::keep_removals(log.text(r.number).value_or(""), *present);
+    auto corrected = settings::keep_removals(log.text(r.number).value_or(""), *present);
     if (corrected.kept.empty()) continue;
-    if (is_older(oldest, readable_from(corrected.text, current.version, features())) ||
-        !log.replace_text(r.number, corrected.text))
+    const auto too_new = [&] { return is_older(oldest, readable_from(corrected.text, current.version, features())); };
+    if (too_new()) corrected.text = with_locked_users(corrected.text);
+    if (too_new() || !log.replace_text(r.number, corrected.text))
       log_warn("revision_kept_credentials", {{"revision", r.number}, {"version", oldest}});
   }
 }
