@@ -376,8 +376,9 @@ TEST(FilesSink, new_chunk_deleted_during_its_sync_is_not_acknowledged) {
     return std::nullopt;
   };
   EXPECT_NE(f.write("c", "a\n"), "ok");
+  f.files.fault = nullptr;
   EXPECT_EQ(f.write("c", "a\n"), "ok");
-  EXPECT_EQ(f.file("c", "c-2026-07-13_000002"), "a\n");
+  EXPECT_EQ(f.file("c", "c-2026-07-13_000001"), "a\n");
 }
 
 TEST(FilesSink, lines_come_once_if_the_file_system_vanishes_during_a_write_and_the_power_fails_later) {
