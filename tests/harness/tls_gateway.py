@@ -1,4 +1,6 @@
 """A broker with a TLS listener, its authority and its clients."""
+import functools
+import re
 import shutil
 import signal
 import subprocess
@@ -6,11 +8,19 @@ import subprocess
 import pytest
 
 from harness import wire
+from harness.node import binary
 from harness.pki import Authority
 from harness.transports import open_tls, read
 from harness.waiting import patience, wait_until
 
 WAIT = 60
+
+
+@functools.cache
+def library_has_tls_13() -> bool:
+    """Asks the linker instead of a node, whose fault must not skip a test. mbedTLS 3.6 is libmbedtls.so.21."""
+    libraries = subprocess.check_output(["ldd", binary()], text=True)
+    return all(int(number) >= 21 for number in re.findall(r"libmbedtls\.so\.(\d+)", libraries))
 
 
 @pytest.fixture

@@ -13,6 +13,7 @@ from harness import namespaces, readers, writers
 from harness.containers import TREE
 from harness.node import binary
 from harness.pki import Pki
+from harness.tls_gateway import library_has_tls_13
 from harness.waiting import wait_until
 import pytest
 
@@ -77,6 +78,6 @@ def test_a_listener_speaks_tls_13(net, pki):
     with context.wrap_socket(socket.create_connection(("127.0.0.1", node.mqtt_port), 120), server_hostname="127.0.0.1") as client:
         client.sendall(b"\x10\x0d\x00\x04MQTT\x04\x02\x00\x3c\x00\x01c")
         assert client.recv(4) == b"\x20\x02\x00\x00"
-        if "PH_PORTABLE" not in os.environ and client.version() != "TLSv1.3":
+        if "PH_PORTABLE" not in os.environ and not library_has_tls_13():
             pytest.skip("this build has no TLS 1.3")
         assert client.version() == "TLSv1.3"

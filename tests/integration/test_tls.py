@@ -9,7 +9,7 @@ import subprocess
 import pytest
 from harness import wire
 from harness.pki import Authority
-from harness.tls_gateway import WAIT, authority, counters, gateway, publish, reload, session  # noqa: F401
+from harness.tls_gateway import WAIT, authority, counters, gateway, library_has_tls_13, publish, reload, session  # noqa: F401
 from harness.transports import alive, client_context, open_tcp, open_tls, read_all
 from harness.waiting import wait_until
 
@@ -24,7 +24,7 @@ def test_versions(gateway, authority):
             assert of.version() == "TLSv1.3"
         assert publish(node, authority, "--tls-version", "tlsv1.3") == (True, "")
     except ssl.SSLError as refused:  # the TLS library of Debian 12 has no 1.3, and reports that
-        assert "ALERT" in str(refused)
+        assert "ALERT" in str(refused) and not library_has_tls_13()
     context = client_context(authority.ca)
     context.set_ciphers("ALL:@SECLEVEL=0")
     context.minimum_version = ssl.TLSVersion.TLSv1

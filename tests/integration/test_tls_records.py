@@ -9,7 +9,7 @@ import subprocess
 
 import pytest
 from harness import tls13_wire, wire
-from harness.tls_gateway import WAIT, authority, counters, gateway, reload  # noqa: F401
+from harness.tls_gateway import WAIT, authority, counters, gateway, library_has_tls_13, reload  # noqa: F401
 from harness.transports import alive, client_context, open_tcp, open_tls, read
 from harness.waiting import wait_until
 
@@ -19,12 +19,13 @@ each_version = pytest.mark.parametrize("version", [TLS12, TLS13], ids=["1.2", "1
 
 
 def context_for(node, authority, version, *credentials):
-    """Returns a context for one version of TLS. Skips the test if the node does not support the version."""
+    """Returns a context for one version of TLS. Skips the test if the library does not support the version."""
     context = client_context(authority.ca, *credentials)
     context.maximum_version = version
+    if version == TLS13 and not library_has_tls_13():
+        pytest.skip("this build has no TLS 1.3")
     with open_tls(node.mqtt_port, context) as probe:
-        if version == TLS13 and probe.version() != "TLSv1.3":
-            pytest.skip("this build has no TLS 1.3")
+        assert (probe.version() == "TLSv1.3") == (version == TLS13)
     return context
 
 
