@@ -6,6 +6,7 @@
 #include <cstdlib>
 #include <filesystem>
 
+#include "core/settings/tree.h"
 #include "host/helper/command.h"
 #include "host/helper/durable_file.h"
 #include "host/system/clock.h"
@@ -16,6 +17,7 @@
 #include "host/system/places.h"
 #include "host/system/reset.h"
 #include "host/system/volumes.h"
+#include "io/config_file.h"
 
 namespace ph::host {
 namespace {
@@ -70,7 +72,11 @@ Result<> renew_identity_of_copy(std::vector<SettingsSource>& sources) {
   const Result<> left = leave_template("");
   PH_TRY(create_host_keys(std::string(kHostKeys)));  // also after a failure, or sshd would have none
   (void)run_command({"systemctl", "--no-block", "try-restart", "systemd-journald.service"});  // for the new machine id
-  return left && reused ? become_new_node() : left;
+  // Senders with one node id take each other's connection, and a receiver refuses the id under a second certificate
+  // name. A member of a cluster keeps its id: it may only have moved to another hypervisor, and would lose its place.
+  const std::string text = io::read_config_text(std::string(kConfiguration)).value_or("");
+  if (reused || !settings::read_tree(text).find("cluster")) PH_TRY(become_new_node());
+  return left;
 }
 
 }  // namespace
