@@ -35,7 +35,7 @@ constexpr std::string_view kMachineEntries = "machine/";
 
 struct BackupOptions {
   std::string file = "-", config, confirm;
-  bool private_keys = false, no_confirm = false, json = false;
+  bool private_keys = false, host_keys = false, no_confirm = false, json = false;
   std::string path() const { return config.empty() ? default_config() : config; }
 };
 
@@ -154,14 +154,21 @@ Result<ReadBackup> read_backup(const BackupOptions& o, int descriptor) {
 }
 
 /// Restores SSH keys, network files and identity. Returns a note for the operator.
-Result<std::string> restore_machine(const BackupOptions& o, const host::NodeFiles& files) {
-  if (files.machine.empty()) return "";
+Result<std::string> restore_machine(const BackupOptions& o, host::NodeFiles files) {
+  // Only on request, because the next `ssh` of a script refuses a machine whose host keys have changed.
+  const auto is_host_key = [](const host::BackupFile& file) { return file.path.starts_with("ssh/"); };
+  const bool host_keys = std::ranges::any_of(files.machine, is_host_key);
+  if (!o.host_keys) std::erase_if(files.machine, is_host_key);
+  const char* note = o.host_keys ? "\nThe backup has no SSH host keys; `backup --private-keys` includes them." : "";
+  if (host_keys)
+    note = o.host_keys ? "\nThis machine now has the SSH host keys of the backup."
+                       : "\nThis machine keeps its SSH host keys; --host-keys restores those of the backup.";
+  if (files.machine.empty()) return note;
   PH_ASSIGN(const host::Descriptor body, descriptor_of(json::serialize(host::to_json({.machine = files.machine}))));
   PH_ASSIGN(const json::object done, perform_backup(o, "restore.machine", {}, body.get()));
   if (const std::string skipped = admin::text_field(done, "skipped"); !skipped.empty())
     return "\nThis machine has no use for: " + skipped;
-  const bool host_keys = std::ranges::any_of(files.machine, [](const auto& f) { return f.path.starts_with("ssh/"); });
-  return host_keys ? "\nThis machine now has the SSH host keys of the backup." : "";
+  return note;
 }
 
 int restore(const BackupOptions& o) {
@@ -217,6 +224,7 @@ void add_backup_verbs(CLI::App& app, int& code) {
   CLI::App* load = app.add_subcommand("restore", "make this node the one of a backup");
   load->add_option("FILE", o->file, "file of `posthouse backup`; default: standard input, with --confirm 5m");
   add_confirm_options(*load, o->confirm, o->no_confirm);
+  load->add_flag("--host-keys", o->host_keys, "also replace the SSH host keys, if the backup has them");
   load->add_flag("--json", o->json, "print the result as JSON");
   load->add_option("-c,--config", o->config, "configuration of the node, which this command restarts");
   load->footer(
