@@ -78,7 +78,7 @@ host::HelperAnswer list_admin_keys(const host::HelperRequest&) {
 }
 
 host::HelperAnswer add_admin_key(const host::HelperRequest& request) {
-  const std::string key = request.text("key");
+  const std::string key = host::plain_key_line(request.text("key"));
   if (const std::string fault = settings::ssh_key_fault(key); !fault.empty()) return {kInvalid, fault, {}};
   auto keys = host::AdminKeys::open("");
   if (!keys) return key_failure(keys.error());

@@ -48,6 +48,13 @@ std::vector<std::string> key_lines(std::string_view text) {
   return out;
 }
 
+std::string plain_key_line(std::string_view line) {
+  std::string out(without_blanks(line));
+  std::ranges::replace(out, '\t', ' ');
+  if (const size_t gap = out.find(' '); gap != out.npos) out.replace(gap, out.find_first_not_of(' ', gap) - gap, " ");
+  return out;
+}
+
 std::string key_fingerprint(std::string_view line) {
   const std::string_view rest = after_word(line);
   const auto key = security::base64_decode(rest.substr(0, rest.find_first_of(" \n")));

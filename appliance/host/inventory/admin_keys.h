@@ -18,6 +18,8 @@ inline constexpr size_t kKeyFileMax = 1UL << 20;
 
 /// Returns the lines of a text without empty ones and comments.
 std::vector<std::string> key_lines(std::string_view text);
+/// Returns a public key with one space between its fields, where sshd also accepts tabs and several spaces.
+std::string plain_key_line(std::string_view line);
 /// Returns "SHA256:..." as `ssh-keygen -l` prints it; empty if the line has no key.
 std::string key_fingerprint(std::string_view line);
 /// Returns the lines of `keys` whose fingerprints are not in `removed`.

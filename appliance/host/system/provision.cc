@@ -45,12 +45,6 @@ std::string plain_text(std::string text) {
   return text;
 }
 
-/// Returns the place of a file in a source.
-std::string path(const SettingsSource& source, std::string_view name) {
-  const bool has_prefix = name.starts_with(source.prefix);
-  return source.directory + "/" + (has_prefix ? "" : source.prefix) + std::string(name);
-}
-
 class Provision {
  public:
   Provision(const std::string& root, const std::vector<SettingsSource>& sources, const ImportOptions& options)
@@ -150,7 +144,7 @@ class Provision {
       if (!stored)
         due_.refused(file);
       else if (read_file(std::filesystem::path(directory_) / name, kNodeFilesMax) != file.bytes)
-        report_.errors.push_back(file.source->name + ": " + file.name + " is older than the list of this machine");
+        report_.errors.push_back(file.source->name + ": " + file.name + " lacks revocations of this machine's list");
       else
         taken(file, file.name == "node.key" || (use != named.end() && use->is_private_key()));
     }
@@ -207,7 +201,7 @@ class Provision {
     std::vector<std::string> out;
     for (size_t at = 0, number = 1; at < file.bytes.size(); ++number) {
       const size_t end = std::min(file.bytes.find('\n', at), file.bytes.size());
-      const std::string line(without_blanks(std::string_view(file.bytes).substr(at, end - at)));
+      const std::string line = plain_key_line(std::string_view(file.bytes).substr(at, end - at));
       at = end + 1;
       if (line.empty() || line[0] == '#') continue;
       if (const std::string fault = settings::ssh_key_fault(line); !fault.empty())
@@ -289,7 +283,7 @@ class Provision {
 }  // namespace
 
 std::string SettingsSource::file(std::string_view file_name) const {
-  return path(*this, file_name);
+  return directory + "/" + (file_name.starts_with(prefix) ? "" : prefix) + std::string(file_name);
 }
 
 std::string ProvisioningReport::to_string() const {
@@ -308,7 +302,7 @@ ProvisioningReport provision(const std::string& root, const std::vector<Settings
 
 std::optional<settings::System> system_in(const std::vector<SettingsSource>& sources) {
   for (const SettingsSource& source : sources)
-    if (const auto text = io::read_config_text(path(source, "posthouse.toml")); text && !text->empty())
+    if (const auto text = io::read_config_text(source.file("posthouse.toml")); text && !text->empty())
       return settings::parse_system(plain_text(*text));
   return std::nullopt;
 }
