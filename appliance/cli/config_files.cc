@@ -13,7 +13,10 @@ namespace ph::cli {
 
 Result<host::Bundle> requested_bundle(host::HelperRequest& request, const std::string& present,
                                       const std::string& directory) {
-  PH_ASSIGN(std::string body, request.body.read_all());
+  auto input = request.body.read_all();
+  if (!input && input.error().code == host::body_errors::too_long)
+    input.error().detail = "a configuration with its files has at most 8 MiB";
+  PH_ASSIGN(std::string body, std::move(input));
   if (request.action != "config-put" && request.action != "config-remove")
     return host::read_bundle(std::move(body), present, directory);
   std::string name = request.text("name");
@@ -22,6 +25,8 @@ Result<host::Bundle> requested_bundle(host::HelperRequest& request, const std::s
   if (request.action == "config-remove") {
     if (!host::stored_files(directory).contains(name))
       return fail(host::kBadSettingsFile, "`posthouse config files` lists no " + printable(name));
+    for (const host::ConfigFile& file : host::config_files(present, directory))
+      if (file.name == name) return fail(host::kBadSettingsFile, name + " is in use by " + file.key);
     return host::Bundle{.files = {{name, std::nullopt}}};
   }
   // A pipe whose first command has failed must not empty a file.

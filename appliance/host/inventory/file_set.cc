@@ -6,6 +6,7 @@
 #include <array>
 #include <filesystem>
 
+#include "base/join.h"
 #include "base/printable.h"
 #include "base/saved_text.h"
 #include "codec/tar/tar.h"
@@ -55,6 +56,36 @@ Result<> check_file_sizes(const std::string& text, const std::string& directory,
   return {};
 }
 
+/// Reports staged CA files and revocation lists that are well-formed, but probably the wrong ones. Removes each list
+/// from the set that would end a revocation without its authority's word.
+void check_trust(const std::vector<ConfigFile>& named, const fs::path& directory, const fs::path& staging,
+                 FileSet& files, settings::Diagnostics& diagnostics) {
+  constexpr size_t kSerialsShown = 10;
+  std::set<std::string> trusted;
+  for (const ConfigFile& file : named) {
+    if (file.key != "tls.ca" && file.key != "listener.ca" && file.key != "input.ca") continue;
+    const bool staged = files.contains(file.name);
+    auto names = io::authority_names(staged ? (staging / file.name).string() : file.path);
+    if (staged && names.empty())
+      diagnostics.warning({}, file.name + " has no certificate of an authority, as " + file.key + " needs it");
+    trusted.merge(names);
+  }
+  std::erase_if(files, [&](const auto& file) {
+    auto [serials, superseded] = io::forgotten_revocations(staging / file.first, directory / file.first, trusted);
+    if (serials.empty()) return false;
+    if (serials.size() > kSerialsShown) {
+      serials.resize(kSerialsShown);
+      serials.emplace_back("...");
+    }
+    diagnostics.warning(
+        {}, file.first +
+                (superseded ? " no longer revokes: "
+                            : " stays as it is, because it revokes more certificates, which the other copy lacks: ") +
+                join_texts(serials));
+    return !superseded;
+  });
+}
+
 /// Writes the files to `staging`, and checks a configuration that names them there.
 Result<settings::Outcome> check_staged(const std::string& text, const std::string& hostname,
                                        const std::string& directory, const fs::path& staging, FileSet& files) {
@@ -65,11 +96,7 @@ Result<settings::Outcome> check_staged(const std::string& text, const std::strin
   PH_TRY(check_file_sizes(text, directory, files));
   PH_TRY(write_file_set(staging, files));
   settings::Diagnostics diagnostics;
-  std::erase_if(files, [&](const auto& file) {
-    if (!io::forgets_revocations(staging / file.first, fs::path(directory) / file.first)) return false;
-    diagnostics.warning({}, file.first + " stays as it is, because it revokes more certificates than the other copy");
-    return true;
-  });
+  check_trust(config_files(text, directory), directory, staging, files, diagnostics);
   settings::Value tree = settings::read_document(text, diagnostics);
   settings::use_current_names(tree, diagnostics);
   settings::for_each_string(tree, "", [&](const std::string&, settings::Value& value) {
@@ -90,6 +117,9 @@ Result<Bundle> unpack_bundle(ByteView archive) {
   // macOS adds hidden files with attributes.
   std::erase_if(entries, [](const tar::File& f) { return fs::path(f.name).filename().native().starts_with('.'); });
   if (entries.empty()) return fail(kBadSettingsFile, "the archive has no files");
+  if (std::ranges::any_of(entries,
+                          [](const tar::File& f) { return f.name.starts_with("records/") || f.name == "files/1"; }))
+    return fail(kBadSettingsFile, "this archive is a backup; use `posthouse restore`");
   Bundle out;
   for (const tar::File& entry : entries) {
     if (!entry.name.ends_with(".toml")) {

@@ -29,13 +29,31 @@ std::map<std::string, RevokedSerials> revoked_by_issuer(const std::string& file)
 
 }  // namespace
 
-bool forgets_revocations(const std::string& candidate, const std::string& present) {
-  const auto known = revoked_by_issuer(present);
-  return std::ranges::any_of(revoked_by_issuer(candidate), [&](const auto& list) {
-    const auto now = known.find(list.first);
-    return now != known.end() && list.second.dated <= now->second.dated &&
-           !std::ranges::includes(list.second.serials, now->second.serials);
-  });
+std::set<std::string> authority_names(const std::string& file) {
+  std::set<std::string> out;
+  mbed::Certificates all;
+  if (!read_certificates(file, all)) return out;
+  for (const mbedtls_x509_crt* one = all.get(); one && one->raw.p; one = one->next)
+    if (mbedtls_x509_crt_check_key_usage(one, MBEDTLS_X509_KU_KEY_CERT_SIGN) == 0)
+      out.emplace(mbed::view(one->subject_raw));
+  return out;
+}
+
+ForgottenRevocations forgotten_revocations(const std::string& candidate, const std::string& present,
+                                           const std::set<std::string>& trusted) {
+  ForgottenRevocations out;
+  auto lists = revoked_by_issuer(candidate);
+  if (lists.empty()) return out;
+  for (const auto& [issuer, now] : revoked_by_issuer(present)) {
+    if (!lists.contains(issuer) && !trusted.contains(issuer)) continue;
+    const RevokedSerials& next = lists[issuer];
+    for (const std::string& serial : now.serials) {
+      if (next.serials.contains(serial)) continue;
+      out.serials.push_back(serial);
+      out.superseded = out.superseded && next.dated > now.dated;
+    }
+  }
+  return out;
 }
 
 }  // namespace ph::io

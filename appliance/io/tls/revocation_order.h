@@ -1,12 +1,23 @@
 // Compares two versions of a file with revocation lists, so that an old copy does not replace a newer one.
 #pragma once
 
+#include <set>
 #include <string>
+#include <vector>
 
 namespace ph::io {
 
-/// Returns true if the file `candidate` has a list that lacks a certificate which the file `present` revokes, and is
-/// not dated later. A later list may drop expired certificates (RFC 5280 3.3). Returns false if a file is unreadable.
-bool forgets_revocations(const std::string& candidate, const std::string& present);
+/// Returns the encoded subjects of the certificates in a file that may sign others; none if it is unreadable.
+std::set<std::string> authority_names(const std::string& file);
+
+struct ForgottenRevocations {
+  std::vector<std::string> serials;
+  bool superseded = true;  // each is missing from a later list, which may drop expired certificates (RFC 5280 3.3)
+};
+
+/// Returns what the file `present` revokes and the file `candidate` does not; nothing if a file is unreadable. A list
+/// that is missing as a whole counts only if its issuer is one of the `trusted` authority_names().
+ForgottenRevocations forgotten_revocations(const std::string& candidate, const std::string& present,
+                                           const std::set<std::string>& trusted);
 
 }  // namespace ph::io
