@@ -20,11 +20,32 @@ class RollbackFilter {
   void revocations() {
     revocation_list(part(earlier_, {"tls"}), part(present_, {"tls"}), "tls");
     for (Value& row : part(earlier_, {"listener"}).items) {
-      const Value* now = same_row(part(present_, {"listener"}), row, row.find("name") ? "name" : "bind");
-      if (!now) now = same_row(part(present_, {"listener"}), row, "bind");
-      if (now && row.find("client_certificate") && text_at(row, "client_certificate") != "none")
+      if (const Value* now = present_server("listener", row); now && asks_for_certificate(row))
         revocation_list(row, *now, "listener " + text_at(row, "bind"));
     }
+  }
+
+  void authorities(const AuthorityRemoved& removed, std::vector<std::string>& paths) {
+    const auto keep = [&](Value& table, const Value& now, std::initializer_list<const char*> files,
+                          const std::string& label) {
+      if (!table.find("ca") || !now.find("ca") || !removed(text_at(table, "ca"), text_at(now, "ca"))) return;
+      for (const char* key : files) {
+        if (now.find(key)) paths.push_back(text_at(now, key));
+        if (text_at(table, key) == text_at(now, key)) continue;
+        std::erase_if(table.entries, [&](const Entry& e) { return e.key == key; });
+        if (now.find(key)) table.entries.push_back(*now.find(key));
+        kept_.push_back(label + " (" + key + ")");
+      }
+    };
+    // On a node that only sends, tls.ca admits nobody, and a wrong one must be easy to take back.
+    bool tls_admits = earlier_.find("receiver") || earlier_.find("cluster");
+    for (const std::string kind : {"listener", "input"})
+      for (Value& row : part(earlier_, {kind}).items) {
+        tls_admits = tls_admits || (asks_for_certificate(row) && !row.find("ca"));
+        if (const Value* now = present_server(kind, row))
+          keep(row, *now, {"ca", "crl"}, kind + " " + text_at(row, "bind"));
+      }
+    if (tls_admits) keep(part(earlier_, {"tls"}), part(present_, {"tls"}), {"ca", "crl", "cert", "key"}, "tls");
   }
 
   void broker() {
@@ -105,6 +126,14 @@ class RollbackFilter {
         all.items, [&](const Value& other) { return text_at(other, key) == name && text_at(other, "realm") == realm; });
     return found == all.items.end() ? nullptr : &*found;
   }
+  /// Returns the present form of a listener or an input, which may have another name or another address.
+  const Value* present_server(std::string_view kind, const Value& row) {
+    const Value* named = row.find("name") ? same_row(part(present_, {kind}), row, "name") : nullptr;
+    return named ? named : same_row(part(present_, {kind}), row, "bind");
+  }
+  static bool asks_for_certificate(const Value& row) {
+    return row.find("client_certificate") && text_at(row, "client_certificate") != "none";
+  }
   /// `keep` may change the row.
   static void keep_rows(Value& all, const std::function<bool(Value&)>& keep) {
     for (Value& row : std::exchange(all.items, {}))
@@ -175,6 +204,13 @@ CorrectedText keep_removals(std::string_view earlier, std::string_view present) 
   filter.broker();
   filter.inputs();
   filter.public_keys();
+  return filter.result();
+}
+
+CorrectedText keep_authorities(std::string_view earlier, std::string_view present, const AuthorityRemoved& removed,
+                               std::vector<std::string>& paths) {
+  RollbackFilter filter(earlier, present);
+  filter.authorities(removed, paths);
   return filter.result();
 }
 

@@ -108,6 +108,36 @@ std::vector<std::string> names_of(const FileSet& files) {
   return out;
 }
 
+/// Removed users who outlast a revert become a revision of their own, so that `--restore-credentials` can undo it.
+Result<> record_kept_removals(RevisionLog& log, const RollbackTarget& target, const std::string& directory,
+                              const std::string& version) {
+  if (target.withheld.empty()) return {};
+  PH_ASSIGN(const uint64_t number,
+            log.add(target.text, {.applied_at = io::wall_now(),
+                                  .version = version,
+                                  .origin = "removals from " + join_texts(names_of(target.withheld)),
+                                  .state = RevisionState::applied}));
+  PH_TRY(record_written_files(log, number, directory, target.withheld));
+  log.set_current(number);
+  return log.save();
+}
+
+/// Returns a warning for each new file that has no effect, and for each revocation list that no longer has one.
+std::string unused_file_warnings(const std::string& before, const std::string& after, const FileSet& files,
+                                 const std::string& directory) {
+  const std::vector<ConfigFile> old = config_files(before, directory), named = config_files(after, directory);
+  std::string out;
+  for (const auto& [name, bytes] : files)
+    if (bytes && std::ranges::count(named, name, &ConfigFile::name) == 0)
+      out += fmt::format("warning: {} has no effect until the configuration names it\n", name);
+  for (const ConfigFile& file : old)
+    if (file.kind == ConfigFile::Kind::revocations &&
+        std::ranges::count(named, file.key, &ConfigFile::key) < std::ranges::count(old, file.key, &ConfigFile::key) &&
+        std::ranges::count(named, file.path, &ConfigFile::path) < std::ranges::count(old, file.path, &ConfigFile::path))
+      out += fmt::format("warning: without {}, the revocations of {} no longer apply\n", file.key, file.path);
+  return out;
+}
+
 json::array to_array(const std::vector<std::string>& from) {
   return json::array(from.begin(), from.end());
 }
@@ -195,7 +225,7 @@ HelperAnswer ConfigChange::diff(const std::string& given, FileSet files) {
   const Differences changed = differences_of(before, text);
   auto planned = plan(*fresh, before, {});
   if (!planned) return failure(planned.error());
-  std::string out = diagnostics;
+  std::string out = diagnostics + unused_file_warnings(before, text, files, directory_);
   for (const std::string& key : changed.live) out += key + ": live\n";
   for (const std::string& key : changed.restart) out += key + ": restarts the daemon\n";
   for (const Queue& q : planned->undecided) out += "unsent events without a reader: " + text_of(q) + "\n";
@@ -219,7 +249,16 @@ HelperAnswer ConfigChange::apply(const std::string& text, const ChangeOptions& o
 HelperAnswer ConfigChange::apply_files(const ChangeOptions& options) {
   auto log = open(kChangeLockWait);
   if (!log) return failure(log.error());
-  return change(*log, read_current(), options, "files " + join_texts(names_of(options.files)));
+  HelperAnswer answer = change(*log, read_current(), options, "files " + join_texts(names_of(options.files)));
+  if (admin::text_field(answer.document, "state") != "unchanged") return answer;
+  // The check has dropped a revocation list, which may have had a new revocation.
+  for (const auto& [name, bytes] : options.files)
+    if (bytes && read_file(std::filesystem::path(directory_) / name, kNodeFilesMax) != *bytes)
+      return refusal(
+          kInvalid,
+          answer.text +
+              "\nSend a list of the same authority with these serials; `posthouse pki revoke --serial` adds one.");
+  return answer;
 }
 
 Result<> ConfigChange::apply_at_boot(const Bundle& bundle) {
@@ -279,6 +318,7 @@ HelperAnswer ConfigChange::change(RevisionLog& log, const std::string& text, con
   next.files = options.files;
   const auto fresh = check(text, directory_, next.files, next.warnings);
   if (!fresh) return refusal(kInvalid, next.warnings);
+  next.warnings += unused_file_warnings(next.before, text, next.files, directory_);
   next.after = without_removed_admins(text, next.warnings);
   if (next.after == next.before && next.after == file && next.files.empty())
     return {0,
@@ -420,6 +460,8 @@ Result<> ConfigChange::take_back(RevisionLog& log, RevisionState state, bool at_
   log.set_current(pending.previous);
   log.set_pending({});
   PH_TRY(log.save());
+  if (const auto recorded = record_kept_removals(log, earlier, directory_, version_); !recorded)
+    log_error("removals_not_recorded", {{"error", recorded.error().to_string()}});
   log_warn("configuration_reverted", {{"revision", pending.revision}, {"now", pending.previous}});
   service_.cancel_revert(pending.revision);
   return used;
@@ -450,9 +492,12 @@ HelperAnswer ConfigChange::revert(std::optional<uint64_t> revision) {
   }
   const uint64_t number = pending->revision, previous = pending->previous;
   if (const auto back = take_back(*log, RevisionState::reverted, false); !back) return failure(back.error());
-  return {0,
-          fmt::format("revision {} was taken back; revision {} is in use", number, previous),
-          {{"schema", 1}, {"revision", previous}, {"state", "applied"}, {"reverted", number}}};
+  std::string text = fmt::format("revision {} was taken back; revision {} is in use", number, log->current());
+  if (log->current() != previous)
+    text += fmt::format("\nIt keeps the {}. If they were a mistake: posthouse config rollback {} --restore-credentials",
+                        log->find(log->current())->origin, previous);
+  return {
+      0, std::move(text), {{"schema", 1}, {"revision", log->current()}, {"state", "applied"}, {"reverted", number}}};
 }
 
 HelperAnswer ConfigChange::boot() {

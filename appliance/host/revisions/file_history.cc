@@ -60,21 +60,33 @@ Result<> undo_files(const RevisionLog& log, uint64_t revision, const std::string
   return {};
 }
 
-}  // namespace
-
-Result<> record_files(const RevisionLog& log, uint64_t revision, const std::string& directory, const FileSet& files) {
+/// `written`: the directory has the new contents, and `files` the old ones.
+Result<> record_changes(const RevisionLog& log, uint64_t revision, const std::string& directory, const FileSet& files,
+                        bool written) {
   if (files.empty()) return {};
   const auto encoded = [](const FileContent& bytes) {
     return bytes ? json::value(security::base64_encode(*bytes)) : json::value();
   };
   json::array rows;
-  for (const auto& [name, after] : files) {
-    PH_ASSIGN(const FileContent before, present_content(directory, name));
-    rows.push_back(json::object{{"name", name}, {"before", encoded(before)}, {"after", encoded(after)}});
+  for (const auto& [name, given] : files) {
+    PH_ASSIGN(const FileContent present, present_content(directory, name));
+    rows.push_back(json::object{
+        {"name", name}, {"before", encoded(written ? given : present)}, {"after", encoded(written ? present : given)}});
   }
   const std::string text = json::serialize(json::object{{"schema", 1}, {"files", std::move(rows)}});
   if (text.size() > kRevisionFilesMax) return fail(kBadSettingsFile, "the replaced files are too large for a rollback");
   return replace_file(log.files_path(revision), text, {0600, ::geteuid(), ::getegid()});
+}
+
+}  // namespace
+
+Result<> record_files(const RevisionLog& log, uint64_t revision, const std::string& directory, const FileSet& files) {
+  return record_changes(log, revision, directory, files, false);
+}
+
+Result<> record_written_files(const RevisionLog& log, uint64_t revision, const std::string& directory,
+                              const FileSet& before) {
+  return record_changes(log, revision, directory, before, true);
 }
 
 Result<FileSet> files_before(const RevisionLog& log, uint64_t revision, const std::string& directory) {

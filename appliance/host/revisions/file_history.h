@@ -16,6 +16,10 @@ namespace ph::host {
 /// Stores durably that the revision will write the files.
 Result<> record_files(const RevisionLog& log, uint64_t revision, const std::string& directory, const FileSet& files);
 
+/// Stores durably that the revision has changed the files from `before` to their present content.
+Result<> record_written_files(const RevisionLog& log, uint64_t revision, const std::string& directory,
+                              const FileSet& before);
+
 /// Returns the files that undo a pending revision, also if it has written only some of its own.
 Result<FileSet> files_before(const RevisionLog& log, uint64_t revision, const std::string& directory);
 

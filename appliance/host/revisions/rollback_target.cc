@@ -41,6 +41,32 @@ bool verifies_clients(const ConfigFile& file) {
          file.key == "listener.ca" || file.key == "input.ca" || file.key.starts_with("input.token.");
 }
 
+/// Returns true if each certificate of one CA file is in the other.
+bool has_all_certificates(std::string present, std::string earlier) {
+  if (present == earlier) return true;
+  for (std::string* pem : {&present, &earlier}) std::erase_if(*pem, [](char c) { return c <= ' ' || c > '~'; });
+  constexpr std::string_view kBegin = "-----BEGIN";
+  for (size_t at = earlier.find(kBegin); at != earlier.npos; at = earlier.find(kBegin, at + 1))
+    if (!present.contains(earlier.substr(at, earlier.find("-----END", at) - at))) return false;
+  return earlier.contains(kBegin);
+}
+
+void correct_authorities(RollbackTarget& target, const std::string& present, const std::string& directory) {
+  const auto removed = [&](const std::string& earlier_path, const std::string& present_path) {
+    const auto now = read_file(present_path, kNodeFilesMax);
+    std::string before = read_file(earlier_path, kNodeFilesMax).value_or("");
+    if (const auto stored = target.files.find(inner_path(earlier_path, directory)); stored != target.files.end())
+      before = stored->second.value_or(before);
+    return now && !has_all_certificates(*now, before);
+  };
+  std::vector<std::string> paths;
+  auto corrected = settings::keep_authorities(target.text, present, removed, paths);
+  target.text = std::move(corrected.text);
+  target.kept = std::move(corrected.kept);
+  for (const std::string& path : paths)
+    if (const std::string name = inner_path(path, directory); target.files.erase(name) > 0) target.kept.push_back(name);
+}
+
 enum class KeptFiles : uint8_t {
   named,     // no file that the text names is deleted
   users,     // and no removed row of users or pre-shared keys returns
@@ -59,7 +85,10 @@ void correct_files(RollbackTarget& target, const std::string& directory, KeptFil
       next = *present;
     else if (kept != KeptFiles::named && (file.kind == Kind::passwords || file.kind == Kind::psk))
       next = rows_still_valid(next, *present);
-    if (earlier->second && next != earlier->second) target.kept.push_back(file.name);
+    if (earlier->second && next != earlier->second) {
+      target.kept.push_back(file.name);
+      target.withheld.insert(*earlier);
+    }
     earlier->second = std::move(next);
   }
 }
@@ -74,9 +103,10 @@ Result<RollbackTarget> rollback_target(const RevisionLog& log, uint64_t revision
   // A later revision was never confirmed, so its credentials are new ones.
   const bool whole = restore_credentials || revision > log.current();
   if (const auto present = log.text(log.current()); present && !whole) {
+    correct_authorities(out, *present, directory);
     auto corrected = settings::keep_removals(out.text, *present);
     out.text = std::move(corrected.text);
-    out.kept = std::move(corrected.kept);
+    out.kept.insert(out.kept.end(), corrected.kept.begin(), corrected.kept.end());
   }
   // A file that the revision does not use stays, so that a second rollback finds the latest removals in it.
   const std::vector<ConfigFile> named = config_files(out.text, directory);

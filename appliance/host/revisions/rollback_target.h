@@ -14,6 +14,7 @@ struct RollbackTarget {
   std::string text;
   FileSet files;
   std::vector<std::string> kept;  // settings and files that differ from the revision
+  FileSet withheld{};             // the revision's content of kept files with credentials
 };
 
 /// Returns the target of `config rollback`, which still needs check_with_files().
