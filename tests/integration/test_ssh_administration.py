@@ -64,6 +64,13 @@ def test_an_import_takes_only_what_has_changed(gw):
     assert gw.read(CONFIG) == QUEUE
 
 
+def test_tabs_and_spaces_separate_the_fields_of_a_key(gw):
+    gw.supply({"authorized_keys": ANNA + "\n" + BERT.replace(" ", "\t"),
+               "user-data": f"#cloud-config\nssh_authorized_keys: [{CLEO.replace(' ', '  ')}]"})
+    gw.ssh("firstboot --import")
+    assert gw.administrators() == ["anna", "bert", "cleo"]
+
+
 def test_no_rollback_ends_a_revocation(gw):
     def admitted():
         return [name for name in "abc" if connects(gw, f"-p 8883 --cafile ca/ca.crt --cert ca/{name}.crt --key ca/{name}.key")]
@@ -79,13 +86,66 @@ def test_no_rollback_ends_a_revocation(gw):
     gw.machine.run("posthouse pki revoke ca b")
     gw.ssh("config put tls/ca.crl < ca/ca.crl")
     gw.ssh("config confirm")
-    for command in ("config rollback", "config put ca.crl < old.crl", "restore --no-confirm < backup"):
+    gw.machine.run("posthouse pki init other; posthouse pki issue other z; posthouse pki revoke other z")
+    for wrong in ("old.crl", "other/ca.crl"):
+        assert "revokes more certificates" in gw.refused(f"config put ca.crl < {wrong}", 2)
+        assert admitted() == ["c"]
+    for command in ("config rollback", "restore --no-confirm < backup"):
         assert "revokes more certificates" in gw.ssh(command)
         assert admitted() == ["c"]
     assert "/etc/posthouse/tls/ca.crl" in gw.refused("config put ca.crl < next.toml", 2)
-    assert "No such file" in gw.refused("config remove tls/gw.key", 2)
+    assert "in use by tls.key" in gw.refused("config remove tls/gw.key", 2)
     assert {row["name"]: row["used_by"] for row in json.loads(gw.ssh("config files --json"))["data"]} == {
         "tls/ca.crl": ["tls.crl"], "tls/ca.crt": ["tls.ca"], "tls/gw.crt": ["tls.cert"], "tls/gw.key": ["tls.key"]}
+
+
+@pytest.mark.parametrize("folder", ["tls", "renewed"])
+def test_a_rollback_restores_a_removed_authority_only_on_request(gw, folder):
+    def admitted(server):
+        return [ca for ca in ("old", "new")
+                if connects(gw, f"-p 8883 --cafile {server}/ca.crt --cert {ca}/a.crt --key {ca}/a.key")]
+    gw.machine.run("for ca in old new; do posthouse pki init $ca; posthouse pki issue $ca gw --ip 127.0.0.1; "
+                   "posthouse pki issue $ca a --role client; done; cat new/ca.crt old/ca.crt >ca.crt")
+    changed = TLS.replace("/tls/", f"/{folder}/")
+    gw.apply(TLS, "old/ca.crt", "old/gw.crt", "old/gw.key")
+    gw.apply(changed, "ca.crt", "old/gw.crt", "old/gw.key")
+    assert admitted("old") == ["old", "new"]
+    gw.ssh("config rollback")
+    assert admitted("old") == ["old"] and gw.read(CONFIG) == TLS
+    gw.apply(changed, "new/ca.crt", "new/gw.crt", "new/gw.key")
+    assert "--restore-credentials" in gw.ssh("config rollback")
+    assert admitted("new") == ["new"]
+    gw.ssh("config rollback 2 --restore-credentials")
+    assert admitted("old") == ["old"]
+
+
+def test_a_wrong_file_is_named(gw):
+    gw.machine.run("posthouse pki init ca; for name in gw a b; do posthouse pki issue ca $name; done; cp -a ca twin; "
+                   "posthouse pki revoke ca a; posthouse pki revoke twin b; truncate -s 9M big")
+    gw.apply(TLS + 'crl = "/etc/posthouse/tls/ca.crl"\n', "ca/ca.crt", "ca/gw.crt", "ca/gw.key", "ca/ca.crl")
+    assert "pki revoke --serial" in gw.refused("config put ca.crl --no-confirm < twin/ca.crl", 2)
+    assert "ca.clr has no effect" in gw.ssh("config put tls/ca.clr --no-confirm < ca/ca.crl")
+    assert "without tls.crl" in gw.apply(TLS)
+    assert "no certificate of an authority" in gw.ssh("config put ca.crt --no-confirm < ca/a.crt")
+    assert "8 MiB" in gw.refused("config put big < big", 2)
+    gw.ssh("backup > backup")
+    assert "posthouse restore" in gw.refused("config apply < backup", 2)
+
+
+@pytest.mark.parametrize("end", ["revert", "boot"])
+def test_the_users_of_a_cut_password_file_return_on_request(gw, end):
+    hashed = gw.ssh("users hash -p secret").strip()
+    gw.machine.write("passwords", f"ann:{hashed}\nbob:{hashed}\n")
+    gw.machine.write("cut", f"ann:{hashed}\n")
+    gw.apply(PLAIN + '[broker.authn]\npassword_file = "/etc/posthouse/passwords"\n', "passwords")
+    gw.ssh("config put passwords < cut")
+    if end == "boot":
+        gw.boot()
+    else:
+        assert "config rollback 2 --restore-credentials" in gw.ssh("config revert")
+    assert "bob" not in gw.read("/etc/posthouse/passwords")
+    gw.ssh("config rollback --restore-credentials")
+    assert connects(gw, "-u bob -P secret") and not connects(gw, "-u bob -P wrong")
 
 
 def test_the_authority_of_an_upstream_travels_and_returns(gw):
@@ -153,7 +213,10 @@ def test_a_backup_has_the_keys_and_the_identity(site, gw):  # noqa: F811
              "ca/ca.crt")
     assert "PRIVATE KEY" not in gw.ssh("backup | tar -xO --exclude 'records/*'")
     new = Appliance(site, "new", {"authorized_keys": BERT})
-    gw.ssh("backup --private-keys | ssh admin@new posthouse restore --no-confirm")
+    known = new.read(f"{STATE}/ssh/ssh_host_ed25519_key")
+    assert "--host-keys" in gw.ssh("backup --private-keys | ssh admin@new posthouse restore --no-confirm")
+    assert new.read(f"{STATE}/ssh/ssh_host_ed25519_key") == known
+    gw.ssh("backup --private-keys | ssh admin@new posthouse restore --no-confirm --host-keys")
     assert new.administrators() == ["anna", "bert"]
     for path in (f"{STATE}/ssh/ssh_host_ed25519_key", f"{STATE}/network/wan.network", "/var/lib/posthouse/fleet/node.key"):
         assert new.machine.run(f"stat -c '%U %a' {path}; cat {path}") == gw.machine.run(f"stat -c '%U %a' {path}; cat {path}")
@@ -245,6 +308,25 @@ def test_a_new_instance_id_imports_only_the_changed_keys(site):  # noqa: F811
         gw.supply(seed(instance, *keys))
         gw.boot(hardware)
         assert gw.administrators() == valid and gw.read(CONFIG) == QUEUE, instance
+
+
+def test_a_template_and_its_copy_send_to_one_receiver(site):  # noqa: F811
+    def publish(node, payload):
+        node.ssh(f"publish pay/1 {payload} --qos 1")
+        wait_until(lambda: payload in received(far), 60)
+    far = receiver(site)
+    text = QUEUE.replace("127.0.0.1:3706", "far:3706").replace("tls = false", "insecure_plain = true") + 'format = "raw"\n'
+    template, copy = (Appliance(site, name, {"posthouse.toml": text, "meta-data": "instance-id: 1"}) for name in ("gw", "copy"))
+    publish(template, "first")
+    copy.machine.run("systemctl stop posthouse; rm -r /var/lib/posthouse")
+    template.machine.run("systemctl stop posthouse; tar -cP /var/lib/posthouse | ssh root@copy tar -xP")
+    template.machine.run("systemctl start posthouse")
+    copy.supply({"meta-data": "instance-id: 2"})
+    copy.boot("other")
+    assert copy.status()["node_id"] != template.status()["node_id"]
+    publish(copy, "second")
+    publish(template, "third")
+    assert received(far) == ["first", "second", "third"]
 
 
 def test_the_recipes_work_on_an_appliance(site):  # noqa: F811
