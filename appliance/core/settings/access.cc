@@ -34,7 +34,7 @@ const Table<Authn>& authn_table() {
               "without a password, as an open listener of Mosquitto does; the rules of this name apply."),
           text("password_file", &Authn::password_file,
                "File of users in the format of mosquitto_passwd, one \"user:hash\" per line. Read at "
-               "start.")
+               "start and at each reload.")
               .like("\"/etc/mosquitto/passwd\""),
       });
   return table;
