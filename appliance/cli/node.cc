@@ -189,6 +189,9 @@ int report_refusal(const NodeOptions& node, const http::Response& response) {
 
 Result<http::Response> ask_cluster(const NodeOptions& node, const std::string& socket, http::Request request,
                                    Duration timeout) {
+  // A change can wait for a password hash, a sync or a quorum, and takes effect even if the command has given up.
+  constexpr Duration kChangeTimeout = 45s;
+  if (request.method != "GET") timeout = std::max(timeout, kChangeTimeout);
   if (!node.on_node.empty())
     request.target += (request.target.contains('?') ? "&node=" : "?node=") + http::percent_encode(node.on_node);
   PH_ASSIGN(http::Response response, io::ask_api(socket, std::move(request), timeout));

@@ -5,6 +5,8 @@ import gzip
 import itertools
 import json
 import re
+import signal
+import threading
 
 from harness import namespaces, wire
 from harness.api import USERS, Api, add_key
@@ -149,6 +151,14 @@ def test_logout_and_a_new_password_end_sessions_and_their_streams(node):
     first.log_in(password="battery staple")
     assert accounts(node, "passwd", "admin").returncode == 0, "the Unix socket needs no old password"
     assert not first.logged_in() and not second.logged_in() and first.log_in().logged_in()
+
+
+def test_a_command_waits_for_a_change_on_a_busy_node(node):
+    add_account(node)
+    node.process.send_signal(signal.SIGSTOP)
+    threading.Timer(7, node.process.send_signal, [signal.SIGCONT]).start()
+    assert accounts(node, "passwd", "admin", password="battery staple").returncode == 0
+    assert Browser(node).log_in(password="battery staple").logged_in()
 
 
 @pytest.mark.skipif(not LIBRARY, reason="libfaketime is not installed")
