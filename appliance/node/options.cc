@@ -76,6 +76,8 @@ chunk::FilesSinkOptions files_sink_options(const settings::Settings& settings, c
   chunk::FilesSinkOptions options{*settings.receiver};
   options.state_directory = settings.node.data_dir + "/files";
   options.open_files_max = std::min(options.open_files_max, machine.descriptor_share);
+  // New chunks are synced together, each with a descriptor for itself and one for its directory.
+  options.sync_each_max = std::min(options.sync_each_max, machine.descriptor_share / 2);
   const auto formats = formats_of_routes(settings);
   options.categories.insert(options.categories.begin(), formats.begin(), formats.end());
   return options;

@@ -18,7 +18,8 @@ Result<std::unique_ptr<Storage>> Storage::open(const settings::Node& settings, c
   const std::string& dir = settings.data_dir;
   PH_ASSIGN(commit::DiskReserve * reserve, out->reserve_of(dir));
   out->data_reserve_ = reserve;
-  out->deferred_ = std::make_unique<commit::DeferredSyncs>(ports.loop, ports.disk, ports.files, ports.store, dir);
+  out->deferred_ = std::make_unique<commit::DeferredSyncs>(ports.loop, ports.disk, ports.files, ports.store, dir,
+                                                           ports.machine.descriptor_share);
   PH_TRY(out->deferred_->recover());
   out->set_data_level(ports.data_level);
   out->committer_ =

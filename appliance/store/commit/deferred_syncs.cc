@@ -1,5 +1,7 @@
 #include "store/commit/deferred_syncs.h"
 
+#include <algorithm>
+
 #include "base/log.h"
 
 namespace ph::commit {
@@ -13,8 +15,13 @@ uint64_t memory_of(const WriteCopy& copy) {
 }  // namespace
 
 DeferredSyncs::DeferredSyncs(port::Loop& loop, port::DiskQueue& disk, port::Files& files, port::KeyedStore& store,
-                             std::string data_dir)
-    : disk_(disk), files_(files), store_(store), data_dir_(std::move(data_dir)), timer_(loop.make_timer()) {}
+                             std::string data_dir, size_t descriptors_max)
+    : disk_(disk),
+      files_(files),
+      store_(store),
+      data_dir_(std::move(data_dir)),
+      files_max_(std::min(kFilesMax, descriptors_max)),
+      timer_(loop.make_timer()) {}
 
 Result<> DeferredSyncs::recover() {
   PH_ASSIGN(next_number_, restore_files(files_, store_, data_dir_));
@@ -66,7 +73,7 @@ Result<DeferredSyncs::ByPath::iterator> DeferredSyncs::track(const std::string& 
       return fail(port::file_errors::failed, path);
     return known;
   }
-  if (unsynced_.size() >= kFilesMax) return fail(port::file_errors::failed, path);
+  if (unsynced_.size() >= files_max_) return fail(port::file_errors::failed, path);
   // Lines on another disk must survive the loss of the disk that has the store.
   PH_ASSIGN(const auto data, files_.stat(data_dir_));
   if (data && data->device != written.device) return fail(port::file_errors::failed, path);

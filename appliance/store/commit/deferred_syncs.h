@@ -30,7 +30,7 @@ class DeferredSyncs {
 
   /// The disk thread must end before this object.
   DeferredSyncs(port::Loop& loop, port::DiskQueue& disk, port::Files& files, port::KeyedStore& store,
-                std::string data_dir);
+                std::string data_dir, size_t descriptors_max = kFilesMax);
 
   // --- loop
   /// Completes the files of the previous run. Call it before they are read. Errors: those of restore_files().
@@ -73,6 +73,7 @@ class DeferredSyncs {
   port::Files& files_;
   port::KeyedStore& store_;
   const std::string data_dir_;
+  const size_t files_max_;
   std::unique_ptr<port::Timer> timer_;
   std::atomic<bool> enabled_ = false;
   std::atomic<bool> failing_ = false;  // the latest checkpoint
