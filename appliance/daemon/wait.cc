@@ -3,9 +3,11 @@
 #include <unistd.h>
 
 #include <cerrno>
+#include <utility>
 
 #include "base/log.h"
 #include "io/level_store.h"
+#include "io/stopped_store.h"
 #include "io/tls/tls.h"
 #include "service/admin/alarms_api.h"
 #include "service/admin/health_api.h"
@@ -68,6 +70,8 @@ Result<> WaitingStart::listen_for_health_checks() {
 
 bool WaitingStart::wait(const Error& why) {
   if (alarms_.list().empty()) log_error("start_waits", {{"error", why.to_string()}});
+  if (why.code == io::store_errors::damaged && !std::exchange(salvaged_, true))
+    io::salvage_unsynced_appends(settings_.node.data_dir);
   alarms_.update({alarm_of(why)}, loop_.wall_now());
   loop_.run_until([this] { return stopping_; }, kRetry);
   return !stopping_;

@@ -39,6 +39,7 @@ class WaitingStart {
   io::Signals signals_;
   Instant started_;
   bool stopping_ = false;
+  bool salvaged_ = false;
   admin::Alarms alarms_;
   http::Router api_routes_, health_routes_;
   std::unique_ptr<http::Server> api_, health_;

@@ -14,4 +14,8 @@ namespace ph::io {
 /// has one thread, and after reading all files that only root can read.
 Result<std::unique_ptr<LevelStore>> open_stopped_store(const std::string& data_dir);
 
+/// Completes spools and chunks from the journal of a damaged store. After a power cut, it has the only copy of their
+/// last acknowledged events, and the operator is about to move it away.
+void salvage_unsynced_appends(const std::string& data_dir);
+
 }  // namespace ph::io

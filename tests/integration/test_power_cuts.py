@@ -1,5 +1,7 @@
 """Power cuts on ext4: a node continues on a copy of its block device, which lacks the dirty pages of the kernel."""
+import pathlib
 import re
+import shutil
 import subprocess
 
 import pytest
@@ -38,10 +40,9 @@ class Device:
 @pytest.fixture
 def device(tmp_path):
     made = Device(tmp_path / "disk")
-    try:
-        made.mount()
-    except subprocess.CalledProcessError:
-        pytest.skip("needs root, to mount an image")
+    if not pathlib.Path("/dev/loop-control").exists():
+        pytest.skip("needs root, with access to loop devices")
+    made.mount()
     yield made
     run("umount", "--lazy", made.path)
 
@@ -115,3 +116,45 @@ def test_a_receiver_keeps_each_acknowledged_message(net, device, mode):
     wait_until(lambda: numbers_at(far) == list(range(60)), 10, lambda: numbers_at(far))
     check_whole(far)
     net.stop()
+
+
+def damage_and_replace_store(node, data):
+    """Follows the remedy of the alarm store_damaged."""
+    for manifest in (data / "store").glob("MANIFEST-*"):
+        manifest.write_bytes(bytes(byte ^ 1 for byte in manifest.read_bytes()))
+    node.launch()
+    wait_until(lambda: "start_waits" in node.log(), 30, node.log)
+    assert [alarm["code"] for alarm in node.status()["alarms"]] == ["store_damaged"]
+    node.kill()
+    for name in ("store", "store.journal"):
+        shutil.rmtree(data / name)
+
+
+def test_a_spool_survives_a_power_cut_that_damages_the_store(net, device):
+    far = net.receiver()
+    edge = gateway(net, far, node={"data_dir": device.path / "data"})
+    publish(edge, range(30), 1)
+    device.cut_power(edge)
+    damage_and_replace_store(edge, device.path / "data")
+    far.start()
+    edge.start()
+    wait_until(lambda: numbers_at(far) == list(range(30)), 30, lambda: numbers_at(far))
+
+
+@pytest.mark.parametrize("same_disk", [True, False])
+def test_chunks_survive_a_power_cut_and_the_loss_of_the_store(net, device, tmp_path, same_disk):
+    data = (device.path if same_disk else tmp_path) / "data"
+    far = net.node("far", node={"data_dir": data}, routes=[{"name": "all", "to": ["files"]}],
+                   receiver={"dir": device.path / "events"}).start()
+    edge = gateway(net, far)
+    for number in range(5):
+        publish(edge, [number], 1)
+        edge.wait_idle()
+    edge.stop()
+    device.cut_power(far)
+    if same_disk:
+        damage_and_replace_store(far, data)
+    else:
+        shutil.rmtree(data)
+    far.start()
+    assert numbers_at(far) == list(range(5))

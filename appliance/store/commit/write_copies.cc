@@ -65,7 +65,8 @@ Result<std::string> locate(port::Files& files, const std::string& path, const Fi
   return found && identity.has_inode_of(*found) ? renamed : std::string();
 }
 
-Result<> restore_file(port::Files& files, const std::string& path, const StoredFile& stored) {
+Result<> restore_file(port::Files& files, const std::string& data_dir, const StoredFile& stored) {
+  const std::string path = stored.path.starts_with('/') ? stored.path : data_dir + "/" + stored.path;
   PH_ASSIGN(const std::string present, locate(files, path, stored.identity));
   if (present.empty()) return {};
   PH_ASSIGN(const auto file, files.open(present, port::OpenMode::write_create));
@@ -136,8 +137,7 @@ Result<uint64_t> restore_files(port::Files& files, port::KeyedStore& store, cons
     next = std::max(next, stored.copies.back().number + 1);
     later_bytes -= stored.stored_bytes;
     if (!stored.path.starts_with(below)) continue;
-    const std::string path = stored.path.starts_with('/') ? stored.path : data_dir + "/" + stored.path;
-    if (const Result<> restored = restore_file(files, path, stored); !restored) {
+    if (const Result<> restored = restore_file(files, data_dir, stored); !restored) {
       // Other users can change or remove a directory of chunks, which must not stop the node. Its disk may also be
       // mounted too late, so the next start tries again.
       const ErrorCode code = restored.error().code;
@@ -151,6 +151,15 @@ Result<uint64_t> restore_files(port::Files& files, port::KeyedStore& store, cons
   }
   if (!removals.empty()) PH_TRY(store.write(removals, true));
   return next;
+}
+
+void salvage_files(port::Files& files, const std::map<std::string, std::string>& entries, const std::string& data_dir) {
+  std::vector<StoredFile> all;
+  for (const auto& [key, value] : entries)
+    if (!add_stored(key, value, all)) log_warn("file_not_restored", {{"error", kUnknownCopy.name()}});
+  for (const StoredFile& stored : all)
+    if (const Result<> restored = restore_file(files, data_dir, stored); !restored)
+      log_warn("file_not_restored", {{"error", restored.error().to_string()}});
 }
 
 }  // namespace ph::commit

@@ -10,6 +10,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <string>
 
 #include "port/files.h"
@@ -48,5 +49,7 @@ Result<> write_again(port::File& file, const std::vector<WriteCopy>& copies);
 /// Returns the next unused number. Errors: file.*, of the store, commit.unknown_copy; all entries then stay.
 Result<uint64_t> restore_files(port::Files& files, port::KeyedStore& store, const std::string& data_dir,
                                ByteView below = {});
+/// The same for entries of a store that does not open. Restores all that it can, and logs the rest.
+void salvage_files(port::Files& files, const std::map<std::string, std::string>& entries, const std::string& data_dir);
 
 }  // namespace ph::commit
