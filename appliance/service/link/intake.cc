@@ -222,8 +222,8 @@ bool Intake::has(const link::StreamKey& key, uint64_t first, uint64_t last) cons
   return held.size() == 1 && held[0].first == first && held[0].last == last;
 }
 
-void Intake::hold_for_retry(const link::StreamKey& key, std::string_view reason) {
-  hold(key, {.text = std::string(reason), .logs = true, .files = true});
+void Intake::hold_for_retry(const link::StreamKey& key, std::string_view reason, bool staging_full) {
+  hold(key, {.text = std::string(reason), .staging = staging_full, .logs = true, .files = true});
 }
 
 /// Returns the reason why no event of the frame can be stored now: a full disk, or a blocked category. Also returns the

@@ -204,9 +204,11 @@ bool Staging::stage(const link::StreamKey& key, const std::string& peer_site, co
   const bool peer_full = !full && shares_.full(peer);
   if ((full || peer_full) && loop_.now() >= look_at_) drop_abandoned();
   if (full || peer_full || !intake_.room()) {
-    intake_.hold_for_retry(key, full        ? "staging full"
-                                : peer_full ? "this node's share of the staging full"
-                                            : "disk full");
+    intake_.hold_for_retry(key,
+                           full        ? "staging full"
+                           : peer_full ? "this node's share of the staging full"
+                                       : "disk full",
+                           full || peer_full);
     client->consumed(frame_bytes);
     return true;
   }

@@ -37,6 +37,7 @@ struct HoldReasons {
   size_t route = SIZE_MAX;  // its spool is full; SIZE_MAX: none
   std::string blocked;      // category that is blocked
   std::string far_full;     // peer whose streams have too many far ranges
+  bool staging = false;     // the staging of strict batches is full
   bool logs = false;        // the disk of the logs is full
   bool files = false;       // the disk of the files is full
 };
