@@ -30,6 +30,19 @@ def test_a_metered_link_sends_alarms_first_and_loses_no_batch_in_a_crash(net):
     assert stored_numbers(far, "readings", 10) == list(range(10))
 
 
+def test_no_event_expires_while_it_waits_for_a_batch(net):
+    far = net.receiver()
+    edge = net.node("edge", listener=True, upstreams={"next": [far.link]}, routes=[
+        {"name": "readings", "topics": ["readings"], "to": ["next"], "spool": {"expire_after": "20s"}}])
+    edge.tables["upstream"][0]["metered"] = True
+    edge.write_config()
+    edge.host = "127.0.0.1"
+    net.start()
+    for number in range(3):
+        publish(edge, "readings", [number])
+        assert stored_numbers(far, "readings", number + 1) == list(range(number + 1))
+
+
 def test_the_path_audit_sees_the_events_of_a_metered_link(net):
     far = net.receiver()
     edge = net.edge("edge", [far], upstream={"metered": True})

@@ -39,7 +39,11 @@ Result<std::unique_ptr<Upstream>> open_link_output(const OutputContext& context,
   options.connections = from.connections;
   options.compress = static_cast<link::Compress>(from.compress);
   options.schedule.metered = from.metered;
-  for (const settings::Route& route : context.settings.routes) options.schedule.priorities[route.name] = route.priority;
+  for (const settings::Route& route : context.settings.routes) {
+    options.schedule.priorities[route.name] = route.priority;
+    if (route.spool.expire_after.value_or(Duration::max()) < 4 * SourceTurns::kBatchTime)
+      options.schedule.unbatched.insert(route.name);
+  }
   options.hash = hash_rule(from.balance);
   if (from.rate.bounded())
     options.rate = [schedule = from.rate](WallTime now) { return schedule.at(local_minute(now)); };

@@ -15,9 +15,10 @@ constexpr Duration kBatchCheck = 1s;
 SourceTurns::SourceTurns(bool metered, port::Loop& loop, std::function<void()> due)
     : metered_(metered), loop_(loop), due_(std::move(due)), timer_(loop.make_timer()) {}
 
-void SourceTurns::add(const port::EventSource& source, uint32_t priority) {
+void SourceTurns::add(const port::EventSource& source, uint32_t priority, bool may_batch) {
   const bool self_test = dynamic_cast<const SelfTestSource*>(&source) != nullptr;  // an operator waits for it
-  sources_.push_back({.events = &source, .priority = priority, .batches = metered_ && priority == 0 && !self_test});
+  sources_.push_back(
+      {.events = &source, .priority = priority, .batches = metered_ && may_batch && priority == 0 && !self_test});
 }
 
 void SourceTurns::wake(size_t source) {

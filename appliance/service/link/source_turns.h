@@ -21,7 +21,7 @@ class SourceTurns {
 
   /// `due` runs when sources have become ready.
   SourceTurns(bool metered, port::Loop& loop, std::function<void()> due);
-  void add(const port::EventSource& source, uint32_t priority);
+  void add(const port::EventSource& source, uint32_t priority, bool may_batch = true);
 
   /// The source may have events.
   void wake(size_t source);

@@ -313,7 +313,8 @@ Upstream::Upstream(UpstreamOptions options, port::Loop& loop, port::Network& net
       looped_(sources_.size() + 1) {
   link::SenderOptions sender;
   for (const port::EventSource* source : sources_)
-    turns_.add(*source, sender.priorities.emplace_back(options_.schedule.priorities[source->route()]));
+    turns_.add(*source, sender.priorities.emplace_back(options_.schedule.priorities[source->route()]),
+               !options_.schedule.unbatched.contains(source->route()));
   if (options_.schedule.metered) sender.probe_max = kMeteredProbeMax;
   for (const auto& a : options_.addresses) sender.receivers.push_back({a.endpoint.to_string(), a.weight});
   options_.connections = std::max<size_t>(1, options_.connections);

@@ -62,6 +62,7 @@ struct UpstreamOptions {
   struct Schedule {
     bool metered = false;
     std::map<std::string, uint32_t> priorities;  // by route; missing ones are 0
+    std::set<std::string> unbatched{};           // routes whose events would expire while they wait for a batch
   };
   Schedule schedule;
 };
