@@ -80,6 +80,25 @@ void add_consumer_alarms(std::vector<admin::Alarm>& to, const chunk::Consumers& 
     }
 }
 
+/// Adds the consumer with the oldest unconfirmed chunk to the alarms of that disk. Small chunks can use up its inodes
+/// long before their bytes reach the lag limit.
+void name_slowest_consumer(std::vector<admin::Alarm>& alarms, const std::string& disk,
+                           const chunk::Consumers& consumers) {
+  WallTime oldest = WallTime::max();
+  std::string hint;
+  for (const auto& [category, named] : consumers.all())
+    for (const auto& [name, consumer] : named)
+      if (consumer.lag.since && *consumer.lag.since < oldest) {
+        oldest = *consumer.lag.since;
+        hint = ("; retention spares the unconfirmed chunks of consumer " + name)
+                   .append(" of ")
+                   .append(category)
+                   .append(": run it, or remove it with `posthouse events forget`");
+      }
+  for (admin::Alarm& alarm : alarms)
+    if ((alarm.code == "disk_full" || alarm.code == "disk_filling") && alarm.about == disk) alarm.text += hint;
+}
+
 }  // namespace
 
 std::optional<std::vector<admin::Alarm>> AlarmRules::check(const MachineFacts& facts) {
@@ -92,8 +111,13 @@ std::vector<admin::Alarm> AlarmRules::conditions(const MachineFacts& facts) {
   add_store_alarms(facts, to);
   add_disk_forecasts(to);
   add_spool_alarms(to);
-  if (const auto& receiver = assembly_.settings()->receiver; receiver && !receiver->dir.empty())
-    add_consumer_alarms(to, assembly_.storage().consumers(), *receiver);
+  if (const auto& receiver = assembly_.settings()->receiver; receiver && !receiver->dir.empty()) {
+    const chunk::Consumers& consumers = assembly_.storage().consumers();
+    add_consumer_alarms(to, consumers, *receiver);
+    const auto chunks = consumers.all().empty() ? std::nullopt : files_.stat(receiver->dir).value_or(std::nullopt);
+    for (const auto& [device, reserve] : assembly_.storage().reserves())
+      if (chunks && chunks->device == device) name_slowest_consumer(to, reserve->directory(), consumers);
+  }
   add_protocol_alarms(to);
   add_route_alarms(to);
   add_broker_alarms(facts, to);

@@ -78,6 +78,18 @@ def test_retention_frees_the_inodes_of_an_earlier_release_but_no_unconfirmed_chu
     assert os.statvfs(far.data).f_favail >= 32
 
 
+def test_a_full_disk_names_the_consumer_whose_chunks_stay(net, site):
+    far, send = site
+    assert far.command("events", "read", "kept", "--consumer", "billing", "-c", far.config_path).returncode == 0
+    send("kept")
+    net.wait_drained()
+    use_up_inodes(lambda number: old_chunk(far, "slow", number))
+    wait_until(lambda: any(a["code"] == "disk_full" and "consumer billing of kept" in a["text"] for a in far.status()["alarms"]),
+               60, far.status)
+    for number in range(1, 200):
+        old_chunk(far, "slow", number).unlink()
+
+
 def test_an_alarm_comes_before_the_inodes_run_out(site):
     far, _ = site
     for number in range(1, INODES // 2):
