@@ -1,6 +1,6 @@
 """tools/dev bench trickle: what a slow, steady load costs in flash wear and data volume. Needs root.
 
-The rows use the examples of config/, and run at the same time, each in its own namespaces. README.md has the method.
+The rows use the examples of config/, each in its own namespaces. Those that count run at the same time. README.md has the method.
 """
 import argparse
 import contextlib
@@ -66,6 +66,8 @@ def main():
         for name in asked.rows:
             results[name] = pool.apply_async(run_row, (asked, name))
             time.sleep(1)  # so many starts at once would miss their deadlines
+            if name.startswith("sync"):  # a rate needs the machine for itself
+                results[name].wait(600)
         for name, result in results.items():
             try:
                 figures = result.get(asked.seconds + asked.settle + asked.wire_seconds + 1800)
