@@ -9,7 +9,7 @@ namespace {
 using Numbers = link::ReportSchedule::Numbers;
 
 constexpr Duration kRideWithin = 1200ms;      // the time for which frames wait for a packet with events
-constexpr Duration kMeteredTallies = 25s;     // after 30 s, the audit shows newer events as unknown
+constexpr Duration kMeteredTallies = 29s;     // after 30 s, the audit shows newer events as unknown
 constexpr uint64_t kBusyBytes = 4096;         // in an interval; a report is then a small part of the traffic
 constexpr uint64_t kFullLinkBytesMin = 256;   // so that a link without progress still carries the reasons
 constexpr size_t kCompressedBytesMax = 8192;  // of one call; limits the CPU time of a relay with thousands of gateways
@@ -71,7 +71,7 @@ void Reporter::send_tallies(port::TallySource& tallies, const std::string& addre
   const uint64_t bytes_max = share_of(budget, acked_at_tallies_);
   if (held_since_ && acknowledged_at_ > *held_since_) held_since_.reset();
   if (held && !held_since_) held_since_ = now;
-  Duration pause = options_.metered ? kMeteredTallies : Duration();
+  Duration pause = options_.metered ? kMeteredTallies / (budget.before_batch ? 2 : 1) : Duration();
   // While the receiver stores nothing, a tally only tells that the queue has grown.
   if (held) pause = std::max(pause, std::min((now - *held_since_) / 2, heartbeat()));
   if (tallies_at_ > now - pause) return;

@@ -28,6 +28,7 @@ class Reporter {
   struct Budget {
     uint64_t bytes = 0;
     bool link_full = false;
+    bool before_batch = false;  // its packet has room for more
   };
   /// `connection` outlives the object.
   Reporter(const Options& options, const link::Hello& peer, port::Connection& connection, port::Loop& loop);

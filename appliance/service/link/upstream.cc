@@ -435,6 +435,7 @@ void Upstream::pull() {
       turns_.drained(i);
       continue;
     }
+    if (options_.schedule.metered && options_.tallies && drained()) send_tallies(true);
     turns_.served(i, sender_->room() > 0);
     if (options_.renewed_ids && sources_[i] != resender_.get()) options_.renewed_ids->apply(*batch);
     *batch = without_loops(std::move(*batch), nodes(), looped_[i]);
@@ -575,13 +576,13 @@ void send_reports(link::Reports& reports, const std::vector<Upstream*>& links) {
   reports.set_relay_limit(limit);
 }
 
-void Upstream::send_tallies() {
+void Upstream::send_tallies(bool before_batch) {
   uint64_t bytes_max = kRelayedReportsMax;
   if (const auto rate = options_.rate ? options_.rate(loop_.wall_now()) : std::nullopt)
     bytes_max = std::min<uint64_t>(bytes_max, *rate / Reporter::kShare / options_.addresses.size());
   const std::vector<link::ReceiverStatus> receivers = sender_->receivers();
   for (size_t i = 0; i < links_.size(); i += options_.connections)
-    links_[i]->send_tallies({bytes_max, is_full(*sender_)}, receivers[i].held_streams > 0);
+    links_[i]->send_tallies({bytes_max, is_full(*sender_), before_batch}, receivers[i].held_streams > 0);
 }
 
 port::ConnectOptions Upstream::connect_options() const {

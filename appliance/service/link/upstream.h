@@ -93,7 +93,7 @@ class Upstream final : public UpstreamOutput {
   /// Call it before start(). `tallies` must outlive the upstream.
   void use_tallies(port::TallySource& tallies) { options_.tallies = &tallies; }
   /// Sends the tallies that are due, on the first connection to each receiver. Call it each second.
-  void send_tallies();
+  void send_tallies(bool before_batch = false);
   /// Returns the sender of requests to the receivers of this upstream.
   Requester& requester();
 
