@@ -81,7 +81,7 @@ Result<> EventPaths::open_agent() {
   }
   PH_ASSIGN(agent::AgentOptions options, agent_options(settings_, ports_.machine));
   options.route_of = [this](std::string_view category) { return routes_.of_category(category); };
-  options.tail.enabled = [this] { return storage_.data_level() >= DataLevel::v0_3_0; };
+  options.data_level = [this] { return storage_.data_level(); };
   options.tail.admit = [this](uint64_t bytes) { return storage_.data_reserve().admit_spare(bytes); };
   options.tail.held = &storage_.held_files();
   for (agent::RouteOptions& route : options.routes)

@@ -27,6 +27,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/data_level.h"
 #include "base/limits.h"
 #include "base/metrics.h"
 #include "base/result.h"
@@ -77,8 +78,6 @@ using HeldFiles = std::map<StreamId, std::shared_ptr<port::File>>;
 /// Protection of the lines in tailed files (docs/tail_copies.md).
 struct TailOptions {
   std::string directory;  // of the copies
-  /// Returns true if the data level permits new copies.
-  std::function<bool()> enabled = [] { return false; };
   /// Fails if copies of this size would take the space that the node reserves.
   std::function<Result<>(uint64_t bytes)> admit = [](uint64_t) { return Result<>(); };
   size_t descriptors_max = 0;  // for tailed files; at least AgentOptions::descriptors_max
@@ -98,6 +97,7 @@ struct AgentOptions : settings::Agent {
   std::string boot_id;                    // of the running kernel; empty: unknown, taken as never rebooted
   std::vector<RouteOptions> routes;
   TailOptions tail;
+  std::function<DataLevel()> data_level = [] { return DataLevel::v0_2_0; };  // can rise while the agent runs
   /// The route (index) of a category; nullopt: none, the file stays.
   std::function<std::optional<size_t>(std::string_view category)> route_of;
   /// Returns the offset at which to start a file that is seen for the first time; empty: 0. For files that another

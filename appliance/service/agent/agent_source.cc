@@ -7,6 +7,7 @@
 #include "codec/event/block.h"
 #include "service/agent/backlogs.h"
 #include "service/agent/conversions.h"
+#include "service/agent/file_marks.h"
 #include "service/agent/ledger.h"
 #include "service/agent/reserved_positions.h"
 #include "service/agent/retirement.h"
@@ -160,6 +161,7 @@ std::optional<port::Batch> AgentSource::next(size_t bytes_max) {
 port::Batch AgentSource::hand_out(Cursor& c, SourceReader::Read read) {
   port::Batch& batch = read.batch;
   if (c.read < c.sent_before) count({.maybe_duplicate = batch.events}, nullptr);  // from a tail copy
+  mark_before_unsynced(parts_, c, batch.last);
   c.read = batch.last;
   c.sent_below = std::max(c.sent_below, c.read);
   c.read_window = read.window;
@@ -269,6 +271,7 @@ port::WriteBatch AgentSource::advance_entries(StreamId stream, uint64_t settled,
   Generation& g = *c->generation;
   if (!g.stored) entries.put(generation_key(g.id), encode(Ledger::record_of(g)));
   if (!g.stored && g.has_reading) entries.put(reading_key(g.id), encode(Conversions::record_of(g)));
+  if (g.marks_stored) entries.put(marks_key(g.id), encode_marks(g));  // the ledger may write them later than this
   entries.put(cursor_key(g.id, target_.name), encode(Ledger::record_of(*c)));
   entries.put(counter_key(route_, target_.name), encode(counted_));
   return entries;

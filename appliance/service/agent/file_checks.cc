@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "service/agent/agent_source.h"
 #include "service/agent/retirement.h"
 #include "service/agent/source_reader.h"
 
@@ -60,12 +61,17 @@ void read_copy_instead(Parts& parts, Generation& g) {
   parts.table->wake(g);
 }
 
-Generation& outlived_by_copy(Parts& parts, Generation& g, const port::FileStat& stat) {
+Generation& outlived_by_copy(Parts& parts, Generation& g, const port::FileStat& stat, uint64_t intact) {
   ++parts.stats.power_cuts;
   g.verified = false;
   parts.table->end(g);
-  Generation& rest = parts.table->create_copy({g.directory, g.name, g.group, g.category, g.shown_path}, stat, g);
+  port::FileStat old_part = stat;
+  old_part.size = intact;
+  Generation& rest = parts.table->create_copy({g.directory, g.name, g.group, g.category, g.shown_path}, old_part, g);
   rest.copy = false;
+  const uint64_t again = parts.reader->lines(rest, intact, std::min(stat.size, g.size)).value_or(0);
+  for (const auto& c : rest.cursors) c->source->count({.maybe_duplicate = again}, nullptr);
+  parts.table->grown(rest, stat.size);
   return rest;
 }
 

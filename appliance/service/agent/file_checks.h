@@ -19,8 +19,8 @@ void check_open(Parts& parts);
 /// the file returns, each read verifies it. Positions that were sent but not copied need the full check of verify().
 void read_copy_instead(Parts& parts, Generation& g);
 /// A power cut has taken lines from the file that its tail copy has. The generation ends with the copy, and a new one
-/// gets the lines that are appended from now on.
-Generation& outlived_by_copy(Parts& parts, Generation& g, const port::FileStat& stat);
+/// gets the lines behind the `intact` bytes.
+Generation& outlived_by_copy(Parts& parts, Generation& g, const port::FileStat& stat, uint64_t intact);
 /// Returns the known files of a category's directory by name; nullopt if one of them is not in its place.
 std::optional<std::map<std::string, port::FileStat>> files_in_place(Parts& parts, const std::string& directory);
 

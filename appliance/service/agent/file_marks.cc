@@ -24,6 +24,17 @@ std::vector<CursorFingerprint> decode_marks(ByteView value) {
   return marks;
 }
 
+bool may_mark(const Parts& parts) {
+  return parts.options.data_level() >= DataLevel::v0_3_0;
+}
+
+bool add_mark(Generation& g, const CursorFingerprint& mark) {
+  if (mark.length == 0 || (!g.marks.empty() && mark.end <= g.marks.back().end)) return false;
+  if (g.marks.size() == kMarksMax) g.marks.erase(g.marks.begin());
+  g.marks.push_back(mark);
+  return true;
+}
+
 }  // namespace
 
 std::string marks_key(StreamId id) {
@@ -33,41 +44,63 @@ std::string marks_key(StreamId id) {
 }
 
 bool mark_instead_of_sync(Parts& parts, Generation& g, bool delivered) {
+  if (!may_mark(parts)) return false;
   const Cursor& slowest = **std::ranges::min_element(g.cursors, {}, [](const auto& c) { return c->settled; });
-  if (slowest.window.length == 0) return false;
-  const bool adds = g.marks.empty() || slowest.window.end > g.marks.back().end;
-  if (adds) g.marks.push_back(slowest.window);
+  const bool adds = add_mark(g, slowest.window);
   // A round begins after the syncs of the previous one, so `synced` is on disk. One mark below it is enough.
-  while (g.marks.size() > kMarksMax || (g.marks.size() > 1 && g.marks[1].end <= g.synced))
-    g.marks.erase(g.marks.begin());
+  while (g.marks.size() > 1 && g.marks[1].end <= g.synced) g.marks.erase(g.marks.begin());
+  if (slowest.window.length == 0) return false;
   const bool replaces = delivered && g.marks.front().end <= g.synced && g.marks.size() < kMarksMax;
   if (g.marks_stored ? adds : replaces) store_marks(parts, g);
   return replaces;
 }
 
-void store_marks(Parts& parts, Generation& g) {
+void mark_before_unsynced(Parts& parts, const Cursor& c, uint64_t next) {
+  Generation& g = *c.generation;
+  if (c.read > g.synced || next <= g.synced || !g.readable() || !may_mark(parts)) return;
+  if (add_mark(g, c.read_window) || (!g.marks_stored && !g.marks.empty())) store_marks(parts, g);
+}
+
+void mark_without_sync(Parts& parts, Generation& g) {
+  CursorFingerprint last = g.copied.window;
+  for (const auto& c : g.cursors)
+    if (c->read_window.end > last.end) last = c->read_window;
+  if (may_mark(parts) && add_mark(g, last)) store_marks(parts, g);
+}
+
+std::string encode_marks(const Generation& g) {
   std::string value(1, kMarksVersion);
   for (const CursorFingerprint& mark : g.marks) {
     put_varint(value, mark.end);
     put_varint(value, mark.length);
     put_fixed(value, mark.hash);
   }
-  parts.ledger->put(marks_key(g.id), std::move(value));
+  return value;
+}
+
+void store_marks(Parts& parts, Generation& g) {
+  parts.ledger->put(marks_key(g.id), encode_marks(g));
   g.marks_stored = true;
 }
 
 Result<std::optional<uint64_t>> recover_marks(Parts& parts, Generation& g, uint64_t size) {
   PH_ASSIGN(const auto value, parts.store.get(marks_key(g.id)));
-  if (!value) return std::nullopt;
-  g.marks = decode_marks(*value);
-  g.marks_stored = true;
-  if (g.boot == parts.boot || g.boot == 0 || parts.boot == 0 || g.copied.exists()) return std::nullopt;
+  if (value) g.marks = decode_marks(*value);
+  g.marks_stored = value.has_value();
+  if (g.boot == parts.boot || g.boot == 0 || parts.boot == 0) return std::nullopt;
   PH_ASSIGN(port::File* const file, parts.reader->file(g));
   PH_ASSIGN(const bool same, SourceReader::windows_match(g, *file, size));
-  if (same && std::ranges::all_of(g.cursors, [size](const auto& c) { return c->settled <= size; })) return std::nullopt;
+  const auto inside = [size](const auto& c) { return c->settled <= size; };
+  if (same && g.copied.end() <= size && std::ranges::all_of(g.cursors, inside)) return std::nullopt;
+  // The size proves nothing: the end of the file may have been written after the power cut.
+  std::vector<CursorFingerprint> known = g.marks;
+  known.push_back(g.copied.window);
+  for (const auto& c : g.cursors) known.push_back(c->window);
+  std::erase_if(known, [](const CursorFingerprint& mark) { return mark.length == 0; });
+  std::ranges::sort(known, {}, &CursorFingerprint::end);
   uint64_t intact = 0;
   char bytes[kWindowMax];
-  for (const CursorFingerprint& mark : g.marks) {
+  for (const CursorFingerprint& mark : known) {
     PH_ASSIGN(const size_t read, file->read_at(mark.end - mark.length, bytes, mark.length));
     if (CursorFingerprint::of(mark.end, {bytes, read}) != mark) break;
     intact = mark.end;

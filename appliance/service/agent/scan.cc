@@ -492,8 +492,8 @@ bool Scanner::verify(Generation& g, const port::FileStat& stat) {
     replaced(g, stat);
     return false;
   }
-  if (*verdict == Verdict::power_cut && stat.size < g.copied.end()) {
-    outlived_by_copy(parts_, g, stat).seen_in_scan = scan_;
+  if (*verdict == Verdict::power_cut && intact->value_or(stat.size) < g.copied.end()) {
+    outlived_by_copy(parts_, g, stat, intact->value_or(stat.size)).seen_in_scan = scan_;
     return false;
   }
   if (*verdict == Verdict::power_cut) {

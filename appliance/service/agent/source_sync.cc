@@ -12,6 +12,7 @@ namespace {
 
 constexpr size_t kRoundFilesMax = 64;
 constexpr size_t kSweptPerRound = 256;  // on average
+constexpr Duration kMarksPause = 2s;    // without syncs: the marks then cover a minute
 
 bool needs_sync(const Generation& g) {
   const bool has_name = g.state == GenerationState::live || g.state == GenerationState::retiring;
@@ -42,7 +43,14 @@ bool targets_keep_up(const Generation& g, uint64_t earlier_size) {
 }  // namespace
 
 void SourceSync::schedule() {
-  if (parts_.options.sync > Duration::zero()) timer_->start(parts_.options.sync, [this] { begin_round(); });
+  if (parts_.options.sync > Duration::zero()) return timer_->start(parts_.options.sync, [this] { begin_round(); });
+  timer_->start(kMarksPause, [this] {
+    if (!parts_.running) return;
+    each_candidate([this](Generation& g) {
+      if (needs_sync(g)) mark_without_sync(parts_, g);
+    });
+    schedule();
+  });
 }
 
 /// Visits the files that have changed or are undecided. The others take part less often the more there are, so the
@@ -68,7 +76,6 @@ void SourceSync::begin_round() {
       // The previous round may have left out a delivered file, which then ended at its last mark.
       const uint64_t known = std::max(g.synced, g.marks.empty() ? 0 : g.marks.back().end);
       const bool omits =
-          parts_.options.tail.enabled() &&
           mark_instead_of_sync(parts_, g, targets_keep_up(g, earlier.contains(g.id) ? earlier.at(g.id) : known));
       if (omits) {
         sizes_[g.id] = g.size;

@@ -17,7 +17,7 @@ class SourceSync {
  public:
   explicit SourceSync(Parts& parts) : parts_(parts), timer_(parts.loop.make_timer()) {}
 
-  /// Schedules the next round, unless syncs are turned off. Rounds end when the agent stops.
+  /// Schedules the next round, which only adds marks if syncs are turned off. Rounds end when the agent stops.
   void schedule();
 
  private:

@@ -8,6 +8,7 @@
 #include "codec/event/passed_over.h"
 #include "service/agent/agent_source.h"
 #include "service/agent/conversions.h"
+#include "service/agent/file_marks.h"
 #include "service/agent/ledger.h"
 #include "service/agent/reserved_positions.h"
 #include "service/agent/retirement.h"
@@ -24,6 +25,10 @@ constexpr Duration kCopyTurn = 10ms;
 constexpr Duration kCopyAtStop = 1s;  // for files that a start can find again
 constexpr size_t kWokenPerRound = 64;
 constexpr uint64_t kUnsyncedCopyMax = uint64_t{32} << 20;
+
+bool may_copy(const Parts& parts) {
+  return parts.options.data_level() >= DataLevel::v0_3_0;
+}
 
 /// Returns the first position that the target may need again.
 uint64_t needed_from(const Cursor& c) {
@@ -82,7 +87,7 @@ void TailCopier::hurry(Generation& g) {
 void TailCopier::copy_now(Generation& g) {
   const auto it = watched_.find(g.id);
   if (it == watched_.end() || !parts_.running || !lines_wait(g) || caught_up(g)) return;
-  if (parts_.options.tail.enabled() && !refusal_) {
+  if (may_copy(parts_) && !refusal_) {
     Cursor& c = place_cursor(g, it->second);
     const SourceReader::Outcome outcome = parts_.reader->read(c, limits::kBlockBytesMax);
     if (outcome.read) (void)advance(g, c, outcome);  // after a failure, the next turn reports it
@@ -122,7 +127,7 @@ void TailCopier::examine(StreamId id) {
       if (ignored_for(*c) >= kCopyRound && pause_positions(*c)) parts_.ledger->touch(*c);
     note_size(*g);
     enqueue(*g, watched);
-    unprotected_ += !parts_.options.tail.enabled() && g->state == GenerationState::draining && !g->in_archive();
+    unprotected_ += !may_copy(parts_) && g->state == GenerationState::draining && !g->in_archive();
   }
   if (watched.queued) return;
   if (!waits || (lagging && caught_up(*g))) awake_.erase(id);
@@ -166,7 +171,7 @@ void TailCopier::note_size(Generation& g) {
 }
 
 void TailCopier::enqueue(const Generation& g, Watched& watched) {
-  if (watched.queued || g.unreadable || !parts_.options.tail.enabled() || caught_up(g)) return;
+  if (watched.queued || g.unreadable || !may_copy(parts_) || caught_up(g)) return;
   watched.queued = true;
   g.state == GenerationState::draining ? queue_.push_front(g.id) : queue_.push_back(g.id);
   if (!refusal_ && !turn_timer_->pending()) turn_timer_->start({}, [this] { turn(); });
@@ -196,7 +201,7 @@ void TailCopier::copy_next() {
   queue_.pop_front();
   Watched& watched = watched_.at(id);
   Generation* const g = parts_.table->find(id);
-  const bool due = g && lines_wait(*g) && !caught_up(*g) && parts_.options.tail.enabled();
+  const bool due = g && lines_wait(*g) && !caught_up(*g) && may_copy(parts_);
   const Result<bool> more = due ? copy_block(*g, place_cursor(*g, watched)) : false;
   if (!more) refusal_ = more.error();
   watched.queued = !more || *more;
@@ -239,6 +244,7 @@ Result<bool> TailCopier::copy_block(Generation& g, Cursor& c) {
 
 Result<> TailCopier::advance(Generation& g, Cursor& c, const SourceReader::Outcome& outcome) {
   PH_TRY(store(g, c, outcome));
+  mark_before_unsynced(parts_, c, g.copied.end());
   c.read = g.copied.end();
   c.read_window = g.copied.window;
   c.in_oversize = outcome.read && outcome.read->in_oversize;

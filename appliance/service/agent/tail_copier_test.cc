@@ -12,7 +12,8 @@ struct TailBench : test::AgentBench {
   explicit TailBench(uint64_t seed = 1) : AgentBench(seed) {
     options.mode = settings::AgentMode::tail;
     options.rescan_interval = 2s;
-    options.tail = {.directory = "/data/tail", .enabled = [] { return true; }, .descriptors_max = 1000};
+    options.tail = {.directory = "/data/tail", .descriptors_max = 1000};
+    options.data_level = [] { return DataLevel::v0_3_0; };
     files.make_directories("/data").value();
     files.make_durable("/data");
   }
@@ -113,8 +114,9 @@ TEST(TailCopier, an_oversize_line_of_a_copy_becomes_a_dead_letter) {
 
 TEST(TailCopier, the_copy_has_the_lines_that_a_power_cut_takes_from_the_file) {
   TailBench b;
-  b.append("x.log", numbered("a", 0, 100));
   b.start();
+  b.lag(numbered("a", 0, 100));
+  b.pass(2s, false);
   b.lag(numbered("b", 0, 100));
   b.kill();
   b.files.shrink(b.at("x.log"), 800);
