@@ -269,6 +269,7 @@ port::WriteBatch AgentSource::advance_entries(StreamId stream, uint64_t settled,
   settle(*c, settled, events, 0);
   c->far = c->far_own = c->settled;  // a sink of this node is the end of the way
   Generation& g = *c->generation;
+  if (wants_far()) parts_.retirement->consider(g);
   if (!g.stored) entries.put(generation_key(g.id), encode(Ledger::record_of(g)));
   if (!g.stored && g.has_reading) entries.put(reading_key(g.id), encode(Conversions::record_of(g)));
   if (g.marks_stored) entries.put(marks_key(g.id), encode_marks(g));  // the ledger may write them later than this

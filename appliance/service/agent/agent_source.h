@@ -7,6 +7,7 @@
 // dead_lettered + queued is therefore true at any time and after any crash.
 #pragma once
 
+#include <algorithm>
 #include <optional>
 #include <string>
 #include <vector>
@@ -106,5 +107,13 @@ class AgentSource : public port::EventSource {
   std::move_only_function<void(StreamId)> on_closed_;
   bool waking_ = false;
 };
+
+/// Returns true if settled lines of the file wait for a far acknowledgement.
+inline bool awaits_far(const Generation& g) {
+  return std::ranges::any_of(g.cursors, [](const auto& c) { return c->source->wants_far() && c->far < c->settled; });
+}
+inline bool all_acknowledged(const Generation& g) {
+  return all_settled(g) && !awaits_far(g);
+}
 
 }  // namespace ph::agent

@@ -125,12 +125,12 @@ void Retirement::consider(Generation& g) {
       Instant now = parts_.loop.now();
       Instant due =
           g.first_seen + (g.size > 0 ? parts_.options.rotate_age : parts_.options.rotate_age * kEmptyAgeFactor);
-      if (g.size > parts_.options.rotate_size.value || (g.overdue && g.size > 0 && all_settled(g))) due = now;
+      if (g.size > parts_.options.rotate_size.value || (g.overdue && g.size > 0 && all_acknowledged(g))) due = now;
       if (g.size > 0 || due <= now) schedule(g, std::max({due, g.not_before, now}) - now);
       return;
     }
     case GenerationState::retiring:
-      if (!all_settled(g))
+      if (!all_acknowledged(g))
         unacknowledged_[g.group].insert(g.id);
       else if (g.verified)
         schedule(g, parts_.options.delete_grace);
@@ -180,7 +180,7 @@ bool Retirement::too_many_waiting(const Generation& g) {
   if (group == unacknowledged_.end()) return false;
   std::erase_if(group->second, [this](StreamId id) {
     const Generation* other = parts_.table->find(id);
-    return !other || other->state != GenerationState::retiring || all_settled(*other);
+    return !other || other->state != GenerationState::retiring || all_acknowledged(*other);
   });
   if (!group->second.empty()) return group->second.size() >= kGroupWaitingMax;
   unacknowledged_.erase(group);
@@ -196,7 +196,7 @@ void Retirement::step_live(Generation& g) {
     note_refusal(std::string(kHiddenDirectory), *no_hidden_directory_);
     return hold(g, no_hidden_directory_->to_string(), kBackoffMax);
   }
-  if (!(g.overdue && all_settled(g)) && too_many_waiting(g)) {
+  if (!(g.overdue && all_acknowledged(g)) && too_many_waiting(g)) {
     // The files of a long backlog take turns, so that their retries together cost no more than those of a short one.
     const auto turns = static_cast<int>(1 + parts_.table->group_size(g.group) / kRetriedMax);
     hold(g, "too many rotated files wait for acknowledgement", turns * kBackoffMax);
@@ -205,7 +205,7 @@ void Retirement::step_live(Generation& g) {
     return;
   }
   g.state = GenerationState::retiring;
-  if (!all_settled(g)) unacknowledged_[g.group].insert(g.id);
+  if (!all_acknowledged(g)) unacknowledged_[g.group].insert(g.id);
   parts_.ledger->touch(g);
   parts_.ledger->when_durable([this, id = g.id] { rename_away(id); });
 }
@@ -291,7 +291,7 @@ bool Retirement::proven_free(Generation& g, port::File& file) {
 }
 
 void Retirement::step_retiring(Generation& g) {
-  if (!g.in_hidden() || !g.verified || !all_settled(g)) return;  // settling, growing and renaming come back here
+  if (!g.in_hidden() || !g.verified || !all_acknowledged(g)) return;  // each of these changes comes back here
   if (!stored_to_end(g)) return schedule(g, std::max<Duration>(parts_.options.flush * 2, kBackoffMin));
   if (!g.former.empty())
     return hold(g, "lines wait for target " + g.former.front().name + ", which its route no longer has", kNoProofRetry);
@@ -364,8 +364,7 @@ void Retirement::step_draining(Generation& g) {
     return schedule(g, kDrainPoll);
   }
   const bool copied = parts_.copier->caught_up(g);
-  const auto awaits_far = [](const auto& c) { return c->source->wants_far() && c->far < c->settled; };
-  if (!copied && (!all_settled(g) || (parts_.tails(g) && std::ranges::any_of(g.cursors, awaits_far)))) return again();
+  if (!copied && (!all_settled(g) || (parts_.tails(g) && awaits_far(g)))) return again();
   port::Lease lease = file.take_lease();
   bool quiet = lease == port::Lease::unsupported && parts_.loop.now() - g.drained_since > kNoProofDrain;
   if (lease == port::Lease::held || (lease == port::Lease::unsupported && !quiet)) return again();
@@ -430,7 +429,7 @@ void Retirement::step_ended(Generation& g) {
   if (parts_.loop.now() < g.kept_until && parts_.table->group_size(g.group) <= kGroupKeptMax)
     return schedule(g, g.kept_until - parts_.loop.now());
   for (const auto& c : g.cursors) {
-    if (c->settled < *c->end) return;
+    if (c->settled < *c->end || (c->source->wants_far() && c->far < g.copied.end())) return;
     if (!parts_.ledger->settled_at(*c, *c->end) || !parts_.ledger->released_at(*c, g.copied.end()))
       return schedule(g, std::max<Duration>(parts_.options.flush * 2, kBackoffMin));
   }
