@@ -106,6 +106,15 @@ def add_history(net: Net, node: Node, amounts: dict[str, int]) -> None:
     add_files(node.source_dir / "minutes", amounts["files"])
 
 
+def deliver_locally(node: Node, files: int) -> None:
+    """The target that works has got the source files during the outage, not in the measured time."""
+    for age, path in enumerate(sorted((node.source_dir / "minutes").iterdir(), reverse=True)):
+        os.utime(path, (time.time() - 60 * age,) * 2)
+    node.start(600)
+    wait_until(lambda: len(readers.lines_so_far(node.events_dir, "minutes")) == files, 900, node.status)
+    node.stop()
+
+
 def megabytes(node: Node, field: str) -> float:
     return int(re.search(rf"{field}:\s+(\d+)", pathlib.Path(f"/proc/{node.pid}/status").read_text())[1]) * 1024 / 1e6
 
@@ -153,6 +162,9 @@ def compare(asked: argparse.Namespace) -> list[str]:
         new, old = nodes = [make_node(net, name, far, asked.also_local) for name in ("new", "old")]
         add_history(net, new, dict.fromkeys(PARTS, 1))
         add_history(net, old, amounts)
+        if asked.also_local:
+            deliver_locally(new, 1)
+            deliver_locally(old, amounts["files"])
         add_chunks(old, amounts["chunks"], asked.chunks_a_day)
         for node in nodes:
             stack.enter_context(memory_limit(node))
