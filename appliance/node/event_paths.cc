@@ -100,10 +100,8 @@ Result<> EventPaths::open_agent() {
 }
 
 void EventPaths::measure_agent() {
-  const uint64_t files = agent_->stats().generations;
-  *ports_.broker.agent_bytes = files * kTrackedFileBytes;
-  // stats() visits each file.
-  agent_timer_->start(2s + std::chrono::milliseconds(files / 4), [this] { measure_agent(); });
+  *ports_.broker.agent_bytes = agent_->tracked_files() * kTrackedFileBytes;
+  agent_timer_->start(2s, [this] { measure_agent(); });
 }
 
 void EventPaths::open_tap() {

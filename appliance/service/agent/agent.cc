@@ -65,6 +65,7 @@ class AgentImpl : public Agent {
   void start() override;
   void stop(port::Task done) override;
   AgentStats stats() const override;
+  size_t tracked_files() const override { return table_.size(); }
   TailStats tail_stats() const override {
     TailStats out = parts_.tail_stats;
     out.tail_copy_bytes = copy_files_.bytes();

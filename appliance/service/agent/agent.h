@@ -250,6 +250,8 @@ class Agent {
   /// Hands out nothing more and writes everything down; `done` runs on the loop once that is on disk.
   virtual void stop(port::Task done) = 0;
   virtual AgentStats stats() const = 0;
+  /// Returns stats().generations without a visit to each file.
+  virtual size_t tracked_files() const = 0;
   virtual TailStats tail_stats() const = 0;
   virtual SkippedFiles skipped() const = 0;
   virtual std::vector<AgentAlarm> alarms() const = 0;

@@ -83,6 +83,45 @@ TEST_F(BacklogsTest, a_deleted_file_is_counted_and_a_renamed_one_is_delivered) {
   EXPECT_EQ(b.puller().source.counters().dropped_bytes, kLine);
 }
 
+TEST_F(BacklogsTest, a_file_grows_in_its_place_while_many_wait_for_far_acknowledgements) {
+  b.options.routes[0].targets[0].wants_far = true;
+  b.options.rotate_age = 1s;
+  b.start();
+  for (int n = 0; n < 100; ++n) {
+    b.append("c.log", test::numbered("L", n, 1));
+    b.pass(1500ms);
+  }
+  EXPECT_EQ(b.far().lines, expected(100));
+  EXPECT_EQ(b.left().size(), 65U);
+  for (const auto& [stream, has] : b.far().has) b.puller().source.far_advanced(stream, has.size());
+  b.pass(90s);
+  EXPECT_TRUE(b.left().empty());
+}
+
+TEST_F(BacklogsTest, scans_omit_old_waiting_files_until_they_find_a_change_without_a_notification) {
+  b.options.mode = settings::AgentMode::tail;
+  b.options.rescan_interval = 1s;
+  write(0, 1100);
+  b.start();
+  const auto lines_after_scan = [this] {
+    b.loop.advance(1s);
+    return unread() / kLine;
+  };
+  write(0, 1);
+  EXPECT_EQ(lines_after_scan(), 1100U);
+  EXPECT_EQ(lines_after_scan(), 1100U);
+  EXPECT_EQ(lines_after_scan(), 1101U) << "the rest has a limit";
+  write(1, 1);
+  write(1099, 1);
+  EXPECT_EQ(lines_after_scan(), 1103U) << "a young file has changed";
+  write(2, 1);
+  b.watcher->overflow();
+  EXPECT_EQ(unread() / kLine, 1104U);
+  b.files.unlink(b.at("c/f3")).value();
+  b.pass(10s, false);
+  EXPECT_EQ(b.agent->stats().dropped_bytes, kLine);
+}
+
 TEST_F(BacklogsTest, a_waiting_file_is_synced) {
   b.options.sync = 1s;
   write(0, 300);

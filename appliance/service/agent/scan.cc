@@ -19,7 +19,8 @@
 namespace ph::agent {
 namespace {
 
-constexpr size_t kTreeDirectoriesMax = 50'000;  // more: reported, and not entered
+constexpr size_t kTreeDirectoriesMax = 50'000;                // more: reported, and not entered
+constexpr auto kWrittenBackAfter = std::chrono::minutes(10);  // by the kernel
 
 }  // namespace
 
@@ -106,11 +107,16 @@ Result<> Scanner::scan_all() {
   reports_.begin_scan();
   Result<> scanned = parts_.tree.open();
   if (scanned && has_root) scanned = scan_directory("");
+  std::set<std::string> resting;
   if (scanned) {
     added_ = directories_;
     added_.erase("");
     for (const std::string& directory : watched_) {
-      const auto known = backlogs_.omits_listing(directory) ? files_in_place(parts_, directory) : std::nullopt;
+      auto known = resting_.instead_of_listing(directory);
+      if (known)
+        resting.insert(directory);
+      else if (backlogs_.omits_listing(directory))
+        known = files_in_place(parts_, directory);
       if (!known) continue;
       added_.erase(directory);
       for (const auto& [name, stat] : *known) found_named(directory, name, stat);
@@ -122,7 +128,7 @@ Result<> Scanner::scan_all() {
   trees_.end_scan();
   create_fresh();
   if (!parts_.running) find_what_was_in_flight();
-  check_absent();
+  check_absent(resting);
   return {};
 }
 
@@ -202,13 +208,16 @@ Result<> Scanner::scan_directory(const std::string& directory) {
   }
   size_t from = fresh_.size();
   const auto opened = parts_.tree.directory(directory);
+  RestingDirectories::Listing listing = resting_.begin_listing(directory);
   const auto visit = [&](const port::DirectoryEntry& entry) {
+    std::optional<port::FileStat> stat;
     if (entry.kind == port::FileKind::directory)
       found_directory(**opened, directory, entry.name);
     else if (entry.kind == port::FileKind::regular)
-      scan_entry(**opened, directory, entry.name);
+      stat = scan_entry(**opened, directory, entry.name);
     else
       found_other(directory, entry.name, entry.kind);
+    resting_.add(listing, entry.name, stat);
     if (fresh_.size() <= from + Backlogs::kWindow) return;
     backlogs_.take(fresh_, from, fresh_inodes_, true);
     from = fresh_.size();
@@ -217,16 +226,20 @@ Result<> Scanner::scan_directory(const std::string& directory) {
   backlogs_.take(fresh_, std::min(from, fresh_.size()), fresh_inodes_, true);
   const bool removed = !listed && listed.error().code == port::file_errors::not_found;
   backlogs_.end_listing(directory, removed || (listed && !unlisted_.contains(directory)));
+  if (listed && !directory.empty()) resting_.end_listing(directory, std::move(listing));
   return listed;
 }
 
-void Scanner::scan_entry(port::Directory& opened, const std::string& directory, const std::string& name) {
+std::optional<port::FileStat> Scanner::scan_entry(port::Directory& opened, const std::string& directory,
+                                                  const std::string& name) {
   auto stat = opened.stat(name);
   if (!stat) {
     unlisted_.insert(directory);  // an entry that cannot be read is not absent
-    return reports_.unreadable(directory, name, stat.error());
+    reports_.unreadable(directory, name, stat.error());
+    return std::nullopt;
   }
   if (*stat && (*stat)->kind == port::FileKind::regular) found_named(directory, name, **stat);
+  return *stat;
 }
 
 /// Passes a regular file on to found(), unless its name excludes it. A known file is followed under any name, because
@@ -273,6 +286,7 @@ void Scanner::on_events(const std::vector<port::Watcher::Event>& events) {
     if (e.overflow) {
       ++parts_.stats.overflows;
       log_warn("notifications_lost", {{"directory", parts_.options.dir}});
+      resting_.clear();
       rescan();
       return;
     }
@@ -286,6 +300,7 @@ void Scanner::on_events(const std::vector<port::Watcher::Event>& events) {
 }
 
 void Scanner::look(const std::string& directory, const std::string& name) {
+  resting_.notified(directory, name);
   if (name.empty()) {  // the directory itself went or was moved, and its watch with it; another may have its name now
     watched_.erase(directory);
     // Add the watch before listing the directory, so that no new file is missed.
@@ -513,6 +528,9 @@ bool Scanner::verify(Generation& g, const port::FileStat& stat) {
     g.boot = parts_.boot;
     parts_.ledger->touch(g);
   }
+  // A start does not sync the files of a long outage again.
+  if (stat.size == g.size && parts_.loop.wall_now() - from_unix_ms(stat.modified_ns / 1'000'000) > kWrittenBackAfter)
+    g.synced = stat.size;
   // New bytes of a copy are compared first.
   g.size = g.proven = g.copy ? std::min(g.size, stat.size) : stat.size;
   for (auto& c : g.cursors) {

@@ -14,6 +14,7 @@
 #include <deque>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <unordered_map>
@@ -24,6 +25,7 @@
 #include "service/agent/copy_watch.h"
 #include "service/agent/file_reports.h"
 #include "service/agent/generation_table.h"
+#include "service/agent/resting_directories.h"
 #include "service/agent/tree_selection.h"
 
 namespace ph::agent {
@@ -69,7 +71,8 @@ class Scanner {
   void scan_added();
   void found_directory(port::Directory& opened, const std::string& directory, const std::string& name);
   Result<> scan_directory(const std::string& directory);
-  void scan_entry(port::Directory& opened, const std::string& directory, const std::string& name);
+  std::optional<port::FileStat> scan_entry(port::Directory& opened, const std::string& directory,
+                                           const std::string& name);
   void found_named(const std::string& directory, const std::string& name, const port::FileStat& stat);
   void found_other(const std::string& directory, const std::string& name, port::FileKind kind);
   void add_directory(const std::string& directory);
@@ -87,7 +90,7 @@ class Scanner {
   void begin_anew(Generation& g, const port::FileStat& stat);
   void find_what_was_in_flight();
   void look_around(const std::string& directory);
-  void check_absent();
+  void check_absent(const std::set<std::string>& resting);
   void check_displaced();
   /// The descriptor of the file has no link left, or another file has its inode.
   void gone(Generation& g);
@@ -111,6 +114,7 @@ class Scanner {
   TreeSelection trees_;
   FileReports reports_;
   Backlogs backlogs_;
+  RestingDirectories resting_{parts_};
   std::set<std::string> added_;  // directories that scan_added() lists
   std::vector<std::pair<StreamId, port::FileStat>> grown_copies_;
   std::set<std::string> around_;                                      // directories that are about to be listed

@@ -12,6 +12,7 @@
 namespace ph::agent {
 
 void Scanner::lost(Generation& g) {
+  resting_.notified(g.directory, g.name);
   if (g.state == GenerationState::draining) {
     if (!g.file) return parts_.table->end(g);
     g.unreadable = true;  // its next step reads again
@@ -53,12 +54,14 @@ void Scanner::gone(Generation& g) {
   parts_.table->end(g);
 }
 
-void Scanner::check_absent() {
+void Scanner::check_absent(const std::set<std::string>& resting) {
   std::vector<Generation*> absent;
   parts_.table->each([&](Generation& g) {
+    if (resting.contains(g.directory)) return;
     bool there = g.seen_in_scan == scan_ || (unlisted_.contains(g.directory) && !is_deleted(parts_, g));
     if (!there && (g.state == GenerationState::live || g.state == GenerationState::retiring)) absent.push_back(&g);
   });
+  if (!absent.empty()) resting_.clear();  // they may be in any directory
   Instant now = parts_.loop.now();
   for (Generation* g : absent) {
     if (g->absences++ == 0) g->absent_since = now;
