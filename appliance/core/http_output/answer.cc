@@ -140,6 +140,17 @@ void read_partial_success(const http::Response& response, uint64_t events, Answe
     to.discarded = partial.rejected;
 }
 
+/// Returns true for a web page or a text, as a login portal or the wrong port sends it with status 200. Loki answers
+/// without a body, and OTLP servers with protobuf or JSON, which some of them label as text.
+bool is_for_people(const http::Response& response) {
+  const ByteView type = response.fields.single("Content-Type");
+  const size_t first = response.body.find_first_not_of(" \t\r\n");
+  if (first == std::string::npos || type.contains("protobuf") || response.body[first] == '{') return false;
+  // Each such protobuf message has a control character: the tag of a field, or a length of zero.
+  return std::ranges::none_of(response.body,
+                              [](unsigned char c) { return c < ' ' && !ByteView("\t\r\n").contains(c); });
+}
+
 }  // namespace
 
 std::optional<Duration> parse_retry_after(ByteView value, WallTime now) {
@@ -171,6 +182,12 @@ Answer read_answer(Format format, const http::Response& response, uint64_t event
   Answer out;
   out.outcome = outcome_of(response.status);
   if (out.outcome == Outcome::accepted) {
+    // The events are not at fault, so they wait in their order and never become dead letters.
+    if ((format == Format::otlp || format == Format::loki) && is_for_people(response))
+      return {.outcome = Outcome::busy,
+              .reason = reason_of(response.status, format == Format::otlp
+                                                       ? "a text, not a response of OTLP; check the address"
+                                                       : "a text, not a response of Loki; check the address")};
     if (format == Format::elasticsearch) read_bulk(response, events, out);
     if (format == Format::otlp) read_partial_success(response, events, out);
     return out;
