@@ -73,6 +73,14 @@ Result<std::vector<std::string>> routes_of(port::Files& files, const std::string
   return routes;
 }
 
+/// Leaves only the status of an HTTP server's refusal. Its body can quote the event, and viewers may not read events.
+void hide_response_bodies(std::vector<dead_letter::Found>& letters) {
+  for (dead_letter::Found& found : letters) {
+    std::string& reason = found.letter.reason;
+    reason.resize(std::min(reason.size(), reason.find(": ", reason.find("HTTP "))));
+  }
+}
+
 }  // namespace
 
 std::string retry_log_name(std::string_view route, std::string_view target) {
@@ -173,6 +181,7 @@ void DeadLetterService::list(const http::ExchangePtr& exchange) {
   };
   parts_.disk.run([listed, job] { listed->outcome = job(); },
                   [listed, exchange] {
+                    if (exchange->caller().role != http::Role::administrator) hide_response_bodies(listed->letters);
                     if (listed->outcome)
                       exchange->respond(200, letters_json(listed->letters, listed->more, listed->stray));
                     else
