@@ -83,6 +83,17 @@ const Table<PskIdentity>& psk_identity_table() {
   return table;
 }
 
+Key<Jwt> jwks_url_key() {
+  Key<Jwt> key =
+      text("jwks_url", &Jwt::jwks_url,
+           "URL of a JSON Web Key Set. The node stores the last set, and uses it while the server is unreachable.")
+          .like("\"https://login.example/.well-known/jwks.json\"");
+  key.show = [](const Jwt& jwt) {
+    return jwt.jwks_url.empty() ? std::string() : in_quotes(without_query(jwt.jwks_url));
+  };
+  return key;
+}
+
 const Table<Jwt>& jwt_table() {
   static const Table<Jwt> table(
       "broker.jwt", false,
@@ -99,9 +110,7 @@ const Table<Jwt>& jwt_table() {
           text("public_key_file", &Jwt::public_key_file, "PEM file with an RSA or P-256 public key.")
               .like("\"/etc/posthouse/jwt.pem\""),
           text("jwks_file", &Jwt::jwks_file, "File with a JSON Web Key Set.").like("\"/etc/posthouse/jwks.json\""),
-          text("jwks_url", &Jwt::jwks_url,
-               "URL of a JSON Web Key Set. The node stores the last set, and uses it while the server is unreachable.")
-              .like("\"https://login.example/.well-known/jwks.json\""),
+          jwks_url_key(),
           text("jwks_ca", &Jwt::jwks_ca, "With https: file with the certificates of trusted authorities (PEM)."),
           duration<Jwt, Duration>(
               "jwks_refresh", &Jwt::jwks_refresh, 1s, std::chrono::hours(24),

@@ -22,7 +22,7 @@ std::string marked(std::string_view name, const std::string& text) {
   if (name == "upstream.headers") return text.substr(0, text.find(':')) + ": " + mark;
   if (name == "upstream.proxy") return without_login(text);
   const size_t scheme = text.find("://");
-  const bool is_url = name.starts_with("upstream.addresses") || name == "system.proxy" || name.ends_with(".url");
+  const bool is_url = name.starts_with("upstream.addresses") || name == "system.proxy" || name.ends_with("url");
   if (!is_url || scheme == text.npos) return text;
   std::string url = without_query(text);
   const size_t user = scheme + 3, at = url.rfind('@', name == "system.proxy" ? url.npos : url.find('/', user));

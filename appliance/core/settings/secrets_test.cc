@@ -65,6 +65,13 @@ TEST(Secrets, of_a_url_end_before_its_host) {
   EXPECT_TRUE(write_settings(running).contains("http://(secret)@proxy:1"));
 }
 
+TEST(Secrets, include_the_query_of_a_key_set) {
+  EXPECT_TRUE(without_secrets("broker.jwt.jwks_url = 'https://host/keys?token=XX'").contains("keys?(secret)"));
+  Settings running;
+  running.broker.jwt.emplace().jwks_url = "https://host/keys?token=XX";
+  EXPECT_TRUE(write_settings(running).contains("keys?(secret)"));
+}
+
 TEST(Secrets, include_each_key_that_a_running_node_hides) {
   for (const TableInfo& table : schema())
     for (const KeyInfo& key : table.keys) {
