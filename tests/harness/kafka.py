@@ -12,6 +12,7 @@ from harness.waiting import patience
 
 PRODUCE, METADATA, SASL_HANDSHAKE, API_VERSIONS, SASL_AUTHENTICATE = 0, 3, 17, 18, 36
 # Error codes of the protocol. TRANSPORT makes the mock close the connection.
+CORRUPT_MESSAGE = 2
 TRANSPORT, UNKNOWN_TOPIC, NOT_LEADER, TIMED_OUT, TOO_LARGE, NOT_ENOUGH_REPLICAS, AUTHENTICATION_FAILED = -195, 3, 6, 7, 10, 19, 58
 
 

@@ -83,6 +83,15 @@ def test_duplicates_after_a_crash_are_counted_and_have_one_identity(net, cluster
     assert edge.total("maybe_duplicate") == 2
 
 
+def test_a_batch_that_was_damaged_on_its_way_is_sent_again(net, cluster):
+    edge = edge_to(net, cluster)
+    cluster.fail_requests(*[kafka.CORRUPT_MESSAGE] * 3)
+    append(edge.source_dir / "a.log", text_of(list("abcd")))
+    edge.start()
+    wait_total(edge, "delivered", 4)
+    assert cluster.values("a") == list("abcd")
+
+
 def test_a_refusal_costs_one_line(net, cluster):
     edge = edge_to(net, cluster, message_max="2KiB")
     cluster.fail_requests(*[kafka.TOO_LARGE] * 3)  # for four lines, for two, and for one

@@ -21,7 +21,6 @@ Outcome outcome_of(rd_kafka_resp_err_t error) {
       return Outcome::stored;
     case RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE:
     case RD_KAFKA_RESP_ERR_RECORD_LIST_TOO_LARGE:
-    case RD_KAFKA_RESP_ERR_INVALID_MSG:
     case RD_KAFKA_RESP_ERR_INVALID_RECORD:
     case RD_KAFKA_RESP_ERR_INVALID_TIMESTAMP:
       return Outcome::refused;
@@ -34,7 +33,7 @@ Outcome outcome_of(rd_kafka_resp_err_t error) {
     case RD_KAFKA_RESP_ERR_UNSUPPORTED_COMPRESSION_TYPE:
     case RD_KAFKA_RESP_ERR_POLICY_VIOLATION:
       return Outcome::no_topic;
-    default:
+    default:  // also INVALID_MSG, which is CORRUPT_MESSAGE in Kafka: a batch that was damaged on its way
       return Outcome::interrupted;
   }
 }
