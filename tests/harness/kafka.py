@@ -61,7 +61,8 @@ class Cluster:
 class Gate:
     """Adds TLS and SASL/PLAIN to a cluster with one broker, as kafka.apache.org/protocol describes them."""
 
-    def __init__(self, cluster, cert, key, login):
+    def __init__(self, cluster, cert, key, login, refusal=b"wrong"):
+        self.refusal = refusal
         self.inner, self.login = int(cluster.addresses[0].rsplit(":", 1)[1]), login
         self.context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         self.context.load_cert_chain(cert, key)
@@ -88,7 +89,8 @@ class Gate:
                     response = request[4:8] + struct.pack(">hih", 0, 1, 5) + b"PLAIN"
                 elif api == SASL_AUTHENTICATE:
                     admitted = request.endswith(b"\0" + "\0".join(self.login).encode())
-                    response = request[4:8] + struct.pack(">hh5si", 0 if admitted else AUTHENTICATION_FAILED, 5, b"wrong", 0)
+                    response = request[4:8] + struct.pack(">hh", 0 if admitted else AUTHENTICATION_FAILED, len(self.refusal))
+                    response += self.refusal + struct.pack(">i", 0)
                 elif api == API_VERSIONS or admitted:
                     broker.sendall(struct.pack(">i", len(request)) + request)
                     response = self.rewritten(api, version, frame(from_broker))

@@ -1,5 +1,6 @@
 """protocol = "kafka" (docs/outputs.md), with the mock cluster of librdkafka. kcat reads the records."""
 import collections
+import ctypes
 import json
 import subprocess
 
@@ -139,6 +140,19 @@ def test_tls_and_sasl(net, program, tmp_path):
         password.write_text("right\n")
         wait_total(edge, "delivered", 1)
         assert cluster.values("a") == ["line"] and "right" not in edge.log(whole=True)
+    finally:
+        gate.end()
+        cluster.end()
+
+
+def test_a_refused_scram_login_names_a_library_that_kafka_4_refuses(net, program, tmp_path):
+    cluster, authority = kafka.Cluster(), Authority(program, tmp_path / "pki")
+    gate = kafka.Gate(cluster, *authority.issue("broker"), ("gw", "right"), b"invalid credentials with SASL mechanism SCRAM-SHA-512")
+    try:
+        edge = edge_to(net, cluster, addresses=[f"kafkas://127.0.0.1:{gate.port}"], ca=authority.ca, username="gw",
+                       password="right", sasl="scram-sha-512")
+        edge.start().wait_log("invalid credentials")
+        assert ("install 2.6.1" in edge.log(whole=True)) == (ctypes.CDLL("librdkafka.so.1").rd_kafka_version() < 0x02060100)
     finally:
         gate.end()
         cluster.end()

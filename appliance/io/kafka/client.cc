@@ -100,6 +100,16 @@ std::vector<std::pair<const char*, std::string>> properties_of(const port::Kafka
   return out;
 }
 
+/// Before 2.6.1 the library repeats its SCRAM nonce (librdkafka#4895), which Kafka 4 reports as invalid credentials.
+std::string error_text(rd_kafka_event_t* event) {
+  constexpr int kCorrectNonceSince = 0x02060100;
+  std::string text = rd_kafka_event_error_string(event);
+  if (rd_kafka_version() >= kCorrectNonceSince || !text.contains("SCRAM") || !text.contains("invalid credentials"))
+    return text;
+  return text.substr(0, text.find(" (after ")) + "; librdkafka " + rd_kafka_version_str() +
+         " fails SCRAM at Kafka 4 even with the right password: install 2.6.1 or later, or use the portable archive";
+}
+
 }  // namespace
 
 class KafkaClient::Producer final : public port::KafkaProducer {
@@ -181,7 +191,7 @@ class KafkaClient::Producer final : public port::KafkaProducer {
     if (rd_kafka_event_error(event) == RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN) return handler_.on_state(false);
     std::array<char, 512> text{};
     if (rd_kafka_fatal_error(handle_, text.data(), text.size()) == RD_KAFKA_RESP_ERR_NO_ERROR)
-      return handler_.on_error(rd_kafka_event_error_string(event));
+      return handler_.on_error(error_text(event));
     if (!std::exchange(ended_, true)) handler_.on_end(text.data());
   }
 
