@@ -92,7 +92,7 @@ class Intake : public commit::Participant {
   /// Returns true if the disk of the logs has space for new events.
   bool room() const { return options_.room(); }
   /// Holds the stream for kRetryAfter.
-  void hold_for_retry(const link::StreamKey& key, std::string_view reason, bool staging_full = false);
+  void hold_for_retry(const link::StreamKey& key, std::string_view reason, bool staging_full);
   /// Stores a staged batch (in the format of take()) for the present sessions of its stream. `with` is part of the same
   /// commit. `done` gets false if that failed; the stream is then held, and the caller retries.
   void publish(const link::StreamKey& key, const std::string& peer_site, const link::Events& events,

@@ -242,7 +242,7 @@ bool Staging::stage(const link::StreamKey& key, const std::string& peer_site, co
         } else {
           log_error("staging_not_durable", {{"error", outcome.error().to_string()}});
           forget(key, attempt);
-          intake_.hold_for_retry(key, hold_reason(outcome.error()));
+          intake_.hold_for_retry(key, hold_reason(outcome.error()), false);
         }
         to->consumed(frame_bytes);
       });
