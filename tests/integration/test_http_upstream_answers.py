@@ -9,7 +9,8 @@ from harness.waiting import wait_until
 
 def edge_to(net, hook, format):
     return net.node("edge", agent={}, routes=[{"name": "all", "to": ["next"]}], api={"bind": f"127.0.0.1:{net.ports.take()}"},
-                    upstreams={"next": {"protocol": "http", "format": format, "addresses": [hook.url()], "batch_interval": "10ms"}})
+                    upstreams={"next": {"protocol": "http", "format": format, "addresses": [hook.url()],
+                                        "batch_interval": "10ms"}})
 
 
 @pytest.mark.parametrize("format, page, success", [

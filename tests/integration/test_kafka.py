@@ -147,7 +147,8 @@ def test_tls_and_sasl(net, program, tmp_path):
 
 def test_a_refused_scram_login_names_a_library_that_kafka_4_refuses(net, program, tmp_path):
     cluster, authority = kafka.Cluster(), Authority(program, tmp_path / "pki")
-    gate = kafka.Gate(cluster, *authority.issue("broker"), ("gw", "right"), b"invalid credentials with SASL mechanism SCRAM-SHA-512")
+    gate = kafka.Gate(cluster, *authority.issue("broker"), ("gw", "right"),
+                      b"invalid credentials with SASL mechanism SCRAM-SHA-512")
     try:
         edge = edge_to(net, cluster, addresses=[f"kafkas://127.0.0.1:{gate.port}"], ca=authority.ca, username="gw",
                        password="right", sasl="scram-sha-512")
