@@ -68,7 +68,7 @@ TEST(Secrets, of_a_url_end_before_its_host) {
 TEST(Secrets, include_the_query_of_a_key_set) {
   EXPECT_TRUE(without_secrets("broker.jwt.jwks_url = 'https://host/keys?token=XX'").contains("keys?(secret)"));
   Settings running;
-  running.broker.jwt.emplace().jwks_url = "https://host/keys?token=XX";
+  running.broker.access.jwt.emplace().jwks_url = "https://host/keys?token=XX";
   EXPECT_TRUE(write_settings(running).contains("keys?(secret)"));
 }
 
