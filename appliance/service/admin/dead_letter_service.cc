@@ -181,7 +181,7 @@ void DeadLetterService::list(const http::ExchangePtr& exchange) {
   };
   parts_.disk.run([listed, job] { listed->outcome = job(); },
                   [listed, exchange] {
-                    if (exchange->caller().role != http::Role::administrator) hide_response_bodies(listed->letters);
+                    if (exchange->caller().role < http::Role::administrator) hide_response_bodies(listed->letters);
                     if (listed->outcome)
                       exchange->respond(200, letters_json(listed->letters, listed->more, listed->stray));
                     else
