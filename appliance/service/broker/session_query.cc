@@ -116,7 +116,8 @@ void SessionQuery::subscriptions(const port::SubscriptionChoice& choice, const p
 template <class Change>
 void SessionQuery::change_all(Change change, std::function<void(uint64_t)> answer) {
   auto sum = std::make_shared<std::atomic<uint64_t>>(0);
-  const std::shared_ptr<void> done(nullptr, [loop = event_loop_, sum, answer = std::move(answer)](void*) {
+  // Not null: a claim tests the pointer to learn that it is a removal.
+  const std::shared_ptr<void> done(sum.get(), [loop = event_loop_, sum, answer = std::move(answer)](void*) {
     loop->post([sum, answer] { answer(sum->load()); });
   });
   for (Worker* worker : workers_)
