@@ -46,6 +46,9 @@ def test_each_key_of_a_route_and_an_upstream_changes_under_events(net, ack):
 
         def change(tables):
             send()
+            if any(row["target"] == "files" for row in edge.status()["routes"]):  # a removed target keeps its waiting lines
+                last = writers.line("file", len(sent) - 1)[:-1]
+                wait_until(lambda: last in readers.lines_so_far(edge.events_dir, "clicks"), 20, "the line at the local target")
             reload(edge, tables)
             send()
             wait_until(lambda: all(client.published.get(one) for one in sent), 20, lambda: f"PUBACK after {tables}")
