@@ -168,7 +168,7 @@ def test_a_second_process_on_the_same_data_is_refused(net):
 
 def serving(far, peer_name="by-hand"):
     """The node still takes events from an honest sender."""
-    peer = link.Peer(far.link_port)
+    peer = link.Peer(far.link_port, patience(10))
     assert peer.greet(name=peer_name)[0] == link.HELLO
     peer.resume(7)
     category = f"c{os.urandom(4).hex()}"
@@ -259,7 +259,7 @@ def test_silent_and_slow_connections_do_not_stay(net):
     """A silent connection is closed after the handshake timeout; others are served meanwhile."""
     far = net.receiver("far")
     far.start()
-    silent = [link.Peer(far.link_port, 20) for _ in range(50)]
+    silent = [link.Peer(far.link_port, patience(20)) for _ in range(50)]
     serving(far)
     assert silent[0].ended()
     serving(far)
@@ -286,6 +286,11 @@ def test_garbage_to_the_mqtt_port(net):
 
 
 # --- TLS
+
+def wait_clicks(far, count):
+    """A sender is also idle before it has noticed a new file, so the receiver decides."""
+    wait_until(lambda: len(readers.lines_so_far(far.events_dir, "clicks")) >= count, 30, far.status)
+
 
 def test_mutual_tls(net):
     pki = Pki(net, "pki")
@@ -319,6 +324,7 @@ def test_a_certificate_of_another_ca(net):
     net.start()
     for edge in (stranger, misled, honest):
         writers.append_lines(edge.source_dir / "clicks/1.log", edge.name, 0, 10)
+    wait_clicks(far, 10)
     honest.wait_idle()
     far.wait_log(r"(?i)certificate|tls|x509")
     misled.wait_log(r"(?i)certificate|tls|x509")
@@ -357,6 +363,7 @@ def test_a_client_certificate_opens_no_link_and_a_node_id_has_one_owner(net):
 
     for node in (device, edge):
         writers.append_lines(node.source_dir / "clicks/1.log", node.name, 0, 10)
+    wait_clicks(far, 10)
     edge.wait_idle()
     refusal(device, "'device' has the role client")
     edge.stop()
@@ -372,6 +379,7 @@ def test_a_client_certificate_opens_no_link_and_a_node_id_has_one_owner(net):
     far.write_config()
     os.kill(far.pid, signal.SIGHUP)
     writers.append_lines(edge.source_dir / "clicks/2.log", "edge", 10, 10)
+    wait_clicks(far, 20)
     edge.wait_idle()
     readers.check_once([readers.lines(far.events_dir, "clicks")], {"edge": 20})
     assert old != edge.tables["tls"] and device.route("all")["delivered"] == 0
