@@ -17,6 +17,7 @@
 //   persistent=0  1: the subscribers' sessions outlive their connections
 //   window=16  unacknowledged messages per publisher: as fast as the broker takes them. At QoS 0 one in `window` is
 //              sent at QoS 1, so that no broker is measured by how much it drops.
+//   end_to_end=0  1: a message leaves the window when its one subscriber has it.
 //   rate=0     instead of a window: that many messages per second in all, evenly spread, whatever the broker does.
 //              Latency then counts from when a message was due, so that a stalled broker is not flattered.
 //   pid=0      the broker's: its CPU time over the measured part, and its resident memory at the end of it
@@ -45,7 +46,7 @@ struct Options {
       {"publishers", 4}, {"subscribers", 4}, {"qos", 0},        {"payload", 64},         {"window", 16},
       {"rate", 0},       {"topics", 20000},  {"filters", 50},   {"seconds", 5},          {"warmup", 500},
       {"version", 4},    {"pid", 0},         {"persistent", 0}, {"subscribers_port", 0}, {"subscribers_pid", 0},
-      {"ms", 0}};
+      {"ms", 0},         {"end_to_end", 0}};
   size_t operator[](const char* name) const { return numbers.at(name); }
 };
 
@@ -57,6 +58,7 @@ struct Load {
   port::Endpoint broker;
   io::IoLoop loop;
   mqtt::Version version = mqtt::Version::v311;
+  std::function<void()> on_delivery;  // refills the window in the place of acknowledgements
   bool measuring = false;
   bool subscribing = false;  // by subscribe_now()
   uint64_t sent = 0;
@@ -181,7 +183,7 @@ class Client final : public port::ConnectionHandler {
   }
   void on_acked() {
     ++acked_;
-    if (load_.options["rate"] && !retained_) return;
+    if ((load_.options["rate"] || load_.on_delivery) && !retained_) return;
     for (size_t i = load_.options["qos"] == 0 && !retained_ ? load_.options["window"] : 1; i > 0; --i)
       publish(load_.loop.now());
   }
@@ -193,6 +195,7 @@ class Client final : public port::ConnectionHandler {
       std::memcpy(&stamp, p->payload.data(), sizeof stamp);
       load_.latency(Instant(Duration(stamp)));
     }
+    if (load_.on_delivery) load_.on_delivery();
     if (p->qos > 0) answer(p->qos == 1 ? mqtt::PacketType::puback : mqtt::PacketType::pubrec, p->packet_id);
   }
   void answer(mqtt::PacketType type, uint16_t id) {
@@ -307,6 +310,12 @@ class Run {
   int run_publishers(const std::vector<Client*>& publishing) {
     if (!settle()) return 1;
     Pace pace(load_, publishing);
+    // The first site accepts messages faster than the path delivers them. Its backlog would count as cost of the
+    // others.
+    if (options_["end_to_end"])
+      load_.on_delivery = [this, publishing, turn = size_t{0}]() mutable {
+        publishing[turn++ % publishing.size()]->publish(load_.loop.now());
+      };
     if (options_["rate"])
       pace.start();
     else

@@ -41,7 +41,8 @@ def measure(asked, system, program, rate):
         probe.message()
         words = subprocess.check_output(
             [asked.load, f"127.0.0.1:{near_port}", "pair", "qos=1", "payload=100", "publishers=50", f"rate={rate}",
-             f"seconds={asked.seconds}", f"pid={near_pid}", f"subscribers_port={far_port}", f"subscribers_pid={far_pid}"],
+             f"seconds={asked.seconds}", f"pid={near_pid}", f"subscribers_port={far_port}", f"subscribers_pid={far_pid}",
+             f"end_to_end={int(rate == 0)}", "window=100"],
             text=True).split()
     return dict(zip(words[::2], map(float, words[1::2])))
 
