@@ -5,7 +5,7 @@ import pytest
 
 from harness.machines import site  # noqa: F401
 from harness.recipes import Recipe
-from harness.restricted_login import ANNA, BERT, CLEO, CONFIG, PLAIN, STATE, Appliance, connects
+from harness.restricted_login import ANNA, BERT, CLEO, CONFIG, PLAIN, STATE, SYSTEM, Appliance, connects
 from harness.waiting import wait_until
 
 QUEUE = PLAIN + """[[upstream]]
@@ -342,3 +342,13 @@ def test_the_recipes_work_on_an_appliance(site):  # noqa: F811
     fra.write("aws.toml", cloud.toml[0].replace("example-ats.iot.eu-central-1.amazonaws.com", "localhost"))
     fra.run("posthouse pki issue authority aws; cp authority/aws.* .; " + cloud.scripts[0].replace("admin@gw", "admin@edge-17"))
     assert "aws" in edge.ssh("upstream list")
+
+
+def test_no_import_repeats_the_configuration_of_the_image(site):  # noqa: F811
+    gw = Appliance(site, "gw", {"posthouse.toml": (SYSTEM / "posthouse/settings/posthouse.toml").read_text(),
+                                "authorized_keys": ANNA})
+    gw.apply(QUEUE)
+    assert "posthouse.toml" not in gw.ssh("firstboot --import --again")
+    gw.supply({"force": ""})
+    gw.boot()
+    assert gw.read(CONFIG) == QUEUE

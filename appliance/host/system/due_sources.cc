@@ -49,6 +49,14 @@ std::string file_digest(const SettingsSource& source, const std::string& name) {
   return hex_sha256(read_file(source.file(name), kNodeFilesMax).value_or(""));
 }
 
+/// Returns true for the posthouse.toml that the image brings on its FAT partition, which no operator has written.
+bool is_factory_file(const std::string& root, const SettingsSource& source, const std::string& name) {
+  if (name != "posthouse.toml") return false;
+  std::string text = io::read_config_text(source.file(name)).value_or("");
+  std::erase(text, '\r');
+  return io::read_config_text(root + std::string(kDefaultConfiguration)) == text;
+}
+
 /// Returns the name without the device, which can differ at the next start.
 std::string recorded_name(const SettingsSource& source) {
   return source.stick ? ImportRecord::kSticks : source.name.substr(0, source.name.find(" ("));
@@ -132,7 +140,7 @@ bool DueSources::is_new(const SettingsSource& source, const std::string& name) c
   std::string text = io::read_config_text(source.file(name)).value_or("");
   std::erase(text, '\r');
   return io::read_config_text(root_ + std::string(kConfigDirectory) + "/revisions/1.toml") != text &&
-         io::read_config_text(root_ + std::string(kDefaultConfiguration)) != text;
+         !is_factory_file(root_, source, name);
 }
 
 /// A new `force` without any other change is the request to import everything again.
@@ -147,6 +155,7 @@ std::optional<SuppliedFile> DueSources::find(const std::string& name, bool neede
     auto bytes = read_if_present(source->file(name), kNodeFilesMax);
     if (!bytes) report_.errors.push_back(source->name + ": " + bytes.error().to_string());
     if (!bytes || !*bytes || ((*bytes)->empty() && !name.ends_with(".network"))) continue;
+    if (!first() && is_factory_file(root_, *source, name) && !is_new(*source, name)) continue;
     if (needed || whole_.contains(source) || is_new(*source, name))
       return SuppliedFile{source, name, std::move(**bytes)};
     report_.unchanged.insert(name + " on " + source->name);

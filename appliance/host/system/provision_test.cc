@@ -63,6 +63,19 @@ TEST_F(Provisioning, without_sources_gives_the_default_configuration) {
   EXPECT_EQ(own(kConfiguration), kDefault);
 }
 
+TEST_F(Provisioning, repeats_no_configuration_of_the_image) {
+  const SettingsSource partition = source("partition");
+  put(partition.file("posthouse.toml"), kDefault);
+  put(partition.file("authorized_keys"), kAnna);
+  import({partition});
+  put(root_.path() + std::string(kConfiguration), kValid);
+  EXPECT_THAT(provision(root_.path(), {partition}, {.requested = true, .again = true}).imported,
+              ElementsAre("authorized_keys from partition"));
+  put(partition.file("force"), "");
+  EXPECT_THAT(import({partition}).imported, ElementsAre("authorized_keys from partition"));
+  EXPECT_EQ(own(kConfiguration), kValid);
+}
+
 TEST_F(Provisioning, finds_the_system_table_before_the_import) {
   const std::vector<SettingsSource> sources = {source("empty"), source("stick"), source("partition")};
   EXPECT_FALSE(system_in(sources));
