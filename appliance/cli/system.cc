@@ -44,6 +44,7 @@ struct SystemOptions {
   std::string config = std::string(host::kConfiguration);
   std::string socket, what, confirm;
   bool import = false, yes = false, discard_events = false, json = false, noted = false, again = false;
+  bool no_confirm = false;
 };
 using SharedSystemOptions = std::shared_ptr<SystemOptions>;
 
@@ -324,9 +325,15 @@ void add_system_verbs(CLI::App& app, int& code) {
       first->add_flag("--import", o->import, "import the new and changed settings of a stick or the FAT partition now");
   now->required(over_ssh());
   first->add_flag("--again", o->again, "also import unchanged files; with a stick, only its own")->needs(now);
-  first->add_option("--confirm", o->confirm, "roll the configuration back after this time unless it is confirmed")
-      ->needs(now);
-  first->callback([o, &code] { code = first_boot(*o); });
+  add_confirm_options(*first, o->confirm, o->no_confirm);
+  for (const char* name : {"--confirm", "--no-confirm"}) first->get_option(name)->needs(now);
+  first->footer(
+      "Over SSH, the default is --confirm 5m. It covers the configuration and its files, but not SSH keys and network "
+      "files.");
+  first->callback([o, &code] {
+    if (over_ssh() && !o->no_confirm && o->confirm.empty()) o->confirm = kConfirmDefault;
+    code = first_boot(*o);
+  });
 
   CLI::App* reset = app.add_subcommand("reset", "delete the configuration, the data or everything, and restart");
   reset->add_option("WHAT", o->what, "config, state or all")->required();

@@ -196,7 +196,7 @@ def test_a_removed_key_stays_removed(gw):
     assert "last key" in gw.refused("system remove-key cleo", 1)
     assert "no key matches" in gw.refused("system remove-key dora", 2)
     assert "no valid SSH key" in gw.refused("config rollback 1", 1)
-    assert "no valid SSH key" in gw.refused("firstboot --import --again", 1)
+    assert "no valid SSH key" in gw.refused("firstboot --import --again --no-confirm", 1)
     assert "was removed" in gw.apply(with_keys)
     gw.ssh("restore --no-confirm < backup")
     gw.boot()
@@ -350,5 +350,19 @@ def test_no_import_repeats_the_configuration_of_the_image(site):  # noqa: F811
     gw.apply(QUEUE)
     assert "posthouse.toml" not in gw.ssh("firstboot --import --again")
     gw.supply({"force": ""})
+    gw.boot()
+    assert gw.read(CONFIG) == QUEUE
+
+
+def test_an_import_needs_confirmation(gw):
+    gw.machine.run("posthouse pki init ca; posthouse pki issue ca gw")
+    gw.supply({"posthouse.toml": TLS, **{name: gw.read(f"ca/{name}") for name in ("ca.crt", "gw.crt", "gw.key")}})
+    assert "needs confirmation" in gw.ssh("firstboot --import")
+    gw.boot()
+    assert gw.read(CONFIG) == "# factory\n" + PLAIN
+    gw.ssh("config rollback 2")
+    assert gw.read(CONFIG) == TLS and gw.read("/etc/posthouse/tls/gw.key") == gw.read("ca/gw.key")
+    gw.supply({"posthouse.toml": QUEUE})
+    gw.ssh("firstboot --import --no-confirm")
     gw.boot()
     assert gw.read(CONFIG) == QUEUE
