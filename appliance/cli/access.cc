@@ -19,6 +19,7 @@
 #include "core/settings/units.h"
 #include "io/clock.h"
 #include "io/tls/crypto.h"
+#include "io/upload_end.h"
 #include "service/admin/access_api.h"
 #include "service/admin/api_login.h"
 #include "service/admin/json_text.h"
@@ -94,6 +95,10 @@ std::optional<std::string> password_of(const AccessOptions& o) {
   if (o.password.empty()) {
     const bool terminal = !o.password_from_input && ::isatty(STDIN_FILENO);
     password = terminal ? ask_password() : std::optional(first_line(std::cin));
+    if (const auto whole = std::cin.eof() ? io::check_upload_end(STDIN_FILENO) : Result<>(); !whole) {
+      report_error(kInvalid, whole.error());
+      return std::nullopt;
+    }
   }
   if (!password || password->empty() || password->size() > kPasswordMax) {
     report_error(kInvalid, {kBadInput, password ? "a password has 1 to 65535 bytes" : "the two are not the same"});

@@ -9,6 +9,7 @@
 
 #include "base/saved_text.h"
 #include "io/descriptor.h"
+#include "io/upload_end.h"
 #include "port/files.h"
 
 namespace ph::io {
@@ -41,7 +42,10 @@ Result<std::string> read_bytes(const std::string& path, size_t bytes_max) {
   if (sized) out.reserve(static_cast<size_t>(info.st_size));
   for (std::array<char, 64UL * 1024> part{};;) {
     const ssize_t got = ::read(file.get(), part.data(), part.size());
-    if (got == 0) return out;
+    if (got == 0) {
+      PH_TRY(check_upload_end(file.get()));
+      return out;
+    }
     if (got < 0 && errno == EINTR) continue;
     if (got < 0) return fail_errno(failed, shown_path(path), errno);
     if (out.size() + static_cast<size_t>(got) > bytes_max) return over_limit(path, bytes_max);

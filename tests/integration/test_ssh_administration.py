@@ -1,5 +1,6 @@
 """An appliance after its first day, through the restricted login (restricted_login.py)."""
 import json
+import subprocess
 
 import pytest
 
@@ -366,3 +367,26 @@ def test_an_import_needs_confirmation(gw):
     gw.ssh("firstboot --import --no-confirm")
     gw.boot()
     assert gw.read(CONFIG) == QUEUE
+
+
+@pytest.mark.parametrize("user", ["admin", "root"])
+def test_an_upload_counts_only_if_its_connection_lasts(site, gw, user):  # noqa: F811
+    def upload(command, text, cut):
+        """Treats the pipes as sshd does. Returns the errors."""
+        with subprocess.Popen(gw.machine.command(f"exec ssh {user}@gw posthouse {command}"), start_new_session=True, text=True,
+                              env={**site.environment, "SSH_CONNECTION": "10.0.0.9 50000 10.0.0.1 22"},
+                              stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as session:
+            session.stdin.write(text)
+            if cut:
+                session.stdout.close()
+            session.stdin.close()
+            return session.stderr.read()
+    for command, text, listing in (("config apply --no-confirm", QUEUE, "config export"),
+                                   ("config put spare --no-confirm", "half", "config files"),
+                                   ("publish state --qos 1 --retain", "half", "retained list"),
+                                   ("acl import -", "user ann\ntopic read a\n", "acl list"),
+                                   ("users add ann --stdin", "half", "users list")):
+        before = gw.ssh(listing)
+        assert "ssh.upload_cut" in upload(command, text, cut=True) and gw.ssh(listing) == before, command
+        errors = upload(command, text, cut=False)
+        assert gw.ssh(listing) != before, errors

@@ -6,6 +6,8 @@
 #include <array>
 #include <cerrno>
 
+#include "io/upload_end.h"
+
 namespace ph::host {
 namespace {
 
@@ -43,6 +45,7 @@ Result<size_t> BodyReader::read(std::span<char> into) {
   PH_ASSIGN(const size_t n, read_once(descriptor_, into.data(), size));
   if (n == 0) {
     if (chunks_) return fail(body_errors::truncated, "the client closed the connection");
+    PH_TRY(io::check_upload_end(descriptor_));
     ended_ = true;
     return 0;
   }

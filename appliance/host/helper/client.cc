@@ -11,6 +11,7 @@
 #include "base/result.h"
 #include "host/helper/descriptor.h"
 #include "host/helper/helper.h"
+#include "io/upload_end.h"
 
 namespace ph::host {
 namespace {
@@ -71,6 +72,7 @@ class Exchange {
     const ssize_t n = ::read(body_, piece.data(), piece.size());
     if (n < 0 && (errno == EINTR || errno == EAGAIN)) return {};
     if (n < 0) return fail_errno(body_errors::failed, "body", errno);
+    if (n == 0) PH_TRY(io::check_upload_end(body_));
     piece.resize(static_cast<size_t>(n));
     for (int shift = 24; shift >= 0; shift -= 8) output_.push_back(static_cast<char>(piece.size() >> shift & 0xFFU));
     output_ += piece;
