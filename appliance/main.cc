@@ -92,6 +92,8 @@ int main(int argc, char** argv) {
       std::puts("posthouse " PH_VERSION);
   });
 
+  if (const auto valid = cli::check_ssh_key({argv + 1, argv + argc}); !valid)
+    return cli::report_error(cli::kFailed, valid.error());
   cli::accept_node_options(app);
   cli::restrict_to_ssh(app);
   cli::group_verbs_in_help(app);

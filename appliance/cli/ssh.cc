@@ -7,11 +7,16 @@
 #include <array>
 #include <cerrno>
 #include <cstdlib>
+#include <filesystem>
 #include <span>
 #include <string_view>
 
 #include "cli/cli.h"
 #include "host/helper/words.h"
+#include "host/inventory/admin_keys.h"
+#include "host/system/places.h"
+#include "io/config_file.h"
+#include "io/text_file.h"
 
 namespace ph::cli {
 namespace {
@@ -19,7 +24,8 @@ namespace {
 constexpr const char* kMark = "POSTHOUSE_SSH";
 constexpr const char* kConsumerName = "POSTHOUSE_SSH_CONSUMER";
 constexpr const char* kConsumerSocket = "POSTHOUSE_SSH_SOCKET";
-constexpr ErrorCode kSshFailed{"ssh.failed"};
+constexpr const char* kLoginFile = "SSH_USER_AUTH";  // sshd writes "publickey TYPE KEY" to it
+constexpr ErrorCode kSshFailed{"ssh.failed"}, kKeyRemoved{"ssh.key_removed"};
 
 /// Verbs that are available over SSH; a new one is not, until it is added here. A verb of a group is "GROUP VERB"; a
 /// group without an entry of this kind has all its verbs.
@@ -143,7 +149,7 @@ int run_words(std::vector<std::string> words, const SshConsumer& consumer) {
     environment.push_back(std::string(kConsumerName) + "=" + consumer.name);
     environment.push_back(std::string(kConsumerSocket) + "=" + consumer.socket);
   }
-  for (const char* name : {"TERM", "LANG", "SSH_CONNECTION"})
+  for (const char* name : {"TERM", "LANG", "SSH_CONNECTION", kLoginFile})
     if (const char* value = std::getenv(name)) environment.push_back(std::string(name) + "=" + value);
   const auto pointers = [](std::vector<std::string>& from) {
     std::vector<char*> out;
@@ -178,6 +184,26 @@ std::optional<SshConsumer> ssh_consumer() {
   const char* const name = std::getenv(kConsumerName);
   const char* const socket = std::getenv(kConsumerSocket);
   return name && socket ? std::optional(SshConsumer{name, socket}) : std::nullopt;
+}
+
+Result<> check_ssh_key(const std::vector<std::string>& words) {
+  const char* const login = std::getenv(kLoginFile);
+  if (!over_ssh() || !login || !io::is_appliance()) return {};
+  const auto text_at = [](std::string_view path) { return io::read_bytes(std::string(path)).value_or(""); };
+  const auto removed = [] { return fail(kKeyRemoved, "the key of this connection is no longer valid; log in again"); };
+  const std::vector<std::string> methods = host::key_lines(text_at(login));
+  if (methods.empty()) return removed();
+  const std::string key = methods[0].substr(methods[0].find(' ') + 1);
+  const std::string_view list = ssh_consumer() ? host::kConsumerKeys : host::kAuthorizedKeys;
+  if (text_at(list).contains(key)) return {};
+  if (contains(host::key_lines(text_at(host::kRemovedKeys)), host::key_fingerprint(key))) return removed();
+  // A change that replaces the operator's own key can still be completed.
+  if (words.size() >= 2 && words[0] == "config" && (words[1] == "confirm" || words[1] == "revert")) return {};
+  // sshd accepts other encodings of a key than the one that it reports. That must not lock out a new login.
+  std::error_code no_list, no_login;
+  const bool unchanged =
+      std::filesystem::last_write_time(list, no_list) < std::filesystem::last_write_time(login, no_login);
+  return unchanged && !no_list ? Result<>() : removed();
 }
 
 void restrict_to_ssh(CLI::App& app) {

@@ -4,6 +4,9 @@
 
 #include <optional>
 #include <string>
+#include <vector>
+
+#include "base/result.h"
 
 namespace CLI {
 class App;  // NOLINT(readability-identifier-naming): the library's name
@@ -22,6 +25,9 @@ struct SshConsumer {
 };
 /// Returns nullopt unless the key of a consumer started this process.
 std::optional<SshConsumer> ssh_consumer();
+
+/// Fails if the key of this SSH connection was removed after its login. `words`: the arguments of the program.
+Result<> check_ssh_key(const std::vector<std::string>& words);
 
 /// Removes the verbs and options that the SSH client may not use from the command line, if `posthouse ssh` started this
 /// process. Call it after all verbs are defined.

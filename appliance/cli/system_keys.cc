@@ -93,7 +93,7 @@ host::HelperAnswer remove_admin_key(const host::HelperRequest& request) {
   return {kDone,
           "removed " + key->fingerprint + " " + printable(key->comment) +
               (key->configured ? ", also from system.admin_keys" : "") +
-              "\nSessions that are open continue; `posthouse system reboot` ends them.",
+              "\nIts running commands continue; `posthouse system reboot` ends them.",
           {}};
 }
 

@@ -390,3 +390,19 @@ def test_an_upload_counts_only_if_its_connection_lasts(site, gw, user):  # noqa:
         assert "ssh.upload_cut" in upload(command, text, cut=True) and gw.ssh(listing) == before, command
         errors = upload(command, text, cut=False)
         assert gw.ssh(listing) != before, errors
+
+
+def test_a_removed_key_starts_no_command_on_an_open_connection(gw):
+    def run(name, command):
+        return gw.machine.attempt(f"SSH_USER_AUTH=/run/{name} ssh admin@gw posthouse {command}")
+    gw.apply(PLAIN + f'[system]\nadmin_keys = ["{BERT}", "{CLEO}"]\n')
+    for line in (ANNA, BERT, CLEO):
+        key, name = line.rsplit(" ", 1)
+        gw.machine.run(f"echo publickey {key} >/run/{name}; chown 804 /run/{name}")
+        assert run(name, "users list").returncode == 0
+    gw.ssh("system remove-key bert")
+    gw.apply(PLAIN, flags="")
+    for name, command in (("bert", "users add left -p x"), ("bert", "config revert"), ("cleo", f"system add-key {CLEO}")):
+        assert "ssh.key_removed" in run(name, command).stderr
+    assert "confirmed" in run("cleo", "config confirm").stdout
+    assert run("anna", "users list").returncode == 0 and gw.administrators() == ["anna"]
