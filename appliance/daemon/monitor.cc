@@ -119,9 +119,9 @@ node::MachineFacts Monitor::facts() const {
     out.of_configuration.push_back(
         {"machine_moved", "disk", "the old medium has started instead of the installed disk"});
   if (io::is_appliance())
-    out.appliance = node::MachineFacts::Appliance{io::clock_synchronized() || host::clock_was_set(),
+    out.appliance = node::MachineFacts::Appliance{io::clock_synchronized(),
                                                   io::is_encrypted(parts_.assembly.settings()->node.data_dir),
-                                                  failed_update_, host::uplink_faults()};
+                                                  failed_update_, host::uplink_faults(), host::clock_was_set()};
   return out;
 }
 

@@ -134,7 +134,7 @@ std::vector<admin::Alarm> AlarmRules::conditions(const MachineFacts& facts) {
   if (const auto trouble = assembly_.access().key_set_trouble(); !trouble.empty())
     add(to, "jwks_unreachable", "broker.jwt", trouble + "; tokens are checked with the last keys that were read");
   if (facts.appliance && !facts.appliance->clock_synchronized)
-    add_clock_alarm(to, loop_.wall_now(), loop_.now() - started_ > kClockPatience);
+    add_clock_alarm(to, loop_.wall_now(), !facts.appliance->clock_set && loop_.now() - started_ > kClockPatience);
   return to;
 }
 

@@ -40,6 +40,7 @@ struct MachineFacts {
     bool data_encrypted = true;
     std::string failed_update;                         // version; empty: there is none
     std::map<std::string, std::string> uplink_faults;  // by interface
+    bool clock_set = false;                            // by hand, since the boot
   };
   std::optional<Appliance> appliance;
 };

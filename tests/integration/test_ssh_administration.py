@@ -6,7 +6,7 @@ import pytest
 
 from harness.machines import site  # noqa: F401
 from harness.recipes import Recipe
-from harness.restricted_login import ANNA, BERT, CLEO, CONFIG, PLAIN, STATE, SYSTEM, Appliance, connects
+from harness.restricted_login import ANNA, AS_SERVICE, BERT, CLEO, CONFIG, PLAIN, STATE, SYSTEM, Appliance, connects
 from harness.waiting import wait_until
 
 QUEUE = PLAIN + """[[upstream]]
@@ -406,3 +406,15 @@ def test_a_removed_key_starts_no_command_on_an_open_connection(gw):
         assert "ssh.key_removed" in run(name, command).stderr
     assert "confirmed" in run("cleo", "config confirm").stdout
     assert run("anna", "users list").returncode == 0 and gw.administrators() == ["anna"]
+
+
+def test_a_mistyped_time_names_the_certificates_that_it_makes_invalid(gw):
+    def set_time(when):
+        """The clock belongs to the machine of the tests, so the calls that set it only seem to succeed."""
+        return gw.machine.run(f"{AS_SERVICE} strace -o /dev/null -e inject=clock_settime,settimeofday,ioctl:retval=0 "
+                              f"env ASAN_OPTIONS=detect_leaks=0 posthouse system set-time $(date -Iseconds -d '{when}')")
+    gw.machine.run("posthouse pki init ca; posthouse pki issue ca gw")
+    gw.apply(TLS, "ca/ca.crt", "ca/gw.crt", "ca/gw.key")
+    late = set_time("7 years")
+    assert "check the date: /etc/posthouse/tls/gw.crt" in late and "ca.crt" not in late
+    assert "warning" not in set_time("now")

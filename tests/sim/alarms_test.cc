@@ -114,6 +114,10 @@ TEST_F(AlarmsSim, facts_of_the_machine_raise_alarms_after_their_delays) {
   EXPECT_EQ(codes(edge, {.accept_pauses = 1}), Codes{}) << "the last pause is long ago";
   EXPECT_EQ(codes(edge, without_time), Codes{"clock_unsynchronized"});
   const WallTime now = edge.status().now;
+  const node::MachineFacts::Appliance by_hand{.clock_synchronized = false, .clock_set = true};
+  EXPECT_EQ(codes(edge, {.appliance = by_hand}), Codes{});
+  EXPECT_EQ(codes(edge, {.expiring = {{"node.crt", now}}, .appliance = by_hand}),
+            (Codes{"certificate_expires", "clock_unsynchronized"}));
   EXPECT_EQ(codes(edge, {.expiring = {{"ca.crl", now + 1h, true}}}), Codes{"revocation_list_expires"});
   EXPECT_EQ(codes(edge, {.expiring = {{"ca.crl", now, true}}}), Codes{"revocation_list_expired"});
   EXPECT_EQ(codes(edge, {.store_trouble = Error{"store.failed", "EIO"}}), Codes{"store_write_failed"});

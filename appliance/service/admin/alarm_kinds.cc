@@ -47,8 +47,8 @@ constexpr AlarmKind kAlarmKinds[] = {
      "Let consumers delete whole chunks only. The log line chunk_is_shorter_than_committed names the file. Then run "
      "`posthouse alarms resolve chunks_shortened`."},
     {"clock_unsynchronized", Severity::warning,
-     "The appliance has reached no time server since its start, and five minutes have passed or a certificate seems "
-     "invalid.",
+     "The appliance has reached no time server since its start, and a certificate seems invalid, or five minutes have "
+     "passed and nobody has set the time.",
      "Check that the time servers are reachable on UDP port 123, or name your own in [system]. Without one, run "
      "`posthouse system set-time`."},
     {"cluster_clock_offset", Severity::warning,
