@@ -127,7 +127,7 @@ host::HelperAnswer start_reset(const host::HelperRequest& request) {
 }
 
 host::HelperAnswer import_settings(const host::HelperRequest& request) {
-  host::ChangeOptions options;
+  host::ChangeOptions options{.origin = "import"};
   if (std::string wrong = read_confirm(request.text("confirm"), options); !wrong.empty()) return {kInvalid, wrong, {}};
   const auto service = host::systemd_service({});
   host::ConfigChange local(kServiceConfiguration, host::running_version(PH_VERSION), *service);

@@ -418,3 +418,12 @@ def test_a_mistyped_time_names_the_certificates_that_it_makes_invalid(gw):
     late = set_time("7 years")
     assert "check the date: /etc/posthouse/tls/gw.crt" in late and "ca.crt" not in late
     assert "warning" not in set_time("now")
+
+
+def test_the_history_names_imports_and_restores(gw):
+    gw.ssh("backup > backup")
+    gw.supply({"posthouse.toml": QUEUE})
+    gw.ssh("firstboot --import --no-confirm")
+    gw.ssh("restore --no-confirm < backup")
+    gw.apply(PLAIN)
+    assert [row["origin"] for row in json.loads(gw.ssh("config history --json"))["data"][1:]] == ["import", "restore", "apply"]

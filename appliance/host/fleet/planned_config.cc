@@ -92,7 +92,7 @@ Result<> PlannedConfig::apply(const std::string& planned, Duration confirm, cons
   const auto service = service_of(file, file);
   ConfigChange change(file, version, *service);
   // This function takes the change back itself. The timer acts if this process ends.
-  const HelperAnswer applied = change.apply(planned, {.confirm = confirm + 1min});
+  const HelperAnswer applied = change.apply(planned, {.confirm = confirm + 1min, .origin = "fleet plan"});
   if (applied.exit != 0) return change_failure(applied);
   const uint64_t revision = admin::number_field(applied.document, "revision");
   const Result<> reached = line.await_manager(confirm);

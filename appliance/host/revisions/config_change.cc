@@ -315,6 +315,7 @@ HelperAnswer ConfigChange::change(RevisionLog& log, const std::string& text, con
     return refusal(kStaleBase, fmt::format("posthouse.toml is revision {}, not {}: another change came between", held,
                                            *options.base));
   Change next{.before = log.text(log.current()).value_or(std::string()), .after = text, .origin = std::move(origin)};
+  if (!options.origin.empty()) next.origin = options.origin;
   next.files = options.files;
   const auto fresh = check(text, directory_, next.files, next.warnings);
   if (!fresh) return refusal(kInvalid, next.warnings);

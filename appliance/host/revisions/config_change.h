@@ -40,6 +40,7 @@ struct ChangeOptions {
   QueueDecision queues;
   FileSet files{};                   // change together with the text
   bool restore_credentials = false;  // a rollback also restores removed users and keys
+  std::string origin{};              // of apply() and apply_files() in the history, if it is not `config`
 };
 
 class ConfigChange {
