@@ -22,6 +22,7 @@
 #include "host/archive/output_file.h"
 #include "host/archive/records.h"
 #include "io/clock.h"
+#include "io/config_file.h"
 #include "service/admin/access_api.h"
 #include "service/admin/json_field.h"
 
@@ -47,6 +48,10 @@ Result<json::object> perform_backup(const BackupOptions& o, const std::string& a
   return std::move(answer.document);
 }
 
+bool is_unconfirmed(const json::object& document) {
+  return document.contains("unconfirmed") && document.at("unconfirmed") == true;
+}
+
 // --- backup
 
 /// `from`: key in hexadecimal; empty: the first page.
@@ -56,7 +61,8 @@ Result<host::RecordsPage> next_page(const BackupOptions& o, const std::string& f
   return host::decode_records_page(page.value_or(std::string()));
 }
 
-Result<> write_backup(const BackupOptions& o, const settings::Settings& settings, const host::NodeFiles& files) {
+Result<> write_backup(const BackupOptions& o, const settings::Settings& settings, const host::NodeFiles& files,
+                      bool unconfirmed) {
   PH_ASSIGN(const auto output, host::OutputFile::open(o.file));
   host::ArchiveWriter archive("backup", [&output](std::string_view bytes) { return output->write(bytes); });
   PH_TRY(archive.add("posthouse.toml", files.configuration));
@@ -78,6 +84,7 @@ Result<> write_backup(const BackupOptions& o, const settings::Settings& settings
                          {"version", PH_VERSION},
                          {"made_at", admin::rfc3339(io::wall_now())},
                          {"private_keys", o.private_keys},
+                         {"unconfirmed", unconfirmed},
                          {"files", std::move(paths)}}));
   return output->finish();
 }
@@ -91,7 +98,10 @@ int backup(const BackupOptions& o) {
   if (!document) return report_error(kFailed, document.error());
   const auto files = host::node_files_of(*document);
   if (!files) return report_error(kFailed, files.error());
-  if (const auto done = write_backup(o, *settings, *files); !done) return report_error(kFailed, done.error());
+  if (const auto done = write_backup(o, *settings, *files, is_unconfirmed(*document)); !done)
+    return report_error(kFailed, done.error());
+  if (is_unconfirmed(*document))
+    fmt::print(stderr, "warning: the saved configuration is not confirmed; if it is rolled back, make a new backup\n");
   for (const std::string& path : files->left_out)
     fmt::print(stderr, "note: {} is not included, because it is outside of {}\n", path,
                std::filesystem::path(o.path()).parent_path().string());
@@ -163,12 +173,12 @@ Result<std::string> restore_machine(const BackupOptions& o, host::NodeFiles file
   if (host_keys)
     note = o.host_keys ? "\nThis machine now has the SSH host keys of the backup."
                        : "\nThis machine keeps its SSH host keys; --host-keys restores those of the backup.";
-  if (files.machine.empty()) return note;
+  if (files.machine.empty() && !io::is_appliance()) return note;
   PH_ASSIGN(const host::Descriptor body, descriptor_of(json::serialize(host::to_json({.machine = files.machine}))));
   PH_ASSIGN(const json::object done, perform_backup(o, "restore.machine", {}, body.get()));
   if (const std::string skipped = admin::text_field(done, "skipped"); !skipped.empty())
-    return "\nThis machine has no use for: " + skipped;
-  return note;
+    return "\nThis machine has no use for: " + skipped + admin::text_field(done, "keys");
+  return note + admin::text_field(done, "keys");
 }
 
 int restore(const BackupOptions& o) {
@@ -186,6 +196,8 @@ int restore(const BackupOptions& o) {
   const Result<std::string> note = pending ? "" : restore_machine(o, read->files);
   if (!note) return report_error(kFailed, note.error());
   answer.text += *note;
+  if (is_unconfirmed(read->manifest))
+    answer.text += "\nwarning: this configuration was not confirmed when it was saved";
   if (const auto used = perform_backup(o, "restore.records", {{"records", read->pages > 0 && !pending}}); !used)
     return report_error(kFailed, used.error());
   answer.text = fmt::format("restored the backup of {} from {}\n{}", admin::text_field(read->manifest, "node"),

@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 
 #include "base/join.h"
@@ -16,6 +17,7 @@
 #include "host/archive/backup.h"
 #include "host/archive/records.h"
 #include "host/helper/stopped_node.h"
+#include "host/inventory/admin_keys.h"
 #include "host/revisions/cluster_change.h"
 #include "host/revisions/node_service.h"
 #include "io/api_client.h"
@@ -36,7 +38,38 @@ host::HelperAnswer failure_of(int exit, const Error& error) {
 
 host::HelperAnswer read_files(const std::string& config, const host::HelperRequest& request) {
   const auto files = host::read_node_files(config, request.flag("private_keys"));
-  return files ? host::HelperAnswer{kDone, {}, host::to_json(*files)} : failure_of(kFailed, files.error());
+  if (!files) return failure_of(kFailed, files.error());
+  const auto service = host::systemd_service(config);
+  host::ConfigChange file(config, PH_VERSION, *service);
+  const auto cluster = host::ClusterChange::find(config, file);
+  host::HelperAnswer answer{kDone, {}, host::to_json(*files)};
+  answer.document["unconfirmed"] = file.pending() || (cluster && cluster->pending());
+  return answer;
+}
+
+std::vector<host::AdminKey> valid_admin_keys() {
+  if (!io::is_appliance()) return {};
+  const auto keys = host::AdminKeys::open("");
+  return keys ? keys->valid() : std::vector<host::AdminKey>();
+}
+
+/// Returns a line for each SSH key that a restore has added, skipped, or kept although the backup lacks it.
+std::string merged_keys_text(const host::NodeFiles& backup, const std::vector<host::AdminKey>& before) {
+  if (!io::is_appliance()) return {};
+  std::vector<std::string> saved;
+  if (const auto file = std::ranges::find(backup.machine, "authorized_keys", &host::BackupFile::path);
+      file != backup.machine.end())
+    for (const std::string& line : host::key_lines(file->bytes)) saved.push_back(host::key_fingerprint(line));
+  std::string out;
+  for (const host::AdminKey& key : valid_admin_keys()) {
+    const std::string name = key.fingerprint + " " + printable(key.comment);
+    if (std::erase(saved, key.fingerprint) == 0 && !key.configured)
+      out += "\nkept the SSH key " + name + ", which the backup lacks";
+    else if (std::ranges::count(before, key.fingerprint, &host::AdminKey::fingerprint) == 0)
+      out += "\nadded the SSH key " + name;
+  }
+  for (const std::string& key : saved) out += "\nskipped the removed key " + key + "; `system add-key` admits it";
+  return out;
 }
 
 Result<host::NodeFiles> files_in_body(host::HelperRequest& request) {
@@ -53,11 +86,12 @@ host::HelperAnswer replace_machine_files(const std::string& config, const std::s
   if (!files) return failure_of(kInvalid, files.error());
   const auto settings = load_settings(config);
   if (!settings) return {kInvalid, "the configuration is not valid", {}};
+  const std::vector<host::AdminKey> keys = valid_admin_keys();
   const auto skipped = host::restore_machine_files(*files, settings->node.data_dir);
   if (!skipped) return failure_of(kFailed, skipped.error());
   if (const auto used = host::service_of(config, service)->apply_system(); !used)
     return failure_of(kFailed, used.error());
-  return {kDone, {}, {{"skipped", printable(join_texts(*skipped))}}};
+  return {kDone, {}, {{"skipped", printable(join_texts(*skipped))}, {"keys", merged_keys_text(*files, keys)}}};
 }
 
 /// Applies the configuration and its files as one revision. `service`: as of systemd_service().

@@ -1,5 +1,6 @@
 """An appliance after its first day, through the restricted login (restricted_login.py)."""
 import json
+import re
 import subprocess
 
 import pytest
@@ -427,3 +428,23 @@ def test_the_history_names_imports_and_restores(gw):
     gw.ssh("restore --no-confirm < backup")
     gw.apply(PLAIN)
     assert [row["origin"] for row in json.loads(gw.ssh("config history --json"))["data"][1:]] == ["import", "restore", "apply"]
+
+
+def test_a_backup_warns_of_an_unconfirmed_configuration(gw):
+    gw.apply(QUEUE, flags="")
+    assert "not confirmed" in gw.ssh("backup 2>&1 > backup")
+    gw.ssh("config revert")
+    assert "not confirmed" in gw.ssh("restore --no-confirm < backup")
+    assert gw.ssh("backup 2>&1 > backup") == ""
+    gw.machine.write("body", json.dumps({"text": QUEUE + "[broker]\ninflight_max = 7\n", "confirm_seconds": 300}))
+    gw.machine.run("curl -sS --fail-with-body --unix-socket /run/posthouse/api.sock --json @body http://gw/api/v5/configs/apply")
+    assert "not confirmed" in gw.ssh("backup 2>&1 > backup")
+
+
+def test_a_restore_lists_the_keys_that_differ(site, gw):  # noqa: F811
+    gw.ssh(f"system add-key {BERT}")
+    new = Appliance(site, "new", {"authorized_keys": f"{BERT}\n{CLEO}"})
+    bert = new.ssh("system remove-key bert").split()[1]
+    text = gw.ssh("backup | ssh admin@new posthouse restore --no-confirm")
+    assert re.findall(r"(\w+) the SSH key \S+ (\w+)", text) == [("kept", "cleo"), ("added", "anna")]
+    assert f"skipped the removed key {bert}" in text and new.administrators() == ["anna", "cleo"]

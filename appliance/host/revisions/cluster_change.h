@@ -17,6 +17,8 @@ class ClusterChange {
 
   /// Returns false for a single node.
   bool shared() const { return shared_; }
+  /// Returns true if a change of the cluster keys waits for confirmation.
+  bool pending() const { return pending_; }
   HelperAnswer diff(const std::string& text, const FileSet& files);
   /// If node keys or files differ, replaces the file first, and takes it back if the cluster refuses its keys.
   HelperAnswer apply(const std::string& text, const ChangeOptions& options);
