@@ -197,7 +197,6 @@ def test_a_removed_key_stays_removed(gw):
     assert gw.machine.attempt("grep -rE ' (anna|bert)' /etc/posthouse /var/lib/posthouse-system").stdout == ""
     assert "last key" in gw.refused("system remove-key cleo", 1)
     assert "no key matches" in gw.refused("system remove-key dora", 2)
-    assert "no valid SSH key" in gw.refused("config rollback 1", 1)
     assert "no valid SSH key" in gw.refused("firstboot --import --again --no-confirm", 1)
     assert "was removed" in gw.apply(with_keys)
     gw.ssh("restore --no-confirm < backup")
@@ -448,3 +447,12 @@ def test_a_restore_lists_the_keys_that_differ(site, gw):  # noqa: F811
     text = gw.ssh("backup | ssh admin@new posthouse restore --no-confirm")
     assert re.findall(r"(\w+) the SSH key \S+ (\w+)", text) == [("kept", "cleo"), ("added", "anna")]
     assert f"skipped the removed key {bert}" in text and new.administrators() == ["anna", "cleo"]
+
+
+def test_a_rollback_keeps_the_last_key(gw):
+    gw.apply(PLAIN + f'[system]\nadmin_keys = ["{BERT}"]\n')
+    gw.ssh("system remove-key anna")
+    gw.refused("config rollback 1 --base 9", 4)
+    assert gw.read(f"{STATE}/authorized_keys") == ""
+    assert "no valid SSH key" in gw.ssh("config rollback 1")
+    assert gw.administrators() == ["bert"] and gw.read(CONFIG) == "# factory\n" + PLAIN

@@ -291,11 +291,15 @@ HelperAnswer ConfigChange::rollback(std::optional<uint64_t> revision, const Chan
   }
   const auto earlier = rollback_target(*log, *revision, directory_, options.restore_credentials);
   if (!earlier) return failure(earlier.error());
-  if (!options.confirm && removes_last_key(earlier->text))
-    return refusal(kFailed, "that revision has no valid SSH key; add one with `posthouse system add-key` first");
+  const bool locks_out = !options.confirm && removes_last_key(earlier->text);
+  const auto keys = locks_out ? keep_admin_keys() : std::vector<std::string>();
+  if (!keys) return failure(keys.error());
   ChangeOptions with_files = options;
   with_files.files = earlier->files;
   HelperAnswer answer = change(*log, earlier->text, with_files, "rollback to " + std::to_string(*revision));
+  if (locks_out && (answer.exit == 0 || !release_admin_keys(*keys)))
+    answer.text +=
+        "\nThat revision has no valid SSH key, so these stay until `posthouse system remove-key`: " + join_texts(*keys);
   answer.document["kept"] = to_array(earlier->kept);
   if (!earlier->kept.empty())
     answer.text += fmt::format(

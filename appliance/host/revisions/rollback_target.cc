@@ -151,6 +151,23 @@ bool removes_last_key(const std::string& text) {
   return keys && !keys->valid().empty() && keys->valid(text).empty();
 }
 
+Result<std::vector<std::string>> keep_admin_keys() {
+  PH_ASSIGN(AdminKeys keys, AdminKeys::open(""));
+  std::vector<std::string> out;
+  for (const AdminKey& key : keys.valid()) {
+    keys.add(key.line);
+    out.push_back(key.fingerprint);
+  }
+  PH_TRY(keys.save());
+  return out;
+}
+
+Result<> release_admin_keys(const std::vector<std::string>& fingerprints) {
+  PH_ASSIGN(AdminKeys keys, AdminKeys::open(""));
+  for (const std::string& fingerprint : fingerprints) keys.drop(fingerprint);
+  return keys.save();
+}
+
 std::string without_removed_admins(const std::string& text, std::string& notes) {
   if (!io::is_appliance()) return text;
   const auto keys = AdminKeys::open("");

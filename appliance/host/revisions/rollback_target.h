@@ -27,6 +27,11 @@ Result<RollbackTarget> revert_target(const RevisionLog& log, const std::string& 
 /// Returns true if an administrator can log in to this appliance, and none could with the configuration.
 bool removes_last_key(const std::string& text);
 
+/// Makes the valid SSH keys independent of the configuration, as `reset config` does. Returns their fingerprints.
+Result<std::vector<std::string>> keep_admin_keys();
+/// Undoes keep_admin_keys(). Requires that all these keys came from the configuration.
+Result<> release_admin_keys(const std::vector<std::string>& fingerprints);
+
 /// Returns the text without the items of system.admin_keys that `system remove-key` has barred, because an earlier
 /// release would accept them. Adds a line for each to `notes`.
 std::string without_removed_admins(const std::string& text, std::string& notes);
