@@ -12,6 +12,7 @@
 #include "cli/config_check.h"
 #include "cli/config_files.h"
 #include "cli/helper.h"
+#include "cli/install.h"
 #include "cli/node.h"
 #include "codec/http/url.h"
 #include "core/settings/units.h"
@@ -77,6 +78,14 @@ host::HelperAnswer perform_change(Change& change, const std::string& path, host:
   if (request.action == "config-diff") return change.diff(bundle->configuration.value_or(present), bundle->files);
   options.files = std::move(bundle->files);
   return bundle->configuration ? change.apply(*bundle->configuration, options) : change.apply_files(options);
+}
+
+/// `image install` confirms a pending change, which a script may then confirm itself.
+host::HelperAnswer confirmed_by_install(const std::string& path) {
+  const uint64_t number = host::RevisionLog::read(host::revisions_of(path)).current();
+  return {kDone,
+          "revision " + std::to_string(number) + " is confirmed",
+          {{"schema", 1}, {"revision", number}, {"state", "applied"}}};
 }
 
 // --- the verbs
@@ -260,6 +269,7 @@ void add_config_actions(host::HelperActions& actions, const std::string& file) {
     const auto service = host::service_of(path, file);
     host::ConfigChange local(path, host::running_version(PH_VERSION), *service);
     if (request.action == "config-boot") return local.boot();
+    if (request.action == "config-confirm" && just_installed() && !local.pending()) return confirmed_by_install(path);
     const bool from_timer = request.action == "config-revert" && request.arguments.contains("revision");
     if (!from_timer && !request.flag("local"))
       if (auto cluster = host::ClusterChange::find(path, local)) return perform_change(*cluster, path, request);

@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "cli/cli.h"
 #include "cli/helper.h"
+#include "cli/install.h"
 #include "core/settings/units.h"
 #include "host/helper/command.h"
 #include "host/notify.h"
@@ -73,7 +74,10 @@ void add_update_verb(CLI::App& image, int& code, const std::shared_ptr<ImageOpti
   update->footer(
       "After an interruption, the same command continues the update. The new version must pass the health gate; "
       "otherwise the machine returns to the version that runs now.");
-  update->callback([o, &code] { code = image_update(*o); });
+  update->callback([o, &code] {
+    warn_after_install("image-update");
+    code = image_update(*o);
+  });
 }
 
 }  // namespace

@@ -30,6 +30,7 @@ cd "$SITE/$(uname -n)/home" && exec bash -e -o pipefail -c "$1"
 """
 SYSTEMD = """#!/bin/sh
 service=$SITE/$(uname -n)/service
+[ "$*" = "restart posthouse.service" ] && [ -e /run/posthouse-system/moving ] && exit  # the condition of 10-moved.conf
 case "${0##*/} $*" in
   "systemctl start posthouse") set -- restart posthouse.service ;;
   "systemctl stop posthouse") set -- stop posthouse.service ;;
