@@ -103,8 +103,9 @@ ACK = r'"(?:\\x[0-9a-f]{2}){4}\\x01\\x06\\x00\\x00'
 PUBACK = r'"\\x40\\x02'
 
 
-def test_a_receiver_acknowledges_what_is_on_disk(net):
-    far = net.receiver("far")
+@pytest.mark.parametrize("folder", ["data/events", "events"])
+def test_a_receiver_acknowledges_what_is_on_disk(net, folder):
+    far = net.receiver("far", dir=net.folder / "far" / folder)
     far.start()
     peer = link.Peer.resumed(far.link_port)
     at = 0
@@ -117,7 +118,8 @@ def test_a_receiver_acknowledges_what_is_on_disk(net):
             while link.read_ack(peer.wait_for(link.ACK)[1])["accepted"][-1][1] < at:
                 pass
     acknowledged, syncs = check_order(trace.calls, r"/clicks/clicks-", ACK, b"f/totals")
-    assert acknowledged == 20 and 2 <= syncs <= 1 + far.status()["files"]["chunks"]
+    assert acknowledged == 20
+    assert syncs == 20 if folder == "events" else 2 <= syncs <= 1 + far.status()["files"]["chunks"]
     peer.close()
     net.stop()
 

@@ -103,10 +103,11 @@ def test_positions_that_left_before_their_sync_are_not_used_again(net, device):
     net.stop()
 
 
+@pytest.mark.parametrize("folder", ["events", "data/events"])
 @pytest.mark.parametrize("mode", ["chunks", "plain"])
-def test_a_receiver_keeps_each_acknowledged_message(net, device, mode):
+def test_a_receiver_keeps_each_acknowledged_message(net, device, mode, folder):
     far = net.node("far", node={"data_dir": device.path / "data"}, routes=[{"name": "all", "to": ["files"]}],
-                   receiver={"dir": device.path / "events", "category": [{"match": ["*"], "mode": mode}]}).start()
+                   receiver={"dir": device.path / folder, "category": [{"match": ["*"], "mode": mode}]}).start()
     edge = gateway(net, far)
     for first in (0, 30):
         publish(edge, range(first, first + 30), 1)
@@ -141,20 +142,25 @@ def test_a_spool_survives_a_power_cut_that_damages_the_store(net, device):
     wait_until(lambda: numbers_at(far) == list(range(30)), 30, lambda: numbers_at(far))
 
 
-@pytest.mark.parametrize("same_disk", [True, False])
-def test_chunks_survive_a_power_cut_and_the_loss_of_the_store(net, device, tmp_path, same_disk):
-    data = (device.path if same_disk else tmp_path) / "data"
+@pytest.mark.parametrize("place", ["inside", "beside", "linked", "other disk"])
+def test_chunks_survive_a_power_cut_and_the_loss_of_the_store(net, device, tmp_path, place):
+    data = (tmp_path if place == "other disk" else device.path) / "data"
+    events = {"inside": data, "linked": data / "link"}.get(place, device.path) / "events"
+    data.mkdir()
+    (data / "link").symlink_to(device.path)
     far = net.node("far", node={"data_dir": data}, routes=[{"name": "all", "to": ["files"]}],
-                   receiver={"dir": device.path / "events"}).start()
+                   receiver={"dir": events}).start()
     edge = gateway(net, far)
     for number in range(5):
         publish(edge, [number], 1)
         edge.wait_idle()
     edge.stop()
     device.cut_power(far)
-    if same_disk:
+    if place == "inside":
         damage_and_replace_store(far, data)
     else:
         shutil.rmtree(data)
+        data.mkdir()
+        (data / "link").symlink_to(device.path)
     far.start()
     assert numbers_at(far) == list(range(5))

@@ -182,7 +182,7 @@ std::string EventPlane::relay_config(size_t i) const {
   const std::string to = addresses("d", shape_.receivers, shape_.two_names);
   return "[node]\nname = \"r" + std::to_string(i) + "\"\nsite = \"relays\"\ndata_dir = \"/data\"\n" +
          "[receiver]\nlink = \"0.0.0.0:3706\"\ninsecure_plain = true\n" +
-         (shape_.relay_files ? "dir = \"/events\"\n" : "") + "[[upstream]]\nname = \"far\"\naddresses = [" + to +
+         (shape_.relay_files ? "dir = \"/data/events\"\n" : "") + "[[upstream]]\nname = \"far\"\naddresses = [" + to +
          "]\ninsecure_plain = true\nwindow = \"512KiB\"\n" + link_settings(shape_) +
          "[[route]]\nname = \"all\"\nto = [\"far\"" + (shape_.relay_files ? ", \"files\"" : "") + "]\n" +
          (shape_.spool_max.empty() ? "" : "spool = { size_max = \"" + shape_.spool_max + "\" }\n");
@@ -190,7 +190,7 @@ std::string EventPlane::relay_config(size_t i) const {
 
 std::string EventPlane::receiver_config(size_t i) const {
   return "[node]\nname = \"d" + std::to_string(i) + "\"\nsite = \"far\"\ndata_dir = \"/data\"\n" +
-         "[receiver]\nlink = \"0.0.0.0:3706\"\ninsecure_plain = true\ndir = \"/events\"\n" +
+         "[receiver]\nlink = \"0.0.0.0:3706\"\ninsecure_plain = true\ndir = \"/data/events\"\n" +
          (shape_.plain ? "[[receiver.category]]\nmatch = [\"orders\"]\nmode = \"plain\"\n" : "") +
          "[[receiver.category]]\nmatch = [\"*\"]\nchunk_max = \"16KiB\"\nchunk_interval = \"2s\"\n" +
          "[[route]]\nname = \"all\"\nto = [\"files\"]\n";

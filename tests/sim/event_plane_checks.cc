@@ -35,7 +35,7 @@ std::vector<std::string> lines_of(const std::string& bytes) {
 std::vector<std::string> received_lines(Node& node) {
   std::vector<std::string> out;
   for (const std::string& path : node.files().paths()) {
-    if (!path.starts_with("/events/") || node.files().inode(path)->kind != port::FileKind::regular) continue;
+    if (!path.starts_with("/data/events/") || node.files().inode(path)->kind != port::FileKind::regular) continue;
     for (auto& line : lines_of(node.files().content(path))) out.push_back(std::move(line));
   }
   return out;

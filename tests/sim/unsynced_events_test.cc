@@ -48,7 +48,7 @@ class UnsyncedRun {
   };
 
   NodeOptions options(const std::string& name, const std::string& next) {
-    std::string config = "[node]\ndata_dir = '/data'\n[receiver]\ndir = '/events'\n";
+    std::string config = "[node]\ndata_dir = '/data'\n[receiver]\ndir = '/data/events'\n";
     if (name != "edge") config += "link = '0.0.0.0:3706'\ninsecure_plain = true\n";
     config += "[[receiver.category]]\nmatch = ['*']\nformat = 'raw'\n";
     if (!next.empty())
@@ -84,7 +84,7 @@ class UnsyncedRun {
   void check() {
     std::multiset<size_t> arrived;
     for (const std::string& path : receiver_.files().paths()) {
-      if (!path.starts_with("/events/") || path.ends_with("_current")) continue;
+      if (!path.starts_with("/data/events/") || path.ends_with("_current")) continue;
       std::istringstream lines(receiver_.files().content(path));
       for (size_t number = 0; lines >> number;) arrived.insert(number);
     }

@@ -62,7 +62,8 @@ class SinkFixture {
     loop = std::make_unique<test::ManualLoop>();
     loop->set_wall(last);
     disk = std::make_unique<test::ManualDisk>(*loop);
-    if (defers_syncs) deferred = std::make_unique<commit::DeferredSyncs>(*loop, *disk, files, store, "/data");
+    // The root as the data directory, because only files below it defer their syncs.
+    if (defers_syncs) deferred = std::make_unique<commit::DeferredSyncs>(*loop, *disk, files, store, "");
     if (deferred) deferred->enable(true);
     committer = std::make_unique<commit::Committer>(*loop, *disk, store, nullptr, deferred.get());
     if (disk_reserve > 0) reserve = std::make_unique<commit::DiskReserve>(*loop, files, options.dir, disk_reserve);

@@ -12,6 +12,26 @@ uint64_t memory_of(const WriteCopy& copy) {
   return kEntryBytes + copy.bytes.size();
 }
 
+/// Returns the part of `path` below `directory`; empty if it is elsewhere.
+ByteView part_below(ByteView path, ByteView directory) {
+  while (directory.ends_with('/')) directory.remove_suffix(1);
+  if (!path.starts_with(directory) || !path.substr(directory.size()).starts_with('/')) return {};
+  if (path.substr(directory.size()).contains("/../")) return {};
+  return path.substr(std::min(path.find_first_not_of('/', directory.size()), path.size()));
+}
+
+/// Returns true if a file that is named below `directory` is there: on its disk, and not behind a symbolic link.
+Result<bool> is_stored_in(port::Files& files, const std::string& directory, const std::string& path, uint64_t device) {
+  PH_ASSIGN(const auto top, files.stat(directory));
+  if (top && top->device != device) return false;
+  for (size_t end = path.find('/', directory.size() + 1); end != path.npos; end = path.find('/', end + 1)) {
+    if (path[end - 1] == '/') continue;
+    PH_ASSIGN(const auto parent, files.stat(path.substr(0, end)));
+    if (!parent || parent->kind != port::FileKind::directory) return false;
+  }
+  return true;
+}
+
 }  // namespace
 
 DeferredSyncs::DeferredSyncs(port::Loop& loop, port::DiskQueue& disk, port::Files& files, port::KeyedStore& store,
@@ -53,6 +73,8 @@ bool DeferredSyncs::defer(const std::string& path, port::File& file, uint64_t of
   PH_ASSERT(offset > 0 && offset <= end, "the first bytes of a file are synced with its name");
   // While checkpoints fail, the syncs of the owners show whether the disk can store events.
   if (!enabled_ || failing_ || end - offset > kAppendMax || bytes_ >= kBytesMax) return false;
+  // A file that can outlast the data directory must not depend on a copy in it.
+  if (part_below(path, data_dir_).empty()) return false;
   auto bytes = read_exactly(file, offset, end - offset);
   if (!bytes) return false;
   const auto tracked = track(path, file, offset);
@@ -74,9 +96,8 @@ Result<DeferredSyncs::ByPath::iterator> DeferredSyncs::track(const std::string& 
     return known;
   }
   if (unsynced_.size() >= files_max_) return fail(port::file_errors::failed, path);
-  // Lines on another disk must survive the loss of the disk that has the store.
-  PH_ASSIGN(const auto data, files_.stat(data_dir_));
-  if (data && data->device != written.device) return fail(port::file_errors::failed, path);
+  PH_ASSIGN(const bool inside, is_stored_in(files_, data_dir_, path, written.device));
+  if (!inside) return fail(port::file_errors::failed, path);
   PH_ASSIGN(auto own, files_.open(path, port::OpenMode::write_create));
   PH_ASSIGN(const FileIdentity identity, identify(*own, offset));
   if (!identity.has_inode_of(written)) return fail(port::file_errors::not_found, path);
@@ -85,10 +106,8 @@ Result<DeferredSyncs::ByPath::iterator> DeferredSyncs::track(const std::string& 
 
 void DeferredSyncs::commit(port::WriteBatch& entries, bool synced) {
   for (auto& [file, copy] : group_) {
-    ByteView path = file->first;
     // Relative, so that a copy of the data directory restores its own files.
-    if (path.starts_with(data_dir_) && path.substr(data_dir_.size()).starts_with('/'))
-      path.remove_prefix(path.find_first_not_of('/', data_dir_.size()));
+    const ByteView path = part_below(file->first, data_dir_);
     entries.put(copy_key(copy.number), encode_copy(path, file->second.identity, copy));
     file->second.copies.push_back(std::move(copy));
   }

@@ -80,6 +80,16 @@ TEST_F(Deferring, an_awaited_append_costs_one_sync_and_survives_a_power_cut) {
   EXPECT_EQ(store.size(), 1U);
 }
 
+TEST_F(Deferring, a_file_outside_of_the_data_directory_is_synced_itself) {
+  log.path = "/data-events/a";
+  files.append(log.path, "head ");
+  files.make_durable(log.path);
+  log.file = files.open(log.path, port::OpenMode::write_create).value();
+  append("one");
+  EXPECT_EQ(on_disk(), "head one");
+  EXPECT_EQ(store.size(), 1U);
+}
+
 TEST_F(Deferring, appends_without_a_waiter_share_one_sync_within_a_second) {
   for (int i = 0; i < 10; ++i) EXPECT_EQ(append("x", Sync::later), 0);
   EXPECT_EQ(store.syncs, 1U);
