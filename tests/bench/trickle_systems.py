@@ -73,9 +73,10 @@ class Examples:
     def node(self, role, name, to=(), disk=None, **more):
         tables = tomllib.loads((self.folder / f"{role}.toml").read_text())
         root = disk.path if disk else self.rig.net.folder / name
+        inside = tables["receiver"]["dir"].startswith(tables["node"]["data_dir"] + "/")  # decides the number of syncs
         tables["node"].update(name=name, data_dir=root / "data")
         tables["tls"] = self.pki.issue(name, "--ip", DATACENTER)
-        tables["receiver"]["dir"] = root / "events"
+        tables["receiver"]["dir"] = root / ("data/events" if inside else "events")
         if role == "edge":
             tables["agent"].update(dir=root / "in", mode="spool")
             tables["receiver"]["link"] = None
