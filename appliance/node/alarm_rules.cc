@@ -214,6 +214,11 @@ void AlarmRules::add_disk_forecasts(std::vector<admin::Alarm>& to) {
       const chunk::Usage removable = sink->removable();
       const uint64_t to_come = receiver->retain_size->value - std::min(receiver->retain_size->value, removable.disk);
       if (to_come < space->available) space->available -= to_come;
+      // Retention keeps two reserves of inodes usable (stored_sizes.cc). The alarm comes before it deletes for that.
+      if (removable.chunks > 0 && space->inodes_available < 3 * commit::DiskReserve::inodes_of(*space) &&
+          reserve->room())
+        add(to, "disk_filling", "receiver.dir",
+            "inodes run short, so retention deletes the oldest chunks before receiver.retain_size is reached");
       space->inodes_available += removable.chunks;
     }
     commit::DiskForecast &blocks = block_forecasts_[device], &inodes = inode_forecasts_[device];

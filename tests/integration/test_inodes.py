@@ -76,6 +76,8 @@ def test_retention_frees_the_inodes_of_an_earlier_release_but_no_unconfirmed_chu
     assert unconfirmed.stat().st_size == writers.LINE_BYTES
     assert not old_chunk(far, "slow", 1).exists() and old_chunk(far, "slow", 300).exists()
     assert os.statvfs(far.data).f_favail >= 32
+    wait_until(lambda: any(a["code"] == "disk_filling" and "retention deletes" in a["text"] for a in far.status()["alarms"]),
+               30, far.status)
 
 
 def test_a_full_disk_names_the_consumer_whose_chunks_stay(net, site):
