@@ -161,20 +161,26 @@ void AlarmRules::add_store_alarms(const MachineFacts& facts, std::vector<admin::
   const auto no_space = [&facts](const Error& e) {
     return e.code == facts.store_full || e.code == port::file_errors::no_space;
   };
-  const auto code_or_full = [&](const Error& e, std::string_view otherwise) {
-    return no_space(e) ? "disk_full" : otherwise;
+  // The commit, the received files and the reserve notice a full disk in turns. One subject makes that one alarm.
+  const auto add_full = [&](const std::string& error) {
+    const settings::Settings& used = *assembly_.settings();
+    const bool of_chunks = used.receiver && !used.receiver->dir.empty() && error.contains(used.receiver->dir);
+    const auto place = files_.stat(of_chunks ? used.receiver->dir : used.node.data_dir).value_or(std::nullopt);
+    const auto& reserves = assembly_.storage().reserves();
+    const auto reserve = place ? reserves.find(place->device) : reserves.end();
+    add(to, "disk_full", reserve == reserves.end() ? used.node.data_dir : reserve->second->directory(), error);
   };
   for (const relay::Condition& f : facts.store_findings) add(to, f.code, f.about, f.text);
   const std::optional<Error>& store = facts.store_trouble;
-  if (store) add(to, code_or_full(*store, "store_write_failed"), "store", store->to_string());
+  if (store) add(to, no_space(*store) ? "disk_full" : "store_write_failed", "store", store->to_string());
   const commit::Committer& committer = assembly_.storage().committer();
   // A group that waits for its store write reports the same fault once more.
   const bool told =
       std::ranges::any_of(assembly_.storage().reserves(), [](const auto& f) { return !f.second->room(); });
   // A refusal by a reserve has no error of the system. The reserve reports it, for as long as it lasts.
   const auto of_reserve = [&](const Error& e) { return no_space(e) && (told || e.os_error == 0); };
-  if (committer.trouble() && !store && !of_reserve(*committer.trouble()))
-    add(to, code_or_full(*committer.trouble(), "group_commit_failed"), "files", committer.trouble()->to_string());
+  if (const auto& trouble = committer.trouble(); trouble && !store && !of_reserve(*trouble))
+    no_space(*trouble) ? add_full(trouble->to_string()) : add(to, "group_commit_failed", "files", trouble->to_string());
   if (uint64_t n = assembly_.access().store().unreadable())
     add(to, "access_records_unreadable", "store",
         "users, rules and bans that are unreadable and do not count: " + std::to_string(n));
@@ -198,8 +204,8 @@ void AlarmRules::add_store_alarms(const MachineFacts& facts, std::vector<admin::
         blocked[i].text +
             (i + 1 == kBlockedShown ? "; " + std::to_string(blocked.size() - i - 1) + " more are not listed" : ""));
   if (std::string why = files->stats().alarm; !why.empty() && !committer.trouble() && !told)
-    add(to, why.find(port::file_errors::no_space.name()) == why.npos ? "files_not_written" : "disk_full",
-        "receiver.dir", why);
+    why.contains(port::file_errors::no_space.name()) ? add_full(why)
+                                                     : add(to, "files_not_written", "receiver.dir", why);
 }
 
 void AlarmRules::add_disk_forecasts(std::vector<admin::Alarm>& to) {

@@ -5,6 +5,7 @@ import time
 
 from harness import readers, writers
 from harness.client import Closed, Session
+from harness.disk_faults import disk  # noqa: F401
 from harness.disks import alarm_codes, fill, free_bytes, needs_root, small_disk  # noqa: F401
 from harness.node import MIB
 from harness.waiting import check_deadline, holds_for, patience, wait_until
@@ -159,3 +160,20 @@ def test_queues_of_one_mqtt_user_leave_room_for_the_others(net, small_disk):
     assert "removed 10 sessions" in removed.stdout, removed.stderr
     wait_until(lambda: free_bytes(node.data) > before + 30 * MIB, 20, "the store gives the space back")
     node.stop()
+
+
+def test_a_disk_that_refuses_writes_has_one_alarm(net, disk):  # noqa: F811
+    far = net.receiver("far")
+    faulty = disk(far)
+    faulty.start()
+    edge = net.edge("edge", [far]).start()
+    writers.append_lines(edge.source_dir / "clicks/1.log", "s", 0, 1)
+    net.wait_drained(written={"s": 1})
+    faulty.fail("write", far.events_dir)
+    writers.append_lines(edge.source_dir / "clicks/1.log", "s", 1, 1)
+    wait_until(lambda: full(far), 30, far.log)
+    holds_for(lambda: [a["about"] for a in far.status()["alarms"] if a["code"] == "disk_full"] == [str(far.data)], 8)
+    faulty.heal()
+    wait_until(lambda: not full(far), 60, far.log)
+    net.wait_drained(written={"s": 2})
+    net.stop()
