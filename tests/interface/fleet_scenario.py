@@ -65,7 +65,11 @@ def add(probe):
     shops = managed.Fleet(net)
     manager = shops.add_manager().start()
     gateway = add_enrolment(probe, shops)
-    add_list(probe, manager)
+    shops.start_agent(gateway)  # without it, the gateway has an alarm after a few polls
+    try:
+        add_list(probe, manager)
+    finally:
+        shops.kill_agent(gateway.name)
     add_rollout(probe, shops, gateway)
     gateway.stop()
     probe.verb(manager.config_path, "fleet revoke", "shop-1")
