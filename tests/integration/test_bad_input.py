@@ -6,6 +6,7 @@ import socket
 import struct
 
 from harness import link, readers, writers
+from harness.appending import wait_lines
 from harness.pki import Pki
 from harness.waiting import patience, wait_until
 import pytest
@@ -287,11 +288,6 @@ def test_garbage_to_the_mqtt_port(net):
 
 # --- TLS
 
-def wait_clicks(far, count):
-    """A sender is also idle before it has noticed a new file, so the receiver decides."""
-    wait_until(lambda: len(readers.lines_so_far(far.events_dir, "clicks")) >= count, 30, far.status)
-
-
 def test_mutual_tls(net):
     pki = Pki(net, "pki")
     far = net.node("far", receiver={}, routes=[{"name": "all", "to": ["files"]}], tls=pki.issue("far"))
@@ -324,7 +320,7 @@ def test_a_certificate_of_another_ca(net):
     net.start()
     for edge in (stranger, misled, honest):
         writers.append_lines(edge.source_dir / "clicks/1.log", edge.name, 0, 10)
-    wait_clicks(far, 10)
+    wait_lines(far, "clicks", 10)  # a sender is also idle before it has noticed a new file
     honest.wait_idle()
     far.wait_log(r"(?i)certificate|tls|x509")
     misled.wait_log(r"(?i)certificate|tls|x509")
@@ -363,7 +359,7 @@ def test_a_client_certificate_opens_no_link_and_a_node_id_has_one_owner(net):
 
     for node in (device, edge):
         writers.append_lines(node.source_dir / "clicks/1.log", node.name, 0, 10)
-    wait_clicks(far, 10)
+    wait_lines(far, "clicks", 10)
     edge.wait_idle()
     refusal(device, "'device' has the role client")
     edge.stop()
@@ -379,7 +375,7 @@ def test_a_client_certificate_opens_no_link_and_a_node_id_has_one_owner(net):
     far.write_config()
     os.kill(far.pid, signal.SIGHUP)
     writers.append_lines(edge.source_dir / "clicks/2.log", "edge", 10, 10)
-    wait_clicks(far, 20)
+    wait_lines(far, "clicks", 20)
     edge.wait_idle()
     readers.check_once([readers.lines(far.events_dir, "clicks")], {"edge": 20})
     assert old != edge.tables["tls"] and device.route("all")["delivered"] == 0
