@@ -51,6 +51,12 @@ struct OpenStream {
       assigned_at{};  // replaces `assigned` for receivers that earlier runs have not reached
 };
 
+/// The events that a source keeps apart for a destination that takes none: a topic, table or index.
+struct ParkedQueue {
+  StreamId stream;
+  uint64_t bytes = 0;  // not settled
+};
+
 /// Counters of a route and target, in events unless noted. in = delivered + dropped + dead_lettered + queued.
 struct TargetCounters {
   uint64_t in = 0;
@@ -167,6 +173,19 @@ class EventSource {
   virtual bool take_back(StreamId /*stream*/, uint64_t /*from*/) { return false; }
   /// Continues a stream after take_back(). No effect on other streams.
   virtual void resume(StreamId /*stream*/) {}
+
+  /// Moves a block, or some of its lines as for rejected(), to the queue of `destination` when the cursor passes it, so
+  /// that it delays no other events of its stream. They stay queued, and are not part of advanced()'s `events`. next()
+  /// returns each queue as a stream of its own, in the order of the former positions; take_back() pauses it.
+  /// Returns false without any change if the stream has only one destination, or if no further queue is possible.
+  virtual bool park(StreamId /*stream*/, uint64_t /*first*/, uint64_t /*last*/, const Slice& /*block*/,
+                    const std::string& /*destination*/) {
+    return false;
+  }
+  /// Returns the queue of a destination, from the first park() until all of its events are settled.
+  virtual std::optional<ParkedQueue> parked(const std::string& /*destination*/) const { return std::nullopt; }
+  /// Returns true if a publisher waits for queued events: for their far acknowledgement, or for their space.
+  virtual bool publisher_waits() const { return false; }
 
   /// Reports at a stop that no receiver has got positions from `from` on in this run, although next() has returned
   /// them. New filters then apply to them after the next start.
