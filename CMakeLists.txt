@@ -121,7 +121,7 @@ endfunction()
 include(tools/precompiled.cmake)
 
 # Libraries that each room needs.
-set(PH_USES_base fmt::fmt spdlog::spdlog)
+set(PH_USES_base fmt::fmt spdlog::spdlog PkgConfig::ZLIB)
 set(PH_USES_codec_link PkgConfig::ZSTD PkgConfig::ZLIB)
 set(PH_USES_codec_http Boost::headers)
 set(PH_USES_core_link PkgConfig::RE2)
@@ -133,7 +133,6 @@ set(PH_USES_core_security Boost::headers)
 set(PH_USES_core_migrate Boost::headers ph_core_security)  # which has Boost.JSON compiled
 set(PH_USES_core_http_output Boost::headers ph_core_envelope)
 set(PH_USES_core_intake Boost::headers ph_core_security)  # which has Boost.JSON compiled
-set(PH_USES_codec_lsd PkgConfig::ZLIB)
 set(PH_USES_io Boost::headers leveldb::leveldb resolv PkgConfig::ZSTD PkgConfig::ZLIB ph_io_tls)
 set(PH_USES_io_tls ${MBEDTLS_LIBRARY} ${MBEDX509_LIBRARY} ${MBEDCRYPTO_LIBRARY} crypt PkgConfig::LIBCRYPTO ph_io)
 set(PH_USES_io_kafka PkgConfig::RDKAFKA)

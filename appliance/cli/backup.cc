@@ -12,11 +12,11 @@
 #include <filesystem>
 #include <memory>
 
+#include "base/base64.h"
 #include "cli/cli.h"
 #include "cli/config.h"
 #include "cli/helper.h"
 #include "cli/node.h"
-#include "core/security/base64.h"
 #include "host/archive/archive.h"
 #include "host/archive/backup.h"
 #include "host/archive/output_file.h"

@@ -6,12 +6,12 @@
 #include <algorithm>
 #include <cerrno>
 
+#include "base/base64.h"
 #include "base/join.h"
 #include "base/printable.h"
 #include "cli/backup.h"
 #include "cli/cli.h"
 #include "cli/config.h"
-#include "core/security/base64.h"
 #include "core/settings/parse.h"
 #include "host/archive/archive.h"
 #include "host/archive/backup.h"

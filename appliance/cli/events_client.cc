@@ -2,9 +2,9 @@
 
 #include <CLI/CLI.hpp>
 
+#include "base/base64.h"
 #include "cli/cli.h"
 #include "cli/ssh.h"
-#include "core/security/base64.h"
 #include "core/settings/server_url.h"
 #include "io/loop.h"
 #include "io/text_file.h"

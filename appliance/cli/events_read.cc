@@ -12,10 +12,10 @@
 #include <cerrno>
 #include <cstdlib>
 
+#include "base/base64.h"
 #include "base/printable.h"
 #include "base/utf8.h"
 #include "cli/cli.h"
-#include "core/security/base64.h"
 #include "host/helper/descriptor.h"
 #include "service/admin/json_field.h"
 #include "service/admin/json_text.h"

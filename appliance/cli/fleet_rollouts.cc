@@ -5,11 +5,11 @@
 #include <filesystem>
 #include <ranges>
 
+#include "base/base64.h"
 #include "base/counted.h"
 #include "base/log.h"
 #include "base/printable.h"
 #include "cli/fleet_verb.h"
-#include "core/security/base64.h"
 #include "host/fleet/agent.h"
 #include "host/fleet/operator_directory.h"
 #include "host/helper/command.h"

@@ -10,12 +10,12 @@
 #include <filesystem>
 #include <memory>
 
+#include "base/base64.h"
 #include "base/printable.h"
 #include "cli/cli.h"
 #include "cli/node.h"
 #include "codec/mqtt/packet.h"
 #include "codec/mqtt/text.h"
-#include "core/security/base64.h"
 #include "core/settings/paths.h"
 #include "io/loop.h"
 #include "io/text_file.h"

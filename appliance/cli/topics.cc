@@ -4,11 +4,11 @@
 #include <boost/json.hpp>
 #include <memory>
 
+#include "base/base64.h"
 #include "cli/cli.h"
 #include "cli/node.h"
 #include "codec/http/url.h"
 #include "codec/mqtt/text.h"
-#include "core/security/base64.h"
 #include "service/admin/clients_api.h"
 #include "service/admin/json_field.h"
 #include "service/admin/json_text.h"

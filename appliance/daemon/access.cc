@@ -1,8 +1,8 @@
 // Reads the files with users and keys that the configuration names.
 #include <algorithm>
 
+#include "base/base64.h"
 #include "base/log.h"
-#include "core/security/base64.h"
 #include "daemon/daemon.h"
 #include "io/text_file.h"
 

@@ -2,7 +2,7 @@
 
 #include <cstdlib>
 
-#include "codec/lsd/frames.h"
+#include "base/gzip.h"
 #include "core/settings/paths.h"
 #include "host/helper/durable_file.h"
 #include "host/update/machine.h"
@@ -32,7 +32,7 @@ constexpr const char* kEventRate = "events_in_rate";
 std::optional<std::string> read_dashboard_file(const std::string& path) {
   if (const char* const folder = std::getenv("POSTHOUSE_DASHBOARD_DIR")) {
     const auto text = host::read_file(std::string(folder) + "/" + path, kDashboardFileMax);
-    return text ? std::optional(lsd::gzip(*text)) : std::nullopt;
+    return text ? std::optional(gzip(*text)) : std::nullopt;
   }
   const std::string_view embedded = dashboard_file(path);
   return embedded.empty() ? std::nullopt : std::optional(std::string(embedded));

@@ -8,7 +8,7 @@
 #include <cerrno>
 #include <cstring>
 
-#include "core/security/base64.h"
+#include "base/base64.h"
 #include "core/security/jwt.h"
 #include "core/security/password.h"
 #include "core/security/psk.h"

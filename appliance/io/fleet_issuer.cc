@@ -1,6 +1,6 @@
 #include "io/fleet_issuer.h"
 
-#include "core/security/base64.h"
+#include "base/base64.h"
 #include "io/text_file.h"
 
 namespace ph::io {

@@ -6,10 +6,10 @@
 #include <array>
 #include <string_view>
 
+#include "base/base64.h"
 #include "base/result.h"
 #include "codec/http/parser.h"
 #include "codec/http/url.h"
-#include "core/security/base64.h"
 
 namespace ph::io {
 namespace {

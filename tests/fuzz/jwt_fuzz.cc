@@ -3,8 +3,8 @@
 #include <cstdint>
 #include <string_view>
 
+#include "base/base64.h"
 #include "base/result.h"
-#include "core/security/base64.h"
 #include "core/security/http_verdict.h"
 #include "core/security/jwt.h"
 

@@ -4,6 +4,7 @@
 #include <cstdlib>
 #include <string>
 
+#include "base/gzip.h"
 #include "codec/lsd/frames.h"
 
 namespace {
@@ -26,7 +27,7 @@ void request(ph::ByteView body) {
     });
     need(seen == e.lines && lines.size() == e.line_bytes);
     if (e.compressed) {
-      auto plain = ph::lsd::gunzip(lines, 64 * 1024);
+      auto plain = ph::gunzip(lines, 64 * 1024);
       need(!plain || plain->size() <= 64 * 1024);
       ph::lsd::put_compressed_event(again, e.category, e.token, lines);
     } else {

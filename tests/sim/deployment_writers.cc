@@ -8,7 +8,7 @@
 #include <algorithm>
 #include <map>
 
-#include "codec/lsd/frames.h"
+#include "base/gzip.h"
 #include "sim/deployment_producers.h"
 
 namespace ph::sim {
@@ -135,7 +135,7 @@ class LogWriter final : public FileWriter {
 
   void compress(const std::string& path) {
     stage.note(node.name() + " compresses " + path);
-    files.append(path + ".gz", lsd::gzip(files.content(path)));
+    files.append(path + ".gz", gzip(files.content(path)));
     announce(path + ".gz");
     files.unlink(path).value();
     announce(path);

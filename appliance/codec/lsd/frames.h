@@ -40,8 +40,6 @@ inline constexpr std::string_view kShuttingDown = "Server is shutting down";
 namespace errors {
 inline constexpr ErrorCode bad_length{"lsd.bad_length"};  // the connection must end
 inline constexpr ErrorCode malformed{"lsd.malformed"};    // the body is malformed, but the next frame can be found
-inline constexpr ErrorCode bad_gzip{"lsd.bad_gzip"};
-inline constexpr ErrorCode too_large{"lsd.too_large"};
 }  // namespace errors
 
 struct Frame {
@@ -95,10 +93,5 @@ struct Generic {
 using Response = std::variant<Generic, std::vector<Token>>;
 /// Errors: lsd.malformed, also for an id that is not a response and for more than `offsets_max` offsets.
 Result<Response> decode_response(uint32_t id, ByteView body, size_t offsets_max);
-
-/// Decompresses one or more gzip members. Errors: lsd.bad_gzip, also if the end is missing; lsd.too_large above
-/// `bytes_max`.
-Result<std::string> gunzip(ByteView bytes, size_t bytes_max);
-std::string gzip(ByteView bytes);
 
 }  // namespace ph::lsd

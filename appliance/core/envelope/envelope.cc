@@ -7,12 +7,12 @@
 #include <boost/json.hpp>
 #include <utility>
 
+#include "base/base64.h"
 #include "base/coding.h"
 #include "base/json_text.h"
 #include "base/utf8.h"
 #include "codec/mqtt/packet.h"
 #include "codec/mqtt/properties.h"
-#include "core/security/base64.h"
 
 namespace ph::envelope {
 namespace {

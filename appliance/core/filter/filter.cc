@@ -2,10 +2,10 @@
 
 #include <algorithm>
 
+#include "base/base64.h"
 #include "base/json_text.h"
 #include "core/filter/json_strings.h"
 #include "core/filter/secret_search.h"
-#include "core/security/base64.h"
 
 namespace ph::filter {
 namespace {

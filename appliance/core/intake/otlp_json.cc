@@ -9,7 +9,7 @@
 #include <optional>
 #include <protozero/pbf_writer.hpp>
 
-#include "core/security/base64.h"
+#include "base/base64.h"
 
 namespace ph::intake {
 namespace {

@@ -7,9 +7,9 @@
 #include <protozero/pbf_reader.hpp>
 #include <protozero/pbf_writer.hpp>
 
+#include "base/base64.h"
 #include "base/json_text.h"
 #include "core/intake/otlp_json.h"
-#include "core/security/base64.h"
 
 namespace ph::intake {
 namespace {

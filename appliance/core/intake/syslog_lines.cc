@@ -3,9 +3,9 @@
 #include <map>
 #include <vector>
 
+#include "base/base64.h"
 #include "base/json_text.h"
 #include "base/utf8.h"
-#include "core/security/base64.h"
 
 namespace ph::intake {
 namespace {

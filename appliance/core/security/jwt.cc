@@ -3,8 +3,8 @@
 #include <boost/json.hpp>
 #include <cmath>
 
+#include "base/base64.h"
 #include "core/security/acl_claim.h"
-#include "core/security/base64.h"
 #include "core/security/json_field.h"
 
 namespace ph::security {

@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "core/security/base64.h"
+#include "base/base64.h"
 
 namespace ph::security {
 namespace {

@@ -2,8 +2,8 @@
 
 #include <set>
 
+#include "base/base64.h"
 #include "codec/mqtt/text.h"
-#include "core/security/base64.h"
 #include "core/security/rows.h"
 
 namespace ph::security {

@@ -1,7 +1,7 @@
 #include "core/security/scram.h"
 
+#include "base/base64.h"
 #include "codec/mqtt/text.h"
-#include "core/security/base64.h"
 #include "core/security/password.h"
 
 namespace ph::security {

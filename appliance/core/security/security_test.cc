@@ -1,6 +1,6 @@
 #include <gtest/gtest.h>
 
-#include "core/security/base64.h"
+#include "base/base64.h"
 #include "core/security/policy.h"
 
 namespace ph::security {

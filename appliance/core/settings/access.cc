@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <set>
 
-#include "core/security/base64.h"
+#include "base/base64.h"
 #include "core/security/psk.h"
 #include "core/settings/auth_methods.h"
 #include "core/settings/key.h"

@@ -1,7 +1,7 @@
 // The checks of [fleet] that compare several keys.
+#include "base/base64.h"
 #include "base/mask.h"
 #include "core/fleet/gateway.h"
-#include "core/security/base64.h"
 #include "core/settings/at.h"
 #include "core/settings/fleet.h"
 #include "core/settings/key.h"

@@ -1,7 +1,7 @@
 #include "core/settings/proxy.h"
 
+#include "base/base64.h"
 #include "codec/http/url.h"
-#include "core/security/base64.h"
 #include "core/settings/secrets.h"
 #include "core/settings/server_url.h"
 

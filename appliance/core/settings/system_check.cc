@@ -6,9 +6,9 @@
 #include <set>
 #include <tuple>
 
+#include "base/base64.h"
 #include "codec/event/block.h"
 #include "core/security/address.h"
-#include "core/security/base64.h"
 #include "core/settings/address.h"
 #include "core/settings/at.h"
 #include "core/settings/files.h"

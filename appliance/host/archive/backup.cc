@@ -8,7 +8,7 @@
 #include <cstdlib>
 #include <filesystem>
 
-#include "core/security/base64.h"
+#include "base/base64.h"
 #include "core/settings/document.h"
 #include "core/settings/parse.h"
 #include "core/settings/paths.h"

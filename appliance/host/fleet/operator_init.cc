@@ -3,7 +3,7 @@
 
 #include <filesystem>
 
-#include "core/security/base64.h"
+#include "base/base64.h"
 #include "host/fleet/operator_directory.h"
 #include "host/helper/durable_file.h"
 #include "io/clock.h"

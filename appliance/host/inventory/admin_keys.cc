@@ -7,8 +7,8 @@
 #include <algorithm>
 #include <cerrno>
 
+#include "base/base64.h"
 #include "base/saved_text.h"
-#include "core/security/base64.h"
 #include "core/settings/system.h"
 #include "host/helper/durable_file.h"
 #include "host/inventory/inventory.h"

@@ -7,7 +7,7 @@
 #include <filesystem>
 #include <ranges>
 
-#include "core/security/base64.h"
+#include "base/base64.h"
 #include "host/helper/durable_file.h"
 #include "host/inventory/inventory.h"
 

@@ -11,8 +11,8 @@
 #include <boost/json.hpp>
 #include <memory>
 
+#include "base/base64.h"
 #include "base/counted.h"
-#include "core/security/base64.h"
 #include "host/helper/command.h"
 #include "host/helper/durable_file.h"
 #include "host/system/node_units.h"

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
+#include "base/base64.h"
 #include "base/saved_text.h"
-#include "core/security/base64.h"
 #include "io/text_file.h"
 #include "io/tls/tls.h"
 

@@ -10,7 +10,7 @@
 #include <filesystem>
 #include <map>
 
-#include "core/security/base64.h"
+#include "base/base64.h"
 #include "io/clock.h"
 #include "io/descriptor.h"
 #include "io/posix_files.h"

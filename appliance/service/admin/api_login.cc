@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <boost/json.hpp>
 
+#include "base/base64.h"
 #include "base/log.h"
 #include "base/utf8.h"
 #include "codec/event/block.h"
-#include "core/security/base64.h"
 #include "core/security/json_field.h"
 #include "core/security/password.h"
 #include "core/security/peer_network.h"

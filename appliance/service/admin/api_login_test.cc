@@ -3,7 +3,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "core/security/base64.h"
+#include "base/base64.h"
 #include "service/admin/access_api.h"
 #include "support/api_fixture.h"
 #include "support/manual_loop.h"

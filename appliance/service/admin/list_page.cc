@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <charconv>
 
-#include "core/security/base64.h"
+#include "base/base64.h"
 
 namespace ph::admin {
 namespace {

@@ -6,10 +6,10 @@
 #include <boost/json.hpp>
 #include <memory>
 
+#include "base/base64.h"
 #include "codec/mqtt/delayed_topic.h"
 #include "codec/mqtt/properties.h"
 #include "codec/mqtt/text.h"
-#include "core/security/base64.h"
 #include "core/security/json_field.h"
 #include "service/admin/access_api.h"
 #include "service/admin/columns.h"

@@ -4,8 +4,8 @@
 #include <cstring>
 #include <utility>
 
+#include "base/base64.h"
 #include "codec/http/parser.h"
-#include "core/security/base64.h"
 
 namespace ph::relay {
 namespace {

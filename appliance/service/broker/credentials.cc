@@ -1,6 +1,6 @@
 #include "service/broker/credentials.h"
 
-#include "core/security/base64.h"
+#include "base/base64.h"
 #include "core/security/saslprep.h"
 
 namespace ph::broker {

@@ -1,7 +1,7 @@
 // The part of Logins for enhanced authentication: SCRAM-SHA-256 with the users of the policy, at CONNECT and again
 // while the client is connected.
+#include "base/base64.h"
 #include "base/log.h"
-#include "core/security/base64.h"
 #include "core/security/saslprep.h"
 #include "service/broker/credentials.h"
 #include "service/broker/login_log.h"

@@ -5,7 +5,7 @@
 #include <atomic>
 #include <set>
 
-#include "core/security/base64.h"
+#include "base/base64.h"
 #include "service/broker/broker.h"
 #include "service/broker/credentials.h"
 #include "support/broker_rig.h"

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
+#include "base/base64.h"
 #include "base/log_history.h"
-#include "core/security/base64.h"
 #include "service/admin/columns.h"
 #include "service/admin/query_number.h"
 #include "service/dashboard/json.h"

@@ -1,7 +1,7 @@
 #include "service/dashboard/login.h"
 
+#include "base/base64.h"
 #include "base/log.h"
-#include "core/security/base64.h"
 #include "service/admin/api_login.h"
 #include "service/dashboard/accounts_api.h"
 #include "service/dashboard/browser.h"

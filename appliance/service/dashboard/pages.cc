@@ -4,7 +4,7 @@
 
 #include <map>
 #include <memory>
-#include "codec/lsd/frames.h"
+#include "base/gzip.h"
 #include "core/security/address.h"
 #include "service/dashboard/json.h"
 
@@ -33,7 +33,7 @@ using PlainFiles = std::map<std::string, std::string>;
 
 const std::string& plain_file(PlainFiles& known, const std::string& compressed) {
   const auto [file, added] = known.try_emplace(compressed);
-  if (added) file->second = lsd::gunzip(compressed, kPageFileMax).value_or("");
+  if (added) file->second = gunzip(compressed, kPageFileMax).value_or("");
   return file->second;
 }
 
@@ -67,7 +67,7 @@ std::string upgrade_request(const http::Exchange& exchange, const security::Addr
 
 void add_page_routes(http::Router& router, ReadPageFile read) {
   const auto plain = std::make_shared<PlainFiles>();
-  const auto index = [plain, read, notice = lsd::gzip(kPageWithoutDashboard)](const ExchangePtr& e) {
+  const auto index = [plain, read, notice = gzip(kPageWithoutDashboard)](const ExchangePtr& e) {
     respond_file(e, *plain, "index.html", read("index.html").value_or(notice), "no-store");
   };
   const auto asset = [plain, read = std::move(read)](const ExchangePtr& e) {

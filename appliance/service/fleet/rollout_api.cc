@@ -2,9 +2,9 @@
 
 #include <charconv>
 
+#include "base/base64.h"
 #include "base/join.h"
 #include "base/mask.h"
-#include "core/security/base64.h"
 #include "service/admin/json_field.h"
 #include "service/admin/list_page.h"
 #include "service/fleet/api_parts.h"

@@ -5,13 +5,13 @@
 #include <algorithm>
 
 #include "base/ascii.h"
+#include "base/base64.h"
 #include "base/coding.h"
+#include "base/gzip.h"
 #include "base/log.h"
 #include "base/mask.h"
 #include "base/saved_text.h"
-#include "codec/lsd/frames.h"
 #include "core/intake/errors.h"
-#include "core/security/base64.h"
 #include "core/security/password.h"
 
 namespace ph::relay {
@@ -44,9 +44,9 @@ std::expected<Slice, Refusal> plain_body(const http::ExchangePtr& exchange, size
   }
   if (encoding != "gzip" && encoding != "x-gzip")
     return std::unexpected(Refusal{415, "UNSUPPORTED_MEDIA_TYPE", "Content-Encoding must be gzip"});
-  auto plain = lsd::gunzip(exchange->body(), bytes_max);
+  auto plain = gunzip(exchange->body(), bytes_max);
   if (plain) return Slice(std::move(*plain));
-  if (plain.error().code == lsd::errors::too_large)
+  if (plain.error().code == gzip_errors::too_large)
     return std::unexpected(
         Refusal{413, "TOO_LARGE",
                 fmt::format("the decompressed body exceeds input.request_max, which is {} bytes", bytes_max)});

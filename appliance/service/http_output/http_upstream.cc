@@ -6,8 +6,8 @@
 
 #include "base/coding.h"
 #include "base/counted.h"
+#include "base/gzip.h"
 #include "base/log.h"
-#include "codec/lsd/frames.h"
 #include "service/events/retry_delay.h"
 #include "service/events/upstream_network.h"
 
@@ -399,7 +399,7 @@ void HttpUpstream::send(Post& post, size_t index) {
     return server_failed(index, state.last_error);
   request.body = post::body_of(post.request, options_.body);
   if (options_.gzip) {
-    request.body = lsd::gzip(request.body);
+    request.body = gzip(request.body);
     request.fields.add("Content-Encoding", "gzip");
   }
   post.server = index;

@@ -4,7 +4,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "codec/lsd/frames.h"
+#include "base/gzip.h"
 #include "support/foreign_server.h"
 #include "support/line_source.h"
 #include "support/manual_loop.h"
@@ -366,7 +366,7 @@ TEST_F(HttpUpstreamTest, sends_again_only_the_documents_that_elasticsearch_did_n
   ASSERT_EQ(server.requests.size(), 2u);
   EXPECT_THAT(server.requests[0].target, HasSubstr("/in?filter_path=errors,"));
   EXPECT_EQ(server.requests[0].fields.single("content-encoding"), "gzip");
-  const std::string again = lsd::gunzip(server.requests[1].body, 10'000).value();
+  const std::string again = gunzip(server.requests[1].body, 10'000).value();
   EXPECT_THAT(again, HasSubstr("three"));
   EXPECT_EQ(again.find("one"), again.npos);
   EXPECT_THAT(source.letters, ElementsAre(test::LineSource::Letter{4, 10, "wrong\n"}));

@@ -1,6 +1,6 @@
 #include "service/http_output/options.h"
 
-#include "core/security/base64.h"
+#include "base/base64.h"
 #include "core/settings/http_upstream.h"
 #include "core/settings/server_url.h"
 #include "service/events/proxy.h"

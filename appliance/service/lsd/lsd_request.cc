@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/gzip.h"
 #include "codec/event/block.h"
 #include "service/events/packed.h"
 #include "store/chunk/message_line.h"
@@ -36,7 +37,7 @@ LsdRequest::LsdRequest() {
 
 void LsdRequest::put(ByteView category, lsd::Token token, ByteView lines, const LsdRequestOptions& options) {
   if (options.gzip && lines.size() >= kGzipMin)
-    lsd::put_compressed_event(frame_, category, token, lsd::gzip(lines));
+    lsd::put_compressed_event(frame_, category, token, gzip(lines));
   else
     lsd::put_event(frame_, category, token, lines);
   tokens_.push_back(token);

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/counted.h"
+#include "base/gzip.h"
 #include "base/log.h"
 #include "codec/event/block.h"
 #include "codec/lsd/frames.h"
@@ -198,7 +199,7 @@ class LsdServer::Session : public port::ConnectionHandler, public std::enable_sh
     lsd::for_each_line(e, [&](ByteView line) {
       if (!good || line.empty()) return;
       if (e.compressed) {
-        auto plain = lsd::gunzip(line, kInflatedMax - inflated);
+        auto plain = gunzip(line, kInflatedMax - inflated);
         if (!plain) {
           log_warn("lsd_event_refused", {{"peer", peer()}, {"reason", plain.error().to_string()}});
           good = false;

@@ -4,6 +4,7 @@
 
 #include <deque>
 
+#include "base/gzip.h"
 #include "codec/event/block.h"
 #include "service/lsd/lsd_server.h"
 #include "service/lsd/lsd_upstream.h"
@@ -304,7 +305,7 @@ TEST_F(LsdServerTest, inflated_lines_take_room_like_a_large_frame) {
   body.back() = '\n';
   std::string small;
   const size_t begun = lsd::begin_frame(small);
-  lsd::put_compressed_event(small, "gz", {1, 1}, lsd::gzip(body));
+  lsd::put_compressed_event(small, "gz", {1, 1}, gzip(body));
   lsd::end_frame(small, begun, lsd::kRequestNewEvents);
   ASSERT_LT(small.size(), LsdServer::kSmallFrame);
   disk.hold();

@@ -5,7 +5,7 @@
 #include <boost/json.hpp>
 #include <charconv>
 
-#include "core/security/base64.h"
+#include "base/base64.h"
 
 namespace ph::tables {
 namespace {

@@ -4,8 +4,8 @@
 #include <iterator>
 #include <utility>
 
+#include "base/base64.h"
 #include "base/mask.h"
-#include "core/security/base64.h"
 #include "service/admin/error_json.h"
 #include "service/admin/json_field.h"
 #include "service/admin/query_number.h"

@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/base64.h"
 #include "base/json_text.h"
 #include "base/utf8.h"
 #include "core/envelope/envelope.h"
-#include "core/security/base64.h"
 
 namespace ph::chunk {
 namespace {

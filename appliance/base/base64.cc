@@ -1,4 +1,4 @@
-#include "core/security/base64.h"
+#include "base/base64.h"
 
 #include <array>
 #include <cstdint>

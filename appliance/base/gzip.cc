@@ -1,11 +1,10 @@
-// gzip for the lines of an event: one element of `lines` contains all of them (frames.h).
+#include "base/gzip.h"
+
 #include <zlib.h>
 
 #include <algorithm>
 
-#include "codec/lsd/frames.h"
-
-namespace ph::lsd {
+namespace ph {
 namespace {
 
 constexpr int kGzipWindow = 15 + 16;  // zlib's code for a 32 KiB window with a gzip header
@@ -37,7 +36,7 @@ struct Deflate {
 
 Result<std::string> gunzip(ByteView bytes, size_t bytes_max) {
   Inflate inflate_state;
-  if (!inflate_state.ready) return fail(errors::bad_gzip, "no memory");
+  if (!inflate_state.ready) return fail(gzip_errors::malformed, "no memory");
   z_stream& z = inflate_state.z;
   z.next_in = input(bytes);
   z.avail_in = static_cast<uInt>(bytes.size());
@@ -51,13 +50,14 @@ Result<std::string> gunzip(ByteView bytes, size_t bytes_max) {
     z.avail_out = static_cast<uInt>(room);
     int result = inflate(&z, Z_NO_FLUSH);
     out.resize(out.size() - z.avail_out);
-    if (out.size() > bytes_max) return fail(errors::too_large, "more than " + std::to_string(bytes_max) + " bytes");
+    if (out.size() > bytes_max)
+      return fail(gzip_errors::too_large, "more than " + std::to_string(bytes_max) + " bytes");
     if (result == Z_STREAM_END) {
       if (z.avail_in == 0) return out;
-      if (inflateReset(&z) != Z_OK) return fail(errors::bad_gzip);  // another member follows
+      if (inflateReset(&z) != Z_OK) return fail(gzip_errors::malformed);  // another member follows
       continue;
     }
-    if (result != Z_OK) return fail(errors::bad_gzip, z.msg ? z.msg : "cut short");
+    if (result != Z_OK) return fail(gzip_errors::malformed, z.msg ? z.msg : "cut short");
   }
 }
 
@@ -76,4 +76,4 @@ std::string gzip(ByteView bytes) {
   return out;
 }
 
-}  // namespace ph::lsd
+}  // namespace ph
