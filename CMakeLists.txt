@@ -24,7 +24,7 @@ set(PH_SANITIZE "" CACHE STRING "comma-separated sanitizers")
 # With sanitizers, clang compiles twice as fast without optimization, so only code that runs for long is optimized.
 set(PH_HOT_OPTIMIZATION "" CACHE STRING "optimization level of the simulators and of the rooms in which tests spend their time")
 set(PH_HOT_ROOMS "^(base|codec|core|port|store|service_(agent|bridge|broker|cluster|events|http_output|link|lsd|mirror|replica))")
-set(PH_COLD_ROOMS "^core_(http_output|migrate|security|settings|tally)$")  # exceptions from PH_HOT_ROOMS
+set(PH_COLD_ROOMS "^(codec_json|core_(http_output|migrate|security|settings|tally))$")  # exceptions from PH_HOT_ROOMS
 
 find_program(CCACHE ccache)
 if(CCACHE)
@@ -70,7 +70,7 @@ endif()
 find_package(Threads REQUIRED)
 find_package(fmt REQUIRED)
 find_package(spdlog REQUIRED)
-find_package(Boost 1.81 REQUIRED)  # headers; JSON is compiled from boost/json/src.hpp in core/security/json.cc
+find_package(Boost 1.81 REQUIRED)  # headers; JSON is compiled from boost/json/src.hpp in codec/json/library.cc
 find_package(leveldb REQUIRED)
 find_package(PkgConfig REQUIRED)
 pkg_check_modules(SYSTEMD REQUIRED IMPORTED_TARGET libsystemd)
@@ -124,15 +124,13 @@ include(tools/precompiled.cmake)
 set(PH_USES_base fmt::fmt spdlog::spdlog PkgConfig::ZLIB)
 set(PH_USES_codec_link PkgConfig::ZSTD PkgConfig::ZLIB)
 set(PH_USES_codec_http Boost::headers)
+set(PH_USES_codec_json Boost::headers)
 set(PH_USES_core_link PkgConfig::RE2)
-set(PH_USES_core_filter PkgConfig::RE2 ph_core_envelope)
-set(PH_USES_core_agent PkgConfig::RE2 ph_core_filter ph_core_security)  # which has Boost.JSON compiled
-set(PH_USES_core_envelope ph_core_security)  # which has Boost.JSON compiled
+set(PH_USES_core_filter PkgConfig::RE2)
+set(PH_USES_core_agent PkgConfig::RE2 ph_core_filter)
 set(PH_USES_core_settings tomlplusplus::tomlplusplus PkgConfig::RE2 ph_core_security ph_core_agent ph_core_fleet)  # they check parts of the file
-set(PH_USES_core_security Boost::headers)
-set(PH_USES_core_migrate Boost::headers ph_core_security)  # which has Boost.JSON compiled
+set(PH_USES_core_migrate Boost::headers ph_core_security)
 set(PH_USES_core_http_output Boost::headers ph_core_envelope)
-set(PH_USES_core_intake Boost::headers ph_core_security)  # which has Boost.JSON compiled
 set(PH_USES_io Boost::headers leveldb::leveldb resolv PkgConfig::ZSTD PkgConfig::ZLIB ph_io_tls)
 set(PH_USES_io_tls ${MBEDTLS_LIBRARY} ${MBEDX509_LIBRARY} ${MBEDCRYPTO_LIBRARY} crypt PkgConfig::LIBCRYPTO ph_io)
 set(PH_USES_io_kafka PkgConfig::RDKAFKA)

@@ -36,8 +36,7 @@ int resolve_alarms(const AlarmOptions& o) {
                                          http::percent_encode(o.about));
   const auto answer = ask_node(o, {"POST", target}, code);
   if (!answer) return code;
-  boost::system::error_code ec;
-  const boost::json::value parsed = boost::json::parse(*answer, ec);
+  const boost::json::value parsed = parse_json(*answer);
   const uint64_t ended = parsed.is_object() ? admin::number_field(parsed.get_object(), "resolved") : 0;
   if (ended == 0)
     return report_error(

@@ -74,9 +74,8 @@ std::string merged_keys_text(const host::NodeFiles& backup, const std::vector<ho
 
 Result<host::NodeFiles> files_in_body(host::HelperRequest& request) {
   PH_ASSIGN(const std::string body, request.body.read_all());
-  boost::system::error_code failed;
-  const boost::json::value document = boost::json::parse(body, failed);
-  if (failed || !document.is_object()) return fail(kBackupFailed, "the request is not JSON");
+  const boost::json::value document = parse_json(body);
+  if (!document.is_object()) return fail(kBackupFailed, "the request is not JSON");
   return host::node_files_of(document.get_object());
 }
 

@@ -215,9 +215,8 @@ void add_file_changes(CLI::App& config, const SharedConfigOptions& o, int& code)
 }
 
 Result<std::string> exported_text(std::string_view document) {
-  boost::system::error_code failed;
-  const json::value parsed = json::parse(document, failed);
-  if (failed || !parsed.is_object()) return fail(kNoConfigFile, "the node's answer is not a JSON object");
+  const json::value parsed = parse_json(document);
+  if (!parsed.is_object()) return fail(kNoConfigFile, "the node's answer is not a JSON object");
   return admin::text_field(parsed.get_object(), "text");
 }
 

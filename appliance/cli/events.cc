@@ -30,8 +30,7 @@ struct EventsVerbOptions : EventsReadOptions {
 };
 
 Result<std::string> consumers_text(std::string_view document) {
-  boost::system::error_code failed;
-  const boost::json::value parsed = boost::json::parse(document, failed);
+  const boost::json::value parsed = parse_json(document);
   if (!parsed.is_object()) return fail(admin::errors::malformed, "the daemon's answer is not a JSON object");
   const std::string table = admin::consumers_table(parsed.get_object(), "data");
   return table.empty() ? "no consumers\n" : table;
@@ -77,8 +76,7 @@ int replay_events(const EventsVerbOptions& o) {
     for (const char c : part) {
       line += c;
       if (c != '\n') continue;
-      boost::system::error_code failed;
-      const boost::json::value parsed = boost::json::parse(std::exchange(line, {}), failed);
+      const boost::json::value parsed = parse_json(std::exchange(line, {}));
       if (!parsed.is_object()) continue;
       const boost::json::object& fields = parsed.get_object();
       if (fields.contains("position")) progress = fields;

@@ -69,8 +69,7 @@ class BatchReader {
 
  private:
   void begin(const std::string& line) {
-    boost::system::error_code failed;
-    const boost::json::value parsed = boost::json::parse(line, failed);
+    const boost::json::value parsed = parse_json(line);
     if (!parsed.is_object()) return end_if_output_is_closed();
     const boost::json::object& head = parsed.get_object();
     warn_of(head);

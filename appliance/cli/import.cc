@@ -9,8 +9,8 @@
 #include "base/counted.h"
 #include "base/printable.h"
 #include "cli/cli.h"
+#include "codec/json/read.h"
 #include "core/migrate/mosquitto_access.h"
-#include "core/security/json_field.h"
 #include "core/security/user_file.h"
 #include "io/text_file.h"
 #include "io/tls/crypto.h"
@@ -30,9 +30,8 @@ int refuse_import(const std::string& file, const Error& error) {
 /// Returns the names in a list of users.
 std::set<std::string> user_names(std::string_view document) {
   std::set<std::string> out;
-  boost::system::error_code failed;
-  const boost::json::value users = boost::json::parse(document, failed);
-  if (!failed && users.is_object())
+  const boost::json::value users = parse_json(document);
+  if (users.is_object())
     admin::for_each_object(users.get_object(), "data",
                            [&](const boost::json::object& user) { out.insert(admin::text_field(user, "user_id")); });
   return out;
@@ -46,16 +45,15 @@ std::optional<std::string> overruled_topic(std::string_view document, const std:
     std::string filter;
   };
   std::map<std::optional<std::string>, std::vector<Present>> present;  // by user name
-  boost::system::error_code failed;
-  const boost::json::value list = boost::json::parse(document, failed);
-  if (failed || !list.is_object()) return std::nullopt;
+  const boost::json::value list = parse_json(document);
+  if (!list.is_object()) return std::nullopt;
   admin::for_each_object(list.get_object(), "data", [&](const boost::json::object& row) {
     const bool allows = admin::text_field(row, "permission") == "allow";
     const bool partial = row.contains("clientid") || row.contains("ipaddress") || row.contains("name_has");
     if (admin::text_field(row, "origin") == "default" || partial ||
         (!allows && admin::text_field(row, "action") != "all"))
       return;
-    auto& of_user = present[security::text_field(row, "username")];
+    auto& of_user = present[find_text(row, "username")];
     if (row.at("topics").as_array().empty()) of_user.push_back({allows, "#"});
     for (const auto& topic : row.at("topics").as_array()) of_user.push_back({allows, std::string(topic.as_string())});
   });

@@ -79,8 +79,7 @@ bool node_waits_to_start() {
   if (!settings) return false;
   const auto status = io::ask_api(settings->api.socket, {.target = "/api/v5/status"});
   if (!status) return false;
-  boost::system::error_code failed;
-  const boost::json::value document = boost::json::parse(status->body, failed);
+  const boost::json::value document = parse_json(status->body);
   return document.is_object() && admin::text_field(document.get_object(), "node_id").empty();
 }
 

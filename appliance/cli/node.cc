@@ -241,9 +241,8 @@ std::optional<std::string> read_list(const std::string& target, size_t limit, co
   do {
     auto answer = ask({.target = target + cursor});
     if (!answer) return std::nullopt;
-    boost::system::error_code failed;
-    json::value parsed = json::parse(*answer, failed);
-    json::value* const data = !failed && parsed.is_object() ? parsed.get_object().if_contains("data") : nullptr;
+    json::value parsed = parse_json(*answer);
+    json::value* const data = parsed.is_object() ? parsed.get_object().if_contains("data") : nullptr;
     if (!data || !data->is_array()) return answer;  // the reader of the document reports the error
     for (json::value& row : data->get_array()) rows.push_back(std::move(row));
     const json::value* const described = parsed.get_object().if_contains("meta");

@@ -21,9 +21,7 @@ struct PathAuditOptions {
 };
 
 boost::json::object object_in(std::string_view document) {
-  boost::system::error_code failed;
-  const boost::json::value parsed = boost::json::parse(document, failed);
-  return parsed.is_object() ? parsed.get_object() : boost::json::object();
+  return parse_object_or_empty(document);
 }
 
 /// Returns the body for the request to this node, or nullopt after an error message.

@@ -25,9 +25,7 @@ struct RebalanceOptions : NodeOptions {
 std::optional<boost::json::object> ask_object(const NodeOptions& o, std::string target, int& code) {
   const auto answer = ask_node(o, {.target = std::move(target)}, code);
   if (!answer) return std::nullopt;
-  boost::system::error_code failed;
-  const boost::json::value parsed = boost::json::parse(*answer, failed);
-  return parsed.is_object() ? parsed.get_object() : boost::json::object();
+  return parse_object_or_empty(*answer);
 }
 
 int change_balance(const RebalanceOptions& o, const std::string& node, bool evacuation, bool start) {

@@ -69,9 +69,8 @@ int check_status(const StatusOptions& o) {
   int code = kDone;
   const auto document = ask_status(o, code);
   if (!document) return kFailed;
-  boost::system::error_code failed;
-  const boost::json::value status = boost::json::parse(*document, failed);
-  if (failed || !status.is_object())
+  const boost::json::value status = parse_json(*document);
+  if (!status.is_object())
     return report_error(kFailed, {admin::errors::malformed, "the answer of the node is no JSON object"});
   const std::vector<std::string> found = problems(status.get_object(), std::chrono::duration<double>(*lag_max).count());
   if (o.json) {

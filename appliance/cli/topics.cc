@@ -59,9 +59,8 @@ int show_retained(const TopicOptions& o) {
   int code = kDone;
   const auto answer = ask_node(o, {.target = retained_target(o)}, code);
   if (!answer) return code;
-  boost::system::error_code failed;
-  boost::json::value message = boost::json::parse(*answer, failed);
-  if (!failed && message.is_object()) {
+  boost::json::value message = parse_json(*answer);
+  if (message.is_object()) {
     boost::json::object& fields = message.get_object();
     const std::string encoded = admin::text_field(fields, "payload");
     const auto payload = security::base64_decode(encoded);

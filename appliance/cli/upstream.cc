@@ -28,9 +28,8 @@ struct UpstreamOptions : NodeOptions {
 std::string receivers_of(std::string_view status) {
   namespace json = boost::json;
   json::array rows;
-  boost::system::error_code failed;
-  const json::value parsed = json::parse(status, failed);
-  if (!failed && parsed.is_object())
+  const json::value parsed = parse_json(status);
+  if (parsed.is_object())
     admin::for_each_object(parsed.get_object(), "upstreams", [&](const json::object& upstream) {
       admin::for_each_object(upstream, "receivers", [&](const json::object& receiver) {
         json::object row{{"upstream", admin::text_field(upstream, "name")}};

@@ -1,6 +1,6 @@
 // Masks any event. A JSON event stays JSON, and no secret stays in the text of its strings.
 #include "base/result.h"
-#include "core/envelope/envelope.h"
+#include "codec/json/read.h"
 #include "core/filter/filter.h"
 #include "core/filter/json_strings.h"
 
@@ -9,9 +9,8 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const ph::ByteView event(reinterpret_cast<const char*>(data), size);
   const std::string masked = filter->apply(event).masked.value_or(std::string(event));
   // Behind a key that ends with pw=, the pattern selects the value and all further members.
-  if (!ph::envelope::is_json(event) || (event.contains(':') && (event.contains("pw=\"") || event.contains("pw=\\"))))
-    return 0;
-  PH_ASSERT(ph::envelope::is_json(masked), "a masked event stays JSON");
+  if (!ph::is_json(event) || (event.contains(':') && (event.contains("pw=\"") || event.contains("pw=\\")))) return 0;
+  PH_ASSERT(ph::is_json(masked), "a masked event stays JSON");
   const auto strings = ph::filter::json_strings(masked);
   for (const ph::filter::JsonString& string : strings)
     PH_ASSERT(!string.text().contains("pw=x"), "a mask leaves no secret");

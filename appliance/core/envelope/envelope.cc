@@ -3,14 +3,13 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <array>
-#include <boost/json.hpp>
 #include <utility>
 
 #include "base/base64.h"
 #include "base/coding.h"
 #include "base/json_text.h"
 #include "base/utf8.h"
+#include "codec/json/read.h"
 #include "codec/mqtt/packet.h"
 #include "codec/mqtt/properties.h"
 
@@ -83,16 +82,6 @@ void append_properties(std::string& out, ByteView encoded) {
     out.resize(before);  // no visible characters
   else
     out.push_back('}');
-}
-
-bool is_json(ByteView text) {
-  const size_t first = text.find_first_not_of(kJsonSpace);
-  if (first == ByteView::npos || !ByteView("{[\"-0123456789tfn").contains(text[first])) return false;
-  std::array<unsigned char, 4096> buffer;
-  boost::json::monotonic_resource memory(buffer.data(), buffer.size());
-  boost::system::error_code failed;
-  boost::json::parse({text.data(), text.size()}, failed, &memory);
-  return !failed;
 }
 
 Envelope::Envelope(const event::Block& block, const Here& here, WallTime time, ByteView site) : block_(block) {

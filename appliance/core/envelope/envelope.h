@@ -31,9 +31,6 @@ void append_id(std::string& out, const event::Block& block, size_t offset);
 /// Appends the member "properties" with a comma before it, if the encoded MQTT properties have any.
 void append_properties(std::string& out, ByteView encoded);
 
-/// Returns true if the text is one JSON value, with at most 32 levels.
-bool is_json(ByteView text);
-
 /// The envelopes of the events of one block, which must outlive this object.
 class Envelope {
  public:

@@ -3,7 +3,7 @@
 #include <boost/json.hpp>
 
 #include "base/utf8.h"
-#include "core/envelope/envelope.h"
+#include "codec/json/read.h"
 
 namespace ph::filter {
 
@@ -21,7 +21,7 @@ JsonString::JsonString(ByteView quoted, size_t place) : quoted_(quoted), place_(
 
 std::vector<JsonString> json_strings(ByteView event) {
   std::vector<JsonString> out;
-  if (!event.contains('"') || !envelope::is_json(event)) return out;
+  if (!event.contains('"') || !is_json(event)) return out;
   for (size_t first = event.find('"'); first != ByteView::npos;) {
     size_t last = first + 1;
     while (event[last] != '"') last += event[last] == '\\' ? 2 : 1;

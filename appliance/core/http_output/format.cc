@@ -8,6 +8,7 @@
 #include "base/fill_template.h"
 #include "base/json_text.h"
 #include "codec/http/url.h"
+#include "codec/json/read.h"
 #include "core/http_output/otlp.h"
 
 namespace ph::post {
@@ -162,7 +163,7 @@ Slice message_text(const event::Block& message, Format format) {
   const bool plain = payload.find_first_of("\n\\") == payload.npos;
   if (format != Format::lines || plain) return message.payload;
   std::string out;
-  if (envelope::is_json(payload)) {
+  if (is_json(payload)) {
     if (payload.find('\n') == payload.npos) return message.payload;
     out = payload;
     std::ranges::replace(out, '\n', ' ');

@@ -6,8 +6,8 @@
 #include <set>
 
 #include "base/ascii.h"
+#include "codec/json/read.h"
 #include "codec/mqtt/text.h"
-#include "core/security/json_field.h"
 #include "core/security/password.h"
 
 namespace ph::migrate {
@@ -38,7 +38,7 @@ std::vector<const json::object*> objects_in(const json::object& from, std::strin
 }
 
 std::string text_in(const json::object& from, std::string_view name) {
-  return security::text_field(from, name).value_or("");
+  return find_text(from, name).value_or("");
 }
 
 bool is_true(const json::object& from, std::string_view name) {
@@ -86,7 +86,7 @@ class DynsecReader {
 
  private:
   void check_members(const json::object& from, std::initializer_list<std::string_view> known) {
-    if (const std::string name = security::unknown_member(from, known); !name.empty())
+    if (const std::string name = unknown_member(from, known); !name.empty())
       out_.fault = "the member " + toml_text(name) + " is unknown, and could restrict access";
   }
 

@@ -3,7 +3,7 @@
 #include <boost/json.hpp>
 #include <string>
 
-#include "core/security/json_field.h"
+#include "codec/json/read.h"
 #include "core/security/jwt.h"
 
 namespace ph::security {
@@ -50,7 +50,7 @@ std::optional<FlagLimits> read_limits(const json::object& rule) {
   if (const json::value* qos = rule.if_contains("qos"); qos && !qos->is_null()) out.qos = qos_levels(*qos);
   if (out.qos == 0) return std::nullopt;
   if (const json::value* retain = rule.if_contains("retain"); retain && !retain->is_null() && *retain != "all") {
-    const std::string word = text_field(rule, "retain").value_or(json::serialize(*retain));
+    const std::string word = find_text(rule, "retain").value_or(json::serialize(*retain));
     if (word != "true" && word != "1" && word != "false" && word != "0") return std::nullopt;
     out.retain = word == "true" || word == "1";
   }
@@ -81,8 +81,8 @@ bool read_rule(const json::value& from, std::vector<Rule>& out) {
   if (!from.is_object()) return false;
   const json::object& o = from.get_object();
   Rule rule;
-  const auto permission = text_field(o, "permission");
-  const std::string action = text_field(o, "action").value_or("all");
+  const auto permission = find_text(o, "permission");
+  const std::string action = find_text(o, "action").value_or("all");
   if (permission != "allow" && permission != "deny") return false;
   rule.permission = permission == "allow" ? Permission::allow : Permission::deny;
   const auto limits = read_limits(o);

@@ -1,8 +1,8 @@
 #include "core/security/http_verdict.h"
 
 #include <algorithm>
-#include <boost/json.hpp>
 
+#include "codec/json/read.h"
 #include "codec/mqtt/text.h"
 #include "core/security/acl_claim.h"
 
@@ -14,9 +14,8 @@ namespace json = boost::json;
 const HttpVerdict kBroken{HttpVerdict::Result::ignore, {}, false, true};
 
 HttpVerdict parse_body(ByteView body) {
-  boost::system::error_code failed;
-  const json::value v = json::parse(body, failed);
-  if (failed || !v.is_object()) return kBroken;
+  const json::value v = parse_json(body);
+  if (!v.is_object()) return kBroken;
   const json::object& o = v.get_object();
   HttpVerdict out;
   const json::value* result = o.if_contains("result");

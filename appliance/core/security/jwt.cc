@@ -4,8 +4,8 @@
 #include <cmath>
 
 #include "base/base64.h"
+#include "codec/json/read.h"
 #include "core/security/acl_claim.h"
-#include "core/security/json_field.h"
 
 namespace ph::security {
 namespace {
@@ -20,13 +20,6 @@ constexpr std::pair<std::string_view, JwtAlgorithm> kAlgorithms[] = {{"HS256", J
 
 std::unexpected<Error> bad_jwt(std::string why) {
   return fail(errors::bad_jwt, std::move(why));
-}
-
-std::optional<json::object> parse_object(ByteView text) {
-  boost::system::error_code failed;
-  json::value v = json::parse(text, failed);
-  if (failed || !v.is_object()) return std::nullopt;
-  return std::move(v.get_object());
 }
 
 std::optional<json::object> decode_object(ByteView part) {
@@ -72,14 +65,14 @@ std::optional<JwtKey> read_jwk(const json::object& from) {
   constexpr ByteView kRsa("\x30\x0d\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x01\x01\x05\x00", 15);  // rsaEncryption, NULL
   constexpr ByteView kP256("\x30\x13\x06\x07\x2a\x86\x48\xce\x3d\x02\x01\x06\x08\x2a\x86\x48\xce\x3d\x03\x01\x07", 21);
   constexpr size_t kModulusMax = 1024, kExponentMax = 8, kCoordinate = 32;
-  if (text_field(from, "use").value_or("sig") != "sig") return std::nullopt;
+  if (find_text(from, "use").value_or("sig") != "sig") return std::nullopt;
   const auto part = [&from](std::string_view key) {
-    const auto encoded = text_field(from, key);
+    const auto encoded = find_text(from, key);
     return encoded ? base64url_decode(*encoded).value_or("") : std::string();
   };
   JwtKey out;
-  out.id = text_field(from, "kid");
-  const auto kind = text_field(from, "kty");
+  out.id = find_text(from, "kid");
+  const auto kind = find_text(from, "kty");
   if (kind == "oct") {
     out.key = part("k");
     return out.key.empty() ? std::nullopt : std::optional(out);
@@ -91,7 +84,7 @@ std::optional<JwtKey> read_jwk(const json::object& from) {
     out.key = der(0x30, std::string(kRsa) + bit_string(der(0x30, der_integer(n) + der_integer(e))));
     return out;
   }
-  if (kind == "EC" && text_field(from, "crv") == "P-256") {
+  if (kind == "EC" && find_text(from, "crv") == "P-256") {
     const std::string x = part("x"), y = part("y");
     if (x.size() != kCoordinate || y.size() != kCoordinate) return std::nullopt;
     out.kind = JwtKey::Kind::p256;
@@ -122,23 +115,23 @@ Result<Jwt> parse_jwt(ByteView token, const JwtClaimNames& names) {
   const auto claims = decode_object(token.substr(one + 1, two - one - 1));
   auto signature = base64url_decode(token.substr(two + 1));
   if (!header || !claims || !signature || signature->empty()) return bad_jwt("a part cannot be read");
-  const auto algorithm = text_field(*header, "alg");
+  const auto algorithm = find_text(*header, "alg");
   const auto* known =
       std::find_if(std::begin(kAlgorithms), std::end(kAlgorithms), [&](const auto& a) { return algorithm == a.first; });
   if (known == std::end(kAlgorithms)) return bad_jwt("the algorithm is not known");
   if (header->contains("crit")) return bad_jwt("an extension is not known");  // RFC 7515 4.1.11
   out.algorithm = known->second;
-  out.key_id = text_field(*header, "kid");
+  out.key_id = find_text(*header, "kid");
   out.signed_text = token.substr(0, two);
   out.signature = std::move(*signature);
   if (!read_date(*claims, "exp", out.expires) || !read_date(*claims, "nbf", out.not_before))
     return bad_jwt("a date cannot be read");
-  out.issuer = text_field(*claims, "iss").value_or("");
+  out.issuer = find_text(*claims, "iss").value_or("");
   if (const json::value* audience = claims->if_contains("aud"))
     for (const json::value& each : audience->is_array() ? audience->get_array() : json::array(1, *audience))
       if (each.is_string()) out.audiences.emplace_back(each.get_string());
-  out.username = text_field(*claims, names.username);
-  if (!out.username) out.username = text_field(*claims, "sub");
+  out.username = find_text(*claims, names.username);
+  if (!out.username) out.username = find_text(*claims, "sub");
   if (const json::value* acl = claims->if_contains(names.acl); acl && !read_acl_claim(*acl, out.rules))
     return bad_jwt("the acl claim cannot be read");
   return out;

@@ -8,7 +8,7 @@
 #include "base/csv.h"
 #include "base/printable.h"
 #include "base/utf8.h"
-#include "core/security/json_field.h"
+#include "codec/json/read.h"
 
 namespace ph::security {
 namespace {
@@ -63,7 +63,7 @@ Result<ImportedUser> user_of_row(const Cells& names, const Cells& cells) {
       return bad_user("cell " + std::to_string(i + 1) + " has no column in the head");
     if (!row.emplace(names[i], cells[i]).second) return bad_user("the head has " + printable(names[i]) + " twice");
   }
-  if (const auto flag = text_field(row, "is_superuser")) {
+  if (const auto flag = find_text(row, "is_superuser")) {
     const std::string word = ascii_lower(*flag);
     if (word == "true" || word == "1" || word == "false" || word == "0")
       row["is_superuser"] = word == "true" || word == "1";
@@ -110,13 +110,13 @@ Result<ImportedUser> read_user_object(const json::object& from) {
        /* free text: */ "comment", "comments", "description", "note", "notes", "remark", "remarks"});
   if (!unknown.empty()) return bad_user("a user has no `" + printable(unknown) + "`");
   for (const char* name : {"user_id", "password", "password_hash", "salt"})
-    if (from.contains(name) && !text_field(from, name) && !from.at(name).is_null())
+    if (from.contains(name) && !find_text(from, name) && !from.at(name).is_null())
       return bad_user(std::string(name) + " must be a text");
-  ImportedUser out{text_field(from, "user_id").value_or(""), {}, text_field(from, "password")};
+  ImportedUser out{find_text(from, "user_id").value_or(""), {}, find_text(from, "password")};
   const json::value* const superuser = from.if_contains("is_superuser");
   if (superuser && !superuser->is_bool()) return bad_user("is_superuser must be true or false");
   out.user.superuser = superuser && superuser->get_bool();
-  const auto hash = text_field(from, "password_hash");
+  const auto hash = find_text(from, "password_hash");
   if (out.password) {
     if (hash) return bad_user("password and password_hash exclude each other");
     if (out.password->empty() || out.password->size() > UINT16_MAX) return bad_user("a password has 1 to 65535 bytes");
@@ -124,10 +124,10 @@ Result<ImportedUser> read_user_object(const json::object& from) {
     return out;
   }
   if (!hash) return bad_user("password or password_hash is missing");
-  auto parsed = foreign_hash(*hash, text_field(from, "salt").value_or(""));
+  auto parsed = foreign_hash(*hash, find_text(from, "salt").value_or(""));
   if (!parsed) return bad_user("password_hash: " + parsed.error().detail);
   out.user.hash = std::move(*parsed);
-  if (const auto scram = text_field(from, "scram")) {
+  if (const auto scram = find_text(from, "scram")) {
     out.user.scram = parse_scram_secret(*scram);
     if (!out.user.scram) return bad_user("scram cannot be read");
   }

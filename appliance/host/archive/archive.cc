@@ -47,9 +47,8 @@ Result<> skip_rest(BodyReader& from) {
 
 Result<json::object> check_manifest(std::string_view kind, const std::string& text,
                                     const std::map<std::string, std::string>& sums) {
-  boost::system::error_code failed;
-  json::value parsed = json::parse(text, failed);
-  if (failed || !parsed.is_object()) return damaged("the manifest is not JSON");
+  json::value parsed = parse_json(text);
+  if (!parsed.is_object()) return damaged("the manifest is not JSON");
   json::object& manifest = parsed.get_object();
   if (admin::text_field(manifest, "kind") != kind)
     return fail(archive_errors::foreign, "this is not a " + std::string(kind) + " of posthouse");

@@ -68,8 +68,7 @@ Result<> RequestLine::await_manager(Duration limit) const {
 
 Result<std::vector<std::string>> RequestLine::critical_alarms() const {
   PH_ASSIGN(const std::string body, body_from(socket, {.target = "/api/v5/alarms"}, 30s));
-  boost::system::error_code failed;
-  const boost::json::value list = boost::json::parse(body, failed);
+  const boost::json::value list = parse_json(body);
   if (!list.is_object()) return fail(kNoManager, "the node has sent no list of alarms");
   std::vector<std::string> out;
   admin::for_each_object(list.get_object(), "data", [&](const boost::json::object& alarm) {

@@ -11,6 +11,7 @@
 
 #include "base/log.h"
 #include "base/result.h"
+#include "codec/json/read.h"
 
 namespace ph::host {
 namespace {
@@ -51,9 +52,8 @@ struct ParsedRequest {
 };
 
 std::optional<ParsedRequest> parse_request(const std::string& line) {
-  boost::system::error_code failed;
-  const json::value value = json::parse(line, failed);
-  if (failed || !value.is_object()) return std::nullopt;
+  const json::value value = parse_json(line);
+  if (!value.is_object()) return std::nullopt;
   const json::object& object = value.get_object();
   const json::value* action = object.if_contains("action");
   const json::value* arguments = object.if_contains("arguments");

@@ -109,9 +109,8 @@ HelperAnswer ClusterChange::ask(std::string method, std::string_view path, const
                                      .body = body.empty() ? "" : json::serialize(body)},
                                     kClusterAnswerMax);
   if (!response) return refusal(kFailed, response.error().to_string());
-  boost::system::error_code failed;
-  json::value parsed = json::parse(response->body, failed);
-  if (failed || !parsed.is_object()) return refusal(kFailed, "the node's answer is not a JSON object");
+  json::value parsed = parse_json(response->body);
+  if (!parsed.is_object()) return refusal(kFailed, "the node's answer is not a JSON object");
   json::object& document = parsed.get_object();
   document["schema"] = 1;
   if (response->status == 200) return {0, {}, std::move(document)};
@@ -221,9 +220,8 @@ HelperAnswer ClusterChange::history() {
 }
 
 Result<std::string> config_nodes_text(std::string_view document) {
-  boost::system::error_code failed;
-  const json::value parsed = json::parse(document, failed);
-  if (failed || !parsed.is_object()) return fail(admin::errors::malformed, "the node's answer is not a JSON object");
+  const json::value parsed = parse_json(document);
+  if (!parsed.is_object()) return fail(admin::errors::malformed, "the node's answer is not a JSON object");
   return outcome_text(parsed.get_object());
 }
 

@@ -2,11 +2,11 @@
 
 #include <algorithm>
 #include <array>
-#include <boost/json.hpp>
 #include <filesystem>
 #include <utility>
 #include <vector>
 
+#include "codec/json/read.h"
 #include "host/helper/durable_file.h"
 #include "host/system/places.h"
 #include "port/files.h"
@@ -106,9 +106,8 @@ uint64_t source_file_bytes(const std::string& root) {
 }
 
 std::optional<UnsentEvents> unsent_events(std::string_view status) {
-  boost::system::error_code failed;
-  const json::value document = json::parse(status, failed);
-  const json::value* routes = failed || !document.is_object() ? nullptr : document.get_object().if_contains("routes");
+  const json::value document = parse_json(status);
+  const json::value* routes = !document.is_object() ? nullptr : document.get_object().if_contains("routes");
   if (!routes || !routes->is_array()) return std::nullopt;
   UnsentEvents out;
   for (const json::value& row : routes->get_array()) {

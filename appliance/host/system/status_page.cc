@@ -8,11 +8,11 @@
 
 #include <algorithm>
 #include <bit>
-#include <boost/json.hpp>
 #include <memory>
 
 #include "base/base64.h"
 #include "base/counted.h"
+#include "codec/json/read.h"
 #include "host/helper/command.h"
 #include "host/helper/durable_file.h"
 #include "host/system/node_units.h"
@@ -113,9 +113,8 @@ std::string text_member(const json::object& object, std::string_view name) {
 }
 
 std::string alarm_lines(std::string_view status) {
-  boost::system::error_code failed;
-  const json::value document = json::parse(status, failed);
-  const json::value* alarms = failed || !document.is_object() ? nullptr : document.get_object().if_contains("alarms");
+  const json::value document = parse_json(status);
+  const json::value* alarms = !document.is_object() ? nullptr : document.get_object().if_contains("alarms");
   if (!alarms || !alarms->is_array()) return {};
   const json::array& list = alarms->get_array();
   std::string out;

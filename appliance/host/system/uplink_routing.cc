@@ -4,11 +4,11 @@
 #include <net/if.h>
 
 #include <algorithm>
-#include <boost/json.hpp>
 #include <cstdlib>
 #include <sstream>
 
 #include "base/join.h"
+#include "codec/json/read.h"
 #include "host/helper/command.h"
 
 namespace ph::host {
@@ -25,8 +25,7 @@ constexpr uint16_t kEphemeralPortMin = 32768;
 Result<boost::json::array> ip_rows(std::vector<std::string> arguments) {
   arguments.insert(arguments.begin(), {"ip", "-json", "-Numeric", "-details"});
   PH_ASSIGN(const std::string text, run_checked(arguments));
-  boost::system::error_code failed;
-  boost::json::value rows = boost::json::parse(text, failed);
+  boost::json::value rows = parse_json(text);
   if (!rows.is_array()) return fail(command_errors::failed, "ip has printed no list");
   return std::move(rows.get_array());
 }

@@ -3,12 +3,12 @@
 #include <sys/mount.h>
 
 #include <algorithm>
-#include <boost/json.hpp>
 #include <cerrno>
 #include <filesystem>
 #include <optional>
 #include <utility>
 
+#include "codec/json/read.h"
 #include "host/helper/command.h"
 
 namespace ph::host {
@@ -56,10 +56,8 @@ std::optional<int> rank(const json::object& device, bool installation, const std
 }  // namespace
 
 std::vector<Volume> settings_volumes(std::string_view lsblk, const std::string& own) {
-  boost::system::error_code failed;
-  const json::value document = json::parse(lsblk, failed);
-  const json::value* disks =
-      failed || !document.is_object() ? nullptr : document.get_object().if_contains("blockdevices");
+  const json::value document = parse_json(lsblk);
+  const json::value* disks = !document.is_object() ? nullptr : document.get_object().if_contains("blockdevices");
   std::vector<std::pair<int, Volume>> found;
   if (!disks || !disks->is_array()) return {};
   for (const json::value& disk : disks->get_array()) {

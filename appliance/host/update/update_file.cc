@@ -4,6 +4,7 @@
 
 #include "host/update/version.h"
 #include "io/tls/crypto.h"
+#include "service/admin/json_field.h"
 
 namespace ph::update {
 namespace {
@@ -21,11 +22,6 @@ uint32_t little_endian(ByteView bytes) {
 
 bool is_digest(std::string_view text) {
   return text.size() == 64 && text.find_first_not_of("0123456789abcdef") == std::string_view::npos;
-}
-
-std::string text_of(const json::object& object, std::string_view key) {
-  const json::value* value = object.if_contains(key);
-  return value && value->is_string() ? std::string(value->get_string()) : std::string();
 }
 
 uint64_t number_of(const json::object& object, std::string_view key) {
@@ -57,16 +53,15 @@ Result<Part> parse_part(const json::object& parts, std::string_view name) {
 }
 
 Result<Manifest> parse_manifest(ByteView bytes) {
-  boost::system::error_code error;
-  const json::value value = json::parse(bytes, error);
-  if (error || !value.is_object()) return bad("no JSON object");
+  const json::value value = parse_json(bytes);
+  if (!value.is_object()) return bad("no JSON object");
   const json::object& object = value.get_object();
-  if (text_of(object, "product") != "posthouse") return bad("product");
+  if (admin::text_field(object, "product") != "posthouse") return bad("product");
   Manifest manifest;
-  manifest.version = text_of(object, "version");
-  manifest.architecture = text_of(object, "architecture");
-  manifest.root_hash = text_of(object, "root_hash");
-  manifest.readable_from = text_of(object, "readable_from");
+  manifest.version = admin::text_field(object, "version");
+  manifest.architecture = admin::text_field(object, "architecture");
+  manifest.root_hash = admin::text_field(object, "root_hash");
+  manifest.readable_from = admin::text_field(object, "readable_from");
   if (!is_version(manifest.version) || !is_version(manifest.readable_from)) return bad("version");
   if (!is_digest(manifest.root_hash)) return bad("root_hash");
   const json::value* parts = object.if_contains("parts");

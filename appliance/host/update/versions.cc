@@ -63,9 +63,8 @@ Versions Versions::load(const std::string& directory) {
   out.path_ = directory + "/versions.json";
   const auto text = read_versions(out.path_);
   if (!text) return out;
-  boost::system::error_code error;
-  const json::value value = json::parse(*text, error);
-  const json::value* list = !error && value.is_object() ? value.get_object().if_contains("versions") : nullptr;
+  const json::value value = parse_json(*text);
+  const json::value* list = value.is_object() ? value.get_object().if_contains("versions") : nullptr;
   if (!list || !list->is_array()) {
     log_warn("versions_damaged", {{"file", out.path_}, {"effect", "the health gate runs again"}});
     return out;

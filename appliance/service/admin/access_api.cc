@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <boost/json.hpp>
 
-#include "core/security/json_field.h"
+#include "codec/json/read.h"
 #include "core/security/user_file.h"
 #include "service/admin/change_response.h"
 #include "service/admin/error_json.h"
@@ -29,15 +29,8 @@ void bad(const http::ExchangePtr& exchange, std::string_view why) {
   exchange->respond(400, error_json("BAD_REQUEST", why));
 }
 
-std::optional<json::object> parse_object(std::string_view text) {
-  boost::system::error_code failed;
-  json::value v = json::parse(text, failed);
-  if (failed || !v.is_object()) return std::nullopt;
-  return std::move(v.get_object());
-}
-
 std::string text_or(const json::object& from, std::string_view key, std::string_view other = "") {
-  const auto got = security::text_field(from, key);
+  const auto got = find_text(from, key);
   return got ? *got : std::string(other);
 }
 
@@ -93,9 +86,9 @@ std::expected<Rule, std::string> read_rule(const json::object& from) {
   if (known == std::end(kActions) || action == "receive")
     return std::unexpected("action must be publish, subscribe or all");
   out.action = static_cast<security::Action>(known - std::begin(kActions));
-  out.username = security::text_field(from, "username");
-  out.client_id = security::text_field(from, "clientid");
-  if (const auto address = security::text_field(from, "ipaddress")) {
+  out.username = find_text(from, "username");
+  out.client_id = find_text(from, "clientid");
+  if (const auto address = find_text(from, "ipaddress")) {
     out.address = security::parse_network(*address);
     if (!out.address) return std::unexpected("ipaddress is no address or network");
   }

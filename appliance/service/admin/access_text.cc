@@ -1,9 +1,8 @@
 // Lists of users, rules, bans and sessions for a terminal, and times as the API writes them.
 #include <fmt/core.h>
 
-#include <boost/json.hpp>
-
 #include "base/json_text.h"
+#include "codec/json/read.h"
 #include "service/admin/access_api.h"
 #include "service/admin/api_login.h"
 #include "service/admin/clients_api.h"
@@ -39,9 +38,8 @@ std::string cell(const json::object& row, std::string_view key) {
 
 Result<std::string> list_text(std::string_view document,
                               const std::vector<std::pair<std::string, std::string>>& columns, std::string_view none) {
-  boost::system::error_code failed;
-  const json::value parsed = json::parse(document, failed);
-  const json::value* data = !failed && parsed.is_object() ? parsed.get_object().if_contains("data") : nullptr;
+  const json::value parsed = parse_json(document);
+  const json::value* data = parsed.is_object() ? parsed.get_object().if_contains("data") : nullptr;
   if (!data || !data->is_array()) return fail(errors::malformed, "the answer of the node is no list");
   std::vector<std::string> head;
   for (const auto& [key, title] : columns) head.push_back(title);
@@ -63,9 +61,8 @@ Result<std::string> list_text(std::string_view document,
 }
 
 Result<std::string> fields_text(std::string_view document) {
-  boost::system::error_code failed;
-  const json::value parsed = json::parse(document, failed);
-  if (failed || !parsed.is_object()) return fail(errors::malformed, "the answer of the node is no object");
+  const json::value parsed = parse_json(document);
+  if (!parsed.is_object()) return fail(errors::malformed, "the answer of the node is no object");
   TextTable table({"", ""});
   for (const auto& field : parsed.get_object())
     table.add({std::string(field.key()), cell(parsed.get_object(), field.key())});

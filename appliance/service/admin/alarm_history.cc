@@ -23,9 +23,8 @@ void AlarmHistory::load(WallTime now) {
   const auto stored = store_.get(kKey);
   if (!stored) return log_warn("alarm_history_unreadable", {{"error", stored.error().to_string()}});
   if (!*stored) return;
-  boost::system::error_code ec;
-  const boost::json::value parsed = boost::json::parse(**stored, ec);
-  if (ec || !parsed.is_object()) return log_warn("alarm_history_unreadable", {{"error", "no JSON object"}});
+  const boost::json::value parsed = parse_json(**stored);
+  if (!parsed.is_object()) return log_warn("alarm_history_unreadable", {{"error", "no JSON object"}});
   std::deque<Alarm> history;
   for_each_object(parsed.get_object(), "data", [&](const boost::json::object& row) {
     if (history.size() == Alarms::kHistoryMax) return;

@@ -64,9 +64,8 @@ std::string take_table(std::string_view code, std::string& text) {
 }
 
 Result<std::string> alarms_text(std::string_view document) {
-  boost::system::error_code ec;
-  const boost::json::value parsed = boost::json::parse(document, ec);
-  const boost::json::value* data = !ec && parsed.is_object() ? parsed.get_object().if_contains("data") : nullptr;
+  const boost::json::value parsed = parse_json(document);
+  const boost::json::value* data = parsed.is_object() ? parsed.get_object().if_contains("data") : nullptr;
   if (!data || !data->is_array()) return fail(errors::malformed, "the node's answer is not a list of alarms");
   TextTable table({"severity", "code", "about", "since", "until", "cause"});
   std::string remedies, tables;

@@ -1,13 +1,12 @@
 #include "service/admin/api_login.h"
 
 #include <algorithm>
-#include <boost/json.hpp>
 
 #include "base/base64.h"
 #include "base/log.h"
 #include "base/utf8.h"
 #include "codec/event/block.h"
-#include "core/security/json_field.h"
+#include "codec/json/read.h"
 #include "core/security/password.h"
 #include "core/security/peer_network.h"
 #include "service/admin/access_api.h"
@@ -102,8 +101,8 @@ http::Caller caller_of(const std::string& name, const ApiKey& key) {
 /// sender expects, so only those that EMQX returns for information are.
 Result<> read_key(const json::object& from, WallTime now, ApiKey& key) {
   const auto invalid = [](std::string why) { return fail(access::errors::invalid, std::move(why)); };
-  const std::string unknown = security::unknown_member(from, {"name", "role", "categories", "desc", "expired_at",
-                                                              "enable", "api_key", "expired", "created_at", "extra"});
+  const std::string unknown = unknown_member(from, {"name", "role", "categories", "desc", "expired_at", "enable",
+                                                    "api_key", "expired", "created_at", "extra"});
   if (!unknown.empty())
     return invalid("a key has name, role, categories, desc, expired_at and enable, but no " + unknown);
   if (from.contains("expired") && from.at("expired") == true)
@@ -113,7 +112,7 @@ Result<> read_key(const json::object& from, WallTime now, ApiKey& key) {
     key.enabled = enable->get_bool();
   }
   PH_TRY(read_rights(from, key));
-  key.description = security::text_field(from, "desc").value_or(key.description);
+  key.description = find_text(from, "desc").value_or(key.description);
   const json::value* const end = from.if_contains("expired_at");
   if (!end) return {};
   key.expires_at.reset();
@@ -255,10 +254,9 @@ std::string ApiLogin::issue_token(const std::string& key, std::string digest) {
 }
 
 void ApiLogin::log_in(const http::ExchangePtr& exchange) {
-  boost::system::error_code failed;
-  const json::value parsed = json::parse(exchange->body(), failed);
+  const json::value parsed = parse_json(exchange->body());
   const auto text = [&](std::string_view name) {
-    return !failed && parsed.is_object() ? security::text_field(parsed.get_object(), name) : std::nullopt;
+    return parsed.is_object() ? find_text(parsed.get_object(), name) : std::nullopt;
   };
   const auto name = text("username"), secret = text("password");
   if (!name || !secret) return refuse_key(exchange, 400, "BAD_REQUEST", "username and password are needed");
@@ -280,13 +278,12 @@ void ApiLogin::list_keys(const http::ExchangePtr& exchange) const {
 }
 
 void ApiLogin::add_key(const http::ExchangePtr& exchange) {
-  boost::system::error_code failed;
-  const json::value parsed = json::parse(exchange->body(), failed);
-  if (failed || !parsed.is_object()) return refuse_key(exchange, 400, "BAD_REQUEST", "the body must be a JSON object");
+  const json::value parsed = parse_json(exchange->body());
+  if (!parsed.is_object()) return refuse_key(exchange, 400, "BAD_REQUEST", "the body must be a JSON object");
   ApiKey key{.role = Role::administrator, .created_at = loop_.wall_now()};
   if (const auto read = read_key(parsed.get_object(), key.created_at, key); !read)
     return refuse_key(exchange, 400, "BAD_REQUEST", read.error().detail);
-  const std::string name = security::text_field(parsed.get_object(), "name").value_or("");
+  const std::string name = find_text(parsed.get_object(), "name").value_or("");
   const std::string secret = security::base64url_encode(crypto_.random(kSecretBytes));
   key.digest = crypto_.digest(port::Hash::sha256, secret);
   json::object made = row_json(kKeyColumns, NamedKey{name, key});
@@ -299,9 +296,8 @@ void ApiLogin::add_key(const http::ExchangePtr& exchange) {
 }
 
 void ApiLogin::change_key(const http::ExchangePtr& exchange) {
-  boost::system::error_code failed;
-  const json::value parsed = json::parse(exchange->body(), failed);
-  if (failed || !parsed.is_object()) return refuse_key(exchange, 400, "BAD_REQUEST", "the body must be a JSON object");
+  const json::value parsed = parse_json(exchange->body());
+  if (!parsed.is_object()) return refuse_key(exchange, 400, "BAD_REQUEST", "the body must be a JSON object");
   const std::string& name = exchange->parameter("name");
   const auto changed = std::make_shared<std::string>();
   const auto edit = [parsed, name, changed, now = loop_.wall_now()](ApiKey& key) -> Result<> {
@@ -324,9 +320,8 @@ std::string api_key_json(std::string_view name, std::string_view role, std::stri
 }
 
 std::string api_secret(std::string_view document) {
-  boost::system::error_code failed;
-  const json::value parsed = json::parse(document, failed);
-  return !failed && parsed.is_object() ? security::text_field(parsed.get_object(), "api_secret").value_or("") : "";
+  const json::value parsed = parse_json(document);
+  return parsed.is_object() ? find_text(parsed.get_object(), "api_secret").value_or("") : "";
 }
 
 }  // namespace ph::admin

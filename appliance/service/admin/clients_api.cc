@@ -1,9 +1,9 @@
 #include "service/admin/clients_api.h"
 
 #include <algorithm>
-#include <boost/json.hpp>
 #include <charconv>
 
+#include "codec/json/read.h"
 #include "core/security/address.h"
 #include "service/admin/access_api.h"
 #include "service/admin/columns.h"
@@ -145,10 +145,9 @@ std::expected<Choice, std::string_view> read_choice(const http::Query& query) {
 }
 
 std::optional<SessionChoice> parse_choice(std::string_view body, std::string_view& wrong) {
-  boost::system::error_code failed;
-  const json::value parsed = json::parse(body, failed);
+  const json::value parsed = parse_json(body);
   wrong = "not a JSON object";
-  if (failed || !parsed.is_object()) return std::nullopt;
+  if (!parsed.is_object()) return std::nullopt;
   SessionChoice out;
   wrong = {};
   for (const auto& item : parsed.get_object()) {
@@ -321,10 +320,9 @@ void ClientsApi::remove_one(const http::ExchangePtr& exchange) {
 }
 
 void ClientsApi::kick_out(const http::ExchangePtr& exchange) {
-  boost::system::error_code failed;
-  const json::value parsed = json::parse(exchange->body(), failed);
+  const json::value parsed = parse_json(exchange->body());
   const auto is_text = [](const json::value& v) { return v.is_string(); };
-  if (failed || !parsed.is_array() || parsed.get_array().empty() || !std::ranges::all_of(parsed.get_array(), is_text))
+  if (!parsed.is_array() || parsed.get_array().empty() || !std::ranges::all_of(parsed.get_array(), is_text))
     return refuse_request(exchange, "an array of client ids is needed");
   SessionChoice choice;
   for (const json::value& id : parsed.get_array()) choice.client_ids.emplace_back(id.get_string());

@@ -2,8 +2,7 @@
 
 #include <fmt/core.h>
 
-#include <boost/json.hpp>
-
+#include "codec/json/read.h"
 #include "service/admin/json_text.h"
 #include "service/admin/losses.h"
 #include "service/admin/status_json.h"
@@ -23,9 +22,8 @@ json::object with_counts(json::object to, const NodeRows& rows, const std::vecto
 }
 
 Result<json::object> parse_answer(std::string_view document) {
-  boost::system::error_code failed;
-  json::value parsed = json::parse(document, failed);
-  if (failed || !parsed.is_object()) return fail(errors::malformed, "the answer of the node is no JSON object");
+  json::value parsed = parse_json(document);
+  if (!parsed.is_object()) return fail(errors::malformed, "the answer of the node is no JSON object");
   return std::move(parsed.get_object());
 }
 

@@ -1,8 +1,7 @@
 #include "service/admin/forget_receiver_api.h"
 
-#include <boost/json.hpp>
-
 #include "base/counted.h"
+#include "codec/json/read.h"
 #include "service/admin/json_text.h"
 #include "service/admin/status.h"
 
@@ -12,9 +11,8 @@ namespace {
 namespace json = boost::json;
 
 Result<json::object> object_of(std::string_view document) {
-  boost::system::error_code ec;
-  json::value parsed = json::parse(document, ec);
-  if (ec || !parsed.is_object()) return fail(errors::malformed, "not a JSON object");
+  json::value parsed = parse_json(document);
+  if (!parsed.is_object()) return fail(errors::malformed, "not a JSON object");
   return std::move(parsed.get_object());
 }
 

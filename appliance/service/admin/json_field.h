@@ -6,13 +6,13 @@
 #include <string>
 #include <string_view>
 
-#include "core/security/json_field.h"
+#include "codec/json/read.h"
 
 namespace ph::admin {
 
 /// Returns the string field `key` of an object, or an empty string if the field is missing or no string.
 inline std::string text_field(const boost::json::object& from, std::string_view key) {
-  return security::text_field(from, key).value_or(std::string());
+  return find_text(from, key).value_or(std::string());
 }
 
 /// Returns the number in the field `key` of an object, or 0 if the field is missing, negative or no integer.

@@ -55,9 +55,8 @@ void LogLevelApi::change(const http::ExchangePtr& exchange) {
   const auto refuse = [&](std::string_view reason) {
     exchange->respond(http::error_response(400, "BAD_REQUEST", reason));
   };
-  boost::system::error_code failed;
-  const json::value parsed = json::parse(exchange->body(), failed);
-  if (failed || !parsed.is_object()) return refuse("a JSON object with a level is needed");
+  const json::value parsed = parse_json(exchange->body());
+  if (!parsed.is_object()) return refuse("a JSON object with a level is needed");
   const json::object& asked = parsed.get_object();
   const auto level = std::ranges::find(kLogLevels, text_field(asked, "level"));
   if (level == std::end(kLogLevels)) return refuse("level is trace, debug, info, warn, error or off");
@@ -79,9 +78,8 @@ void LogLevelApi::change(const http::ExchangePtr& exchange) {
 }
 
 Result<std::string> log_level_text(std::string_view document) {
-  boost::system::error_code failed;
-  const json::value parsed = json::parse(document, failed);
-  if (failed || !parsed.is_object()) return fail(errors::malformed, "the node's answer is not a JSON object");
+  const json::value parsed = parse_json(document);
+  if (!parsed.is_object()) return fail(errors::malformed, "the node's answer is not a JSON object");
   const json::object& from = parsed.get_object();
   const std::string until = text_field(from, "until_at");
   if (until.empty()) return text_field(from, "level") + "\n";

@@ -2,6 +2,7 @@
 
 #include "base/json_text.h"
 #include "base/log.h"
+#include "codec/json/read.h"
 #include "core/settings/units.h"
 #include "port/network.h"
 #include "service/admin/change_response.h"
@@ -37,8 +38,7 @@ port::Membership::Done respond_to_command(const ExchangePtr& e) {
 
 /// Returns an empty object unless the body is an object with only these members.
 json::object command_body(const ExchangePtr& e, std::string_view one, std::string_view other) {
-  boost::system::error_code malformed;
-  const json::value body = json::parse(e->body(), malformed);
+  const json::value body = parse_json(e->body());
   const json::object* const object = body.if_object();
   return object && object->size() == object->count(one) + object->count(other) ? *object : json::object();
 }

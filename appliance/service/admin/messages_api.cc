@@ -3,14 +3,13 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <boost/json.hpp>
 #include <memory>
 
 #include "base/base64.h"
+#include "codec/json/read.h"
 #include "codec/mqtt/delayed_topic.h"
 #include "codec/mqtt/properties.h"
 #include "codec/mqtt/text.h"
-#include "core/security/json_field.h"
 #include "service/admin/access_api.h"
 #include "service/admin/columns.h"
 #include "service/admin/error_json.h"
@@ -128,7 +127,7 @@ std::expected<port::Message, std::string_view> read_message(const json::value& f
     return std::unexpected("a message is an object with topic, payload, payload_encoding, qos, retain and properties");
   const json::object& object = from.get_object();
   port::Message out;
-  out.topic = security::text_field(object, "topic").value_or("");
+  out.topic = find_text(object, "topic").value_or("");
   if (!mqtt::topic_valid(out.topic) || !mqtt::utf8_valid(out.topic) || out.topic.size() > UINT16_MAX)
     return std::unexpected("topic is no valid topic");
   if (out.topic.starts_with(mqtt::kDelayedPrefix)) {
@@ -138,9 +137,9 @@ std::expected<port::Message, std::string_view> read_message(const json::value& f
   } else if (is_reserved(out.topic)) {
     return std::unexpected("this topic belongs to the broker");
   }
-  auto payload = security::text_field(object, "payload");
+  auto payload = find_text(object, "payload");
   if (!payload) return std::unexpected("payload is a text");
-  const std::string encoding = security::text_field(object, "payload_encoding").value_or("plain");
+  const std::string encoding = find_text(object, "payload_encoding").value_or("plain");
   if (encoding == "base64") payload = security::base64_decode(*payload);
   if (!payload || (encoding != "plain" && encoding != "base64"))
     return std::unexpected("payload_encoding is plain or base64, and the payload has this encoding");
@@ -294,9 +293,8 @@ void MessagesApi::remove_retained(const ExchangePtr& exchange) {
 // --- publishing
 
 void MessagesApi::publish(const ExchangePtr& exchange) {
-  boost::system::error_code failed;
-  const json::value body = json::parse(exchange->body(), failed);
-  auto message = read_message(failed ? json::value() : body);
+  const json::value body = parse_json(exchange->body());
+  auto message = read_message(body);
   if (!message) return refuse_message(exchange, message.error());
   messages_.publish(std::move(*message), [exchange, number = ++published_](const Result<bool>& received) {
     const Published result = outcome_of(received, number);
@@ -305,9 +303,8 @@ void MessagesApi::publish(const ExchangePtr& exchange) {
 }
 
 void MessagesApi::publish_bulk(const ExchangePtr& exchange) {
-  boost::system::error_code failed;
-  const json::value body = json::parse(exchange->body(), failed);
-  if (failed || !body.is_array() || body.get_array().empty() || body.get_array().size() > kBulkMax)
+  const json::value body = parse_json(exchange->body());
+  if (!body.is_array() || body.get_array().empty() || body.get_array().size() > kBulkMax)
     return refuse_message(exchange, "an array of 1 to " + std::to_string(kBulkMax) + " messages is needed");
   std::vector<port::Message> messages;
   for (const json::value& each : body.get_array()) {

@@ -71,8 +71,7 @@ void for_each_option(balance::Options& o, Visit visit) {
 }
 
 Result<balance::Options> read_balance_options(bool evacuation, std::string_view body) {
-  boost::system::error_code failed;
-  json::value parsed = json::parse(body.empty() ? "{}" : body, failed);
+  json::value parsed = parse_json(body.empty() ? "{}" : body);
   if (!parsed.is_object()) return fail(balance::kRefused, "the body is no JSON object");
   json::object& given = parsed.get_object();
   balance::Options out{.evacuation = evacuation};
@@ -193,8 +192,7 @@ void add_rebalance_routes(http::Router& router, Rebalancer* rebalancer) {
 }
 
 Result<std::string> rebalance_text(std::string_view document) {
-  boost::system::error_code failed;
-  const json::value parsed = json::parse(document, failed);
+  const json::value parsed = parse_json(document);
   if (!parsed.is_object()) return fail(errors::malformed, "the answer of the node is no object");
   json::array rows;
   for (const char* list : {"evacuations", "rebalances"})

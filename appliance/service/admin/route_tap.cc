@@ -123,9 +123,8 @@ void RouteTap::show_event(const event::Block& block, ByteView payload) {
 }
 
 std::string tap_text(std::string_view line) {
-  boost::system::error_code failed;
-  const boost::json::value parsed = boost::json::parse(line, failed);
-  if (failed || !parsed.is_object()) return {};
+  const boost::json::value parsed = parse_json(line);
+  if (!parsed.is_object()) return {};
   const boost::json::object& event = parsed.get_object();
   std::string out;
   if (const uint64_t skipped = number_field(event, "skipped")) out = counted(skipped, "event") + " skipped\n";

@@ -263,9 +263,8 @@ json::object status_object(const Status& s) {
 }
 
 Result<std::string> to_text(std::string_view document, bool zeros) {
-  boost::system::error_code ec;
-  json::value parsed = json::parse(document, ec);
-  if (ec || !parsed.is_object()) return fail(errors::malformed, "the daemon's answer is not a JSON object");
+  json::value parsed = parse_json(document);
+  if (!parsed.is_object()) return fail(errors::malformed, "the daemon's answer is not a JSON object");
   const json::object& root = parsed.get_object();
   std::string out = status_head(root) + data_level_lines(root);
   for_each_object(root, "alarms", [&](const json::object& a) { out += alarm_lines(root, a); });

@@ -158,9 +158,8 @@ std::string alarm_lines(const boost::json::object& status, const boost::json::ob
 }
 
 Result<std::string> status_summary(std::string_view document) {
-  boost::system::error_code failed;
-  const boost::json::value parsed = boost::json::parse(document, failed);
-  if (failed || !parsed.is_object()) return fail(errors::malformed, "the daemon's answer is not a JSON object");
+  const boost::json::value parsed = parse_json(document);
+  if (!parsed.is_object()) return fail(errors::malformed, "the daemon's answer is not a JSON object");
   const boost::json::object& status = parsed.get_object();
   const StatusRows alarms = alarms_by_severity(status), waiting = waiting_routes(status);
   const double lag = waiting.empty() ? 0 : lag_of_row(waiting.front());

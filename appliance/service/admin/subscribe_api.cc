@@ -1,10 +1,8 @@
 #include "service/admin/subscribe_api.h"
 
-#include <boost/json.hpp>
-
+#include "codec/json/read.h"
 #include "codec/mqtt/packet.h"
 #include "codec/mqtt/text.h"
-#include "core/security/json_field.h"
 #include "service/admin/clients_api.h"
 #include "service/admin/error_json.h"
 #include "service/admin/json_text.h"
@@ -23,7 +21,7 @@ struct SubscribeRoute {
 };
 
 std::expected<port::SubscriptionChange, std::string> read_subscription(const json::value& from, bool end) {
-  if (!from.is_object() || !security::unknown_member(from.get_object(), {"topic", "qos", "nl", "rap", "rh"}).empty())
+  if (!from.is_object() || !unknown_member(from.get_object(), {"topic", "qos", "nl", "rap", "rh"}).empty())
     return std::unexpected("a subscription is an object with topic, qos, nl, rap and rh");
   bool valid = true;
   const auto number = [&](std::string_view name, int64_t most) {
@@ -31,7 +29,7 @@ std::expected<port::SubscriptionChange, std::string> read_subscription(const jso
     valid = valid && (!value || (value->is_int64() && value->get_int64() >= 0 && value->get_int64() <= most));
     return static_cast<uint8_t>(value && valid ? value->get_int64() : 0);
   };
-  port::SubscriptionChange out{security::text_field(from.get_object(), "topic").value_or(""),
+  port::SubscriptionChange out{find_text(from.get_object(), "topic").value_or(""),
                                end,
                                number("qos", 2),
                                number("nl", 1) == 1,
@@ -46,8 +44,7 @@ std::expected<port::SubscriptionChange, std::string> read_subscription(const jso
 
 void change_subscriptions(const http::ExchangePtr& exchange, const SubscribeRoute& route) {
   const auto refuse = [&](std::string_view why) { exchange->respond(400, error_json("BAD_REQUEST", why)); };
-  boost::system::error_code failed;
-  const json::value body = json::parse(exchange->body(), failed);
+  const json::value body = parse_json(exchange->body());
   if (route.bulk && (!body.is_array() || body.get_array().size() > kSubscriptionChangesMax))
     return refuse("an array of at most " + std::to_string(kSubscriptionChangesMax) + " subscriptions is needed");
   const std::string& client_id = exchange->parameter("clientid");

@@ -138,9 +138,8 @@ std::optional<double> TopView::rate(const std::string& counter, uint64_t value) 
 }
 
 Result<TopFrame> TopView::frame(std::string_view document, Instant now, TopSize size) {
-  boost::system::error_code failed;
-  const json::value parsed = json::parse(document, failed);
-  if (failed || !parsed.is_object()) return fail(errors::malformed, "the answer of the node is no JSON object");
+  const json::value parsed = parse_json(document);
+  if (!parsed.is_object()) return fail(errors::malformed, "the answer of the node is no JSON object");
   const json::object& status = parsed.get_object();
   before_ = std::exchange(latest_, {now, {}});
 

@@ -99,9 +99,8 @@ void TraceApi::show(Live& live, const port::TracedPacket& packet) {
 }
 
 std::string trace_text(std::string_view line) {
-  boost::system::error_code failed;
-  const json::value parsed = json::parse(line, failed);
-  if (failed || !parsed.is_object()) return {};
+  const json::value parsed = parse_json(line);
+  if (!parsed.is_object()) return {};
   const json::object& from = parsed.get_object();
   const std::string packet = text_field(from, "packet");
   if (packet.empty()) return {};

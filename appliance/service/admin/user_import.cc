@@ -1,9 +1,9 @@
 #include "service/admin/user_import.h"
 
 #include <algorithm>
-#include <boost/json.hpp>
 
 #include "base/saved_text.h"
+#include "codec/json/read.h"
 #include "core/security/user_file.h"
 #include "service/admin/change_response.h"
 #include "service/admin/error_json.h"
@@ -17,8 +17,7 @@ namespace json = boost::json;
 using ImportedUsers = std::vector<security::ImportedUser>;
 
 Result<ImportedUsers> users_in(ByteView body) {
-  boost::system::error_code failed;
-  const json::value parsed = json::parse(body, failed);
+  const json::value parsed = parse_json(body);
   const json::value* const list = parsed.is_object() ? parsed.get_object().if_contains("users") : nullptr;
   if (!list || !list->is_array()) {
     PH_ASSIGN(const std::string text, decode_text(std::string(http::form_file(body).value_or(body))));

@@ -19,8 +19,7 @@ void list_consumers(const Context& context, const http::ExchangePtr& exchange) {
 
 /// Returns nullopt for "end".
 Result<std::optional<chunk::Position>> position_in(ByteView body, const chunk::PositionText& texts) {
-  boost::system::error_code failed;
-  const boost::json::value parsed = boost::json::parse(body, failed);
+  const boost::json::value parsed = parse_json(body);
   const std::string text = parsed.is_object() ? admin::text_field(parsed.get_object(), "position") : "";
   if (text.empty()) return fail(errors::bad_request, R"(the body is {"position": the position of a batch, or "end"})");
   if (text == "end") return std::nullopt;

@@ -1,7 +1,7 @@
 #include "service/dashboard/accounts_api.h"
 
 #include "base/log.h"
-#include "core/security/json_field.h"
+#include "codec/json/read.h"
 #include "service/admin/api_login.h"
 #include "service/admin/change_response.h"
 #include "service/admin/columns.h"
@@ -29,15 +29,14 @@ std::optional<Role> role_in(const json::object& body) {
 
 /// Refuses a request with a member that could be meant to restrict the account.
 bool check_account_members(const ExchangePtr& exchange, const json::object& body) {
-  const std::string unknown =
-      security::unknown_member(body, {"username", "password", "role", "description", "created_at"});
+  const std::string unknown = unknown_member(body, {"username", "password", "role", "description", "created_at"});
   if (!unknown.empty())
     refuse(exchange, 400, "BAD_REQUEST", "an account has username, password and role, but no " + unknown);
   return unknown.empty();
 }
 
 void add_account(const ExchangePtr& exchange, Accounts& accounts, Passwords& passwords, WallTime now) {
-  const json::object body = parse_object(exchange->body());
+  const json::object body = parse_object_or_empty(exchange->body());
   const std::string name = text_field(body, "username");
   const auto role = role_in(body);
   if (!check_account_members(exchange, body) || !check_account_name(exchange, name)) return;
@@ -62,7 +61,7 @@ void edit_account(const ExchangePtr& exchange, Accounts& accounts, std::function
 }
 
 void put_account(const ExchangePtr& exchange, Accounts& accounts, Passwords& passwords) {
-  const json::object body = parse_object(exchange->body());
+  const json::object body = parse_object_or_empty(exchange->body());
   const auto role = role_in(body);
   if (!check_account_members(exchange, body)) return;
   if (!role && (body.contains("role") || !body.contains("password")))

@@ -17,13 +17,6 @@ using admin::text_field;
 using http::ExchangePtr;
 using http::Role;
 
-/// Returns an empty object if the text is no JSON object.
-inline json::object parse_object(ByteView text) {
-  boost::system::error_code failed;
-  json::value parsed = json::parse(text, failed);
-  return parsed.is_object() ? std::move(parsed.get_object()) : json::object();
-}
-
 inline void respond(const ExchangePtr& exchange, const json::object& document) {
   exchange->respond(200, admin::json_text(document));
 }

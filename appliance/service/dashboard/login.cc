@@ -114,7 +114,7 @@ http::Response Login::describe(ByteView token, const port::Peer& peer) const {
 // --- the first account
 
 std::string setup_code_in(const http::Response& response) {
-  return response.status == 200 ? text_field(parse_object(response.body), "code") : "";
+  return response.status == 200 ? text_field(parse_object_or_empty(response.body), "code") : "";
 }
 
 void Login::show_setup_code(const ExchangePtr& exchange, bool served) {
@@ -128,7 +128,7 @@ void Login::show_setup_code(const ExchangePtr& exchange, bool served) {
 void Login::set_up(const ExchangePtr& exchange) {
   if (!check_transport(exchange)) return;
   if (!accounts_.empty()) return refuse_account_change(exchange, {errors::set_up});
-  const json::object body = parse_object(exchange->body());
+  const json::object body = parse_object_or_empty(exchange->body());
   const std::string name = text_field(body, "username"), code = SetupCode::normalized(text_field(body, "code"));
   if (!passwords_.check_code(exchange, code, setup_code_.valid(loop_.now())) || !check_account_name(exchange, name))
     return;
@@ -151,7 +151,7 @@ void Login::set_up(const ExchangePtr& exchange) {
 
 void Login::log_in(const ExchangePtr& exchange) {
   if (!check_transport(exchange)) return;
-  const json::object body = parse_object(exchange->body());
+  const json::object body = parse_object_or_empty(exchange->body());
   passwords_.check(exchange, text_field(body, "username"), text_field(body, "password"), 401,
                    [this, exchange](const Account& owner) { begin_session(exchange, owner); });
 }
@@ -181,7 +181,7 @@ void Login::log_out(const ExchangePtr& exchange) {
 void Login::change_password(const ExchangePtr& exchange) {
   const auto owner = account(*exchange);
   if (!owner) return refuse(exchange, 403, "FORBIDDEN", "this path needs a session of the dashboard");
-  const json::object body = parse_object(exchange->body());
+  const json::object body = parse_object_or_empty(exchange->body());
   const auto replace = [this, exchange, password = text_field(body, "password")](const Account& before) {
     passwords_.hash(exchange, password, [this, exchange, before](const security::PasswordHash& hash) {
       change_account(exchange, accounts_, before.name, [before, hash](std::optional<Account>& row) -> Result<> {

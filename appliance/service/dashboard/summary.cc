@@ -69,7 +69,7 @@ std::string encode_summary(json::object facts, const std::vector<port::ClientTra
 
 std::optional<Summary> decode_summary(ByteView bytes) {
   Reader in(bytes);
-  json::object document = parse_object(in.sized(kSummaryMax));
+  json::object document = parse_object_or_empty(in.sized(kSummaryMax));
   if (!document["facts"].is_object()) return std::nullopt;
   Summary out;
   out.facts = std::move(document["facts"].get_object());

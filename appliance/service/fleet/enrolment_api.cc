@@ -81,12 +81,11 @@ json::object invitation_json(const std::string& id, const Invitation& row) {
 }
 
 Result<> invite(const http::ExchangePtr& exchange, const EnrolmentApi& api) {
-  boost::system::error_code failed;
-  const json::value parsed = json::parse(exchange->body(), failed);
+  const json::value parsed = parse_json(exchange->body());
   if (!parsed.is_object()) return fail(kBadInvitation, "the body must be a JSON object");
   const json::object& body = parsed.get_object();
   const std::string unknown =
-      security::unknown_member(body, {"names", "addresses", "allow", "uses", "lifetime_seconds", "replace"});
+      unknown_member(body, {"names", "addresses", "allow", "uses", "lifetime_seconds", "replace"});
   if (!unknown.empty()) return fail(kBadInvitation, "an invitation has no " + unknown);
   PH_ASSIGN(const uint64_t uses, number_member(body, "uses", 1, kUsesMax));
   PH_ASSIGN(const uint64_t seconds, number_member(body, "lifetime_seconds", 7 * kDaySeconds, 730 * kDaySeconds));

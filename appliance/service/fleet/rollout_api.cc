@@ -123,8 +123,7 @@ void list_places(const http::ExchangePtr& exchange, const RolloutApi& api) {
 /// Finds the mistakes of an operator. Safety does not depend on it, because each gateway verifies its own plan.
 Result<Bundle> checked_bundle(const std::string& body, const std::vector<std::string>& keys, const port::Crypto& crypto,
                               const UpdateFiles& updates) {
-  boost::system::error_code failed;
-  const json::value parsed = json::parse(body, failed);
+  const json::value parsed = parse_json(body);
   const std::string text = parsed.is_object() ? admin::text_field(parsed.get_object(), "plans") : "";
   PH_ASSIGN(Bundle bundle, read_bundle(security::base64_decode(text).value_or("")));
   for (const GroupBundle& group : bundle.groups) {

@@ -162,9 +162,8 @@ Result<std::string> forgotten_text(std::string_view document) {
 }
 
 Result<Object> parse_document(std::string_view document) {
-  boost::system::error_code failed;
-  boost::json::value parsed = boost::json::parse(document, failed);
-  if (failed || !parsed.is_object()) return fail(admin::errors::malformed, "the answer of the node is no JSON object");
+  boost::json::value parsed = parse_json(document);
+  if (!parsed.is_object()) return fail(admin::errors::malformed, "the answer of the node is no JSON object");
   return std::move(parsed.get_object());
 }
 

@@ -19,8 +19,7 @@ constexpr uint64_t kViewsBodyMax = 64UL << 20;
 
 /// Appends the views of a document {"views": [base64, ...]}. Returns false if it is none.
 bool read_views(std::string_view document, std::vector<View>& to) {
-  boost::system::error_code failed;
-  const boost::json::value parsed = boost::json::parse(document, failed);
+  const boost::json::value parsed = parse_json(document);
   const boost::json::value* const list = parsed.is_object() ? parsed.get_object().if_contains("views") : nullptr;
   if (!list || !list->is_array() || parsed.get_object().size() > 1) return false;
   for (const boost::json::value& text : list->get_array()) {

@@ -137,9 +137,8 @@ std::vector<http::Property> rows_document_help() {
 }
 
 Result<std::string> rows_text(std::string_view document) {
-  boost::system::error_code failed;
-  const json::value parsed = json::parse(document, failed);
-  if (failed || !parsed.is_object()) return fail(admin::errors::malformed, "the answer of the node is no JSON object");
+  const json::value parsed = parse_json(document);
+  if (!parsed.is_object()) return fail(admin::errors::malformed, "the answer of the node is no JSON object");
   admin::TextTable table({"origin", "category", "last tally", "taken", "arrived", "on the way", "dropped", "missing"});
   std::string out, notes;
   admin::for_each_object(parsed.get_object(), "data", [&](const json::object& row) {

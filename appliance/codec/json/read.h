@@ -1,4 +1,4 @@
-// Reads fields of JSON objects.
+// Reads JSON documents and their fields.
 #pragma once
 
 #include <algorithm>
@@ -7,10 +7,17 @@
 #include <string>
 #include <string_view>
 
-namespace ph::security {
+namespace ph {
+
+/// Returns null if the text is no JSON.
+boost::json::value parse_json(std::string_view text);
+std::optional<boost::json::object> parse_object(std::string_view text);
+boost::json::object parse_object_or_empty(std::string_view text);
+/// Returns true if the text is one JSON value, with at most 32 levels.
+bool is_json(std::string_view text);
 
 /// Returns the text field `key` of an object; nullopt if the field is missing or no text.
-inline std::optional<std::string> text_field(const boost::json::object& from, std::string_view key) {
+inline std::optional<std::string> find_text(const boost::json::object& from, std::string_view key) {
   const boost::json::value* v = from.if_contains(key);
   if (!v || !v->is_string()) return std::nullopt;
   return std::string(v->get_string());
@@ -25,4 +32,4 @@ inline std::string unknown_member(const boost::json::object& from, std::initiali
   return {};
 }
 
-}  // namespace ph::security
+}  // namespace ph

@@ -1,0 +1,32 @@
+#include "codec/json/read.h"
+
+#include <array>
+
+namespace ph {
+
+boost::json::value parse_json(std::string_view text) {
+  boost::system::error_code failed;
+  return boost::json::parse(text, failed);
+}
+
+std::optional<boost::json::object> parse_object(std::string_view text) {
+  boost::json::value parsed = parse_json(text);
+  if (!parsed.is_object()) return std::nullopt;
+  return std::move(parsed.get_object());
+}
+
+boost::json::object parse_object_or_empty(std::string_view text) {
+  return parse_object(text).value_or(boost::json::object());
+}
+
+bool is_json(std::string_view text) {
+  const size_t first = text.find_first_not_of(" \t\r\n");
+  if (first == std::string_view::npos || !std::string_view("{[\"-0123456789tfn").contains(text[first])) return false;
+  std::array<unsigned char, 4096> buffer;
+  boost::json::monotonic_resource memory(buffer.data(), buffer.size());
+  boost::system::error_code failed;
+  boost::json::parse({text.data(), text.size()}, failed, &memory);
+  return !failed;
+}
+
+}  // namespace ph
