@@ -69,6 +69,15 @@ def test_exceptions_hold(tree):
         'appliance/io/t.cc:1: its own header "io/t.h" comes first']
 
 
+@pytest.mark.parametrize("here, there, faults", [
+    ("core/settings", "core/session", 0), ("core/session", "core/settings", 1), ("service/fleet", "service/admin", 0),
+    ("service/fleet", "service/tally", 1), ("service/http", "service/events", 1), ("core/settings", "store/commit", 1),
+    ("store/spool", "store/tally", 0), ("store/tally", "store/spool", 1),
+])
+def test_a_room_includes_only_lower_layers_and_its_exceptions(tree, here, there, faults):
+    assert len(tree(**{f"{here}/a.h": H + f'#include "{there}/b.h"\n', f"{there}/b.h": H})) == faults
+
+
 def test_the_other_way_round_is_no_exception(tree):
     assert len(tree(store__commit__c_h=H + '#include "store/spool/s.h"\n', store__spool__s_h=H)) == 1
 

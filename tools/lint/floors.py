@@ -36,6 +36,13 @@ def room_of(name):
     return "" if folder == "." else folder
 
 
+def layer_of(law, room):
+    """Returns the number of the room's layer within its floor."""
+    floor, _, name = room.partition("/")
+    layers = law.get("layers", {}).get(floor, [["*"]])
+    return next((number for number, rooms in enumerate(layers) if name in rooms), layers.index(["*"]))
+
+
 def check_include(law, name, header):
     """Returns the reason why appliance/NAME may not include "HEADER", or an empty string if it may."""
     floors = law["floors"]
@@ -49,9 +56,10 @@ def check_include(law, name, header):
         return ""
     if floor_there == floor_here and (here.startswith(there + "/") or there.startswith(here + "/")):
         return ""
-    for edge in law["edge"]:
-        if fnmatch.fnmatchcase(here, edge["from"]) and fnmatch.fnmatchcase(there, edge["to"]):
-            return ""
+    if floor_there == floor_here and layer_of(law, there) < layer_of(law, here):
+        return ""
+    if any((edge["from"], edge["to"]) == (here, there) for edge in law["edge"]):
+        return ""
     if floor_there == floor_here:
         return f"includes {header}: another room of its own floor ({floor_here})"
     return f"includes {header}: {floor_there} is a floor above {floor_here}"
