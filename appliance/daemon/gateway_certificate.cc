@@ -2,6 +2,7 @@
 
 #include <unistd.h>
 
+#include "base/backoff.h"
 #include "base/log.h"
 #include "base/saved_text.h"
 #include "host/helper/durable_file.h"
@@ -98,7 +99,7 @@ void GatewayCertificate::configure() {
   if (facts && !facts->self_signed) end_ = facts->until;
   needed_ = !end_ || *end_ < parts_.ports.loop.wall_now();
   due_ = parts_.ports.loop.now() + (needed_ ? 0s : used.fleet.poll / 3);
-  pause_ = 1s;
+  failures_ = 0;
 }
 
 void GatewayCertificate::confirmed(bool renew) {
@@ -106,7 +107,7 @@ void GatewayCertificate::confirmed(bool renew) {
   needed_ = renew;
   if (renew) return;
   due_ = Instant::max();
-  pause_ = 1s;
+  failures_ = 0;
   trouble_.clear();
 }
 
@@ -161,8 +162,8 @@ void GatewayCertificate::retry(const std::string& reason, bool certain) {
   busy_ = false;
   if (!parts_.in_use().fleet.enrols) return;
   const Duration longest = kPollsOfDoubt * parts_.in_use().fleet.poll;
-  pause_ = std::clamp(2 * pause_, needed_ ? Duration() : longest, certain ? kLongerIfRefused * longest : longest);
-  due_ = loop.now() + loop.random().jitter(pause_);
+  const Backoff backoff{needed_ ? 2s : longest, certain ? kLongerIfRefused * longest : longest};
+  due_ = loop.now() + backoff.delay(++failures_, loop.random());
   if ((certain || needed_) && std::exchange(trouble_, reason) != reason)
     log_warn("certificate_not_received", {{"reason", reason}});
 }

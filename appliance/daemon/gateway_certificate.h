@@ -42,7 +42,7 @@ class GatewayCertificate {
   const FleetParts parts_;
   std::optional<WallTime> end_;
   Instant due_ = Instant::max();
-  Duration pause_ = 1s;
+  unsigned failures_ = 0;
   bool busy_ = false;
   bool needed_ = false;
   std::string trouble_;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/backoff.h"
 #include "base/printable.h"
 #include "codec/mqtt/text.h"
 
@@ -198,10 +199,7 @@ void Client::end(const std::string& reason, Cause cause, Instant now) {
     retry_at_ = now + suspects_.pause();
     return;
   }
-  Duration wait = limits::kProbeMin;
-  for (unsigned i = 0; i < failures_ && wait < limits::kProbeMax; ++i) wait *= 2;
-  ++failures_;
-  retry_at_ = now + random_.jitter(std::min(wait, limits::kProbeMax));
+  retry_at_ = now + Backoff{}.delay(++failures_, random_);
 }
 
 /// Ends a connection in order, and begins the next one at once.

@@ -8,6 +8,7 @@
 #include <thread>
 #include <utility>
 
+#include "base/backoff.h"
 #include "base/log.h"
 #include "core/settings/fleet.h"
 #include "host/helper/durable_file.h"
@@ -53,8 +54,8 @@ Error FleetAgent::run() {
     const Result<> outcome = step();
     const std::string error = outcome ? "" : outcome.error().detail;
     if (std::exchange(logged, error) != error && !outcome) log_info("plan_delayed", {{"reason", error}});
-    retry_ = outcome ? 1s : std::min(2 * retry_, config_.settings.fleet.poll);
-    std::this_thread::sleep_for(outcome ? pause() : random_.jitter(retry_));
+    failures_ = outcome ? 0 : failures_ + 1;
+    std::this_thread::sleep_for(outcome ? pause() : Backoff{2s, config_.settings.fleet.poll}.delay(failures_, random_));
   }
 }
 

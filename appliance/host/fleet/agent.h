@@ -75,7 +75,7 @@ class FleetAgent {
   Instant permitted_at_{};
   bool damaged_ = false;  // the last download
   bool news_ = false;     // the manager lacks the present state
-  Duration retry_ = 1s;
+  unsigned failures_ = 0;
   Random random_;
 };
 

@@ -3,11 +3,13 @@
 #include <algorithm>
 #include <thread>
 
+#include "base/backoff.h"
 #include "base/utf8.h"
 #include "core/fleet/plan.h"
 #include "host/update/update_file.h"
 #include "io/api_client.h"
 #include "io/clock.h"
+#include "io/random_seed.h"
 #include "service/admin/json_field.h"
 #include "service/fleet/api.h"
 
@@ -59,10 +61,11 @@ Result<> RequestLine::await_manager(Duration limit) const {
                  std::max<Duration>(deadline - io::steady_now(), 2s)));
     return {};
   };
-  for (Duration pause = 100ms;; pause = std::min<Duration>(2 * pause, 5s)) {
+  Random random(io::random_seed());
+  for (unsigned failures = 1;; ++failures) {
     Result<> reached = attempt();
     if (reached || io::steady_now() >= deadline) return reached;
-    std::this_thread::sleep_for(std::min(pause, deadline - io::steady_now()));
+    std::this_thread::sleep_for(std::min(Backoff{100ms, 5s}.delay(failures, random), deadline - io::steady_now()));
   }
 }
 

@@ -13,9 +13,10 @@
 #include <thread>
 #include <vector>
 
+#include "base/backoff.h"
 #include "base/log.h"
-#include "base/time.h"
 #include "host/helper/descriptor.h"
+#include "io/random_seed.h"
 
 namespace ph::update {
 namespace {
@@ -137,7 +138,7 @@ class DownloadSource final : public UpdateSource {
       if (position_ == 0 || ++attempts_ >= kDownloadAttemptsMax)
         return fail(source_errors::failed, address_ + ": curl ended with exit code " + std::to_string(exit));
       log_info("download_interrupted", {{"address", address_}, {"position", position_}});
-      std::this_thread::sleep_for(std::min<Duration>(attempts_ * 2s, 30s));
+      std::this_thread::sleep_for(Backoff{2s, 18s}.delay(attempts_, random_));
     }
   }
 
@@ -165,6 +166,7 @@ class DownloadSource final : public UpdateSource {
   std::string address_;
   uint64_t position_ = 0;
   unsigned attempts_ = 0;
+  Random random_{io::random_seed()};
   bool ranges_ = true;
   Transfer transfer_;
 };

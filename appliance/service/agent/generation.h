@@ -214,8 +214,8 @@ struct Generation : FileSettings, TailState, FileMarks {  // Large class: the re
 
   bool scheduled = false;  // in the retirement's queue, at `due`
   Instant due{};
-  Duration backoff{};
-  Instant not_before{};  // no rotation earlier: the last try failed
+  unsigned attempts = 0;  // to retire the file
+  Instant not_before{};   // no rotation earlier: the last try failed
   Instant drained_since{};
   bool removing = false;    // its directory is being synced
   bool forgetting = false;  // its records are being removed

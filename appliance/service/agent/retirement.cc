@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "base/backoff.h"
 #include "base/log.h"
 #include "service/agent/agent_source.h"
 #include "service/agent/ledger.h"
@@ -169,8 +170,7 @@ void Retirement::hold(Generation& g, std::string_view reason, Duration retry) {
 }
 
 void Retirement::hold_and_back_off(Generation& g, std::string_view reason) {
-  g.backoff = std::clamp(g.backoff * 2, kBackoffMin, kBackoffMax);
-  hold(g, reason, g.backoff);
+  hold(g, reason, Backoff{kBackoffMin, kBackoffMax}.delay(++g.attempts, parts_.loop.random()));
 }
 
 /// Returns whether the group has its maximum of rotated files that some target has not acknowledged. Files that a
@@ -337,7 +337,7 @@ void Retirement::drain(Generation& g) {
   if (g.state == GenerationState::draining) return;
   parts_.reader->pin(g);
   g.state = GenerationState::draining;
-  g.backoff = {};
+  g.attempts = 0;
   g.drained_since = parts_.loop.now();
   parts_.ledger->touch(g);
   schedule(g, kDrainPoll);
@@ -345,10 +345,7 @@ void Retirement::drain(Generation& g) {
 
 void Retirement::step_draining(Generation& g) {
   port::File& file = *g.file;
-  auto again = [&] {
-    g.backoff = std::clamp(g.backoff * 2, kDrainPoll, std::chrono::duration_cast<Duration>(kBackoffMin * 5));
-    schedule(g, g.backoff);
-  };
+  auto again = [&] { schedule(g, Backoff{kDrainPoll, 5s}.delay(++g.attempts, parts_.loop.random())); };
   auto stat = file.stat();
   if (!stat) return again();
   if (!g.verified && !parts_.scanner->verify(g, *stat)) return again();
@@ -359,7 +356,7 @@ void Retirement::step_draining(Generation& g) {
     return again();
   }
   if (stat->size > g.size) {
-    g.backoff = {};
+    g.attempts = 0;
     parts_.table->grown(g, stat->size);
     return schedule(g, kDrainPoll);
   }

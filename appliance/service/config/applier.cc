@@ -3,13 +3,14 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/backoff.h"
 #include "base/log.h"
 
 namespace ph::config {
 namespace {
 
 constexpr Duration kTick = 1s, kTickAtStart = 20ms;
-constexpr Duration kRetryMin = 2s, kRetryMax = 1min;
+constexpr Backoff kApplyBackoff{2s, 1min};
 constexpr const char* kNotFailed = "no revision fails on this node";
 
 }  // namespace
@@ -144,8 +145,8 @@ void Applier::advance() {
 
 void Applier::failed(const Revision& revision, const Error& error) {
   if (!failure_) log_error("configuration_failed", {{"revision", revision.number}, {"error", error.to_string()}});
-  retry_delay_ = failure_ ? std::clamp(2 * retry_delay_, kRetryMin, kRetryMax) : kRetryMin;
-  retry_at_ = loop_.now() + retry_delay_;
+  attempts_ = failure_ ? attempts_ + 1 : 1;
+  retry_at_ = loop_.now() + kApplyBackoff.delay(attempts_, loop_.random());
   failure_ = Failure{revision.id, "revision " + std::to_string(revision.number) + ": " + error.to_string()};
   busy_ = false;
 }

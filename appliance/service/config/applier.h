@@ -91,7 +91,7 @@ class Applier {
   bool busy_ = false;      // the target applies or stores
   bool jumps_ = false;     // the next step leads to the newest revision
   std::optional<Failure> failure_;
-  Duration retry_delay_{};
+  unsigned attempts_ = 0;
   Instant retry_at_{};
   port::Task caught_up_;
   Instant catch_up_until_{};

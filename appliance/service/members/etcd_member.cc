@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "base/backoff.h"
 #include "base/log.h"
 #include "base/printable.h"
 
@@ -13,8 +14,7 @@ namespace {
 constexpr ByteView kDataPrefix = "etcd-";
 constexpr char kDamagedData[] = "damaged-etcd";  // the last one
 constexpr int kCrashesMax = 3;
-constexpr Duration kBackoffMin = 250ms;
-constexpr Duration kBackoffMax = 10s;
+constexpr Backoff kRestartBackoff{250ms, 10s};
 constexpr Duration kCheckInterval = 2s;
 constexpr Duration kStatusInterval = 1s;
 constexpr Duration kSilenceMax = 2min;  // then a process that has served before is killed
@@ -195,10 +195,10 @@ void EtcdMember::end_process() {
 
 void EtcdMember::on_failure(std::string reason) {
   const Instant now = context_.loop.now();
-  backoff_ = now - start_at_ > kBackoffMax ? kBackoffMin : std::clamp(2 * backoff_, kBackoffMin, kBackoffMax);
-  start_at_ = now + backoff_;
+  failures_ = now - start_at_ > kRestartBackoff.max ? 1 : failures_ + 1;
+  start_at_ = now + kRestartBackoff.delay(failures_, context_.loop.random());
   end_process();
-  log_warn("etcd_failed", {{"reason", reason}, {"retry_ms", backoff_ / 1ms}});
+  log_warn("etcd_failed", {{"reason", reason}, {"retry_ms", (start_at_ - now) / 1ms}});
   view_.fault = std::move(reason);
 }
 
@@ -206,7 +206,7 @@ void EtcdMember::on_status(const EtcdStatus& status) {
   const Instant now = context_.loop.now();
   answered_ = now;
   status_at_ = now + kStatusInterval;
-  if (now - start_at_ > kBackoffMax) {
+  if (now - start_at_ > kRestartBackoff.max) {
     crashes_ = 0;
     lost_ticket_ = 0;
   }

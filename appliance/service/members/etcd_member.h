@@ -54,7 +54,7 @@ class EtcdMember {
   std::unique_ptr<port::Process> process_;
   std::string last_error_;  // in the output of the process
   Instant start_at_{};
-  Duration backoff_{};
+  unsigned failures_ = 0;
   std::optional<Instant> answered_;
   Instant status_at_{};
   Instant shrink_at_{};

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/backoff.h"
 #include "base/limits.h"
 #include "base/log.h"
 #include "codec/event/block.h"
@@ -10,8 +11,7 @@
 namespace ph::chunk {
 namespace {
 
-constexpr Duration kReadPauseMin = std::chrono::seconds(1);
-constexpr Duration kReadPauseMax = std::chrono::seconds(30);
+constexpr Backoff kReadBackoff{1s, 30s};
 constexpr Duration kLookForGone = std::chrono::seconds(30);
 constexpr Duration kRefusalShown = std::chrono::minutes(10);  // as an alarm, after the last one
 constexpr std::string_view kUnread = "the store cannot read which of its lines are committed";
@@ -86,8 +86,8 @@ void Categories::restore(Category& c) {
   if (!value) {
     if (!c.unread)
       log_error("category_entry_unreadable", {{"category", c.chunks.name}, {"error", value.error().to_string()}});
-    const Duration pause = c.unread ? std::min(2 * c.unread->pause, kReadPauseMax) : kReadPauseMin;
-    c.unread = {value.error(), loop_.now() + pause, pause};
+    const unsigned failures = c.unread ? c.unread->failures + 1 : 1;
+    c.unread = {value.error(), loop_.now() + kReadBackoff.delay(failures, loop_.random()), failures};
     return;
   }
   c.unread.reset();

@@ -22,13 +22,13 @@ namespace ph::chunk {
 struct Unread {
   Error why;
   Instant again{};
-  Duration pause{};
+  unsigned failures = 0;
 };
 
 /// Pause of a category whose files made a group fail.
 struct Setback {
   Instant until{};
-  Duration pause{};
+  unsigned failures = 0;
 };
 
 struct Category {

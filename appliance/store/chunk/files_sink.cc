@@ -4,6 +4,7 @@
 #include <deque>
 #include <utility>
 
+#include "base/backoff.h"
 #include "base/log.h"
 #include "base/watchers.h"
 #include "store/chunk/categories.h"
@@ -19,7 +20,7 @@ namespace ph::chunk {
 namespace {
 
 constexpr Duration kRetry = std::chrono::seconds(1);
-constexpr Duration kSetbackMax = std::chrono::minutes(1);
+constexpr Backoff kSetback{kRetry, 1min};
 constexpr size_t kRecoveredPerGroup = 64;  // categories; a group with lines waits for no more than these
 
 /// Work that begin() passes to flush().
@@ -349,8 +350,8 @@ void SinkImpl::fail_group(Group& group, const Error& error) {
 /// group.
 void SinkImpl::set_back(Category& c) {
   if (!std::exchange(c.chunks.failed, false)) return;
-  const Duration pause = c.setback ? std::min(2 * c.setback->pause, kSetbackMax) : kRetry;
-  c.setback = {loop_.now() + pause, pause};
+  const unsigned failures = c.setback ? c.setback->failures + 1 : 1;
+  c.setback = {loop_.now() + kSetback.delay(failures, loop_.random()), failures};
 }
 
 /// Lines of plain logs went to other files, because something foreign stands in their place: new lines wait.
