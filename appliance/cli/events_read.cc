@@ -2,9 +2,7 @@
 
 #include <fmt/core.h>
 #include <poll.h>
-#include <spawn.h>
 #include <sys/mman.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include <array>
@@ -17,6 +15,7 @@
 #include "base/utf8.h"
 #include "cli/cli.h"
 #include "host/helper/descriptor.h"
+#include "io/child_process.h"
 #include "service/admin/json_field.h"
 #include "service/admin/json_text.h"
 #include "service/consumers/read_api.h"
@@ -141,25 +140,15 @@ Result<> run_for_batch(const EventsReadOptions& o, const EventBatch& batch) {
   if (!input.open()) return fail_errno(kBatchFailed, "memfd_create", errno);
   PH_TRY(write_whole(input.get(), batch.lines));
   ::lseek(input.get(), 0, SEEK_SET);
-  ::setenv("POSTHOUSE_CATEGORY", o.category.c_str(), 1);
-  ::setenv("POSTHOUSE_POSITION", batch.position.c_str(), 1);
-  ::setenv("POSTHOUSE_EVENTS", std::to_string(batch.events).c_str(), 1);
-  posix_spawn_file_actions_t actions;
-  ::posix_spawn_file_actions_init(&actions);
-  ::posix_spawn_file_actions_adddup2(&actions, input.get(), STDIN_FILENO);
-  std::array<std::string, 3> words{"sh", "-c", o.command};
-  const std::array<char*, 4> arguments{words[0].data(), words[1].data(), words[2].data(), nullptr};
-  pid_t child = 0;
-  const int refused = ::posix_spawn(&child, "/bin/sh", &actions, nullptr, arguments.data(), environ);
-  ::posix_spawn_file_actions_destroy(&actions);
-  if (refused != 0) return fail_errno(kBatchFailed, "/bin/sh", refused);
-  int status = 0;
-  while (::waitpid(child, &status, 0) < 0)
-    if (errno != EINTR) return fail_errno(kBatchFailed, "waitpid", errno);
-  if (status == 0) return {};
-  return fail(kBatchFailed, fmt::format("the command ended with {} {}, so the batch {} is not confirmed",
-                                        WIFEXITED(status) ? "exit code" : "signal",
-                                        WIFEXITED(status) ? WEXITSTATUS(status) : WTERMSIG(status), batch.position));
+  io::ChildOptions how{.input = input.get(), .inherits_descriptors = true};
+  how.environment = {"POSTHOUSE_CATEGORY=" + o.category, "POSTHOUSE_POSITION=" + batch.position,
+                     "POSTHOUSE_EVENTS=" + std::to_string(batch.events)};
+  PH_ASSIGN(auto child, io::ChildProcess::start({"/bin/sh", "-c", o.command, "sh"}, std::move(how), kBatchFailed));
+  const auto [code, signal] = child.wait();
+  if (code == 0) return {};
+  return fail(kBatchFailed,
+              fmt::format("the command ended with {} {}, so the batch {} is not confirmed",
+                          signal == 0 ? "exit code" : "signal", signal == 0 ? code : signal, batch.position));
 }
 
 http::Request read_request(const EventsReadOptions& o, const std::string& after, Parameters more = {}) {

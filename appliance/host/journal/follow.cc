@@ -1,9 +1,6 @@
 #include "host/journal/follow.h"
 
-#include <fcntl.h>
 #include <poll.h>
-#include <spawn.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include <array>
@@ -13,9 +10,8 @@
 
 #include "base/log.h"
 #include "host/helper/descriptor.h"
+#include "io/child_process.h"
 #include "io/clock.h"
-
-extern char** environ;
 
 namespace ph::host {
 namespace {
@@ -26,7 +22,7 @@ constexpr Duration kCommitInterval = 1s;
 constexpr Duration kRetryInterval = 1s;  // during a pause, and after a failed commit
 
 struct Follower {
-  pid_t process = 0;
+  io::ChildProcess process;
   Descriptor output;
 };
 
@@ -38,20 +34,9 @@ Result<Follower> start_journalctl(const std::string& cursor, const std::string& 
     arguments.push_back("--after-cursor=" + cursor);
   else if (directory.empty())
     arguments.emplace_back("--boot");
-  std::array<int, 2> ends{};
-  if (::pipe2(ends.data(), O_CLOEXEC) != 0) return fail_errno(journal_errors::failed, "pipe", errno);
-  Follower out{0, Descriptor(ends[0])};
-  const Descriptor input(ends[1]);
-  std::vector<char*> words;
-  for (std::string& word : arguments) words.push_back(word.data());
-  words.push_back(nullptr);
-  posix_spawn_file_actions_t files;
-  posix_spawn_file_actions_init(&files);
-  posix_spawn_file_actions_adddup2(&files, input.get(), STDOUT_FILENO);
-  const int failed = ::posix_spawnp(&out.process, words[0], &files, nullptr, words.data(), environ);
-  posix_spawn_file_actions_destroy(&files);
-  if (failed != 0) return fail_errno(journal_errors::failed, words[0], failed);
-  return out;
+  PH_ASSIGN(io::Pipe pipe, io::make_pipe(journal_errors::failed));
+  PH_ASSIGN(auto child, io::ChildProcess::start(arguments, {.output = pipe.in.get()}, journal_errors::failed));
+  return Follower{std::move(child), std::move(pipe.out)};
 }
 
 /// Splits the output of journalctl into entries.
@@ -129,9 +114,7 @@ Error follow_journal(JournalIntake& intake, const std::string& directory) {
     lines.add({bytes.data(), static_cast<size_t>(got)});
   }
   commit(intake);
-  int status = 0;
-  ::waitpid(follower->process, &status, 0);
-  return {journal_errors::failed, "journalctl ended with status " + std::to_string(status), 0};
+  return {journal_errors::failed, "journalctl ended with status " + std::to_string(follower->process.wait().code), 0};
 }
 
 }  // namespace ph::host

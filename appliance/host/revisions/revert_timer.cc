@@ -1,8 +1,6 @@
 #include "host/revisions/revert_timer.h"
 
 #include <fcntl.h>
-#include <spawn.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -12,6 +10,7 @@
 #include <vector>
 
 #include "host/revisions/revision_log.h"
+#include "io/child_process.h"
 #include "io/clock.h"
 
 namespace ph::host {
@@ -29,20 +28,11 @@ Result<> RevertTimer::start(bool logs) const {
                                     "--revision=" + std::to_string(revision),
                                     "--after=" + std::to_string(delay.count()),
                                     "--config=" + config};
-  std::vector<char*> arguments(words.size() + 1);
-  std::ranges::transform(words, arguments.begin(), [](std::string& word) { return word.data(); });
-  posix_spawn_file_actions_t files{};
-  ::posix_spawn_file_actions_init(&files);
-  for (int stream = STDIN_FILENO; stream <= (logs ? STDOUT_FILENO : STDERR_FILENO); ++stream)
-    ::posix_spawn_file_actions_addopen(&files, stream, "/dev/null", O_RDWR, 0);
-  ::posix_spawn_file_actions_addclosefrom_np(&files, STDERR_FILENO + 1);
-  pid_t child = 0;
-  const int refused = ::posix_spawn(&child, arguments[0], &files, nullptr, arguments.data(), environ);
-  ::posix_spawn_file_actions_destroy(&files);
-  if (refused != 0) return fail_errno(kNoTimer, words[0], refused);
-  int status = 0;
-  while (::waitpid(child, &status, 0) < 0 && errno == EINTR) continue;
-  if (status != 0) return fail(kNoTimer, words[0] + " did not start the timer for the confirmation");
+  const io::Descriptor null(::open("/dev/null", O_RDWR | O_CLOEXEC));
+  if (!null.open()) return fail_errno(kNoTimer, "/dev/null", errno);
+  const io::ChildOptions how{.input = null.get(), .output = null.get(), .errors = logs ? -1 : null.get()};
+  PH_ASSIGN(auto child, io::ChildProcess::start(words, how, kNoTimer));
+  if (child.wait().code != 0) return fail(kNoTimer, words[0] + " did not start the timer for the confirmation");
   return {};
 }
 

@@ -2,8 +2,6 @@
 
 #include <fmt/core.h>
 #include <poll.h>
-#include <spawn.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -22,6 +20,7 @@
 #include "host/helper/durable_file.h"
 #include "host/system/places.h"
 #include "host/system/status_page.h"
+#include "io/child_process.h"
 #include "io/config_file.h"
 
 extern char** environ;
@@ -105,21 +104,9 @@ class Console {
   /// Runs a verb of this program on the terminal.
   static int run_verb(std::vector<std::string> arguments) {
     arguments.insert(arguments.begin(), "posthouse");
-    std::vector<char*> words;
-    for (std::string& a : arguments) words.push_back(a.data());
-    words.push_back(nullptr);
-    pid_t child = 0;
-    if (const int failed = ::posix_spawnp(&child, words[0], nullptr, nullptr, words.data(), environ); failed != 0) {
-      print(fmt_error(failed));
-      return 1;
-    }
-    int status = 0;
-    while (::waitpid(child, &status, 0) < 0 && errno == EINTR) {
-    }
-    return WIFEXITED(status) ? WEXITSTATUS(status) : 1;
-  }
-  static std::string fmt_error(int os_error) {
-    return fail_errno(command_errors::not_started, "posthouse", os_error).error().to_string() + "\n";
+    auto child = io::ChildProcess::start(std::move(arguments), {}, command_errors::not_started);
+    if (!child) print(child.error().to_string() + "\n");
+    return child ? child->wait().code : 1;
   }
 
   /// Returns whether something was printed that a person has to read.

@@ -1,21 +1,20 @@
 #include "host/update/source.h"
 
 #include <fcntl.h>
-#include <signal.h>
-#include <spawn.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
 #include <cstdlib>
 #include <fstream>
+#include <optional>
 #include <thread>
 #include <vector>
 
 #include "base/backoff.h"
 #include "base/log.h"
 #include "host/helper/descriptor.h"
+#include "io/child_process.h"
 #include "io/random_seed.h"
 
 namespace ph::update {
@@ -30,14 +29,6 @@ Result<size_t> read_some(int descriptor, std::span<char> into) {
     if (count >= 0) return static_cast<size_t>(count);
     if (errno != EINTR) return fail_errno(source_errors::failed, "read", errno);
   }
-}
-
-/// Returns the form that exec takes: pointers to the texts, then a null pointer.
-std::vector<char*> pointers_to(std::vector<std::string>& texts) {
-  std::vector<char*> out;
-  for (std::string& text : texts) out.push_back(text.data());
-  out.push_back(nullptr);
-  return out;
 }
 
 class FileSource final : public UpdateSource {
@@ -62,58 +53,36 @@ class FileSource final : public UpdateSource {
 /// One run of curl, which writes to a pipe.
 class Transfer {
  public:
-  Transfer() = default;
-  Transfer(const Transfer&) = delete;
-  Transfer& operator=(const Transfer&) = delete;
-  ~Transfer() { stop(); }
-
   Result<> start(const std::string& address, uint64_t position) {
-    int ends[2];
-    if (::pipe2(ends, O_CLOEXEC) != 0) return fail_errno(source_errors::failed, "pipe", errno);
-    output_ = host::Descriptor(ends[0]);
-    const host::Descriptor input(ends[1]);
     std::vector<std::string> arguments{"curl",       "--fail",        "--silent",    "--show-error",
                                        "--location", "--proto",       "=http,https", "--connect-timeout",
                                        "20",         "--speed-limit", "1",           "--speed-time",
                                        "60"};
     if (position > 0) arguments.insert(arguments.end(), {"--continue-at", std::to_string(position)});
     arguments.insert(arguments.end(), {"--url", address});
-    std::vector<std::string> variables = download_environment(kDownloadEnvironment);
-    const std::vector<char*> argv = pointers_to(arguments), environment = pointers_to(variables);
-    posix_spawn_file_actions_t actions;
-    ::posix_spawn_file_actions_init(&actions);
-    ::posix_spawn_file_actions_adddup2(&actions, input.get(), STDOUT_FILENO);
-    const int code = ::posix_spawnp(&child_, "curl", &actions, nullptr, argv.data(), environment.data());
-    ::posix_spawn_file_actions_destroy(&actions);
-    if (code != 0) {
-      child_ = -1;
-      return fail_errno(source_errors::failed, "curl", code);
-    }
+    PH_ASSIGN(io::Pipe pipe, io::make_pipe(source_errors::failed));
+    const io::ChildOptions how{.output = pipe.in.get(), .environment = download_environment(kDownloadEnvironment)};
+    PH_ASSIGN(auto child, io::ChildProcess::start(arguments, how, source_errors::failed));
+    child_.emplace(std::move(child));
+    output_ = std::move(pipe.out);
     return {};
   }
 
-  bool running() const { return child_ > 0; }
+  bool running() const { return child_.has_value(); }
   Result<size_t> read(std::span<char> into) { return read_some(output_.get(), into); }
 
-  void stop() {
-    if (child_ > 0) ::kill(child_, SIGTERM);
-    finish();
-  }
+  void stop() { child_.reset(); }
 
   /// Waits for the end of curl and returns its exit code.
   int finish() {
-    output_.close();
-    if (child_ <= 0) return 0;
-    int status = 0;
-    while (::waitpid(child_, &status, 0) < 0 && errno == EINTR) {
-    }
-    child_ = -1;
-    return WIFEXITED(status) ? WEXITSTATUS(status) : 128;
+    const int exit = child_->wait().code;
+    stop();
+    return exit;
   }
 
  private:
   host::Descriptor output_;
-  pid_t child_ = -1;
+  std::optional<io::ChildProcess> child_;
 };
 
 class DownloadSource final : public UpdateSource {
