@@ -9,19 +9,7 @@ import { isAdministrator } from "../../state/session";
 import { t } from "../../texts";
 import { Editor } from "./editor";
 import { Revisions, Rollout } from "./revisions";
-
-/** A change that the nodes take back unless it is confirmed. */
-interface Pending {
-  revision: number;
-  confirm_until: string;
-}
-
-export interface Configuration {
-  text: string;
-  revision: number;
-  shared: boolean;
-  pending: Pending | null;
-}
+import type { Configuration, Pending } from "./types";
 
 export function ConfigurationPage() {
   return (

@@ -6,29 +6,11 @@ import { Badge } from "../../components/values";
 import { isAdministrator, sessionStore } from "../../state/session";
 import { Store, useStore } from "../../state/store";
 import { t } from "../../texts";
-import type { Configuration } from "./configuration";
 import { Diagnostics, reviewDraft } from "./review";
 import { SchemaHelp } from "./schema_help";
+import type { Configuration, Draft, Verdict } from "./types";
 
 const CHECK_PAUSE_MS = 400;
-
-interface Diagnostic {
-  severity: "error" | "warning" | "note";
-  line: number;
-  message: string;
-  hint?: string;
-}
-
-export interface Verdict {
-  valid: boolean;
-  diagnostics: Diagnostic[];
-}
-
-/** An edited text, and the configuration that it began with. The node refuses it if that one is no longer the newest. */
-export interface Draft {
-  text: string;
-  base: Configuration;
-}
 
 // A draft survives a visit to another page, but not the session: it may contain a new secret.
 const draftStore = new Store<Draft | null>(null);

@@ -5,7 +5,7 @@ import { Notice } from "../../components/layout";
 import { printable } from "../../format";
 import { t } from "../../texts";
 import { Difference } from "./difference";
-import type { Draft, Verdict } from "./editor";
+import type { Draft, Verdict } from "./types";
 
 interface Review extends Verdict {
   /** The draft in the same form as the present text. */

@@ -7,7 +7,7 @@ import { dateColumn, nameColumn, numberColumn, proseColumn, Table } from "../../
 import { Badge } from "../../components/values";
 import { NONE } from "../../format";
 import { t } from "../../texts";
-import type { Configuration } from "./configuration";
+import type { Configuration } from "./types";
 import { Difference } from "./difference";
 import { TrialField, trialOf } from "./review";
 
