@@ -99,8 +99,7 @@ void start_probe(ConnectionProbe& probe, const settings::Upstream& upstream, con
     if (upstream.tls.value_or(false)) use_tls({});
     return probe.start(network, address, options);
   }
-  const auto url =
-      settings::parse_server_url(address, {"mqtt", "mqtts", "ws", "wss", "http", "https", "kafka", "kafkas"});
+  const auto url = settings::parse_server_url(address);
   if (url && url->tls()) use_tls({.by = TlsUse::By::upstream, .name = upstream.name});
   probe.start(network, url ? url->address : address, options);
 }

@@ -546,8 +546,8 @@ class Check {  // Large class: one function per table
   bool makes_lines(const Target& target) const {
     if (target.kind != Target::Kind::upstream) return target.kind == Target::Kind::files;
     const auto upstream = std::ranges::find(s_.upstreams, target.text, &Upstream::name);
-    return upstream == s_.upstreams.end() || upstream->protocol == Protocol::http ||
-           upstream->protocol == Protocol::lsd || upstream->protocol == Protocol::kafka;
+    return upstream == s_.upstreams.end() ||
+           (upstream->protocol != Protocol::link && upstream->protocol != Protocol::mqtt);
   }
   void category_of(Route& r, const At& at) {
     if (at.has("category") && r.topics.empty())

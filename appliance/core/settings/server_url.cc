@@ -29,7 +29,8 @@ std::expected<ServerUrl, std::string> parse_server_url(std::string_view text,
                                                        std::initializer_list<std::string_view> schemes) {
   const size_t colon = text.find("://");
   const std::string_view scheme = text.substr(0, colon == text.npos ? 0 : colon);
-  if (std::ranges::find(schemes, scheme) == schemes.end())
+  if (std::empty(schemes) && usual_port(scheme) == "0") return std::unexpected("has no known scheme");
+  if (!std::empty(schemes) && std::ranges::find(schemes, scheme) == schemes.end())
     return std::unexpected("must begin with " + list_of(schemes));
   const std::string_view rest = text.substr(colon + 3);
   const size_t slash = std::min(rest.find_first_of("/?"), rest.size());

@@ -1,4 +1,4 @@
-// URLs of servers of other products: HTTP servers, and brokers of MQTT and Kafka. Pure.
+// URLs of servers of other products. Pure.
 #pragma once
 
 #include <expected>
@@ -12,14 +12,15 @@ struct ServerUrl {
   std::string scheme;   // "https"
   std::string address;  // "host:port"; the usual port of the scheme if the URL has none
   std::string path;     // with the query; "/" if the URL has none
-  /// Returns true for schemes that mean TLS: https, mqtts, wss and kafkas.
+  /// Returns true for schemes that mean TLS, such as https.
   bool tls() const { return scheme.ends_with('s') && scheme != "ws"; }
   bool websocket() const { return scheme.starts_with("ws"); }
 };
 
 /// Parses "https://host:port/path". Errors: another scheme than `schemes`, no valid host, an invalid path.
+/// Without `schemes`, each known scheme is valid.
 std::expected<ServerUrl, std::string> parse_server_url(std::string_view text,
-                                                       std::initializer_list<std::string_view> schemes);
+                                                       std::initializer_list<std::string_view> schemes = {});
 
 /// Returns the URL without the values of its query, which often has a token.
 std::string without_query(std::string_view url);

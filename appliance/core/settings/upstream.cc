@@ -274,9 +274,9 @@ void check_file(const std::string& path, std::string_view key, const At& at, Dia
 void check_url(const Upstream& upstream, const std::string& text, Place place, Diagnostics& out) {
   if (upstream.protocol == Protocol::kafka && text.contains(','))
     return out.error(place, "`upstream.addresses` has several brokers in one text", "write a text for each one");
-  const auto url = upstream.protocol == Protocol::mqtt    ? parse_server_url(text, {"mqtt", "mqtts", "ws", "wss"})
-                   : upstream.protocol == Protocol::kafka ? parse_server_url(text, {"kafka", "kafkas"})
-                                                          : parse_server_url(text, {"http", "https"});
+  const std::string scheme(name_of(upstream.protocol));
+  const auto url = upstream.protocol == Protocol::mqtt ? parse_server_url(text, {"mqtt", "mqtts", "ws", "wss"})
+                                                       : parse_server_url(text, {scheme, scheme + "s"});
   if (!url) return out.error(place, "`upstream.addresses`: " + in_quotes(text.substr(0, 80)) + ": " + url.error());
   const auto host = parse_host_port(url->address, false);
   if (url->tls() || upstream.insecure_plain || (host && host->is_loopback())) return;
@@ -357,8 +357,7 @@ void check_servers(Upstream& upstream, const At& at, Diagnostics& out) {
     check_url(upstream, text, at.item("addresses", i), out);
     if (!seen.insert(text).second)
       out.error(at.item("addresses", i), "address " + in_quotes(without_query(text)) + " is there twice");
-    tls = tls || text.starts_with("mqtts:") || text.starts_with("wss:") || text.starts_with("https:") ||
-          text.starts_with("kafkas:");
+    tls = tls || ServerUrl{text.substr(0, text.find(':'))}.tls();
   }
   upstream.tls = tls;
   const ServerLogin& login = upstream.login;

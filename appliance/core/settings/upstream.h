@@ -87,7 +87,7 @@ struct Upstream {
 
 /// Returns true for protocols of other products whose addresses are URLs.
 inline bool has_servers(Protocol protocol) {
-  return protocol == Protocol::mqtt || protocol == Protocol::http || protocol == Protocol::kafka;
+  return protocol != Protocol::link && protocol != Protocol::lsd;
 }
 
 /// A key of [[upstream]] that is only for some protocols.

@@ -34,8 +34,7 @@ std::vector<settings::HostPort> upstream_hosts(const settings::Settings& setting
       continue;
     }
     for (const settings::Address& one : upstream.addresses) {
-      const auto url =
-          settings::parse_server_url(one.address, {"mqtt", "mqtts", "ws", "wss", "http", "https", "kafka", "kafkas"});
+      const auto url = settings::parse_server_url(one.address);
       if (const auto at = settings::parse_host_port(url ? url->address : one.address, false)) out.push_back(*at);
     }
   }
