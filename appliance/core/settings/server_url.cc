@@ -10,8 +10,8 @@ namespace {
 
 std::string_view usual_port(std::string_view scheme) {
   static constexpr std::pair<std::string_view, std::string_view> kPorts[] = {
-      {"http", "80"}, {"https", "443"}, {"mqtt", "1883"},  {"mqtts", "8883"},
-      {"ws", "80"},   {"wss", "443"},   {"kafka", "9092"}, {"kafkas", "9093"}};
+      {"http", "80"}, {"https", "443"},  {"mqtt", "1883"},   {"mqtts", "8883"}, {"ws", "80"},
+      {"wss", "443"}, {"kafka", "9092"}, {"kafkas", "9093"}, {"syslog", "514"}, {"syslogs", "6514"}};
   const auto* found = std::ranges::find(kPorts, scheme, &std::pair<std::string_view, std::string_view>::first);
   return found == std::end(kPorts) ? "0" : found->second;
 }

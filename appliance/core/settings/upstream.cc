@@ -40,7 +40,8 @@ Key<Upstream> addresses_key() {
       "contain {category}, {site}, {node} and {batch}, an id that is the same when events are sent "
       "again. Several MQTT brokers must be one cluster with common sessions; otherwise messages are "
       "lost when the node changes to another one. With protocol = \"kafka\": some brokers of the cluster, as "
-      "\"kafka://host:9092\" or, with TLS, \"kafkas://host:9093\".",
+      "\"kafka://host:9092\" or, with TLS, \"kafkas://host:9093\". With protocol = \"syslog\": "
+      "\"syslog://host:514\" or, with TLS, \"syslogs://host:6514\".",
       [](Upstream& row, const Value& v, const Field& f) {
         if (!f.expect(v, Value::Kind::array, "an array of addresses")) return;
         for (const Value& item : v.items) read_address(item, f, row);
@@ -148,10 +149,11 @@ std::vector<Key<Upstream>> link_keys() {
            {"lsd", Protocol::lsd},
            {"mqtt", Protocol::mqtt},
            {"http", Protocol::http},
-           {"kafka", Protocol::kafka}},
+           {"kafka", Protocol::kafka},
+           {"syslog", Protocol::syslog}},
           "link: posthouse's own protocol. lsd: the LSD protocol, which has no TLS and delivers at "
           "least once. mqtt: any MQTT broker. http: an HTTP server that takes lines, Loki, Elasticsearch or OTLP. "
-          "kafka: a cluster of Kafka."),
+          "kafka: a cluster of Kafka. syslog: RFC 5424 over TCP or TLS, which has no acknowledgement."),
       flag("envelope", &Upstream::envelope,
            "Send each event as a JSON object with its time, origin and identity. Not for protocol = \"link\"."),
       balance_key(),
@@ -262,6 +264,8 @@ std::string_view name_of(Protocol protocol) {
       return "http";
     case Protocol::kafka:
       return "kafka";
+    case Protocol::syslog:
+      return "syslog";
   }
   return "";
 }
@@ -278,6 +282,8 @@ void check_url(const Upstream& upstream, const std::string& text, Place place, D
   const auto url = upstream.protocol == Protocol::mqtt ? parse_server_url(text, {"mqtt", "mqtts", "ws", "wss"})
                                                        : parse_server_url(text, {scheme, scheme + "s"});
   if (!url) return out.error(place, "`upstream.addresses`: " + in_quotes(text.substr(0, 80)) + ": " + url.error());
+  if (upstream.protocol == Protocol::syslog && url->path != "/")
+    return out.error(place, "the address of a syslog server has no path");
   const auto host = parse_host_port(url->address, false);
   if (url->tls() || upstream.insecure_plain || (host && host->is_loopback())) return;
   out.error(place, "upstream: " + in_quotes(without_query(text)) + " would be used without TLS",
@@ -299,13 +305,13 @@ const std::vector<KeyUse>& key_uses() {
       {"connections", {link, lsd, http}},
       {"compress", {link, lsd, http, kafka}},
       {"tls", {link, lsd}},
-      {"server_name", {link, mqtt, http}},
+      {"server_name", {link, mqtt, http, syslog}},
       {"username", {mqtt, http, kafka}},
       {"password", {mqtt, http, kafka}},
       {"token", {http}},
-      {"ca", {mqtt, http, kafka}},
-      {"cert", {mqtt, http, kafka}},
-      {"key", {mqtt, http, kafka}},
+      {"ca", {mqtt, http, kafka, syslog}},
+      {"cert", {mqtt, http, kafka, syslog}},
+      {"key", {mqtt, http, kafka, syslog}},
       {"mqtt_version", {mqtt}},
       {"client_id", {mqtt}},
       {"keep_alive", {mqtt}},
@@ -325,9 +331,9 @@ const std::vector<KeyUse>& key_uses() {
       {"labels", {http}},
       {"batch_max", {http}},
       {"batch_interval", {http}},
-      {"envelope", {lsd, mqtt, http, kafka}},
-      {"proxy", {link, lsd, mqtt, http}},
-      {"connect_timeout", {link, lsd, mqtt, http}},
+      {"envelope", {lsd, mqtt, http, kafka, syslog}},
+      {"proxy", {link, lsd, mqtt, http, syslog}},
+      {"connect_timeout", {link, lsd, mqtt, http, syslog}},
       {"topic", {kafka}},
       {"partition_key", {kafka}},
       {"sasl", {kafka}},

@@ -37,7 +37,7 @@ struct Balance {
   uint32_t level = 0;  // of the topic
   bool operator==(const Balance&) const = default;
 };
-enum class Protocol : uint8_t { link, lsd, mqtt, http, kafka };
+enum class Protocol : uint8_t { link, lsd, mqtt, http, kafka, syslog };
 enum class Dedup : uint8_t { fast, strict };
 enum class LinkCompress : uint8_t { none, zstd, automatic, gzip };  // gzip: not with protocol link
 /// A text that is written in the configuration, or the path of the file that contains it.

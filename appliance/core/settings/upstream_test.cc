@@ -87,6 +87,29 @@ TEST(MqttUpstream, filters_may_overlap) {
   EXPECT_EQ(bridge(first + "filter = \"+/b\"").mqtt.subscriptions.size(), 2U);
 }
 
+Outcome parse_output(const std::string& protocol, const std::string& address, const std::string& keys = "") {
+  return parse(
+      "[[listener]]\nbind = '127.0.0.1:1883'\n[[route]]\nname = 'r'\ntopics = ['#']\nto = ['out']\n"
+      "[[upstream]]\nname = 'out'\nprotocol = '" +
+          protocol + "'\naddresses = ['" + address + "']\n" + keys,
+      "host");
+}
+
+TEST(SyslogUpstream, has_urls_and_the_keys_of_tls) {
+  const Outcome all = parse_output("syslog", "syslogs://siem",
+                                   "ca = '/a'\ncert = '/c'\nkey = '/k'\nserver_name = 'n'\nenvelope = true\n"
+                                   "proxy = 'http://p:1'\nconnect_timeout = '2s'\nrequest_timeout = '9s'");
+  ASSERT_TRUE(all.settings) << all.to_string("f");
+  EXPECT_EQ(all.settings->upstreams[0].tls, true);
+  EXPECT_EQ(parse_server_url("syslogs://siem")->address, "siem:6514");
+  EXPECT_EQ(parse_server_url("syslog://siem")->address, "siem:514");
+  EXPECT_FALSE(parse_server_url("siem:514"));
+  EXPECT_THAT(parse_output("syslog", "syslog://siem").to_string("f"), HasSubstr("without TLS"));
+  EXPECT_THAT(parse_output("syslog", "siem:514").to_string("f"), HasSubstr("syslog:// or syslogs://"));
+  EXPECT_THAT(parse_output("syslog", "syslogs://siem/a").to_string("f"), HasSubstr("has no path"));
+  EXPECT_THAT(parse_output("syslog", "syslogs://siem", "token = 't'").to_string("f"), HasSubstr("is for `protocol"));
+}
+
 TEST(MqttUpstream, a_rate_has_one_unit) {
   const std::string rate = "addresses = [\"mqtts://hq\"]\nrate = ";
   EXPECT_FALSE(bridge(rate + "\"1MiB/s\"").rate.in_messages);
