@@ -113,8 +113,7 @@ Key<Upstream> rate_key() {
   return {"rate",
           "rate or table",
           "\"8MiB/s\", { \"HH:MM-HH:MM\" = \"1MiB/s\", default = \"unlimited\" }",
-          "With protocol = \"link\" or \"mqtt\": maximum bytes per second over all receivers. A table sets it by local "
-          "time of day; \"off\" "
+          "Maximum bytes per second over all receivers. A table sets it by local time of day; \"off\" "
           "sends no events. With protocol = \"mqtt\" also messages per second: \"100msg/s\".",
           [](Upstream& row, const Value& v, const Field& f) { read_rate_schedule(v, f, row.rate); },
           [](const Upstream& row) { return write_rate_schedule(row.rate); },
@@ -297,7 +296,6 @@ const std::vector<KeyUse>& key_uses() {
   static const std::vector<KeyUse> uses = {
       {"balance", {link}},
       {"metered", {link}},
-      {"rate", {link, mqtt}},
       {"window_max", {link, lsd, mqtt, kafka}},
       {"resume_timeout", {link}},
       {"dedup", {link}},
@@ -343,7 +341,7 @@ const std::vector<KeyUse>& key_uses() {
 }
 
 void check_key_uses(const Upstream& upstream, const At& at, Diagnostics& out) {
-  if (upstream.rate.in_messages && upstream.protocol == Protocol::link)
+  if (upstream.rate.in_messages && upstream.protocol != Protocol::mqtt)
     out.error(at.place("rate"), "a `rate` in messages is for `protocol = \"mqtt\"`",
               "write bytes per second: \"8MiB/s\"");
   for (const KeyUse& use : key_uses()) {

@@ -110,6 +110,16 @@ TEST(SyslogUpstream, has_urls_and_the_keys_of_tls) {
   EXPECT_THAT(parse_output("syslog", "syslogs://siem", "token = 't'").to_string("f"), HasSubstr("is for `protocol"));
 }
 
+TEST(UpstreamRate, in_bytes_is_for_each_protocol) {
+  for (const std::string protocol : {"link", "lsd", "http", "kafka", "syslog"}) {
+    const std::string address = (protocol.starts_with('l') ? "" : protocol + "://") + "127.0.0.1:1";
+    const Outcome timed = parse_output(protocol, address, "rate = { '08:00-09:00' = 'off', default = '1KiB/s' }");
+    ASSERT_TRUE(timed.settings) << timed.to_string("f");
+    EXPECT_EQ(timed.settings->upstreams[0].rate.at(0), 1024U);
+    EXPECT_THAT(parse_output(protocol, address, "rate = '5msg/s'").to_string("f"), HasSubstr("in messages is for"));
+  }
+}
+
 TEST(MqttUpstream, a_rate_has_one_unit) {
   const std::string rate = "addresses = [\"mqtts://hq\"]\nrate = ";
   EXPECT_FALSE(bridge(rate + "\"1MiB/s\"").rate.in_messages);

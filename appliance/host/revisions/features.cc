@@ -133,6 +133,7 @@ constexpr Feature kFeatures[] = {
      .key = "upstream.protocol",
      .value = "syslog",
      .restricts_access = false},
+    {.name = "rate of all outputs", .since = "0.3.0", .key = "upstream.rate", .restricts_access = false},
     {.name = "metered links", .since = "0.3.0", .key = "upstream.metered", .restricts_access = false},
     {.name = "priorities of routes", .since = "0.3.0", .key = "route.priority", .restricts_access = false},
     {.name = "static routes", .since = "0.3.0", .key = "system.interface.route", .restricts_access = false},
@@ -202,6 +203,15 @@ bool implies_key(std::string_view configuration, std::string_view path) {
   return system && std::ranges::any_of(system->interfaces, [](const auto& own) { return own.on_link.has_value(); });
 }
 
+/// Returns true if older versions accept the key where it is written: the rate of a link or an MQTT bridge.
+bool has_only_old_uses(const settings::Value& root, std::string_view path) {
+  const settings::Entry* upstreams = path == "upstream.rate" ? root.find("upstream") : nullptr;
+  return upstreams && std::ranges::all_of(upstreams->value.items, [](const settings::Value& row) {
+           const settings::Entry* protocol = row.find("protocol");
+           return !row.find("rate") || !protocol || protocol->value.text == "link" || protocol->value.text == "mqtt";
+         });
+}
+
 }  // namespace
 
 Features features() {
@@ -221,7 +231,7 @@ std::vector<Feature> unreadable_features(std::string_view configuration, std::st
   const settings::Value root = settings::read_document(configuration, ignored);  // with the names as they are written
   std::vector<Feature> out;
   for (const Feature& feature : table)
-    if (is_older(version, feature.since) && !feature.key.empty() &&
+    if (is_older(version, feature.since) && !feature.key.empty() && !has_only_old_uses(root, feature.key) &&
         (has_key(root, feature.key, feature.value) || implies_key(configuration, feature.key)))
       out.push_back(feature);
   return out;

@@ -53,6 +53,16 @@ TEST(Features, a_gateway_outside_of_a_single_address_is_new_without_a_new_key) {
   EXPECT_EQ(readable_from(card + "addresses = [\"192.0.2.9/32\"]\n", "4.0", features()), "0.3.0");
 }
 
+TEST(FeatureOfRate, is_new_only_for_protocols_that_had_none) {
+  const auto unreadable = [](const std::string& rest) {
+    return unreadable_features("[[upstream]]\nrate = '1MiB/s'\n" + rest, "0.2.0", features()).size();
+  };
+  EXPECT_EQ(unreadable("[[upstream]]\nprotocol = 'http'"), 0U);
+  EXPECT_EQ(unreadable("protocol = 'mqtt'"), 0U);
+  EXPECT_EQ(unreadable("protocol = 'http'"), 1U);
+  EXPECT_EQ(unreadable("protocol = 'syslog'"), 2U);
+}
+
 TEST(VersionChange, has_no_effect_if_the_version_has_all_features) {
   const std::string file = with_listener(kDebugLevel);
   const HelperAnswer answer = effects_of({"10.0", file, 2, file, {}}, kLaterFeatures);
