@@ -1,6 +1,9 @@
 """$SYS, $delayed, rewriting, mountpoints, auto- and exclusive subscriptions with real clients."""
+import signal
 import subprocess
 import time
+
+import pytest
 
 from harness import mqtt
 from harness.waiting import wait_until
@@ -30,6 +33,40 @@ def test_mosquittos_tools_read_sys(net):
     assert everything.topics() == []
     everything.close()
     own.close()
+    net.stop()
+
+
+@pytest.mark.parametrize("by_reload", [False, True])
+def test_a_route_gets_sys_only_if_it_names_it(net, by_reload):
+    hq = net.node("hq", listener=True)
+    node = net.node("gw", listener=True, broker={"workers": 2, "sys_interval": "1s"})
+    node.tables["upstream"] = [{"name": "hq", "protocol": "mqtt", "addresses": [f"mqtt://127.0.0.1:{hq.mqtt_port}"],
+                                "state_topic": "$SYS/bridge", "state_remote": False}]
+    routes = [{"name": name, "topics": topics, "to": [{"upstream": "hq", "topic": f"gw/{name}/{{topic}}"}]}
+              for name, topics in (("all", ["#", "+/broker/uptime"]), ("sys", ["$SYS/#"]))]
+    node.tables["route"] = routes[:1] if by_reload else routes
+    node.write_config()
+    hq.start()
+    far = mqtt.Client(hq.mqtt_port, "far")
+    far.subscribe("gw/#", 1)
+    node.start()
+    near = mqtt.Client(node.mqtt_port, "near")
+    near.subscribe("$SYS/broker/version", 0)
+    wait_until(near.topics, 20)
+    if by_reload:
+        node.tables["route"] = routes
+        node.write_config()
+        node.process.send_signal(signal.SIGHUP)
+    wait_until(lambda: far.topics().count("gw/sys/$SYS/broker/uptime") >= 3 and "gw/sys/$SYS/bridge" in far.topics(), 30)
+    assert far.topics().count("gw/sys/$SYS/broker/version") == 1
+    near.publish("plain", b"1", 1)
+    wait_until(lambda: "gw/all/plain" in far.topics(), 20)
+    assert [topic for topic in far.topics() if topic.startswith("gw/all/")] == ["gw/all/plain"]
+    late = mqtt.Client(hq.mqtt_port, "late")
+    late.subscribe("gw/sys/$SYS/broker/version", 0)
+    wait_until(lambda: late.payloads() == near.payloads(), 20)  # it is retained
+    for client in (far, near, late):
+        client.close()
     net.stop()
 
 

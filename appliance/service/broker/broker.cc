@@ -219,6 +219,10 @@ void Broker::publish(port::Message message, std::move_only_function<void(Result<
   if (cluster_ && !cluster_->ready) return answer(fail(errors::busy, "the routes of other nodes are missing"));
   if (cluster_ && message.qos > 0 && cluster_->refuses(message.topic))
     return answer(fail(errors::busy, "the spool for another node is full"));
+  // Events cannot have such a topic, so this is an alarm or the state of a bridge. The tap counts its refusals.
+  if (port::MessageTap* tap = worker.context().tap;
+      tap && message.topic.starts_with("$SYS/") && tap->matches(message.topic))
+    tap->take(message, {}, [](const Result<>&) {});
   session::Origin origin{message.stream.value, message.position, message.part, false, message.identity};
   if (const auto before = published_.find(origin.stream); before != published_.end())
     origin.again = origin.position <= before->second;

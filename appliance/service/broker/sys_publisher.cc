@@ -8,6 +8,7 @@ SysPublisher::SysPublisher(WorkerContext& context, Router& router)
 }
 
 void SysPublisher::start() {
+  forwarded_.clear();  // a reload may add a route, which also needs the values that never change
   if (context_.index != 0 || interval_ == context_.options.sys_interval) return;
   interval_ = context_.options.sys_interval;
   stop();
@@ -28,8 +29,25 @@ void SysPublisher::publish() {
                     view.received = context_.loop.now();
                     outgoing_.reset(view);
                     router_.route(outgoing_, nullptr);
+                    forwarded_.erase(topic);
                   });
+  if (context_.tap) forward_to_routes();
   timer_->start(interval_, [this] { publish(); });
+}
+
+/// A value that a full route refuses is offered again in the next interval.
+void SysPublisher::forward_to_routes() {
+  for (const auto& [topic, value] : topics_->values()) {
+    if (!context_.tap->matches(topic) || !forwarded_.insert(topic).second) continue;
+    const auto done = [this, name = topic](const Result<>& stored) {
+      if (stored) return;
+      context_.loop.post([this, name] {
+        context_.counters.dropped_tap_failed.add();
+        forwarded_.erase(name);
+      });
+    };
+    context_.tap->take({.topic = topic, .payload = Slice(std::string(value)), .retain = true}, {}, done);
+  }
 }
 
 }  // namespace ph::broker

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <memory>
+#include <set>
 
 #include "service/broker/router.h"
 #include "service/broker/sys_topics.h"
@@ -19,11 +20,13 @@ class SysPublisher {
 
  private:
   void publish();
+  void forward_to_routes();
 
   WorkerContext& context_;
   Router& router_;
   Duration interval_{};
   std::unique_ptr<SysTopics> topics_;
+  std::set<std::string> forwarded_;  // topics whose last value the routes have
   std::unique_ptr<port::Timer> timer_;
   session::Outgoing outgoing_;
 };

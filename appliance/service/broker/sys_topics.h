@@ -20,6 +20,8 @@ class SysTopics {
 
   /// Publishes the values that are new or have changed since the last call.
   void update(const session::Counters& stats, Instant now, WallTime wall, const Publish& publish);
+  /// Returns the last value of each topic.
+  const std::map<std::string, std::string>& values() const { return said_; }
 
  private:
   /// Averages of a counter over 1, 5 and 15 minutes, per minute.
