@@ -19,6 +19,7 @@
 #include "service/mirror/records.h"
 #include "store/chunk/consumers.h"
 #include "store/dead_letter/dead_letters.h"
+#include "store/spool/parked_logs.h"
 #include "store/spool/stored_backlog.h"
 
 namespace ph::host {
@@ -71,9 +72,17 @@ Obstacle without_reader(std::string about) {
 
 Result<> find_ending_queues(const StoredData& data, Obstacles& out) {
   return each_spool(data, [&](const spool::SpoolPlace& place, const Backlogs& backlogs) -> Result<> {
+    const std::string log = spool::main_log_of(place.name);
     for (const auto& [reader, last] : backlogs)
-      if (has_reader(data.present, place.name, reader) && !has_reader(data.next, place.name, reader))
+      if (has_reader(data.present, log, reader) && !has_reader(data.next, log, reader))
         out.add(without_reader("spool " + place.name + ", target " + reader.target));
+    return {};
+  });
+}
+
+Result<> find_parked_queues(const StoredData& data, Obstacles& out) {
+  return each_spool(data, [&](const spool::SpoolPlace& place, const Backlogs&) -> Result<> {
+    if (spool::main_log_of(place.name) != place.name) out.add(without_reader("spool " + place.name));
     return {};
   });
 }
@@ -269,6 +278,7 @@ constexpr NewerData kNewerData[] = {
     {"0.2.0", find_origin_details}, {"0.2.0", find_letters_with_origin},   {"0.2.0", find_spools_of_inputs},
     {"0.2.0", find_spool_copies},   {"0.2.0", find_trees_and_conversions}, {"0.2.0", find_consumers},
     {"0.2.0", find_credentials},    {"0.3.0", find_tail_copies},           {"0.3.0", find_repacked_chunks},
+    {"0.3.0", find_parked_queues},
 };
 
 }  // namespace

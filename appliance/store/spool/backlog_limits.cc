@@ -50,7 +50,7 @@ Write BacklogLimits::drop_oldest(uint64_t bytes_max) {
 
 /// Drops the oldest records that are not in flight while `surplus` returns true. Its second argument is the number of
 /// bytes dropped before after the record.
-Write BacklogLimits::drop_while(const Surplus& surplus, uint64_t CursorEntry::* reason) {
+Write BacklogLimits::drop_while(const Surplus& surplus, uint64_t CursorEntry::*reason) {
   Write write = Write::none;
   for (uint64_t position = queue_.handed_out();;) {
     const Record* r = queue_.waiting(position);
@@ -65,12 +65,14 @@ Write BacklogLimits::drop_while(const Surplus& surplus, uint64_t CursorEntry::* 
 /// Drops the part of the last group that exceeds the limit.
 Write BacklogLimits::drop_newest() {
   const uint64_t end = log_.durable_end(), end_byte = log_.end_byte(), from = std::max(known_end_, queue_.handed_out());
-  if (from >= end || queue_.waiting_bytes_at_most() <= options_.bytes_max) return Write::none;
+  const uint64_t room =
+      options_.bytes_max - std::min(options_.bytes_max, options_.parked_sum(&port::TargetCounters::queued_bytes));
+  if (from >= end || queue_.waiting_bytes_at_most() <= room) return Write::none;
   uint64_t oldest = queue_.handed_out();
   const Record* first = queue_.waiting(oldest);
   if (!first) return Write::none;
   uint64_t waiting = end_byte - (first->end_byte - first->bytes) - queue_.dropped_bytes_from(oldest);
-  if (waiting <= options_.bytes_max) return Write::none;
+  if (waiting <= room) return Write::none;
   // Earlier events stay even if they exceed the limit, which may have been reduced.
   const uint64_t group_byte = std::max(known_end_byte_, first->end_byte - first->bytes);
   waiting -= std::min(waiting, end_byte - group_byte);
@@ -79,7 +81,7 @@ Write BacklogLimits::drop_newest() {
   for (uint64_t kept_end = group_byte;;) {
     auto r = cursor->next();
     if (!r || !*r) return Write::none;  // unreadable records stay; they exceed the limit by one group
-    if (waiting + (*r)->end_byte - group_byte > options_.bytes_max) {
+    if (waiting + (*r)->end_byte - group_byte > room) {
       const Drop rest{(*r)->first, end, log_.durable_events() - (*r)->events_before, end_byte, end_byte - kept_end};
       for (; options_.book && r && *r; r = cursor->next())
         tally::count_dropped(*options_.book, (*r)->block.view(), tally::Count::spool_full);
@@ -94,18 +96,26 @@ Write BacklogLimits::drop_expired() {
   const Instant now = loop_.now();
   const uint64_t end = log_.durable_end();
   Write write = Write::none;
-  if (queue_.settled() < end && ages_.note(end, now)) write = Write::later;
+  if (std::max(queue_.settled(), expired_below_) < end && ages_.note(end, now)) write = Write::later;
   if (const auto below = ages_.expired(now)) {
     write = Write::later;  // its marks are gone
-    write = std::max(write, drop_while([below](const Record& r, uint64_t) { return r.sequence < *below; },
-                                       &CursorEntry::dropped_keep));
+    expired_below_ = *below;
   }
+  if (queue_.handed_out() < expired_below_)
+    write = std::max(write, drop_while([this](const Record& r, uint64_t) { return r.sequence < expired_below_; },
+                                       &CursorEntry::dropped_keep));
   if (const auto due = ages_.due(end)) ages_timer_->start(std::max<Duration>(*due - now, 1ms), [this] { due_(); });
   return write;
 }
 
+void BacklogLimits::inherit_age(uint64_t end, const BacklogLimits& from, uint64_t sequence) {
+  if (!options_.keep) return;
+  const Instant now = loop_.now();
+  ages_.inherit(end, sequence < from.expired_below_ ? now - *options_.keep : from.ages_.arrived(sequence, now));
+}
+
 /// The disk space of a dropped range becomes free when the range is written.
-Write BacklogLimits::drop(const Drop& range, uint64_t CursorEntry::* reason) {
+Write BacklogLimits::drop(const Drop& range, uint64_t CursorEntry::*reason) {
   queue_.drop(range, reason);
   unwritten_bytes_ += range.bytes;
   return unwritten_bytes_ >= options_.bytes_max / 8 ? Write::now : Write::later;

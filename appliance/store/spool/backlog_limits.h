@@ -36,6 +36,8 @@ class BacklogLimits {
   /// A write of all changes begins.
   void write_begins() { unwritten_bytes_ = 0; }
   void settled(uint64_t position) { ages_.settled(position); }
+  /// The record below `end` is a copy of the record `sequence` of another log, and keeps its waiting time.
+  void inherit_age(uint64_t end, const BacklogLimits& from, uint64_t sequence);
 
   /// The waiting times, for the store.
   std::string encode_ages() const { return ages_.encode(loop_.now()); }
@@ -44,10 +46,10 @@ class BacklogLimits {
 
  private:
   using Surplus = std::function<bool(const Record&, uint64_t dropped_bytes)>;
-  Write drop_while(const Surplus& surplus, uint64_t CursorEntry::* reason);
+  Write drop_while(const Surplus& surplus, uint64_t CursorEntry::*reason);
   Write drop_newest();
   Write drop_expired();
-  Write drop(const Drop& range, uint64_t CursorEntry::* reason);
+  Write drop(const Drop& range, uint64_t CursorEntry::*reason);
 
   const LogSourceOptions& options_;
   SegmentLog& log_;
@@ -59,6 +61,7 @@ class BacklogLimits {
   std::unique_ptr<port::Timer> asking_;  // pending: receivers are being asked for their events
   uint64_t known_end_;                   // the log's durable end, and end_byte() there, at the last apply()
   uint64_t known_end_byte_;
+  uint64_t expired_below_ = 0;
   uint64_t unwritten_bytes_ = 0;  // dropped since the last write began
 };
 

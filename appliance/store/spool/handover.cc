@@ -5,6 +5,7 @@
 #include <optional>
 
 #include "store/spool/cursor_entry.h"
+#include "store/spool/parked_logs.h"
 #include "store/spool/segment_format.h"
 #include "store/spool/segment_recovery.h"
 
@@ -68,6 +69,14 @@ Result<> hand_over(port::KeyedStore& store, const std::string& log, const std::s
   if (from != to)
     PH_TRY(
         rename_entries(store, reader_prefix(log, from), has_cursor(to) ? std::nullopt : std::optional(entries), batch));
+  PH_ASSIGN(auto parked, parked_logs(store, log));
+  for (auto& [name, entry] : parked) {
+    PH_ASSIGN(const auto cursor, store.get(reader_prefix(name, from) + "cursor"));
+    if (!cursor || from == to) continue;
+    PH_TRY(rename_entries(store, reader_prefix(name, from), reader_prefix(name, to), batch));
+    if (has_cursor(to)) entry.events = 0;  // that cursor has not counted them
+    batch.put(parked_key(name), peer::pack(entry));
+  }
   batch.remove(entries + "left");
   if (route.empty())
     batch.remove(entries + "route");
@@ -77,6 +86,9 @@ Result<> hand_over(port::KeyedStore& store, const std::string& log, const std::s
 }
 
 Result<bool> drained(port::KeyedStore& store, const std::string& log) {
+  PH_ASSIGN(const auto parked, parked_logs(store, log));
+  for (const auto& [name, entry] : parked)
+    if (auto empty = drained(store, name); !empty || !*empty) return empty;
   PH_ASSIGN(const auto end, stored_end(store, log));
   PH_ASSIGN(const auto readers, readers_of(store, log));
   return !end || std::ranges::all_of(readers, [&](const LogReader& r) { return r.settled >= end->end; });
@@ -88,15 +100,28 @@ Result<> forget_reader(port::KeyedStore& store, const std::string& log, const st
   return batch.empty() ? Result<>() : store.write(batch, true);
 }
 
+Result<> remove_parked(port::Files& files, port::KeyedStore& store, const std::string& log,
+                       const std::string& directory, const std::string& target) {
+  PH_ASSIGN(const auto parked, parked_logs(store, log));
+  for (const auto& [name, entry] : parked) {
+    PH_ASSIGN(const auto cursor, store.get(reader_prefix(name, target) + "cursor"));
+    if (cursor || target.empty()) PH_TRY(remove_log(files, store, name, directory + name.substr(log.size())));
+  }
+  return {};
+}
+
 Result<> remove_log(port::Files& files, port::KeyedStore& store, const std::string& log, const std::string& directory) {
+  PH_TRY(remove_parked(files, store, log, directory, {}));
   // The store's entries go last: files without them would be taken for the log of a wiped store.
   auto entries = files.list(directory);
   if (!entries && entries.error().code != port::file_errors::not_found) return std::unexpected(entries.error());
   if (entries) {
     for (const port::DirectoryEntry& e : *entries) PH_TRY(files.unlink(directory + "/" + e.name));
     PH_TRY(files.remove_directory(directory));
+    PH_TRY(files.sync_directory(directory.substr(0, directory.rfind('/'))));
   }
   port::WriteBatch batch;
+  if (main_log_of(log) != log) batch.remove(parked_key(log));
   PH_TRY(store.scan(store_prefix(log), [&](ByteView key, ByteView) {
     batch.remove(std::string(key));
     return true;

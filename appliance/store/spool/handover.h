@@ -27,7 +27,7 @@ Result<std::vector<LogReader>> readers_of(port::KeyedStore& store, const std::st
 
 /// Gives the cursor of `from` to `to`, which belongs to `route`; empty: the route of the log. If `to` has a cursor in
 /// the log already, that one stays, because `to` has received everything below it. Has no effect if `from` has no
-/// cursor.
+/// cursor. Parked queues always go to `to`, because its cursor may have begun behind their events.
 Result<> hand_over(port::KeyedStore& store, const std::string& log, const std::string& from, const std::string& to,
                    const std::string& route);
 
@@ -37,7 +37,11 @@ Result<> forget_reader(port::KeyedStore& store, const std::string& log, const st
 /// Returns whether no target of the log waits for anything.
 Result<bool> drained(port::KeyedStore& store, const std::string& log);
 
-/// Removes the log with all its segments.
+/// Removes the parked queues of a target; empty: of all targets. `directory`: that of the log.
+Result<> remove_parked(port::Files& files, port::KeyedStore& store, const std::string& log,
+                       const std::string& directory, const std::string& target);
+
+/// Removes the log with all its segments and parked queues.
 Result<> remove_log(port::Files& files, port::KeyedStore& store, const std::string& log, const std::string& directory);
 
 }  // namespace ph::spool

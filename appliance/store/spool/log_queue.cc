@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/hash.h"
 #include "base/log.h"
 #include "codec/event/block.h"
 #include "codec/event/passed_over.h"
@@ -70,11 +71,11 @@ bool LogQueue::written(const CursorEntry& entry) {
 
 // --- handing out
 
-void LogQueue::rewind() {
-  out_.clear();
+void LogQueue::rewind(uint64_t from) {
+  while (!out_.empty() && out_.back().last > from) out_.pop_back();
   drop_wanted_ = false;
-  handed_out_ = entry_.settled;
-  handed_events_ = entry_.events;
+  handed_out_ = out_.empty() ? entry_.settled : out_.back().last;
+  handed_events_ = out_.empty() ? entry_.events : out_.back().events_after;
   reader_.reset();
 }
 
@@ -156,6 +157,9 @@ void LogQueue::hand_out(const Record& r, std::string& packed, uint64_t& events) 
   handed_events_ = r.events_before + r.events;
   out_.push_back({handed_out_, handed_events_, r.events, r.end_byte, r.accepted_at, disposition_of(r)});
   if (options_.book && disposition_of(r) == Disposition::released) options_.book->source.exact = false;
+  if (r.events > 0) return;
+  if (const auto header = event::decode_header(r.block.view()); header && !header->category.empty())
+    out_.back().marker = fnv1a(header->category);
 }
 
 /// Hands out a gap block for the positions up to `out.last`.
@@ -223,6 +227,25 @@ void LogQueue::count_passed(Disposition disposition, uint64_t events) {
     entry_.dropped += events;
 }
 
+void LogQueue::check_emptied() {
+  if (settled() == log_.durable_end() && log_.pending_bytes() == 0 && late_.events(UINT64_MAX) == 0 &&
+      options_.parked_sum(&port::TargetCounters::queued) == 0)
+    counts_.emptied();
+}
+
+void LogQueue::take_outcomes(LogQueue& from) {
+  for (const auto counter : {&CursorEntry::dropped, &CursorEntry::dropped_damaged, &CursorEntry::dropped_expired,
+                             &CursorEntry::dropped_full, &CursorEntry::dropped_keep, &CursorEntry::dead_lettered})
+    entry_.*counter += std::exchange(from.entry_.*counter, 0);
+}
+
+std::vector<std::pair<uint64_t, uint64_t>> LogQueue::markers(uint64_t end) const {
+  std::vector<std::pair<uint64_t, uint64_t>> found;
+  for (auto it = out_.begin(); it != out_.end() && it->last <= end; ++it)
+    if (it->marker != 0) found.emplace_back(it->last - 1, it->marker);
+  return found;
+}
+
 uint64_t LogQueue::first_kept(uint64_t from) const {
   from = std::max(from, log_.first_sequence());
   if (!options_.link || !options_.first_awaited || from >= settled()) return UINT64_MAX;
@@ -251,7 +274,7 @@ const Record* LogQueue::waiting(uint64_t& position) {
   return record;
 }
 
-void LogQueue::drop(const Drop& range, uint64_t CursorEntry::* reason) {
+void LogQueue::drop(const Drop& range, uint64_t CursorEntry::*reason) {
   entry_.dropped += range.events;
   entry_.*reason += range.events;
   drops_.add(range);

@@ -23,6 +23,9 @@ namespace ph::spool {
 /// `route.spool.on_full`: handling of events above `bytes_max`, without those in flight.
 enum class Overflow : uint8_t { keep_all, drop_oldest, drop_newest };
 
+/// When a changed entry must be written.
+enum class Write : uint8_t { none, later, now };
+
 /// Other than keep_all, and a `keep`, are for targets that can be away: not for a source that is moved by
 /// advance_entries().
 struct LogSourceOptions {
@@ -39,10 +42,15 @@ struct LogSourceOptions {
   std::function<uint64_t(uint64_t from)> first_awaited{};
   tally::Book* book = nullptr;             // of the path audit
   commit::Committer* committer = nullptr;  // whose syncs the cursor shares; null: it has its own
-};
 
-/// When a changed entry must be written.
-enum class Write : uint8_t { none, later, now };
+  // ParkedQueues sets the rest. For the main log: a counter of all parked queues, and their part of each write.
+  using Written = std::function<void(bool written)>;
+  std::function<uint64_t(uint64_t port::TargetCounters::*)> parked_sum = [](auto) { return uint64_t{0}; };
+  std::function<Written(port::WriteBatch&)> stage_parked{};
+  // For a parked queue: the request for such a write, and the id of its stream if none is stored.
+  std::function<void(Write)> parked_changed{};
+  StreamId new_stream{};
+};
 
 class LogQueue {
  public:
@@ -64,8 +72,8 @@ class LogQueue {
   /// Returns the next events; those in order are part of `stream`. `local`: a sink of this node commits the entry
   /// together with the events.
   Pulled next(StreamId stream, size_t bytes_max, bool local);
-  /// next() begins at the settled position again.
-  void rewind();
+  /// next() begins at `from` again, but not before the settled position.
+  void rewind(uint64_t from = 0);
   /// Moves the cursor, and counts what it passes.
   void advance(uint64_t settled);
   void advance_late(StreamId stream, uint64_t settled);
@@ -75,6 +83,8 @@ class LogQueue {
   void count_duplicates(uint64_t events) { entry_.duplicate += events; }
   void count_maybe_duplicates(uint64_t events) { entry_.maybe_duplicate += events; }
   tally::SpoolCounts& counts() { return counts_; }
+  /// Balances the book of the path audit if no event waits.
+  void check_emptied();
   LateDelivery& late() { return late_; }
   const LateDelivery& late() const { return late_; }
 
@@ -88,13 +98,22 @@ class LogQueue {
   uint64_t keep_settled(uint64_t far);
   uint64_t kept_bytes(uint64_t far) const;
 
+  // --- for ParkedQueues
+  void close_reader() { reader_.reset(); }
+  /// Counts events that were never behind this cursor as taken and delivered.
+  void count_in(uint64_t events) { entry_.began -= events; }
+  /// Moves the counts of dropped and dead-lettered events from a queue that is empty to this one.
+  void take_outcomes(LogQueue& from);
+  /// Returns sequence and category hash of the records without events that are in flight below `end`.
+  std::vector<std::pair<uint64_t, uint64_t>> markers(uint64_t end) const;
+
   // --- for BacklogLimits
   uint64_t handed_out() const { return handed_out_; }
   /// Moves `position` behind dropped and late ranges, and returns the record there; null: there is none, or it cannot
   /// be read now.
   const Record* waiting(uint64_t& position);
   /// Drops events that are not in flight. `reason`: the counter of the reason.
-  void drop(const Drop& range, uint64_t CursorEntry::* reason);
+  void drop(const Drop& range, uint64_t CursorEntry::*reason);
   uint64_t dropped_bytes_from(uint64_t position) const { return drops_.bytes_from(position); }
   /// Returns the queued bytes besides those in flight, at most about a MiB too many while no record has been read.
   uint64_t waiting_bytes_at_most() const;
@@ -109,6 +128,7 @@ class LogQueue {
     WallTime accepted_at;
     Disposition disposition;
     uint64_t rejected = 0;  // events, if the others are delivered
+    uint64_t marker = 0;    // of a record without events: the hash of its category
   };
   Result<> begin_at_oldest();
   Pulled next_in_order(StreamId stream, size_t bytes_max, bool local);

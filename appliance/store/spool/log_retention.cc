@@ -82,6 +82,17 @@ void LogRetention::far_ahead(const std::string& target, uint64_t first, uint64_t
   report_ahead(first, last);
 }
 
+void LogRetention::withhold_far(const std::string& target, link::RangeSet records) {
+  auto it = targets_.find(target);
+  if (it == targets_.end()) return;
+  Target& t = it->second;
+  t.first_withheld = records.empty() ? UINT64_MAX : records.list().front().first;
+  const link::RangeSet before = std::exchange(t.withheld, std::move(records));
+  apply_far();
+  for (const link::Range& r : before.list())
+    for (const link::Range& freed : t.withheld.missing(r.first, r.last)) report_ahead(freed.first, freed.last);
+}
+
 /// Reports the parts of [first, last) above the common prefix that are complete for every target.
 void LogRetention::report_ahead(uint64_t first, uint64_t last) {
   first = std::max(first, far_.value_or(0));
@@ -95,7 +106,9 @@ void LogRetention::report_ahead(uint64_t first, uint64_t last) {
       if (r.last <= far) continue;
       for (const link::Range& part : t.ahead.within(std::max(r.first, far), r.last)) kept.push_back(part);
     }
-    complete = std::move(kept);
+    complete.clear();
+    for (const link::Range& r : kept)
+      for (const link::Range& part : t.withheld.missing(r.first, r.last)) complete.push_back(part);
   }
   for (const link::Range& r : complete) on_far_(r.first, r.last);
 }
@@ -111,7 +124,7 @@ void LogRetention::apply_far() {
   uint64_t far = UINT64_MAX;
   for (const auto& [name, t] : targets_) {
     if (!t.far) return;
-    far = std::min(far, *t.far);
+    far = std::min({far, *t.far, t.first_withheld});
   }
   if (far_ && far <= *far_) return;
   far_ = far;

@@ -34,6 +34,8 @@ class LogRetention {
   void far_reported(const std::string& target, uint64_t far);
   /// The records [first, last) have reached the end of the path behind `target`, before earlier ones.
   void far_ahead(const std::string& target, uint64_t first, uint64_t last);
+  /// Sets the records that have not reached that end although `target` reports them, because they are parked.
+  void withhold_far(const std::string& target, link::RangeSet records);
   /// Called with the records that have reached the end of the path behind every target. `first` is 0 when all targets
   /// have reported, and whenever that prefix grows.
   using Far = std::function<void(uint64_t first, uint64_t last)>;
@@ -44,6 +46,8 @@ class LogRetention {
     std::optional<uint64_t> settled;
     std::vector<std::pair<uint64_t, uint64_t>> skipped;
     std::optional<uint64_t> far;
+    link::RangeSet withheld;
+    uint64_t first_withheld = UINT64_MAX;
     link::RangeSet ahead;  // above `far`; the receivers limit their number (link::ReceiverStreams::far_full())
   };
   void apply();

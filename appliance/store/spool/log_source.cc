@@ -19,14 +19,6 @@ std::string target_key(const SegmentLog& log, const LogSourceOptions& options, s
   return store_prefix(log.name()) + "t/" + options.target + "/" + std::string(name);
 }
 
-/// Returns the position below which all events are durable at the end of their path, late ranges included.
-uint64_t far_of_all(const StreamIdentity& identity, const LogQueue& queue) {
-  uint64_t far = identity.far();
-  for (const LateRange& r : queue.late().ranges())
-    if (r.far < r.last) far = std::min(far, r.far);
-  return far;
-}
-
 std::optional<uint64_t> set_stream_outcome(const StreamIdentity& identity, LogQueue& queue, StreamId stream,
                                            uint64_t first, uint64_t last, const Outcome& outcome) {
   const auto count = outcome.disposition == Disposition::expired ? tally::Count::expired : tally::Count::dead_letter;
@@ -57,10 +49,10 @@ LogSource::LogSource(LogSourceOptions options, SegmentLog& log, LogRetention& re
       loop_(loop),
       disk_(disk),
       store_(store),
-      queue_(options_, log, loop, [this] { wake(); }),
+      queue_(options_, log, loop, [this] { signals_.wake_if_waiting(); }),
       limits_(options_, log, loop, queue_, [this] { apply_limits(); }),
       letters_(
-          target_key(log_, options_, "dead/"), disk, store, dead_letters, [this] { wake(); },
+          target_key(log_, options_, "dead/"), disk, store, dead_letters, [this] { signals_.wake_if_waiting(); },
           [this] { changed(Write::later); }),
       stream_(target_key(log_, options_, "stream"), log, loop, disk, store),
       persist_timer_(loop.make_timer()) {}
@@ -84,10 +76,14 @@ Result<> LogSource::load() {
     return fail(errors::damaged,
                 target_key(log_, options_, "cursor") + " in the store is damaged or newer than this version");
   PH_TRY(queue_.begin(cursor));
-  if (options_.book) queue_.counts().begin(*options_.book, queue_.counters().queued);
+  if (options_.book && options_.parked_changed)
+    queue_.counts().join(*options_.book);
+  else if (options_.book)
+    queue_.counts().begin(*options_.book,
+                          queue_.counters().queued + options_.parked_sum(&port::TargetCounters::queued));
   port::WriteBatch batch;  // not synced: nothing leaves before will_use(), which is
   // The far position of a lost stream is unknown until the far end reports it.
-  PH_TRY(stream_.load(cursor ? 0 : queue_.settled(), batch));
+  PH_TRY(stream_.load(cursor ? 0 : queue_.settled(), options_.new_stream, batch));
   batch.put(target_key(log_, options_, "cursor"), encode(queue_.entry()));
   PH_ASSIGN(auto waited, store_.get(target_key(log_, options_, "waited")));
   if (waited && options_.keep && !limits_.load_ages(*waited))
@@ -109,7 +105,7 @@ Result<> LogSource::load() {
   persisted(true, queue_.entry());
   for (const port::OpenStream& s : open_streams())
     if (!options_.wants_far && s.far < s.settled) far_advanced(s.stream, s.settled);
-  retention_.far_reported(options_.target, far_of_all(stream_, queue_));
+  retention_.far_reported(options_.target, far());
   changed(limits_.begin(!stream_.receivers().empty()));  // the bound, or `keep`, may be another one than before
   return {};
 }
@@ -129,11 +125,12 @@ std::vector<port::OpenStream> LogSource::open_streams() {
 }
 
 std::optional<port::Batch> LogSource::next(size_t bytes_max) {
-  waiting_ = true;
+  signals_.set_waiting(true);
   if (renewing_ || confirming_ > 0 || letters_.full()) return std::nullopt;
   LogQueue::Pulled pulled = queue_.next(stream_.id(), bytes_max, local_);
-  waiting_ = !pulled.batch;
-  if (pulled.batch) queue_.counts().handed_out(*pulled.batch, pulled.batch->stream == stream_.id());
+  signals_.set_waiting(!pulled.batch);
+  if (pulled.batch)
+    queue_.counts().handed_out(*pulled.batch, pulled.batch->stream == stream_.id() && !options_.parked_changed);
   changed(pulled.write);
   return std::move(pulled.batch);
 }
@@ -151,24 +148,13 @@ void LogSource::answered(const std::string& receiver) {
               if (!*removed)
                 log_warn("spool_confirmation_not_written", {{"route", options_.route}, {"target", options_.target}});
               --confirming_;
-              waiting_ = true;
-              wake();
+              signals_.wake();
             });
-}
-
-void LogSource::wake() {
-  if (!waiting_ || woken_) return;
-  woken_ = true;  // posted: one call a turn, and never from inside a commit
-  loop_.post([this, alive = alive_] {
-    if (!*alive) return;
-    woken_ = false;
-    if (ready_) ready_();
-  });
 }
 
 void LogSource::apply_limits() {
   changed(limits_.apply());
-  wake();
+  signals_.wake_if_waiting();
 }
 
 // --- moving on
@@ -184,8 +170,7 @@ bool LogSource::move(StreamId stream, uint64_t settled) {
     return false;
   }
   queue_.counts().settled(stream, settled);
-  if (queue_.settled() == log_.durable_end() && log_.pending_bytes() == 0 && queue_.late().events(UINT64_MAX) == 0)
-    queue_.counts().emptied();
+  if (!options_.parked_changed) queue_.check_emptied();
   return true;
 }
 
@@ -205,10 +190,17 @@ port::WriteBatch LogSource::advance_entries(StreamId stream, uint64_t settled, u
   return entries(queue_.stage());
 }
 
+uint64_t LogSource::far() const {
+  uint64_t far = stream_.far();
+  for (const LateRange& r : queue_.late().ranges())
+    if (r.far < r.last) far = std::min(far, r.far);
+  return far;
+}
+
 void LogSource::far_advanced(StreamId stream, uint64_t far) {
   queue_.late().far_advanced(stream, far);
   stream_.far_advanced(stream, far);
-  retention_.far_reported(options_.target, far_of_all(stream_, queue_));
+  retention_.far_reported(options_.target, this->far());
   changed(Write::later);
 }
 
@@ -217,7 +209,7 @@ void LogSource::far_ahead(StreamId stream, uint64_t first, uint64_t last) {
   link::RangeSet late;
   for (const LateRange& r : queue_.late().ranges())
     if (r.far < r.last && r.stream != stream) late.add(r.far, r.last);
-  if (stream != stream_.id() && !queue_.late().has(stream)) return;
+  if (!has(stream)) return;
   for (const link::Range& r : late.missing(first, last)) retention_.far_ahead(options_.target, r.first, r.last);
 }
 
@@ -263,7 +255,7 @@ void LogSource::rerouted_unasked(uint64_t events, port::Task durable) {
 }
 
 void LogSource::will_use(StreamId stream, const std::string& receiver, port::Task durable) {
-  if (stream == stream_.id() || queue_.late().has(stream)) stream_.will_use(receiver, std::move(durable));
+  if (has(stream)) stream_.will_use(receiver, std::move(durable));
 }
 
 void LogSource::renew(StreamId stream) {
@@ -282,8 +274,7 @@ void LogSource::renew(StreamId stream) {
   stream_.renew(queue_.settled(), [this] {
     renewing_ = false;
     while (!unconfirmed_.empty()) answered(std::string(unconfirmed_.begin()->first));  // no receiver has the new stream
-    waiting_ = true;
-    wake();
+    signals_.wake();
   });
 }
 
@@ -291,6 +282,8 @@ void LogSource::renew(StreamId stream) {
 
 void LogSource::changed(Write write) {
   if (write == Write::none) return;
+  if (options_.parked_changed) options_.parked_changed(write);
+  if (options_.parked_changed && !local_) return;
   due_ = std::max(due_, write);
   if (write == Write::now && !persisting_) return persist();
   if (write == Write::now && options_.committer) options_.committer->hurry();
@@ -317,11 +310,13 @@ void LogSource::persist() {
     port::WriteBatch batch;
     CursorEntry entry;
     std::vector<port::Task> counted;
+    LogSourceOptions::Written parked;
     bool done = false;
   };
   auto job = std::make_shared<Job>();
   job->counted = std::exchange(count_waiters_, {});
   stream_.stage(job->batch);
+  if (options_.stage_parked) job->parked = options_.stage_parked(job->batch);
   // Segments are deleted only after the sync, so a regular write can wait for that of a group.
   const bool own_sync = urgent || !options_.committer || !job->counted.empty();
   port::Task run;
@@ -350,6 +345,7 @@ void LogSource::persist() {
     bool again = due_ != Write::none && job->done &&
                  (!after_persist_.empty() || !count_waiters_.empty() || !persist_timer_->pending());
     persisted(job->done, job->entry);
+    if (job->parked) job->parked(job->done);
     if (job->done)
       for (port::Task& task : job->counted) task();
     if (again) return persist();
@@ -368,15 +364,13 @@ void LogSource::persisted(bool written, const CursorEntry& entry) {
     return changed(Write::later);
   }
   const LateDelivery& late = queue_.late();
-  if (queue_.written(entry)) wake();
+  if (queue_.written(entry)) signals_.wake_if_waiting();
   report_settled(entry);
   for (const StreamId ended : queue_.late().written(entry.late, options_.wants_far)) {
     changed(Write::later);
-    loop_.post([this, alive = alive_, ended] {
-      if (*alive && closed_) closed_(ended);
-    });
+    signals_.closed(ended);
   }
-  if (!entry.late.empty()) wake();
+  if (!entry.late.empty()) signals_.wake_if_waiting();
   letters_.settled(entry.settled);
   const bool late_behind = std::ranges::any_of(
       late.ranges(), [&](const LateRange& r) { return std::ranges::find(entry.late, r) == entry.late.end(); });
@@ -403,7 +397,7 @@ void LogSource::report_settled(const CursorEntry& entry) {
     from = r.last;
   }
   if (from != 0) skipped.emplace_back(from, needed);
-  const uint64_t kept = queue_.keep_settled(far_of_all(stream_, queue_));
+  const uint64_t kept = queue_.keep_settled(far());
   if (kept < needed) skipped.resize(entry.drops.size());
   retention_.reported(options_.target, std::min(first, kept), std::move(skipped));
 }

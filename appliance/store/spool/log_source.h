@@ -40,6 +40,7 @@
 #include "store/spool/cursor_entry.h"
 #include "store/spool/log_queue.h"
 #include "store/spool/log_retention.h"
+#include "store/spool/output_signals.h"
 #include "store/spool/pending_letters.h"
 #include "store/spool/segment_log.h"
 #include "store/spool/stream_identity.h"
@@ -60,7 +61,7 @@ class LogSource final : public port::EventSource {
   bool wants_far() const override { return options_.wants_far; }
   std::vector<port::OpenStream> open_streams() override;
   std::optional<port::Batch> next(size_t bytes_max) override;
-  void on_ready(port::Task ready) override { ready_ = std::move(ready); }
+  void on_ready(port::Task ready) override { signals_.on_ready(std::move(ready)); }
   void will_use(StreamId stream, const std::string& receiver, port::Task durable) override;
   void answered(const std::string& receiver) override;
   void advanced(StreamId stream, uint64_t settled, uint64_t events, uint64_t duplicates) override;
@@ -74,7 +75,7 @@ class LogSource final : public port::EventSource {
   void renew(StreamId stream) override;
   port::Content compare(StreamId stream, uint64_t end, uint32_t fingerprint) override;
   std::optional<port::Batch> read_again(StreamId stream, uint64_t from, uint64_t until, size_t bytes_max) override;
-  void on_closed(std::move_only_function<void(StreamId)> closed) override { closed_ = std::move(closed); }
+  void on_closed(std::move_only_function<void(StreamId)> closed) override { signals_.on_closed(std::move(closed)); }
   port::TargetCounters counters() const override { return queue_.counters(); }
 
   /// Drops the oldest records that were not sent yet, until at most `bytes_max` are queued besides those in flight.
@@ -84,17 +85,19 @@ class LogSource final : public port::EventSource {
   uint64_t settled() const { return queue_.settled(); }
   /// Returns the size of the settled records that stay until their far acknowledgement.
   uint64_t kept_bytes() const { return queue_.kept_bytes(stream_.far()); }
-  uint64_t far() const { return stream_.far(); }
+  /// Returns the position below which all events are durable at the end of their path, late ranges included.
+  uint64_t far() const;
   /// Writes all changes now, for an orderly end. `done` runs when they are durable or have failed.
   void persist_now(port::Task done) override;
+  bool has(StreamId stream) const { return stream == stream_.id() || queue_.late().has(stream); }
 
  private:
+  friend class ParkedQueues;  // joins the state of several sources
   LogSource(LogSourceOptions options, SegmentLog& log, LogRetention& retention, port::Loop& loop, port::DiskQueue& disk,
             port::KeyedStore& store, port::DeadLetters& dead_letters);
   Result<> load();
   bool move(StreamId stream, uint64_t settled);
   void apply_limits();
-  void wake();
   void report_settled(const CursorEntry& entry);
   void changed(Write write);
   port::WriteBatch entries(const CursorEntry& entry);
@@ -107,22 +110,19 @@ class LogSource final : public port::EventSource {
   port::Loop& loop_;
   port::DiskQueue& disk_;
   port::KeyedStore& store_;
+  OutputSignals signals_{loop_};
   LogQueue queue_;
   BacklogLimits limits_;
   PendingLetters letters_;
   StreamIdentity stream_;
   std::shared_ptr<void> watch_;
-  port::Task ready_;
-  std::move_only_function<void(StreamId)> closed_;
   std::unique_ptr<port::Timer> persist_timer_;
 
   std::map<std::string, uint64_t> unconfirmed_;  // by receiver
   size_t confirming_ = 0;                        // open writes
   bool local_ = false;                           // moved by advance_entries()
   bool renewing_ = false;                        // the new stream id is not durable yet
-  bool waiting_ = true;                          // next() had nothing
-  bool woken_ = false;
-  Write due_ = Write::none;  // of the changes since the last write began
+  Write due_ = Write::none;                      // of the changes since the last write began
   bool persisting_ = false;
   std::vector<port::Task> after_persist_;
   std::vector<port::Task> count_waiters_;  // run once the counters as they are now are durable

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "store/spool/parked_logs.h"
 #include "store/spool/segment_reader.h"
 #include "store/spool/segment_recovery.h"
 
@@ -14,6 +15,9 @@ Result<std::vector<StoredBacklog>> stored_backlogs(const SpoolPlace& place) {
   if (readers.empty()) readers.emplace_back();  // no target has stored its first cursor yet
   std::vector<StoredBacklog> out;
   for (LogReader& reader : readers) {
+    PH_ASSIGN(const auto route,
+              place.store->get(store_prefix(main_log_of(place.name)) + "t/" + reader.target + "/route"));
+    reader.route = route.value_or(std::string());  // a parked queue moves with its main log
     // Later records were never for a target that has left its route (orphans.h).
     PH_ASSIGN(const auto left, stored_number(*place.store, store_prefix(place.name) + "t/" + reader.target + "/left"));
     const uint64_t last = left.value_or(log.end ? log.end->end : 0);

@@ -20,10 +20,10 @@ StreamIdentity::StreamIdentity(std::string key, const SegmentLog& log, port::Loo
                                port::KeyedStore& store)
     : key_(std::move(key)), log_(log), loop_(loop), disk_(disk), store_(store), retry_(loop.make_timer()) {}
 
-Result<> StreamIdentity::load(uint64_t far, port::WriteBatch& batch) {
+Result<> StreamIdentity::load(uint64_t far, StreamId id, port::WriteBatch& batch) {
   PH_ASSIGN(auto stored, store_.get(key_));
   if (stored && decode(*stored)) return {};
-  id_ = loop_.random().stream_id();
+  id_ = id.value != 0 ? id : loop_.random().stream_id();
   far_ = far;
   batch.put(key_, encode());
   return {};

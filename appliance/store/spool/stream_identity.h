@@ -26,8 +26,8 @@ class StreamIdentity {
                  port::KeyedStore& store);
   ~StreamIdentity() { *alive_ = false; }
   /// Reads the entry. If there is none for this log, makes a new id with the position `far`, and adds it to `batch`.
-  /// Errors: of the store.
-  Result<> load(uint64_t far, port::WriteBatch& batch);
+  /// `id`: that id; 0: a random one. Errors: of the store.
+  Result<> load(uint64_t far, StreamId id, port::WriteBatch& batch);
 
   StreamId id() const { return id_; }
   /// Returns the position below which events of the stream are durable at the end of the path.

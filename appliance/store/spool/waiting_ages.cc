@@ -17,6 +17,17 @@ bool WaitingAges::note(uint64_t end, Instant now) {
   return true;
 }
 
+Instant WaitingAges::arrived(uint64_t sequence, Instant now) const {
+  const auto mark = std::ranges::upper_bound(marks_, sequence, {}, &Mark::below);
+  return mark == marks_.end() ? now : mark->at;
+}
+
+void WaitingAges::inherit(uint64_t end, Instant at) {
+  // The mark is later than necessary, so that the next records can share it.
+  if (marks_.empty() || marks_.back().at < at) marks_.push_back({end, at + keep_ / kMarksPerKeep});
+  marks_.back().below = end;
+}
+
 std::optional<uint64_t> WaitingAges::expired(Instant now) {
   std::optional<uint64_t> below;
   while (!marks_.empty() && now - marks_.front().at >= keep_) {
@@ -43,7 +54,8 @@ std::string WaitingAges::encode(Instant now) const {
   put_varint(out, marks_.size());
   for (const Mark& m : marks_) {
     put_varint(out, m.below);
-    put_varint(out, static_cast<uint64_t>(std::chrono::duration_cast<std::chrono::milliseconds>(now - m.at).count()));
+    put_varint(out, static_cast<uint64_t>(
+                        std::chrono::duration_cast<std::chrono::milliseconds>(now - std::min(now, m.at)).count()));
   }
   return out;
 }

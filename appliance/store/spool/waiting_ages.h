@@ -25,6 +25,10 @@ class WaitingAges {
 
   /// All records below `end` are here now. True if that made a mark, which is then to be stored.
   bool note(uint64_t end, Instant now);
+  /// Returns a time by which the record had arrived.
+  Instant arrived(uint64_t sequence, Instant now) const;
+  /// The new records below `end` have waited in another log since `at`.
+  void inherit(uint64_t end, Instant at);
   /// Everything below it waited for `keep` or longer; its marks are forgotten. nullopt: nothing did.
   std::optional<uint64_t> expired(Instant now);
   /// Nothing below `sequence` waits any more.

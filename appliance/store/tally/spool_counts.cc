@@ -64,6 +64,18 @@ void SpoolCounts::refused(StreamId stream, uint64_t first, uint64_t last, Count 
   }
 }
 
+void SpoolCounts::parked(StreamId stream, uint64_t position, uint64_t events) {
+  const auto found = out_.find(stream);
+  if (found == out_.end()) return;
+  const auto at = std::ranges::lower_bound(found->second, position, {}, &Out::last);
+  if (at != found->second.end() && at->last == position) at->events -= std::min(events, at->events - at->refused);
+}
+
+void SpoolCounts::rewind(StreamId stream, uint64_t from) {
+  std::erase_if(out_[stream], [from](const Out& block) { return block.last > from; });
+  if (out_[stream].empty()) out_.erase(stream);
+}
+
 void SpoolCounts::settled(StreamId stream, uint64_t position) {
   const auto found = out_.find(stream);
   if (found == out_.end()) return;

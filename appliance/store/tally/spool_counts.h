@@ -24,14 +24,18 @@ class SpoolCounts {
   /// Without this call, the others have no effect. `queued`: the events that wait for the target now. Requires
   /// `book.source.log`.
   void begin(Book& book, uint64_t queued);
+  /// The same for a parked queue, which shares the book of its main log.
+  void join(Book& book) { book_ = &book; }
 
   /// `in_order`: the batch is not from a range that is delivered late.
   void handed_out(const port::Batch& batch, bool in_order);
   /// Sets the outcome of at most `events` of each block in [first, last).
   void refused(StreamId stream, uint64_t first, uint64_t last, Count outcome, uint64_t events = UINT64_MAX);
+  /// Leaves `events` of the block that ends at `position` to a parked queue, which counts their outcome.
+  void parked(StreamId stream, uint64_t position, uint64_t events);
   void settled(StreamId stream, uint64_t position);
-  /// The blocks of the stream that are not settled will be handed out again.
-  void rewind(StreamId stream) { out_.erase(stream); }
+  /// The blocks of the stream from `from` on that are not settled will be handed out again.
+  void rewind(StreamId stream, uint64_t from = 0);
   /// Call it when no event waits for the target, and none is being appended.
   void emptied();
 

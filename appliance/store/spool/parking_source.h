@@ -1,0 +1,79 @@
+// ParkingSource: the events of one target of a log, with its parked queues, as one port::EventSource. It passes each
+// call to the LogSource that has the stream, and lets the streams take turns. Event plane's loop.
+#pragma once
+
+#include "store/spool/parked_queues.h"
+
+namespace ph::spool {
+
+class ParkingSource final : public port::EventSource {
+ public:
+  /// May sync. Errors: of the store, file.*, spool.*.
+  static Result<std::unique_ptr<ParkingSource>> open(LogSourceOptions options, ParkingContext context);
+
+  // port::EventSource
+  const std::string& route() const override { return main().route(); }
+  const std::string& target() const override { return main().target(); }
+  bool wants_far() const override { return main().wants_far(); }
+  std::vector<port::OpenStream> open_streams() override;
+  std::optional<port::Batch> next(size_t bytes_max) override;
+  void on_ready(port::Task ready) override { main().on_ready(std::move(ready)); }
+  void will_use(StreamId stream, const std::string& receiver, port::Task durable) override {
+    of(stream).will_use(stream, receiver, std::move(durable));
+  }
+  void answered(const std::string& receiver) override;
+  void advanced(StreamId stream, uint64_t settled, uint64_t events, uint64_t duplicates) override;
+  void persist_now(port::Task durable) override { queues_.persist(std::move(durable), false); }
+  port::WriteBatch advance_entries(StreamId stream, uint64_t settled, uint64_t events) override {
+    return of(stream).advance_entries(stream, settled, events);
+  }
+  bool syncs_before_release() const override { return true; }
+  void far_advanced(StreamId stream, uint64_t far) override;
+  void far_ahead(StreamId stream, uint64_t first, uint64_t last) override {
+    queues_.far_ahead_main(stream, first, last);
+  }
+  void rejected(StreamId stream, uint64_t first, uint64_t last, Slice block, const std::string& reason) override {
+    of(stream).rejected(stream, first, last, std::move(block), reason);
+  }
+  void expired(StreamId stream, uint64_t first, uint64_t last) override { of(stream).expired(stream, first, last); }
+  void rerouted_unasked(uint64_t events, port::Task durable) override {
+    main().rerouted_unasked(events, std::move(durable));
+  }
+  void renew(StreamId stream) override { of(stream).renew(stream); }
+  port::Content compare(StreamId stream, uint64_t end, uint32_t fingerprint) override {
+    return of(stream).compare(stream, end, fingerprint);
+  }
+  std::optional<port::Batch> read_again(StreamId stream, uint64_t from, uint64_t until, size_t bytes_max) override {
+    return of(stream).read_again(stream, from, until, bytes_max);
+  }
+  bool take_back(StreamId stream, uint64_t from) override;
+  void resume(StreamId stream) override;
+  bool park(StreamId stream, uint64_t first, uint64_t last, const Slice& block,
+            const std::string& destination) override {
+    return queues_.park(stream, {first, last}, block, destination);
+  }
+  std::optional<port::ParkedQueue> parked(const std::string& destination) const override;
+  bool publisher_waits() const override;
+  void on_closed(std::move_only_function<void(StreamId)> closed) override { main().on_closed(std::move(closed)); }
+  port::TargetCounters counters() const override { return queues_.counters(); }
+
+  LogSource& main() const { return queues_.main(); }
+  const ParkedQueues& queues() const { return queues_; }
+  /// Writes all changes for an orderly end. `done` runs when they are durable or have failed.
+  void stop(port::Task done) { queues_.persist(std::move(done), true); }
+
+ private:
+  ParkingSource(LogSourceOptions options, ParkingContext context);
+  LogSource& of(StreamId stream);
+  std::optional<port::Batch> next_parked(size_t bytes_max);
+
+  const std::function<uint64_t(uint64_t)> first_awaited_;
+  ParkedQueues queues_;
+  bool parked_turn_ = false;
+  std::unique_ptr<port::Timer> catching_up_;  // pending: the main stream pauses
+  Instant next_catch_up_{};
+  mutable uint64_t awaited_ = 0;   // the latest record found whose far acknowledgement is awaited
+  mutable uint64_t searched_ = 0;  // end of the last search that found none
+};
+
+}  // namespace ph::spool
