@@ -273,15 +273,21 @@ void AlarmRules::add_broker_alarms(const MachineFacts& facts, std::vector<admin:
 
 void AlarmRules::add_spool_alarms(std::vector<admin::Alarm>& to) const {
   const RouteQueues& queues = assembly_.events().queues();
-  for (const RouteQueue& queue : queues.routes()) {
-    if (!queue.log) continue;
-    std::string about = "spool " + queue.log->name();
-    add_unreadable(to, *queue.log, about);
-    if (uint64_t n = queue.log->stats().unrepaired)
+  const auto add_faults = [&](const spool::SegmentLog& log) {
+    const std::string about = "spool " + log.name();
+    add_unreadable(to, log, about);
+    if (uint64_t n = log.stats().unrepaired)
       add(to, "records_quarantined", about,
           "found " + counted(n, "damaged record") + "; posthouse spool repair sets them aside and ends this alarm");
-    if (queue.full()) add(to, "spool_full", about, "intake of this route is stopped");
+  };
+  for (const RouteQueue& queue : queues.routes()) {
+    if (!queue.log) continue;
+    add_faults(*queue.log);
+    if (queue.full()) add(to, "spool_full", "spool " + queue.log->name(), "intake of this route is stopped");
   }
+  for (const spool::ParkingSource* source : queues.sources())
+    for (const auto& parked : source->queues().all())
+      if (parked.log) add_faults(*parked.log);
   for (const auto* logs : {&queues.retries(), &queues.received()})
     for (const RetryQueue& q : *logs) add_unreadable(to, *q.log, "spool " + q.log->name());
   for (const RouteQueue& moved : queues.moved()) add_unreadable(to, *moved.log, "spool " + moved.log->name());

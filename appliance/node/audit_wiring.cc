@@ -36,17 +36,17 @@ tally::TargetsOf audited_targets(const settings::Settings& settings, const route
   };
 }
 
-void connect_book(tally::Book& book, spool::LogSource& source, const spool::SegmentLog& log,
+void connect_book(tally::Book& book, spool::ParkingSource& source, const spool::SegmentLog& log,
                   const spool::LogSourceOptions& options) {
   book.source.queued = [&source] { return source.counters().queued; };
   const auto has_left = [&source, awaited = options.first_awaited](uint64_t end) {
     // The source sends events again whose far acknowledgement it awaits.
-    return std::ranges::all_of(source.open_streams(), [&](const port::OpenStream& s) {
-      return s.settled >= end && (s.far >= end || !awaited || awaited(s.far) >= end);
-    });
+    return source.queues().all().empty() && std::ranges::all_of(source.open_streams(), [&](const port::OpenStream& s) {
+             return s.settled >= end && (s.far >= end || !awaited || awaited(s.far) >= end);
+           });
   };
   book.source.barrier = [&source, &log, has_left](bool received) -> tally::Book::Barrier {
-    return std::bind_front(has_left, received ? log.durable_end() : source.settled());
+    return std::bind_front(has_left, received ? log.durable_end() : source.main().settled());
   };
 }
 

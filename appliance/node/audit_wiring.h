@@ -6,7 +6,7 @@
 #include "core/event_routes/route_table.h"
 #include "core/settings/settings.h"
 #include "service/tally/path_audit.h"
-#include "store/spool/log_source.h"
+#include "store/spool/parking_source.h"
 
 namespace ph::node {
 
@@ -15,7 +15,7 @@ bool is_link(const settings::Settings& settings, const std::string& target);
 Result<std::vector<tally::ConfiguredUpstream>> audited_links(const settings::Settings& settings);
 /// `routes` must outlive the result.
 tally::TargetsOf audited_targets(const settings::Settings& settings, const route::RouteTable& routes);
-void connect_book(tally::Book& book, spool::LogSource& source, const spool::SegmentLog& log,
+void connect_book(tally::Book& book, spool::ParkingSource& source, const spool::SegmentLog& log,
                   const spool::LogSourceOptions& options);
 
 }  // namespace ph::node

@@ -236,7 +236,7 @@ void EventPaths::stop(port::Task done) {
   const auto ended = [left, done = std::make_shared<port::Task>(std::move(done))] {
     if (--*left == 0) (*done)();
   };
-  for (spool::LogSource* s : sources) s->persist_now(ended);
+  for (spool::ParkingSource* s : sources) s->stop(ended);
   port::WriteBatch released;
   for (spool::SegmentLog* log : queues_->logs()) log->release_sequences(released);
   // Commits end in order, so the last lines of the inputs are then durable.
@@ -248,13 +248,14 @@ void EventPaths::stop(port::Task done) {
 bool EventPaths::ended() const {
   const auto committing = [](const commit::Participant* p) { return p->committing(); };
   return !targets_->settling() && !(tap_ && tap_->writing()) && !(copies_ && copies_->writing()) &&
-         std::ranges::none_of(participants(), committing);
+         std::ranges::none_of(participants(), committing) &&
+         std::ranges::none_of(queues_->sources(), [](const auto* s) { return s->queues().writing(); });
 }
 
 std::vector<port::EventSource*> EventPaths::sources() const {
   std::vector<port::EventSource*> out;
   if (agent_) out = agent_->sources();
-  for (spool::LogSource* s : queues_->sources()) out.push_back(s);
+  for (spool::ParkingSource* s : queues_->sources()) out.push_back(s);
   return out;
 }
 

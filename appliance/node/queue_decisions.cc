@@ -90,6 +90,7 @@ class QueueSettler {
     const auto drop_log = [&](const std::string& log, bool) -> Result<> {
       if (log != admin::retry_log_name(of.route, of.target))  // its events count as dead letters
         PH_TRY(store_.write(tally::count_dropped_queue(books, log, of.target), false));
+      PH_TRY(spool::remove_parked(files_, store_, log, directory_ + "/" + log, of.target));
       PH_TRY(spool::forget_reader(store_, log, of.target));
       const bool route_stays =
           std::ranges::find(settings_.routes, log, &settings::Route::name) != settings_.routes.end();

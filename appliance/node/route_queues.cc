@@ -14,6 +14,13 @@
 namespace ph::node {
 namespace {
 
+constexpr uint64_t kParkedSegmentBytes = uint64_t{8} << 20;
+
+/// Whole segments are deleted, so a small queue needs small ones.
+uint64_t segment_bytes_for(uint64_t bytes_max) {
+  return std::clamp<uint64_t>(bytes_max / 8, 64 * 1024, limits::kSegmentBytes);
+}
+
 spool::Overflow overflow(settings::OnFull from) {
   switch (from) {
     case settings::OnFull::block:
@@ -41,7 +48,7 @@ bool RouteQueue::full() const {
   const uint64_t bound = was_full ? bytes_max - bytes_max / 8 : bytes_max;
   const uint64_t pending = log->pending_bytes();
   return was_full = std::any_of(blocking.begin(), blocking.end(), [&](const auto& s) {
-           return s->counters().queued_bytes + s->kept_bytes() + pending >= bound;
+           return s->counters().queued_bytes + s->main().kept_bytes() + pending >= bound;
          });
 }
 
@@ -93,9 +100,30 @@ Result<std::unique_ptr<spool::SegmentLog>> RouteQueues::open_log(const std::stri
   return spool::SegmentLog::open(std::move(options), ports_.files, ports_.store, ports_.loop.random());
 }
 
-Result<std::unique_ptr<spool::LogSource>> RouteQueues::open_source(spool::LogSourceOptions options,
-                                                                   spool::SegmentLog& log,
-                                                                   spool::LogRetention& retention) {
+spool::ParkingContext RouteQueues::parking_context(const spool::LogSourceOptions& options, spool::SegmentLog& log,
+                                                   spool::LogRetention& retention) {
+  spool::ParkingContext out{
+      log, retention, ports_.loop, ports_.disk, ports_.files, ports_.store, storage_.dead_letters(), directory_};
+  out.segment_bytes = std::min(kParkedSegmentBytes, ports_.machine.segment_bytes);
+  if (options.bytes_max > 0) out.segment_bytes = std::min(out.segment_bytes, segment_bytes_for(options.bytes_max));
+  // The holder of a second copy deletes the events that the cursor has passed.
+  const bool mirrored = std::ranges::any_of(
+      settings_.routes, [&](const auto& r) { return r.name == options.route && r.spool.copies > 1; });
+  out.may_park = [this, mirrored] { return !mirrored && storage_.data_level() >= DataLevel::v0_3_0; };
+  out.intake_waits = [this, &log] {
+    return storage_.data_reserve().shortage() ||
+           std::ranges::any_of(routes_, [&](const RouteQueue& q) { return q.log.get() == &log && q.full(); });
+  };
+  out.on_damaged = [this, &log](link::Range records) {
+    relay::PendingFarAcks::withhold(ports_.store, log.name(), records);
+  };
+  out.reserve = &storage_.data_reserve();
+  return out;
+}
+
+Result<std::unique_ptr<spool::ParkingSource>> RouteQueues::open_source(spool::LogSourceOptions options,
+                                                                       spool::SegmentLog& log,
+                                                                       spool::LogRetention& retention) {
   using Kind = tally::Book::Kind;
   options.link = is_link(settings_, options.target);
   const bool retries = log.name() == admin::retry_log_name(options.route, options.target);
@@ -112,8 +140,8 @@ Result<std::unique_ptr<spool::LogSource>> RouteQueues::open_source(spool::LogSou
     options.first_awaited = [&store = ports_.store, &log](uint64_t from) {
       return relay::PendingFarAcks::first_awaited(store, log.name(), from);
     };
-  PH_ASSIGN(auto source, spool::LogSource::open(options, log, retention, ports_.loop, ports_.disk, ports_.store,
-                                                storage_.dead_letters()));
+  PH_ASSIGN(auto source, spool::ParkingSource::open(options, parking_context(options, log, retention)));
+  for (const auto& parked : source->queues().all()) known_[parked.name] = {options.target};
   connect_book(book, *source, log, options);
   return source;
 }
@@ -131,8 +159,7 @@ Result<> RouteQueues::open_route(const settings::Route& route) {
   options.readable_unsynced = route.spool.copies <= 1;  // a copy must not be ahead of its log
   if (route.spool.size_max) {
     queue.bytes_max = route.spool.size_max->value;
-    // Whole segments are deleted, so a small queue needs small ones.
-    options.segment_bytes = std::clamp<uint64_t>(queue.bytes_max / 8, 64 * 1024, limits::kSegmentBytes);
+    options.segment_bytes = segment_bytes_for(queue.bytes_max);
   }
   PH_ASSIGN(queue.log, open_log(route.name, std::move(options)));
   queue.retention = std::make_unique<spool::LogRetention>(*queue.log, targets);
@@ -220,8 +247,8 @@ std::vector<spool::SegmentLog*> RouteQueues::logs() const {
   return out;
 }
 
-std::vector<spool::LogSource*> RouteQueues::sources() const {
-  std::vector<spool::LogSource*> out;
+std::vector<spool::ParkingSource*> RouteQueues::sources() const {
+  std::vector<spool::ParkingSource*> out;
   for (const auto* queues : {&routes_, &moved_})
     for (const RouteQueue& q : *queues)
       for (const auto& s : q.sources) out.push_back(s.get());
@@ -230,11 +257,11 @@ std::vector<spool::LogSource*> RouteQueues::sources() const {
   return out;
 }
 
-std::vector<spool::LogSource*> RouteQueues::used_sources() const {
-  std::vector<spool::LogSource*> out = sources();
+std::vector<spool::ParkingSource*> RouteQueues::used_sources() const {
+  std::vector<spool::ParkingSource*> out = sources();
   for (const auto* queues : {&retries_, &received_})
     for (const RetryQueue& q : *queues)
-      if (q.log->stats().segments == 0) std::erase(out, q.source.get());
+      if (q.log->stats().segments == 0 && q.source->queues().all().empty()) std::erase(out, q.source.get());
   return out;
 }
 
@@ -254,8 +281,9 @@ void RouteQueues::on_far(const std::function<void(const std::string& log, link::
   for (const auto* queues : {&routes_, &moved_})
     for (const RouteQueue& q : *queues)
       if (q.retention)
-        q.retention->on_far(
-            [reached, name = q.log->name()](uint64_t first, uint64_t last) { reached(name, {first, last}); });
+        q.retention->on_far([reached, name = q.log->name()](uint64_t first, uint64_t last) {
+          reached(name, {first, last});
+        });
 }
 
 }  // namespace ph::node

@@ -12,8 +12,8 @@
 #include "core/settings/settings.h"
 #include "node/ports.h"
 #include "node/storage.h"
-#include "store/spool/log_source.h"
 #include "store/spool/orphans.h"
+#include "store/spool/parking_source.h"
 #include "store/spool/segment_log.h"
 
 namespace ph::tally {
@@ -25,9 +25,9 @@ namespace ph::node {
 struct RouteQueue {
   std::unique_ptr<spool::SegmentLog> log;  // null: the route needs none
   std::unique_ptr<spool::LogRetention> retention;
-  std::vector<std::unique_ptr<spool::LogSource>> sources;  // one for each target
-  uint64_t bytes_max = 0;                                  // 0: no limit
-  std::vector<spool::LogSource*> blocking;                 // sources whose backlog stops intake at bytes_max
+  std::vector<std::unique_ptr<spool::ParkingSource>> sources;  // one for each target
+  uint64_t bytes_max = 0;                                      // 0: no limit
+  std::vector<spool::ParkingSource*> blocking;                 // sources whose backlog stops intake at bytes_max
   mutable bool was_full = false;
   /// Returns whether intake must wait: from bytes_max on, until an eighth of it is free again.
   bool full() const;
@@ -40,7 +40,7 @@ struct RetryQueue {
   std::string target;
   std::unique_ptr<spool::SegmentLog> log;
   std::unique_ptr<spool::LogRetention> retention;
-  std::unique_ptr<spool::LogSource> source;
+  std::unique_ptr<spool::ParkingSource> source;
 };
 
 class RouteQueues {
@@ -63,9 +63,9 @@ class RouteQueues {
 
   /// All logs.
   std::vector<spool::SegmentLog*> logs() const;
-  std::vector<spool::LogSource*> sources() const;
+  std::vector<spool::ParkingSource*> sources() const;
   /// Returns the sources without those of empty retry logs, whose cursors have nothing to write.
-  std::vector<spool::LogSource*> used_sources() const;
+  std::vector<spool::ParkingSource*> used_sources() const;
   /// Both return null if the target is not configured.
   const RetryQueue* retry_queue(const std::string& route, const std::string& target) const;
   spool::SegmentLog* retry_log(const std::string& route, const std::string& target) const;
@@ -81,8 +81,10 @@ class RouteQueues {
                                 const std::string& target, bool wants_far);
   Result<> open_moved();
   Result<std::unique_ptr<spool::SegmentLog>> open_log(const std::string& name, spool::SegmentLogOptions options = {});
-  Result<std::unique_ptr<spool::LogSource>> open_source(spool::LogSourceOptions options, spool::SegmentLog& log,
-                                                        spool::LogRetention& retention);
+  Result<std::unique_ptr<spool::ParkingSource>> open_source(spool::LogSourceOptions options, spool::SegmentLog& log,
+                                                            spool::LogRetention& retention);
+  spool::ParkingContext parking_context(const spool::LogSourceOptions& options, spool::SegmentLog& log,
+                                        spool::LogRetention& retention);
   Result<bool> needs_log(const settings::Route& route) const;
   bool wants_far(const settings::Route& route) const;
 

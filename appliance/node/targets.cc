@@ -58,7 +58,7 @@ relay::OutputContext output_context(const settings::Upstream& upstream, const Ta
   for (const RetryQueue& q : context.queues.received())
     if (q.route == relay::received_name(upstream.name))
       out.received = {.log = q.log.get(),
-                      .waiting_bytes = [&q] { return q.log->bytes_from(q.source->settled()); },
+                      .waiting_bytes = [&q] { return q.log->bytes_from(q.source->main().settled()); },
                       .room = [&reserve = context.storage.data_reserve()] { return reserve.room(); }};
   return out;
 }
