@@ -281,9 +281,8 @@ void RouteQueues::on_far(const std::function<void(const std::string& log, link::
   for (const auto* queues : {&routes_, &moved_})
     for (const RouteQueue& q : *queues)
       if (q.retention)
-        q.retention->on_far([reached, name = q.log->name()](uint64_t first, uint64_t last) {
-          reached(name, {first, last});
-        });
+        q.retention->on_far(
+            [reached, name = q.log->name()](uint64_t first, uint64_t last) { reached(name, {first, last}); });
 }
 
 }  // namespace ph::node

@@ -50,7 +50,7 @@ Write BacklogLimits::drop_oldest(uint64_t bytes_max) {
 
 /// Drops the oldest records that are not in flight while `surplus` returns true. Its second argument is the number of
 /// bytes dropped before after the record.
-Write BacklogLimits::drop_while(const Surplus& surplus, uint64_t CursorEntry::*reason) {
+Write BacklogLimits::drop_while(const Surplus& surplus, uint64_t CursorEntry::* reason) {
   Write write = Write::none;
   for (uint64_t position = queue_.handed_out();;) {
     const Record* r = queue_.waiting(position);
@@ -115,7 +115,7 @@ void BacklogLimits::inherit_age(uint64_t end, const BacklogLimits& from, uint64_
 }
 
 /// The disk space of a dropped range becomes free when the range is written.
-Write BacklogLimits::drop(const Drop& range, uint64_t CursorEntry::*reason) {
+Write BacklogLimits::drop(const Drop& range, uint64_t CursorEntry::* reason) {
   queue_.drop(range, reason);
   unwritten_bytes_ += range.bytes;
   return unwritten_bytes_ >= options_.bytes_max / 8 ? Write::now : Write::later;

@@ -46,10 +46,10 @@ class BacklogLimits {
 
  private:
   using Surplus = std::function<bool(const Record&, uint64_t dropped_bytes)>;
-  Write drop_while(const Surplus& surplus, uint64_t CursorEntry::*reason);
+  Write drop_while(const Surplus& surplus, uint64_t CursorEntry::* reason);
   Write drop_newest();
   Write drop_expired();
-  Write drop(const Drop& range, uint64_t CursorEntry::*reason);
+  Write drop(const Drop& range, uint64_t CursorEntry::* reason);
 
   const LogSourceOptions& options_;
   SegmentLog& log_;

@@ -274,7 +274,7 @@ const Record* LogQueue::waiting(uint64_t& position) {
   return record;
 }
 
-void LogQueue::drop(const Drop& range, uint64_t CursorEntry::*reason) {
+void LogQueue::drop(const Drop& range, uint64_t CursorEntry::* reason) {
   entry_.dropped += range.events;
   entry_.*reason += range.events;
   drops_.add(range);

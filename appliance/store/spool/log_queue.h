@@ -113,7 +113,7 @@ class LogQueue {
   /// be read now.
   const Record* waiting(uint64_t& position);
   /// Drops events that are not in flight. `reason`: the counter of the reason.
-  void drop(const Drop& range, uint64_t CursorEntry::*reason);
+  void drop(const Drop& range, uint64_t CursorEntry::* reason);
   uint64_t dropped_bytes_from(uint64_t position) const { return drops_.bytes_from(position); }
   /// Returns the queued bytes besides those in flight, at most about a MiB too many while no record has been read.
   uint64_t waiting_bytes_at_most() const;

@@ -385,7 +385,7 @@ LogSourceOptions::Written ParkedQueues::stage(port::WriteBatch& batch) {
 // --- counters and limits
 
 /// Includes the events that the main cursor has passed, but that are not readable in their queue yet.
-uint64_t ParkedQueues::sum(uint64_t Counters::*counter) const {
+uint64_t ParkedQueues::sum(uint64_t Counters::* counter) const {
   uint64_t sum = 0;
   for (const Queue& queue : queues_) {
     sum += queue.counters().*counter;

@@ -130,7 +130,7 @@ class ParkedQueues {
   void copy_failed(const Error& error);
   void commit_copy();
   LogSourceOptions::Written stage(port::WriteBatch& batch);
-  uint64_t sum(uint64_t port::TargetCounters::*counter) const;
+  uint64_t sum(uint64_t port::TargetCounters::* counter) const;
   void drop_oldest();
   void tick();
   void close(Queue& queue);
