@@ -130,7 +130,7 @@ set(PH_USES_core_filter PkgConfig::RE2)
 set(PH_USES_core_agent PkgConfig::RE2 ph_core_filter)
 set(PH_USES_core_settings tomlplusplus::tomlplusplus PkgConfig::RE2 ph_core_security ph_core_agent ph_core_fleet)  # they check parts of the file
 set(PH_USES_core_migrate Boost::headers ph_core_security)
-set(PH_USES_core_http_output ph_core_envelope $<TARGET_NAME_IF_EXISTS:ph_core_delivery>)
+set(PH_USES_core_http_output ph_core_envelope ph_core_delivery)
 set(PH_USES_io Boost::headers leveldb::leveldb resolv PkgConfig::ZSTD PkgConfig::ZLIB ph_io_tls)
 set(PH_USES_io_tls ${MBEDTLS_LIBRARY} ${MBEDX509_LIBRARY} ${MBEDCRYPTO_LIBRARY} crypt PkgConfig::LIBCRYPTO ph_io)
 set(PH_USES_io_kafka PkgConfig::RDKAFKA)

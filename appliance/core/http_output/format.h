@@ -18,7 +18,7 @@
 #include <vector>
 
 #include "core/envelope/envelope.h"
-#include "core/http_output/request.h"
+#include "core/delivery/request.h"
 
 namespace ph::post {
 

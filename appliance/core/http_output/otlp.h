@@ -8,7 +8,7 @@
 #include <string>
 
 #include "core/envelope/envelope.h"
-#include "core/http_output/request.h"
+#include "core/delivery/request.h"
 
 namespace ph::post {
 

@@ -6,7 +6,7 @@
 #include <set>
 
 #include "core/http_output/answer.h"
-#include "core/http_output/batch_queue.h"
+#include "core/delivery/batch_queue.h"
 #include "core/http_output/format.h"
 
 namespace ph::post {

@@ -6,7 +6,7 @@
 //   after a crash. Delivery is at least once; a server that compares the values stores each event once.
 // - Responses decide about events (core/http_output/answer.h). A refused request is divided until the refused events
 // are found
-//   (core/http_output/sieve.h), first by category. They become dead letters. Later events of the category wait only
+//   (core/delivery/sieve.h), first by category. They become dead letters. Later events of the category wait only
 //   during the ordered phase of the sieve.
 // - After post::kRefusalsMax dead letters without an accepted event, a refusal needs a proof that the server works: it
 //   must have accepted events since it first refused the request. Otherwise a wrong configuration, such as a wrong
@@ -20,7 +20,7 @@
 //   letter. If the server lacks the table of a category, later events of the category follow without this delay, until
 //   the server accepts one.
 //
-// Store: u/post/<name>/<u64 key number>: the boundaries of a batch (core/http_output/batch.h), until its events are
+// Store: u/post/<name>/<u64 key number>: the boundaries of a batch (core/delivery/batch.h), until its events are
 // settled. Memory: for each source, connections + 2 batches and their requests, up to 16 batches that fail, and
 // kHeldBytesMax of batches with refused events.
 #pragma once
@@ -35,7 +35,7 @@
 #include <vector>
 
 #include "core/http_output/answer.h"
-#include "core/http_output/sieve.h"
+#include "core/delivery/sieve.h"
 #include "port/event_source.h"
 #include "port/keyed_store.h"
 #include "port/loop.h"

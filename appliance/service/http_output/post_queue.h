@@ -7,7 +7,7 @@
 #include <set>
 #include <string>
 
-#include "core/http_output/batch_queue.h"
+#include "core/delivery/batch_queue.h"
 #include "core/http_output/format.h"
 #include "port/event_source.h"
 #include "port/loop.h"

@@ -1,4 +1,4 @@
-#include "core/http_output/batch_queue.h"
+#include "core/delivery/batch_queue.h"
 
 #include <algorithm>
 #include <utility>

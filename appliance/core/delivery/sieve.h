@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "base/time.h"
-#include "core/http_output/request.h"
+#include "core/delivery/request.h"
 
 namespace ph::post {
 

@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "core/http_output/batch.h"
+#include "core/delivery/batch.h"
 
 namespace ph::post {
 

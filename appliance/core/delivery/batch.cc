@@ -1,4 +1,4 @@
-#include "core/http_output/batch.h"
+#include "core/delivery/batch.h"
 
 #include <algorithm>
 #include <utility>

@@ -14,7 +14,7 @@
 #include <memory>
 
 #include "base/random.h"
-#include "core/http_output/batch.h"
+#include "core/delivery/batch.h"
 
 namespace ph::post {
 

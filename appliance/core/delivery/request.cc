@@ -1,4 +1,4 @@
-#include "core/http_output/request.h"
+#include "core/delivery/request.h"
 
 #include <fmt/format.h>
 

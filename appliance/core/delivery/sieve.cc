@@ -1,4 +1,4 @@
-#include "core/http_output/sieve.h"
+#include "core/delivery/sieve.h"
 
 #include <algorithm>
 #include <functional>
