@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "service/bridge/mqtt_upstream.h"
+#include "service/events/delivery_driver.h"
 #include "service/http_output/http_upstream.h"
 #include "sim/network.h"
 #include "sim/seeds.h"
@@ -271,8 +272,10 @@ void run_http(uint64_t seed) {
   };
   w.run(
       [&](OutputProcess& p, port::KeyedStore& store) {
-        return std::make_unique<relay::HttpUpstream>(options, p.loop, p.network, store, *p.committer,
-                                                     std::vector<port::EventSource*>{p.source.get()});
+        return std::make_unique<relay::DeliveryDriver>(
+            relay::DeliveryOptions{.name = "peer", .batch_interval = 1s},
+            std::make_unique<relay::HttpUpstream>(options, p.loop, p.network), store, *p.committer,
+            std::vector<port::EventSource*>{p.source.get()});
       },
       [&] { return make(bad_share); });
   ASSERT_TRUE(w.drain([&] { return make(0); })) << "the upstream is stuck";

@@ -1,4 +1,4 @@
-// Batch: events of one source that are posted to an HTTP server and settled together. BatchQueue forms batches, and
+// Batch: events of one source that are sent to a server together. BatchQueue forms batches, and
 // request.h makes requests of them.
 //
 // A batch has a random id, which its requests carry. A server can use the id to drop events that it received before.
@@ -12,6 +12,7 @@
 
 #include <cstdint>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
@@ -41,21 +42,24 @@ struct Part {
   uint64_t first = 0;
   uint64_t last = 0;
   uint64_t filled = 0;  // end of the entries that the batch has
-  uint64_t events = 0;  // without rejected ones
+  uint64_t events = 0;  // without rejected and parked ones
   uint64_t duplicates = 0;
+  uint64_t open = 0;  // events that are still to be sent
 };
 
 struct Batch {
-  std::string id;         // 32 hexadecimal digits
-  uint64_t number = 0;    // of the store entry with the boundaries; 0: there is none
-  WallTime at{};          // of its first event
-  bool restored = false;  // an earlier run may have posted it
-  std::map<StreamId, Part> parts;
-  std::vector<Entry> entries;  // by stream and position, once the batch is complete
-  size_t bytes = 0;            // of the entries
-  uint64_t repeated = 0;       // events that an earlier run may have posted in another batch
+  std::string id;                  // 32 hexadecimal digits
+  uint64_t number = 0;             // of the store entry with the boundaries; 0: there is none
+  WallTime at{};                   // of its first event
+  bool restored = false;           // an earlier run may have posted it
+  std::map<StreamId, Part> parts;  // until they are settled
+  std::vector<Entry> entries;      // by stream and position, once the batch is complete
+  size_t bytes = 0;                // of the entries
+  uint64_t repeated = 0;           // events that an earlier run may have posted in another batch
   bool taken = false;
-  bool finished = false;  // no event of it is to be sent any more
+  size_t source = 0;  // index in its upstream
+  /// Writes that must be durable before an event is sent. Their callbacks may outlive the batch.
+  std::shared_ptr<size_t> waits = std::make_shared<size_t>(0);
 
   bool complete() const;
 };

@@ -1,6 +1,7 @@
 #include "core/delivery/batch_queue.h"
 
 #include <algorithm>
+#include <set>
 #include <utility>
 
 namespace ph::post {
@@ -8,7 +9,24 @@ namespace {
 
 /// Orders the entries in the same way in each run, since requests and times depend on the order.
 void sort_entries(Batch& batch) {
+  if (batch.parts.size() == 1) return;
   std::ranges::stable_sort(batch.entries, {}, [](const Entry& e) { return std::pair(e.stream, e.first); });
+}
+
+/// Frees the events of finished parts. Their entries stay, because the requests of other parts point into the vector.
+void release_finished(Batch& batch) {
+  if (std::ranges::all_of(batch.parts, [](const auto& part) { return part.second.open == 0; })) {
+    batch.entries = std::vector<Entry>();
+    batch.bytes = 0;
+  }
+  for (const auto& [stream, part] : batch.parts) {
+    if (part.open > 0) continue;
+    for (Entry& entry : std::ranges::equal_range(batch.entries, stream, {}, &Entry::stream)) {
+      if (entry.encoded.empty()) break;
+      batch.bytes -= entry.encoded.size();
+      entry = {stream};
+    }
+  }
 }
 
 }  // namespace
@@ -65,8 +83,9 @@ void BatchQueue::add(Entry entry, Instant now) {
   open_->parts.try_emplace(entry.stream, Part{entry.first, entry.first, entry.first});
   open_->parts[entry.stream].last = entry.last;
   if (const auto end = given_up_.find(entry.stream); end != given_up_.end() && !entry.block.gap) {
+    const auto halves = entry.first < end->second && end->second < entry.last ? cut(entry, end->second) : std::nullopt;
     if (entry.first < end->second)
-      open_->repeated += entry.block.events;
+      open_->repeated += (halves ? halves->first : entry).block.events;
     else
       given_up_.erase(end);
   }
@@ -78,7 +97,7 @@ void BatchQueue::put(Batch& batch, Entry entry) {
   part.filled = entry.last;
   if (entry.block.gap) return;
   if (batch.entries.empty() && !batch.restored) batch.at = entry.block.accepted_at;
-  part.events += entry.block.events;
+  part.open = part.events += entry.block.events;
   batch.bytes += entry.encoded.size();
   batch.entries.push_back(std::move(entry));
 }
@@ -128,17 +147,27 @@ Instant BatchQueue::due() const {
   return due;
 }
 
-std::unique_ptr<Batch> BatchQueue::pop_finished() {
-  if (batches_.empty() || !batches_.front()->finished) return nullptr;
-  auto out = std::move(batches_.front());
-  batches_.pop_front();
+BatchQueue::Settled BatchQueue::settle() {
+  Settled out;
+  std::set<StreamId> waiting;
+  for (const auto& batch : batches_) {
+    if (batch->taken) release_finished(*batch);
+    std::erase_if(batch->parts, [&](const auto& part) {
+      if (!batch->taken || part.second.open > 0) waiting.insert(part.first);
+      if (waiting.contains(part.first)) return false;
+      out.parts.emplace_back(part);
+      return true;
+    });
+    if (batch->parts.empty() && batch->number != 0) out.batches.push_back(batch->number);
+  }
+  std::erase_if(batches_, [](const auto& batch) { return batch->parts.empty(); });
   return out;
 }
 
 uint64_t BatchQueue::events() const {
   uint64_t sum = 0;
   const auto add = [&sum](const Batch& batch) {
-    for (const auto& [stream, part] : batch.parts) sum += batch.finished ? 0 : part.events;
+    for (const auto& [stream, part] : batch.parts) sum += part.open;
   };
   for (const auto& batch : batches_) add(*batch);
   if (open_) add(*open_);
@@ -147,7 +176,7 @@ uint64_t BatchQueue::events() const {
 
 uint64_t BatchQueue::bytes() const {
   uint64_t sum = open_ ? open_->bytes : 0;
-  for (const auto& batch : batches_) sum += batch->finished ? 0 : batch->bytes;
+  for (const auto& batch : batches_) sum += batch->bytes;
   return sum;
 }
 

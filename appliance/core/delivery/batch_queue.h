@@ -1,14 +1,15 @@
-// BatchQueue: forms batches of the events of one source, and returns them in order when they are finished, so that the
-// cursor of a stream never passes an event that is still to be sent.
+// BatchQueue: forms batches of the events of one source, and settles each stream in order, so that its
+// cursor never passes an event that is still to be sent.
 //
-// Driver: restore() the stored batches, then add() events while has_room(). take() returns the next batch to post. Set
-// `finished` when no event of it is left to send, and settle the batches that pop_finished() returns.
+// Driver: restore() the stored batches, then add() events while has_room(). take() returns the next batch to post.
+// Reduce Part::open for each event that has its outcome, and call settle().
 //
 // A restored batch is complete when the source has returned its events again. Later batches do not wait for it. If its
 // events do not come within kRefillMax, because their files were deleted, the batch is posted without them. Call
 // extend_refill() while the source has events for which there is no room.
 #pragma once
 
+#include <algorithm>
 #include <deque>
 #include <map>
 #include <memory>
@@ -31,18 +32,28 @@ class BatchQueue {
 
   /// Adds a stored batch behind those before it. Call it before add(). `parts` must be above the settled positions.
   void restore(Batch batch, Instant now);
+  /// Counts the events below `end` as repeated, without forming their batches again.
+  void sent_before(StreamId stream, uint64_t end) { given_up_[stream] = std::max(given_up_[stream], end); }
   bool has_room() const;
+  bool restoring() const { return incomplete_ > 0; }
+  /// Ends the delay of the batch that is being formed.
+  void hurry(Instant now) { opened_at_ = now - delay_; }
   /// Gives the restored batches kRefillMax again. No effect if there is no room because of the oldest of them.
   void extend_refill(Instant now);
   void add(Entry entry, Instant now);
   /// The stream returns no more events.
   void end_stream(StreamId stream);
-  /// Returns a batch to post; null if none is complete. It stays valid until pop_finished() returns it.
+  /// Returns a batch to post; null if none is complete. It stays valid until all of its parts are settled.
   Batch* take(Instant now);
   /// Returns the time at which take() may have a batch without a further event.
   Instant due() const;
-  /// Returns the oldest batch if it is finished; otherwise null.
-  std::unique_ptr<Batch> pop_finished();
+  struct Settled {
+    std::vector<std::pair<StreamId, Part>> parts;  // in order
+    std::vector<uint64_t> batches;                 // numbers of those that have ended
+  };
+  /// Removes the finished parts that wait for no earlier part of their stream.
+  Settled settle();
+  const std::deque<std::unique_ptr<Batch>>& batches() const { return batches_; }
 
   /// Returns the number of batches that are not settled, without restored ones that still wait for their events.
   size_t unsettled() const { return batches_.size() - incomplete_; }

@@ -65,27 +65,42 @@ ByteView Piece::line() const {
   return text;
 }
 
-std::vector<Request> requests_of(const Batch& batch, bool by_category) {
+std::vector<Request> requests_of(const Batch& batch,
+                                 const std::function<std::string(const event::Block&)>& destination_of) {
   std::vector<Request> out;
-  std::map<ByteView, size_t> places;
+  std::map<std::string, size_t> places;
   Times times(batch.at);
   for (const Entry& entry : batch.entries) {
-    const ByteView category = by_category ? ByteView(entry.block.category) : ByteView();
-    const auto [place, fresh] = places.emplace(category, out.size());
-    if (fresh) {
-      Request& request = out.emplace_back();
-      request.category = category;
-      request.id = by_category ? batch.id + "-" + hash_of(category) : batch.id;
-    }
+    const auto [place, fresh] = places.try_emplace(destination_of ? destination_of(entry.block) : "", out.size());
+    if (fresh) out.push_back({place->first.empty() ? batch.id : batch.id + "-" + hash_of(place->first), place->first});
     append(out[place->second], {&entry, 0, entry.text.size(), entry.block.events, times.next(entry)});
   }
+  return out;
+}
+
+Request joined(const std::vector<const Request*>& parts) {
+  Request out;
+  std::set<ByteView> ids;  // a retry may have the parts in another order
+  for (const Request* part : parts) {
+    ids.insert(part->id);
+    for (const Piece& piece : part->pieces) append(out, piece);
+  }
+  for (const ByteView id : ids) out.id += id;
+  out.id = out.id.substr(0, 32) + "-" + hash_of(out.id);
+  return out;
+}
+
+Request extract(Request& from, StreamId stream) {
+  Request out{from.id.substr(0, 32) + "-" + hash_of(from.id + std::to_string(stream.value)), from.destination};
+  const Request all = std::exchange(from, {from.id, from.destination});
+  for (const Piece& piece : all.pieces) append(piece.entry->stream == stream ? out : from, piece);
   return out;
 }
 
 Request slice(const Request& request, uint64_t first, uint64_t last) {
   if (last - first == request.events) return request;
   Request out;
-  out.category = request.category;
+  out.destination = request.destination;
   uint64_t place = 0;
   for (Piece piece : request.pieces) {
     const uint64_t begin = std::exchange(place, place + piece.events);
@@ -123,6 +138,7 @@ std::pair<Request, Request> partition(const Request& request, const std::set<Byt
   for (const Piece& piece : request.pieces)
     append(categories.contains(piece.entry->block.category) ? out.first : out.second, piece);
   for (Request* part : {&out.first, &out.second}) {
+    part->destination = request.destination;
     std::string names = request.id;
     for (const ByteView category : categories_of(*part)) put_sized(names, category);
     part->id = request.id.substr(0, 32) + "-" + hash_of(names);
@@ -133,7 +149,7 @@ std::pair<Request, Request> partition(const Request& request, const std::set<Byt
 Request selection(const Request& request, const std::vector<uint64_t>& places) {
   Request out;
   out.id = request.id;
-  out.category = request.category;
+  out.destination = request.destination;
   uint64_t place = 0;
   auto next = places.begin();
   for_each_event(request, [&](const Piece& one) {
@@ -142,6 +158,13 @@ Request selection(const Request& request, const std::vector<uint64_t>& places) {
     ++next;
   });
   return out;
+}
+
+Request without(const Request& request, const std::vector<uint64_t>& places) {
+  std::vector<uint64_t> others;
+  for (uint64_t place = 0; place < request.events; ++place)
+    if (!std::ranges::binary_search(places, place)) others.push_back(place);
+  return selection(request, others);
 }
 
 RefusedBlock refused_block(const Piece& piece) {

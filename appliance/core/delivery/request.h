@@ -1,9 +1,10 @@
-// Request: events of a batch that are posted together. A batch is one request, or one for each category if the address
-// contains {category}. A server that refuses a request refuses perhaps a single event: the request is then divided,
+// Request: events of a batch that are posted together. A batch has one request for each destination: a topic,
+// table or index. A server that refuses a request refuses perhaps a single event: the request is then divided,
 // until the event is found. Pure.
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <set>
 #include <string>
 #include <utility>
@@ -28,15 +29,20 @@ struct Piece {
 };
 
 struct Request {
-  std::string id;        // the same events have the same id, also after a restart
-  std::string category;  // of all events; empty: the address does not need it
+  std::string id;           // the same events have the same id, also after a restart
+  std::string destination;  // of all events; empty: the server has only one
   std::vector<Piece> pieces;
   uint64_t events = 0;
   size_t bytes = 0;  // of the text
 };
 
 /// Returns the requests of a complete batch, which must outlive them.
-std::vector<Request> requests_of(const Batch& batch, bool by_category);
+std::vector<Request> requests_of(const Batch& batch,
+                                 const std::function<std::string(const event::Block&)>& destination_of = {});
+/// Returns one request with the events of all parts.
+Request joined(const std::vector<const Request*>& parts);
+/// Removes the events of a stream, and returns them with an id of their own.
+Request extract(Request& from, StreamId stream);
 
 /// Returns the events at the places [first, last) of a request, with an id of their own unless these are all.
 Request slice(const Request& request, uint64_t first, uint64_t last);
@@ -51,6 +57,8 @@ std::pair<Request, Request> halves(const Request& request);
 
 /// Returns a request with some of the events, by their ascending places. It keeps its id.
 Request selection(const Request& request, const std::vector<uint64_t>& places);
+/// Returns a request with the other events.
+Request without(const Request& request, const std::vector<uint64_t>& places);
 
 /// An event or several as a block, for the dead letters of their source.
 using RefusedBlock = event::Located;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <functional>
+#include <map>
 #include <utility>
 
 namespace ph::post {
@@ -72,6 +73,29 @@ void Sieve::divide() {
 void Sieve::park(Instant now) {
   parked_.push_back(present_);
   refused(true, now);
+}
+
+void Sieve::remove(std::vector<uint64_t> places) {
+  for (uint64_t& place : places) place += present_.first;
+  request_ = without(request_, places);
+  for (std::deque<Part>* parts : {&parts_, &parked_})
+    for (Part& part : *parts)
+      if (part.first >= present_.last) part = {part.first - places.size(), part.last - places.size()};
+  present_.last -= places.size();
+  good_ = {};
+}
+
+std::vector<Request> Sieve::rest() const {
+  std::map<uint64_t, uint64_t> ranges;
+  for (const std::deque<Part>* parts : {&parts_, &parked_})
+    for (const Part& part : *parts) ranges[part.first] = part.last;
+  std::vector<Request> out;
+  for (auto at = ranges.begin(); at != ranges.end();) {
+    auto [first, last] = *at;
+    while (++at != ranges.end() && at->first == last) last = at->second;
+    out.push_back(slice(request_, first, last));
+  }
+  return out;
 }
 
 std::vector<Piece> Sieve::take_older() {

@@ -35,6 +35,10 @@ class Sieve {
   void park(Instant now);
   /// Removes the parts that are not newer than the present one, a single event, and have its site. Returns them.
   std::vector<Piece> take_older();
+  /// Removes events of the present part that have their outcome, by their ascending places in it.
+  void remove(std::vector<uint64_t> places);
+  /// Returns all parts but the present one, in the order of their events.
+  std::vector<Request> rest() const;
 
   bool empty() const { return parts_.empty() && parked_.empty(); }
   bool only_parked() const { return parts_.empty(); }
@@ -49,7 +53,7 @@ class Sieve {
   };
   void divide();
 
-  const Request request_;
+  Request request_;
   Phase phase_;
   std::deque<Part> parts_;  // in the order of their events until the last phase
   std::deque<Part> parked_;

@@ -24,6 +24,8 @@ constexpr int kClickHouseDataErrors[] = {6,  25,  26,  27,  32,  33,  38,  41,  
 constexpr int kClickHouseBusyErrors[] = {201, 202, 203, 225, 242, 243, 252, 285, 286, 439, 745, 999};
 /// Those for timeouts and the memory limit, which a large request can also cause, ascending.
 constexpr int kClickHouseUnansweredErrors[] = {159, 209, 210, 241, 319};
+/// Those for a missing table or database, a syntax error in the query, and missing rights, ascending.
+constexpr int kClickHouseTableErrors[] = {60, 62, 81, 164, 497};
 constexpr std::string_view kLokiTooOld[] = {"timestamp too old", "entry too far behind", "entry out of order"};
 
 Outcome outcome_of(int status) {
@@ -34,9 +36,11 @@ Outcome outcome_of(int status) {
     case 409:
     case 422:
       return Outcome::refused;
+    case 429:
+      return Outcome::throttled;
+    case 401:
     case 408:
     case 425:
-    case 429:
     case 503:
       return Outcome::busy;
     case 502:
@@ -65,6 +69,7 @@ Outcome clickhouse_outcome(const http::Response& response, Outcome otherwise) {
   if (code == 252 && response.body.contains("Too many partitions")) return Outcome::too_large;  // in one INSERT
   if (std::ranges::binary_search(kClickHouseBusyErrors, code)) return Outcome::busy;
   if (std::ranges::binary_search(kClickHouseUnansweredErrors, code)) return Outcome::unanswered;
+  if (std::ranges::binary_search(kClickHouseTableErrors, code)) return Outcome::denied;
   return response.status == 500 && std::ranges::binary_search(kClickHouseDataErrors, code) ? Outcome::refused
                                                                                            : otherwise;
 }
@@ -99,6 +104,7 @@ void read_item(const json::value& item, uint64_t place, Answer& to) {
   for (const char* key : {"type", "reason"})
     if (const json::value* part = find(error, key); part && part->is_string())
       text += (text.empty() ? "" : ": ") + std::string(part->get_string());
+  if (text.starts_with("index_closed") || text.starts_with("invalid_index_name")) outcome = Outcome::denied;  // 400
   to.faults.push_back({place, outcome, reason_of(code, text)});
 }
 
@@ -122,6 +128,7 @@ void read_bulk(const http::Response& response, uint64_t events, Answer& to) {
   if (errors && errors->is_bool() && !errors->get_bool()) return;
   if (!errors || !items || !items->is_array() || items->get_array().size() != events) {
     to.outcome = Outcome::failed;
+    to.uncertain = events;
     to.reason = "the response is not one of the bulk API: " + reason_of(response.status, response.body);
     return;
   }
@@ -135,7 +142,7 @@ void read_partial_success(const http::Response& response, uint64_t events, Answe
   if (partial.rejected == 0) return;
   to.reason = reason_of(response.status, partial.message);
   if (partial.rejected >= events)
-    to.outcome = Outcome::refused;
+    to.outcome = Outcome::rejected;
   else
     to.discarded = partial.rejected;
 }
@@ -187,12 +194,16 @@ Answer read_answer(Format format, const http::Response& response, uint64_t event
       return {.outcome = Outcome::busy,
               .reason = reason_of(response.status, format == Format::otlp
                                                        ? "a text, not a response of OTLP; check the address"
-                                                       : "a text, not a response of Loki; check the address")};
+                                                       : "a text, not a response of Loki; check the address"),
+              .uncertain = events};
     if (format == Format::elasticsearch) read_bulk(response, events, out);
     if (format == Format::otlp) read_partial_success(response, events, out);
     return out;
   }
   out.outcome = clickhouse_outcome(response, out.outcome);
+  if (format == Format::otlp && out.outcome == Outcome::refused) out.outcome = Outcome::rejected;
+  if (response.status >= 500 && out.outcome != Outcome::refused && out.outcome != Outcome::too_large)
+    out.uncertain = events;
   out.too_old = format == Format::loki && response.status == 400 &&
                 std::ranges::any_of(kLokiTooOld, [&](std::string_view text) { return response.body.contains(text); });
   ByteView text = format == Format::otlp ? otlp_status_message(response.body) : response.body;

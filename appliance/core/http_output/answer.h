@@ -3,13 +3,15 @@
 // | status | outcome |
 // | --- | --- |
 // | 2xx | accepted; with the bulk API of Elasticsearch, the body has a status for each event |
-// | 2xx with a partial success of OTLP | refused if it rejects all events, else accepted: it names no event |
+// | 2xx with a partial success of OTLP | rejected if that concerns all events, else accepted: it names no event |
+// | 400 of OTLP | rejected: the server may have stored the valid events, and its specification forbids a retry |
 // | 413 | too_large: the request is divided |
 // | 400, 409, 422 | refused: the request is divided until the events that the server refuses are found |
 // | 500 with an error code of ClickHouse for unreadable data | refused, because some versions do not send 400 |
-// | 408, 425, 429, 503; an error code of ClickHouse for overload | busy: the same request is sent again later |
+// | 429 | throttled |
+// | 401, 408, 425, 503; an error code of ClickHouse for overload | busy: the same request is sent again later |
 // | 502, 504; no response | unanswered: like busy, but the server may have the events |
-// | 3xx and other 4xx | denied: the address or the login is wrong, or the server lacks a table or index |
+// | 3xx and other 4xx | denied: the address or the rights are wrong, or the server lacks a table or index |
 // | other 5xx | failed: the reason may be the server or one of the events |
 #pragma once
 
@@ -19,32 +21,12 @@
 #include <vector>
 
 #include "codec/http/message.h"
+#include "core/delivery/outcome.h"
 #include "core/http_output/format.h"
 
 namespace ph::post {
 
-enum class Outcome : uint8_t { accepted, too_large, refused, busy, unanswered, denied, failed };
-
-/// An event that the server did not store, although it accepted the request.
-struct EventFault {
-  uint64_t place = 0;  // in the request
-  Outcome outcome = Outcome::failed;
-  std::string reason;
-};
-
-struct Answer {
-  Outcome outcome = Outcome::accepted;
-  std::string reason;  // "HTTP 429 Too Many Requests: ..."
-  std::optional<Duration> retry_after;
-  std::vector<EventFault> faults;  // ascending; only if accepted
-  bool too_old = false;            // Loki has refused events because of their time
-  uint64_t duplicates = 0;         // events that the server had already
-  uint64_t discarded = 0;          // OTLP: events of an accepted request that the server has rejected, for `reason`
-};
-
 inline constexpr Duration kRetryAfterMax = std::chrono::minutes(10);
-/// If a server refuses more events without accepting one, the reason may be the configuration: they are kept.
-inline constexpr size_t kRefusalsMax = 20;
 
 /// `events`: number of events in the request. `now` is for a Retry-After with a date.
 Answer read_answer(Format format, const http::Response& response, uint64_t events, WallTime now);

@@ -5,8 +5,8 @@
 #include <map>
 #include <set>
 
-#include "core/http_output/answer.h"
 #include "core/delivery/batch_queue.h"
+#include "core/http_output/answer.h"
 #include "core/http_output/format.h"
 
 namespace ph::post {
@@ -67,8 +67,11 @@ struct BatchQueueTest : testing::Test {
     Batch* const batch = queue.take(now);
     if (!batch) return {"none"};
     last = batch;
-    auto requests = requests_of(*batch, false);
+    auto requests = requests_of(*batch);
     return requests.empty() ? std::vector<std::string>{} : texts(requests.front());
+  }
+  static void finish(Batch* batch) {
+    for (auto& [stream, part] : batch->parts) part.open = 0;
   }
   Batch* last = nullptr;
 };
@@ -94,11 +97,12 @@ TEST_F(BatchQueueTest, batches_settle_in_their_order) {
   queue.add(lines(1, 2, "b\n"), now);
   Batch* const second = queue.take(now + 1s);
   ASSERT_TRUE(first && second);
-  second->finished = true;
-  EXPECT_EQ(queue.pop_finished(), nullptr) << "the cursor would pass the first one";
-  first->finished = true;
-  EXPECT_EQ(queue.pop_finished()->parts.at(StreamId{1}).last, 2u);
-  EXPECT_EQ(queue.pop_finished()->parts.at(StreamId{1}).last, 4u);
+  finish(second);
+  EXPECT_TRUE(queue.settle().parts.empty()) << "the cursor would pass the first one";
+  finish(first);
+  const auto settled = queue.settle().parts;
+  EXPECT_EQ(settled.at(0).second.last, 2u);
+  EXPECT_EQ(settled.at(1).second.last, 4u);
   EXPECT_EQ(queue.unsettled(), 0u);
 }
 
@@ -124,12 +128,12 @@ TEST_F(BatchQueueTest, a_restored_batch_has_the_same_events_however_they_are_rea
   Batch* const again = second.take(now);
   ASSERT_NE(again, nullptr);
   EXPECT_EQ(again->id, id);
-  EXPECT_EQ(texts(requests_of(*again, false).front()), before);
-  EXPECT_EQ(requests_of(*again, false).front().pieces[0].time_ns, requests_of(*last, false).front().pieces[0].time_ns);
+  EXPECT_EQ(texts(requests_of(*again).front()), before);
+  EXPECT_EQ(requests_of(*again).front().pieces[0].time_ns, requests_of(*last).front().pieces[0].time_ns);
   Batch* const next = second.take(now + 1s);
   ASSERT_NE(next, nullptr);
   EXPECT_NE(next->id, id);
-  EXPECT_THAT(texts(requests_of(*next, false).front()), ElementsAre("newer", "new"));
+  EXPECT_THAT(texts(requests_of(*next).front()), ElementsAre("newer", "new"));
 }
 
 Batch boundaries(const std::string& id, std::map<StreamId, Part> parts) {
@@ -162,8 +166,8 @@ TEST_F(BatchQueueTest, missing_events_delay_only_their_own_batch) {
   Batch* const other = queue.take(now + 1s);
   ASSERT_NE(other, nullptr);
   EXPECT_NE(other->id, "old");
-  other->finished = true;
-  EXPECT_EQ(queue.pop_finished(), nullptr);
+  finish(other);
+  EXPECT_EQ(queue.settle().parts.size(), 1u) << "its stream is not part of the old batch";
   EXPECT_EQ(queue.due(), now + BatchQueue::kRefillMax);
   now += BatchQueue::kRefillMax;
   EXPECT_THAT(take_texts(), ElementsAre("a"));
@@ -184,12 +188,12 @@ TEST_F(BatchQueueTest, all_restored_batches_get_their_events_behind_one_that_fai
     queue.add(lines(1, 2 * i, "a\n"), now);
     EXPECT_THAT(take_texts(), ElementsAre("a"));
     EXPECT_EQ(last->id, std::to_string(i));
-    last->finished = i > 0;
+    if (i > 0) finish(last);
     now += BatchQueue::kRefillMax;  // the server was slow, and the source could not return the next events
     queue.extend_refill(now);
   }
   EXPECT_FALSE(queue.has_room());
-  EXPECT_EQ(queue.pop_finished(), nullptr);
+  EXPECT_TRUE(queue.settle().parts.empty());
 }
 
 TEST_F(BatchQueueTest, missing_events_do_not_block_later_batches_for_ever) {
@@ -199,15 +203,15 @@ TEST_F(BatchQueueTest, missing_events_do_not_block_later_batches_for_ever) {
     now += 1s;
     queue.extend_refill(now);
     EXPECT_THAT(take_texts(), ElementsAre("a"));
-    last->finished = true;
+    finish(last);
   }
   EXPECT_FALSE(queue.has_room());
   now += BatchQueue::kRefillMax;
   queue.extend_refill(now);
   EXPECT_THAT(take_texts(), IsEmpty());
   EXPECT_EQ(last->id, "old");
-  last->finished = true;
-  while (queue.pop_finished()) continue;
+  finish(last);
+  queue.settle();
   EXPECT_TRUE(queue.has_room());
 }
 
@@ -227,10 +231,10 @@ TEST(PostBatch, damaged_boundaries_are_no_batch) {
 }
 
 struct RequestTest : BatchQueueTest {
-  Request request(std::initializer_list<Entry> entries, bool by_category = false) {
+  Request request(std::initializer_list<Entry> entries) {
     for (const Entry& e : entries) queue.add(e, now);
     batch = queue.take(now + 1s);
-    return requests_of(*batch, by_category).front();
+    return requests_of(*batch).front();
   }
   Batch* batch = nullptr;
 };
@@ -266,9 +270,9 @@ TEST_F(RequestTest, each_event_has_a_time_of_its_own) {
 
 TEST_F(RequestTest, an_address_with_the_category_has_a_request_for_each) {
   request({lines(1, 0, "a\n", "one"), lines(1, 2, "b\n", "two"), lines(1, 4, "c\n", "one")});
-  const auto all = requests_of(*batch, true);
+  const auto all = requests_of(*batch, &event::Block::category);
   ASSERT_EQ(all.size(), 2u);
-  EXPECT_EQ(all[0].category, "one");
+  EXPECT_EQ(all[0].destination, "one");
   EXPECT_THAT(texts(all[0]), ElementsAre("a", "c"));
   EXPECT_THAT(texts(all[1]), ElementsAre("b"));
   EXPECT_NE(all[0].id, all[1].id);
@@ -329,8 +333,8 @@ Answer answer(int status, const std::string& body = {}, Format format = Format::
 TEST(PostAnswer, depends_on_the_status) {
   const std::map<int, Outcome> expected = {
       {200, Outcome::accepted},  {204, Outcome::accepted}, {301, Outcome::denied},     {400, Outcome::refused},
-      {401, Outcome::denied},    {404, Outcome::denied},   {413, Outcome::too_large},  {422, Outcome::refused},
-      {429, Outcome::busy},      {500, Outcome::failed},   {502, Outcome::unanswered}, {503, Outcome::busy},
+      {401, Outcome::busy},      {404, Outcome::denied},   {413, Outcome::too_large},  {422, Outcome::refused},
+      {429, Outcome::throttled}, {500, Outcome::failed},   {502, Outcome::unanswered}, {503, Outcome::busy},
       {504, Outcome::unanswered}};
   for (const auto& [status, outcome] : expected) EXPECT_EQ(answer(status).outcome, outcome) << status;
   EXPECT_EQ(answer(429, "slow\tdown\n").reason, "HTTP 429 Too Many Requests: slow\\x09down");
@@ -383,7 +387,7 @@ TEST(PostAnswer, of_the_bulk_api_has_a_result_for_each_event) {
   EXPECT_EQ(mixed.faults[0].outcome, Outcome::refused);
   EXPECT_THAT(mixed.faults[0].reason, HasSubstr("document_parsing_exception: failed to parse field [n]"));
   EXPECT_EQ(mixed.faults[1].place, 2u);
-  EXPECT_EQ(mixed.faults[1].outcome, Outcome::busy);
+  EXPECT_EQ(mixed.faults[1].outcome, Outcome::throttled);
   EXPECT_THAT(answer(200, R"({"took":1,"errors":false})", Format::elasticsearch, 2).faults, IsEmpty());
 }
 

@@ -2,7 +2,27 @@
 
 #include <ctime>
 
+#include "core/settings/http_upstream.h"
+#include "service/events/delivery_driver.h"
+
 namespace ph::relay {
+
+std::unique_ptr<UpstreamOutput> drive(const OutputContext& context, std::unique_ptr<DeliveryProtocol> protocol) {
+  const settings::Upstream& from = context.upstream;
+  DeliveryOptions options{
+      .name = from.name, .window_bytes = from.window_max.value, .request_timeout = from.request_timeout};
+  for (const settings::Route& route : context.settings.routes)
+    if (route.format == settings::MessageFormat::json) options.json_routes.push_back(route.name);
+  options.batch_bytes = std::min(options.batch_bytes, options.window_bytes / 2);
+  if (from.protocol == settings::Protocol::http) {
+    options.window_bytes = SIZE_MAX;  // `connections` is its window
+    options.batch_bytes = from.http->batch_max.value;
+    options.batch_interval = from.http->batch_interval;
+  }
+  if (from.rate.bounded()) options.rate = [rate = from.rate](WallTime now) { return rate.at(local_minute(now)); };
+  return std::make_unique<DeliveryDriver>(std::move(options), std::move(protocol), context.store, context.committer,
+                                          context.sources);
+}
 
 Result<std::vector<UpstreamAddress>> addresses_of(const settings::Upstream& upstream) {
   std::vector<UpstreamAddress> out;

@@ -53,6 +53,10 @@ struct OutputContext {
 /// Opens the output of one protocol. Errors: of the store, net.bad_address.
 using OpenOutput = Result<std::unique_ptr<UpstreamOutput>> (*)(const OutputContext& context);
 
+class DeliveryProtocol;
+/// Returns the output that delivers the events of the upstream with this protocol.
+std::unique_ptr<UpstreamOutput> drive(const OutputContext& context, std::unique_ptr<DeliveryProtocol> protocol);
+
 /// Requires addresses in the form host:port. Errors: net.bad_address.
 Result<std::vector<UpstreamAddress>> addresses_of(const settings::Upstream& upstream);
 

@@ -5,6 +5,7 @@
 #include <gtest/gtest.h>
 
 #include "base/gzip.h"
+#include "service/events/delivery_driver.h"
 #include "support/foreign_server.h"
 #include "support/line_source.h"
 #include "support/manual_loop.h"
@@ -34,11 +35,13 @@ struct HttpUpstreamTest : testing::Test {
   commit::Committer committer{loop, disk, store};
   test::LineSource source;
   HttpUpstreamOptions options{.name = "log", .servers = {{kFirstServer, "/in", false}}};
-  std::unique_ptr<HttpUpstream> upstream;
+  DeliveryOptions delivery{.name = "log", .batch_interval = 1s};
+  std::unique_ptr<DeliveryDriver> upstream;
 
+  std::unique_ptr<HttpUpstream> protocol() { return std::make_unique<HttpUpstream>(options, loop, network); }
   void start() {
-    upstream = std::make_unique<HttpUpstream>(options, loop, network, store, committer,
-                                              std::vector<port::EventSource*>{&source});
+    upstream = std::make_unique<DeliveryDriver>(delivery, protocol(), store, committer,
+                                                std::vector<port::EventSource*>{&source});
     upstream->start();
   }
   void settle(Duration by = 2s) {
@@ -89,7 +92,7 @@ TEST_F(HttpUpstreamTest, posts_lines_together_and_moves_the_cursor) {
   source.add(1, "a", "four");
   settle();
   EXPECT_EQ(server.requests.size(), 2u);
-  EXPECT_EQ(server.connections(), 1u) << "a connection is used again";
+  EXPECT_EQ(server.connections(), 2u) << "after the probe, a connection is used again";
 }
 
 TEST_F(HttpUpstreamTest, sends_nothing_before_the_boundaries_are_on_disk) {
@@ -118,7 +121,7 @@ TEST_F(HttpUpstreamTest, the_same_events_have_the_same_id_after_a_crash) {
   again.open = {{StreamId{1}, 0, 0, 100, {"http"}}};
   again.add(1, "a", "one");
   again.add(1, "a", "two\nthree");  // read in other pieces, and with a new line
-  HttpUpstream second(options, loop, network, store, committer, {&again});
+  DeliveryDriver second(delivery, protocol(), store, committer, {&again});
   second.start();
   settle(4s);
   EXPECT_EQ(server.accepted, "one\ntwo\nthree\n");
@@ -149,7 +152,7 @@ TEST_F(HttpUpstreamTest, batches_behind_a_failing_one_keep_their_ids_after_a_cra
   test::LineSource again;
   again.open = {{StreamId{1}, 0, 0, 100, {"http"}}};
   for (int i = 0; i < 8; ++i) again.add(1, "a", std::to_string(i));
-  HttpUpstream second(options, loop, network, store, committer, {&again});
+  DeliveryDriver second(delivery, protocol(), store, committer, {&again});
   second.start();
   settle(2min);
   EXPECT_EQ(again.delivered, 8u);
@@ -169,7 +172,7 @@ TEST_F(HttpUpstreamTest, events_that_come_too_late_for_their_id_are_possible_dup
   server.respond = [](const http::Request&) { return http::Response{}; };
   test::LineSource again;
   again.open = {{StreamId{1}, 0, 0, 100, {"http"}}};
-  HttpUpstream second(options, loop, network, store, committer, {&again});
+  DeliveryDriver second(delivery, protocol(), store, committer, {&again});
   second.start();
   settle(post::BatchQueue::kRefillMax + 10s);
   again.add(1, "a", "one\ntwo");
@@ -182,9 +185,13 @@ TEST_F(HttpUpstreamTest, events_that_come_too_late_for_their_id_are_possible_dup
 }
 
 TEST_F(HttpUpstreamTest, a_batch_that_never_reached_a_server_is_no_possible_duplicate) {
+  {
+    const PostServer leaving(network, kFirstServer);
+    start();
+    settle();
+  }
   source.add(1, "a", "one");
-  start();
-  settle();
+  settle(3s);
   EXPECT_THAT(receiver().last_error, HasSubstr("refused"));
   EXPECT_EQ(receiver().state, link::ReceiverState::idle);
   upstream->finish();
@@ -198,7 +205,7 @@ TEST_F(HttpUpstreamTest, a_batch_that_never_reached_a_server_is_no_possible_dupl
   test::LineSource again;
   again.open = {{StreamId{1}, 0, 0, 100, {"http"}}};
   again.add(1, "a", "one");
-  HttpUpstream second(options, loop, network, store, committer, {&again});
+  DeliveryDriver second(delivery, protocol(), store, committer, {&again});
   second.start();
   settle();
   EXPECT_EQ(server.accepted, "one\n");
@@ -387,14 +394,15 @@ TEST_F(HttpUpstreamTest, a_missing_table_delays_only_its_own_category) {
     settle(3s);
   }
   EXPECT_GE(source.delivered, 39u);
-  EXPECT_THAT(source.letters, ElementsAre(test::LineSource::Letter{0, 8, "one\ntwo\n"})) << "to be sent again later";
+  EXPECT_THAT(source.letters, IsEmpty());
+  EXPECT_EQ(receiver().pause_reason, "category missing: HTTP 404 Not Found");
   EXPECT_EQ(server.requests.front().target, "/?query=INSERT+INTO+missing");
 }
 
 TEST_F(HttpUpstreamTest, a_category_without_a_table_that_keeps_producing_does_not_stop_the_others) {
   PostServer server(network, kFirstServer);
   options.servers.front().target = "/{category}";
-  options.batch_interval = 10ms;
+  delivery.batch_interval = 10ms;
   server.respond = [](const http::Request& r) { return http::Response{.status = r.target == "/missing" ? 404 : 200}; };
   start();
   for (int i = 0; i < 100; ++i) {  // many batches before the first one has failed often enough
@@ -407,25 +415,11 @@ TEST_F(HttpUpstreamTest, a_category_without_a_table_that_keeps_producing_does_no
     settle(5s);
   }
   EXPECT_EQ(source.delivered, 300u);
-  std::string letters;
-  for (const test::LineSource::Letter& letter : source.letters) letters += letter.payload;
-  EXPECT_EQ(letters.size(), 200u) << "each line of the other category once";
-  EXPECT_EQ(source.settled_at[1], 200u);
-  const auto add_both = [this] {
-    source.add(1, "missing", "late");
-    source.add(2, "there", "y");
-    settle(5s);
-  };
-  add_both();
-  EXPECT_EQ(source.letters.back().payload, "late\n") << "without the delay of the first ones";
-  EXPECT_EQ(source.settled_at[1], 205u);
-  const size_t before = source.letters.size();
   server.respond = [](const http::Request&) { return http::Response{}; };  // the table is created
-  add_both();
-  server.respond = [](const http::Request& r) { return http::Response{.status = r.target == "/missing" ? 404 : 200}; };
-  add_both();
-  EXPECT_EQ(source.letters.size(), before) << "a new fault may be short";
-  EXPECT_EQ(source.settled_at[1], 210u);
+  settle(20s);
+  EXPECT_THAT(source.letters, IsEmpty());
+  EXPECT_EQ(std::ranges::count(server.accepted, 'x'), 100);
+  EXPECT_EQ(source.settled_at[1], 200u);
 }
 
 TEST_F(HttpUpstreamTest, the_lines_around_a_stack_trace_keep_their_order) {
@@ -444,8 +438,8 @@ TEST_F(HttpUpstreamTest, the_lines_around_a_stack_trace_keep_their_order) {
 TEST_F(HttpUpstreamTest, a_long_run_of_refused_lines_delays_later_ones_shortly_and_other_categories_not_at_all) {
   PostServer server(network, kFirstServer);
   server.respond = refuse_bad;
-  options.batch_bytes = 32UL * 1024;
-  options.batch_interval = 100ms;
+  delivery.batch_bytes = 32UL * 1024;
+  delivery.batch_interval = 100ms;
   for (int i = 0; i < 10; ++i) source.add(1, "a", lines("bad", 1000) + (i == 9 ? "\ngood" : ""));
   source.add(2, "b", "other");
   start();

@@ -52,11 +52,7 @@ Result<HttpUpstreamOptions> http_upstream_options(const settings::Settings& sett
   }
   out.authorization = authorization(from.login, read_secret);
   out.node = settings.node.name;
-  for (const settings::Route& route : settings.routes)
-    if (route.format == settings::MessageFormat::json) out.json_routes.push_back(route.name);
   out.connections = from.connections;
-  out.batch_bytes = from.http->batch_max.value;
-  out.batch_interval = from.http->batch_interval;
   out.connect_timeout = from.connect_timeout;
   out.proxy = proxy_of(from);
   out.request_timeout = from.request_timeout;
@@ -71,8 +67,7 @@ Result<std::unique_ptr<UpstreamOutput>> open_http_output(const OutputContext& co
   PH_ASSIGN(HttpUpstreamOptions options, http_upstream_options(context.settings, from, context.read_secret));
   options.tls = context.tls;
   options.body.self = context.self;
-  return std::make_unique<HttpUpstream>(std::move(options), context.loop, context.network, context.store,
-                                        context.committer, context.sources);
+  return drive(context, std::make_unique<HttpUpstream>(std::move(options), context.loop, context.network));
 }
 
 }  // namespace ph::relay

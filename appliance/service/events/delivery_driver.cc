@@ -1,0 +1,409 @@
+#include "service/events/delivery_driver.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <set>
+#include <utility>
+
+#include "base/backoff.h"
+#include "base/guarded.h"
+#include "base/log.h"
+
+namespace ph::relay {
+namespace {
+
+/// Size of the failing batches of a source beside which others are sent.
+constexpr size_t kFailingBytes = 32UL * 1024 * 1024;
+/// New events wait in memory for so many parked bytes. Otherwise a queue with steady input would never end.
+constexpr size_t kCatchUpBytes = 4UL * 1024 * 1024;
+constexpr size_t kLanesKept = 4096;  // with more, lanes without events forget their faults
+
+/// The batches of a source that use its window.
+struct WindowUse {
+  std::set<const post::Batch*> active, failing;
+  size_t bytes = 0;
+  std::optional<bool> proof_needed;  // by the oldest request in doubt
+};
+
+}  // namespace
+
+DeliveryDriver::DeliveryDriver(DeliveryOptions options, std::unique_ptr<DeliveryProtocol> protocol,
+                               port::KeyedStore& store, commit::Committer& committer,
+                               std::vector<port::EventSource*> sources)
+    : options_(std::move(options)),
+      protocol_(std::move(protocol)),
+      loop_(protocol_->loop),
+      store_(store),
+      committer_(committer),
+      sources_(std::move(sources)),
+      context_{protocol_->traits.order, loop_.random(),
+               [this](post::Batch& batch, const post::Piece& piece, const std::string& reason) {
+                 queues_[batch.source]->reject(batch, piece, reason);
+               },
+               options_.request_timeout},
+      timer_(loop_.make_timer()) {
+  protocol_->wake = [this] { soon(); };
+}
+
+void DeliveryDriver::start() {
+  stopped_ = false;
+  for (port::EventSource* source : sources_)
+    queues_.push_back(std::make_unique<DeliveryQueue>(options_, *protocol_, *source, obsolete_));
+  restore();
+  soon();
+}
+
+/// Continues with the batches of an earlier run that are not settled.
+void DeliveryDriver::restore() {
+  std::vector<port::OpenStream> all;
+  std::map<StreamId, std::pair<DeliveryQueue*, uint64_t>> open;  // with the settled position
+  for (const auto& queue : queues_)
+    for (const port::OpenStream& stream : queue->source().open_streams()) {
+      if (queue->source().wants_far()) queue->source().far_advanced(stream.stream, stream.settled);
+      open[stream.stream] = {queue.get(), stream.settled};
+      all.push_back(stream);
+    }
+  for (const auto& [stream, end] : protocol_->load(store_, all, obsolete_))
+    open.at(stream).first->batches().sent_before(stream, end);
+  const std::string prefix = post_prefix(options_.name);
+  const auto scanned = store_.scan(prefix, [&](ByteView at, ByteView value) {
+    if (at.size() != prefix.size() + 8) return true;
+    post::Batch batch = post::decode_batch(value).value_or(post::Batch());
+    batch.number = last_batch_ = load_key(at.data() + prefix.size());
+    DeliveryQueue* queue = nullptr;
+    for (auto& [stream, part] : batch.parts) {
+      const auto found = open.find(stream);
+      const uint64_t settled = found == open.end() ? part.last : std::min(found->second.second, part.last);
+      part.first = part.filled = std::max(part.first, settled);
+      if (settled < part.last) queue = found->second.first;
+    }
+    std::erase_if(batch.parts, [](const auto& entry) { return entry.second.first == entry.second.last; });
+    if (queue)
+      queue->restore(std::move(batch));
+    else
+      obsolete_.remove(std::string(at));
+    return true;
+  });
+  // Without its bounds, a batch is sent again with another id.
+  if (!scanned)
+    log_warn(protocol_->traits.name + "_upstream_batches_unreadable",
+             {{"upstream", options_.name}, {"error", scanned.error().to_string()}});
+}
+
+void DeliveryDriver::stop() {
+  if (std::exchange(stopped_, true)) return;
+  timer_->cancel();
+  protocol_->stop();
+  read_answers();
+  for (const auto& [number, call] : std::exchange(calls_, {}))
+    for (const auto& [lane, post] : call.posts) queues_[post->batch->source]->note_sent(post->request);
+  for (const auto& queue : queues_) queue->stop();
+  ending_ = !obsolete_.empty();
+  if (ending_) committer_.request_alone(std::exchange(obsolete_, {}), guarded(token_, [this] { ending_ = false; }));
+}
+
+// --- each turn
+
+void DeliveryDriver::soon() {
+  if (stopped_ || std::exchange(pump_posted_, true)) return;
+  loop_.post(guarded(token_, [this] {
+    if (!stopped_) pump();
+  }));
+}
+
+void DeliveryDriver::pump() {
+  const Instant now = loop_.now();
+  read_answers();
+  pump_posted_ = false;
+  Instant due = Instant::max();
+  if (options_.rate(loop_.wall_now()) == 0U) {  // a pause in the schedule
+    due = now + 10s;
+  } else if (!finishing_) {
+    DeliveryQueue::Wanted wanted;
+    if (tend_lanes())
+      wanted = [this, now](const std::string& destination) {
+        const auto lane = lanes_.find(destination);
+        return lane == lanes_.end() || lane->second.wants_events(now);
+      };
+    dispatch();
+    const std::vector<bool> room = rooms();
+    for (size_t source = 0; source < queues_.size(); ++source) {
+      DeliveryQueue& queue = *queues_[source];
+      if (queue.pull(wanted)) soon();
+      if (post::Batch* const batch = room[source] ? queue.take() : nullptr) begin(source, *batch);
+      queue.settle();
+      due = std::min(due, queue.due(room[source]));
+    }
+  }
+  const bool busy = std::ranges::any_of(lanes_, [](const auto& lane) { return !lane.second.empty(); });
+  due = std::min(due, protocol_->tend(busy));
+  for (const auto& [destination, lane] : lanes_) due = std::min(due, lane.due(now));
+  for (const DeliveryProtocol::Server& server : protocol_->servers)
+    if (server.not_before > now) due = std::min(due, server.not_before);
+  if (rate_allows_at_ > now) due = std::min(due, rate_allows_at_);
+  if (due != Instant::max()) timer_->start(std::max<Duration>(due - now, 1ms), [this] { soon(); });
+}
+
+/// Returns true if a lane is blocked.
+bool DeliveryDriver::tend_lanes() {
+  const Instant now = loop_.now();
+  std::erase_if(lanes_, [this](const auto& lane) {
+    return lane.second.empty() && (lane.second.healthy() || lanes_.size() > kLanesKept);
+  });
+  bool blocked = false;
+  for (auto& [destination, lane] : lanes_) {
+    if (!destination.empty() && !lane.empty()) park(destination, lane);
+    lane.hold_back();
+    blocked |= lane.blocked(now);
+  }
+  return blocked;
+}
+
+/// Moves the events of a blocked destination out of their spool, and keeps later events behind parked ones.
+void DeliveryDriver::park(const std::string& destination, post::Lane& lane) {
+  const Instant now = loop_.now();
+  const auto crowded = [](const auto& queue) {
+    return queue->batches().unsettled() >= post::BatchQueue::kUnsettledMax / 4 ||
+           queue->batches().bytes() >= kHeldBytesMax / 2;
+  };
+  const bool blocked = lane.blocked(now);
+  // A request in flight could fail after later events have been parked, so the first ones all leave together.
+  const bool begins =
+      blocked && lane.in_flight() == 0 && (lane.wants_parking(now) || std::ranges::any_of(queues_, crowded));
+  lane.offer(begins, [&](post::Post& post) {
+    const auto& queue = queues_[post.batch->source];
+    const auto parked = queue->source().parked(destination);
+    post.behind_parked = parked && parked->stream != post.stream();
+    if (!(parked ? post.behind_parked && (blocked || parked->bytes > kCatchUpBytes || crowded(queue)) : begins))
+      return false;
+    if (!queue->park(*post.batch, post.request)) return false;
+    if (!parked)
+      log_warn("events_parked",
+               {{"upstream", options_.name}, {"route", queue->source().route()}, {"destination", destination}});
+    return true;
+  });
+}
+
+/// Returns for each source whether it has room for another batch: one more than can be sent, beside failing ones,
+/// because only accepted requests prove that the server works. If there are many failing ones, or many batches behind
+/// them, the last room is for such proofs.
+std::vector<bool> DeliveryDriver::rooms() {
+  std::vector<WindowUse> uses(queues_.size());
+  const Instant now = loop_.now();
+  for (const auto& [destination, lane] : lanes_) {
+    if (lane.blocked(now)) continue;
+    for (const post::Post& post : lane.posts()) {
+      if (post.passable || post.refused_at || (post.sifting && !post.suspect)) continue;
+      WindowUse& use = uses[post.batch->source];
+      if ((post.suspect ? use.failing : use.active).insert(post.batch).second && !post.suspect)
+        use.bytes += post.batch->bytes;
+      if (!use.proof_needed && post::Lane::in_doubt(post)) use.proof_needed = lane.lacks_proof(post);
+    }
+  }
+  const size_t batches = protocol_->traits.batches;
+  const size_t most = batches + std::clamp<size_t>(kFailingBytes / options_.batch_bytes, 4, 16);
+  std::vector<bool> out;
+  for (WindowUse& use : uses) {
+    const post::BatchQueue& queue = queues_[out.size()]->batches();
+    for (const post::Batch* batch : use.active) use.failing.erase(batch);
+    const bool full = use.bytes >= options_.window_bytes || use.failing.size() >= most ||
+                      queue.bytes() >= use.bytes + kHeldBytesMax + (2 + use.failing.size()) * options_.batch_bytes;
+    const bool scarce = use.failing.size() >= most / 2 || queue.unsettled() >= post::BatchQueue::kUnsettledMax / 2;
+    out.push_back(
+        !full && (use.proof_needed && scarce ? use.active.empty() && *use.proof_needed : use.active.size() <= batches));
+  }
+  return out;
+}
+
+/// Gives the events of a batch to their lanes. They leave when its bounds and its possible duplicates are on disk.
+void DeliveryDriver::begin(size_t source, post::Batch& batch) {
+  DeliveryQueue& queue = *queues_[source];
+  batch.source = source;
+  uint64_t events = 0;
+  for (const auto& [stream, part] : batch.parts) events += part.events;
+  const uint64_t repeated = batch.restored ? events : batch.repeated;
+  port::WriteBatch entries = std::exchange(obsolete_, {});
+  for (post::Request& request :
+       post::requests_of(batch, [this](const event::Block& block) { return protocol_->destination_of(block); })) {
+    protocol_->prepare(request.destination, entries);
+    post::Lane& lane = lanes_.try_emplace(request.destination, context_, !request.destination.empty()).first->second;
+    const auto add = [&](post::Request part) {
+      if (part.events > 0) lane.add(batch, std::move(part), repeated == events, loop_.now());
+    };
+    if (const auto parked = queue.source().parked(request.destination)) add(post::extract(request, parked->stream));
+    while (context_.order == post::Order::stream && request.events > 0)
+      add(post::extract(request, request.pieces.front().entry->stream));
+    add(std::move(request));
+  }
+  if (queue.use_streams(batch)) queue.source().persist_now(waited(batch));
+  if (repeated > 0) queue.source().rerouted_unasked(repeated, waited(batch));
+  if (!batch.restored) {
+    batch.number = ++last_batch_;
+    entries.put(post_key(options_.name, batch.number), post::encode(batch));
+  }
+  if (!entries.empty()) committer_.request_alone(std::move(entries), waited(batch));
+  soon();
+}
+
+/// Returns the callback of a write for which the requests of a batch wait.
+port::Task DeliveryDriver::waited(post::Batch& batch) {
+  ++*batch.waits;
+  return guarded(token_, [this, waits = batch.waits] {
+    --*waits;
+    soon();
+  });
+}
+
+// --- to and from the servers
+
+void DeliveryDriver::dispatch() {
+  const Instant now = loop_.now();
+  auto at = lanes_.upper_bound(last_served_);
+  // An answer that has come at once may hold the next request.
+  for (size_t idle = 0; idle < lanes_.size() && rate_allows_at_ <= now && answers_.empty(); ++at) {
+    if (at == lanes_.end()) at = lanes_.begin();
+    auto& [destination, lane] = *at;
+    ++idle;
+    if (lane.empty()) continue;
+    const auto server = protocol_->free_server(lane.first_server);
+    if (!server) return;
+    post::Post* const post = lane.next(now, last_call_ + 1, protocol_->serial(destination), false);
+    if (!post) continue;
+    idle = 0;
+    send(at, *post, *server);
+  }
+}
+
+void DeliveryDriver::send(Lanes::iterator lane, post::Post& first, size_t server) {
+  const Instant now = loop_.now();
+  const DeliveryProtocol::Traits& traits = protocol_->traits;
+  const uint64_t number = ++last_call_;
+  Call& call = calls_.try_emplace(number, server).first->second;
+  std::vector<const post::Request*> parts;
+  const auto add = [&](post::Post& post) {
+    lane->second.sent(post, number, now);
+    lane->second.server = server;
+    last_served_ = lane->first;
+    call.posts.emplace_back(&lane->second, &post);
+    call.bytes += post.request.bytes;
+    parts.push_back(&post.request);
+  };
+  add(first);
+  const bool combines = traits.combined_bytes > 0 && !first.alone && lane->second.combines();
+  for (size_t left = combines ? lanes_.size() : 0; left > 0; --left) {
+    while (post::Post* const post = lane->second.next(now, number, protocol_->serial(lane->first), true)) {
+      if (call.bytes + post->request.bytes > std::min(traits.combined_bytes, context_.request_max) ||
+          (traits.sends_ids && post->batch != first.batch))
+        break;
+      add(*post);
+    }
+    if (++lane == lanes_.end()) lane = lanes_.begin();
+  }
+  if (combines) {
+    call.combined = post::joined(parts);
+    if (call.combined.pieces.size() == first.batch->entries.size()) call.combined.id = first.batch->id;
+  }
+  if (const uint64_t rate = options_.rate(loop_.wall_now()).value_or(0))
+    rate_allows_at_ = std::max(rate_allows_at_, now - 1s) + std::chrono::microseconds(call.bytes * 1'000'000 / rate);
+  protocol_->send(combines ? call.combined : first.request, server, [this, number](post::Answer answer) {
+    answers_.emplace_back(number, std::move(answer));
+    soon();
+  });
+}
+
+void DeliveryDriver::read_answers() {
+  for (auto& [number, answer] : std::exchange(answers_, {})) {
+    auto call = calls_.extract(number);
+    PH_ASSERT(!call.empty(), "a request has one answer");
+    answered(call.mapped(), std::move(answer));
+  }
+  for (const auto& queue : queues_) queue->settle();
+}
+
+void DeliveryDriver::answered(Call& call, post::Answer answer) {
+  using enum post::Outcome;
+  PH_ASSERT(call.posts.size() == 1 || answer.faults.empty(), "a protocol that combines requests names no events");
+  const post::Outcome outcome = answer.outcome;
+  const bool reached = answer.uncertain > 0 || !answer.faults.empty() || outcome == accepted || outcome == refused ||
+                       outcome == rejected;
+  // Only separate requests can show which destination is the reason.
+  const bool separates = call.posts.size() > 1 && (outcome == denied || outcome == refused || outcome == too_large);
+  if (separates) answer.outcome = busy;
+  // One delay for all parts, so that they form the same request again.
+  const Duration delay = outcome == accepted && answer.faults.empty()
+                             ? Duration()
+                             : Backoff().delay(call.posts.front().second->failures + 1, loop_.random());
+  auto verdict = post::Lane::Verdict::none;
+  for (const auto& [lane, post] : call.posts) {
+    DeliveryQueue& queue = *queues_[post->batch->source];
+    if (reached) queue.note_sent(post->request);
+    if (answer.uncertain > 0 && !post->counted) {
+      post->counted = answer.uncertain >= post->request.events;
+      queue.source().rerouted_unasked(std::min(answer.uncertain, post->request.events), waited(*post->batch));
+    }
+    post->alone |= separates;
+    verdict = lane->answered(*post, answer, delay, loop_.now());
+    if (verdict == post::Lane::Verdict::denies) lane->first_server = (call.server + 1) % protocol_->servers.size();
+  }
+  if (!separates) judge_server(call.server, verdict, answer);
+}
+
+void DeliveryDriver::judge_server(size_t index, post::Lane::Verdict verdict, const post::Answer& answer) {
+  using enum post::Lane::Verdict;
+  DeliveryProtocol::Server& server = protocol_->servers[index];
+  const std::string& reason =
+      answer.reason.empty() && !answer.faults.empty() ? answer.faults.front().reason : answer.reason;
+  if (verdict == works) protocol_->server_works(index);
+  // Requests that were in flight together fail together, and count once.
+  if (verdict == fails && (server.not_before <= loop_.now() || answer.retry_after))
+    protocol_->server_failed(index, reason, answer.retry_after.value_or(Duration::zero()));
+  if (verdict != denies && verdict != refuses_all) return;
+  // No back-off follows, because other events may be good ones.
+  if (verdict == refuses_all && server.failures_in_row == 0) protocol_->server_failed(index, reason);
+  if (verdict == refuses_all && protocol_->servers.size() > 1)
+    server.not_before = loop_.now() + 2 * post::Lane::kUnprovenInterval;  // the next server may accept the events
+  server.ready = verdict == denies;
+  server.last_error = reason;
+}
+
+// --- status
+
+UpstreamStatus DeliveryDriver::status() const {
+  UpstreamStatus out{.name = options_.name};
+  for (const auto& queue : queues_) {
+    out.unacked_events += queue->batches().events();
+    out.unacked_bytes += queue->batches().bytes();
+  }
+  for (const DeliveryProtocol::Server& server : protocol_->servers)
+    out.receivers.push_back({.address = server.address,
+                             .state = server.ready ? link::ReceiverState::ready : link::ReceiverState::idle,
+                             .last_error = server.last_error,
+                             .connects = server.attempts,
+                             .failures = server.failures});
+  out.peers.resize(out.receivers.size());
+  for (const auto& [number, call] : calls_) {
+    out.receivers[call.server].in_flight_batches += call.posts.size();
+    out.receivers[call.server].in_flight_bytes += call.bytes;
+  }
+  constexpr uint64_t kNamedMax = 3;
+  for (const auto& [destination, lane] : lanes_) {
+    const std::string trouble = lane.trouble(loop_.now());
+    link::ReceiverStatus& receiver = out.receivers[lane.server];
+    if (trouble.empty() || ++receiver.held_streams > kNamedMax + 1) continue;
+    if (receiver.held_streams > 1) receiver.pause_reason += "; ";
+    receiver.pause_reason += receiver.held_streams > kNamedMax ? "and others"
+                             : destination.empty()
+                                 ? trouble
+                                 : fmt::format("{} {}: {}", protocol_->traits.destination, destination, trouble);
+  }
+  protocol_->add_status(out);
+  return out;
+}
+
+void DeliveryDriver::add_conditions(const UpstreamStatus& now, Conditions& to) const {
+  UpstreamOutput::add_conditions(now, to);
+  protocol_->add_conditions(to);
+}
+
+}  // namespace ph::relay

@@ -1,0 +1,81 @@
+// DeliveryDriver: delivers the events of an upstream with any DeliveryProtocol, at least once. It owns the windows, the
+// writes before a request, the parking of blocked destinations, the rate, and the health of the servers. Event plane's
+// loop. core/delivery/docs/README.md describes the design.
+//
+// Memory, for each source: the window, two batches, and kHeldBytesMax of failing and refused events.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "service/events/delivery_queue.h"
+#include "store/commit/committer.h"
+
+namespace ph::relay {
+
+class DeliveryDriver final : public UpstreamOutput {
+ public:
+  static constexpr size_t kHeldBytesMax = 64UL * 1024 * 1024;
+
+  DeliveryDriver(DeliveryOptions options, std::unique_ptr<DeliveryProtocol> protocol, port::KeyedStore& store,
+                 commit::Committer& committer, std::vector<port::EventSource*> sources);
+  void start() override;
+  void finish() override { finishing_ = true; }
+  bool drained() const override { return calls_.empty() || !protocol_->reachable(); }
+  void stop() override;
+  bool settling() const override { return ending_; }
+  UpstreamStatus status() const override;
+  std::vector<MetricValue> metrics() const override { return protocol_->metrics(); }
+  void add_conditions(const UpstreamStatus& now, Conditions& to) const override;
+
+ private:
+  /// A request in flight.
+  struct Call {
+    size_t server = 0;
+    std::vector<std::pair<post::Lane*, post::Post*>> posts;
+    post::Request combined;
+    size_t bytes = 0;
+  };
+  using Lanes = std::map<std::string, post::Lane>;  // by destination
+
+  void restore();
+  void soon();
+  void pump();
+  void read_answers();
+  void answered(Call& call, post::Answer answer);
+  void judge_server(size_t index, post::Lane::Verdict verdict, const post::Answer& answer);
+  bool tend_lanes();
+  void park(const std::string& destination, post::Lane& lane);
+  std::vector<bool> rooms();
+  void begin(size_t source, post::Batch& batch);
+  port::Task waited(post::Batch& batch);
+  void dispatch();
+  void send(Lanes::iterator lane, post::Post& first, size_t server);
+
+  const DeliveryOptions options_;
+  const std::unique_ptr<DeliveryProtocol> protocol_;
+  port::Loop& loop_;
+  port::KeyedStore& store_;
+  commit::Committer& committer_;
+  const std::vector<port::EventSource*> sources_;
+  port::WriteBatch obsolete_;  // removes store entries with the next write
+  std::vector<std::unique_ptr<DeliveryQueue>> queues_;
+  post::LaneContext context_;
+  Lanes lanes_;
+  std::string last_served_;  // lanes take turns
+  std::map<uint64_t, Call> calls_;
+  std::vector<std::pair<uint64_t, post::Answer>> answers_;  // until the next turn
+  uint64_t last_call_ = 0;
+  uint64_t last_batch_ = 0;
+  Instant rate_allows_at_{};
+  std::unique_ptr<port::Timer> timer_;
+  bool pump_posted_ = false;
+  bool finishing_ = false;
+  bool stopped_ = true;
+  bool ending_ = false;
+  const std::shared_ptr<void> token_ = std::make_shared<bool>();
+};
+
+}  // namespace ph::relay

@@ -1,0 +1,31 @@
+#include "service/events/delivery_protocol.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/backoff.h"
+#include "base/log.h"
+
+namespace ph::relay {
+
+void DeliveryProtocol::server_failed(size_t index, const std::string& reason, Duration wait) {
+  constexpr unsigned kTolerated = 2;  // a single request may be the reason
+  Server& server = servers[index];
+  ++server.failures;
+  if (++server.failures_in_row > kTolerated) server.ready = false;
+  server.not_before = loop.now() + std::max(wait, Backoff().delay(server.failures_in_row, loop.random()));
+  if (server.failures_in_row == 1 || reason != server.last_error)
+    log_warn(traits.failure_log, {{"upstream", name}, {"address", server.address}, {"reason", reason}});
+  server.last_error = reason;
+  wake();
+}
+
+void DeliveryProtocol::server_works(size_t index) {
+  Server& server = servers[index];
+  if (!std::exchange(server.ready, true))
+    log_info(traits.name + "_upstream_ready", {{"upstream", name}, {"address", server.address}});
+  server.failures_in_row = 0;
+  server.not_before = {};
+}
+
+}  // namespace ph::relay

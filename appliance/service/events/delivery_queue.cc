@@ -1,0 +1,242 @@
+#include "service/events/delivery_queue.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/coding.h"
+#include "base/guarded.h"
+#include "service/events/packed.h"
+#include "store/chunk/message_line.h"
+
+namespace ph::relay {
+namespace {
+
+constexpr size_t kPullBytes = 256UL * 1024;
+constexpr int kPullsPerTurn = 16;           // so that the loop serves its sockets between
+constexpr Duration kInMemoryInterval = 1s;  // a batch with a longer interval accumulates on disk
+
+}  // namespace
+
+std::string post_prefix(std::string_view upstream) {
+  return "u/post/" + std::string(upstream) + "/";
+}
+
+std::string post_key(std::string_view upstream, uint64_t number) {
+  std::string out = post_prefix(upstream);
+  put_key(out, number);
+  return out;
+}
+
+DeliveryQueue::DeliveryQueue(const DeliveryOptions& options, DeliveryProtocol& protocol, port::EventSource& source,
+                             port::WriteBatch& obsolete)
+    : options_(options),
+      protocol_(protocol),
+      source_(source),
+      obsolete_(obsolete),
+      json_(std::ranges::count(options.json_routes, source.route()) > 0),
+      batches_(options.batch_bytes, options.batch_interval, protocol.loop.random()) {
+  source_.on_ready([this] {
+    has_more_ = true;
+    protocol_.wake();
+  });
+  source_.on_closed([this](StreamId stream) {
+    streams_.erase(stream);
+    paused_.erase(stream);
+    batches_.end_stream(stream);
+    protocol_.wake();
+  });
+}
+
+DeliveryQueue::~DeliveryQueue() {
+  source_.on_ready([] {});
+  source_.on_closed([](StreamId) {});
+}
+
+void DeliveryQueue::restore(post::Batch batch) {
+  for (const auto& [stream, part] : batch.parts) {
+    streams_[stream].unsent = std::max(streams_[stream].unsent, part.last);
+    if (!protocol_.traits.sends_ids) batches_.sent_before(stream, part.last);
+  }
+  if (protocol_.traits.sends_ids) batches_.restore(std::move(batch), protocol_.loop.now());
+}
+
+bool DeliveryQueue::pull(const Wanted& wanted) {
+  std::erase_if(paused_, [&](const auto& stream) {
+    if (wanted && !wanted(stream.second)) return false;
+    source_.resume(stream.first);
+    return has_more_ = true;
+  });
+  if (stalled_) batches_.extend_refill(protocol_.loop.now());
+  if (accumulates()) return false;
+  for (int pulls = 0; pulls < kPullsPerTurn; ++pulls) {
+    stalled_ = has_more_ && !(protocol_.reachable() && batches_.has_room());
+    if (stalled_ || !has_more_) return pulls > 0;
+    const auto batch = source_.next(std::min(kPullBytes, options_.batch_bytes));
+    has_more_ = batch.has_value();
+    if (!batch) return false;
+    if (!wanted || !pauses(*batch, wanted)) unpack(*batch);
+  }
+  return true;
+}
+
+/// Returns true while the events of a large batch stay on disk, where they need no memory and new filters reach them.
+bool DeliveryQueue::accumulates() {
+  const Instant now = protocol_.loop.now();
+  if (options_.batch_interval <= kInMemoryInterval || batches_.restoring()) return false;
+  if (!has_more_ && batches_.due() == Instant::max()) {
+    accumulation_.reset();
+    return false;
+  }
+  Accumulation& next = accumulation_ ? *accumulation_ : accumulation_.emplace(now);
+  if (now - next.checked_at < kInMemoryInterval) return !next.reading;
+  const port::TargetCounters counters = source_.counters();
+  const uint64_t bytes = counters.queued_bytes + counters.unread_bytes;
+  next.checked_at = now;
+  next.overdue = now - next.since >= options_.batch_interval || (now > next.since && source_.publisher_waits());
+  next.reading |= next.overdue || bytes == 0 || bytes >= options_.batch_bytes;
+  return !next.reading;
+}
+
+/// Returns the batch to its source if its stream has one destination, and that wants no events.
+bool DeliveryQueue::pauses(const port::Batch& batch, const Wanted& wanted) {
+  std::optional<std::string> destination;
+  for_each_block(batch.packed, batch.first, batch.last, [&](uint64_t, uint64_t, const Slice& encoded) {
+    if (destination) return;
+    if (const auto block = event::decode(encoded); block && !block->gap) destination = protocol_.destination_of(*block);
+  });
+  if (!destination || wanted(*destination) || !source_.take_back(batch.stream, batch.first)) return false;
+  paused_[batch.stream] = std::move(*destination);
+  return true;
+}
+
+void DeliveryQueue::unpack(const port::Batch& batch) {
+  streams_.try_emplace(batch.stream, batch.first);
+  const Instant now = protocol_.loop.now();
+  for_each_block(batch.packed, batch.first, batch.last, [&](uint64_t first, uint64_t last, const Slice& encoded) {
+    post::Entry entry{batch.stream, first, last, encoded, {}, {}};
+    auto block = event::decode(encoded);
+    if (block)
+      entry.block = std::move(*block);
+    else
+      source_.rejected(batch.stream, first, last, encoded, block.error().to_string());
+    if (entry.block.events == 0) entry.block.gap = true;
+    if (entry.block.gap || entry.block.kind == event::BlockKind::lines) {
+      entry.text = entry.block.payload;
+    } else if (json_) {
+      const Slice line(chunk::to_json_line(entry.block));
+      entry.text = line.sub(0, line.size() - 1);
+    } else {
+      entry.text = protocol_.text_of(entry.block);
+    }
+    batches_.add(std::move(entry), now);
+  });
+}
+
+post::Batch* DeliveryQueue::take() {
+  const Instant now = protocol_.loop.now();
+  if (accumulation_ && accumulation_->overdue && !has_more_) batches_.hurry(now);
+  while (post::Batch* const batch = batches_.take(now)) {
+    accumulation_.reset();
+    changed_ = true;  // parts that have only gaps are finished
+    if (!batch->entries.empty()) return batch;
+  }
+  return nullptr;
+}
+
+Instant DeliveryQueue::due(bool may_take) const {
+  return std::min(may_take ? batches_.due() : Instant::max(),
+                  accumulation_ ? accumulation_->checked_at + kInMemoryInterval : Instant::max());
+}
+
+bool DeliveryQueue::use_streams(const post::Batch& batch) {
+  bool fresh = false;
+  for (const auto& [stream, part] : batch.parts) {
+    if (std::exchange(streams_[stream].used, true)) continue;
+    // A stream that has ended since would not report that it is durable, so persist_now() is waited for instead.
+    source_.will_use(stream, protocol_.traits.name, [] {});
+    fresh = true;
+  }
+  return fresh;
+}
+
+void DeliveryQueue::note_sent(const post::Request& request) {
+  changed_ = true;
+  for (const post::Piece& piece : request.pieces)
+    if (const auto known = streams_.find(piece.entry->stream); known != streams_.end())
+      known->second.unsent = std::max(known->second.unsent, piece.entry->last);
+}
+
+void DeliveryQueue::remove(post::Batch& batch, const post::Piece& piece) {
+  post::Part& part = batch.parts.at(piece.entry->stream);
+  PH_ASSERT(part.open >= piece.events, "an event has one outcome");
+  part.open -= piece.events;
+  part.events -= piece.events;
+  changed_ = true;
+}
+
+void DeliveryQueue::reject(post::Batch& batch, const post::Piece& piece, const std::string& reason) {
+  const post::RefusedBlock block = post::refused_block(piece);
+  source_.rejected(piece.entry->stream, block.first, block.last, block.encoded, reason);
+  remove(batch, piece);
+}
+
+bool DeliveryQueue::park(post::Batch& batch, const post::Request& request) {
+  const StreamId stream = request.pieces.front().entry->stream;
+  if (paused_.contains(stream) || request.pieces.back().entry->stream != stream) return false;
+  for (const post::Piece& piece : request.pieces) {
+    const post::RefusedBlock block = post::refused_block(piece);
+    const bool parked = source_.park(stream, block.first, block.last, block.encoded, request.destination);
+    PH_ASSERT(parked || &piece == &request.pieces.front(), "a queue of parked events takes all later ones");
+    if (!parked) return false;
+    remove(batch, piece);
+  }
+  return true;
+}
+
+void DeliveryQueue::settle() {
+  if (!std::exchange(changed_, false)) return;
+  const post::BatchQueue::Settled settled = batches_.settle();
+  for (const auto& [id, part] : settled.parts) {
+    if (const auto stream = streams_.find(id); stream != streams_.end()) {
+      // A gap between two restored batches comes after them.
+      if (part.last <= stream->second.settled) continue;
+      stream->second.settled = part.last;
+    }
+    source_.advanced(id, part.last, part.events, part.duplicates);
+    if (source_.wants_far()) source_.far_advanced(id, part.last);
+  }
+  for (const uint64_t number : settled.batches) settled_.remove(post_key(options_.name, number));
+  if (settled.parts.empty()) return;
+  persist();
+  protocol_.wake();
+}
+
+/// Writes the cursor now. After a crash, events below it are not sent again, and their batch is not needed.
+void DeliveryQueue::persist() {
+  persist_again_ = std::exchange(persisting_, true);
+  if (persist_again_) return;
+  source_.persist_now(guarded(token_, [this, settled = std::exchange(settled_, {})]() mutable {
+    obsolete_.append(std::move(settled));
+    persisting_ = false;
+    if (persist_again_) persist();
+  }));
+}
+
+void DeliveryQueue::stop() {
+  for (const auto& batch : batches_.batches()) {
+    if (batch->number == 0 || batch->restored) continue;
+    // A part before a sent one stays too: as a new batch it would follow the restored ones, whose cursor would pass it.
+    post::Batch sent{.id = batch->id, .at = batch->at, .parts = batch->parts};
+    if (std::erase_if(sent.parts,
+                      [this](const auto& part) { return part.second.first >= streams_[part.first].unsent; }) == 0)
+      continue;
+    if (sent.parts.empty())
+      obsolete_.remove(post_key(options_.name, batch->number));
+    else
+      obsolete_.put(post_key(options_.name, batch->number), post::encode(sent));
+  }
+  for (const auto& [id, stream] : streams_) source_.never_sent(id, std::max(stream.unsent, stream.settled));
+  for (const auto& [stream, destination] : std::exchange(paused_, {})) source_.resume(stream);
+}
+
+}  // namespace ph::relay

@@ -1,0 +1,91 @@
+// DeliveryQueue: the events of one source for a DeliveryDriver. It pulls them, forms batches, and moves the source's
+// cursors over the events that have their outcome. Event plane's loop.
+//
+// Store: u/post/<upstream>/<u64 key number>: the bounds of a batch (core/delivery/batch.h), until it is settled.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <string>
+
+#include "core/delivery/batch_queue.h"
+#include "service/events/delivery_protocol.h"
+
+namespace ph::relay {
+
+std::string post_key(std::string_view upstream, uint64_t number);
+std::string post_prefix(std::string_view upstream);
+
+class DeliveryQueue {
+ public:
+  /// Returns false if the events of a destination should stay on disk.
+  using Wanted = std::function<bool(const std::string& destination)>;
+
+  /// Adds the removal of store entries that are not needed any more to `obsolete`.
+  DeliveryQueue(const DeliveryOptions& options, DeliveryProtocol& protocol, port::EventSource& source,
+                port::WriteBatch& obsolete);
+  ~DeliveryQueue();
+  DeliveryQueue(const DeliveryQueue&) = delete;
+  DeliveryQueue& operator=(const DeliveryQueue&) = delete;
+
+  /// Continues with a batch of an earlier run.
+  void restore(post::Batch batch);
+  /// Takes a bounded amount of events. Returns true if it has taken any. Null: all destinations are wanted.
+  bool pull(const Wanted& wanted);
+  /// Returns the next batch with events; null if none is complete.
+  post::Batch* take();
+  /// Registers the streams of a batch with the source. Returns false if they are registered already; otherwise call
+  /// persist_now() and wait for it before their events are sent.
+  bool use_streams(const post::Batch& batch);
+  /// Notes that a server may have the events of a request.
+  void note_sent(const post::Request& request);
+  void reject(post::Batch& batch, const post::Piece& piece, const std::string& reason);
+  /// Returns false without any change if the source cannot park the events.
+  bool park(post::Batch& batch, const post::Request& request);
+  /// Moves the cursors, and frees the events behind them.
+  void settle();
+  /// Tells the source and the store which events no server has got, so that they are new ones for the next run.
+  void stop();
+
+  port::EventSource& source() const { return source_; }
+  post::BatchQueue& batches() { return batches_; }
+  /// Returns the time of the next pull() or, if `may_take`, of the next take().
+  Instant due(bool may_take) const;
+
+ private:
+  struct Stream {
+    uint64_t unsent = 0;  // the first position that no server has got
+    uint64_t settled = 0;
+    bool used = false;  // will_use() was called
+  };
+  bool accumulates();
+  bool pauses(const port::Batch& batch, const Wanted& wanted);
+  void unpack(const port::Batch& batch);
+  void remove(post::Batch& batch, const post::Piece& piece);
+  void persist();
+
+  const DeliveryOptions& options_;
+  DeliveryProtocol& protocol_;
+  port::EventSource& source_;
+  port::WriteBatch& obsolete_;
+  const bool json_;
+  post::BatchQueue batches_;
+  std::map<StreamId, Stream> streams_;
+  std::map<StreamId, std::string> paused_;  // with their destination
+  struct Accumulation {
+    Instant since;
+    Instant checked_at{};
+    bool reading = false;
+    bool overdue = false;
+  };
+  std::optional<Accumulation> accumulation_;  // of the next large batch
+  bool has_more_ = true;
+  bool stalled_ = false;      // the source has events, but they could not be taken at the last pull()
+  bool changed_ = false;      // since the last settle()
+  port::WriteBatch settled_;  // removes the entries of settled batches, once the cursor is durable
+  bool persisting_ = false;
+  bool persist_again_ = false;
+  const std::shared_ptr<void> token_ = std::make_shared<bool>();
+};
+
+}  // namespace ph::relay
