@@ -32,6 +32,7 @@ struct KafkaOptions {
   Duration request_timeout = 30s;
   /// If true, the producer ends when a broker refuses a batch, so no later record overtakes the refused ones.
   bool ends_at_refusal = true;
+  bool one_request = false;  // in flight for each broker
 };
 
 struct KafkaRecord {
@@ -40,7 +41,8 @@ struct KafkaRecord {
   ByteView value;
   ByteView id;  // the header posthouse-id
   WallTime time;
-  void* tag;  // returned in the report
+  std::optional<WallTime> original_time{};  // the header posthouse-time
+  void* tag = nullptr;                      // returned in the report
 };
 
 struct KafkaReport {
@@ -49,6 +51,8 @@ struct KafkaReport {
     interrupted,  // neither the record nor its topic is the reason
     refused,      // a record of the batch is too large or invalid
     no_topic,     // the topic does not exist, or takes no records from this producer
+    bad_time,     // the timestamp of a record is too far from the clock of the broker
+    throttled,    // by an error instead of a delay, as Azure Event Hubs does
   };
   void* tag = nullptr;
   Outcome outcome = Outcome::stored;

@@ -8,6 +8,8 @@
 #include <tuple>
 #include <utility>
 
+#include "base/json_text.h"
+
 namespace ph::io {
 namespace {
 
@@ -22,8 +24,12 @@ Outcome outcome_of(rd_kafka_resp_err_t error) {
     case RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE:
     case RD_KAFKA_RESP_ERR_RECORD_LIST_TOO_LARGE:
     case RD_KAFKA_RESP_ERR_INVALID_RECORD:
-    case RD_KAFKA_RESP_ERR_INVALID_TIMESTAMP:
       return Outcome::refused;
+    case RD_KAFKA_RESP_ERR_INVALID_TIMESTAMP:
+      return Outcome::bad_time;
+    case RD_KAFKA_RESP_ERR_THROTTLING_QUOTA_EXCEEDED:
+    case RD_KAFKA_RESP_ERR_POLICY_VIOLATION:
+      return Outcome::throttled;
     case RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART:
     case RD_KAFKA_RESP_ERR__UNKNOWN_TOPIC:
     case RD_KAFKA_RESP_ERR__UNKNOWN_PARTITION:
@@ -31,7 +37,6 @@ Outcome outcome_of(rd_kafka_resp_err_t error) {
     case RD_KAFKA_RESP_ERR_TOPIC_AUTHORIZATION_FAILED:
     case RD_KAFKA_RESP_ERR_UNSUPPORTED_FOR_MESSAGE_FORMAT:
     case RD_KAFKA_RESP_ERR_UNSUPPORTED_COMPRESSION_TYPE:
-    case RD_KAFKA_RESP_ERR_POLICY_VIOLATION:
       return Outcome::no_topic;
     default:  // also INVALID_MSG, which is CORRUPT_MESSAGE in Kafka: a batch that was damaged on its way
       return Outcome::interrupted;
@@ -45,14 +50,19 @@ port::KafkaReport report_of(void* tag, rd_kafka_resp_err_t error, bool maybe_sto
   return {tag, outcome_of(error), maybe_stored, text.starts_with("Err-") ? "unknown error" : text};
 }
 
-/// Looks for a broker with the state UP or UPDATE. The statistics have several hundred bytes for each partition, so
-/// they are searched instead of parsed.
+/// Looks for a broker with the state UP or UPDATE. An address of the configuration has the id -1 unless the cluster
+/// advertises it, and takes no records. The statistics have several hundred bytes for each partition, so they are
+/// searched instead of parsed.
 bool has_connected_broker(ByteView statistics) {
-  constexpr ByteView kState = "\"state\":";
-  for (size_t at = statistics.find(kState); at != ByteView::npos; at = statistics.find(kState)) {
-    statistics.remove_prefix(at + kState.size());
-    if (statistics.substr(statistics.starts_with(' ') ? 1 : 0).starts_with("\"UP")) return true;
-  }
+  const auto next = [&statistics](ByteView key) {
+    statistics.remove_prefix(std::min(statistics.find(key), statistics.size()));
+    statistics.remove_prefix(std::min(statistics.find_first_not_of(' ', key.size()), statistics.size()));
+    return statistics;
+  };
+  while (!statistics.empty())
+    if (const bool advertised = !next("\"nodeid\":").starts_with('-');
+        next("\"state\":").starts_with("\"UP") && advertised)
+      return true;
   return false;
 }
 
@@ -68,6 +78,7 @@ std::vector<std::pair<const char*, std::string>> properties_of(const port::Kafka
       {"enable.idempotence", "true"},
       {"acks", "all"},
       {"enable.gapless.guarantee", from.ends_at_refusal ? "true" : "false"},
+      {"max.in.flight", from.one_request ? "1" : "5"},
       {"message.timeout.ms", "0"},
       {"partitioner", "murmur2_random"},  // a key has the partition that the Java client gives it
       {"compression.type", from.compression},
@@ -85,6 +96,7 @@ std::vector<std::pair<const char*, std::string>> properties_of(const port::Kafka
       {"topic.metadata.refresh.interval.ms", "10000"},
       {"topic.metadata.propagation.max.ms", "5000"},
       {"statistics.interval.ms", "500"},
+      {"enable.sparse.connections", "false"},  // shows unreachable advertised brokers before the first record
       {"log.connection.close", "false"},
       {"security.protocol", from.tls ? (login ? "sasl_ssl" : "ssl") : (login ? "sasl_plaintext" : "plaintext")}};
   if (login)
@@ -104,9 +116,10 @@ std::vector<std::pair<const char*, std::string>> properties_of(const port::Kafka
 std::string error_text(rd_kafka_event_t* event) {
   constexpr int kCorrectNonceSince = 0x02060100;
   std::string text = rd_kafka_event_error_string(event);
+  text.resize(std::min(text.find(" (after "), text.size()));  // repeated errors differ only in this duration
   if (rd_kafka_version() >= kCorrectNonceSince || !text.contains("SCRAM") || !text.contains("invalid credentials"))
     return text;
-  return text.substr(0, text.find(" (after ")) + "; librdkafka " + rd_kafka_version_str() +
+  return text + "; librdkafka " + rd_kafka_version_str() +
          " fails SCRAM at Kafka 4 even with the right password: install 2.6.1 or later, or use the portable archive";
 }
 
@@ -140,11 +153,13 @@ class KafkaClient::Producer final : public port::KafkaProducer {
     if (!topic) return report_of(record.tag, RD_KAFKA_RESP_ERR_TOPIC_EXCEPTION, false);
     // A value without an address would be null, which deletes its key in a compacted topic.
     char* const value = const_cast<char*>(record.value.empty() ? "" : record.value.data());
+    const std::string time = record.original_time ? to_rfc3339(*record.original_time) : "";
     const rd_kafka_resp_err_t error = rd_kafka_producev(
         handle_, RD_KAFKA_VTYPE_RKT, topic, RD_KAFKA_VTYPE_MSGFLAGS, RD_KAFKA_MSG_F_COPY, RD_KAFKA_VTYPE_VALUE, value,
         record.value.size(), RD_KAFKA_VTYPE_KEY, record.key.empty() ? nullptr : record.key.data(), record.key.size(),
         RD_KAFKA_VTYPE_HEADER, "posthouse-id", record.id.data(), static_cast<ssize_t>(record.id.size()),
         RD_KAFKA_VTYPE_TIMESTAMP, int64_t{to_unix_ms(record.time)}, RD_KAFKA_VTYPE_OPAQUE, record.tag,
+        time.empty() ? RD_KAFKA_VTYPE_END : RD_KAFKA_VTYPE_HEADER, "posthouse-time", time.data(), std::ssize(time),
         RD_KAFKA_VTYPE_END);
     if (error == RD_KAFKA_RESP_ERR_NO_ERROR) return std::nullopt;
     return report_of(record.tag, error, false);

@@ -1,32 +1,27 @@
-// KafkaUpstream: sends events to Kafka, at least once. Owned by the event plane's loop.
+// KafkaUpstream: sends events to Kafka. A request has its answer when each record has a report. Event plane's loop.
 //
-// - A cursor moves only over events with a delivery report. Before an event is sent, its position is on disk
-//   (sent_marks.h). After a restart, such events are counted as possible duplicates.
-// - The first producer ends when a broker refuses a batch, so no later record overtakes the refused ones. The next
-//   producer continues after refusals, and each topic sends in rounds (topic_lane.h). After kCalmAfter without a
-//   refusal, the first kind returns.
-// - The upstream takes events only while a broker is connected.
+// No record may overtake a failed one:
+// - A producer ends when a broker fails a batch. The broker refuses the later batches by their sequence numbers. It
+//   cannot know the first number of a producer, so a topic begins with rounds of one batch.
+// - After throttling, the next producers also have only one request in flight.
+// - After a refusal, the next producer continues after failures, because a search causes many. All topics use rounds.
+// After kCalmAfter without such a fault, the first kind returns.
 //
-// Memory: for each source, `window_bytes` of events, and as much again while a topic takes none. The producer has a
-// copy of the events in flight.
+// Store: u/kafka/<name>, written by release 0.2.0: u8 version 1, then for each stream: u64 id, varint end of the sent
+// positions.
 #pragma once
 
-#include <deque>
 #include <functional>
+#include <list>
 #include <map>
 #include <memory>
 #include <optional>
 #include <string>
 #include <vector>
 
-#include "base/limits.h"
 #include "port/kafka.h"
-#include "port/keyed_store.h"
-#include "port/loop.h"
-#include "service/events/output.h"
-#include "service/kafka/kafka_queue.h"
+#include "service/events/delivery_protocol.h"
 #include "service/kafka/record_writer.h"
-#include "store/commit/committer.h"
 
 namespace ph::relay {
 
@@ -35,7 +30,7 @@ struct KafkaUpstreamOptions {
   port::KafkaOptions producer;  // without the password
   std::function<Result<std::string>()> password = [] { return std::string(); };
   RecordOptions records;
-  size_t window_bytes = limits::kWindowDefault;
+  size_t window_bytes = limits::kWindowDefault;  // of the records of one topic in the producer
   /// At this number of topics, the upstream waits for its events and continues with a new producer.
   size_t topics_max = 2000;
 };
@@ -59,34 +54,51 @@ struct KafkaUpstreamStats {
 };
 static_assert(all_declared<KafkaUpstreamStats>());
 
-class KafkaUpstream final : public UpstreamOutput, private port::KafkaHandler {
+class KafkaUpstream final : public DeliveryProtocol, private port::KafkaHandler {
  public:
   static constexpr Duration kCalmAfter = 1min;
 
-  KafkaUpstream(KafkaUpstreamOptions options, port::Loop& loop, port::Kafka& kafka, port::KeyedStore& store,
-                commit::Committer& committer, const std::vector<port::EventSource*>& sources);
-  ~KafkaUpstream() override;
-  void start() override;
-  /// Takes no more events. Those that it has are sent until stop(), because they would count as possible duplicates.
-  void finish() override { finishing_ = true; }
-  bool drained() const override;
-  void stop() override;
-  UpstreamStatus status() const override;
+  KafkaUpstream(KafkaUpstreamOptions options, port::Loop& on, port::Kafka& kafka);
+  std::map<StreamId, uint64_t> load(port::KeyedStore& store, const std::vector<port::OpenStream>& open,
+                                    port::WriteBatch& obsolete) override;
+  Instant tend(bool busy) override;
+  bool reachable() const override { return connected_; }
+  std::optional<size_t> free_server(size_t first) override;
+  bool serial(const std::string& topic) const override;
+  std::string destination_of(const event::Block& block) override { return writer_.topic_of(block); }
+  void send(const post::Request& request, size_t server, Done done) override;
+  void stop() override { producer_.reset(); }
+  void add_status(UpstreamStatus& to) const override;
   std::vector<MetricValue> metrics() const override;
 
  private:
-  /// Batches whose events wait for writes.
-  struct Admission {
-    std::shared_ptr<size_t> waits = std::make_shared<size_t>(0);
-    std::vector<KafkaBatch*> batches;
+  /// The timestamp of a record whose time a topic does not accept. Each refusal selects the next one.
+  enum class Stamp : uint8_t { original, now, none };
+  struct Topic {
+    bool proven = false;     // this producer has stored a record
+    bool abandoned = false;  // a producer has been ended because of its silence
+    size_t in_rounds = 0;    // requests
+    size_t records = 0;      // in the producer
+    Stamp stamp = Stamp::original;
+    Instant stamp_until{};
   };
-  /// The state of the connection to the cluster.
-  struct Health {
-    bool connected = false;
-    uint64_t failures = 0;
-    std::string last_error;
-    std::optional<Instant> stored_at;   // the last report of this kind
-    std::optional<Instant> refused_at;  // likewise; nullopt: the topics need no rounds
+  struct Flight;
+  struct Record {
+    Flight* flight;
+    post::Piece event;
+    post::Outcome outcome = post::Outcome::busy;
+  };
+  struct Flight {
+    const std::string& name;
+    Topic& topic;
+    Done done;
+    bool in_rounds = false;
+    Stamp stamp = Stamp::original;
+    Instant sent_at{};
+    std::vector<Record> records{};
+    size_t produced = 0;
+    size_t unreported = 0;
+    post::Answer answer{};
   };
 
   void on_report(const port::KafkaReport& report) override;
@@ -94,44 +106,28 @@ class KafkaUpstream final : public UpstreamOutput, private port::KafkaHandler {
   void on_error(std::string text) override;
   void on_end(std::string reason) override;
 
-  void soon();
-  void pump();
-  void tend_producer();
-  bool calm() const;
-  bool needs_new_producer() const;
+  post::Outcome classify(Flight& flight, port::KafkaReport::Outcome outcome);
+  void produce(Flight& flight);
+  bool advance(Flight& flight);
+  bool outdated() const;
+  bool needs_new_producer();
   void close_producer();
-  port::Task waited(const std::shared_ptr<size_t>& waits);
-  bool pull();
-  void admit();
-  void resolve();
-  bool send();
-  size_t send_round(TopicLane& lane, size_t events_max);
-  bool waits(const TopicLane& lane) const;
+  void open_producer();
 
   KafkaUpstreamOptions options_;
-  port::Loop& loop_;
   port::Kafka& kafka_;
-  port::KeyedStore& store_;
-  commit::Committer& committer_;
   RecordWriter writer_;
-  SentMarks marks_;
-  std::vector<std::unique_ptr<KafkaQueue>> queues_;
-  std::deque<Admission> admissions_;
-  std::map<std::string, TopicLane> lanes_;    // by topic
-  std::deque<TopicLane*> busy_;               // lanes that are not idle, in the order of their turns
-  std::map<KafkaQueue*, uint64_t> repeated_;  // possible duplicates that their source has not counted yet
-  std::shared_ptr<size_t> counting_ = std::make_shared<size_t>(0);  // writes of such counts
+  std::map<std::string, Topic> topics_;
+  std::list<Flight> flights_;
   std::unique_ptr<port::KafkaProducer> producer_;
   std::optional<Instant> ended_at_;  // of the producer
   Instant open_at_{};                // of the next one
   unsigned ends_in_row_ = 0;         // without a stored event
-  Health health_;
+  bool connected_ = false;
+  Instant stored_at_{};  // the last complete request
+  Instant rounds_until_{};
+  Instant throttled_until_{};
   KafkaUpstreamStats stats_;
-  std::unique_ptr<port::Timer> timer_;
-  bool pump_posted_ = false;
-  bool finishing_ = false;
-  bool stopped_ = true;
-  std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
 };
 
 }  // namespace ph::relay

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <set>
 
+#include "service/events/delivery_driver.h"
 #include "support/line_source.h"
 #include "support/manual_loop.h"
 #include "support/memory_store.h"
@@ -90,12 +91,13 @@ struct KafkaUpstreamTest : testing::Test {
   test::LineSource source;
   KafkaModel kafka;
   KafkaUpstreamOptions options{.name = "k"};
-  std::unique_ptr<KafkaUpstream> upstream;
+  std::unique_ptr<DeliveryDriver> upstream;
 
   void start() {
     upstream.reset();
-    upstream = std::make_unique<KafkaUpstream>(options, loop, kafka, store, committer,
-                                               std::vector<port::EventSource*>{&source});
+    upstream = std::make_unique<DeliveryDriver>(DeliveryOptions{.name = "k"},
+                                                std::make_unique<KafkaUpstream>(options, loop, kafka), store, committer,
+                                                std::vector<port::EventSource*>{&source});
     upstream->start();
   }
   void run(Duration time, Duration round_trip = 20ms) {
@@ -181,11 +183,11 @@ TEST_F(KafkaUpstreamTest, a_topic_that_refuses_everything_keeps_its_backlog) {
   add("a", 0, 500);
   start();
   run(5min, 200ms);
-  EXPECT_EQ(dead(), TopicLane::kRefusalsMax);
+  EXPECT_EQ(dead(), post::kRefusalsMax);
   EXPECT_EQ(pause_reason(), "topic a: the reason");
   kafka.refuses_all = false;
   run(5s);
-  EXPECT_EQ(source.delivered, 500 - TopicLane::kRefusalsMax);
+  EXPECT_EQ(source.delivered, 500 - post::kRefusalsMax);
 }
 
 TEST_F(KafkaUpstreamTest, good_events_pass_a_long_run_of_bad_ones) {
@@ -199,7 +201,7 @@ TEST_F(KafkaUpstreamTest, good_events_pass_a_long_run_of_bad_ones) {
   EXPECT_EQ(source.delivered, 105U);
 }
 
-TEST_F(KafkaUpstreamTest, a_missing_topic_makes_dead_letters_only_while_another_one_works) {
+TEST_F(KafkaUpstreamTest, a_missing_topic_keeps_its_events_also_while_another_one_works) {
   kafka.missing = {"a"};
   add("a", 0, 100);
   start();
@@ -209,9 +211,11 @@ TEST_F(KafkaUpstreamTest, a_missing_topic_makes_dead_letters_only_while_another_
   run(1s);
   EXPECT_EQ(kafka.stored["b"], good);
   run(11s);
-  EXPECT_EQ(dead(), 100U);
-  EXPECT_EQ(source.letters.size(), 1U);
-  EXPECT_EQ(source.delivered, 5U);
+  kafka.missing = {};
+  run(20s);
+  EXPECT_EQ(dead(), 0U);
+  EXPECT_EQ(kafka.stored["a"].size(), 100U);
+  EXPECT_EQ(source.delivered, 105U);
 }
 
 TEST_F(KafkaUpstreamTest, an_event_above_the_maximum_is_never_sent) {

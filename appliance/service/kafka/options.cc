@@ -45,11 +45,8 @@ Result<std::unique_ptr<UpstreamOutput>> open_kafka_output(const OutputContext& c
     return secret.file.empty() ? secret.text : read(secret.file);
   };
   options.records = {from.kafka->topic, from.kafka->partition_key, context.here(), from.envelope};
-  for (const settings::Route& route : context.settings.routes)
-    if (route.format == settings::MessageFormat::json) options.records.json_routes.push_back(route.name);
   options.window_bytes = from.window_max.value;
-  return std::make_unique<KafkaUpstream>(std::move(options), context.loop, *context.kafka, context.store,
-                                         context.committer, context.sources);
+  return drive(context, std::make_unique<KafkaUpstream>(std::move(options), context.loop, *context.kafka));
 }
 
 }  // namespace ph::relay

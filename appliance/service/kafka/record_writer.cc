@@ -7,7 +7,6 @@
 
 #include "base/fill_template.h"
 #include "base/hash.h"
-#include "store/chunk/message_line.h"
 
 namespace ph::relay {
 
@@ -33,11 +32,10 @@ std::string RecordWriter::topic_of(const event::Block& block) const {
   return kafka_topic_name(fill(options_.topic, block));
 }
 
-port::KafkaRecord RecordWriter::record_of(KafkaEvent& event) {
-  const KafkaBatch::Part& part = event.batch->parts[event.block];
-  const event::Block& block = part.block;
-  if (part_ != &part) {
-    part_ = &part;
+port::KafkaRecord RecordWriter::record_of(const post::Piece& event, const std::string& topic) {
+  const event::Block& block = event.entry->block;
+  if (entry_ != event.entry) {
+    entry_ = event.entry;
     key_ = fill(options_.key, block);
     id_.clear();
     envelope::append_id(id_, block, 0);
@@ -46,17 +44,13 @@ port::KafkaRecord RecordWriter::record_of(KafkaEvent& event) {
   }
   id_.resize(id_prefix_);
   id_.append(fmt::format("{:x}", block.id.first + event.offset));
-  const bool line = block.kind == event::BlockKind::lines;
-  ByteView value = block.payload.view().substr(event.offset, event.size - (line ? 1 : 0));
+  ByteView value = event.line();
   if (options_.envelopes) {
     value_.clear();
     envelope_->append(value_, event.offset);
     value = value_;
-  } else if (!line && std::ranges::count(options_.json_routes, event.batch->queue->source().route()) > 0) {
-    value_ = chunk::to_json_line(block);
-    value = ByteView(value_).substr(0, value_.size() - 1);
   }
-  return {event.lane->topic(), key_, value, id_, block.accepted_at, &event};
+  return {topic, key_, value, id_, block.accepted_at};
 }
 
 }  // namespace ph::relay

@@ -3,11 +3,10 @@
 
 #include <optional>
 #include <string>
-#include <vector>
 
+#include "core/delivery/request.h"
 #include "core/envelope/envelope.h"
 #include "port/kafka.h"
-#include "service/kafka/kafka_queue.h"
 
 namespace ph::relay {
 
@@ -16,7 +15,6 @@ struct RecordOptions {
   std::string key;
   envelope::Here here;
   bool envelopes = false;
-  std::vector<std::string> json_routes;  // routes whose MQTT messages become JSON documents
 };
 
 /// Returns a valid name of a topic. A slash becomes a dot. If other characters are replaced or cut, the name ends with
@@ -29,15 +27,15 @@ class RecordWriter {
 
   std::string topic_of(const event::Block& block) const;
   /// The record is valid until the next call.
-  port::KafkaRecord record_of(KafkaEvent& event);
+  port::KafkaRecord record_of(const post::Piece& event, const std::string& topic);
   /// Call it before the batch of the last record is freed.
-  void release_batch() { part_ = nullptr; }
+  void release_batch() { entry_ = nullptr; }
 
  private:
   std::string fill(const std::string& text, const event::Block& block) const;
 
   const RecordOptions options_;
-  const KafkaBatch::Part* part_ = nullptr;  // of the last record; the next three members belong to it
+  const post::Entry* entry_ = nullptr;  // of the last record; the next three members belong to it
   std::string key_;
   size_t id_prefix_ = 0;
   std::optional<envelope::Envelope> envelope_;
