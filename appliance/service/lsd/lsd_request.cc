@@ -3,23 +3,23 @@
 #include <algorithm>
 
 #include "base/gzip.h"
-#include "codec/event/block.h"
-#include "service/events/packed.h"
-#include "store/chunk/message_line.h"
 
 namespace ph::relay {
 namespace {
 
-/// Returns the events of a block as lines of a file.
-std::string lines_of(const event::Block& block, const LsdRequestOptions& options) {
-  if (options.envelope) return envelope::Envelope(block, *options.envelope).lines();
-  if (block.kind == event::BlockKind::lines) return std::string(block.payload.view());
-  if (options.json) return chunk::to_json_line(block);
-  std::vector<Slice> parts;
-  chunk::append_raw_line(block, parts);
-  std::string line;
-  for (const Slice& p : parts) line += p.view();
-  return line;
+/// Returns the events as lines of a file, which `buffer` may hold.
+ByteView lines_of(const post::Piece& piece, const LsdRequestOptions& options, std::string& buffer) {
+  const ByteView text = piece.entry->text.view().substr(piece.offset, piece.size);
+  if (!options.envelope)
+    return piece.entry->block.kind == event::BlockKind::lines ? text : buffer.assign(text).append("\n");
+  const envelope::Envelope envelopes(piece.entry->block, *options.envelope);
+  buffer.clear();
+  post::for_each_event(piece, [&](const post::Piece& event) {
+    if (buffer.size() > lsd::kLengthMax) return;  // an envelope can be a hundred times as long as its line
+    envelopes.append(buffer, event.offset);
+    buffer += '\n';
+  });
+  return buffer;
 }
 
 }  // namespace
@@ -49,34 +49,33 @@ void LsdRequest::put(Run& run, const LsdRequestOptions& options) {
   run.lines.clear();
 }
 
-void LsdRequest::add(const port::Batch& batch, const LsdRequestOptions& options,
-                     std::vector<LsdUnsendable>& unsendable) {
+bool LsdRequest::add(const post::Request& events, const LsdRequestOptions& options) {
   Run run;
-  for_each_block(batch.packed, batch.first, batch.last, [&](uint64_t first, uint64_t last, const Slice& encoded) {
-    auto block = event::decode(encoded);
-    if (!block) {
-      unsendable.push_back({first, last, 0, encoded, block.error().to_string()});
-      return;
-    }
-    if (block->gap) return;
+  std::string buffer;
+  size_t bytes_max = 4;
+  for (const post::Piece& piece : events.pieces) {
+    const post::Entry& entry = *piece.entry;
+    const std::string& category = entry.block.category;
+    const ByteView lines = lines_of(piece, options, buffer);
+    if (bytes_max += lsd::event_bytes_max(category.size(), lines.size(), piece.events); bytes_max > lsd::kLengthMax)
+      return false;
+    const bool by_byte = entry.block.kind == event::BlockKind::lines && entry.last - entry.first == entry.text.size();
+    const lsd::Token token{entry.stream.value, by_byte ? entry.first + piece.offset + piece.size : entry.last};
     // Large blocks of an agent are sent as they are; small ones are combined.
-    const bool large =
-        !options.envelope && block->kind == event::BlockKind::lines && block->payload.size() >= kRunBytes / 8;
-    std::string gathered = large ? std::string() : lines_of(*block, options);
-    const ByteView lines = large ? block->payload.view() : ByteView(gathered);
-    const size_t before = options.envelope ? bytes() + 2 * run.lines.size() : 0;  // takes() covers no envelopes
-    if (before + lsd::event_bytes_max(block->category.size(), lines.size(), block->events) > lsd::kLengthMax - 4) {
-      unsendable.push_back({first, last, block->events, encoded, "longer than a frame of LSD's protocol"});
-      return;
+    const bool large = lines.size() >= kRunBytes / 8;
+    if (large || run.category != category || run.token.inode != token.inode ||
+        run.lines.size() + lines.size() > kRunBytes)
+      put(run, options);
+    if (large) {
+      put(category, token, lines, options);
+      continue;
     }
-    const lsd::Token token{batch.stream.value, last};
-    if (large || run.category != block->category || run.lines.size() + lines.size() > kRunBytes) put(run, options);
-    if (large) return put(block->category, token, lines, options);
-    run.category = block->category;
+    run.category = category;
     run.token = token;
     run.lines += lines;
-  });
+  }
   put(run, options);
+  return true;
 }
 
 Slice LsdRequest::take_frame() {

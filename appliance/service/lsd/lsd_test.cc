@@ -6,6 +6,7 @@
 
 #include "base/gzip.h"
 #include "codec/event/block.h"
+#include "service/events/delivery_driver.h"
 #include "service/lsd/lsd_server.h"
 #include "service/lsd/lsd_upstream.h"
 #include "support/line_source.h"
@@ -431,14 +432,15 @@ class Server {
 
 struct LsdUpstreamTest : LsdTest {
   test::LineSource source;
-  std::unique_ptr<LsdUpstream> upstream;
+  std::unique_ptr<DeliveryDriver> upstream;
 
   void start(std::vector<port::Endpoint> to, size_t connections = 4) {
     LsdUpstreamOptions options{.name = "old"};
     for (auto& at : to) options.addresses.push_back({at, 1});
     options.connections = connections;
-    upstream = std::make_unique<LsdUpstream>(std::move(options), loop, network, store, *committer,
-                                             std::vector<port::EventSource*>{&source});
+    upstream = std::make_unique<DeliveryDriver>(DeliveryOptions{.name = "old"},
+                                                std::make_unique<LsdUpstream>(options, loop, network), store,
+                                                *committer, std::vector<port::EventSource*>{&source});
     upstream->start();
   }
   ~LsdUpstreamTest() override { upstream.reset(); }
@@ -480,13 +482,13 @@ TEST_F(LsdUpstreamTest, a_stream_has_one_request_in_flight_and_others_use_the_ot
 
 TEST_F(LsdUpstreamTest, nothing_leaves_before_its_source_knows) {
   Server server(network, kOne);
-  source.hold_use = true;
+  source.hold_persist = true;
   source.add(1, "clicks", "a");
   start({kOne});
   settle();
   EXPECT_EQ(server.requests, 0u);
   ASSERT_EQ(source.held.size(), 1u);
-  source.held[0]();
+  std::exchange(source.held[0], nullptr)();
   settle();
   EXPECT_EQ(server.lines, "a\n");
 }
@@ -507,8 +509,7 @@ TEST_F(LsdUpstreamTest, a_lost_connection_repeats_what_was_in_flight_in_order_on
   EXPECT_TRUE(server.waiting.empty()) << "not before the count is on disk";
   for (auto& durable : source.held) durable();
   settle();
-  while (!server.waiting.empty()) server.answer_next();
-  settle();
+  for (; !server.waiting.empty(); settle()) server.answer_next();
   EXPECT_EQ(server.lines, "a\nb\n");
   EXPECT_EQ(source.delivered, 2u);
 }
@@ -615,9 +616,10 @@ TEST_F(LsdUpstreamTest, after_an_unclean_end_the_first_window_is_counted_and_aft
   again.open = source.open;
   again.add(1, "a", "x");
   again.add(2, "b", "never sent before");
+  const LsdUpstreamOptions options{.name = "old", .addresses = {{kOne, 1}}};
   {
-    LsdUpstreamOptions options{.name = "old", .addresses = {{kOne, 1}}};
-    LsdUpstream second(options, loop, network, store, *committer, {&again});
+    DeliveryDriver second({.name = "old"}, std::make_unique<LsdUpstream>(options, loop, network), store, *committer,
+                          {&again});
     second.start();
     settle();
     while (!server.waiting.empty()) {
@@ -633,7 +635,8 @@ TEST_F(LsdUpstreamTest, after_an_unclean_end_the_first_window_is_counted_and_aft
   test::LineSource third;
   third.open = {{StreamId{1}, 2, 0, 100, {"lsd"}}};
   third.add(1, "a", "new");
-  LsdUpstream last({.name = "old", .addresses = {{kOne, 1}}}, loop, network, store, *committer, {&third});
+  DeliveryDriver last({.name = "old"}, std::make_unique<LsdUpstream>(options, loop, network), store, *committer,
+                      {&third});
   last.start();
   settle();
   server.answer_next();
@@ -642,47 +645,28 @@ TEST_F(LsdUpstreamTest, after_an_unclean_end_the_first_window_is_counted_and_aft
   EXPECT_EQ(third.maybe_duplicate, 0u);
 }
 
-TEST(LsdRequest, a_message_becomes_a_line_and_a_frame_never_grows_beyond_its_bound) {
-  auto batch_of = [](const std::string& payload, uint64_t first) {
-    event::Block block;
-    block.kind = event::BlockKind::message;
-    block.category = "pos";
-    block.topic = "t";
-    block.id = {kSelf, StreamId{1}, first, first + 1};
-    block.events = 1;
-    block.payload = Slice(payload);
-    std::string packed;
-    put_varint(packed, 1);
-    put_sized(packed, event::encode(block));
-    return port::Batch{StreamId{1}, first, first + 1, 1, Slice(std::move(packed))};
-  };
-  std::vector<LsdUnsendable> unsendable;
-  LsdRequest two;
-  two.add(batch_of("a\nb\\", 0), {}, unsendable);
-  two.add(batch_of("c", 1), {}, unsendable);
-  EXPECT_EQ(two.events(), 2u);
-  EXPECT_TRUE(two.answered_by({{1, 2}, {1, 1}}));
-  EXPECT_FALSE(two.answered_by({{1, 2}}));
-  std::string lines;
-  auto frame = two.take_frame();
-  lsd::for_each_event(lsd::decode_frame(frame.view())->body, [&](const lsd::Event& e) {
-    lsd::for_each_line(e, [&](ByteView line) { lines += line; });
-  }).value();
-  EXPECT_EQ(lines, "a\\nb\\\\\nc\n");
-  // Control characters take six bytes each as JSON.
-  LsdRequest full;
-  std::string control(2 * 1024 * 1024, '\x01');
-  uint64_t added = 0;
-  while (full.takes(batch_of(control, added).packed.size()))
-    full.add(batch_of(control, added++), {.json = true}, unsendable);
-  EXPECT_EQ(added, 1u);
-  EXPECT_LE(full.take_frame().size(), lsd::kFrameBytesMax);
-  EXPECT_TRUE(unsendable.empty());
-  LsdRequest none;
-  none.add(batch_of(std::string(4 * 1024 * 1024, '\x01'), 0), {.json = true}, unsendable);
-  EXPECT_TRUE(none.empty());
-  ASSERT_EQ(unsendable.size(), 1u);
-  EXPECT_EQ(unsendable[0].events, 1u);
+TEST_F(LsdUpstreamTest, a_message_becomes_a_line_and_a_frame_never_grows_beyond_its_bound) {
+  Server server(network, kOne);
+  source.add_message(1, "t", "a\nb\\");
+  source.add_message(1, "t", std::string(lsd::kLengthMax / 2, '\\'));  // twice as long as a line
+  source.add_message(1, "t", "c");
+  start({kOne});
+  settle();
+  EXPECT_EQ(server.lines, "a\\nb\\\\\nc\n");
+  EXPECT_EQ(source.rejects, std::vector<std::string>{"longer than a frame of LSD's protocol"});
+}
+
+TEST_F(LsdUpstreamTest, the_marker_of_an_older_release_counts_its_events) {
+  Server server(network, kOne);
+  port::WriteBatch marker;
+  marker.put("u/lsd/old", "\x01\x01");
+  store.write(marker, true).value();
+  source.open = {{StreamId{1}, 0, 0, 2, {"lsd"}}};
+  source.add(1, "a", "x\nnew");
+  start({kOne});
+  settle();
+  EXPECT_EQ(server.lines, "x\nnew\n");
+  EXPECT_EQ(source.maybe_duplicate, 1u);
 }
 
 TEST_F(LsdUpstreamTest, stopping_waits_for_answers_without_sending_more) {

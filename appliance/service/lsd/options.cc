@@ -38,10 +38,7 @@ Result<std::unique_ptr<UpstreamOutput>> open_lsd_output(const OutputContext& con
   options.request_timeout = from.request_timeout;
   options.envelope = context.envelopes();
   options.gzip = from.compress == settings::LinkCompress::gzip;
-  for (const auto& r : context.settings.routes)
-    if (r.format == settings::MessageFormat::json) options.json_routes.push_back(r.name);
-  return std::make_unique<LsdUpstream>(std::move(options), context.loop, context.network, context.store,
-                                       context.committer, context.sources);
+  return drive(context, std::make_unique<LsdUpstream>(std::move(options), context.loop, context.network));
 }
 
 }  // namespace ph::relay
