@@ -10,6 +10,7 @@
 #include "service/kafka/options.h"
 #include "service/link/options.h"
 #include "service/lsd/options.h"
+#include "service/syslog_output/syslog_output.h"
 
 namespace ph::node {
 namespace {
@@ -20,10 +21,9 @@ struct OutputProtocol {
 };
 /// The protocols of other products. The link has no row, because it also carries subscriptions and reports.
 constexpr OutputProtocol kOutputProtocols[] = {
-    {settings::Protocol::lsd, relay::open_lsd_output},
-    {settings::Protocol::mqtt, relay::open_bridge_output},
-    {settings::Protocol::http, relay::open_http_output},
-    {settings::Protocol::kafka, relay::open_kafka_output},
+    {settings::Protocol::lsd, relay::open_lsd_output},       {settings::Protocol::mqtt, relay::open_bridge_output},
+    {settings::Protocol::http, relay::open_http_output},     {settings::Protocol::kafka, relay::open_kafka_output},
+    {settings::Protocol::syslog, relay::open_syslog_output},
 };
 
 std::vector<port::EventSource*> sources_of(const std::string& target, const TargetsContext& context) {
