@@ -73,6 +73,7 @@ bool DeliveryQueue::pull(const Wanted& wanted) {
     if (stalled_ || !has_more_) return pulls > 0;
     const auto batch = source_.next(std::min(kPullBytes, options_.batch_bytes));
     has_more_ = batch.has_value();
+    if (!batch && batches_.due() == Instant::max()) accumulation_.reset();
     if (!batch) return false;
     if (!wanted || !pauses(*batch, wanted)) unpack(*batch);
   }
@@ -83,17 +84,14 @@ bool DeliveryQueue::pull(const Wanted& wanted) {
 bool DeliveryQueue::accumulates() {
   const Instant now = protocol_.loop.now();
   if (options_.batch_interval <= kInMemoryInterval || batches_.restoring()) return false;
-  if (!has_more_ && batches_.due() == Instant::max()) {
-    accumulation_.reset();
-    return false;
-  }
+  if (!has_more_ && batches_.due() == Instant::max()) return false;
   Accumulation& next = accumulation_ ? *accumulation_ : accumulation_.emplace(now);
   if (now - next.checked_at < kInMemoryInterval) return !next.reading;
   const port::TargetCounters counters = source_.counters();
   const uint64_t bytes = counters.queued_bytes + counters.unread_bytes;
   next.checked_at = now;
   next.overdue = now - next.since >= options_.batch_interval || (now > next.since && source_.publisher_waits());
-  next.reading |= next.overdue || bytes == 0 || bytes >= options_.batch_bytes;
+  next.reading = next.overdue || bytes == 0 || bytes >= options_.batch_bytes;
   return !next.reading;
 }
 
