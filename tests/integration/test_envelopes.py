@@ -134,9 +134,9 @@ def test_refusals_of_an_otlp_server(net):
     hook = Hook(respond)
     edge = edge_with(net, protocol="http", format="otlp", addresses=[hook.url()], batch_interval="10ms").start()
     append(edge.source_dir / "a.log", "a\ninvalid\nb\n")
-    wait_total(edge, "delivered", 2)
+    wait_total(edge, "dead_lettered", 3)
     append(edge.source_dir / "a.log", "stale\n")
-    wait_total(edge, "dead_lettered", 2)
+    wait_total(edge, "dead_lettered", 4)
     assert "bad text" in edge.command("dead-letter", "list", "-c", str(edge.config_path)).stdout
     append(edge.source_dir / "a.log", "once\nstale\n")
     wait_until(lambda: "1 event rejected: HTTP 200 OK: old" in alarms(edge).get("upstream_discards", ""), 30,

@@ -2,8 +2,9 @@
 import pytest
 
 from harness.api import Api, add_key
-from harness.appending import alarms, append, wait_total
+from harness.appending import alarms, append, text_of, wait_total
 from harness.http_hook import Hook
+from harness.output_servers import line, lines_in
 from harness.waiting import wait_until
 
 
@@ -44,4 +45,37 @@ def test_only_an_administrator_reads_the_body_of_a_refusal(net):
         api = Api(port, add_key(edge, role, role))
         letters = wait_until(lambda api=api: api.get("/api/v5/spool/dead-letters")["data"], 30)
         assert [letter["reason"] for letter in letters] == [reason]
+    hook.stop()
+
+
+def test_requests_shrink_below_the_burst_size_of_loki(net):
+    hook = Hook(lambda request: (429, b"ingestion rate limit exceeded") if len(request.body) > 50_000 else (204, b""))
+    edge = edge_to(net, hook, "loki")
+    lines = [line("a", number, "x" * 200) for number in range(7500)]
+    append(edge.source_dir / "a.log", text_of(lines))
+    wait_total(edge.start(), "delivered", len(lines), 60)
+    assert lines_in(b"".join(request.body for request in hook.requests if len(request.body) <= 50_000)) == lines
+    hook.stop()
+
+
+def test_otlp_repeats_no_rejected_request_and_parks_a_category_after_three(net):
+    stored, invalid = [], {"bad"}
+
+    def respond(request):
+        valid = [one for one in lines_in(request.body) if one[:-1].split()[2] not in invalid]
+        stored.extend(valid)
+        return 200 if valid == lines_in(request.body) else 400, b""
+    hook = Hook(respond)
+    edge = edge_to(net, hook, "otlp").start()
+    for turn in range(3):
+        append(edge.source_dir / "a.log", text_of([line("a", turn), line("a", turn, "bad")]))
+        wait_total(edge, "dead_lettered", 2 * turn + 2)
+    waiting = [line("a", number, "bad") for number in range(3, 100)]
+    append(edge.source_dir / "a.log", text_of(waiting))
+    append(edge.source_dir / "b.log", text_of([line("b", 0)]))
+    wait_total(edge, "delivered", 1)
+    wait_until(lambda: "category a" in alarms(edge).get("upstream_refuses", ""), 30, edge.status)
+    invalid.clear()
+    wait_total(edge, "delivered", 98)
+    assert sorted(stored) == sorted([*(line("a", turn) for turn in range(3)), line("b", 0), *waiting])
     hook.stop()

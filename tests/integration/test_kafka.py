@@ -93,6 +93,42 @@ def test_a_batch_that_was_damaged_on_its_way_is_sent_again(net, cluster):
     assert cluster.values("a") == list("abcd")
 
 
+@pytest.mark.parametrize("refusals", [1, 2])
+def test_a_refused_timestamp_moves_to_a_header(net, cluster, refusals):
+    """The second refusal stands for a node whose own clock is wrong."""
+    edge = edge_to(net, cluster, envelope=True)
+    cluster.fail_requests(*[kafka.INVALID_TIMESTAMP] * refusals)
+    append(edge.source_dir / "a.log", "x\n")
+    wait_total(edge.start(), "delivered", 1)
+    record, = cluster.records("a")
+    assert record["headers"][2:] == ["posthouse-time", json.loads(record["payload"])["time"]]
+    assert (record.get("ts", -1) == -1) == (refusals == 2)
+
+
+def test_throttling_by_errors_keeps_the_order(net, cluster):
+    edge = edge_to(net, cluster, message_max="16KiB")
+    cluster.fail_requests(*[0, kafka.POLICY_VIOLATION, 0, 0] * 5)
+    lines = [f"line {n}" for n in range(5000)]
+    append(edge.source_dir / "a.log", text_of(lines))
+    wait_total(edge.start(), "delivered", len(lines), 60)
+    assert cluster.values("a") == lines
+
+
+def test_selftest_fails_while_no_advertised_broker_is_reachable(net, program, tmp_path):
+    cluster, authority = kafka.Cluster(), Authority(program, tmp_path / "pki")
+    gate = kafka.Gate(cluster, *authority.issue("broker"), ("gw", "right"))
+    try:
+        edge = edge_to(net, cluster, addresses=[f"kafkas://127.0.0.1:{gate.port}"], ca=authority.ca, username="gw",
+                       password="right")
+        gate.port = net.ports.take()  # the advertised one
+        edge.start().wait_log(f"127.0.0.1:{gate.port}")
+        done = edge.command("selftest", "-c", str(edge.config_path))
+        assert done.returncode != 0 and str(gate.port) in done.stdout + done.stderr
+    finally:
+        gate.end()
+        cluster.end()
+
+
 def test_a_refusal_costs_one_line(net, cluster):
     edge = edge_to(net, cluster, message_max="2KiB")
     cluster.fail_requests(*[kafka.TOO_LARGE] * 3)  # for four lines, for two, and for one

@@ -1,0 +1,155 @@
+"""The rules of docs/outputs.md, for every output."""
+import base64
+import os
+
+import pytest
+
+from harness import mqtt
+from harness.appending import alarms, append, audited, text_of, wait_total
+from harness.output_servers import SERVERS, line, wait_arrived
+from harness.reloads import reload
+from harness.waiting import holds_for, wait_until
+
+each_output = pytest.mark.parametrize("server", SERVERS, indirect=True)
+each_denying_output = pytest.mark.parametrize("server", [name for name in SERVERS if name != "syslog"], indirect=True)
+
+
+@pytest.fixture
+def server(net, request):
+    made = SERVERS[request.param](net)
+    yield made
+    made.end()
+
+
+def path_to(net, server, source="files", **route):
+    """Returns the node with the source files, and the node with the output."""
+    keys = {"upstreams": {"out": server.keys}, "routes": [{"name": "all", "to": ["out"], **route}]}
+    if source == "files":
+        return (net.node("edge", agent={}, **keys),) * 2
+    relay = net.node("relay", receiver={"dir": None}, **keys)
+    return net.edge("edge", [relay]), relay
+
+
+def write(edge, category, numbers, text="x"):
+    lines = [line(category, number, text) for number in numbers]
+    append(edge.source_dir / f"{category}.log", text_of(lines))
+    return lines
+
+
+@each_output
+def test_nothing_is_pulled_before_it_can_be_sent(net, server):
+    edge, _ = path_to(net, server)
+    write(edge, "a", range(1000), "pw=secret")
+    edge.start()
+    wait_until(lambda: edge.status()["upstreams"][0]["receivers"][0]["state"] == "unreachable" and edge.waiting())
+    holds_for(lambda: edge.total("in") == 0, 1)
+    edge.kill()
+    edge.tables["route"][0]["filter"] = [{"mask": r"pw=(?P<secret>\w+)"}]
+    edge.write_config()
+    server.start()
+    wait_arrived(server, "a", [line("a", number, "pw=***") for number in range(1000)], edge.start())
+    assert edge.total("maybe_duplicate") == 0
+
+
+@each_output
+def test_reloads_and_crashes_keep_the_order_and_count_each_repeat(net, server):
+    edge, relay = path_to(net, server, "spool")
+    server.start()
+    net.start()
+    sent = []
+    for turn in range(6):
+        sent += write(edge, "a", range(len(sent), len(sent) + 2000))
+        wait_until(lambda turn=turn: len(set(server.lines("a"))) > 2000 * turn, 30, relay.status, step=0.002)
+        if turn % 2:
+            relay.kill()
+            relay.start()
+        else:
+            relay.tables["upstream"][0]["request_timeout"] = f"{40 + turn}s"
+            assert reload(relay) is None
+    wait_total(relay, "delivered", len(sent))
+    wait_until(lambda: list(dict.fromkeys(server.lines("a"))) == sent, 30, "each line, first in order")
+    assert len(server.lines("a")) - len(sent) <= relay.total("maybe_duplicate")
+    audited(relay)
+
+
+@each_denying_output
+@pytest.mark.parametrize("source", ["files", "spool"])
+def test_a_denied_category_waits_and_delays_no_other(net, server, source):
+    edge, node = path_to(net, server, source)
+    server.deny("denied")
+    server.start()
+    denied = write(edge, "denied", range(3000), "x" * 1000)
+    net.start()
+    wait_until(lambda: "denied" in alarms(node).get("upstream_refuses", ""), 40, node.status)
+    good = []
+    for restart in (node.restart, lambda: None):
+        denied += write(edge, "denied", range(len(denied), len(denied) + 100))
+        good += write(edge, "good", range(len(good), len(good) + 300))
+        wait_arrived(server, "good", good, node)
+        wait_total(node, "delivered", len(good))  # their cursor does not wait either
+        restart()
+    server.allow("denied")
+    denied += write(edge, "denied", range(len(denied), len(denied) + 100))
+    wait_arrived(server, "denied", denied, node)
+    wait_total(node, "delivered", len(good) + len(denied))
+    wait_until(lambda: "upstream_refuses" not in alarms(node), 30, node.status)
+    assert server.lines("good") == good and node.total("dead_lettered") == 0
+    audited(node)
+
+
+@pytest.mark.parametrize("server", ["kafka"], indirect=True)
+def test_a_parked_backlog_may_exceed_the_memory_of_the_output(net, server):
+    edge, relay = path_to(net, server, "spool")
+    server.deny("denied")
+    denied = write(edge, "denied", range(10_000), "x" * 10_000)
+    net.start()
+    wait_total(relay, "in", len(denied), 60)
+    good = write(edge, "good", range(300))
+    server.start()
+    wait_arrived(server, "good", good, relay)
+    relay.kill()
+    server.allow("denied")
+    wait_total(relay.start(), "delivered", len(denied) + len(good), 60)
+    wait_arrived(server, "denied", denied, relay)
+
+
+@pytest.mark.parametrize("server", ["http"], indirect=True)
+def test_delivered_events_behind_parked_ones_free_their_space(net, server):
+    edge, relay = path_to(net, server, "spool", spool={"size_max": "4MiB"})
+    server.deny("denied")
+    server.start()
+    net.start()
+    denied, good = [], []
+    for turn in range(12):
+        denied += write(edge, "denied", [turn])
+        for number in range(len(good), len(good) + 20):
+            good += write(edge, "good", [number], base64.b64encode(os.urandom(40_000)).decode())
+        wait_total(relay, "delivered", len(good))
+    wait_arrived(server, "good", good, relay)
+    server.allow("denied")
+    wait_arrived(server, "denied", denied, relay)
+
+
+@pytest.mark.parametrize("server", ["http"], indirect=True)
+def test_a_large_batch_accumulates_on_disk_until_it_is_full(net, server):
+    server.keys.update(batch_interval="10m", batch_max="64KiB")
+    edge, _ = path_to(net, server)
+    server.start()
+    edge.start()
+    sent = write(edge, "a", range(100))
+    wait_until(edge.waiting)
+    holds_for(lambda: edge.total("in") == 0, 2)
+    sent += write(edge, "a", range(100, 7000))
+    arrived = wait_until(lambda: server.lines("a"))
+    assert len(arrived) > 1000 and arrived == sent[:len(arrived)]
+
+
+@pytest.mark.parametrize("server", ["http"], indirect=True)
+def test_a_large_batch_closes_when_a_publisher_waits(net, server):
+    node = net.node("gw", listener=True, upstreams={"out": {**server.keys, "batch_interval": "10m"}},
+                    routes=[{"name": "a", "topics": ["t"], "to": ["out"], "ack": "far"}])
+    server.start()
+    client = mqtt.Client(node.start().mqtt_port)
+    client.publish("t", line("a", 0).encode(), 1)
+    client.close()
+    assert server.lines("a") == [line("a", 0)]
