@@ -41,17 +41,15 @@ DeliveryDriver::DeliveryDriver(DeliveryOptions options, std::unique_ptr<Delivery
                [this](post::Batch& batch, const post::Piece& piece, const std::string& reason) {
                  queues_[batch.source]->reject(batch, piece, reason);
                },
-               options_.request_timeout},
-      timer_(loop_.make_timer()) {
-  protocol_->wake = [this] { soon(); };
+               options_.request_timeout} {
+  protocol_->wake = [this] { pump_.soon(); };
 }
 
 void DeliveryDriver::start() {
-  stopped_ = false;
   for (port::EventSource* source : sources_)
     queues_.push_back(std::make_unique<DeliveryQueue>(options_, *protocol_, *source, obsolete_));
   restore();
-  soon();
+  pump_.start();
 }
 
 /// Continues with the batches of an earlier run that are not settled.
@@ -59,8 +57,7 @@ void DeliveryDriver::restore() {
   std::vector<port::OpenStream> all;
   std::map<StreamId, std::pair<DeliveryQueue*, uint64_t>> open;  // with the settled position
   for (const auto& queue : queues_)
-    for (const port::OpenStream& stream : queue->source().open_streams()) {
-      if (queue->source().wants_far()) queue->source().far_advanced(stream.stream, stream.settled);
+    for (const port::OpenStream& stream : queue->open_streams()) {
       open[stream.stream] = {queue.get(), stream.settled};
       all.push_back(stream);
     }
@@ -92,8 +89,7 @@ void DeliveryDriver::restore() {
 }
 
 void DeliveryDriver::stop() {
-  if (std::exchange(stopped_, true)) return;
-  timer_->cancel();
+  if (!pump_.stop()) return;
   protocol_->stop();
   read_answers();
   for (const auto& [number, call] : std::exchange(calls_, {}))
@@ -105,17 +101,9 @@ void DeliveryDriver::stop() {
 
 // --- each turn
 
-void DeliveryDriver::soon() {
-  if (stopped_ || std::exchange(pump_posted_, true)) return;
-  loop_.post(guarded(token_, [this] {
-    if (!stopped_) pump();
-  }));
-}
-
 void DeliveryDriver::pump() {
   const Instant now = loop_.now();
   read_answers();
-  pump_posted_ = false;
   Instant due = Instant::max();
   if (options_.rate(loop_.wall_now()) == 0U) {  // a pause in the schedule
     due = now + 10s;
@@ -130,7 +118,7 @@ void DeliveryDriver::pump() {
     const std::vector<bool> room = rooms();
     for (size_t source = 0; source < queues_.size(); ++source) {
       DeliveryQueue& queue = *queues_[source];
-      if (queue.pull(wanted)) soon();
+      if (queue.pull(wanted)) pump_.soon();
       if (post::Batch* const batch = room[source] ? queue.take() : nullptr) begin(source, *batch);
       queue.settle();
       due = std::min(due, queue.due(room[source]));
@@ -142,7 +130,7 @@ void DeliveryDriver::pump() {
   for (const DeliveryProtocol::Server& server : protocol_->servers)
     if (server.not_before > now) due = std::min(due, server.not_before);
   if (rate_allows_at_ > now) due = std::min(due, rate_allows_at_);
-  if (due != Instant::max()) timer_->start(std::max<Duration>(due - now, 1ms), [this] { soon(); });
+  pump_.at(std::max(due, now + 1ms));
 }
 
 /// Returns true if a lane is blocked.
@@ -165,7 +153,7 @@ void DeliveryDriver::park(const std::string& destination, post::Lane& lane) {
   const Instant now = loop_.now();
   const auto crowded = [](const auto& queue) {
     return queue->batches().unsettled() >= post::BatchQueue::kUnsettledMax / 4 ||
-           queue->batches().bytes() >= kHeldBytesMax / 2;
+           queue->batches().bytes() >= DeliveryQueue::kHeldBytesMax / 2;
   };
   const bool blocked = lane.blocked(now);
   // A request in flight could fail after later events have been parked, so the first ones all leave together.
@@ -207,8 +195,9 @@ std::vector<bool> DeliveryDriver::rooms() {
   for (WindowUse& use : uses) {
     const post::BatchQueue& queue = queues_[out.size()]->batches();
     for (const post::Batch* batch : use.active) use.failing.erase(batch);
-    const bool full = use.bytes >= options_.window_bytes || use.failing.size() >= most ||
-                      queue.bytes() >= use.bytes + kHeldBytesMax + (2 + use.failing.size()) * options_.batch_bytes;
+    const bool full =
+        use.bytes >= options_.window_bytes || use.failing.size() >= most ||
+        queue.bytes() >= use.bytes + DeliveryQueue::kHeldBytesMax + (2 + use.failing.size()) * options_.batch_bytes;
     const bool scarce = use.failing.size() >= most / 2 || queue.unsettled() >= post::BatchQueue::kUnsettledMax / 2;
     out.push_back(
         !full && (use.proof_needed && scarce ? use.active.empty() && *use.proof_needed : use.active.size() <= batches));
@@ -243,7 +232,7 @@ void DeliveryDriver::begin(size_t source, post::Batch& batch) {
     entries.put(post_key(options_.name, batch.number), post::encode(batch));
   }
   if (!entries.empty()) committer_.request_alone(std::move(entries), waited(batch));
-  soon();
+  pump_.soon();
 }
 
 /// Returns the callback of a write for which the requests of a batch wait.
@@ -251,7 +240,7 @@ port::Task DeliveryDriver::waited(post::Batch& batch) {
   ++*batch.waits;
   return guarded(token_, [this, waits = batch.waits] {
     --*waits;
-    soon();
+    pump_.soon();
   });
 }
 
@@ -308,7 +297,7 @@ void DeliveryDriver::send(Lanes::iterator lane, post::Post& first, size_t server
     rate_allows_at_ = std::max(rate_allows_at_, now - 1s) + std::chrono::microseconds(call.bytes * 1'000'000 / rate);
   protocol_->send(combines ? call.combined : first.request, server, [this, number](post::Answer answer) {
     answers_.emplace_back(number, std::move(answer));
-    soon();
+    pump_.soon();
   });
 }
 
@@ -375,27 +364,18 @@ UpstreamStatus DeliveryDriver::status() const {
     out.unacked_events += queue->batches().events();
     out.unacked_bytes += queue->batches().bytes();
   }
-  for (const DeliveryProtocol::Server& server : protocol_->servers)
-    out.receivers.push_back({.address = server.address,
-                             .state = server.ready ? link::ReceiverState::ready : link::ReceiverState::idle,
-                             .last_error = server.last_error,
-                             .connects = server.attempts,
-                             .failures = server.failures});
+  out.receivers = protocol_->receivers();
   out.peers.resize(out.receivers.size());
   for (const auto& [number, call] : calls_) {
     out.receivers[call.server].in_flight_batches += call.posts.size();
     out.receivers[call.server].in_flight_bytes += call.bytes;
   }
-  constexpr uint64_t kNamedMax = 3;
   for (const auto& [destination, lane] : lanes_) {
     const std::string trouble = lane.trouble(loop_.now());
-    link::ReceiverStatus& receiver = out.receivers[lane.server];
-    if (trouble.empty() || ++receiver.held_streams > kNamedMax + 1) continue;
-    if (receiver.held_streams > 1) receiver.pause_reason += "; ";
-    receiver.pause_reason += receiver.held_streams > kNamedMax ? "and others"
-                             : destination.empty()
-                                 ? trouble
-                                 : fmt::format("{} {}: {}", protocol_->traits.destination, destination, trouble);
+    if (trouble.empty()) continue;
+    const std::string about =
+        destination.empty() ? "" : fmt::format("{} {}: ", protocol_->traits.destination, destination);
+    DeliveryTarget::add_held(out.receivers[lane.server], about + trouble);
   }
   protocol_->add_status(out);
   return out;

@@ -11,14 +11,13 @@
 #include <vector>
 
 #include "service/events/delivery_queue.h"
+#include "service/events/pump.h"
 #include "store/commit/committer.h"
 
 namespace ph::relay {
 
 class DeliveryDriver final : public UpstreamOutput {
  public:
-  static constexpr size_t kHeldBytesMax = 64UL * 1024 * 1024;
-
   DeliveryDriver(DeliveryOptions options, std::unique_ptr<DeliveryProtocol> protocol, port::KeyedStore& store,
                  commit::Committer& committer, std::vector<port::EventSource*> sources);
   void start() override;
@@ -41,7 +40,6 @@ class DeliveryDriver final : public UpstreamOutput {
   using Lanes = std::map<std::string, post::Lane>;  // by destination
 
   void restore();
-  void soon();
   void pump();
   void read_answers();
   void answered(Call& call, post::Answer answer);
@@ -70,10 +68,8 @@ class DeliveryDriver final : public UpstreamOutput {
   uint64_t last_call_ = 0;
   uint64_t last_batch_ = 0;
   Instant rate_allows_at_{};
-  std::unique_ptr<port::Timer> timer_;
-  bool pump_posted_ = false;
+  Pump pump_{loop_, [this] { pump(); }};
   bool finishing_ = false;
-  bool stopped_ = true;
   bool ending_ = false;
   const std::shared_ptr<void> token_ = std::make_shared<bool>();
 };

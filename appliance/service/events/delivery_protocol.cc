@@ -8,7 +8,7 @@
 
 namespace ph::relay {
 
-void DeliveryProtocol::server_failed(size_t index, const std::string& reason, Duration wait) {
+void DeliveryTarget::server_failed(size_t index, const std::string& reason, Duration wait) {
   constexpr unsigned kTolerated = 2;  // a single request may be the reason
   Server& server = servers[index];
   ++server.failures;
@@ -20,12 +20,30 @@ void DeliveryProtocol::server_failed(size_t index, const std::string& reason, Du
   wake();
 }
 
-void DeliveryProtocol::server_works(size_t index) {
+void DeliveryTarget::server_works(size_t index) {
   Server& server = servers[index];
   if (!std::exchange(server.ready, true))
     log_info(traits.name + "_upstream_ready", {{"upstream", name}, {"address", server.address}});
   server.failures_in_row = 0;
   server.not_before = {};
+}
+
+std::vector<link::ReceiverStatus> DeliveryTarget::receivers() const {
+  std::vector<link::ReceiverStatus> out;
+  for (const Server& server : servers)
+    out.push_back({.address = server.address,
+                   .state = server.ready ? link::ReceiverState::ready : link::ReceiverState::idle,
+                   .last_error = server.last_error,
+                   .connects = server.attempts,
+                   .failures = server.failures});
+  return out;
+}
+
+void DeliveryTarget::add_held(link::ReceiverStatus& to, const std::string& reason) {
+  constexpr uint64_t kNamedMax = 3;
+  if (++to.held_streams > kNamedMax + 1) return;
+  if (to.held_streams > 1) to.pause_reason += "; ";
+  to.pause_reason += to.held_streams > kNamedMax ? "and others" : reason;
 }
 
 }  // namespace ph::relay

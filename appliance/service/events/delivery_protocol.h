@@ -26,7 +26,8 @@ struct DeliveryOptions {
   std::function<std::optional<uint64_t>(WallTime)> rate = [](WallTime) { return std::nullopt; };
 };
 
-class DeliveryProtocol {
+/// The servers of an upstream, as a DeliveryQueue sees them.
+class DeliveryTarget {
  public:
   struct Traits {
     std::string name;
@@ -46,11 +47,39 @@ class DeliveryProtocol {
     uint64_t attempts = 0;
     std::string last_error;
   };
-  using Done = std::function<void(post::Answer)>;
 
-  DeliveryProtocol(Traits own, std::string upstream, port::Loop& on)
+  DeliveryTarget(Traits own, std::string upstream, port::Loop& on)
       : traits(std::move(own)), name(std::move(upstream)), loop(on) {}
-  virtual ~DeliveryProtocol() = default;
+  virtual ~DeliveryTarget() = default;
+
+  /// Events are pulled only while this is true.
+  virtual bool reachable() const = 0;
+  /// Returns the topic, table or index of a block; empty if the server has only one.
+  virtual std::string destination_of(const event::Block& /*block*/) { return {}; }
+  /// Returns the text of an MQTT message.
+  virtual Slice text_of(const event::Block& message) const { return message.payload; }
+  /// The source will not return the positions below `settled` again, even after a crash.
+  virtual void cursor_stored(StreamId /*stream*/, uint64_t /*settled*/) {}
+  virtual void stream_closed(StreamId /*stream*/) {}
+
+  /// Counts and logs a failure, and sets Server::not_before.
+  void server_failed(size_t index, const std::string& reason, Duration wait = {});
+  void server_works(size_t index);
+  std::vector<link::ReceiverStatus> receivers() const;
+  /// Counts a destination that takes no events, and names the first few.
+  static void add_held(link::ReceiverStatus& to, const std::string& reason);
+
+  const Traits traits;
+  const std::string name;  // of the upstream
+  port::Loop& loop;
+  std::vector<Server> servers;
+  std::function<void()> wake;  // set by the driver; call it when the state of a connection has changed
+};
+
+class DeliveryProtocol : public DeliveryTarget {
+ public:
+  using Done = std::function<void(post::Answer)>;
+  using DeliveryTarget::DeliveryTarget;
 
   /// Reads the protocol's own entries. Returns the end of the positions that a run of an older release may have sent.
   virtual std::map<StreamId, uint64_t> load(port::KeyedStore& /*store*/, const std::vector<port::OpenStream>& /*open*/,
@@ -59,16 +88,10 @@ class DeliveryProtocol {
   }
   /// Opens connections and checks timeouts. `busy`: events are on their way. Returns the time of the next call.
   virtual Instant tend(bool busy) = 0;
-  /// Events are pulled only while this is true.
-  virtual bool reachable() const = 0;
   /// Returns the server for the next request, preferably `first`; nullopt if none has room.
   virtual std::optional<size_t> free_server(size_t first) = 0;
   /// Returns true if a request must wait for the answers to those before it (post::Order).
   virtual bool serial(const std::string& /*destination*/) const { return false; }
-  /// Returns the topic, table or index of a block; empty if the server has only one.
-  virtual std::string destination_of(const event::Block& /*block*/) { return {}; }
-  /// Returns the text of an MQTT message.
-  virtual Slice text_of(const event::Block& message) const { return message.payload; }
   /// Adds entries that must be on disk before a request for the destination is sent.
   virtual void prepare(const std::string& /*destination*/, port::WriteBatch& /*entries*/) {}
   /// Calls `done` once, unless stop() comes first. The request is valid until then.
@@ -78,16 +101,6 @@ class DeliveryProtocol {
   virtual void add_status(UpstreamStatus& /*to*/) const {}
   virtual void add_conditions(Conditions& /*to*/) const {}
   virtual std::vector<MetricValue> metrics() const { return {}; }
-
-  /// Counts and logs a failure, and sets Server::not_before.
-  void server_failed(size_t index, const std::string& reason, Duration wait = {});
-  void server_works(size_t index);
-
-  const Traits traits;
-  const std::string name;  // of the upstream
-  port::Loop& loop;
-  std::vector<Server> servers;
-  std::function<void()> wake;  // set by the driver; call it when the state of a connection has changed
 };
 
 }  // namespace ph::relay

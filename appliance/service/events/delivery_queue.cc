@@ -27,7 +27,7 @@ std::string post_key(std::string_view upstream, uint64_t number) {
   return out;
 }
 
-DeliveryQueue::DeliveryQueue(const DeliveryOptions& options, DeliveryProtocol& protocol, port::EventSource& source,
+DeliveryQueue::DeliveryQueue(const DeliveryOptions& options, DeliveryTarget& protocol, port::EventSource& source,
                              port::WriteBatch& obsolete)
     : options_(options),
       protocol_(protocol),
@@ -43,6 +43,7 @@ DeliveryQueue::DeliveryQueue(const DeliveryOptions& options, DeliveryProtocol& p
     streams_.erase(stream);
     paused_.erase(stream);
     batches_.end_stream(stream);
+    protocol_.stream_closed(stream);
     protocol_.wake();
   });
 }
@@ -50,6 +51,13 @@ DeliveryQueue::DeliveryQueue(const DeliveryOptions& options, DeliveryProtocol& p
 DeliveryQueue::~DeliveryQueue() {
   source_.on_ready([] {});
   source_.on_closed([](StreamId) {});
+}
+
+std::vector<port::OpenStream> DeliveryQueue::open_streams() {
+  std::vector<port::OpenStream> all = source_.open_streams();
+  for (const port::OpenStream& stream : all)
+    if (source_.wants_far()) source_.far_advanced(stream.stream, stream.settled);
+  return all;
 }
 
 void DeliveryQueue::restore(post::Batch batch) {
@@ -61,23 +69,38 @@ void DeliveryQueue::restore(post::Batch batch) {
 }
 
 bool DeliveryQueue::pull(const Wanted& wanted) {
-  std::erase_if(paused_, [&](const auto& stream) {
-    if (wanted && !wanted(stream.second)) return false;
-    source_.resume(stream.first);
-    return has_more_ = true;
-  });
+  resume(wanted);
   if (stalled_) batches_.extend_refill(protocol_.loop.now());
   if (accumulates()) return false;
   for (int pulls = 0; pulls < kPullsPerTurn; ++pulls) {
     stalled_ = has_more_ && !(protocol_.reachable() && batches_.has_room());
     if (stalled_ || !has_more_) return pulls > 0;
-    const auto batch = source_.next(std::min(kPullBytes, options_.batch_bytes));
-    has_more_ = batch.has_value();
-    if (!batch && batches_.due() == Instant::max()) accumulation_.reset();
-    if (!batch) return false;
-    if (!wanted || !pauses(*batch, wanted)) unpack(*batch);
+    if (!pull_once(wanted)) return false;
   }
   return true;
+}
+
+bool DeliveryQueue::pull_once(const Wanted& wanted) {
+  if (!has_more_) return false;
+  const auto batch = source_.next(std::min(kPullBytes, options_.batch_bytes));
+  has_more_ = batch.has_value();
+  if (!batch && batches_.due() == Instant::max()) accumulation_.reset();
+  if (!batch) return false;
+  if (!wanted || !pauses(*batch, wanted)) unpack(*batch);
+  return true;
+}
+
+bool DeliveryQueue::pause(StreamId stream, const std::string& destination) {
+  if (!paused_.contains(stream) && source_.take_back(stream, streams_[stream].pulled)) paused_[stream] = destination;
+  return paused_.contains(stream);
+}
+
+void DeliveryQueue::resume(const Wanted& wanted) {
+  std::erase_if(paused_, [&](const auto& stream) {
+    if (wanted && !wanted(stream.second)) return false;
+    source_.resume(stream.first);
+    return has_more_ = true;
+  });
 }
 
 /// Returns true while the events of a large batch stay on disk, where they need no memory and new filters reach them.
@@ -108,7 +131,7 @@ bool DeliveryQueue::pauses(const port::Batch& batch, const Wanted& wanted) {
 }
 
 void DeliveryQueue::unpack(const port::Batch& batch) {
-  streams_.try_emplace(batch.stream, batch.first);
+  streams_.try_emplace(batch.stream, batch.first).first->second.pulled = batch.last;
   const Instant now = protocol_.loop.now();
   for_each_block(batch.packed, batch.first, batch.last, [&](uint64_t first, uint64_t last, const Slice& encoded) {
     post::Entry entry{batch.stream, first, last, encoded, {}, {}};
@@ -178,6 +201,16 @@ void DeliveryQueue::reject(post::Batch& batch, const post::Piece& piece, const s
   remove(batch, piece);
 }
 
+void DeliveryQueue::expire(post::Batch& batch, const post::Piece& piece) {
+  source_.expired(piece.entry->stream, piece.entry->first, piece.entry->last);
+  remove(batch, piece);
+}
+
+void DeliveryQueue::finish(post::Batch& batch) {
+  batch.parts.begin()->second.open = 0;
+  changed_ = true;
+}
+
 bool DeliveryQueue::park(post::Batch& batch, const post::Request& request) {
   const StreamId stream = request.pieces.front().entry->stream;
   if (paused_.contains(stream) || request.pieces.back().entry->stream != stream) return false;
@@ -200,6 +233,7 @@ void DeliveryQueue::settle() {
       if (part.last <= stream->second.settled) continue;
       stream->second.settled = part.last;
     }
+    cursors_[id] = part.last;
     source_.advanced(id, part.last, part.events, part.duplicates);
     if (source_.wants_far()) source_.far_advanced(id, part.last);
   }
@@ -211,13 +245,14 @@ void DeliveryQueue::settle() {
 
 /// Writes the cursor now. After a crash, events below it are not sent again, and their batch is not needed.
 void DeliveryQueue::persist() {
-  persist_again_ = std::exchange(persisting_, true);
-  if (persist_again_) return;
-  source_.persist_now(guarded(token_, [this, settled = std::exchange(settled_, {})]() mutable {
-    obsolete_.append(std::move(settled));
-    persisting_ = false;
-    if (persist_again_) persist();
-  }));
+  if ((cursors_.empty() && settled_.empty()) || std::exchange(persisting_, true)) return;
+  source_.persist_now(
+      guarded(token_, [this, settled = std::exchange(settled_, {}), cursors = std::exchange(cursors_, {})]() mutable {
+        for (const auto& [stream, position] : cursors) protocol_.cursor_stored(stream, position);
+        obsolete_.append(std::move(settled));
+        persisting_ = false;
+        persist();
+      }));
 }
 
 void DeliveryQueue::stop() {

@@ -1,4 +1,4 @@
-// DeliveryQueue: the events of one source for a DeliveryDriver. It pulls them, forms batches, and moves the source's
+// DeliveryQueue: the events of one source for an upstream. It pulls them, forms batches, and moves the source's
 // cursors over the events that have their outcome. Event plane's loop.
 //
 // Store: u/post/<upstream>/<u64 key number>: the bounds of a batch (core/delivery/batch.h), until it is settled.
@@ -18,20 +18,28 @@ std::string post_prefix(std::string_view upstream);
 
 class DeliveryQueue {
  public:
+  static constexpr size_t kHeldBytesMax = 64UL * 1024 * 1024;  // of failing and refused events, beside the window
   /// Returns false if the events of a destination should stay on disk.
   using Wanted = std::function<bool(const std::string& destination)>;
 
   /// Adds the removal of store entries that are not needed any more to `obsolete`.
-  DeliveryQueue(const DeliveryOptions& options, DeliveryProtocol& protocol, port::EventSource& source,
+  DeliveryQueue(const DeliveryOptions& options, DeliveryTarget& protocol, port::EventSource& source,
                 port::WriteBatch& obsolete);
   ~DeliveryQueue();
   DeliveryQueue(const DeliveryQueue&) = delete;
   DeliveryQueue& operator=(const DeliveryQueue&) = delete;
 
+  /// Returns those of the source. Call it once, first.
+  std::vector<port::OpenStream> open_streams();
   /// Continues with a batch of an earlier run.
   void restore(post::Batch batch);
   /// Takes a bounded amount of events. Returns true if it has taken any. Null: all destinations are wanted.
   bool pull(const Wanted& wanted);
+  /// Takes the next events of one stream, without a check of the limits. Returns false if there are none.
+  bool pull_once(const Wanted& wanted);
+  /// Leaves the further events of a stream on disk until resume(). Returns false if its source cannot do that.
+  bool pause(StreamId stream, const std::string& destination);
+  void resume(const Wanted& wanted);
   /// Returns the next batch with events; null if none is complete.
   post::Batch* take();
   /// Registers the streams of a batch with the source. Returns false if they are registered already; otherwise call
@@ -40,6 +48,10 @@ class DeliveryQueue {
   /// Notes that a server may have the events of a request.
   void note_sent(const post::Request& request);
   void reject(post::Batch& batch, const post::Piece& piece, const std::string& reason);
+  void expire(post::Batch& batch, const post::Piece& piece);
+  /// Keeps a batch of one stream until finish(), which counts its events without another outcome as delivered.
+  static void pin(post::Batch& batch) { ++batch.parts.begin()->second.open; }
+  void finish(post::Batch& batch);
   /// Returns false without any change if the source cannot park the events.
   bool park(post::Batch& batch, const post::Request& request);
   /// Moves the cursors, and frees the events behind them.
@@ -56,6 +68,7 @@ class DeliveryQueue {
   struct Stream {
     uint64_t unsent = 0;  // the first position that no server has got
     uint64_t settled = 0;
+    uint64_t pulled = 0;
     bool used = false;  // will_use() was called
   };
   bool accumulates();
@@ -65,7 +78,7 @@ class DeliveryQueue {
   void persist();
 
   const DeliveryOptions& options_;
-  DeliveryProtocol& protocol_;
+  DeliveryTarget& protocol_;
   port::EventSource& source_;
   port::WriteBatch& obsolete_;
   const bool json_;
@@ -80,11 +93,11 @@ class DeliveryQueue {
   };
   std::optional<Accumulation> accumulation_;  // of the next large batch
   bool has_more_ = true;
-  bool stalled_ = false;      // the source has events, but they could not be taken at the last pull()
-  bool changed_ = false;      // since the last settle()
-  port::WriteBatch settled_;  // removes the entries of settled batches, once the cursor is durable
+  bool stalled_ = false;                  // the source has events, but they could not be taken at the last pull()
+  bool changed_ = false;                  // since the last settle()
+  port::WriteBatch settled_;              // removes the entries of settled batches, once the cursor is durable
+  std::map<StreamId, uint64_t> cursors_;  // that have moved since the last write
   bool persisting_ = false;
-  bool persist_again_ = false;
   const std::shared_ptr<void> token_ = std::make_shared<bool>();
 };
 
