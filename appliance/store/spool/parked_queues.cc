@@ -151,7 +151,8 @@ ParkedQueues::Queue* ParkedQueues::of_destination(const std::string& destination
 }
 
 ParkedQueues::Queue* ParkedQueues::add(const std::string& destination) {
-  if (queues_.size() >= kQueuesMax) {
+  // An MQTT upstream can have thousands of denied topics. Those above the limit share the queue "#".
+  if (queues_.size() >= kQueuesMax && destination != "#") {
     if (!std::exchange(limit_logged_, true))
       log_warn("spool_parked_limit", {{"route", options_.route}, {"target", options_.target}, {"queues", kQueuesMax}});
     return nullptr;
