@@ -142,6 +142,22 @@ def test_a_new_mask_covers_the_backlog_of_an_outage(net, protocol):
     assert wait_lines(far, "a", 2) == ["pw=early", "pw=***"]
 
 
+def test_a_new_mask_covers_the_lines_that_wait_for_a_broker(net):
+    far = net.node("far", listener=True, receiver={}, routes=[{"name": "a", "topics": ["a"], "category": "a", "to": ["files"]},
+                                                              {"name": "rest", "to": ["files"]}])
+    edge = net.node("edge", agent={}, routes=[{"name": "all", "to": ["next"]}],
+                    upstreams={"next": {"protocol": "mqtt", "addresses": [f"mqtt://127.0.0.1:{far.mqtt_port}"]}})
+    append(edge.source_dir / "a.log", 1000 * "pw=secret\n")
+    edge.start()
+    wait_until(lambda: edge.status()["upstreams"][0]["receivers"][0]["failures"] >= 2 and edge.waiting())
+    edge.stop()
+    edge.tables["route"] = routes("next")
+    edge.write_config()
+    far.start()
+    edge.start()
+    assert wait_lines(far, "a", 1000) == 1000 * ["pw=***"]
+
+
 def test_route_explain_tries_a_line(net):
     node = net.node("gw", agent={}, receiver={"link": None}, routes=routes("files"))
 

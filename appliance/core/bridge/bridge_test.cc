@@ -65,9 +65,9 @@ TEST(Outbox, sends_and_releases_only_what_is_on_disk) {
   ASSERT_EQ(outbox.take_events().size(), 1U);
   outbox.forget(run, {3, 0});
   EXPECT_EQ(outbox.messages() + outbox.in_flight() + outbox.bytes(), 0U);
-  EXPECT_EQ(outbox.complete(StreamId{1}), (Place{3, 0}));
-  outbox.passed(StreamId{1}, 3);
-  EXPECT_EQ(outbox.complete(StreamId{1}), Place{});
+  EXPECT_EQ(outbox.progress().complete(StreamId{1}), (Place{3, 0}));
+  outbox.progress().passed(StreamId{1}, 3);
+  EXPECT_EQ(outbox.progress().complete(StreamId{1}), Place{});
 }
 
 TEST(Outbox, sends_the_message_for_which_accepted_ones_wait) {

@@ -22,8 +22,8 @@ size_t size_of(const Message& m) {
 
 void Outbox::save(std::string& record, bool clean) {
   changed_ = false;
-  put_varint(record, complete_.size());
-  for (const auto& [stream, place] : complete_) {
+  put_varint(record, progress_.complete_.size());
+  for (const auto& [stream, place] : progress_.complete_) {
     put_fixed<uint64_t>(record, stream.value);
     put_varint(record, place.position);
     put_varint(record, place.part);
@@ -49,7 +49,7 @@ void Outbox::save(std::string& record, bool clean) {
     run->in_record = true;
     run->accepted_saved = run->accepted;
   }
-  for (const auto& [first, refused] : refused_) {
+  for (const auto& [first, refused] : progress_.refused_) {
     put_fixed<uint64_t>(record, first.first.value);
     for (const uint64_t n : {first.second.position, first.second.part, refused.last.position, refused.last.part})
       put_varint(record, n);
@@ -68,7 +68,7 @@ bool Outbox::load(Reader& record) {
   for (uint64_t left = record.varint(); left > 0 && record.ok(); --left) {
     const StreamId stream{record.fixed<uint64_t>()};
     const uint64_t position = record.varint();
-    complete_[stream] = {position, record.varint()};
+    progress_.complete_[stream] = {position, record.varint()};
   }
   for (uint64_t left = record.varint(); left > 0 && record.ok(); --left) {
     auto run = std::make_unique<Run>();
@@ -110,7 +110,7 @@ bool Outbox::load(Reader& record) {
   while (record.ok() && !record.at_end()) {
     const StreamId stream{record.fixed<uint64_t>()};
     const Place first{record.varint(), record.varint()}, last{record.varint(), record.varint()};
-    refused_[{stream, first}] = {last, std::string(record.sized())};
+    progress_.refused_[{stream, first}] = {last, std::string(record.sized())};
   }
   if (!record.ok()) *this = Outbox();
   return record.ok();
@@ -185,13 +185,17 @@ bool Outbox::fill(uint64_t number, std::vector<Message> messages) {
   --unfilled_;
   missing_ -= run->states.size() - run->done;
   run->messages = std::move(messages);
+  uint64_t uncertain = 0;  // connected() could not know that their QoS is lower now
   for (size_t i = 0; i < run->states.size(); ++i) {
+    uncertain += run->states[i] == State::again && run->messages[i].qos_max < run->qos;
     if (i < run->accepted && !run->refused.contains(i)) overtake(*run, i);
     if (run->states[i] == State::done)
       run->messages[i] = {};
     else
       bytes_ += size_of(run->messages[i]);
   }
+  run->counting |= uncertain > 0;
+  if (uncertain > 0) events_.push_back({RunEvent::Kind::uncertain, number, 0, uncertain});
   for (const auto& [index, reason] : std::map(run->refused)) report_refusal(*run, index, reason);
   if (run->done == run->states.size()) events_.push_back({RunEvent::Kind::settled, number});
   return true;
@@ -214,38 +218,45 @@ void Outbox::abandon(uint64_t number) {
   if (run->done == run->states.size()) erase(number);
 }
 
-/// After a crash the source may return the messages again, without having stored their dead letters.
-void Outbox::forget(uint64_t number, const Place& next, const std::function<Place(size_t)>& places) {
-  const Run* const run = find(number);
-  if (!run) return;
-  complete_[run->stream] = next;
-  Refused* open = nullptr;
-  for (const auto& [index, reason] : run->refused) {
-    if (!open || !run->refused.contains(index - 1) || open->reason != reason)
-      open = &refused_[{run->stream, places(index)}];
-    *open = {places(index), reason};
-  }
+void Outbox::forget(uint64_t number, const Place& next) {
+  if (const Run* const run = find(number)) progress_.complete_[run->stream] = next;
   erase(number);
 }
 
-const std::string* Outbox::refusal(StreamId stream, const Place& place) const {
+void Outbox::refuse_unsent(StreamId stream, const std::string& topic, const std::string& reason) {
+  for (const auto& [number, run] : runs_)
+    for (size_t i = 0; run->stream == stream && i < run->messages.size(); ++i)
+      if (const Message& m = run->messages[i];
+          run->states[i] == State::waiting && !m.skipped && (topic.empty() || m.topic == topic))
+        refuse(*run, i, reason, false);
+}
+
+void Progress::remember(StreamId stream, const Place& previous, const Place& place, const std::string& reason) {
+  if (outcome(stream, place)) return;
+  if (const std::string* const before = outcome(stream, previous); before && *before == reason)
+    std::prev(refused_.upper_bound({stream, previous}))->second.last = place;
+  else
+    refused_[{stream, place}] = {place, reason};
+}
+
+const std::string* Progress::outcome(StreamId stream, const Place& place) const {
   auto it = refused_.upper_bound({stream, place});
   if (it == refused_.begin() || (--it)->first.first != stream || it->second.last < place) return nullptr;
   return &it->second.reason;
 }
 
-Place Outbox::complete(StreamId stream) const {
+Place Progress::complete(StreamId stream) const {
   const auto it = complete_.find(stream);
   return it == complete_.end() ? Place{} : it->second;
 }
 
-void Outbox::passed(StreamId stream, uint64_t position) {
+void Progress::passed(StreamId stream, uint64_t position) {
   const auto it = complete_.find(stream);
   if (it != complete_.end() && it->second <= Place{position, 0}) complete_.erase(it);
   std::erase_if(refused_, [&](const auto& r) { return r.first.first == stream && r.second.last.position < position; });
 }
 
-void Outbox::keep_streams(const std::function<bool(StreamId)>& exists) {
+void Progress::keep_streams(const std::function<bool(StreamId)>& exists) {
   std::erase_if(complete_, [&](const auto& entry) { return !exists(entry.first); });
   std::erase_if(refused_, [&](const auto& entry) { return !exists(entry.first.first); });
 }

@@ -11,9 +11,8 @@
 // Record (integers varint unless noted): number of streams, each: u64 stream, position and part behind its complete
 // messages; number of runs, each: u64 stream, position and part of the first message, u8 QoS, with bit 2 for an
 // abandoned run, first packet id, number of messages, acknowledged prefix, messages ever sent; number of refused
-// messages in the prefix, each: index, sized reason. Up to the end of the record, for refused messages before the
-// complete place: u64 stream, position and part of the first and of the last one, sized reason. Version 0.1.0 ignores
-// these.
+// messages in the prefix, each: index, sized reason. Up to the end of the record, for messages with a remembered
+// outcome: u64 stream, position and part of the first and of the last one, sized reason. Version 0.1.0 ignores these.
 #pragma once
 
 #include <cstdint>
@@ -63,6 +62,32 @@ struct RunEvent {
   std::string reason;
 };
 
+/// The part of the record that is ahead of the cursors of the sources.
+class Progress {
+ public:
+  /// Keeps the outcome of a message until the cursor has passed it, because the source may return it again. `reason`:
+  /// of its refusal; empty: the broker has it. `previous`: the place of the message before it, or its own.
+  void remember(StreamId stream, const Place& previous, const Place& place, const std::string& reason);
+  /// Returns that reason, or null.
+  const std::string* outcome(StreamId stream, const Place& place) const;
+  /// Returns the place behind the complete messages of a stream; the source may return them again after a restart.
+  Place complete(StreamId stream) const;
+  /// The source has stored its cursor at `position`.
+  void passed(StreamId stream, uint64_t position);
+  /// Forgets the places of streams that the sources do not have.
+  void keep_streams(const std::function<bool(StreamId)>& exists);
+
+ private:
+  friend class Outbox;
+  /// Consecutive messages with the same remembered outcome.
+  struct Refused {
+    Place last;
+    std::string reason;
+  };
+  std::map<StreamId, Place> complete_;
+  std::map<std::pair<StreamId, Place>, Refused> refused_;  // by the first message; until the cursor has passed them
+};
+
 class Outbox {  // Large class: the record, the sources and the broker all change the states of the same runs
  public:
   static constexpr size_t kRunsMax = 112;  // and as many of an earlier process
@@ -80,10 +105,14 @@ class Outbox {  // Large class: the record, the sources and the broker all chang
   void saved();
   /// Returns true if the record has changed since the last save(), and the messages wait for it.
   bool changed() const { return changed_; }
+  void touch() { changed_ = true; }
 
   // --- from the sources
   /// Returns true if the sources may be read. Runs whose messages are missing do not count: only reading fills them.
-  bool has_room() const { return runs_.size() - unfilled_ < kRunsMax && messages_ - missing_ < kMessagesMax; }
+  bool has_room() const {
+    const bool only_missing = unfilled_ > 0 && messages_ == missing_ && runs_.size() < 2 * kRunsMax - 1;
+    return only_missing || (runs_.size() - unfilled_ < kRunsMax && messages_ - missing_ < kMessagesMax);
+  }
   /// Adds a run of 1 to kRunMessagesMax messages, and returns its number.
   uint64_t add(StreamId stream, const Place& first, uint8_t qos, std::vector<Message> messages);
   struct Restored {
@@ -98,17 +127,11 @@ class Outbox {  // Large class: the record, the sources and the broker all chang
   bool fill(uint64_t run, std::vector<Message> messages);
   /// Removes a run whose messages the source does not return again.
   void abandon(uint64_t run);
-  /// All messages of the stream before `next` are complete; the run is the last of them. `places`: of its messages;
-  /// needed only if the broker has refused one.
-  void forget(uint64_t run, const Place& next, const std::function<Place(size_t message)>& places = {});
-  /// Returns the reason if the broker has refused this complete message; otherwise null.
-  const std::string* refusal(StreamId stream, const Place& place) const;
-  /// Returns the place behind the complete messages of a stream; the source may return them again after a restart.
-  Place complete(StreamId stream) const;
-  /// The source has stored its cursor at `position`.
-  void passed(StreamId stream, uint64_t position);
-  /// Forgets the places of streams that the sources do not have.
-  void keep_streams(const std::function<bool(StreamId)>& exists);
+  /// Removes a settled run. All messages of its stream before `next` are complete.
+  void forget(uint64_t run, const Place& next);
+  Progress& progress() { return progress_; }
+  /// Refuses the messages of a stream that the broker cannot have. `topic`: empty for all.
+  void refuse_unsent(StreamId stream, const std::string& topic, const std::string& reason);
   void counted(uint64_t run);
 
   // --- to and from the broker
@@ -178,11 +201,6 @@ class Outbox {  // Large class: the record, the sources and the broker all chang
     Run* run = nullptr;
     size_t index = 0;
   };
-  /// Consecutive refused messages of a run that is forgotten.
-  struct Refused {
-    Place last;
-    std::string reason;
-  };
 
   Run* find(uint64_t number);
   std::optional<Slot> find_id(uint16_t id) const;
@@ -199,9 +217,8 @@ class Outbox {  // Large class: the record, the sources and the broker all chang
 
   std::map<uint64_t, std::unique_ptr<Run>> runs_;  // by number
   std::map<uint16_t, Run*> by_id_;                 // by first packet id
-  std::map<StreamId, Place> complete_;
-  std::map<std::pair<StreamId, Place>, Refused> refused_;  // by the first message; until the cursor has passed them
-  uint8_t last_qos_ = 2;                                   // of the last published message
+  Progress progress_;
+  uint8_t last_qos_ = 2;  // of the last published message
   uint64_t next_run_ = 1;
   uint16_t next_id_ = 1;
   bool changed_ = false;

@@ -11,7 +11,7 @@
 
 #include "base/log.h"
 #include "service/events/packed.h"
-#include "store/spool/log_source.h"
+#include "store/spool/parking_source.h"
 #include "support/foreign_broker.h"
 #include "support/line_source.h"
 #include "support/manual_loop.h"
@@ -45,12 +45,14 @@ struct MqttUpstreamTest : testing::Test {
   MqttUpstreamOptions options;
   uint64_t appended = 0;
   bool room = true;  // for received messages
+  bool may_park = true;
+  bool granted = false;
 
   // One process.
   std::unique_ptr<spool::SegmentLog> log, received;
   std::unique_ptr<commit::Committer> committer;
   std::unique_ptr<spool::LogRetention> retention;
-  std::unique_ptr<spool::LogSource> source;
+  std::unique_ptr<spool::ParkingSource> source;
   std::unique_ptr<MqttUpstream> upstream;
 
   void SetUp() override {
@@ -66,7 +68,10 @@ struct MqttUpstreamTest : testing::Test {
     received = spool::SegmentLog::open({"in", "/data/in", 1 << 20}, files, store, random).value();
     committer = std::make_unique<commit::Committer>(loop, disk, store);
     retention = std::make_unique<spool::LogRetention>(*log, std::vector<std::string>{"hq"});
-    source = spool::LogSource::open({.route = "r", .target = "hq"}, *log, *retention, loop, disk, store, dead).value();
+    source = spool::ParkingSource::open(
+                 {.route = "r", .target = "hq"},
+                 {*log, *retention, loop, disk, files, store, dead, "/data", 1 << 20, [this] { return may_park; }})
+                 .value();
     auto queue = std::make_unique<BridgeQueue>(BridgeQueueOptions{.name = "hq",
                                                                   .broker = broker_id(kHere, "hq"),
                                                                   .topics = {{"#", "hq/{topic}", ""}},
@@ -114,6 +119,11 @@ struct MqttUpstreamTest : testing::Test {
     b.accepted_at = loop.wall_now();
     log->append(Slice(event::encode(b)), b.events, b.accepted_at);
     committer->touch(*log);
+  }
+  void deny(const std::string& prefix) {
+    broker.answer = [this, prefix](const mqtt::Publish& m) {
+      return !granted && m.topic.starts_with(prefix) ? mqtt::ReasonCode::not_authorized : mqtt::ReasonCode::success;
+    };
   }
   /// Returns the first arrival of each message.
   std::vector<std::string> arrivals() const {
@@ -172,13 +182,13 @@ TEST_F(MqttUpstreamTest, events_wait_while_the_broker_is_away) {
 }
 
 TEST_F(MqttUpstreamTest, continues_after_a_restart_with_a_full_outbox) {
-  broker.connack.reason = mqtt::ReasonCode::server_unavailable;
+  broker.react = [](const mqtt::Publish&) { return Reaction::ignore; };
   start();
   append(bridge::Outbox::kMessagesMax + 1000);
   run();
   ASSERT_GE(upstream->status().unacked_events, bridge::Outbox::kMessagesMax);
   kill();
-  broker.connack.reason = mqtt::ReasonCode::success;
+  broker.react = [](const mqtt::Publish&) { return Reaction::accept; };
   start();
   run();
   EXPECT_EQ(broker.delivered.size(), appended);
@@ -285,6 +295,7 @@ TEST_F(MqttUpstreamTest, a_lost_session_loses_no_message) {
 }
 
 TEST_F(MqttUpstreamTest, refused_messages_become_dead_letters_and_hold_no_others) {
+  may_park = false;
   broker.answer = [](const mqtt::Publish& m) {
     return m.payload == "3"   ? mqtt::ReasonCode::not_authorized
            : m.payload == "5" ? mqtt::ReasonCode::payload_format_invalid
@@ -300,6 +311,89 @@ TEST_F(MqttUpstreamTest, refused_messages_become_dead_letters_and_hold_no_others
   EXPECT_EQ(dead.letters[1].reason, "payload_format_invalid");
   EXPECT_EQ(source->counters().dead_lettered, 2U);
   EXPECT_EQ(source->counters().delivered, 8U);
+}
+
+TEST_F(MqttUpstreamTest, denied_topics_wait_and_arrive_once_and_in_order_over_power_cuts) {
+  options.messages["r"].qos = 2;
+  deny("site1/c");
+  for (uint64_t seed = 1; seed <= 20; ++seed) {
+    Random chance(seed);
+    broker.delivered.clear();
+    broker.connack.properties.receive_maximum = static_cast<uint16_t>(1 + chance.below(200));
+    std::map<std::string, std::vector<std::string>> wanted, got;
+    start();
+    for (const bool access : {false, true}) {
+      granted = access;
+      for (int round = 0; round < 30; ++round) {
+        for (uint64_t n = chance.below(20); n > 0; --n) {
+          const std::string topic = std::array{"t", "c", "c2"}[chance.below(3)], number = std::to_string(appended);
+          wanted["site1/" + topic].push_back(number);
+          if (topic == "c") wanted["site1/c"].push_back("after" + std::to_string(appended++));
+          topic == "c" ? append_lines(number + "\nafter" + number + "\n") : append(1, 2, topic);
+        }
+        while (log->pending_bytes() > 0 || log->committing()) loop.advance(1ms);
+        run(std::chrono::milliseconds(chance.below(chance.chance(0.2) ? 2000 : 20)));
+        if (chance.chance(0.1)) broker.cut();
+        if (!chance.chance(0.3)) continue;
+        for (uint64_t steps = chance.below(60); steps > 0; --steps) loop.run_one();
+        kill();
+        files.cut_power();
+        store.cut_power(chance);
+        start();
+      }
+      run(60s);
+      if (!granted) ASSERT_EQ(broker.delivered.size(), wanted["site1/t"].size()) << "seed " << seed;
+      EXPECT_EQ(upstream->status().receivers[0].pause_reason.contains("topic site1/c: not_authorized"), !granted);
+    }
+    for (const std::string& m : broker.delivered) got[m.substr(0, m.find(' '))].push_back(m.substr(m.find(' ') + 1));
+    ASSERT_EQ(got, wanted) << "seed " << seed;
+    ASSERT_EQ(source->counters().delivered, source->counters().in);
+    kill();
+  }
+}
+
+TEST_F(MqttUpstreamTest, more_denied_topics_than_parked_queues_lose_nothing) {
+  deny("site1/no");
+  start();
+  for (int i = 0; i < 2000; ++i) append(1, 2, "no/" + std::to_string(i));
+  append(10);
+  run();
+  EXPECT_EQ(broker.delivered, expected(2010, 2000));
+  granted = true;
+  run(60s);
+  EXPECT_EQ(broker.delivered.size(), 2010U);
+  EXPECT_EQ(arrivals().size(), 2010U);
+}
+
+TEST_F(MqttUpstreamTest, messages_that_pass_a_denied_one_are_not_repeated) {
+  deny("site1/t");
+  start();
+  append(300, 2);
+  run();
+  broker.answer = [this](const mqtt::Publish& m) {
+    return !granted && m.payload == "7" ? mqtt::ReasonCode::not_authorized : mqtt::ReasonCode::success;
+  };
+  run(60s);
+  ASSERT_GT(broker.delivered.size(), 7U);
+  kill();
+  granted = true;
+  start();
+  run();
+  EXPECT_THAT(broker.delivered, testing::UnorderedElementsAreArray(expected(300)));
+}
+
+TEST_F(MqttUpstreamTest, a_topic_that_is_denied_with_disconnect_waits_too) {
+  broker.react = [this](const mqtt::Publish& m) {
+    return !granted && m.topic == "site1/t" ? Reaction::refuse : Reaction::accept;
+  };
+  start();
+  append(20, 2);
+  append(1, 2, "good");
+  run_finely(20s);
+  EXPECT_THAT(std::exchange(broker.delivered, {}), ElementsAre("site1/good 20"));
+  granted = true;
+  run_finely(40s);
+  EXPECT_EQ(broker.delivered, expected(20));
 }
 
 TEST_F(MqttUpstreamTest, a_full_broker_gets_its_messages_later) {
@@ -471,12 +565,12 @@ TEST_F(MqttUpstreamTest, abandons_the_messages_of_a_stream_that_has_ended) {
     upstream->load().value();
     upstream->start();
   };
-  broker.connack.reason = mqtt::ReasonCode::server_unavailable;
+  broker.react = [](const mqtt::Publish&) { return Reaction::ignore; };
   open();
   lines.add(5, "c", "a\nb");
   run(1s);
   upstream.reset();
-  broker.connack.reason = mqtt::ReasonCode::success;
+  broker.react = [](const mqtt::Publish&) { return Reaction::accept; };
   lines.open.emplace_back().stream = StreamId{5};
   open();
   EXPECT_EQ(upstream->status().unacked_events, 2U);

@@ -67,7 +67,7 @@ Result<MqttUpstreamOptions> mqtt_upstream_options(const settings::Settings& sett
   for (const settings::Route& route : settings.routes)
     for (const settings::Target& target : route.to) {
       if (target.kind != settings::Target::Kind::upstream || target.text != from.name) continue;
-      MessageReaderOptions& messages = out.messages[route.name];
+      MessageOptions& messages = out.messages[route.name];
       messages.topic = fill_node(target.topic.empty() ? "{topic}" : target.topic, node.site, node.name);
       messages.strip = target.strip;
       messages.site = node.site;
