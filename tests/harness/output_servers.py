@@ -3,10 +3,11 @@ the keys of its upstream. Events are made by line(), so that they can be found i
 import contextlib
 import json
 import re
+import signal
 import socket
 import subprocess
 
-from harness import kafka, lsd
+from harness import foreign_broker, kafka, lsd, mqtt
 from harness.http_hook import Hook
 from harness.waiting import wait_until
 
@@ -84,6 +85,42 @@ class Kafka:
         self.cluster.call("topic_set_error", category, 0)
 
 
+class Mosquitto:
+    def __init__(self, net):
+        self.port, self.denied, self.broker, self.subscriber = net.ports.take(), set(), None, None
+        self.acl = net.folder / "mosquitto.acl"
+        self.keys = {"protocol": "mqtt", "addresses": [f"mqtt://127.0.0.1:{self.port}"]}
+        self.write_acl()
+
+    def start(self):
+        # With an unlimited queue, Mosquitto 2.0.11 disconnects a client at each denial.
+        self.broker = foreign_broker.Mosquitto(self.acl.parent, self.port, f"max_queued_messages 1000000\nacl_file {self.acl}\n")
+        self.subscriber = mqtt.Client(self.port)
+        self.subscriber.subscribe("#")
+
+    def write_acl(self):
+        self.acl.write_text("".join(f"topic deny {topic}\n" for topic in self.denied) + "topic readwrite #\n")
+        if self.broker:
+            self.broker.process.send_signal(signal.SIGHUP)
+
+    def deny(self, category):
+        self.denied.add(category)
+        self.write_acl()
+
+    def allow(self, category):
+        self.denied.discard(category)
+        self.write_acl()
+
+    def lines(self, category):
+        return lines_in(b"".join(self.subscriber.payloads()), category)
+
+    def end(self):
+        if self.subscriber:
+            self.subscriber.close()
+        if self.broker:
+            self.broker.end()
+
+
 class Rsyslog:
     """Writes the fields of each message, separated by bars. Syslog cannot deny a category."""
 
@@ -122,7 +159,7 @@ class Rsyslog:
 
 
 SERVERS = {"http": Http, "elasticsearch": lambda net: Http(net, "elasticsearch"), "otlp": lambda net: Http(net, "otlp", "/"),
-           "lsd": Lsd, "kafka": Kafka, "syslog": Rsyslog}
+           "lsd": Lsd, "kafka": Kafka, "mqtt": Mosquitto, "syslog": Rsyslog}
 
 
 def wait_arrived(server, category, lines, node):

@@ -65,7 +65,7 @@ def test_reloads_and_crashes_keep_the_order_and_count_each_repeat(net, server):
             relay.start()
         else:
             relay.tables["upstream"][0]["request_timeout"] = f"{40 + turn}s"
-            assert reload(relay) is None
+            assert reload(relay, relay.tables) is None
     wait_total(relay, "delivered", len(sent))
     wait_until(lambda: list(dict.fromkeys(server.lines("a"))) == sent, 30, "each line, first in order")
     assert len(server.lines("a")) - len(sent) <= relay.total("maybe_duplicate")
