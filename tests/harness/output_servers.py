@@ -69,8 +69,10 @@ class Lsd(Scripted):
 
 
 class Kafka:
-    def __init__(self, _):
-        self.cluster = kafka.Cluster()
+    """With TOPIC_DENIED the mock still lists the partitions, so the producer gets no report at all, as without a leader."""
+
+    def __init__(self, _, error=kafka.UNKNOWN_TOPIC):
+        self.cluster, self.error = kafka.Cluster(), error
         self.cluster.set_up(False)
         self.keys = self.cluster.upstream(compress="zstd")["kafka"]
         self.end, self.lines = self.cluster.end, self.cluster.values
@@ -79,7 +81,7 @@ class Kafka:
         self.cluster.set_up(True)
 
     def deny(self, category):
-        self.cluster.call("topic_set_error", category, kafka.TOPIC_DENIED)
+        self.cluster.call("topic_set_error", category, self.error)
 
     def allow(self, category):
         self.cluster.call("topic_set_error", category, 0)
@@ -160,6 +162,8 @@ class Rsyslog:
 
 SERVERS = {"http": Http, "elasticsearch": lambda net: Http(net, "elasticsearch"), "otlp": lambda net: Http(net, "otlp", "/"),
            "lsd": Lsd, "kafka": Kafka, "mqtt": Mosquitto, "syslog": Rsyslog}
+DENYING = {name: make for name, make in SERVERS.items() if name != "syslog"}
+DENYING["silent_kafka"] = lambda net: Kafka(net, kafka.TOPIC_DENIED)
 
 
 def wait_arrived(server, category, lines, node):

@@ -6,17 +6,17 @@ import pytest
 
 from harness import mqtt
 from harness.appending import alarms, append, audited, text_of, wait_total
-from harness.output_servers import SERVERS, line, wait_arrived
+from harness.output_servers import DENYING, SERVERS, line, wait_arrived
 from harness.reloads import reload
 from harness.waiting import holds_for, wait_until
 
 each_output = pytest.mark.parametrize("server", SERVERS, indirect=True)
-each_denying_output = pytest.mark.parametrize("server", [name for name in SERVERS if name != "syslog"], indirect=True)
+each_denying_output = pytest.mark.parametrize("server", DENYING, indirect=True)
 
 
 @pytest.fixture
 def server(net, request):
-    made = SERVERS[request.param](net)
+    made = (SERVERS | DENYING)[request.param](net)
     yield made
     made.end()
 
@@ -97,7 +97,7 @@ def test_a_denied_category_waits_and_delays_no_other(net, server, source):
     audited(node)
 
 
-@pytest.mark.parametrize("server", ["kafka"], indirect=True)
+@each_denying_output
 def test_a_parked_backlog_may_exceed_the_memory_of_the_output(net, server):
     edge, relay = path_to(net, server, "spool")
     server.deny("denied")

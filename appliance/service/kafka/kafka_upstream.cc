@@ -74,6 +74,7 @@ void KafkaUpstream::produce(Flight& flight) {
   const size_t batch_bytes = options_.producer.batch_bytes;
   const WallTime now = loop.wall_now();
   flight.sent_at = loop.now();
+  if (flight.topic.records == 0) flight.topic.silent_since = flight.sent_at;
   for (size_t bytes = 0; flight.produced < flight.records.size() && flight.answer.outcome == post::Outcome::accepted;
        ++flight.produced) {
     Record& next = flight.records[flight.produced];
@@ -100,7 +101,10 @@ void KafkaUpstream::on_report(const port::KafkaReport& report) {
   Record& record = *static_cast<Record*>(report.tag);
   Flight& flight = *record.flight;
   --flight.topic.records;
-  if (--flight.unreported == 0) wake();
+  if (--flight.unreported == 0) {
+    flight.topic.silent_since = loop.now();
+    wake();
+  }
   ++(report.outcome == stored ? stats_.stored : report.outcome == refused ? stats_.refused : stats_.failed);
   if (report.outcome == stored) {
     record.outcome = post::Outcome::accepted;
@@ -160,6 +164,7 @@ bool KafkaUpstream::advance(Flight& flight) {
 void KafkaUpstream::on_state(bool connected) {
   if (std::exchange(connected_, connected) == connected) return;
   if (connected) server_works(0);
+  for (auto& [topic, state] : topics_) state.silent_since = loop.now();
   servers[0].ready = connected;
   servers[0].failures += !connected;
   wake();
@@ -194,10 +199,14 @@ bool KafkaUpstream::needs_new_producer() {
   if (ended_at_) return flights_.empty() || now - *ended_at_ >= kLastReports;
   if (!connected_) return options_.password().value_or(options_.producer.password) != options_.producer.password;
   // Only the end of a producer recalls the records of a silent topic, which keep the cursor of their spool.
-  for (Flight& flight : flights_)
-    if (stored_at_ - flight.sent_at >= options_.producer.request_timeout &&
-        !std::exchange(flight.topic.abandoned, true))
+  for (Flight& flight : flights_) {
+    Topic& topic = flight.topic;
+    // If all topics are silent, the connection may be dead. librdkafka gets time to notice that, and repeats nothing.
+    const int timeouts = topic.proven && stored_at_ <= topic.silent_since + kLastReports ? 3 : 1;
+    if (now - topic.silent_since >= timeouts * options_.producer.request_timeout &&
+        !std::exchange(topic.abandoned, true))
       ended_at_ = now;
+  }
   return flights_.empty() && outdated();
 }
 

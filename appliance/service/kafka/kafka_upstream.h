@@ -81,6 +81,7 @@ class KafkaUpstream final : public DeliveryProtocol, private port::KafkaHandler 
     size_t records = 0;      // in the producer
     Stamp stamp = Stamp::original;
     Instant stamp_until{};
+    Instant silent_since{};  // the last complete round, or the first record or connection after it
   };
   struct Flight;
   struct Record {

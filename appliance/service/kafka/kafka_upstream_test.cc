@@ -141,6 +141,22 @@ TEST_F(KafkaUpstreamTest, a_cursor_moves_only_with_reports) {
   EXPECT_EQ(pause_reason(), "");
 }
 
+TEST_F(KafkaUpstreamTest, a_slow_link_with_a_full_window_repeats_nothing) {
+  start();
+  add("a", 0, 1);
+  run(1s);
+  kafka.silent = true;
+  for (int n = 1; n <= 30; ++n) {
+    add("a", n, 1);
+    run(100ms);
+  }
+  kafka.silent = false;
+  kafka.batch_max = 1;
+  run(200s, 5s);
+  EXPECT_EQ(source.delivered, 31U);
+  EXPECT_EQ(source.maybe_duplicate, 0U);
+}
+
 TEST_F(KafkaUpstreamTest, no_event_is_sent_before_its_mark_is_on_disk) {
   add("a", 0, 3);
   disk.hold();
