@@ -102,7 +102,7 @@ class Lane {
   bool empty() const { return posts_.empty() && siftings_.empty(); }
   bool healthy() const { return faults_.since == Instant::max(); }
   bool combines() const { return faults_.denials == 0 && faults_.rejections == 0 && !faults_.overtaken; }
-  size_t in_flight() const { return in_flight_; }
+  bool searches() const { return !siftings_.empty(); }  // for a refused event
   const std::list<Post>& posts() const { return posts_; }
   /// Returns true if no success has followed the last attempt, and few have preceded it.
   bool lacks_proof(const Post& post) const { return post.proofs_before == proofs_; }

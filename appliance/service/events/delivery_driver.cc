@@ -156,10 +156,13 @@ void DeliveryDriver::park(const std::string& destination, post::Lane& lane) {
            queue->batches().bytes() >= DeliveryQueue::kHeldBytesMax / 2;
   };
   const bool blocked = lane.blocked(now);
-  // A request in flight could fail after later events have been parked, so the first ones all leave together.
-  const bool begins =
-      blocked && lane.in_flight() == 0 && (lane.wants_parking(now) || std::ranges::any_of(queues_, crowded));
-  lane.offer(begins, [&](post::Post& post) {
+  const bool due = blocked && (lane.wants_parking(now) || std::ranges::any_of(queues_, crowded));
+  // A request in flight could fail after later events have been parked, so the first ones of a source leave together.
+  std::set<size_t> in_flight;
+  for (const post::Post& post : lane.posts())
+    if (due && post.call != 0) in_flight.insert(post.batch->source);
+  lane.offer(due && in_flight.empty(), [&](post::Post& post) {
+    const bool begins = due && (in_flight.empty() || (!lane.searches() && !in_flight.contains(post.batch->source)));
     const auto& queue = queues_[post.batch->source];
     const auto parked = queue->source().parked(destination);
     post.behind_parked = parked && parked->stream != post.stream();
