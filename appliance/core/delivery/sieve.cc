@@ -30,7 +30,8 @@ Request Sieve::take() {
     else
       std::rotate(parts_.begin(), next, std::next(next));
   }
-  std::deque<Part>& from = parts_.empty() ? parked_ : parts_;
+  retried_ = parts_.empty();
+  std::deque<Part>& from = retried_ ? parked_ : parts_;
   const bool last = phase_ == Phase::edge;
   present_ = last ? from.back() : from.front();
   last ? from.pop_back() : from.pop_front();
@@ -42,6 +43,11 @@ void Sieve::accepted(Instant now) {
   good_ = adjacent ? Part{std::min(good_.first, present_.first), std::max(good_.last, present_.last)} : present_;
   refusals_ = 0;
   accepted_at_ = now;
+  if (retried_) {  // the server has changed, so it probably accepts the others too
+    parts_ = merged();
+    parked_.clear();
+    phase_ = Phase::ordered;
+  }
   if (phase_ != Phase::ordered) return;
   // The server works, so the parked events get their verdict. They precede all other parts.
   parts_.insert(parts_.begin(), parked_.begin(), parked_.end());
@@ -85,16 +91,22 @@ void Sieve::remove(std::vector<uint64_t> places) {
   good_ = {};
 }
 
-std::vector<Request> Sieve::rest() const {
+/// Returns all parts but the present one in order, with neighbours joined.
+std::deque<Sieve::Part> Sieve::merged() const {
   std::map<uint64_t, uint64_t> ranges;
   for (const std::deque<Part>* parts : {&parts_, &parked_})
     for (const Part& part : *parts) ranges[part.first] = part.last;
-  std::vector<Request> out;
-  for (auto at = ranges.begin(); at != ranges.end();) {
-    auto [first, last] = *at;
-    while (++at != ranges.end() && at->first == last) last = at->second;
-    out.push_back(slice(request_, first, last));
+  std::deque<Part> out;
+  for (const auto& [first, last] : ranges) {
+    if (out.empty() || out.back().last != first) out.push_back({first});
+    out.back().last = last;
   }
+  return out;
+}
+
+std::vector<Request> Sieve::rest() const {
+  std::vector<Request> out;
+  for (const Part& part : merged()) out.push_back(slice(request_, part.first, part.last));
   return out;
 }
 

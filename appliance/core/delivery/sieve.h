@@ -52,12 +52,14 @@ class Sieve {
     uint64_t size() const { return last - first; }
   };
   void divide();
+  std::deque<Part> merged() const;
 
   Request request_;
   Phase phase_;
   std::deque<Part> parts_;  // in the order of their events until the last phase
   std::deque<Part> parked_;
   Part present_;
+  bool retried_ = false;   // the present part was parked
   Part good_;              // the last accepted events
   unsigned refusals_ = 0;  // since accepted_at_
   Instant accepted_at_;
