@@ -38,7 +38,9 @@ std::string encode(const Batch& batch) {
   put_sized(out, batch.id);
   put_varint(out, static_cast<uint64_t>(to_unix_ms(batch.at)));
   put_varint(out, batch.parts.size());
-  for (const auto& [stream, part] : batch.parts) {
+  std::vector<std::pair<StreamId, Part>> parts(batch.parts.begin(), batch.parts.end());
+  std::ranges::stable_sort(parts, {}, [](const auto& part) { return part.second.rank; });
+  for (const auto& [stream, part] : parts) {
     put_fixed<uint64_t>(out, stream.value);
     put_varint(out, part.first);
     put_varint(out, part.last - part.first);
@@ -56,6 +58,7 @@ std::optional<Batch> decode_batch(ByteView bytes) {
   for (uint64_t parts = in.varint(); parts > 0 && in.ok(); --parts) {
     const StreamId stream{in.fixed<uint64_t>()};
     Part& part = out.parts[stream];
+    part.rank = out.parts.size();
     part.first = part.filled = in.varint();
     part.last = part.first + in.varint();
     if (part.last <= part.first) return std::nullopt;

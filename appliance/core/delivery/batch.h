@@ -6,8 +6,8 @@
 // restart forms the same batch again. It may then have fewer events, because some are settled, but never others.
 //
 // Store entry, integers varint unless noted:
-//   u8 version 1, sized id, time in milliseconds since the epoch, number of parts, each: u64 stream, first, last -
-//   first
+//   u8 version 1, sized id, time in milliseconds since the epoch, number of parts, each by rank: u64 stream, first,
+//   last - first
 #pragma once
 
 #include <cstdint>
@@ -32,6 +32,7 @@ struct Entry {
   Slice encoded;
   event::Block block;  // a gap has positions, but no events
   Slice text;          // lines: the payload. A message: its text, without a newline at the end
+  size_t rank = 0;     // of its part
 };
 
 /// Returns the events before and after a position; nullopt if no event ends there.
@@ -45,6 +46,7 @@ struct Part {
   uint64_t events = 0;  // without rejected and parked ones
   uint64_t duplicates = 0;
   uint64_t open = 0;  // events that are still to be sent
+  size_t rank = 0;    // streams keep the order in which they were read, so a rotated file precedes its successor
 };
 
 struct Batch {
@@ -53,7 +55,7 @@ struct Batch {
   WallTime at{};                   // of its first event
   bool restored = false;           // an earlier run may have posted it
   std::map<StreamId, Part> parts;  // until they are settled
-  std::vector<Entry> entries;      // by stream and position, once the batch is complete
+  std::vector<Entry> entries;      // by rank and position, once the batch is complete
   size_t bytes = 0;                // of the entries
   uint64_t repeated = 0;           // events that an earlier run may have posted in another batch
   bool taken = false;

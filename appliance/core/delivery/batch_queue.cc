@@ -10,7 +10,7 @@ namespace {
 /// Orders the entries in the same way in each run, since requests and times depend on the order.
 void sort_entries(Batch& batch) {
   if (batch.parts.size() == 1) return;
-  std::ranges::stable_sort(batch.entries, {}, [](const Entry& e) { return std::pair(e.stream, e.first); });
+  std::ranges::stable_sort(batch.entries, {}, [](const Entry& e) { return std::pair(e.rank, e.first); });
 }
 
 /// Frees the events of finished parts. Their entries stay, because the requests of other parts point into the vector.
@@ -21,10 +21,10 @@ void release_finished(Batch& batch) {
   }
   for (const auto& [stream, part] : batch.parts) {
     if (part.open > 0) continue;
-    for (Entry& entry : std::ranges::equal_range(batch.entries, stream, {}, &Entry::stream)) {
+    for (Entry& entry : std::ranges::equal_range(batch.entries, part.rank, {}, &Entry::rank)) {
       if (entry.encoded.empty()) break;
       batch.bytes -= entry.encoded.size();
-      entry = {stream};
+      entry = {.stream = stream, .rank = part.rank};
     }
   }
 }
@@ -80,7 +80,7 @@ void BatchQueue::add(Entry entry, Instant now) {
     open_->id = random_.node_id().hex();
     opened_at_ = now;
   }
-  open_->parts.try_emplace(entry.stream, Part{entry.first, entry.first, entry.first});
+  open_->parts.try_emplace(entry.stream, Part{.first = entry.first, .rank = open_->parts.size()});
   open_->parts[entry.stream].last = entry.last;
   if (const auto end = given_up_.find(entry.stream); end != given_up_.end() && !entry.block.gap) {
     const auto halves = entry.first < end->second && end->second < entry.last ? cut(entry, end->second) : std::nullopt;
@@ -99,6 +99,7 @@ void BatchQueue::put(Batch& batch, Entry entry) {
   if (batch.entries.empty() && !batch.restored) batch.at = entry.block.accepted_at;
   part.open = part.events += entry.block.events;
   batch.bytes += entry.encoded.size();
+  entry.rank = part.rank;
   batch.entries.push_back(std::move(entry));
 }
 

@@ -157,6 +157,14 @@ TEST_F(KafkaUpstreamTest, a_slow_link_with_a_full_window_repeats_nothing) {
   EXPECT_EQ(source.maybe_duplicate, 0U);
 }
 
+TEST_F(KafkaUpstreamTest, files_of_one_category_keep_their_order) {
+  source.add(9, "a", "rotated");
+  source.add(2, "a", "new");
+  start();
+  run(1s);
+  EXPECT_EQ(kafka.stored["a"], (Values{"rotated", "new"}));
+}
+
 TEST_F(KafkaUpstreamTest, no_event_is_sent_before_its_mark_is_on_disk) {
   add("a", 0, 3);
   disk.hold();
