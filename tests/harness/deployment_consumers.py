@@ -6,6 +6,7 @@ from harness import kafka, lsd, mqtt
 from harness.deployment_ledger import events_below, find_events
 from harness.foreign_broker import Mosquitto
 from harness.http_hook import Hook
+from harness.output_servers import Rsyslog
 
 
 class Consumer:
@@ -100,4 +101,17 @@ class Kafka(Consumer):
         return find_events("".join(self.cluster.values("events")).encode())
 
 
-CONSUMERS = {"files": Files, "subscriber": Subscriber, "http": Http, "otlp": Otlp, "broker": Broker, "lsd": Lsd, "kafka": Kafka}
+class Syslog(Consumer):
+    def __init__(self, net, cleanup):
+        super().__init__(net, cleanup)
+        self.server = Rsyslog(net)
+        cleanup.callback(self.server.end)
+        self.server.start()
+        self.upstream = self.server.keys
+
+    def read(self):
+        return find_events(self.server.out.read_bytes())
+
+
+CONSUMERS = {"files": Files, "subscriber": Subscriber, "http": Http, "otlp": Otlp, "broker": Broker, "lsd": Lsd, "kafka": Kafka,
+             "syslog": Syslog}

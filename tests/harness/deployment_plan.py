@@ -3,7 +3,7 @@ the simulated form, which also has meshes, queue policies and snapshots of memor
 import dataclasses
 
 INPUTS = ("spool", "tail", "pods", "mqtt", "http", "otlp", "syslog")  # each is also a category
-TARGETS = ("files", "subscriber", "http", "otlp", "broker", "lsd", "kafka")
+TARGETS = ("files", "subscriber", "http", "otlp", "broker", "lsd", "kafka", "syslog")
 ACCIDENTS = (None, "wipe", "rollback_data", "rollback", "replacement", "removal", "clone")
 
 

@@ -19,7 +19,7 @@ from harness.deployment_plan import INPUTS, draw
 from harness.forms import long_form
 from harness.net import Net
 
-SAMPLE = (2066, 4542)
+SAMPLE = (5160, 95266, 55)
 
 
 def run_seed(program, folder, seed):
@@ -49,7 +49,7 @@ def test_the_sample_has_each_input_both_ack_modes_and_the_peers_that_the_simulat
     plans = [draw(random.Random(seed)) for seed in SAMPLE]
     assert {kind for plan in plans for kind in plan.inputs} == set(INPUTS)
     assert {plan.far for plan in plans} == {False, True}
-    assert {group.target for plan in plans for group in plan.groups.values()} >= {"files", "kafka", "broker"}
+    assert {group.target for plan in plans for group in plan.groups.values()} >= {"files", "kafka", "broker", "syslog"}
 
 
 @long_form
