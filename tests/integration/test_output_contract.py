@@ -32,7 +32,7 @@ def path_to(net, server, source="files", **route):
 
 def write(edge, category, numbers, text="x"):
     lines = [line(category, number, text) for number in numbers]
-    append(edge.source_dir / f"{category}.log", text_of(lines))
+    append(edge.source_dir / category / "1.log", text_of(lines))  # not rotated: only one file has a promised order
     return lines
 
 

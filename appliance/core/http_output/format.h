@@ -17,8 +17,8 @@
 #include <utility>
 #include <vector>
 
-#include "core/envelope/envelope.h"
 #include "core/delivery/request.h"
+#include "core/envelope/envelope.h"
 
 namespace ph::post {
 

@@ -7,8 +7,8 @@
 #include <cstdint>
 #include <string>
 
-#include "core/envelope/envelope.h"
 #include "core/delivery/request.h"
+#include "core/envelope/envelope.h"
 
 namespace ph::post {
 
