@@ -1,5 +1,4 @@
-#include "cli/access.h"
-
+// The verbs that manage access to the broker: users, acl, ban. They send requests to the running node.
 #include <fmt/core.h>
 #include <termios.h>
 #include <unistd.h>
@@ -15,6 +14,7 @@
 #include "cli/cli.h"
 #include "cli/import.h"
 #include "cli/node.h"
+#include "cli/verbs.h"
 #include "core/security/saslprep.h"
 #include "core/settings/units.h"
 #include "io/clock.h"

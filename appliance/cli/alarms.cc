@@ -1,5 +1,4 @@
-#include "cli/alarms.h"
-
+// The verbs of the command line about alarms: list. They ask the running node.
 #include <fmt/core.h>
 
 #include <CLI/CLI.hpp>
@@ -9,6 +8,7 @@
 #include "base/counted.h"
 #include "cli/cli.h"
 #include "cli/node.h"
+#include "cli/verbs.h"
 #include "codec/http/url.h"
 #include "service/admin/alarms.h"
 #include "service/admin/json_field.h"

@@ -4,11 +4,8 @@
 #include <string>
 
 #include "base/result.h"
+#include "cli/node.h"
 #include "host/helper/helper.h"
-
-namespace CLI {
-class App;  // NOLINT(readability-identifier-naming): the library's name
-}
 
 namespace ph::cli {
 

@@ -1,5 +1,5 @@
-#include "cli/clients.h"
-
+// The verbs of the command line for MQTT sessions: clients list, clients remove. They ask the running node, or work on
+// the store of a stopped one.
 #include <fmt/core.h>
 
 #include <CLI/CLI.hpp>
@@ -10,6 +10,7 @@
 #include "base/counted.h"
 #include "cli/cli.h"
 #include "cli/node.h"
+#include "cli/verbs.h"
 #include "core/security/address.h"
 #include "io/api_client.h"
 #include "io/disk_queue.h"

@@ -1,5 +1,4 @@
-#include "cli/cluster.h"
-
+// `posthouse cluster`: the nodes that act as one broker.
 #include <fmt/core.h>
 #include <unistd.h>
 
@@ -8,6 +7,8 @@
 #include <memory>
 
 #include "cli/cli.h"
+#include "cli/node.h"
+#include "cli/verbs.h"
 #include "codec/http/url.h"
 #include "io/clock.h"
 #include "io/posix_files.h"

@@ -4,16 +4,15 @@
 #include <unistd.h>
 
 #include <CLI/CLI.hpp>
-#include <charconv>
 #include <memory>
 #include <optional>
 
 #include "cli/cli.h"
-#include "cli/config_check.h"
 #include "cli/config_files.h"
 #include "cli/helper.h"
 #include "cli/install.h"
 #include "cli/node.h"
+#include "cli/verbs.h"
 #include "codec/http/url.h"
 #include "core/settings/units.h"
 #include "host/helper/descriptor.h"

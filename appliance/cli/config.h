@@ -3,12 +3,9 @@
 
 #include <string>
 
+#include "cli/node.h"
 #include "host/helper/helper.h"
 #include "host/revisions/config_change.h"
-
-namespace CLI {
-class App;  // NOLINT(readability-identifier-naming): the library's name
-}
 
 namespace ph::cli {
 

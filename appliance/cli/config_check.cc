@@ -1,5 +1,4 @@
-#include "cli/config_check.h"
-
+// `posthouse config check`, `init`, `reference` and `show`: the verbs that read configurations and change nothing.
 #include <fmt/core.h>
 #include <unistd.h>
 
@@ -13,6 +12,7 @@
 #include "base/printable.h"
 #include "cli/cli.h"
 #include "cli/node.h"
+#include "cli/verbs.h"
 #include "core/settings/server_url.h"
 #include "daemon/daemon.h"
 #include "io/config_file.h"

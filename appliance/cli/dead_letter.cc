@@ -1,5 +1,5 @@
-#include "cli/dead_letter.h"
-
+// `posthouse dead-letter`: lists events that a target rejected permanently, sends them again, or removes them. Works on
+// a running node, and on the files of a stopped one.
 #include <fmt/core.h>
 
 #include <CLI/CLI.hpp>
@@ -9,6 +9,7 @@
 #include "base/counted.h"
 #include "cli/cli.h"
 #include "cli/node.h"
+#include "cli/verbs.h"
 #include "io/api_client.h"
 #include "io/disk_queue.h"
 #include "io/level_store.h"

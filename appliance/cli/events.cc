@@ -1,5 +1,4 @@
-#include "cli/events.h"
-
+// The verbs of `posthouse events`, with which consumers take stored events out of a node (docs/consumers.md).
 #include <fmt/core.h>
 
 #include <CLI/CLI.hpp>
@@ -13,6 +12,7 @@
 #include "cli/cli.h"
 #include "cli/events_read.h"
 #include "cli/ssh.h"
+#include "cli/verbs.h"
 #include "service/admin/consumer_rows.h"
 #include "service/admin/json_field.h"
 #include "service/admin/json_text.h"

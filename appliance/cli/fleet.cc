@@ -1,9 +1,9 @@
-#include "cli/fleet.h"
-
+// The verbs of the command line about the gateways of a receiver: list, show, forget. They ask the running node.
 #include <CLI/CLI.hpp>
 #include <memory>
 
 #include "cli/fleet_verb.h"
+#include "cli/verbs.h"
 #include "codec/http/url.h"
 #include "service/fleet/api.h"
 #include "service/fleet/text.h"

@@ -4,9 +4,7 @@
 #include <string_view>
 #include <vector>
 
-namespace CLI {  // NOLINT(readability-identifier-naming): the library's name
-class App;
-}
+#include "cli/node.h"
 
 namespace ph::cli {
 

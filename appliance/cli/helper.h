@@ -1,11 +1,8 @@
 // The root helper on the command line: its list of actions, and `posthouse helper`.
 #pragma once
 
+#include "cli/node.h"
 #include "host/helper/helper.h"
-
-namespace CLI {
-class App;  // NOLINT(readability-identifier-naming): the library's name
-}
 
 namespace ph::cli {
 

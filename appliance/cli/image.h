@@ -3,11 +3,8 @@
 
 #include <string>
 
+#include "cli/node.h"
 #include "host/helper/helper.h"
-
-namespace CLI {
-class App;  // NOLINT(readability-identifier-naming): the library's name
-}
 
 namespace ph::cli {
 

@@ -1,5 +1,4 @@
-#include "cli/journal.h"
-
+// The verb `journal`: the machine's journal as events.
 #include <fmt/core.h>
 
 #include <CLI/CLI.hpp>
@@ -8,6 +7,7 @@
 
 #include "base/log.h"
 #include "cli/cli.h"
+#include "cli/verbs.h"
 #include "host/journal/follow.h"
 #include "host/notify.h"
 #include "io/config_file.h"

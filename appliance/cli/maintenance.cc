@@ -1,5 +1,5 @@
-#include "cli/maintenance.h"
-
+// `posthouse log show` and `posthouse system restart-node`: journalctl and systemctl for administrators without a
+// shell.
 #include <fmt/core.h>
 
 #include <CLI/CLI.hpp>
@@ -10,6 +10,7 @@
 #include "base/printable.h"
 #include "cli/cli.h"
 #include "cli/helper.h"
+#include "cli/verbs.h"
 #include "core/settings/units.h"
 #include "host/helper/command.h"
 #include "host/helper/durable_file.h"

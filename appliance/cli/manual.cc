@@ -1,5 +1,5 @@
-#include "cli/manual.h"
-
+// The manual page and the bash completion, generated from the definition of the command line: a new verb appears in
+// both by itself. The installation rules run `posthouse manual` and `posthouse completion bash`.
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "cli/help.h"
+#include "cli/verbs.h"
 
 namespace ph::cli {
 namespace {

@@ -1,5 +1,5 @@
-#include "cli/messages.h"
-
+// `posthouse publish` and `subscribe`: MQTT clients of the broker on this machine. They connect to its Unix socket, so
+// they need no password and work with every configuration of listeners and rules.
 #include <fmt/core.h>
 #include <poll.h>
 #include <unistd.h>
@@ -14,6 +14,7 @@
 #include "base/printable.h"
 #include "cli/cli.h"
 #include "cli/node.h"
+#include "cli/verbs.h"
 #include "codec/mqtt/packet.h"
 #include "codec/mqtt/text.h"
 #include "core/settings/paths.h"

@@ -1,5 +1,4 @@
-#include "cli/migrate.h"
-
+// The verbs of the command line that convert the configuration of another program: migrate lsd, migrate mosquitto.
 #include <fmt/core.h>
 #include <sys/types.h>
 
@@ -12,6 +11,7 @@
 #include "base/log.h"
 #include "base/printable.h"
 #include "cli/cli.h"
+#include "cli/verbs.h"
 #include "core/migrate/lsd.h"
 #include "core/migrate/mosquitto.h"
 #include "core/settings/schema.h"

@@ -1,5 +1,5 @@
-#include "cli/pki.h"
-
+// The verbs of the command line for certificates: pki init, issue and sign at the authority; request, install and show
+// on the node.
 #include <fmt/core.h>
 #include <fmt/ranges.h>
 #include <signal.h>
@@ -16,6 +16,7 @@
 #include "cli/cli.h"
 #include "cli/helper.h"
 #include "cli/node.h"
+#include "cli/verbs.h"
 #include "io/config_file.h"
 #include "io/tls/pki.h"
 #include "io/tls/pki_files.h"

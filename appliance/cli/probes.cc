@@ -1,5 +1,4 @@
-#include "cli/probes.h"
-
+// Verbs that look at a running node: `tap`, `trace`, `selftest` and `log level`.
 #include <fmt/core.h>
 
 #include <CLI/CLI.hpp>
@@ -9,6 +8,7 @@
 #include "base/printable.h"
 #include "cli/cli.h"
 #include "cli/node.h"
+#include "cli/verbs.h"
 #include "codec/http/url.h"
 #include "core/settings/units.h"
 #include "io/api_client.h"

@@ -1,5 +1,4 @@
-#include "cli/rebalance.h"
-
+// `posthouse rebalance`: evacuation of a node, and rebalance of a cluster.
 #include <fmt/core.h>
 
 #include <CLI/CLI.hpp>
@@ -8,6 +7,8 @@
 #include <memory>
 
 #include "cli/cli.h"
+#include "cli/node.h"
+#include "cli/verbs.h"
 #include "codec/http/url.h"
 #include "service/admin/cluster_api.h"
 #include "service/admin/json_field.h"

@@ -1,5 +1,4 @@
-#include "cli/route.h"
-
+// `posthouse route explain`: the routes of a configuration, and the one that a sample takes. Works offline.
 #include <fmt/core.h>
 #include <fmt/ranges.h>
 
@@ -9,6 +8,7 @@
 
 #include "cli/cli.h"
 #include "cli/node.h"
+#include "cli/verbs.h"
 #include "io/posix_files.h"
 #include "service/admin/json_text.h"
 #include "service/admin/list_text.h"

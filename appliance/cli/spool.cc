@@ -1,5 +1,4 @@
-#include "cli/spool.h"
-
+// The verbs about stored events: spool (list, check, repair) and audit.
 #include <fmt/core.h>
 
 #include <CLI/CLI.hpp>
@@ -7,11 +6,11 @@
 #include <memory>
 
 #include "cli/cli.h"
-#include "cli/dead_letter.h"
 #include "cli/helper.h"
 #include "cli/node.h"
 #include "cli/path_audit.h"
 #include "cli/ssh.h"
+#include "cli/verbs.h"
 #include "host/helper/command.h"
 #include "host/revisions/revert_timer.h"
 #include "host/system/node_units.h"

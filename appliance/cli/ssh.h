@@ -7,10 +7,7 @@
 #include <vector>
 
 #include "base/result.h"
-
-namespace CLI {
-class App;  // NOLINT(readability-identifier-naming): the library's name
-}
+#include "cli/node.h"
 
 namespace ph::cli {
 

@@ -1,5 +1,4 @@
-#include "cli/status.h"
-
+// `posthouse status`: the state of the running node, once or again and again, and as a check for monitoring programs.
 #include <fmt/core.h>
 #include <poll.h>
 
@@ -11,6 +10,7 @@
 #include "base/printable.h"
 #include "cli/cli.h"
 #include "cli/node.h"
+#include "cli/verbs.h"
 #include "core/settings/units.h"
 #include "service/admin/json_field.h"
 #include "service/admin/json_text.h"

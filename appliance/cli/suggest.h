@@ -4,9 +4,7 @@
 #include <string>
 #include <vector>
 
-namespace CLI {
-class App;  // NOLINT(readability-identifier-naming): the library's name
-}
+#include "cli/node.h"
 
 namespace ph::cli {
 

@@ -1,5 +1,4 @@
-#include "cli/support.h"
-
+// The verb support.
 #include <unistd.h>
 
 #include <CLI/CLI.hpp>
@@ -8,6 +7,7 @@
 
 #include "cli/cli.h"
 #include "cli/helper.h"
+#include "cli/verbs.h"
 #include "host/archive/archive.h"
 #include "host/archive/output_file.h"
 #include "host/archive/support.h"

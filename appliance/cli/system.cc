@@ -1,5 +1,5 @@
-#include "cli/system.h"
-
+// Verbs for the machine below the node: `posthouse system`, `firstboot`, `reset` and `console`. They need the appliance
+// image, except for `system show`.
 #include <fmt/core.h>
 #include <unistd.h>
 
@@ -16,6 +16,7 @@
 #include "cli/helper.h"
 #include "cli/ssh.h"
 #include "cli/system_keys.h"
+#include "cli/verbs.h"
 #include "host/helper/command.h"
 #include "host/helper/durable_file.h"
 #include "host/notify.h"

@@ -1,11 +1,8 @@
 // `posthouse system keys | add-key | remove-key`: the SSH keys of administrators. Each change applies at once.
 #pragma once
 
+#include "cli/node.h"
 #include "host/helper/helper.h"
-
-namespace CLI {  // NOLINT(readability-identifier-naming): the library's name
-class App;
-}
 
 namespace ph::cli {
 

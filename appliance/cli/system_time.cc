@@ -1,11 +1,11 @@
-#include "cli/system_time.h"
-
+// `posthouse system set-time`, for an appliance without a time server.
 #include <CLI/CLI.hpp>
 #include <map>
 #include <memory>
 
 #include "cli/cli.h"
 #include "cli/helper.h"
+#include "cli/verbs.h"
 #include "host/system/clock.h"
 #include "host/system/node_units.h"
 #include "host/system/places.h"

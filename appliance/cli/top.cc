@@ -1,5 +1,5 @@
-#include "cli/top.h"
-
+// `posthouse top`: a live view of links, queues, rates and alarms, also over SSH. It uses the alternate screen of the
+// terminal, and restores the terminal when it ends, is interrupted or stopped.
 #include <fmt/core.h>
 #include <poll.h>
 #include <sys/ioctl.h>
@@ -13,6 +13,7 @@
 
 #include "cli/cli.h"
 #include "cli/node.h"
+#include "cli/verbs.h"
 #include "core/settings/units.h"
 #include "io/api_client.h"
 #include "io/clock.h"

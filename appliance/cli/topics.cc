@@ -1,5 +1,4 @@
-#include "cli/topics.h"
-
+// The verbs about topics of the MQTT broker: subscriptions list; topics list; retained list, show, remove.
 #include <CLI/CLI.hpp>
 #include <boost/json.hpp>
 #include <memory>
@@ -7,6 +6,7 @@
 #include "base/base64.h"
 #include "cli/cli.h"
 #include "cli/node.h"
+#include "cli/verbs.h"
 #include "codec/http/url.h"
 #include "codec/mqtt/text.h"
 #include "service/admin/clients_api.h"

@@ -1,11 +1,12 @@
-#include "cli/upgrade.h"
-
+// `posthouse upgrade`: the data level of a node or a cluster, and the check before a rollback.
 #include <CLI/CLI.hpp>
 #include <memory>
 
 #include "base/printable.h"
 #include "cli/cli.h"
 #include "cli/helper.h"
+#include "cli/node.h"
+#include "cli/verbs.h"
 #include "host/revisions/refusal.h"
 #include "host/revisions/rollback_check.h"
 #include "io/config_file.h"

@@ -1,5 +1,4 @@
-#include "cli/upstream.h"
-
+// The verbs of the command line about upstreams: forget. They talk to the running node.
 #include <fmt/core.h>
 
 #include <CLI/CLI.hpp>
@@ -8,6 +7,7 @@
 
 #include "cli/cli.h"
 #include "cli/node.h"
+#include "cli/verbs.h"
 #include "service/admin/forget_receiver_api.h"
 #include "service/admin/json_field.h"
 #include "service/admin/json_text.h"
