@@ -14,6 +14,7 @@
 #include "cli/cli.h"
 #include "cli/import.h"
 #include "cli/node.h"
+#include "cli/node_verb.h"
 #include "cli/verbs.h"
 #include "core/security/saslprep.h"
 #include "core/settings/units.h"
@@ -47,15 +48,11 @@ using SharedOptions = std::shared_ptr<AccessOptions>;
 /// Sends a change, and prints the response (as JSON), or a summary.
 int change(const AccessOptions& o, const std::string& method, const std::string& target, const std::string& body,
            const std::string& done) {
-  int code = kDone;
-  const auto answer = ask_node(o, {method, target, body}, code);
-  return answer ? print_done(o, *answer, done) : code;
+  return print_change(o, {method, target, body}, done);
 }
 
 int list(const AccessOptions& o, std::string_view path, ToText to_text) {
-  int code = kDone;
-  const auto answer = ask_node(o, {.target = std::string(path)}, code);
-  return answer ? print_document(o, *answer, to_text) : code;
+  return print_answer(o, {.target = std::string(path)}, to_text);
 }
 
 // --- passwords
@@ -198,10 +195,7 @@ int remove_ban(const AccessOptions& o) {
 
 CLI::App* verb(CLI::App& under, const SharedOptions& o, const std::string& name, const std::string& what, int& code,
                std::function<int(const AccessOptions&)> act) {
-  CLI::App* sub = under.add_subcommand(name, what);
-  add_node_options(*sub, *o);
-  sub->callback([o, &code, act = std::move(act)] { code = act(*o); });
-  return sub;
+  return add_node_verb(under, o, code, name.c_str(), what.c_str(), std::move(act));
 }
 
 /// Adds the verb that removes one item, with its aliases.

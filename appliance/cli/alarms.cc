@@ -8,6 +8,7 @@
 #include "base/counted.h"
 #include "cli/cli.h"
 #include "cli/node.h"
+#include "cli/node_verb.h"
 #include "cli/verbs.h"
 #include "codec/http/url.h"
 #include "service/admin/alarms.h"
@@ -24,10 +25,8 @@ struct AlarmOptions : NodeOptions {
 };
 
 int list_alarms(const AlarmOptions& o) {
-  int code = kDone;
-  const auto alarms =
-      ask_node(o, {.target = std::string(admin::kAlarmsPath) + (o.history ? "?history=true" : "")}, code);
-  return alarms ? print_document(o, *alarms, admin::alarms_text) : code;
+  return print_answer(o, {.target = std::string(admin::kAlarmsPath) + (o.history ? "?history=true" : "")},
+                      admin::alarms_text);
 }
 
 int resolve_alarms(const AlarmOptions& o) {

@@ -10,6 +10,7 @@
 #include "base/counted.h"
 #include "cli/cli.h"
 #include "cli/node.h"
+#include "cli/node_verb.h"
 #include "cli/verbs.h"
 #include "core/security/address.h"
 #include "io/api_client.h"
@@ -142,9 +143,7 @@ int show_session(const ClientsOptions& o) {
 
 /// Closes the connection of a client. Its session stays, and it may connect again.
 int kick(const ClientsOptions& o) {
-  int code = kDone;
-  const auto answer = ask_node(o, {"POST", client_path(o) + "/disconnect", {}}, code);
-  return answer ? print_done(o, *answer, "disconnected " + o.id) : code;
+  return print_change(o, {"POST", client_path(o) + "/disconnect", {}}, "disconnected " + o.id);
 }
 
 }  // namespace

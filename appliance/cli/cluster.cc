@@ -8,6 +8,7 @@
 
 #include "cli/cli.h"
 #include "cli/node.h"
+#include "cli/node_verb.h"
 #include "cli/verbs.h"
 #include "codec/http/url.h"
 #include "io/clock.h"
@@ -115,9 +116,7 @@ int recover_cluster(const MemberOptions& o) {
 void add_member_verbs(CLI::App& group, int& code) {
   const auto options = std::make_shared<MemberOptions>();
   const auto add = [&](const char* name, const char* help, int (*action)(const MemberOptions&)) {
-    CLI::App* const verb = group.add_subcommand(name, help);
-    add_node_options(*verb, *options);
-    return verb->callback([options, action, &code] { code = action(*options); });
+    return add_node_verb(group, options, code, name, help, action);
   };
   add("init", "found a cluster with this node and its users, rules, bans and API keys",
       [](const MemberOptions& o) { return change_members(o, "POST", "init", {}, "founded a cluster"); });

@@ -2,7 +2,7 @@
 #include <CLI/CLI.hpp>
 #include <memory>
 
-#include "cli/fleet_verb.h"
+#include "cli/node_verb.h"
 #include "cli/verbs.h"
 #include "codec/http/url.h"
 #include "service/fleet/api.h"
@@ -42,8 +42,7 @@ void add_fleet_verbs(CLI::App& app, int& code) {
   CLI::App* fleet = app.add_subcommand("fleet", "list, enrol, configure and update gateways");
   fleet->require_subcommand(1);
   const auto o = std::make_shared<FleetOptions>();
-  CLI::App* list =
-      add_fleet_verb(*fleet, o, code, "list", "show the gateways, those with trouble first", list_gateways);
+  CLI::App* list = add_node_verb(*fleet, o, code, "list", "show the gateways, those with trouble first", list_gateways);
   list->add_option("SEARCH", o->name, "a part of name or site, or a pattern for names such as 'shop-*'");
   list->add_option("--state", o->state, "only gateways in this state")
       ->check(CLI::IsMember({"online", "away", "silent"}));
@@ -53,11 +52,11 @@ void add_fleet_verbs(CLI::App& app, int& code) {
   list->add_option("--via", o->via, "only gateways behind this relay; - for none");
   list->add_option("--version", o->version, "only gateways with this version; - for an unknown one");
   list->add_option("--limit", o->limit, "read only the first gateways by name")->check(CLI::Range(1, 100'000'000));
-  add_fleet_name(add_fleet_verb(*fleet, o, code, "show", "show the last report of a gateway", show_gateway), "NAME",
-                 o->name, "name of the gateway");
-  add_fleet_name(
-      add_fleet_verb(*fleet, o, code, "forget",
-                     "remove gateways from the list and end their alarms, until their next contact", forget_gateways),
+  add_name_argument(add_node_verb(*fleet, o, code, "show", "show the last report of a gateway", show_gateway), "NAME",
+                    o->name, "name of the gateway");
+  add_name_argument(
+      add_node_verb(*fleet, o, code, "forget",
+                    "remove gateways from the list and end their alarms, until their next contact", forget_gateways),
       "NAME", o->name, "name of the gateway, or a pattern such as 'shop-1*'");
   add_enrolment_verbs(*fleet, code);
   add_rollout_verbs(*fleet, code);

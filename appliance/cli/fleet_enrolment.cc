@@ -3,7 +3,8 @@
 
 #include <filesystem>
 
-#include "cli/fleet_verb.h"
+#include "cli/node_verb.h"
+#include "cli/verbs.h"
 #include "codec/tar/tar.h"
 #include "core/settings/units.h"
 #include "host/archive/output_file.h"
@@ -144,14 +145,14 @@ int revoke_gateway(const EnrolmentOptions& o) {
 void add_enrolment_verbs(CLI::App& fleet, int& code) {
   const auto o = std::make_shared<EnrolmentOptions>();
   CLI::App* init = fleet.add_subcommand("init", "make the keys and first files of a fleet, on the operator's machine");
-  add_fleet_name(init, "DIR", o->directory, "directory for the files");
-  add_fleet_name(init, "--names", o->name, "pattern for the names that managers may enrol, such as 'shop-*'");
+  add_name_argument(init, "DIR", o->directory, "directory for the files");
+  add_name_argument(init, "--names", o->name, "pattern for the names that managers may enrol, such as 'shop-*'");
   init->add_flag("--json", o->json, "print JSON");
   init->callback([o, &code] { code = init_directory(*o); });
 
   CLI::App* invite =
-      add_fleet_verb(fleet, o, code, "invite", "make a token, and the first files of a gateway", invite_gateways);
-  add_fleet_name(invite, "NAME", o->name, "name of the gateway, or a pattern such as 'shop-*'");
+      add_node_verb(fleet, o, code, "invite", "make a token, and the first files of a gateway", invite_gateways);
+  add_name_argument(invite, "NAME", o->name, "name of the gateway, or a pattern such as 'shop-*'");
   invite->add_option("DIR", o->directory, "directory for the files; default: standard output, as a tar archive");
   invite
       ->add_option("--address", o->addresses,
@@ -166,17 +167,17 @@ void add_enrolment_verbs(CLI::App& fleet, int& code) {
   invite->add_option("--for", o->lifetime, "lifetime of the token")->capture_default_str();
   invite->add_flag("--replace", o->replace, "admit another key for an enrolled name, and then revoke the old one");
 
-  add_fleet_verb(fleet, o, code, "invitations", "list the invitations that can be used", list_invitations);
-  add_fleet_name(add_fleet_verb(fleet, o, code, "uninvite", "withdraw an invitation", withdraw_invitation), "ID",
-                 o->name, "its id");
+  add_node_verb(fleet, o, code, "invitations", "list the invitations that can be used", list_invitations);
+  add_name_argument(add_node_verb(fleet, o, code, "uninvite", "withdraw an invitation", withdraw_invitation), "ID",
+                    o->name, "its id");
   CLI::App* certificates =
-      add_fleet_verb(fleet, o, code, "certificates", "list the enrolled gateways", list_certificates);
+      add_node_verb(fleet, o, code, "certificates", "list the enrolled gateways", list_certificates);
   certificates->add_option("SEARCH", o->name, "a part of the name, or a pattern");
   certificates->add_option("--state", o->state, "only certificates in this state")
       ->check(CLI::IsMember({"valid", "expired", "revoked"}));
-  CLI::App* revoke = add_fleet_verb(
+  CLI::App* revoke = add_node_verb(
       fleet, o, code, "revoke", "refuse the key of an enrolled gateway for good, and close its links", revoke_gateway);
-  add_fleet_name(revoke, "NAME", o->name, "name of the gateway");
+  add_name_argument(revoke, "NAME", o->name, "name of the gateway");
   revoke->add_flag("--keep-invitation", o->keep_invitation,
                    "do not withdraw its invitation, although the gateway has the token");
 }

@@ -9,7 +9,8 @@
 #include "base/counted.h"
 #include "base/log.h"
 #include "base/printable.h"
-#include "cli/fleet_verb.h"
+#include "cli/node_verb.h"
+#include "cli/verbs.h"
 #include "host/fleet/agent.h"
 #include "host/fleet/operator_directory.h"
 #include "host/helper/command.h"
@@ -148,25 +149,25 @@ int run_fleet_agent(const RolloutOptions& o) {
 void add_rollout_verbs(CLI::App& fleet, int& code) {
   const auto o = std::make_shared<RolloutOptions>();
   CLI::App* sign = fleet.add_subcommand("sign", "check and sign the plan of each gateway, on the operator's machine");
-  add_fleet_name(sign, "DIR", o->sign.directory, "directory with fleet.toml");
+  add_name_argument(sign, "DIR", o->sign.directory, "directory with fleet.toml");
   sign->add_option("--group", o->sign.group, "only this group");
   sign->add_option("--key", o->sign.key, "file with the private key; default: plan.key in DIR");
   sign->add_flag("--overwrite", o->sign.overwrite, "also replace configurations that were changed on their gateways");
   sign->add_flag("--json", o->json, "print the plans also on a terminal");
   sign->callback([o, &code] { code = sign_plans(*o); });
 
-  add_fleet_verb(fleet, o, code, "upload", "store an update on this manager", upload_update)
+  add_node_verb(fleet, o, code, "upload", "store an update on this manager", upload_update)
       ->add_option("FILE", o->file, "update file or https:// address; default: standard input");
-  add_fleet_verb(fleet, o, code, "apply", "begin the rollouts of signed plans", apply_plans)
+  add_node_verb(fleet, o, code, "apply", "begin the rollouts of signed plans", apply_plans)
       ->add_option("FILE", o->file, "output of `fleet sign`; default: standard input");
-  add_fleet_verb(fleet, o, code, "status", "show the rollouts; on a gateway, its certificate and plan", show_rollouts)
+  add_node_verb(fleet, o, code, "status", "show the rollouts; on a gateway, its certificate and plan", show_rollouts)
       ->add_option("GROUP", o->group, "show the gateways of this group");
   const auto add_change = [&](const char* name, const char* help, const char* method, const char* path,
                               ToText to_text = ph::fleet::rollouts_text) {
     const auto run = [method, path, to_text](const RolloutOptions& given) {
       return print_answer(given, {.method = method, .target = rollout_path(given) + path}, to_text);
     };
-    add_fleet_name(add_fleet_verb(fleet, o, code, name, help, run), "GROUP", o->group, "name of the group");
+    add_name_argument(add_node_verb(fleet, o, code, name, help, run), "GROUP", o->group, "name of the group");
   };
   add_change("pause", "let no further gateway of a group apply its plan", "POST", "/pause");
   add_change("resume", "continue a paused or stopped rollout", "POST", "/resume");

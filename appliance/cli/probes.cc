@@ -8,6 +8,7 @@
 #include "base/printable.h"
 #include "cli/cli.h"
 #include "cli/node.h"
+#include "cli/node_verb.h"
 #include "cli/verbs.h"
 #include "codec/http/url.h"
 #include "core/settings/units.h"
@@ -181,9 +182,7 @@ int log_level(const LogOptions& o) {
     request.method = "PUT";
     request.body = fmt::format(R"({{"level":"{}","duration_seconds":{}}})", o.level, *seconds);
   }
-  int code = kDone;
-  const auto document = ask_node(o, std::move(request), code);
-  return document ? print_document(o, *document, admin::log_level_text) : code;
+  return print_answer(o, std::move(request), admin::log_level_text);
 }
 
 void add_log(CLI::App& app, int& code) {

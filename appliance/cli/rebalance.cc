@@ -8,6 +8,7 @@
 
 #include "cli/cli.h"
 #include "cli/node.h"
+#include "cli/node_verb.h"
 #include "cli/verbs.h"
 #include "codec/http/url.h"
 #include "service/admin/cluster_api.h"
@@ -98,10 +99,9 @@ void add_rebalance_verbs(CLI::App& app, int& code) {
   group->require_subcommand(1);
   const auto o = std::make_shared<RebalanceOptions>();
   const auto add = [&](const char* name, const char* help, int (*act)(const RebalanceOptions&)) {
-    CLI::App* verb = group->add_subcommand(name, help);
-    add_node_options(*verb, *o);
+    CLI::App* verb = add_node_verb(*group, o, code, name, help, act);
     add_node_choice(*verb, *o);
-    return verb->callback([o, &code, act] { code = act(*o); });
+    return verb;
   };
   add_start_options(*add("start", "start a rebalance, or the evacuation of a node", start_balance), *o);
   add("stop", "end the evacuation or rebalance in which the node takes part", stop_balance);

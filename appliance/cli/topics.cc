@@ -6,6 +6,7 @@
 #include "base/base64.h"
 #include "cli/cli.h"
 #include "cli/node.h"
+#include "cli/node_verb.h"
 #include "cli/verbs.h"
 #include "codec/http/url.h"
 #include "codec/mqtt/text.h"
@@ -74,17 +75,13 @@ int show_retained(const TopicOptions& o) {
 }
 
 int remove_retained(const TopicOptions& o) {
-  int code = kDone;
-  const auto answer = ask_node(o, {"DELETE", retained_target(o), {}}, code);
-  return answer ? print_done(o, *answer, "removed the retained message of " + o.topic) : code;
+  return print_change(o, {"DELETE", retained_target(o), {}}, "removed the retained message of " + o.topic);
 }
 
 CLI::App* topic_verb(CLI::App& group, const SharedTopicOptions& o, const char* name, const char* help, int& code,
                      int (*act)(const TopicOptions&)) {
-  CLI::App* verb = group.add_subcommand(name, help);
-  add_node_options(*verb, *o);
+  CLI::App* verb = add_node_verb(group, o, code, name, help, act);
   add_node_choice(*verb, *o);
-  verb->callback([o, &code, act] { code = act(*o); });
   return verb;
 }
 

@@ -6,6 +6,7 @@
 #include "cli/cli.h"
 #include "cli/helper.h"
 #include "cli/node.h"
+#include "cli/node_verb.h"
 #include "cli/verbs.h"
 #include "host/revisions/refusal.h"
 #include "host/revisions/rollback_check.h"
@@ -35,9 +36,7 @@ Result<std::string> finalized_text(std::string_view document) {
 }
 
 int ask_for_levels(const NodeOptions& o, http::Request request, ToText to_text) {
-  int code = kDone;
-  const auto answer = ask_node(o, std::move(request), code, kUpgradeTimeout);
-  return answer ? print_document(o, *answer, to_text) : code;
+  return print_answer(o, std::move(request), to_text, kUpgradeTimeout);
 }
 
 host::HelperAnswer check_rollback_of(const std::string& config, const std::string& version) {

@@ -1,4 +1,4 @@
-// The parts that the files of `posthouse fleet` share.
+// The common form of verbs that send a request to the node.
 #pragma once
 
 #include <CLI/CLI.hpp>
@@ -10,20 +10,17 @@
 
 namespace ph::cli {
 
-void add_enrolment_verbs(CLI::App& fleet, int& code);
-void add_rollout_verbs(CLI::App& fleet, int& code);
-
 /// Adds a verb with the options of NodeOptions. `code` gets the result of run(*options).
 template <class Options>
-CLI::App* add_fleet_verb(CLI::App& fleet, const std::shared_ptr<Options>& options, int& code, const char* name,
-                         const char* help, auto run) {
-  CLI::App* verb = fleet.add_subcommand(name, help);
+CLI::App* add_node_verb(CLI::App& group, const std::shared_ptr<Options>& options, int& code, const char* name,
+                        const char* help, auto run) {
+  CLI::App* verb = group.add_subcommand(name, help);
   add_node_options(*verb, *options);
   verb->callback([options, run, &code] { code = run(*options); });
   return verb;
 }
 
-inline void add_fleet_name(CLI::App* verb, const char* name, std::string& into, const char* help) {
+inline void add_name_argument(CLI::App* verb, const char* name, std::string& into, const char* help) {
   verb->add_option(name, into, help)
       ->required()
       ->check(CLI::Validator([](const std::string& text) { return text.empty() ? "the name is empty" : ""; }, ""));
@@ -35,6 +32,13 @@ inline int print_answer(const NodeOptions& node, http::Request request, ToText t
   int code = kDone;
   const auto answer = ask_node(node, std::move(request), code, timeout);
   return answer ? print_document(node, *answer, to_text) : code;
+}
+
+/// Sends a change to the node. Prints the answer with --json, otherwise `done`. Returns the exit code.
+inline int print_change(const NodeOptions& node, http::Request request, const std::string& done) {
+  int code = kDone;
+  const auto answer = ask_node(node, std::move(request), code);
+  return answer ? print_done(node, *answer, done) : code;
 }
 
 }  // namespace ph::cli
