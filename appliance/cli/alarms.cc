@@ -11,8 +11,8 @@
 #include "cli/node_verb.h"
 #include "cli/verbs.h"
 #include "codec/http/url.h"
+#include "codec/json/read.h"
 #include "service/admin/alarms.h"
-#include "service/admin/json_field.h"
 #include "service/admin/json_text.h"
 
 namespace ph::cli {
@@ -36,7 +36,7 @@ int resolve_alarms(const AlarmOptions& o) {
   const auto answer = ask_node(o, {"POST", target}, code);
   if (!answer) return code;
   const boost::json::value parsed = parse_json(*answer);
-  const uint64_t ended = parsed.is_object() ? admin::number_field(parsed.get_object(), "resolved") : 0;
+  const uint64_t ended = parsed.is_object() ? number_field(parsed.get_object(), "resolved") : 0;
   if (ended == 0)
     return report_error(
         kFailed, {"cli.no_alarm", "no such alarm is active; `posthouse alarms list` shows the codes and subjects"});

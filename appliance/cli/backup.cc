@@ -17,6 +17,7 @@
 #include "cli/config.h"
 #include "cli/helper.h"
 #include "cli/node.h"
+#include "codec/json/read.h"
 #include "host/archive/archive.h"
 #include "host/archive/backup.h"
 #include "host/archive/output_file.h"
@@ -24,7 +25,6 @@
 #include "io/clock.h"
 #include "io/config_file.h"
 #include "service/admin/access_api.h"
-#include "service/admin/json_field.h"
 
 namespace ph::cli {
 namespace {
@@ -57,7 +57,7 @@ bool is_unconfirmed(const json::object& document) {
 /// `from`: key in hexadecimal; empty: the first page.
 Result<host::RecordsPage> next_page(const BackupOptions& o, const std::string& from) {
   PH_ASSIGN(const json::object document, perform_backup(o, "backup.page", {{"from", from}}));
-  const auto page = security::base64_decode(admin::text_field(document, "page"));
+  const auto page = security::base64_decode(text_field(document, "page"));
   return host::decode_records_page(page.value_or(std::string()));
 }
 
@@ -135,8 +135,8 @@ Result<> name_files(const json::object& manifest, std::vector<host::BackupFile>&
   for (size_t i = 0; fits && i < files.size(); ++i) {
     const json::value& row = paths->get_array()[i];
     if (!row.is_object()) break;
-    files[i].path = admin::text_field(row.get_object(), "path");
-    files[i].mode = static_cast<uint32_t>(admin::number_field(row.get_object(), "mode"));
+    files[i].path = text_field(row.get_object(), "path");
+    files[i].mode = static_cast<uint32_t>(number_field(row.get_object(), "mode"));
   }
   return fits ? Result<>() : fail(host::archive_errors::damaged, "the manifest does not fit the files");
 }
@@ -176,9 +176,9 @@ Result<std::string> restore_machine(const BackupOptions& o, host::NodeFiles file
   if (files.machine.empty() && !io::is_appliance()) return note;
   PH_ASSIGN(const host::Descriptor body, descriptor_of(json::serialize(host::to_json({.machine = files.machine}))));
   PH_ASSIGN(const json::object done, perform_backup(o, "restore.machine", {}, body.get()));
-  if (const std::string skipped = admin::text_field(done, "skipped"); !skipped.empty())
-    return "\nThis machine has no use for: " + skipped + admin::text_field(done, "keys");
-  return note + admin::text_field(done, "keys");
+  if (const std::string skipped = text_field(done, "skipped"); !skipped.empty())
+    return "\nThis machine has no use for: " + skipped + text_field(done, "keys");
+  return note + text_field(done, "keys");
 }
 
 int restore(const BackupOptions& o) {
@@ -192,7 +192,7 @@ int restore(const BackupOptions& o) {
       perform_for(o.config, add_backup_actions, "restore.files", {{"confirm", o.confirm}}, body->get());
   if (answer.exit != kDone) return print(answer, o.json);
   // Only the configuration returns if nothing confirms it, so the records of the node are not replaced before that.
-  const bool pending = admin::text_field(answer.document, "state") == "pending";
+  const bool pending = text_field(answer.document, "state") == "pending";
   const Result<std::string> note = pending ? "" : restore_machine(o, read->files);
   if (!note) return report_error(kFailed, note.error());
   answer.text += *note;
@@ -200,15 +200,14 @@ int restore(const BackupOptions& o) {
     answer.text += "\nwarning: this configuration was not confirmed when it was saved";
   if (const auto used = perform_backup(o, "restore.records", {{"records", read->pages > 0 && !pending}}); !used)
     return report_error(kFailed, used.error());
-  answer.text = fmt::format("restored the backup of {} from {}\n{}", admin::text_field(read->manifest, "node"),
-                            admin::text_field(read->manifest, "made_at"), answer.text);
+  answer.text = fmt::format("restored the backup of {} from {}\n{}", text_field(read->manifest, "node"),
+                            text_field(read->manifest, "made_at"), answer.text);
   if ((read->pages > 0 || !read->files.machine.empty()) && pending)
     answer.text +=
         "\nUsers, rules, bans, retained messages and the machine's keys are not restored yet. After `posthouse config "
         "confirm`, run the "
         "same command again with --no-confirm.";
-  const json::value* temporary = answer.document.if_contains("temporary_certificate");
-  if (temporary && temporary->is_bool() && temporary->get_bool())
+  if (flag_field(answer.document, "temporary_certificate"))
     answer.text +=
         "\nThe backup has no private key, and no peer accepts the temporary certificate of this node. At the "
         "authority:\n"

@@ -4,7 +4,6 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <cerrno>
 
 #include "base/base64.h"
 #include "base/join.h"
@@ -12,6 +11,7 @@
 #include "cli/backup.h"
 #include "cli/cli.h"
 #include "cli/config.h"
+#include "codec/json/read.h"
 #include "core/settings/parse.h"
 #include "host/archive/archive.h"
 #include "host/archive/backup.h"
@@ -23,7 +23,6 @@
 #include "io/api_client.h"
 #include "io/config_file.h"
 #include "service/admin/access_api.h"
-#include "service/admin/json_field.h"
 
 namespace ph::cli {
 namespace {
@@ -156,7 +155,7 @@ host::HelperAnswer keep_page(const std::string& config, host::HelperRequest& req
   if (!settings) return {kInvalid, "the configuration is not valid", {}};
   auto records = request.body.read_all();
   if (!records) return failure_of(kInvalid, records.error());
-  const std::string number = std::to_string(admin::number_field(request.arguments, "number"));
+  const std::string number = std::to_string(number_field(request.arguments, "number"));
   const auto kept = ask_node(*settings, {.method = "POST", .target = "/pages/" + number, .body = std::move(*records)});
   if (!kept && kept.error().code == io::api_errors::unreachable)
     return {kFailed, "start the node first, with any configuration: " + kept.error().detail, {}};

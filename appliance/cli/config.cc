@@ -14,6 +14,7 @@
 #include "cli/node.h"
 #include "cli/verbs.h"
 #include "codec/http/url.h"
+#include "codec/json/read.h"
 #include "core/settings/units.h"
 #include "host/helper/descriptor.h"
 #include "host/inventory/inventory.h"
@@ -23,7 +24,6 @@
 #include "host/revisions/revert_timer.h"
 #include "io/config_file.h"
 #include "service/admin/config_api.h"
-#include "service/admin/json_field.h"
 
 namespace ph::cli {
 namespace {
@@ -216,7 +216,7 @@ void add_file_changes(CLI::App& config, const SharedConfigOptions& o, int& code)
 Result<std::string> exported_text(std::string_view document) {
   const json::value parsed = parse_json(document);
   if (!parsed.is_object()) return fail(kNoConfigFile, "the node's answer is not a JSON object");
-  return admin::text_field(parsed.get_object(), "text");
+  return text_field(parsed.get_object(), "text");
 }
 
 void add_config_log_verbs(CLI::App& config, int& code) {

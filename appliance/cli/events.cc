@@ -13,8 +13,8 @@
 #include "cli/events_read.h"
 #include "cli/ssh.h"
 #include "cli/verbs.h"
+#include "codec/json/read.h"
 #include "service/admin/consumer_rows.h"
-#include "service/admin/json_field.h"
 #include "service/admin/json_text.h"
 #include "service/admin/list_text.h"
 #include "service/consumers/context.h"
@@ -89,9 +89,9 @@ int replay_events(const EventsVerbOptions& o) {
       {"to", o.target}, {"route", o.route}, {"after", o.after}, {"since", o.since}, {"until", o.until}};
   EventsClient client(o);
   const bool whole = client.send({"POST", events_target(o, "/replay", query)}, take).has_value();
-  const std::string done = counted(admin::number_field(progress, "events"), "event") + " queued for " + o.target;
+  const std::string done = counted(number_field(progress, "events"), "event") + " queued for " + o.target;
   if (whole) print_done(o, admin::json_text(progress), done);
-  if (const std::string position = admin::text_field(progress, "position"); !whole && !position.empty())
+  if (const std::string position = text_field(progress, "position"); !whole && !position.empty())
     fmt::print(stderr, "posthouse: {}; continue with --after {}\n", printable(done), printable(position));
   return whole && damaged ? kFailed : client.code();
 }

@@ -14,9 +14,9 @@
 #include "base/printable.h"
 #include "base/utf8.h"
 #include "cli/cli.h"
+#include "codec/json/read.h"
 #include "host/helper/descriptor.h"
 #include "io/child_process.h"
-#include "service/admin/json_field.h"
 #include "service/admin/json_text.h"
 #include "service/consumers/read_api.h"
 
@@ -72,19 +72,18 @@ class BatchReader {
     if (!parsed.is_object()) return end_if_output_is_closed();
     const boost::json::object& head = parsed.get_object();
     warn_of(head);
-    batch_.position = admin::text_field(head, "position");
-    batch_.end = admin::text_field(head, "end");
-    batch_.events = admin::number_field(head, "events");
+    batch_.position = text_field(head, "position");
+    batch_.end = text_field(head, "end");
+    batch_.events = number_field(head, "events");
     batch_.lines.clear();
-    left_ = admin::number_field(head, "bytes");
+    left_ = number_field(head, "bytes");
     if (left_ == 0 && !batch_.position.empty()) take_(batch_);
   }
 
   void warn_of(const boost::json::object& head) {
     for (const char* kind : {"note", "error"})
-      if (head.contains(kind))
-        fmt::print(stderr, "posthouse: {}: {}\n", kind, printable(admin::text_field(head, kind)));
-    if (const uint64_t missed = admin::number_field(head, "missed_bytes"); missed > std::exchange(missed_, missed))
+      if (head.contains(kind)) fmt::print(stderr, "posthouse: {}: {}\n", kind, printable(text_field(head, kind)));
+    if (const uint64_t missed = number_field(head, "missed_bytes"); missed > std::exchange(missed_, missed))
       fmt::print(stderr, "posthouse: warning: retention has deleted {} bytes of unconfirmed events\n", missed);
     if (const boost::json::value* const damaged = head.if_contains("damaged")) {
       fmt::print(stderr, "posthouse: skipped the rest of damaged chunks: {}\n", admin::json_text(*damaged));

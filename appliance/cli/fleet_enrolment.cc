@@ -5,6 +5,7 @@
 
 #include "cli/node_verb.h"
 #include "cli/verbs.h"
+#include "codec/json/read.h"
 #include "codec/tar/tar.h"
 #include "core/settings/units.h"
 #include "host/archive/output_file.h"
@@ -12,7 +13,6 @@
 #include "io/clock.h"
 #include "io/posix_files.h"
 #include "io/tls/pki.h"
-#include "service/admin/json_field.h"
 #include "service/admin/json_text.h"
 #include "service/admin/list_text.h"
 #include "service/fleet/enrolment_api.h"
@@ -51,12 +51,12 @@ Result<> write_seed(const std::string& directory, const boost::json::object& inv
   if (directory != "-") {
     PH_TRY(io::PosixFiles().make_directories(directory));
     for (const auto& [name, member] : kSeedFiles)
-      PH_TRY(write_output(directory + "/" + name, admin::text_field(invitation, member)));
+      PH_TRY(write_output(directory + "/" + name, text_field(invitation, member)));
     return {};
   }
   std::string archive;
   for (const auto& [name, member] : kSeedFiles) {
-    const std::string text = admin::text_field(invitation, member);
+    const std::string text = text_field(invitation, member);
     archive += tar::header({name, text.size(), 0600, static_cast<uint64_t>(to_unix_ms(io::wall_now()) / 1000)});
     archive.append(text).append(tar::padding(text.size()), '\0');
   }
@@ -92,7 +92,7 @@ int invite_gateways(const EnrolmentOptions& o) {
   if (o.json) return print_json(*answer), kDone;
   fmt::print(piped ? stderr : stdout,
              "Invitation {} is valid until {}. Copy posthouse.toml and ca.crt to the gateway.\n",
-             admin::text_field(*invitation, "id"), admin::text_field(*invitation, "until_at"));
+             text_field(*invitation, "id"), text_field(*invitation, "until_at"));
   if (o.allow.empty()) fmt::print(piped ? stderr : stdout, "Without --allow, the gateway takes no plans.\n");
   return kDone;
 }
@@ -130,8 +130,8 @@ int list_certificates(const EnrolmentOptions& o) {
 
 Result<std::string> revocation_text(std::string_view document) {
   PH_ASSIGN(const auto done, fleet::parse_document(document));
-  const std::string withdrawn = admin::text_field(done, "withdrawn");
-  return "The key of " + admin::text_field(done, "revoked") + " is revoked.\n" +
+  const std::string withdrawn = text_field(done, "withdrawn");
+  return "The key of " + text_field(done, "revoked") + " is revoked.\n" +
          (withdrawn.empty() ? "" : "Invitation " + withdrawn + " is withdrawn, because the gateway has its token.\n");
 }
 

@@ -11,6 +11,7 @@
 #include "base/printable.h"
 #include "cli/node_verb.h"
 #include "cli/verbs.h"
+#include "codec/json/read.h"
 #include "host/fleet/agent.h"
 #include "host/fleet/operator_directory.h"
 #include "host/helper/command.h"
@@ -20,7 +21,6 @@
 #include "host/update/install.h"
 #include "host/update/source.h"
 #include "io/text_file.h"
-#include "service/admin/json_field.h"
 #include "service/admin/json_text.h"
 #include "service/admin/list_text.h"
 #include "service/fleet/api.h"
@@ -118,7 +118,7 @@ int show_rollouts(const RolloutOptions& o) {
   int code = kDone;
   const auto own = ask_node(o, {.target = std::string(fleet::kMemberPath)}, code);
   if (!own) return code;
-  if (const auto member = fleet::parse_document(*own); member && !admin::text_field(*member, "upstream").empty())
+  if (const auto member = fleet::parse_document(*own); member && !text_field(*member, "upstream").empty())
     return print_fields(o, *own);
   return print_answer(o, {.target = fleet::kRolloutsPath}, fleet::rollouts_text);
 }

@@ -15,7 +15,6 @@
 #include "io/text_file.h"
 #include "io/tls/crypto.h"
 #include "service/admin/access_api.h"
-#include "service/admin/json_field.h"
 #include "service/broker/credentials.h"
 
 namespace ph::cli {
@@ -32,8 +31,8 @@ std::set<std::string> user_names(std::string_view document) {
   std::set<std::string> out;
   const boost::json::value users = parse_json(document);
   if (users.is_object())
-    admin::for_each_object(users.get_object(), "data",
-                           [&](const boost::json::object& user) { out.insert(admin::text_field(user, "user_id")); });
+    for_each_object(users.get_object(), "data",
+                    [&](const boost::json::object& user) { out.insert(text_field(user, "user_id")); });
   return out;
 }
 
@@ -47,12 +46,10 @@ std::optional<std::string> overruled_topic(std::string_view document, const std:
   std::map<std::optional<std::string>, std::vector<Present>> present;  // by user name
   const boost::json::value list = parse_json(document);
   if (!list.is_object()) return std::nullopt;
-  admin::for_each_object(list.get_object(), "data", [&](const boost::json::object& row) {
-    const bool allows = admin::text_field(row, "permission") == "allow";
+  for_each_object(list.get_object(), "data", [&](const boost::json::object& row) {
+    const bool allows = text_field(row, "permission") == "allow";
     const bool partial = row.contains("clientid") || row.contains("ipaddress") || row.contains("name_has");
-    if (admin::text_field(row, "origin") == "default" || partial ||
-        (!allows && admin::text_field(row, "action") != "all"))
-      return;
+    if (text_field(row, "origin") == "default" || partial || (!allows && text_field(row, "action") != "all")) return;
     auto& of_user = present[find_text(row, "username")];
     if (row.at("topics").as_array().empty()) of_user.push_back({allows, "#"});
     for (const auto& topic : row.at("topics").as_array()) of_user.push_back({allows, std::string(topic.as_string())});

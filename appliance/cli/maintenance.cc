@@ -11,6 +11,7 @@
 #include "cli/cli.h"
 #include "cli/helper.h"
 #include "cli/verbs.h"
+#include "codec/json/read.h"
 #include "core/settings/units.h"
 #include "host/helper/command.h"
 #include "host/helper/durable_file.h"
@@ -18,7 +19,6 @@
 #include "io/api_client.h"
 #include "io/config_file.h"
 #include "io/level_store.h"
-#include "service/admin/json_field.h"
 
 namespace ph::cli {
 namespace {
@@ -27,7 +27,7 @@ constexpr uint64_t kLogLinesMax = 5000;
 constexpr ErrorCode kNotRestarted{"system.not_restarted"};
 
 host::HelperAnswer show_journal(const host::HelperRequest& request, const host::Progress&) {
-  const uint64_t lines = std::min(admin::number_field(request.arguments, "lines"), kLogLinesMax);
+  const uint64_t lines = std::min(number_field(request.arguments, "lines"), kLogLinesMax);
   std::vector<std::string> command = {
       "journalctl", "--quiet", "--no-pager", "--utc", "--output=short-iso", fmt::format("--lines={}", lines)};
   // On other machines, the logs of other programs are not for the administrators of the node.
@@ -81,7 +81,7 @@ bool node_waits_to_start() {
   const auto status = io::ask_api(settings->api.socket, {.target = "/api/v5/status"});
   if (!status) return false;
   const boost::json::value document = parse_json(status->body);
-  return document.is_object() && admin::text_field(document.get_object(), "node_id").empty();
+  return document.is_object() && text_field(document.get_object(), "node_id").empty();
 }
 
 }  // namespace

@@ -14,12 +14,12 @@
 #include "base/printable.h"
 #include "cli/cli.h"
 #include "codec/http/url.h"
+#include "codec/json/read.h"
 #include "daemon/container_volume.h"
 #include "io/api_socket.h"
 #include "io/config_file.h"
 #include "service/admin/access_api.h"
 #include "service/admin/cluster_api.h"
-#include "service/admin/json_field.h"
 #include "service/admin/json_text.h"
 #include "service/admin/list_page.h"
 #include "service/admin/list_text.h"
@@ -250,7 +250,7 @@ std::optional<std::string> read_list(const std::string& target, size_t limit, co
     if (const json::value* const missing = meta.if_contains("unreachable"); missing && missing->is_array())
       for (const json::value& name : missing->get_array())
         if (std::ranges::count(unreachable, name) == 0) unreachable.push_back(name);
-    const std::string next = admin::text_field(meta, "cursor");
+    const std::string next = text_field(meta, "cursor");
     cursor = next.empty() ? "" : "&cursor=" + next;
   } while (!cursor.empty() && rows.size() < limit);
   if (rows.size() > limit) {

@@ -6,7 +6,7 @@
 #include "cli/cli.h"
 #include "cli/events_client.h"
 #include "cli/ssh.h"
-#include "service/admin/json_field.h"
+#include "codec/json/read.h"
 #include "service/tally/documents.h"
 
 namespace ph::cli {
@@ -77,8 +77,8 @@ int audit_path(const NodeOptions& node, const PathAuditOptions& o) {
   if (!document) return code;
   code = print_document(node, *document, tally::rows_text);
   const boost::json::object result = object_in(*document);
-  const bool not_found = admin::number_field(result, "count") == 0 && !(o.origin.empty() && o.category.empty());
-  return not_found || admin::number_field(result, "missing") > 0 ? kFailed : code;
+  const bool not_found = number_field(result, "count") == 0 && !(o.origin.empty() && o.category.empty());
+  return not_found || number_field(result, "missing") > 0 ? kFailed : code;
 }
 
 }  // namespace

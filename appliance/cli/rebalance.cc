@@ -11,8 +11,8 @@
 #include "cli/node_verb.h"
 #include "cli/verbs.h"
 #include "codec/http/url.h"
+#include "codec/json/read.h"
 #include "service/admin/cluster_api.h"
-#include "service/admin/json_field.h"
 #include "service/admin/json_text.h"
 #include "service/admin/rebalance_api.h"
 
@@ -44,17 +44,17 @@ int change_balance(const RebalanceOptions& o, const std::string& node, bool evac
 int start_balance(const RebalanceOptions& o) {
   int code = kDone;
   const auto names = ask_object(o, "/api/v5/cluster", code);
-  return names ? change_balance(o, admin::text_field(*names, "self"), o.evacuation, true) : code;
+  return names ? change_balance(o, text_field(*names, "self"), o.evacuation, true) : code;
 }
 
 int stop_balance(const RebalanceOptions& o) {
   int code = kDone;
   const auto status = ask_object(o, std::string(admin::kRebalancePath) + "/status", code);
   if (!status) return code;
-  const std::string coordinator = admin::text_field(*status, "coordinator_node");
+  const std::string coordinator = text_field(*status, "coordinator_node");
   if (coordinator.empty())
     return report_failure(o, {"cli.not_started", "the node takes part in no evacuation or rebalance; see --node"});
-  return change_balance(o, coordinator, admin::text_field(*status, "process") == "evacuation", false);
+  return change_balance(o, coordinator, text_field(*status, "process") == "evacuation", false);
 }
 
 int show_balance(const RebalanceOptions& o) {

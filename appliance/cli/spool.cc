@@ -11,6 +11,7 @@
 #include "cli/path_audit.h"
 #include "cli/ssh.h"
 #include "cli/verbs.h"
+#include "codec/json/read.h"
 #include "host/helper/command.h"
 #include "host/revisions/revert_timer.h"
 #include "host/system/node_units.h"
@@ -19,7 +20,6 @@
 #include "io/random_seed.h"
 #include "io/stopped_store.h"
 #include "service/admin/audit.h"
-#include "service/admin/json_field.h"
 #include "service/admin/spool_text.h"
 #include "store/spool/spool_check.h"
 #include "store/spool/spool_rescue.h"
@@ -124,7 +124,7 @@ int spool_through_helper(const std::string& verb, const SpoolOptions& o) {
   const host::HelperAnswer answer = host::perform(
       helper_actions(), "spool",
       {{"verb", verb}, {"route", o.route}, {"json", o.json}, {"give_up_unreadable", o.give_up_unreadable}});
-  fmt::print("{}", admin::text_field(answer.document, "output"));
+  fmt::print("{}", text_field(answer.document, "output"));
   if (!answer.text.empty()) fmt::print(stderr, "{}\n", answer.text);
   return answer.exit;
 }

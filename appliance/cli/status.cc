@@ -11,8 +11,8 @@
 #include "cli/cli.h"
 #include "cli/node.h"
 #include "cli/verbs.h"
+#include "codec/json/read.h"
 #include "core/settings/units.h"
-#include "service/admin/json_field.h"
 #include "service/admin/json_text.h"
 #include "service/admin/status.h"
 #include "service/admin/status_summary.h"
@@ -50,15 +50,15 @@ int print_status(const StatusOptions& o, std::string_view document) {
 /// Returns the active alarms and the routes whose lag is higher, one a line.
 std::vector<std::string> problems(const boost::json::object& status, double lag_max) {
   std::vector<std::string> out;
-  admin::for_each_object(status, "alarms", [&](const boost::json::object& alarm) {
-    out.push_back(fmt::format("{} {} {}: {}", admin::text_field(alarm, "severity"), admin::text_field(alarm, "code"),
-                              admin::text_field(alarm, "about"), admin::text_field(alarm, "text")));
+  for_each_object(status, "alarms", [&](const boost::json::object& alarm) {
+    out.push_back(fmt::format("{} {} {}: {}", text_field(alarm, "severity"), text_field(alarm, "code"),
+                              text_field(alarm, "about"), text_field(alarm, "text")));
   });
-  admin::for_each_object(status, "routes", [&](const boost::json::object& route) {
-    const double lag = admin::real_field(route, "oldest_unacked_seconds");
+  for_each_object(status, "routes", [&](const boost::json::object& route) {
+    const double lag = real_field(route, "oldest_unacked_seconds");
     if (lag > lag_max)
-      out.push_back(fmt::format("route {} to {}: the oldest event waits for {:.0f} s",
-                                admin::text_field(route, "route"), admin::text_field(route, "target"), lag));
+      out.push_back(fmt::format("route {} to {}: the oldest event waits for {:.0f} s", text_field(route, "route"),
+                                text_field(route, "target"), lag));
   });
   return out;
 }

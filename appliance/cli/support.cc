@@ -8,6 +8,7 @@
 #include "cli/cli.h"
 #include "cli/helper.h"
 #include "cli/verbs.h"
+#include "codec/json/read.h"
 #include "host/archive/archive.h"
 #include "host/archive/output_file.h"
 #include "host/archive/support.h"
@@ -16,7 +17,6 @@
 #include "io/clock.h"
 #include "io/config_file.h"
 #include "service/admin/access_api.h"
-#include "service/admin/json_field.h"
 
 namespace ph::cli {
 namespace {
@@ -50,9 +50,9 @@ Result<> write_bundle(const SupportOptions& o, const host::HelperAnswer& machine
   if (const json::value* files = machine.document.if_contains("files"); files && files->is_array())
     for (const json::value& file : files->get_array())
       if (file.is_object())
-        PH_TRY(archive.add(admin::text_field(file.get_object(), "name"), admin::text_field(file.get_object(), "text")));
+        PH_TRY(archive.add(text_field(file.get_object(), "name"), text_field(file.get_object(), "text")));
   std::string faults = machine.exit == kDone ? "" : machine.text + "\n";
-  const std::string socket = admin::text_field(machine.document, "socket");
+  const std::string socket = text_field(machine.document, "socket");
   for (const auto& [name, target] : kDocuments) {
     const auto answer =
         io::ask_api(socket.empty() ? std::string(settings::kServiceSocket) : socket, {.target = target});

@@ -9,9 +9,9 @@
 #include "cli/node_verb.h"
 #include "cli/verbs.h"
 #include "codec/http/url.h"
+#include "codec/json/read.h"
 #include "codec/mqtt/text.h"
 #include "service/admin/clients_api.h"
-#include "service/admin/json_field.h"
 #include "service/admin/json_text.h"
 #include "service/admin/list_page.h"
 #include "service/admin/list_text.h"
@@ -63,7 +63,7 @@ int show_retained(const TopicOptions& o) {
   boost::json::value message = parse_json(*answer);
   if (message.is_object()) {
     boost::json::object& fields = message.get_object();
-    const std::string encoded = admin::text_field(fields, "payload");
+    const std::string encoded = text_field(fields, "payload");
     const auto payload = security::base64_decode(encoded);
     fields.erase("payload");
     if (payload && mqtt::utf8_valid(*payload, true))

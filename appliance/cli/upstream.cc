@@ -8,8 +8,8 @@
 #include "cli/cli.h"
 #include "cli/node.h"
 #include "cli/verbs.h"
+#include "codec/json/read.h"
 #include "service/admin/forget_receiver_api.h"
-#include "service/admin/json_field.h"
 #include "service/admin/json_text.h"
 #include "service/admin/list_text.h"
 #include "service/admin/status.h"
@@ -30,9 +30,9 @@ std::string receivers_of(std::string_view status) {
   json::array rows;
   const json::value parsed = parse_json(status);
   if (parsed.is_object())
-    admin::for_each_object(parsed.get_object(), "upstreams", [&](const json::object& upstream) {
-      admin::for_each_object(upstream, "receivers", [&](const json::object& receiver) {
-        json::object row{{"upstream", admin::text_field(upstream, "name")}};
+    for_each_object(parsed.get_object(), "upstreams", [&](const json::object& upstream) {
+      for_each_object(upstream, "receivers", [&](const json::object& receiver) {
+        json::object row{{"upstream", text_field(upstream, "name")}};
         row.insert(receiver.begin(), receiver.end());
         rows.emplace_back(std::move(row));
       });

@@ -29,4 +29,10 @@ bool is_json(std::string_view text) {
   return !failed;
 }
 
+const boost::json::value& member_or_null(const boost::json::value& object, std::string_view key) {
+  static const boost::json::value none;
+  const boost::json::value* const found = object.is_object() ? object.get_object().if_contains(key) : nullptr;
+  return found ? *found : none;
+}
+
 }  // namespace ph

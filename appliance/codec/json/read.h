@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <boost/json.hpp>
+#include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -31,5 +32,41 @@ inline std::string unknown_member(const boost::json::object& from, std::initiali
       return member.key().empty() ? "\"\"" : std::string(member.key());
   return {};
 }
+
+/// Returns the string field `key` of an object, or an empty string if the field is missing or no string.
+inline std::string text_field(const boost::json::object& from, std::string_view key) {
+  return find_text(from, key).value_or(std::string());
+}
+
+/// Returns the number in the field `key` of an object, or 0 if the field is missing, negative or no integer.
+inline uint64_t number_field(const boost::json::object& from, std::string_view key) {
+  const boost::json::value* v = from.if_contains(key);
+  if (!v) return 0;
+  if (v->is_uint64()) return v->get_uint64();
+  return v->is_int64() && v->get_int64() > 0 ? static_cast<uint64_t>(v->get_int64()) : 0;
+}
+
+/// Returns the number in the field `key` of an object, or 0 if the field is missing or no number.
+inline double real_field(const boost::json::object& from, std::string_view key) {
+  const boost::json::value* v = from.if_contains(key);
+  return v && v->is_number() ? v->to_number<double>() : 0;
+}
+
+/// Calls `visit` for each object in the array `key` of an object.
+template <class Visit>
+void for_each_object(const boost::json::object& from, std::string_view key, Visit&& visit) {
+  const boost::json::value* list = from.if_contains(key);
+  if (!list || !list->is_array()) return;
+  for (const boost::json::value& v : list->get_array())
+    if (v.is_object()) visit(v.get_object());
+}
+
+/// Returns whether the field `key` of an object is `true`.
+inline bool flag_field(const boost::json::object& from, std::string_view key) {
+  return from.contains(key) && from.at(key) == true;
+}
+
+/// Returns a member of an object; a null value if there is none.
+const boost::json::value& member_or_null(const boost::json::value& object, std::string_view key);
 
 }  // namespace ph

@@ -31,18 +31,8 @@ void fold_names(json::value& value) {
 
 std::vector<const json::object*> objects_in(const json::object& from, std::string_view name) {
   std::vector<const json::object*> out;
-  if (const json::value* const list = from.if_contains(name); list && list->is_array())
-    for (const json::value& item : list->get_array())
-      if (item.is_object()) out.push_back(&item.get_object());
+  for_each_object(from, name, [&](const json::object& item) { out.push_back(&item); });
   return out;
-}
-
-std::string text_in(const json::object& from, std::string_view name) {
-  return find_text(from, name).value_or("");
-}
-
-bool is_true(const json::object& from, std::string_view name) {
-  return from.contains(name) && from.at(name) == true;
 }
 
 double number_in(const json::object& from, std::string_view name, double otherwise) {
@@ -67,17 +57,18 @@ class DynsecReader {
     for (const json::object* role : objects_in(file_, "roles")) add_role(*role);
     for (const json::object* group : objects_in(file_, "groups")) {
       check_members(*group, {"groupname", "textname", "textdescription", "roles", "clients"});
-      if (!groups_.emplace(text_in(*group, "groupname"), group).second) continue;
+      if (!groups_.emplace(text_field(*group, "groupname"), group).second) continue;
       for (const json::object* member : objects_in(*group, "clients"))
-        rank(groups_of_[text_in(*member, "username")], *member, text_in(*group, "groupname"));
+        rank(groups_of_[text_field(*member, "username")], *member, text_field(*group, "groupname"));
     }
     rules_.add(Permission::deny, Action::all, "$CONTROL/#", RuleList::Filter::plain);
     rules_.note("$CONTROL has no meaning here; change users and rules in this file");
     std::set<std::string> seen{""};
     for (const json::object* client : objects_in(file_, "clients"))
-      if (seen.insert(text_in(*client, "username")).second && rules_.size() <= security::kRulesMax) add_client(*client);
+      if (seen.insert(text_field(*client, "username")).second && rules_.size() <= security::kRulesMax)
+        add_client(*client);
     rules_.begin("");
-    if (const auto group = groups_.find(text_in(file_, "anonymousgroup")); group != groups_.end())
+    if (const auto group = groups_.find(text_field(file_, "anonymousgroup")); group != groups_.end())
       add_roles_of(*group->second);
     add_defaults();
     out_.rules = rules_.take();
@@ -92,22 +83,22 @@ class DynsecReader {
 
   void add_role(const json::object& role) {
     check_members(role, {"rolename", "textname", "textdescription", "acls", "allowwildcardsubs"});
-    roles_.emplace(text_in(role, "rolename"), &role);
+    roles_.emplace(text_field(role, "rolename"), &role);
     patterns_ = patterns_ || role.contains("allowwildcardsubs");
   }
 
   void add_client(const json::object& client) {
     check_members(client, {"username", "password", "salt", "iterations", "encoded_password", "disabled", "clientid",
                            "textname", "textdescription", "roles", "groups"});
-    MosquittoUser user{text_in(client, "username"),
-                       text_in(client, "encoded_password"),
+    MosquittoUser user{text_field(client, "username"),
+                       text_field(client, "encoded_password"),
                        {},
-                       is_true(client, "disabled"),
-                       text_in(client, "clientid")};
+                       flag_field(client, "disabled"),
+                       text_field(client, "clientid")};
     if (user.hash.empty())
       user.hash = "$7$" +
                   std::to_string(static_cast<int64_t>(std::clamp(number_in(client, "iterations", 0), 0.0, 1e9))) + "$" +
-                  text_in(client, "salt") + "$" + text_in(client, "password");
+                  text_field(client, "salt") + "$" + text_field(client, "password");
     if (const auto hash = security::parse_password_hash(user.hash); !hash) user.fault = hash.error().detail;
     if (!security::username_valid(user.name)) user.fault = "the name is not valid here";
     if (client.contains("clientid") && client.at("clientid") == "") user.disabled = true;  // no client has this id
@@ -120,19 +111,19 @@ class DynsecReader {
 
   void add_roles_of(const json::object& owner) {
     Ranked names;
-    for (const json::object* entry : objects_in(owner, "roles")) rank(names, *entry, text_in(*entry, "rolename"));
+    for (const json::object* entry : objects_in(owner, "roles")) rank(names, *entry, text_field(*entry, "rolename"));
     for (const auto& [priority, name] : names)
       if (const auto role = roles_.find(name); role != roles_.end()) add_entries(*role->second);
   }
 
   void add_entries(const json::object& role) {
-    if (role.contains("allowwildcardsubs") && !is_true(role, "allowwildcardsubs"))
-      out_.fault = "the role " + toml_text(text_in(role, "rolename")) +
+    if (role.contains("allowwildcardsubs") && !flag_field(role, "allowwildcardsubs"))
+      out_.fault = "the role " + toml_text(text_field(role, "rolename")) +
                    " forbids wildcards (allowwildcardsubs), which no rule can";
     std::vector<const json::object*> entries;
     std::set<std::pair<std::string, std::string>> seen;
     for (const json::object* entry : objects_in(role, "acls"))
-      if (seen.emplace(ascii_lower(text_in(*entry, "acltype")), text_in(*entry, "topic")).second)
+      if (seen.emplace(ascii_lower(text_field(*entry, "acltype")), text_field(*entry, "topic")).second)
         entries.push_back(entry);
     std::ranges::stable_sort(entries, {}, [](const json::object* e) { return -number_in(*e, "priority", 0); });
     constexpr std::pair<std::string_view, Action> kTypes[] = {{"publishclientsend", Action::publish},
@@ -141,17 +132,17 @@ class DynsecReader {
                                                               {"subscribepattern", Action::subscribe}};
     for (const auto& [type, action] : kTypes)
       for (const json::object* entry : entries)
-        if (ascii_lower(text_in(*entry, "acltype")) == type) add_entry(*entry, action, type == "subscribeliteral");
+        if (ascii_lower(text_field(*entry, "acltype")) == type) add_entry(*entry, action, type == "subscribeliteral");
     for (const json::object* entry : entries)
-      if (ascii_lower(text_in(*entry, "acltype")).starts_with("unsubscribe") && !is_true(*entry, "allow"))
+      if (ascii_lower(text_field(*entry, "acltype")).starts_with("unsubscribe") && !flag_field(*entry, "allow"))
         rules_.note("each client may unsubscribe");
   }
 
   void add_entry(const json::object& entry, Action action, bool whole) {
     using enum RuleList::Filter;
     check_members(entry, {"acltype", "topic", "priority", "allow"});
-    const std::string topic = text_in(entry, "topic");
-    const Permission permission = is_true(entry, "allow") ? Permission::allow : Permission::deny;
+    const std::string topic = text_field(entry, "topic");
+    const Permission permission = flag_field(entry, "allow") ? Permission::allow : Permission::deny;
     if (topic.size() > UINT16_MAX || !mqtt::filter_valid(topic)) {
       out_.fault = toml_text(topic) + " is no topic filter";
     } else if (whole) {
@@ -176,7 +167,7 @@ class DynsecReader {
     for (const auto& [name, action] : {std::pair("publishclientsend", Action::publish),
                                        {"publishclientreceive", Action::receive},
                                        {"subscribe", Action::subscribe}})
-      if (is_true(defaults->get_object(), name)) rules_.add_all_topics(Permission::allow, action);
+      if (flag_field(defaults->get_object(), name)) rules_.add_all_topics(Permission::allow, action);
   }
 
   const json::object& file_;

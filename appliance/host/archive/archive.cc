@@ -2,10 +2,10 @@
 
 #include <map>
 
+#include "codec/json/read.h"
 #include "codec/tar/tar.h"
 #include "io/clock.h"
 #include "io/tls/crypto.h"
-#include "service/admin/json_field.h"
 
 namespace ph::host {
 namespace {
@@ -50,18 +50,18 @@ Result<json::object> check_manifest(std::string_view kind, const std::string& te
   json::value parsed = parse_json(text);
   if (!parsed.is_object()) return damaged("the manifest is not JSON");
   json::object& manifest = parsed.get_object();
-  if (admin::text_field(manifest, "kind") != kind)
+  if (text_field(manifest, "kind") != kind)
     return fail(archive_errors::foreign, "this is not a " + std::string(kind) + " of posthouse");
-  if (admin::number_field(manifest, "schema") != kArchiveVersion)
-    return fail(archive_errors::foreign, "version " + admin::text_field(manifest, "version") +
+  if (number_field(manifest, "schema") != kArchiveVersion)
+    return fail(archive_errors::foreign, "version " + text_field(manifest, "version") +
                                              " of posthouse has made it; this version is older and cannot read it");
   const json::value* entries = manifest.if_contains("entries");
   if (!entries || !entries->is_array() || entries->get_array().size() != sums.size())
     return damaged("the manifest does not fit the entries");
   for (const json::value& entry : entries->get_array()) {
-    const std::string name = entry.is_object() ? admin::text_field(entry.get_object(), "name") : "";
+    const std::string name = entry.is_object() ? text_field(entry.get_object(), "name") : "";
     const auto sum = sums.find(name);
-    if (sum == sums.end() || sum->second != admin::text_field(entry.get_object(), "sha256"))
+    if (sum == sums.end() || sum->second != text_field(entry.get_object(), "sha256"))
       return damaged(name + " was changed");
   }
   return std::move(manifest);

@@ -9,6 +9,7 @@
 #include <filesystem>
 
 #include "base/base64.h"
+#include "codec/json/read.h"
 #include "core/settings/document.h"
 #include "core/settings/parse.h"
 #include "core/settings/paths.h"
@@ -18,7 +19,6 @@
 #include "io/config_file.h"
 #include "io/tls/pki.h"
 #include "port/files.h"
-#include "service/admin/json_field.h"
 
 namespace ph::host {
 namespace {
@@ -79,7 +79,7 @@ json::object to_json(const NodeFiles& from) {
 Result<NodeFiles> node_files_of(const json::object& document) {
   const auto damaged = [] { return fail(archive_errors::damaged, "the files of the configuration cannot be read"); };
   const auto bytes_of = [](const json::object& from, std::string_view key) {
-    return security::base64_decode(admin::text_field(from, key));
+    return security::base64_decode(text_field(from, key));
   };
   NodeFiles out;
   auto configuration = bytes_of(document, "configuration");
@@ -90,10 +90,9 @@ Result<NodeFiles> node_files_of(const json::object& document) {
     if (!row.is_object()) return damaged();
     const json::object& file = row.get_object();
     auto bytes = bytes_of(file, "bytes");
-    std::string path = admin::text_field(file, "path");
+    std::string path = text_field(file, "path");
     if (!bytes || !is_inner_path(path)) return damaged();
-    out.files.push_back(
-        {std::move(path), static_cast<uint32_t>(admin::number_field(file, "mode") & 0777), std::move(*bytes)});
+    out.files.push_back({std::move(path), static_cast<uint32_t>(number_field(file, "mode") & 0777), std::move(*bytes)});
   }
   if (const json::value* machine = document.if_contains("machine"); machine && machine->is_object())
     for (const auto& file : machine->get_object()) {

@@ -3,6 +3,7 @@
 #include <filesystem>
 
 #include "base/join.h"
+#include "codec/json/read.h"
 #include "core/settings/fleet_template.h"
 #include "core/settings/tree.h"
 #include "host/helper/durable_file.h"
@@ -15,7 +16,6 @@
 #include "io/cluster_keys_file.h"
 #include "io/config_file.h"
 #include "io/config_files.h"
-#include "service/admin/json_field.h"
 
 namespace ph::host {
 namespace {
@@ -46,8 +46,8 @@ std::unexpected<Error> change_failure(const HelperAnswer& answer) {
                                              : kNotApplied,
                 answer.text);
   std::vector<std::string> queues;
-  admin::for_each_object(answer.document, "queues", [&](const boost::json::object& queue) {
-    queues.push_back("route " + admin::text_field(queue, "route") + " to " + admin::text_field(queue, "target"));
+  for_each_object(answer.document, "queues", [&](const boost::json::object& queue) {
+    queues.push_back("route " + text_field(queue, "route") + " to " + text_field(queue, "target"));
   });
   return fail(fleet::kBadPlan, "unsent events would have no reader: " + join_texts(queues));
 }
@@ -94,7 +94,7 @@ Result<> PlannedConfig::apply(const std::string& planned, Duration confirm, cons
   // This function takes the change back itself. The timer acts if this process ends.
   const HelperAnswer applied = change.apply(planned, {.confirm = confirm + 1min, .origin = "fleet plan"});
   if (applied.exit != 0) return change_failure(applied);
-  const uint64_t revision = admin::number_field(applied.document, "revision");
+  const uint64_t revision = number_field(applied.document, "revision");
   const Result<> reached = line.await_manager(confirm);
   const RevisionLog log = RevisionLog::read(revisions_of(file));
   if (!log.pending() || log.pending()->revision != revision)

@@ -5,12 +5,12 @@
 
 #include "base/backoff.h"
 #include "base/utf8.h"
+#include "codec/json/read.h"
 #include "core/fleet/plan.h"
 #include "host/update/update_file.h"
 #include "io/api_client.h"
 #include "io/clock.h"
 #include "io/random_seed.h"
-#include "service/admin/json_field.h"
 #include "service/fleet/api.h"
 
 namespace ph::host {
@@ -74,8 +74,8 @@ Result<std::vector<std::string>> RequestLine::critical_alarms() const {
   const boost::json::value list = parse_json(body);
   if (!list.is_object()) return fail(kNoManager, "the node has sent no list of alarms");
   std::vector<std::string> out;
-  admin::for_each_object(list.get_object(), "data", [&](const boost::json::object& alarm) {
-    if (admin::text_field(alarm, "severity") == "critical") out.push_back(admin::text_field(alarm, "code"));
+  for_each_object(list.get_object(), "data", [&](const boost::json::object& alarm) {
+    if (text_field(alarm, "severity") == "critical") out.push_back(text_field(alarm, "code"));
   });
   return out;
 }

@@ -9,6 +9,7 @@
 #include <optional>
 
 #include "base/result.h"
+#include "codec/json/read.h"
 #include "host/helper/descriptor.h"
 #include "host/helper/helper.h"
 #include "io/upload_end.h"
@@ -97,9 +98,8 @@ class Exchange {
   }
 
   Result<> take_line(const std::string& line, const Progress& progress) {
-    boost::system::error_code failed;
-    const json::value value = json::parse(line, failed);
-    const json::object* object = failed ? nullptr : value.if_object();
+    const json::value value = parse_json(line);
+    const json::object* object = value.if_object();
     if (!object) return fail(kNoAnswer, "malformed answer of the root helper");
     if (const json::value* text = object->if_contains("progress"); text && text->is_string()) {
       progress(std::string_view(text->get_string()));

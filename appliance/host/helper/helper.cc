@@ -57,10 +57,8 @@ std::optional<ParsedRequest> parse_request(const std::string& line) {
   const json::object& object = value.get_object();
   const json::value* action = object.if_contains("action");
   const json::value* arguments = object.if_contains("arguments");
-  const json::value* body = object.if_contains("body");
   if (!action || !action->is_string() || !arguments || !arguments->is_object()) return std::nullopt;
-  return ParsedRequest{{std::string(action->get_string()), arguments->get_object(), {}},
-                       body && body->is_bool() && body->get_bool()};
+  return ParsedRequest{{std::string(action->get_string()), arguments->get_object(), {}}, flag_field(object, "body")};
 }
 
 void limit_waiting(int connection) {
@@ -77,13 +75,11 @@ std::string line_of(const HelperAnswer& answer) {
 }  // namespace
 
 std::string HelperRequest::text(std::string_view name) const {
-  const json::value* found = arguments.if_contains(name);
-  return found && found->is_string() ? std::string(found->get_string()) : std::string();
+  return text_field(arguments, name);
 }
 
 bool HelperRequest::flag(std::string_view name) const {
-  const json::value* found = arguments.if_contains(name);
-  return found && found->is_bool() && found->get_bool();
+  return flag_field(arguments, name);
 }
 
 void HelperActions::add(std::string name, uint64_t body_bytes_max, HelperAction run) {

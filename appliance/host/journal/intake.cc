@@ -12,11 +12,11 @@
 #include <optional>
 
 #include "base/log.h"
+#include "codec/json/read.h"
 #include "core/agent/source_name.h"
 #include "host/helper/descriptor.h"
 #include "io/clock.h"
 #include "io/posix_files.h"
-#include "service/admin/json_field.h"
 
 namespace ph::host {
 namespace {
@@ -27,7 +27,7 @@ namespace json = boost::json;
 uint64_t number_of(const json::object& entry, std::string_view name) {
   const json::value* found = entry.if_contains(name);
   if (found && found->is_number()) return found->to_number<uint64_t>();
-  const std::string text = admin::text_field(entry, name);  // journalctl writes numbers as texts
+  const std::string text = text_field(entry, name);  // journalctl writes numbers as texts
   uint64_t number = 0;
   std::from_chars(text.data(), text.data() + text.size(), number);
   return number;
@@ -41,7 +41,7 @@ std::optional<json::object> parse_entry(std::string_view text) {
 
 /// Returns whether the delivery of an event could have caused the entry.
 bool is_own(const json::object& entry) {
-  const std::string unit = admin::text_field(entry, "_SYSTEMD_UNIT");
+  const std::string unit = text_field(entry, "_SYSTEMD_UNIT");
   return unit == "posthouse.service" || unit == "posthouse-journal.service";
 }
 
@@ -68,9 +68,8 @@ Result<> JournalIntake::open() {
       log_warn("journal_position_unreadable",
                {{"file", state_file_}, {"effect", "entries since the boot are read again"}});
     else
-      position_ = {admin::text_field(*saved, "cursor"), admin::text_field(*saved, "sequence_id"),
-                   number_of(*saved, "sequence"),       number_of(*saved, "dropped"),
-                   number_of(*saved, "file_inode"),     number_of(*saved, "file_bytes")};
+      position_ = {text_field(*saved, "cursor"), text_field(*saved, "sequence_id"), number_of(*saved, "sequence"),
+                   number_of(*saved, "dropped"), number_of(*saved, "file_inode"),   number_of(*saved, "file_bytes")};
   }
   find_unsaved_lines();
   return {};
@@ -103,9 +102,9 @@ void JournalIntake::find_unsaved_lines() {
 
 void JournalIntake::take_position(std::string_view entry) {
   const auto parsed = parse_entry(entry);
-  if (!parsed || admin::text_field(*parsed, "__CURSOR").empty()) return;
-  position_.cursor = admin::text_field(*parsed, "__CURSOR");
-  position_.sequence_id = admin::text_field(*parsed, "__SEQNUM_ID");
+  if (!parsed || text_field(*parsed, "__CURSOR").empty()) return;
+  position_.cursor = text_field(*parsed, "__CURSOR");
+  position_.sequence_id = text_field(*parsed, "__SEQNUM_ID");
   position_.sequence = number_of(*parsed, "__SEQNUM");
 }
 
@@ -113,10 +112,10 @@ void JournalIntake::add(std::string_view text) {
   const auto entry = parse_entry(text);
   if (!entry) return drop(1);
   const uint64_t sequence = number_of(*entry, "__SEQNUM");
-  const bool comparable = position_.sequence > 0 && admin::text_field(*entry, "__SEQNUM_ID") == position_.sequence_id;
+  const bool comparable = position_.sequence > 0 && text_field(*entry, "__SEQNUM_ID") == position_.sequence_id;
   if (comparable && sequence > position_.sequence + 1) drop(sequence - position_.sequence - 1);
-  position_.cursor = admin::text_field(*entry, "__CURSOR");
-  position_.sequence_id = admin::text_field(*entry, "__SEQNUM_ID");
+  position_.cursor = text_field(*entry, "__CURSOR");
+  position_.sequence_id = text_field(*entry, "__SEQNUM_ID");
   position_.sequence = sequence;
   if (is_own(*entry)) return;
   lines_ += text;

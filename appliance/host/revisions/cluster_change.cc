@@ -7,6 +7,7 @@
 
 #include "base/join.h"
 #include "base/printable.h"
+#include "codec/json/read.h"
 #include "core/settings/document.h"
 #include "host/helper/durable_file.h"
 #include "host/revisions/refusal.h"
@@ -16,7 +17,6 @@
 #include "io/cluster_keys_file.h"
 #include "io/config_file.h"
 #include "service/admin/config_api.h"
-#include "service/admin/json_field.h"
 #include "service/admin/status.h"
 #include "service/admin/text_table.h"
 
@@ -24,8 +24,6 @@ namespace ph::host {
 namespace {
 
 namespace json = boost::json;
-using admin::number_field;
-using admin::text_field;
 
 constexpr Duration kClusterAnswerMax = 90s;
 constexpr Duration kRejoinMax = 30s;  // after a restart for node keys
@@ -45,7 +43,7 @@ std::vector<std::string> texts_at(const json::object& from, std::string_view nam
 
 std::string diagnostics_text(const json::object& checked) {
   std::string out;
-  admin::for_each_object(checked, "diagnostics", [&](const json::object& d) {
+  for_each_object(checked, "diagnostics", [&](const json::object& d) {
     const settings::Diagnostic diagnostic{
         text_field(d, "severity") == "error"  ? settings::Severity::error
         : text_field(d, "severity") == "note" ? settings::Severity::note
@@ -70,7 +68,7 @@ std::string outcome_text(const json::object& document) {
   std::string out =
       fmt::format("cluster keys: revision {}, {}\n", number_field(document, "revision"), text_field(document, "state"));
   admin::TextTable nodes({"node", "revision", "state", "error"});
-  admin::for_each_object(document, "nodes", [&](const json::object& n) {
+  for_each_object(document, "nodes", [&](const json::object& n) {
     const std::string state = text_field(n, "state");
     nodes.add({text_field(n, "node"),
                state == config::NodeState::kUnreachable ? "-" : std::to_string(number_field(n, "revision")), state,
@@ -149,7 +147,7 @@ HelperAnswer ClusterChange::diff(const std::string& text, const FileSet& files) 
   else if (out.text.empty())
     out.text = "no difference on this node\n";
   out.text += diagnostics_text(out.document);
-  admin::for_each_object(out.document, "nodes", [&](const json::object& n) {
+  for_each_object(out.document, "nodes", [&](const json::object& n) {
     if (text_field(n, "state") != config::NodeState::kAccepted)
       out.text += printable(fmt::format("node {}: {}: {}", text_field(n, "node"), text_field(n, "state"),
                                         text_field(n, "error"))) +
@@ -208,7 +206,7 @@ HelperAnswer ClusterChange::history() {
   HelperAnswer out = ask("GET", "/history");
   if (out.exit != 0) return out;
   admin::TextTable rows({"revision", "applied", "state", "node", "author", "origin", "changed"});
-  admin::for_each_object(out.document, "data", [&](const json::object& r) {
+  for_each_object(out.document, "data", [&](const json::object& r) {
     rows.add({std::to_string(number_field(r, "revision")) + (r.at("current") == true ? " *" : ""),
               text_field(r, "applied_at"), text_field(r, "state"), text_field(r, "node"), text_field(r, "author"),
               text_field(r, "origin"), join_texts(texts_at(r, "changed"))});

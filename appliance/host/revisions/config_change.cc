@@ -11,6 +11,7 @@
 #include "base/counted.h"
 #include "base/join.h"
 #include "base/log.h"
+#include "codec/json/read.h"
 #include "core/settings/document.h"
 #include "core/settings/parse.h"
 #include "core/settings/secrets.h"
@@ -30,7 +31,6 @@
 #include "io/config_file.h"
 #include "port/files.h"
 #include "service/admin/access_api.h"
-#include "service/admin/json_field.h"
 #include "service/admin/text_table.h"
 
 namespace ph::host {
@@ -250,7 +250,7 @@ HelperAnswer ConfigChange::apply_files(const ChangeOptions& options) {
   auto log = open(kChangeLockWait);
   if (!log) return failure(log.error());
   HelperAnswer answer = change(*log, read_current(), options, "files " + join_texts(names_of(options.files)));
-  if (admin::text_field(answer.document, "state") != "unchanged") return answer;
+  if (text_field(answer.document, "state") != "unchanged") return answer;
   // The check has dropped a revocation list, which may have had a new revocation.
   for (const auto& [name, bytes] : options.files)
     if (bytes && read_file(std::filesystem::path(directory_) / name, kNodeFilesMax) != *bytes)
@@ -418,15 +418,13 @@ Result<> ConfigChange::reload(const std::string& socket, const std::string& next
   const auto report = [](const std::string& at) -> std::optional<std::pair<uint64_t, std::string>> {
     const auto status = io::ask_api(at, {.target = "/api/v5/status"});
     if (!status || status->status != 200) return std::nullopt;
-    boost::system::error_code failed;
-    const json::value document = json::parse(status->body, failed);
-    const json::object* root = failed ? nullptr : document.if_object();
+    const json::value document = parse_json(status->body);
+    const json::object* root = document.if_object();
     // A node that waits for room on its disk has no ID yet; it reads its configuration only when it starts.
-    if (!root || admin::text_field(*root, "node_id").empty()) return std::nullopt;
+    if (!root || text_field(*root, "node_id").empty()) return std::nullopt;
     const json::value* part = root->if_contains("configuration");
     if (!part || !part->is_object()) return std::nullopt;
-    return std::pair(admin::number_field(part->get_object(), "reloads"),
-                     admin::text_field(part->get_object(), "error"));
+    return std::pair(number_field(part->get_object(), "reloads"), text_field(part->get_object(), "error"));
   };
   const auto before = report(socket);
   if (!before) return service_.restart();

@@ -4,7 +4,7 @@
 #include <boost/json.hpp>
 #include <optional>
 
-#include "service/admin/json_field.h"
+#include "codec/json/read.h"
 #include "service/bridge/options.h"
 
 namespace ph::host {
@@ -60,17 +60,15 @@ std::optional<std::string_view> new_name(const Queue& queue, std::string_view de
 }  // namespace
 
 Result<std::vector<Queue>> queues_in(std::string_view status) {
-  boost::system::error_code failed;
-  const json::value document = json::parse(status, failed);
-  const json::object* root = failed ? nullptr : document.if_object();
-  const json::value* rows = root ? root->if_contains("routes") : nullptr;
-  if (!rows || !rows->is_array()) return fail(queue_errors::malformed, "the node's status has no routes");
+  const json::value document = parse_json(status);
+  const json::array* rows = member_or_null(document, "routes").if_array();
+  if (!rows) return fail(queue_errors::malformed, "the node's status has no routes");
   std::vector<Queue> out;
-  for (const json::value& value : rows->get_array()) {
+  for (const json::value& value : *rows) {
     if (!value.is_object()) continue;
     const json::object& row = value.get_object();
-    Queue q{admin::text_field(row, "route"), admin::text_field(row, "target"), admin::number_field(row, "queued"),
-            admin::number_field(row, "unread_bytes")};
+    Queue q{text_field(row, "route"), text_field(row, "target"), number_field(row, "queued"),
+            number_field(row, "unread_bytes")};
     if (q.events + q.unread_bytes > 0) out.push_back(std::move(q));
   }
   return out;

@@ -38,12 +38,6 @@ Result<> empty_directory(const fs::path& directory, const std::vector<std::strin
   return {};
 }
 
-uint64_t count_of(const json::object& row, std::string_view name) {
-  const json::value* value = row.if_contains(name);
-  if (!value) return 0;
-  return value->is_uint64() ? value->get_uint64() : value->is_int64() ? static_cast<uint64_t>(value->get_int64()) : 0;
-}
-
 }  // namespace
 
 std::optional<Reset> parse_reset(std::string_view name) {
@@ -112,8 +106,8 @@ std::optional<UnsentEvents> unsent_events(std::string_view status) {
   UnsentEvents out;
   for (const json::value& row : routes->get_array()) {
     if (!row.is_object()) continue;
-    out.events += count_of(row.get_object(), "queued");
-    out.unread_bytes += count_of(row.get_object(), "unread_bytes");
+    out.events += number_field(row.get_object(), "queued");
+    out.unread_bytes += number_field(row.get_object(), "unread_bytes");
   }
   return out;
 }

@@ -108,8 +108,7 @@ std::string own_fingerprint() {
 }
 
 std::string text_member(const json::object& object, std::string_view name) {
-  const json::value* value = object.if_contains(name);
-  return value && value->is_string() ? shown(std::string_view(value->get_string())) : std::string();
+  return shown(text_field(object, name));
 }
 
 std::string alarm_lines(std::string_view status) {

@@ -21,11 +21,6 @@ constexpr std::string_view kMountPlaces = "/run/posthouse-system/volumes/";
 constexpr size_t kVolumesMax = 16;
 constexpr Duration kDevicesTimeout = 70s;
 
-std::string member(const json::object& device, std::string_view name) {
-  const json::value* value = device.if_contains(name);
-  return value && value->is_string() ? std::string(value->get_string()) : std::string();
-}
-
 /// Calls `visit` for the device and everything on it.
 template <class Visit>
 void each_device(const json::value& list, const Visit& visit) {
@@ -40,15 +35,16 @@ void each_device(const json::value& list, const Visit& visit) {
 bool is_installation(const json::object& disk) {
   bool found = false;
   if (const json::value* children = disk.if_contains("children"))
-    each_device(*children, [&](const json::object& d) { found = found || member(d, "partlabel") == "posthouse-data"; });
+    each_device(*children,
+                [&](const json::object& d) { found = found || text_field(d, "partlabel") == "posthouse-data"; });
   return found;
 }
 
 /// 0: cidata or config-2, 1: a stick, 2: the machine's own partition; nullopt: no settings.
 std::optional<int> rank(const json::object& device, bool installation, const std::string& own) {
-  const std::string label = member(device, "label"), type = member(device, "fstype");
+  const std::string label = text_field(device, "label"), type = text_field(device, "fstype");
   if (type != "vfat" && type != "iso9660") return std::nullopt;
-  if (!own.empty() && member(device, "path") == own) return 2;
+  if (!own.empty() && text_field(device, "path") == own) return 2;
   if (label == "cidata" || label == "CIDATA" || label == "config-2" || label == "CONFIG-2") return 0;
   return label == "POSTHOUSE" && !installation ? std::optional(1) : std::nullopt;
 }
@@ -68,12 +64,12 @@ std::vector<Volume> settings_volumes(std::string_view lsblk, const std::string& 
     each_device(json::array{disk}, [&](const json::object& device) {
       const auto order = rank(device, installation, own);
       if (!order || whole_disk) return;
-      whole_disk = member(device, "path") == member(disk.get_object(), "path");
-      const std::string path = member(device, "path");
-      const char* provided = member(device, "label").ends_with("-2") ? "volume config-2" : "volume cidata";
+      whole_disk = text_field(device, "path") == text_field(disk.get_object(), "path");
+      const std::string path = text_field(device, "path");
+      const char* provided = text_field(device, "label").ends_with("-2") ? "volume config-2" : "volume cidata";
       const std::string name = *order == 0 ? provided : *order == 1 ? "volume POSTHOUSE" : "settings partition";
-      found.emplace_back(*order, Volume{path, member(device, "fstype"), name + " (" + path + ")", *order == 0,
-                                        member(device, "uuid")});
+      found.emplace_back(*order, Volume{path, text_field(device, "fstype"), name + " (" + path + ")", *order == 0,
+                                        text_field(device, "uuid")});
     });
   }
   std::ranges::stable_sort(found, {}, [](const auto& f) { return std::pair(f.first, f.second.device); });

@@ -2,6 +2,7 @@
 
 #include <fmt/core.h>
 
+#include "codec/json/read.h"
 #include "host/helper/command.h"
 #include "host/update/boot_files.h"
 #include "host/update/copy.h"
@@ -35,8 +36,7 @@ HelperAnswer with_effects(HelperAnswer answer, const HelperAnswer& effects) {
 }
 
 HelperAnswer unreadable(const HelperAnswer& effects, const std::string& version, std::string_view hint = {}) {
-  const json::value* const starts = effects.document.if_contains("starts");
-  const bool of_data = starts && *starts == true;
+  const bool of_data = flag_field(effects.document, "starts");
   return with_effects(answer_of({of_data ? install_errors::unreadable_data : install_errors::unreadable_configuration,
                                  fmt::format("refused: version {} cannot read the {}{}", version,
                                              of_data ? "data" : "configuration", hint)}),

@@ -8,22 +8,13 @@
 #include <cctype>
 #include <cerrno>
 
+#include "codec/json/read.h"
 #include "host/helper/command.h"
 
 namespace ph::update {
 namespace {
 
 namespace json = boost::json;
-
-std::string table_text(const json::object& object, std::string_view key) {
-  const json::value* value = object.if_contains(key);
-  return value && value->is_string() ? std::string(value->get_string()) : std::string();
-}
-
-uint64_t table_number(const json::object& object, std::string_view key) {
-  const json::value* value = object.if_contains(key);
-  return value && value->is_int64() ? static_cast<uint64_t>(value->get_int64()) : 0;
-}
 
 std::string lower(std::string text) {
   for (char& c : text) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
@@ -56,26 +47,24 @@ Result<> change_table(const std::string& disk, const std::string& what, unsigned
 Result<PartitionTable> read_partitions(const std::string& disk) {
   auto text = host::run_checked({"sfdisk", "--json", disk}, {.timeout = 60s});
   if (!text) return fail(disk_errors::bad_table, disk + ": " + text.error().detail);
-  boost::system::error_code error;
-  const json::value value = json::parse(*text, error);
-  const json::value* table = error ? nullptr : value.as_object().if_contains("partitiontable");
-  if (!table || !table->is_object() || table_text(table->get_object(), "label") != "gpt")
-    return fail(disk_errors::bad_table, disk + ": no GPT");
-  const json::object& object = table->get_object();
-  const uint64_t sector = std::max<uint64_t>(table_number(object, "sectorsize"), 512);
-  PartitionTable out{lower(table_text(object, "id")), {}};
+  const json::value value = parse_json(*text);
+  const json::object* table = member_or_null(value, "partitiontable").if_object();
+  if (!table || text_field(*table, "label") != "gpt") return fail(disk_errors::bad_table, disk + ": no GPT");
+  const json::object& object = *table;
+  const uint64_t sector = std::max<uint64_t>(number_field(object, "sectorsize"), 512);
+  PartitionTable out{lower(text_field(object, "id")), {}};
   const json::value* partitions = object.if_contains("partitions");
   if (!partitions || !partitions->is_array()) return out;
   for (const json::value& entry : partitions->get_array()) {
     if (!entry.is_object()) continue;
     const json::object& p = entry.get_object();
-    out.partitions.push_back({.number = number_of_node(table_text(p, "node")),
-                              .type = lower(table_text(p, "type")),
-                              .uuid = lower(table_text(p, "uuid")),
-                              .label = table_text(p, "name"),
-                              .attributes = table_text(p, "attrs"),
-                              .offset = table_number(p, "start") * sector,
-                              .bytes = table_number(p, "size") * sector});
+    out.partitions.push_back({.number = number_of_node(text_field(p, "node")),
+                              .type = lower(text_field(p, "type")),
+                              .uuid = lower(text_field(p, "uuid")),
+                              .label = text_field(p, "name"),
+                              .attributes = text_field(p, "attrs"),
+                              .offset = number_field(p, "start") * sector,
+                              .bytes = number_field(p, "size") * sector});
   }
   std::sort(out.partitions.begin(), out.partitions.end(),
             [](const auto& a, const auto& b) { return a.number < b.number; });

@@ -2,9 +2,9 @@
 
 #include <boost/json.hpp>
 
+#include "codec/json/read.h"
 #include "host/update/version.h"
 #include "io/tls/crypto.h"
-#include "service/admin/json_field.h"
 
 namespace ph::update {
 namespace {
@@ -56,12 +56,12 @@ Result<Manifest> parse_manifest(ByteView bytes) {
   const json::value value = parse_json(bytes);
   if (!value.is_object()) return bad("no JSON object");
   const json::object& object = value.get_object();
-  if (admin::text_field(object, "product") != "posthouse") return bad("product");
+  if (text_field(object, "product") != "posthouse") return bad("product");
   Manifest manifest;
-  manifest.version = admin::text_field(object, "version");
-  manifest.architecture = admin::text_field(object, "architecture");
-  manifest.root_hash = admin::text_field(object, "root_hash");
-  manifest.readable_from = admin::text_field(object, "readable_from");
+  manifest.version = text_field(object, "version");
+  manifest.architecture = text_field(object, "architecture");
+  manifest.root_hash = text_field(object, "root_hash");
+  manifest.readable_from = text_field(object, "readable_from");
   if (!is_version(manifest.version) || !is_version(manifest.readable_from)) return bad("version");
   if (!is_digest(manifest.root_hash)) return bad("root_hash");
   const json::value* parts = object.if_contains("parts");

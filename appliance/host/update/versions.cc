@@ -4,10 +4,10 @@
 #include <boost/json.hpp>
 
 #include "base/log.h"
+#include "codec/json/read.h"
 #include "io/clock.h"
 #include "io/posix_files.h"
 #include "service/admin/access_api.h"
-#include "service/admin/json_field.h"
 
 namespace ph::update {
 namespace {
@@ -20,12 +20,9 @@ constexpr VersionState kStates[] = {VersionState::installed, VersionState::good,
 std::optional<VersionRecord> parse_record(const json::value& value) {
   const auto* object = value.if_object();
   if (!object) return std::nullopt;
-  const auto text = [&](std::string_view key) {
-    const json::value* member = object->if_contains(key);
-    return member && member->is_string() ? std::string(member->get_string()) : std::string();
-  };
-  VersionRecord record{text("version"), text("root_hash"), VersionState::installed, 0, text("changed_at")};
-  const std::string state = text("state");
+  VersionRecord record{text_field(*object, "version"), text_field(*object, "root_hash"), VersionState::installed, 0,
+                       text_field(*object, "changed_at")};
+  const std::string state = text_field(*object, "state");
   const auto* known =
       std::find_if(std::begin(kStates), std::end(kStates), [&](auto s) { return to_string(s) == state; });
   if (known == std::end(kStates) || record.root_hash.empty()) return std::nullopt;
@@ -69,7 +66,7 @@ Versions Versions::load(const std::string& directory) {
     log_warn("versions_damaged", {{"file", out.path_}, {"effect", "the health gate runs again"}});
     return out;
   }
-  out.rollback_to_ = admin::text_field(value.get_object(), "rollback_to");
+  out.rollback_to_ = text_field(value.get_object(), "rollback_to");
   for (const json::value& entry : list->get_array())
     if (auto record = parse_record(entry)) out.records_.push_back(std::move(*record));
   return out;

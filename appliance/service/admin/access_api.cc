@@ -30,8 +30,7 @@ void bad(const http::ExchangePtr& exchange, std::string_view why) {
 }
 
 std::string text_or(const json::object& from, std::string_view key, std::string_view other = "") {
-  const auto got = find_text(from, key);
-  return got ? *got : std::string(other);
+  return find_text(from, key).value_or(std::string(other));
 }
 
 // --- users

@@ -53,9 +53,7 @@ Result<std::string> list_text(std::string_view document,
   if (table.empty()) return std::string(none) + "\n";
   std::string out;
   table.print(out, columns.size());
-  const json::value* const meta = parsed.get_object().if_contains("meta");
-  const json::value* const more = meta && meta->is_object() ? meta->get_object().if_contains("hasnext") : nullptr;
-  if (more && more->is_bool() && more->get_bool())
+  if (member_or_null(member_or_null(parsed, "meta"), "hasnext") == true)
     out += fmt::format("These are the first {} rows; --limit shows more.\n", data->get_array().size());
   return out;
 }

@@ -3,8 +3,8 @@
 #include <boost/json.hpp>
 
 #include "base/log.h"
+#include "codec/json/read.h"
 #include "service/admin/incident_kinds.h"
-#include "service/admin/json_field.h"
 
 namespace ph::admin {
 namespace {

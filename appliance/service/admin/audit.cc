@@ -6,10 +6,10 @@
 #include <boost/json.hpp>
 
 #include "base/counted.h"
+#include "codec/json/read.h"
 #include "service/admin/audit_findings.h"
 #include "service/admin/consumer_rows.h"
 #include "service/admin/input_rows.h"
-#include "service/admin/json_field.h"
 #include "service/admin/json_text.h"
 #include "service/admin/losses.h"
 #include "service/admin/status.h"

@@ -6,8 +6,8 @@
 
 #include "base/counted.h"
 #include "base/printable.h"
+#include "codec/json/read.h"
 #include "service/admin/incident_kinds.h"
-#include "service/admin/json_field.h"
 
 namespace ph::admin {
 namespace {
@@ -22,8 +22,7 @@ boost::json::object open_finding(std::string_view code, std::string_view about, 
 }
 
 bool is_unresolved(const boost::json::value& finding) {
-  const boost::json::value* const resolved = finding.get_object().if_contains("resolved");
-  return !resolved || *resolved != boost::json::value(true);
+  return !flag_field(finding.get_object(), "resolved");
 }
 
 /// A node before 0.3.0 keeps no record of its losses.

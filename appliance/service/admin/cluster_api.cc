@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "service/admin/json_field.h"
+#include "codec/json/read.h"
 #include "service/admin/list_page.h"
 #include "service/admin/merged_page.h"
 #include "service/admin/node_documents.h"

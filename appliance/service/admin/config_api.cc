@@ -5,6 +5,7 @@
 #include <charconv>
 
 #include "base/join.h"
+#include "codec/json/read.h"
 #include "core/settings/credentials.h"
 #include "core/settings/difference.h"
 #include "core/settings/scope.h"
@@ -12,7 +13,6 @@
 #include "core/settings/tree.h"
 #include "service/admin/access_api.h"
 #include "service/admin/error_json.h"
-#include "service/admin/json_field.h"
 #include "service/admin/json_text.h"
 
 namespace ph::admin {
@@ -48,9 +48,8 @@ void respond_config_error(http::Exchange& exchange, const Error& error) {
 
 /// Returns the body of a request, if each of its members is in `known` with its type. Leaves out null members.
 Result<json::object> config_request(const std::string& text, const std::vector<http::Property>& known) {
-  boost::system::error_code failed;
-  const json::value parsed = json::parse(text.empty() ? "{}" : text, failed);
-  if (failed || !parsed.is_object()) return fail(kBadConfigRequest, "the body must be a JSON object");
+  const json::value parsed = parse_json(text.empty() ? "{}" : text);
+  if (!parsed.is_object()) return fail(kBadConfigRequest, "the body must be a JSON object");
   json::object out;
   for (const auto& member : parsed.get_object()) {
     const std::string name(member.key());
@@ -384,8 +383,7 @@ Result<> ConfigApi::rollback(const http::ExchangePtr& exchange, const Body& body
   const settings::CorrectedText corrected =
       settings::keep_removals(overlay.keys.empty() ? settings::cluster_keys(target_.file()) : overlay.keys,
                               settings::cluster_keys(text_in_use()));
-  const json::value* const whole = body.if_contains("restore_credentials");
-  const bool corrects = !corrected.kept.empty() && !(whole && *whole == true);
+  const bool corrects = !corrected.kept.empty() && !flag_field(body, "restore_credentials");
   PH_ASSIGN(config::Proposal proposal, proposal_of(*exchange, body, corrects ? corrected.text : overlay.keys));
   proposal.revision.origin = "rollback to " + std::to_string(number) + (corrects ? " without removed credentials" : "");
   coordinator_.propose(std::move(proposal), responder(exchange));

@@ -5,9 +5,9 @@
 #include <algorithm>
 #include <boost/json.hpp>
 
+#include "codec/json/read.h"
 #include "service/admin/access_api.h"
 #include "service/admin/columns.h"
-#include "service/admin/json_field.h"
 #include "service/admin/text_table.h"
 #include "store/chunk/consumers.h"
 

@@ -11,6 +11,7 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "codec/event/block.h"
+#include "codec/json/read.h"
 #include "service/admin/error_json.h"
 #include "service/admin/json_text.h"
 #include "service/admin/status.h"
@@ -41,9 +42,8 @@ std::string encode(const DeadLetterCounters& c) {
 }
 
 std::optional<DeadLetterService::Choice> parse_choice(const std::string& body) {
-  boost::system::error_code ec;
-  const json::value parsed = json::parse(body, ec);
-  if (ec || !parsed.is_object()) return std::nullopt;
+  const json::value parsed = parse_json(body);
+  if (!parsed.is_object()) return std::nullopt;
   DeadLetterService::Choice out;
   for (const auto& item : parsed.get_object()) {
     if (item.key() == "route" && item.value().is_string()) {

@@ -6,7 +6,7 @@
 
 #include "base/counted.h"
 #include "base/printable.h"
-#include "service/admin/json_field.h"
+#include "codec/json/read.h"
 #include "service/admin/text_table.h"
 
 namespace ph::admin {

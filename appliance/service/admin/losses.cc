@@ -7,7 +7,7 @@
 #include "base/counted.h"
 #include "base/json_text.h"
 #include "base/printable.h"
-#include "service/admin/json_field.h"
+#include "codec/json/read.h"
 
 namespace ph::admin {
 

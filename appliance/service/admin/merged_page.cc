@@ -5,7 +5,7 @@
 #include <map>
 #include <memory>
 
-#include "service/admin/json_field.h"
+#include "codec/json/read.h"
 #include "service/admin/list_page.h"
 #include "service/admin/node_documents.h"
 

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 
+#include "codec/json/read.h"
 #include "service/admin/cluster_api.h"
 #include "service/admin/json_text.h"
 
@@ -31,12 +32,6 @@ http::Request request_without(const http::Exchange& exchange, std::initializer_l
     if (std::ranges::find(parameters, std::string_view(name)) == parameters.end())
       out.target += http::percent_encode(name) + '=' + http::percent_encode(value) + '&';
   return out;
-}
-
-const boost::json::value& member_or_null(const boost::json::value& object, std::string_view key) {
-  static const boost::json::value none;
-  const boost::json::value* const found = object.is_object() ? object.get_object().if_contains(key) : nullptr;
-  return found ? *found : none;
 }
 
 boost::json::array take_rows(boost::json::value& document) {

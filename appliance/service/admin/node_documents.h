@@ -8,6 +8,7 @@
 #include <string_view>
 #include <vector>
 
+#include "codec/json/read.h"
 #include "service/admin/api_forwarder.h"
 
 namespace ph::admin {
@@ -27,8 +28,6 @@ struct NodeDocuments {
 
 /// Returns the request of an exchange without these parameters. Its target ends with '?' or '&'.
 http::Request request_without(const http::Exchange& exchange, std::initializer_list<std::string_view> parameters);
-/// Returns a member of an object; a null value if there is none.
-const boost::json::value& member_or_null(const boost::json::value& object, std::string_view key);
 /// Removes the rows of an array or a page from it, and returns them. Rows that are no objects are left out.
 boost::json::array take_rows(boost::json::value& document);
 

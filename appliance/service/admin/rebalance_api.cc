@@ -3,11 +3,11 @@
 #include <algorithm>
 #include <boost/json.hpp>
 
+#include "codec/json/read.h"
 #include "codec/mqtt/text.h"
 #include "core/settings/units.h"
 #include "service/admin/columns.h"
 #include "service/admin/error_json.h"
-#include "service/admin/json_field.h"
 #include "service/admin/json_text.h"
 #include "service/admin/list_text.h"
 #include "service/admin/rebalancer.h"

@@ -9,9 +9,9 @@
 #include "base/printable.h"
 #include "codec/event/block.h"
 #include "codec/event/passed_nodes.h"
+#include "codec/json/read.h"
 #include "core/link/packed.h"
 #include "service/admin/access_api.h"
-#include "service/admin/json_field.h"
 #include "service/admin/json_text.h"
 
 namespace ph::admin {

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <boost/json.hpp>
 
-#include "service/admin/json_field.h"
+#include "codec/json/read.h"
 #include "service/admin/json_text.h"
 #include "service/admin/status.h"
 
@@ -55,9 +55,8 @@ std::string to_json(const std::vector<SelfTestRow>& rows) {
 
 std::optional<Duration> self_test_timeout(std::string_view body) {
   if (body.empty()) return kSelfTestDefault;
-  boost::system::error_code failed;
-  const json::value parsed = json::parse(body, failed);
-  if (failed || !parsed.is_object()) return std::nullopt;
+  const json::value parsed = parse_json(body);
+  if (!parsed.is_object()) return std::nullopt;
   if (!parsed.get_object().contains("timeout_seconds")) return kSelfTestDefault;
   const uint64_t asked = number_field(parsed.get_object(), "timeout_seconds");
   if (asked == 0 || asked > static_cast<uint64_t>(kSelfTestMax / 1s)) return std::nullopt;
@@ -65,9 +64,8 @@ std::optional<Duration> self_test_timeout(std::string_view body) {
 }
 
 Result<SelfTestText> self_test_text(std::string_view document) {
-  boost::system::error_code failed;
-  const json::value parsed = json::parse(document, failed);
-  const json::value* data = !failed && parsed.is_object() ? parsed.get_object().if_contains("data") : nullptr;
+  const json::value parsed = parse_json(document);
+  const json::value* data = parsed.is_object() ? parsed.get_object().if_contains("data") : nullptr;
   if (!data || !data->is_array()) return fail(errors::malformed, "the node's answer has no list of routes");
   SelfTestText out;
   size_t broken = 0;

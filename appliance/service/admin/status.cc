@@ -5,9 +5,9 @@
 #include <algorithm>
 #include <boost/json.hpp>
 
+#include "codec/json/read.h"
 #include "service/admin/consumer_rows.h"
 #include "service/admin/input_rows.h"
-#include "service/admin/json_field.h"
 #include "service/admin/json_text.h"
 #include "service/admin/status_json.h"
 #include "service/admin/status_summary.h"

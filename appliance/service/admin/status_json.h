@@ -4,7 +4,7 @@
 #include <algorithm>
 #include <boost/json.hpp>
 
-#include "service/admin/json_field.h"
+#include "codec/json/read.h"
 #include "service/admin/status.h"
 
 namespace ph::admin {

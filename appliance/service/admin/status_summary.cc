@@ -10,9 +10,9 @@
 
 #include "base/counted.h"
 #include "base/printable.h"
+#include "codec/json/read.h"
 #include "service/admin/consumer_rows.h"
 #include "service/admin/input_rows.h"
-#include "service/admin/json_field.h"
 #include "service/admin/status.h"
 #include "service/admin/text_table.h"
 

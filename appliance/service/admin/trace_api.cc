@@ -6,9 +6,9 @@
 #include "base/json_text.h"
 #include "base/log.h"
 #include "base/printable.h"
+#include "codec/json/read.h"
 #include "core/security/address.h"
 #include "service/admin/access_api.h"
-#include "service/admin/json_field.h"
 #include "service/admin/json_text.h"
 #include "service/admin/query_number.h"
 

@@ -2,8 +2,8 @@
 
 #include <boost/json.hpp>
 
+#include "codec/json/read.h"
 #include "service/admin/consumer_rows.h"
-#include "service/admin/json_field.h"
 #include "service/admin/list_page.h"
 
 namespace ph::consumers {
@@ -20,7 +20,7 @@ void list_consumers(const Context& context, const http::ExchangePtr& exchange) {
 /// Returns nullopt for "end".
 Result<std::optional<chunk::Position>> position_in(ByteView body, const chunk::PositionText& texts) {
   const boost::json::value parsed = parse_json(body);
-  const std::string text = parsed.is_object() ? admin::text_field(parsed.get_object(), "position") : "";
+  const std::string text = parsed.is_object() ? text_field(parsed.get_object(), "position") : "";
   if (text.empty()) return fail(errors::bad_request, R"(the body is {"position": the position of a batch, or "end"})");
   if (text == "end") return std::nullopt;
   return texts.read(text);

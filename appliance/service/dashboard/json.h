@@ -3,9 +3,9 @@
 
 #include <boost/json.hpp>
 
+#include "codec/json/read.h"
 #include "service/admin/access_api.h"
 #include "service/admin/error_json.h"
-#include "service/admin/json_field.h"
 #include "service/admin/json_text.h"
 #include "service/http/router.h"
 
@@ -13,7 +13,6 @@ namespace ph::dashboard {
 
 namespace json = boost::json;
 using admin::rfc3339;
-using admin::text_field;
 using http::ExchangePtr;
 using http::Role;
 

@@ -11,7 +11,7 @@ namespace {
 constexpr const char* kSummaryService = "dashboard.summary";
 
 json::array top_by(std::vector<json::object> clients, ByteView key) {
-  const auto rate = [key](const json::object& row) { return admin::real_field(row, key); };
+  const auto rate = [key](const json::object& row) { return real_field(row, key); };
   std::erase_if(clients, [&](const json::object& row) { return rate(row) <= 0; });
   std::ranges::sort(clients, std::greater(), rate);
   clients.resize(std::min(clients.size(), port::kTopClients));

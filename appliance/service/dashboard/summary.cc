@@ -73,7 +73,7 @@ std::optional<Summary> decode_summary(ByteView bytes) {
   if (!document["facts"].is_object()) return std::nullopt;
   Summary out;
   out.facts = std::move(document["facts"].get_object());
-  admin::for_each_object(document, "clients", [&](const json::object& row) { out.clients.push_back(row); });
+  for_each_object(document, "clients", [&](const json::object& row) { out.clients.push_back(row); });
   for (ByteView rest = in.rest(); !rest.empty();) {
     auto decoded = link::decode(rest);
     if (!decoded || decoded->consumed == 0) return std::nullopt;

@@ -3,9 +3,9 @@
 #include <fmt/core.h>
 
 #include "base/mask.h"
+#include "codec/json/read.h"
 #include "core/settings/key.h"
 #include "core/settings/parse.h"
-#include "service/admin/json_field.h"
 #include "service/admin/list_page.h"
 #include "service/fleet/api_parts.h"
 
@@ -53,7 +53,7 @@ Result<std::vector<std::string>> list_member(const json::object& body, const std
 }
 
 Result<uint64_t> number_member(const json::object& body, const std::string& name, uint64_t otherwise, uint64_t most) {
-  const uint64_t number = body.contains(name) ? admin::number_field(body, name) : otherwise;
+  const uint64_t number = body.contains(name) ? number_field(body, name) : otherwise;
   if (number == 0 || number > most) return fail(kBadInvitation, fmt::format("{} must be 1 to {}", name, most));
   return number;
 }
@@ -90,7 +90,7 @@ Result<> invite(const http::ExchangePtr& exchange, const EnrolmentApi& api) {
   PH_ASSIGN(const uint64_t uses, number_member(body, "uses", 1, kUsesMax));
   PH_ASSIGN(const uint64_t seconds, number_member(body, "lifetime_seconds", 7 * kDaySeconds, 730 * kDaySeconds));
   const Invitation invitation{.token = to_hex(api.crypto.random(20)),
-                              .names = admin::text_field(body, "names"),
+                              .names = text_field(body, "names"),
                               .uses = static_cast<uint32_t>(uses),
                               .until = static_cast<uint64_t>(to_unix_ms(api.loop.wall_now())) + 1000 * seconds,
                               .replace = body.contains("replace") && body.at("replace") == true};

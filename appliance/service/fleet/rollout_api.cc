@@ -5,7 +5,7 @@
 #include "base/base64.h"
 #include "base/join.h"
 #include "base/mask.h"
-#include "service/admin/json_field.h"
+#include "codec/json/read.h"
 #include "service/admin/list_page.h"
 #include "service/fleet/api_parts.h"
 #include "service/fleet/rollout_changes.h"
@@ -124,7 +124,7 @@ void list_places(const http::ExchangePtr& exchange, const RolloutApi& api) {
 Result<Bundle> checked_bundle(const std::string& body, const std::vector<std::string>& keys, const port::Crypto& crypto,
                               const UpdateFiles& updates) {
   const json::value parsed = parse_json(body);
-  const std::string text = parsed.is_object() ? admin::text_field(parsed.get_object(), "plans") : "";
+  const std::string text = parsed.is_object() ? text_field(parsed.get_object(), "plans") : "";
   PH_ASSIGN(Bundle bundle, read_bundle(security::base64_decode(text).value_or("")));
   for (const GroupBundle& group : bundle.groups) {
     PH_ASSIGN(const Plan plan, read_plan(group.plans.front()));

@@ -6,16 +6,14 @@
 #include <map>
 
 #include "base/counted.h"
+#include "codec/json/read.h"
 #include "core/fleet/summary.h"
-#include "service/admin/json_field.h"
 #include "service/admin/status.h"
 #include "service/admin/text_table.h"
 
 namespace ph::fleet {
 namespace {
 
-using admin::number_field;
-using admin::text_field;
 using Object = boost::json::object;
 
 constexpr const char* kUnknown = "-";
@@ -25,17 +23,13 @@ bool is_known(const Object& row, std::string_view key) {
   return row.contains(key) && !row.at(key).is_null();
 }
 
-bool is_true(const Object& row, std::string_view key) {
-  return row.contains(key) && row.at(key) == true;
-}
-
 std::string word_cell(const Object& row, std::string_view key) {
   return is_known(row, key) ? text_field(row, key) : kUnknown;
 }
 
 std::string seconds_cell(const Object& row, std::string_view key) {
   if (!is_known(row, key)) return kUnknown;
-  const double seconds = admin::real_field(row, key);
+  const double seconds = real_field(row, key);
   return seconds < 60 ? fmt::format("{:.0f} s", seconds) : admin::human_seconds(seconds);
 }
 
@@ -46,7 +40,7 @@ std::string bytes_cell(const Object& row, std::string_view key) {
 std::string alarms_cell(const Object& row) {
   if (!is_known(row, "alarms_count")) return kUnknown;
   std::string first;
-  admin::for_each_object(row, "alarms", [&](const Object& alarm) {
+  for_each_object(row, "alarms", [&](const Object& alarm) {
     if (first.empty()) first = text_field(alarm, "code");
   });
   const uint64_t count = number_field(row, "alarms_count");
@@ -57,16 +51,16 @@ int urgency(const Object* row) {
   const std::string state = text_field(*row, "state");
   if (state != "online") return state == "silent" ? 4 : 3;
   if (number_field(*row, "alarms_count") > 0) return 2;
-  return admin::real_field(*row, "lag_seconds") > static_cast<double>(kBehindAfter / 1s) ? 1 : 0;
+  return real_field(*row, "lag_seconds") > static_cast<double>(kBehindAfter / 1s) ? 1 : 0;
 }
 
 /// Returns the lines about a gateway whose row hides other gateways.
 std::string notes_of(const Object& row) {
   const std::string name = printable(text_field(row, "name"));
   std::string out;
-  if (is_true(row, "name_shared"))
+  if (flag_field(row, "name_shared"))
     out += fmt::format("note: several nodes have the name {}; give each its own node.name\n", name);
-  if (is_true(row, "relays_refused"))
+  if (flag_field(row, "relays_refused"))
     out += fmt::format(
         "note: gateways behind {0} are not listed; add [[receiver.peer]] with name = \"{0}\" and relays = [\"*\"]\n",
         name);
@@ -76,7 +70,7 @@ std::string notes_of(const Object& row) {
 Result<std::string> list_as_text(std::string_view document, bool whole) {
   PH_ASSIGN(const Object list, parse_document(document));
   std::vector<const Object*> rows;
-  admin::for_each_object(list, "data", [&](const Object& row) { rows.push_back(&row); });
+  for_each_object(list, "data", [&](const Object& row) { rows.push_back(&row); });
   if (rows.empty()) return whole ? "no gateway has connected to this node or its cluster\n" : "no gateway matches\n";
   std::ranges::stable_sort(rows, std::greater(), urgency);
   admin::TextTable table(
@@ -98,7 +92,8 @@ Result<std::string> list_as_text(std::string_view document, bool whole) {
   table.print(out, 7);
   out += fmt::format("\n{}: {} online, {} away, {} silent\n", counted(rows.size(), "gateway"), states["online"],
                      states["away"], states["silent"]);
-  if (const auto* meta = list.if_contains("meta"); meta && meta->is_object() && is_true(meta->get_object(), "hasnext"))
+  if (const auto* meta = list.if_contains("meta");
+      meta && meta->is_object() && flag_field(meta->get_object(), "hasnext"))
     out += "note: further gateways follow by name; raise --limit\n";
   else if (whole && watched == 0)
     out += "note: silence raises no alarm, because no [[fleet.watch]] table matches a gateway\n";
@@ -135,15 +130,15 @@ Result<std::string> gateway_text(std::string_view document) {
   line("free disk", bytes_cell(row, "disk_free_bytes"));
   line("certificate ends", word_cell(row, "certificate_expires_at"));
   line("alarms", is_known(row, "alarms_count") ? std::to_string(number_field(row, "alarms_count")) : kUnknown);
-  admin::for_each_object(row, "alarms", [&](const Object& alarm) {
+  for_each_object(row, "alarms", [&](const Object& alarm) {
     line("", text_field(alarm, "severity") + " " + text_field(alarm, "code") + ": " + text_field(alarm, "about"));
   });
   admin::TextTable routes({"ROUTE", "UPSTREAM", "STATE", "LAG", "WAITING", "EVENTS/S"});
   std::string causes;
-  admin::for_each_object(row, "routes", [&](const Object& route) {
+  for_each_object(row, "routes", [&](const Object& route) {
     routes.add({text_field(route, "route"), text_field(route, "upstream"), text_field(route, "state"),
                 seconds_cell(route, "lag_seconds"), bytes_cell(route, "waiting_bytes"),
-                fmt::format("{:.1f}", admin::real_field(route, "events_rate"))});
+                fmt::format("{:.1f}", real_field(route, "events_rate"))});
     if (const std::string cause = text_field(route, "cause"); !cause.empty())
       causes +=
           "  " + printable(text_field(route, "route") + " to " + text_field(route, "upstream") + ": " + cause) + "\n";
@@ -171,9 +166,9 @@ Result<std::string> rollouts_text(std::string_view document) {
   PH_ASSIGN(const Object list, parse_document(document));
   admin::TextTable table({"group", "state", "signed", "wave", "pending", "under way", "done", "edited", "failed"});
   std::string out, notes;
-  admin::for_each_object(list, "data", [&](const Object& row) {
+  for_each_object(list, "data", [&](const Object& row) {
     size_t waves = 0;
-    admin::for_each_object(row, "waves", [&](const Object&) { ++waves; });
+    for_each_object(row, "waves", [&](const Object&) { ++waves; });
     std::vector<std::string> cells = {text_field(row, "group"), text_field(row, "state"), text_field(row, "signed_at"),
                                       fmt::format("{} of {}", number_field(row, "wave"), waves)};
     for (const char* key : {"pending", "under_way", "done", "edited", "failed"})

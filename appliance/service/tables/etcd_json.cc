@@ -6,6 +6,7 @@
 #include <charconv>
 
 #include "base/base64.h"
+#include "codec/json/read.h"
 
 namespace ph::tables {
 namespace {
@@ -15,12 +16,6 @@ namespace json = boost::json;
 constexpr size_t kMessageMax = 200;
 
 // The gateway omits members with a default value, and writes 64-bit numbers as strings.
-
-const json::value& member(const json::value& from, std::string_view name) {
-  static const json::value kAbsent;
-  const json::value* const found = from.is_object() ? from.get_object().if_contains(name) : nullptr;
-  return found ? *found : kAbsent;
-}
 
 const json::array& elements(const json::value& from) {
   static const json::array kNone;
@@ -43,7 +38,7 @@ uint64_t number(const json::value& from) {
 }
 
 uint64_t header_revision(const json::value& response) {
-  return number(member(member(response, "header"), "revision"));
+  return number(member_or_null(member_or_null(response, "header"), "revision"));
 }
 
 std::unexpected<Error> etcd_error(ByteView message) {
@@ -53,22 +48,17 @@ std::unexpected<Error> etcd_error(ByteView message) {
               message.empty() ? "malformed response of etcd" : std::string(message.substr(0, kMessageMax)));
 }
 
-/// Returns null if the text is not JSON.
-json::value parse_or_null(ByteView bytes) {
-  boost::system::error_code ignored;
-  return json::parse(bytes, ignored);
-}
-
 Result<json::value> parse_response(ByteView bytes) {
-  json::value response = parse_or_null(bytes);
-  if (header_revision(response) == 0) return etcd_error(response.is_null() ? bytes : text(member(response, "message")));
+  json::value response = parse_json(bytes);
+  if (header_revision(response) == 0)
+    return etcd_error(response.is_null() ? bytes : text(member_or_null(response, "message")));
   return response;
 }
 
 Result<std::pair<std::string, port::TableRow>> read_row(const json::value& from, ByteView prefix) {
-  const auto key = security::base64_decode(text(member(from, "key")));
-  auto value = security::base64_decode(text(member(from, "value")));
-  const uint64_t revision = number(member(from, "mod_revision"));
+  const auto key = security::base64_decode(text(member_or_null(from, "key")));
+  auto value = security::base64_decode(text(member_or_null(from, "value")));
+  const uint64_t revision = number(member_or_null(from, "mod_revision"));
   if (!key || !key->starts_with(prefix) || !value || revision == 0) return etcd_error({});
   return std::pair(key->substr(prefix.size()), port::TableRow{std::move(*value), revision});
 }
@@ -122,8 +112,8 @@ std::string EtcdJson::watch_request(uint64_t after) const {
 Result<port::TableHead> EtcdJson::head(ByteView response) const {
   PH_ASSIGN(const json::value document, parse_response(response));
   port::TableHead out{.revision = header_revision(document)};
-  for (const json::value& part : elements(member(document, "responses")))
-    for (const json::value& found : elements(member(member(part, "response_range"), "kvs"))) {
+  for (const json::value& part : elements(member_or_null(document, "responses")))
+    for (const json::value& found : elements(member_or_null(member_or_null(part, "response_range"), "kvs"))) {
       PH_ASSIGN(const auto row, read_row(found, prefix_));
       if (row.first.empty()) out.changed = row.second.revision;
       if (row.first == port::kHistoryKey) out.history = row.second.value;
@@ -133,7 +123,7 @@ Result<port::TableHead> EtcdJson::head(ByteView response) const {
 
 Result<port::TableOutcome> EtcdJson::outcome(ByteView response) const {
   PH_ASSIGN(const json::value document, parse_response(response));
-  if (flag(member(document, "succeeded"))) return port::TableOutcome{true, header_revision(document)};
+  if (flag(member_or_null(document, "succeeded"))) return port::TableOutcome{true, header_revision(document)};
   PH_ASSIGN(const port::TableHead read, head(response));
   return port::TableOutcome{false, read.changed};
 }
@@ -141,8 +131,8 @@ Result<port::TableOutcome> EtcdJson::outcome(ByteView response) const {
 Result<port::TablePage> EtcdJson::page(ByteView response, uint64_t revision) const {
   PH_ASSIGN(const json::value document, parse_response(response));
   port::TablePage out{.revision = revision ? revision : header_revision(document),
-                      .more = flag(member(document, "more"))};
-  for (const json::value& found : elements(member(document, "kvs"))) {
+                      .more = flag(member_or_null(document, "more"))};
+  for (const json::value& found : elements(member_or_null(document, "kvs"))) {
     PH_ASSIGN(out.rows.emplace_back(), read_row(found, prefix_));
   }
   if (out.more && out.rows.empty()) return etcd_error({});
@@ -150,19 +140,19 @@ Result<port::TablePage> EtcdJson::page(ByteView response, uint64_t revision) con
 }
 
 Result<std::vector<port::TableRevision>> EtcdJson::revisions(ByteView line) const {
-  const json::value document = parse_or_null(line);
-  const json::value& result = member(document, "result");
-  if (!result.is_object()) return etcd_error(text(member(member(document, "error"), "message")));
-  if (number(member(result, "compact_revision")) != 0)
+  const json::value document = parse_json(line);
+  const json::value& result = member_or_null(document, "result");
+  if (!result.is_object()) return etcd_error(text(member_or_null(member_or_null(document, "error"), "message")));
+  if (number(member_or_null(result, "compact_revision")) != 0)
     return fail(port::table_errors::compacted, "etcd has compacted the revision");
-  if (flag(member(result, "canceled"))) return etcd_error("etcd has cancelled the watch");
+  if (flag(member_or_null(result, "canceled"))) return etcd_error("etcd has cancelled the watch");
   std::vector<port::TableRevision> out;
-  for (const json::value& event : elements(member(result, "events"))) {
-    PH_ASSIGN(auto row, read_row(member(event, "kv"), prefix_));
+  for (const json::value& event : elements(member_or_null(result, "events"))) {
+    PH_ASSIGN(auto row, read_row(member_or_null(event, "kv"), prefix_));
     if (out.empty() || out.back().number != row.second.revision) out.push_back({row.second.revision, {}});
     if (row.first.empty()) continue;
     out.back().changes.push_back({std::move(row.first), std::move(row.second.value)});
-    if (text(member(event, "type")) == "DELETE") out.back().changes.back().value.reset();
+    if (text(member_or_null(event, "type")) == "DELETE") out.back().changes.back().value.reset();
   }
   return out;
 }

@@ -6,8 +6,8 @@
 
 #include "base/base64.h"
 #include "base/mask.h"
+#include "codec/json/read.h"
 #include "service/admin/error_json.h"
-#include "service/admin/json_field.h"
 #include "service/admin/query_number.h"
 #include "service/tally/documents.h"
 #include "service/tally/path_audit.h"

@@ -7,7 +7,7 @@
 #include "base/counted.h"
 #include "base/json_text.h"
 #include "base/metrics.h"
-#include "service/admin/json_field.h"
+#include "codec/json/read.h"
 #include "service/admin/json_text.h"
 #include "service/admin/prometheus.h"
 #include "service/admin/text_table.h"
@@ -17,8 +17,6 @@ namespace ph::tally {
 namespace {
 
 namespace json = boost::json;
-using admin::number_field;
-using admin::text_field;
 
 struct Outcome {
   const char* name;
@@ -68,7 +66,7 @@ void append_notes(std::string& out, const json::object& row) {
     if (number_field(row, field) > 0) note(counted(number_field(row, field), "event") + text);
   };
   if (!text_field(row, "reason").empty()) note(text_field(row, "reason"));
-  admin::for_each_object(row, "drops", [&](const json::object& drop) {
+  for_each_object(row, "drops", [&](const json::object& drop) {
     note(counted(number_field(drop, "events"), "event") + " dropped at " + text_field(drop, "node") + " (" +
          text_field(drop, "policy") + ")");
   });
@@ -141,7 +139,7 @@ Result<std::string> rows_text(std::string_view document) {
   if (!parsed.is_object()) return fail(admin::errors::malformed, "the answer of the node is no JSON object");
   admin::TextTable table({"origin", "category", "last tally", "taken", "arrived", "on the way", "dropped", "missing"});
   std::string out, notes;
-  admin::for_each_object(parsed.get_object(), "data", [&](const json::object& row) {
+  for_each_object(parsed.get_object(), "data", [&](const json::object& row) {
     const std::string tally_at = text_field(row, "tally_at");
     const auto number = [&](std::string_view field) { return std::to_string(number_field(row, field)); };
     table.add({text_field(row, "origin"), text_field(row, "category"), tally_at.empty() ? "none" : tally_at,
