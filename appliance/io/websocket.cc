@@ -6,6 +6,7 @@
 #include <array>
 #include <string_view>
 
+#include "base/ascii.h"
 #include "base/base64.h"
 #include "base/result.h"
 #include "codec/http/parser.h"
@@ -31,22 +32,15 @@ std::string accept_key(std::string_view key) {
   return security::base64_encode({reinterpret_cast<const char*>(hash.data()), hash.size()});
 }
 
-char lower(char c) {
-  return c >= 'A' && c <= 'Z' ? static_cast<char>(c + 32) : c;
-}
-
-bool same_text(std::string_view a, std::string_view b) {
-  return std::ranges::equal(a, b, {}, lower, lower);
-}
-
 bool origin_fits(std::string_view allowed, std::string_view origin) {
   const size_t star = allowed.find("://*.");
-  if (star == allowed.npos) return same_text(allowed, origin);
+  if (star == allowed.npos) return equal_ignoring_case(allowed, origin);
   const std::string_view scheme = allowed.substr(0, star + 3), rest = allowed.substr(star + 4);  // "https://", ".x.y"
   if (origin.size() <= scheme.size() + rest.size()) return false;
   const std::string_view front = origin.substr(scheme.size(), origin.size() - scheme.size() - rest.size());
-  return same_text(origin.substr(0, scheme.size()), scheme) &&
-         same_text(origin.substr(origin.size() - rest.size()), rest) && front.find_first_of("/:@") == front.npos;
+  return equal_ignoring_case(origin.substr(0, scheme.size()), scheme) &&
+         equal_ignoring_case(origin.substr(origin.size() - rest.size()), rest) &&
+         front.find_first_of("/:@") == front.npos;
 }
 
 /// Any web page can make a browser connect to this node. Origin contains the site of the page (RFC 6455 10.2).

@@ -2,17 +2,11 @@
 
 #include <algorithm>
 
+#include "base/ascii.h"
 #include "base/limits.h"
 #include "codec/event/block.h"
 
 namespace ph::event {
-namespace {
-
-bool stays_in_category(char c) {
-  return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '.' || c == '-';
-}
-
-}  // namespace
 
 std::expected<CategoryTemplate, std::string> CategoryTemplate::parse(std::string_view text,
                                                                      std::span<const std::string_view> fields,
@@ -56,7 +50,7 @@ void CategoryTemplate::fill(std::span<const std::string_view> values, std::strin
   for (const Part& part : parts_) {
     const std::string_view value = values[part.field].empty() ? kMissing : values[part.field];
     for (const char c : value.substr(0, kValueMax))
-      out.push_back(stays_in_category(c) && (c != '.' || !out.empty()) ? c : '_');
+      out.push_back(is_alnum_or(c, ".-") && (c != '.' || !out.empty()) ? c : '_');
     out += part.after;
   }
 }

@@ -6,18 +6,11 @@
 #include <boost/beast/http/rfc7230.hpp>
 #include <boost/beast/http/status.hpp>
 
+#include "base/ascii.h"
 #include "base/result.h"
 
 namespace ph::http {
 namespace {
-
-char lower(char c) {
-  return c >= 'A' && c <= 'Z' ? static_cast<char>(c + 32) : c;
-}
-
-bool same_name(ByteView a, ByteView b) {
-  return std::ranges::equal(a, b, {}, lower, lower);
-}
 
 /// Appends fields. A control character in a value becomes a space: a value that came from outside adds no field.
 void append_fields(std::string& to, const Fields& fields) {
@@ -36,11 +29,12 @@ bool has_body(int status) {
 }  // namespace
 
 size_t Fields::count(ByteView name) const {
-  return static_cast<size_t>(std::ranges::count_if(fields_, [&](const Field& f) { return same_name(f.name, name); }));
+  return static_cast<size_t>(
+      std::ranges::count_if(fields_, [&](const Field& f) { return equal_ignoring_case(f.name, name); }));
 }
 
 ByteView Fields::single(ByteView name) const {
-  const auto same = [&](const Field& f) { return same_name(f.name, name); };
+  const auto same = [&](const Field& f) { return equal_ignoring_case(f.name, name); };
   const auto found = std::ranges::find_if(fields_, same);
   if (found == fields_.end() || std::find_if(found + 1, fields_.end(), same) != fields_.end()) return {};
   return found->value;
@@ -48,7 +42,7 @@ ByteView Fields::single(ByteView name) const {
 
 bool Fields::lists(ByteView name, ByteView token) const {
   return std::ranges::any_of(fields_, [&](const Field& f) {
-    return same_name(f.name, name) &&
+    return equal_ignoring_case(f.name, name) &&
            boost::beast::http::token_list({f.value.data(), f.value.size()}).exists({token.data(), token.size()});
   });
 }

@@ -4,14 +4,14 @@
 
 #include <algorithm>
 
+#include "base/ascii.h"
+
 namespace ph::http {
 
 std::string percent_encode(ByteView text) {
   std::string out;
   for (const unsigned char c : text) {
-    const bool plain = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '-' ||
-                       c == '.' || c == '_' || c == '~';
-    if (plain)
+    if (is_alnum_or(static_cast<char>(c), "-._~"))
       out.push_back(static_cast<char>(c));
     else
       fmt::format_to(std::back_inserter(out), "%{:02X}", c);

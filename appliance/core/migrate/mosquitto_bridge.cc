@@ -30,9 +30,7 @@ SharedTopic parse_topic(std::string_view line) {
 std::string name_of(const std::string& bridge) {
   std::string out = bridge.substr(0, 48);
   for (char& c : out)
-    if (!((c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '.' || c == '_' ||
-          c == '-'))
-      c = '-';
+    if (!is_alnum_or(c, "._-")) c = '-';
   return out.empty() || out.front() == '-' || out.front() == '.' || out.front() == '_' ? "bridge" + out : out;
 }
 

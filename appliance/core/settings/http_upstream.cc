@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/ascii.h"
 #include "core/settings/at.h"
 #include "core/settings/key.h"
 #include "core/settings/server_url.h"
@@ -10,20 +11,13 @@
 namespace ph::settings {
 namespace {
 
-bool is_letter(char c) {
-  return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z');
-}
-
 /// A token of RFC 9110, without the characters that hardly any name has.
 bool is_field_name(const std::string& name) {
-  return !name.empty() && std::ranges::all_of(name, [](char c) {
-    return is_letter(c) || (c >= '0' && c <= '9') || c == '-' || c == '_';
-  });
+  return is_word(name, "-_");
 }
 
 bool is_label(const std::string& name) {
-  return !name.empty() && (is_letter(name[0]) || name[0] == '_') &&
-         std::ranges::all_of(name, [](char c) { return is_letter(c) || (c >= '0' && c <= '9') || c == '_'; });
+  return is_word(name, "_") && !is_digit(name[0]);
 }
 
 /// Reports words in braces that have no value.

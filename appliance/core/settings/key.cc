@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 
+#include "base/ascii.h"
 #include "core/settings/suggest.h"
 
 namespace ph::settings {
@@ -37,9 +38,7 @@ bool is_digits(std::string_view text) {
 /// Suggests true or false for values like "yes" or 1.
 std::string boolean_hint(const Value& value) {
   static constexpr std::array<std::string_view, 4> kYes = {"true", "yes", "on", "1"}, kNo = {"false", "no", "off", "0"};
-  std::string text = value.is(Value::Kind::integer) ? std::to_string(value.integer) : value.text;
-  for (char& c : text)
-    if (c >= 'A' && c <= 'Z') c = static_cast<char>(c + 32);
+  const std::string text = value.is(Value::Kind::integer) ? std::to_string(value.integer) : ascii_lower(value.text);
   if (std::ranges::find(kYes, text) != kYes.end()) return "write true, without quotes";
   if (std::ranges::find(kNo, text) != kNo.end()) return "write false, without quotes";
   return {};

@@ -6,6 +6,7 @@
 #include <set>
 #include <tuple>
 
+#include "base/ascii.h"
 #include "base/base64.h"
 #include "codec/event/block.h"
 #include "core/security/address.h"
@@ -40,11 +41,7 @@ bool has_control(std::string_view text) {
 bool is_device_name(std::string_view name) {
   if (name.empty() || name.size() > kDeviceNameMax || name == "." || name == ".." || name == "all" || name == "default")
     return false;
-  const bool digits = std::ranges::all_of(name, [](char c) { return c >= '0' && c <= '9'; });
-  return !digits && std::ranges::all_of(name, [](char c) {
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '.' || c == '_' ||
-           c == '-';
-  });
+  return is_word(name, "._-") && !std::ranges::all_of(name, is_digit);
 }
 
 /// Returns true for a host name or an IP address.

@@ -6,6 +6,8 @@
 #include <cstdint>
 #include <limits>
 
+#include "base/ascii.h"
+
 namespace ph::settings {
 namespace {
 
@@ -32,13 +34,6 @@ constexpr std::string_view kDurationUnits = "use ms, s, m, h or d";
 
 constexpr size_t kShown = 40;  // maximum length of the value in messages
 
-std::string lower(std::string_view text) {
-  std::string out(text);
-  for (char& c : out)
-    if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
-  return out;
-}
-
 template <size_t N>
 Unit<uint64_t> parse(std::string_view text, const std::array<Named, N>& units, std::string_view all,
                      std::string_view example, uint64_t max) {
@@ -59,7 +54,7 @@ Unit<uint64_t> parse(std::string_view text, const std::array<Named, N>& units, s
     return number * n.factor;
   }
   for (const Named& n : units)
-    if (lower(n.name) == lower(unit))
+    if (ascii_lower(n.name) == ascii_lower(unit))
       return std::unexpected("unknown unit \"" + std::string(unit) + "\"; did you mean \"" + std::string(n.name) +
                              "\"?");
   return std::unexpected("unknown unit \"" + std::string(unit.substr(0, kShown)) + "\"; " + std::string(all));

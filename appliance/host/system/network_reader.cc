@@ -19,19 +19,8 @@ bool is_among(std::string_view word, NetworkReader::Words words) {
   return std::ranges::find(words, word) != words.end();
 }
 
-bool is_letter(char c) {
-  return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z');
-}
-
-/// Returns whether the text consists of letters, digits and characters of `others`.
-bool consists_of(std::string_view text, std::string_view others) {
-  return !text.empty() && std::ranges::all_of(text, [&](char c) {
-    return is_letter(c) || (c >= '0' && c <= '9') || others.contains(c);
-  });
-}
-
 bool is_search_domain(std::string_view text) {
-  if (text.size() > kDomainMax || !consists_of(text, "-_.")) return false;
+  if (text.size() > kDomainMax || !is_word(text, "-_.")) return false;
   for (size_t at = 0; at < text.size();) {
     const size_t end = std::min(text.find('.', at), text.size());
     if (end == at || end - at > 63) return false;
@@ -162,7 +151,7 @@ std::string NetworkReader::mac(const YamlNode& node) {
 
 std::string NetworkReader::device_name(const YamlNode& node) {
   const std::string& name = node.text;
-  if (name.size() <= kDeviceNameMax && consists_of(name, "-_.") && is_letter(name[0]) &&
+  if (name.size() <= kDeviceNameMax && is_word(name, "-_.") && is_letter(name[0]) &&
       !is_among(name, {"all", "default", "lo"}))
     return name;
   if (node) expected(node, "a device name of at most 15 characters");
@@ -172,7 +161,7 @@ std::string NetworkReader::device_name(const YamlNode& node) {
 std::string NetworkReader::pattern(const YamlNode& node) {
   // networkd drops a condition that is no valid name, and the file then matches every card.
   const std::string& name = node.text;
-  if (name.size() < 128 && consists_of(name, "-_.*?[]") &&
+  if (name.size() < 128 && is_word(name, "-_.*?[]") &&
       std::ranges::any_of(name, [](char c) { return is_letter(c) || c == '*'; }) && !name.starts_with("0x") &&
       !is_among(name, {"all", "default"}))
     return name;

@@ -8,6 +8,7 @@
 #include <cctype>
 #include <cerrno>
 
+#include "base/ascii.h"
 #include "codec/json/read.h"
 #include "host/helper/command.h"
 
@@ -15,11 +16,6 @@ namespace ph::update {
 namespace {
 
 namespace json = boost::json;
-
-std::string lower(std::string text) {
-  for (char& c : text) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
-  return text;
-}
 
 /// Returns the number at the end of a partition's device name.
 unsigned number_of_node(const std::string& node) {
@@ -52,15 +48,15 @@ Result<PartitionTable> read_partitions(const std::string& disk) {
   if (!table || text_field(*table, "label") != "gpt") return fail(disk_errors::bad_table, disk + ": no GPT");
   const json::object& object = *table;
   const uint64_t sector = std::max<uint64_t>(number_field(object, "sectorsize"), 512);
-  PartitionTable out{lower(text_field(object, "id")), {}};
+  PartitionTable out{ascii_lower(text_field(object, "id")), {}};
   const json::value* partitions = object.if_contains("partitions");
   if (!partitions || !partitions->is_array()) return out;
   for (const json::value& entry : partitions->get_array()) {
     if (!entry.is_object()) continue;
     const json::object& p = entry.get_object();
     out.partitions.push_back({.number = number_of_node(text_field(p, "node")),
-                              .type = lower(text_field(p, "type")),
-                              .uuid = lower(text_field(p, "uuid")),
+                              .type = ascii_lower(text_field(p, "type")),
+                              .uuid = ascii_lower(text_field(p, "uuid")),
                               .label = text_field(p, "name"),
                               .attributes = text_field(p, "attrs"),
                               .offset = number_field(p, "start") * sector,

@@ -13,6 +13,8 @@
 #include <ctime>
 #include <optional>
 
+#include "base/ascii.h"
+
 namespace ph::io {
 namespace {
 
@@ -25,19 +27,14 @@ constexpr unsigned kEllipticBitsMin = 256, kRsaBitsMin = 2048;
 constexpr char kDnsTag = static_cast<char>(0x82);
 constexpr char kAddressTag = static_cast<char>(0x87);
 
-bool is_name_character(char c) {
-  return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '-' || c == '.' || c == '_';
-}
-
 bool is_file_name(std::string_view name) {
-  return !name.empty() && name.size() <= kCommonNameMax && name.front() != '.' && name.front() != '-' && name != "ca" &&
-         std::ranges::all_of(name, is_name_character);
+  return is_word(name, "-._") && name.size() <= kCommonNameMax && name.front() != '.' && name.front() != '-' &&
+         name != "ca";
 }
 
 bool is_dns_name(std::string_view name) {
   if (name.starts_with("*.")) name.remove_prefix(2);
-  return !name.empty() && name.size() <= kDnsNameMax && name.front() != '.' &&
-         std::ranges::all_of(name, is_name_character);
+  return is_word(name, "-._") && name.size() <= kDnsNameMax && name.front() != '.';
 }
 
 /// Returns the 4 or 16 bytes of an address.

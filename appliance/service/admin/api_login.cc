@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/ascii.h"
 #include "base/base64.h"
 #include "base/log.h"
 #include "base/utf8.h"
@@ -60,9 +61,8 @@ void respond_secret(const http::ExchangePtr& exchange, const json::object& docum
 /// Returns the credentials of an Authorization field with this scheme; empty if it has another one.
 ByteView credentials(const http::Request& request, ByteView scheme) {
   const ByteView field = request.fields.single("Authorization");
-  const auto lower = [](char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c + 32) : c; };
   if (field.size() <= scheme.size() || field[scheme.size()] != ' ') return {};
-  if (!std::ranges::equal(field.substr(0, scheme.size()), scheme, {}, lower, lower)) return {};
+  if (!equal_ignoring_case(field.substr(0, scheme.size()), scheme)) return {};
   return field.substr(scheme.size() + 1);
 }
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/ascii.h"
 #include "base/coding.h"
 
 namespace ph::dashboard {
@@ -29,9 +30,7 @@ std::string encode_account(const Account& account) {
 }  // namespace
 
 bool Accounts::name_valid(ByteView name) {
-  const auto plain = [](char c) { return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9'); };
-  return !name.empty() && name.size() <= kNameMax && plain(name[0]) &&
-         std::ranges::all_of(name, [&](char c) { return plain(c) || ByteView("._@-").contains(c); });
+  return name.size() <= kNameMax && is_word(name, "._@-") && (is_letter(name[0]) || is_digit(name[0]));
 }
 
 bool Accounts::empty() const {

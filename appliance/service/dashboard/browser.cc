@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "base/ascii.h"
 #include "base/mask.h"
 #include "core/security/address.h"
 #include "service/admin/api_login.h"
@@ -15,18 +16,11 @@ namespace {
 constexpr ByteView kSecureCookie = "__Host-posthouse=";
 constexpr ByteView kPlainCookie = "posthouse=";
 
-std::string lower_case(ByteView text) {
-  std::string out(text);
-  for (char& c : out)
-    if (c >= 'A' && c <= 'Z') c = static_cast<char>(c + 32);
-  return out;
-}
-
 bool is_known_host(ByteView field, const std::vector<std::string>& hosts) {
   if (field.starts_with('[')) return security::parse_address(field.substr(1, field.find(']') - 1)).has_value();
-  std::string name = lower_case(field.substr(0, field.find(':')));
+  std::string name = ascii_lower(field.substr(0, field.find(':')));
   if (name.ends_with('.')) name.pop_back();
-  const auto matches = [&](const std::string& mask) { return mask_matches(lower_case(mask), name); };
+  const auto matches = [&](const std::string& mask) { return mask_matches(ascii_lower(mask), name); };
   return !name.empty() && (name == "localhost" || security::parse_address(name) || std::ranges::any_of(hosts, matches));
 }
 
