@@ -8,7 +8,6 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <charconv>
 #include <cstdlib>
 #include <fstream>
 #include <map>
@@ -16,6 +15,7 @@
 #include <thread>
 
 #include "base/log.h"
+#include "base/number_text.h"
 #include "io/clock.h"
 #include "io/descriptor_limit.h"
 #include "io/input_watch.h"
@@ -186,9 +186,7 @@ std::expected<int, int> bind_patiently(const tcp::endpoint& at, Binding how, Ran
 /// Returns the number in an environment variable, or 0.
 int number_in(const char* variable) {
   const char* value = ::secure_getenv(variable);
-  const std::string_view text = value ? value : "";
-  int number = 0;
-  return std::from_chars(text.begin(), text.end(), number).ptr == text.end() ? number : 0;
+  return parse_number<int>(value ? value : "").value_or(0);
 }
 
 int socket_option(int descriptor, int name) {

@@ -2,11 +2,11 @@
 #pragma once
 
 #include <algorithm>
-#include <charconv>
 #include <cstdint>
 #include <optional>
 
 #include "base/bytes.h"
+#include "base/number_text.h"
 
 namespace ph::http {
 
@@ -23,13 +23,8 @@ inline std::optional<ByteRange> parse_byte_range(ByteView field, uint64_t size) 
   constexpr ByteView kUnit = "bytes=";
   const size_t dash = field.find('-');
   if (!field.starts_with(kUnit) || dash == ByteView::npos) return std::nullopt;
-  const auto number = [](ByteView text) -> std::optional<uint64_t> {
-    uint64_t value = 0;
-    const auto [end, fault] = std::from_chars(text.data(), text.data() + text.size(), value);
-    return fault == std::errc() && end == text.data() + text.size() ? std::optional(value) : std::nullopt;
-  };
   const ByteView from = field.substr(kUnit.size(), dash - kUnit.size()), to = field.substr(dash + 1);
-  const auto first = number(from), last = to.empty() ? UINT64_MAX : number(to);
+  const auto first = parse_number<uint64_t>(from), last = to.empty() ? UINT64_MAX : parse_number<uint64_t>(to);
   if (from.empty() && !to.empty() && last) return ByteRange{size - std::min(size, *last), size};
   if (!first || !last || *last < *first) return std::nullopt;
   return ByteRange{std::min(*first, size), *last < size ? *last + 1 : size};

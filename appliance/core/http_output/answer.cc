@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <array>
 #include <boost/json.hpp>
-#include <charconv>
 
+#include "base/number_text.h"
 #include "base/printable.h"
 #include "core/http_output/otlp.h"
 
@@ -59,9 +59,7 @@ int clickhouse_error(const http::Response& response) {
   const ByteView body = response.body;
   if (code.empty() && body.starts_with(kPrefix) && body.find("DB::Exception") != body.npos)
     code = body.substr(kPrefix.size());
-  int number = 0;
-  std::from_chars(code.data(), code.data() + code.size(), number);
-  return number;
+  return number_at_start<int>(code);
 }
 
 Outcome clickhouse_outcome(const http::Response& response, Outcome otherwise) {
@@ -162,10 +160,7 @@ bool is_for_people(const http::Response& response) {
 
 std::optional<Duration> parse_retry_after(ByteView value, WallTime now) {
   const auto number = [&value](size_t at, size_t size) -> int64_t {
-    int64_t n = -1;
-    const ByteView digits = value.substr(std::min(at, value.size()), size);
-    const auto [end, failed] = std::from_chars(digits.data(), digits.data() + digits.size(), n);
-    return failed == std::errc() && end == digits.data() + digits.size() ? n : -1;
+    return parse_number<int64_t>(value.substr(std::min(at, value.size()), size)).value_or(-1);
   };
   const auto bounded = [](int64_t seconds) {
     return std::min<Duration>(std::chrono::seconds(std::clamp<int64_t>(seconds, 0, 1'000'000)), kRetryAfterMax);

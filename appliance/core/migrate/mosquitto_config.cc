@@ -1,8 +1,8 @@
 #include "core/migrate/mosquitto_config.h"
 
 #include <algorithm>
-#include <charconv>
 
+#include "base/number_text.h"
 #include "base/saved_text.h"
 #include "base/utf8.h"
 #include "core/migrate/mosquitto_options.h"
@@ -15,9 +15,7 @@ using Kind = MosquittoOptionKind;
 /// Reads a number as atoi() does.
 int64_t leading_number(std::string_view text) {
   if (text.starts_with('+')) text.remove_prefix(1);
-  int64_t out = 0;
-  std::from_chars(text.data(), text.data() + text.size(), out);
-  return out;
+  return number_at_start<int64_t>(text);
 }
 
 /// Orders files as Mosquitto does: without regard to case, and "A" before "a".

@@ -1,11 +1,11 @@
 #include "host/archive/records.h"
 
 #include <array>
-#include <charconv>
 #include <filesystem>
 
 #include "base/coding.h"
 #include "base/log.h"
+#include "base/number_text.h"
 #include "host/archive/archive.h"
 #include "host/helper/durable_file.h"
 #include "port/files.h"
@@ -202,10 +202,8 @@ void BackupApi::add_routes(http::Router& router) {
               .handler =
                   [this](const http::ExchangePtr& exchange) {
                     if (refuses_restore(exchange)) return;
-                    const std::string& text = exchange->parameter("number");
-                    uint32_t number = 0;
-                    const auto [end, failed] = std::from_chars(text.data(), text.data() + text.size(), number);
-                    if (failed != std::errc() || end != text.data() + text.size() || number == 0)
+                    const uint32_t number = parse_number<uint32_t>(exchange->parameter("number")).value_or(0);
+                    if (number == 0)
                       return exchange->respond(400, admin::error_json("BAD_REQUEST", "pages have numbers from 1 on"));
                     run(exchange, [this, number, exchange]() -> Result<http::Response> {
                       PH_TRY(keep_page(data_dir_, number, exchange->body()));

@@ -7,11 +7,11 @@
 #include <algorithm>
 #include <boost/json.hpp>
 #include <cerrno>
-#include <charconv>
 #include <filesystem>
 #include <optional>
 
 #include "base/log.h"
+#include "base/number_text.h"
 #include "codec/json/read.h"
 #include "core/agent/source_name.h"
 #include "host/helper/descriptor.h"
@@ -27,10 +27,7 @@ namespace json = boost::json;
 uint64_t number_of(const json::object& entry, std::string_view name) {
   const json::value* found = entry.if_contains(name);
   if (found && found->is_number()) return found->to_number<uint64_t>();
-  const std::string text = text_field(entry, name);  // journalctl writes numbers as texts
-  uint64_t number = 0;
-  std::from_chars(text.data(), text.data() + text.size(), number);
-  return number;
+  return number_at_start<uint64_t>(text_field(entry, name));  // journalctl writes numbers as texts
 }
 
 std::optional<json::object> parse_entry(std::string_view text) {

@@ -3,8 +3,8 @@
 #include <fmt/core.h>
 
 #include <algorithm>
-#include <charconv>
 
+#include "base/number_text.h"
 #include "host/system/networkd_files.h"
 
 namespace ph::host {
@@ -16,10 +16,7 @@ constexpr std::string_view kFromHypervisor =
 /// Returns N for a card that has only the name "ethN".
 std::optional<size_t> card_number(const NetworkDevice& device) {
   if (device.kind != NetworkDevice::Kind::card || !device.mac.empty() || !device.name.starts_with("eth")) return {};
-  size_t number = 0;
-  const char* end = device.name.data() + device.name.size();
-  const auto parsed = std::from_chars(device.name.data() + 3, end, number);
-  return parsed.ec == std::errc() && parsed.ptr == end ? std::optional(number) : std::nullopt;
+  return parse_number<size_t>(std::string_view(device.name).substr(3));
 }
 
 }  // namespace

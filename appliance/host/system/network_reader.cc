@@ -3,9 +3,9 @@
 #include <fmt/core.h>
 
 #include <algorithm>
-#include <charconv>
 
 #include "base/ascii.h"
+#include "base/number_text.h"
 #include "core/settings/system.h"
 
 namespace ph::host {
@@ -29,12 +29,6 @@ bool is_search_domain(std::string_view text) {
   return true;
 }
 
-std::optional<uint32_t> decimal_in(std::string_view text) {
-  uint32_t value = 0;
-  const auto [end, failed] = std::from_chars(text.data(), text.data() + text.size(), value);
-  return failed == std::errc() && end == text.data() + text.size() ? std::optional(value) : std::nullopt;
-}
-
 /// Returns the address with all bits after the first `bits` cleared.
 security::Address leading_bits(security::Address address, unsigned bits) {
   for (unsigned i = bits; i < 128; ++i) address.bytes[i / 8] &= static_cast<uint8_t>(~(0x80U >> i % 8));
@@ -49,7 +43,7 @@ security::Network whole_family(const security::Address& address) {
 /// Returns the prefix length of a security::Network for a number or a netmask.
 std::optional<uint8_t> prefix_in(std::string_view text, bool v4) {
   const unsigned first = v4 ? kMappedBits : 0;
-  if (const auto length = decimal_in(text))
+  if (const auto length = parse_number<uint32_t>(text))
     return *length <= 128 - first ? std::optional(static_cast<uint8_t>(first + *length)) : std::nullopt;
   const auto mask = security::parse_address(text);
   if (!mask || mask->is_v4() != v4) return std::nullopt;
@@ -133,7 +127,7 @@ std::optional<bool> NetworkReader::flag(const YamlNode& node) {
 
 std::optional<uint32_t> NetworkReader::number(const YamlNode& node, uint32_t min, uint32_t max) {
   if (!node) return std::nullopt;
-  const auto value = decimal_in(node.text);
+  const auto value = parse_number<uint32_t>(node.text);
   if (value && *value >= min && *value <= max) return value;
   expected(node, fmt::format("a number from {} to {}", min, max));
   return std::nullopt;
@@ -172,7 +166,7 @@ std::string NetworkReader::pattern(const YamlNode& node) {
 std::string NetworkReader::word_of(const YamlNode& node, Words words) {
   if (is_among(node.text, words)) return node.text;
   // The kernel also accepts the position of the word.
-  if (const auto index = decimal_in(node.text); index && *index < words.size())
+  if (const auto index = parse_number<uint32_t>(node.text); index && *index < words.size())
     return std::string(words.begin()[*index]);
   expected(node, "a value of " + excerpt(node.key));
   return {};
@@ -268,7 +262,7 @@ void NetworkReader::set_bond_option(NetworkDevice& bond, const YamlNode& value) 
   const auto duration = [&] {
     const size_t digits = std::min(value.text.find_first_not_of("0123456789"), value.text.size());
     const std::string unit = value.text.substr(digits);
-    const auto amount = decimal_in(std::string_view(value.text).substr(0, digits));
+    const auto amount = parse_number<uint32_t>(std::string_view(value.text).substr(0, digits));
     if (!amount || !is_among(unit, {"", "ms", "s"})) expected(value, "a time, such as 100 or 100ms");
     return std::to_string(amount.value_or(0)) + (unit == "s" ? "s" : "ms");
   };

@@ -2,9 +2,9 @@
 
 #include <algorithm>
 #include <boost/json.hpp>
-#include <charconv>
 
 #include "base/join.h"
+#include "base/number_text.h"
 #include "codec/json/read.h"
 #include "core/settings/credentials.h"
 #include "core/settings/difference.h"
@@ -283,8 +283,7 @@ Result<> ConfigApi::history(const http::ExchangePtr& exchange, const Body&) {
 
 Result<> ConfigApi::revision(const http::ExchangePtr& exchange, const Body&) {
   const std::string& digits = exchange->parameter("revision");
-  uint64_t number = 0;
-  std::from_chars(digits.data(), digits.data() + digits.size(), number);
+  const auto number = number_at_start<uint64_t>(digits);
   if (std::to_string(number) != digits) return fail(config::errors::not_found, "there is no revision " + digits);
   PH_ASSIGN(config::Overlay overlay, config::read_overlay(tables_, number));
   overlay.file_keys.clear();

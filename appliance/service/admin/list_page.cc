@@ -1,9 +1,9 @@
 #include "service/admin/list_page.h"
 
 #include <algorithm>
-#include <charconv>
 
 #include "base/base64.h"
+#include "base/number_text.h"
 
 namespace ph::admin {
 namespace {
@@ -18,9 +18,8 @@ const std::vector<http::Property>& parameters() {
 }
 
 std::optional<size_t> number_above_0(std::string_view text) {
-  size_t out = 0;
-  const auto [stop, error] = std::from_chars(text.data(), text.data() + text.size(), out);
-  return error == std::errc() && stop == text.data() + text.size() && out > 0 ? std::optional(out) : std::nullopt;
+  const auto number = parse_number<size_t>(text);
+  return number && *number > 0 ? number : std::nullopt;
 }
 
 }  // namespace

@@ -1,9 +1,9 @@
 // Reads numbers in queries.
 #pragma once
 
-#include <charconv>
 #include <optional>
 
+#include "base/number_text.h"
 #include "codec/http/url.h"
 
 namespace ph::admin {
@@ -13,9 +13,8 @@ inline std::optional<uint64_t> query_number(const http::Query& query, std::strin
                                             uint64_t min, uint64_t max) {
   const std::string* text = query.find(name);
   if (!text) return otherwise;
-  uint64_t value = 0;
-  const auto [end, fault] = std::from_chars(text->data(), text->data() + text->size(), value);
-  if (fault != std::errc() || end != text->data() + text->size() || value < min || value > max) return std::nullopt;
+  const auto value = parse_number<uint64_t>(*text);
+  if (!value || *value < min || *value > max) return std::nullopt;
   return value;
 }
 

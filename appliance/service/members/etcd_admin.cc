@@ -1,9 +1,9 @@
 #include "service/members/etcd_admin.h"
 
 #include <boost/json.hpp>
-#include <charconv>
 
 #include "base/log.h"
+#include "base/number_text.h"
 
 namespace ph::members {
 namespace {
@@ -28,10 +28,7 @@ std::string text_at(const json::value& from, std::string_view pointer) {
 }
 
 uint64_t number_at(const json::value& from, std::string_view pointer) {
-  const std::string text = text_at(from, pointer);
-  uint64_t number = 0;
-  std::from_chars(text.data(), text.data() + text.size(), number);
-  return number;
+  return number_at_start<uint64_t>(text_at(from, pointer));
 }
 
 json::array list_at(const json::value& from, std::string_view pointer) {

@@ -3,9 +3,9 @@
 #include <fmt/format.h>
 
 #include <boost/json.hpp>
-#include <charconv>
 
 #include "base/base64.h"
+#include "base/number_text.h"
 #include "codec/json/read.h"
 
 namespace ph::tables {
@@ -31,10 +31,7 @@ bool flag(const json::value& from) {
 }
 
 uint64_t number(const json::value& from) {
-  const ByteView digits = text(from);
-  uint64_t out = 0;
-  std::from_chars(digits.data(), digits.data() + digits.size(), out);
-  return out;
+  return number_at_start<uint64_t>(text(from));
 }
 
 uint64_t header_revision(const json::value& response) {

@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <ctime>
 
+#include "base/number_text.h"
+
 namespace ph::chunk {
 namespace {
 
@@ -27,12 +29,8 @@ uint32_t to_date(year_month_day d) {
 /// Exactly `count` digits at the front of `text`, which they leave.
 std::optional<uint32_t> take_digits(std::string_view& text, size_t count) {
   if (text.size() < count) return std::nullopt;
-  uint32_t value = 0;
-  for (char c : text.substr(0, count)) {
-    if (c < '0' || c > '9') return std::nullopt;
-    value = value * 10 + static_cast<uint32_t>(c - '0');
-  }
-  text.remove_prefix(count);
+  const auto value = parse_number<uint32_t>(text.substr(0, count));
+  if (value) text.remove_prefix(count);
   return value;
 }
 

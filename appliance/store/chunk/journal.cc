@@ -3,10 +3,10 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 
 #include "base/coding.h"
 #include "base/log.h"
+#include "base/number_text.h"
 #include "store/chunk/disk_files.h"
 
 namespace ph::chunk {
@@ -20,10 +20,7 @@ constexpr size_t kRecordHeader = 8;
 constexpr uint64_t kRecordMax = 1ull << 30;  // a group is far smaller; a length above this is damage
 
 std::optional<uint64_t> position_of(std::string_view name) {
-  uint64_t position = 0;
-  auto [end, error] = std::from_chars(name.data(), name.data() + name.size(), position, 16);
-  if (name.size() != 16 || error != std::errc() || end != name.data() + name.size()) return std::nullopt;
-  return position;
+  return name.size() == 16 ? parse_number<uint64_t>(name, 16) : std::nullopt;
 }
 
 Result<std::string> read_range(port::File& file, uint64_t from, uint64_t size) {

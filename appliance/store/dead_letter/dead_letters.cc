@@ -1,7 +1,6 @@
 #include "store/dead_letter/dead_letters.h"
 
 #include <algorithm>
-#include <charconv>
 #include <set>
 #include <tuple>
 #include <utility>
@@ -10,6 +9,7 @@
 #include "base/hash.h"
 #include "base/limits.h"
 #include "base/log.h"
+#include "base/number_text.h"
 #include "codec/event/block.h"
 
 namespace ph::dead_letter {
@@ -72,10 +72,7 @@ Result<std::vector<OldFile>> old_files(port::Files& files, const std::string& di
   std::string prefix = route + ".log.";
   for (const auto& e : *entries) {
     if (!e.name.starts_with(prefix) || e.name.size() == prefix.size()) continue;
-    uint64_t n = 0;
-    const char* end = e.name.data() + e.name.size();
-    auto [at, failed] = std::from_chars(e.name.data() + prefix.size(), end, n);
-    if (failed == std::errc() && at == end) out.push_back({n, e.name});
+    if (const auto n = parse_number<uint64_t>(ByteView(e.name).substr(prefix.size()))) out.push_back({*n, e.name});
   }
   std::sort(out.begin(), out.end(), [](const auto& a, const auto& b) { return a.number < b.number; });
   return out;
