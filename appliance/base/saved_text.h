@@ -23,4 +23,7 @@ std::string decode_secret(std::string bytes);
 /// Returns the text without spaces, tabs and "\r" at both ends.
 std::string_view without_blanks(std::string_view text);
 
+/// Removes the first line from `text`, and returns it without its "\n", which the last line may lack.
+std::string_view take_line(std::string_view& text);
+
 }  // namespace ph

@@ -12,6 +12,7 @@
 
 #include "base/base64.h"
 #include "base/printable.h"
+#include "base/saved_text.h"
 #include "base/utf8.h"
 #include "cli/cli.h"
 #include "codec/json/read.h"
@@ -108,8 +109,7 @@ class BatchReader {
 std::string batch_json(const EventBatch& batch) {
   boost::json::array events;
   for (ByteView rest = batch.lines; !rest.empty();) {
-    const ByteView line = rest.substr(0, rest.find('\n'));
-    rest.remove_prefix(std::min(rest.size(), line.size() + 1));
+    const ByteView line = take_line(rest);
     if (is_utf8(line))
       events.emplace_back(line);
     else
@@ -125,8 +125,7 @@ Result<> print_batch(const EventsReadOptions& o, const EventBatch& batch) {
   if (::isatty(STDOUT_FILENO) == 0) return write_whole(STDOUT_FILENO, batch.lines);
   std::string shown;  // events must not control the terminal
   for (ByteView rest = batch.lines; !rest.empty();) {
-    const ByteView line = rest.substr(0, rest.find('\n'));
-    rest.remove_prefix(std::min(rest.size(), line.size() + 1));
+    const ByteView line = take_line(rest);
     append_printable(shown, line);
     shown += '\n';
   }

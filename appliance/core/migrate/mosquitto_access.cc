@@ -16,9 +16,7 @@ namespace {
 template <class Take>
 Result<> for_each_line(std::string_view text, const Take& take) {
   for (size_t number = 1; !text.empty(); ++number) {
-    std::string_view line = text.substr(0, text.find('\n'));
-    text.remove_prefix(std::min(line.size() + 1, text.size()));
-    line = without_blanks(line);
+    std::string_view line = without_blanks(take_line(text));
     if (line.empty() || line.starts_with('#')) continue;
     if (const std::string fault = take(line); !fault.empty())
       return fail(errors::malformed, "line " + std::to_string(number) + ": " + fault);

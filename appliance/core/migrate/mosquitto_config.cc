@@ -61,10 +61,8 @@ class ConfigReader {
     Position at{.included = included};
     size_t number = 0;
     for (std::string_view rest = text; !rest.empty();) {
-      std::string_view line = rest.substr(0, rest.find('\n'));
-      rest.remove_prefix(std::min(line.size() + 1, rest.size()));
+      std::string_view line = without_blanks(take_line(rest));
       ++number;
-      line = without_blanks(line);
       if (line.empty() || line.starts_with('#')) continue;
       const std::string_view name = take_word(line);
       PH_TRY(add({std::string(name), std::string(line), path + ":" + std::to_string(number)}, at));

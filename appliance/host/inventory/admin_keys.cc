@@ -40,11 +40,8 @@ Result<> write_key_lines(const std::string& path, const std::vector<std::string>
 
 std::vector<std::string> key_lines(std::string_view text) {
   std::vector<std::string> out;
-  while (!text.empty()) {
-    const size_t end = std::min(text.find('\n'), text.size());
-    if (const auto line = without_blanks(text.substr(0, end)); !line.empty() && line[0] != '#') out.emplace_back(line);
-    text.remove_prefix(std::min(end + 1, text.size()));
-  }
+  while (!text.empty())
+    if (const auto line = without_blanks(take_line(text)); !line.empty() && line[0] != '#') out.emplace_back(line);
   return out;
 }
 

@@ -5,6 +5,7 @@
 
 #include "base/ascii.h"
 #include "base/printable.h"
+#include "base/saved_text.h"
 #include "core/settings/system.h"
 #include "host/inventory/admin_keys.h"
 #include "host/system/network_reader.h"
@@ -23,10 +24,8 @@ void take_hostname(std::string_view name, const std::string& place, InstanceData
 }
 
 void take_keys(std::string_view lines, const std::string& place, InstanceData& out) {
-  for (size_t at = 0; at < lines.size();) {
-    const size_t end = std::min(lines.find('\n', at), lines.size());
-    const std::string line = plain_key_line(lines.substr(at, end - at));
-    at = end + 1;
+  while (!lines.empty()) {
+    const std::string line = plain_key_line(take_line(lines));
     if (line.empty() || line.starts_with('#')) continue;
     if (const std::string fault = settings::ssh_key_fault(line); fault.empty())
       out.keys.emplace_back(line);

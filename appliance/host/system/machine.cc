@@ -9,6 +9,7 @@
 #include <thread>
 
 #include "base/log.h"
+#include "base/saved_text.h"
 #include "core/settings/document.h"
 #include "core/settings/parse.h"
 #include "host/helper/command.h"
@@ -137,11 +138,7 @@ std::string merged_keys(const std::vector<std::string>& configured, std::string_
     out.append(line).append("\n");
   };
   for (const std::string& key : configured) add(key);
-  while (!local.empty()) {
-    const size_t end = std::min(local.find('\n'), local.size());
-    add(local.substr(0, end));
-    local.remove_prefix(std::min(end + 1, local.size()));
-  }
+  while (!local.empty()) add(take_line(local));
   return out;
 }
 

@@ -199,10 +199,9 @@ class Provision {
   }
   std::vector<std::string> valid_keys(const SuppliedFile& file) {
     std::vector<std::string> out;
-    for (size_t at = 0, number = 1; at < file.bytes.size(); ++number) {
-      const size_t end = std::min(file.bytes.find('\n', at), file.bytes.size());
-      const std::string line = plain_key_line(std::string_view(file.bytes).substr(at, end - at));
-      at = end + 1;
+    std::string_view rest = file.bytes;
+    for (size_t number = 1; !rest.empty(); ++number) {
+      const std::string line = plain_key_line(take_line(rest));
       if (line.empty() || line[0] == '#') continue;
       if (const std::string fault = settings::ssh_key_fault(line); !fault.empty())
         refuse(file, ":" + std::to_string(number) + ": " + fault);

@@ -12,6 +12,7 @@
 
 #include "base/base64.h"
 #include "base/counted.h"
+#include "base/saved_text.h"
 #include "codec/json/read.h"
 #include "host/helper/command.h"
 #include "host/helper/durable_file.h"
@@ -76,11 +77,8 @@ std::optional<std::string> cards_without_driver() {
 /// Returns the first lines of a text below a heading.
 std::string paragraph(std::string_view heading, std::string_view text) {
   std::string out;
-  for (size_t lines = 0; !text.empty() && lines < kProblemLinesShown; ++lines) {
-    const size_t end = std::min(text.find('\n'), text.size());
-    out += "  " + shown(text.substr(0, end)) + "\n";
-    text.remove_prefix(std::min(end + 1, text.size()));
-  }
+  for (size_t lines = 0; !text.empty() && lines < kProblemLinesShown; ++lines)
+    out += "  " + shown(take_line(text)) + "\n";
   return out.empty() ? out : fmt::format("\n  {}\n{}", heading, out);
 }
 

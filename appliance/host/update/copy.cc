@@ -6,6 +6,7 @@
 #include <filesystem>
 #include <fstream>
 
+#include "base/saved_text.h"
 #include "host/helper/command.h"
 #include "host/update/bootable_disk.h"
 #include "host/update/data_partition.h"
@@ -35,8 +36,7 @@ Result<std::string> content_of(const std::string& disk) {
   std::string content;
   std::string_view rest = output;
   while (!rest.empty()) {
-    const std::string_view line = rest.substr(0, rest.find('\n'));
-    rest.remove_prefix(std::min(rest.size(), line.size() + 1));
+    const std::string_view line = take_line(rest);
     if (line.empty() || content.find(line) != std::string::npos) continue;
     content += (content.empty() ? "" : ", ") + std::string(line);
   }
