@@ -18,6 +18,7 @@
 #include "codec/json/read.h"
 #include "host/helper/descriptor.h"
 #include "io/child_process.h"
+#include "io/write_all.h"
 #include "service/admin/json_text.h"
 #include "service/consumers/read_api.h"
 
@@ -34,11 +35,7 @@ struct EventBatch {
 };
 
 Result<> write_whole(int descriptor, ByteView bytes) {
-  while (!bytes.empty()) {
-    const ssize_t n = ::write(descriptor, bytes.data(), bytes.size());
-    if (n < 0 && errno != EINTR) return fail_errno(kBatchFailed, "the events cannot be written", errno);
-    if (n > 0) bytes.remove_prefix(static_cast<size_t>(n));
-  }
+  if (!io::write_all(descriptor, bytes)) return fail_errno(kBatchFailed, "the events cannot be written", errno);
   return {};
 }
 

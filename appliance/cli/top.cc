@@ -17,6 +17,7 @@
 #include "core/settings/units.h"
 #include "io/api_client.h"
 #include "io/clock.h"
+#include "io/write_all.h"
 #include "service/admin/top.h"
 
 namespace ph::cli {
@@ -35,14 +36,6 @@ struct TopOptions : NodeOptions {
 termios input_before{};
 bool input_changed = false;
 
-void write_all(std::string_view text) {
-  while (!text.empty()) {
-    const ssize_t written = ::write(STDOUT_FILENO, text.data(), text.size());
-    if (written < 0 && errno != EINTR) return;
-    if (written > 0) text.remove_prefix(static_cast<size_t>(written));
-  }
-}
-
 /// Keys arrive one by one, and are not printed. Ctrl-C and Ctrl-Z still send signals.
 void enter_screen() {
   if (::tcgetattr(STDIN_FILENO, &input_before) == 0) {
@@ -50,11 +43,11 @@ void enter_screen() {
     keys.c_lflag &= ~static_cast<tcflag_t>(ECHO | ICANON);
     input_changed = ::tcsetattr(STDIN_FILENO, TCSANOW, &keys) == 0;
   }
-  write_all("\x1b[?1049h\x1b[?25l");  // alternate screen, no cursor
+  io::write_all(STDOUT_FILENO, "\x1b[?1049h\x1b[?25l");  // alternate screen, no cursor
 }
 
 void leave_screen() {
-  write_all("\x1b[?25h\x1b[?1049l");
+  io::write_all(STDOUT_FILENO, "\x1b[?25h\x1b[?1049l");
   if (input_changed) ::tcsetattr(STDIN_FILENO, TCSANOW, &input_before);
 }
 
@@ -107,7 +100,7 @@ void draw(const admin::TopFrame& frame) {
                                                                               : "";
     out += (i > 0 ? "\n" : "") + std::string(style) + frame[i].text + (style.empty() ? "\x1b[K" : "\x1b[0m\x1b[K");
   }
-  write_all(out + "\x1b[J");
+  io::write_all(STDOUT_FILENO, out + "\x1b[J");
 }
 
 /// Waits for the next frame. Returns true if the user ended the view.

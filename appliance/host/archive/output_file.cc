@@ -5,6 +5,7 @@
 
 #include <cerrno>
 
+#include "io/write_all.h"
 #include "port/files.h"
 
 namespace ph::host {
@@ -36,11 +37,7 @@ OutputFile::~OutputFile() {
 
 Result<> OutputFile::write(std::string_view bytes) {
   const int to = path_.empty() ? STDOUT_FILENO : file_.get();
-  while (!bytes.empty()) {
-    const ssize_t n = ::write(to, bytes.data(), bytes.size());
-    if (n < 0 && errno != EINTR) return output_failure(path_);
-    if (n > 0) bytes.remove_prefix(static_cast<size_t>(n));
-  }
+  if (!io::write_all(to, bytes)) return output_failure(path_);
   return {};
 }
 

@@ -10,6 +10,7 @@
 #include <memory>
 
 #include "host/helper/descriptor.h"
+#include "io/write_all.h"
 #include "port/files.h"
 
 namespace ph::host {
@@ -30,11 +31,7 @@ Result<> write_new(const std::string& path, std::string_view bytes, const FileRi
   ::unlink(path.c_str());
   const Descriptor file(::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
   if (!file.open()) return file_failure(path);
-  for (std::string_view rest = bytes; !rest.empty();) {
-    const ssize_t n = ::write(file.get(), rest.data(), rest.size());
-    if (n < 0 && errno != EINTR) return file_failure(path);
-    if (n > 0) rest.remove_prefix(static_cast<size_t>(n));
-  }
+  if (!io::write_all(file.get(), bytes)) return file_failure(path);
   // Only root may give a file away; for other users it keeps their own ids.
   if (::fchown(file.get(), rights.user, rights.group) != 0 && ::geteuid() == 0) return file_failure(path);
   if (::fchmod(file.get(), rights.mode) != 0 || ::fsync(file.get()) != 0) return file_failure(path);

@@ -12,6 +12,7 @@
 #include "base/log.h"
 #include "base/result.h"
 #include "codec/json/read.h"
+#include "io/write_all.h"
 
 namespace ph::host {
 namespace {
@@ -19,17 +20,6 @@ namespace {
 namespace json = boost::json;
 
 constexpr int kExitFailed = 1, kExitInvalid = 2;
-
-/// Sends all bytes. Returns false if the client is gone or accepts nothing within kHelperIdleMax.
-bool send_all(int connection, std::string_view bytes) {
-  while (!bytes.empty()) {
-    const ssize_t n = ::send(connection, bytes.data(), bytes.size(), MSG_NOSIGNAL);
-    if (n < 0 && errno == EINTR) continue;
-    if (n <= 0) return false;
-    bytes.remove_prefix(static_cast<size_t>(n));
-  }
-  return true;
-}
 
 /// Returns the request's line without its end; nothing if the line is incomplete or too long. Single bytes are read
 /// because the bytes behind the line belong to the body.
@@ -127,7 +117,7 @@ void serve_helper(const HelperActions& actions, int connection) {
   auto parsed = line ? parse_request(*line) : std::nullopt;
   if (!parsed) {
     log_warn("helper_request_refused", {{"uid", peer.uid}, {"reason", "malformed request"}});
-    send_all(connection, line_of({kExitInvalid, "malformed request", {}}));
+    io::send_all(connection, line_of({kExitInvalid, "malformed request", {}}));
     return;
   }
   const std::string action = parsed->request.action;
@@ -137,10 +127,10 @@ void serve_helper(const HelperActions& actions, int connection) {
       std::move(parsed->request),
       [&](uint64_t bytes_max) { return parsed->body ? BodyReader::of_chunks(connection, bytes_max) : BodyReader(); },
       [&](std::string_view text) {
-        if (connected) connected = send_all(connection, json::serialize(json::object{{"progress", text}}) + "\n");
+        if (connected) connected = io::send_all(connection, json::serialize(json::object{{"progress", text}}) + "\n");
       });
   log_info("helper_action_finished", {{"action", action}, {"uid", peer.uid}, {"exit", answer.exit}});
-  if (connected) send_all(connection, line_of(answer));
+  if (connected) io::send_all(connection, line_of(answer));
 }
 
 }  // namespace ph::host

@@ -6,6 +6,7 @@
 
 #include "base/time.h"
 #include "io/clock.h"
+#include "io/write_all.h"
 
 namespace ph::update {
 namespace {
@@ -36,21 +37,11 @@ Feed::~Feed() {
   if (thread_.joinable()) (void)finish();
 }
 
-bool Feed::send(std::string_view bytes) {
-  while (!bytes.empty()) {
-    const ssize_t count = ::send(input_.get(), bytes.data(), bytes.size(), MSG_NOSIGNAL);
-    if (count < 0 && errno == EINTR) continue;
-    if (count <= 0) return false;  // the action ended
-    bytes.remove_prefix(static_cast<size_t>(count));
-  }
-  return true;
-}
-
 void Feed::run(const std::string& header, UpdateSource* source, uint64_t rate) {
   const Instant begin = io::steady_now();
   uint64_t sent = 0;
   std::string buffer(kPieceMax, '\0');
-  bool open = send(header);
+  bool open = io::send_all(input_.get(), header);  // false: the action ended
   while (open && source) {
     auto count = source->read(buffer);
     if (!count) {
@@ -58,7 +49,7 @@ void Feed::run(const std::string& header, UpdateSource* source, uint64_t rate) {
       break;
     }
     if (*count == 0) break;
-    open = send({buffer.data(), *count});
+    open = io::send_all(input_.get(), {buffer.data(), *count});
     sent += *count;
     if (rate > 0) std::this_thread::sleep_for(begin + duration_of(sent, rate) - io::steady_now());
   }

@@ -27,7 +27,6 @@ class Feed {
  private:
   Feed() = default;
   void run(const std::string& header, UpdateSource* source, uint64_t rate);
-  bool send(std::string_view bytes);
 
   host::Descriptor output_, input_;
   Result<> result_;

@@ -18,6 +18,7 @@
 #include "io/tls/mbed.h"
 #include "io/tls/pem_files.h"
 #include "io/tls/pki_request.h"
+#include "io/write_all.h"
 
 namespace ph::io {
 namespace {
@@ -172,13 +173,7 @@ Result<> write_new(const std::string& path, std::string_view bytes, mode_t mode)
     return fail_errno(pki_errors::failed, path, errno);
   }
   bool ok = ::fchmod(descriptor, mode) == 0;  // independent of the umask
-  while (ok && !bytes.empty()) {
-    ssize_t put = ::write(descriptor, bytes.data(), bytes.size());
-    if (put < 0 && errno == EINTR) continue;
-    ok = put > 0;
-    if (ok) bytes.remove_prefix(static_cast<size_t>(put));
-  }
-  ok = ok && ::fsync(descriptor) == 0;
+  ok = ok && write_all(descriptor, bytes) && ::fsync(descriptor) == 0;
   int os_error = errno;
   ::close(descriptor);
   if (ok) return {};

@@ -23,6 +23,7 @@
 #include "io/tls/mbed.h"
 #include "io/tls/pem_files.h"
 #include "io/tls/pki_request.h"
+#include "io/write_all.h"
 
 namespace ph::io {
 namespace {
@@ -75,13 +76,7 @@ Result<> create_file(const std::string& directory, const std::string& path, std:
   const int descriptor = ::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0600);
   if (descriptor < 0) return fail_errno(pki_errors::failed, path, errno);
   bool ok = share_with_group(descriptor, directory, mode) == 0;
-  while (ok && !bytes.empty()) {
-    const ssize_t put = ::write(descriptor, bytes.data(), bytes.size());
-    if (put < 0 && errno == EINTR) continue;
-    ok = put > 0;
-    if (ok) bytes.remove_prefix(static_cast<size_t>(put));
-  }
-  ok = ok && ::fsync(descriptor) == 0;
+  ok = ok && write_all(descriptor, bytes) && ::fsync(descriptor) == 0;
   const int os_error = errno;
   ::close(descriptor);
   if (ok) return {};
