@@ -13,6 +13,7 @@
 #include "io/inotify.h"
 #include "io/process_memory.h"
 #include "io/text_file.h"
+#include "port/read_range.h"
 #include "service/members/record_file.h"
 
 namespace ph {
@@ -23,12 +24,8 @@ constexpr size_t kHashesWaitingMax = 2048;  // of one address half of them; furt
 
 /// Returns an id of the present boot: a file that shrank over a reboot lost its end in a power cut.
 std::string boot_id(port::Files& files) {
-  std::string id(36, '\0');
-  auto file = files.open("/proc/sys/kernel/random/boot_id", port::OpenMode::read);
-  if (!file) return {};
-  auto size = (*file)->read_at(0, id.data(), id.size());
-  id.resize(size.value_or(0));
-  return id;
+  const auto file = files.open("/proc/sys/kernel/random/boot_id", port::OpenMode::read);
+  return file ? port::read_range(**file, 0, 36).value_or("") : "";
 }
 
 /// Counts the dead letters of earlier runs, one file in each job, so that commits run between them.

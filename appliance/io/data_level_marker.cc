@@ -4,6 +4,7 @@
 
 #include "io/level_store.h"
 #include "io/posix_files.h"
+#include "port/read_range.h"
 
 namespace ph::io {
 namespace {
@@ -14,10 +15,7 @@ constexpr size_t kCurrentFileMax = 256;
 
 Result<std::string> read_current_file(const std::string& directory) {
   PH_ASSIGN(const auto file, PosixFiles().open(directory + "/CURRENT", port::OpenMode::read));
-  std::string text(kCurrentFileMax, '\0');
-  PH_ASSIGN(const size_t size, file->read_at(0, text.data(), text.size()));
-  text.resize(size);
-  return text;
+  return port::read_range(*file, 0, kCurrentFileMax);
 }
 
 Result<> write_synced(PosixFiles& files, const std::string& path, ByteView bytes) {

@@ -7,6 +7,7 @@
 #include "codec/json/read.h"
 #include "io/clock.h"
 #include "io/posix_files.h"
+#include "port/read_range.h"
 #include "service/admin/access_api.h"
 
 namespace ph::update {
@@ -35,10 +36,7 @@ std::optional<VersionRecord> parse_record(const json::value& value) {
 Result<std::string> read_versions(const std::string& path) {
   io::PosixFiles files;
   PH_ASSIGN(const auto file, files.open(path, port::OpenMode::read));
-  std::string text(kVersionsFileMax, '\0');
-  PH_ASSIGN(const size_t size, file->read_at(0, text.data(), text.size()));
-  text.resize(size);
-  return text;
+  return port::read_range(*file, 0, kVersionsFileMax);
 }
 
 }  // namespace

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <memory>
 
+#include "port/read_range.h"
 #include "service/agent/source_reader.h"
 
 namespace ph::agent {
@@ -13,13 +14,6 @@ constexpr Duration kRemember = std::chrono::seconds(30);
 constexpr Duration kGivenUp = std::chrono::seconds(10);  // by then its original should be known
 constexpr size_t kGroupMax = 1000;                       // files of a group; more: copies are not recognised
 constexpr size_t kWaitingMax = 1000;                     // more: not recognised, delivered like any file
-
-Result<std::string> piece(port::File& file, uint64_t offset, uint64_t size) {
-  std::string bytes(size, '\0');
-  PH_ASSIGN(size_t n, file.read_at(offset, bytes.data(), bytes.size()));
-  bytes.resize(n);
-  return bytes;
-}
 
 /// A later look decides after such an error. After others (no such file, no permission) the comparison is over.
 bool is_read_error(const Error& error) {
@@ -94,8 +88,8 @@ Result<bool> CopyWatch::continues(port::File& copy, uint64_t size, Generation& l
 Result<bool> CopyWatch::same_bytes(port::File& copy, port::File& original, uint64_t size) {
   const uint64_t length = std::min<uint64_t>(size, kWindowMax);
   for (uint64_t at : {uint64_t{0}, (size - length) / 2, size - length}) {
-    PH_ASSIGN(const std::string a, piece(copy, at, length));
-    PH_ASSIGN(const std::string b, piece(original, at, length));
+    PH_ASSIGN(const std::string a, port::read_range(copy, at, length));
+    PH_ASSIGN(const std::string b, port::read_range(original, at, length));
     if (a.size() != length || a != b) return false;
   }
   return true;
@@ -103,13 +97,13 @@ Result<bool> CopyWatch::same_bytes(port::File& copy, port::File& original, uint6
 
 Result<bool> CopyWatch::continues_ended(port::File& copy, uint64_t size, const Generation& ended) {
   if (ended.prefix.length() == 0) return false;
-  PH_ASSIGN(const std::string first, piece(copy, 0, std::min<uint64_t>(size, kPrefixMax)));
+  PH_ASSIGN(const std::string first, port::read_range(copy, 0, std::min<uint64_t>(size, kPrefixMax)));
   Match match = ended.prefix.match(first);
   if (match != Match::same && match != Match::shorter) return false;
   for (const auto& c : ended.cursors) {
     for (const CursorFingerprint& w : {c->read_window, c->window}) {
       if (w.length == 0 || w.end > size) continue;
-      PH_ASSIGN(const std::string bytes, piece(copy, w.end - w.length, w.length));
+      PH_ASSIGN(const std::string bytes, port::read_range(copy, w.end - w.length, w.length));
       if (CursorFingerprint::of(w.end, bytes) != w) return false;
     }
   }

@@ -4,6 +4,7 @@
 
 #include "codec/event/passed_over.h"
 #include "core/agent/line_encoding.h"
+#include "port/read_range.h"
 #include "service/agent/conversions.h"
 #include "service/agent/source_reader.h"
 
@@ -14,18 +15,11 @@ namespace {
 constexpr size_t kMaskContext = kWindowMax;
 constexpr size_t kRotationsMax = 1000;  // files of a group; with more, a line is not joined over a rotation
 
-Result<std::string> bytes_at(port::File& file, uint64_t position, size_t size) {
-  std::string out(size, '\0');
-  PH_ASSIGN(size, file.read_at(position, out.data(), size));
-  out.resize(size);
-  return out;
-}
-
 /// Returns up to `size` bytes before the cursor. They continue in the previous rotation of the file, if that exists.
 Result<std::string> bytes_before(const Parts& parts, const Cursor& c, port::File& file, size_t size) {
   const Generation& g = *c.generation;
   const size_t own = std::min<uint64_t>(c.read, size);
-  PH_ASSIGN(std::string out, bytes_at(file, c.read - own, own));
+  PH_ASSIGN(std::string out, port::read_range(file, c.read - own, own));
   const Generation* previous = nullptr;
   if (own < size && parts.table->group_size(g.group) <= kRotationsMax)
     parts.table->each_in_group(g.group, [&](const Generation& other) {
@@ -36,7 +30,7 @@ Result<std::string> bytes_before(const Parts& parts, const Cursor& c, port::File
   const auto stat = opened ? (*opened)->stat() : std::unexpected(opened.error());
   if (!stat || identity_of(*stat) != previous->identity) return out;
   const size_t rest = std::min<uint64_t>(stat->size, size - own);
-  return bytes_at(**opened, stat->size - rest, rest).value_or("") + out;
+  return port::read_range(**opened, stat->size - rest, rest).value_or("") + out;
 }
 
 }  // namespace
@@ -44,7 +38,7 @@ Result<std::string> bytes_before(const Parts& parts, const Cursor& c, port::File
 Result<SourceReader::Reading> SourceReader::reading_of(const Cursor& c, port::File& file) {
   Reading out{Conversions::at_read(c)};
   if (!out.conversion) return out;
-  PH_ASSIGN(const std::string first, bytes_at(file, 0, 3));
+  PH_ASSIGN(const std::string first, port::read_range(file, 0, 3));
   out.encoding = encoding_of(first, out.conversion->rules.encoding);
   // No pattern matches UTF-16, so its secrets would pass a mask.
   if (const Encoding marked = encoding_of(first, Encoding::utf8); out.conversion->filter && is_utf16(marked))
@@ -125,7 +119,7 @@ Result<SourceReader::Read> SourceReader::converted_piece(Cursor& c, Taken& t, si
   text = std::string(without_line_marks(text, reading.encoding));
   if (const filter::Filter* const filter = reading.conversion->filter.get()) {
     PH_ASSIGN(port::File* const opened, file(*c.generation));
-    PH_ASSIGN(const std::string behind, bytes_at(*opened, c.read + size, continues ? kMaskContext : 0));
+    PH_ASSIGN(const std::string behind, port::read_range(*opened, c.read + size, continues ? kMaskContext : 0));
     const std::string before = decoded(t.with_before(0), c.read - t.before), after = decoded(behind, c.read + size);
     std::string line = before.substr(before.rfind('\n') + 1);
     const size_t first = line.size();

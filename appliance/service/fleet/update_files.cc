@@ -3,6 +3,7 @@
 #include <map>
 
 #include "core/fleet/messages.h"
+#include "port/read_range.h"
 
 namespace ph::fleet {
 namespace {
@@ -19,10 +20,7 @@ uint64_t UpdateFiles::size(const std::string& name) const {
 
 Result<std::string> UpdateFiles::read(const std::string& name, uint64_t offset) const {
   PH_ASSIGN(const auto file, files.open(directory + "/" + name, port::OpenMode::read));
-  std::string out(kUpdatePiece, '\0');
-  PH_ASSIGN(const size_t got, file->read_at(offset, out.data(), out.size()));
-  out.resize(got);
-  return out;
+  return port::read_range(*file, offset, kUpdatePiece);
 }
 
 Result<> UpdateFiles::make_room(const std::string& name, uint64_t bytes) const {

@@ -7,6 +7,7 @@
 #include "base/coding.h"
 #include "base/log.h"
 #include "base/number_text.h"
+#include "port/read_range.h"
 #include "store/chunk/disk_files.h"
 
 namespace ph::chunk {
@@ -21,18 +22,6 @@ constexpr uint64_t kRecordMax = 1ull << 30;  // a group is far smaller; a length
 
 std::optional<uint64_t> position_of(std::string_view name) {
   return name.size() == 16 ? parse_number<uint64_t>(name, 16) : std::nullopt;
-}
-
-Result<std::string> read_range(port::File& file, uint64_t from, uint64_t size) {
-  std::string bytes(size, '\0');
-  uint64_t have = 0;
-  while (have < size) {
-    PH_ASSIGN(size_t got, file.read_at(from + have, bytes.data() + have, size - have));
-    if (got == 0) break;
-    have += got;
-  }
-  bytes.resize(have);
-  return bytes;
 }
 
 }  // namespace
@@ -93,21 +82,21 @@ Result<> Journal::read(uint64_t from, uint64_t end, const Visit& visit,
     uint64_t until = std::min(end, after == segments_.end() ? end : after->first);
     if (until <= from) continue;
     PH_ASSIGN(auto file, files_.open(path_of(first), port::OpenMode::read));
-    PH_ASSIGN(std::string head, read_range(*file, 0, kHeader));
+    PH_ASSIGN(std::string head, port::read_range(*file, 0, kHeader));
     bool damaged = head.size() < kHeader || !head.starts_with(ByteView(kMagic, sizeof kMagic)) ||
                    load_fixed<uint64_t>(head.data() + 8) != first;
     if (!damaged && head[6] > kJournalVersion) return fail(errors::newer_version, path_of(first));
     const bool uncompressed = !damaged && head[6] == kUncompressed;
     uint64_t at = first;
     while (!damaged && at < until) {
-      PH_ASSIGN(std::string header, read_range(*file, kHeader + (at - first), kRecordHeader));
+      PH_ASSIGN(std::string header, port::read_range(*file, kHeader + (at - first), kRecordHeader));
       uint64_t length = header.size() == kRecordHeader ? load_fixed<uint32_t>(header.data() + 4) : kRecordMax;
       if (length >= kRecordMax || at + kRecordHeader + length > until) {
         damaged = true;
         break;
       }
       if (at >= from) {
-        PH_ASSIGN(std::string body, read_range(*file, kHeader + (at - first) + kRecordHeader, length));
+        PH_ASSIGN(std::string body, port::read_range(*file, kHeader + (at - first) + kRecordHeader, length));
         Slice record(std::move(body));
         uint32_t crc = crc32c(record.view(), crc32c(ByteView(header).substr(4)));
         Reader r(record.view());

@@ -11,6 +11,7 @@
 #include "base/log.h"
 #include "base/number_text.h"
 #include "codec/event/block.h"
+#include "port/read_range.h"
 
 namespace ph::dead_letter {
 namespace {
@@ -80,9 +81,7 @@ Result<std::vector<OldFile>> old_files(port::Files& files, const std::string& di
 
 /// Bytes [offset, end of file).
 Result<Slice> read_from(port::File& file, uint64_t offset, uint64_t size) {
-  std::string bytes(size - offset, '\0');
-  PH_ASSIGN(size_t got, file.read_at(offset, bytes.data(), bytes.size()));
-  bytes.resize(got);
+  PH_ASSIGN(std::string bytes, port::read_range(file, offset, size - offset));
   return Slice(std::move(bytes));
 }
 
