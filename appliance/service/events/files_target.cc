@@ -1,5 +1,6 @@
 #include "service/events/files_target.h"
 
+#include "base/guarded.h"
 #include "base/log.h"
 #include "service/events/packed.h"
 
@@ -15,7 +16,6 @@ FilesTarget::FilesTarget(port::EventSource& source, chunk::FilesSink& sink, comm
       look_again_(loop.make_timer()) {}
 
 FilesTarget::~FilesTarget() {
-  *alive_ = false;
   source_.on_ready([] {});
   source_.on_closed([](StreamId) {});
 }
@@ -24,9 +24,9 @@ void FilesTarget::start() {
   // The cursor is exact, and events below it are at the end of their path. If a crash came between the commit of the
   // cursor and the far acknowledgement, the far end would otherwise get it only with the next event.
   for (const port::OpenStream& open : source_.open_streams()) source_.far_advanced(open.stream, open.settled);
-  source_.on_ready([this] { soon(); });
+  source_.on_ready([this] { pump_.soon(); });
   source_.on_closed([this](StreamId stream) { held_.erase(stream); });
-  soon();
+  pump_.start();
 }
 
 void FilesTarget::stop() {
@@ -35,20 +35,10 @@ void FilesTarget::stop() {
   look_again_->cancel();
 }
 
-void FilesTarget::soon() {
-  if (posted_) return;
-  posted_ = true;
-  loop_.post([this, alive = alive_] {
-    if (!*alive) return;
-    posted_ = false;
-    pump();
-  });
-}
-
 void FilesTarget::pump() {
   if (finishing_ || !group_.empty()) return;
   if (!sink_.room()) {
-    if (!look_again_->pending()) look_again_->start(kRetryAfter, [this] { soon(); });
+    if (!look_again_->pending()) look_again_->start(kRetryAfter, [this] { pump_.soon(); });
     return;
   }
   if (!waiting_.empty() && !look_again_->pending()) {
@@ -64,9 +54,9 @@ void FilesTarget::pump() {
     const size_t bytes = batch->packed.size();
     (place(std::move(*batch)) ? kept : back) += bytes;
   }
-  if (back >= kGroupBytes && group_.empty()) soon();  // others are still to be asked for theirs
+  if (back >= kGroupBytes && group_.empty()) pump_.soon();  // others are still to be asked for theirs
   if ((!waiting_.empty() || !held_.empty()) && !look_again_->pending())
-    look_again_->start(kRetryAfter, [this] { soon(); });
+    look_again_->start(kRetryAfter, [this] { pump_.soon(); });
   if (!group_.empty()) write();
 }
 
@@ -154,8 +144,7 @@ void FilesTarget::write() {
       if (refused_.contains({batch.stream, first})) return;  // as it was answered then: it may be another one now
       if (auto block = event::decode(encoded); block && !block->gap) sink_.append(*block);
     });
-  const auto written = [this, alive = alive_](const Result<>& outcome) {
-    if (!*alive) return;
+  const auto written = guarded(alive_, [this](const Result<>& outcome) {
     if (!outcome) {
       log_warn("files_target_waits", {{"route", source_.route()}, {"error", outcome.error().to_string()}});
       if (stopped_) return;
@@ -167,8 +156,8 @@ void FilesTarget::write() {
     planned_bytes_ = 0;
     refused_.clear();
     entries_ = {};
-    soon();
-  };
+    pump_.soon();
+  });
   committer_.request({&sink_}, entries_, written, commit::Sync::soon);
 }
 

@@ -14,6 +14,7 @@
 #include "port/event_source.h"
 #include "port/loop.h"
 #include "service/events/output.h"
+#include "service/events/pump.h"
 #include "store/chunk/files_sink.h"
 #include "store/commit/committer.h"
 
@@ -42,7 +43,6 @@ class FilesTarget final : public Output {
   std::string blocked(const port::Batch& batch) const;
   bool displaced(const port::Batch& batch) const;
   void write();
-  void soon();
 
   port::EventSource& source_;
   chunk::FilesSink& sink_;
@@ -59,10 +59,10 @@ class FilesTarget final : public Output {
   size_t waiting_bytes_ = 0;
   std::unique_ptr<port::Timer> retry_;
   std::unique_ptr<port::Timer> look_again_;
-  bool posted_ = false;
+  Pump pump_{loop_, [this] { pump(); }};
   bool finishing_ = false;
   bool stopped_ = false;
-  std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
+  const std::shared_ptr<void> alive_ = std::make_shared<bool>();
 };
 
 }  // namespace ph::relay

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/fill_template.h"
+#include "base/guarded.h"
 #include "base/hash.h"
 #include "base/log.h"
 #include "codec/event/passed_nodes.h"
@@ -74,31 +75,20 @@ MqttTarget::MqttTarget(std::string topic_template, port::EventSource& source, po
       retry_(loop.make_timer()) {}
 
 MqttTarget::~MqttTarget() {
-  *alive_ = false;
   source_.on_ready([] {});
 }
 
 void MqttTarget::start() {
   // Events below the cursor are at the end of their path, even if a crash prevented the record of that.
   for (const port::OpenStream& open : source_.open_streams()) source_.far_advanced(open.stream, open.settled);
-  source_.on_ready([this] { soon(); });
+  source_.on_ready([this] { pump_.soon(); });
   source_.on_closed([](StreamId) {});
-  soon();
+  pump_.start();
 }
 
 void MqttTarget::stop() {
   finishing_ = stopped_ = true;
   retry_->cancel();
-}
-
-void MqttTarget::soon() {
-  if (posted_) return;
-  posted_ = true;
-  loop_.post([this, alive = alive_] {
-    if (!*alive) return;
-    posted_ = false;
-    pump();
-  });
 }
 
 void MqttTarget::pump() {
@@ -119,15 +109,14 @@ void MqttTarget::publish_batch() {
 void MqttTarget::settle(uint64_t upto, uint64_t events, port::Task then) {
   ++settling_;
   const StreamId stream = batch_->stream;
-  sink_.settle(
-      stream, upto, source_.advance_entries(stream, upto, events),
-      [this, alive = alive_, stream, upto, then = std::move(then)]() mutable {
-        if (!*alive) return;
-        --settling_;
-        source_.far_advanced(stream, upto);
-        if (!stopped_) then();
-      },
-      !source_.syncs_before_release());
+  sink_.settle(stream, upto, source_.advance_entries(stream, upto, events),
+               guarded(alive_,
+                       [this, stream, upto, then = std::move(then)]() mutable {
+                         --settling_;
+                         source_.far_advanced(stream, upto);
+                         if (!stopped_) then();
+                       }),
+               !source_.syncs_before_release());
 }
 
 void MqttTarget::unpack() {
@@ -219,11 +208,10 @@ void MqttTarget::pass_on_slice() {
   for (PassedOn& p : now) {
     auto again = std::make_shared<PassedOn>(p);
     const bool taken = tap_->pass_on(std::move(p.block), p.topic, source_.route(),
-                                     [this, alive = alive_, again](const Result<>& outcome) {
-                                       if (!*alive) return;
+                                     guarded(alive_, [this, again](const Result<>& outcome) {
                                        if (!outcome) passing_.push_back(std::move(*again));
                                        passed_on();
-                                     });
+                                     }));
     if (!taken) passed_on();
   }
 }
@@ -244,9 +232,7 @@ void MqttTarget::wait_and(port::Task then) {
 void MqttTarget::publish_slice() {
   outstanding_ = slice_.size();
   for (size_t i = 0; i < slice_.size(); ++i)
-    sink_.publish(slice_[i], [this, alive = alive_, i](const Result<>& outcome) {
-      if (*alive) answered(i, outcome);
-    });
+    sink_.publish(slice_[i], guarded(alive_, [this, i](const Result<>& outcome) { answered(i, outcome); }));
 }
 
 void MqttTarget::answered(size_t index, const Result<>& outcome) {
@@ -262,13 +248,13 @@ void MqttTarget::answered(size_t index, const Result<>& outcome) {
 
 void MqttTarget::batch_published() {
   if (sink_.remembers()) {
-    settle(batch_->last, batch_->events, [this] { soon(); });
+    settle(batch_->last, batch_->events, [this] { pump_.soon(); });
   } else {
     source_.advanced(batch_->stream, batch_->last, batch_->events, 0);
     source_.far_advanced(batch_->stream, batch_->last);
   }
   batch_.reset();
-  soon();
+  pump_.soon();
 }
 
 }  // namespace ph::relay

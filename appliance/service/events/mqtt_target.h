@@ -25,6 +25,7 @@
 #include "port/message_sink.h"
 #include "port/peers.h"
 #include "service/events/output.h"
+#include "service/events/pump.h"
 #include "service/events/tap.h"
 
 namespace ph::relay {
@@ -80,7 +81,6 @@ class MqttTarget final : public Output {
     }
   };
 
-  void soon();
   void pump();
   void unpack();
   void next_slice();
@@ -116,10 +116,10 @@ class MqttTarget final : public Output {
   StreamId begun_;       // the stream whose first position here is on disk, so that it has the same name after a crash
   size_t settling_ = 0;  // commits of the cursor in progress
   std::unique_ptr<port::Timer> retry_;
-  bool posted_ = false;
+  Pump pump_{loop_, [this] { pump(); }};
   bool finishing_ = false;
   bool stopped_ = false;
-  std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
+  const std::shared_ptr<void> alive_ = std::make_shared<bool>();
 };
 
 }  // namespace ph::relay
