@@ -13,11 +13,11 @@
 #include "store/chunk/chunk_name.h"
 #include "store/chunk/consumers.h"
 #include "store/chunk/files_sink.h"
-#include "store/chunk/unpacked.h"
 #include "store/commit/deferred_syncs.h"
 #include "support/manual_loop.h"
 #include "support/memory_files.h"
 #include "support/memory_store.h"
+#include "support/unpacked.h"
 
 namespace ph::chunk {
 

@@ -4,7 +4,7 @@
 
 #include "base/random.h"
 #include "port/files.h"
-#include "store/chunk/unpacked.h"
+#include "support/unpacked.h"
 
 namespace ph::chunk {
 namespace {

@@ -1,4 +1,4 @@
-// Decompresses files like gunzip and zstd. Only for tests of this room.
+// Decompresses files like gunzip and zstd.
 #pragma once
 
 #include <zlib.h>
