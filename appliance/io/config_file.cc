@@ -47,10 +47,4 @@ Result<settings::Outcome> checked_config(const std::string& path) {
   return outcome;
 }
 
-settings::Checked config_check(const std::string& path) {
-  const auto outcome = checked_config(path);
-  if (!outcome) return {2, outcome.error().to_string() + "\n"};
-  return settings::to_checked(*outcome, path == "-" ? "(stdin)" : path);
-}
-
 }  // namespace ph::io

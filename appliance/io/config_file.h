@@ -24,7 +24,4 @@ Result<settings::Outcome> load_config(const std::string& path);
 /// The same, with the files, directories and addresses that the configuration names.
 Result<settings::Outcome> checked_config(const std::string& path);
 
-/// Returns the output and exit code of `posthouse config check PATH`: 0 valid, 2 invalid or unreadable.
-settings::Checked config_check(const std::string& path);
-
 }  // namespace ph::io

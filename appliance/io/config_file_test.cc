@@ -14,6 +14,12 @@
 namespace ph::io {
 namespace {
 
+settings::Checked config_check(const std::string& path) {
+  const auto outcome = checked_config(path);
+  if (!outcome) return {2, outcome.error().to_string() + "\n"};
+  return settings::to_checked(*outcome, path);
+}
+
 TEST(ConfigFile, check_says_what_is_wrong_and_exits_with_2) {
   const std::string folder = testing::TempDir() + "config_file." + std::to_string(getpid());
   std::filesystem::create_directories(folder);

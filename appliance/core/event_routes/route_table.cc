@@ -45,9 +45,4 @@ std::vector<size_t> RouteTable::of_topic(std::string_view topic) const {
   return out;
 }
 
-bool RouteTable::matches(std::string_view topic) const {
-  return std::any_of(filters_.begin(), filters_.end(),
-                     [&](const Mask& filter) { return mqtt::matches(filter.text, topic); });
-}
-
 }  // namespace ph::route

@@ -38,7 +38,6 @@ class RouteTable {
 
   /// Returns the routes that match the topic, ascending.
   std::vector<size_t> of_topic(std::string_view topic) const;
-  bool matches(std::string_view topic) const;
 
  private:
   struct Mask {

@@ -28,8 +28,8 @@ TEST(RouteTable, a_route_with_topics_only_is_no_default) {
   EXPECT_EQ(table.of_topic("a/b"), (std::vector<size_t>{0, 1}));
   EXPECT_EQ(table.of_topic("a"), (std::vector<size_t>{0}));
   EXPECT_TRUE(table.of_topic("b").empty());
-  EXPECT_TRUE(table.matches("a/b/c"));
-  EXPECT_FALSE(table.matches("$SYS/a"));
+  EXPECT_FALSE(table.of_topic("a/b/c").empty());
+  EXPECT_TRUE(table.of_topic("$SYS/a").empty());
 }
 
 // The definition, read slowly.

@@ -158,10 +158,6 @@ Outcome parse_tree(const Value& root, const std::string& hostname, Diagnostics d
   return out;
 }
 
-Checked config_check(std::string_view text, std::string_view file, const std::string& hostname) {
-  return to_checked(parse(text, hostname), file);
-}
-
 Checked to_checked(const Outcome& outcome, std::string_view file) {
   Checked out;
   out.text = outcome.to_string(file);

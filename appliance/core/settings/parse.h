@@ -68,6 +68,5 @@ struct Checked {
   std::string text;
 };
 Checked to_checked(const Outcome& outcome, std::string_view file);
-Checked config_check(std::string_view text, std::string_view file, const std::string& hostname);
 
 }  // namespace ph::settings

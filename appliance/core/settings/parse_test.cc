@@ -131,10 +131,10 @@ packet_max = "10 megs"
                        "f:5:1: error: key `name` is there twice; the first is at line 2",
                        "f:7:16: error: `inflight_max` must be an integer, not a string; write 10 without quotes",
                        AllOf(HasSubstr("f:8:14: error: `packet_max`: unknown unit \"megs\""), HasSubstr("KiB, MiB"))));
-  const Checked checked = config_check("[node]\nname = 1\n", "x.toml", "host");
+  const Checked checked = to_checked(parse("[node]\nname = 1\n", "host"), "x.toml");
   EXPECT_EQ(checked.exit_code, 2);
   EXPECT_THAT(checked.text, HasSubstr("x.toml:2:8: error: `name` must be a string, not an integer"));
-  EXPECT_EQ(config_check("[[listener]]\nbind = \"127.0.0.1:1883\"\n", "x.toml", "host").exit_code, 0);
+  EXPECT_EQ(to_checked(parse("[[listener]]\nbind = \"127.0.0.1:1883\"\n", "host"), "x.toml").exit_code, 0);
 }
 
 TEST(Parse, suggests_the_nearest_key_and_table) {

@@ -84,9 +84,6 @@ struct Place {
   uint64_t order = 0;  // from reserve_orders(); 0: behind all others
 };
 
-/// Default maximum number of tracked files; further ones stay where they are, and the status lists them.
-inline constexpr size_t kGenerationsMax = 200'000;
-
 class GenerationTable {
  public:
   explicit GenerationTable(Parts& parts) : parts_(parts) {}
@@ -129,7 +126,7 @@ class GenerationTable {
     auto it = groups_.find(group);
     return it == groups_.end() ? 0 : it->second.size();
   }
-  /// Oldest first. A group may have kGenerationsMax: nothing that runs once per file may use it without a limit.
+  /// Oldest first. A group may have `files_max`: nothing that runs once per file may use it without a limit.
   template <class Visit>
   void each_in_group(const std::string& group, Visit visit) const {
     if (auto it = groups_.find(group); it != groups_.end())

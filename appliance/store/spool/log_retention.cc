@@ -23,15 +23,6 @@ LogRetention::LogRetention(SegmentLog& log, std::vector<std::string> targets) : 
   for (std::string& t : targets) targets_[std::move(t)];
 }
 
-void LogRetention::set_targets(std::vector<std::string> targets) {
-  std::erase_if(targets_,
-                [&](const auto& t) { return std::find(targets.begin(), targets.end(), t.first) == targets.end(); });
-  for (std::string& t : targets) targets_[std::move(t)];
-  apply();
-  apply_far();
-  report_ahead(0, UINT64_MAX);
-}
-
 void LogRetention::reported(const std::string& target, uint64_t settled, RangeList skipped) {
   auto it = targets_.find(target);
   if (it == targets_.end()) return;

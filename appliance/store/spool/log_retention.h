@@ -21,8 +21,6 @@ class LogRetention {
  public:
   /// Nothing is released before each of `targets` has reported.
   LogRetention(SegmentLog& log, std::vector<std::string> targets);
-  /// A live change of the route. A target that left holds nothing back any more; its cursor stays in the store.
-  void set_targets(std::vector<std::string> targets);
 
   /// Never releases the records [first, last), which wait for a target that the route no longer has.
   void keep(uint64_t first, uint64_t last) { kept_.emplace_back(first, last); }

@@ -300,8 +300,6 @@ TEST_F(LogSourceTest, the_log_is_kept_for_the_slowest_target) {
   EXPECT_NE(fra[0].stream, ams[0].stream);
   loop.advance(2s);
   EXPECT_LE(log->stats().segments, 1u);
-  targets = {"fra"};
-  retention->set_targets(targets);
   append(1);
   balanced("ams");
   EXPECT_EQ(source("ams").counters().queued, 1u);
