@@ -7,6 +7,7 @@
 #include "service/admin/access_api.h"
 #include "service/admin/text_table.h"
 #include "service/tally/path_audit.h"
+#include "store/chunk/retention.h"
 
 namespace ph::node {
 namespace {
@@ -220,9 +221,9 @@ void AlarmRules::add_disk_forecasts(std::vector<admin::Alarm>& to) {
       const chunk::Usage removable = sink->removable();
       const uint64_t to_come = receiver->retain_size->value - std::min(receiver->retain_size->value, removable.disk);
       if (to_come < space->available) space->available -= to_come;
-      // Retention keeps two reserves of inodes usable (stored_sizes.cc). The alarm comes before it deletes for that.
-      if (removable.chunks > 0 && space->inodes_available < 3 * commit::DiskReserve::inodes_of(*space) &&
-          reserve->room())
+      // usable() leaves out one reserve, so the alarm comes one reserve before retention deletes for inodes.
+      if (removable.chunks > 0 &&
+          space->inodes_available < chunk::kInodeReserves * commit::DiskReserve::inodes_of(*space) && reserve->room())
         add(to, "disk_filling", "receiver.dir",
             "inodes run short, so retention deletes the oldest chunks before receiver.retain_size is reached");
       space->inodes_available += removable.chunks;

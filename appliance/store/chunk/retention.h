@@ -19,6 +19,9 @@
 
 namespace ph::chunk {
 
+/// Retention by size keeps this many reserves of inodes free, because dead letters stop at two.
+inline constexpr uint64_t kInodeReserves = 3;
+
 struct KeepRule {
   std::optional<Duration> keep;
   std::optional<uint64_t> max;          // bytes of closed chunks

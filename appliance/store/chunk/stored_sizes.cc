@@ -14,8 +14,6 @@ constexpr Duration kRoundEvery = std::chrono::seconds(10);  // of each category 
 constexpr Duration kRoundSoon = std::chrono::seconds(1);    // while a quota is used up
 constexpr size_t kScansPerGroup = 64;
 constexpr int64_t kFilesPerGroup = 512;  // examined; the lines of the group wait for that
-// Retention by size keeps this many reserves of inodes free, because dead letters stop at two.
-constexpr uint64_t kInodeReserves = 3;
 // It deletes for inodes only while chunks have this part of all: other files must not cost a node all of its chunks.
 constexpr uint64_t kInodeShare = 10;
 constexpr std::string_view kOneUsedUp = "quota exceeded";
