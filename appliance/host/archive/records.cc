@@ -185,7 +185,7 @@ void BackupApi::add_routes(http::Router& router) {
                   [this](const http::ExchangePtr& exchange) {
                     const std::string* from = exchange->query().find("from");
                     const auto key = key_of_hex(from ? *from : "");
-                    if (!key) return exchange->respond(400, admin::error_json("BAD_REQUEST", "`from` is not a key"));
+                    if (!key) return admin::refuse_request(exchange, "`from` is not a key");
                     run(exchange, [this, key = *key]() -> Result<http::Response> {
                       PH_ASSIGN(const RecordsPage page, read_records(store_, key));
                       return http::Response{.body = encode(page),
@@ -203,8 +203,7 @@ void BackupApi::add_routes(http::Router& router) {
                   [this](const http::ExchangePtr& exchange) {
                     if (refuses_restore(exchange)) return;
                     const uint32_t number = parse_number<uint32_t>(exchange->parameter("number")).value_or(0);
-                    if (number == 0)
-                      return exchange->respond(400, admin::error_json("BAD_REQUEST", "pages have numbers from 1 on"));
+                    if (number == 0) return admin::refuse_request(exchange, "pages have numbers from 1 on");
                     run(exchange, [this, number, exchange]() -> Result<http::Response> {
                       PH_TRY(keep_page(data_dir_, number, exchange->body()));
                       return http::Response{.status = 204};

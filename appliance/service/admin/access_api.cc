@@ -25,10 +25,6 @@ constexpr int64_t kUnixSecondsMax = 253'402'300'799;  // the end of the year 999
 constexpr std::string_view kActions[] = {"publish", "subscribe", "all",
                                          "receive"};  // the last one only in the configuration
 
-void bad(const http::ExchangePtr& exchange, std::string_view why) {
-  exchange->respond(400, error_json("BAD_REQUEST", why));
-}
-
 std::string text_or(const json::object& from, std::string_view key, std::string_view other = "") {
   return find_text(from, key).value_or(std::string(other));
 }
@@ -276,7 +272,7 @@ void AccessApi::list_users(const http::ExchangePtr& exchange) {
   const std::string *const part = exchange->query().find("like_user_id"), *const superuser =
                                                                               exchange->query().find("is_superuser");
   if (superuser && *superuser != "true" && *superuser != "false")
-    return bad(exchange, "is_superuser must be true or false");
+    return refuse_request(exchange, "is_superuser must be true or false");
   json::array data;
   const auto add = [&](const std::string& id, const User& user, std::string_view origin) {
     if ((!part || id.contains(*part)) && (!superuser || user.superuser == (*superuser == "true")))
@@ -299,9 +295,9 @@ void AccessApi::show_user(const http::ExchangePtr& exchange) {
 
 void AccessApi::read_user_of(const http::ExchangePtr& exchange, std::function<void(std::string name, User user)> then) {
   const auto object = parse_object(exchange->body());
-  if (!object) return bad(exchange, "the body must be a JSON object");
+  if (!object) return refuse_request(exchange, "the body must be a JSON object");
   auto read = security::read_user_object(*object);
-  if (!read) return bad(exchange, read.error().detail);
+  if (!read) return refuse_request(exchange, read.error().detail);
   if (!read->password) return then(read->name, std::move(read->user));
   const bool begun = make_user_(std::move(*read->password), read->user.superuser,
                                 [then, name = read->name](User user) { then(name, std::move(user)); });
@@ -344,9 +340,9 @@ void AccessApi::list_rules(const http::ExchangePtr& exchange) {
 
 void AccessApi::add_rule(const http::ExchangePtr& exchange) {
   const auto object = parse_object(exchange->body());
-  if (!object) return bad(exchange, "the body must be a JSON object");
+  if (!object) return refuse_request(exchange, "the body must be a JSON object");
   auto rule = read_rule(*object);
-  if (!rule) return bad(exchange, rule.error());
+  if (!rule) return refuse_request(exchange, rule.error());
   json::object row = shown(*rule);
   store_.add_rule(*rule, [exchange, row = std::move(row)](Result<uint64_t> number) mutable {
     if (!number) return respond_to_change(exchange, 201, "")(std::unexpected(number.error()));
@@ -357,7 +353,8 @@ void AccessApi::add_rule(const http::ExchangePtr& exchange) {
 
 void AccessApi::remove_rule(const http::ExchangePtr& exchange) {
   const std::string& id = exchange->parameter("id");
-  if (id.size() > 18 || id.find_first_not_of("0123456789") != id.npos) return bad(exchange, "an id is a number");
+  if (id.size() > 18 || id.find_first_not_of("0123456789") != id.npos)
+    return refuse_request(exchange, "an id is a number");
   store_.remove_rule(std::stoull(id), respond_to_change(exchange, 204, ""));
 }
 
@@ -376,17 +373,17 @@ void AccessApi::list_bans(const http::ExchangePtr& exchange) {
 
 void AccessApi::add_ban(const http::ExchangePtr& exchange) {
   const auto object = parse_object(exchange->body());
-  if (!object) return bad(exchange, "the body must be a JSON object");
+  if (!object) return refuse_request(exchange, "the body must be a JSON object");
   auto ban = read_ban(*object, now_());
-  if (!ban) return bad(exchange, ban.error());
-  if (const std::string wrong = check_ban(*ban); !wrong.empty()) return bad(exchange, "who: " + wrong);
+  if (!ban) return refuse_request(exchange, ban.error());
+  if (const std::string wrong = check_ban(*ban); !wrong.empty()) return refuse_request(exchange, "who: " + wrong);
   std::string made = json_text(shown(*ban));
   store_.add_ban(std::move(*ban), respond_to_change(exchange, 200, std::move(made)));
 }
 
 void AccessApi::remove_ban(const http::ExchangePtr& exchange) {
   const auto by = security::ban_by(exchange->parameter("as"));
-  if (!by) return bad(exchange, "DELETE /api/v5/banned/<as>/<who>");
+  if (!by) return refuse_request(exchange, "DELETE /api/v5/banned/<as>/<who>");
   store_.remove_ban(*by, exchange->parameter("who"), respond_to_change(exchange, 204, ""));
 }
 

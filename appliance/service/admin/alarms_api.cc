@@ -44,8 +44,7 @@ std::optional<bool> flag_of(const http::Query& query, std::string_view name, boo
 void list_alarms(const http::ExchangePtr& exchange, const Alarms& alarms) {
   const auto active = flag_of(exchange->query(), "activated", true);
   const auto both = flag_of(exchange->query(), "history", false);
-  if (!active || !both)
-    return exchange->respond(400, error_json("BAD_REQUEST", "activated and history are true or false"));
+  if (!active || !both) return refuse_request(exchange, "activated and history are true or false");
   boost::json::array rows;
   if (*active || *both)
     for (const Alarm& a : alarms.list()) rows.push_back(row_json(kAlarmColumns, a));
@@ -56,13 +55,11 @@ void list_alarms(const http::ExchangePtr& exchange, const Alarms& alarms) {
 
 void resolve_alarms(const http::ExchangePtr& exchange, Incidents& incidents) {
   const std::string code(exchange->parameter("code"));
-  if (!find_alarm_kind(code)) return exchange->respond(400, error_json("BAD_REQUEST", "no alarm has the code " + code));
+  if (!find_alarm_kind(code)) return refuse_request(exchange, "no alarm has the code " + code);
   const std::string* const given = exchange->query().find("about");
   const std::string about = given ? *given : std::string();
   const std::optional<size_t> ended = incidents.resolve(code, about);
-  if (!ended)
-    return exchange->respond(400,
-                             error_json("BAD_REQUEST", code + " ends with its cause. " + std::string(remedy_of(code))));
+  if (!ended) return refuse_request(exchange, code + " ends with its cause. " + std::string(remedy_of(code)));
   if (*ended > 0) log_info("alarm_resolved", {{"code", code}, {"about", about}});
   incidents.save([exchange, ended] { exchange->respond(200, json_text(boost::json::object{{"resolved", *ended}})); });
 }

@@ -1,7 +1,6 @@
 #include "service/admin/clients_api.h"
 
 #include <algorithm>
-#include <charconv>
 
 #include "codec/json/read.h"
 #include "core/security/address.h"
@@ -22,10 +21,6 @@ using port::SessionChoice;
 using port::SessionRow;
 using port::SubscriptionChoice;
 using port::SubscriptionRow;
-
-void refuse_request(const http::ExchangePtr& exchange, std::string_view why) {
-  exchange->respond(400, error_json("BAD_REQUEST", why));
-}
 
 void refuse_unknown_client(const http::ExchangePtr& exchange) {
   exchange->respond(404, error_json("CLIENTID_NOT_FOUND", "no session has this client id"));

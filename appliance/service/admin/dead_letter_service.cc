@@ -138,8 +138,7 @@ void DeadLetterService::add_routes(http::Router& router) {
 void DeadLetterService::perform(Action action, const http::ExchangePtr& exchange) {
   auto choice = parse_choice(exchange->body());
   if (!choice)
-    return exchange->respond(
-        400, error_json("BAD_REQUEST", R"({"route": R, "ids": [...]} or {"route": R, "all": true} is expected)"));
+    return refuse_request(exchange, R"({"route": R, "ids": [...]} or {"route": R, "all": true} is expected)");
   if (busy_) return exchange->respond(409, error_json("BUSY", "dead letters are being retried or dropped already"));
   perform(action, std::move(*choice), [exchange](const Result<Done>& done) {
     if (done)

@@ -127,7 +127,7 @@ std::expected<boost::json::object, std::string_view> page_of_rows(const http::Qu
 
 void respond_rows(const http::ExchangePtr& exchange, boost::json::array rows) {
   auto page = page_of_rows(exchange->query(), std::move(rows));
-  if (!page) return exchange->respond(400, error_json("BAD_REQUEST", page.error()));
+  if (!page) return refuse_request(exchange, page.error());
   exchange->respond(200, json_text(std::move(*page)));
 }
 

@@ -104,10 +104,9 @@ class PageMerge : public std::enable_shared_from_this<PageMerge> {
 
 void respond_merged_page(const ApiForwarder& forwarder, PageEnds& ends, const http::ExchangePtr& exchange) {
   auto page = read_page(exchange->query(), kMergedRowsMax);
-  if (!page) return exchange->respond(400, error_json("BAD_REQUEST", page.error()));
+  if (!page) return refuse_request(exchange, page.error());
   ends.recall(exchange->query(), *page);
-  if (page->skip > kMergedSkippedMax)
-    return exchange->respond(400, error_json("BAD_REQUEST", "page is too high; use cursor"));
+  if (page->skip > kMergedSkippedMax) return refuse_request(exchange, "page is too high; use cursor");
   std::make_shared<PageMerge>(forwarder, ends, exchange, std::move(*page))->read();
 }
 

@@ -59,10 +59,6 @@ const std::vector<http::Property>& message_members() {
   return all;
 }
 
-void refuse_message(const ExchangePtr& exchange, std::string_view why) {
-  exchange->respond(400, error_json("BAD_REQUEST", why));
-}
-
 bool has_only(const json::object& from, const std::vector<http::Property>& members) {
   return std::ranges::all_of(from, [&](const auto& member) {
     return std::ranges::find(members, std::string_view(member.key()), &http::Property::name) != members.end();
@@ -257,7 +253,7 @@ void MessagesApi::show_topic(const ExchangePtr& exchange) {
 void MessagesApi::list_retained(const ExchangePtr& exchange) {
   const std::string* const topic = exchange->query().find("topic");
   if (topic && (!mqtt::filter_valid(*topic) || mqtt::shared_filter(*topic)))
-    return refuse_message(exchange, "topic is no valid topic filter");
+    return refuse_request(exchange, "topic is no valid topic filter");
   const auto ask = [&](const port::ListPage& page, std::function<void(const port::RetainedList&)> answer) {
     messages_.retained(topic ? *topic : "#", page, std::move(answer));
   };
@@ -276,7 +272,7 @@ void MessagesApi::show_retained(const ExchangePtr& exchange) {
 
 void MessagesApi::remove_retained(const ExchangePtr& exchange) {
   const std::string& topic = exchange->parameter("topic");
-  if (is_reserved(topic)) return refuse_message(exchange, "this topic belongs to the broker");
+  if (is_reserved(topic)) return refuse_request(exchange, "this topic belongs to the broker");
   messages_.retained_message(topic, [this, exchange, topic](const std::optional<RetainedRow>& found) {
     if (!found) return exchange->respond(404, error_json("NOT_FOUND", "this topic has no retained message"));
     port::Message empty;
@@ -295,7 +291,7 @@ void MessagesApi::remove_retained(const ExchangePtr& exchange) {
 void MessagesApi::publish(const ExchangePtr& exchange) {
   const json::value body = parse_json(exchange->body());
   auto message = read_message(body);
-  if (!message) return refuse_message(exchange, message.error());
+  if (!message) return refuse_request(exchange, message.error());
   messages_.publish(std::move(*message), [exchange, number = ++published_](const Result<bool>& received) {
     const Published result = outcome_of(received, number);
     exchange->respond(result.status, json_text(result.document));
@@ -305,11 +301,11 @@ void MessagesApi::publish(const ExchangePtr& exchange) {
 void MessagesApi::publish_bulk(const ExchangePtr& exchange) {
   const json::value body = parse_json(exchange->body());
   if (!body.is_array() || body.get_array().empty() || body.get_array().size() > kBulkMax)
-    return refuse_message(exchange, "an array of 1 to " + std::to_string(kBulkMax) + " messages is needed");
+    return refuse_request(exchange, "an array of 1 to " + std::to_string(kBulkMax) + " messages is needed");
   std::vector<port::Message> messages;
   for (const json::value& each : body.get_array()) {
     auto message = read_message(each);
-    if (!message) return refuse_message(exchange, message.error());
+    if (!message) return refuse_request(exchange, message.error());
     messages.push_back(std::move(*message));
   }
   struct Results {

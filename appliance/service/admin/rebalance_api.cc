@@ -96,10 +96,7 @@ Rebalancer::Done respond_to_order(http::ExchangePtr exchange) {
 
 void add_process_routes(http::Router& router, Rebalancer* rebalancer, bool evacuation) {
   const auto add = [&](const char* verb, http::RouteHelp help, http::Handler handler) {
-    if (!rebalancer)
-      handler = [](const http::ExchangePtr& e) {
-        e->respond(400, error_json("BAD_REQUEST", "the node is in no cluster"));
-      };
+    if (!rebalancer) handler = [](const http::ExchangePtr& e) { refuse_request(e, "the node is in no cluster"); };
     help.response = {{"*", "", "The object is empty."}};
     router.add({"POST", std::string(kRebalancePath) + (evacuation ? "/{node}/evacuation/" : "/{node}/") + verb,
                 http::Role::administrator, std::move(handler), std::move(help)});

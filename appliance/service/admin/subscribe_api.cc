@@ -43,7 +43,7 @@ std::expected<port::SubscriptionChange, std::string> read_subscription(const jso
 }
 
 void change_subscriptions(const http::ExchangePtr& exchange, const SubscribeRoute& route) {
-  const auto refuse = [&](std::string_view why) { exchange->respond(400, error_json("BAD_REQUEST", why)); };
+  const auto refuse = [&](std::string_view why) { refuse_request(exchange, why); };
   const json::value body = parse_json(exchange->body());
   if (route.bulk && (!body.is_array() || body.get_array().size() > kSubscriptionChangesMax))
     return refuse("an array of at most " + std::to_string(kSubscriptionChangesMax) + " subscriptions is needed");

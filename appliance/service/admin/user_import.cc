@@ -73,7 +73,7 @@ struct UserImport : std::enable_shared_from_this<UserImport> {
 }  // namespace
 
 void import_users(const http::ExchangePtr& exchange, access::AccessStore& store, const AccessApi::MakeUser& make_user) {
-  const auto refuse = [&](const std::string& why) { exchange->respond(400, error_json("BAD_REQUEST", why)); };
+  const auto refuse = [&](const std::string& why) { refuse_request(exchange, why); };
   const std::string* const type = exchange->query().find("type");
   if (type && *type != "plain" && *type != "hash") return refuse("type is plain or hash");
   auto users = users_in(exchange->body());

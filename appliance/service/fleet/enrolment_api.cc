@@ -115,7 +115,7 @@ void list_invitations(const http::ExchangePtr& exchange, const EnrolmentApi& api
 void list_certificates(const http::ExchangePtr& exchange, const EnrolmentApi& api) {
   const std::string* const wanted = exchange->query().find("state");
   if (wanted && *wanted != "valid" && *wanted != "expired" && *wanted != "revoked")
-    return exchange->respond(400, admin::error_json("BAD_REQUEST", "state is one of: valid, expired, revoked"));
+    return admin::refuse_request(exchange, "state is one of: valid, expired, revoked");
   const std::string mask = search_mask(exchange->query());
   const auto now = static_cast<uint64_t>(to_unix_ms(api.loop.wall_now()));
   json::array rows;
@@ -162,8 +162,7 @@ void add_invitation_routes(http::Router& router, const EnrolmentApi& api) {
               kInvitationsPath,
               http::Role::administrator,
               [api](const ExchangePtr& e) {
-                if (const auto begun = invite(e, api); !begun)
-                  e->respond(400, admin::error_json("BAD_REQUEST", begun.error().detail));
+                if (const auto begun = invite(e, api); !begun) admin::refuse_request(e, begun.error().detail);
               },
               {.summary = "Makes a token with which gateways enrol, and their first files.",
                .body = {{"names", "string", "Name of the gateway, or a pattern."},

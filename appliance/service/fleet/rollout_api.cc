@@ -18,10 +18,6 @@ namespace json = boost::json;
 constexpr Duration kRecentContact = 24h;
 constexpr const char* kNoManager = "this node has no table [fleet.manager]";
 
-void refuse_request(const http::ExchangePtr& exchange, const std::string& reason) {
-  exchange->respond(400, admin::error_json("BAD_REQUEST", reason));
-}
-
 json::object rollout_json(const std::string& group, const Rollout& rollout) {
   json::array waves;
   for (const Wave& wave : rollout.waves)
@@ -139,17 +135,17 @@ Result<Bundle> checked_bundle(const std::string& body, const std::vector<std::st
 }
 
 void apply_bundle(const http::ExchangePtr& exchange, const RolloutApi& api) {
-  if (!api.settings().manager) return refuse_request(exchange, kNoManager);
+  if (!api.settings().manager) return admin::refuse_request(exchange, kNoManager);
   const auto check = [body = exchange->body(), keys = api.settings().keys, &crypto = api.crypto,
                       updates = api.updates()] { return checked_bundle(body, keys, crypto, updates); };
   api.jobs.run("operator", check, [exchange, api](Result<Bundle> bundle) {
-    if (!bundle) return refuse_request(exchange, bundle.error().detail);
+    if (!bundle) return admin::refuse_request(exchange, bundle.error().detail);
     // Gateways would refuse all later plans until that time.
     const auto latest = static_cast<uint64_t>(to_unix_ms(api.jobs.loop.wall_now() + 1h));
     std::vector<std::string> groups;
     for (const GroupBundle& group : bundle->groups) {
       if (group.serial > latest)
-        return refuse_request(exchange, "the plans were signed in the future; check both clocks");
+        return admin::refuse_request(exchange, "the plans were signed in the future; check both clocks");
       groups.push_back(group.group);
     }
     const auto present = [&api](const std::string& name) {
@@ -162,11 +158,11 @@ void apply_bundle(const http::ExchangePtr& exchange, const RolloutApi& api) {
 }
 
 void upload_piece(const http::ExchangePtr& exchange, const RolloutApi& api) {
-  if (!api.settings().manager) return refuse_request(exchange, kNoManager);
+  if (!api.settings().manager) return admin::refuse_request(exchange, kNoManager);
   const std::string &digest = exchange->parameter("digest"), &number = exchange->parameter("offset");
   uint64_t offset = 0;
   if (!is_digest(digest) || std::from_chars(number.data(), number.data() + number.size(), offset).ec != std::errc())
-    return refuse_request(exchange, "the path needs a digest and an offset");
+    return admin::refuse_request(exchange, "the path needs a digest and an offset");
   const auto write = [updates = api.updates(), digest, offset, bytes = exchange->body()]() -> Result<> {
     PH_TRY(updates.append(digest, offset, bytes));
     return bytes.empty() ? updates.complete(digest) : Result<>();

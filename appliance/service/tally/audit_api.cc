@@ -95,11 +95,11 @@ void AuditApi::fetch_if_changed() {
 
 void AuditApi::serve_rows(const http::ExchangePtr& exchange) {
   const auto limit = admin::query_number(exchange->query(), "limit", SIZE_MAX, 1, SIZE_MAX);
-  if (!limit) return exchange->respond(400, admin::error_json("BAD_REQUEST", "limit must be a number above 0"));
+  if (!limit) return admin::refuse_request(exchange, "limit must be a number above 0");
   std::vector<View> others;
   if (exchange->request().method == "POST" && !read_views(exchange->body(), others))
-    return exchange->respond(400, admin::error_json("BAD_REQUEST", "the body must have only views, with strings from " +
-                                                                       std::string(kViewsPath)));
+    return admin::refuse_request(exchange,
+                                 "the body must have only views, with strings from " + std::string(kViewsPath));
   fetch_members([this, exchange, limit = *limit, others = std::move(others)] {
     PathAudit* const audit = audit_();
     if (!audit) return refuse_during_change(exchange);

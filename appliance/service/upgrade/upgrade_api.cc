@@ -21,7 +21,7 @@ std::string states_document(const LevelCoordinator::States& members) {
 void finalize(LevelCoordinator& coordinator, const http::ExchangePtr& exchange) {
   // A body such as {"dry_run": true} must not start a step that cannot be undone.
   if (!exchange->body().empty() && exchange->body() != "{}")
-    return exchange->respond(400, admin::error_json("BAD_REQUEST", "this request has no body"));
+    return admin::refuse_request(exchange, "this request has no body");
   coordinator.finalize([exchange](const Result<LevelCoordinator::States>& members) {
     if (members) {
       log_info("upgrade_finalized", {{"level", level_name(kCurrentLevel)}, {"by", exchange->caller().name}});
