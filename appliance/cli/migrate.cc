@@ -63,12 +63,6 @@ int print_converted(const std::string& toml, size_t notes, const std::string& pr
                                      program + " and try again"});
 }
 
-bool built(std::string_view key, std::string_view value) {
-  for (const settings::NotBuilt& n : settings::not_built())
-    if (n.key == key && n.value == value) return false;
-  return true;
-}
-
 /// Returns true if the LSD with this pid file is running: its offsets file would then be older than its deliveries.
 bool runs(const std::string& pid_file) {
   if (pid_file.empty()) return false;
@@ -117,7 +111,6 @@ int migrate_lsd(const MigrateOptions& o) {
   options.part = o.part == "client" || !o.offsets.empty() ? migrate::Part::client
                  : o.part == "server"                     ? migrate::Part::server
                                                           : migrate::Part::both;
-  options.gzip_files = built("receiver.category.compress", "\"gzip\"");
   auto converted = migrate::convert_lsd(*text, options);
   if (!converted) return report_error(kInvalid, converted.error());
   if (!o.offsets.empty()) return take_over(o, *converted);

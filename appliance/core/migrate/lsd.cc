@@ -209,10 +209,7 @@ class Converter {
                                   .value_or(server_.number("file_rotate_interval").value_or(kReceiverInterval));
     if (!plain) size("chunk_max", most, kChunkMin, "max_file_size");
     if (!plain) toml_.key("chunk_interval", seconds(std::max<uint64_t>(interval, 1)));
-    if (from.flag("gzip")) {
-      if (!options_.gzip_files) toml_.note("compression of files is not supported in this version");
-      toml_.line(std::string(options_.gzip_files ? "" : "# ") + "compress = \"gzip\"");
-    }
+    if (from.flag("gzip")) toml_.line("compress = \"gzip\"");
     from.value("gzip_parallel");
   }
 

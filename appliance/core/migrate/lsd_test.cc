@@ -70,12 +70,9 @@ TEST(MigrateLsd, a_server_becomes_a_receiver) {
   EXPECT_THAT(t, HasSubstr("dir = \"/data/lsd\"\n"));
   EXPECT_THAT(t, HasSubstr("match = [\"big_*\"]\nmode = \"chunks\"\n"));
   EXPECT_THAT(t, HasSubstr("chunk_max = \"4096B\"\nchunk_interval = \"30s\"\n"));
-  EXPECT_THAT(t, HasSubstr("\n# compress = \"gzip\"\n"));
+  EXPECT_THAT(t, HasSubstr("\ncompress = \"gzip\"\n"));
   EXPECT_THAT(t, HasSubstr("match = [\"*\"]\nmode = \"plain\"\n"));
   EXPECT_THAT(t, HasSubstr("name = \"all\"\nto = [\"files\"]\n"));
-  LsdOptions built;
-  built.gzip_files = true;
-  EXPECT_THAT(converted(kServer, built), HasSubstr("\ncompress = \"gzip\"\n"));
 }
 
 TEST(MigrateLsd, the_first_generations_keys_are_known) {

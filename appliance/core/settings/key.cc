@@ -65,17 +65,6 @@ bool Field::expect(const Value& value, Value::Kind kind, std::string_view wanted
   return false;
 }
 
-bool Field::not_built(Place place, std::string_view value) const {
-  const std::string full = std::string(table) + "." + std::string(key);
-  for (const NotBuilt& n : settings::not_built()) {
-    if (n.key != full || n.value != value) continue;
-    error(place, "`" + full + (value.empty() ? "" : (value.starts_with('>') ? " " : " = ") + std::string(value)) +
-                     "` is not supported in this version");
-    return true;
-  }
-  return false;
-}
-
 std::string in_quotes(std::string_view text) {
   std::string out = "\"";
   for (unsigned char c : text) {
@@ -185,11 +174,8 @@ std::string write_secret(const Secret& from) {
 
 std::optional<size_t> read_choice(const Value& value, const Field& field, const std::vector<std::string_view>& names) {
   if (!field.expect(value, Value::Kind::string, choices_text(names))) return std::nullopt;
-  for (size_t i = 0; i < names.size(); ++i) {
-    if (names[i] != value.text) continue;
-    if (field.not_built(value.place, in_quotes(value.text))) return std::nullopt;
-    return i;
-  }
+  for (size_t i = 0; i < names.size(); ++i)
+    if (names[i] == value.text) return i;
   const std::string_view near = nearest(value.text, names);
   field.error(value.place, field.name() + " is " + in_quotes(shortened(value.text)) + ", not " + choices_text(names),
               near.empty() ? "" : "did you mean " + in_quotes(near) + "?");

@@ -31,8 +31,6 @@ struct Field {
   std::string name() const { return "`" + std::string(key) + "`"; }
   /// Returns false and reports an error if the value has another kind. An unreadable value has been reported before.
   bool expect(const Value& value, Value::Kind kind, std::string_view wanted) const;
-  /// Returns true and reports an error if this value, or the key itself, is not supported in this version.
-  bool not_built(Place place, std::string_view value) const;
 };
 
 std::string in_quotes(std::string_view text);  // as a TOML string
@@ -298,7 +296,7 @@ class Table {
         continue;
       }
       const Field field{path_, key->name, out};
-      if (!field.not_built(e.place, "")) key->read(row, e.value, field);
+      key->read(row, e.value, field);
     }
     for (const Key<Row>& k : keys_)
       if (k.required && !table.find(k.name)) report_missing(path_, k.name, table.place, out);

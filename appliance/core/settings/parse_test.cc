@@ -186,7 +186,7 @@ TEST(Parse, units_are_asked_for_and_named) {
   EXPECT_THAT(complaints("[broker]\npacket_max = \"1B\"\n"), ElementsAre(HasSubstr("outside of 1KiB .. 256MiB")));
 }
 
-TEST(Parse, what_is_not_built_is_said_to_be_not_supported) {
+TEST(Parse, far_acknowledgement_excludes_dropping) {
   const auto got = complaints(R"([receiver]
 dir = "/e"
 [[receiver.category]]
@@ -205,10 +205,6 @@ to = ["u"]
 ack = "far"
 spool = { expire_after = "7d", on_full = "drop_oldest" }
 )");
-  std::vector<std::string> unsupported;
-  for (const auto& line : got)
-    if (line.find("not supported in this version") != line.npos) unsupported.push_back(line);
-  EXPECT_THAT(unsupported, testing::IsEmpty());
   EXPECT_THAT(got, testing::Contains(HasSubstr("f:16:7: error: `ack = \"far\"` and `spool.on_full")));
 }
 
@@ -629,15 +625,6 @@ TEST(Reference, names_every_key_with_its_default) {
       EXPECT_FALSE(key.doc.empty()) << key.name;
       EXPECT_FALSE(key.fallback.empty() && key.example.empty()) << table.path << "." << key.name;
     }
-  }
-}
-
-TEST(NotBuilt, names_only_keys_that_exist) {
-  for (const NotBuilt& n : not_built()) {
-    bool found = false;
-    for (const TableInfo& t : schema())
-      for (const KeyInfo& k : t.keys) found |= n.key == std::string(t.path) + "." + std::string(k.name);
-    EXPECT_TRUE(found) << n.key;
   }
 }
 

@@ -30,26 +30,14 @@ void wrap(std::string_view text, std::string& out) {
 }
 
 void write_key(const TableInfo& table, const KeyInfo& key, std::string& out) {
-  bool built = true;
-  std::string missing;
-  for (const NotBuilt& n : not_built()) {
-    if (n.key != std::string(table.path) + "." + std::string(key.name)) continue;
-    built = built && !n.value.empty();
-    missing += (missing.empty() ? "" : ", ") + std::string(n.value);
-  }
   wrap(key.doc, out);
   std::string facts = key.type;
   if (!key.range.empty()) facts += ": " + key.range;
   facts += key.required ? "; required" : !key.fallback.empty() ? "; default " + key.fallback : "; no fixed default";
   if (is_node_key(full_name(table.path, key.name))) facts += "; node key";
   if (!key.live) facts += "; a change needs a restart";
-  if (!built)
-    facts += "; not supported in this version";
-  else if (!missing.empty())
-    facts += "; not supported in this version: " + missing;
   wrap("(" + facts + ")", out);
-  out += std::string(built ? "#" : "##") + std::string(key.name) + " = " +
-         (key.fallback.empty() ? key.example : key.fallback) + "\n\n";
+  out += "#" + std::string(key.name) + " = " + (key.fallback.empty() ? key.example : key.fallback) + "\n\n";
 }
 
 }  // namespace

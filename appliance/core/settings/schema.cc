@@ -532,11 +532,6 @@ std::string write_settings(const Settings& from) {
   return out;
 }
 
-const std::vector<NotBuilt>& not_built() {
-  static const std::vector<NotBuilt> list;
-  return list;
-}
-
 const std::vector<TableInfo>& schema() {
   static const std::vector<TableInfo> tables = [] {
     std::vector<TableInfo> out = {node_table().info(), agent_table().info(),    agent_category_table().info(),

@@ -50,14 +50,6 @@ std::string write_settings(const Settings& from);
 /// Replaces the values in `fresh` that a reload does not change by those of the running node.
 void keep_fixed(const Settings& running, Settings& fresh);
 
-/// Keys and values that the schema has but this version does not support. An empty `value` means the whole key. Remove
-/// an entry when its feature is complete.
-struct NotBuilt {
-  std::string_view key;  // "receiver.lsd"
-  std::string_view value;
-};
-const std::vector<NotBuilt>& not_built();
-
 /// Replaces old names of keys by the current ones, with a warning for each. A key that exists under both names is an
 /// error. All code that reads a document calls this first, so it uses only the current names.
 void use_current_names(Value& root, Diagnostics& out);
