@@ -6,6 +6,7 @@
 #include <filesystem>
 
 #include "base/counted.h"
+#include "base/join.h"
 #include "base/log.h"
 #include "base/printable.h"
 #include "core/settings/difference.h"
@@ -61,9 +62,7 @@ Result<> reload_file(const std::string& path, const std::string& text, NodeConfi
   PH_TRY(sources.reload_file(fresh, queue_decisions(path)));
   const auto started = settings::parse(text, io::host_name()).settings;
   const std::string used = started ? settings::write_settings(*started) : std::string();
-  std::string waiting;
-  for (const std::string& key : settings::restart_keys(used, *outcome.settings))
-    waiting += (waiting.empty() ? "" : ", ") + key;
+  const std::string waiting = join_texts(settings::restart_keys(used, *outcome.settings));
   if (!waiting.empty()) log_warn("reload_needs_restart", {{"changed", waiting}});
   return {};
 }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/join.h"
 #include "service/consumers/replay_api.h"
 
 namespace ph::node {
@@ -85,9 +86,7 @@ std::string reasons_of(const relay::UpstreamStatus& upstream) {
     // Several connections to an address have one cause.
     if (std::ranges::find(parts, part) == parts.end()) parts.push_back(std::move(part));
   }
-  std::string out;
-  for (const std::string& part : parts) out += (out.empty() ? "" : "; ") + part;
-  return out;
+  return join_texts(parts, "; ");
 }
 
 std::string cause_of_stall(const EventPlane& events, const std::string& target) {

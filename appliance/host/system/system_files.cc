@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/join.h"
 #include "host/system/networkd_files.h"
 
 namespace ph::host {
@@ -20,12 +21,6 @@ std::string network_path(std::string_view name) {
 std::string in_file_name(std::string id) {
   std::ranges::replace(id, ':', '-');
   return id;
-}
-
-std::string joined(const std::vector<std::string>& list) {
-  std::string out;
-  for (const std::string& item : list) out += (out.empty() ? "" : " ") + item;
-  return out;
 }
 
 }  // namespace
@@ -55,11 +50,12 @@ std::vector<SystemFile> service_files(const System& system) {
   std::vector<SystemFile> out;
   if (!system.dns.empty()) {
     const bool named = std::ranges::all_of(system.dns, [](const auto& s) { return s.find('#') != s.npos; });
-    out.push_back({std::string(kResolvedFile), std::string(kWritten) + "[Resolve]\nDNS=" + joined(system.dns) +
+    out.push_back({std::string(kResolvedFile), std::string(kWritten) + "[Resolve]\nDNS=" + join_texts(system.dns, " ") +
                                                    "\nDomains=~.\nDNSOverTLS=" + (named ? "yes" : "no") + "\n"});
   }
   if (!system.ntp.empty())
-    out.push_back({std::string(kTimesyncdFile), std::string(kWritten) + "[Time]\nNTP=" + joined(system.ntp) + "\n"});
+    out.push_back(
+        {std::string(kTimesyncdFile), std::string(kWritten) + "[Time]\nNTP=" + join_texts(system.ntp, " ") + "\n"});
   std::string environment;
   for (const char* name : {"http_proxy", "https_proxy"})
     if (!system.proxy.empty()) environment += std::string(name) + "=" + system.proxy + "\n";

@@ -2,6 +2,7 @@
 
 #include <boost/json.hpp>
 
+#include "base/coding.h"
 #include "codec/json/read.h"
 #include "host/update/version.h"
 #include "io/tls/crypto.h"
@@ -13,12 +14,6 @@ namespace json = boost::json;
 
 constexpr std::string_view kMagic = "PHUPDATE";
 constexpr size_t kSignatureAt = 16;
-
-uint32_t little_endian(ByteView bytes) {
-  uint32_t value = 0;
-  for (size_t i = 4; i-- > 0;) value = value << 8 | static_cast<unsigned char>(bytes[i]);
-  return value;
-}
 
 bool is_digest(std::string_view text) {
   return text.size() == 64 && text.find_first_not_of("0123456789abcdef") == std::string_view::npos;
@@ -121,10 +116,10 @@ Result<UpdateHeader> read_header(const ReadBytes& read) {
   if (!got && got.error().code != file_errors::truncated) return std::unexpected(got.error());
   if (!got || !header.bytes.starts_with(kMagic)) return fail(file_errors::not_an_update, "not an update file");
   const ByteView start = header.bytes;
-  if (const uint32_t format = little_endian(start.substr(8)); format != kFormat)
+  if (const uint32_t format = load_fixed<uint32_t>(start.data() + 8); format != kFormat)
     return fail(file_errors::newer_format,
                 "format " + std::to_string(format) + "; this version reads format " + std::to_string(kFormat));
-  const uint32_t length = little_endian(start.substr(12));
+  const uint32_t length = load_fixed<uint32_t>(start.data() + 12);
   if (length == 0 || length > kManifestMax) return bad("length");
   header.bytes.resize(kHeaderBytes + length);
   PH_TRY(read_exactly(read, std::span(header.bytes).subspan(kHeaderBytes)));
