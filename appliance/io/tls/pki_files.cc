@@ -18,6 +18,7 @@
 
 #include "base/bytes.h"
 #include "base/saved_text.h"
+#include "io/descriptor.h"
 #include "io/posix_files.h"
 #include "io/random_seed.h"
 #include "io/tls/mbed.h"
@@ -62,12 +63,10 @@ Result<> create_directory(const std::string& directory) {
     if (errno == EEXIST) return {};
     return fail_errno(pki_errors::failed, directory, errno);
   }
-  const int descriptor = ::open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
   const std::string parent = fs::path(directory).parent_path();
-  const bool ok = descriptor >= 0 && share_with_group(descriptor, parent, 0750) == 0;
-  const int os_error = errno;
-  if (descriptor >= 0) ::close(descriptor);
-  if (!ok) return fail_errno(pki_errors::failed, directory, os_error);
+  const Descriptor made(::open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  if (!made.open() || share_with_group(made.get(), parent, 0750) != 0)
+    return fail_errno(pki_errors::failed, directory, errno);
   return PosixFiles().sync_directory(parent);
 }
 
@@ -92,11 +91,9 @@ Result<std::string> create_version(const std::string& directory, const Contents&
   if (::mkdir(path.c_str(), 0700) != 0) return fail_errno(pki_errors::failed, path, errno);
   for (const auto& [file, bytes] : contents)
     PH_TRY(create_file(directory, path + "/" + file, bytes, file.ends_with(".crt") ? 0644 : 0640));
-  const int descriptor = ::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-  const bool ok = descriptor >= 0 && share_with_group(descriptor, directory, 0750) == 0 && ::fsync(descriptor) == 0;
-  const int os_error = errno;
-  if (descriptor >= 0) ::close(descriptor);
-  if (!ok) return fail_errno(pki_errors::failed, path, os_error);
+  const Descriptor made(::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  if (!made.open() || share_with_group(made.get(), directory, 0750) != 0 || ::fsync(made.get()) != 0)
+    return fail_errno(pki_errors::failed, path, errno);
   return name;
 }
 
