@@ -12,7 +12,6 @@
 #include "cli/node.h"
 #include "cli/node_verb.h"
 #include "cli/verbs.h"
-#include "core/security/address.h"
 #include "io/api_client.h"
 #include "io/disk_queue.h"
 #include "io/level_store.h"

@@ -9,7 +9,6 @@
 #include <cstdio>
 #include <memory>
 
-#include "base/printable.h"
 #include "cli/cli.h"
 #include "cli/node.h"
 #include "cli/verbs.h"

@@ -15,7 +15,6 @@
 #include "host/helper/command.h"
 #include "host/revisions/revert_timer.h"
 #include "host/system/node_units.h"
-#include "io/level_store.h"
 #include "io/posix_files.h"
 #include "io/random_seed.h"
 #include "io/stopped_store.h"

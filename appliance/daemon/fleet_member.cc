@@ -1,6 +1,5 @@
 #include "daemon/fleet_member.h"
 
-#include "base/log.h"
 #include "core/settings/fleet.h"
 #include "host/helper/durable_file.h"
 #include "service/events/output_context.h"

@@ -6,7 +6,6 @@
 #include "daemon/daemon.h"
 #include "io/directory_lock.h"
 #include "io/disk_queue.h"
-#include "io/level_store.h"
 #include "io/loop.h"
 #include "io/posix_files.h"
 #include "io/stopped_store.h"

@@ -8,7 +8,6 @@
 #include <cstring>
 #include <set>
 
-#include "base/log.h"
 #include "io/input_watch.h"
 #include "io/posix_files.h"
 

@@ -14,7 +14,6 @@
 #include "io/loop_state.h"
 #include "io/random_seed.h"
 #include "io/socket.h"
-#include "io/tls/tls.h"
 
 namespace ph::io {
 namespace {

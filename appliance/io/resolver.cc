@@ -10,7 +10,6 @@
 #include <thread>
 
 #include "io/loop_state.h"
-#include "io/socket_address.h"
 #include "port/network.h"
 
 namespace ph::io {

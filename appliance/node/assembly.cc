@@ -4,7 +4,6 @@
 
 #include "core/settings/origin.h"
 #include "node/cluster_options.h"
-#include "service/cluster/hub.h"
 #include "service/members/membership.h"
 #include "service/replica/replication.h"
 

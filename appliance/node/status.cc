@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <map>
 
-#include "core/session/session.h"
 #include "service/admin/consumer_rows.h"
 
 namespace ph::node {

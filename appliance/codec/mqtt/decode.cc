@@ -1,6 +1,5 @@
 #include <algorithm>
 
-#include "base/result.h"
 #include "codec/mqtt/cursor.h"
 #include "codec/mqtt/packet.h"
 

@@ -10,7 +10,6 @@
 #include "base/json_text.h"
 #include "base/utf8.h"
 #include "codec/json/read.h"
-#include "codec/mqtt/packet.h"
 #include "codec/mqtt/properties.h"
 
 namespace ph::envelope {

@@ -5,7 +5,6 @@
 #include "base/ascii.h"
 #include "core/settings/at.h"
 #include "core/settings/key.h"
-#include "core/settings/server_url.h"
 #include "core/settings/upstream.h"
 
 namespace ph::settings {

@@ -6,7 +6,6 @@
 #include <algorithm>
 #include <limits>
 
-#include "core/settings/auth_methods.h"
 #include "core/settings/broker.h"
 #include "core/settings/filters.h"
 #include "core/settings/fleet.h"

@@ -10,7 +10,6 @@
 
 #include "base/base64.h"
 #include "codec/json/read.h"
-#include "core/settings/document.h"
 #include "core/settings/parse.h"
 #include "core/settings/paths.h"
 #include "host/archive/archive.h"

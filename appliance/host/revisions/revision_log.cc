@@ -13,7 +13,6 @@
 #include <thread>
 
 #include "base/log.h"
-#include "core/settings/document.h"
 #include "host/helper/durable_file.h"
 #include "host/revisions/features.h"
 #include "io/clock.h"

@@ -13,7 +13,6 @@
 #include <optional>
 #include <vector>
 
-#include "core/settings/document.h"
 #include "core/settings/parse.h"
 #include "core/settings/sections.h"
 #include "host/helper/command.h"

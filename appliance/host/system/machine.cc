@@ -10,7 +10,6 @@
 
 #include "base/log.h"
 #include "base/saved_text.h"
-#include "core/settings/document.h"
 #include "core/settings/parse.h"
 #include "host/helper/command.h"
 #include "host/helper/durable_file.h"

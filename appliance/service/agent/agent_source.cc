@@ -5,7 +5,6 @@
 
 #include "base/log.h"
 #include "codec/event/block.h"
-#include "service/agent/backlogs.h"
 #include "service/agent/conversions.h"
 #include "service/agent/file_marks.h"
 #include "service/agent/ledger.h"

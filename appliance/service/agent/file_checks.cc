@@ -4,7 +4,6 @@
 
 #include "service/agent/agent_source.h"
 #include "service/agent/retirement.h"
-#include "service/agent/source_reader.h"
 
 namespace ph::agent {
 

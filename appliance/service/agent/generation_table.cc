@@ -13,7 +13,6 @@
 #include "service/agent/lost_files.h"
 #include "service/agent/retirement.h"
 #include "service/agent/tail_copier.h"
-#include "service/agent/tail_copy_files.h"
 
 namespace ph::agent {
 

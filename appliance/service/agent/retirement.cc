@@ -8,7 +8,6 @@
 #include "service/agent/agent_source.h"
 #include "service/agent/ledger.h"
 #include "service/agent/scan.h"
-#include "service/agent/source_reader.h"
 #include "service/agent/tail_copier.h"
 
 namespace ph::agent {

@@ -13,7 +13,6 @@
 #include "service/agent/ledger.h"
 #include "service/agent/lost_files.h"
 #include "service/agent/retirement.h"
-#include "service/agent/source_reader.h"
 #include "service/agent/tail_copier.h"
 
 namespace ph::agent {

@@ -7,7 +7,6 @@
 #include "service/agent/lost_files.h"
 #include "service/agent/retirement.h"
 #include "service/agent/scan.h"
-#include "service/agent/source_reader.h"
 
 namespace ph::agent {
 
