@@ -1,6 +1,7 @@
 """A server for each output, with the same functions: start(), end(), deny(category), allow(category), lines(category), and
 the keys of its upstream. Events are made by line(), so that they can be found in any encoding."""
 import contextlib
+import itertools
 import json
 import re
 import signal
@@ -170,5 +171,6 @@ def wait_arrived(server, category, lines, node):
     """Each line arrives once, and in order."""
     wait_until(lambda: len(server.lines(category)) >= len(lines), 45,
                lambda: f"{len(server.lines(category))} of {len(lines)} lines of {category}: {node.status()['upstreams']}")
-    same = server.lines(category) == lines  # pytest would compute a long difference
-    assert same, [one[:20] for one in server.lines(category)[:50]]
+    pairs = itertools.zip_longest(server.lines(category), lines, fillvalue="")
+    wrong = [(got[:20], sent[:20]) for got, sent in pairs if got != sent]
+    assert not wrong, f"{len(wrong)} lines differ, first {wrong[:3]}"

@@ -24,15 +24,16 @@ def server(net, request):
 def path_to(net, server, source="files", **route):
     """Returns the node with the source files, and the node with the output."""
     keys = {"upstreams": {"out": server.keys}, "routes": [{"name": "all", "to": ["out"], **route}]}
+    one_file = {"rotate_size": "1GiB", "rotate_age": "1h"}  # different files have no promised order
     if source == "files":
-        return (net.node("edge", agent={}, **keys),) * 2
+        return (net.node("edge", agent=one_file, **keys),) * 2
     relay = net.node("relay", receiver={"dir": None}, **keys)
-    return net.edge("edge", [relay]), relay
+    return net.edge("edge", [relay], agent=one_file), relay
 
 
 def write(edge, category, numbers, text="x"):
     lines = [line(category, number, text) for number in numbers]
-    append(edge.source_dir / category / "1.log", text_of(lines))  # not rotated: only one file has a promised order
+    append(edge.source_dir / f"{category}.log", text_of(lines))
     return lines
 
 
@@ -97,7 +98,7 @@ def test_a_denied_category_waits_and_delays_no_other(net, server, source):
     audited(node)
 
 
-@each_denying_output
+@pytest.mark.parametrize("server", ["http", "kafka", "silent_kafka", "mqtt"], indirect=True)
 def test_a_parked_backlog_may_exceed_the_memory_of_the_output(net, server):
     edge, relay = path_to(net, server, "spool")
     server.deny("denied")
