@@ -75,8 +75,13 @@ Result<std::unique_ptr<RouteQueues>> RouteQueues::open(const settings::Settings&
 /// agent are their own queue. A route that has lost its last input keeps its log until the events in it are delivered.
 Result<bool> RouteQueues::needs_log(const settings::Route& route) const {
   if (!route.topics.empty()) return true;
-  if (route.to.size() == 1 && route.to[0].kind == settings::Target::Kind::files) return false;
-  if (!settings::input_addresses(settings_).empty()) return true;
+  if (route.to.size() == 1 && route.to[0].kind == settings::Target::Kind::files) {
+    // Files need no queue, but events of an earlier configuration may still wait for them in the log.
+    PH_ASSIGN(const auto readers, spool::readers_of(ports_.store, route.name));
+    if (std::ranges::count(readers, route.to[0].name(), &spool::LogReader::target) == 0) return false;
+  } else if (!settings::input_addresses(settings_).empty()) {
+    return true;
+  }
   PH_ASSIGN(const bool drained, spool::drained(ports_.store, route.name));
   return !drained;
 }

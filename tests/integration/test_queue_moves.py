@@ -1,5 +1,8 @@
 """Changes of the configuration that remove a target or route with unsent events: none is lost unless the operator drops it."""
+import pytest
+
 from harness import mqtt, readers, writers
+from harness.output_servers import Http, line
 from harness.waiting import wait_until
 
 MESSAGES, LINES = 200, 300
@@ -65,6 +68,28 @@ def test_queue_moves_to_another_upstream(gateway):
     check_arrived(far, messages=MESSAGES + 20)
     wait_until(lambda: gateway.idle(), 20)
     assert not {"spool_orphaned", "source_orphaned", "source_bytes_lost", "orphaned_bytes_lost"} & alarms(gateway)
+
+
+@pytest.mark.parametrize("parked", [False, True])
+def test_queue_of_a_relay_moves_to_its_own_files(gateway, request, parked):
+    server, receiver = Http(gateway.net), {"link": nowhere(gateway), "dir": gateway.directory.parent / "events"}
+    request.addfinalizer(server.end)
+    server.deny("a")
+    if parked:
+        server.start()
+    gateway.file.write_text(gateway.text(receiver=receiver, upstream=[{"name": "old", **server.keys}], route=TO_OLD[1:]))
+    assert gateway.systemd.restart() == 0, gateway.systemd.log()
+    edge = gateway.net.node("edge", agent={}, upstreams={"new": [receiver["link"]]}, routes=TO_NEW[1:])
+    sent = [line("a", number).encode() for number in range(LINES)]
+    writers.append(edge.source_dir / "a.log", b"\n".join(sent[:-1]) + b"\n")
+    edge.start()
+    wait_until(lambda: edge.total("delivered") == LINES - 1 and (not parked or "upstream_refuses" in alarms(gateway)), 30)
+    fresh = gateway.text(receiver=receiver, route=[{"name": "all", "to": ["files"]}])
+    assert gateway.run("apply", "--no-confirm", "--move-queued", "old=files", text=fresh)[0] == 0
+    wait_until(lambda: readers.lines_so_far(receiver["dir"], "a") == sent[:-1], 30, gateway.status)
+    writers.append(edge.source_dir / "a.log", sent[-1] + b"\n")
+    wait_until(lambda: readers.lines_so_far(receiver["dir"], "a") == sent, 30, gateway.status)
+    assert "spool_orphaned" not in alarms(gateway)
 
 
 def test_queue_of_a_removed_route_moves_to_another_route(gateway):
