@@ -75,9 +75,14 @@ class SyslogOutput final : public DeliveryProtocol, private port::ConnectionHand
       if (flight.end <= acked_) flight.settles_at = std::min(flight.settles_at, now + kSettleTime);
     // TLS adds bytes, so `end` is a lower bound. While the connection is stuck, the last bytes may be missing.
     const bool flows = flights_.back().end <= acked_ || progress_at_ == now;
-    for (; flows && !flights_.empty() && flights_.front().settles_at <= now; flights_.pop_front())
+    // The kernel of a frozen server also confirms the first bytes of each new connection, so those prove nothing.
+    frozen_ &= flights_.back().end > acked_;
+    for (; flows && !frozen_ && !flights_.empty() && flights_.front().settles_at <= now; flights_.pop_front())
       flights_.front().done({});
-    if (!flows && now - progress_at_ > timeout_) fail("the server has read nothing within the request timeout");
+    if (!flows && now - progress_at_ > timeout_) {
+      frozen_ = true;
+      fail("the server has read nothing within the request timeout");
+    }
     return now + kPollInterval;
   }
 
@@ -101,7 +106,8 @@ class SyslogOutput final : public DeliveryProtocol, private port::ConnectionHand
   };
 
   void on_open(port::Connection& /*connection*/) override {
-    open_ = servers[server_].ready = true;
+    open_ = true;
+    servers[server_].ready = !frozen_;
     acked_ = 0;
     wake();
   }
@@ -128,6 +134,7 @@ class SyslogOutput final : public DeliveryProtocol, private port::ConnectionHand
   size_t server_ = 0;
   std::unique_ptr<port::Connection> connection_, closed_;
   bool open_ = false;
+  bool frozen_ = false;  // from a timeout until a server has taken all bytes
   std::deque<Flight> flights_;
   uint64_t acked_ = 0;
   Instant progress_at_{};
