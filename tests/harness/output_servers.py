@@ -89,15 +89,18 @@ class Kafka:
 
 
 class Mosquitto:
-    def __init__(self, net):
+    """With an unlimited queue (0), Mosquitto 2.0.11 disconnects a client at each denial."""
+
+    def __init__(self, net, queue=1_000_000):
+        self.queue = queue
         self.port, self.denied, self.broker, self.subscriber = net.ports.take(), set(), None, None
         self.acl = net.folder / "mosquitto.acl"
         self.keys = {"protocol": "mqtt", "addresses": [f"mqtt://127.0.0.1:{self.port}"]}
         self.write_acl()
 
     def start(self):
-        # With an unlimited queue, Mosquitto 2.0.11 disconnects a client at each denial.
-        self.broker = foreign_broker.Mosquitto(self.acl.parent, self.port, f"max_queued_messages 1000000\nacl_file {self.acl}\n")
+        settings = f"max_queued_messages {self.queue}\nacl_file {self.acl}\n"
+        self.broker = foreign_broker.Mosquitto(self.acl.parent, self.port, settings)
         self.subscriber = mqtt.Client(self.port)
         self.subscriber.subscribe("#")
 
@@ -164,6 +167,7 @@ class Rsyslog:
 SERVERS = {"http": Http, "elasticsearch": lambda net: Http(net, "elasticsearch"), "otlp": lambda net: Http(net, "otlp", "/"),
            "lsd": Lsd, "kafka": Kafka, "mqtt": Mosquitto, "syslog": Rsyslog}
 DENYING = {name: make for name, make in SERVERS.items() if name != "syslog"}
+DENYING["closing_mqtt"] = lambda net: Mosquitto(net, 0)
 DENYING["silent_kafka"] = lambda net: Kafka(net, kafka.TOPIC_DENIED)
 
 

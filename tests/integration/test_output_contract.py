@@ -98,6 +98,24 @@ def test_a_denied_category_waits_and_delays_no_other(net, server, source):
     audited(node)
 
 
+@each_denying_output
+def test_many_denied_categories_stop_no_other(net, server):
+    edge, relay = path_to(net, server, "spool")
+    denied = {category: write(edge, category, range(20)) for category in (f"denied{number}" for number in range(60))}
+    for category in denied:
+        server.deny(category)
+    server.start()
+    net.start()
+    wait_total(relay, "in", 60 * 20)
+    good = []
+    for turn in range(10):
+        good += write(edge, "good", [turn])
+        wait_arrived(server, "good", good, relay)
+    wait_total(relay, "delivered", len(good), 60)
+    server.allow("denied37")
+    wait_arrived(server, "denied37", denied["denied37"], relay)
+
+
 @pytest.mark.parametrize("server", ["http", "kafka", "silent_kafka", "mqtt"], indirect=True)
 def test_a_parked_backlog_may_exceed_the_memory_of_the_output(net, server):
     edge, relay = path_to(net, server, "spool")

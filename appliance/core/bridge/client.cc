@@ -661,6 +661,7 @@ void Client::on_refusal(const mqtt::Ack& packet, Instant now) {
   const bool temporary = is_temporary(packet.reason);
   outbox_.acknowledged(id, reason, temporary);
   if (!temporary) {
+    failures_ = 0;  // some brokers disconnect after each refusal, and other topics must not wait for a back-off
     ++stats_.refused;
     return;
   }

@@ -17,6 +17,8 @@ constexpr int kBatchesPerTurn = 16;    // so that the loop serves its sockets be
 constexpr std::string_view kDenial = "not_authorized";
 constexpr std::string_view kSharedQueue = "#";  // for the topics that get no parked queue of their own
 constexpr Backoff kProbeDelay{250ms, 15s};      // a probe costs two syncs, and with some brokers the connection
+constexpr Duration kProbeSpread = 250ms;        // for each other denied topic, so that probes leave room for messages
+constexpr Duration kProbeSpreadMax = 1min;
 
 std::string topic_of(const event::Block& block, const MessageOptions& options) {
   std::string_view topic = block.topic;
@@ -350,9 +352,11 @@ void OutboxFeeder::settle(Stream& stream) {
   rewinding_.erase(&stream);
   if (!denied && !probed) return;
   Hold& hold = holds_.at(stream.topic);
-  if (probed || hold.failures == 0)  // at a whole second, so that the probes of many topics share their syncs
-    hold.probe_at =
-        std::chrono::ceil<std::chrono::seconds>(loop.now() + kProbeDelay.delay(++hold.failures, loop.random()));
+  if (probed || hold.failures == 0) {  // at a whole second, so that the probes of many topics share their syncs
+    const Duration spread = std::min<Duration>(kProbeSpread * (std::ssize(holds_) - 1), kProbeSpreadMax);
+    hold.probe_at = std::chrono::ceil<std::chrono::seconds>(
+        loop.now() + std::max(kProbeDelay.delay(++hold.failures, loop.random()), loop.random().jitter(spread)));
+  }
   if (denied || std::ranges::count(rewinding_, stream.topic, &Stream::topic) > 0) return;
   ready_.merge(hold.waiting);
   holds_.erase(stream.topic);

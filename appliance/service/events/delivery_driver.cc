@@ -249,20 +249,26 @@ port::Task DeliveryDriver::waited(post::Batch& batch) {
 
 // --- to and from the servers
 
+/// Lanes with faults share one turn, so that hundreds of them get at most half of the requests.
 void DeliveryDriver::dispatch() {
+  for (const bool healthy : {healthy_turn_, !healthy_turn_}) dispatch(healthy);
+}
+
+void DeliveryDriver::dispatch(bool healthy) {
   const Instant now = loop_.now();
-  auto at = lanes_.upper_bound(last_served_);
+  auto at = lanes_.upper_bound(last_served_[healthy]);
   // An answer that has come at once may hold the next request.
   for (size_t idle = 0; idle < lanes_.size() && rate_allows_at_ <= now && answers_.empty(); ++at) {
     if (at == lanes_.end()) at = lanes_.begin();
     auto& [destination, lane] = *at;
     ++idle;
-    if (lane.empty()) continue;
+    if (lane.empty() || lane.healthy() != healthy) continue;
     const auto server = protocol_->free_server(lane.first_server);
     if (!server) return;
     post::Post* const post = lane.next(now, last_call_ + 1, protocol_->serial(destination), false);
     if (!post) continue;
     idle = 0;
+    healthy_turn_ = !healthy;
     send(at, *post, *server);
   }
 }
@@ -276,7 +282,7 @@ void DeliveryDriver::send(Lanes::iterator lane, post::Post& first, size_t server
   const auto add = [&](post::Post& post) {
     lane->second.sent(post, number, now);
     lane->second.server = server;
-    last_served_ = lane->first;
+    last_served_[lane->second.healthy()] = lane->first;
     call.posts.emplace_back(&lane->second, &post);
     call.bytes += post.request.bytes;
     parts.push_back(&post.request);

@@ -50,6 +50,7 @@ class DeliveryDriver final : public UpstreamOutput {
   void begin(size_t source, post::Batch& batch);
   port::Task waited(post::Batch& batch);
   void dispatch();
+  void dispatch(bool healthy);
   void send(Lanes::iterator lane, post::Post& first, size_t server);
 
   const DeliveryOptions options_;
@@ -62,7 +63,8 @@ class DeliveryDriver final : public UpstreamOutput {
   std::vector<std::unique_ptr<DeliveryQueue>> queues_;
   post::LaneContext context_;
   Lanes lanes_;
-  std::string last_served_;  // lanes take turns
+  std::map<bool, std::string> last_served_;  // lanes take turns: the healthy ones, and the others
+  bool healthy_turn_ = true;
   std::map<uint64_t, Call> calls_;
   std::vector<std::pair<uint64_t, post::Answer>> answers_;  // until the next turn
   uint64_t last_call_ = 0;
