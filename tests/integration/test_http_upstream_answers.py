@@ -75,6 +75,7 @@ def test_otlp_repeats_no_rejected_request_and_parks_a_category_after_three(net):
     append(edge.source_dir / "b.log", text_of([line("b", 0)]))
     wait_total(edge, "delivered", 1)
     wait_until(lambda: "category a" in alarms(edge).get("upstream_refuses", ""), 30, edge.status)
+    wait_until(lambda: edge.total("maybe_duplicate") > 0, 30, "the count of a rejected probe")
     invalid.clear()
     wait_total(edge, "delivered", 98)
     assert sorted(stored) == sorted([*(line("a", turn) for turn in range(3)), line("b", 0), *waiting])

@@ -336,6 +336,7 @@ void DeliveryDriver::answered(Call& call, post::Answer answer) {
   for (const auto& [lane, post] : call.posts) {
     DeliveryQueue& queue = *queues_[post->batch->source];
     if (reached) queue.note_sent(post->request);
+    if (outcome == rejected && lane->blocked(loop_.now())) answer.uncertain = 1;  // a probe, which is sent again
     if (answer.uncertain > 0 && !post->counted) {
       post->counted = answer.uncertain >= post->request.events;
       queue.source().rerouted_unasked(std::min(answer.uncertain, post->request.events), waited(*post->batch));
