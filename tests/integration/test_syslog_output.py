@@ -10,7 +10,7 @@ from harness import mqtt
 from harness.appending import alarms, append, text_of
 from harness.output_servers import Rsyslog, line, wait_arrived
 from harness.pki import Authority
-from harness.waiting import wait_until
+from harness.waiting import holds_for, wait_until
 
 
 @pytest.mark.parametrize("envelope", [False, True])
@@ -49,23 +49,20 @@ def test_the_next_server_gets_the_events_that_a_frozen_one_has_not_read(net, req
     assert edge.total("maybe_duplicate") > 0
 
 
-def test_a_frozen_server_raises_an_alarm_and_new_connections_deliver_nothing(net, request):
+def test_a_frozen_server_raises_an_alarm_and_gets_each_event_once(net, request):
     siem = Rsyslog(net)
     request.addfinalizer(siem.end)
     siem.start()
     siem.process.send_signal(signal.SIGSTOP)
     edge = net.node("edge", agent={}, routes=[{"name": "all", "to": ["siem"]}],
                     upstreams={"siem": {**siem.keys, "request_timeout": "2s"}}).start()
-    lines = [line("a", number, "x" * 20_000) for number in range(30)]
-    for count, one in enumerate(lines, 1):  # small requests, of which several fit into the buffer of a connection
-        append(edge.source_dir / "a.log", text_of([one]))
-        wait_until(lambda count=count: edge.total("in") == count, 30)
-    wait_until(lambda: "upstream_unreachable" in alarms(edge), 30, edge.status)
+    lines = [line("a", number, "x" * 1000) for number in range(900)]
+    append(edge.source_dir / "a.log", text_of(lines))
 
-    def connects():
-        return edge.status()["upstreams"][0]["receivers"][0]["connects"]
-    delivered, before = edge.total("delivered"), connects()
-    wait_until(lambda: connects() >= before + 2, 30)
-    assert edge.total("delivered") == delivered < len(lines) and "upstream_unreachable" in alarms(edge)
+    def reported():
+        return "read nothing" in alarms(edge).get("upstream_unreachable", "")
+    wait_until(reported, 30, edge.status)
+    holds_for(reported, 5)
     siem.process.send_signal(signal.SIGCONT)
-    wait_until(lambda: all(one[:10] in siem.out.read_text() for one in lines) and "upstream_unreachable" not in alarms(edge), 30)
+    wait_until(lambda: edge.total("delivered") == len(lines) and not reported(), 30, edge.status)
+    wait_arrived(siem, "a", lines, edge)

@@ -18,6 +18,7 @@ namespace {
 
 constexpr Duration kSettleTime = 500ms;
 constexpr Duration kPollInterval = 50ms;
+constexpr Duration kFrozenMax = 5min;  // then the connection itself may be dead
 
 /// Returns a field of the header, which has only printable ASCII without spaces.
 std::string header_field(ByteView text, size_t size_max) {
@@ -75,13 +76,15 @@ class SyslogOutput final : public DeliveryProtocol, private port::ConnectionHand
       if (flight.end <= acked_) flight.settles_at = std::min(flight.settles_at, now + kSettleTime);
     // TLS adds bytes, so `end` is a lower bound. While the connection is stuck, the last bytes may be missing.
     const bool flows = flights_.back().end <= acked_ || progress_at_ == now;
-    // The kernel of a frozen server also confirms the first bytes of each new connection, so those prove nothing.
-    frozen_ &= flights_.back().end > acked_;
-    for (; flows && !frozen_ && !flights_.empty() && flights_.front().settles_at <= now; flights_.pop_front())
+    for (; flows && !flights_.empty() && flights_.front().settles_at <= now; flights_.pop_front())
       flights_.front().done({});
     if (!flows && now - progress_at_ > timeout_) {
-      frozen_ = true;
-      fail("the server has read nothing within the request timeout");
+      const std::string reason = "the server has read nothing within the request timeout";
+      // The kernel of a frozen server would confirm the first events of each new connection, too.
+      if (servers.size() > 1 || now - progress_at_ > timeout_ + kFrozenMax)
+        fail(reason);
+      else if (std::exchange(servers[server_].ready, false))
+        server_failed(server_, reason);
     }
     return now + kPollInterval;
   }
@@ -106,8 +109,7 @@ class SyslogOutput final : public DeliveryProtocol, private port::ConnectionHand
   };
 
   void on_open(port::Connection& /*connection*/) override {
-    open_ = true;
-    servers[server_].ready = !frozen_;
+    open_ = servers[server_].ready = true;
     acked_ = 0;
     wake();
   }
@@ -134,7 +136,6 @@ class SyslogOutput final : public DeliveryProtocol, private port::ConnectionHand
   size_t server_ = 0;
   std::unique_ptr<port::Connection> connection_, closed_;
   bool open_ = false;
-  bool frozen_ = false;  // from a timeout until a server has taken all bytes
   std::deque<Flight> flights_;
   uint64_t acked_ = 0;
   Instant progress_at_{};
