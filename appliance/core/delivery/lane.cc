@@ -160,7 +160,7 @@ bool Lane::wants_parking(Instant now) const {
 }
 
 bool Lane::wants_events(Instant now) const {
-  if (!blocked(now) || empty()) return true;
+  if (!(blocked(now) || denied()) || empty()) return true;
   if (!faults_.unproven && faults_.rejections == 0) return faults_.denials == 0 && posts_.size() == 1;
   size_t bytes = 0;
   for (const Post& post : posts_) bytes += post.request.bytes;

@@ -101,6 +101,7 @@ class Lane {
   Instant due(Instant now) const;
   bool empty() const { return posts_.empty() && siftings_.empty(); }
   bool healthy() const { return faults_.since == Instant::max(); }
+  bool denied() const { return faults_.denials > 0; }
   bool combines() const { return faults_.denials == 0 && faults_.rejections == 0 && !faults_.overtaken; }
   bool searches() const { return !siftings_.empty(); }  // for a refused event
   const std::list<Post>& posts() const { return posts_; }

@@ -133,7 +133,7 @@ void DeliveryDriver::pump() {
   pump_.at(std::max(due, now + 1ms));
 }
 
-/// Returns true if a lane is blocked.
+/// Returns true if a lane is blocked or denied.
 bool DeliveryDriver::tend_lanes() {
   const Instant now = loop_.now();
   std::erase_if(lanes_, [this](const auto& lane) {
@@ -143,7 +143,7 @@ bool DeliveryDriver::tend_lanes() {
   for (auto& [destination, lane] : lanes_) {
     if (!destination.empty() && !lane.empty()) park(destination, lane);
     lane.hold_back();
-    blocked |= lane.blocked(now);
+    blocked |= lane.blocked(now) || lane.denied();
   }
   return blocked;
 }
@@ -183,7 +183,7 @@ std::vector<bool> DeliveryDriver::rooms() {
   std::vector<WindowUse> uses(queues_.size());
   const Instant now = loop_.now();
   for (const auto& [destination, lane] : lanes_) {
-    if (lane.blocked(now)) continue;
+    if (lane.blocked(now) || lane.denied()) continue;
     for (const post::Post& post : lane.posts()) {
       if (post.passable || post.refused_at || (post.sifting && !post.suspect)) continue;
       WindowUse& use = uses[post.batch->source];

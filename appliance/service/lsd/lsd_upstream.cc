@@ -78,7 +78,8 @@ class LsdUpstream::Link final : private port::ConnectionHandler {
     server.last_error = "error " + std::to_string(error->code) + ": " + error->text.substr(0, 200);
     log_warn("lsd_request_refused",
              {{"upstream", up_.name}, {"address", server.address}, {"error", server.last_error}});
-    if (refusals >= kRefusalsInRow)
+    // The pause leaves the requests to other servers. Without any, it would only delay the categories that work.
+    if (refusals >= kRefusalsInRow && up_.servers.size() > 1)
       server.not_before =
           up_.loop.now() + Backoff{.max = kRefusedMax}.delay(refusals - kRefusalsInRow + 1, up_.loop.random());
     done_({.outcome = post::Outcome::denied, .reason = server.last_error, .uncertain = UINT64_MAX});
