@@ -91,11 +91,11 @@ class Kafka:
 class Mosquitto:
     """With an unlimited queue (0), Mosquitto 2.0.11 disconnects a client at each denial."""
 
-    def __init__(self, net, queue=1_000_000):
+    def __init__(self, net, queue=1_000_000, **keys):
         self.queue = queue
         self.port, self.denied, self.broker, self.subscriber = net.ports.take(), set(), None, None
         self.acl = net.folder / "mosquitto.acl"
-        self.keys = {"protocol": "mqtt", "addresses": [f"mqtt://127.0.0.1:{self.port}"]}
+        self.keys = {"protocol": "mqtt", "addresses": [f"mqtt://127.0.0.1:{self.port}"], **keys}
         self.write_acl()
 
     def start(self):
@@ -167,7 +167,7 @@ class Rsyslog:
 SERVERS = {"http": Http, "elasticsearch": lambda net: Http(net, "elasticsearch"), "otlp": lambda net: Http(net, "otlp", "/"),
            "lsd": Lsd, "kafka": Kafka, "mqtt": Mosquitto, "syslog": Rsyslog}
 DENYING = {name: make for name, make in SERVERS.items() if name != "syslog"}
-DENYING["closing_mqtt"] = lambda net: Mosquitto(net, 0)
+DENYING["closing_mqtt"] = lambda net: Mosquitto(net, 0, qos=2)  # with QoS 1, each lost connection may repeat messages
 DENYING["silent_kafka"] = lambda net: Kafka(net, kafka.TOPIC_DENIED)
 
 

@@ -460,7 +460,22 @@ void Outbox::refuse(Run& run, size_t index, const std::string& reason, bool temp
     return;
   }
   report_refusal(run, index, reason);
+  const std::string topic = run.messages[index].topic;
+  const bool denied_again = run.repeated[index] && reason.starts_with("not_authorized");
   finish(run, index);
+  if (!denied_again) return;
+  // Some brokers disconnect after each denial, so each message that was in flight would cost a connection. The broker
+  // may have got them while the topic was allowed: they count as uncertain, and their packet ids are released.
+  for (const auto& [number, other] : runs_) {
+    uint64_t uncertain = 0;
+    for (size_t i = other->accepted; i < other->messages.size(); ++i) {
+      if (other->states[i] != State::again || other->messages[i].skipped || other->messages[i].topic != topic) continue;
+      report_refusal(*other, i, reason);
+      uncertain += other->qos == 2;  // connected() has counted the others
+    }
+    other->counting |= uncertain > 0;
+    if (uncertain > 0) events_.push_back({RunEvent::Kind::uncertain, number, 0, uncertain});
+  }
 }
 
 /// A later process reports it again if the cursor of the source is still before the run.
