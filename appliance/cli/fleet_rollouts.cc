@@ -5,6 +5,7 @@
 #include <filesystem>
 #include <ranges>
 
+#include "base/base64.h"
 #include "base/counted.h"
 #include "base/log.h"
 #include "base/printable.h"
