@@ -354,12 +354,16 @@ void OutboxFeeder::settle(Stream& stream) {
   Hold& hold = holds_.at(stream.topic);
   if (probed || hold.failures == 0) {  // at a whole second, so that the probes of many topics share their syncs
     const Duration spread = std::min<Duration>(kProbeSpread * (std::ssize(holds_) - 1), kProbeSpreadMax);
-    hold.probe_at = std::chrono::ceil<std::chrono::seconds>(
-        loop.now() + std::max(kProbeDelay.delay(++hold.failures, loop.random()), loop.random().jitter(spread)));
+    hold.probe_at =
+        std::chrono::ceil<std::chrono::seconds>(loop.now() + std::max(kProbeDelay.delay(++hold.failures, loop.random()),
+                                                                      Duration(loop.random().below(spread.count()))));
   }
   if (denied || std::ranges::count(rewinding_, stream.topic, &Stream::topic) > 0) return;
   ready_.merge(hold.waiting);
   holds_.erase(stream.topic);
+  // One rule of the broker often covers many topics.
+  for (auto& [topic, other] : holds_)
+    if (other.probe_at != Instant::max()) other.probe_at = {};
 }
 
 void OutboxFeeder::finish_if_done(uint64_t number) {
