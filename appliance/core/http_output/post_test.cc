@@ -116,7 +116,7 @@ TEST_F(BatchQueueTest, a_restored_batch_has_the_same_events_however_they_are_rea
   queue.add(lines(1, 10, "c\n"), now);
   now += 1s;
   const auto before = take_texts();
-  EXPECT_THAT(before, ElementsAre("c", "a", "b")) << "by stream";
+  EXPECT_THAT(before, ElementsAre("a", "b", "c")) << "by stream, in the order of reading";
   const std::string id = last->id;
   BatchQueue second(1000, 1s, random);
   second.restore(stored(*last), now);
@@ -133,7 +133,7 @@ TEST_F(BatchQueueTest, a_restored_batch_has_the_same_events_however_they_are_rea
   Batch* const next = second.take(now + 1s);
   ASSERT_NE(next, nullptr);
   EXPECT_NE(next->id, id);
-  EXPECT_THAT(texts(requests_of(*next).front()), ElementsAre("newer", "new"));
+  EXPECT_THAT(texts(requests_of(*next).front()), ElementsAre("new", "newer"));
 }
 
 Batch boundaries(const std::string& id, std::map<StreamId, Part> parts) {
