@@ -25,7 +25,7 @@ TEST(ChildProcess, names_a_missing_program) {
   const auto child = ChildProcess::start({"/no/program"}, {}, kNoChild);
   ASSERT_FALSE(child);
   EXPECT_EQ(child.error().os_error, ENOENT);
-  EXPECT_EQ(child.error().detail, "/no/program");
+  EXPECT_EQ(child.error().detail, "/no/program: No such file or directory");
 }
 
 TEST(ChildProcess, has_its_environment_and_directory) {
