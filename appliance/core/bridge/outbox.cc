@@ -16,6 +16,13 @@ size_t size_of(const Message& m) {
   return m.topic.size() + m.properties.size() + m.payload.size();
 }
 
+/// Reports possible duplicates. The run sends nothing until they are counted.
+void report_uncertain(auto& run, uint64_t messages, std::vector<RunEvent>& to) {
+  if (messages == 0) return;
+  run.counting = true;
+  to.push_back({RunEvent::Kind::uncertain, run.number, 0, messages});
+}
+
 }  // namespace
 
 // --- record
@@ -194,8 +201,7 @@ bool Outbox::fill(uint64_t number, std::vector<Message> messages) {
     else
       bytes_ += size_of(run->messages[i]);
   }
-  run->counting |= uncertain > 0;
-  if (uncertain > 0) events_.push_back({RunEvent::Kind::uncertain, number, 0, uncertain});
+  report_uncertain(*run, uncertain, events_);
   for (const auto& [index, reason] : std::map(run->refused)) report_refusal(*run, index, reason);
   if (run->done == run->states.size()) events_.push_back({RunEvent::Kind::settled, number});
   return true;
@@ -307,9 +313,7 @@ void Outbox::connected(bool session_present, bool doubtful, uint8_t qos_max) {
       // With QoS 2, the broker recognizes a message by its packet id.
       if (run->qos == 1 || qos_max == 1 || (run->filled && run->messages[i].qos_max == 1)) ++uncertain;
     }
-    if (uncertain == 0) continue;
-    run->counting = true;
-    events_.push_back({RunEvent::Kind::uncertain, number, 0, uncertain});
+    report_uncertain(*run, uncertain, events_);
   }
   for (const uint64_t number : gone) erase(number);
 }
@@ -473,8 +477,7 @@ void Outbox::refuse(Run& run, size_t index, const std::string& reason, bool temp
       report_refusal(*other, i, reason);
       uncertain += other->qos == 2;  // connected() has counted the others
     }
-    other->counting |= uncertain > 0;
-    if (uncertain > 0) events_.push_back({RunEvent::Kind::uncertain, number, 0, uncertain});
+    report_uncertain(*other, uncertain, events_);
   }
 }
 
@@ -519,8 +522,7 @@ bool Outbox::awaits(uint16_t id) const {
 void Outbox::lower_qos(uint16_t id) {
   const std::optional<Slot> slot = find_id(id);
   if (!slot || slot->run->qos == 1 || std::exchange(slot->run->messages[slot->index].qos_max, uint8_t{1}) == 1) return;
-  slot->run->counting = true;
-  events_.push_back({RunEvent::Kind::uncertain, slot->run->number, 0, 1});
+  report_uncertain(*slot->run, 1, events_);
 }
 
 void Outbox::give_up(uint16_t id, const std::string& reason) {
