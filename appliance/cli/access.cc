@@ -9,7 +9,9 @@
 #include <cstdio>
 #include <iostream>
 #include <memory>
+#include <set>
 
+#include "base/printable.h"
 #include "base/saved_text.h"
 #include "cli/cli.h"
 #include "cli/import.h"
@@ -32,15 +34,16 @@ namespace ph::cli {
 namespace {
 
 constexpr ErrorCode kBadInput{"cli.bad_input"};
+constexpr const char* kUserNameRule = "a user name has 1 to 1024 bytes, no ':' and no control characters";
 constexpr size_t kPasswordMax = 65'535;  // maximum of CONNECT
 
 /// Values of the verbs' options. A process runs one verb.
 struct AccessOptions : NodeOptions {
   std::string name, password, file;
-  bool password_from_input = false, superuser = false;
+  bool password_from_input = false, superuser = false, replace = false;
   uint32_t iterations = security::kIterationsDefault;
   std::string permission, action = "all", user, client, address, id;
-  std::vector<std::string> topics, categories;
+  std::vector<std::string> topics, categories, names;
   std::string as, who, reason, until, duration;
 };
 using SharedOptions = std::shared_ptr<AccessOptions>;
@@ -114,14 +117,42 @@ std::optional<security::User> user_of(const AccessOptions& o) {
 }
 
 int put_user(const AccessOptions& o, bool fresh) {
-  if (!security::username_valid(o.name))
-    return report_error(kInvalid, {kBadInput, "a user name has 1 to 1024 bytes, no ':' and no control characters"});
+  if (!security::username_valid(o.name)) return report_error(kInvalid, {kBadInput, kUserNameRule});
   const auto user = user_of(o);
   if (!user) return kInvalid;
   const std::string base(admin::kUsersPath);
   return fresh ? change(o, "POST", base, admin::user_json(o.name, *user), "added " + o.name)
                : change(o, "PUT", base + "/" + http::percent_encode(o.name), admin::user_json(o.name, *user),
                         "changed " + o.name);
+}
+
+/// Prints each secret as soon as the node has its user, so that an interruption loses at most one.
+int generate_users(const AccessOptions& o) {
+  std::set<std::string_view> seen;
+  for (const std::string& name : o.names) {
+    if (!security::username_valid(name))
+      return report_error(kInvalid, {kBadInput, fmt::format("'{}': {}", printable(name), kUserNameRule)});
+    if (!seen.insert(name).second) return report_error(kInvalid, {kBadInput, name + " is given twice"});
+  }
+  const io::MbedCrypto crypto;
+  boost::json::array made;
+  for (const std::string& name : o.names) {
+    const auto [secret, user] = broker::generate_user(crypto);
+    http::Request request{"POST", std::string(o.replace ? admin::kImportPath : admin::kUsersPath),
+                          o.replace ? admin::users_json({{name, user}}) : admin::user_json(name, user)};
+    if (int code = kDone; !ask_node(o, std::move(request), code)) {
+      if (!made.empty())
+        fmt::print(stderr, "posthouse: the users before {} were stored; --replace gives them new secrets\n", name);
+      return code;
+    }
+    made.push_back(boost::json::object{{"username", name}, {"password", secret}});
+    if (o.json) continue;
+    fmt::print("{}:{}\n", name, secret);
+    if (std::fflush(stdout) != 0)
+      return report_error(kFailed, {ErrorCode("cli.output"), "the secret of " + name + " could not be written"});
+  }
+  if (o.json) print_json(admin::json_text(boost::json::object{{"data", std::move(made)}}));
+  return kDone;
 }
 
 // --- rules and bans
@@ -227,6 +258,11 @@ void add_users(CLI::App& app, const SharedOptions& o, int& code) {
     with_password(sub, o);
     sub->add_flag("--superuser", o->superuser, "bypass all ACL rules");
   }
+  auto* generate =
+      verb(*users, o, "generate", "add users with random secrets for fast logins, and print NAME:SECRET once", code,
+           generate_users);
+  generate->add_option("NAME", o->names, "user names")->required();
+  generate->add_flag("--replace", o->replace, "also replace existing users; their clients are disconnected");
   const auto remove = [](const AccessOptions& x) {
     return change(x, "DELETE", std::string(admin::kUsersPath) + "/" + http::percent_encode(x.name), {},
                   "removed " + x.name);

@@ -19,7 +19,7 @@
 namespace ph {
 namespace {
 
-constexpr size_t kHashThreads = 2;          // for passwords
+constexpr unsigned kHashThreadsMin = 2;     // one slow hash must not delay all other logins
 constexpr size_t kHashesWaitingMax = 2048;  // of one address half of them; further CONNECTs are refused as busy
 
 /// Returns an id of the present boot: a file that shrank over a reboot lost its end in a power cut.
@@ -128,7 +128,7 @@ void Daemon::open_broker_ports() {
   for (unsigned i = 0; i < std::min(workers, clustered ? settings::kClusterWorkersMax : 64u); ++i)
     ports_->broker.workers.push_back(add_loop());
   if (clustered) ports_->broker.hub = add_loop();
-  jobs_ = std::make_unique<io::IoJobPool>(kHashThreads, kHashesWaitingMax);
+  jobs_ = std::make_unique<io::IoJobPool>(std::max(kHashThreadsMin, io::processor_count()), kHashesWaitingMax);
   compaction_ = std::make_unique<StoreCompaction>(*store_, loop_);
   ports_->broker.jobs = jobs_.get();
   ports_->broker.memory_bytes = ports_->machine.memory_bytes;

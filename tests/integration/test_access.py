@@ -153,6 +153,27 @@ def test_users_come_and_go_at_once_and_survive_kill_9(gateway, subscribe):
     node.stop()
 
 
+def test_generated_secrets_log_in_and_chosen_passwords_keep_their_slow_hash(gateway):
+    node = gateway(listener={"allow_anonymous": False})
+    first, second = cli(node, "users", "generate", "meter-1", "zähler 2").splitlines()
+    secret = first.removeprefix("meter-1:")
+    assert len(bytes.fromhex(secret)) == 16 and secret not in second
+    cli(node, "users", "add", "eva", "-p", secret)
+    listed = json.loads(cli(node, "users", "list", "--json"))["data"]
+    assert {row["username"]: row["iterations"] for row in listed} == {"meter-1": 1, "zähler 2": 1, "eva": 100_000}
+    node.kill()
+    assert not any(secret.encode() in path.read_bytes() for path in node.data.rglob("*") if path.is_file())
+    node.start()
+    assert "ALREADY_EXISTS" in cli(node, "users", "generate", "meter-1", code=1)
+    assert "twice" in cli(node, "users", "generate", "--replace", "meter-1", "meter-1", code=2)
+    assert "a:b" in cli(node, "users", "generate", "--replace", "meter-1", "a:b", code=2)
+    assert pub(node, user=first)[0] == pub(node, user=second)[0] == 0
+    assert refused(pub(node, user=f"zähler 2:{secret}"))
+    rows = json.loads(cli(node, "users", "generate", "--replace", "--json", "meter-1", "meter-3"))["data"]
+    assert [pub(node, user=f"{row['username']}:{row['password']}")[0] for row in rows] == [0, 0]
+    assert refused(pub(node, user=first))
+
+
 def test_a_mosquitto_password_file_is_imported(gateway, tmp_path):
     file = passwd(tmp_path / "passwd", {"alice": "secret", "6bob": "b"})
     node = gateway({"user": [{"username": "fix", "password_hash": hash_of(tmp_path, "fix", "f")}]}, {"allow_anonymous": False})

@@ -4,11 +4,11 @@
 #include <fmt/format.h>
 #include <mbedtls/md.h>
 #include <mbedtls/pk.h>
-#include <mbedtls/pkcs5.h>
 
 #include "base/result.h"
 #include "io/random_seed.h"
 #include "io/tls/mbed.h"
+#include "io/tls/pbkdf2.h"
 #include "io/tls/tls.h"
 
 namespace ph::io {
@@ -85,20 +85,7 @@ std::string MbedCrypto::hmac(port::Hash hash, ByteView key, ByteView data) const
 }
 
 std::string MbedCrypto::pbkdf2(port::Hash hash, ByteView password, ByteView salt, uint32_t iterations) const {
-  std::string out(mbedtls_md_get_size(info_of(hash)), '\0');
-#if MBEDTLS_VERSION_NUMBER >= 0x03030000
-  const int failed =
-      mbedtls_pkcs5_pbkdf2_hmac_ext(type_of(hash), raw(password), password.size(), raw(salt), salt.size(), iterations,
-                                    static_cast<uint32_t>(out.size()), raw(out));
-#else
-  mbed::Owned<mbedtls_md_context_t, mbedtls_md_init, mbedtls_md_free> context;
-  int failed = mbedtls_md_setup(context.get(), info_of(hash), 1);
-  if (failed == 0)
-    failed = mbedtls_pkcs5_pbkdf2_hmac(context.get(), raw(password), password.size(), raw(salt), salt.size(),
-                                       iterations, static_cast<uint32_t>(out.size()), raw(out));
-#endif
-  PH_ASSERT(failed == 0, "hashing does not fail");
-  return out;
+  return derive_pbkdf2(hash, password, salt, iterations);
 }
 
 std::string MbedCrypto::bcrypt(ByteView password, ByteView salt, uint32_t cost) const {

@@ -29,7 +29,6 @@ Authenticator::Authenticator(const BrokerOptions& options, port::Loop& loop, por
       guard_(guard),
       http_(loop, network),
       policy_(options.security.policy) {
-  if (crypto_) secret_ = crypto_->random(32);
   set_tokens(options.security.tokens);
 }
 
@@ -222,19 +221,12 @@ bool Authenticator::try_users(const AttemptPtr& attempt) {
     refuse(attempt, ReasonCode::bad_user_name_or_password);
     return false;
   }
-  const auto known = verified_.find(*login.username);
-  if (known != verified_.end() && known->second.digest == user->hash.digest &&
-      security::equal_secrets(known->second.mac, crypto_->hmac(port::Hash::sha256, secret_, *login.password))) {
-    accept_user(attempt, *user);
-    return false;
-  }
   check_password(attempt, user->hash, [this, attempt, hash = user->hash](Checked checked) {
     if (checked == Checked::limited) return refuse_limited(attempt);
     // The user may have gone, or have another password, by now.
     const security::User* now = policy_of(*attempt)->user(*attempt->login.username);
     if (checked == Checked::wrong || !now || now->hash != hash)
       return refuse(attempt, ReasonCode::bad_user_name_or_password);
-    remember(*attempt->login.username, *attempt->login.password, hash);
     accept_user(attempt, *now);
   });
   return false;
@@ -242,19 +234,29 @@ bool Authenticator::try_users(const AttemptPtr& attempt) {
 
 void Authenticator::check_password(const AttemptPtr& attempt, const security::PasswordHash& hash,
                                    std::move_only_function<void(Checked)> then) {
+  const PasswordCache::Key key = guard_.verified().key_of(hash, *attempt->login.password);
+  if (guard_.verified().contains(key)) return then(Checked::right);
   auto checked = std::make_shared<Checked>(Checked::limited);
-  run_job(
-      attempt,
-      [crypto = crypto_, guard = &guard_, attempt, hash, checked] {
-        if (guard->blocked(attempt->pair, attempt->begun)) return;  // attempts in front of this one have failed
-        const std::string digest = password_digest(*crypto, hash, *attempt->login.password);
-        *checked = security::equal_secrets(digest, hash.digest) ? Checked::right : Checked::wrong;
-        if (*checked == Checked::wrong) guard->failed(attempt->pair, attempt->begun);
-      },
-      [attempt, checked, then = std::move(then)]() mutable {
-        attempt->counted = *checked == Checked::wrong;
-        then(*checked);
-      });
+  auto compare = [crypto = crypto_, guard = &guard_, attempt, hash, key, checked] {
+    // Attempts in front of this one may have verified the password, or have failed.
+    if (!guard->verified().contains(key)) {
+      if (guard->blocked(attempt->pair, attempt->begun)) return;
+      if (!security::equal_secrets(password_digest(*crypto, hash, *attempt->login.password), hash.digest)) {
+        *checked = Checked::wrong;
+        return guard->failed(attempt->pair, attempt->begun);
+      }
+      guard->verified().add(key);
+    }
+    *checked = Checked::right;
+  };
+  auto report = [attempt, checked, then = std::move(then)]() mutable {
+    attempt->counted = *checked == Checked::wrong;
+    then(*checked);
+  };
+  if (hash.iterations > kGeneratedIterations) return run_job(attempt, std::move(compare), std::move(report));
+  // This takes microseconds. On the pool it would wait behind slow hashes, or be refused with them.
+  compare();
+  report();
 }
 
 void Authenticator::refuse_limited(const AttemptPtr& attempt) {
@@ -386,12 +388,6 @@ void Authenticator::accept_user(const AttemptPtr& attempt, const security::User&
   verdict.superuser = user.superuser;
   verdict.local_user = true;
   answer(attempt, std::move(verdict));
-}
-
-void Authenticator::remember(const std::string& username, const std::string& password,
-                             const security::PasswordHash& hash) {
-  if (verified_.size() >= kVerifiedMax && !verified_.contains(username)) verified_.erase(verified_.begin());
-  verified_[username] = {hash.digest, crypto_->hmac(port::Hash::sha256, secret_, password)};
 }
 
 }  // namespace ph::broker

@@ -11,8 +11,7 @@
 //
 // Bounds: the pool's queue; a CONNECT that finds it full is refused with 0x89 and counted. A client has one login at a
 // time, which is cancelled when the client disconnects: its request to a server is withdrawn, its password is not
-// hashed any more. Verified passwords are remembered as a keyed digest (kVerifiedMax users), so that clients that
-// reconnect all at once cost one hash each and no PBKDF2.
+// hashed any more. A verified password is not hashed again (password_cache.h).
 #pragma once
 
 #include <atomic>
@@ -70,7 +69,6 @@ struct Verdict {
 class Authenticator {
  public:
   using Done = std::move_only_function<void(const Login&, Verdict&&)>;
-  static constexpr size_t kVerifiedMax = 16'384;
 
   Authenticator(const BrokerOptions& options, port::Loop& loop, port::Network& network, session::Counters& counters,
                 LoginGuard& guard);
@@ -110,10 +108,6 @@ class Authenticator {
     bool any_knew = false;             // a method could have known the client
   };
   using AttemptPtr = std::shared_ptr<Attempt>;
-  struct Verified {
-    std::string digest;  // of the user's record
-    std::string mac;     // of the password that was right for it
-  };
 
   const std::vector<AuthMethod>& order(const ListenerOptions& listener) const;
   const security::PolicyPtr& policy_of(const Attempt& attempt) const { return realm_of(policy_, attempt.realm); }
@@ -130,7 +124,7 @@ class Authenticator {
   bool try_jwt(const AttemptPtr& attempt);
   void finish_jwt(const AttemptPtr& attempt, security::Jwt token, uint64_t key);
   enum class Checked : uint8_t { right, wrong, limited };
-  /// Compares the password with the hash on the pool, unless the pair has failed too often by then.
+  /// Compares the password with the hash, a slow one on the pool, unless the pair has failed too often by then.
   void check_password(const AttemptPtr& attempt, const security::PasswordHash& hash,
                       std::move_only_function<void(Checked)> then);
   void refuse_limited(const AttemptPtr& attempt);
@@ -140,7 +134,6 @@ class Authenticator {
   void nobody_knows(const AttemptPtr& attempt);
   void accept_user(const AttemptPtr& attempt, const security::User& user);
   void refuse(const AttemptPtr& attempt, mqtt::ReasonCode reason);
-  void remember(const std::string& username, const std::string& password, const security::PasswordHash& hash);
 
   const BrokerOptions& options_;
   const port::Crypto* crypto_;
@@ -150,9 +143,7 @@ class Authenticator {
   HttpCheck http_;
   security::PolicyPtr policy_;
   TokenOptionsPtr tokens_;
-  std::unordered_set<uint64_t> token_keys_;  // their hashes
-  std::string secret_;                       // of the verified passwords' digests
-  std::unordered_map<std::string, Verified> verified_;
+  std::unordered_set<uint64_t> token_keys_;            // their hashes
   std::unordered_map<uint64_t, AttemptPtr> attempts_;  // that have no answer yet, by connection
 };
 

@@ -47,6 +47,12 @@ security::User make_user(const port::Crypto& crypto, ByteView password, uint32_t
   return user;
 }
 
+GeneratedUser generate_user(const port::Crypto& crypto) {
+  constexpr size_t kSecretBytes = 16;
+  const std::string secret = to_hex(crypto.random(kSecretBytes));
+  return {secret, make_user(crypto, secret, kGeneratedIterations, false)};
+}
+
 bool scram_proof_right(const port::Crypto& crypto, const security::ScramSecret& secret, ByteView auth_message,
                        ByteView proof) {
   const std::string signature = crypto.hmac(Hash::sha256, secret.stored_key, auth_message);

@@ -18,6 +18,15 @@ std::string password_digest(const port::Crypto& crypto, const security::Password
 /// for all but SCRAM.
 security::User make_user(const port::Crypto& crypto, ByteView password, uint32_t iterations, bool superuser);
 
+/// Iterations only slow down guessing, and a generated secret cannot be guessed at any speed.
+inline constexpr uint32_t kGeneratedIterations = 1;
+
+struct GeneratedUser {
+  std::string secret;  // 128 random bits in hexadecimal
+  security::User user;
+};
+GeneratedUser generate_user(const port::Crypto& crypto);
+
 /// Returns true if the proof shows that the client has the password (RFC 5802 3).
 bool scram_proof_right(const port::Crypto& crypto, const security::ScramSecret& secret, ByteView auth_message,
                        ByteView proof);

@@ -8,6 +8,7 @@
 
 #include "core/security/login_failures.h"
 #include "port/crypto.h"
+#include "service/broker/password_cache.h"
 
 namespace ph::broker {
 
@@ -35,12 +36,14 @@ class LoginGuard {
     failures_.succeeded(pair);
   }
   const std::string& secret() const { return secret_; }
+  PasswordCache& verified() { return verified_; }
 
  private:
   const port::Crypto* crypto_;
   std::string secret_;
   mutable std::mutex mutex_;
   security::LoginFailures failures_;
+  PasswordCache verified_{crypto_};
 };
 
 }  // namespace ph::broker

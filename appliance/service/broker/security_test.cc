@@ -91,6 +91,37 @@ TEST_F(Door, checks_passwords_and_remembers_the_right_ones) {
   EXPECT_THAT(login("v=5 id=g username=u password=right"), HasSubstr("bad_user_name_or_password"));
 }
 
+TEST_F(Door, all_workers_share_verified_passwords) {
+  open(4);
+  for (const char id : {'a', 'b', 'c', 'd'}) in(std::string("v=5 username=u password=right id=") + id);
+  EXPECT_EQ(jobs.ran, 1U);
+  in("v=5 id=e username=root password=right");
+  EXPECT_EQ(jobs.ran, 2U) << "the same password with another hash";
+}
+
+TEST_F(Door, a_generated_secret_passes_a_full_pool_and_its_failures_are_limited) {
+  const GeneratedUser device = generate_user(crypto);
+  data.users["device"] = device.user;
+  open();
+  jobs.held = true;
+  jobs.waiting_max = 0;
+  EXPECT_THAT(login("v=5 id=a username=u password=right"), HasSubstr("server_busy"));
+  in("v=5 id=b username=device password=" + device.secret);
+  for (int i = 0; i < security::LoginFailures::kAtOnce; ++i)
+    EXPECT_THAT(login("v=5 id=c username=device password=wrong"), HasSubstr("bad_user_name_or_password"));
+  EXPECT_THAT(login("v=5 id=c username=device password=wrong"), HasSubstr("connection_rate_exceeded"));
+}
+
+TEST_F(Door, a_full_password_cache_takes_each_new_entry) {
+  PasswordCache cache(&crypto, 10);
+  std::vector<PasswordCache::Key> keys;
+  for (int i = 0; i < 100; ++i) {
+    cache.add(keys.emplace_back(cache.key_of(data.users["u"].hash, std::to_string(i))));
+    EXPECT_TRUE(cache.contains(keys.back()));
+  }
+  EXPECT_EQ(std::ranges::count_if(keys, [&](const auto& key) { return cache.contains(key); }), 10);
+}
+
 TEST_F(Door, unknown_users_cost_as_much_as_known_ones) {
   data.users.clear();
   data.users["u"] = make_user(crypto, "right", 4321, false);
