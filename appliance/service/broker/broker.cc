@@ -54,6 +54,7 @@ Broker::Broker(BrokerOptions options, const std::vector<WorkerPlace>& places, po
       sessions_(options_.sessions),
       budgets_(options_.memory_max),
       logins_(options_.security.crypto, options_.security.secret),
+      indexes_(std::make_unique<NodeIndexes>(places.size())),
       event_loop_(event_loop),
       session_query_(event_loop),
       tracer_(event_loop),
@@ -64,7 +65,7 @@ Broker::Broker(BrokerOptions options, const std::vector<WorkerPlace>& places, po
   for (ListenerOptions& listener : options_.listeners) listener.rates = std::make_shared<ListenerRates>();
   PH_ASSERT(!clustered || (journal && places.size() < 64), "the hub needs the journal and a mailbox");
   if (clustered) cluster_ = std::make_unique<ClusterState>();
-  const BrokerParts parts{options_, sessions_, logins_, budgets_, tap, journal, cluster_.get()};
+  const BrokerParts parts{options_, sessions_, logins_, budgets_, *indexes_, tap, journal, cluster_.get()};
   std::vector<Worker*> all;
   for (uint32_t i = 0; i < places.size(); ++i) {
     workers_.push_back(std::make_unique<Worker>(i, parts, *places[i].loop, *places[i].network));
@@ -183,7 +184,7 @@ void Broker::set_policy(const security::PolicyPtr& policy) {
 }
 
 void Broker::filters(size_t max, std::function<void(std::vector<std::string> filters, bool rest)> got) {
-  // Each worker has the filters of all workers, and the hub those of all nodes.
+  // Each worker can read the filters of all workers, and the hub those of all nodes.
   Worker& worker = *workers_.front();
   port::Loop& owner = hub_ ? hub_->journal_loop() : worker.context().loop;
   owner.post([&worker, hub = hub_, max, loop = event_loop_, got = std::move(got)]() mutable {

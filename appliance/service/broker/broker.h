@@ -29,6 +29,7 @@ namespace ph::broker {
 class ClusterState;
 class HubPort;
 class Journal;
+struct NodeIndexes;
 struct Receivers;
 class Worker;
 
@@ -51,6 +52,7 @@ class Broker final : public port::MessageSink {
   /// Makes exclusive filters exclusive in the whole cluster, before recover().
   void attach(port::ExclusiveClaims& claims);
   ClusterState& cluster_state() { return *cluster_; }
+  NodeIndexes& indexes() const { return *indexes_; }
   uint32_t workers() const { return static_cast<uint32_t>(workers_.size()); }
 
   /// Restores the sessions and messages of the journal, before the loops run. Errors: of the store, if it cannot be
@@ -123,6 +125,7 @@ class Broker final : public port::MessageSink {
   SessionQuota sessions_;
   UserBudgets budgets_;
   LoginGuard logins_;
+  std::unique_ptr<NodeIndexes> indexes_;
   std::unique_ptr<ClusterState> cluster_;  // both null: the node is in no cluster
   HubPort* hub_ = nullptr;
   bool held_ = false;  // endpoints_ is empty meanwhile

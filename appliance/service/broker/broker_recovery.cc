@@ -261,7 +261,7 @@ Result<> Broker::recover_without_cluster() {
   const auto found = [&](ByteView, ByteView) {
     log_warn("cluster_state_unused",
              {{"effect", "messages for or from other nodes stay on disk until [cluster] is set"}});
-    for (auto& w : workers_) w->retained().set_version_min(cluster::HybridClock::at(event_loop_->wall_now()));
+    workers_.front()->retained().set_version_min(cluster::HybridClock::at(event_loop_->wall_now()));
     return false;
   };
   return journal_->pass_damage(keys::kCluster, journal_->store().scan(keys::kCluster, found));
@@ -279,7 +279,7 @@ Result<> Broker::recover_retained() {
     if (session::expired(record->message->view(), clock.now)) return true;
     record->message->number = journal_->take_numbers(1);
     if (hub_) record->version = hub_->restore_retained(record->message, record->version);
-    for (auto& w : workers_) w->retained().restore(record->message, record->version);
+    workers_.front()->retained().restore(record->message, record->version);
     ++count;
     return true;
   });

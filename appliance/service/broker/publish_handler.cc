@@ -248,7 +248,7 @@ bool PublishHandler::stores_first(ClientConnection& connection, const session::M
   if (client.recording > 0) return true;  // keeps the order of the client's messages
   if (context_.hub) return true;
   if (context_.mail.workers() == 1) return false;
-  if (view.retain && context_.mail.home_of(view.topic) != context_.index) return true;
+  if (view.retain && context_.index != kRetainedWriter) return true;
   return router_.reaches_remote_durable(view.topic, &client);
 }
 

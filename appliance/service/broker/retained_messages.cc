@@ -1,21 +1,12 @@
 #include "service/broker/retained_messages.h"
 
-#include <algorithm>
-
 #include "service/broker/topic_names.h"
 
 namespace ph::broker {
-namespace {
 
-constexpr size_t kSysMessagesMax = 10'000;  // of the broker itself and the states of bridges
-constexpr size_t kSysBytesMax = 4UL * 1024 * 1024;
-
-}  // namespace
-
-RetainedMessages::RetainedMessages(WorkerContext& context)
-    : context_(context),
-      clients_(context.options.retained_max, context.options.retained_bytes_max, context.counters),
-      sys_(kSysMessagesMax, kSysBytesMax, sys_counters_) {
+RetainedMessages::RetainedMessages(WorkerContext& context, NodeIndexes& indexes)
+    : context_(context), clients_(indexes.retained), sys_(indexes.sys), version_(indexes.retained_version) {
+  clients_.set_budgets(context.budgets, context.durable != nullptr);
   set_limits();
 }
 
@@ -23,10 +14,6 @@ void RetainedMessages::set_limits() {
   const BrokerOptions& options = context_.options;
   clients_.set_limits(options.retained_max, options.retained_bytes_max);
   clients_.limit_users(options.retained_messages_per_user_max, options.retained_bytes_per_user_max);
-}
-
-void RetainedMessages::set_budgets() {
-  clients_.set_budgets(context_.budgets, context_.mail.workers(), context_.index == 0, context_.durable != nullptr);
 }
 
 RetainedStore& RetainedMessages::of_filter(ByteView filter) {
@@ -39,37 +26,35 @@ void RetainedMessages::restrict(session::Message& message) {
   message.retain = false;
 }
 
-void RetainedMessages::keep(session::Outgoing& message, RetainedVersion version) {
-  version_ = std::max(version_, version.number);
-  const ByteView topic = message.view().topic;
-  RetainedStore& retained = of_topic(topic);
-  const uint64_t dropped = sys_counters_.dropped_retained_full;
-  if (retained.set(message, version, context_.loop.now()) && &retained == &clients_) store(topic, version.number);
-  context_.counters.dropped_retained_full.add(sys_counters_.dropped_retained_full - dropped);
+uint64_t RetainedMessages::keep(session::Outgoing& message) {
+  const uint64_t version = context_.hub ? context_.hub->state.clock.next(context_.loop.wall_now()) : ++version_;
+  of_topic(message.view().topic).set(message, {version, context_.index}, context_.loop.now());
+  store(message.view().topic);
+  return version;
 }
 
-/// The home worker of the topic writes: so the journal has the message on which all copies agreed, whichever worker
-/// published last.
-void RetainedMessages::store(ByteView topic, uint64_t version) {
-  if (!context_.durable || context_.mail.home_of(topic) != context_.index) return;
-  context_.durable->retained(std::string(topic), version, clients_.find(topic));
+void RetainedMessages::store(ByteView topic) {
+  if (context_.index != kRetainedWriter || !is_stored(topic)) return;
+  const auto [message, version] = clients_.find_with_version(topic);
+  context_.durable->retained(std::string(topic), version.number, message);
 }
 
 void RetainedMessages::restore(const session::MessagePtr& message, uint64_t version) {
   outgoing_.reset(message);
-  version_ = std::max(version_, version);
+  set_version_min(version);
   clients_.set(outgoing_, {version, 0}, context_.loop.now());
 }
 
 void RetainedMessages::redo(const session::MessagePtr& message) {
+  if (context_.index != kRetainedWriter) return;
   restore(message, version_ + 1);
-  store(message->topic, version_);
+  store(message->topic);
 }
 
 void RetainedMessages::sweep(Instant now) {
+  if (context_.index != kRetainedWriter) return;
   clients_.sweep(now, [this](const std::string& topic) {
-    if (context_.durable && context_.mail.home_of(topic) == context_.index)
-      context_.durable->retained(topic, 0, nullptr);
+    if (context_.durable) context_.durable->retained(topic, 0, nullptr);
   });
   sys_.sweep(now, [](const std::string&) {});
 }

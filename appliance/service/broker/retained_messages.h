@@ -1,19 +1,17 @@
-// RetainedMessages: this worker's copies of the retained messages, those of clients and those below $SYS. All workers
-// have equal copies; the home worker of a topic writes its message to the journal. See docs/routes.md.
+// RetainedMessages: a worker's access to the retained messages of the node, those of clients and those below $SYS.
+// See docs/routes.md.
 //
 // Messages below $SYS have a store of their own: they count for no client's limit and are not written to disk.
 #pragma once
 
-#include "service/broker/retained.h"
+#include "service/broker/node_indexes.h"
 #include "service/broker/worker_context.h"
 
 namespace ph::broker {
 
 class RetainedMessages {
  public:
-  explicit RetainedMessages(WorkerContext& context);
-  /// Call before the loops run, when the workers are connected.
-  void set_budgets();
+  RetainedMessages(WorkerContext& context, NodeIndexes& indexes);
 
   /// Call when the options have changed.
   void set_limits();
@@ -27,12 +25,16 @@ class RetainedMessages {
   /// Clears `retain` if these limits are reached. For messages whose publisher cannot get a reason code.
   void restrict(session::Message& message);
 
-  uint64_t next_version() {
-    return context_.hub ? context_.hub->state.clock.next(context_.loop.wall_now()) : ++version_;
-  }
-  void set_version_min(uint64_t version) { version_ = std::max(version_, version); }
-  /// Sets the retained message of the topic unless there is a newer one.
-  void keep(session::Outgoing& message, RetainedVersion version);
+  /// Call before the loops run.
+  void set_version_min(uint64_t version) { version_ = std::max(version_.load(), version); }
+  /// Sets the retained message of the topic, and returns its version.
+  uint64_t keep(session::Outgoing& message);
+  /// Returns whether kRetainedWriter has to call store() after keep().
+  bool is_stored(ByteView topic) const { return context_.durable && !node_local(topic); }
+  /// Writes the present value of the topic to the journal, if this worker is kRetainedWriter.
+  void store(ByteView topic);
+  /// Returns a number that increases with each message that any thread sets.
+  uint64_t changes() const { return clients_.changes() + sys_.changes(); }
   /// Sets a message of the journal, at start.
   void restore(const session::MessagePtr& message, uint64_t version);
   /// Sets a message that a crash kept from being retained.
@@ -41,13 +43,10 @@ class RetainedMessages {
   void sweep(Instant now);
 
  private:
-  void store(ByteView topic, uint64_t version);
-
   WorkerContext& context_;
-  RetainedStore clients_;
-  session::Counters sys_counters_;  // of sys_: the worker's own count the messages of clients
-  RetainedStore sys_;
-  uint64_t version_ = 0;
+  RetainedStore& clients_;
+  RetainedStore& sys_;
+  std::atomic<uint64_t>& version_;
   session::Outgoing outgoing_;
 };
 

@@ -14,15 +14,25 @@ constexpr size_t kNodesPerFilter = 16;   // and of the begin of a search
 
 }  // namespace
 
-void RetainedOffers::add(Client& client, std::vector<std::string> filters) {
-  std::erase_if(filters, [this](const std::string& filter) { return retained_.of_filter(filter).messages() == 0; });
+void RetainedOffers::select(std::vector<std::string> filters, std::move_only_function<void(Filters)> then) {
+  Filters selected;
+  for (std::string& filter : filters)
+    if (const RetainedStore& store = retained_.of_filter(filter); store.messages() != 0)
+      selected.push_back({std::move(filter), store.changes()});
+  const uint64_t changes = retained_.changes();
+  if (!selected.empty() && std::exchange(awaited_changes_, changes) != changes) context_.mail.require_round();
+  // Also without filters, so that SUBACK packets keep their order.
+  context_.mail.when_routes_known(
+      [selected = std::move(selected), then = std::move(then)]() mutable { then(std::move(selected)); });
+}
+
+void RetainedOffers::add(Client& client, Filters filters) {
   if (filters.empty()) return;
   if (!client.offer) client.offer = std::make_unique<RetainedOffer>();
   RetainedOffer& offer = *client.offer;
-  for (std::string& filter : filters) {
+  for (RetainedOffer::Waiting& filter : filters) {
     if (offer.filters.size() >= context_.options.subscriptions_max) break;
-    const uint64_t changes = retained_.of_filter(filter).changes();
-    offer.filters.push_back({std::move(filter), changes});
+    offer.filters.push_back(std::move(filter));
   }
   advance(client);
 }

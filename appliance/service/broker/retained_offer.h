@@ -10,6 +10,7 @@
 
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <memory>
 #include <string>
 #include <utility>
@@ -51,8 +52,13 @@ class RetainedOffers {
  public:
   RetainedOffers(WorkerContext& context, RetainedMessages& retained) : context_(context), retained_(retained) {}
 
-  /// Begins to send the messages that these filters of the session match.
-  void add(Client& client, std::vector<std::string> filters);
+  using Filters = std::vector<RetainedOffer::Waiting>;
+
+  /// Selects the present messages for filters whose routes are in effect. Runs `then` when this worker has delivered
+  /// all older values that were on their way to it; otherwise they would follow the retained ones.
+  void select(std::vector<std::string> filters, std::move_only_function<void(Filters)> then);
+  /// Begins to send the selected messages.
+  void add(Client& client, Filters filters);
   /// Continues until the client has to read or acknowledge, or the turn's share is used up. If the connection has
   /// ended, the messages are queued as for any offline session, but displace no other message.
   void advance(Client& client);
@@ -66,6 +72,7 @@ class RetainedOffers {
   RetainedMessages& retained_;
   session::Outgoing outgoing_;
   std::deque<std::pair<std::string, uint64_t>> scheduled_;  // key and uid of sessions, which may end meanwhile
+  uint64_t awaited_changes_ = 0;                            // RetainedMessages::changes() at the last barrier
   bool posted_ = false;
 };
 

@@ -23,9 +23,7 @@ void RouteReplica::add(Client& client, const std::string& filter, session::Subsc
   subscription.slot = static_cast<uint32_t>(place.value.local.size());
   place.value.local.push_back({&client, &subscription});
   context_.counters.subscriptions.add();
-  if (place.value.local.size() == 1) context_.mail.announce(FilterAnnounced{std::string(topics), true});
-  if (client.durable && ++place.value.durable == 1)
-    context_.mail.announce(DurableFilterAnnounced{std::string(topics), true});
+  if ((client.durable && ++place.value.durable == 1) || place.value.local.size() == 1) share(place.node);
   if (context_.hub && !client.durable && place.value.local.size() == place.value.durable + 1)
     context_.hub->send(FilterAnnounced{std::string(topics), true});
   note_change();
@@ -36,8 +34,7 @@ void RouteReplica::remove(Client& client, session::Subscription& subscription) {
   const topics::NodeIndex node = subscription.place;
   if (subscription.exclusive) exclusive_.release(index_.filter(node), client.uid);
   Node& at = *index_.at(node);
-  if (client.durable && --at.durable == 0)
-    context_.mail.send_to_others(DurableFilterAnnounced{index_.filter(node), false});
+  const bool last_durable = client.durable && --at.durable == 0;
   auto& local = at.local;
   local[subscription.slot] = local.back();
   local[subscription.slot].subscription->slot = subscription.slot;
@@ -45,7 +42,7 @@ void RouteReplica::remove(Client& client, session::Subscription& subscription) {
   context_.counters.subscriptions.subtract();
   if (context_.hub && !client.durable && local.size() == at.durable)
     context_.hub->send(FilterAnnounced{index_.filter(node), false});
-  if (local.empty()) context_.mail.send_to_others(FilterAnnounced{index_.filter(node), false});
+  if (last_durable || local.empty()) share(node);
   index_.release(node);
   note_change();
 }
@@ -94,9 +91,13 @@ void RouteReplica::announce_online(Client& client) {
 }
 
 void RouteReplica::set_member(const std::string& key, SharedMember member, bool online) {
-  note_change();
-  auto& groups = index_.insert(mqtt::shared_filter(key)->filter).value.groups;
-  if (!groups) groups = std::make_unique<Groups>();
+  const auto place = index_.insert(mqtt::shared_filter(key)->filter);
+  auto& groups = place.value.groups;
+  if (!groups) {
+    groups = std::make_unique<Groups>();
+    share(place.node);
+    note_change();
+  }
   auto it = std::ranges::find_if(*groups, [&](const auto& g) { return *g->key() == key; });
   if (it == groups->end())
     it = groups->insert(
@@ -112,7 +113,9 @@ void RouteReplica::remove_member(const std::string& key, uint64_t uid) {
   if (it == at->groups->end()) return;
   (*it)->remove(uid);
   if ((*it)->empty()) at->groups->erase(it);
-  if (at->groups->empty()) at->groups.reset();
+  if (!at->groups->empty()) return;
+  at->groups.reset();
+  share(node);
   note_change();
   index_.release(node);
 }
@@ -131,29 +134,6 @@ Client* RouteReplica::find_member(uint64_t uid) const {
 
 // --- announcements of other workers
 
-void RouteReplica::on(uint32_t from, const FilterAnnounced& m) {
-  note_change();
-  const uint64_t bit = uint64_t{1} << from;
-  if (m.present) {
-    index_.insert(m.filter).value.remote |= bit;
-    return;
-  }
-  const topics::NodeIndex node = index_.node_of(m.filter);
-  if (node == topics::kNone) return;
-  if (Node* at = index_.at(node)) {
-    at->remote &= ~bit;
-    at->remote_durable &= ~bit;
-  }
-  index_.release(node);
-}
-
-void RouteReplica::on(uint32_t from, const DurableFilterAnnounced& m) {
-  Node* at = index_.find(m.filter);
-  if (!at) return;
-  const uint64_t bit = uint64_t{1} << from;
-  at->remote_durable = m.present ? at->remote_durable | bit : at->remote_durable & ~bit;
-}
-
 void RouteReplica::on(uint32_t from, const MemberAnnounced& m) {
   set_member(m.group, {m.uid, from}, m.online);
 }
@@ -164,22 +144,20 @@ void RouteReplica::on(uint32_t, const MemberLeft& m) {
 
 // --- the list of filters
 
-std::vector<std::string> RouteReplica::filters(size_t max, bool& rest) {
-  change_noted_ = false;
-  return exported_filters(index_, max, rest);
-}
+namespace {
 
-port::TopicList RouteReplica::list(const std::string& filter, const port::ListPage& page) {
+template <class Index>
+port::TopicList page_of_filters(Index& index, const std::string& filter, const port::ListPage& page) {
   port::TopicList out;
   if (!filter.empty()) {
-    if (index_.find(filter)) out.rows.push_back({filter});
+    if (index.find(filter)) out.rows.push_back({filter});
     out.count = out.rows.size();
     return out;
   }
-  out.count = index_.size();
+  out.count = index.size();
   size_t skip = page.skip;
   const auto after = page.after ? std::optional(page.after->filter) : std::nullopt;
-  index_.visit_after(after, [&](std::string next) {
+  index.visit_after(after, [&](std::string next) {
     if (skip > 0) return --skip, true;
     out.more = out.rows.size() == page.rows_max;
     if (!out.more) out.rows.push_back({std::move(next)});
@@ -188,11 +166,32 @@ port::TopicList RouteReplica::list(const std::string& filter, const port::ListPa
   return out;
 }
 
-/// The first worker reports changes for all, since each worker has all routes.
+}  // namespace
+
+std::vector<std::string> RouteReplica::filters(size_t max, bool& rest) {
+  shared_.change_noted = false;
+  const auto read = [&](auto& index) { return exported_filters(index, max, rest); };
+  return shares() ? shared_.filters.read(read) : read(index_);
+}
+
+port::TopicList RouteReplica::list(const std::string& filter, const port::ListPage& page) {
+  const auto read = [&](auto& index) { return page_of_filters(index, filter, page); };
+  return shares() ? shared_.filters.read(read) : read(index_);
+}
+
+/// Updates this worker's part of a filter in the index of the node.
+void RouteReplica::share(topics::NodeIndex node) {
+  if (!shares()) return;
+  const Node& at = *index_.at(node);
+  const uint64_t own = uint64_t{1} << context_.index;
+  shared_.filters.set(context_.index, index_.filter(node),
+                      {at.local.empty() ? 0 : own, at.durable != 0 ? own : 0, at.groups ? own : 0});
+}
+
+/// Call after share(), because another worker may read the filters at once.
 void RouteReplica::note_change() {
-  if (context_.index != 0 || change_noted_ || !context_.options.on_filters) return;
-  change_noted_ = true;
-  context_.options.on_filters();
+  if (context_.options.on_filters && !shared_.change_noted && !shared_.change_noted.exchange(true))
+    context_.options.on_filters();
 }
 
 }  // namespace ph::broker

@@ -1,6 +1,6 @@
-// RouteReplica: this worker's copy of the routes of all workers. One index maps each filter to the subscriptions of
-// this worker, the set of other workers with subscriptions, and the shared groups of all workers, so a PUBLISH needs
-// one search. Each worker announces its filters and group members to the others. See docs/routes.md and docs/shared.md.
+// RouteReplica: the routes of one worker. Its index maps filters to the subscriptions of this worker, and to its copies
+// of all shared groups, whose members the workers announce to each other. It enters its filters in the node's
+// WorkerFilters, and finds other workers there. See docs/routes.md and docs/shared.md.
 #pragma once
 
 #include <cstdint>
@@ -15,6 +15,7 @@
 #include "port/message_directory.h"
 #include "service/broker/directory.h"
 #include "service/broker/exclusive_filters.h"
+#include "service/broker/node_indexes.h"
 #include "service/broker/worker_context.h"
 
 namespace ph::broker {
@@ -29,14 +30,13 @@ class RouteReplica {
   /// The routes of one filter.
   struct Node {
     std::vector<Subscriber> local;
-    uint64_t remote = 0;             // mask of other workers with subscriptions,
-    uint64_t remote_durable = 0;     // and of those with subscriptions of durable sessions
     uint32_t durable = 0;            // number of durable sessions in `local`
     std::unique_ptr<Groups> groups;  // null: none
-    bool empty() const { return local.empty() && remote == 0 && !groups; }
+    bool empty() const { return local.empty() && !groups; }
   };
 
-  explicit RouteReplica(WorkerContext& context) : context_(context), exclusive_(context) {}
+  RouteReplica(WorkerContext& context, NodeIndexes& indexes)
+      : context_(context), shared_(indexes), exclusive_(context) {}
   ExclusiveFilters& exclusive() { return exclusive_; }
 
   // --- subscriptions of this worker. The map of the session owns `filter` and `subscription`.
@@ -48,10 +48,15 @@ class RouteReplica {
   void announce_online(Client& client);
 
   // --- look-ups
-  /// Calls visit(Node&) for each filter that the topic matches. `visit` must not change the routes.
+  /// Calls visit(Node&) for each filter of this worker that the topic matches. `visit` must not change the routes. With
+  /// `others`, returns the other workers with such filters.
   template <class Visit>
-  void match(ByteView topic, Visit&& visit) {
-    index_.match(topic, std::forward<Visit>(visit));
+  WorkerFilters::Workers match(ByteView topic, bool others, Visit&& visit) {
+    const uint64_t own = uint64_t{1} << context_.index;
+    WorkerFilters::Workers found{own};
+    if (others && shares()) found = shared_.filters.match(context_.index, topic);
+    if ((found.subscribed | found.grouped) & own) index_.match(topic, std::forward<Visit>(visit));
+    return {found.subscribed & ~own, found.durable & ~own};
   }
   topics::SharedGroup* find_group(const std::string& key);
   /// Returns the session of this worker if it is a member of any group; else null.
@@ -62,8 +67,6 @@ class RouteReplica {
   port::TopicList list(const std::string& filter, const port::ListPage& page);
 
   // --- announcements of other workers
-  void on(uint32_t from, const FilterAnnounced& m);
-  void on(uint32_t from, const DurableFilterAnnounced& m);
   void on(uint32_t from, const MemberAnnounced& m);
   void on(uint32_t from, const MemberLeft& m);
 
@@ -72,13 +75,15 @@ class RouteReplica {
   void leave(Client& client, session::Subscription& subscription, uint32_t to);
   void set_member(const std::string& key, topics::SharedMember member, bool online);
   void remove_member(const std::string& key, uint64_t uid);
+  bool shares() const { return context_.mail.workers() > 1; }
+  void share(topics::NodeIndex node);
   void note_change();
 
   WorkerContext& context_;
+  NodeIndexes& shared_;
   ExclusiveFilters exclusive_;
   topics::FilterIndex<Node> index_;
   std::unordered_map<uint64_t, Client*> members_;  // sessions of this worker in any group, by uid
-  bool change_noted_ = false;                      // options.on_filters was called after the last filters()
 };
 
 }  // namespace ph::broker

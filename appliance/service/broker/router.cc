@@ -32,6 +32,8 @@ Fanout Router::route(session::Outgoing& message, const Client* publisher, const 
   const bool pausable = view.qos > 0 && publisher && publisher->connection;
   const Backpressure::Scope scope(backpressure_, {context_.index, pausable ? publisher->connection->id() : 0});
   const uint64_t added = durable ? durable->added() : 0;
+  // Before the search: a new subscription that the search misses then finds the retained message.
+  const uint64_t version = view.retain ? retained_.keep(message) : 0;
   // Other nodes may publish the same event, so only the hub delivers it.
   const bool event = completion && context_.hub_routes(view.topic);
   if (event) groups_.clear();
@@ -43,19 +45,18 @@ Fanout Router::route(session::Outgoing& message, const Client* publisher, const 
   GroupDelivery delivery{publisher ? ByteView(publisher->session->client_id()) : ByteView(), completion, {}, 0};
   for (topics::SharedGroup* group : groups_) out.any_receiver |= deliver_to_group(message, *group, delivery, out);
   uint64_t remote = found.remote;
-  uint64_t version = 0;
   if (view.retain) {
-    version = retained_.next_version();
-    retained_.keep(message, {version, context_.index});
-    remote = ~uint64_t{0};  // every worker keeps retained messages
-    if (durable && !view.topic.starts_with("$SYS/"))
-      out.quorum.workers |= uint64_t{1} << context_.mail.home_of(view.topic);
+    // A value on its way may reach a later subscription, for which no retained message would correct it.
+    if (view.payload.empty()) remote |= context_.mail.busy_workers();
+    const uint64_t writer = retained_.is_stored(view.topic) ? uint64_t{1} << kRetainedWriter : 0;
+    remote |= writer;
+    out.quorum.workers |= writer;
   }
   if (durable && view.qos > 0 && (durable->added() != added || acks_.any_arriving())) out.quorum.workers |= own;
   if (out.quorum.workers & own) acks_.request(context_.index, sequence_);
   for (uint32_t w = 0; remote != 0 && w < context_.mail.workers(); ++w)
     if (w != context_.index && (remote >> w & 1)) {
-      RoutedMessage* sent = send(w, message, version, out);
+      RoutedMessage* sent = send(w, message, version, out, (found.remote >> w & 1) != 0);
       if (sent) sent->completion = completion;
     }
   if (context_.hub_routes(view.topic)) [[unlikely]]
@@ -86,7 +87,8 @@ void Router::send_to_hub(session::Outgoing& message, ClusterPublish publish, Fan
 }
 
 /// Returns the message for the worker, valid until the next one is sent; null if it was dropped.
-RoutedMessage* Router::send(uint32_t worker, session::Outgoing& message, uint64_t retained_version, Fanout& fanout) {
+RoutedMessage* Router::send(uint32_t worker, session::Outgoing& message, uint64_t retained_version, Fanout& fanout,
+                            bool has_subscribers) {
   const session::MessageView& view = message.view();
   if (context_.mail.full(worker)) {
     if (view.qos == 0 && retained_version == 0) {
@@ -99,21 +101,20 @@ RoutedMessage* Router::send(uint32_t worker, session::Outgoing& message, uint64_
   out.sequence = sequence_;
   out.retained_version = retained_version;
   out.durable_ack = (fanout.quorum.workers >> worker & 1) != 0;
-  out.publisher = backpressure_.sent(view.topic.size() + view.properties.size() + view.payload.size());
+  if (has_subscribers)
+    out.publisher = backpressure_.sent(view.topic.size() + view.properties.size() + view.payload.size());
   return &out;
 }
 
 // --- the sessions of this worker
 
-/// Finds the sessions that a topic reaches, each of them once, and with `groups` also the shared groups.
+/// Finds the sessions that a topic reaches, each of them once, and with `groups` also shared groups and other workers.
 Router::Matches Router::match(ByteView topic, const Client* publisher, bool groups) {
   ++last_fanout_;
   groups_.clear();
   Matches out;
   const bool memory_only = context_.hub_routes(topic);
-  routes_.match(topic, [&](RouteReplica::Node& node) {
-    out.remote |= node.remote;
-    out.remote_durable |= node.remote_durable;
+  const WorkerFilters::Workers others = routes_.match(topic, groups, [&](RouteReplica::Node& node) {
     if (node.groups && groups && !memory_only)
       for (const auto& group : *node.groups) groups_.push_back(group.get());
     for (const RouteReplica::Subscriber& s : node.local) {
@@ -137,7 +138,8 @@ Router::Matches Router::match(ByteView topic, const Client* publisher, bool grou
       if (subscription.id) r.ids.push_back(subscription.id);
     }
   });
-  if (memory_only) out.remote_durable = 0;
+  out.remote = others.subscribed;
+  out.remote_durable = memory_only ? 0 : others.durable;
   return out;
 }
 
@@ -189,7 +191,7 @@ void Router::on(uint32_t from, RoutedMessage& m) {
   const Backpressure::Scope scope(backpressure_, {from, m.publisher});
   if (m.group) return receive_for_member(from, m);
   handled_[from] = m.sequence;
-  if (m.retained_version) retained_.keep(outgoing_, {m.retained_version, from});
+  if (m.retained_version) retained_.store(outgoing_.view().topic);
   if (m.durable_ack) acks_.request(from, m.sequence);
   if (m.completion && context_.hub_routes(outgoing_.view().topic)) return;  // the hub delivers the event
   const Matches found = match(outgoing_.view().topic, nullptr, false);
@@ -216,7 +218,7 @@ void Router::deliver_handover(Client& client, const std::vector<uint64_t>& seen)
 void Router::on(const HubMessage& m) {
   const uint32_t hub = context_.mail.workers();
   outgoing_.reset(m.message);
-  if (m.retained_version) retained_.keep(outgoing_, {m.retained_version, hub});
+  if (m.retained_version) retained_.store(m.message->topic);
   if (m.live) {
     const bool paced = !m.completion && m.message->qos > 0;
     deliver(outgoing_, match(m.message->topic, nullptr, false).receivers, hub, 0,

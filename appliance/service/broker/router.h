@@ -93,7 +93,8 @@ class Router {
   Matches match(ByteView topic, const Client* publisher, bool groups);
   void deliver(session::Outgoing& message, size_t receivers, uint32_t source, uint64_t sequence,
                const PublishCompletionPtr& completion);
-  RoutedMessage* send(uint32_t worker, session::Outgoing& message, uint64_t retained_version, Fanout& fanout);
+  RoutedMessage* send(uint32_t worker, session::Outgoing& message, uint64_t retained_version, Fanout& fanout,
+                      bool has_subscribers = true);
 
   void send_to_hub(session::Outgoing& message, ClusterPublish publish, Fanout& fanout);
   bool deliver_to_group(session::Outgoing& message, topics::SharedGroup& group, GroupDelivery& delivery,

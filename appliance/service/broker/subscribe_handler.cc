@@ -16,7 +16,7 @@ namespace {
 
 constexpr uint64_t kFilterCostMean = 4096;  // bytes for each subscription that a session may have
 
-/// Returns the memory that a subscription takes: the session, the journal and the index of each worker have the filter.
+/// Returns the memory that a subscription takes: the session, the journal and the indexes have the filter.
 uint64_t filter_cost(ByteView filter) {
   return 256 + 5 * filter.size();
 }
@@ -97,14 +97,16 @@ void SubscribeHandler::subscribe_all(PendingSubscribe& pending) {
       retained.push_back(std::move(row.filter));
   }
   for (const auto& [filter, place] : granted) store(client, *place);
-  port::Task acknowledge = [this, id = pending.connection, packet_id = pending.packet_id, reasons = std::move(reasons),
-                            retained = std::move(retained)]() mutable {
+  auto acknowledge = [this, id = pending.connection, packet_id = pending.packet_id,
+                      reasons = std::move(reasons)](RetainedOffers::Filters selected) mutable {
     ClientConnection* const subscriber = connections_.find(id);
     if (!subscriber || !subscriber->client) return;
     subscriber->channel().suback(packet_id, std::move(reasons));
-    offers_.add(*subscriber->client, std::move(retained));
+    offers_.add(*subscriber->client, std::move(selected));
   };
-  when_subscribed(client, std::move(acknowledge));
+  when_subscribed(client, [this, retained = std::move(retained), then = std::move(acknowledge)]() mutable {
+    offers_.select(std::move(retained), std::move(then));
+  });
 }
 
 /// Calls `then` when no message can miss the client's new subscriptions.
@@ -155,9 +157,9 @@ std::vector<std::string> SubscribeHandler::auto_subscribe(ClientConnection& conn
 
 void SubscribeHandler::offer_retained(uint64_t connection, std::vector<std::string> filters) {
   if (filters.empty()) return;
-  context_.mail.when_routes_known([this, connection, filters = std::move(filters)]() mutable {
+  offers_.select(std::move(filters), [this, connection](RetainedOffers::Filters selected) {
     ClientConnection* const subscriber = connections_.find(connection);
-    if (subscriber && subscriber->client) offers_.add(*subscriber->client, std::move(filters));
+    if (subscriber && subscriber->client) offers_.add(*subscriber->client, std::move(selected));
   });
 }
 

@@ -12,8 +12,8 @@ Worker::Worker(uint32_t index, const BrokerParts& broker, port::Loop& loop, port
       traces_(loop, connections_),
       pauses_(context_, connections_),
       backpressure_(context_, connections_),
-      routes_(context_),
-      retained_(context_),
+      routes_(context_, broker.indexes),
+      retained_(context_, broker.indexes),
       acks_(context_),
       events_(context_),
       router_(context_, routes_, retained_, acks_, events_, backpressure_),
@@ -35,6 +35,7 @@ Worker::Worker(uint32_t index, const BrokerParts& broker, port::Loop& loop, port
       listeners_(*this, network),
       overload_(context_, connections_),
       ticker_(loop.make_timer()) {
+  context_.counters_of_all = {&broker.indexes.retained_counters, &broker.indexes.sys_counters};
   if (broker.cluster) context_.hub = std::make_unique<HubLink>(context_.mail, *broker.cluster);
 }
 
@@ -49,7 +50,6 @@ void Worker::connect(const std::vector<std::unique_ptr<Worker>>& workers) {
     context_.counters_of_all.push_back(&w->context_.counters);
   }
   context_.mail.connect(std::move(mail));
-  retained_.set_budgets();
   acks_.set_workers(workers.size());
   router_.set_workers(workers.size());
 }
@@ -137,10 +137,8 @@ void Worker::on_message(uint32_t from, WorkerMessage& message) {
                  [&](PublishResultMoved& m) { results_.on(from, m); },
                  [&](PausePublisher& m) { backpressure_.on(from, m); },
                  [&](SubscriberLeftBehind& m) { backpressure_.on(from, m); },
-                 [&](SyncRequest& m) { context_.mail.on(from, m); },
-                 [&](SyncReply& m) { context_.mail.on(from, m); },
-                 [&](FilterAnnounced& m) { routes_.on(from, m); },
-                 [&](DurableFilterAnnounced& m) { routes_.on(from, m); },
+                 [](SyncRequest&) {},  // WorkerMail handles these two
+                 [](SyncReply&) {},
                  [&](MemberAnnounced& m) { routes_.on(from, m); },
                  [&](MemberLeft& m) { routes_.on(from, m); },
                  [&](ExclusiveRequest& m) { routes_.exclusive().on(from, m); },

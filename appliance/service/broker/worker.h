@@ -1,6 +1,5 @@
-// Worker: one thread of the broker, with its connections, the sessions on them, and copies of the routes and retained
-// messages of all workers. All of its objects live on its loop. Other workers reach them by messages only
-// (worker_messages.h).
+// Worker: one thread of the broker, with its connections and the sessions on them. All of its objects live on its
+// loop. Other workers reach them by messages only (worker_messages.h).
 //
 // The Worker constructs these objects and passes messages to them. Each object uses only those above it:
 //
@@ -40,6 +39,7 @@ struct BrokerParts {
   SessionQuota& quota;
   LoginGuard& logins;
   UserBudgets& budgets;
+  NodeIndexes& indexes;
   port::MessageTap* tap = nullptr;  // null: no message becomes an event
   Journal* journal = nullptr;       // null: sessions end with the process
   ClusterState* cluster = nullptr;  // null: the node is in no cluster

@@ -94,7 +94,7 @@ struct WorkerContext {
   std::unique_ptr<HubLink> hub;              // null: the node is in no cluster
   session::SessionContext sessions;
   session::Counters& counters = sessions.counters;
-  std::vector<const session::Counters*> counters_of_all;                    // by worker
+  std::vector<const session::Counters*> counters_of_all;                    // of the workers and NodeIndexes
   boost::unordered_flat_map<std::string, std::unique_ptr<Client>> clients;  // by key of the session
   std::set<const Client*, ClientOrder> sorted_clients;                      // the same, for lists in pages
   bool overloaded = false;                                                  // CONNECT is refused and QoS 0 is dropped

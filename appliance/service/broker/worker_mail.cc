@@ -56,6 +56,13 @@ bool WorkerMail::full(uint32_t worker) const {
   return all_[worker]->mailbox_.weight() + (batch ? batch->weight : 0) > bytes_max_;
 }
 
+uint64_t WorkerMail::busy_workers() const {
+  uint64_t out = 0;
+  for (uint32_t w = 0; w < workers_; ++w)
+    if (outboxes_[w] || all_[w]->mailbox_.weight() != 0) out |= uint64_t{1} << w;
+  return out;
+}
+
 // --- turns
 
 void WorkerMail::schedule_push() {
@@ -67,8 +74,10 @@ void WorkerMail::end_turn() {
   push_scheduled_ = false;
   if (!waiting_.empty()) {
     const uint64_t round = ++last_round_;
-    rounds_[round] = {workers_ - 1, announced_, std::exchange(waiting_, {})};
-    send_to_others(SyncRequest{round});
+    const uint32_t members = known_ == announced_ ? workers_ : mailboxes();
+    rounds_[round] = {members - 1, announced_, std::exchange(waiting_, {})};
+    for (uint32_t w = 0; w < members; ++w)
+      if (w != index_) send(w, SyncRequest{round});
   }
   if (only_routed_ && owner_.lingers()) return deliver_outboxes();
   push();
@@ -97,7 +106,12 @@ void WorkerMail::read() {
   for (const auto& batch : mailbox_.take()) {
     for (WorkerMessage& message : batch->messages) {
       if (auto* routed = std::get_if<RoutedMessage>(&message)) batch->bind(*routed);
-      owner_.on_message(batch->from, message);
+      if (const auto* request = std::get_if<SyncRequest>(&message))
+        on(batch->from, *request);
+      else if (const auto* reply = std::get_if<SyncReply>(&message))
+        on(*reply);
+      else
+        owner_.on_message(batch->from, message);
     }
     mailbox_.handled(batch->weight);
   }
@@ -119,22 +133,27 @@ void WorkerMail::when_handled(port::Task then) {
 
 void WorkerMail::when_routes_known(port::Task then) {
   if (known_ == announced_) return then();
-  when_handled(std::move(then));
+  // Joins the round that has the last announcement; in a later one, further calls could overtake this one.
+  for (auto& [number, round] : rounds_)
+    if (round.announced == announced_) return round.then.push_back(std::move(then));
+  waiting_.push_back(std::move(then));
+  schedule_push();
 }
 
 /// Pushes earlier messages first: the other worker's clients may rely on them as soon as it has the reply.
 void WorkerMail::on(uint32_t from, const SyncRequest& m) {
-  push();
+  if (index_ < workers_) push();  // for the hub, the order of its own messages is enough
   send(from, SyncReply{m.round});
 }
 
-void WorkerMail::on(uint32_t, const SyncReply& m) {
-  auto it = rounds_.find(m.round);
-  if (--it->second.missing > 0) return;
-  Round done = std::move(it->second);
-  rounds_.erase(it);
-  known_ = std::max(known_, done.announced);
-  for (auto& then : done.then) then();
+/// Ends the rounds in their order, although one without the hub can have its replies first.
+void WorkerMail::on(const SyncReply& m) {
+  --rounds_.at(m.round).missing;
+  while (!rounds_.empty() && rounds_.begin()->second.missing == 0) {
+    Round done = std::move(rounds_.extract(rounds_.begin()).mapped());
+    known_ = done.announced;
+    for (auto& then : done.then) then();
+  }
 }
 
 }  // namespace ph::broker

@@ -58,13 +58,15 @@ class WorkerMail {
   /// Sends an announcement that when_routes_known() waits for.
   template <class M>
   void announce(const M& message) {
-    ++announced_;
+    if (workers_ > 1) require_round();
     send_to_others(message);
   }
   /// Sends a PUBLISH. Returns the message to be completed, valid until the next call of this object.
   RoutedMessage& send_routed(uint32_t worker, session::Outgoing& message, bool shared);
   /// Returns whether the worker has more messages to handle than it should, those not pushed yet included.
   bool full(uint32_t worker) const;
+  /// Returns the mask of the workers that may not have handled all messages of this one.
+  uint64_t busy_workers() const;
   bool overloaded() const { return mailbox_.weight() > bytes_max_; }
 
   // --- barriers
@@ -72,8 +74,8 @@ class WorkerMail {
   void when_handled(port::Task then);
   /// The same, but only announcements count: runs `then` at once if the other workers have received all of them.
   void when_routes_known(port::Task then);
-  void on(uint32_t from, const SyncRequest& m);
-  void on(uint32_t from, const SyncReply& m);
+  /// Makes when_routes_known() wait until this worker has the messages that the others and the hub have routed so far.
+  void require_round() { announced_ += mailboxes() > 1; }
 
   // --- turns
   /// Pushes everything at the end of this turn.
@@ -94,6 +96,8 @@ class WorkerMail {
   void deliver_outboxes();
   void deliver(std::unique_ptr<Batch> batch);
   void read();
+  void on(uint32_t from, const SyncRequest& m);
+  void on(const SyncReply& m);
 
   const uint32_t index_;
   const size_t bytes_max_;

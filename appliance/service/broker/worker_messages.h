@@ -157,13 +157,8 @@ struct EvictSession {
 
 // --- subscriptions
 
-/// The sender has its first subscription to the filter, or has no more.
+/// To the hub: the sender has its first subscription of a memory session to the filter, or has no more.
 struct FilterAnnounced {
-  std::string filter;
-  bool present = false;
-};
-/// The same for subscriptions of durable sessions.
-struct DurableFilterAnnounced {
   std::string filter;
   bool present = false;
 };
@@ -221,10 +216,9 @@ using ToHub =
 using WorkerMessage =
     std::variant<RoutedMessage, ForwardDurable, PublishResultMoved, PausePublisher, SubscriberLeftBehind, SyncRequest,
                  SyncReply, ClaimSession, ClaimGranted, ClaimSettled, SessionEnded, RequestSession, SessionDenied,
-                 SessionAbsent, SessionComing, FetchSession, SessionMoved, EvictSession, FilterAnnounced,
-                 DurableFilterAnnounced, MemberAnnounced, MemberLeft, ExclusiveRequest, ExclusiveReply, ExclusiveHeld,
-                 ExclusiveReleased, ExclusiveRevoked, ConnectionEnded, ToHub, HubReply, HubMessage, DeliveryPtr,
-                 SessionLocked, ExportSession, ImportSession, DiscardJournal>;
+                 SessionAbsent, SessionComing, FetchSession, SessionMoved, EvictSession, MemberAnnounced, MemberLeft,
+                 ExclusiveRequest, ExclusiveReply, ExclusiveHeld, ExclusiveReleased, ExclusiveRevoked, ConnectionEnded,
+                 ToHub, HubReply, HubMessage, DeliveryPtr, SessionLocked, ExportSession, ImportSession, DiscardJournal>;
 
 /// Combines lambdas for std::visit().
 template <class... Handlers>

@@ -107,7 +107,7 @@ void Publisher::send_to_workers(broker::HubMessage m, const peer::EventName& eve
   }
   for (uint32_t worker = 0; worker < context_.mail.workers(); ++worker) {
     m.live = (live >> worker & 1) != 0;
-    if (!m.live && m.retained_version == 0) continue;
+    if (!m.live) continue;
     if (m.completion) m.completion->hold();
     context_.mail.send(worker, m, m.message->bytes());
   }
@@ -123,8 +123,9 @@ void Publisher::on(const broker::Redistribute& m) {
 }
 
 void Publisher::on(const session::MessagePtr& message, peer::Publish& record) {
-  const bool retains = record.retained_version != 0 && retained_.accept(message, record.retained_version);
-  send_to_workers({message, retains ? record.retained_version : 0, record.by_filter}, record.event);
+  if (record.retained_version != 0 && retained_.accept(message, record.retained_version))
+    retained_.send_to_workers(message, record.retained_version);
+  send_to_workers({message, 0, record.by_filter}, record.event);
   context_.counters.dropped_session_ended += record.by_filter && context_.shared.stand_in;
   if (record.recipients.empty()) return;
   Forwarder::Fanout fanout{{message, {}, record.event}, std::move(record.recipients)};

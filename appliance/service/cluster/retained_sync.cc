@@ -3,6 +3,7 @@
 #include <numeric>
 
 #include "codec/mqtt/text.h"
+#include "service/broker/node_indexes.h"
 
 namespace ph::cluster {
 namespace {
@@ -107,7 +108,10 @@ void RetainedSync::replace(std::string topic, std::optional<Entry> entry) {
 }
 
 void RetainedSync::send_to_workers(const session::MessagePtr& message, uint64_t version) {
-  context_.mail.send_to_others(broker::HubMessage{message, version});
+  session::Outgoing value;
+  value.reset(message);
+  context_.workers.indexes().retained.set(value, {version, context_.mail.workers()}, context_.loop.now());
+  context_.mail.send(broker::kRetainedWriter, broker::HubMessage{message, version}, message->bytes());
 }
 
 bool RetainedSync::has(const session::Message& message) const {

@@ -25,7 +25,7 @@ class RetainedSync {
   bool set(const session::MessagePtr& message, uint64_t version);
   /// Does the same for a value of another node, whose clock may be wrong.
   bool accept(const session::MessagePtr& message, uint64_t version);
-  /// Sets the value on all workers, without delivering it.
+  /// Sets the value in the index of the workers and lets them store it, without delivering it.
   void send_to_workers(const session::MessagePtr& message, uint64_t version);
   /// Returns whether the topic was set to the payload of the message since the message was received.
   bool has(const session::Message& message) const;
