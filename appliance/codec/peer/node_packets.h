@@ -53,6 +53,46 @@ struct MemoryAck {
   PH_FIELDS(position)
 };
 
-using NodePacket = std::variant<OpenLink, CloseLink, Call, CallAnswer, MemoryRecords, MemoryAck>;
+// --- with kFeaturePreload (service/cluster/docs/preload.md). An id is valid for one direction of one connection.
+
+/// The next bytes of a payload, on the message channel. Each is answered with PayloadAck.
+struct PayloadPiece {
+  uint64_t id = 0;
+  uint64_t size = 0;    // of the payload; 0: this is not its first piece
+  bool stored = false;  // the replicas of the receiver need the payload, too
+  std::string bytes;
+  PH_FIELDS(id, size, stored, bytes)
+};
+
+struct PayloadAck {
+  enum class Kind : uint8_t {
+    piece,
+    refused,  // as `piece`, but the receiver has no room for the payload
+    ready,    // follows the answer to the last piece
+  };
+  uint64_t id = 0;
+  Kind kind = Kind::piece;
+  PH_FIELDS(id, kind)
+};
+
+/// No later packet of this channel uses the payload. Is sent on both channels.
+struct PayloadEnd {
+  uint64_t id = 0;
+  PH_FIELDS(id)
+};
+
+/// Stands for another packet with its link numbers.
+struct Abridged {
+  struct Part {
+    std::string bytes;
+    uint64_t payload = 0;  // follows the bytes; 0: none
+    PH_FIELDS(bytes, payload)
+  };
+  std::vector<Part> parts;
+  PH_FIELDS(parts)
+};
+
+using NodePacket = std::variant<OpenLink, CloseLink, Call, CallAnswer, MemoryRecords, MemoryAck, PayloadPiece,
+                                PayloadAck, PayloadEnd, Abridged>;
 
 }  // namespace ph::peer

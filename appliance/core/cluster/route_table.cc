@@ -349,6 +349,22 @@ RouteTable::Matches RouteTable::match(const Search& search, Random& random) {
   return out;
 }
 
+RouteTable::Reach RouteTable::reach(ByteView topic) {
+  Reach out;
+  const auto add = [&](const Subscriber& s) {
+    out.nodes |= uint64_t{1} << s.row->node;
+    if (s.row->durable && s.options.qos > 0) out.durable |= uint64_t{1} << s.row->node;
+  };
+  index_.match(topic, [&](const Routes& routes) {
+    out.nodes |= routes.nodes;
+    if (!routes.sessions) return;
+    for (const Subscriber& s : routes.sessions->subscribers) add(s);
+    for (const auto& group : routes.sessions->groups)
+      for (const auto& [handle, member] : group->members) add(member);
+  });
+  return out;
+}
+
 RouteTable::Group* RouteTable::find_group(ByteView group) {
   const auto parts = mqtt::shared_filter(group);
   const Routes* const routes = parts ? index_.find(parts->filter) : nullptr;

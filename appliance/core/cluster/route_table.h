@@ -151,6 +151,13 @@ class RouteTable {
   std::optional<peer::Recipient> choose(ByteView group, const Search& search, Random& random);
   /// Returns the mask of this node's workers with memory sessions for the topic.
   uint64_t workers(ByteView topic);
+  /// Masks of nodes.
+  struct Reach {
+    uint64_t nodes = 0;
+    uint64_t durable = 0;
+  };
+  /// Returns the nodes that a message may go to. Unlike match(), it selects no member of a group.
+  Reach reach(ByteView topic);
   /// Calls `visit` for the filters of all nodes, without their groups, until it returns false.
   void for_each_filter(const std::function<bool(std::string)>& visit) const { index_.for_each_filter(visit); }
   /// Calls `visit` for the filters whose messages have to be stored for one node.

@@ -34,7 +34,7 @@ void Backpressure::begin(Client& subscriber) {
   subscriber.session->set_reserve(!subscriber.pressure->given_up);
   crowded_.insert(&subscriber);
   const uint64_t own = subscriber.connection->id();
-  if (holders_.erase(own) != 0) resume(own);
+  if (holders_.erase(own) != 0 || subscriber.connection->unseen.preloads) resume(own);
 }
 
 void Backpressure::moved(Client& subscriber) {
@@ -133,7 +133,9 @@ void Backpressure::resume(uint64_t connection) {
   // Not from here: a fan-out may be at work.
   context_.loop.post([this, connection] {
     ClientConnection* publisher = connections_.find(connection);
-    if (publisher && !publisher->unseen.waits && !holders_.contains(connection)) publisher->speed_up();
+    if (!publisher || publisher->unseen.waits || holders_.contains(connection)) return;
+    // The acknowledgements of a subscriber that is behind matter more than its preload.
+    if (!publisher->unseen.preloads || publisher->client->pressure) publisher->speed_up();
   });
 }
 

@@ -90,6 +90,8 @@ class Backpressure {
 
   void on(uint32_t, const PausePublisher& m) { hold(m.connection, m.subscriber, m.pause); }
   void on(uint32_t, const SubscriberLeftBehind& m) { remember(m.origin); }
+  /// Reads from the connection again in the next turn, unless a reason for its pause remains.
+  void resume(uint64_t connection);
 
  private:
   void begin(Client& subscriber);
@@ -102,7 +104,6 @@ class Backpressure {
   void hold(uint64_t connection, uint64_t subscriber, bool on);
   void ask(ClientConnection& publisher);
   void seen(uint64_t connection);
-  void resume(uint64_t connection);
 
   WorkerContext& context_;
   Connections& connections_;

@@ -173,6 +173,7 @@ void ClientConnection::on_end(const session::ChannelEnd& end) {
     log_debug(
         "client_disconnected",
         {{"client_id", client->session->client_id()}, {"address", peer().address}, {"reason", mqtt::name(end.reason)}});
+  worker_.publishing().end_preload(*this);
   worker_.sessions().on_disconnect(*this, end);
 }
 

@@ -24,9 +24,10 @@ struct ScramExchange;
 
 /// QoS 1 and 2 messages of a client that other workers have not handled yet (backpressure.h).
 struct Unseen {
-  uint32_t fresh = 0;  // sent after the last barrier (WorkerMail::when_handled()),
-  uint32_t asked = 0;  // and before it
-  bool waits = false;  // reading from the client is paused until the barrier is reached
+  uint32_t fresh = 0;     // sent after the last barrier (WorkerMail::when_handled()),
+  uint32_t asked = 0;     // and before it
+  bool waits = false;     // reading from the client is paused until the barrier is reached
+  bool preloads = false;  // or until other nodes have the payload of its large message (publish_handler.h)
 };
 
 class ClientConnection final : public port::ConnectionHandler, public session::ChannelHost {

@@ -15,6 +15,14 @@ namespace ph::broker {
 
 // --- messages
 
+/// To the hub: sends the payload to the nodes that will need it, before the message is routed. Is answered with
+/// HubReply.
+struct Preload {
+  static constexpr size_t kBytesMin = 256UL * 1024;  // 21 ms at 100 Mbit/s
+  session::MessagePtr message;
+  uint64_t request = 0;
+};
+
 /// To the hub: routes a message to durable sessions, shared groups and other nodes.
 struct ClusterPublish {
   session::MessagePtr message;

@@ -11,7 +11,7 @@ using mqtt::ReasonCode;
 
 PublishHandler::PublishHandler(WorkerContext& context, ClientAccess& access, RetainedMessages& retained, Router& router,
                                DurableAcks& acks, PublishResults& results, DelayedPublisher& delayed,
-                               ReadPauses& pauses)
+                               ReadPauses& pauses, Backpressure& backpressure)
     : context_(context),
       access_(access),
       retained_(retained),
@@ -19,11 +19,13 @@ PublishHandler::PublishHandler(WorkerContext& context, ClientAccess& access, Ret
       acks_(acks),
       results_(results),
       delayed_(delayed),
-      pauses_(pauses) {
+      pauses_(pauses),
+      backpressure_(backpressure) {
   outgoing_.set_numbers(context.durable.get());
 }
 
 std::optional<ReasonCode> PublishHandler::on_publish(ClientConnection& connection, const mqtt::Publish& publish) {
+  if (connection.unseen.preloads) end_preload(connection);  // keeps the order if the pause has ended early
   if (context_.overloaded && (publish.qos == 0 || context_.memory_full)) {
     (publish.qos == 0 ? context_.counters.dropped_overload : context_.counters.limit_memory).add();
     return publish.qos == 0 ? ReasonCode::success : ReasonCode::quota_exceeded;
@@ -43,34 +45,73 @@ std::optional<ReasonCode> PublishHandler::on_publish(ClientConnection& connectio
     if (const auto refused = check_access(connection, view)) return refused;
   if (const auto refused = check_limits(connection, view)) return refused;
   if (delay) return delayed_.put_off(connection, publish.packet_id, view, *delay);
+  outgoing_.reset(view);
+  if (view.payload.size() >= Preload::kBytesMin && begin_preload(connection, publish.packet_id)) return std::nullopt;
+  return accept(connection, publish.packet_id, view);
+}
+
+/// Publishes the message in outgoing_, which has passed all checks.
+std::optional<ReasonCode> PublishHandler::accept(ClientConnection& connection, uint16_t packet_id,
+                                                 const session::MessageView& view) {
   if (context_.tap && context_.tap->matches(view.topic)) {
-    tap(connection, publish.packet_id, view);
-    if (publish.qos > 0) return std::nullopt;
+    tap(connection, packet_id, view);
+    if (view.qos > 0) return std::nullopt;
     return ReasonCode::success;
   }
-  outgoing_.reset(view);
   if (stores_first(connection, view)) {
-    store_and_route(connection, publish.packet_id);
+    store_and_route(connection, packet_id);
     return std::nullopt;
   }
   Fanout fanout = router_.route(outgoing_, connection.client);
   if (fanout.slow_worker) pauses_.hold_back(connection);
   const size_t bytes = view.topic.size() + view.payload.size();
   const bool charged = (fanout.quorum.workers != 0 || fanout.hub_stores) && context_.durable->waits();
-  if (publish.qos == 0 || !waits_for_disk(connection, publish, fanout)) {
+  if (view.qos == 0 || !waits_for_disk(connection, packet_id, view.qos, fanout)) {
     if (charged) acks_.when_durable(fanout.quorum, [charge = pauses_.charge_journal(connection, bytes)] {});
     return answer_now(connection, fanout);
   }
   acks_.when_durable(fanout.quorum, [this, key = connection.client->session->key(),
                                      charge = charged ? pauses_.charge_journal(connection, bytes) : session::Charge(),
-                                     result = PublishResult{connection.client->uid, publish.packet_id, publish.qos,
-                                                            true}] { results_.finish(key, result); });
+                                     result = PublishResult{connection.client->uid, packet_id, view.qos, true}] {
+    results_.finish(key, result);
+  });
   return std::nullopt;
 }
 
 ReasonCode PublishHandler::answer_now(const ClientConnection& connection, const Fanout& fanout) const {
   const bool v5 = connection.version() == mqtt::Version::v5;
   return fanout.any_receiver || !v5 ? ReasonCode::success : ReasonCode::no_matching_subscribers;
+}
+
+// --- large messages in a cluster
+
+/// Returns false if the message in outgoing_ continues at once.
+bool PublishHandler::begin_preload(ClientConnection& connection, uint16_t packet_id) {
+  const session::MessageView& view = outgoing_.view();
+  if (!context_.hub_routes(view.topic) || connection.client->pressure) return false;
+  HubLink& hub = *context_.hub;
+  if (hub.full() || (!view.retain && view.qos < 2 && !hub.state.filters.find(view.topic).any)) return false;
+  const Preload preload{outgoing_.share(), hub.request()};
+  preloading_[connection.id()] = {&connection, preload, packet_id};
+  connection.unseen.preloads = true;
+  connection.channel().slow_down();
+  hub.send(preload, preload.message->bytes());
+  hub.after(preload.request, [this, id = connection.id(), request = preload.request] {
+    const auto it = preloading_.find(id);
+    if (it != preloading_.end() && it->second.preload.request == request) end_preload(*it->second.connection);
+  });
+  return true;
+}
+
+void PublishHandler::end_preload(ClientConnection& connection) {
+  if (!std::exchange(connection.unseen.preloads, false)) return;
+  const Preloading ended = std::move(preloading_.extract(connection.id()).mapped());
+  const session::MessageView view = ended.preload.message->view();
+  outgoing_.reset(view, ended.preload.message->payload);  // takes a new number, in the order of routing
+  const PublishResult result{connection.client->uid, ended.packet_id, view.qos, true};
+  if (accept(connection, ended.packet_id, view) && view.qos > 0)
+    context_.loop.post([this, key = connection.client->session->key(), result] { results_.finish(key, result); });
+  backpressure_.resume(connection.id());
 }
 
 // --- checks
@@ -145,7 +186,6 @@ bool PublishHandler::lacks_disk(const session::MessageView& view, const Client* 
 // --- the event plane
 
 void PublishHandler::tap(ClientConnection& connection, uint16_t packet_id, const session::MessageView& view) {
-  outgoing_.reset(view);
   const bool stored = view.qos == 2 && connection.client->durable;
   const session::MessagePtr message = stored ? storable() : outgoing_.share();
   if (view.qos == 0) {
@@ -275,11 +315,11 @@ void PublishHandler::store_and_route(ClientConnection& connection, uint16_t pack
 
 /// Returns whether the answer has to wait until the message is on disk. For a QoS 2 message of a durable session its
 /// packet id has to be there, too.
-bool PublishHandler::waits_for_disk(ClientConnection& connection, const mqtt::Publish& publish, Fanout& fanout) {
+bool PublishHandler::waits_for_disk(ClientConnection& connection, uint16_t packet_id, uint8_t qos, Fanout& fanout) {
   if (!context_.durable) return false;
   const session::Session& publisher = *connection.client->session;
-  if (publish.qos == 2 && publisher.durable()) {
-    context_.durable->inbound(publisher.uid(), publish.packet_id, true);
+  if (qos == 2 && publisher.durable()) {
+    context_.durable->inbound(publisher.uid(), packet_id, true);
     fanout.quorum.workers |= uint64_t{1} << context_.index;
     acks_.request(context_.index, fanout.quorum.sequence);
   }

@@ -9,9 +9,13 @@
 // A QoS 2 message of a durable session and its packet id are one batch of the journal if all receivers are on this
 // worker. Otherwise the message is stored with its packet id first and routed afterwards; after a crash in between it
 // is routed again to the sessions that do not have it (docs/durability.md).
+//
+// In a cluster, a large message and its publisher wait after the limits until the other nodes have the payload
+// (service/cluster/docs/preload.md).
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 
@@ -26,10 +30,14 @@ namespace ph::broker {
 class PublishHandler {
  public:
   PublishHandler(WorkerContext& context, ClientAccess& access, RetainedMessages& retained, Router& router,
-                 DurableAcks& acks, PublishResults& results, DelayedPublisher& delayed, ReadPauses& pauses);
+                 DurableAcks& acks, PublishResults& results, DelayedPublisher& delayed, ReadPauses& pauses,
+                 Backpressure& backpressure);
 
   /// Returns the answer; nullopt: PublishResults sends it later.
   std::optional<mqtt::ReasonCode> on_publish(ClientConnection& connection, const mqtt::Publish& publish);
+  /// Continues with the message that waits for its preload, if there is one. Call before the connection loses its
+  /// session.
+  void end_preload(ClientConnection& connection);
   /// Publishes a message of an operator. `done` runs when it is on disk, if a durable session or a route gets it, with
   /// whether anything gets it. Errors: broker.busy, and those of the tap; the message was then not published.
   void publish(std::shared_ptr<session::Message> message, std::function<void(Result<bool>)> done);
@@ -39,6 +47,15 @@ class PublishHandler {
   void await_far(const std::string& key, const PublishResult& result, std::string waits_for);
 
  private:
+  struct Preloading {
+    ClientConnection* connection = nullptr;
+    Preload preload;
+    uint16_t packet_id = 0;
+  };
+
+  bool begin_preload(ClientConnection& connection, uint16_t packet_id);
+  std::optional<mqtt::ReasonCode> accept(ClientConnection& connection, uint16_t packet_id,
+                                         const session::MessageView& view);
   std::optional<mqtt::ReasonCode> rename(ClientConnection& connection, session::MessageView& view,
                                          std::optional<uint32_t>& delay);
   std::optional<mqtt::ReasonCode> check_access(ClientConnection& connection, const session::MessageView& view);
@@ -52,7 +69,7 @@ class PublishHandler {
   session::MessagePtr storable();
   void store_and_route(ClientConnection& connection, uint16_t packet_id);
   void route_and_finish(const std::string& key, const session::MessagePtr& message, const PublishResult& result);
-  bool waits_for_disk(ClientConnection& connection, const mqtt::Publish& publish, Fanout& fanout);
+  bool waits_for_disk(ClientConnection& connection, uint16_t packet_id, uint8_t qos, Fanout& fanout);
 
   WorkerContext& context_;
   ClientAccess& access_;
@@ -62,6 +79,8 @@ class PublishHandler {
   PublishResults& results_;
   DelayedPublisher& delayed_;
   ReadPauses& pauses_;
+  Backpressure& backpressure_;
+  std::map<uint64_t, Preloading> preloading_;  // by connection
   session::Outgoing outgoing_;
   std::string properties_;  // buffers of the message that is being handled
   std::string topic_;

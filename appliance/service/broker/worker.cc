@@ -21,7 +21,7 @@ Worker::Worker(uint32_t index, const BrokerParts& broker, port::Loop& loop, port
       access_(context_, network, connections_, authenticator_),
       results_(context_),
       delayed_(context_, access_, retained_, router_, acks_, results_, pauses_),
-      publishing_(context_, access_, retained_, router_, acks_, results_, delayed_, pauses_),
+      publishing_(context_, access_, retained_, router_, acks_, results_, delayed_, pauses_, backpressure_),
       offers_(context_, retained_),
       subscriptions_(context_, connections_, access_, routes_, offers_),
       wills_(context_, access_, retained_, publishing_),

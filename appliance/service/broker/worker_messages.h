@@ -209,9 +209,9 @@ struct ConnectionEnded {
   std::string address;  // network of the client
 };
 
-using ToHub =
-    std::variant<ClusterPublish, Redistribute, ClusterSync, DeliveryPtr, FilterAnnounced, SessionReported, SessionGone,
-                 SubscriptionReported, LockSession, CancelLock, UnlockSession, SessionExported, DiscardDone>;
+using ToHub = std::variant<Preload, ClusterPublish, Redistribute, ClusterSync, DeliveryPtr, FilterAnnounced,
+                           SessionReported, SessionGone, SubscriptionReported, LockSession, CancelLock, UnlockSession,
+                           SessionExported, DiscardDone>;
 
 using WorkerMessage =
     std::variant<RoutedMessage, ForwardDurable, PublishResultMoved, PausePublisher, SubscriberLeftBehind, SyncRequest,

@@ -76,6 +76,9 @@ class HubImpl final : public Hub {
   }
 
   void set_shards(std::vector<ShardPlace> listed) override;
+  void set_replicas(std::vector<std::string> nodes) override {
+    loop_.post([this, posted = std::move(nodes)] { hosts_.set_replicas(posted); });
+  }
   void confirm(std::string shard, Instant until) override;
   void discard(port::Task quiet, port::Task done) override;
   void rename(std::string shard) override;
@@ -196,6 +199,8 @@ void HubImpl::tick() {
   for (const auto& [name, stand_in] : stand_ins_) stand_in->add_drops(own_.context().counters);
   Status out{.peers = hosts_.status()};
   own_.describe(out);
+  out.counters.preloads_completed = hosts_.preloads().completed();
+  out.counters.preloads_failed = hosts_.preloads().failed();
   const std::lock_guard lock(status_mutex_);
   std::swap(status_, out);
 }

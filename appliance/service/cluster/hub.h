@@ -49,6 +49,8 @@ class Hub {
   // --- for service/replica
   /// Sets the shards that the tables list. Each other member has one shard with its own name.
   virtual void set_shards(std::vector<ShardPlace> listed) = 0;
+  /// Sets the nodes that get the journal of the node's own shard, and therefore its large payloads.
+  virtual void set_replicas(std::vector<std::string> nodes) = 0;
   /// Lets a shard of this node open its links, and serve its durable sessions until this time.
   virtual void confirm(std::string shard, Instant until) = 0;
   /// Drops all durable state of the node's own shard. From `quiet` on, no client waits for an earlier batch of the

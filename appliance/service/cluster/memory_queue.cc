@@ -6,6 +6,10 @@
 
 namespace ph::cluster {
 
+size_t MemoryQueue::Entry::qos0_weight() const {
+  return std::min(weight(), PeerQueue::kResidentBytes / 4);
+}
+
 /// Applies the changes of the node's connection and state since the last call.
 void MemoryQueue::follow_host() {
   if (host_ == nullptr || host_->name != node_) host_ = shared_.hosts.find_host(node_);
@@ -26,6 +30,7 @@ void MemoryQueue::drop(bool also_sent) {
   for (; !entries_.empty() && (also_sent || !entries_.back().sent); entries_.pop_back()) {
     counters_.dropped_unreachable += entries_.back().copies;
     bytes_ -= entries_.back().weight();
+    qos0_bytes_ -= entries_.back().qos0_weight();
   }
 }
 
@@ -51,7 +56,7 @@ void MemoryQueue::pump() {
 bool MemoryQueue::admit(uint8_t qos, uint32_t copies) {
   if (host_ == nullptr || host_->connection != connection_) follow_host();
   const bool down = host_ == nullptr || host_->state == PeerState::down || !usable();
-  if (!down && bytes_ <= (qos == 0 ? PeerQueue::kResidentBytes : PeerQueue::kMemoryMax)) return true;
+  if (!down && bytes_ <= PeerQueue::kMemoryMax && (qos > 0 || qos0_bytes_ <= PeerQueue::kResidentBytes)) return true;
   (down ? counters_.dropped_unreachable : counters_.dropped_queue_full) += copies;
   return false;
 }
@@ -60,6 +65,7 @@ void MemoryQueue::push(const peer::Publish& record, uint32_t copies, const broke
   const uint64_t position = ++shared_.last_position;
   entries_.push_back({position, pack(record), copies});
   bytes_ += entries_.back().weight();
+  qos0_bytes_ += entries_.back().qos0_weight();
   shared_.schedule();
   if (!ack || !up()) return;
   ack->hold();
@@ -85,6 +91,7 @@ void MemoryQueue::on(const peer::MemoryAck& ack) {
        entries_.pop_front()) {
     const size_t weight = entries_.front().weight();
     bytes_ -= weight;
+    qos0_bytes_ -= entries_.front().qos0_weight();
     ++counters_.sent;
     if (window_ == 0) continue;
     --window_;
@@ -97,10 +104,13 @@ void MemoryQueue::on(const peer::MemoryAck& ack) {
 
 // --- from the node
 
-void MemoryQueue::on(const peer::MemoryRecords& records) {
+void MemoryQueue::on(peer::MemoryRecords records) {
   follow_host();
   if (waiting_.size() > PeerQueue::kWindowBytes) return shared_.hosts.reset(*host_, "records exceed the window");
-  waiting_.append(records.bytes);
+  if (waiting_.empty())
+    waiting_ = std::move(records.bytes);
+  else
+    waiting_.append(records.bytes);
   accept_waiting();
   shared_.schedule();
 }

@@ -46,7 +46,7 @@ class MemoryQueue {
   /// PeerQueue::kAckTimeout and while the node is up.
   void push(const peer::Publish& record, uint32_t copies, const broker::PublishCompletionPtr& ack);
 
-  void on(const peer::MemoryRecords& records);
+  void on(peer::MemoryRecords records);
   void on(const peer::MemoryAck& ack);
   /// Sends, accepts and acknowledges records. Call at the end of each turn, and regularly.
   void pump();
@@ -58,6 +58,8 @@ class MemoryQueue {
     uint32_t copies = 0;
     bool sent = false;  // on any connection
     size_t weight() const { return sizeof(Entry) + bytes.size(); }
+    /// One large record must not make the queue drop the messages of other clients.
+    size_t qos0_weight() const;
   };
   struct Waiter {
     uint64_t position = 0;
@@ -82,6 +84,7 @@ class MemoryQueue {
   size_t window_ = 0;  // number of first entries that were sent on this connection
   size_t window_bytes_ = 0;
   size_t bytes_ = 0;
+  size_t qos0_bytes_ = 0;  // sum of qos0_weight()
   std::deque<Waiter> waiters_;
 
   std::string waiting_;    // received records that were not accepted yet

@@ -21,7 +21,10 @@ Multiplexer::Multiplexer(Options options, port::Loop& loop, port::Network& netwo
       calls_(options_.node_name, options_.peer_timeout, event_loop,
              [this](const std::string& node, peer::NodePacket packet) {
                loop_.post([this, node, posted = std::move(packet)] { send_call(node, posted); });
-             }) {
+             }),
+      preloads_(loop, [this](uint32_t node, Channel channel, const peer::NodePacket& packet) {
+        send(hosts_[node], channel, pack(packet), 0, 0);
+      }) {
   hosts_.push_back({options_.node_name, 0, PeerState::up, true, {.features = peer::kFeatureShards}});
   for (const PeerOptions& member : options_.peers)
     hosts_.push_back({member.name, static_cast<uint32_t>(hosts_.size())});
@@ -68,6 +71,13 @@ void Multiplexer::set_member(uint32_t node, const PeerOptions& member) {
   hosts_[node] = {member.name, node};
 }
 
+void Multiplexer::set_replicas(const std::vector<std::string>& nodes) {
+  uint64_t mask = 0;
+  for (const std::string& name : nodes)
+    if (const Host* const host = find_host(name)) mask |= uint64_t{1} << host->node;
+  preloads_.set_replicas(mask);
+}
+
 const Hosts::Host* Multiplexer::find_host(ByteView name) const {
   const auto it = std::ranges::find(hosts_, name, &Host::name);
   return it == hosts_.end() || name.empty() ? nullptr : &*it;
@@ -90,6 +100,11 @@ std::vector<PeerStatus> Multiplexer::status() const {
 
 void Multiplexer::send(const Host& to, Channel channel, std::string packet, uint32_t number, uint32_t remote_number) {
   if (!to.connected) return;
+  if (auto abridged = packet.size() < broker::Preload::kBytesMin ? std::nullopt : preloads_.abridge(to.node, packet)) {
+    put_fixed(abridged->parts.back().bytes, std::exchange(number, 0));
+    put_fixed(abridged->parts.back().bytes, std::exchange(remote_number, 0));
+    packet = pack(peer::NodePacket(std::move(*abridged)));
+  }
   if (to.multiplexes()) {
     put_fixed(packet, number);
     put_fixed(packet, remote_number);
@@ -117,7 +132,10 @@ void Multiplexer::reset(const Host& host, std::string reason) {
 }
 
 void Multiplexer::on_packet(uint32_t node, Channel channel, ByteView packet) {
-  const Host& from = hosts_[node];
+  dispatch(hosts_[node], channel, packet, false);
+}
+
+void Multiplexer::dispatch(const Host& from, Channel channel, ByteView packet, bool expanded) {
   if (!from.connected) return;
   if (!from.multiplexes()) return shards_.front()->on_packet(from, channel, packet, 0, 0);
   if (packet.size() < peer::kLinkNumbersSize) return reset(from, "invalid packet");
@@ -134,13 +152,23 @@ void Multiplexer::on_packet(uint32_t node, Channel channel, ByteView packet) {
   const auto to_calls = [&](auto& p) {
     event_loop_.post([this, name = from.name, posted = std::move(p)]() mutable { calls_.on(name, std::move(posted)); });
   };
-  std::visit(broker::Overloaded{[&](peer::Call& p) { to_calls(p); }, [&](peer::CallAnswer& p) { to_calls(p); },
-                                [&](peer::MemoryRecords& p) { memory_->of(from.name)->on(p); },
-                                [&](peer::MemoryAck& p) { memory_->of(from.name)->on(p); },
-                                [&](auto& p) {
-                                  for (ShardLinks* links : shards_) links->on(from, p);
-                                }},
-             *decoded);
+  const auto to_preloads = [&](const auto& p) {
+    if (!preloads_.on(from.node, p)) reset(from, "invalid preload");
+  };
+  std::visit(
+      broker::Overloaded{
+          [&](peer::Call& p) { to_calls(p); }, [&](peer::CallAnswer& p) { to_calls(p); },
+          [&](peer::MemoryRecords& p) { memory_->of(from.name)->on(std::move(p)); },
+          [&](peer::MemoryAck& p) { memory_->of(from.name)->on(p); }, [&](peer::PayloadPiece& p) { to_preloads(p); },
+          [&](peer::PayloadAck& p) { to_preloads(p); }, [&](peer::PayloadEnd& p) { to_preloads(p); },
+          [&](peer::Abridged& p) {
+            const auto whole = expanded ? std::nullopt : preloads_.expand(from.node, p);
+            whole ? dispatch(from, channel, *whole, true) : reset(from, "invalid reference to a payload");
+          },
+          [&](auto& p) {
+            for (ShardLinks* links : shards_) links->on(from, p);
+          }},
+      *decoded);
 }
 
 // --- states
@@ -149,11 +177,13 @@ void Multiplexer::on_connected(uint32_t node, const PeerIdentity& identity) {
   hosts_[node].connected = true;
   hosts_[node].identity = identity;
   hosts_[node].connection = ++last_connection_;
+  if (identity.features & peer::kFeaturePreload) preloads_.on_connected(node);
   on_state(node, PeerState::up);
 }
 
 void Multiplexer::on_disconnected(uint32_t node) {
   hosts_[node].connected = false;
+  preloads_.on_disconnected(node);
   update_links();
   report(node);
   event_loop_.post([this, name = hosts_[node].name] { calls_.on_disconnected(name); });
@@ -186,6 +216,7 @@ void Multiplexer::report(uint32_t node) {
 void Multiplexer::tick() {
   ticker_->start(kReportInterval, [this] { tick(); });
   for (uint32_t node = 1; node < hosts_.size(); ++node) report(node);
+  preloads_.tick();
 }
 
 }  // namespace ph::cluster

@@ -21,6 +21,9 @@ class Multiplexer final : public Hosts, Transport::Handler {
   /// Closes the links and forgets them.
   void remove(ShardLinks& links);
   void set_members(const std::vector<PeerOptions>& members);
+  /// See Hub::set_replicas().
+  void set_replicas(const std::vector<std::string>& nodes);
+  Preloads& preloads() override { return preloads_; }
 
   /// Peers without a name are unused numbers.
   const Options& options() const { return options_; }
@@ -44,6 +47,7 @@ class Multiplexer final : public Hosts, Transport::Handler {
   void on_state(uint32_t node, PeerState state) override;
   void on_packet(uint32_t node, Channel channel, ByteView packet) override;
 
+  void dispatch(const Host& from, Channel channel, ByteView packet, bool expanded);
   void set_member(uint32_t node, const PeerOptions& member);
   void send_call(const std::string& node, const peer::NodePacket& packet);
   void update_links();
@@ -55,6 +59,7 @@ class Multiplexer final : public Hosts, Transport::Handler {
   port::Network& network_;
   port::Loop& event_loop_;
   PeerCalls calls_;
+  Preloads preloads_;
   std::deque<Host> hosts_;  // by node number
   std::vector<ShardLinks*> shards_;
   MemoryQueues* memory_ = nullptr;

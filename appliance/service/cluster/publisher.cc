@@ -91,6 +91,16 @@ void Publisher::route(uint32_t worker, const broker::ClusterPublish& m, broker::
                 });
 }
 
+void Publisher::on(uint32_t worker, const broker::Preload& m) {
+  const session::Message& message = *m.message;
+  const RouteTable::Reach reach = context_.table.reach(message.topic);
+  PreloadTargets to{message.retain ? ~uint64_t{0} : reach.nodes, message.qos == 1 ? reach.durable : 0};
+  if (message.qos == 2) to.storing = to.nodes | uint64_t{1} << kSelf;
+  context_.links.preload(message.payload, to, [this, worker, request = m.request] {
+    context_.mail.send(worker, broker::HubReply{request});
+  });
+}
+
 /// The content is part of the name, so two different messages never count as one.
 peer::EventName Publisher::name_of(const session::Message& message) {
   if (message.origin.identity == 0) return {};

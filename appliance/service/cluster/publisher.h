@@ -13,6 +13,7 @@ class Publisher {
       : context_(context), forwarder_(forwarder), retained_(retained) {}
 
   void on(uint32_t worker, const broker::ClusterPublish& m);
+  void on(uint32_t worker, const broker::Preload& m);
   void on(const broker::Redistribute& m);
   /// Routes a stored message at the start of the shard, which does not have the filters of memory sessions yet.
   void redo(const session::MessagePtr& message, uint64_t publisher);

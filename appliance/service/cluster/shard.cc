@@ -129,6 +129,7 @@ void Shard::on_message(uint32_t from, broker::WorkerMessage& message) {
   context_.mail.schedule_push();
   std::visit(
       Overloaded{
+          [&](Preload& m) { publisher_.on(from, m); },
           [&](ClusterPublish& m) {
             if (m.message->qos == 2) rows_.note_qos2(m.publisher);
             publisher_.on(from, m);

@@ -14,6 +14,17 @@ void ShardLinks::send(uint32_t node, Channel channel, std::string packet) {
   if (link.open) hosts_.send(*link.host, channel, std::move(packet), link.number, link.remote_number);
 }
 
+void ShardLinks::preload(Slice payload, PreloadTargets shards, port::Task done) {
+  PreloadTargets to{.storing = shards.storing != 0};  // a message for another node's disk can enter the spool here
+  for (uint32_t node = 1; node < links_.size(); ++node) {
+    const Hosts::Host* const host = hosts_.find_host(links_[node].place.host);
+    if (!host || !host->up()) continue;
+    to.nodes |= (shards.nodes >> node & 1) << host->node;
+    to.storing |= (shards.storing >> node & 1) << host->node;
+  }
+  hosts_.preloads().add(std::move(payload), to, std::move(done));
+}
+
 void ShardLinks::reset(uint32_t node, std::string reason) {
   if (links_[node].open) hosts_.reset(*links_[node].host, std::move(reason));
 }

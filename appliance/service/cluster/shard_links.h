@@ -8,6 +8,7 @@
 #include <deque>
 
 #include "codec/peer/node_packets.h"
+#include "service/cluster/preloads.h"
 #include "service/cluster/transport.h"
 
 namespace ph::cluster {
@@ -33,6 +34,7 @@ class Hosts {
   virtual const Host* find_host(ByteView name) const = 0;
   virtual void send(const Host& to, Channel channel, std::string packet, uint32_t number, uint32_t remote_number) = 0;
   virtual void reset(const Host& host, std::string reason) = 0;
+  virtual Preloads& preloads() = 0;
   virtual uint32_t next_link_number() = 0;
   virtual Duration peer_timeout() const = 0;
   /// Returns the wall clock of a connected host minus that of this node; 0 if they differ by less than a second.
@@ -47,6 +49,8 @@ class ShardLinks {
   // --- as in Transport. These functions never call the handler; all others may.
   void send(uint32_t node, Channel channel, std::string packet);
   void reset(uint32_t node, std::string reason);
+  /// As Preloads::add(), with the node numbers of the shard.
+  void preload(Slice payload, PreloadTargets shards, port::Task done);
   Duration time_in_state(uint32_t node) const { return loop_.now() - links_[node].since; }
   /// Returns whether the node that runs the shard is down, or none does. Works also while the links are disabled.
   bool host_down(uint32_t node) const;

@@ -48,6 +48,8 @@ struct HubCounters {
   uint64_t fence_timeouts = 0;
   uint64_t dropped_session_ended = 0;
   uint64_t duplicate_events = 0;
+  uint64_t preloads_completed = 0;
+  uint64_t preloads_failed = 0;
   uint64_t retained_repaired = 0;
   uint64_t retained_rejected = 0;
   uint64_t orphaned_records = 0;
@@ -57,6 +59,8 @@ struct HubCounters {
 
   using Self = HubCounters;
   static constexpr MetricFamily kMoved{"cluster_sessions_moved_total", "Session moves between nodes.", "direction"};
+  static constexpr MetricFamily kPreloads{"cluster_preloads_total",
+                                          "Large payloads sent to a peer before their message.", "result"};
   static constexpr MetricFamily kStandInDropped{"cluster_stand_in_dropped_total",
                                                 "Messages that the sessions of failed nodes have dropped on this node.",
                                                 "reason"};
@@ -73,6 +77,8 @@ struct HubCounters {
       PH_METRIC(fence_timeouts, {"cluster_fence_timeouts_total", "Session moves that may have reordered messages."}),
       PH_METRIC(dropped_session_ended, {"cluster_dropped_total", "Messages that arrived after their session's end."}),
       PH_METRIC(duplicate_events, {"cluster_duplicate_events_total", "Events that another node had published."}),
+      PH_METRIC(preloads_completed, kPreloads, "completed"),
+      PH_METRIC(preloads_failed, kPreloads, "failed"),
       PH_METRIC(retained_repaired, {"cluster_retained_repaired_total", "Retained messages corrected by digests."}),
       PH_METRIC(retained_rejected,
                 {"cluster_retained_rejected_total", "Retained messages from the future, or without room."}),

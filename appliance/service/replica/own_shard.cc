@@ -75,7 +75,9 @@ void OwnShard::run(cluster::Hub& hub, const Listed* row) {
     until = Instant::max();
   }
   if (!until && context_.replicas_required()) log_.require(std::nullopt);
-  if (until && std::exchange(confirmed_, until) != until) hub.confirm(name(), *until);
+  if (!until || std::exchange(confirmed_, until) == until) return;
+  hub.confirm(name(), *until);
+  hub.set_replicas(row ? row->in_sync : Names{});
 }
 
 void OwnShard::replace(cluster::Hub& hub, uint64_t epoch, bool discards) {
