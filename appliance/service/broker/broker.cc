@@ -179,8 +179,20 @@ bool Broker::drained() const {
          (!journal_ || journal_->idle());
 }
 
+/// A worker takes the newest policy and skips the others. Each review visits all its clients, so a ban would otherwise
+/// wait for one review for each part of a large import.
 void Broker::set_policy(const security::PolicyPtr& policy) {
-  for (auto& w : workers_) w->context().loop.post([worker = w.get(), policy] { worker->policy().set_policy(policy); });
+  {
+    const std::lock_guard lock(policy_mutex_);
+    policy_ = policy;
+  }
+  for (auto& w : workers_)
+    w->context().loop.post([this, worker = w.get()] {
+      std::unique_lock lock(policy_mutex_);
+      const security::PolicyPtr newest = policy_;
+      lock.unlock();
+      if (newest != worker->access().policy()) worker->policy().set_policy(newest);
+    });
 }
 
 void Broker::filters(size_t max, std::function<void(std::vector<std::string> filters, bool rest)> got) {

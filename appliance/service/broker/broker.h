@@ -7,6 +7,7 @@
 
 #include <atomic>
 #include <memory>
+#include <mutex>
 #include <optional>
 #include <string>
 #include <unordered_map>
@@ -135,6 +136,8 @@ class Broker final : public port::MessageSink {
   BrokerPacketTracer tracer_;
   MessageQuery messages_;
   Journal* journal_;
+  std::mutex policy_mutex_;
+  security::PolicyPtr policy_;  // of the last set_policy()
   bool recovered_ = false;
   /// Found at start: a QoS 2 or delayed message that a crash kept from some of its receivers.
   struct CutShort {

@@ -225,6 +225,16 @@ TEST_F(Door, another_policy_holds_at_once_for_those_who_are_in) {
   EXPECT_TRUE(last->closed());
 }
 
+TEST_F(Door, a_worker_that_is_behind_takes_the_newest_policy_first) {
+  open(1);
+  in("v=5 id=a username=u password=right");
+  for (int i = 0; i < 100; ++i) rig->broker->set_policy(std::make_shared<security::Policy>(data));
+  data.users.erase("u");
+  rig->broker->set_policy(std::make_shared<security::Policy>(data));
+  rig->loops.front()->run_one();
+  EXPECT_EQ(stats().clients, 0U);
+}
+
 TEST_F(Door, a_session_is_continued_by_nobody_else) {
   data.rules = {rule(Permission::allow, security::Action::subscribe, {"for/%u"}),
                 rule(Permission::deny, security::Action::subscribe, {"for/+"})};
