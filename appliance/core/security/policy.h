@@ -79,6 +79,11 @@ class Policy {
 
   // --- changes of a copy. Null removes the entry.
   void set_user(const std::string& name, const User* user);
+  /// Replaces all users, in constant time.
+  void set_users_of(const Policy& other) {
+    users_ = other.users_;
+    costs_ = other.costs_;
+  }
   /// `place`: the rule follows all with a lower one. The rules of PolicyData have the places from 0 on.
   void set_rule(uint64_t place, const Rule* rule);
   void set_ban(BanBy by, const std::string& who, const Ban* ban) { bans_.set(by, who, ban); }

@@ -1,6 +1,7 @@
 #include "store/access/access_store.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "base/log.h"
 #include "core/security/records.h"
@@ -70,7 +71,9 @@ bool AccessStore::read(const std::string& key) {
 }
 
 void AccessStore::configure(security::PolicyData configured) {
-  configured_ = std::move(configured);
+  const security::PolicyData before = std::exchange(configured_, std::move(configured));
+  for (const security::Users* users : {&before.users, &std::as_const(configured_.users)})
+    for (const auto& [name, user] : *users) apply(security::user_key(name));
   rebuild();
 }
 
@@ -93,8 +96,11 @@ void AccessStore::apply(const std::string& key) {
 }
 
 void AccessStore::rebuild() {
-  policy_.emplace(configured_);
-  for (const auto& [name, user] : users_) policy_->set_user(name, &user);
+  // Adding 100,000 users again would block the loop at each change of the configuration.
+  if (const auto before = std::exchange(policy_, security::Policy(configured_)))
+    policy_->set_users_of(*before);
+  else
+    for (const auto& [name, user] : users_) policy_->set_user(name, &user);
   for (const auto& [id, rule] : rules_) policy_->set_rule(configured_.rules.size() + id, &rule);
   for (const auto& [key, ban] : bans_) policy_->set_ban(key.first, key.second, &ban);
   changed_(std::make_shared<security::Policy>(*policy_));

@@ -86,6 +86,20 @@ TEST_F(AccessStoreTest, users_are_added_changed_and_removed) {
   EXPECT_TRUE(policy_->user("i") && policy_->user("j"));
 }
 
+TEST_F(AccessStoreTest, a_new_configuration_replaces_its_users_and_shares_the_others) {
+  configured_.users = {{"gone", user("1")}, {"changed", user("2")}, {"both", user("3")}};
+  open();
+  EXPECT_EQ(outcome([&](auto d) { store_->import_users({{"both", user("4")}, {"i", user("5")}}, std::move(d)); }),
+            "ok");
+  const security::PolicyPtr before = policy_;
+  configured_.users = {{"changed", user("6")}, {"new", user("7")}};
+  store_->configure(configured_);
+  EXPECT_FALSE(policy_->user("gone"));
+  EXPECT_EQ(policy_->user("changed")->hash.salt + policy_->user("new")->hash.salt + policy_->user("both")->hash.salt,
+            "674");
+  EXPECT_EQ(policy_->user("i"), before->user("i"));
+}
+
 TEST_F(AccessStoreTest, rules_keep_their_order_and_ids_are_not_used_again) {
   open();
   std::vector<uint64_t> ids;
