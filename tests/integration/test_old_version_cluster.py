@@ -1,8 +1,10 @@
 """The real program of a release and this one in one cluster (appliance/service/cluster/docs/versions.md)."""
 import itertools
+import os
 
 from harness import previous, recorded_cluster, tables
 from harness.cluster import LOSSLESS
+from harness.devices import connect
 from harness.net import Net
 import pytest
 
@@ -86,3 +88,19 @@ def test_a_node_of_the_other_version_delivers_the_copy_of_a_spool(net, program, 
         cluster.nodes[old_node].program = release.program(program)
         recorded_cluster.fill_copy(cluster.start())
         recorded_cluster.check_copy(cluster, far, disk_lost=True)
+
+
+def test_large_messages_pass_between_the_versions(net, program, old):
+    with recorded_cluster.cluster_of(net, old, "abc", etcd=True) as cluster:
+        for node in cluster.start().nodes[:2]:
+            node.stop()
+            node.program = program
+            cluster.start()
+        clients = [connect(node, node.name) for node in cluster]
+        for client in clients:
+            client.subscribe("t", 1)
+        cluster.wait_agreed(routes=3)
+        for node in cluster:
+            connect(node, "publisher", False).publish("t", payload := os.urandom(900_000), 1, retain=True)
+            for client in clients:
+                client.message("t", payload)
