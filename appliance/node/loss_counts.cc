@@ -63,9 +63,12 @@ void add_loss_counts(const Assembly& assembly, const RouteWatch& routes, bool st
       assembly.storage().dead_letters().deleted(), "deleted, because a route keeps 65 files of 16 MiB");
   add(to, "spool_copy_damaged", "cluster", assembly.events().copies().counters.spool_copy_events_damaged,
       "of a failed node lost in a damaged copy");
-  if (const BrokerPlane* broker = assembly.broker())
+  if (const BrokerPlane* broker = assembly.broker()) {
     add(to, "mqtt_records_damaged", "broker", broker->journal().stats().damaged_records,
         "of sessions could not be read");
+    add(to, "mqtt_queue_full", "broker", broker->broker().stats().limit_queue_disk.get(),
+        "dropped at the disk share of a durable session");
+  }
 }
 
 }  // namespace ph::node

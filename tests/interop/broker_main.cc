@@ -32,7 +32,7 @@ int main(int argc, char** argv) {
   // The tests publish as fast as they can and count the received messages, so queues have to hold them.
   options.channel.packet_max = {16 * 1024 * 1024};
   options.session.mqueue_messages_max = 100'000;
-  options.session.mqueue_bytes_max = {64 * 1024 * 1024};
+  options.session.mqueue_bytes_max = ph::Bytes{64 * 1024 * 1024};
 
   std::vector<std::unique_ptr<ph::io::IoLoop>> loops;
   std::vector<ph::broker::WorkerPlace> places;

@@ -117,6 +117,7 @@ class Charge {
     bytes_ = bytes;
   }
   uint64_t bytes() const { return bytes_; }
+  const Budget* budget() const { return budget_.get(); }
   uint64_t pool_peak() const { return budget_ ? budget_->pool().peak() : 0; }
   bool fits(uint64_t more, uint64_t times = 1, uint64_t always = 0) const {
     return !budget_ || budget_->fits(more, times, always);

@@ -53,6 +53,7 @@ struct Counters {  // Large class: one member per metric
   Counter limit_subscriber_behind;  // reading from publishers paused until a subscriber has caught up
   Counter limit_login_failures;     // CONNECT after too many failures of the user from the address
   Counter limit_user_budget;        // messages and subscriptions
+  Counter limit_queue_disk;         // QoS 1 and 2 dropped at the disk share of a session or its user
   Counter limit_disk_full;          // PUBLISH that a session would have to store
   Counter limit_memory;             // PUBLISH with QoS 1 or 2
 
@@ -145,6 +146,7 @@ struct Counters {  // Large class: one member per metric
       PH_METRIC(limit_subscriber_behind, kLimitReached, "subscriber_behind"),
       PH_METRIC(limit_login_failures, kLimitReached, "login_failures"),
       PH_METRIC(limit_user_budget, kLimitReached, "user_budget"),
+      PH_METRIC(limit_queue_disk, kLimitReached, "queue_disk"),
       PH_METRIC(limit_disk_full, kLimitReached, "disk_full"),
       PH_METRIC(limit_memory, kLimitReached, "memory"),
 

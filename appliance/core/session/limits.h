@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 
 #include "base/ids.h"
 #include "base/limits.h"
@@ -26,8 +27,12 @@ struct ConnectionLimits {
 
 struct QueueLimits {
   uint32_t inflight_max = limits::kInflightMax;  // and at most the client's receive maximum
-  uint32_t mqueue_messages_max = limits::kMqueueMessagesMax;
-  Bytes mqueue_bytes_max{limits::kMqueueBytesMax};
+  // Without a value, the default applies only to messages that cannot wait on disk.
+  std::optional<uint32_t> mqueue_messages_max;
+  std::optional<Bytes> mqueue_bytes_max;
+
+  size_t memory_messages_max() const { return mqueue_messages_max.value_or(limits::kMqueueMessagesMax); }
+  size_t memory_bytes_max() const { return mqueue_bytes_max ? mqueue_bytes_max->value : limits::kMqueueBytesMax; }
 };
 
 }  // namespace ph::session

@@ -22,6 +22,8 @@ constexpr size_t kReserveBytes = 2;
 // while queues of the same user use up the budget.
 constexpr size_t kEntryBytes = 100;  // of an entry beside its message
 constexpr uint64_t kFlightTimes = 2;
+constexpr uint64_t kShortQueuesPart = 8;         // long queues leave an eighth of their user's budget to short ones
+constexpr size_t kNoQueueLimit = SIZE_MAX / 16;  // products with it do not overflow
 
 /// Returns the bytes of the disk that a user keeps when something else fills it: such a user is not the cause, and must
 /// not lose acknowledged messages. A full disk refuses publishers instead.
@@ -143,6 +145,7 @@ void Session::deliver(Outgoing& message, Copy copy, Instant now, bool hold) {
   const size_t bytes = m.topic.size() + m.payload.size() + m.properties.size();
   if (!waits && durable() && !disk_.fits(bytes + kEntryBytes, kFlightTimes, always_bytes(disk_))) {
     context_->counters.limit_user_budget.add();
+    context_->counters.limit_queue_disk.add();
     return context_->counters.dropped_queue_full.add();
   }
   if (waits || (durable() && copy.qos == 2)) {  // a durable QoS 2 message is sent once its packet id is on disk
@@ -219,21 +222,48 @@ bool Session::over_budget(size_t bytes, uint8_t qos) {
   return !output_ && !memory_.fits(bytes + kEntryBytes);
 }
 
+/// Returns whether `more` bytes exceed the fair share of a durable queue without configured limits. As a user does with
+/// the disk, a long queue takes at most as much of its user's budget as it leaves to the others.
+bool Session::over_share(size_t more) const {
+  const Budget* const user = disk_.budget();
+  if (!durable() || !user || context_->limits.mqueue_messages_max || context_->limits.mqueue_bytes_max) return false;
+  const uint64_t budget = std::max(always_bytes(disk_), (user->used() + user->pool().free()) / 2);
+  const uint64_t reserved = budget / kShortQueuesPart;
+  const uint64_t own = disk_.bytes() + more;
+  if (queued() < limits::kMqueueMessagesMax && own <= std::min<uint64_t>(limits::kMqueueBytesMax, reserved))
+    return false;
+  return own > context_->share_max || own + user->used() + more > budget - reserved;
+}
+
+size_t Session::messages_max() const {
+  return durable() && !context_->limits.mqueue_messages_max ? kNoQueueLimit : context_->limits.memory_messages_max();
+}
+
+size_t Session::bytes_max() const {
+  return durable() && !context_->limits.mqueue_bytes_max ? kNoQueueLimit : context_->limits.memory_bytes_max();
+}
+
 /// Drops messages from the queue until the new one fits. Returns false if the new one has to be dropped.
 bool Session::make_room(size_t bytes, uint8_t qos, Instant now) {
   const SessionLimits& limits = context_->limits;
-  if (bytes > limits.mqueue_bytes_max.value || limits.mqueue_messages_max == 0) return false;
-  if (over_budget(bytes, qos)) {  // older messages stay: their replacement would cost the disk as much again
+  const bool on_disk = durable() && qos > 0;
+  if (bytes > (on_disk ? bytes_max() : limits.memory_bytes_max()) || messages_max() == 0) return false;
+  // Older messages stay at a budget: their replacement would cost the disk as much again.
+  if (over_budget(bytes, qos) || (on_disk && now >= spared_until_ && over_share(bytes + kEntryBytes))) {
     context_->counters.limit_user_budget.add();
+    if (on_disk) context_->counters.limit_queue_disk.add();
     return false;
   }
-  if (durable() && qos > 0 && now < spared_until_) return true;
-  const size_t messages_max = limits.mqueue_messages_max * (reserve_ ? kReserveMessages : 1);
-  const size_t bytes_max = limits.mqueue_bytes_max.value * (reserve_ ? kReserveBytes : 1);
+  if (on_disk && now < spared_until_) return true;
+  const auto exceeds = [&](size_t count, size_t count_max, size_t size, size_t size_max) {
+    return count >= count_max * (reserve_ ? kReserveMessages : 1) ||
+           size + bytes > size_max * (reserve_ ? kReserveBytes : 1);
+  };
   auto full = [&] {
     // Messages that were in flight before a restart are in the store, too, but do not count for the queue.
     const size_t count = mqueue_.size() + stored_.count - std::min(stored_.count, maybe_sent_);
-    return count >= messages_max || mqueue_bytes_ + stored_.bytes + bytes > bytes_max;
+    return exceeds(count, messages_max(), queued_bytes(), bytes_max()) ||
+           (qos == 0 && exceeds(mqueue_qos0_, limits.memory_messages_max(), mqueue_bytes_, limits.memory_bytes_max()));
   };
   while (full()) {
     size_t victim = 0;
@@ -254,9 +284,11 @@ bool Session::make_room(size_t bytes, uint8_t qos, Instant now) {
 
 bool Session::fuller_than(size_t quarters) const {
   const SessionLimits& limits = context_->limits;
-  const size_t messages = limits.mqueue_messages_max * quarters / 4;
+  const size_t messages = messages_max() * quarters / 4;
   if (messages == 0 && inflight_.size() >= window()) return true;
-  return queued() > messages || queued_bytes() > limits.mqueue_bytes_max.value / 4 * quarters;
+  if (queued() > messages || queued_bytes() > bytes_max() / 4 * quarters) return true;
+  return mqueue_qos0_ > limits.memory_messages_max() * quarters / 4 ||
+         (mqueue_qos0_ > 0 && mqueue_bytes_ > limits.memory_bytes_max() / 4 * quarters);
 }
 
 void Session::drop_queued(size_t index, Counter Counters::* reason) {

@@ -46,6 +46,7 @@ class Session;
 /// Limits and services that the sessions of a worker share.
 struct SessionContext {
   SessionLimits limits;
+  uint64_t share_max = UINT64_MAX;  // upper bound of the disk share of a session
   Counters counters;
   Outgoing outgoing;         // for messages that come out of queues
   Keeper* keeper = nullptr;  // null: nothing is durable
@@ -204,10 +205,15 @@ class Session {  // Large class: one protocol state machine
   /// Returns whether the session can end without loss: it is offline and holds no message or state of one. May read the
   /// store.
   bool vacant() const;
-  /// Returns whether more than this number of quarters of the queue is in use.
+  /// Returns whether more than this number of quarters of the queue is in use. The disk share does not count: a pause
+  /// of publishers would delay other subscribers, and is too short to shrink such a queue.
   bool fuller_than(size_t quarters) const;
   /// True when the queue is over half full; senders that can wait should pause.
   bool over_half_full() const { return fuller_than(2); }
+  /// Returns whether the queue uses over half of its disk share.
+  bool over_half_of_share() const { return queued() > 0 && over_share(disk_.bytes()); }
+  /// Returns the limit of the whole queue; that of a durable one is practically infinite unless it is configured.
+  size_t messages_max() const;
   /// Raises the bounds of the queue by the factors kReserveMessages and kReserveBytes while publishers are being
   /// paused, for the messages that they have sent already.
   void set_reserve(bool on) { reserve_ = on; }
@@ -266,6 +272,8 @@ class Session {  // Large class: one protocol state machine
   void drop_queued(size_t index, Counter Counters::* reason);
   bool make_room(size_t bytes, uint8_t qos, Instant now);
   bool over_budget(size_t bytes, uint8_t qos);
+  bool over_share(size_t more) const;
+  size_t bytes_max() const;
   void move_on(Instant now);
   void charge();
   uint16_t next_packet_id();

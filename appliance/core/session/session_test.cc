@@ -292,7 +292,7 @@ TEST_F(SessionTest, what_was_sent_is_not_dropped_for_room) {
 }
 
 TEST_F(SessionTest, queue_is_bounded_in_bytes_too) {
-  context.limits.mqueue_bytes_max = {1000};
+  context.limits.mqueue_bytes_max = Bytes{1000};
   for (int i = 0; i < 10; ++i) deliver(std::string(300, static_cast<char>('0' + i)), 1);
   EXPECT_EQ(session.queued(), 3U);
   EXPECT_LE(session.queued_bytes(), 1000U);

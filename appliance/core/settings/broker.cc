@@ -83,14 +83,18 @@ const Table<Broker>& broker_table() {
               "get this value."),
           integer<Broker, uint32_t>("inflight_max", &Broker::inflight_max, 1, 65'535,
                                     "Maximum number of unacknowledged QoS 1 and 2 messages to a client."),
-          integer<Broker, uint32_t>(
+          integer<Broker, std::optional<uint32_t>>(
               "mqueue_messages_max", &Broker::mqueue_messages_max, 0, 10'000'000,
               "Maximum number of messages that wait for a client. Beyond it, QoS 0 messages and then "
               "the oldest messages are dropped and counted. If the queue of a connected client is over "
               "half full, its publishers are throttled first, for at most 5 s in a row and only while "
-              "the queue becomes shorter."),
-          size<Broker, Bytes>("mqueue_bytes_max", &Broker::mqueue_bytes_max, 64_KiB, {kTiB.value},
-                              "Maximum size of the messages that wait for a client."),
+              "the queue becomes shorter. Default: 1000 in memory; QoS 1 and 2 of a durable session are limited by "
+              "its share of the disk.")
+              .like("1000"),
+          size<Broker, std::optional<Bytes>>("mqueue_bytes_max", &Broker::mqueue_bytes_max, 64_KiB, {kTiB.value},
+                                             "Maximum size of the messages that wait for a client. Default: 8 MiB in "
+                                             "memory, and the session's share of the disk.")
+              .like("\"8MiB\""),
           integer<Broker, uint32_t>("topic_levels_max", &Broker::topic_levels_max, 1, 65'535,
                                     "Maximum number of levels in a topic or filter."),
           integer<Broker, uint32_t>(

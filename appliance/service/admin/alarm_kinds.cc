@@ -215,6 +215,10 @@ constexpr AlarmKind kAlarmKinds[] = {
      "The process uses more than three quarters of its memory limit. Clients and messages are refused.",
      "Add memory, raise broker.overload_protection.memory_max, or run `posthouse clients remove` or `posthouse "
      "retained remove`."},
+    {"mqtt_queue_full", Severity::error,
+     "The queue of a durable session has reached its share of the disk. New messages for it were dropped.",
+     "`posthouse clients list` shows the queues. Speed the subscriber up, remove its session, or add disk space. Then "
+     "run `posthouse alarms resolve mqtt_queue_full`."},
     {"mqtt_records_damaged", Severity::error,
      "Stored sessions or messages could not be read at the start. Each costs only that record.",
      "Check the disk, and let the affected clients subscribe again. The log names the records. Then run `posthouse "

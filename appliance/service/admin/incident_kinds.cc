@@ -21,6 +21,7 @@ constexpr IncidentKind kIncidentKinds[] = {
     {"input_drops", CountedSince::start, "datagram", kDataLost},
     {"input_lines_lost", CountedSince::start, "line", kDataLost},
     {"member_given_up", CountedSince::ever, "", kNoDataLost},  // an operator has decided; the audit lists it anyway
+    {"mqtt_queue_full", CountedSince::start, "message", kDataLost},
     {"mqtt_records_damaged", CountedSince::start, "record", kDataLost},
     {"orphaned_bytes_lost", CountedSince::reload, "byte", kDataLost},
     {"source_bytes_lost", CountedSince::ever, "byte", kDataLost, true},

@@ -20,11 +20,18 @@ bool EventDelivery::delivered_before(const session::Message& message, uint64_t u
   return message.origin.again && context_.durable && context_.durable->got(message.origin, uid, group);
 }
 
+/// An event also waits for the disk share, because its source keeps it. A message of another node would stop that
+/// node's messages for all other clients.
+bool EventDelivery::must_wait(const Client& client, const PublishCompletionPtr& completion) const {
+  const bool event = !context_.hub || completion != context_.hub->paced;
+  return client.session->over_half_full() || (event && client.session->over_half_of_share());
+}
+
 void EventDelivery::deliver(Client& client, session::Outgoing& message, const session::Copy& copy,
                             const PublishCompletionPtr& completion, uint64_t record) {
   if (delivered_before(*message.share(), client.uid, copy.shared ? *copy.shared : nullptr)) return;
   const Instant now = context_.loop.now();
-  const bool crowded = client.session->attached() && client.session->over_half_full();
+  const bool crowded = client.session->attached() && must_wait(client, completion);
   if (!crowded) client.stalled = false;
   if (!client.parked && (!crowded || client.stalled)) return enqueue(client, message, copy, record);
   if (!client.parked) {
@@ -58,7 +65,7 @@ void EventDelivery::unpark(Client& client, bool all) {
   if (!client.parked) return;
   const Instant now = context_.loop.now();
   auto& messages = client.parked->messages;
-  while (!messages.empty() && (all || !client.session->over_half_full())) {
+  while (!messages.empty() && (all || !must_wait(client, messages.front().completion))) {
     ParkedMessage m = std::move(messages.front());
     messages.pop_front();
     client.parked->moved = now;

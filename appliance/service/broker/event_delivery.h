@@ -32,6 +32,7 @@ class EventDelivery {
   void check(Instant now);
 
  private:
+  bool must_wait(const Client& client, const PublishCompletionPtr& completion) const;
   void enqueue(Client& client, session::Outgoing& message, const session::Copy& copy, uint64_t record);
 
   WorkerContext& context_;

@@ -153,7 +153,9 @@ void Router::deliver(session::Outgoing& message, size_t receivers, uint32_t sour
     copy.retain = r.retain_as_published && message.view().retain;
     copy.subscription_ids = r.ids;
     if (r.client->arriving) {
-      if (r.client->handover.size() < 2 * context_.options.session.mqueue_messages_max) {
+      // The old worker stores these messages, too, so the journal's bound pauses their publishers.
+      const bool stored = r.client->durable && r.qos > 0 && message.view().qos > 0;
+      if (stored || r.client->handover.size() < 2 * context_.options.session.memory_messages_max()) {
         copy.subscription_ids = {};
         r.client->handover.push_back({source, sequence, message.share(), copy, r.ids});
       } else {
