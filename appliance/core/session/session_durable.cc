@@ -191,7 +191,8 @@ bool Session::load_page() {
       keeper().wake(*this);
       return false;
     }
-    KeptPage page = keeper().load(uid_, stored_.first, kPageMessages, kPageBytes);
+    const size_t wanted = stored_.unsure ? kPageMessages : std::min(kPageMessages, stored_.count);
+    KeptPage page = keeper().load(uid_, stored_.first, wanted, kPageBytes);
     stored_.first = page.next;
     if (stored_.unsent < page.next) stored_.unsent = 0;
     for (KeptEntry& e : page.entries) {
@@ -205,7 +206,7 @@ bool Session::load_page() {
       mqueue_bytes_ += bytes_of(q.message);
       mqueue_.push_back(std::move(q));
     }
-    if (page.end && keeper().durable(stored_.turn)) {
+    if ((page.end || stored_.empty()) && keeper().durable(stored_.turn)) {
       stored_ = {};
       maybe_sent_ = 0;
       flight_bytes_ = 0;  // without messages that the store no longer has

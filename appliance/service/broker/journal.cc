@@ -298,7 +298,10 @@ bool Journal::erase_records(uint64_t uid, size_t& left, port::WriteBatch& entrie
   for (ByteView prefix :
        {keys::kEntry, keys::kSubscription, keys::kInbound, keys::kFar, keys::kWill, keys::kSession, keys::kEnding}) {
     bool more = false;
-    auto scanned = store_.scan(keys::of(prefix, uid), [&](ByteView key, ByteView value) {
+    const std::string records = keys::of(prefix, uid);
+    const std::string from = erase_from_.starts_with(records) ? erase_from_ : records;
+    auto scanned = store_.scan_from(records, from, [&](ByteView key, ByteView value) {
+      if (prefix == keys::kEntry) erase_from_ = key;
       if (left == 0) return !(more = true);
       --left;
       entries.remove(std::string(key));

@@ -199,6 +199,7 @@ class Journal {
   std::unordered_multimap<uint64_t, std::string> receivers_;  // m/h/ records on their way to the store
   std::unordered_map<uint64_t, uint64_t> settled_;  // by stream: no m/k/ records are below; only saves reading
   std::deque<uint64_t> erasing_;
+  std::string erase_from_;  // next queue entry of the first one; a search from the start would pass all deleted keys
   bool erase_running_ = false;
 
   std::atomic<uint64_t> next_number_{1};
