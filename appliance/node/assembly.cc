@@ -4,6 +4,8 @@
 
 #include "core/settings/origin.h"
 #include "node/cluster_options.h"
+#include "service/broker/hub_link.h"
+#include "service/cluster/hub.h"
 #include "service/members/membership.h"
 #include "service/replica/replication.h"
 
@@ -83,6 +85,7 @@ BrokerSide Assembly::broker_side(const BrokerPlane* broker) const {
 
 void Assembly::use_data_level(DataLevel level) {
   storage_->set_data_level(level);
+  if (broker_ && broker_->hub()) broker_->broker().cluster_state().data_level = level;
   if (const Receiver* const receiver = events_->receiver(); receiver && receiver->link_input()) {
     receiver->link_input()->server().set_takes_origin(settings::stores_origin(events_->settings(), level));
     receiver->link_input()->intake().set_data_level(level);

@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "node/cluster_members.h"
 #include "node/cluster_options.h"
+#include "service/broker/hub_link.h"
 #include "service/cluster/hub.h"
 #include "service/replica/replication.h"
 
@@ -108,6 +109,7 @@ Result<std::unique_ptr<BrokerPlane>> BrokerPlane::open(const settings::Settings&
                                                   out->journal_.get(), settings.cluster.enabled());
   if (settings.cluster.enabled()) {
     PH_ASSIGN(cluster::Options of_hub, cluster_options(settings));
+    out->broker_->cluster_state().data_level = storage.data_level();
     of_hub.version = ports.broker.version;
     of_hub.node_id = storage.id();
     of_hub.tls = tls.cluster;

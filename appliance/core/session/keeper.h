@@ -29,8 +29,9 @@ struct KeptEntry {
 
 struct KeptPage {
   std::vector<KeptEntry> entries;
-  uint64_t next = 0;  // first sequence of the next page
-  bool end = false;   // the disk has no later entry yet
+  uint64_t next = 0;    // first sequence of the next page
+  bool end = false;     // the disk has no later entry yet
+  bool failed = false;  // entries are missing that the disk may return at another attempt
 };
 
 class Keeper {

@@ -359,6 +359,7 @@ session::KeptPage DurableSessions::load(uint64_t uid, uint64_t from, size_t mess
   const auto scanned = journal_.store().scan_from(keys::of(keys::kEntry, uid), keys::of(keys::kEntry, uid, from), read);
   if (!scanned) {
     journal_.count_damaged();
+    page.failed = scanned.error().code != ErrorCode("store.damaged");
     log_error("session_page_unreadable", {{"error", scanned.error().to_string()}});
   }
   size_t bytes = 0;
@@ -374,6 +375,7 @@ session::KeptPage DurableSessions::load(uint64_t uid, uint64_t from, size_t mess
     if (!r.released) {
       auto value = journal_.store().get(keys::of(keys::kMessage, r.number));
       if (!value) {  // the disk fails: the entry stays, and the next start finds it
+        page.failed |= value.error().code != ErrorCode("store.damaged");
         journal_.count_damaged();
         continue;
       }

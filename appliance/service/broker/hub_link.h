@@ -10,6 +10,7 @@
 #include <functional>
 #include <mutex>
 
+#include "base/data_level.h"
 #include "core/cluster/filter_summary.h"
 #include "core/cluster/hybrid_clock.h"
 #include "core/mqtt_topics/filter_index.h"
@@ -66,6 +67,7 @@ class ClusterState {
   cluster::HybridClock clock;
   std::atomic<bool> ready{false};  // the hub has a table of each other shard
   std::atomic<uint64_t> parked_bytes{0};
+  std::atomic<DataLevel> data_level{kUnmarkedLevel};
   std::atomic<Instant> owned_until{Instant::min()};
   std::atomic<bool> discarding{false};  // another node has the durable sessions, so they end here without their wills
   bool stand_in = false;                // the broker only passes the sessions of a failed node to other nodes

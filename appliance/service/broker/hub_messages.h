@@ -133,6 +133,8 @@ struct SessionExported {
   uint64_t uid = 0;
   std::unique_ptr<peer::MovedSession> session;
   std::vector<session::KeptEntry> mqueue;
+  uint64_t rest_begin = 0;  // sequences of further entries, which are only in the store
+  uint64_t rest_end = 0;
 };
 
 /// To a worker: adds a session of another node, or merges it into the present one of its key.

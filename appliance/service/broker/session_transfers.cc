@@ -9,6 +9,11 @@ constexpr size_t kMovedInflightMax = size_t{768} << 20;  // the messages in flig
 constexpr Duration kExportRetry = 5ms;
 constexpr Duration kExportTimeout = 3s;               // longer than an acknowledgement waits for other nodes
 constexpr size_t kUnsentBytesMax = size_t{16} << 20;  // of QoS 1 messages inside a MovedSession
+// The front of a queue leaves in one batch with its session. The hub reads the rest while it sends it.
+constexpr size_t kFrontMessages = 2048;
+constexpr size_t kFrontBytes = size_t{8} << 20;
+constexpr size_t kFrontPageMessages = 256;
+constexpr uint64_t kMemoryPerMovedByte = 8;  // of small messages: entries, spool records, batches for disk and replica
 
 /// Returns how many entries of a queue have to keep their packet ids. After a crash, the client can have QoS 2 messages
 /// that the stored session counts as unsent. At most one window of completed ones is still stored before them.
@@ -55,18 +60,45 @@ void SessionTransfers::export_when_idle(const std::string& key, Instant deadline
   });
 }
 
+uint64_t SessionTransfers::queue_bytes_max() const {
+  return moves_in_pages() ? UINT64_MAX : context_.options.memory_max / kMemoryPerMovedByte;
+}
+
+/// Reads the entries that leave together with their session. They include those that keep their packet ids.
+session::KeptPage SessionTransfers::load_front(uint64_t uid, size_t maybe_sent) {
+  if (!moves_in_pages()) return context_.durable->load(uid, 0, SIZE_MAX, SIZE_MAX);
+  session::KeptPage front;
+  size_t needed = maybe_sent, bytes = 0;
+  while (!front.end &&
+         (front.entries.size() < needed || (front.entries.size() < kFrontMessages && bytes < kFrontBytes))) {
+    session::KeptPage page = context_.durable->load(uid, front.next, kFrontPageMessages, kFrontBytes);
+    front.next = page.next;
+    front.end = page.end || page.failed;
+    for (session::KeptEntry& e : page.entries) {
+      if (e.qos == 2) needed = maybe_sent + 2 * context_.sessions.limits.inflight_max;
+      bytes += session::bytes_of(e.message);
+      front.entries.push_back(std::move(e));
+    }
+  }
+  return front;
+}
+
 void SessionTransfers::export_now(Client& client) {
   DurableSessions& durable = *context_.durable;
   session::Session& session = *client.session;
   const std::string key = session.key();
   if (context_.hub->full() || durable.behind()) return unlock(key);  // limits the memory of concurrent moves
   const uint64_t damaged = durable.damaged();
-  session::KeptPage queue = durable.load(client.uid, 0, SIZE_MAX, SIZE_MAX);
+  const session::SessionRecord record = session.record();
+  session::KeptPage queue = load_front(client.uid, record.maybe_sent);
   if (durable.damaged() != damaged) return unlock(key);  // the disk may have the missing entries at the next attempt
 
   const session::Clock clock = durable.clock();
-  const session::SessionRecord record = session.record();
   SessionExported out{client.uid, std::make_unique<peer::MovedSession>(), session.resident_entries()};
+  if (!queue.end) {
+    out.rest_begin = queue.next;
+    out.rest_end = session.next_sequence();
+  }
   peer::MovedSession& moved = *out.session;
   moved.record = session::encode(record, clock);
   if (session.will()) moved.will = session::encode(*session.will(), clock);

@@ -22,9 +22,13 @@ class SessionTransfers {
 
   void on(const ExportSession& m);
   void on(ImportSession& m);
+  /// Returns the size of the longest queue that can move.
+  uint64_t queue_bytes_max() const;
 
  private:
   void export_when_idle(const std::string& key, Instant deadline);
+  bool moves_in_pages() const { return context_.hub->state.data_level >= DataLevel::v0_3_0; }
+  session::KeptPage load_front(uint64_t uid, size_t maybe_sent);
   void export_now(Client& client);
   void unlock(const std::string& key);
   Client& install(const peer::MovedSession& moved, session::SessionRecord record,

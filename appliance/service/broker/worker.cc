@@ -119,6 +119,7 @@ void Worker::schedule_tick() {
 void Worker::tick() {
   const Instant now = context_.loop.now();
   connections_.tick(now);
+  if (context_.hub) context_.sessions.share_max = transfers_.queue_bytes_max();
   // After a start, wills and delayed messages wait for the sessions and routes of the other nodes.
   if (context_.publishes_wills()) sessions_.tick(now);
   events_.check(now);

@@ -6,6 +6,7 @@ namespace ph::cluster {
 namespace {
 
 constexpr size_t kSpoolPageBytes = 256 * 1024;
+constexpr size_t kMovedPageMessages = 512;
 constexpr Duration kSpoolReadRetry = 1s;
 
 }  // namespace
@@ -25,13 +26,27 @@ uint64_t PeerQueue::push(const peer::Record& record, bool durable, uint32_t copi
     spool_all();
     spool(entry);
     if (memory_ > kResidentBytes || !peer_.connected) {
-      if (waiting_.empty() || waiting_.back().run_end == 0) waiting_.push_back({.position = last_, .durable = true});
-      return waiting_.back().run_end = last_;
+      extend_run(last_);
+      return last_;
     }
   }
   memory_ += entry.weight();
   waiting_.push_back(std::move(entry));
   return last_;
+}
+
+void PeerQueue::extend_run(uint64_t from) {
+  if (waiting_.empty() || waiting_.back().run_end == 0) waiting_.push_back({.position = from, .durable = true});
+  waiting_.back().run_end = last_;
+}
+
+void PeerQueue::push_moved(const MovedQueue& queue) {
+  const uint64_t positions = queue.end - queue.begin;
+  context_.record.offset += positions;
+  last_ = context_.number();
+  spool_all();
+  spool({last_, 0, peer::pack(queue)});
+  extend_run(last_ - positions);
 }
 
 void PeerQueue::push_unspooled(const peer::Record& record) {
@@ -96,9 +111,15 @@ bool PeerQueue::load_page(uint64_t upto) {
   Entry& run = waiting_.front();
   std::vector<Entry> page;
   size_t bytes = 0;
+  uint64_t next = upto + 1;
+  std::optional<MovedQueue> moved;
+  uint64_t moved_at = 0;
   const auto read = [&](ByteView key, ByteView value) {
     const uint64_t position = session::keys::number_in(key, prefix_).value_or(UINT64_MAX);
     if (position > upto) return false;
+    moved = MovedQueue::decode(value);
+    moved_at = position;
+    if (moved) return false;
     bytes += page.emplace_back(Entry{position, 0, std::string(value), 0, true}).weight();
     return bytes < kSpoolPageBytes;
   };
@@ -109,11 +130,50 @@ bool PeerQueue::load_page(uint64_t upto) {
     read_again_ = context_.loop.now() + kSpoolReadRetry;
     return false;
   }
-  run.position = (bytes < kSpoolPageBytes ? upto : page.back().position) + 1;
-  if (run.position > run.run_end) waiting_.pop_front();
-  for (auto it = page.rbegin(); it != page.rend(); ++it) waiting_.push_front(std::move(*it));
-  memory_ += bytes;
+  if (moved && page.empty()) return load_moved(*moved, moved_at);
+  if (moved || bytes >= kSpoolPageBytes) next = page.back().position + 1;
+  replace_front(std::move(page), next);
   return true;
+}
+
+/// Does the same for a run that begins within the MovedQueue at this position.
+bool PeerQueue::load_moved(const MovedQueue& queue, uint64_t position) {
+  const auto position_of = [&](uint64_t sequence) { return position - (queue.end - sequence); };
+  const uint64_t from = queue.end - std::min(queue.end - queue.begin, position - waiting_.front().position);
+  const session::KeptPage kept = context_.durable.load(queue.uid, from, kMovedPageMessages, kSpoolPageBytes);
+  if (kept.failed) {
+    read_again_ = context_.loop.now() + kSpoolReadRetry;
+    return false;
+  }
+  std::vector<Entry> page;
+  for (const session::KeptEntry& e : kept.entries) {
+    if (!e.message || e.sequence >= queue.end) continue;
+    page.push_back({.position = position_of(e.sequence),
+                    .bytes = pack(moved_entry(queue.row, e, context_.durable.clock())),
+                    .durable = true,
+                    .uid = queue.uid,
+                    .sequence = e.sequence,
+                    .message = e.message->number});
+  }
+  const bool ends = kept.end || kept.next >= queue.end;
+  if (ends)  // the peer acknowledges an empty fence without any effect
+    page.push_back({.position = position,
+                    .bytes = pack(peer::Record(peer::Fence{})),
+                    .durable = true,
+                    .uid = queue.uid,
+                    .record_bytes = peer::pack(queue).size()});
+  replace_front(std::move(page), ends ? position + 1 : position_of(kept.next));
+  return true;
+}
+
+/// Puts the page in the place of the first run's positions below `next`.
+void PeerQueue::replace_front(std::vector<Entry> page, uint64_t next) {
+  waiting_.front().position = next;
+  if (next > waiting_.front().run_end) waiting_.pop_front();
+  for (auto it = page.rbegin(); it != page.rend(); ++it) {
+    memory_ += it->weight();
+    waiting_.push_front(std::move(*it));
+  }
 }
 
 void PeerQueue::on(const peer::Ack& ack) {
@@ -133,9 +193,12 @@ void PeerQueue::erase(const Entry& entry) {
   memory_ -= entry.weight();
   unspooled_ -= entry.unspooled;
   if (!entry.durable) return;
+  if (entry.sequence != 0) return context_.durable.remove(entry.uid, entry.sequence, entry.message);
+  if (entry.uid != 0) context_.durable.ended(entry.uid);
   PeerRecord& totals = context_.change_record(node_);
   totals.spool_records -= std::min<uint64_t>(totals.spool_records, 1);
-  totals.spool_bytes -= std::min<uint64_t>(totals.spool_bytes, entry.bytes.size());
+  totals.spool_bytes -=
+      std::min<uint64_t>(totals.spool_bytes, entry.uid != 0 ? entry.record_bytes : entry.bytes.size());
   context_.durable.erase(session::keys::of(prefix_, entry.position));
 }
 

@@ -12,6 +12,7 @@
 #include <deque>
 
 #include "service/cluster/context.h"
+#include "service/cluster/moved_queue.h"
 
 namespace ph::cluster {
 
@@ -31,6 +32,8 @@ class PeerQueue {
   uint64_t push(const peer::Record& record, bool durable, uint32_t copies = 0);
   /// Appends a durable record, unspooled if possible. Call await() next.
   void push_unspooled(const peer::Record& record);
+  /// Appends the entries of a queue. The records of their session are erased when the peer has them all.
+  void push_moved(const MovedQueue& queue);
   /// Writes the unspooled records to the spool.
   void spool_all();
   /// Holds `ack` until the peer has acknowledged all records so far, at most for kAckTimeout and while the peer is up.
@@ -61,6 +64,11 @@ class PeerQueue {
     bool durable = false;
     bool sent = false;
     bool unspooled = false;
+    // Of a MovedQueue: the session; and the entry with its message, or else the size of the record itself.
+    uint64_t uid = 0;
+    uint64_t sequence = 0;
+    uint64_t message = 0;
+    size_t record_bytes = 0;
     size_t weight() const { return sizeof(Entry) + bytes.size(); }
   };
   struct Waiter {
@@ -71,7 +79,10 @@ class PeerQueue {
 
   bool awaits() const { return peer_.up() && context_.options.policy.waits_for_peers; }
   void spool(const Entry& entry);
+  void extend_run(uint64_t from);
   bool load_page(uint64_t upto);
+  bool load_moved(const MovedQueue& queue, uint64_t position);
+  void replace_front(std::vector<Entry> page, uint64_t next);
   void erase(const Entry& entry);
   void drop(bool also_sent);
 

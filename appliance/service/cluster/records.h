@@ -4,7 +4,7 @@
 //   m/z/v                    HubRecord. A node does not start with a greater format than its own
 //   m/z/n/ peer              PeerRecord
 //   m/z/t/ peer NUL key      value of a durable row of the routing table; the name of this node is empty
-//   m/z/q/ peer NUL position peer::Record in the spool for the peer
+//   m/z/q/ peer NUL position peer::Record or MovedQueue in the spool for the peer
 //   m/z/s/ number            peer::MovedSession that has arrived, and that no worker has stored yet
 //   m/z/r/ topic             tombstone of a retained message: varint version
 //

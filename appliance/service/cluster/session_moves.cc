@@ -285,18 +285,16 @@ void SessionMoves::on(uint32_t, broker::SessionExported& m) {
   const Export& move = std::get<Export>(keys_.at(row.key).running);
   PeerQueue& queue = queues_[move.to];
   context_.durable.erase(session::keys::of(session::keys::kSession, m.uid));
-  context_.durable.ended(m.uid);
 
   row.to = context_.name(move.to);
   row.next_stamp = move.claim.next_stamp;
   m.session->row = row;
   row.position = queue.push(std::move(*m.session), true);
-  for (session::KeptEntry& e : m.mqueue) {
-    peer::Publish record{.message = session::encode(*e.message, context_.durable.clock())};
-    record.recipients.push_back({row.key, row.owner, row.next_stamp, 1, e.qos > 0, e.qos, e.retain,
-                                 std::move(e.subscription_ids), e.shared ? *e.shared : std::string()});
-    queue.push(std::move(record), true);
-  }
+  for (const session::KeptEntry& e : m.mqueue) queue.push(moved_entry(row, e, context_.durable.clock()), true);
+  if (m.rest_begin < m.rest_end)
+    queue.push_moved({.uid = m.uid, .begin = m.rest_begin, .end = m.rest_end, .row = row});
+  else
+    context_.durable.ended(m.uid);
   records_.add(m.uid, row);
   ClientRows& client = *context_.table.find_client(row.key);
   client.last_node = move.to;
