@@ -39,6 +39,13 @@ std::string session_row_key(uint64_t uid, ByteView filter) {
   return out.append(filter);
 }
 
+peer::Row load_row(uint64_t uid, topics::MemberState state) {
+  peer::Row out{"l", {}, false, state == topics::MemberState::ready};
+  put_key(out.key, uid);
+  if (!out.removed) out.value.push_back(static_cast<char>(state));
+  return out;
+}
+
 RouteTable::RouteTable(const std::vector<std::string>& names, FilterSummary& summary)
     : summary_(summary), nodes_(names.size()) {
   for (size_t i = 0; i < names.size(); ++i) nodes_[i].name = names[i];
@@ -86,6 +93,8 @@ bool RouteTable::apply(uint32_t node, const peer::Row& row) {
   if (old) at.digest -= row_hash(key, old->value);
   if (!row.removed) at.digest += row_hash(key, row.value);
   if (key.starts_with('f') && (!old || row.removed)) index_filter(node, key.substr(1), !old);
+  if (key.starts_with('l') && key.size() == kSessionKeySize)
+    if (SessionRow* const member = find_session(node, load_key(key.data() + 1))) update_groups(*member);
   if (!key.starts_with('s')) return true;
   const ByteView filter = key.substr(kSessionKeySize);
   if (filter.empty()) return index_session_row(node, old, row), true;
@@ -258,14 +267,22 @@ void RouteTable::remove_client(const std::string& key) {
   ended_[0][key] = client.mapped();
 }
 
-void RouteTable::update_groups(const SessionRow& session) {
-  for (topics::SharedGroup* group : session.groups_)
-    group->set({session.handle_, session.node}, session.online && nodes_[session.node].reachable);
+void RouteTable::update_groups(SessionRow& session) {
+  using State = topics::MemberState;
+  if (session.groups_.empty()) return;
+  const NodeRows& at = nodes_[session.node];
+  if (!session.online || !at.reachable)
+    session.state_ = State::offline;
+  else if (const auto load = at.rows.find(load_row(session.uid, {}).key))
+    session.state_ = load->value.starts_with(static_cast<char>(State::busy)) ? State::busy : State::stalled;
+  else
+    session.state_ = State::ready;
+  for (topics::SharedGroup* group : session.groups_) group->set({session.handle_, session.node}, session.state_);
 }
 
 void RouteTable::set_reachable(uint32_t node, bool reachable) {
   if (std::exchange(nodes_[node].reachable, reachable) == reachable) return;
-  for (const auto& [uid, session] : nodes_[node].sessions) {
+  for (auto& [uid, session] : nodes_[node].sessions) {
     update_groups(session);
     if (session.client_ && session.client_->rows.size() > 1) changed_.push_back(session.key);
   }
@@ -384,7 +401,8 @@ std::optional<peer::Recipient> RouteTable::choose(Group& group, const Search& se
   // Members that get the message at once come first, then those that keep it, on reachable nodes if possible.
   const auto fitness = [&](const SessionRow& row) {
     const bool reachable = nodes_[row.node].reachable;
-    return !successor(row) ? 0 : row.online && reachable ? 4 : row.durable ? 2 + reachable : 1;
+    const bool works = row.state_ <= topics::MemberState::busy;
+    return !successor(row) ? 0 : row.online && reachable ? 4 + works : row.durable ? 2 + reachable : 1;
   };
   const ByteView publisher = search.publisher ? ByteView(search.publisher->key) : ByteView();
   const uint64_t hash = search.strategy == Strategy::hash_topic      ? fnv1a(search.topic)
@@ -408,6 +426,11 @@ std::optional<peer::Recipient> RouteTable::choose(Group& group, const Search& se
   combine(out, *best->row, best->options, search);
   out.group = *group.selection.key();
   return out;
+}
+
+topics::Demand RouteTable::demand(ByteView group, topics::SharedStrategy strategy) {
+  const Group* const found = find_group(group);
+  return found ? found->selection.demand(strategy) : topics::Demand::none;
 }
 
 uint64_t RouteTable::workers(ByteView topic) {

@@ -3,6 +3,7 @@
 //
 //   key                     value
 //   "f" filter              empty: memory sessions of the node subscribe to the filter
+//   "l" uid                 one byte, topics::MemberState: a member of shared groups is busy or stalled; never stored
 //   "s" uid (8 bytes)       peer::SessionValue: a session, or the forwarding record of one that has left the node
 //   "s" uid filter          peer::SubscriptionValue: subscription of a durable session, or shared subscription
 //
@@ -35,6 +36,7 @@ inline constexpr uint32_t kNoNode = UINT32_MAX;
 
 std::string filter_row_key(ByteView filter);
 std::string session_row_key(uint64_t uid, ByteView filter = {});
+peer::Row load_row(uint64_t uid, topics::MemberState state);
 
 inline bool same_owner(ByteView a, ByteView b) {
   return a == b || a.empty() || b.empty();
@@ -56,6 +58,7 @@ struct SessionRow : peer::SessionValue {
   uint64_t handle_ = 0;           // unique over all nodes
   ClientRows* client_ = nullptr;  // null: only subscriptions have arrived
   std::vector<topics::SharedGroup*> groups_;
+  topics::MemberState state_ = topics::MemberState::offline;  // in these groups
   uint32_t subscriptions_ = 0;
   uint32_t slot_ = 0;  // place among the recipients of the search `search_`
   uint64_t search_ = 0;
@@ -149,6 +152,7 @@ class RouteTable {
   Matches match(const Search& search, Random& random);
   /// Selects a member of one shared group; nullopt: it has none.
   std::optional<peer::Recipient> choose(ByteView group, const Search& search, Random& random);
+  topics::Demand demand(ByteView group, topics::SharedStrategy strategy);
   /// Returns the mask of this node's workers with memory sessions for the topic.
   uint64_t workers(ByteView topic);
   /// Masks of nodes.
@@ -194,7 +198,7 @@ class RouteTable {
   ClientRows& add_client(const std::string& key);
   void remove_client(const std::string& key);
   Group* find_group(ByteView group);
-  void update_groups(const SessionRow& session);
+  void update_groups(SessionRow& session);
   Location latest(const ClientRows* client, ByteView owner, bool follow) const;
   SessionRow* successor(const SessionRow& row) const;
   std::optional<peer::Recipient> choose(Group& group, const Search& search, Random& random);

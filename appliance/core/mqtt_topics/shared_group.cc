@@ -12,26 +12,25 @@ void SharedGroup::swap(size_t a, size_t b) {
   at_[members_[b].uid] = b;
 }
 
-void SharedGroup::set(SharedMember member, bool online) {
+void SharedGroup::set(SharedMember member, MemberState state) {
   auto [it, fresh] = at_.try_emplace(member.uid, members_.size());
   if (fresh)
     members_.push_back(member);
   else
     members_[it->second] = member;
-  const size_t i = it->second;
-  if (online && i >= online_) swap(i, online_++);
-  if (!online && i < online_) swap(i, --online_);
+  const size_t& place = it->second;  // follows each swap
+  const auto rank = static_cast<size_t>(state);
+  for (size_t better = 0; better < rank; ++better)
+    if (place < ends_[better]) swap(place, --ends_[better]);
+  for (size_t worse = ends_.size(); worse-- > rank;)
+    if (place >= ends_[worse]) swap(place, ends_[worse]++);
 }
 
 void SharedGroup::remove(uint64_t uid) {
   auto it = at_.find(uid);
   if (it == at_.end()) return;
-  size_t i = it->second;
-  if (i < online_) {
-    swap(i, --online_);
-    i = online_;
-  }
-  swap(i, members_.size() - 1);
+  set(members_[it->second], MemberState::offline);
+  swap(it->second, members_.size() - 1);
   members_.pop_back();
   at_.erase(uid);
 }
@@ -53,9 +52,20 @@ const SharedMember& SharedGroup::by_turn(size_t candidates) {
   return members_[turn_++ % candidates];
 }
 
+size_t SharedGroup::count_candidates(SharedStrategy strategy) const {
+  if (!has_affinity(strategy) && up_to(MemberState::ready) > 0) return up_to(MemberState::ready);
+  if (up_to(MemberState::busy) > 0) return up_to(MemberState::busy);
+  return online() > 0 ? online() : members_.size();
+}
+
+Demand SharedGroup::demand(SharedStrategy strategy) const {
+  if (online() == 0) return Demand::none;
+  return count_candidates(strategy) == up_to(MemberState::ready) ? Demand::now : Demand::later;
+}
+
 const SharedMember* SharedGroup::choose(SharedStrategy strategy, const SelectionContext& at, Random& random) {
   if (members_.empty()) return nullptr;
-  const size_t candidates = online_ > 0 ? online_ : members_.size();
+  const size_t candidates = count_candidates(strategy);
   switch (strategy) {
     case SharedStrategy::round_robin:
       break;

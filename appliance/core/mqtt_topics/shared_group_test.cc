@@ -10,7 +10,8 @@ namespace {
 
 SharedGroup group(size_t online, size_t offline = 0) {
   SharedGroup g(std::make_shared<const std::string>("$share/g/t"));
-  for (uint64_t i = 1; i <= online + offline; ++i) g.set({i, static_cast<uint32_t>(i % 2)}, i <= online);
+  for (uint64_t i = 1; i <= online + offline; ++i)
+    g.set({i, static_cast<uint32_t>(i % 2)}, i <= online ? MemberState::ready : MemberState::offline);
   return g;
 }
 
@@ -27,9 +28,9 @@ std::map<uint64_t, int> chosen(SharedGroup& g, SharedStrategy strategy, int time
 TEST(SharedGroup, takes_turns_among_those_online) {
   SharedGroup g = group(3, 2);
   EXPECT_EQ(chosen(g, SharedStrategy::round_robin, 300), (std::map<uint64_t, int>{{1, 100}, {2, 100}, {3, 100}}));
-  for (uint64_t i = 1; i <= 3; ++i) g.set({i, 0}, false);
+  for (uint64_t i = 1; i <= 3; ++i) g.set({i, 0}, MemberState::offline);
   EXPECT_EQ(chosen(g, SharedStrategy::round_robin, 500).size(), 5U) << "all are offline: all take part";
-  g.set({5, 0}, true);
+  g.set({5, 0}, MemberState::ready);
   EXPECT_EQ(chosen(g, SharedStrategy::random, 10), (std::map<uint64_t, int>{{5, 10}}));
 }
 
@@ -47,9 +48,9 @@ TEST(SharedGroup, sticky_stays_until_the_member_goes) {
   EXPECT_EQ(chosen(g, SharedStrategy::sticky, 50), (std::map<uint64_t, int>{{1, 50}}));
   g.remove(1);
   EXPECT_EQ(chosen(g, SharedStrategy::sticky, 50), (std::map<uint64_t, int>{{2, 50}}));
-  g.set({1, 0}, true);
+  g.set({1, 0}, MemberState::ready);
   EXPECT_EQ(chosen(g, SharedStrategy::sticky, 50), (std::map<uint64_t, int>{{2, 50}})) << "who was there before stays";
-  g.set({2, 0}, false);
+  g.set({2, 0}, MemberState::offline);
   EXPECT_EQ(chosen(g, SharedStrategy::sticky, 50), (std::map<uint64_t, int>{{1, 50}}));
 }
 
@@ -85,7 +86,8 @@ TEST(SharedGroup, agrees_with_a_model_under_random_changes) {
       model.erase(uid);
     } else {
       const bool online = random.chance(0.5);
-      g.set({uid, static_cast<uint32_t>(step)}, online);
+      g.set({uid, static_cast<uint32_t>(step)},
+            online ? static_cast<MemberState>(random.below(3)) : MemberState::offline);
       model[uid] = online;
       ASSERT_EQ(g.find(uid)->worker, static_cast<uint32_t>(step));
     }

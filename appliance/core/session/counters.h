@@ -30,6 +30,7 @@ struct Counters {  // Large class: one member per metric
   Counter refused_login, refused_banned, refused_quota, refused_busy, refused_invalid;  // sum: refused
   Counter publish_denied, subscribe_denied, receive_denied, http_unreachable, abandoned;
   Counter flapping, connections_over_rate, throttled, overloads;
+  Counter shared_reassigned;
 
   Counter dropped_queue_full;  // first QoS 0, then the oldest
   Counter dropped_expired;
@@ -122,6 +123,8 @@ struct Counters {  // Large class: one member per metric
       PH_METRIC(throttled, {"mqtt_throttled_total", "Pauses of reading from a client that exceeded its rate."}),
       PH_METRIC(overloads,
                 {"mqtt_overloads_total", "Times that a worker became overloaded and began to refuse requests."}),
+      PH_METRIC(shared_reassigned, {"mqtt_shared_reassigned_total",
+                                    "Messages that a member of a shared subscription returned to its group."}),
       PH_METRIC(dropped_queue_full, kMessagesDropped, "queue_full"),
       PH_METRIC(dropped_expired, kMessagesDropped, "expired"),
       PH_METRIC(dropped_slow_consumer, kMessagesDropped, "slow_consumer"),

@@ -63,8 +63,9 @@ class Keeper {
   virtual void wake(Session& session) = 0;
 
   /// Reads entries from the sequence `from` on: as many as the bounds permit, but at least one. Changes that are not on
-  /// disk yet may be missing.
-  virtual KeptPage load(uint64_t uid, uint64_t from, size_t messages_max, size_t bytes_max) = 0;
+  /// disk yet may be missing. `omitted`: sorted sequences of entries that another thread may be removing.
+  virtual KeptPage load(uint64_t uid, uint64_t from, size_t messages_max, size_t bytes_max,
+                        std::span<const uint64_t> omitted) = 0;
 };
 
 }  // namespace ph::session

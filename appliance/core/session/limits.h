@@ -31,8 +31,13 @@ struct QueueLimits {
   std::optional<uint32_t> mqueue_messages_max;
   std::optional<Bytes> mqueue_bytes_max;
 
+  static constexpr size_t kUnlimited = SIZE_MAX / 16;  // products with it do not overflow
   size_t memory_messages_max() const { return mqueue_messages_max.value_or(limits::kMqueueMessagesMax); }
   size_t memory_bytes_max() const { return mqueue_bytes_max ? mqueue_bytes_max->value : limits::kMqueueBytesMax; }
+  size_t messages_max(bool durable) const {
+    return durable && !mqueue_messages_max ? kUnlimited : memory_messages_max();
+  }
+  size_t bytes_max(bool durable) const { return durable && !mqueue_bytes_max ? kUnlimited : memory_bytes_max(); }
 };
 
 }  // namespace ph::session

@@ -22,8 +22,7 @@ constexpr size_t kReserveBytes = 2;
 // while queues of the same user use up the budget.
 constexpr size_t kEntryBytes = 100;  // of an entry beside its message
 constexpr uint64_t kFlightTimes = 2;
-constexpr uint64_t kShortQueuesPart = 8;         // long queues leave an eighth of their user's budget to short ones
-constexpr size_t kNoQueueLimit = SIZE_MAX / 16;  // products with it do not overflow
+constexpr uint64_t kShortQueuesPart = 8;  // long queues leave an eighth of their user's budget to short ones
 
 /// Returns the bytes of the disk that a user keeps when something else fills it: such a user is not the cause, and must
 /// not lose acknowledged messages. A full disk refuses publishers instead.
@@ -43,7 +42,9 @@ void Session::attach(Output& output, const Attachment& attachment) {
   resent_ = 0;
   pubrels_due_ = 0;
   for (size_t i = 0; i < inflight_.size(); ++i) inflight_[i].pubrel_due = false;  // resume() sends them
-  if (durable()) keeper().touch(*this);
+  if (!durable()) return;
+  keeper().touch(*this);
+  shared_.attach_turn = keeper().turn();
 }
 
 void Session::resume(Instant now) {
@@ -54,6 +55,7 @@ void Session::detach(Instant now) {
   output_ = nullptr;
   aliases_.reset();
   detached_at_ = now;
+  for (size_t i = 0; i < inflight_.size(); ++i) SharedBacklog(*this).note(inflight_[i].shared, inflight_[i].sequence);
   if (durable()) {
     spill();
     keeper().touch(*this);
@@ -193,6 +195,7 @@ void Session::enqueue(Outgoing& message, const Copy& copy, Instant now, bool pas
     return;
   }
   Entry entry = make_entry(message, copy);
+  SharedBacklog(*this).note(entry.shared, entry.sequence);
   if (entry.sequence != 0) {
     const bool behind = mqueue_.size() >= kResidentMessages || mqueue_bytes_ + bytes > kResidentBytes;
     if (!output_ || !stored_.empty() || behind) {
@@ -222,47 +225,45 @@ bool Session::over_budget(size_t bytes, uint8_t qos) {
   return !output_ && !memory_.fits(bytes + kEntryBytes);
 }
 
-/// Returns whether `more` bytes exceed the fair share of a durable queue without configured limits. As a user does with
-/// the disk, a long queue takes at most as much of its user's budget as it leaves to the others.
-bool Session::over_share(size_t more) const {
+/// Only a durable queue without configured limits has a share. As a user does with the disk, a long queue takes at most
+/// as much of its user's budget as it leaves to the others.
+bool Session::over_share(uint64_t times, size_t more) const {
   const Budget* const user = disk_.budget();
   if (!durable() || !user || context_->limits.mqueue_messages_max || context_->limits.mqueue_bytes_max) return false;
   const uint64_t budget = std::max(always_bytes(disk_), (user->used() + user->pool().free()) / 2);
   const uint64_t reserved = budget / kShortQueuesPart;
+  more += (times - 1) * disk_.bytes();
   const uint64_t own = disk_.bytes() + more;
   if (queued() < limits::kMqueueMessagesMax && own <= std::min<uint64_t>(limits::kMqueueBytesMax, reserved))
     return false;
   return own > context_->share_max || own + user->used() + more > budget - reserved;
 }
 
-size_t Session::messages_max() const {
-  return durable() && !context_->limits.mqueue_messages_max ? kNoQueueLimit : context_->limits.memory_messages_max();
-}
-
-size_t Session::bytes_max() const {
-  return durable() && !context_->limits.mqueue_bytes_max ? kNoQueueLimit : context_->limits.memory_bytes_max();
-}
-
 /// Drops messages from the queue until the new one fits. Returns false if the new one has to be dropped.
 bool Session::make_room(size_t bytes, uint8_t qos, Instant now) {
   const SessionLimits& limits = context_->limits;
   const bool on_disk = durable() && qos > 0;
-  if (bytes > (on_disk ? bytes_max() : limits.memory_bytes_max()) || messages_max() == 0) return false;
+  if (bytes > limits.bytes_max(on_disk)) return false;
+  if (limits.messages_max(durable()) == 0 && (!shared_.member || shared_.member->extra_messages == 0)) return false;
   // Older messages stay at a budget: their replacement would cost the disk as much again.
-  if (over_budget(bytes, qos) || (on_disk && now >= spared_until_ && over_share(bytes + kEntryBytes))) {
+  if (over_budget(bytes, qos) || (on_disk && now >= spared_until_ && over_share(1, bytes + kEntryBytes))) {
     context_->counters.limit_user_budget.add();
     if (on_disk) context_->counters.limit_queue_disk.add();
     return false;
   }
   if (on_disk && now < spared_until_) return true;
   const auto exceeds = [&](size_t count, size_t count_max, size_t size, size_t size_max) {
+    if (shared_.member) {
+      count_max += shared_.member->extra_messages;
+      size_max += shared_.member->extra_bytes;
+    }
     return count >= count_max * (reserve_ ? kReserveMessages : 1) ||
            size + bytes > size_max * (reserve_ ? kReserveBytes : 1);
   };
   auto full = [&] {
     // Messages that were in flight before a restart are in the store, too, but do not count for the queue.
     const size_t count = mqueue_.size() + stored_.count - std::min(stored_.count, maybe_sent_);
-    return exceeds(count, messages_max(), queued_bytes(), bytes_max()) ||
+    return exceeds(count, limits.messages_max(durable()), queued_bytes(), limits.bytes_max(durable())) ||
            (qos == 0 && exceeds(mqueue_qos0_, limits.memory_messages_max(), mqueue_bytes_, limits.memory_bytes_max()));
   };
   while (full()) {
@@ -284,9 +285,9 @@ bool Session::make_room(size_t bytes, uint8_t qos, Instant now) {
 
 bool Session::fuller_than(size_t quarters) const {
   const SessionLimits& limits = context_->limits;
-  const size_t messages = messages_max() * quarters / 4;
+  const size_t messages = limits.messages_max(durable()) * quarters / 4;
   if (messages == 0 && inflight_.size() >= window()) return true;
-  if (queued() > messages || queued_bytes() > bytes_max() / 4 * quarters) return true;
+  if (queued() > messages || queued_bytes() > limits.bytes_max(durable()) / 4 * quarters) return true;
   return mqueue_qos0_ > limits.memory_messages_max() * quarters / 4 ||
          (mqueue_qos0_ > 0 && mqueue_bytes_ > limits.memory_bytes_max() / 4 * quarters);
 }
@@ -303,6 +304,7 @@ void Session::drop_queued(size_t index, Counter Counters::* reason) {
 
 void Session::pump(Instant now) {
   move_on(now);
+  if (shared_.member && queued() == 0) shared_.member->extra_messages = shared_.member->extra_bytes = 0;
   charge();
 }
 
@@ -346,11 +348,13 @@ void Session::move_on(Instant now) {
 bool Session::promote() {
   Entry& q = mqueue_.front();
   if (q.qos == 2 && !may_send(q.turn)) return false;
+  // After a crash, the group gets all unsent entries of a session whose record says that it was offline.
+  if (q.qos == 2 && q.shared && !may_send(shared_.attach_turn)) return false;
   uint16_t packet_id = q.sequence == 0 ? next_packet_id() : q.packet_id ? q.packet_id : packet_id_of(q.sequence);
   if (q.sequence != 0 && find(packet_id) < inflight_.size()) {
     // An entry 65,535 before this one is still in flight: another id, which has to be written down.
-    last_packet_id_ = packet_id;
-    unused_ids_ = 0;
+    ids_.last = packet_id;
+    ids_.unused = 0;
     q.packet_id = packet_id = next_packet_id();
     keeper().change(uid_, q, 0);
     q.turn = keeper().turn();
@@ -365,6 +369,7 @@ bool Session::promote() {
 }
 
 void Session::on_drained(Instant now) {
+  ++shared_.progress;
   pump(now);
 }
 
@@ -382,16 +387,16 @@ void Session::send_inflight(Entry& entry, Instant now) {
 
 /// Returns an id that is neither 0 nor in flight [MQTT-2.2.1-3]. One search of inflight_ serves many calls.
 uint16_t Session::next_packet_id() {
-  while (unused_ids_ == 0) {
-    if (last_packet_id_ == UINT16_MAX) last_packet_id_ = 0;
+  while (ids_.unused == 0) {
+    if (ids_.last == UINT16_MAX) ids_.last = 0;
     int limit = UINT16_MAX + 1;  // the next id that is in flight
     for (size_t i = 0; i < inflight_.size(); ++i)
-      if (inflight_[i].packet_id > last_packet_id_) limit = std::min<int>(limit, inflight_[i].packet_id);
-    unused_ids_ = static_cast<uint16_t>(limit - last_packet_id_ - 1);
-    if (unused_ids_ == 0) ++last_packet_id_;
+      if (inflight_[i].packet_id > ids_.last) limit = std::min<int>(limit, inflight_[i].packet_id);
+    ids_.unused = static_cast<uint16_t>(limit - ids_.last - 1);
+    if (ids_.unused == 0) ++ids_.last;
   }
-  --unused_ids_;
-  return ++last_packet_id_;
+  --ids_.unused;
+  return ++ids_.last;
 }
 
 size_t Session::find(uint16_t packet_id) const {
@@ -402,6 +407,7 @@ size_t Session::find(uint16_t packet_id) const {
 
 void Session::erase_inflight(size_t index, Instant now) {
   const Entry& entry = inflight_[index];
+  ++shared_.progress;
   if (entry.pubrel_due) --pubrels_due_;
   if (entry.sequence != 0) {
     keeper().remove(uid_, entry.sequence, entry.message ? entry.message->number : 0);
@@ -536,35 +542,6 @@ ReasonCode Session::on_pubrel(uint16_t packet_id) {
   --awaiting_release_;
   if (durable()) keeper().inbound(uid_, packet_id, false);
   return ReasonCode::success;
-}
-
-std::vector<SharedMessage> Session::take_shared() {
-  std::vector<SharedMessage> out;
-  for (size_t i = 0; i < inflight_.size();) {
-    Entry& f = inflight_[i];
-    if (!f.shared || f.released || (f.qos == 2 && f.sent)) {
-      ++i;
-      continue;
-    }
-    flight_bytes_ -= bytes_of(f.message);
-    out.push_back({std::move(f.message), std::move(f.shared), f.sequence});
-    inflight_.erase(i);
-    if (i < resent_) --resent_;
-  }
-  do {  // also messages that are only in the store, a page at a time
-    for (size_t i = 0; i < mqueue_.size();) {
-      Entry& q = mqueue_[i];
-      if (!q.shared || q.released || (q.qos == 2 && q.sent)) {
-        ++i;
-        continue;
-      }
-      mqueue_bytes_ -= q.message->bytes();
-      if (q.qos == 0) --mqueue_qos0_;
-      out.push_back({std::move(q.message), std::move(q.shared), q.sequence});
-      mqueue_.erase(i);
-    }
-  } while (!stored_.empty() && load_page());
-  return out;
 }
 
 void Session::end() {

@@ -30,6 +30,7 @@
 #include "core/session/message.h"
 #include "core/session/owner.h"
 #include "core/session/ring.h"
+#include "core/session/shared_backlog.h"
 #include "core/session/topic_aliases.h"
 
 namespace ph::session {
@@ -70,12 +71,6 @@ struct Subscription {
   uint32_t slot = 0;       // and position there
   bool exclusive = false;  // no other session may have this filter
   SharedKey shared;        // set while the session is a member of the group; place and slot are unused then
-};
-
-struct SharedMessage {
-  MessagePtr message;
-  SharedKey shared;
-  uint64_t sequence = 0;  // of its entry in the store; 0: none
 };
 
 struct SessionWill {
@@ -192,10 +187,6 @@ class Session {  // Large class: one protocol state machine
   bool is_taking(uint8_t qos) const;
 
   // --- the end, and statistics
-  /// Removes and returns, in order, the messages that other members of shared groups get after the end of this session:
-  /// those that were not sent, and QoS 1 that was not acknowledged. QoS 2 that was sent is for this client only
-  /// [MQTT-4.8.2-5]. Call before end().
-  std::vector<SharedMessage> take_shared();
   /// Counts the messages that are lost with the session.
   void end();
   size_t queued() const { return mqueue_.size() + stored_.count; }
@@ -210,10 +201,8 @@ class Session {  // Large class: one protocol state machine
   bool fuller_than(size_t quarters) const;
   /// True when the queue is over half full; senders that can wait should pause.
   bool over_half_full() const { return fuller_than(2); }
-  /// Returns whether the queue uses over half of its disk share.
-  bool over_half_of_share() const { return queued() > 0 && over_share(disk_.bytes()); }
-  /// Returns the limit of the whole queue; that of a durable one is practically infinite unless it is configured.
-  size_t messages_max() const;
+  /// Returns whether `times` the queue and `more` bytes exceed its disk share.
+  bool over_share(uint64_t times, size_t more) const;
   /// Raises the bounds of the queue by the factors kReserveMessages and kReserveBytes while publishers are being
   /// paused, for the messages that they have sent already.
   void set_reserve(bool on) { reserve_ = on; }
@@ -230,6 +219,8 @@ class Session {  // Large class: one protocol state machine
   size_t in_flight() const { return inflight_.size(); }
 
  private:
+  friend class SharedBacklog;
+
   /// A message in flight or waiting. In inflight_ it has a packet id; `released` is PUBREL instead of PUBLISH, for
   /// QoS 2. `sequence` is its name in the store; 0: not durable.
   struct Entry : KeptEntry {
@@ -247,6 +238,10 @@ class Session {  // Large class: one protocol state machine
     uint64_t unsent = 0;  // no entry below it is one that was never sent; 0: not known
     bool unsure = false;  // after a restart: `count` is from the session's record, the store may have more or fewer
     bool empty() const { return count == 0 && !unsure; }
+  };
+  struct PacketIds {
+    uint16_t last = 0;
+    uint16_t unused = 0;  // at least so many ids after the last one are not in flight
   };
   struct Inbound {
     uint16_t packet_id = 0;
@@ -272,8 +267,6 @@ class Session {  // Large class: one protocol state machine
   void drop_queued(size_t index, Counter Counters::* reason);
   bool make_room(size_t bytes, uint8_t qos, Instant now);
   bool over_budget(size_t bytes, uint8_t qos);
-  bool over_share(size_t more) const;
-  size_t bytes_max() const;
   void move_on(Instant now);
   void charge();
   uint16_t next_packet_id();
@@ -309,14 +302,14 @@ class Session {  // Large class: one protocol state machine
   bool reserve_ = false;
   Instant spared_until_{};
   Stored stored_;
+  SharedBacklog::State shared_;
   uint64_t uid_ = 0;  // 0: not durable
   uint64_t next_sequence_ = 1;
   size_t maybe_sent_ = 0;  // number of next entries in the store that may have been sent before a restart
   size_t pubrels_due_ = 0;
   std::vector<Inbound> inbound_;
   size_t awaiting_release_ = 0;
-  uint16_t last_packet_id_ = 0;
-  uint16_t unused_ids_ = 0;  // at least so many ids after last_packet_id_ are not in flight
+  PacketIds ids_;
 };
 
 }  // namespace ph::session

@@ -45,7 +45,8 @@ void Session::restore(uint64_t uid, const SessionRecord& record, Instant now) {
   next_sequence_ = record.next_sequence + kSequenceSkip;
   stored_.count = record.queued;
   stored_.bytes = record.queued_bytes;
-  stored_.unsure = true;
+  stored_.unsure = shared_.restored = true;
+  if (record.maybe_sent > 0) shared_.doubtful_below = next_sequence_;
   maybe_sent_ = std::min<uint64_t>(record.maybe_sent, record.queued);
   charge();
 }
@@ -133,7 +134,7 @@ std::vector<KeptEntry> Session::first_entries(bool in_flight, size_t max) const 
   std::vector<KeptEntry> out;
   for (size_t i = 0; i < std::min(from.size(), max); ++i) out.push_back(from[i]);
   if (in_flight || stored_.empty() || out.size() == max || !keeper().durable(stored_.quiet)) return out;
-  KeptPage page = keeper().load(uid_, stored_.first, max - out.size(), kPageBytes);
+  KeptPage page = keeper().load(uid_, stored_.first, max - out.size(), kPageBytes, shared_.returned());
   for (KeptEntry& entry : page.entries) out.push_back(std::move(entry));
   return out;
 }
@@ -151,7 +152,7 @@ bool Session::is_taking(uint8_t qos) const {
 
 bool Session::vacant() const {
   if (output_ || !inflight_.empty() || queued() > 0 || !inbound_.empty()) return false;
-  return !stored_.unsure || keeper().load(uid_, 0, 1, 1).entries.empty();
+  return !stored_.unsure || keeper().load(uid_, 0, 1, 1, shared_.returned()).entries.empty();
 }
 
 /// Drops the first stored message that was never sent, without reading it. Returns false if it is still being written.
@@ -160,7 +161,7 @@ bool Session::drop_stored() {
   if (!stored_.unsent && !keeper().durable(stored_.quiet)) return false;
   uint64_t from = stored_.unsent ? stored_.unsent : stored_.first;
   for (size_t skip = stored_.unsent ? 0 : maybe_sent_; !stored_.empty();) {
-    const KeptPage page = keeper().load(uid_, from, skip + 1, kPageBytes);
+    const KeptPage page = keeper().load(uid_, from, skip + 1, kPageBytes, shared_.returned());
     if (page.entries.size() > skip) {
       const KeptEntry& e = page.entries[skip];
       keeper().remove(uid_, e.sequence, e.message ? e.message->number : 0);
@@ -192,11 +193,12 @@ bool Session::load_page() {
       return false;
     }
     const size_t wanted = stored_.unsure ? kPageMessages : std::min(kPageMessages, stored_.count);
-    KeptPage page = keeper().load(uid_, stored_.first, wanted, kPageBytes);
+    KeptPage page = keeper().load(uid_, stored_.first, wanted, kPageBytes, shared_.returned());
     stored_.first = page.next;
     if (stored_.unsent < page.next) stored_.unsent = 0;
     for (KeptEntry& e : page.entries) {
       Entry q{std::move(e)};
+      if (!shared_.member) SharedBacklog(*this).note(q.shared, q.sequence);
       q.turn = keeper().durable(stored_.turn) ? 0 : stored_.turn;
       q.sent = maybe_sent_ > 0;
       if (q.sent) --maybe_sent_;

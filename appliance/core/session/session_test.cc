@@ -71,7 +71,7 @@ class SlowKeeper final : public Keeper, public MessageNumbers {
   bool durable(uint64_t turn) const override { return turn < turn_; }
   bool may_send(uint64_t turn) const override { return durable(turn); }
   void wake(Session&) override { waking_ = true; }
-  KeptPage load(uint64_t, uint64_t from, size_t messages_max, size_t bytes_max) override {
+  KeptPage load(uint64_t, uint64_t from, size_t messages_max, size_t bytes_max, std::span<const uint64_t>) override {
     KeptPage page;
     page.next = from;
     size_t bytes = 0;

@@ -7,6 +7,7 @@
 #include <optional>
 #include <vector>
 
+#include "core/mqtt_topics/shared_group.h"
 #include "core/security/policy.h"
 #include "core/session/session.h"
 #include "service/broker/backpressure.h"
@@ -71,6 +72,8 @@ struct Client {
   uint32_t recording = 0;         // QoS 2 messages of this client that are stored before they are routed
   bool durable = false;           // also set while a durable session is still moving to this worker
   uint32_t groups = 0;            // shared groups that the session is a member of
+  topics::MemberState load = topics::MemberState::ready;  // while it is connected; MemberLoads sets both
+  bool watched = false;
 
   // While the session is moving to this worker.
   bool arriving = false;
@@ -88,6 +91,8 @@ struct Client {
 
   /// Returns whether the session has ended with its connection, and only waits for the publication of its will.
   bool only_will() const { return !connection && !arriving && session->expiry() == 0 && session->will(); }
+  topics::MemberState member_state() const { return connection ? load : topics::MemberState::offline; }
+  session::SharedBacklog backlog() const { return session::SharedBacklog(*session); }
   session::SessionName name() const { return {session->client_id(), session->owner().mountpoint}; }
 };
 

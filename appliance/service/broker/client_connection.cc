@@ -32,6 +32,7 @@ port::Consumed ClientConnection::on_data(port::Connection&, ByteView bytes) {
     if (client && client->offer) worker_.offers().advance(*client);  // acks may have made room
     if (client && client->parked) worker_.events().unpark(*client);
     if (client && client->pressure) worker_.backpressure().moved(*client);
+    if (client && client->watched) worker_.router().loads().update(*client);
     return consumed.bytes;
   });
   input_bytes_ = static_cast<uint32_t>(bytes.size() - consumed.bytes);
@@ -65,6 +66,7 @@ void ClientConnection::on_drained(port::Connection&) {
   if (client->offer) worker_.offers().advance(*client);
   if (client->parked) worker_.events().unpark(*client);
   if (client->pressure) worker_.backpressure().moved(*client);
+  if (client->watched) worker_.router().loads().update(*client);
 }
 
 void ClientConnection::close() {

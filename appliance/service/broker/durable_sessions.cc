@@ -336,7 +336,8 @@ void DurableSessions::on_durable(uint64_t turn) {
 
 // --- reading
 
-session::KeptPage DurableSessions::load(uint64_t uid, uint64_t from, size_t messages_max, size_t bytes_max) {
+session::KeptPage DurableSessions::load(uint64_t uid, uint64_t from, size_t messages_max, size_t bytes_max,
+                                        std::span<const uint64_t> omitted) {
   session::KeptPage page;
   page.next = from;
   page.end = true;
@@ -350,6 +351,7 @@ session::KeptPage DurableSessions::load(uint64_t uid, uint64_t from, size_t mess
       erase(std::string(key));
       return true;
     }
+    if (std::ranges::binary_search(omitted, *sequence)) return true;
     record->sequence = *sequence;
     records.push_back(std::move(*record));
     // A look at the next key may have to pass all deleted entries of the next sessions.

@@ -36,7 +36,8 @@ class DurableSessions final : public session::Keeper, public session::MessageNum
   bool durable(uint64_t turn) const override { return turn <= durable_; }
   bool may_send(uint64_t turn) const override { return !waits() || durable(turn); }
   void wake(session::Session& session) override;
-  session::KeptPage load(uint64_t uid, uint64_t from, size_t messages_max, size_t bytes_max) override;
+  session::KeptPage load(uint64_t uid, uint64_t from, size_t messages_max, size_t bytes_max,
+                         std::span<const uint64_t> omitted) override;
 
   // session::MessageNumbers
   uint64_t next() override;

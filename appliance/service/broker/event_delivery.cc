@@ -24,7 +24,8 @@ bool EventDelivery::delivered_before(const session::Message& message, uint64_t u
 /// node's messages for all other clients.
 bool EventDelivery::must_wait(const Client& client, const PublishCompletionPtr& completion) const {
   const bool event = !context_.hub || completion != context_.hub->paced;
-  return client.session->over_half_full() || (event && client.session->over_half_of_share());
+  return client.session->over_half_full() ||
+         (event && client.session->queued() > 0 && client.session->over_share(2, 0));
 }
 
 void EventDelivery::deliver(Client& client, session::Outgoing& message, const session::Copy& copy,

@@ -2,6 +2,7 @@
 
 #include "codec/mqtt/text.h"
 #include "service/broker/client.h"
+#include "service/broker/durable_sessions.h"
 #include "service/broker/topic_names.h"
 
 namespace ph::broker {
@@ -9,6 +10,13 @@ namespace ph::broker {
 std::string owner_text(const session::Owner& owner) {
   if (owner.kind == session::Owner::Kind::unknown) return {};
   return static_cast<char>(owner.kind) + owner.username;
+}
+
+void end_returned(const ReturnedEntry& entry, const session::Message& message, DurableSessions* durable) {
+  if (!entry.page) return;
+  if (entry.sequence == 0) return entry.page->release();
+  durable->remove(entry.uid, entry.sequence, message.number);
+  durable->once_durable(durable->turn(), [page = entry.page] { page->release(); });
 }
 
 void ClusterState::set_refused(topics::FilterIndex<Refused> index) {

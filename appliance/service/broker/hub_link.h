@@ -21,6 +21,7 @@
 namespace ph::broker {
 
 struct Client;
+class DurableSessions;
 
 /// Stands for the hub in the records of sessions that have got a message (m/h/, m/k/).
 inline constexpr uint64_t kHubUid = UINT64_MAX;
@@ -45,6 +46,9 @@ std::vector<std::string> exported_filters(const Index& index, size_t max, bool& 
 
 /// Returns a text that is equal for equal owners of one session key; empty if the owner is unknown.
 std::string owner_text(const session::Owner& owner);
+
+/// Removes the entry in this turn, and releases its page when that is on disk. `durable` may be null without an entry.
+void end_returned(const ReturnedEntry& entry, const session::Message& message, DurableSessions* durable);
 
 /// Threads: any.
 class ClusterState {

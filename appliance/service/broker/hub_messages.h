@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "codec/peer/packets.h"
+#include "core/mqtt_topics/shared_group.h"
 #include "core/session/session.h"
 #include "service/broker/publish_completion.h"
 
@@ -33,10 +34,31 @@ struct ClusterPublish {
   PublishCompletionPtr completion;  // of a message from the event plane; the hub releases it once
 };
 
-/// To the hub: gives a message of an ended session to another member of the shared group.
+/// A queue entry whose message another member of the shared group receives.
+struct ReturnedEntry {
+  uint64_t uid = 0;           // of the session that had it
+  uint64_t sequence = 0;      // 0: it is not stored
+  PublishCompletionPtr page;  // is released once, when the entry has ended; null: no further page waits for that
+};
+
+/// To the hub: gives a message to another member of the shared group.
 struct Redistribute {
-  session::SharedMessage entry;
-  uint64_t uid = 0;  // of the ended session
+  session::MessagePtr message;
+  session::SharedKey group;
+  ReturnedEntry entry;
+};
+
+/// To the hub: the state of a connected member has changed. It is `ready` again before the connection ends.
+struct LoadReported {
+  uint64_t uid = 0;
+  topics::MemberState state{};
+};
+
+/// To the hub: sets `answer` for the group's members on all nodes, and is answered with HubReply.
+struct DemandQuery {
+  std::string group;
+  uint64_t request = 0;
+  std::shared_ptr<topics::Demand> answer;
 };
 
 /// To the hub: is answered with HubReply when the reachable nodes have all earlier reports of the sender.

@@ -286,7 +286,7 @@ void Journal::settle(uint64_t stream, uint64_t upto, port::WriteBatch cursor, po
 // --- erasing sessions
 
 void Journal::erase(uint64_t uid) {
-  erasing_.push_back(uid);
+  erasing_.uids.push_back(uid);
   if (!std::exchange(erase_running_, true))
     loop_.post([this, alive = alive_] {
       if (*alive) erase_some();
@@ -299,9 +299,9 @@ bool Journal::erase_records(uint64_t uid, size_t& left, port::WriteBatch& entrie
        {keys::kEntry, keys::kSubscription, keys::kInbound, keys::kFar, keys::kWill, keys::kSession, keys::kEnding}) {
     bool more = false;
     const std::string records = keys::of(prefix, uid);
-    const std::string from = erase_from_.starts_with(records) ? erase_from_ : records;
+    const std::string from = erasing_.from.starts_with(records) ? erasing_.from : records;
     auto scanned = store_.scan_from(records, from, [&](ByteView key, ByteView value) {
-      if (prefix == keys::kEntry) erase_from_ = key;
+      if (prefix == keys::kEntry) erasing_.from = key;
       if (left == 0) return !(more = true);
       --left;
       entries.remove(std::string(key));
@@ -323,16 +323,16 @@ bool Journal::erase_records(uint64_t uid, size_t& left, port::WriteBatch& entrie
 
 /// A bounded step: some records of the first sessions in line, in one batch; the next step follows its commit.
 void Journal::erase_some() {
-  if (erasing_.empty()) {
+  if (erasing_.uids.empty()) {
     erase_running_ = false;
     return;
   }
   ++last_group_;
   port::WriteBatch entries;
   size_t left = kEraseStep;
-  for (size_t sessions = 0; sessions < kEraseSessions && !erasing_.empty(); ++sessions) {
-    if (!erase_records(erasing_.front(), left, entries)) break;
-    erasing_.pop_front();
+  for (size_t sessions = 0; sessions < kEraseSessions && !erasing_.uids.empty(); ++sessions) {
+    if (!erase_records(erasing_.uids.front(), left, entries)) break;
+    erasing_.uids.pop_front();
   }
   waiting_.fetch_add(1, std::memory_order_relaxed);
   commit_batch(kNoWriter, std::move(entries), [this] { erase_some(); });

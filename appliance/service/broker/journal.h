@@ -198,8 +198,11 @@ class Journal {
   uint64_t counts_from_ = 0;  // messages from this number on are all in counts_ while they are in the store
   std::unordered_multimap<uint64_t, std::string> receivers_;  // m/h/ records on their way to the store
   std::unordered_map<uint64_t, uint64_t> settled_;  // by stream: no m/k/ records are below; only saves reading
-  std::deque<uint64_t> erasing_;
-  std::string erase_from_;  // next queue entry of the first one; a search from the start would pass all deleted keys
+  struct Erasure {
+    std::deque<uint64_t> uids;
+    std::string from;  // next queue entry of the first one; a search from the start would pass all deleted keys
+  };
+  Erasure erasing_;
   bool erase_running_ = false;
 
   std::atomic<uint64_t> next_number_{1};

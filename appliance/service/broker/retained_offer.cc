@@ -77,7 +77,7 @@ bool RetainedOffers::send_next(Client& client, const session::Subscription& subs
   session::Session& session = *client.session;
   const bool online = client.connection != nullptr;
   if (online && session.queued() > 0) return false;
-  if (!online && session.queued() >= session.messages_max()) {
+  if (!online && session.queued() >= context_.options.session.messages_max(session.durable())) {
     context_.counters.dropped_queue_full.add(offer.messages.size() - offer.next);
     client.offer.reset();
     return false;

@@ -61,13 +61,13 @@ void RouteReplica::remove_all(Client& client, uint32_t to) {
 // --- shared groups
 
 void RouteReplica::join(Client& client, const std::string& filter, session::Subscription& subscription) {
-  const bool online = client.connection != nullptr;
-  set_member(filter, {client.uid, context_.index}, online);
+  const topics::MemberState state = client.member_state();
+  set_member(filter, {client.uid, context_.index}, state);
   subscription.shared = find_group(filter)->key();
   ++client.groups;
   members_[client.uid] = &client;
   context_.counters.subscriptions.add();
-  context_.mail.announce(MemberAnnounced{filter, client.uid, online});
+  context_.mail.announce(MemberAnnounced{filter, client.uid, state});
 }
 
 /// If the session moves, its new worker announces the member; this one only has to forward messages there.
@@ -75,22 +75,22 @@ void RouteReplica::leave(Client& client, session::Subscription& subscription, ui
   const session::SharedKey key = std::exchange(subscription.shared, nullptr);
   context_.counters.subscriptions.subtract();
   if (--client.groups == 0) members_.erase(client.uid);
-  if (to != kNoWorker) return set_member(*key, {client.uid, to}, false);
+  if (to != kNoWorker) return set_member(*key, {client.uid, to}, topics::MemberState::offline);
   remove_member(*key, client.uid);
   context_.mail.send_to_others(MemberLeft{*key, client.uid});
 }
 
 void RouteReplica::announce_online(Client& client) {
   if (client.groups == 0) return;
-  const bool online = client.connection != nullptr;
+  const topics::MemberState state = client.member_state();
   for (const auto& [filter, subscription] : client.session->subscriptions()) {
     if (!subscription.shared) continue;
-    set_member(filter, {client.uid, context_.index}, online);
-    context_.mail.send_to_others(MemberAnnounced{filter, client.uid, online});
+    set_member(filter, {client.uid, context_.index}, state);
+    context_.mail.send_to_others(MemberAnnounced{filter, client.uid, state});
   }
 }
 
-void RouteReplica::set_member(const std::string& key, SharedMember member, bool online) {
+void RouteReplica::set_member(const std::string& key, SharedMember member, topics::MemberState state) {
   const auto place = index_.insert(mqtt::shared_filter(key)->filter);
   auto& groups = place.value.groups;
   if (!groups) {
@@ -102,7 +102,7 @@ void RouteReplica::set_member(const std::string& key, SharedMember member, bool 
   if (it == groups->end())
     it = groups->insert(
         it, std::make_unique<SharedGroup>(std::make_shared<const std::string>(key), context_.loop.random().next()));
-  (*it)->set(member, online);
+  (*it)->set(member, state);
 }
 
 void RouteReplica::remove_member(const std::string& key, uint64_t uid) {
@@ -135,7 +135,7 @@ Client* RouteReplica::find_member(uint64_t uid) const {
 // --- announcements of other workers
 
 void RouteReplica::on(uint32_t from, const MemberAnnounced& m) {
-  set_member(m.group, {m.uid, from}, m.online);
+  set_member(m.group, {m.uid, from}, m.state);
 }
 
 void RouteReplica::on(uint32_t, const MemberLeft& m) {

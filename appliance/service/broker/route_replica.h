@@ -44,7 +44,7 @@ class RouteReplica {
   void remove(Client& client, session::Subscription& subscription);
   /// Removes all subscriptions of a session that moves to the worker `to`, or ends (kNoWorker).
   void remove_all(Client& client, uint32_t to);
-  /// Announces to the shared groups of the session whether its client is connected.
+  /// Announces Client::member_state() to the shared groups of the session.
   void announce_online(Client& client);
 
   // --- look-ups
@@ -73,7 +73,7 @@ class RouteReplica {
  private:
   void join(Client& client, const std::string& filter, session::Subscription& subscription);
   void leave(Client& client, session::Subscription& subscription, uint32_t to);
-  void set_member(const std::string& key, topics::SharedMember member, bool online);
+  void set_member(const std::string& key, topics::SharedMember member, topics::MemberState state);
   void remove_member(const std::string& key, uint64_t uid);
   bool shares() const { return context_.mail.workers() > 1; }
   void share(topics::NodeIndex node);

@@ -13,7 +13,8 @@ Router::Router(WorkerContext& context, RouteReplica& routes, RetainedMessages& r
       retained_(retained),
       acks_(acks),
       events_(events),
-      backpressure_(backpressure) {
+      backpressure_(backpressure),
+      loads_(context, routes) {
   outgoing_.set_numbers(context.durable.get());
 }
 
@@ -242,10 +243,12 @@ void Router::on(DeliveryPtr delivery) {
     if (completion || (to.qos > 0 && (client->parked || delivery->connection == 0))) {
       events_.deliver(*client, outgoing_, copy, completion ? completion : context_.hub->paced, delivery->record);
     } else {
-      client->session->deliver(outgoing_, copy, context_.loop.now());
+      // A page of a backlog may exceed the output of a member with QoS 0.
+      client->session->deliver(outgoing_, copy, context_.loop.now(), group && delivery->message->qos > 0);
       context_.durable->delivered(delivery->record, *delivery->message);
     }
     if (to.qos > 0) backpressure_.delivered(*client);
+    if (group) loads_.update(*client);
   } else {
     context_.hub->send(std::move(delivery));
   }
@@ -266,15 +269,15 @@ bool Router::deliver_to_group(session::Outgoing& message, topics::SharedGroup& g
     send_to_member(message, group.key(), *member, delivery, fanout);
     return true;
   }
-  const bool delivered = deliver_to_member(message, group.key(), member->uid, delivery.completion);
+  const bool delivered = deliver_to_member(message, group.key(), member->uid, delivery);
   PH_ASSERT(delivered, "a worker knows its own members");
-  remove_ended(message, delivery);
+  remove_returned(message, delivery);
   return true;
 }
 
 /// Returns false if the session is not on this worker, or has left the group.
 bool Router::deliver_to_member(session::Outgoing& message, const session::SharedKey& group, uint64_t uid,
-                               const PublishCompletionPtr& completion) {
+                               const GroupDelivery& delivery) {
   Client* const client = routes_.find_member(uid);
   if (!client) return false;
   const auto& subscriptions = client->session->subscriptions();
@@ -286,12 +289,15 @@ bool Router::deliver_to_member(session::Outgoing& message, const session::Shared
   copy.retain = subscription.retain_as_published && message.view().retain;
   if (subscription.id) copy.subscription_ids = {&subscription.id, 1};
   copy.shared = &subscription.shared;
-  if (completion) {
-    events_.deliver(*client, message, copy, completion);
-    return true;
+  if (delivery.completion) {
+    events_.deliver(*client, message, copy, delivery.completion);
+  } else {
+    const bool backlog = delivery.returned.page != nullptr;  // the pages of several workers can arrive at once
+    if (backlog) client->backlog().allow(message.share()->bytes());
+    client->session->deliver(message, copy, context_.loop.now(), backlog);
+    if (copy.qos > 0) backpressure_.delivered(*client);
   }
-  client->session->deliver(message, copy, context_.loop.now());
-  if (copy.qos > 0) backpressure_.delivered(*client);
+  loads_.update(*client);
   return true;
 }
 
@@ -303,7 +309,7 @@ void Router::send_to_member(session::Outgoing& message, const session::SharedKey
   out->group = group;
   out->member = member.uid;
   out->forward = delivery.forward;
-  out->ended_entry = std::exchange(delivery.ended_entry, {});
+  out->returned = std::exchange(delivery.returned, {});
   out->completion = delivery.completion;
   if (delivery.completion) delivery.completion->hold();  // the other worker may have to forward the message
 }
@@ -311,10 +317,10 @@ void Router::send_to_member(session::Outgoing& message, const session::SharedKey
 /// The session may have moved or ended after it was selected: then the message follows it, or another member gets it.
 /// Workers that wait until the message is on disk here then also wait for the next worker.
 void Router::receive_for_member(uint32_t from, const RoutedMessage& m) {
-  GroupDelivery delivery{{}, m.completion, m.ended_entry, 0};
+  GroupDelivery delivery{{}, m.completion, m.returned, 0};
   Fanout fanout;
   fanout.quorum.sequence = ++sequence_;
-  if (!deliver_to_member(outgoing_, m.group, m.member, m.completion)) {
+  if (!deliver_to_member(outgoing_, m.group, m.member, delivery)) {
     topics::SharedGroup* const group = routes_.find_group(*m.group);
     const topics::SharedMember* const moved = group ? group->find(m.member) : nullptr;
     if (m.durable_ack || m.forward) delivery.forward = acks_.next_forward();
@@ -323,7 +329,7 @@ void Router::receive_for_member(uint32_t from, const RoutedMessage& m) {
     else if (!group || !deliver_to_group(outgoing_, *group, delivery, fanout))
       context_.counters.dropped_session_ended.add();
   }
-  remove_ended(outgoing_, delivery);
+  remove_returned(outgoing_, delivery);
   if (delivery.forward != 0 && fanout.quorum.workers != 0)
     acks_.forwarded(delivery.forward, from, m);
   else if (m.forward)
@@ -337,35 +343,27 @@ void Router::receive_for_member(uint32_t from, const RoutedMessage& m) {
     m.completion->release();
 }
 
-/// Removes the entry of the ended session, in the journal batch that has the new entry of the message.
-void Router::remove_ended(session::Outgoing& message, GroupDelivery& delivery) {
-  const EndedEntry entry = std::exchange(delivery.ended_entry, {});
-  if (entry.sequence != 0) context_.durable->remove(entry.uid, entry.sequence, message.share()->number);
+/// Removes the old entry of a message, in the journal batch that has the new one.
+void Router::remove_returned(session::Outgoing& message, GroupDelivery& delivery) {
+  const ReturnedEntry entry = std::exchange(delivery.returned, {});
+  if (entry.page) end_returned(entry, *message.share(), context_.durable.get());
 }
 
-void Router::redistribute(session::Session& ended) {
-  std::vector<session::SharedMessage> messages = ended.take_shared();
-  const bool durable = ended.durable();
-  if (durable) context_.durable->forget(ended);  // take_shared() may have asked the journal to wake the session
-  if (context_.hub && !messages.empty()) {
-    for (session::SharedMessage& m : messages) context_.hub->send(Redistribute{std::move(m), ended.uid()});
-    if (durable) context_.hub->when_known([this, uid = ended.uid()] { context_.durable->ended(uid); });
-    return;
+void Router::redistribute(const session::SharedMessage& m, ReturnedEntry entry) {
+  if (session::expired(m.message->view(), context_.loop.now())) {
+    context_.counters.dropped_expired.add();
+    return end_returned(entry, *m.message, context_.durable.get());
   }
-  for (session::SharedMessage& m : messages) {
-    topics::SharedGroup* const group = routes_.find_group(*m.shared);
-    outgoing_.reset(session::without_records(m.message));
-    GroupDelivery delivery;
-    if (durable) delivery.ended_entry = {ended.uid(), m.sequence};
-    Fanout fanout;
-    fanout.quorum.sequence = ++sequence_;
-    if (!group || !deliver_to_group(outgoing_, *group, delivery, fanout)) context_.counters.dropped_session_ended.add();
-    remove_ended(outgoing_, delivery);
-    // Each message waits by itself, because a worker reports the messages that it got, not the last one of this loop.
-    if (durable && fanout.quorum.workers != 0) acks_.when_durable(fanout.quorum, [] {});
-  }
-  if (!durable) return;
-  acks_.when_durable({sequence_, 0}, [this, uid = ended.uid()] { context_.durable->ended(uid); });
+  context_.counters.shared_reassigned.add();
+  const session::MessagePtr message = session::without_records(m.message);
+  if (context_.hub) return context_.hub->send(Redistribute{message, m.shared, std::move(entry)}, message->bytes());
+  topics::SharedGroup* const group = routes_.find_group(*m.shared);
+  outgoing_.reset(message);
+  GroupDelivery delivery{.returned = std::move(entry)};
+  Fanout fanout;
+  fanout.quorum.sequence = ++sequence_;
+  if (!group || !deliver_to_group(outgoing_, *group, delivery, fanout)) context_.counters.dropped_session_ended.add();
+  remove_returned(outgoing_, delivery);
 }
 
 // --- recovery
@@ -381,7 +379,7 @@ void Router::redo(const session::MessagePtr& message, const Client* publisher, c
     const auto at = has.shared.find(*group->key());
     const topics::SharedMember* member =
         group->redelivery_member(at == has.shared.end() ? std::set<uint64_t>{} : at->second);
-    if (member && member->worker == context_.index) deliver_to_member(outgoing_, group->key(), member->uid, nullptr);
+    if (member && member->worker == context_.index) deliver_to_member(outgoing_, group->key(), member->uid, {});
   }
   if (message->retain) retained_.redo(message);
 }

@@ -22,6 +22,7 @@
 #include "service/broker/backpressure.h"
 #include "service/broker/durable_acks.h"
 #include "service/broker/event_delivery.h"
+#include "service/broker/member_loads.h"
 #include "service/broker/retained_messages.h"
 #include "service/broker/route_replica.h"
 #include "service/broker/worker_context.h"
@@ -43,6 +44,7 @@ class Router {
   Router(WorkerContext& context, RouteReplica& routes, RetainedMessages& retained, DurableAcks& acks,
          EventDelivery& events, Backpressure& backpressure);
   void set_workers(size_t workers) { handled_.resize(workers); }
+  MemberLoads& loads() { return loads_; }
 
   /// `publisher` may be null. `completion`: of a message from the event plane.
   Fanout route(session::Outgoing& message, const Client* publisher, const PublishCompletionPtr& completion = nullptr);
@@ -64,9 +66,9 @@ class Router {
 
   /// Routes a message whose routing was interrupted by a crash, to the sessions of this worker that do not have it.
   void redo(const session::MessagePtr& message, const Client* publisher, const Receivers& has);
-  /// Sends the messages of shared groups that an ended session did not get to other members. For a durable session each
-  /// new queue entry and the end of the old one are one batch of the journal.
-  void redistribute(session::Session& ended);
+  /// Gives a message that a session has returned to a member of its group. The new queue entry and the end of the old
+  /// one are one batch of the journal.
+  void redistribute(const session::SharedMessage& m, ReturnedEntry entry);
 
  private:
   /// The matching subscriptions of one session, combined.
@@ -86,7 +88,7 @@ class Router {
   struct GroupDelivery {
     ByteView publisher;  // client id; empty: none
     PublishCompletionPtr completion;
-    EndedEntry ended_entry;  // is removed together with the new entry
+    ReturnedEntry returned;  // is removed together with the new entry
     uint64_t forward = 0;    // DurableAcks::next_forward(), if the message was sent to this worker; or 0
   };
 
@@ -100,11 +102,11 @@ class Router {
   bool deliver_to_group(session::Outgoing& message, topics::SharedGroup& group, GroupDelivery& delivery,
                         Fanout& fanout);
   bool deliver_to_member(session::Outgoing& message, const session::SharedKey& group, uint64_t uid,
-                         const PublishCompletionPtr& completion);
+                         const GroupDelivery& delivery);
   void send_to_member(session::Outgoing& message, const session::SharedKey& group, topics::SharedMember member,
                       GroupDelivery& delivery, Fanout& fanout);
   void receive_for_member(uint32_t from, const RoutedMessage& m);
-  void remove_ended(session::Outgoing& message, GroupDelivery& delivery);
+  void remove_returned(session::Outgoing& message, GroupDelivery& delivery);
 
   WorkerContext& context_;
   RouteReplica& routes_;
@@ -112,6 +114,7 @@ class Router {
   DurableAcks& acks_;
   EventDelivery& events_;
   Backpressure& backpressure_;
+  MemberLoads loads_;
 
   session::Outgoing outgoing_;
   std::vector<Receiver> receivers_;

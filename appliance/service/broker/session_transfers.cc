@@ -36,7 +36,7 @@ void SessionTransfers::on(const ExportSession& m) {
   if (client && m.ends)
     sessions_.end(*client);
   else if (client)
-    sessions_.unschedule(*client);  // its next node decides about will and expiry
+    sessions_.hold(*client);  // its next node decides about will and expiry
   export_when_idle(m.key, context_.loop.now() + kExportTimeout);
 }
 
@@ -46,7 +46,7 @@ void SessionTransfers::export_when_idle(const std::string& key, Instant deadline
   const Client* const client = context_.find_client(key);
   if (!client) return unlock(key);
   const bool late = context_.loop.now() >= deadline;
-  if (!client->offer && !client->session->is_taking(late ? 2 : 1)) {
+  if (!client->offer && !client->backlog().returning() && !client->session->is_taking(late ? 2 : 1)) {
     return context_.durable->once_durable(context_.durable->turn(), [this, key] {
       Client* const stored = context_.find_client(key);
       stored ? export_now(*stored) : unlock(key);
@@ -66,12 +66,12 @@ uint64_t SessionTransfers::queue_bytes_max() const {
 
 /// Reads the entries that leave together with their session. They include those that keep their packet ids.
 session::KeptPage SessionTransfers::load_front(uint64_t uid, size_t maybe_sent) {
-  if (!moves_in_pages()) return context_.durable->load(uid, 0, SIZE_MAX, SIZE_MAX);
+  if (!moves_in_pages()) return context_.durable->load(uid, 0, SIZE_MAX, SIZE_MAX, {});
   session::KeptPage front;
   size_t needed = maybe_sent, bytes = 0;
   while (!front.end &&
          (front.entries.size() < needed || (front.entries.size() < kFrontMessages && bytes < kFrontBytes))) {
-    session::KeptPage page = context_.durable->load(uid, front.next, kFrontPageMessages, kFrontBytes);
+    session::KeptPage page = context_.durable->load(uid, front.next, kFrontPageMessages, kFrontBytes, {});
     front.next = page.next;
     front.end = page.end || page.failed;
     for (session::KeptEntry& e : page.entries) {
@@ -88,6 +88,7 @@ void SessionTransfers::export_now(Client& client) {
   session::Session& session = *client.session;
   const std::string key = session.key();
   if (context_.hub->full() || durable.behind()) return unlock(key);  // limits the memory of concurrent moves
+  if (client.backlog().returning()) return unlock(key);
   const uint64_t damaged = durable.damaged();
   const session::SessionRecord record = session.record();
   session::KeptPage queue = load_front(client.uid, record.maybe_sent);

@@ -10,7 +10,8 @@ Sessions::Sessions(WorkerContext& context, Connections& connections, RouteReplic
     : context_(context),
       connections_(connections),
       routes_(routes),
-      router_(router),
+      loads_(router.loads()),
+      backlogs_(context, routes, events, router),
       acks_(acks),
       events_(events),
       offers_(offers),
@@ -65,7 +66,7 @@ Client* Sessions::take_over(const std::string& key) {
 // --- the end of a session
 
 std::unique_ptr<session::Session> Sessions::extract(Client& client, uint32_t to) {
-  unschedule(client);
+  hold(client);
   routes_.remove_all(client, to);
   if (client.session->durable()) context_.durable->leave(*client.session);
   acks_.session_arrived(client);
@@ -83,11 +84,8 @@ void Sessions::end(Client& client) {
   if (context_.hub) context_.hub->send(SessionGone{client.uid});
   const std::shared_ptr<session::Session> session = extract(client, kNoWorker);
   if (session->durable()) context_.durable->ending(*session);
-  auto finish = [this, session] {
-    router_.redistribute(*session);
-    session->end();
-  };
-  // redistribute() reads the session's queue from the store, where the last entries may not have arrived.
+  auto finish = [this, session] { backlogs_.drain(session); };
+  // drain() reads the session's queue from the store, where the last entries may not have arrived.
   if (session->durable() && session->queued() > session->resident())
     context_.durable->once_durable(context_.durable->turn(), std::move(finish));
   else
@@ -100,6 +98,7 @@ void Sessions::on_disconnect(ClientConnection& connection, const session::Channe
   Client& client = *std::exchange(connection.client, nullptr);
   backpressure_.ended(client);
   client.connection = nullptr;
+  loads_.forget(client);
   context_.counters.clients.subtract();
   session::Session& session = *client.session;
   session.detach(context_.loop.now());
@@ -172,6 +171,12 @@ void Sessions::schedule(Client& client) {
   const auto ends_at = session.ends_at();
   if (ends_at && (!client.due || *ends_at < *client.due)) client.due = ends_at;
   if (client.due) due_.emplace(*client.due, &client);
+  loads_.update(client);
+}
+
+void Sessions::hold(Client& client) {
+  unschedule(client);
+  loads_.forget(client);
 }
 
 void Sessions::unschedule(Client& client) {
@@ -203,10 +208,9 @@ void Sessions::restored(Client& client, bool was_attached) {
 }
 
 void Sessions::restore_ending(uint64_t uid, const session::SessionRecord& record) {
-  session::Session session(record.client_id, context_.sessions);
-  session.restore(uid, record, context_.loop.now());
-  router_.redistribute(session);
-  session.end();
+  const auto session = std::make_shared<session::Session>(record.client_id, context_.sessions);
+  session->restore(uid, record, context_.loop.now());
+  backlogs_.drain(session);
 }
 
 }  // namespace ph::broker

@@ -12,8 +12,8 @@
 #include "core/session/channel.h"
 #include "service/broker/connections.h"
 #include "service/broker/event_delivery.h"
+#include "service/broker/group_backlogs.h"
 #include "service/broker/retained_offer.h"
-#include "service/broker/router.h"
 #include "service/broker/session_quota.h"
 #include "service/broker/subscribe_handler.h"
 #include "service/broker/wills.h"
@@ -25,6 +25,7 @@ class Sessions {
   Sessions(WorkerContext& context, Connections& connections, RouteReplica& routes, Router& router, DurableAcks& acks,
            EventDelivery& events, RetainedOffers& offers, Backpressure& backpressure, Wills& wills);
 
+  GroupBacklogs& backlogs() { return backlogs_; }
   uint64_t new_uid();
   Client& add(std::unique_ptr<session::Session> session, uint64_t uid);
   /// Charges the session, and everything that belongs to it, to its owner.
@@ -46,6 +47,8 @@ class Sessions {
   /// Schedules the will and the expiry of an offline session, and offers the session for eviction if it is empty.
   void schedule(Client& client);
   void unschedule(Client& client);
+  /// Does the same for a session that is about to leave the node, and lets it keep the messages of its groups.
+  void hold(Client& client);
   /// Publishes the wills and ends the sessions that are due. Call regularly.
   void tick(Instant now);
 
@@ -61,7 +64,8 @@ class Sessions {
   WorkerContext& context_;
   Connections& connections_;
   RouteReplica& routes_;
-  Router& router_;
+  MemberLoads& loads_;
+  GroupBacklogs backlogs_;
   DurableAcks& acks_;
   EventDelivery& events_;
   RetainedOffers& offers_;

@@ -122,6 +122,7 @@ void Worker::tick() {
   if (context_.hub) context_.sessions.share_max = transfers_.queue_bytes_max();
   // After a start, wills and delayed messages wait for the sessions and routes of the other nodes.
   if (context_.publishes_wills()) sessions_.tick(now);
+  sessions_.backlogs().tick();
   events_.check(now);
   backpressure_.tick();
   if (context_.owns_sessions()) delayed_.publish_due(now);
@@ -164,6 +165,7 @@ void Worker::on(const DiscardJournal& m) {
   const auto answer = [this] { context_.hub->send(DiscardDone{}); };
   if (m.flush) return context_.durable->once_durable(context_.durable->turn(), answer);
   delayed_.discard();
+  sessions_.backlogs().discard();
   for (const auto& [id, connection] : connections_.all()) {
     const Client* const client = connection->client;
     // The successor publishes a stored will, so its client has to announce itself again.

@@ -28,12 +28,6 @@ using SubscriptionMap = std::map<std::string, session::Subscription, std::less<>
 
 // --- PUBLISH
 
-/// A queue entry of an ended session whose message another member of the shared group receives.
-struct EndedEntry {
-  uint64_t uid = 0;       // of the ended session
-  uint64_t sequence = 0;  // 0: none
-};
-
 /// A message for the sessions of the receiving worker. A small message that no session stores is part of the batch's
 /// bytes, so that a QoS 0 message costs the receiving worker no allocation. Other messages are shared.
 struct RoutedMessage {
@@ -50,7 +44,7 @@ struct RoutedMessage {
   session::SharedKey group;
   uint64_t member = 0;     // uid of its session
   uint64_t forward = 0;    // answer with ForwardDurable{forward} when the message is on disk; 0: no answer
-  EndedEntry ended_entry;  // replaced by the member's new entry
+  ReturnedEntry returned;  // replaced by the member's new entry
 };
 
 /// A forwarded message of a shared group is on disk.
@@ -166,7 +160,7 @@ struct FilterAnnounced {
 struct MemberAnnounced {
   std::string group;
   uint64_t uid = 0;
-  bool online = false;
+  topics::MemberState state{};
 };
 struct MemberLeft {
   std::string group;
@@ -209,9 +203,9 @@ struct ConnectionEnded {
   std::string address;  // network of the client
 };
 
-using ToHub = std::variant<Preload, ClusterPublish, Redistribute, ClusterSync, DeliveryPtr, FilterAnnounced,
-                           SessionReported, SessionGone, SubscriptionReported, LockSession, CancelLock, UnlockSession,
-                           SessionExported, DiscardDone>;
+using ToHub = std::variant<Preload, ClusterPublish, Redistribute, LoadReported, DemandQuery, ClusterSync, DeliveryPtr,
+                           FilterAnnounced, SessionReported, SessionGone, SubscriptionReported, LockSession, CancelLock,
+                           UnlockSession, SessionExported, DiscardDone>;
 
 using WorkerMessage =
     std::variant<RoutedMessage, ForwardDurable, PublishResultMoved, PausePublisher, SubscriberLeftBehind, SyncRequest,

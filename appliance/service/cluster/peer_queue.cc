@@ -140,7 +140,7 @@ bool PeerQueue::load_page(uint64_t upto) {
 bool PeerQueue::load_moved(const MovedQueue& queue, uint64_t position) {
   const auto position_of = [&](uint64_t sequence) { return position - (queue.end - sequence); };
   const uint64_t from = queue.end - std::min(queue.end - queue.begin, position - waiting_.front().position);
-  const session::KeptPage kept = context_.durable.load(queue.uid, from, kMovedPageMessages, kSpoolPageBytes);
+  const session::KeptPage kept = context_.durable.load(queue.uid, from, kMovedPageMessages, kSpoolPageBytes, {});
   if (kept.failed) {
     read_again_ = context_.loop.now() + kSpoolReadRetry;
     return false;

@@ -124,12 +124,11 @@ void Publisher::send_to_workers(broker::HubMessage m, const peer::EventName& eve
 }
 
 void Publisher::on(const broker::Redistribute& m) {
-  const session::MessagePtr message = session::without_records(m.entry.message);
-  if (auto member = forwarder_.choose(*m.entry.shared, *message))
-    forwarder_.dispatch({message, std::move(*member)});
+  if (auto member = forwarder_.choose(*m.group, *m.message))
+    forwarder_.dispatch({m.message, std::move(*member)}, m.entry.page);
   else
     ++context_.counters.dropped_session_ended;
-  if (m.entry.sequence != 0) context_.durable.remove(m.uid, m.entry.sequence, message->number);
+  broker::end_returned(m.entry, *m.message, &context_.durable);
 }
 
 void Publisher::on(const session::MessagePtr& message, peer::Publish& record) {

@@ -135,6 +135,13 @@ void Shard::on_message(uint32_t from, broker::WorkerMessage& message) {
             publisher_.on(from, m);
           },
           [&](Redistribute& m) { publisher_.on(m); },
+          [&](LoadReported& m) { rows_.write(load_row(m.uid, m.state)); },
+          [&](DemandQuery& m) {
+            // The sessions of a draining shard move with their queues, and its ended ones must not wait.
+            *m.answer = context_.draining ? topics::Demand::none
+                                          : context_.table.demand(m.group, context_.broker_options.shared_strategy);
+            context_.mail.send(from, HubReply{m.request});
+          },
           [&](DeliveryPtr& m) { forwarder_.dispatch(std::move(*m)); },
           [&](ClusterSync& m) { rows_.when_known([this, from, m] { context_.mail.send(from, HubReply{m.request}); }); },
           [&](FilterAnnounced& m) {
