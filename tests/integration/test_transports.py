@@ -184,10 +184,10 @@ def test_a_slow_reader_at_qos_1_and_2_has_a_full_queue_and_no_more(node, others,
         publish_all(fast, "flood", qos, sent, 50, lambda n: good.seen.extend(good.next() for _ in range(n)))
         assert others()
     assert numbers(good.seen) == list(range(count))
-    assert more(node, before, "dropped_queue_full") == len(slow) * (count - INFLIGHT - QUEUED)
-    for one in slow:  # begins to read: the sent messages, and the newest of the rest
-        got = numbers(one.next() for _ in range(INFLIGHT + QUEUED))
-        assert got == [*range(INFLIGHT), *range(count - QUEUED, count)]
+    assert more(node, before, "dropped_queue_full") == count - INFLIGHT - QUEUED
+    for one, queued in zip(slow, (QUEUED, count - INFLIGHT)):  # the newest ones in memory, all on disk
+        got = numbers(one.next() for _ in range(INFLIGHT + queued))
+        assert got == [*range(INFLIGHT), *range(count - queued, count)]
         one.ping()
         one.close()
     good.close()

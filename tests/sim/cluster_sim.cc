@@ -60,12 +60,14 @@ ClusterSim::ClusterSim(uint64_t seed, const ClusterShape& shape)
 ClusterSim::~ClusterSim() = default;
 
 std::string ClusterSim::config(size_t node) const {
+  const std::string limit =
+      shape_.mqueue_messages_max == 0 ? "" : fmt::format(", mqueue_messages_max = {}", shape_.mqueue_messages_max);
   const std::string text = fmt::format(R"(
     node = {{ name = '{}', site = 'cluster', data_dir = '/data' }}
-    broker = {{ workers = {}, inflight_max = {}, mqueue_messages_max = {}, mqueue_bytes_max = '1GiB' }}
+    broker = {{ workers = {}, inflight_max = {}{} }}
     listener = [{{ bind = '0.0.0.0:1883', allow_anonymous = true }}]
     cluster = {{ ack_policy = '{}', absent_session = '{}' }})",
-                                       host(node), shape_.workers, shape_.inflight_max, shape_.mqueue_messages_max,
+                                       host(node), shape_.workers, shape_.inflight_max, limit,
                                        shape_.waits_for_peers ? "peer" : "local", shape_.absent_session);
   return !shape_.events ? text : text + R"(
     receiver = { link = '0.0.0.0:3706', insecure_plain = true, dir = '/events' }

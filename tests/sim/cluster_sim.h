@@ -42,8 +42,8 @@ struct ClusterShape {
   uint64_t spool_bytes_max = uint64_t{1} << 30;
   Duration latency_max = 2ms;  // between nodes
   Duration clock_offset_max{};
-  size_t mqueue_messages_max = 100'000;
-  uint32_t replicas = 0;  // if not 0, the nodes have their tables in a model of etcd
+  size_t mqueue_messages_max = 0;  // 0: the default
+  uint32_t replicas = 0;           // if not 0, the nodes have their tables in a model of etcd
   bool replicas_required = false;
   size_t replicants = 0;  // the last nodes
 };

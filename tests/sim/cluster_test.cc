@@ -201,6 +201,33 @@ TEST_F(ClusterScenario, messages_after_a_restart_are_not_duplicates) {
   }
 }
 
+TEST_F(ClusterScenario, hanging_member_keeps_only_its_window) {
+  begin({.inflight_max = 4});
+  MqttClient &hung = add("hung", 0, "$share/group/a"), &working = add("working", 1, "$share/group/a");
+  MqttClient& sender = add("sender", 2);
+  hung.hang();
+  publish(sender, 100, {.topic = "a", .qos = 2}, 10ms);
+  wait(3s);
+  EXPECT_EQ(received(working), 96u);
+  for (size_t more = 1; more <= 10; ++more) {  // no detour over the hanging one
+    publish(sender, 1, {.topic = "a", .qos = 2}, 150ms);
+    EXPECT_EQ(received(working), 96 + more);
+  }
+  hung.leave(Ending::dropped, 0s);
+}
+
+TEST_F(ClusterScenario, new_member_takes_the_backlog_of_an_offline_one_except_for_sent_qos_2) {
+  begin({.inflight_max = 4});
+  MqttClient &old = add("old", 0, "$share/group/a"), &sender = add("sender", 2);
+  old.hang();
+  publish(sender, 300, {.topic = "a", .qos = 2}, 10ms);
+  old.leave(Ending::disconnected, 20s);
+  const MqttClient& fresh =
+      sim_->add_client({.name = "fresh", .filter = "$share/group/a", .qos = 2, .durable = true, .timeout = 1h}, 1);
+  wait(15s);
+  EXPECT_EQ(received(fresh), 296u);
+}
+
 TEST_F(ClusterScenario, shared_messages_of_an_ended_session_reach_another_node_once) {
   begin({.nodes = 2});
   MqttClient &ending = add("ending", 0, "$share/group/a"), &staying = add("staying", 1, "$share/group/a");
@@ -575,6 +602,22 @@ TEST_F(FailoverScenario, client_gets_its_session_within_three_seconds_of_an_orde
   send(30, 100ms);
   EXPECT_TRUE(subscriber_->history().visits.back().session_present);
   EXPECT_GT(received(*subscriber_), 0u);
+}
+
+TEST_F(FailoverScenario, long_queue_moves_in_pages_and_arrives_once_although_its_node_fails) {
+  begin();
+  subscriber_->hang();
+  publish(*publisher_, 400, {.topic = "a", .filler = 50'000, .qos = 2}, 20ms);
+  wait(5s);
+  ASSERT_EQ(acknowledged(*publisher_), 400u);
+  const auto to_n1 = [&] { return sim_->status(0).peers.front().counters; };
+  subscriber_->leave(Ending::dropped, 0s, "n1");
+  for (int step = 0; step < 5000 && to_n1().spool_records == 0; ++step) wait(1ms);
+  ASSERT_GT(to_n1().spool_records, 0u);
+  EXPECT_LT(to_n1().spool_bytes, 10'000'000u);
+  sim_->inject(NodeFault::power_cut, 0, 30s);
+  wait(25s);
+  EXPECT_EQ(received(*subscriber_), 400u);
 }
 
 TEST_F(FailoverScenario, limit_of_the_mqueue_drops_nothing_that_has_waited_for_the_cluster) {

@@ -209,7 +209,7 @@ void MqttClient::on_publish(const mqtt::Publish& publish) {
     history_.received.push_back({std::string(publish.topic),
                                  std::string(publish.payload.substr(0, publish.payload.find('|'))), publish.qos,
                                  publish.dup, history_.visits.size() - 1, loop_.now()});
-  if (publish.qos > 0)
+  if (publish.qos > 0 && history_.visits.size() > hung_visits_)
     send_ack(publish.qos == 1 ? mqtt::PacketType::puback : mqtt::PacketType::pubrec, publish.packet_id);
 }
 

@@ -29,6 +29,8 @@ class MqttClient final : public port::ConnectionHandler {
   void publish(Publication message);
   /// Ends the connection, and connects again after `away`: to `host`, or through the balancer if `host` is empty.
   void leave(Ending how, Duration away, std::string host = {});
+  /// Acknowledges no further message on this connection.
+  void hang() { hung_visits_ = history_.visits.size(); }
   /// Sets Clean Start until the broker has accepted a connection.
   void start_clean() { clean_ = true; }
 
@@ -79,6 +81,7 @@ class MqttClient final : public port::ConnectionHandler {
   std::unique_ptr<port::Timer> watch_timer_;
   State state_ = State::away;
   std::string next_host_;
+  size_t hung_visits_ = 0;
   bool clean_ = false;
   bool subscribed_ = false;
   Instant heard_{};

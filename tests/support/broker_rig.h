@@ -168,6 +168,8 @@ class DurableRig {
   }
   /// Time passes while nothing runs.
   void sleep(Duration by) { clock_ += by; }
+  /// Of the next start.
+  broker::BrokerOptions& options() { return options_; }
   ManualDisk& disk() { return life_->disk; }
   ManualLoop& loop() { return life_->loop; }
   commit::Committer& committer() { return life_->committer; }

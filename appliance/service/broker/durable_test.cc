@@ -409,6 +409,8 @@ void Durable::kill_at_end(char at) {
 
 // The bounds of a queue hold for what is in the store: QoS 0 first, then the oldest.
 TEST_P(Durable, a_stored_queue_keeps_its_bounds) {
+  rig.options().session.mqueue_messages_max = 1000;
+  rig.restart();
   leave_session("s", "filter=t:1");
   MqttClient& p = connect("v=4 id=p");
   for (int i = 1; i <= 1100; ++i)

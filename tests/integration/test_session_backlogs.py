@@ -1,0 +1,82 @@
+"""Slow, hanging and replaced subscribers with the default limits, on the publisher's node and on another one."""
+import os
+
+import pytest
+
+from harness import mqtt
+from harness.client import Session
+from harness.disks import alarm_codes, needs_root, small_disk  # noqa: F401
+from harness.sessions import drain, publish_all
+from harness.waiting import wait_until
+
+GROUP = "$share/g/t/#"
+WINDOW = 32
+
+
+@pytest.fixture(params=["single", "cluster"])
+def nodes(request, net, make_cluster):
+    if request.param == "cluster":
+        return list(make_cluster("ab", broker={"workers": 2}).start())
+    node = net.node("one", listener=True, broker={"workers": 2})
+    node.start()
+    return [node, node]
+
+
+def subscriber(node, name, topic, clean=False):
+    client = Session(node.mqtt_port, name, clean=clean)
+    client.subscribe(topic, 1)
+    return client
+
+
+def test_a_subscriber_that_falls_behind_and_reconnects_gets_all_messages_in_order(nodes):
+    slow = [subscriber(node, f"slow{n}", "t/#") for n, node in enumerate(nodes)]
+    publish_all(nodes[0], 6000)
+    for n, node in enumerate(reversed(nodes)):
+        slow[n].drop()
+        assert drain(Session(node.mqtt_port, f"slow{n}"), 6000) == list(range(1, 6001))
+    assert [node.status()["mqtt"]["limit_subscriber_behind"] for node in nodes] == [0, 0]
+
+
+@pytest.mark.parametrize("clean", [False, True])
+def test_working_members_take_the_messages_of_a_hanging_one(nodes, clean):
+    hung = subscriber(nodes[1], "hung", GROUP, clean)
+    working = [mqtt.Client(node.mqtt_port, f"working{n}", clean=clean) for n, node in enumerate(nodes)]
+    for member in working:
+        member.subscribe(GROUP, 1)
+    publish_all(nodes[0], 6000)
+    wait_until(lambda: sum(len(member.messages) for member in working) >= 6000 - WINDOW, 30)
+    got = [int(payload) for member in working for payload in member.payloads()]
+    assert sorted(got + drain(hung, WINDOW)) == list(range(1, 6001))
+    for member in working:
+        member.close()
+
+
+@pytest.mark.parametrize("clean", [False, True])
+def test_a_member_with_a_new_client_id_takes_the_backlog(nodes, clean):
+    for n, node in enumerate(nodes):
+        subscriber(node, f"old{n}", GROUP).disconnect()
+    publish_all(nodes[0], 5000)
+    nodes[0].kill()
+    nodes[0].start()
+    assert sorted(drain(subscriber(nodes[1], "new", GROUP, clean), 5000)) == list(range(1, 5001))
+
+
+@needs_root
+def test_a_queue_at_its_share_raises_an_alarm_and_stops_no_other_subscriber(net, small_disk):
+    node = net.node("one", listener=True)
+    small_disk(node.data, "200m")
+    node.start()
+    slow, fast = subscriber(node, "slow", "t/#"), subscriber(node, "fast", "t/#")
+    publisher = Session(node.mqtt_port, "publisher", clean=True)
+    sent = [os.urandom(200_000) for _ in range(200)]
+    for payload in sent:
+        publisher.publish("t/1", payload, 1)
+        fast.message(payload=payload)
+    dropped = node.status()["mqtt"]["limit_queue_disk"]
+    assert 0 < dropped < 150
+    wait_until(lambda: "mqtt_queue_full" in alarm_codes(node), 10)
+    slow.drop()
+    slow = Session(node.mqtt_port, "slow")
+    got = [sent.index(slow.message().payload) for _ in range(len(sent) - dropped)]
+    assert got == sorted(set(got)) and got[0] == 0
+    slow.nothing()
