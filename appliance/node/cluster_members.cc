@@ -47,8 +47,14 @@ members::Hooks membership_hooks(const settings::Cluster& settings, const Ports& 
     return std::make_unique<tables::EtcdEngine>(
         ports.loop, ports.network, existing.endpoints.empty() ? tables::EtcdOptions{.endpoints = {socket}} : existing);
   };
+  const auto seen_host = [&hub](const std::string& node) {
+    for (const cluster::PeerStatus& peer : hub.status().peers)
+      if (peer.name == node) return peer.link.host;
+    return std::string();
+  };
   return {.peers = &hub.peers(),
           .set_members = [&hub](const std::vector<members::Member>& others) { hub.set_members(hub_peers(others)); },
+          .seen_host = seen_host,
           .drain = [&hub](port::Task done) { hub.leave(std::move(done)); },
           .stay = [&hub] { hub.stay(); },
           .make_engine = make_engine};

@@ -49,6 +49,7 @@ struct BodyWriter {
   FrameType operator()(const Probed& f) const {
     put_fixed<uint8_t>(out, f.reached);
     text(f.name);
+    if (!f.host.empty()) text(f.host);
     return FrameType::probed;
   }
   FrameType operator()(const Inquiry& f) const {
@@ -90,7 +91,7 @@ struct BodyReader {
       case FrameType::probe:
         return Probe{text()};
       case FrameType::probed:
-        return Probed{flag(), text()};
+        return Probed{flag(), text(), in.at_end() ? std::string() : text()};
       case FrameType::inquiry:
         return Inquiry{std::string(in.sized())};
       default:

@@ -7,7 +7,7 @@
 //   2 REFUSE     u8 flags (bit 0 temporary), sized reason
 //   3 HEARTBEAT  sent, echo, echo_age, silence, clock
 //   4 PROBE      sized name
-//   5 PROBED     u8 flags (bit 0 reached), sized name
+//   5 PROBED     u8 flags (bit 0 reached), sized name, optionally sized host
 //   6 PART       bytes of a packet that the next PART or PACKET continues
 //   7 PACKET     a whole packet, or its last bytes
 //   8 INQUIRY    sized bytes; instead of HELLO, the only frame in each direction
@@ -80,6 +80,7 @@ struct Probe {
 struct Probed {
   bool reached = false;
   std::string name;
+  std::string host;  // IP address at which the sender reaches the node; empty: unknown
   bool operator==(const Probed&) const = default;
 };
 

@@ -4,6 +4,9 @@
 //   3. The acceptor is connected, and sends a heartbeat on both channels. The first one connects the dialer.
 // If two HELLOs cross, that of the node with the lower name wins. A HELLO replaces the connections of its sender only
 // if it has a higher number than these, so a delayed one is harmless.
+//
+// DNS can give the old address of a restarted node for long. So the answer to a probe has the address that the witness
+// sees, and every second attempt uses it. The certificate proves the name at any address.
 #include "service/cluster/transport.h"
 
 #include <algorithm>
@@ -39,6 +42,7 @@ class SocketTransport final : public Transport, private FrameConnection::Owner {
   static constexpr Duration kHandshakeTimeout = 5s;
   static constexpr Duration kDialInterval = 400ms;
   static constexpr Duration kDialIntervalAfterRefusal = 2s;  // each attempt costs both nodes a TLS handshake
+  static constexpr Duration kSharedHostLife = 10s;
   static constexpr Duration kStopLinger = 1s;
   static constexpr size_t kListenerConnectionsMax = 512;  // an address may have a quarter before it is authenticated
   static constexpr size_t kAcceptsASecond = 200;
@@ -63,8 +67,12 @@ class SocketTransport final : public Transport, private FrameConnection::Owner {
     peer::Hello hello{};  // the last one that was accepted
     uint64_t number = 0;  // of this node's last HELLO
     Instant dial_at{};
-    std::string refusal{};     // the last one in the log
-    bool port_closed = false;  // at the last attempt
+    std::string refusal{};      // the last one in the log
+    bool port_closed = false;   // at the last attempt
+    std::string seen_host{};    // of the present connection
+    std::string shared_host{};  // from the last witness
+    Instant shared_until{};
+    bool dials_shared = false;  // the last attempt has used it
     // As reported to the handler:
     bool reported_connected = false;
     PeerState reported_state = PeerState::unknown;
@@ -87,6 +95,7 @@ class SocketTransport final : public Transport, private FrameConnection::Owner {
   void on_inquiry(FrameConnection& from, const peer::Inquiry& inquiry);
   void on_refused(Remote& r, const peer::Refuse& refusal);
   void on_control(Remote& r, FrameConnection& from, const peer::ControlFrame& frame);
+  void on_shared_host(Remote& r, const std::string& host);
   void establish(Remote& r);
   void disconnect(Remote& r, std::string cause, bool certain = false);
   void report(Remote& r);
@@ -165,7 +174,8 @@ LinkStatus SocketTransport::status(uint32_t node) const {
           .version = printable(r.hello.version),
           .round_trip = r.detector.round_trip(),
           .clock_offset = r.detector.clock_offset(),
-          .exited = r.port_closed && !r.hello.name.empty()};
+          .exited = r.port_closed && !r.hello.name.empty(),
+          .host = r.seen_host};
 }
 
 // --- handshake
@@ -193,7 +203,7 @@ Result<> SocketTransport::listen(Channel channel, const port::Endpoint& at) {
 FrameConnection* SocketTransport::dial(const Remote& to, Channel channel, uint16_t port) {
   FrameConnection& connection = add_connection(channel);
   connection.set_node(to.node);
-  connection.attach(network_.connect({to.options.metadata.host, port},
+  connection.attach(network_.connect({to.dials_shared ? to.shared_host : to.options.metadata.host, port},
                                      {.tls = options_.tls, .server_name = to.options.name}, connection));
   return &connection;
 }
@@ -278,7 +288,12 @@ void SocketTransport::establish(Remote& r) {
   r.metadata->allow_packets();
   r.messages->allow_packets();
   r.detector.on_connected(loop_.now());
+  r.seen_host = port::parse_endpoint(r.metadata->socket().peer().address).value_or(port::Endpoint{}).host;
+  r.shared_until = {};
   send_heartbeat(r);
+  for (const Remote& other : remotes_)  // at once, because this peer may be the next one to restart
+    if (other.step != Step::connected && !other.options.name.empty())
+      r.metadata->send_frame(peer::Probe{other.options.name});
   report(r);
 }
 
@@ -328,11 +343,24 @@ void SocketTransport::on_control(Remote& r, FrameConnection& from, const peer::C
     r.detector.on_heartbeat(*heartbeat, now, loop_.wall_now());
   } else if (const auto* probe = std::get_if<peer::Probe>(&frame)) {
     const uint32_t node = peer_number(options_, probe->name);
-    from.send_frame(peer::Probed{node != 0 && remote(node).detector.reached(now), probe->name});
+    const bool reached = node != 0 && remote(node).detector.reached(now);
+    from.send_frame(peer::Probed{reached, probe->name, reached ? remote(node).seen_host : std::string()});
   } else if (const auto* answer = std::get_if<peer::Probed>(&frame)) {
-    if (const uint32_t node = peer_number(options_, answer->name))
+    if (const uint32_t node = peer_number(options_, answer->name)) {
       remote(node).detector.on_probed(r.options.name, answer->reached, now);
+      on_shared_host(remote(node), answer->host);
+    }
   }
+}
+
+void SocketTransport::on_shared_host(Remote& r, const std::string& host) {
+  if (host.empty() || port::Endpoint{host}.is_local() || host == r.options.metadata.host || r.step > Step::dialing)
+    return;
+  const bool first = std::exchange(r.shared_until, loop_.now() + kSharedHostLife) <= loop_.now();
+  r.shared_host = host;
+  if (!first) return;
+  r.dials_shared = false;
+  if (r.step == Step::dialing) disconnect(r, "another node reaches it at " + printable(host));  // saves the timeout
 }
 
 // --- failures
@@ -379,6 +407,7 @@ void SocketTransport::disconnect(Remote& r, std::string cause, bool certain) {
   r.metadata = r.messages = nullptr;
   r.step = Step::idle;
   r.port_closed = false;
+  r.seen_host.clear();
   r.detector.on_failure(std::move(cause), certain, loop_.now());
 }
 
@@ -415,6 +444,7 @@ void SocketTransport::tick() {
     if (r.step == Step::idle && now >= r.dial_at) {
       r.dial_at = now + kDialInterval;
       r.step = Step::dialing;
+      r.dials_shared = !r.dials_shared && now < r.shared_until;
       r.metadata = dial(r, Channel::metadata, r.options.metadata.port);
     }
     if (r.step == Step::connected && ticked_ % Detector::kHeartbeatInterval == 0s) send_heartbeat(r);

@@ -29,6 +29,7 @@ struct LinkStatus {
   Duration round_trip{};
   Duration clock_offset{};  // its wall clock minus that of this node
   bool exited = false;      // it was connected, and its host refuses connections now
+  std::string host;         // IP address of the present connection; empty: none
 };
 
 class Transport {

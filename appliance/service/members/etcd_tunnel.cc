@@ -51,6 +51,7 @@ class EtcdTunnel::Pipe {
     }
     void on_close(port::Connection&, const Error&) override {
       closed = true;
+      if (this == &pipe.dialed_ && !pipe.established_) pipe.change_host();
       if (!other().live()) return;
       other().socket->close(kTunnelLinger);
       if (this == &pipe.dialed_ && !received) pipe.pause_dialing();
@@ -92,7 +93,12 @@ class EtcdTunnel::Pipe {
     if (outgoing_) {
       // Unauthenticated connections count for their local user, who would lose access to the API's socket.
       accepted_.socket->authenticated("etcd");
-      const Address at = context.address_of(*other);
+      // DNS may be stale, and behind NAT the address of the hub's connection may accept none.
+      Address at = context.address_of(*other);
+      const auto exit = tunnel_.exits_.find(ticket_);
+      const std::string seen = context.hooks.seen_host(other->name);
+      used_seen_host_ = !seen.empty() && exit != tunnel_.exits_.end() && exit->second.uses_seen_host;
+      if (used_seen_host_) at.host = seen;
       dialed_.socket = context.network.connect({at.host, at.etcd_port},
                                                {.tls = context.options.tls,
                                                 .server_name = other->name,
@@ -114,11 +120,17 @@ class EtcdTunnel::Pipe {
       exit->second.dial_at = tunnel_.context_.loop.now() + kRedialPause;
   }
 
+  void change_host() {
+    if (const auto exit = tunnel_.exits_.find(ticket_); outgoing_ && exit != tunnel_.exits_.end())
+      exit->second.uses_seen_host = !used_seen_host_;
+  }
+
   EtcdTunnel& tunnel_;
   const bool outgoing_;
   const Instant opened_ = tunnel_.context_.loop.now();
   uint64_t ticket_;  // of the other core; 0: not identified
   bool established_ = false;
+  bool used_seen_host_ = false;
   End accepted_{*this};
   End dialed_{*this};
 };

@@ -26,6 +26,7 @@ class EtcdTunnel {
   struct Exit {
     std::unique_ptr<port::Listener> listener;
     Instant dial_at{};
+    bool uses_seen_host = false;  // instead of that in the roster; changes after each failure
   };
 
   const Member* core(uint64_t ticket) const;

@@ -38,6 +38,8 @@ struct Ports {
 struct Hooks {
   port::Peers* peers = nullptr;
   std::function<void(const std::vector<Member>& others)> set_members;
+  /// Returns the IP address of the hub's connection to a node; empty: there is none.
+  std::function<std::string(const std::string& node)> seen_host;
   /// Refuses clients until `stay`, and moves all sessions and spooled messages to other nodes.
   std::function<void(port::Task done)> drain;
   std::function<void()> stay;
