@@ -44,12 +44,23 @@ struct SubscriptionValue {
   bool operator==(const SubscriptionValue&) const = default;
 };
 
+/// The whole value of a subscription's row. Only durable subscriptions with QoS 1 or 2 have the times.
+struct SubscriptionRow : SubscriptionValue {
+  uint64_t since_ms = 0;  // not after its SUBACK, by the wall clock of the row's shard
+  uint64_t first_ms = 0;  // 0: a SUBSCRIBE has made this row; otherwise identity() of the row that it has made
+  PH_FIELDS(id, prefix, qos, shared, no_local, retain_as_published, kMayEnd, since_ms, first_ms)
+
+  /// Returns a number above 0 that stays the same when the session moves.
+  uint64_t identity() const { return first_ms != 0 ? first_ms : since_ms + 1; }
+};
+
 // --- metadata channel
 
 /// Requests the changes of the receiver's table after a version; 0: a complete copy.
 struct Sync {
   uint64_t version = 0;
-  PH_FIELDS(version)
+  bool requests_lease = false;  // as LeaseRequest; releases before 0.3.0 ignore it
+  PH_FIELDS(version, kMayEnd, requests_lease)
 };
 
 struct Row {
@@ -146,8 +157,21 @@ struct Released {
   PH_FIELDS(id)
 };
 
+/// Is answered with Lease. Only for a peer that has sent one.
+struct LeaseRequest {
+  PH_FIELDS(kMayEnd)
+};
+
+/// See service/cluster/route_leases.h.
+struct Lease {
+  uint64_t version = 0;     // of the sender's table; the lease counts when the receiver has it
+  uint64_t clock_ms = 0;    // wall clock of the sender's shard
+  uint64_t free_bytes = 0;  // of its disk, for sessions
+  PH_FIELDS(version, clock_ms, free_bytes)
+};
+
 using Metadata = std::variant<Sync, Rows, RowsAck, Progress, Claim, Ack, FenceDone, RetainedQuery, RetainedAnswer,
-                              Drained, Released>;
+                              Drained, Released, LeaseRequest, Lease>;
 
 // --- message channel
 
@@ -185,7 +209,9 @@ struct Publish {
 struct MovedSubscription {
   std::string filter;
   std::string record;
-  PH_FIELDS(filter, record)
+  uint64_t since_ms = 0;  // as in SubscriptionRow
+  uint64_t first_ms = 0;
+  PH_FIELDS(filter, record, kMayEnd, since_ms, first_ms)
 };
 
 struct MovedEntry {

@@ -15,6 +15,7 @@
 #include "io/level_store.h"
 #include "node/options.h"
 #include "service/admin/dead_letter_service.h"
+#include "service/cluster/records.h"
 #include "service/link/staging.h"
 #include "service/mirror/records.h"
 #include "store/chunk/consumers.h"
@@ -222,6 +223,16 @@ Result<> find_tail_copies(const StoredData& data, Obstacles& out) {
   return {};
 }
 
+Result<> find_kept_messages(const StoredData& data, Obstacles& out) {
+  for (const ByteView prefix : {cluster::keys::kKept, cluster::keys::kKeptLocally})
+    PH_TRY(data.store.scan(prefix, [&](ByteView, ByteView) {
+      out.add({"kept_messages", "cluster", "messages for subscriptions on unreachable nodes would not be delivered",
+               "Wait until all nodes reach each other."});
+      return false;
+    }));
+  return {};
+}
+
 // --- consumers and credentials
 
 Result<> find_repacked_chunks(const StoredData& data, Obstacles& out) {
@@ -278,7 +289,7 @@ constexpr NewerData kNewerData[] = {
     {"0.2.0", find_origin_details}, {"0.2.0", find_letters_with_origin},   {"0.2.0", find_spools_of_inputs},
     {"0.2.0", find_spool_copies},   {"0.2.0", find_trees_and_conversions}, {"0.2.0", find_consumers},
     {"0.2.0", find_credentials},    {"0.3.0", find_tail_copies},           {"0.3.0", find_repacked_chunks},
-    {"0.3.0", find_parked_queues},
+    {"0.3.0", find_parked_queues},  {"0.3.0", find_kept_messages},
 };
 
 }  // namespace

@@ -66,6 +66,8 @@ class ClusterState {
   bool crowded() const { return parked_bytes.load(std::memory_order_relaxed) > kParkedBytesMax; }
   /// Returns false if the durable sessions of this node may belong to another one by now.
   bool owns_sessions(Instant now) const { return now < owned_until.load(std::memory_order_relaxed); }
+  /// Returns false if another node may have a durable subscription that `filters` lacks. `now` must be exact.
+  bool has_routes(Instant now) const { return now < routes_until.load(std::memory_order_acquire); }
 
   cluster::FilterSummary filters;
   cluster::HybridClock clock;
@@ -73,6 +75,7 @@ class ClusterState {
   std::atomic<uint64_t> parked_bytes{0};
   std::atomic<DataLevel> data_level{kUnmarkedLevel};
   std::atomic<Instant> owned_until{Instant::min()};
+  std::atomic<Instant> routes_until{Instant::min()};
   std::atomic<bool> discarding{false};  // another node has the durable sessions, so they end here without their wills
   bool stand_in = false;                // the broker only passes the sessions of a failed node to other nodes
 
@@ -116,7 +119,8 @@ class HubLink {
   /// Runs `then` when the hub has answered the request; at once if it has.
   void after(uint64_t request, port::Task then);
   /// Runs `then` when the reachable nodes have all reports so far, or after a timeout.
-  void when_known(port::Task then);
+  /// For a durable subscription it waits until no node can lose a message for it.
+  void when_known(port::Task then, bool durable_subscription = false);
   void on(const HubReply& m);
 
   void report(const Client& client);

@@ -64,6 +64,7 @@ struct DemandQuery {
 /// To the hub: is answered with HubReply when the reachable nodes have all earlier reports of the sender.
 struct ClusterSync {
   uint64_t request = 0;
+  bool durable_subscription = false;  // see TableSync::when_routed()
 };
 
 struct HubReply {

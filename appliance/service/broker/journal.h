@@ -110,6 +110,7 @@ class Journal {
   void set_writer(JournalWriter writer) { writer_ = std::move(writer); }
   /// While the replicas do not answer, clients wait even with durability = "lazy": the batches may be discarded.
   void set_stalled(bool stalled);
+  bool stalled() const { return stalled_.load(std::memory_order_relaxed); }
   /// Any thread.
   Durability durability() const {
     return stalled_.load(std::memory_order_relaxed) ? Durability::fsync : durability_.load(std::memory_order_relaxed);

@@ -71,7 +71,9 @@ Fanout Router::route(session::Outgoing& message, const Client* publisher, const 
 void Router::send_to_hub(session::Outgoing& message, ClusterPublish publish, Fanout& fanout) {
   HubLink& hub = *context_.hub;
   const session::MessageView& view = message.view();
-  const cluster::FilterSummary::Found found = hub.state.filters.find(view.topic);
+  using Found = cluster::FilterSummary::Found;
+  const bool kept = view.qos > 0 && !hub.state.has_routes(context_.loop.exact_now());
+  const Found found = kept ? Found{true, true} : hub.state.filters.find(view.topic);
   const bool required = view.retain || publish.completion || view.qos == 2;  // the hub notes sessions that use QoS 2
   if (!found.any && !required) return;
   if (hub.full()) {

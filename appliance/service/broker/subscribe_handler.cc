@@ -111,7 +111,10 @@ void SubscribeHandler::subscribe_all(PendingSubscribe& pending) {
 
 /// Calls `then` when no message can miss the client's new subscriptions.
 void SubscribeHandler::when_subscribed(const Client& client, port::Task then) {
-  if (context_.hub) then = [this, last = std::move(then)]() mutable { context_.hub->when_known(std::move(last)); };
+  if (context_.hub)
+    then = [this, last = std::move(then), durable = client.durable]() mutable {
+      context_.hub->when_known(std::move(last), durable);
+    };
   if (!client.session->durable()) return context_.mail.when_routes_known(std::move(then));
   context_.mail.when_routes_known([this, turn = context_.durable->turn(), then = std::move(then)]() mutable {
     context_.durable->after(turn, std::move(then));

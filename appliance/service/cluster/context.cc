@@ -25,6 +25,22 @@ void Context::send_when_durable(uint32_t node, uint64_t turn, const peer::Metada
   mail.schedule_push();
 }
 
+uint64_t Context::earliest_ms(uint32_t node, uint64_t ms) const {
+  constexpr int64_t kIgnoredOffsetMs = 1000;  // by clock_ahead(), and so by the clock of a stand-in
+  constexpr int64_t kDriftDivisor = 10'000;
+  int64_t ahead = node == kSelf ? 0 : peers[node].lease.ahead_ms.value_or(clock_ahead(node) / 1ms + kIgnoredOffsetMs);
+  ahead += kIgnoredOffsetMs * (shared.stand_in + peers[node].place.stand_in);
+  const int64_t own = std::max<int64_t>(0, static_cast<int64_t>(ms - static_cast<uint64_t>(ahead)));
+  const int64_t age = std::max<int64_t>(0, static_cast<int64_t>(wall_ms()) - own);
+  return static_cast<uint64_t>(std::max<int64_t>(0, own - age / kDriftDivisor));
+}
+
+std::optional<peer::SubscriptionRow> Context::durable_subscription(const SessionRow& session, ByteView filter) {
+  const auto row = table.node(session.node).rows.find(session_row_key(session.uid, filter));
+  const auto value = row && row->durable ? peer::unpack<peer::SubscriptionRow>(row->value) : std::nullopt;
+  return value && value->qos > 0 ? value : std::nullopt;
+}
+
 PeerRecord& Context::change_record(uint32_t node) {
   peers[node].record_changed = true;
   durable.mark_dirty();

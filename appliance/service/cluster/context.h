@@ -53,7 +53,21 @@ struct ShardOptions {
   bool managed = false;
   bool joins = false;
   Policy policy;
-  Duration clock_shift{};  // as in ShardPlace
+  Duration clock_shift{};     // as in ShardPlace
+  BatchWriter write_locally;  // as in ShardStart, but on the hub's loop; null for a stand-in
+};
+
+/// The state of RouteLeases for one peer.
+struct PeerLease {
+  bool unsupported = false;  // by its release
+  bool requested = false;    // the last request has not led to a lease yet
+  Instant requested_at{};
+  uint64_t requested_ms = 0;
+  std::optional<uint64_t> needs_version;  // from the answer
+  Instant held_until{};
+  Instant granted_until{};
+  std::optional<int64_t> ahead_ms;   // the peer's wall clock is at most so far ahead
+  uint64_t free_bytes = UINT64_MAX;  // from the last answer
 };
 
 struct Peer {
@@ -66,6 +80,7 @@ struct Peer {
   PeerRecord record;
   bool record_changed = false;  // the record is written with this turn
   PeerCounters counters;
+  PeerLease lease;
   Instant rows_at{};                    // of its last Rows
   Instant awaited_until{};              // a CONNECT waits for one of its sessions
   std::shared_ptr<MemoryQueue> memory;  // of its node; null if either shard is a stand-in
@@ -92,6 +107,14 @@ struct Context {
 
   /// Returns how far the clock in the records of a connected peer is ahead of this shard's.
   Duration clock_ahead(uint32_t node) const { return links.clock_offset(node) - options.clock_shift; }
+
+  uint64_t wall_ms() const { return static_cast<uint64_t>(std::max<int64_t>(0, to_unix_ms(loop.wall_now()))); }
+  /// Returns the earliest time of this shard's wall clock at which that of `node` can have shown `ms`.
+  uint64_t earliest_ms(uint32_t node, uint64_t ms) const;
+
+  bool keeps_messages() const { return shared.data_level >= DataLevel::v0_3_0; }
+  /// Returns the row of a durable subscription with QoS 1 or 2; nullopt: the session has none with this filter.
+  std::optional<peer::SubscriptionRow> durable_subscription(const SessionRow& session, ByteView filter);
 
   /// Returns whether both shards have all retained messages.
   bool shares_retained(uint32_t node) const { return !shared.stand_in && !peers[node].place.stand_in; }
@@ -133,6 +156,7 @@ struct Context {
   uint64_t turns = 0;     // number of calls of end_turn()
   uint64_t arrivals = 0;  // sessions and durable deliveries from peers
   bool draining = false;
+  bool sheds_sessions = false;  // the disk has no room for them, and that of another node has
   ShardLinks links;
 
  private:

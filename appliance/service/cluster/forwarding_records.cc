@@ -12,7 +12,8 @@ bool has_subscriptions_of(const NodeRows& own, uint64_t uid, uint64_t older) {
   own.rows.visit_from(prefix + '\0', [&](const RowMap::Row& row) {
     if (!row.key.starts_with(prefix)) return false;
     const auto same = own.rows.find(session_row_key(uid, row.key.substr(prefix.size())));
-    return all = same && same->value == row.value;
+    return all = same &&
+                 peer::unpack<peer::SubscriptionValue>(same->value) == peer::unpack<peer::SubscriptionValue>(row.value);
   });
   return all;
 }

@@ -2,6 +2,7 @@
 
 #include <mutex>
 
+#include "base/guarded.h"
 #include "base/log.h"
 #include "service/cluster/multiplexer.h"
 #include "service/cluster/stand_in.h"
@@ -39,8 +40,14 @@ class HubImpl final : public Hub {
       : place_(place),
         event_loop_(event_loop),
         hosts_(std::move(options), *place.loop, *place.network, event_loop),
-        own_({start.name, hosts_.options().node_id, start.replicated, start.managed, start.joins,
-              hosts_.options().policy},
+        own_({start.name,
+              hosts_.options().node_id,
+              start.replicated,
+              start.managed,
+              start.joins,
+              hosts_.options().policy,
+              {},
+              from_hub_loop(std::move(start.write_locally))},
              broker, journal, loop_, hosts_),
         listed_(std::move(start.listed)) {}
 
@@ -89,6 +96,7 @@ class HubImpl final : public Hub {
   port::Task on_event_loop(port::Task task) {
     return [this, bound = std::move(task)]() mutable { event_loop_.post(std::move(bound)); };
   }
+  BatchWriter from_hub_loop(BatchWriter writer);
   std::vector<ShardPlace> places() const;
   std::vector<ShardPlace> other_places() const;
   void update_places();
@@ -97,6 +105,7 @@ class HubImpl final : public Hub {
   const broker::WorkerPlace place_;
   port::Loop& loop_ = *place_.loop;
   port::Loop& event_loop_;
+  const std::shared_ptr<void> alive_ = std::make_shared<bool>();
   Multiplexer hosts_;
   OwnShard own_;
   std::map<std::string, std::unique_ptr<StandIn>> stand_ins_;  // by shard
@@ -107,6 +116,15 @@ class HubImpl final : public Hub {
   mutable std::mutex status_mutex_;
   Status status_;
 };
+
+BatchWriter HubImpl::from_hub_loop(BatchWriter writer) {
+  return [this, write = std::move(writer)](port::WriteBatch batch, port::Task done) {
+    port::Task answer = guarded(alive_, [this, then = std::move(done)]() mutable { loop_.post(std::move(then)); });
+    event_loop_.post(guarded(alive_, [write, posted = std::move(batch), then = std::move(answer)]() mutable {
+      write(std::move(posted), std::move(then));
+    }));
+  };
+}
 
 void HubImpl::set_members(std::vector<PeerOptions> members) {
   hosts_.calls().set_members(members);

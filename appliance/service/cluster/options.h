@@ -8,6 +8,8 @@
 
 #include "base/ids.h"
 #include "core/settings/cluster.h"
+#include "port/keyed_store.h"
+#include "port/loop.h"
 #include "port/network.h"
 
 namespace ph::cluster {
@@ -49,13 +51,17 @@ struct ShardPlace {
   std::string node_id;  // of `node` at that time; empty: any
   bool stand_in = false;
   bool replicated = false;
-  Duration clock_shift{};  // of a stand-in: the clock of `node` minus that of `host`
+  Duration clock_shift{};       // of a stand-in: the clock of `node` minus that of `host`
+  bool wants_replicas = false;  // even if none is in sync at the moment
 
   /// Returns whether `node` has lost its previous shard, and has not created this one yet.
   bool vacant() const { return host.empty() && !stand_in; }
   bool admits(ByteView id) const { return node_id.empty() || node_id == id; }
   bool operator==(const ShardPlace&) const = default;
 };
+
+/// Writes batches in the order of the calls, and runs `done` when one is durable.
+using BatchWriter = std::function<void(port::WriteBatch batch, port::Task done)>;
 
 /// The stored state of the shards at the start of a node.
 struct ShardStart {
@@ -64,6 +70,7 @@ struct ShardStart {
   bool managed = false;            // the members come from Hub::set_members()
   std::vector<ShardPlace> listed;  // see Hub::set_shards()
   bool joins = false;              // the node has peers that only Hub::set_members() names
+  BatchWriter write_locally;       // to the node's store, without a replica; on the event loop
 };
 
 }  // namespace ph::cluster

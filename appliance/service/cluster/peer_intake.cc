@@ -100,6 +100,15 @@ size_t PeerIntake::accept_all(uint32_t node, ByteView records) {
   return records.size();
 }
 
+/// Returns whether the sessions of a record have left, so that it needs only a little of the disk's reserve, briefly.
+bool PeerIntake::passes_through(const peer::Publish& record) {
+  return std::ranges::all_of(record.recipients, [&](const peer::Recipient& to) {
+    const Location at = context_.table.next_hop(context_.table.find_client(to.key), to.owner);
+    if (!to.durable || !at.row) return true;
+    return at.node != kSelf && context_.peers[at.node].record.spool_bytes < PeerQueue::kResidentBytes;
+  });
+}
+
 void PeerIntake::take_back(ByteView bytes) {
   if (accept(kSelf, context_.durable.next(), bytes) == Outcome::invalid) context_.journal.count_damaged();
 }
@@ -126,7 +135,7 @@ PeerIntake::Outcome PeerIntake::accept(uint32_t node, uint64_t position, ByteVie
     publish.retained_version = 0;
     for (peer::Recipient& recipient : publish.recipients) recipient.spared = true;
   } else if (is_durable(publish, 0)) {
-    if (context_.disk.free() == 0) return Outcome::no_room;
+    if (context_.disk.free() == 0 && !passes_through(publish)) return Outcome::no_room;
     ++context_.arrivals;
   }
   const Outcome outcome = is_durable(publish, message->qos) ? Outcome::stored : Outcome::in_memory;

@@ -37,6 +37,7 @@ class PeerIntake {
   enum class Outcome : uint8_t { in_memory, stored, no_room, invalid };
 
   bool workers_congested() const;
+  bool passes_through(const peer::Publish& record);
   size_t accept_all(uint32_t node, ByteView records);
   Outcome accept(uint32_t node, uint64_t position, ByteView bytes);
 

@@ -60,13 +60,14 @@ void Publisher::route(uint32_t worker, const broker::ClusterPublish& m, broker::
   if (m.completion) send_to_workers({fanout.common.message, 0, true, m.completion}, fanout.common.event);
 
   const broker::BrokerOptions& options = context_.broker_options;
-  RouteTable::Matches found =
-      context_.table.match({message.topic, message.qos, message.retain, context_.table.find_session(kSelf, m.publisher),
-                            options.overlapping_subscriptions == settings::Overlapping::each, options.shared_strategy,
-                            fanout.common.event.hash},
-                           context_.loop.random());
+  const SessionRow* const publisher = context_.table.find_session(kSelf, m.publisher);
+  RouteTable::Matches found = context_.table.match({message.topic, message.qos, message.retain, publisher,
+                                                    options.overlapping_subscriptions == settings::Overlapping::each,
+                                                    options.shared_strategy, fanout.common.event.hash},
+                                                   context_.loop.random());
   found.nodes |= also_nodes;
-  if (message.origin.again && durable.got(message.origin, broker::kHubUid, nullptr)) {
+  const bool routed_before = message.origin.again && durable.got(message.origin, broker::kHubUid, nullptr);
+  if (routed_before) {
     // A crash has kept the cursor of the event's source from advancing, but the durable copies exist.
     std::erase_if(found.recipients, [](const peer::Recipient& r) { return r.durable || !r.group.empty(); });
     if (message.qos == 2) found = {};
@@ -74,12 +75,14 @@ void Publisher::route(uint32_t worker, const broker::ClusterPublish& m, broker::
   if (again) std::erase_if(found.recipients, [](const peer::Recipient& r) { return !r.durable && r.group.empty(); });
   fanout.nodes = again ? 0 : found.nodes;
   fanout.recipients = std::move(found.recipients);
+  const auto to_keep = routed_before ? std::nullopt : kept_.examine(fanout, publisher);
   const uint64_t dropped = forwarder_.dispatch(fanout);
   for (uint32_t node = 1; fanout.retained_version != 0 && node < context_.peers.size(); ++node)
     if (dropped >> node & 1) retained_.missed(node);
 
   if (m.completion) m.completion->release();
-  const bool stored = durable.changes() != changes;
+  bool stored = durable.changes() != changes;
+  if (to_keep) stored = kept_.keep(*to_keep, message, stored, fanout.ack);
   if (stored && message.qos > 0) durable.note_receiver(broker::kHubUid, message, nullptr);
   if (!fanout.ack) return;
   // If the journal is discarded meanwhile, a client is disconnected and repeats its message. Events and messages of the
@@ -144,7 +147,7 @@ void Publisher::on(const session::MessagePtr& message, peer::Publish& record) {
 void Publisher::check_spools() {
   // A spool leaves as much of the disk free as it uses, so that the node can still accept the spools of its peers.
   const uint64_t bytes_max = std::min(context_.options.policy.spool_bytes_max, context_.disk.free());
-  uint64_t full = held_bytes_ > kHeldMessageBytesMax ? uint64_t{1} << kSelf : 0;
+  uint64_t full = held_bytes_ > kHeldMessageBytesMax || kept_.full() ? uint64_t{1} << kSelf : 0;
   for (uint32_t node = 1; node < context_.peers.size(); ++node) {
     const uint64_t bytes = context_.peers[node].record.spool_bytes;
     if (bytes <= (spool_full(node) ? bytes_max / 10 * 9 : bytes_max)) continue;

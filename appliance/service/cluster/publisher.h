@@ -2,15 +2,15 @@
 // workers, and passes a message of a peer to the workers without another search for durable sessions.
 #pragma once
 
-#include "service/cluster/forwarder.h"
+#include "service/cluster/kept_messages.h"
 #include "service/cluster/retained_sync.h"
 
 namespace ph::cluster {
 
 class Publisher {
  public:
-  Publisher(Context& context, Forwarder& forwarder, RetainedSync& retained)
-      : context_(context), forwarder_(forwarder), retained_(retained) {}
+  Publisher(Context& context, Forwarder& forwarder, RetainedSync& retained, KeptMessages& kept)
+      : context_(context), forwarder_(forwarder), retained_(retained), kept_(kept) {}
 
   void on(uint32_t worker, const broker::ClusterPublish& m);
   void on(uint32_t worker, const broker::Preload& m);
@@ -44,6 +44,7 @@ class Publisher {
   Context& context_;
   Forwarder& forwarder_;
   RetainedSync& retained_;
+  KeptMessages& kept_;
   uint64_t full_ = 0;  // mask of peers
   Instant refresh_{};  // of the filters that are refused
   std::optional<std::vector<Held>> held_;

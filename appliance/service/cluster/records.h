@@ -7,6 +7,9 @@
 //   m/z/q/ peer NUL position peer::Record or MovedQueue in the spool for the peer
 //   m/z/s/ number            peer::MovedSession that has arrived, and that no worker has stored yet
 //   m/z/r/ topic             tombstone of a retained message: varint version
+//   m/z/k/ id                KeptRecord; id 0: KeptTotals
+//   j/k/ id                  the same outside of the journal, so without a replica
+//   m/z/l/ number            LateRecord
 //
 // Records of a peer that is not configured any more stay untouched, so a typing error in its name loses nothing.
 #pragma once
@@ -16,6 +19,7 @@
 namespace ph::cluster {
 
 inline constexpr uint32_t kFormat = 1;
+inline constexpr uint32_t kKeptFormat = 1;
 
 namespace keys {
 inline constexpr ByteView kHub = "m/z/v";
@@ -24,6 +28,9 @@ inline constexpr ByteView kRow = "m/z/t/";
 inline constexpr ByteView kSpool = "m/z/q/";
 inline constexpr ByteView kArrived = "m/z/s/";
 inline constexpr ByteView kTombstone = "m/z/r/";
+inline constexpr ByteView kKept = "m/z/k/";
+inline constexpr ByteView kKeptLocally = "j/k/";
+inline constexpr ByteView kLate = "m/z/l/";
 
 /// Returns the prefix of the rows or the spool of one node.
 inline std::string of_node(ByteView prefix, ByteView name) {
@@ -54,6 +61,42 @@ struct DeliveryRecord {
   peer::Recipient to;
   peer::EventName event;
   PH_FIELDS(message, to, event)
+};
+
+/// Returns the lowest id of the messages that are kept at this time or later.
+constexpr uint64_t first_kept_id(uint64_t wall_ms) {
+  return wall_ms << 20;
+}
+
+struct KeptTotals {
+  uint32_t format = kKeptFormat;
+  uint64_t records = 0;
+  uint64_t bytes = 0;
+  uint64_t last_id = 0;
+  PH_FIELDS(format, records, bytes, last_id)
+};
+
+struct KeptCopy {
+  uint64_t recipient = 0;  // hash of its session key and owner, or of its group
+  uint64_t stamp = 0;      // of the session
+  PH_FIELDS(recipient, stamp)
+};
+
+struct KeptRecord {
+  std::string message;
+  std::string publisher;         // its session key, for No Local
+  uint64_t name = 0;             // as peer::EventName::hash
+  std::vector<KeptCopy> copies;  // that were made
+  bool deferred = false;         // a known recipient has no copy yet; not stored
+  PH_FIELDS(message, publisher, name, copies)
+};
+
+struct LateRecord {
+  uint64_t number = 0;
+  std::string name;       // session key, or shared subscription
+  std::string filter;     // without a prefix
+  uint64_t first_id = 0;  // of the kept messages that it gets
+  PH_FIELDS(number, name, filter, first_id)
 };
 
 }  // namespace ph::cluster

@@ -14,8 +14,16 @@ constexpr Duration kTakeoverTimeout = 2s;      // of a CONNECT that only ends th
 constexpr Duration kStaleRowTime = 250ms;      // a row may belong to a session that has just ended
 constexpr Duration kSessionAbsenceMax = 5min;  // enough for a reboot or a failover
 constexpr Duration kMoveRetry = 500ms;
-constexpr Duration kClockNoise = 50ms;          // a smaller offset may be an error of its measurement
-constexpr size_t kIdleExaminedMax = 16 * 1024;  // rows in one turn
+constexpr Duration kClockNoise = 50ms;             // a smaller offset may be an error of its measurement
+constexpr size_t kIdleExaminedMax = 16 * 1024;     // rows in one turn
+constexpr Duration kShedAfter = 1s;                // without room; a burst of messages can cause a shorter time
+constexpr Duration kFailoverFirst = 5s;            // an exhausted disk fails over by then, which needs no room
+constexpr size_t kShedAtOnce = 64;                 // sessions
+constexpr uint64_t kRoomMin = uint64_t{16} << 20;  // of a peer that gets sessions without a claim
+
+bool has_room_for_sessions(const Peer& peer) {
+  return peer.up() && !peer.place.stand_in && peer.lease.free_bytes >= kRoomMin;
+}
 
 }  // namespace
 
@@ -45,6 +53,49 @@ void SessionMoves::on(uint32_t worker, const broker::SessionReported& m) {
   }
   rows_.write_session(m.uid, value, m.durable);
   context_.table.find_session(kSelf, m.uid)->worker = worker;
+}
+
+void SessionMoves::on(uint32_t, const broker::SubscriptionReported& m) {
+  if (m.options && m.options->qos == 2) rows_.note_qos2(m.uid);
+  const SessionRow& session = *context_.table.find_session(kSelf, m.uid);
+  if (!m.options) return rows_.write({session_row_key(m.uid, m.filter), {}, session.durable, true});
+  peer::SubscriptionRow value{*m.options};
+  if (session.durable && value.qos > 0 && context_.keeps_messages()) set_times(session, m.filter, value);
+  rows_.write_subscription(session, m.filter, value);
+}
+
+/// A subscription keeps its time over restarts and moves. If that is unknown, it counts as older than all messages.
+void SessionMoves::set_times(const SessionRow& session, const std::string& filter, peer::SubscriptionRow& value) {
+  if (const auto known = context_.durable_subscription(session, filter)) {
+    value.since_ms = known->since_ms;
+    value.first_ms = known->first_ms;
+    return;
+  }
+  const auto open = keys_.find(session.key);
+  if (const Import* const import = open == keys_.end() ? nullptr : std::get_if<Import>(&open->second.running)) {
+    const auto& all = import->task.session->subscriptions;  // sorted, as in the session
+    const auto moved = std::ranges::lower_bound(all, filter, {}, &peer::MovedSubscription::filter);
+    if (moved != all.end() && moved->filter == filter) {
+      value.since_ms = moved->since_ms;
+      value.first_ms = std::max<uint64_t>(moved->first_ms, 1);
+      return;
+    }
+  }
+  if (recovered_)
+    value.since_ms = context_.wall_ms();
+  else
+    value.first_ms = value.identity();
+}
+
+/// If both sessions of a merge have a subscription, the earlier time remains.
+void SessionMoves::merge_times(const SessionRow& local, const peer::MovedSession& older) {
+  for (const peer::MovedSubscription& moved : older.subscriptions) {
+    auto value = context_.durable_subscription(local, moved.filter);
+    if (!value || moved.first_ms == 0 || value->since_ms <= moved.since_ms) continue;
+    value->since_ms = moved.since_ms;
+    value->first_ms = moved.first_ms;
+    rows_.write_subscription(local, moved.filter, *value);
+  }
 }
 
 /// Returns a stamp after all that the key has, even if the clock of another node is far ahead.
@@ -91,6 +142,19 @@ void SessionMoves::advance(const std::string& key) {
 
 void SessionMoves::tick() {
   for (auto it = keys_.begin(); it != keys_.end();) advance(std::string(it++->first));
+  check_disk();
+}
+
+/// Without room, the sessions of this node get no messages. If no node has any, they stay, and their clients can still
+/// empty their queues.
+void SessionMoves::check_disk() {
+  const Instant now = context_.loop.now();
+  if (context_.disk.free() > 0) had_room_at_ = now;
+  const bool sheds = now - had_room_at_ >= kShedAfter && std::ranges::any_of(context_.peers, has_room_for_sessions);
+  if (!std::exchange(context_.sheds_sessions, sheds) && sheds)
+    log_warn("cluster_sessions_shed", {{"reason", "the disk has no room"}});
+  if (context_.options.managed && now - had_room_at_ < kFailoverFirst) return;
+  if (sheds && context_.shared.owns_sessions(now) && transfers() < kShedAtOnce) push(kShedAtOnce, {}, true);
 }
 
 void SessionMoves::on(uint32_t, const broker::UnlockSession& m) {
@@ -162,6 +226,10 @@ std::optional<ReasonCode> SessionMoves::decide(Connect& connect) {
   const SessionRow* const local = context_.table.local(request.key);
   const Location at = context_.table.holder(context_.table.find_client(request.key), request.owner);
   const bool durable = request.durable || (local && local->durable) || (at.row && at.row->durable);
+  // The queue of a claimed session would wait for room, and keep the session from moving on.
+  const bool claims = at.row && at.row->durable && at.node != kSelf && !request.clean_start;
+  if ((request.durable && context_.sheds_sessions) || (claims && context_.disk.free() == 0))
+    return ReasonCode::server_unavailable;
   if (durable && !context_.shared.owns_sessions(now)) return after(kMoveTimeout, ReasonCode::server_unavailable);
   if (local && !same_owner(local->owner, request.owner)) return ReasonCode::success;  // the worker decides
   if (!at.row && belongs_to_another(request)) return after(kStaleRowTime, ReasonCode::not_authorized);
@@ -173,13 +241,14 @@ std::optional<ReasonCode> SessionMoves::decide(Connect& connect) {
     return ReasonCode::quota_exceeded;
 
   // A session on its way needs both of its nodes.
-  bool up = true, down = false, replicated = false;
+  bool up = true, down = false, replicated = false, wants_replicas = false;
   Duration away{};
   for (const uint32_t node : {at.node, at.row->settled == 0 ? at.row->node : kSelf}) {
     if (node == kSelf || context_.peers[node].up()) continue;
     up = false;
     down |= context_.peers[node].state == PeerState::down;
     replicated |= context_.peers[node].place.replicated;
+    wants_replicas |= context_.peers[node].place.wants_replicas;
     away = std::max(away, context_.links.time_in_state(node));
     if (!request.clean_start && at.row->durable) context_.peers[node].awaited_until = now + kMoveRetry;
   }
@@ -198,7 +267,7 @@ std::optional<ReasonCode> SessionMoves::decide(Connect& connect) {
   if (up) return ReasonCode::server_busy;
   using enum settings::AbsentSession;
   const settings::AbsentSession policy = context_.options.policy.absent_session;
-  const bool worth_waiting = replicated || (policy == automatic && at.row->uses_qos2);
+  const bool worth_waiting = replicated || (policy == automatic && (at.row->uses_qos2 || wants_replicas));
   const bool refuses = policy == refuse || (worth_waiting && away < kSessionAbsenceMax);
   return refuses ? ReasonCode::server_unavailable : ReasonCode::success;
 }
@@ -255,6 +324,8 @@ void SessionMoves::push(size_t count, const std::vector<std::string>& nodes, boo
         context_.loop.now() >= peer.leaving_until && peer.record.spool_bytes < PeerQueue::kResidentBytes)
       targets.push_back(node);
   }
+  if (std::ranges::any_of(context_.peers, has_room_for_sessions))
+    std::erase_if(targets, [&](uint32_t node) { return !has_room_for_sessions(context_.peers[node]); });
   if (targets.empty() || context_.journal.behind()) return;
   for (const SessionRow* row : idle_sessions(count, also_online))
     on(targets[pushed_++ % targets.size()], peer::Claim{row->key, row->stamp, context_.shared.clock.after(row->stamp)});
@@ -286,6 +357,12 @@ void SessionMoves::on(uint32_t, broker::SessionExported& m) {
   PeerQueue& queue = queues_[move.to];
   context_.durable.erase(session::keys::of(session::keys::kSession, m.uid));
 
+  for (peer::MovedSubscription& moved : m.session->subscriptions) {
+    const auto value = context_.durable_subscription(*context_.table.find_session(kSelf, m.uid), moved.filter);
+    if (!value || !context_.keeps_messages()) continue;
+    moved.since_ms = value->since_ms;
+    moved.first_ms = value->identity();
+  }
   row.to = context_.name(move.to);
   row.next_stamp = move.claim.next_stamp;
   m.session->row = row;
@@ -306,6 +383,7 @@ void SessionMoves::on(uint32_t, broker::SessionExported& m) {
 // --- imports
 
 Result<> SessionMoves::recover() {
+  recovered_ = true;
   return context_.scan(keys::kArrived, [&](ByteView key, ByteView value) {
     auto session = peer::unpack<peer::MovedSession>(value);
     return session && queue_import({{std::make_shared<peer::MovedSession>(std::move(*session)),
@@ -315,6 +393,8 @@ Result<> SessionMoves::recover() {
 }
 
 bool SessionMoves::arrived(uint32_t node, uint64_t position, peer::MovedSession session) {
+  for (peer::MovedSubscription& moved : session.subscriptions)
+    if (moved.since_ms != 0) moved.since_ms = context_.earliest_ms(node, moved.since_ms);
   broker::DurableSessions& durable = context_.durable;
   const broker::ImportSession task{std::make_shared<peer::MovedSession>(std::move(session)),
                                    session::keys::of(keys::kArrived, durable.next())};
@@ -351,6 +431,7 @@ void SessionMoves::begin_import(const std::string& key, Operations& operations) 
     later.stamp = row.next_stamp;
     rows_.write_session(local->uid, later, local->durable);
   }
+  if (local) merge_times(*local, *task.session);
   ++(local ? context_.counters.sessions_merged : context_.counters.sessions_moved_in);
   context_.mail.send(local ? local->worker : context_.mail.home_of(key), task);
 }

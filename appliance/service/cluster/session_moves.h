@@ -28,6 +28,7 @@ class SessionMoves {
 
   // --- from workers
   void on(uint32_t worker, const broker::SessionReported& m);
+  void on(uint32_t worker, const broker::SubscriptionReported& m);
   void on(uint32_t worker, broker::LockSession& m);
   void on(uint32_t worker, const broker::CancelLock& m);
   void on(uint32_t worker, const broker::UnlockSession& m);
@@ -79,6 +80,9 @@ class SessionMoves {
   };
 
   std::vector<const SessionRow*> idle_sessions(size_t count, bool also_online);
+  void set_times(const SessionRow& session, const std::string& filter, peer::SubscriptionRow& value);
+  void merge_times(const SessionRow& local, const peer::MovedSession& older);
+  void check_disk();
   bool queue_import(Import import);
   void begin_import(const std::string& key, Operations& operations);
   void end_inflight(const peer::MovedSession& ended);
@@ -98,6 +102,8 @@ class SessionMoves {
   std::set<std::pair<uint32_t, uint64_t>> importing_;  // Import::source
   uint64_t examined_ = 0;                              // uid of the last row that idle_sessions() has examined
   size_t pushed_ = 0;
+  Instant had_room_at_{};
+  bool recovered_ = false;
 };
 
 }  // namespace ph::cluster

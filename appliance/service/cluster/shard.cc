@@ -26,6 +26,8 @@ Shard::Shard(ShardOptions options, broker::Broker& broker, broker::Journal& jour
 
 Result<> Shard::load(const std::vector<ShardPlace>& places) {
   PH_TRY(loaded_);
+  PH_TRY(kept_.load());
+  leases_.pump();
   return peers_.load(places);
 }
 
@@ -50,6 +52,7 @@ void Shard::redo(const session::MessagePtr& message, uint64_t publisher, bool ro
   }
   if (!routed) publisher_.redo(message, publisher);
   // The broker ends the message's record next, so the journal needs the changes of hub and workers now.
+  kept_.flush();
   context_.end_turn();
   context_.mail.exchange_now();
 }
@@ -105,6 +108,7 @@ void Shard::withdraw() {
   context_.shared.ready = has_tables_ = false;
   update_lease();
   context_.links.disable();
+  leases_.pump();
 }
 
 void Shard::discard(port::Task quiet, port::Task done) {
@@ -127,37 +131,35 @@ void Shard::on_durable(uint64_t turn) {
 void Shard::on_message(uint32_t from, broker::WorkerMessage& message) {
   using namespace broker;
   context_.mail.schedule_push();
-  std::visit(
-      Overloaded{
-          [&](Preload& m) { publisher_.on(from, m); },
-          [&](ClusterPublish& m) {
-            if (m.message->qos == 2) rows_.note_qos2(m.publisher);
-            publisher_.on(from, m);
-          },
-          [&](Redistribute& m) { publisher_.on(m); },
-          [&](LoadReported& m) { rows_.write(load_row(m.uid, m.state)); },
-          [&](DemandQuery& m) {
-            // The sessions of a draining shard move with their queues, and its ended ones must not wait.
-            *m.answer = context_.draining ? topics::Demand::none
-                                          : context_.table.demand(m.group, context_.broker_options.shared_strategy);
-            context_.mail.send(from, HubReply{m.request});
-          },
-          [&](DeliveryPtr& m) { forwarder_.dispatch(std::move(*m)); },
-          [&](ClusterSync& m) { rows_.when_known([this, from, m] { context_.mail.send(from, HubReply{m.request}); }); },
-          [&](FilterAnnounced& m) {
-            const bool present = context_.table.set_worker(m.filter, from, m.present);
-            rows_.write({filter_row_key(m.filter), {}, false, !present});
-          },
-          [&](SubscriptionReported& m) {
-            if (m.options && m.options->qos == 2) rows_.note_qos2(m.uid);
-            const bool durable = context_.table.find_session(kSelf, m.uid)->durable;
-            rows_.write({session_row_key(m.uid, m.filter), m.options ? pack(*m.options) : "", durable, !m.options});
-          },
-          [&](SessionGone& m) { rows_.remove_session(m.uid); },
-          [&](DiscardDone& m) { end_.on(from, m); },
-          [&](auto& m) { moves_.on(from, m); },
-      },
-      std::get<ToHub>(message));
+  std::visit(Overloaded{
+                 [&](Preload& m) { publisher_.on(from, m); },
+                 [&](ClusterPublish& m) {
+                   if (m.message->qos == 2) rows_.note_qos2(m.publisher);
+                   publisher_.on(from, m);
+                 },
+                 [&](Redistribute& m) { publisher_.on(m); },
+                 [&](LoadReported& m) { rows_.write(load_row(m.uid, m.state)); },
+                 [&](DemandQuery& m) {
+                   // The sessions of a draining shard move with their queues, and its ended ones must not wait.
+                   *m.answer = context_.draining
+                                   ? topics::Demand::none
+                                   : context_.table.demand(m.group, context_.broker_options.shared_strategy);
+                   context_.mail.send(from, HubReply{m.request});
+                 },
+                 [&](DeliveryPtr& m) { forwarder_.dispatch(std::move(*m)); },
+                 [&](ClusterSync& m) {
+                   const auto reply = [this, from, m] { context_.mail.send(from, HubReply{m.request}); };
+                   m.durable_subscription ? rows_.when_routed(reply) : rows_.when_known(reply);
+                 },
+                 [&](FilterAnnounced& m) {
+                   const bool present = context_.table.set_worker(m.filter, from, m.present);
+                   rows_.write({filter_row_key(m.filter), {}, false, !present});
+                 },
+                 [&](SessionGone& m) { rows_.remove_session(m.uid); },
+                 [&](DiscardDone& m) { end_.on(from, m); },
+                 [&](auto& m) { moves_.on(from, m); },
+             },
+             std::get<ToHub>(message));
 }
 
 void Shard::before_push() {
@@ -168,9 +170,12 @@ void Shard::before_push() {
     context_.table.set_reachable(node, context_.peers[node].up() && context_.peers[node].table_current);
   for (const std::string& key : context_.table.take_changed()) moves_.advance(key);
   rows_.pump();
+  leases_.pump();
+  kept_.pump(intake_.congested());
   for (PeerQueue& queue : queues_) queue.pump();
   memory_.pump();
   publisher_.check_spools();
+  kept_.flush();
   context_.end_turn();
 }
 
@@ -236,6 +241,9 @@ void Shard::describe(Status& out) {
   out.table = status_of(context_.table.node(kSelf));
   out.retained_digest = retained_.digest();
   out.counters = context_.counters;
+  kept_.describe(out.counters);
+  out.kept_full = kept_.full();
+  out.sheds_sessions = context_.sheds_sessions;
   out.counters.forwarding_records = records_.size();
   for (const auto& [name, record] : context_.unused_records) out.counters.orphaned_records += record.spool_records;
   for (PeerStatus& member : out.peers) member.counters = peers_.counters_of(member.name);
@@ -279,6 +287,7 @@ void Shard::on_disconnected(uint32_t node) {
   peer.delayed.clear();
   peer.delayed_rows.clear();
   intake_.on_disconnected(node);
+  leases_.on_disconnected(node);
   context_.mail.schedule_push();
 }
 
@@ -303,6 +312,8 @@ void Shard::on_packet(uint32_t node, Channel channel, ByteView packet) {
                  [&](const peer::RetainedAnswer& p) { retained_.on(node, p); },
                  [&](const peer::Drained& p) { end_.on(node, p); },
                  [&](const peer::Released& p) { end_.on(node, p); },
+                 [&](const peer::LeaseRequest&) { leases_.grant(node); },
+                 [&](const peer::Lease& p) { leases_.on(node, p); },
                  [&](const auto& p) { rows_.on(node, p); },
              },
              *decoded);

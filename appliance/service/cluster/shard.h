@@ -4,8 +4,8 @@
 //
 // The shard constructs these objects and passes messages and packets to them. Each uses only those before it:
 //
-//   Context, PeerQueue, TableSync, RetainedSync, Forwarder, Publisher, ForwardingRecords, SessionMoves, PeerIntake,
-//   MemoryQueues, ShardPeers, ShardEnd
+//   Context, PeerQueue, RouteLeases, Forwarder, KeptMessages, TableSync, RetainedSync, Publisher, ForwardingRecords,
+//   SessionMoves, PeerIntake, MemoryQueues, ShardPeers, ShardEnd
 #pragma once
 
 #include "service/cluster/shard_end.h"
@@ -77,16 +77,18 @@ class Shard : public broker::HubPort, broker::WorkerMail::Owner, Transport::Hand
   const Result<> loaded_ = context_.load();  // the other objects take numbers
   const uint64_t incarnation_ = context_.number();
   PeerQueues queues_;
-  TableSync rows_{context_};
-  RetainedSync retained_{context_};
+  RouteLeases leases_{context_};
   Forwarder forwarder_{context_, queues_};
-  Publisher publisher_{context_, forwarder_, retained_};
+  KeptMessages kept_{context_, leases_, forwarder_};
+  TableSync rows_{context_, leases_, kept_};
+  RetainedSync retained_{context_};
+  Publisher publisher_{context_, forwarder_, retained_, kept_};
   ForwardingRecords records_{context_, rows_, queues_};
   SessionMoves moves_{context_, rows_, queues_, forwarder_, records_};
   PeerIntake intake_{context_, publisher_, forwarder_, moves_};
   MemoryQueues memory_;
   ShardPeers peers_{context_, queues_, rows_, retained_, records_, moves_, intake_, memory_};
-  ShardEnd end_{context_, queues_, forwarder_, publisher_, records_, moves_};
+  ShardEnd end_{context_, queues_, forwarder_, publisher_, records_, moves_, kept_};
   std::unique_ptr<port::Timer> ticker_;
   std::optional<Instant> confirmed_until_;  // nullopt: the shard may belong to another node
   Instant enabled_at_{};

@@ -32,7 +32,7 @@ void ShardEnd::tick() {
   if (!drained_ || !context_.shared.owns_sessions(context_.loop.now())) return;
   for (PeerQueue& queue : queues_) queue.spool_all();
   if (moves_.transfers() < kEndingAtOnce) moves_.push(kEndingAtOnce, {}, true);
-  if (std::exchange(arrivals_, context_.arrivals) != context_.arrivals || !empty() ||
+  if (std::exchange(arrivals_, context_.arrivals) != context_.arrivals || !empty() || !kept_.empty() ||
       context_.workers.stats().delayed > 0)
     return question_.reset();
   if (!question_) {
@@ -72,6 +72,7 @@ void ShardEnd::discard(port::Task quiet, port::Task done) {
   discarded_ = std::move(done);
   context_.shared.discarding = true;
   publisher_.begin_hold();
+  kept_.on_discard();
   ask_workers(Step::closing_clients);
 }
 
@@ -98,7 +99,7 @@ void ShardEnd::drop_some() {
     queues_[node].take_page();
     spools_empty &= queues_[node].empty();
   }
-  if (spools_empty && empty()) ask_workers(Step::flushing);
+  if (spools_empty && empty() && kept_.journal_empty()) ask_workers(Step::flushing);
 }
 
 void ShardEnd::finish_discard() {

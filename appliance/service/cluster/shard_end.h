@@ -13,13 +13,14 @@ namespace ph::cluster {
 class ShardEnd {
  public:
   ShardEnd(Context& context, PeerQueues& queues, Forwarder& forwarder, Publisher& publisher, ForwardingRecords& records,
-           SessionMoves& moves)
+           SessionMoves& moves, KeptMessages& kept)
       : context_(context),
         queues_(queues),
         forwarder_(forwarder),
         publisher_(publisher),
         records_(records),
-        moves_(moves) {}
+        moves_(moves),
+        kept_(kept) {}
 
   /// Begins to drain the shard or, if `done` is null, ends that.
   void drain(port::Task done);
@@ -48,6 +49,7 @@ class ShardEnd {
   Publisher& publisher_;
   ForwardingRecords& records_;
   SessionMoves& moves_;
+  KeptMessages& kept_;
 
   port::Task drained_;
   std::optional<peer::Drained> question_;  // since the shard is empty

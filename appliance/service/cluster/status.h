@@ -56,6 +56,9 @@ struct HubCounters {
   uint64_t stand_in_dropped_queue_full = 0;
   uint64_t stand_in_dropped_expired = 0;
   uint64_t stand_in_dropped_session_ended = 0;
+  uint64_t kept_messages = 0;
+  uint64_t kept_bytes = 0;
+  uint64_t kept_delivered = 0;
 
   using Self = HubCounters;
   static constexpr MetricFamily kMoved{"cluster_sessions_moved_total", "Session moves between nodes.", "direction"};
@@ -86,6 +89,9 @@ struct HubCounters {
       PH_METRIC(stand_in_dropped_queue_full, kStandInDropped, "queue_full"),
       PH_METRIC(stand_in_dropped_expired, kStandInDropped, "expired"),
       PH_METRIC(stand_in_dropped_session_ended, kStandInDropped, "session_ended"),
+      PH_METRIC(kept_messages, {"cluster_kept_messages", "Messages on disk for subscriptions that may be unknown."}),
+      PH_METRIC(kept_bytes, {"cluster_kept_bytes", "Bytes of the kept messages."}),
+      PH_METRIC(kept_delivered, {"cluster_kept_delivered_total", "Copies of kept messages for late subscriptions."}),
   };
 };
 static_assert(all_declared<HubCounters>());
@@ -109,9 +115,11 @@ struct PeerStatus {
 };
 
 struct Status {
-  bool ready = false;          // clients are accepted: the node has a table of each other shard
-  std::string obstacle;        // why it is not ready
-  bool owns_sessions = false;  // clients with durable sessions are accepted, too
+  bool ready = false;           // clients are accepted: the node has a table of each other shard
+  std::string obstacle;         // why it is not ready
+  bool owns_sessions = false;   // clients with durable sessions are accepted, too
+  bool sheds_sessions = false;  // but they are refused, and move to other nodes, because the disk has no room
+  bool kept_full = false;       // QoS 1 and 2 are refused, because they would have to be kept and have no room
   TableStatus table;
   uint64_t routes_digest = 0;  // both are equal on all nodes of a healed cluster at rest
   uint64_t retained_digest = 0;

@@ -21,8 +21,10 @@ size_t row_weight(const peer::Row& row) {
 
 }  // namespace
 
-TableSync::TableSync(Context& context)
+TableSync::TableSync(Context& context, RouteLeases& leases, KeptMessages& kept)
     : context_(context),
+      leases_(leases),
+      kept_(kept),
       own_(context.table.node(kSelf)),
       log_begin_(own_.version = context.number()),
       barrier_timer_(context.loop.make_timer()) {}
@@ -58,6 +60,7 @@ void TableSync::recovered() {
 
 /// Changes the table and the disk. Returns whether there was a change.
 bool TableSync::apply(uint32_t node, const peer::Row& row) {
+  kept_.on_row(node, row);
   if (!context_.table.apply(node, row)) return false;
   if (row.durable) {
     std::string key = prefix_of(node) + row.key;
@@ -111,6 +114,11 @@ void TableSync::write_session(uint64_t uid, const peer::SessionValue& value, boo
   write({session_row_key(uid), pack(value), durable});
 }
 
+void TableSync::write_subscription(const SessionRow& session, ByteView filter, const peer::SubscriptionRow& value) {
+  write({session_row_key(session.uid, filter), pack(value), session.durable});
+  if (session.durable) leases_.on_subscribed();
+}
+
 void TableSync::note_qos2(uint64_t uid) {
   const SessionRow* const row = context_.table.find_session(kSelf, uid);
   if (!row || !row->durable || row->uses_qos2) return;
@@ -131,6 +139,7 @@ void TableSync::remove_session(uint64_t uid) {
 }
 
 void TableSync::on(uint32_t node, const peer::Sync& sync) {
+  leases_.on(node, sync);
   Outbound& out = outbound_[node];
   out = {.requested = true, .sent = sync.version <= own_.version ? sync.version : 0, .packets = out.packets};
 }
@@ -148,6 +157,7 @@ void TableSync::pump() {
       send_rows(node);
   }
   pass_barriers();
+  pass_lease_barriers();
 }
 
 /// Sends the next changes. The rows of a copy are the present ones, so they follow only after the latest change.
@@ -162,7 +172,10 @@ void TableSync::send_rows(uint32_t node) {
   size_t bytes = 0;
   auto change = std::ranges::upper_bound(log_, out.sent, {}, &Change::version);
   for (; change != log_.end() && bytes < kRowsPacketBytes; ++change) {
-    bytes += row_weight(packet.rows.emplace_back(change->row));
+    // The copy brings a later durable row by itself, and then a subscription follows the row of its session.
+    const peer::Row& row = change->row;
+    if (!out.copy_after || !row.durable || row.key <= *out.copy_after)
+      bytes += row_weight(packet.rows.emplace_back(row));
     out.sent = change->version;
   }
   if (out.copy_after && change == log_.end()) {
@@ -213,6 +226,23 @@ void TableSync::pass_barriers() {
   }
 }
 
+void TableSync::when_routed(port::Task then) {
+  // At the deadline all present leases have ended, and later ones count only with these subscriptions.
+  lease_barriers_.push_back({own_.version, context_.loop.exact_now() + RouteLeases::kPromiseTime, std::move(then)});
+}
+
+void TableSync::pass_lease_barriers() {
+  if (lease_barriers_.empty()) return;
+  uint64_t routed = leases_.any_orphaned() ? 0 : UINT64_MAX;
+  for (uint32_t node = 1; node < outbound_.size(); ++node)
+    if (context_.peers[node].up() || leases_.granted(node)) routed = std::min(routed, outbound_[node].acknowledged);
+  for (; !lease_barriers_.empty(); lease_barriers_.pop_front()) {
+    Barrier& first = lease_barriers_.front();
+    if (first.version > routed && first.deadline > context_.loop.now()) return;
+    first.then();
+  }
+}
+
 // --- rows of other nodes
 
 void TableSync::on_connected(uint32_t node, bool restarted) {
@@ -221,7 +251,8 @@ void TableSync::on_connected(uint32_t node, bool restarted) {
   in.complete &= !restarted;
   in.sweep_from.reset();
   in.acks.clear();
-  context_.send(node, peer::Sync{in.complete ? context_.table.node(node).version : 0});
+  leases_.on_connected(node);
+  context_.send(node, peer::Sync{in.complete ? context_.table.node(node).version : 0, true});
 }
 
 void TableSync::on(uint32_t node, const peer::Rows& rows) {

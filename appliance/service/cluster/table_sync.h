@@ -8,13 +8,13 @@
 #include <deque>
 #include <optional>
 
-#include "service/cluster/context.h"
+#include "service/cluster/kept_messages.h"
 
 namespace ph::cluster {
 
 class TableSync {
  public:
-  explicit TableSync(Context& context);
+  TableSync(Context& context, RouteLeases& leases, KeptMessages& kept);
 
   /// Reads the stored rows of a node that has got its number. Errors: of the store.
   Result<> load(uint32_t node);
@@ -25,12 +25,15 @@ class TableSync {
   // --- rows of this node
   void write(peer::Row row);
   void write_session(uint64_t uid, const peer::SessionValue& value, bool durable);
+  void write_subscription(const SessionRow& session, ByteView filter, const peer::SubscriptionRow& value);
   /// Sets SessionValue::uses_qos2 if there is such a durable session.
   void note_qos2(uint64_t uid);
   /// Removes a session with its subscriptions.
   void remove_session(uint64_t uid);
   /// Runs `then` when all peers that are up have the changes so far, or after a timeout.
   void when_known(port::Task then);
+  /// Runs `then` when each peer has the subscriptions so far, or has no lease and therefore keeps its messages.
+  void when_routed(port::Task then);
   /// Returns the last turn that has changed a durable row of any node.
   uint64_t written_turn() const { return written_turn_; }
   /// As RouteReplica::filters(), for all nodes.
@@ -88,9 +91,12 @@ class TableSync {
   void send_rows(uint32_t node);
   void send_acks(uint32_t node);
   void pass_barriers();
+  void pass_lease_barriers();
   std::string prefix_of(uint32_t node);
 
   Context& context_;
+  RouteLeases& leases_;
+  KeptMessages& kept_;
   NodeRows& own_;
   std::deque<Change> log_;
   uint64_t log_begin_;  // the log has all changes after this version
@@ -98,6 +104,7 @@ class TableSync {
   std::vector<Outbound> outbound_;  // by node
   std::vector<Inbound> inbound_;
   std::deque<Barrier> barriers_;
+  std::deque<Barrier> lease_barriers_;  // of when_routed()
   std::unique_ptr<port::Timer> barrier_timer_;
   uint64_t written_turn_ = 0;
   Instant next_expiry_{};

@@ -62,7 +62,8 @@ struct Context {
   std::vector<Listed> rows;
   std::set<std::string> writing;  // keys
   Counters counters;
-  std::string journal_fault;  // see JournalWatch
+  std::string journal_fault;   // see JournalWatch
+  bool copy_advanced = false;  // an incomplete copy from or to this node has grown; Replication resets it
 };
 
 }  // namespace ph::replica

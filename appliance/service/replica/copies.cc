@@ -65,6 +65,7 @@ void Copies::on_append(const std::string& from, ByteView bytes, port::Peers::Res
     copies_[number] = {{request->shard, request->term, request->stream, request->sequence, request->complete, offset}};
     put_record(number, *batch);
     drop_others(number, *batch);
+    context_.copy_advanced |= !request->complete;
   }
   copies_[number].used = context_.loop.now();
   if (batch->empty() && unwritten_bytes_ == 0) return respond(kStored);

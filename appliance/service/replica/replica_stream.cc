@@ -101,6 +101,7 @@ bool ReplicaStream::add_page(std::string& changes) {
 void ReplicaStream::on_answer(Instant asked, const Result<std::string>& answer) {
   if (answer && *answer == kStored) {
     stored_ = window_.front().position;
+    context_.copy_advanced |= page_from_.has_value();
     context_.counters.replica_sent_bytes += window_.front().request.size();
     window_.pop_front();
     --called_;

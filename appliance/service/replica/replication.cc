@@ -9,6 +9,8 @@ namespace {
 
 constexpr Duration kStepInterval = 100ms;
 constexpr Duration kStandInRetry = 5s;
+constexpr Duration kStartPatience = 45s;  // longer than Kubernetes caches a name
+constexpr const char* kNoTablesYet = "it has not reached a majority of the cores since its start";
 constexpr int kTimeoutsWithoutTables = 5;  // as for a silent node
 
 }  // namespace
@@ -72,8 +74,11 @@ Result<cluster::ShardStart> Replication::load() {
   PH_TRY(witness_.load());
   context_.read_rows();
   places_ = places();
-  return cluster::ShardStart{own_.name(), own_.needs_confirmation(), context_.tables.shared(), places_,
-                             context_.policy.joins};
+  const auto write_locally = [&committer = context_.committer](port::WriteBatch batch, port::Task done) {
+    committer.request_alone(std::move(batch), std::move(done));
+  };
+  return cluster::ShardStart{own_.name(), own_.needs_confirmation(), context_.tables.shared(),
+                             places_,     context_.policy.joins,     write_locally};
 }
 
 void Replication::start(cluster::Hub& hub) {
@@ -83,6 +88,7 @@ void Replication::start(cluster::Hub& hub) {
   context_.peers->serve(kMarkService, std::bind_front(&Copies::on_mark, &copies_));
   context_.peers->serve(kProgressService, std::bind_front(&Witness::on_progress, &witness_));
   failover_.emplace(context_, copies_);
+  start_obstacle_ = context_.tables.shared() || context_.policy.joins ? kNoTablesYet : "";
   watch_ = context_.tables.watch(std::string(keys::kShards), [this](const table::Keys&) { step(); });
   ticker_->start({}, [this] { step(); });
 }
@@ -104,6 +110,43 @@ void Replication::step() {
   if (!stopping_) step_failover();
   copies_.tick();
   witness_.tick();
+  if (!start_obstacle_.empty()) step_start();
+}
+
+/// A rolling update stops the next node when this one is ready, so each shard needs its replicas by then. The wait ends
+/// if no copy advances: otherwise a lasting fault of one node would keep all others unready after their next start.
+void Replication::step_start() {
+  const Instant now = context_.loop.now();
+  if (std::exchange(context_.copy_advanced, false) || !start_progress_at_) start_progress_at_ = now;
+  start_obstacle_ = missing_replica();
+  if (start_obstacle_.empty() || now - *start_progress_at_ < kStartPatience) return;
+  log_warn("cluster_ready_without_replicas", {{"reason", start_obstacle_}});
+  start_obstacle_.clear();
+}
+
+/// Returns why the stop of another node could make sessions unavailable; empty: it could not.
+std::string Replication::missing_replica() const {
+  if (!context_.tables.shared()) return context_.policy.joins && !context_.has_left() ? kNoTablesYet : "";
+  if (context_.replicas_wanted() == 0) return {};
+  if (!context_.tables.current()) return kNoTablesYet;
+  const auto up = [&](const std::string& name) {
+    const port::Peers::Node* const node = context_.peers->find(name);
+    return name == context_.name || (node && node->up);
+  };
+  const auto other_cores =
+      static_cast<size_t>(std::ranges::count_if(context_.peers->nodes(), &port::Peers::Node::core));
+  const size_t wanted = std::min(context_.replicas_wanted(), other_cores);
+  Status own;
+  own_.describe(own);
+  if (own.replicas.size() < wanted) return "its sessions have too few replicas: " + own.trouble;
+  if (context_.policy.replicant) return {};  // it holds no replicas
+  for (const Listed& row : context_.rows) {
+    if (row.vacant()) continue;
+    if (!up(row.host)) return "the sessions of " + row.node + " are unreachable";
+    if (std::cmp_less(std::ranges::count_if(row.in_sync, up), wanted))
+      return "the sessions of " + row.node + " have too few replicas";
+  }
+  return {};
 }
 
 void Replication::step_failover() {
@@ -120,9 +163,10 @@ void Replication::step_failover() {
 
 std::vector<cluster::ShardPlace> Replication::places() const {
   std::vector<cluster::ShardPlace> out;
+  const bool wanted = !context_.peers || context_.replicas_wanted() > 0;
   for (const Listed& row : context_.rows)
     out.push_back({row.name(), row.node, row.host, row.node_id, row.taken(), row.taken() || !row.in_sync.empty(),
-                   row.clock_shift()});
+                   row.clock_shift(), wanted || row.replicant});
   return out;
 }
 
@@ -146,7 +190,7 @@ void Replication::step_taken() {
 }
 
 Status Replication::status() const {
-  Status out{.counters = context_.counters, .journal_fault = context_.journal_fault};
+  Status out{.counters = context_.counters, .journal_fault = context_.journal_fault, .start_obstacle = start_obstacle_};
   own_.describe(out);
   out.counters.stand_ins = taken_.size();
   out.counters.replica_copies_held = copies_.size();

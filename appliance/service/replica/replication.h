@@ -38,6 +38,8 @@ class Replication {
   void step();
   void step_taken();
   void step_failover();
+  void step_start();
+  std::string missing_replica() const;
 
   Context context_;
   OwnShard own_;
@@ -51,6 +53,8 @@ class Replication {
   std::shared_ptr<void> watch_;
   std::unique_ptr<port::Timer> ticker_ = context_.loop.make_timer();
   std::optional<Instant> without_tables_since_ = context_.loop.now();  // nullopt: they have been current
+  std::string start_obstacle_;                                         // see Status; once empty, it stays so
+  std::optional<Instant> start_progress_at_;
   bool stopping_ = false;
 };
 

@@ -47,7 +47,8 @@ struct Status {
   std::vector<std::string> replicas;  // that are in sync and answer
   std::string trouble;                // reason for missing replicas
   Counters counters;
-  std::string journal_fault;  // empty: the node can write its journal
+  std::string journal_fault;   // empty: the node can write its journal
+  std::string start_obstacle;  // why replicas delay the readiness of this starting node; empty: they do not
 };
 
 }  // namespace ph::replica

@@ -1,0 +1,239 @@
+#include "service/cluster/kept_messages.h"
+
+#include <algorithm>
+
+#include "base/guarded.h"
+#include "base/log.h"
+
+namespace ph::cluster {
+namespace {
+
+constexpr size_t kKeptPageBytes = size_t{128} << 10;
+constexpr size_t kKeptPageBytesMax = size_t{16} << 20;
+constexpr size_t kKeptUnwrittenMax = size_t{64} << 20;  // of the local log; the journal pauses publishers by itself
+constexpr Duration kKeptRetry = 500ms;
+
+KeptCopy copy_for(const peer::Recipient& to) {
+  return {to.group.empty() ? fnv1a(to.owner, mix_bits(fnv1a(to.key))) : fnv1a(to.group), to.stamp};
+}
+
+BatchWriter writer_of(broker::DurableSessions& durable) {
+  return [&durable](const port::WriteBatch& batch, port::Task done) {
+    for (const auto& [key, value] : batch.entries()) value ? durable.put(key, *value) : durable.erase(key);
+    durable.once_durable(durable.turn(), std::move(done));
+  };
+}
+
+}  // namespace
+
+KeptMessages::KeptMessages(Context& context, const RouteLeases& leases, Forwarder& forwarder)
+    : context_(context),
+      forwarder_(forwarder),
+      late_(context, leases),
+      journal_(context, keys::kKept, writer_of(context.durable)),
+      local_(context, keys::kKeptLocally, context.options.write_locally) {}
+
+Result<> KeptMessages::load() {
+  PH_TRY(journal_.load());
+  PH_TRY(local_.load());
+  last_id_ = std::max(journal_.totals().last_id, local_.totals().last_id);
+  return late_.load();
+}
+
+void KeptMessages::on_row(uint32_t node, const peer::Row& row) {
+  if (last_id_ == settled_) return;
+  const uint64_t cursor = late_.any_waiting() ? cursor_ : UINT64_MAX;
+  if (const auto first_id = late_.add(node, row, last_id_)) cursor_ = std::min(cursor, *first_id);
+}
+
+// --- new messages
+
+std::optional<KeptRecord> KeptMessages::examine(Forwarder::Fanout& fanout, const SessionRow* publisher) {
+  const session::Message& message = *fanout.common.message;
+  if (message.qos == 0) return std::nullopt;
+  const auto overtakes = [&](const peer::Recipient& to) { return late_.wants(to, message.topic, next_id()); };
+  const bool deferred = late_.any_waiting() && std::erase_if(fanout.recipients, overtakes) > 0;
+  if (!deferred && has_routes()) return std::nullopt;
+  KeptRecord out{.message = session::encode(message, context_.durable.clock()),
+                 .publisher = publisher ? publisher->key : std::string(),
+                 .name = fanout.common.event.hash != 0 ? fanout.common.event.hash : context_.loop.random().next(),
+                 .deferred = deferred};
+  for (const peer::Recipient& to : fanout.recipients) out.copies.push_back(copy_for(to));
+  return out;
+}
+
+bool KeptMessages::keep(const KeptRecord& record, const session::Message& message, bool in_journal,
+                        const broker::PublishCompletionPtr& ack) {
+  const uint64_t id = last_id_ = next_id();
+  std::string value = peer::pack(record);
+  added_bytes_ += value.size();
+  in_journal |= record.deferred || message.redo || !ack || context_.shared.stand_in;
+  if (!in_journal && stalled()) {
+    ack->hold();
+    keep_locally(id, {std::move(value), ack});
+    return false;
+  }
+  // If the journal stalls now, it is unknown whether the replica has the record. Only QoS 1 may get a second one then.
+  in_journal |= message.qos == 2 || message.origin.stream != 0 || !context_.durable.waits();
+  if (!in_journal) {
+    ack->hold();
+    unconfirmed_[id] = {value, ack};
+    journal_.after([this, id] {
+      if (const auto confirmed = unconfirmed_.extract(id)) confirmed.mapped().ack->release();
+    });
+  }
+  journal_.set(id, std::move(value), 0);
+  return in_journal;
+}
+
+void KeptMessages::keep_locally(uint64_t id, Unconfirmed message) {
+  local_.set(id, std::move(message.record), 0);
+  local_.after([ack = std::move(message.ack)] { ack->release(); });
+}
+
+void KeptMessages::flush() {
+  if (stalled())
+    for (auto& [id, message] : std::exchange(unconfirmed_, {})) keep_locally(id, std::move(message));
+  local_.flush();
+  journal_.flush();
+}
+
+/// From now on the batches of the journal complete without a replica, which proves nothing.
+void KeptMessages::on_discard() {
+  PH_ASSERT(stalled(), "the shard is discarding");
+  page_.reset();
+  late_.restore_served();
+  cursor_ = 0;
+  flush();
+}
+
+/// The messages leave as much of the disk free as they use, because their deliveries will need it.
+void KeptMessages::check_room() {
+  const uint64_t bytes = journal_.totals().bytes + local_.totals().bytes, room = context_.disk.free();
+  const bool at_limit = bytes >= (full_ ? room / 10 * 9 : room) || local_.unwritten_bytes() > kKeptUnwrittenMax;
+  const bool full = at_limit && (late_.any_waiting() || !has_routes());
+  if (full && !full_) log_warn("cluster_kept_messages_filled", {{"bytes", bytes}});
+  full_ = full;
+}
+
+void KeptMessages::describe(HubCounters& out) const {
+  out.kept_messages = journal_.totals().records + local_.totals().records;
+  out.kept_bytes = journal_.totals().bytes + local_.totals().bytes;
+}
+
+// --- pages
+
+void KeptMessages::pump(bool congested) {
+  check_room();
+  if (last_id_ != settled_ && late_.empty() && has_routes()) settled_ = last_id_;
+  if (page_ || context_.loop.now() < retry_at_) return;
+  if (const Result<> stepped = step(congested); !stepped) {
+    log_error("cluster_kept_messages_unreadable", {{"error", stepped.error().to_string()}});
+    retry_at_ = context_.loop.now() + kKeptRetry;
+  }
+}
+
+Result<> KeptMessages::step(bool congested) {
+  if (context_.shared.discarding) return erase_page(journal_, UINT64_MAX);
+  if (stalled() || !context_.shared.owns_sessions(context_.loop.now())) return {};
+  if (!local_.empty()) return move_page();
+  if (late_.any_waiting()) return congested ? Result<>() : match_page();
+  return erase_page(journal_, settled_);
+}
+
+void KeptMessages::wait_for(KeptLog& log, port::Task then) {
+  page_ = std::make_shared<bool>();
+  log.after(guarded(page_, [this, next = std::move(then)]() mutable {
+    page_.reset();
+    next();
+  }));
+}
+
+Result<> KeptMessages::erase_page(KeptLog& log, uint64_t upto) {
+  if (!log.may_have(upto)) return {};
+  PH_ASSIGN(const KeptLog::Page page, log.read(0, 4 * kKeptPageBytes));
+  for (const auto& [id, value] : page)
+    if (id <= upto) log.set(id, {}, value.size());
+  wait_for(log);
+  return {};
+}
+
+Result<> KeptMessages::move_page() {
+  if (local_.may_have(settled_)) return erase_page(local_, settled_);
+  PH_ASSIGN(KeptLog::Page page, local_.read(0, kKeptPageBytes));
+  if (page.empty()) return {};
+  for (const auto& [id, value] : page) {
+    PH_ASSIGN(const bool moved, journal_.contains(id));
+    if (!moved) journal_.set(id, value, 0);
+  }
+  wait_for(journal_, [this, moved = std::move(page)] {
+    for (const auto& [id, value] : moved) local_.set(id, {}, value.size());
+  });
+  return {};
+}
+
+Result<> KeptMessages::match_page() {
+  // A page is larger than the messages that have arrived since the last one, so the cursor reaches the end.
+  const size_t bytes = std::min(kKeptPageBytes + 2 * std::exchange(added_bytes_, 0), kKeptPageBytesMax);
+  PH_ASSIGN(const KeptLog::Page page, journal_.read(std::max(cursor_, settled_ + 1), bytes));
+  for (const auto& [id, value] : page) {
+    if (!match(id, value)) {
+      retry_at_ = context_.loop.now() + kKeptRetry;
+      return {};
+    }
+    cursor_ = id + 1;
+  }
+  if (page.empty() || cursor_ > last_id_) late_.set_served();
+  wait_for(journal_, [this] { late_.erase_served(); });
+  return {};
+}
+
+/// Makes the missing copies of a message, and records them in the same batch. Returns false if a spool has no room.
+bool KeptMessages::match(uint64_t id, const std::string& stored) {
+  auto record = peer::unpack<KeptRecord>(stored);
+  const session::MessagePtr message = record ? context_.durable.adopt(record->message, {}) : nullptr;
+  if (!message) {
+    context_.journal.count_damaged();
+    journal_.set(id, {}, stored.size());
+    return true;
+  }
+  const broker::BrokerOptions& options = context_.broker_options;
+  const RouteTable::Search search{message->topic,
+                                  message->qos,
+                                  message->retain,
+                                  place_of({record->publisher}).row,
+                                  options.overlapping_subscriptions == settings::Overlapping::each,
+                                  options.shared_strategy,
+                                  record->name};
+  // With the name, the session's node drops a second copy if a failover has left the record in two shards.
+  Forwarder::Fanout fanout{{message, {}, {record->name, fnv1a(context_.name(kSelf))}},
+                           context_.table.match(search, context_.loop.random()).recipients};
+  std::erase_if(fanout.recipients, [&](const peer::Recipient& to) {
+    return !late_.wants(to, message->topic, id) || has_copy(*record, to);
+  });
+  if (fanout.recipients.empty()) return true;
+  for (peer::Recipient& to : fanout.recipients) {
+    const Location at = place_of(to);
+    if (at.row && context_.peers[at.node].record.spool_bytes > context_.options.policy.spool_bytes_max) return false;
+    to.spared = true;
+    record->copies.push_back(copy_for(to));
+  }
+  context_.counters.kept_delivered += fanout.recipients.size();
+  journal_.set(id, peer::pack(*record), stored.size());
+  forwarder_.dispatch(fanout);
+  return true;
+}
+
+/// A copy for a session that a clean start has ended is dropped on its way, so it does not count for the next session.
+bool KeptMessages::has_copy(const KeptRecord& record, const peer::Recipient& to) const {
+  const SessionRow* const session = to.group.empty() ? place_of(to).row : nullptr;
+  return std::ranges::any_of(record.copies, [&, recipient = copy_for(to).recipient](const KeptCopy& copy) {
+    return copy.recipient == recipient && (!session || session->clean_stamp <= copy.stamp);
+  });
+}
+
+Location KeptMessages::place_of(const peer::Recipient& to) const {
+  return context_.table.next_hop(context_.table.find_client(to.key), to.owner);
+}
+
+}  // namespace ph::cluster
