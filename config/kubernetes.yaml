@@ -72,6 +72,7 @@ spec:
   replicas: 3  # the seeds; a further core needs an invitation and a certificate
   serviceName: posthouse-cores
   podManagementPolicy: Parallel  # the cluster is founded when all seeds run
+  minReadySeconds: 10  # before an update stops the next pod, the Service and the clients have to find this one again
   selector:
     matchLabels:
       app.kubernetes.io/name: posthouse
@@ -124,6 +125,8 @@ spec:
             httpGet: {scheme: HTTPS, port: api, path: /livez}
             periodSeconds: 10
             timeoutSeconds: 5
+          # A new pod is ready when all sessions have their replicas again. /readyz/sessions would also take a pod out of a
+          # partition's minority, but all pods out of the Service if there is no majority.
           readinessProbe:
             httpGet: {scheme: HTTPS, port: api, path: /readyz}
             periodSeconds: 2

@@ -142,14 +142,19 @@ admin::Phase Api::phase() const {
   if (rebalancer_ && rebalancer_->is_donor()) return admin::Phase::evacuating;
   const auto view = parts_.assembly.cluster();
   if (view && view->journal_failed) return admin::Phase::journal_failed;
+  if (view && view->disk_full) return admin::Phase::disk_full;
   return view && !view->ready ? admin::Phase::starting : admin::Phase::ready;
 }
 
 void Api::add_network_routes() {
   using http::ExchangePtr;
   parts_.assembly.access().api_login().add_routes(routes_);
+  const auto serves_sessions = [this] {
+    const auto view = parts_.assembly.cluster();
+    return !view || (view->owns_sessions && !view->in_minority && !view->kept_full);
+  };
   admin::add_health_routes(routes_, {[this] { return in_use().node.name; }, [this] { return phase(); },
-                                     [this] { return admin::to_json(parts_.monitor.status()); }});
+                                     [this] { return admin::to_json(parts_.monitor.status()); }, serves_sessions});
   routes_.get(std::string(admin::kApiDocumentPath),
               [this](const ExchangePtr& e) { e->respond(200, admin::api_document(routes_, PH_VERSION)); },
               {.summary = "Returns this document (OpenAPI).", .response = {{"*", "", ""}}});

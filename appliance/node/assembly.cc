@@ -111,8 +111,12 @@ std::optional<admin::ClusterView> Assembly::cluster() const {
   std::ranges::move(values_of(events_->copies().counters), std::back_inserter(out.numbers));
   if (membership()) out.membership = membership()->view();
   out.journal_failed = !replication.journal_fault.empty();
+  out.in_minority = replication.counters.replicas_wanted > 0 && !storage_->tables().current();
+  out.awaits_replicas = out.ready && !out.disk_full && !replication.start_obstacle.empty();
+  if (out.awaits_replicas) out.obstacle = replication.start_obstacle;
+  if (out.disk_full) out.obstacle = "the disk has no room for sessions, so they move to other nodes";
   if (out.journal_failed) out.obstacle = "the journal cannot be written: " + replication.journal_fault;
-  out.ready = out.ready && !out.membership.outside && !out.journal_failed;
+  out.ready = out.ready && !out.membership.outside && out.obstacle.empty();
   return out;
 }
 

@@ -35,6 +35,8 @@ admin::ClusterView cluster_view(const settings::Settings& settings, const cluste
                          .numbers = values_of(from.counters)};
   out.owns_sessions = from.owns_sessions;
   out.obstacle = from.obstacle;
+  out.disk_full = from.sheds_sessions;
+  out.kept_full = from.kept_full;
   for (const cluster::PeerStatus& p : from.peers)
     out.peers.push_back({.name = p.name,
                          .address = p.address,

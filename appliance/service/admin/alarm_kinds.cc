@@ -57,6 +57,9 @@ constexpr AlarmKind kAlarmKinds[] = {
     {"cluster_imbalanced", Severity::warning,
      "This node has had many more connections than the mean of the cluster for a while.",
      "Run `posthouse rebalance start`, or set cluster.rebalance to \"auto\"."},
+    {"cluster_kept_full", Severity::critical,
+     "The disk has no room to keep messages for the subscriptions of an unreachable node. QoS 1 and 2 are refused.",
+     "Bring the node back, free space, or give it up with `posthouse cluster force-leave`."},
     {"cluster_not_joined", Severity::error, "The node is no member of its cluster, and serves no client.",
      "Start the seeds, or run `posthouse cluster invite` on a member. `posthouse cluster status` has the answer of "
      "each seed."},

@@ -77,9 +77,14 @@ std::string_view ClusterView::role_of(const std::string& any) const {
 }
 
 void ClusterAlarms::add(const ClusterView& view, Instant now, WallTime wall, std::vector<Alarm>& to) {
-  unready_since_ = view.obstacle.empty() ? std::nullopt : std::optional(unready_since_.value_or(now));
+  unready_since_ =
+      view.obstacle.empty() || view.awaits_replicas ? std::nullopt : std::optional(unready_since_.value_or(now));
   if (view.journal_failed || (unready_since_ && !view.membership.outside && now - *unready_since_ >= kStartTimeout))
     to.push_back({"node_unready", "cluster", view.obstacle});
+  if (view.kept_full)
+    to.push_back({"cluster_kept_full", "cluster",
+                  "QoS 1 and 2 messages are refused: an unreachable node may have new subscriptions, and the disk has "
+                  "no room to keep messages for them"});
   for (const MetricValue& number : view.numbers) {
     if (number.key == "disks_restored" && number.value > 0)
       to.push_back(

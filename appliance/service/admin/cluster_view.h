@@ -52,8 +52,12 @@ struct ClusterView {
   std::vector<std::string> replicas;  // nodes that have this node's sessions
   std::string replica_trouble;        // empty: no replica is missing
   port::MembershipView membership;
-  std::string obstacle;         // why the node is not ready
-  bool journal_failed = false;  // is that obstacle
+  std::string obstacle;          // why the node is not ready
+  bool journal_failed = false;   // is that obstacle
+  bool disk_full = false;        // is that obstacle: the durable sessions move to other nodes
+  bool awaits_replicas = false;  // is that obstacle; the node accepts clients meanwhile
+  bool kept_full = false;        // QoS 1 and 2 are refused
+  bool in_minority = false;      // of a cluster whose sessions fail over
 
   /// Returns "core" or "replicant", for this node or a peer.
   std::string_view role_of(const std::string& any) const;

@@ -19,12 +19,13 @@ struct PhaseTexts {
 
 const PhaseTexts& texts_of(Phase phase) {
   static constexpr PhaseTexts kTexts[] = {
-      {"STARTING", "the node waits for the routes of its cluster", " starts\nIt waits for the routes of its cluster\n",
-       "starting"},
+      {"STARTING", "the node waits for the routes or replicas of its cluster",
+       " starts\nIt waits for the routes of its cluster\n", "starting"},
       {"", "", " is started\n", "started"},
       {"NODE_EVACUATING", "the node moves its clients to other nodes", " is evacuating\n", "evacuating"},
       {"STOPPING", "the node stops", " stops\n", "stopped"},
-      {"JOURNAL_FAILED", "the node cannot write its journal", " cannot write its journal\n", "failed"}};
+      {"JOURNAL_FAILED", "the node cannot write its journal", " cannot write its journal\n", "failed"},
+      {"DISK_FULL", "the disk has no room for sessions", " has no room for sessions\n", "failed"}};
   return kTexts[static_cast<size_t>(phase)];
 }
 
@@ -54,6 +55,15 @@ void add_health_routes(http::Router& router, Health health) {
                 {.summary = "Responds with 503 while the node starts, cannot write, evicts clients or stops.",
                  .response = status}});
   router.add({"GET",
+              "/readyz/sessions",
+              Role::anyone,
+              [health, availability](const ExchangePtr& e) {
+                if (health.phase() != Phase::ready || health.serves_sessions()) return availability(e);
+                e->respond(503, error_json("PARTITIONED", "the node is cut off from other nodes of its cluster"));
+              },
+              {.summary = "As /readyz, and 503 while a partition keeps the node from serving durable sessions.",
+               .response = status}});
+  router.add({"GET",
               "/status",
               Role::anyone,
               [health = std::move(health)](const ExchangePtr& e) {
@@ -79,7 +89,7 @@ void add_waiting_health(http::Router& router) {
   const std::string reason =
       error_json("STARTING", "the node waits to start, because its disk is full, failing or damaged");
   router.add({"GET", "/livez", Role::anyone, [](const ExchangePtr& e) { e->respond(200, R"({"status":"alive"})"); }});
-  for (const char* path : {"/readyz", "/status", "/api/v5/load_rebalance/availability_check"})
+  for (const char* path : {"/readyz", "/readyz/sessions", "/status", "/api/v5/load_rebalance/availability_check"})
     router.add({"GET", path, Role::anyone, [reason](const ExchangePtr& e) { e->respond(503, reason); }});
   router.set_fallback(http::error_response(503, "STARTING", "the node waits to start"));
 }

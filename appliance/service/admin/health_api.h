@@ -3,6 +3,7 @@
 //   GET /livez     200 while the process handles requests
 //   GET /readyz    200, or 503 while the node waits for the routes of its cluster, cannot write the journal of its
 //                  cluster, evicts clients, or stops
+//   GET /readyz/sessions    also 503 while the node is cut off from the majority, which can apply to all nodes at once
 //   GET /status    the same as text, or with ?format=json as an object; EMQX has this path. On the Unix socket
 //                  the default is the status document, with the same status code
 //   GET /api/v5/load_rebalance/availability_check    as /readyz, at EMQX's path
@@ -15,12 +16,13 @@
 
 namespace ph::admin {
 
-enum class Phase : uint8_t { starting, ready, evacuating, stopping, journal_failed };
+enum class Phase : uint8_t { starting, ready, evacuating, stopping, journal_failed, disk_full };
 
 struct Health {
   std::function<std::string()> node;  // name
   std::function<Phase()> phase;
   std::function<std::string()> status;  // the document of /api/v5/status
+  std::function<bool()> serves_sessions = [] { return true; };
 };
 
 void add_health_routes(http::Router& router, Health health);

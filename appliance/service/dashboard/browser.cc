@@ -46,7 +46,9 @@ http::Fields security_fields() {
 std::optional<http::Response> refuse_foreign(const http::Request& request, const std::vector<std::string>& hosts) {
   // Load balancers send any Host with their health checks. These responses contain nothing but the phase of the node.
   const ByteView path = http::path_of(request.target);
-  if (path == "/livez" || path == "/readyz" || path == "/api/v5/load_rebalance/availability_check") return std::nullopt;
+  if (path == "/livez" || path == "/readyz" || path == "/readyz/sessions" ||
+      path == "/api/v5/load_rebalance/availability_check")
+    return std::nullopt;
   if (request.fields.count("Host") > 0 && !is_known_host(request.fields.single("Host"), hosts))
     return http::error_response(403, "UNKNOWN_HOST",
                                 "the Host header is no name of this node; add the name to api.hosts");
