@@ -16,8 +16,8 @@ TYPES = {"string": str, "integer": int, "number": (int, float), "boolean": bool,
 class Api:
     """Sends requests to the API of a node, each on its own connection."""
 
-    def __init__(self, port, key=None, context=None):
-        self.port, self.key, self.context = port, key, context
+    def __init__(self, port, key=None, context=None, host="127.0.0.1"):
+        self.port, self.key, self.context, self.host = port, key, context, host
         self.headers = {}
         if key:
             self.headers["Authorization"] = "Basic " + base64.b64encode(":".join(key).encode()).decode()
@@ -26,7 +26,7 @@ class Api:
         """Returns status and JSON document."""
         connect = http.client.HTTPSConnection if self.context else http.client.HTTPConnection
         more = {"context": self.context} if self.context else {}
-        connection = connect("127.0.0.1", self.port, timeout=patience(SECONDS), **more)
+        connection = connect(self.host, self.port, timeout=patience(SECONDS), **more)
         connection.request(method, path, json.dumps(body) if body is not None else None, {**self.headers, **headers})
         response = connection.getresponse()
         text = response.read()

@@ -76,6 +76,15 @@ class Namespaces:
     def inside(self, name):
         return entered(self.hosts[name])
 
+    def renumber(self, name):
+        """Gives the host a new address, and returns it. The other hosts' packets to the old one vanish."""
+        old = self.addresses[name]
+        subnet = old.rpartition(".")[0]
+        self.addresses[name] = f"{subnet}.{1 + max(int(each.rpartition('.')[2]) for each in self.addresses.values())}"
+        with self.inside(name):
+            ip(f"address delete {old}/24 dev eth0", f"address add {self.addresses[name]}/24 dev eth0")
+        return self.addresses[name]
+
     def cut(self, source, to):
         """Discards the packets of one direction, without an error at either end."""
         with self.inside(source):

@@ -68,7 +68,8 @@ Nodes hosts_of(const ClientHistory& client, size_t first, size_t last) {
   return out;
 }
 
-Instant effective_from(const Visit& subscription) {
+Instant effective_from(const ClientHistory& subscriber, const Visit& subscription) {
+  if (subscriber.options.durable) return subscription.subscribed;
   return subscription.subscribed + (subscription.subscribed - subscription.accepted >= kRoutesWait ? kDelayMax : 0s);
 }
 
@@ -238,9 +239,9 @@ Duration Excuses::wait_for_others(const ClientHistory& publisher, Nodes node, In
 
 Excuse Excuses::missed_subscription(const ClientHistory& subscriber, const Visit& subscription, Nodes nodes,
                                     Instant time) const {
-  const Instant from = effective_from(subscription);
+  const Instant from = effective_from(subscriber, subscription);
   const Nodes both = nodes | node_of(subscription.host);
-  if (faults_.any(Faults::kAny, both, {subscription.began, from}) &&
+  if (!subscriber.options.durable && faults_.any(Faults::kAny, both, {subscription.began, from}) &&
       time <= faults_.calm(with_successors(both, {subscription.began, faults_.calm(both, from)}), from))
     return &limit::kCutOff;
   if (subscription.reason == mqtt::ReasonCode::session_taken_over &&
@@ -319,7 +320,7 @@ bool Excuses::first_copy_failed(const ClientHistory& publisher, const ClientHist
   for (const auto& [refusing, time] : run_.refusals)
     if (refusing == node && time.overlaps({m.first_sent, publisher.visits[m.last_visit].accepted})) return true;
   const Visit* subscription = subscription_of(subscriber, earlier.receipt.visit);
-  if (!subscription || m.first_sent <= effective_from(*subscription) ||
+  if (!subscription || m.first_sent <= effective_from(subscriber, *subscription) ||
       missed_subscription(subscriber, *subscription, node, m.first_sent))
     return true;
   return !subscriber.options.durable &&

@@ -18,7 +18,7 @@ bool ends_sessions(const ClientHistory& client);
 /// Returns the nodes that have got a CONNECT in the visits `first` to `last`.
 Nodes hosts_of(const ClientHistory& client, size_t first, size_t last);
 /// Returns the time from which a subscription is in effect on all nodes, without a fault.
-Instant effective_from(const Visit& subscription);
+Instant effective_from(const ClientHistory& subscriber, const Visit& subscription);
 
 class Excuses {
  public:

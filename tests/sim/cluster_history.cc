@@ -90,7 +90,7 @@ class Checks {
     if (m.sent == 0 || (m.qos > 0 && m.acknowledged == kNever)) return nullptr;
     if (m.qos == 0 && publisher.visits[m.first_visit].ending != Ending::none) return nullptr;
     const Visit* subscription = last_subscription(subscriber);
-    return subscription && m.first_sent > effective_from(*subscription) ? subscription : nullptr;
+    return subscription && m.first_sent > effective_from(subscriber, *subscription) ? subscription : nullptr;
   }
 
   Excuse missed(const ClientHistory& publisher, const Publication& m, const ClientHistory& subscriber,
@@ -312,7 +312,8 @@ class Checks {
       if (orderly || waits) {
         if (broken("will is withheld", count == 0, waits ? nullptr : excuses_.will_after_disconnect(client, i)))
           fail("will published: {}", token);
-      } else if (!delayed && v.accepted != kNever && subscription && v.began > effective_from(*subscription)) {
+      } else if (!delayed && v.accepted != kNever && subscription &&
+                 v.began > effective_from(subscriber, *subscription)) {
         const Excuse unknown = excuses_.missed_subscription(subscriber, *subscription, node_of(v.host), v.began);
         if (broken("will is published", count > 0, unknown ? unknown : excuses_.lost_will(client, i)))
           fail("will lost: {} for {}", token, subscriber.options.name);

@@ -46,8 +46,8 @@ inline constexpr Limit kMergedWill{"will of a merged session", "cluster/docs/mov
 inline constexpr Limit kClocks{"clocks", "cluster/docs/moves.md",
                                "the clocks of the nodes decide which session is the later one"};
 inline constexpr Limit kCrashInSplit{"crash with two sessions", "cluster/docs/moves.md", "A crash before the merge"};
-inline constexpr Limit kCutOff{"subscription during a fault", "docs/cluster.md",
-                               "has only the subscriptions from before the cut"};
+inline constexpr Limit kCutOff{"memory subscription during a fault", "docs/cluster.md",
+                               "misses the messages of an unreachable node"};
 inline constexpr Limit kDropped{"dropped for a memory session", "docs/cluster.md", "delivered, or counted"};
 inline constexpr Limit kUncounted{"counter lost in a crash", "docs/cluster.md",
                                   "lost uncounted if the publisher's node dies"};

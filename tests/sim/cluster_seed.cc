@@ -86,11 +86,15 @@ class RandomRun {
   void add_clients() {
     const uint8_t qos_min = shape_.exact_counts ? 1 : 0;
     const bool memory = shape_.exact_counts || random_.chance(0.2);
+    latecomers_ = random_.chance(0.6) ? 1 + random_.below(3) : 0;
     std::vector<MqttClient*> senders;
     for (size_t i = 0; i < shape_.nodes; ++i) {
       const std::string node = std::to_string(i);
       senders.push_back(add_resident({.name = "sender" + node}, i));
       publishers_.push_back({senders.back(), "m/fixed", qos_min});
+      // Only a publisher without a durable session gets acknowledgements from a node that has lost its replica.
+      if (latecomers_ > 0)
+        publishers_.push_back({add_resident({.name = "sensor" + node, .durable = false}, i), "late", 1});
       if (!memory) continue;
       add_resident({.name = "memory" + node, .filter = "+/fixed", .qos = 2, .durable = false}, i);
       publishers_.push_back({senders.back(), "memory/fixed"});
@@ -121,6 +125,18 @@ class RandomRun {
     if (shape_.events) publishers_.push_back({any(senders), "m/tapped", 1});
   }
 
+  /// Adds a durable subscription, shortly after the beginning of a fault or in its middle.
+  void add_latecomer() {
+    if (latecomers_ == 0) return;
+    // Only the nodes that know a session can refuse its client, so one that changes sides has to accept a second one.
+    const bool moves = shape_.absent_session != "refuse" && random_.chance(0.6);
+    const uint8_t qos = moves && shape_.absent_session == "auto" ? 1 : 2;
+    const ClientOptions options{.name = "late" + std::to_string(--latecomers_),
+                                .filter = any<std::string>({"late", "late", "m/#"}),
+                                .qos = qos};
+    moves ? add_mover(options) : add_resident(options, any_node());
+  }
+
   void select_faults() {
     if (random_.chance(0.1)) return;
     while (node_faults_.empty() && way_faults_.empty()) {
@@ -142,6 +158,7 @@ class RandomRun {
     else
       sim_.inject(WayFault::cut, node, (node + 1) % shape_.nodes, length);
     world_.run_for(6s);
+    add_latecomer();
   }
 
   /// Takes a node back to a snapshot, usually so fast that no failover has begun.
@@ -249,6 +266,8 @@ class RandomRun {
   }
 
   void inject() {
+    if (random_.chance(0.5))
+      world_.after(world_.between(0s, any<Duration>({50ms, 2s})), nullptr, [this] { add_latecomer(); });
     if (shape_.replicas > 0 && random_.chance(0.2)) {
       const EtcdModel::Faults faults = EtcdModel::Faults::of(random_);
       sim_.inject(faults, world_.between(1s, 25s));
@@ -272,6 +291,7 @@ class RandomRun {
   std::vector<NodeFault> node_faults_;
   std::vector<WayFault> way_faults_;
   std::optional<size_t> victim_;  // all faults concern this node
+  uint64_t latecomers_ = 0;       // that are still to come
   double fault_chance_ = 0;       // in each burst
 };
 

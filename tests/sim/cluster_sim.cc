@@ -7,6 +7,7 @@
 
 #include "node/assembly.h"
 #include "service/cluster/hub.h"
+#include "service/cluster/records.h"
 #include "service/replica/replica_stream.h"
 #include "sim/node.h"
 #include "store/table/table_store.h"
@@ -165,9 +166,11 @@ bool ClusterSim::has_quorum(size_t node) {
   return 2 * reached > cores;
 }
 
-/// A replicant may lose its disk at any time. A core may if the cluster has had all replicas since it was healed.
+/// A replicant may lose its disk unless it keeps messages without a replica. A core may if the cluster has had all
+/// replicas since it was healed.
 bool ClusterSim::may_lose_disk(size_t node) const {
   if (shape_.replicas == 0 || shape_.events || disk_lost_ == healings_) return false;
+  if (nodes_[node]->store().get(session::keys::of(cluster::keys::kKeptLocally, 0)).value_or("")) return false;
   return node >= shape_.nodes - shape_.replicants || !faulty_;
 }
 
@@ -242,9 +245,9 @@ void ClusterSim::publish_event() {
 // --- faults
 
 void ClusterSim::inject(NodeFault fault, size_t node, Duration length) {
-  static constexpr const char* kNames[] = {"kill",      "power cut", "armed kill",   "armed power cut",
-                                           "stop",      "freeze",    "hanging disk", "failing disk",
-                                           "isolation", "lost disk", "full disk",    "removal"};
+  static constexpr const char* kNames[] = {"kill",      "power cut",    "armed kill",   "armed power cut", "stop",
+                                           "freeze",    "hanging disk", "failing disk", "isolation",       "lost disk",
+                                           "full disk", "removal",      "low disk"};
   if (fault == NodeFault::lost_disk && !may_lose_disk(node)) fault = NodeFault::power_cut;
   Node& target = *nodes_[node];
   const Instant end = world_.now() + length;
@@ -292,6 +295,12 @@ void ClusterSim::inject(NodeFault fault, size_t node, Duration length) {
         nodes_[node]->fail_disk(DiskFault::none);
         history_.faults.end(Faults::kDisk, bit(node), world_.now());
       });
+    case NodeFault::low_disk:
+      target.files().append("/data/ballast", std::string(4 * kDiskReserve, 'x'));  // a tiny disk has less reserve
+      target.files().capacity = target.files().used() + 3 * kDiskReserve / 2;
+      if (!std::exchange(watches_refusals_, true)) watch_refusals();
+      faults.begin(Faults::kProcess, bit(node), world_.now());  // as for a drain, which also disconnects clients
+      return until_healed(length, [this, node] { end_low_disk(node); });
     case NodeFault::removal:
       target.crash(Crash::power_cut);
       return set_member(node, false);
@@ -353,6 +362,11 @@ std::function<void(Duration)> ClusterSim::snapshot(size_t node) {
   };
 }
 
+void ClusterSim::end_low_disk(size_t node) {
+  if (std::exchange(nodes_[node]->files().capacity, UINT64_MAX) != UINT64_MAX)
+    history_.faults.end(Faults::kProcess, bit(node), world_.now());
+}
+
 void ClusterSim::until_healed(Duration length, port::Task end) {
   world_.after(length, nullptr, [this, healings = healings_, end = std::move(end)]() mutable {
     if (healings == healings_) end();
@@ -379,6 +393,7 @@ void ClusterSim::heal() {
   history_.faults.end(Faults::kCut | Faults::kDisk | Faults::kTables, kAllNodes, world_.now());
   for (size_t node = 0; node < shape_.nodes; ++node) {
     nodes_[node]->disarm();
+    end_low_disk(node);
     nodes_[node]->fail_disk(DiskFault::none);
     start(node);
   }
@@ -407,7 +422,7 @@ bool ClusterSim::at_rest() const {
            const cluster::Status s = node->cluster();
            const replica::Counters r = node->replication().counters;
            return s.owns_sessions && r.replicas_missing + r.stand_ins + r.replica_waiting == 0 && node->idle() &&
-                  s.counters.held == 0 && s.counters.forwarding_records == 0 &&
+                  s.counters.held == 0 && s.counters.kept_messages == 0 && s.counters.forwarding_records == 0 &&
                   std::ranges::all_of(s.peers,
                                       [](auto& p) { return p.counters.spool_records + p.counters.spool_bytes == 0; });
          });

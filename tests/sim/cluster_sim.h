@@ -60,7 +60,8 @@ enum class NodeFault : uint8_t {
   isolation,  // from the other nodes, but not from clients
   lost_disk,  // with a power cut; only that if the node has the only copy of some data
   full_disk,
-  removal,  // a power cut, and the node is no member until it starts again
+  removal,   // a power cut, and the node is no member until it starts again
+  low_disk,  // less than twice the reserve is free
 };
 enum class WayFault : uint8_t { cut, one_way_cut, reset, stalled_connection };
 
@@ -112,6 +113,7 @@ class ClusterSim {
   void announce_members(size_t node, node::Assembly& assembly) const;
   bool has_quorum(size_t node);
   bool may_lose_disk(size_t node) const;
+  void end_low_disk(size_t node);
   void until_healed(Duration length, port::Task end);
   bool in_sync() const;
   bool at_rest() const;

@@ -72,6 +72,12 @@ class ClusterScenario : public testing::Test {
       wait(interval);
     }
   }
+  /// Adds such a client during a fault, and waits for its SUBACK.
+  MqttClient& add_late(const std::string& name, size_t node, const std::string& filter) {
+    MqttClient& client = sim_->add_client({.name = name, .filter = filter, .qos = 2, .timeout = 1h}, node);
+    EXPECT_TRUE(sim_->world().run_until([&] { return client.at_rest(); }, 10s, 1ms));
+    return client;
+  }
   void wait(Duration time) { sim_->world().run_for(time); }
   static size_t received(const MqttClient& client) { return client.history().received.size(); }
   static size_t acknowledged(const MqttClient& client) {
@@ -339,6 +345,7 @@ TEST_F(ClusterScenario, connect_that_its_client_has_given_up_takes_no_session) {
   client.leave(Ending::dropped, 0s, "n1");
   wait(100ms);
   client.leave(Ending::dropped, 0s, "n0");
+  wait(100ms);  // a claim that is under way would race with this CONNECT
   sim_->heal();
   EXPECT_EQ(client.history().visits.size(), 3u);
   EXPECT_EQ(sim_->status(0).counters.sessions_moved_out, 0u);
@@ -393,6 +400,98 @@ TEST_F(ClusterScenario, will_is_published_once_if_its_node_dies_meanwhile) {
   }
 }
 
+// --- subscriptions during faults. TearDown() checks that each message arrives once and in order.
+
+TEST_F(ClusterScenario, suback_waits_for_a_peer_with_a_lease) {
+  begin();
+  MqttClient& sender = add("sender", 0);
+  wait(3s);
+  sim_->inject(WayFault::cut, 0, 1, 1s);
+  MqttClient& late = add_late("late", 1, "a");
+  publish(sender, 20, {"a"});
+  sim_->heal();
+  EXPECT_EQ(received(late), 20u);
+}
+
+TEST_F(ClusterScenario, late_subscription_gets_the_kept_messages_since_its_suback_and_no_others) {
+  begin({.clock_offset_max = 120s});
+  MqttClient *senders[] = {&add("sender0", 0), &add("sender1", 1)}, &early = add("early", 1, "a");
+  sim_->inject(NodeFault::isolation, 0, 1h);
+  for (MqttClient* sender : senders) publish(*sender, 10, {"a"}, 500ms);
+  MqttClient* late[] = {&add_late("late0", 0, "a"), &add_late("late1", 1, "a"),
+                        &add_late("member", 2, "$share/group/a")};
+  for (MqttClient* sender : senders) publish(*sender, 10, {"a"}, 100ms);
+  for (MqttClient* sender : senders) EXPECT_EQ(acknowledged(*sender), 20u);
+  late[1]->leave(Ending::disconnected, 0s, "n2");
+  wait(1s);
+  sim_->inject(NodeFault::power_cut, 0, 1s);
+  sim_->heal();
+  EXPECT_EQ(received(early), 40u);
+  for (MqttClient* client : late) EXPECT_EQ(received(*client), 20u) << client->name();
+}
+
+TEST_F(ClusterScenario, new_messages_follow_the_kept_ones_while_a_third_node_stays_away) {
+  begin();
+  MqttClient& sender = add("sender", 0);
+  sim_->inject(NodeFault::kill, 2, 1h);
+  sim_->inject(WayFault::cut, 0, 1, 3500ms);
+  MqttClient& late = add_late("late", 1, "a");
+  publish(sender, 1000, {.topic = "a", .filler = 3000}, 4ms);
+  wait(10s);
+  EXPECT_EQ(received(late), 1000u);
+}
+
+TEST_F(ClusterScenario, kept_messages_enter_a_session_once_if_their_node_crashes_while_it_matches_them) {
+  begin();
+  MqttClient& sender = add("sender", 0);
+  sim_->inject(WayFault::cut, 0, 1, 8s);
+  MqttClient& late = add_late("late", 1, "a");
+  publish(sender, 300, {.topic = "a", .filler = 20'000}, 5ms);
+  ASSERT_TRUE(sim_->world().run_until([&] { return received(late) > 0; }, 20s, 1ms));
+  sim_->inject(NodeFault::power_cut, 0, 1s);
+  sim_->heal();
+  EXPECT_EQ(received(late), 300u);
+}
+
+TEST_F(ClusterScenario, session_after_a_clean_start_gets_the_messages_that_were_addressed_to_the_old_one) {
+  begin();
+  MqttClient &sender = add("sender", 0), &subscriber = add("subscriber", 1, "a");
+  sim_->inject(NodeFault::isolation, 0, 1h);
+  publish(sender, 5, {"a"}, 1s);
+  subscriber.start_clean();
+  subscriber.leave(Ending::disconnected, 0s, "n1");
+  wait(3s);
+  publish(sender, 10, {"a"}, 10ms);
+  sim_->heal();
+  EXPECT_EQ(received(subscriber), 10u);
+}
+
+TEST_F(ClusterScenario, node_without_room_to_keep_messages_refuses_them) {
+  begin();
+  MqttClient& sender = add("sender", 0, {}, false);
+  sim_->inject(NodeFault::isolation, 0, 1h);
+  wait(5s);
+  sim_->inject(NodeFault::low_disk, 0, 1h);
+  wait(3s);
+  publish(sender, 5, {"a"}, 100ms);
+  EXPECT_EQ(std::ranges::count_if(sender.history().published, &Publication::refused), 5);
+  EXPECT_TRUE(sim_->status(0).kept_full);
+}
+
+TEST_F(ClusterScenario, node_with_a_low_disk_passes_its_sessions_on_and_takes_none) {
+  begin();
+  MqttClient &sender = add("sender", 2), &resident = add("resident", 0, "a"), &visitor = add("visitor", 1, "a");
+  add("bystander", 0, "a").leave(Ending::disconnected, 30s);
+  sim_->inject(NodeFault::low_disk, 0, 1h);
+  publish(sender, 30, {"a"}, 100ms);
+  visitor.leave(Ending::disconnected, 0s, "n0");
+  publish(sender, 30, {"a"}, 100ms);
+  EXPECT_EQ(sim_->status(0).counters.sessions_moved_in, 0u);
+  for (MqttClient* client : {&resident, &visitor}) client->leave(Ending::disconnected, 0s, "n1");
+  wait(3s);
+  for (MqttClient* client : {&resident, &visitor}) EXPECT_GE(received(*client), 60u) << client->name();
+}
+
 // --- replicas. That of n0 is on n1, that of n1 on n2, and that of n2 on n0.
 
 class FailoverScenario : public ClusterScenario {
@@ -423,6 +522,73 @@ TEST_F(FailoverScenario, messages_in_transit_reach_the_session_once) {
   wait(5s);
   EXPECT_EQ(received(*subscriber_), 500u);
   EXPECT_EQ(sim_->replication(1).counters.stand_ins, 0u);
+}
+
+TEST_F(FailoverScenario, messages_that_an_isolated_node_keeps_outlast_its_failover) {
+  begin();
+  MqttClient &sensor = add("sensor", 0, {}, false), &memory = add("memory", 0, "b", false);
+  sim_->inject(NodeFault::isolation, 0, 1h);
+  MqttClient& late = add_late("late", 1, "b");
+  for (const uint8_t qos : {1, 2}) publish(sensor, 50, {.topic = "b", .qos = qos}, 200ms);
+  EXPECT_EQ(acknowledged(sensor), 100u);
+  EXPECT_EQ(received(memory), 100u);
+  EXPECT_EQ(failovers(1), 1u);
+  sim_->inject(NodeFault::power_cut, 0, 1s);
+  sim_->heal();
+  EXPECT_EQ(received(late), 100u);
+}
+
+TEST_F(FailoverScenario, stand_in_delivers_the_kept_messages_and_their_node_does_not_repeat_them) {
+  begin();
+  MqttClient& sensor = add("sensor", 0, {}, false);
+  sim_->inject(WayFault::cut, 0, 2, 1h);
+  MqttClient& late = add_late("late", 2, "b");
+  publish(sensor, 20, {"b"}, 100ms);
+  sim_->inject(NodeFault::kill, 0, 1h);
+  wait(20s);
+  EXPECT_EQ(received(late), 20u);
+  late.leave(Ending::disconnected, 0s, "n1");  // only n2 remembers the names of these messages
+  wait(1s);
+}
+
+TEST_F(FailoverScenario, local_traffic_continues_if_the_replica_fails_while_messages_are_kept) {
+  begin();
+  MqttClient& sensor = add("sensor", 0, {}, false);
+  sim_->inject(WayFault::cut, 0, 2, 1h);
+  MqttClient& late = add_late("late", 2, "b");
+  publish(sensor, 20, {"b"}, 100ms);
+  sim_->inject(WayFault::one_way_cut, 1, 0, 1h);  // the replica gets some records that n0 also keeps by itself
+  publish(sensor, 200, {"b"}, 100ms);
+  EXPECT_EQ(acknowledged(sensor), 220u);
+  sim_->heal();
+  EXPECT_EQ(received(late), 220u);
+}
+
+TEST_F(FailoverScenario, session_without_a_replica_in_sync_is_not_reset) {
+  begin();
+  MqttClient& client = sim_->add_client({.name = "client", .filter = "b", .timeout = 1h}, 0);
+  sim_->heal();
+  sim_->inject(WayFault::cut, 0, 1, 1h);
+  wait(10s);
+  sim_->inject(NodeFault::kill, 0, 1h);
+  client.leave(Ending::dropped, 1s, "n2");
+  wait(20s);
+  sim_->heal();
+  const auto fresh = [](const Visit& v) { return v.accepted != kNever && !v.session_present; };
+  EXPECT_EQ(std::ranges::count_if(client.history().visits, fresh), 1);
+}
+
+TEST_F(FailoverScenario, missing_replicas_delay_only_a_starting_node) {
+  begin();
+  sim_->inject(NodeFault::stop, 0, 4s);
+  sim_->inject(WayFault::cut, 0, 2, 1h);  // n0 has its own replica, but cannot be that of n2
+  wait(30s);
+  EXPECT_EQ(sim_->replication(0).counters.replicas_missing, 0u);
+  EXPECT_NE(sim_->replication(0).start_obstacle, "");
+  EXPECT_EQ(sim_->replication(2).counters.replicas_missing, 1u);
+  EXPECT_EQ(sim_->replication(2).start_obstacle, "");
+  wait(25s);
+  EXPECT_EQ(sim_->replication(0).start_obstacle, "");
 }
 
 TEST_F(FailoverScenario, batch_waits_for_its_replica) {
