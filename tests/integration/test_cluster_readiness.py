@@ -9,6 +9,7 @@ from harness.devices import UNAVAILABLE, connect, try_connect
 from harness.disks import free_bytes, needs_root, small_disk  # noqa: F401 (a fixture)
 
 MIB = 1024 * 1024
+API = PLAIN_API | {"insecure_plain": True}
 READY = (200, None)
 
 
@@ -28,7 +29,7 @@ def expect(subscriber, topic, count):
 
 
 def test_subscriptions_during_packet_loss_and_isolation_get_all_messages(make_cluster, device):
-    a, b, c = cluster = make_cluster(etcd=True, namespaces=True, api=PLAIN_API, peer_timeout=None).start()
+    a, b, c = cluster = make_cluster(etcd=True, namespaces=True, api=API, peer_timeout=None).start()
     publisher = device(a, "publisher", durable=False).wait_idle()
     cluster.cut(a, b)
     healing = threading.Timer(1, cluster.heal)
@@ -47,10 +48,11 @@ def test_subscriptions_during_packet_loss_and_isolation_get_all_messages(make_cl
     publisher.publish("cut", range(50, 100), 1).wait_idle()
     expect(local, "cut", 100)
     assert [probe(node) for node in cluster] == [READY] * 3
-    wait_status(lambda: [probe(node, "/readyz/sessions") for node in cluster] == [(503, "PARTITIONED"), READY, READY], cluster.describe)
+    sides = [(503, "PARTITIONED"), READY, READY]
+    wait_status(lambda: [probe(node, "/readyz/sessions") for node in cluster] == sides, cluster.describe)
     cluster.heal()
     expect(second, "cut", 100)
-    wait_status(lambda: cluster.total("kept_messages") == 0 and probe(a, "/readyz/sessions") == READY, cluster.describe)
+    wait_status(lambda: cluster.total("kept_bytes") == 0 and probe(a, "/readyz/sessions") == READY, cluster.describe)
 
 
 @needs_root
@@ -58,9 +60,9 @@ def test_a_node_refuses_messages_when_the_kept_ones_reach_the_disk_limit(make_cl
     a, b = cluster = make_cluster("ab", namespaces=True, peer_timeout=None)
     small_disk(a.data, "400m")
     cluster.start()
-    topic = "t" * 20_000
+    topic = "t/" + "x" * 20_000
     cluster.cut(a, b)
-    subscriber = device(b, "subscriber", ["#"]).wait_idle()
+    subscriber = device(b, "subscriber", ["t/#"]).wait_idle()
     leave_free(a, 150 * MIB)
     publisher = device(a, "publisher", durable=False).publish(topic, range(2000), 1).wait_idle()
     assert publisher.acknowledged and publisher.refused
@@ -72,7 +74,7 @@ def test_a_node_refuses_messages_when_the_kept_ones_reach_the_disk_limit(make_cl
 
 @needs_root
 def test_a_core_with_little_disk_is_unready_and_its_clients_continue_elsewhere(make_cluster, device, small_disk):  # noqa: F811
-    a, b, c = cluster = make_cluster(etcd=True, api=PLAIN_API, peer_timeout="5s")
+    a, b, c = cluster = make_cluster(etcd=True, api=API, peer_timeout="5s")
     small_disk(a.data, "400m")
     cluster.start()
     resident = device(a, "resident", ["t"]).wait_idle()
@@ -119,7 +121,7 @@ class Pods:
 
 
 def test_pods_with_new_addresses_find_each_other_while_dns_is_stale(make_cluster, device, tmp_path):
-    a, b, c = cluster = make_cluster(etcd=True, namespaces=True, api=PLAIN_API, peer_timeout=None)
+    a, b, c = cluster = make_cluster(etcd=True, namespaces=True, api=API, peer_timeout=None)
     pods = Pods(cluster, tmp_path)
     for node in cluster:
         connect(node, f"of-{node.name}").disconnect()
@@ -141,7 +143,7 @@ def test_pods_with_new_addresses_find_each_other_while_dns_is_stale(make_cluster
 
 
 def test_a_rolling_update_that_follows_the_probe_always_has_all_replicas(make_cluster, tmp_path, full):
-    cluster = make_cluster(etcd=True, namespaces=True, api=PLAIN_API, peer_timeout=None)
+    cluster = make_cluster(etcd=True, namespaces=True, api=API, peer_timeout=None)
     pods, count = Pods(cluster, tmp_path), 60 if full else 10
     for node in cluster:
         for number in range(count):

@@ -62,7 +62,7 @@ def test_a_member_with_a_new_client_id_takes_the_backlog(nodes, clean):
 
 
 @needs_root
-def test_a_queue_at_its_share_raises_an_alarm_and_stops_no_other_subscriber(net, small_disk):
+def test_a_queue_at_its_share_raises_an_alarm_and_stops_no_other_subscriber(net, small_disk):  # noqa: F811
     node = net.node("one", listener=True)
     small_disk(node.data, "200m")
     node.start()

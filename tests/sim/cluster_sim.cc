@@ -422,7 +422,7 @@ bool ClusterSim::at_rest() const {
            const cluster::Status s = node->cluster();
            const replica::Counters r = node->replication().counters;
            return s.owns_sessions && r.replicas_missing + r.stand_ins + r.replica_waiting == 0 && node->idle() &&
-                  s.counters.held == 0 && s.counters.kept_messages == 0 && s.counters.forwarding_records == 0 &&
+                  s.counters.held == 0 && s.counters.kept_bytes == 0 && s.counters.forwarding_records == 0 &&
                   std::ranges::all_of(s.peers,
                                       [](auto& p) { return p.counters.spool_records + p.counters.spool_bytes == 0; });
          });

@@ -117,7 +117,6 @@ void KeptMessages::check_room() {
 }
 
 void KeptMessages::describe(HubCounters& out) const {
-  out.kept_messages = journal_.totals().records + local_.totals().records;
   out.kept_bytes = journal_.totals().bytes + local_.totals().bytes;
 }
 

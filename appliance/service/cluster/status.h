@@ -56,7 +56,6 @@ struct HubCounters {
   uint64_t stand_in_dropped_queue_full = 0;
   uint64_t stand_in_dropped_expired = 0;
   uint64_t stand_in_dropped_session_ended = 0;
-  uint64_t kept_messages = 0;
   uint64_t kept_bytes = 0;
   uint64_t kept_delivered = 0;
 
@@ -89,8 +88,7 @@ struct HubCounters {
       PH_METRIC(stand_in_dropped_queue_full, kStandInDropped, "queue_full"),
       PH_METRIC(stand_in_dropped_expired, kStandInDropped, "expired"),
       PH_METRIC(stand_in_dropped_session_ended, kStandInDropped, "session_ended"),
-      PH_METRIC(kept_messages, {"cluster_kept_messages", "Messages on disk for subscriptions that may be unknown."}),
-      PH_METRIC(kept_bytes, {"cluster_kept_bytes", "Bytes of the kept messages."}),
+      PH_METRIC(kept_bytes, {"cluster_kept_bytes", "Messages on disk for subscriptions that may be unknown."}),
       PH_METRIC(kept_delivered, {"cluster_kept_delivered_total", "Copies of kept messages for late subscriptions."}),
   };
 };
