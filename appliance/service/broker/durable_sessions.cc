@@ -336,6 +336,28 @@ void DurableSessions::on_durable(uint64_t turn) {
 
 // --- reading
 
+namespace {
+
+/// Reads about `bytes_max` of the entries' messages in one scan, if they lie close together. Lookups would take longer,
+/// and make LevelDB compact each table that they pass. The caller looks the others up, and thereby notices any error.
+std::map<uint64_t, std::string> read_adjacent(port::KeyedStore& store, const std::vector<session::EntryRecord>& entries,
+                                              size_t bytes_max) {
+  constexpr size_t kEntriesMin = 16, kNumbersPerEntryMax = 8;
+  std::map<uint64_t, std::string> out;
+  if (entries.size() < kEntriesMin) return out;
+  const uint64_t first = entries.front().number, last = entries.back().number;
+  if (last < first || last - first > kNumbersPerEntryMax * entries.size()) return out;
+  size_t bytes = 0;
+  (void)store.scan_from(keys::kMessage, keys::of(keys::kMessage, first), [&](ByteView key, ByteView value) {
+    const uint64_t number = keys::number_in(key, keys::kMessage).value_or(UINT64_MAX);
+    bytes += out.emplace_hint(out.end(), number, value)->second.size();
+    return number < last && bytes <= bytes_max;
+  });
+  return out;
+}
+
+}  // namespace
+
 session::KeptPage DurableSessions::load(uint64_t uid, uint64_t from, size_t messages_max, size_t bytes_max,
                                         std::span<const uint64_t> omitted) {
   session::KeptPage page;
@@ -364,6 +386,7 @@ session::KeptPage DurableSessions::load(uint64_t uid, uint64_t from, size_t mess
     page.failed = scanned.error().code != ErrorCode("store.damaged");
     log_error("session_page_unreadable", {{"error", scanned.error().to_string()}});
   }
+  auto adjacent = read_adjacent(journal_.store(), records, bytes_max);
   size_t bytes = 0;
   for (session::EntryRecord& r : records) {
     if (bytes > bytes_max) {
@@ -375,7 +398,9 @@ session::KeptPage DurableSessions::load(uint64_t uid, uint64_t from, size_t mess
                          r.packet_id, nullptr};
     if (!r.shared.empty()) e.shared = std::make_shared<const std::string>(std::move(r.shared));
     if (!r.released) {
-      auto value = journal_.store().get(keys::of(keys::kMessage, r.number));
+      const auto known = adjacent.extract(r.number);
+      auto value =
+          known ? std::optional(std::move(known.mapped())) : journal_.store().get(keys::of(keys::kMessage, r.number));
       if (!value) {  // the disk fails: the entry stays, and the next start finds it
         page.failed |= value.error().code != ErrorCode("store.damaged");
         journal_.count_damaged();

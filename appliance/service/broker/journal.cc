@@ -30,7 +30,7 @@ Result<std::unique_ptr<Journal>> Journal::open(Durability durability, port::Loop
   PH_TRY(store.write(entries, true));
   out->next_number_ = begin;
   out->numbers_end_ = begin + kNumbersAhead;
-  out->counts_from_ = begin;
+  out->stored_counts_.below = begin;
   return out;
 }
 
@@ -197,14 +197,31 @@ bool uncounted(uint64_t entries) {
 
 }  // namespace
 
-Journal::Count& Journal::count_of(uint64_t number) {
+/// One scan answers for 65,536 numbers. LevelDB compacts a table after about a hundred lookups that pass it in vain, so
+/// a lookup for each message of a long queue would rewrite the queue many times.
+bool Journal::may_have_count(const std::string& key) {
+  const auto [range, fresh] = stored_counts_.exist.try_emplace(key.substr(0, key.size() - 2), false);
+  bool& exists = range->second;
+  const auto found = [&](ByteView, ByteView) {
+    exists = true;
+    return false;
+  };
+  if (fresh && !store_.scan(range->first, found)) exists = true;
+  return exists;
+}
+
+Journal::Count& Journal::count_of(const JournalBatch::Reference& reference) {
+  const uint64_t number = reference.number;
   auto [it, fresh] = counts_.try_emplace(number);
-  if (!fresh || number >= counts_from_) return it->second;
+  if (!fresh || number >= stored_counts_.below) return it->second;
   // From before this start, or not touched for long: the store has it.
-  auto stored = store_.get(keys::of(keys::kCount, number));
+  const std::string key = keys::of(keys::kCount, number);
+  auto stored = may_have_count(key) ? store_.get(key) : std::nullopt;
   if (stored && *stored) {
     it->second.entries = session::decode_number(**stored).value_or(kUncounted);
     if (it->second.entries == kUncounted) count_damaged();
+  } else if (stored && !reference.message) {
+    it->second.entries = 1;  // the entry that ends; erasing a missing message does no harm
   } else if (stored) {
     auto message = store_.get(keys::of(keys::kMessage, number));
     it->second.entries = !message ? kUncounted : *message ? 1 : 0;
@@ -217,7 +234,7 @@ Journal::Count& Journal::count_of(uint64_t number) {
 }
 
 void Journal::apply(const JournalBatch::Reference& reference, port::WriteBatch& entries) {
-  Count& count = count_of(reference.number);
+  Count& count = count_of(reference);
   count.group = last_group_;
   const uint64_t before = count.entries;
   if (reference.message) {
@@ -232,8 +249,9 @@ void Journal::apply(const JournalBatch::Reference& reference, port::WriteBatch& 
     entries.put(keys::of(keys::kCount, reference.number), session::encode_number(count.entries));
   else if (before > 1)
     entries.remove(keys::of(keys::kCount, reference.number));
-  // Below counts_from_ zero is remembered until the erasure is in the store, which shows the old count until then.
-  if (count.entries == 0 && reference.number >= counts_from_) counts_.erase(reference.number);
+  // Below stored_counts_.below zero is remembered until the erasure is in the store, which shows the old count until
+  // then.
+  if (count.entries == 0 && reference.number >= stored_counts_.below) counts_.erase(reference.number);
 }
 
 /// All sessions have the message, on disk or in earlier batches.
@@ -250,7 +268,7 @@ void Journal::forget_receivers(uint64_t number, port::WriteBatch& entries) {
 /// Forgets counts that the store has. From then on a number that is missing here is looked for there.
 void Journal::shrink_counts() {
   std::erase_if(counts_, [this](const auto& c) { return c.second.group <= written_group_; });
-  counts_from_ = next_number_.load(std::memory_order_relaxed);
+  stored_counts_ = {next_number_.load(std::memory_order_relaxed), {}};
 }
 
 void Journal::extend_numbers() {

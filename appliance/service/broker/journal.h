@@ -171,7 +171,8 @@ class Journal {
   void commit_batch(uint32_t worker, port::WriteBatch entries, port::Task done);
   void on_written(const JournalBatch& batch);
   void apply(const JournalBatch::Reference& reference, port::WriteBatch& entries);
-  Count& count_of(uint64_t number);
+  bool may_have_count(const std::string& key);
+  Count& count_of(const JournalBatch::Reference& reference);
   void shrink_counts();
   void forget_receivers(uint64_t number, port::WriteBatch& entries);
   void extend_numbers();
@@ -196,7 +197,11 @@ class Journal {
   uint64_t last_group_ = 0;
   uint64_t written_group_ = 0;
   std::unordered_map<uint64_t, Count> counts_;
-  uint64_t counts_from_ = 0;  // messages from this number on are all in counts_ while they are in the store
+  struct StoredCounts {
+    uint64_t below = 0;  // messages from this number on are all in counts_ while they are in the store
+    std::unordered_map<std::string, bool> exist;  // by a prefix of their keys; valid for numbers that counts_ lacks
+  };
+  StoredCounts stored_counts_;
   std::unordered_multimap<uint64_t, std::string> receivers_;  // m/h/ records on their way to the store
   std::unordered_map<uint64_t, uint64_t> settled_;  // by stream: no m/k/ records are below; only saves reading
   struct Erasure {
