@@ -15,6 +15,7 @@
 #include "io/level_store.h"
 #include "node/options.h"
 #include "service/admin/dead_letter_service.h"
+#include "service/cluster/moved_queue.h"
 #include "service/cluster/records.h"
 #include "service/link/staging.h"
 #include "service/mirror/records.h"
@@ -233,6 +234,15 @@ Result<> find_kept_messages(const StoredData& data, Obstacles& out) {
   return {};
 }
 
+Result<> find_moved_queues(const StoredData& data, Obstacles& out) {
+  return each_row(data, cluster::keys::kSpool, [&](ByteView, ByteView record) -> Result<> {
+    if (cluster::MovedQueue::decode(record))
+      out.add({"moved_queue", "cluster", "the queue of a session that moves to another node would not be delivered",
+               "Wait until all nodes reach each other."});
+    return {};
+  });
+}
+
 // --- consumers and credentials
 
 Result<> find_repacked_chunks(const StoredData& data, Obstacles& out) {
@@ -289,7 +299,7 @@ constexpr NewerData kNewerData[] = {
     {"0.2.0", find_origin_details}, {"0.2.0", find_letters_with_origin},   {"0.2.0", find_spools_of_inputs},
     {"0.2.0", find_spool_copies},   {"0.2.0", find_trees_and_conversions}, {"0.2.0", find_consumers},
     {"0.2.0", find_credentials},    {"0.3.0", find_tail_copies},           {"0.3.0", find_repacked_chunks},
-    {"0.3.0", find_parked_queues},  {"0.3.0", find_kept_messages},
+    {"0.3.0", find_parked_queues},  {"0.3.0", find_kept_messages},         {"0.3.0", find_moved_queues},
 };
 
 }  // namespace
