@@ -126,33 +126,16 @@ int put_user(const AccessOptions& o, bool fresh) {
                         "changed " + o.name);
 }
 
-/// Prints each secret as soon as the node has its user, so that an interruption loses at most one.
-int generate_users(const AccessOptions& o) {
+int generate_named_users(const AccessOptions& o) {
   std::set<std::string_view> seen;
   for (const std::string& name : o.names) {
     if (!security::username_valid(name))
       return report_error(kInvalid, {kBadInput, fmt::format("'{}': {}", printable(name), kUserNameRule)});
+    if (const auto prepared = security::saslprep(name); !prepared || *prepared != name)
+      return report_error(kInvalid, {kBadInput, "'" + printable(name) + "' is not in the form of RFC 4013"});
     if (!seen.insert(name).second) return report_error(kInvalid, {kBadInput, name + " is given twice"});
   }
-  const io::MbedCrypto crypto;
-  boost::json::array made;
-  for (const std::string& name : o.names) {
-    const auto [secret, user] = broker::generate_user(crypto);
-    http::Request request{"POST", std::string(o.replace ? admin::kImportPath : admin::kUsersPath),
-                          o.replace ? admin::users_json({{name, user}}) : admin::user_json(name, user)};
-    if (int code = kDone; !ask_node(o, std::move(request), code)) {
-      if (!made.empty())
-        fmt::print(stderr, "posthouse: the users before {} were stored; --replace gives them new secrets\n", name);
-      return code;
-    }
-    made.push_back(boost::json::object{{"username", name}, {"password", secret}});
-    if (o.json) continue;
-    fmt::print("{}:{}\n", name, secret);
-    if (std::fflush(stdout) != 0)
-      return report_error(kFailed, {ErrorCode("cli.output"), "the secret of " + name + " could not be written"});
-  }
-  if (o.json) print_json(admin::json_text(boost::json::object{{"data", std::move(made)}}));
-  return kDone;
+  return generate_users(o, o.names, o.replace);
 }
 
 // --- rules and bans
@@ -260,7 +243,7 @@ void add_users(CLI::App& app, const SharedOptions& o, int& code) {
   }
   auto* generate =
       verb(*users, o, "generate", "add users with random secrets for fast logins, and print NAME:SECRET once", code,
-           generate_users);
+           generate_named_users);
   generate->add_option("NAME", o->names, "user names")->required();
   generate->add_flag("--replace", o->replace, "also replace existing users; their clients are disconnected");
   const auto remove = [](const AccessOptions& x) {

@@ -4,7 +4,6 @@
 
 #include <boost/json.hpp>
 #include <map>
-#include <set>
 
 #include "base/counted.h"
 #include "base/printable.h"
@@ -26,13 +25,14 @@ int refuse_import(const std::string& file, const Error& error) {
   return report_error(kInvalid, {error.code, file + ": " + error.detail});
 }
 
-/// Returns the names in a list of users.
-std::set<std::string> user_names(std::string_view document) {
-  std::set<std::string> out;
+/// Returns the names in a list of users, each with whether it is a superuser.
+std::map<std::string, bool> user_names(std::string_view document) {
+  std::map<std::string, bool> out;
   const boost::json::value users = parse_json(document);
   if (users.is_object())
-    for_each_object(users.get_object(), "data",
-                    [&](const boost::json::object& user) { out.insert(text_field(user, "user_id")); });
+    for_each_object(users.get_object(), "data", [&](const boost::json::object& user) {
+      out[text_field(user, "user_id")] = flag_field(user, "is_superuser");
+    });
   return out;
 }
 
@@ -68,9 +68,31 @@ std::optional<std::string> overruled_topic(std::string_view document, const std:
   return std::nullopt;
 }
 
+/// Sends requests of a size that the API takes. Each is all or none. Returns the exit code.
+int store_users(const NodeOptions& options, std::vector<security::ImportedUser> users) {
+  size_t imported = 0, bytes = 0;
+  std::vector<std::pair<std::string, security::User>> group;
+  for (security::ImportedUser& each : users) {
+    if (each.password)
+      each.user =
+          broker::make_user(io::MbedCrypto(), *each.password, security::kIterationsDefault, each.user.superuser);
+    bytes += each.name.size() * 6 + 700;  // as JSON, at most
+    group.emplace_back(std::move(each.name), std::move(each.user));
+    if (bytes < kImportBytes && &each != &users.back()) continue;
+    if (int code = kDone;
+        !ask_node(options, {"POST", std::string(admin::kImportPath), admin::users_json(group)}, code)) {
+      if (imported)
+        fmt::print(stderr, "posthouse: imported {} of {} before\n", imported, counted(users.size(), "user"));
+      return code;
+    }
+    imported += std::exchange(group, {}).size();
+    bytes = 0;
+  }
+  return kDone;
+}
+
 }  // namespace
 
-/// Sends requests of a size that the API takes. Each is all or none.
 int import_users(const NodeOptions& options, const std::string& file) {
   const auto text = io::read_text(file);
   if (!text) return report_error(kInvalid, text.error());
@@ -79,28 +101,44 @@ int import_users(const NodeOptions& options, const std::string& file) {
   int code = kDone;
   const auto before = ask_node(options, {.target = std::string(admin::kUsersPath)}, code);
   if (!before) return code;
-  const std::set<std::string> known = user_names(*before);
-  size_t imported = 0, replaced = 0, bytes = 0;
-  std::vector<std::pair<std::string, security::User>> group;
-  for (security::ImportedUser& each : *users) {
-    if (each.password)
-      each.user =
-          broker::make_user(io::MbedCrypto(), *each.password, security::kIterationsDefault, each.user.superuser);
-    replaced += known.count(each.name);
-    bytes += each.name.size() * 6 + 700;  // as JSON, at most
-    group.emplace_back(std::move(each.name), std::move(each.user));
-    if (bytes < kImportBytes && &each != &users->back()) continue;
-    if (!ask_node(options, {"POST", std::string(admin::kImportPath), admin::users_json(group)}, code)) {
-      if (imported)
-        fmt::print(stderr, "posthouse: imported {} of {} before\n", imported, counted(users->size(), "user"));
-      return code;
-    }
-    imported += std::exchange(group, {}).size();
-    bytes = 0;
-  }
+  const auto known = user_names(*before);
+  const size_t imported = users->size();
+  size_t replaced = 0;
+  for (const security::ImportedUser& each : *users) replaced += known.count(each.name);
+  if (code = store_users(options, std::move(*users)); code != kDone) return code;
   return print_done(
       options, fmt::format(R"({{"imported":{},"added":{},"replaced":{}}})", imported, imported - replaced, replaced),
       fmt::format("imported {}: {} added, {} replaced", counted(imported, "user"), imported - replaced, replaced));
+}
+
+int generate_users(const NodeOptions& options, const std::vector<std::string>& names, bool replace) {
+  int code = kDone;
+  const auto before = ask_node(options, {.target = std::string(admin::kUsersPath)}, code);
+  if (!before) return code;
+  const auto known = user_names(*before);
+  const io::MbedCrypto crypto;
+  std::vector<security::ImportedUser> users;
+  boost::json::array rows;
+  std::string lines;
+  for (const std::string& name : names) {
+    if (known.contains(name) && !replace)
+      return report_error(kFailed, {access::errors::exists,
+                                    "user " + name + " exists, so none was added; --replace gives it a new secret"});
+    auto [secret, user] = broker::generate_user(crypto);
+    user.superuser = known.contains(name) && known.at(name);
+    users.push_back({.name = name, .user = std::move(user)});
+    rows.push_back(boost::json::object{{"username", name}, {"password", secret}});
+    lines += fmt::format("{}:{}\n", name, secret);
+  }
+  // Lines come first, so that an unwritable output locks no device out. JSON has to wait: it is one document, or an
+  // error.
+  if (!options.json && (std::fputs(lines.c_str(), stdout) < 0 || std::fflush(stdout) != 0))
+    return report_error(kFailed, {ErrorCode("cli.output"), "the secrets could not be written, so no user was changed"});
+  if (code = store_users(options, std::move(users)); code != kDone)
+    fmt::print(stderr, "posthouse: not all secrets are valid; repeat the command with --replace\n");
+  else if (options.json)
+    print_json(boost::json::serialize(boost::json::object{{"data", std::move(rows)}}));
+  return code;
 }
 
 /// Adds the rules one after the other. A deny rule precedes the rules that it limits, so an interruption widens

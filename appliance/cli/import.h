@@ -1,14 +1,17 @@
-// `users import` and `acl import`. Each reads and checks its whole file before it changes anything.
+// `users import`, `users generate` and `acl import`. Each checks its whole input before it changes anything.
 #pragma once
 
 #include <string>
+#include <vector>
 
 #include "cli/node.h"
 
 namespace ph::cli {
 
-/// Both return the exit code.
+/// All return the exit code.
 int import_users(const NodeOptions& options, const std::string& file);
 int import_rules(const NodeOptions& options, const std::string& file);
+/// Adds users with random secrets, and prints these. The names are valid and distinct.
+int generate_users(const NodeOptions& options, const std::vector<std::string>& names, bool replace);
 
 }  // namespace ph::cli

@@ -158,13 +158,17 @@ def test_generated_secrets_log_in_and_chosen_passwords_keep_their_slow_hash(gate
     first, second = cli(node, "users", "generate", "meter-1", "zähler 2").splitlines()
     secret = first.removeprefix("meter-1:")
     assert len(bytes.fromhex(secret)) == 16 and secret not in second
-    cli(node, "users", "add", "eva", "-p", secret)
+    cli(node, "users", "add", "eva", "-p", secret, "--superuser")
     listed = json.loads(cli(node, "users", "list", "--json"))["data"]
     assert {row["username"]: row["iterations"] for row in listed} == {"meter-1": 1, "zähler 2": 1, "eva": 100_000}
     node.kill()
     assert not any(secret.encode() in path.read_bytes() for path in node.data.rglob("*") if path.is_file())
     node.start()
-    assert "ALREADY_EXISTS" in cli(node, "users", "generate", "meter-1", code=1)
+    assert "meter-1 exists" in cli(node, "users", "generate", "meter-0", "meter-1", code=1)
+    assert "meter-0" not in cli(node, "users", "list")
+    with open("/dev/full", "w") as full_disk:
+        command = [node.program, "users", "generate", "--replace", "meter-1", "-c", node.config_path]
+        assert subprocess.run(command, stdout=full_disk, timeout=60).returncode == 1
     assert "twice" in cli(node, "users", "generate", "--replace", "meter-1", "meter-1", code=2)
     assert "a:b" in cli(node, "users", "generate", "--replace", "meter-1", "a:b", code=2)
     assert pub(node, user=first)[0] == pub(node, user=second)[0] == 0
@@ -172,6 +176,10 @@ def test_generated_secrets_log_in_and_chosen_passwords_keep_their_slow_hash(gate
     rows = json.loads(cli(node, "users", "generate", "--replace", "--json", "meter-1", "meter-3"))["data"]
     assert [pub(node, user=f"{row['username']}:{row['password']}")[0] for row in rows] == [0, 0]
     assert refused(pub(node, user=first))
+    many = cli(node, "users", "generate", "--replace", "eva", *(f"bulk-{number}" for number in range(2000))).splitlines()
+    assert len(many) == 2001 and pub(node, user=many[-1])[0] == 0
+    listed = json.loads(cli(node, "users", "list", "--json"))["data"]
+    assert [row["username"] for row in listed if row["is_superuser"]] == ["eva"]
 
 
 def test_a_mosquitto_password_file_is_imported(gateway, tmp_path):
