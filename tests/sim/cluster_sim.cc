@@ -77,6 +77,7 @@ std::string ClusterSim::config(size_t node) const {
 }
 
 void ClusterSim::add_node(size_t node) {
+  fabric_.alias(dns_name(node), host(node));
   NodeOptions options{.name = host(node), .config = config(node), .disk_stall_chance = 0};
   options.adjust = [this, node](settings::Settings& settings) {
     settings.node.disk_reserve.value = kDiskReserve;
@@ -141,7 +142,8 @@ void ClusterSim::on_shard_row(const port::TableChange& change) {
 void ClusterSim::announce_members(size_t node, node::Assembly& assembly) const {
   std::vector<cluster::PeerOptions> members;
   for (size_t i = 0; i < shape_.nodes; ++i)
-    if (i != node && i != removed_) members.push_back({host(i), {host(i), 4370}, i < shape_.nodes - shape_.replicants});
+    if (i != node && i != removed_)
+      members.push_back({host(i), {dns_name(i), 4370}, i < shape_.nodes - shape_.replicants});
   assembly.broker()->hub()->set_members(std::move(members));
 }
 

@@ -72,6 +72,8 @@ class ClusterSim {
   ~ClusterSim();
 
   static std::string host(size_t node) { return "n" + std::to_string(node); }
+  /// With replicas, the other members dial this alias.
+  static std::string dns_name(size_t node) { return host(node) + ".test"; }
   /// Adds a client that connects to `node`; without one, to a random node each time.
   MqttClient& add_client(ClientOptions options, std::optional<size_t> node = {});
   /// Publishes the message with a new token.

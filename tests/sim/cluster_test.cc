@@ -413,6 +413,20 @@ TEST_F(ClusterScenario, suback_waits_for_a_peer_with_a_lease) {
   EXPECT_EQ(received(late), 20u);
 }
 
+TEST_F(ClusterScenario, lease_that_overtakes_a_subscription_does_not_count) {
+  begin();
+  MqttClient& sender = add("sender", 0);
+  sim_->inject(WayFault::cut, 0, 1, 3500ms);
+  // Their rows need many round trips, and the answers to requests for a lease pass between them.
+  for (int i = 0; i < 100; ++i)
+    sim_->add_client({.name = "bulky" + std::to_string(i), .filter = std::string(50'000, 'x'), .timeout = 1h}, 1);
+  wait(500ms);
+  MqttClient& late = add_late("late", 1, "a");
+  publish(sender, 20, {"a"});
+  wait(5s);
+  EXPECT_EQ(received(late), 20u);
+}
+
 TEST_F(ClusterScenario, late_subscription_gets_the_kept_messages_since_its_suback_and_no_others) {
   begin({.clock_offset_max = 120s});
   MqttClient *senders[] = {&add("sender0", 0), &add("sender1", 1)}, &early = add("early", 1, "a");
@@ -562,6 +576,31 @@ TEST_F(FailoverScenario, local_traffic_continues_if_the_replica_fails_while_mess
   EXPECT_EQ(acknowledged(sensor), 220u);
   sim_->heal();
   EXPECT_EQ(received(late), 220u);
+}
+
+TEST_F(FailoverScenario, suback_waits_for_the_lease_of_a_node_that_has_failed_over) {
+  begin();
+  MqttClient& sensor = add("sensor", 0, {}, false);
+  wait(3s);
+  sim_->inject(NodeFault::isolation, 0, 1h);
+  sim_->set_member(0, false);
+  MqttClient& late = add_late("late", 1, "b");
+  publish(sensor, 20, {"b"});
+  wait(10s);
+  sim_->set_member(0, true);
+  sim_->heal();
+  EXPECT_EQ(received(late), 20u);
+}
+
+TEST_F(FailoverScenario, nodes_with_stale_dns_get_their_addresses_from_a_third_one) {
+  begin();
+  MqttClient &sensor = add("sensor", 0, {}, false), &memory = add("memory", 1, "b", false);
+  for (const size_t node : {0, 1}) sim_->fabric().alias(ClusterSim::dns_name(node), "nowhere");
+  sim_->inject(WayFault::reset, 0, 1, 0s);
+  wait(5s);
+  publish(sensor, 20, {"b"});
+  wait(1s);
+  EXPECT_EQ(received(memory), 20u);
 }
 
 TEST_F(FailoverScenario, session_without_a_replica_in_sync_is_not_reset) {
