@@ -617,6 +617,14 @@ TEST_F(FailoverScenario, session_without_a_replica_in_sync_is_not_reset) {
   EXPECT_EQ(std::ranges::count_if(client.history().visits, fresh), 1);
 }
 
+TEST_F(FailoverScenario, replica_with_a_low_disk_is_replaced_at_once) {
+  begin();
+  ASSERT_EQ(sim_->replication(0).replicas, std::vector<std::string>{"n1"});
+  sim_->inject(NodeFault::low_disk, 1, 1h);
+  wait(10s);
+  EXPECT_EQ(sim_->replication(0).replicas, std::vector<std::string>{"n2"});
+}
+
 TEST_F(FailoverScenario, missing_replicas_delay_only_a_starting_node) {
   begin();
   sim_->inject(NodeFault::stop, 0, 4s);

@@ -269,7 +269,7 @@ constexpr AlarmKind kAlarmKinds[] = {
      "--stop-node`."},
     {"replicas_missing", Severity::error,
      "The durable sessions of this node have fewer replicas than configured, so a lost disk could lose them.",
-     "Start the missing cores; `posthouse cluster status` names them."},
+     "Start the missing cores, or free space on their disks; `posthouse cluster status` names them."},
     {"requests_held", Severity::warning, "Requests of LSD clients wait, because a disk or a spool is full.",
      "Handle the alarm disk_full or spool_full of this node."},
     {"revocation_list_expired", Severity::error,

@@ -43,7 +43,7 @@ const char* Copies::refusal(const std::string& from, const Append& request) cons
     if (copy.shard == request.shard && std::pair(copy.term, copy.stream) > std::pair(request.term, request.stream))
       return "it has a later copy";
   if (unwritten_bytes_ > kUnwrittenBytesMax) return "its disk is too slow";
-  return disk_.free() <= (request.complete || request.heartbeat ? 0 : kFreeBytesMin) ? "its disk is full" : nullptr;
+  return disk_.free() <= (request.complete || request.heartbeat ? 0 : kFreeBytesMin) ? kDiskFull : nullptr;
 }
 
 void Copies::on_append(const std::string& from, ByteView bytes, port::Peers::Respond respond) {

@@ -112,5 +112,6 @@ inline constexpr const char* kAppendService = "replica.append";
 // Its answers. Any other text is the reason why the replica refuses the request at present.
 inline constexpr const char* kStored = "stored";
 inline constexpr const char* kUnknownStream = "unknown stream";
+inline constexpr const char* kDiskFull = "its disk is full";
 
 }  // namespace ph::replica

@@ -110,6 +110,8 @@ void ReplicaSet::choose(size_t wanted) {
 }
 
 bool ReplicaSet::gives_up(const Chosen& replica) const {
+  // Unlike a restart, a full disk does not pass within the wait.
+  if (replica.silent_since && log_.stream(replica.node).trouble() == kDiskFull) return true;
   const Listed* const its_row = context_.own_row(replica.node);
   const bool waits = replica.was_in_sync && !context_.replicas_required() && !(its_row && its_row->vacant());
   return replica.silent_since && (!waits || context_.loop.now() - *replica.silent_since >= kReplaceAfter);
