@@ -22,7 +22,11 @@ constexpr size_t kReserveBytes = 2;
 // while queues of the same user use up the budget.
 constexpr size_t kEntryBytes = 100;  // of an entry beside its message
 constexpr uint64_t kFlightTimes = 2;
-constexpr uint64_t kShortQueuesPart = 8;  // long queues leave an eighth of their user's budget to short ones
+// Sixteenths of a user's budget up to which its queues grow. Forgotten sessions thus leave room for connected ones, and
+// long queues for short ones. The short queue of a connected session has the whole budget.
+constexpr uint64_t kLongOfflineSixteenths = 12;
+constexpr uint64_t kLongConnectedSixteenths = 14;
+constexpr uint64_t kShortOfflineSixteenths = 15;
 
 /// Returns the bytes of the disk that a user keeps when something else fills it: such a user is not the cause, and must
 /// not lose acknowledged messages. A full disk refuses publishers instead.
@@ -231,12 +235,12 @@ bool Session::over_share(uint64_t times, size_t more) const {
   const Budget* const user = disk_.budget();
   if (!durable() || !user || context_->limits.mqueue_messages_max || context_->limits.mqueue_bytes_max) return false;
   const uint64_t budget = std::max(always_bytes(disk_), (user->used() + user->pool().free()) / 2);
-  const uint64_t reserved = budget / kShortQueuesPart;
   more += (times - 1) * disk_.bytes();
-  const uint64_t own = disk_.bytes() + more;
-  if (queued() < limits::kMqueueMessagesMax && own <= std::min<uint64_t>(limits::kMqueueBytesMax, reserved))
-    return false;
-  return own > context_->share_max || own + user->used() + more > budget - reserved;
+  const uint64_t own = disk_.bytes() + more, all = user->used() + more;
+  if (queued() < limits::kMqueueMessagesMax && own <= std::min<uint64_t>(limits::kMqueueBytesMax, budget / 8))
+    return !output_ && all > budget / 16 * kShortOfflineSixteenths;
+  return own > context_->share_max ||
+         own + all > budget / 16 * (output_ ? kLongConnectedSixteenths : kLongOfflineSixteenths);
 }
 
 /// Drops messages from the queue until the new one fits. Returns false if the new one has to be dropped.

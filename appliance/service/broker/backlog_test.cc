@@ -147,6 +147,20 @@ TEST_P(Backlogs, a_queue_at_its_share_leaves_room_for_the_other_sessions_of_its_
   EXPECT_EQ(rig.stats().dropped_queue_full, dropped);
 }
 
+TEST_P(Backlogs, forgotten_sessions_leave_room_for_a_connected_one_of_their_user) {
+  rig.broker().budgets().disk().set_free(8'000'000);
+  for (const char* topic : {"a", "b", "c", "d", "e", "f", "g", "h"}) {
+    leave(join(std::string(topic) + ":1"));
+    publish(40, 1, topic, 40'000);
+  }
+  EXPECT_GT(rig.stats().limit_queue_disk, 200U);
+  BacklogReader& slow = join("t/#:1");
+  slow.hangs = true;
+  publish(900);
+  resume(slow);
+  EXPECT_EQ(slow.got.size(), 900U);
+}
+
 TEST_P(Backlogs, events_wait_in_their_source_before_the_share_is_used_up) {
   rig.broker().budgets().disk().set_free(8'000'000);
   BacklogReader& slow = join("t/#:1");
