@@ -3,9 +3,11 @@ import time
 
 from harness import levels, recorded_cluster
 from harness.appending import append, wait_lines
+from harness.client import Session
 from harness.fleet_verbs import must
 from harness.http_hook import Hook
-from harness.levels import as_upgraded, check_rollback, obstacles, upgrade, wait_obstacles
+from harness.levels import as_upgraded, check_rollback, obstacles, OLD, upgrade, wait_obstacles
+from harness.sessions import publish_all
 import pytest
 
 FIRST = "0.1.0"
@@ -88,10 +90,27 @@ def test_the_copy_of_another_nodes_spool(net, make_cluster, device):
     wait_obstacles(holder, FIRST, [])
 
 
+def test_a_queue_that_the_older_default_would_cut_prevents_a_rollback(net):
+    node = as_upgraded(net.node("one", listener=True)).start()
+    subscriber = Session(node.mqtt_port, "away")
+    subscriber.subscribe("t/#", 1)
+    subscriber.disconnect()
+    publish_all(node, 1000)
+    assert obstacles(node, OLD) == []
+    publish_all(node, 1)
+    assert obstacles(node, OLD) == ["long_mqtt_queue"]
+    node.stop()
+    assert obstacles(node, OLD) == ["long_mqtt_queue"]
+    node.tables.setdefault("broker", {})["mqueue_messages_max"] = 5000
+    node.write_config()
+    assert obstacles(node, OLD) == []
+
+
 def test_data_that_cannot_be_read_is_no_permission(net):
     node = as_upgraded(net.receiver())
     (node.data / "store/CURRENT").write_text("damaged")
     assert obstacles(node, FIRST) == ["not_checked"]
+    assert obstacles(node, OLD) == []
 
 
 def test_the_check_refuses_unknown_versions_and_a_directory_without_data(net):

@@ -21,6 +21,7 @@ namespace {
 constexpr const char* kRollbackPath = "/api/v5/upgrade/obstacles";
 constexpr ErrorCode kNotChecked{"upgrade.not_checked"};
 constexpr Duration kCheckTimeout = 3min;  // the server gives up earlier
+constexpr Duration kOptionalCheckTimeout = 10s;
 
 struct RollbackQuestion {
   std::string version;
@@ -32,12 +33,15 @@ struct RollbackQuestion {
 Result<std::string> examine(const RollbackQuestion& question, const settings::Settings& present, port::Files& files,
                             port::KeyedStore& store) {
   const auto next = settings::parse(question.configuration, io::host_name()).settings;
-  PH_ASSIGN(const Obstacles found, find_obstacles({files, store, present, next ? *next : present}, question.version));
+  const StoredData data{files, store, present, next ? *next : present};
+  PH_ASSIGN(Obstacles found, find_obstacles(data, question.version));
+  PH_TRY(find_long_queues(data, question.version, found));
   return peer::pack(found);
 }
 
-Result<std::string> examine_node(const RollbackQuestion& question, const settings::Settings& present) {
-  auto response = io::ask_api(present.api.socket, {"POST", kRollbackPath, peer::pack(question)}, kCheckTimeout);
+Result<std::string> examine_node(const RollbackQuestion& question, const settings::Settings& present,
+                                 Duration timeout) {
+  auto response = io::ask_api(present.api.socket, {"POST", kRollbackPath, peer::pack(question)}, timeout);
   if (response && response->status == 200) return std::move(response->body);
   if (response) return fail(kNotChecked, admin::error_text(response->body));
   if (response.error().code != io::api_errors::unreachable) return std::unexpected(response.error());
@@ -61,10 +65,12 @@ Result<Obstacles> obstacles_of(const VersionChange& change) {
                        "Keep this release, or start the older one with an empty data directory: see \"Rollback after "
                        "finalizing\" in upgrade.md."}}};
   const RollbackQuestion question{change.version, next_configuration(change, features())};
-  // The usual rollback does not need the store, so a node that hangs or has a full disk cannot prevent it.
-  if (reads_all_data(change.version) && question.configuration == change.overlay.over(change.file)) return Obstacles{};
-  PH_ASSIGN(const std::string packed, examine_node(question, *present));
-  if (auto found = peer::unpack<Obstacles>(packed)) return std::move(*found);
+  // The older release opens this store in any case, so a node that hangs or has a full disk must not prevent it.
+  const bool optional = reads_all_data(change.version) && question.configuration == change.overlay.over(change.file);
+  if (optional && !is_older(change.version, level_name(kCurrentLevel))) return Obstacles{};
+  const auto packed = examine_node(question, *present, optional ? kOptionalCheckTimeout : kCheckTimeout);
+  if (!packed) return optional ? Result<Obstacles>() : std::unexpected(packed.error());
+  if (auto found = peer::unpack<Obstacles>(*packed)) return std::move(*found);
   return fail(kNotChecked, "the answer of the node is malformed");
 }
 

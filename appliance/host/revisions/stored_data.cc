@@ -9,6 +9,7 @@
 #include "core/agent/source_name.h"
 #include "core/event_routes/route_table.h"
 #include "core/security/records.h"
+#include "core/session/records.h"
 #include "host/revisions/features.h"
 #include "host/revisions/queues.h"
 #include "io/data_level_marker.h"
@@ -328,6 +329,21 @@ Result<Obstacles> find_obstacles(const StoredData& data, std::string_view versio
   for (const NewerData& kind : kNewerData)
     if (is_older(version, kind.since)) PH_TRY(kind.find(data, out));
   return out;
+}
+
+Result<> find_long_queues(const StoredData& data, std::string_view version, Obstacles& out) {
+  if (!is_older(version, "0.3.0")) return {};
+  const session::QueueLimits& next = data.next.broker;
+  return each_row(data, session::keys::kSession, [&](ByteView, ByteView value) -> Result<> {
+    const auto record = session::decode_session(value, {});
+    if (!record) return {};
+    if ((!next.mqueue_messages_max && record->queued > record->maybe_sent + next.memory_messages_max()) ||
+        (!next.mqueue_bytes_max && record->queued_bytes > next.memory_bytes_max()))
+      out.add({"long_mqtt_queue", "MQTT client " + record->client_id,
+               "the oldest messages of its queue would be dropped",
+               "Let the queue drain, or set broker.mqueue_messages_max and broker.mqueue_bytes_max above its size."});
+    return {};
+  });
 }
 
 }  // namespace ph::host

@@ -42,4 +42,7 @@ bool reads_all_data(std::string_view version);
 /// Reads each waiting event once, unless reads_all_data(). Ignores the data level. Errors: file.*, store.*, spool.*.
 Result<Obstacles> find_obstacles(const StoredData& data, std::string_view version);
 
+/// Adds the MQTT queues that exceed the default limits of the release. Errors: store.*.
+Result<> find_long_queues(const StoredData& data, std::string_view version, Obstacles& out);
+
 }  // namespace ph::host
