@@ -177,6 +177,19 @@ TEST_F(ClusterScenario, subscriber_of_its_own_topic_moves_with_incomplete_qos2) 
   EXPECT_EQ(received(other), 120u);
 }
 
+TEST_F(ClusterScenario, late_member_gets_the_messages_that_were_dropped_for_a_member_without_a_durable_session) {
+  begin();
+  MqttClient &sender = add("sender", 0), &memory = add("memory", 1, "$share/group/a", false);
+  sim_->inject(NodeFault::isolation, 0, 1h);
+  MqttClient& late = add_late("late", 2, "$share/group/a");
+  wait(2500ms);  // the connections have ended, but n1 is not down yet
+  for (int round = 0; round < 10; ++round)
+    for (const uint8_t qos : {1, 2}) publish(sender, 1, {.topic = "a", .qos = qos}, 200ms);
+  EXPECT_EQ(acknowledged(sender), 20u);
+  sim_->heal();
+  EXPECT_EQ(received(late) + received(memory), 20u);
+}
+
 TEST_F(ClusterScenario, new_messages_follow_window_and_spool) {
   begin({.nodes = 2});
   MqttClient &subscriber = add("subscriber", 1, "a"), &sender = add("sender", 0);

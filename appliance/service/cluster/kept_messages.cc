@@ -17,6 +17,11 @@ KeptCopy copy_for(const peer::Recipient& to) {
   return {to.group.empty() ? fnv1a(to.owner, mix_bits(fnv1a(to.key))) : fnv1a(to.group), to.stamp};
 }
 
+/// Returns whether a copy for a memory session of the peer may be dropped on its way. QoS 2 waits in the spool.
+bool may_drop(const Peer& peer, uint8_t qos, Instant now) {
+  return peer.state == PeerState::down || (qos == 1 && (!peer.up() || peer.lease.held_until <= now));
+}
+
 BatchWriter writer_of(broker::DurableSessions& durable) {
   return [&durable](const port::WriteBatch& batch, port::Task done) {
     for (const auto& [key, value] : batch.entries()) value ? durable.put(key, *value) : durable.erase(key);
@@ -58,7 +63,13 @@ std::optional<KeptRecord> KeptMessages::examine(Forwarder::Fanout& fanout, const
                  .publisher = publisher ? publisher->key : std::string(),
                  .name = fanout.common.event.hash != 0 ? fanout.common.event.hash : context_.loop.random().next(),
                  .deferred = deferred};
-  for (const peer::Recipient& to : fanout.recipients) out.copies.push_back(copy_for(to));
+  for (const peer::Recipient& to : fanout.recipients) {
+    // A shared group may have gained a durable member, which needs the message if this copy does not arrive.
+    const Location at = to.durable ? Location{} : place_of(to);
+    if (at.row && at.node != kSelf && may_drop(context_.peers[at.node], message.qos, context_.loop.exact_now()))
+      continue;
+    out.copies.push_back(copy_for(to));
+  }
   return out;
 }
 
