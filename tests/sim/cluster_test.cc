@@ -842,7 +842,9 @@ TEST_F(FailoverScenario, long_queue_moves_in_pages_and_arrives_once_although_its
   ASSERT_GT(to_n1().spool_records, 0u);
   EXPECT_LT(to_n1().spool_bytes, 10'000'000u);
   sim_->inject(NodeFault::power_cut, 0, 30s);
-  wait(25s);
+  wait(15s);
+  subscriber_->leave(Ending::dropped, 0s, "n1");  // after a refusal it has tried its dead node
+  wait(10s);
   EXPECT_EQ(received(*subscriber_), 400u);
 }
 

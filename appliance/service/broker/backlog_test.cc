@@ -154,9 +154,9 @@ TEST_P(Backlogs, forgotten_sessions_leave_room_for_a_connected_one_of_their_user
     publish(40, 1, topic, 40'000);
   }
   EXPECT_GT(rig.stats().limit_queue_disk, 200U);
-  BacklogReader& slow = join("t/#:1");
+  BacklogReader& slow = join("t/#:2");
   slow.hangs = true;
-  publish(900);
+  publish(900, 2);
   resume(slow);
   EXPECT_EQ(slow.got.size(), 900U);
 }

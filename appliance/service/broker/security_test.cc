@@ -92,6 +92,7 @@ TEST_F(Door, checks_passwords_and_remembers_the_right_ones) {
 }
 
 TEST_F(Door, all_workers_share_verified_passwords) {
+  data.users["root"] = make_user(crypto, "right", 11, true);  // PlainCrypto has only one salt
   open(4);
   for (const char id : {'a', 'b', 'c', 'd'}) in(std::string("v=5 username=u password=right id=") + id);
   EXPECT_EQ(jobs.ran, 1U);
