@@ -264,7 +264,9 @@ void SessionClaims::on(uint32_t from, const RequestSession& m) {
     client = nullptr;
   }
   if (!client) return context_.mail.send(from, SessionAbsent{m.ticket, ended_durable});
-  if (client->session->subscriptions().empty()) return on(from, FetchSession{m.key, m.ticket});
+  // The result of an open PUBLISH must find the session, or its placeholder, on some worker at all times.
+  if (client->session->subscriptions().empty() && !client->session->is_taking(1))
+    return on(from, FetchSession{m.key, m.ticket});
   context_.mail.send(from, SessionComing{m.ticket, client->session->subscriptions(), client->durable});
 }
 
