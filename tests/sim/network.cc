@@ -24,7 +24,8 @@ struct End : std::enable_shared_from_this<End> {
   bool vanished = false;  // its host lost power
 
   // out
-  std::string unsent;
+  std::string output;
+  ByteView unsent;     // the end of `output`
   uint64_t sent = 0;   // taken by the kernel
   uint64_t acked = 0;  // accepted by the peer's kernel, as far as known here
   bool finishing = false;
@@ -57,8 +58,8 @@ struct End : std::enable_shared_from_this<End> {
     if (state != State::open || vanished) return;
     while (!unsent.empty() && sent - acked < Fabric::kSendBuffer) {
       const size_t piece = std::min<size_t>(unsent.size(), 1 + world().random().below(16 * 1024));
-      send_segment(unsent.substr(0, piece));
-      unsent.erase(0, piece);
+      send_segment(std::string(unsent.substr(0, piece)));
+      unsent.remove_prefix(piece);
       sent += piece;
     }
     if (finishing && !fin_sent && unsent.empty()) {
@@ -147,7 +148,7 @@ struct End : std::enable_shared_from_this<End> {
       peer.reset();
     }
     if (state == State::closed || vanished) return;
-    unsent.clear();
+    unsent = {};
     const bool reset = !arrived.empty() || !transit.empty() || state == State::connecting;
     if (!reset && !fin_sent) {
       fin_sent = true;
@@ -194,7 +195,11 @@ class Connection final : public port::Connection {
   void send(Slice bytes) override { send_copy(bytes.view()); }
   void send_copy(ByteView bytes) override {
     if (end_->state == End::State::closed || end_->finishing) return;
-    end_->unsent.append(bytes);
+    std::string& output = end_->output;
+    const size_t waiting = end_->unsent.size();
+    if (waiting <= output.size() / 2) output.erase(0, output.size() - waiting);
+    output.append(bytes);
+    end_->unsent = ByteView(output).substr(output.size() - waiting - bytes.size());
     end_->post_flush();
   }
   size_t unsent_bytes() const override { return end_->unsent.size(); }
@@ -213,7 +218,7 @@ class Connection final : public port::Connection {
     end_->post_flush();
     end_->world().after(linger, end_->process, [end = end_] {
       if (!end->connection) return;
-      end->unsent.clear();
+      end->unsent = {};
       end->pump();
       end->finish_close();
     });
