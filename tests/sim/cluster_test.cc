@@ -44,6 +44,12 @@ TEST(FailoverSeeds, keep_all_promises) {
   run_seeds(true);
 }
 
+// In this run, a node with a failing disk and a local log reaches its replica again, and then fails over.
+TEST(FailoverSeeds, a_failing_disk_leaves_kept_messages_in_one_shard) {
+  const RunningSeed seed(kClusterCommand, 1509);
+  EXPECT_EQ(run_cluster_seed(1509, true).failures, "");
+}
+
 TEST(ClusterSeeds, the_same_seed_is_the_same_run) {
   for_each_seed(kClusterCommand, seed_range(1 + number_from("PH_SIM_SEEDS", 100) / 100), [](uint64_t seed) {
     for (const bool replicated : {false, true})

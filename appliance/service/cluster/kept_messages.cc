@@ -170,6 +170,8 @@ Result<> KeptMessages::erase_page(KeptLog& log, uint64_t upto) {
 
 Result<> KeptMessages::move_page() {
   if (local_.may_have(settled_)) return erase_page(local_, settled_);
+  // If the disk fails, the replica would get the records, this log could not remove them, and a failover follows.
+  if (local_.unwritten_bytes() > 0) return {};
   PH_ASSIGN(KeptLog::Page page, local_.read(0, kKeptPageBytes));
   if (page.empty()) return {};
   for (const auto& [id, value] : page) {
