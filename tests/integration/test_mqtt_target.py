@@ -2,6 +2,8 @@
 import subprocess
 import time
 
+import pytest
+
 from harness import mqtt
 from harness.client import Session
 from harness.waiting import wait_until
@@ -19,7 +21,7 @@ def publisher(net, **broker):
 
 def test_a_prompt_subscriber_gets_a_whole_backlog(net):
     """20,000 lines at once are twenty times the maximum queue of a session."""
-    node = publisher(net, workers=2)
+    node = publisher(net, workers=2, mqueue_messages_max=1000)
     got = mqtt.Client(node.mqtt_port, "prompt", clean=False)
     assert got.subscribe("lines/#", 1) == [1]
     expected = [b"line %06d" % n for n in range(LINES)]
@@ -35,9 +37,10 @@ def test_a_prompt_subscriber_gets_a_whole_backlog(net):
     net.stop()
 
 
-def test_one_that_does_not_read_stops_nobody_for_ever(net, tmp_path):
+@pytest.mark.parametrize("limits", [{}, {"mqueue_messages_max": 1000}])
+def test_one_that_does_not_read_stops_nobody_for_ever(net, limits):
     """A client that is stopped in the middle: the other one, and the route, go on without it."""
-    node = publisher(net)
+    node = publisher(net, **limits)
     stuck = subprocess.Popen(["mosquitto_sub", "-p", str(node.mqtt_port), "-t", "lines/#", "-q", "1", "-i", "stuck", "-c"],
                              stdout=subprocess.DEVNULL)
     try:
@@ -48,7 +51,7 @@ def test_one_that_does_not_read_stops_nobody_for_ever(net, tmp_path):
         append(node.source_dir / "c/1.log", b"".join(b"line %06d\n" % n for n in range(LINES)))
         wait_until(lambda: len(got.messages) >= LINES, 180, lambda: f"{len(got.messages)}: {node.status()}")
         node.wait_idle(60)
-        assert node.status()["mqtt"]["dropped_queue_full"] > 0
+        assert (node.status()["mqtt"]["dropped_queue_full"] > 0) == bool(limits)
         node.balanced()
         got.close()
     finally:
