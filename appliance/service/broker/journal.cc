@@ -199,14 +199,14 @@ bool uncounted(uint64_t entries) {
 
 /// One scan answers for 65,536 numbers. LevelDB compacts a table after about a hundred lookups that pass it in vain, so
 /// a lookup for each message of a long queue would rewrite the queue many times.
-bool Journal::may_have_count(const std::string& key) {
-  const auto [range, fresh] = stored_counts_.exist.try_emplace(key.substr(0, key.size() - 2), false);
+bool Journal::StoredCounts::may_exist(port::KeyedStore& store, const std::string& key) {
+  const auto [range, fresh] = exist.try_emplace(key.substr(0, key.size() - 2), false);
   bool& exists = range->second;
   const auto found = [&](ByteView, ByteView) {
     exists = true;
     return false;
   };
-  if (fresh && !store_.scan(range->first, found)) exists = true;
+  if (fresh && !store.scan(range->first, found)) exists = true;
   return exists;
 }
 
@@ -216,7 +216,7 @@ Journal::Count& Journal::count_of(const JournalBatch::Reference& reference) {
   if (!fresh || number >= stored_counts_.below) return it->second;
   // From before this start, or not touched for long: the store has it.
   const std::string key = keys::of(keys::kCount, number);
-  auto stored = may_have_count(key) ? store_.get(key) : std::nullopt;
+  auto stored = stored_counts_.may_exist(store_, key) ? store_.get(key) : std::nullopt;
   if (stored && *stored) {
     it->second.entries = session::decode_number(**stored).value_or(kUncounted);
     if (it->second.entries == kUncounted) count_damaged();

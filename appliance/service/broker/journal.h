@@ -171,7 +171,6 @@ class Journal {
   void commit_batch(uint32_t worker, port::WriteBatch entries, port::Task done);
   void on_written(const JournalBatch& batch);
   void apply(const JournalBatch::Reference& reference, port::WriteBatch& entries);
-  bool may_have_count(const std::string& key);
   Count& count_of(const JournalBatch::Reference& reference);
   void shrink_counts();
   void forget_receivers(uint64_t number, port::WriteBatch& entries);
@@ -200,6 +199,7 @@ class Journal {
   struct StoredCounts {
     uint64_t below = 0;  // messages from this number on are all in counts_ while they are in the store
     std::unordered_map<std::string, bool> exist;  // by a prefix of their keys; valid for numbers that counts_ lacks
+    bool may_exist(port::KeyedStore& store, const std::string& key);
   };
   StoredCounts stored_counts_;
   std::unordered_multimap<uint64_t, std::string> receivers_;  // m/h/ records on their way to the store

@@ -178,8 +178,8 @@ Result<> KeptMessages::move_page() {
     PH_ASSIGN(const bool moved, journal_.contains(id));
     if (!moved) journal_.set(id, value, 0);
   }
-  wait_for(journal_, [this, moved = std::move(page)] {
-    for (const auto& [id, value] : moved) local_.set(id, {}, value.size());
+  wait_for(journal_, [this, moved = std::make_shared<KeptLog::Page>(std::move(page))] {
+    for (const auto& [id, value] : *moved) local_.set(id, {}, value.size());
   });
   return {};
 }

@@ -1,6 +1,7 @@
 #include "service/cluster/preload_sender.h"
 
 #include <algorithm>
+#include <ranges>
 #include <utility>
 
 namespace ph::cluster {
@@ -96,14 +97,14 @@ PreloadSender::Transfers::iterator PreloadSender::end(Transfers::iterator it) {
 
 std::optional<peer::Abridged> PreloadSender::abridge(ByteView packet) const {
   std::vector<std::pair<ByteView, uint64_t>> parts{{packet, 0}};
-  for (auto it = transfers_.rbegin(); it != transfers_.rend(); ++it) {
-    const PayloadPtr payload = it->second.done ? nullptr : it->second.payload.lock();
+  for (const auto& [id, transfer] : std::views::reverse(transfers_)) {
+    const PayloadPtr payload = transfer.done ? nullptr : transfer.payload.lock();
     for (auto part = parts.begin(); payload && part != parts.end(); ++part) {
       const ByteView bytes = part->first;
       const size_t at = find_payload(bytes, payload->view());
       if (at == ByteView::npos) continue;
       part->first = bytes.substr(at + payload->size());
-      part = parts.emplace(part, bytes.substr(0, at), it->first);
+      part = parts.emplace(part, bytes.substr(0, at), id);
     }
   }
   if (parts.size() == 1) return std::nullopt;
