@@ -83,8 +83,8 @@ def test_whatever_is_not_the_answer_is_a_failure_and_sent_again(net, servers, wr
 
     server = servers(wrong=answer, tick=0)
     edge = edge_to(net, server)
+    writers.append_lines(edge.source_dir / "clicks/a.log", "a", 0, 100)  # a running agent can see a part of one write
     net.start()
-    writers.append_lines(edge.source_dir / "clicks/a.log", "a", 0, 100)
     net.wait_drained()
     readers.check_once([received(server)], {"a": 100})
     assert len(server.requests) >= 4
