@@ -7,10 +7,10 @@
 namespace ph::peer {
 namespace {
 
-std::vector<ControlFrame> control_frames() {
+std::vector<ControlFrame> control_frames(const std::string& optional_host = {}) {
   const WallTime clock = from_unix_ms(1'790'000'000'000);
   return {Hello{1, 3, 5, 2, 1, "plant", "a", "b", "0.1.0", NodeId{{9, 8}}, 77, 300, 5370, clock}, Refuse{true, "busy"},
-          Heartbeat{9s, 8s, 7ms, 6us, clock}, Probe{"c"}, Probed{true, "c"}};
+          Heartbeat{9s, 8s, 7ms, 6us, clock}, Probe{"c"}, Probed{true, "c", optional_host}};
 }
 
 std::string raw_frame(uint8_t type, ByteView body, uint8_t format = 1) {
@@ -20,7 +20,9 @@ std::string raw_frame(uint8_t type, ByteView body, uint8_t format = 1) {
 }
 
 TEST(PeerFrames, round_trip_and_ignore_added_fields) {
-  for (const ControlFrame& frame : control_frames()) {
+  const ControlFrame without_host = control_frames().back();
+  EXPECT_TRUE(std::get<ControlFrame>(decode_frame(encode_frame(without_host)).value().content) == without_host);
+  for (const ControlFrame& frame : control_frames("10.0.0.3")) {
     const std::string plain = encode_frame(frame);
     for (const auto& bytes : {plain, raw_frame(frame_head::type(plain), plain.substr(frame_head::kSize) + "new")}) {
       const DecodedFrame decoded = decode_frame(bytes + "next").value();
