@@ -249,7 +249,9 @@ TEST_F(ClusterScenario, new_member_takes_the_backlog_of_an_offline_one_except_fo
   old.leave(Ending::disconnected, 20s);
   const MqttClient& fresh =
       sim_->add_client({.name = "fresh", .filter = "$share/group/a", .qos = 2, .durable = true, .timeout = 1h}, 1);
-  wait(15s);
+  wait(8s);
+  sim_->inject(NodeFault::power_cut, 0, 1s);  // the start would find entries that were not removed
+  wait(7s);
   EXPECT_EQ(received(fresh), 296u);
 }
 
