@@ -178,12 +178,13 @@ TEST_P(Quota, the_queues_of_one_user_leave_half_of_the_disk_to_the_others) {
     EXPECT_THAT(say(p, "publish topic=t/" + std::to_string(i % 10) + " qos=1 id=1 payload=" + payload),
                 ElementsAre(HasSubstr("puback id=1")));
   const session::BudgetPool& disk = rig->broker().budgets().disk();
-  EXPECT_LE(disk.used(), kDisk / 2);
-  EXPECT_GE(disk.used(), kDisk / 2 - 2 * payload.size());
+  constexpr uint64_t kOfflineMax = kDisk / 2 / 16 * 15;  // the rest of the half is for connected sessions
+  EXPECT_LE(disk.used(), kOfflineMax);
+  EXPECT_GE(disk.used(), kOfflineMax - 2 * payload.size());
   EXPECT_GE(rig->stats().limit_user_budget, 168U);
   EXPECT_EQ(rig->stats().dropped_queue_full, 240U - disk.used() / payload.size());
   for (int i = 0; i < 6; ++i) say(p, "publish topic=alice qos=1 id=2 payload=" + payload);
-  EXPECT_GE(disk.used(), kDisk / 2 + 100'000);
+  EXPECT_GE(disk.used(), kOfflineMax + 100'000);
 
   const uint64_t before = disk.used();
   rig->restart();
