@@ -77,7 +77,7 @@ bool KeptMessages::keep(const KeptRecord& record, const session::Message& messag
                         const broker::PublishCompletionPtr& ack) {
   const uint64_t id = last_id_ = next_id();
   std::string value = peer::pack(record);
-  added_bytes_ += value.size();
+  if (late_.any_waiting()) added_bytes_ += value.size();
   in_journal |= record.deferred || message.redo || !ack || context_.shared.stand_in;
   if (!in_journal && stalled()) {
     ack->hold();
