@@ -599,7 +599,7 @@ TEST_F(FailoverScenario, local_traffic_continues_if_the_replica_fails_while_mess
   EXPECT_EQ(received(late), 220u);
 }
 
-TEST_F(FailoverScenario, suback_waits_for_the_lease_of_a_node_that_has_failed_over) {
+TEST_F(FailoverScenario, suback_waits_for_the_lease_of_a_removed_node) {
   begin();
   MqttClient& sensor = add("sensor", 0, {}, false);
   wait(3s);
