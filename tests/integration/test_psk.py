@@ -1,11 +1,10 @@
 """Pre-shared keys of TLS, names in certificates, and keys and users that change while clients are connected: real
 mosquitto_pub, mosquitto_sub and openssl against a real node."""
-import json
 import signal
 import subprocess
 import time
 
-from harness.access import Sub, gateway, hash_of, mqtt, passwd, pub, refused, subscribe  # noqa: F401
+from harness.access import Sub, clients_connected, gateway, hash_of, mqtt, passwd, pub, refused, subscribe  # noqa: F401
 from harness.tokens import hs, token
 from harness.waiting import patience, wait_until
 
@@ -191,4 +190,7 @@ def test_users_and_rules_of_the_file_are_live(gateway, subscribe, tmp_path):  # 
     assert not allowed(pub(node, "t/no", "v:q", "5", 1, "x"))
     assert allowed(pub(node, "t/yes", "v:q", "5", 1, "y"))
     sub.wait("t/yes y")
-    assert not sub.has("t/no x") and json.loads(json.dumps(node.status()))["mqtt"]["connections"] == 1
+    assert not sub.has("t/no x")
+    # mosquitto_pub exits before the node has read its DISCONNECT.
+    clients_connected(node, 1)
+    assert sub.text().count("received CONNACK") == 1, "the reload closed the subscriber's connection"

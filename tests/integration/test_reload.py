@@ -92,7 +92,7 @@ def test_listeners_move_while_clients_stay(net):
     with pytest.raises(ConnectionRefusedError):
         socket.create_connection(("127.0.0.1", client.port))
     client.publish("a", b"", 1)
-    assert node.status()["mqtt"]["connections"] == 1
+    wait_until(lambda: node.status()["mqtt"]["connections"] == 1, 10, node.status)
     client.close()
     holder.close()
     node.stop()
