@@ -384,6 +384,11 @@ void ClusterSim::delay(size_t node) {
     fabric_.stall_one(host(node), host(other), length);
 }
 
+void ClusterSim::set_clock(size_t node, Duration offset) {
+  log_.emplace(world_.now(), fmt::format("fault: the clock of {} is off by {} s", host(node), offset / 1s));
+  nodes_[node]->set_wall_offset(offset);
+}
+
 void ClusterSim::heal() {
   if (!failed_.empty()) return;
   world_.run_for(std::max(pauses_end_ - world_.now(), Duration{}));

@@ -89,6 +89,8 @@ class ClusterSim {
   std::function<void(Duration)> snapshot(size_t node);
   /// Delays the disk of a node, or one of its connections, so briefly that all promises remain.
   void delay(size_t node);
+  /// Sets the wall clock of a node, whether it runs or not, to this offset from the true time.
+  void set_clock(size_t node, Duration offset);
   /// Ends all faults, and waits until clients and nodes are at rest.
   void heal();
   /// Heals the cluster and ends all sessions. Returns the failed checks with a description of the run; empty: success.

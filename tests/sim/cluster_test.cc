@@ -465,6 +465,51 @@ TEST_F(ClusterScenario, late_subscription_gets_the_kept_messages_since_its_subac
   for (MqttClient* client : late) EXPECT_EQ(received(*client), 20u) << client->name();
 }
 
+TEST_F(ClusterScenario, kept_messages_arrive_although_a_clock_jumps_and_their_node_restarts) {
+  begin();
+  MqttClient& sender = add("sender", 0);
+  for (const auto& [node, offset] : {std::pair{0, 5min}, {1, -5min}}) {
+    const std::string topic = "t" + std::to_string(node);
+    sim_->inject(NodeFault::isolation, 0, 1h);
+    MqttClient& late = add_late("late" + topic, 1, topic);
+    publish(sender, 20, {topic}, 100ms);
+    sim_->set_clock(node, offset);
+    sim_->inject(NodeFault::power_cut, 0, 1s);
+    sim_->heal();
+    EXPECT_EQ(received(late), 20u) << node;
+  }
+}
+
+TEST_F(ClusterScenario, kept_messages_arrive_although_their_node_starts_with_a_clock_that_is_corrected_later) {
+  begin();
+  MqttClient& sender = add("sender", 0);
+  sim_->inject(NodeFault::isolation, 0, 1h);
+  sim_->set_clock(0, -5min);
+  sim_->inject(NodeFault::power_cut, 0, 20s);
+  wait(30s);
+  MqttClient& late = add_late("late", 1, "a");
+  publish(sender, 20, {"a"}, 100ms);
+  ASSERT_EQ(acknowledged(sender), 20u);
+  sim_->set_clock(0, 0s);
+  sim_->heal();
+  EXPECT_EQ(received(late), 20u);
+}
+
+TEST_F(ClusterScenario, late_subscription_keeps_its_time_if_it_moves_from_a_node_whose_clock_was_set_back) {
+  begin();
+  MqttClient& sender = add("sender", 0);
+  sim_->inject(NodeFault::isolation, 0, 1h);
+  MqttClient& late = add_late("late", 1, "a");
+  late.leave(Ending::disconnected, 40s, "n2");
+  publish(sender, 20, {"a"}, 100ms);
+  sim_->set_clock(1, -5min);
+  sim_->inject(NodeFault::power_cut, 1, 20s);
+  wait(45s);
+  ASSERT_EQ(sim_->status(2).counters.sessions_moved_in, 1u);
+  sim_->heal();
+  EXPECT_EQ(received(late), 20u);
+}
+
 TEST_F(ClusterScenario, new_messages_follow_the_kept_ones_while_a_third_node_stays_away) {
   begin();
   MqttClient& sender = add("sender", 0);
@@ -611,6 +656,40 @@ TEST_F(FailoverScenario, suback_waits_for_the_lease_of_a_removed_node) {
   sim_->set_member(0, true);
   sim_->heal();
   EXPECT_EQ(received(late), 20u);
+}
+
+TEST_F(FailoverScenario, suback_waits_for_the_lease_of_a_node_that_has_failed_over) {
+  begin();
+  MqttClient& sensor = add("sensor", 0, {}, false);
+  wait(3s);
+  // A firewall refuses the connections to n0, so it counts as stopped, and fails over before its leases end.
+  sim_->fabric().alias(ClusterSim::dns_name(0), "firewall");
+  for (const size_t node : {1, 2}) sim_->fabric().reset_between("n0", ClusterSim::host(node));
+  sim_->inject(NodeFault::isolation, 0, 1h);
+  ASSERT_TRUE(sim_->world().run_until([&] { return failovers(1) == 1; }, 1500ms, 1ms));
+  MqttClient& late = add_late("late", 1, "b");
+  publish(sensor, 20, {"b"});
+  wait(10s);
+  EXPECT_EQ(acknowledged(sensor), 20u);
+  sim_->fabric().alias(ClusterSim::dns_name(0), "n0");
+  sim_->heal();
+  EXPECT_EQ(received(late), 20u);
+}
+
+TEST_F(FailoverScenario, publisher_at_an_isolated_node_waits_if_it_or_a_subscriber_has_a_durable_session) {
+  begin();
+  MqttClient* senders[] = {&add("memory", 0, {}, false), &add("durable", 0)};
+  sim_->inject(NodeFault::isolation, 0, 1h);
+  wait(3s);
+  publish(*senders[0], 1, {"a"});
+  publish(*senders[1], 1, {.topic = "b", .qos = 2});
+  wait(30s);
+  for (const MqttClient* sender : senders) {
+    EXPECT_EQ(acknowledged(*sender), 0u) << sender->name();
+    EXPECT_EQ(sender->history().visits.size(), 1u) << sender->name();
+  }
+  sim_->heal();
+  for (const MqttClient* sender : senders) EXPECT_EQ(sender->history().visits.size(), 2u) << sender->name();
 }
 
 TEST_F(FailoverScenario, nodes_with_stale_dns_get_their_addresses_from_a_third_one) {

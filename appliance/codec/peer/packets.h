@@ -46,7 +46,7 @@ struct SubscriptionValue {
 
 /// The whole value of a subscription's row. Only durable subscriptions with QoS 1 or 2 have the times.
 struct SubscriptionRow : SubscriptionValue {
-  uint64_t since_ms = 0;  // not after its SUBACK, by the wall clock of the row's shard
+  uint64_t since_ms = 0;  // not after its SUBACK, by the clock of the row's shard
   uint64_t first_ms = 0;  // 0: a SUBSCRIBE has made this row; otherwise identity() of the row that it has made
   PH_FIELDS(id, prefix, qos, shared, no_local, retain_as_published, kMayEnd, since_ms, first_ms)
 
@@ -165,7 +165,7 @@ struct LeaseRequest {
 /// See service/cluster/route_leases.h.
 struct Lease {
   uint64_t version = 0;     // of the sender's table; the lease counts when the receiver has it
-  uint64_t clock_ms = 0;    // wall clock of the sender's shard
+  uint64_t clock_ms = 0;    // of the sender's shard
   uint64_t free_bytes = 0;  // of its disk, for sessions
   PH_FIELDS(version, clock_ms, free_bytes)
 };

@@ -28,10 +28,11 @@ void Context::send_when_durable(uint32_t node, uint64_t turn, const peer::Metada
 uint64_t Context::earliest_ms(uint32_t node, uint64_t ms) const {
   constexpr int64_t kIgnoredOffsetMs = 1000;  // by clock_ahead(), and so by the clock of a stand-in
   constexpr int64_t kDriftDivisor = 10'000;
-  int64_t ahead = node == kSelf ? 0 : peers[node].lease.ahead_ms.value_or(clock_ahead(node) / 1ms + kIgnoredOffsetMs);
+  if (node != kSelf && !peers[node].lease.measured) return 0;
+  int64_t ahead = node == kSelf ? 0 : peers[node].record.offsets.at(ms);
   ahead += kIgnoredOffsetMs * (shared.stand_in + peers[node].place.stand_in);
   const int64_t own = std::max<int64_t>(0, static_cast<int64_t>(ms - static_cast<uint64_t>(ahead)));
-  const int64_t age = std::max<int64_t>(0, static_cast<int64_t>(wall_ms()) - own);
+  const int64_t age = std::max<int64_t>(0, static_cast<int64_t>(clock_ms()) - own);
   return static_cast<uint64_t>(std::max<int64_t>(0, own - age / kDriftDivisor));
 }
 
@@ -61,6 +62,7 @@ void Context::end_turn() {
       durable.put(std::string(keys::kPeer) + name(node), peer::pack(peer.record));
   }
   if (durable.changes() != submitted_changes_) {
+    record.clock_ms = clock_ms();
     durable.put(std::string(keys::kHub), peer::pack(record));
     durable.hurry();  // other nodes wait for the batch, even if clients do not
     submitted_changes_ = durable.changes();
@@ -76,6 +78,8 @@ Result<> Context::load() {
   }));
   if (record.format > kFormat)
     return fail(broker::errors::state_newer, "the state of the cluster was written by a newer posthouse");
+  const auto stored_ms = static_cast<int64_t>(record.clock_ms);
+  clock_zero_ = loop.exact_now() - std::chrono::milliseconds(std::max(stored_ms, to_unix_ms(loop.wall_now())));
   const uint64_t now = HybridClock::at(loop.wall_now());
   record.offset += now - std::min(now, number());
   record.offset += loop.random().below(UINT32_MAX);  // two starts from one snapshot differ with any clock

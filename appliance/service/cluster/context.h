@@ -66,7 +66,7 @@ struct PeerLease {
   std::optional<uint64_t> needs_version;  // from the answer
   Instant held_until{};
   Instant granted_until{};
-  std::optional<int64_t> ahead_ms;   // the peer's wall clock is at most so far ahead
+  bool measured = false;             // PeerRecord::offsets, since the last start of either shard
   uint64_t free_bytes = UINT64_MAX;  // from the last answer
 };
 
@@ -108,8 +108,10 @@ struct Context {
   /// Returns how far the clock in the records of a connected peer is ahead of this shard's.
   Duration clock_ahead(uint32_t node) const { return links.clock_offset(node) - options.clock_shift; }
 
-  uint64_t wall_ms() const { return static_cast<uint64_t>(std::max<int64_t>(0, to_unix_ms(loop.wall_now()))); }
-  /// Returns the earliest time of this shard's wall clock at which that of `node` can have shown `ms`.
+  /// Returns the time for subscriptions and kept messages. It begins at the wall clock, but ignores its jumps, and
+  /// never goes back (docs/subscriptions.md#clocks).
+  uint64_t clock_ms() const { return static_cast<uint64_t>((loop.exact_now() - clock_zero_) / 1ms); }
+  /// Returns the earliest clock_ms() of this shard at which that of `node` can have been `ms`.
   uint64_t earliest_ms(uint32_t node, uint64_t ms) const;
 
   bool keeps_messages() const { return shared.data_level >= DataLevel::v0_3_0; }
@@ -160,6 +162,7 @@ struct Context {
   ShardLinks links;
 
  private:
+  Instant clock_zero_{};
   uint64_t submitted_changes_ = 0;
   uint64_t deliveries_ = 0;  // of note_delivery() in this turn,
   uint64_t awaited_ = 0;     // and the mask of their workers

@@ -50,7 +50,7 @@ class KeptMessages {
 
   bool has_routes() const { return context_.shared.has_routes(context_.loop.exact_now()); }
   bool stalled() const { return context_.journal.stalled() || context_.shared.discarding; }
-  uint64_t next_id() const { return std::max(last_id_ + 1, first_kept_id(context_.wall_ms())); }
+  uint64_t next_id() const { return std::max(last_id_ + 1, first_kept_id(context_.clock_ms())); }
   void keep_locally(uint64_t id, Unconfirmed message);
   void check_room();
   Result<> step(bool congested);

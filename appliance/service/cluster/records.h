@@ -15,6 +15,7 @@
 #pragma once
 
 #include "codec/peer/packets.h"
+#include "service/cluster/clock_offsets.h"
 
 namespace ph::cluster {
 
@@ -40,9 +41,10 @@ inline std::string of_node(ByteView prefix, ByteView name) {
 
 struct HubRecord {
   uint32_t format = kFormat;
-  uint64_t offset = 0;   // of Context::number() from the numbers of the journal
-  uint64_t horizon = 0;  // tombstones below this stamp are forgotten
-  PH_FIELDS(format, offset, horizon)
+  uint64_t offset = 0;    // of Context::number() from the numbers of the journal
+  uint64_t horizon = 0;   // tombstones below this stamp are forgotten
+  uint64_t clock_ms = 0;  // Context::clock_ms() of this batch
+  PH_FIELDS(format, offset, horizon, peer::kMayEnd, clock_ms)
 };
 
 struct PeerRecord {
@@ -53,7 +55,9 @@ struct PeerRecord {
   uint64_t retained_upto = 0;  // the peer has had all retained topics that this node had at this stamp
   uint64_t spool_records = 0;
   uint64_t spool_bytes = 0;
-  PH_FIELDS(node_id, incarnation, received, table_version, retained_upto, spool_records, spool_bytes)
+  ClockOffsets offsets;
+  PH_FIELDS(node_id, incarnation, received, table_version, retained_upto, spool_records, spool_bytes, peer::kMayEnd,
+            offsets.spans)
 };
 
 struct DeliveryRecord {
@@ -64,8 +68,8 @@ struct DeliveryRecord {
 };
 
 /// Returns the lowest id of the messages that are kept at this time or later.
-constexpr uint64_t first_kept_id(uint64_t wall_ms) {
-  return wall_ms << 20;
+constexpr uint64_t first_kept_id(uint64_t clock_ms) {
+  return clock_ms << 20;
 }
 
 struct KeptTotals {

@@ -11,9 +11,10 @@ constexpr Duration kLeaseRenewal = 400ms;
 
 // --- as the holder
 
-void RouteLeases::on_connected(uint32_t node) {
+void RouteLeases::on_connected(uint32_t node, bool restarted) {
   PeerLease& lease = context_.peers[node].lease;
   lease.unsupported = false;
+  lease.measured &= !restarted;
   note_request(lease);
 }
 
@@ -21,7 +22,7 @@ void RouteLeases::note_request(PeerLease& lease) const {
   lease.requested = true;
   lease.needs_version.reset();
   lease.requested_at = context_.loop.now();
-  lease.requested_ms = context_.wall_ms();
+  lease.requested_ms = context_.clock_ms();
 }
 
 void RouteLeases::on(uint32_t node, const peer::Lease& answer) {
@@ -29,10 +30,10 @@ void RouteLeases::on(uint32_t node, const peer::Lease& answer) {
   if (!lease.requested) return context_.links.reset(node, "a lease without a request");
   lease.needs_version = answer.version;
   lease.free_bytes = answer.free_bytes;
-  if (lease.ahead_ms && context_.loop.now() - lease.requested_at > kTime) return;  // too inexact
-  // Either clock may have jumped while the lease was missing. The greater offset errs on the side of delivery.
+  if (lease.measured && context_.loop.now() - lease.requested_at > kTime) return;  // too inexact
+  lease.measured = true;
   const auto ahead = static_cast<int64_t>(answer.clock_ms - lease.requested_ms + 1);
-  lease.ahead_ms = held(node) ? ahead : std::max(ahead, lease.ahead_ms.value_or(ahead));
+  if (context_.peers[node].record.offsets.add(answer.clock_ms, ahead)) context_.change_record(node);
 }
 
 /// Returns the end of the peer's lease.
@@ -80,7 +81,7 @@ void RouteLeases::on(uint32_t node, const peer::Sync& sync) {
 
 void RouteLeases::grant(uint32_t node) {
   context_.peers[node].lease.granted_until = context_.loop.exact_now() + kPromiseTime;
-  context_.send(node, peer::Lease{subscribed_version_, context_.wall_ms(), context_.disk.free()});
+  context_.send(node, peer::Lease{subscribed_version_, context_.clock_ms(), context_.disk.free()});
 }
 
 void RouteLeases::on_disconnected(uint32_t node) {

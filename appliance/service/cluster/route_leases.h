@@ -18,7 +18,7 @@ class RouteLeases {
 
   // --- as the holder
   /// The Sync of a new connection is its first request, so the answer precedes all rows.
-  void on_connected(uint32_t node);
+  void on_connected(uint32_t node, bool restarted);
   void on(uint32_t node, const peer::Lease& answer);
   /// Renews the leases, and publishes their end to the workers. Call at the end of each turn.
   void pump();

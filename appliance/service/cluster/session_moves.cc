@@ -82,7 +82,7 @@ void SessionMoves::set_times(const SessionRow& session, const std::string& filte
     }
   }
   if (recovered_)
-    value.since_ms = context_.wall_ms();
+    value.since_ms = context_.clock_ms();
   else
     value.first_ms = value.identity();
 }

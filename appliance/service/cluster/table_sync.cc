@@ -251,7 +251,7 @@ void TableSync::on_connected(uint32_t node, bool restarted) {
   in.complete &= !restarted;
   in.sweep_from.reset();
   in.acks.clear();
-  leases_.on_connected(node);
+  leases_.on_connected(node, restarted);
   context_.send(node, peer::Sync{in.complete ? context_.table.node(node).version : 0, true});
 }
 
