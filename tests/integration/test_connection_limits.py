@@ -7,6 +7,7 @@ import time
 
 import pytest
 from harness import wire
+from harness.client import Session
 from harness.transports import BINARY, UPGRADE, alive, frame, gateway_of_each_kind, open_tcp, open_tls, read, read_all, read_frame
 from harness.waiting import check_deadline, patience, wait_until
 
@@ -187,3 +188,16 @@ def test_pages_of_other_origins_may_not_connect(net):
     for origin in good + bad:  # not configured: every origin is accepted, like by other brokers
         assert upgrade(ports[1], BROWSER.format(origin))[1].endswith("101 Switching Protocols"), origin
     assert node.status()["mqtt"]["websocket_refused"] == len(bad) + 1
+
+
+def test_a_pause_of_the_process_is_no_overload(net):
+    node = net.node("gw", listener=True, broker={"overload_protection": {}}).start()
+    before = Session(node.mqtt_port, "before")
+    before.subscribe("t", 0)
+    node.freeze()
+    time.sleep(3)  # more than broker.overload_protection.lag_max
+    node.thaw()
+    before.nothing()
+    Session(node.mqtt_port, "after").publish("t", b"kept")
+    before.message("t", "kept")
+    assert node.status()["mqtt"]["overloads"] == 0

@@ -1,4 +1,4 @@
-// The broker's smaller parts alone: mailbox, directory, retained store.
+// The broker's smaller parts alone: mailbox, directory, retained store, load probe.
 #include <gtest/gtest.h>
 
 #include <map>
@@ -8,9 +8,28 @@
 #include "service/broker/directory.h"
 #include "service/broker/mailbox.h"
 #include "service/broker/retained.h"
+#include "service/broker/throttle.h"
 
 namespace ph::broker {
 namespace {
+
+TEST(LoadProbe, a_single_pause_is_no_overload_but_a_loop_that_stays_late_is) {
+  LoadProbe probe;
+  Instant now = Instant{} + 1h;
+  const auto overloaded_after = [&](Duration lag) {
+    probe.look(now += LoadProbe::kStep + lag, 2s, false);
+    return probe.overloaded();
+  };
+  for (int pause = 0; pause < 3; ++pause) {
+    for (int step = 0; step < 20; ++step) EXPECT_FALSE(overloaded_after(0s));
+    EXPECT_FALSE(overloaded_after(1min));
+  }
+  EXPECT_FALSE(overloaded_after(0s));
+  EXPECT_TRUE(overloaded_after(3s));
+  EXPECT_TRUE(overloaded_after(3s));
+  for (int step = 0; step < 9; ++step) EXPECT_TRUE(overloaded_after(0s));
+  EXPECT_FALSE(overloaded_after(0s));
+}
 
 TEST(Mailbox, keeps_each_senders_order_and_wakes_once) {
   constexpr uint32_t kSenders = 4;

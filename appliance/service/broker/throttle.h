@@ -3,6 +3,7 @@
 
 #include <atomic>
 #include <memory>
+#include <optional>
 #include <utility>
 
 #include "base/rate.h"
@@ -21,7 +22,9 @@ struct ClientRates {
 };
 
 /// A timer asks to be called every kStep; by how much it is late is the loop's lag. Overload begins when the lag is
-/// over its bound, or memory is short, and ends after kCalm without either.
+/// over its bound twice within kCalm of running, or memory is short, and ends after kCalm without either. A single late
+/// call shows only that the loop has paused, as after SIGSTOP or the migration of a virtual machine, and that it runs
+/// again.
 class LoadProbe {
  public:
   static constexpr Duration kStep = 100ms;
@@ -30,8 +33,10 @@ class LoadProbe {
   /// True when overload begins now.
   bool look(Instant now, Duration lag_max, bool memory_short) {
     const bool late = lag_max > Duration::zero() && expected_ != Instant{} && now - expected_ > lag_max;
+    const bool late_again = late && late_at_ && expected_ - *late_at_ <= kCalm;
+    if (late) late_at_ = now;
     expected_ = now + kStep;
-    if (late || memory_short) {
+    if (late_again || memory_short) {
       bad_at_ = now;
       return !std::exchange(overloaded_, true);
     }
@@ -42,6 +47,7 @@ class LoadProbe {
 
  private:
   Instant expected_{};
+  std::optional<Instant> late_at_;
   Instant bad_at_{};
   bool overloaded_ = false;
 };
