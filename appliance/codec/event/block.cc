@@ -4,6 +4,7 @@
 
 #include "base/coding.h"
 #include "base/limits.h"
+#include "codec/event/line_table.h"
 #include "codec/event/summary.h"
 
 namespace ph::event {
@@ -11,6 +12,7 @@ namespace {
 
 constexpr uint8_t kVersion = 1;
 constexpr uint8_t kOriginVersion = 2;
+constexpr uint8_t kLineTableVersion = 3;
 constexpr size_t kSiteMax = 255;
 // Limits of numbers from a peer that other code calculates with.
 constexpr uint64_t kAcceptedMax = 253'402'300'799'999;     // the end of year 9999, in milliseconds
@@ -23,7 +25,7 @@ Result<Block> decode_head(ByteView bytes, ByteView& payload) {
   Reader r(bytes);
   Block b;
   auto tag = r.fixed<uint8_t>();
-  if (r.ok() && tag >> 4 > kOriginVersion)
+  if (r.ok() && tag >> 4 > kLineTableVersion)
     return fail(errors::newer_version, "block version " + std::to_string(tag >> 4));
   auto kind = static_cast<uint8_t>(tag & 15);
   if (!r.ok() || tag >> 4 < kVersion || (kind != 1 && kind != 2)) return fail(errors::malformed, "block tag");
@@ -52,7 +54,7 @@ Result<Block> decode_head(ByteView bytes, ByteView& payload) {
   uint64_t hops = r.varint();
   if (!r.ok() || hops > limits::kHopsMax) return fail(errors::malformed, "hop list");
   for (uint64_t i = 0; i < hops; ++i) b.hops.emplace_back(r.sized(kSiteMax));
-  if (tag >> 4 == kOriginVersion) {
+  if (tag >> 4 >= kOriginVersion) {
     b.node_name = r.sized(kSiteMax);
     b.file = r.sized(kFileMax);
   }
@@ -77,6 +79,11 @@ bool shortest(Reader& in, uint64_t& value) {
 Result<> check(const Block& b) {
   uint64_t span = b.id.last - b.id.first;
   ByteView p = b.payload.view();
+  if (b.table) {
+    const bool fits = b.kind == BlockKind::lines && !b.gap && b.events == b.table->lines() &&
+                      span == b.table->position(b.events) && (!b.atomic() || b.events == 1);
+    return fits ? Result<>() : fail(errors::malformed, "header and line table disagree");
+  }
   if (b.gap) return p.empty() ? Result<>() : fail(errors::malformed, "a gap marker with a payload");
   if (b.kind == BlockKind::message)
     return b.events == 1 ? Result<>() : fail(errors::malformed, "a message counts one event");
@@ -93,9 +100,14 @@ bool has_origin_details(ByteView encoded) {
   return !encoded.empty() && static_cast<uint8_t>(encoded.front()) >> 4 == kOriginVersion;
 }
 
+bool has_line_table(ByteView encoded) {
+  return !encoded.empty() && static_cast<uint8_t>(encoded.front()) >> 4 == kLineTableVersion;
+}
+
 void encode_header(const Block& b, std::string& out) {
-  const bool details = !b.node_name.empty() || !b.file.empty();
-  out.push_back(static_cast<char>((details ? kOriginVersion : kVersion) << 4 | static_cast<uint8_t>(b.kind)));
+  const bool details = b.table || !b.node_name.empty() || !b.file.empty();
+  const uint8_t version = b.table ? kLineTableVersion : details ? kOriginVersion : kVersion;
+  out.push_back(static_cast<char>(version << 4 | static_cast<uint8_t>(b.kind)));
   out.push_back(static_cast<char>((b.newline_added ? Flag::newline_added : 0) | (b.truncated ? Flag::truncated : 0) |
                                   (b.piece ? Flag::piece : 0) | (b.retain ? Flag::retain : 0) |
                                   (b.gap ? Flag::gap : 0) | (b.joined ? Flag::joined : 0) |
@@ -118,11 +130,18 @@ void encode_header(const Block& b, std::string& out) {
     put_varint(out, b.expiry_seconds_plus_one);
     put_sized(out, b.properties);
   }
+  if (b.table) {
+    PH_ASSERT(b.kind == BlockKind::lines && !b.gap && b.events == b.table->lines(), "the table is that of the lines");
+    std::string table;
+    b.table->encode(table);
+    put_sized(out, table);
+  }
 }
 
 std::string encode(const Block& block) {
   std::string out;
-  out.reserve(128 + block.category.size() + block.topic.size() + block.properties.size() + block.payload.size());
+  out.reserve(128 + block.category.size() + block.topic.size() + block.properties.size() + block.payload.size() +
+              (block.table ? block.table->memory() / 2 : 0));
   encode_header(block, out);
   out.append(block.payload.view());
   return out;
@@ -131,6 +150,14 @@ std::string encode(const Block& block) {
 Result<Block> decode(const Slice& bytes) {
   ByteView payload;
   PH_ASSIGN(Block block, decode_head(bytes.view(), payload));
+  if (has_line_table(bytes.view())) {
+    Reader in(payload);
+    const ByteView encoded = in.sized();
+    payload = in.rest();
+    auto table = LineTable::decode(encoded, payload);
+    if (!table) return fail(errors::malformed, "line table");
+    block.table = std::make_shared<const LineTable>(std::move(*table));
+  }
   block.payload = bytes.sub(bytes.size() - payload.size());
   PH_TRY(check(block));
   return block;
@@ -144,7 +171,7 @@ Result<Block> decode_header(ByteView bytes) {
 std::optional<Parts> split(ByteView encoded) {
   Reader in(encoded);
   const auto tag = in.fixed<uint8_t>(), flags = in.fixed<uint8_t>();
-  const bool details = has_origin_details(encoded);
+  const bool details = has_origin_details(encoded) || has_line_table(encoded);
   if (!in.ok() || (tag >> 4 != kVersion && !details) || ((tag & 15) != 1 && (tag & 15) != 2)) return std::nullopt;
   const bool message = (tag & 15) == static_cast<uint8_t>(BlockKind::message);
   in.sized(UINT16_MAX);
@@ -195,21 +222,52 @@ void join(const Parts& parts, std::string& out) {
   out.append(parts.payload);
 }
 
+uint64_t position_at(const Block& block, size_t offset) {
+  if (offset == 0) return block.id.first;
+  if (offset == block.payload.size()) return block.id.last;
+  return block.id.first + (block.table ? block.table->position(block.table->line_at_offset(offset)) : offset);
+}
+
+std::optional<size_t> offset_at(const Block& block, uint64_t position) {
+  PH_ASSERT(!block.atomic() && position >= block.id.first && position <= block.id.last, "a position of the block");
+  const uint64_t within = position - block.id.first;
+  if (!block.table)
+    return within == 0 || block.payload.view()[within - 1] == '\n' ? std::optional(within) : std::nullopt;
+  const size_t line = block.table->line_at_position(within);
+  return block.table->position(line) == within ? std::optional(block.table->offset(line)) : std::nullopt;
+}
+
+Block cut_payload(const Block& block, size_t begin, size_t end) {
+  return cut(block, position_at(block, begin), position_at(block, end));
+}
+
 Block cut(const Block& block, uint64_t first, uint64_t last) {
   PH_ASSERT(!block.atomic() && first >= block.id.first && last <= block.id.last && first < last, "cut within a block");
   Block part = block;
-  part.payload = block.payload.sub(first - block.id.first, last - first);
   part.id.first = first;
   part.id.last = last;
+  size_t begin = first - block.id.first, end = last - block.id.first;
+  if (const LineTable* const table = block.table.get()) {
+    if (part.id == block.id) return part;
+    const size_t from = table->line_at_position(begin), to = table->line_at_position(end);
+    PH_ASSERT(table->position(from) == begin && table->position(to) == end, "cut between events");
+    auto rows = std::make_shared<LineTable>();
+    rows->add(*table, from, to);
+    part.table = std::move(rows);
+    begin = table->offset(from);
+    end = table->offset(to);
+  }
+  part.payload = block.payload.sub(begin, end - begin);
   part.events = count_newlines(part.payload.view());
   return part;
 }
 
 Located locate_lines(const Block& block, uint64_t first, uint64_t last, size_t offset, size_t size) {
-  Slice encoded(encode(cut(block, block.id.first + offset, block.id.first + offset + size)));
+  const Block part = cut_payload(block, offset, offset + size);
+  Slice encoded(encode(part));
   // Positions of a file are bytes. A record of a queue has one position for all of its lines.
   if (last - first != block.id.last - block.id.first) return {first, last, std::move(encoded)};
-  return {first + offset, first + offset + size, std::move(encoded)};
+  return {first + (part.id.first - block.id.first), first + (part.id.last - block.id.first), std::move(encoded)};
 }
 
 std::string_view category_fault(std::string_view name) {

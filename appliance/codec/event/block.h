@@ -4,8 +4,8 @@
 // A block of kind `lines` has consecutive whole lines of one source file, unchanged: an agent copies them without
 // parsing. A block of kind `message` has one MQTT message.
 //
-// Byte layout (all integers varint unless noted; "sized" = varint length, then bytes). A block has version 2 if it has
-// origin details, which `route.origin` enables, and otherwise version 1:
+// Byte layout (all integers varint unless noted; "sized" = varint length, then bytes). A block has version 3 if it has
+// a LineTable, else version 2 if it has origin details, which `route.origin` enables, and otherwise version 1:
 //   u8      version << 4 | kind; a reader that meets a newer version fails with event.newer_version
 //   u8      flags: bit 0 newline_added, 1 truncated, 2 piece, 3 retain, 4-5 QoS, 6 gap marker, 7 joined
 //   sized   category
@@ -16,7 +16,7 @@
 //   varint  number of events
 //   varint  accepted at, milliseconds since the epoch
 //   varint  number of hops (<= 8), then each sized: sites and nodes that the event has left (passed_nodes.h)
-//   version 2 only:
+//   from version 2:
 //     sized   name of the origin node
 //     sized   path of the source file
 //   message only:
@@ -24,14 +24,18 @@
 //     varint  expiry, 0 = none, else (seconds remaining when accepted) + 1
 //     sized   MQTT 5 properties to forward (encoded as in a PUBLISH packet, without their length; no topic alias,
 //             subscription identifier or expiry)
+//   version 3, which is only for lines:
+//     sized   table (line_table.h)
 //   rest    payload
 //
 // Invariants: for kind lines, payload is empty or ends with '\n' and `events` is its number of '\n'. When none of
 // newline_added, truncated, piece, joined is set, last - first == payload size, and the block may be cut at any line
-// end. With one of them set it holds exactly one event and is never cut.
+// end. With one of them set it holds exactly one event and is never cut. With a table, the positions of the lines
+// are those of the table instead of their bytes.
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
@@ -42,6 +46,8 @@
 #include "base/time.h"
 
 namespace ph::event {
+
+class LineTable;
 
 enum class BlockKind : uint8_t { lines = 1, message = 2 };
 
@@ -76,6 +82,7 @@ struct Block {
   uint64_t expiry_seconds_plus_one = 0;
   std::string properties;
   Slice payload;
+  std::shared_ptr<const LineTable> table;  // of the lines in `payload`, or null. Needs the data level 0.3.0
 
   /// Returns true if the block has exactly one event, which cannot be cut.
   bool atomic() const { return kind == BlockKind::message || newline_added || truncated || piece || joined || gap; }
@@ -85,6 +92,8 @@ inline constexpr size_t kFileMax = 1024;
 
 /// Returns true if the encoded block has version 2.
 bool has_origin_details(ByteView encoded);
+/// Returns true if the encoded block has version 3.
+bool has_line_table(ByteView encoded);
 
 /// Appends the encoding of all fields before the payload. The payload follows without a length.
 void encode_header(const Block& block, std::string& out);
@@ -95,8 +104,8 @@ std::string encode(const Block& block);
 /// Errors: event.malformed, event.newer_version.
 Result<Block> decode(const Slice& bytes);
 
-/// Decodes all fields except for the payload, which is neither checked nor set. For code that only needs the path of
-/// each event.
+/// Decodes all fields except for payload and table, which are neither checked nor set. For code that only needs the
+/// path of each event.
 Result<Block> decode_header(ByteView bytes);
 
 /// An encoded block split into constant and varying parts, to store many blocks together: head and tail are equal for
@@ -107,8 +116,8 @@ struct Parts {
   uint64_t span = 0;  // last - first
   uint64_t events = 0;
   uint64_t accepted_ms = 0;
-  ByteView tail;  // hops and origin details; for messages also topic, expiry and properties
-  ByteView payload;
+  ByteView tail;     // hops and origin details; for messages also topic, expiry and properties
+  ByteView payload;  // begins with the table, if the block has one
   bool operator==(const Parts&) const = default;
 };
 /// Returns nullopt if the bytes are not a block, have a newer version, or contain a number with more bytes than
@@ -117,6 +126,14 @@ std::optional<Parts> split(ByteView encoded);
 /// Appends the block.
 void join(const Parts& parts, std::string& out);
 
+/// Returns the first position of the event at `offset` in the payload; for the end of the payload, `id.last`.
+uint64_t position_at(const Block& block, size_t offset);
+/// Returns the offset of a position in the payload; nullopt unless a line begins or ends there. Not for atomic()
+/// blocks.
+std::optional<size_t> offset_at(const Block& block, uint64_t position);
+
+/// Returns the whole lines at [begin, end) of the payload. Not for atomic() blocks.
+Block cut_payload(const Block& block, size_t begin, size_t end);
 /// Returns the part of a `lines` block with positions [first, last), which must be line ends in the block. Not for
 /// atomic() blocks.
 Block cut(const Block& block, uint64_t first, uint64_t last);

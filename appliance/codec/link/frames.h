@@ -72,6 +72,7 @@ inline constexpr uint64_t checkpoint = 1 << 11;  // receivers only: EVENTS.check
 inline constexpr uint64_t owed = 1 << 12;        // receivers only: RESUMED.owed
 inline constexpr uint64_t heartbeat = 1 << 13;   // the node uses HEARTBEAT
 inline constexpr uint64_t delta = 1 << 14;       // receivers only: the node accepts DELTA (delta.h)
+inline constexpr uint64_t line_table = 1 << 15;  // receivers only: the node stores blocks with a LineTable
 }  // namespace features
 
 struct Hello {

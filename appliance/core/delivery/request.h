@@ -25,7 +25,7 @@ struct Piece {
   /// Returns the text of a single event.
   ByteView line() const;
   /// Returns the position of the first event in its origin's stream.
-  uint64_t position() const { return entry->block.id.first + offset; }
+  uint64_t position() const { return event::position_at(entry->block, offset); }
 };
 
 struct Request {

@@ -42,7 +42,7 @@ void append_payload(std::string& out, ByteView payload) {
 
 void append_id(std::string& out, const event::Block& block, size_t offset) {
   fmt::format_to(std::back_inserter(out), "{}-{:x}-{:x}", block.id.origin.hex(), block.id.stream.value,
-                 block.id.first + offset);
+                 event::position_at(block, offset));
 }
 
 void append_properties(std::string& out, ByteView encoded) {

@@ -91,6 +91,7 @@ struct Route {
   bool origin = false;
   std::vector<filter::Rule> filters{};
   uint32_t priority = 0;
+  std::string time_key{};  // member of JSON lines that has their time; empty: none
   bool is_default() const { return categories.empty() && topics.empty(); }
   bool operator==(const Route&) const = default;
 };

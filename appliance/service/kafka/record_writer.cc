@@ -43,7 +43,7 @@ port::KafkaRecord RecordWriter::record_of(const post::Piece& event, const std::s
     if (options_.envelopes) envelope_.emplace(block, options_.here);
   }
   id_.resize(id_prefix_);
-  id_.append(fmt::format("{:x}", block.id.first + event.offset));
+  id_.append(fmt::format("{:x}", event.position()));
   ByteView value = event.line();
   if (options_.envelopes) {
     value_.clear();

@@ -1,0 +1,97 @@
+#include "codec/event/event_time.h"
+
+#include <algorithm>
+#include <array>
+#include <charconv>
+#include <chrono>
+
+#include "base/ascii.h"
+
+namespace ph::event {
+namespace {
+
+constexpr int64_t kSecondNs = 1'000'000'000;
+
+/// Returns a number that is too large for each part of a time unless two digits are at this place.
+int two_digits(ByteView text, size_t at) {
+  constexpr int kInvalid = 10'000;
+  if (at + 2 > text.size() || !is_digit(text[at]) || !is_digit(text[at + 1])) return kInvalid;
+  return (text[at] - '0') * 10 + (text[at + 1] - '0');
+}
+
+/// Removes a leading fraction, and returns it in billionths.
+int64_t take_fraction(ByteView& text) {
+  if (text.size() < 2 || (text[0] != '.' && text[0] != ',') || !is_digit(text[1])) return 0;
+  int64_t out = 0;
+  size_t end = 1;
+  for (; end < text.size() && is_digit(text[end]); ++end)
+    if (end <= 9) out = out * 10 + (text[end] - '0');
+  text.remove_prefix(end);
+  for (; end <= 9; ++end) out *= 10;
+  return out;
+}
+
+/// Returns the minutes east of UTC.
+std::optional<int> zone_minutes(ByteView zone) {
+  if (zone.starts_with(' ')) zone.remove_prefix(1);
+  if (zone == "Z" || zone == "z" || zone == "UTC") return 0;
+  const bool has_minutes = zone.size() == 5 || (zone.size() == 6 && zone[3] == ':');
+  if ((zone.size() != 3 && !has_minutes) || (zone[0] != '+' && zone[0] != '-')) return std::nullopt;
+  const int hours = two_digits(zone, 1), minutes = has_minutes ? two_digits(zone, zone.size() - 2) : 0;
+  if (hours > 23 || minutes > 59) return std::nullopt;
+  return (zone[0] == '-' ? -1 : 1) * (hours * 60 + minutes);
+}
+
+}  // namespace
+
+std::optional<int64_t> parse_time(ByteView text) {
+  constexpr size_t kSecondsEnd = 19;
+  if (text.size() <= kSecondsEnd || text[4] != '-' || text[7] != '-' || text[13] != ':' || text[16] != ':' ||
+      (text[10] != 'T' && text[10] != 't' && text[10] != ' '))
+    return std::nullopt;
+  const int year = two_digits(text, 0) * 100 + two_digits(text, 2), month = two_digits(text, 5);
+  const int day = two_digits(text, 8), hour = two_digits(text, 11), minute = two_digits(text, 14);
+  const int second = two_digits(text, 17);  // 60 in a leap second
+  if (year < 1970 || year > 2261 || month > 12 || day > 31 || hour > 23 || minute > 59 || second > 60)
+    return std::nullopt;
+  const std::chrono::year_month_day date = std::chrono::year(year) / month / day;
+  text.remove_prefix(kSecondsEnd);
+  const int64_t fraction = take_fraction(text);
+  const std::optional<int> zone = zone_minutes(text);
+  if (!date.ok() || !zone) return std::nullopt;
+  const int64_t days = std::chrono::sys_days(date).time_since_epoch().count();
+  const int64_t time = (((days * 24 + hour) * 60 + minute - *zone) * 60 + second) * kSecondNs + fraction;
+  return time >= 0 ? std::optional(time) : std::nullopt;
+}
+
+std::optional<int64_t> parse_epoch_time(ByteView text) {
+  constexpr int64_t kEarliest = 100'000'000 * kSecondNs, kLatest = 9'000'000'000 * kSecondNs;
+  int64_t whole = 0;
+  const char* const end = std::from_chars(text.data(), text.data() + text.size(), whole).ptr;
+  text.remove_prefix(static_cast<size_t>(end - text.data()));
+  const int64_t fraction = take_fraction(text);
+  for (int64_t unit = kSecondNs; unit > 0 && text.empty(); unit /= 1000)
+    if (whole >= kEarliest / unit && whole < kLatest / unit) return whole * unit + fraction / (kSecondNs / unit);
+  return std::nullopt;
+}
+
+void append_time(std::string& out, int64_t time_ns) {
+  constexpr int64_t kDaySeconds = 86'400;
+  const int64_t seconds = time_ns / kSecondNs;
+  const auto of_day = static_cast<uint32_t>(seconds % kDaySeconds);
+  const std::chrono::year_month_day date{std::chrono::sys_days(std::chrono::days(seconds / kDaySeconds))};
+  auto text = std::to_array("0000-00-00T00:00:00.000000000Z");
+  const auto put = [&text](size_t at, size_t digits, uint32_t number) {
+    for (; digits > 0; number /= 10) text[at + --digits] = static_cast<char>('0' + number % 10);
+  };
+  put(0, 4, static_cast<uint32_t>(static_cast<int>(date.year())));
+  put(5, 2, static_cast<unsigned>(date.month()));
+  put(8, 2, static_cast<unsigned>(date.day()));
+  put(11, 2, of_day / 3600);
+  put(14, 2, of_day / 60 % 60);
+  put(17, 2, of_day % 60);
+  put(20, 9, static_cast<uint32_t>(time_ns % kSecondNs));
+  out.append(text.data(), text.size() - 1);
+}
+
+}  // namespace ph::event
