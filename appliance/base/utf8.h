@@ -4,6 +4,7 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
+#include <cstring>
 
 #include "base/bytes.h"
 
@@ -41,6 +42,13 @@ inline ByteView beginning(ByteView text, size_t bytes_max) {
 
 inline bool is_utf8(ByteView text) {
   while (!text.empty()) {
+    if (uint64_t word = 0; text.size() >= sizeof word) {
+      std::memcpy(&word, text.data(), sizeof word);
+      if ((word & 0x8080'8080'8080'8080) == 0) {  // eight ASCII characters
+        text.remove_prefix(sizeof word);
+        continue;
+      }
+    }
     const size_t size = first_character(text).size;
     if (size == 0) return false;
     text.remove_prefix(size);

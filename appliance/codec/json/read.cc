@@ -1,6 +1,6 @@
 #include "codec/json/read.h"
 
-#include <array>
+#include "codec/json/scan.h"
 
 namespace ph {
 
@@ -20,13 +20,7 @@ boost::json::object parse_object_or_empty(std::string_view text) {
 }
 
 bool is_json(std::string_view text) {
-  const size_t first = text.find_first_not_of(" \t\r\n");
-  if (first == std::string_view::npos || !std::string_view("{[\"-0123456789tfn").contains(text[first])) return false;
-  std::array<unsigned char, 4096> buffer;
-  boost::json::monotonic_resource memory(buffer.data(), buffer.size());
-  boost::system::error_code failed;
-  boost::json::parse({text.data(), text.size()}, failed, &memory);
-  return !failed;
+  return scan_json(text) == JsonCheck::valid;
 }
 
 const boost::json::value& member_or_null(const boost::json::value& object, std::string_view key) {

@@ -1,0 +1,166 @@
+#include "codec/json/scan.h"
+
+#include <algorithm>
+#include <charconv>
+#include <optional>
+
+#include "base/ascii.h"
+#include "base/coding.h"
+#include "base/json_lanes.h"
+#include "base/saved_text.h"
+#include "base/utf8.h"
+
+namespace ph {
+namespace {
+
+constexpr int kJsonDepthMax = 32;
+constexpr ByteView kEscapeLetters = "\"n\\/bfrt";
+constexpr ByteView kEscapedBytes = "\"\n\\/\b\f\r\t";
+
+/// Removes a leading escape of the form \u00e4, and returns its unit of UTF-16.
+std::optional<uint16_t> take_unit(ByteView& text) {
+  uint16_t unit = 0;
+  if (text.size() < 6 || !text.starts_with("\\u") ||
+      std::from_chars(text.data() + 2, text.data() + 6, unit, 16).ptr != text.data() + 6)
+    return std::nullopt;
+  text.remove_prefix(6);
+  return unit;
+}
+
+class JsonScanner {
+ public:
+  JsonScanner(ByteView text, std::span<JsonMember> wanted) : rest_(text), wanted_(wanted) {}
+
+  JsonCheck scan() {
+    if (!take_value(0)) return JsonCheck::invalid;
+    skip_space();
+    return !rest_.empty() ? JsonCheck::invalid : bad_unicode_ ? JsonCheck::bad_unicode : JsonCheck::valid;
+  }
+
+ private:
+  void skip_space() {
+    while (!rest_.empty() && rest_[0] <= ' ' && (take(' ') || take('\t') || take('\r') || take('\n'))) {
+    }
+  }
+  bool take(char c) {
+    if (!rest_.starts_with(c)) return false;
+    rest_.remove_prefix(1);
+    return true;
+  }
+  bool take_token(char c) {
+    skip_space();
+    return take(c);
+  }
+  bool take_word(ByteView word) {
+    if (!rest_.starts_with(word)) return false;
+    rest_.remove_prefix(word.size());
+    return true;
+  }
+  bool take_digits() {
+    const size_t before = rest_.size();
+    while (!rest_.empty() && is_digit(rest_[0])) rest_.remove_prefix(1);
+    return rest_.size() < before;
+  }
+
+  bool take_value(int depth) {
+    if (take_token('"')) return finish_string();
+    if (take('{')) return depth < kJsonDepthMax && finish_object(depth + 1);
+    if (take('[')) return depth < kJsonDepthMax && finish_array(depth + 1);
+    return take_word("true") || take_word("false") || take_word("null") || take_number();
+  }
+
+  bool take_number() {
+    take('-');
+    if ((!take('0') && !take_digits()) || (take('.') && !take_digits())) return false;
+    if (!take('e') && !take('E')) return true;
+    if (!take('+')) take('-');
+    const char* const digits = rest_.data();
+    int exponent = 0;
+    return take_digits() && std::from_chars(digits, rest_.data(), exponent).ec == std::errc();
+  }
+
+  bool finish_array(int depth) {
+    if (take_token(']')) return true;
+    while (take_value(depth))
+      if (!take_token(',')) return take(']');
+    return false;
+  }
+
+  bool finish_object(int depth) {
+    if (take_token('}')) return true;
+    while (take_token('"')) {
+      const char* const name_begin = rest_.data();
+      if (!finish_string()) return false;
+      const ByteView name(name_begin, rest_.data() - 1);
+      if (!take_token(':')) return false;
+      skip_space();
+      const char* const value = rest_.data();
+      if (!take_value(depth)) return false;
+      for (JsonMember& member : wanted_)
+        if (depth == 1 && member.name == name) member.value = {value, rest_.data()};
+      if (!take_token(',')) return take('}');
+    }
+    return false;
+  }
+
+  bool finish_string() {
+    while (!rest_.empty()) {
+      const size_t plain = plain_lanes(load_lanes(rest_));
+      if (plain == sizeof(JsonLanes)) {
+        rest_.remove_prefix(sizeof(JsonLanes));  // a constant, so that the next load does not wait for this one
+        continue;
+      }
+      rest_.remove_prefix(plain);
+      if (take('"')) return true;
+      if (rest_.empty() || !(rest_[0] == '\\' ? take_escape() : take_character())) return false;
+    }
+    return false;
+  }
+
+  bool take_character() {
+    if (static_cast<uint8_t>(rest_[0]) < 0x20) return false;
+    const size_t size = first_character(rest_).size;
+    bad_unicode_ = bad_unicode_ || size == 0;
+    rest_.remove_prefix(std::max<size_t>(size, 1));
+    return true;
+  }
+
+  bool take_escape() {
+    if (rest_.size() >= 2 && std::ranges::find(kEscapeLetters, rest_[1]) != kEscapeLetters.end()) {
+      rest_.remove_prefix(2);
+      return true;
+    }
+    const std::optional<uint16_t> unit = take_unit(rest_);
+    if (unit && (*unit & 0xF800) == 0xD800 && (*unit >= 0xDC00 || (take_unit(rest_).value_or(0) & 0xFC00) != 0xDC00))
+      bad_unicode_ = true;
+    return unit.has_value();
+  }
+
+  ByteView rest_;
+  const std::span<JsonMember> wanted_;
+  bool bad_unicode_ = false;
+};
+
+}  // namespace
+
+JsonCheck scan_json(ByteView text, std::span<JsonMember> wanted) {
+  return JsonScanner(text, wanted).scan();
+}
+
+void append_unescaped(std::string& out, ByteView escaped) {
+  for (size_t at = escaped.find('\\'); at != ByteView::npos; at = escaped.find('\\')) {
+    out.append(escaped.substr(0, at));
+    escaped.remove_prefix(at);
+    if (escaped[1] == 'u') {
+      std::string units;
+      while (const auto unit = take_unit(escaped)) put_fixed(units, *unit);
+      append_from_utf16(out, units, false);
+    } else {
+      out.push_back(kEscapedBytes[std::ranges::find(kEscapeLetters, escaped[1]) - kEscapeLetters.begin()]);
+      escaped.remove_prefix(2);
+    }
+  }
+  out.append(escaped);
+}
+
+}  // namespace ph
