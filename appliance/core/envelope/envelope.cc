@@ -3,13 +3,16 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
+#include <charconv>
 #include <utility>
 
 #include "base/base64.h"
 #include "base/coding.h"
 #include "base/json_text.h"
-#include "base/utf8.h"
-#include "codec/json/read.h"
+#include "codec/event/event_time.h"
+#include "codec/event/line_table.h"
+#include "codec/json/scan.h"
 #include "codec/mqtt/properties.h"
 
 namespace ph::envelope {
@@ -24,25 +27,35 @@ void append_member(std::string& out, ByteView name, ByteView text) {
 }
 
 void append_payload(std::string& out, ByteView payload) {
-  if (is_json(payload)) {
+  const size_t member = out.size(), value = out.append(",\"payload\":").size();
+  if (scan_json(payload) == JsonCheck::valid) {
     const size_t first = payload.find_first_not_of(kJsonSpace);
-    const size_t at = out.append(",\"payload\":").size();
     out.append(payload.substr(first, payload.find_last_not_of(kJsonSpace) + 1 - first));
     // In a valid document, these characters are only white space.
-    std::replace_if(
-        out.begin() + static_cast<ptrdiff_t>(at), out.end(), [](char c) { return c == '\n' || c == '\r'; }, ' ');
-  } else if (is_utf8(payload)) {
-    append_json_string(out.append(",\"payload\":"), payload);
-  } else {
+    for (const char c : {'\n', '\r'})
+      for (size_t at = out.find(c, value); at != std::string::npos; at = out.find(c, at)) out[at] = ' ';
+  } else if (!append_json_string(out, payload)) {
+    out.resize(member);
     append_member(out, "payload_base64", security::base64_encode(payload));
   }
+}
+
+void append_hex(std::string& out, uint64_t number) {
+  std::array<char, 16> digits;
+  out.append(ByteView(digits.data(), std::to_chars(digits.begin(), digits.end(), number, 16).ptr));
+}
+
+/// Appends the part of the identity that the events of a block share.
+void append_stream_id(std::string& out, const event::Block& block) {
+  append_hex(out.append(block.id.origin.hex()).append("-"), block.id.stream.value);
+  out.push_back('-');
 }
 
 }  // namespace
 
 void append_id(std::string& out, const event::Block& block, size_t offset) {
-  fmt::format_to(std::back_inserter(out), "{}-{:x}-{:x}", block.id.origin.hex(), block.id.stream.value,
-                 event::position_at(block, offset));
+  append_stream_id(out, block);
+  append_hex(out, event::position_at(block, offset));
 }
 
 void append_properties(std::string& out, ByteView encoded) {
@@ -84,6 +97,7 @@ void append_properties(std::string& out, ByteView encoded) {
 }
 
 Envelope::Envelope(const event::Block& block, const Here& here, WallTime time, ByteView site) : block_(block) {
+  head_.reserve(256);
   head_.append("{\"time\":\"").append(to_rfc3339(time)).push_back('"');
   append_member(head_, "site", site_of(block, site.empty() ? ByteView(here.site) : site));
   append_member(head_, "node", node_of(block, here));
@@ -95,20 +109,24 @@ Envelope::Envelope(const event::Block& block, const Here& here, WallTime time, B
     fmt::format_to(std::back_inserter(head_), ",\"qos\":{},\"retain\":{}", block.qos, block.retain);
     append_properties(head_, block.properties);
   }
-  head_.append(",\"id\":\"");
+  append_stream_id(head_.append(",\"id\":\""), block);
 }
 
 void Envelope::append(std::string& out, size_t offset) const {
   ByteView payload = block_.payload.view().substr(offset);
   if (block_.kind == event::BlockKind::lines) payload = payload.substr(0, payload.find('\n'));
-  append_id(out.append(head_), block_, offset);
+  const event::LineTable* const table = block_.table.get();
+  const size_t line = table ? table->line_at_offset(offset) : 0;
+  append_hex(out.append(head_), block_.id.first + (table ? table->position(line) : offset));
+  if (const auto time = table ? table->details(line).time_ns : std::nullopt)
+    event::append_time(out.append(R"(","event_time":")"), *time);
   out.push_back('"');
   append_payload(out, payload);
   out.push_back('}');
 }
 
 std::string Envelope::lines() const {
-  constexpr size_t kRest = 80;  // identity and punctuation
+  constexpr size_t kRest = 80;  // position, own time and punctuation
   std::string out;
   out.reserve(block_.payload.size() + block_.events * (head_.size() + kRest));
   for (uint64_t left = block_.events, offset = 0; left > 0; --left) {
