@@ -87,7 +87,8 @@ void Assembly::use_data_level(DataLevel level) {
   storage_->set_data_level(level);
   if (broker_ && broker_->hub()) broker_->broker().cluster_state().data_level = level;
   if (const Receiver* const receiver = events_->receiver(); receiver && receiver->link_input()) {
-    receiver->link_input()->server().set_takes_origin(settings::stores_origin(events_->settings(), level));
+    receiver->link_input()->server().set_formats(settings::stores_origin(events_->settings(), level),
+                                                 level >= DataLevel::v0_3_0);
     receiver->link_input()->intake().set_data_level(level);
   }
 }

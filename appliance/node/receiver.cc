@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "node/audit_wiring.h"
 #include "service/lsd/options.h"
 
 namespace ph::node {
@@ -18,7 +19,9 @@ std::vector<relay::IntakeRoute> intake_routes(const ReceiverContext& context) {
     const settings::Route& route = context.settings.routes[i];
     const RouteQueue& queue = context.queues.routes()[i];
     out.push_back({route.name, queue.log.get(), [&queue] { return queue.full(); }, distinguishes_categories(route),
-                   leads_to_files(route)});
+                   leads_to_files(route), std::ranges::any_of(route.to, [&](const auto& to) {
+                     return is_link(context.settings, to.name());
+                   })});
   }
   return out;
 }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/hash.h"
 #include "base/result.h"
 
 namespace ph::event {
@@ -52,8 +53,12 @@ Details LineTable::details(size_t line) const {
 }
 
 size_t LineTable::line_at_offset(size_t offset) const {
+  // Outputs ask for each line in turn, and a search would cost them more than the line. The hint is always checked.
+  thread_local size_t hint = 0;
+  for (const size_t line : {hint, hint + 1})
+    if (line < rows_.size() && rows_[line].offset == offset) return hint = line;
   const auto before = [offset](const Row& row) { return row.offset < offset; };
-  return static_cast<size_t>(std::partition_point(rows_.begin(), rows_.end() - 1, before) - rows_.begin());
+  return hint = static_cast<size_t>(std::partition_point(rows_.begin(), rows_.end() - 1, before) - rows_.begin());
 }
 
 size_t LineTable::line_at_position(uint64_t position) const {
@@ -82,7 +87,7 @@ std::optional<LineTable> LineTable::decode(ByteView encoded, ByteView payload) {
     return std::nullopt;
   while (out.sets_.size() < sets) out.set_memory_ += sizeof(std::string) + out.sets_.emplace_back(in.sized()).size();
   out.rows_.reserve(lines + 1);
-  uint64_t time = 0;
+  uint64_t time = 0, field_bytes = 0;
   while (!payload.empty()) {
     const size_t size = payload.find('\n') + 1;
     payload.remove_prefix(size);
@@ -90,10 +95,37 @@ std::optional<LineTable> LineTable::decode(ByteView encoded, ByteView payload) {
     const bool has_time = (head & 1) != 0;
     if (has_time) time += static_cast<uint64_t>(unzigzag(in.varint()));
     if (head >> 1 > sets || span == 0 || span > UINT64_MAX - out.rows_.back().position) return std::nullopt;
+    if (head >> 1 != 0) field_bytes += out.sets_[(head >> 1) - 1].size();
     out.add_row(size, span, static_cast<uint32_t>(head >> 1), has_time ? static_cast<int64_t>(time) : 0);
   }
-  if (!in.ok() || !in.at_end()) return std::nullopt;
+  // Outputs repeat the fields for each line.
+  constexpr uint64_t kFieldBytesMax = 4 * limits::kFrameMax;
+  if (!in.ok() || !in.at_end() || field_bytes > kFieldBytesMax ||
+      (!out.positions_are_bytes_ && lines > kResizedLinesMax))
+    return std::nullopt;
   return out;
+}
+
+std::vector<Block> cut_into_runs(const Block& block) {
+  const LineTable& table = *block.table;
+  if (table.positions_are_bytes() || table.lines() == 1) return {block};
+  std::vector<Block> out;
+  for (size_t first = 0, last = 1; first < table.lines(); first = last++) {
+    while (!table.resized(first) && last < table.lines() && !table.resized(last)) ++last;
+    out.push_back(cut(block, block.id.first + table.position(first), block.id.first + table.position(last)));
+  }
+  return out;
+}
+
+Block without_table(Block block) {
+  const auto table = std::exchange(block.table, nullptr);
+  if (!table || table->positions_are_bytes() || block.atomic()) return block;
+  block.joined = block.events == 1;
+  if (block.joined) return block;
+  // In their own stream, the bytes could cover positions of other events, which a receiver would drop as duplicates.
+  const uint64_t stream = mix_bits(mix_bits(mix_bits(block.id.stream.value) + block.id.first) + block.id.last) | 1;
+  block.id = {block.id.origin, StreamId{stream}, 0, block.payload.size()};
+  return block;
 }
 
 }  // namespace ph::event

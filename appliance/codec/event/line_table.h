@@ -26,6 +26,9 @@ namespace ph::event {
 /// Limits the memory for a table from a peer. A block of limits::kBlockBytesMax cannot have more lines.
 inline constexpr size_t kTableLinesMax = limits::kBlockBytesMax;
 
+/// Limits a table whose positions are not bytes, because each of its lines becomes a block for an older receiver.
+inline constexpr size_t kResizedLinesMax = 4096;
+
 /// Appends a field to an encoded set, unless its value is empty.
 inline void put_field(std::string& fields, ByteView name, ByteView value) {
   if (value.empty()) return;
@@ -63,6 +66,8 @@ class LineTable {
   /// Return the beginning of a line in the payload, and among the positions of the block; for lines(), the end.
   size_t offset(size_t line) const { return rows_[line].offset; }
   uint64_t position(size_t line) const { return rows_[line].position; }
+  /// Returns true if a line has another number of positions than of bytes.
+  bool resized(size_t line) const { return position(line + 1) - position(line) != offset(line + 1) - offset(line); }
   /// The result is valid until the table changes.
   Details details(size_t line) const;
 
@@ -103,5 +108,12 @@ class LineTable {
 inline Details details_at(const Block& block, size_t offset) {
   return block.table ? block.table->details(block.table->line_at_offset(offset)) : Details{};
 }
+
+/// Cuts a block with a table into parts that keep the ids of their events in without_table(): runs of lines whose
+/// positions are bytes, and each other line alone.
+std::vector<Block> cut_into_runs(const Block& block);
+/// Returns the block for releases before 0.3.0, without times and fields. Its events get new ids if cut_into_runs()
+/// would cut it.
+Block without_table(Block block);
 
 }  // namespace ph::event

@@ -17,9 +17,9 @@ std::optional<std::pair<Entry, Entry>> cut(const Entry& entry, uint64_t at) {
   Entry before = entry, after = entry;
   before.last = after.first = at;
   if (block.gap) return std::pair(std::move(before), std::move(after));
-  const uint64_t size = entry.last - entry.first, offset = at - entry.first;
-  if (block.atomic() || block.payload.size() != size || block.payload.view()[offset - 1] != '\n') return std::nullopt;
-  const uint64_t middle = block.id.first + offset;
+  const uint64_t middle = block.id.first + (at - entry.first);
+  if (block.atomic() || block.id.last - block.id.first != entry.last - entry.first || !event::offset_at(block, middle))
+    return std::nullopt;
   before.block = event::cut(block, block.id.first, middle);
   after.block = event::cut(block, middle, block.id.last);
   for (Entry* half : {&before, &after}) {

@@ -165,10 +165,11 @@ class Cutter {
     auto piece = [&](size_t end) {
       if (begin == end) return;
       if (begin == 0 && end == payload.size()) {
-        append(first, first + end, block.events, bytes.view());
+        append(first, first + (block.id.last - block.id.first), block.events, bytes.view());
       } else {
-        event::Block part = event::cut(block, block.id.first + begin, block.id.first + end);
-        append(first + begin, first + end, part.events, event::encode(part));
+        event::Block part = event::cut_payload(block, begin, end);
+        append(first + (part.id.first - block.id.first), first + (part.id.last - block.id.first), part.events,
+               event::encode(part));
       }
       begin = end;
     };

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "codec/event/block.h"
+#include "codec/event/line_table.h"
 #include "codec/event/passed_nodes.h"
 
 namespace ph::link {
@@ -10,15 +11,22 @@ namespace {
 
 /// Returns the part of a block of lines at positions [first, last); nullopt if it cannot be cut there.
 std::optional<event::Block> part_of(const event::Block& block, const PlacedBlock& at, uint64_t first, uint64_t last) {
-  uint64_t span = at.last - at.first;
-  ByteView payload = block.payload.view();
-  if (block.atomic() || block.id.last - block.id.first != span || payload.size() != span) return std::nullopt;
-  auto line_end = [&](uint64_t position) { return position == at.first || payload[position - at.first - 1] == '\n'; };
-  if (!line_end(first) || !line_end(last)) return std::nullopt;
-  return event::cut(block, block.id.first + (first - at.first), block.id.first + (last - at.first));
+  if (block.atomic() || block.id.last - block.id.first != at.last - at.first) return std::nullopt;
+  first += block.id.first - at.first;
+  last += block.id.first - at.first;
+  if (!event::offset_at(block, first) || !event::offset_at(block, last)) return std::nullopt;
+  return event::cut(block, first, last);
 }
 
 }  // namespace
+
+bool any_block(const Slice& packed, bool (*has)(ByteView encoded)) {
+  for (Reader in(packed.view()); !in.at_end();) {
+    in.varint();
+    if (has(in.sized())) return true;
+  }
+  return false;
+}
 
 std::vector<PlacedBlock> blocks_within(const Slice& packed, uint64_t batch_first, uint64_t batch_last, uint64_t first,
                                        uint64_t last) {
@@ -70,13 +78,27 @@ std::optional<PackedPart> cut_packed(const Slice& packed, uint64_t batch_first, 
   return part;
 }
 
+std::optional<Slice> without_line_tables(const Slice& packed, uint64_t first, uint64_t last) {
+  if (!any_block(packed, event::has_line_table)) return std::nullopt;
+  std::string out;
+  const auto put = [&out](uint64_t span, ByteView encoded) {
+    put_varint(out, span);
+    put_sized(out, encoded);
+  };
+  for_each_block(packed, first, last, [&put](uint64_t from, uint64_t to, const Slice& bytes) {
+    const auto block = event::decode(bytes);
+    if (!block || !block->table) return put(to - from, bytes.view());
+    // A record of a spool has one position, so it cannot become several blocks.
+    if (to - from != block->id.last - block->id.first)
+      return put(to - from, event::encode(event::without_table(*block)));
+    for (const event::Block& run : event::cut_into_runs(*block))
+      put(run.id.last - run.id.first, event::encode(event::without_table(run)));
+  });
+  return Slice(std::move(out));
+}
+
 std::optional<Slice> without_origin_details(const Slice& packed, uint64_t first, uint64_t last) {
-  bool any = false;
-  for (Reader in(packed.view()); !any && !in.at_end();) {
-    in.varint();
-    any = event::has_origin_details(in.sized());
-  }
-  if (!any) return std::nullopt;
+  if (!any_block(packed, event::has_origin_details)) return std::nullopt;
   std::string out;
   out.reserve(packed.size());
   for_each_block(packed, first, last, [&out](uint64_t from, uint64_t to, const Slice& bytes) {
@@ -123,13 +145,16 @@ std::optional<uint64_t> cut_point(const Slice& packed, uint64_t first, uint64_t 
     }
     over = true;
     auto block = event::decode(encoded);
-    if (!block || block->atomic() || block->payload.size() != to - from ||
-        block->id.last - block->id.first != to - from)
-      return;
-    const size_t around = end - used - block->payload.size() + kGrowth;
+    if (!block || block->atomic() || block->id.last - block->id.first != to - from) return;
+    // A part has only a part of the table, so the table counts in proportion to the lines.
+    const size_t lines = block->payload.size();
+    const size_t body =
+        block->table ? event::split(encoded.view()).value_or(event::Parts{.payload = encoded.view()}).payload.size()
+                     : lines;
+    const size_t around = end - used - body + kGrowth;
     if (bytes - used <= around) return;
-    const size_t line_end = block->payload.view().substr(0, bytes - used - around).rfind('\n');
-    if (line_end != ByteView::npos) at = from + line_end + 1;
+    const size_t line_end = block->payload.view().substr(0, (bytes - used - around) * lines / body).rfind('\n');
+    if (line_end != ByteView::npos) at = from + (event::position_at(*block, line_end + 1) - block->id.first);
   });
   if (at <= first || at >= last) return std::nullopt;
   return at;

@@ -50,6 +50,10 @@ std::optional<PackedPart> cut_packed(const Slice& packed, uint64_t batch_first, 
 
 /// Returns the batch with blocks of version 1; nullopt if no block has origin details.
 std::optional<Slice> without_origin_details(const Slice& packed, uint64_t first, uint64_t last);
+/// Likewise for a receiver that cannot store line tables. The events lose their times and fields.
+std::optional<Slice> without_line_tables(const Slice& packed, uint64_t first, uint64_t last);
+/// Returns true if `has` is true for a block of the batch.
+bool any_block(const Slice& packed, bool (*has)(ByteView encoded));
 
 /// Returns the batch after event::hide_site(); nullopt if no block has passed `site`.
 std::optional<Slice> with_hidden_site(const Slice& packed, uint64_t first, uint64_t last, ByteView site, ByteView here);

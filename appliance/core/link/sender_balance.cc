@@ -240,8 +240,10 @@ void SenderDispatch::launch(OutboundBatch& b, ReceiverIndex r) {
   peer.in_flight_bytes += b.size;
   use.probing = use.doubtful();
   use.sent_below = std::max(use.sent_below, b.last);
-  const auto stripped =
-      (peer.hello.features & features::origin) ? std::nullopt : without_origin_details(b.packed, b.first, b.last);
+  auto stripped =
+      (peer.hello.features & features::line_table) ? std::nullopt : without_line_tables(b.packed, b.first, b.last);
+  if (!(peer.hello.features & features::origin))
+    if (auto bare = without_origin_details(stripped.value_or(b.packed), b.first, b.last)) stripped = std::move(bare);
   peer.stripped += stripped.has_value();
   Slice packed = stripped.value_or(b.packed);
   if (!(peer.hello.features & features::marks))

@@ -102,35 +102,47 @@ Result<> find_spools_of_inputs(const StoredData& data, Obstacles& out) {
   });
 }
 
-Result<> find_origin_details(const StoredData& data, Obstacles& out) {
-  const auto add = [&](std::string about) {
-    out.add(
-        {"origin_details", std::move(about), "waiting events with origin details would become dead letters", kDrain});
-  };
+/// A version of blocks that an older release cannot read.
+struct NewerBlocks {
+  bool (*has)(ByteView encoded);
+  const char* code;
+  const char* waiting;
+  const char* dead;
+};
+constexpr NewerBlocks kOriginDetails{event::has_origin_details, "origin_details",
+                                     "waiting events with origin details would become dead letters",
+                                     "dead letters with origin details would be unreadable"};
+constexpr NewerBlocks kLineTables{event::has_line_table, "line_tables",
+                                  "waiting events with their own time or fields would become dead letters",
+                                  "dead letters with their own time or fields would be unreadable"};
+
+template <const NewerBlocks& blocks>
+Result<> find_waiting_blocks(const StoredData& data, Obstacles& out) {
+  const auto add = [&](std::string about) { out.add({blocks.code, std::move(about), blocks.waiting, kDrain}); };
   PH_TRY(each_spool(data, [&](const spool::SpoolPlace& place, const Backlogs& backlogs) -> Result<> {
     uint64_t first = UINT64_MAX, last = 0;
     for (const spool::StoredBacklog& backlog : backlogs) {
       first = std::min(first, backlog.reader.settled);
       last = std::max(last, backlog.last);
     }
-    PH_ASSIGN(const bool found, spool::any_record(place, first, last, [](const Slice& block) {
-                return event::has_origin_details(block.view());
-              }));
+    PH_ASSIGN(const bool found,
+              spool::any_record(place, first, last, [](const Slice& block) { return blocks.has(block.view()); }));
     if (found) add("spool " + place.name);
     return {};
   }));
-  PH_ASSIGN(const bool staged, relay::staged_origin_details(data.files, data.store, data.present.node.data_dir));
+  PH_ASSIGN(const bool staged, relay::any_staged_block(data.files, data.store, data.present.node.data_dir, blocks.has));
   if (staged) add("staged batches");
   return {};
 }
 
-Result<> find_letters_with_origin(const StoredData& data, Obstacles& out) {
+template <const NewerBlocks& blocks>
+Result<> find_dead_blocks(const StoredData& data, Obstacles& out) {
   const std::string directory = data.present.node.data_dir + "/dead-letters";
   PH_ASSIGN(const auto routes, dead_letter::routes_with_letters(data.files, directory));
   for (const std::string& route : routes)
     PH_TRY(dead_letter::for_each_letter(data.files, directory, route, [&](const dead_letter::Found& found) {
-      if (!event::has_origin_details(found.letter.block.view())) return true;
-      out.add({"dead_letters", "route " + route, "dead letters with origin details would be unreadable",
+      if (!blocks.has(found.letter.block.view())) return true;
+      out.add({"dead_letters", "route " + route, blocks.dead,
                "Run `posthouse dead-letter retry` or `posthouse dead-letter remove`."});
       return false;
     }));
@@ -297,10 +309,20 @@ struct NewerData {
   Result<> (*find)(const StoredData&, Obstacles&);
 };
 constexpr NewerData kNewerData[] = {
-    {"0.2.0", find_origin_details}, {"0.2.0", find_letters_with_origin},   {"0.2.0", find_spools_of_inputs},
-    {"0.2.0", find_spool_copies},   {"0.2.0", find_trees_and_conversions}, {"0.2.0", find_consumers},
-    {"0.2.0", find_credentials},    {"0.3.0", find_tail_copies},           {"0.3.0", find_repacked_chunks},
-    {"0.3.0", find_parked_queues},  {"0.3.0", find_kept_messages},         {"0.3.0", find_moved_queues},
+    {"0.2.0", find_waiting_blocks<kOriginDetails>},
+    {"0.2.0", find_dead_blocks<kOriginDetails>},
+    {"0.2.0", find_spools_of_inputs},
+    {"0.2.0", find_spool_copies},
+    {"0.2.0", find_trees_and_conversions},
+    {"0.2.0", find_consumers},
+    {"0.2.0", find_credentials},
+    {"0.3.0", find_tail_copies},
+    {"0.3.0", find_repacked_chunks},
+    {"0.3.0", find_parked_queues},
+    {"0.3.0", find_kept_messages},
+    {"0.3.0", find_moved_queues},
+    {"0.3.0", find_waiting_blocks<kLineTables>},
+    {"0.3.0", find_dead_blocks<kLineTables>},
 };
 
 }  // namespace

@@ -192,8 +192,9 @@ void OutboxFeeder::read_message(uint64_t number, Work& work) {
   Item item{number,
             at,
             {&entry, at.offset, std::min(end + 1, text.size()) - at.offset, 1},
-            entry.last - entry.first >= text.size() ? bridge::Place{entry.first + at.offset, 0}
-                                                    : bridge::Place{entry.first, at.line}};
+            entry.last - entry.first >= entry.block.id.last - entry.block.id.first
+                ? bridge::Place{entry.first + (event::position_at(entry.block, at.offset) - entry.block.id.first), 0}
+                : bridge::Place{entry.first, at.line}};
   bridge::Message message = message_of(entry.block, at.offset, end, *stream.options, loop.wall_now());
   if (std::exchange(work.described, at.entry) != at.entry) {
     work.topic = topic_of(entry.block, *stream.options);

@@ -23,6 +23,7 @@ struct IntakeRoute {
   std::function<bool()> full = [] { return false; };  // spool.max reached and full = "block"
   bool by_category = true;  // targets distinguish categories: an event that arrives in two categories is stored twice
   bool files = false;       // the files sink is a target after the log
+  bool links = false;       // another node is a target
 };
 
 /// Durable. encode_counters() writes the numbers in the order of the table, so new ones belong at its end.

@@ -175,8 +175,8 @@ void MqttTarget::take_from(Piece& piece) {
     const size_t end = std::min(lines.find('\n', piece.offset), lines.size());
     event::EventId id = block.id;
     if (!block.atomic()) {
-      id.first += piece.offset;
-      id.last = block.id.first + end + 1;
+      id.first = event::position_at(block, piece.offset);
+      id.last = event::position_at(block, end + 1);
     }
     const Slice line = envelope_ ? envelope::mqtt_payload(block, piece.offset, *envelope_)
                                  : block.payload.sub(piece.offset, end - piece.offset);
@@ -192,6 +192,7 @@ void MqttTarget::pass_on(const Piece& piece, event::EventId id, Slice payload) {
   if (!tap_ || !tap_->matches(piece.topic)) return;
   event::Block one = piece.block;
   one.newline_added = one.truncated = one.piece = false;
+  one.table.reset();
   one.id = id;
   one.events = 1;
   if (one.kind == event::BlockKind::lines) one.qos = 1;

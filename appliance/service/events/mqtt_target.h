@@ -76,8 +76,9 @@ class MqttTarget final : public Output {
     /// Returns the position of the next line. Lines of a file have separate positions; others share the position of
     /// their block.
     std::pair<uint64_t, uint64_t> place() const {
-      const bool own = last - first >= block.payload.size();
-      return own ? std::pair(first + offset, uint64_t{0}) : std::pair(first, uint64_t{offset});
+      const bool own = last - first >= block.id.last - block.id.first;
+      return own ? std::pair(first + (event::position_at(block, offset) - block.id.first), uint64_t{0})
+                 : std::pair(first, uint64_t{offset});
     }
   };
 

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "codec/event/line_table.h"
+
 namespace ph::relay {
 namespace {
 
@@ -12,8 +14,9 @@ uint64_t accepted_ms(const event::Block& block) {
 
 }  // namespace
 
-PageSamples::Form PageSamples::form_of(const event::Block& block) {
+PageSamples::Form PageSamples::form_of(const event::Block& block, size_t offset) {
   if (block.payload.empty() || block.piece || block.truncated || block.newline_added) return Form::none;
+  if (block.table && block.table->resized(block.table->line_at_offset(offset))) return Form::joined;
   if (block.kind == event::BlockKind::lines) return block.joined ? Form::joined : Form::lines;
   // A published line has several positions, and the time at which it was read for one of its paths.
   return block.id.last - block.id.first == 1 ? Form::message : Form::none;
@@ -33,8 +36,9 @@ void PageSamples::add(const event::Block& block) {
     const size_t end = lines.find('\n', at) + 1;
     PH_ASSERT(end > at, "decoded lines end with a newline");
     // A joined event may have further lines on another path, so its newline is left out.
-    const ByteView line = lines.substr(at, end - at - (block.joined ? 1 : 0));
-    insert({block.id.first + at, static_cast<uint32_t>(line.size()), crc32c(line), form});
+    const Form own = form_of(block, at);
+    const ByteView line = lines.substr(at, end - at - (own == Form::joined ? 1 : 0));
+    insert({event::position_at(block, at), static_cast<uint32_t>(line.size()), crc32c(line), own});
     at = end;
   }
 }
@@ -64,8 +68,12 @@ void PageSamples::remove(link::Range positions) {
 
 /// Returns nullopt if the two cannot be compared.
 std::optional<bool> PageSamples::matches(const Sample& sample, const event::Block& block) {
-  if (sample.position < block.id.first || sample.position >= block.id.last || sample.form != form_of(block))
-    return std::nullopt;
+  if (sample.position < block.id.first || sample.position >= block.id.last) return std::nullopt;
+  if (const event::LineTable* const table = block.table.get(); table && table->lines() > 1) {
+    const size_t next = table->line_at_position(sample.position - block.id.first + 1);
+    return matches(sample, event::cut_payload(block, table->offset(next - 1), table->offset(next)));
+  }
+  if (sample.form != form_of(block)) return std::nullopt;
   if (sample.form == Form::message) return sample.hash == static_cast<uint32_t>(accepted_ms(block));
   const uint64_t offset = sample.position - block.id.first;
   if (sample.form == Form::joined && (offset > 0 || block.payload.size() <= sample.size)) return std::nullopt;

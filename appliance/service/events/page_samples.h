@@ -39,7 +39,7 @@ class PageSamples {
     uint32_t hash = 0;
     Form form = Form::none;
   };
-  static Form form_of(const event::Block& block);
+  static Form form_of(const event::Block& block, size_t offset = 0);
   static std::optional<bool> matches(const Sample& sample, const event::Block& block);
   void insert(const Sample& sample);
   void thin_out();

@@ -6,6 +6,7 @@
 
 #include "base/hash.h"
 #include "base/log.h"
+#include "codec/event/line_table.h"
 #include "codec/event/passed_over.h"
 #include "codec/event/self_test.h"
 
@@ -15,25 +16,28 @@ namespace {
 /// Returns the parts of a block of lines that are in `ranges`. Returns none if a range ends within a line: two nodes
 /// then disagree about the lines of the stream, and the whole block is stored.
 std::vector<event::Block> cut_at(const event::Block& block, const std::vector<link::Range>& ranges) {
-  const ByteView lines = block.payload.view();
   std::vector<event::Block> parts;
   for (const link::Range& r : ranges) {
-    const uint64_t begin = r.first - block.id.first, end = r.last - block.id.first;
-    if ((begin > 0 && lines[begin - 1] != '\n') || lines[end - 1] != '\n') return {};
+    if (!event::offset_at(block, r.first) || !event::offset_at(block, r.last)) return {};
     parts.push_back(event::cut(block, r.first, r.last));
   }
   return parts;
+}
+
+bool has_several_runs(const event::Block& block) {
+  return block.table && block.events > 1 && !block.table->positions_are_bytes();
 }
 
 /// Returns true if each part of the block in `fresh` ends at a line end. A part that begins within a line is the rest
 /// after pieces that arrived earlier.
 bool ends_whole(const event::Block& block, link::Range position, std::span<const link::Range> fresh) {
   if (block.atomic() || block.id.last - block.id.first != position.last - position.first) return false;
-  const ByteView lines = block.payload.view();
-  return std::ranges::all_of(fresh, [&](const link::Range& r) {
-    const bool within = r.last > position.first && r.last < position.last;
-    return !within || lines[r.last - position.first - 1] == '\n';
-  });
+  const auto between_events = [&](uint64_t at) {
+    return at <= position.first || at >= position.last ||
+           event::offset_at(block, block.id.first + (at - position.first));
+  };
+  return std::ranges::all_of(
+      fresh, [&](const link::Range& r) { return between_events(r.last) && (!block.table || between_events(r.first)); });
 }
 
 }  // namespace
@@ -87,6 +91,15 @@ void EventPlacer::place_new(link::Range position, const Result<event::Block>& bl
     }
     // Batches were cut elsewhere before a crash of the sender: take the lines that are new.
     if (!ends_whole(*block, position, fresh)) {
+      if (has_several_runs(*block) && block->id.last - block->id.first == position.last - position.first) {
+        // Only the events that have changed their boundaries are repeated.
+        const uint64_t shift = position.first - block->id.first;
+        for (event::Block& run : event::cut_into_runs(*block)) {
+          const link::Range at{run.id.first + shift, run.id.last + shift};
+          place_new(at, std::move(run), all_fresh, placed);
+        }
+        return;
+      }
       // The block has other event boundaries than the earlier part (another line_max, or an event of several lines that
       // continued). Its new events cannot be separated, and would be lost.
       taken = block->events;
@@ -275,6 +288,8 @@ std::string EventPlacer::peer_of(const NodeId& sender) const {
 bool EventPlacer::store(const event::Block& block, link::Range at, PlacedEvents& placed, bool whole) {
   size_t route = options_.route_of(block.category);
   const IntakeRoute& to = options_.routes[route];
+  if (block.table && options_.data_level < DataLevel::v0_3_0)  // the level was lowered after the HELLO
+    return store(event::without_table(block), at, placed, whole);
   if (options_.shares && (!to.log || to.files) &&
       !options_.shares->take(peer_of(placed.key.sender), block.category, to.log != nullptr, placed.entries)) {
     reject(placed, at, block.events, "too many categories of one peer");
@@ -291,7 +306,13 @@ bool EventPlacer::store(const event::Block& block, link::Range at, PlacedEvents&
       reject(placed, at, block.events, "too long for a record");
       return false;
     }
-    uint64_t sequence = to.log->append(std::move(stored), block.gap ? 0 : block.events, block.accepted_at);
+    uint64_t sequence = 0;
+    // A link cannot divide a record, which it must do for an older receiver and to balance by a key.
+    if (to.links && has_several_runs(passed))
+      for (const event::Block& run : event::cut_into_runs(passed))
+        sequence = to.log->append(Slice(event::encode(run)), run.events, run.accepted_at);
+    else
+      sequence = to.log->append(std::move(stored), block.gap ? 0 : block.events, block.accepted_at);
     placed.need(to.log);
     if (placed.wants_far && whole) far_acks_.put(to.name, sequence, placed.key, at, placed.entries);
   } else {

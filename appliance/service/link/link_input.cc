@@ -98,6 +98,7 @@ Result<> LinkInput::open_server(const InputContext& context, const Parts& parts)
                             .reports = &parts.reports,
                             .gateways = &parts.gateways,
                             .takes_origin = settings::stores_origin(context.settings, parts.data_level),
+                            .takes_tables = parts.data_level >= DataLevel::v0_3_0,
                             .desk = parts.desk};
   server_ = std::make_unique<LinkServer>(std::move(options), context.loop, context.network, *intake_, staging_.get());
   return {};

@@ -57,6 +57,7 @@ class LinkServer::Session : public port::ConnectionHandler,
                                  link::features::delta | link::features::heartbeat |
                                  (server_.staging_ ? link::features::strict : 0) |
                                  (server_.options_.takes_origin ? link::features::origin : 0) |
+                                 (server_.options_.takes_tables ? link::features::line_table : 0) |
                                  (server_.options_.reports ? link::features::report : 0) |
                                  (server_.options_.tallies ? link::features::tally : 0) |
                                  (server_.options_.local_interest ? link::features::interest : 0),
@@ -538,8 +539,10 @@ void LinkServer::stop() {
   for (auto& [number, session] : sessions_) session->end("the node is stopping");
 }
 
-void LinkServer::set_takes_origin(bool takes) {
-  if (std::exchange(options_.takes_origin, takes) == takes) return;
+void LinkServer::set_formats(bool takes_origin, bool takes_tables) {
+  if (options_.takes_origin == takes_origin && options_.takes_tables == takes_tables) return;
+  options_.takes_origin = takes_origin;
+  options_.takes_tables = takes_tables;
   for (auto& [number, session] : sessions_) session->end("the data level has changed");
 }
 

@@ -47,6 +47,7 @@ struct LinkServerOptions {
   link::Reports* reports = nullptr;           // null: senders send none
   fleet::Registry* gateways = nullptr;        // null: senders are not listed
   bool takes_origin = false;                  // false: senders remove the origin details of blocks
+  bool takes_tables = false;                  // false: senders remove their line tables
   RequestDesk* desk = nullptr;                // null: requests are refused
 };
 
@@ -111,7 +112,7 @@ class LinkServer {
   /// The filters may have changed: sends the changes soon to the peers that requested them.
   void interest_changed();
   /// If the value changes, all peers connect again, because they read the formats of a receiver only in its HELLO.
-  void set_takes_origin(bool takes);
+  void set_formats(bool takes_origin, bool takes_tables);
   port::Endpoint local() const;
   LinkServerStats stats() const;
   /// Returns the node ids that several nodes use.

@@ -58,7 +58,8 @@ bool decode_record(const Slice& record, std::string& peer_site, link::Events& e)
 
 }  // namespace
 
-Result<bool> staged_origin_details(port::Files& files, port::KeyedStore& store, const std::string& data_dir) {
+Result<bool> any_staged_block(port::Files& files, port::KeyedStore& store, const std::string& data_dir,
+                              bool (*has)(ByteView encoded)) {
   std::set<uint64_t> sequences;
   PH_TRY(store.scan(kStagedPrefix, [&](ByteView, ByteView value) {
     if (Reader in(value); in.fixed<char>() == kStagedVersion) sequences.insert(in.varint());
@@ -66,11 +67,10 @@ Result<bool> staged_origin_details(port::Files& files, port::KeyedStore& store, 
   }));
   if (sequences.empty()) return false;
   return spool::any_record({files, &store, kStagingLog, data_dir + kStagingDirectory}, *sequences.begin(),
-                           *sequences.rbegin() + 1, [](const Slice& record) {
+                           *sequences.rbegin() + 1, [has](const Slice& record) {
                              std::string site;
                              link::Events e;
-                             return decode_record(record, site, e) &&
-                                    link::without_origin_details(e.packed, e.first, e.last);
+                             return decode_record(record, site, e) && link::any_block(e.packed, has);
                            });
 }
 

@@ -59,8 +59,12 @@ bool LsdRequest::add(const post::Request& events, const LsdRequestOptions& optio
     const ByteView lines = lines_of(piece, options, buffer);
     if (bytes_max += lsd::event_bytes_max(category.size(), lines.size(), piece.events); bytes_max > lsd::kLengthMax)
       return false;
-    const bool by_byte = entry.block.kind == event::BlockKind::lines && entry.last - entry.first == entry.text.size();
-    const lsd::Token token{entry.stream.value, by_byte ? entry.first + piece.offset + piece.size : entry.last};
+    const bool by_byte = entry.block.kind == event::BlockKind::lines &&
+                         entry.last - entry.first == entry.block.id.last - entry.block.id.first;
+    const lsd::Token token{
+        entry.stream.value,
+        by_byte ? entry.first + (event::position_at(entry.block, piece.offset + piece.size) - entry.block.id.first)
+                : entry.last};
     // Large blocks of an agent are sent as they are; small ones are combined.
     const bool large = lines.size() >= kRunBytes / 8;
     if (large || run.category != category || run.token.inode != token.inode ||
