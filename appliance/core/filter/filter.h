@@ -24,6 +24,10 @@ namespace ph::filter {
 
 inline constexpr ByteView kReplacement = "***";
 
+/// Appends bytes in the form that they have in a line. The form of a character must not depend on its neighbours.
+using Escape = void (*)(std::string& out, ByteView bytes);
+struct LineForm;
+
 class Filter {
  public:
   static constexpr size_t kRulesMax = 64;
@@ -53,6 +57,12 @@ class Filter {
   /// Filters the bytes [first, last) of `line`, which are a piece of an oversize line. Masks search all of `line`, so
   /// they find a secret that lies in two pieces.
   Outcome apply(ByteView line, size_t first, size_t last) const;
+  /// Filters an event that is stored with escapes. Patterns search both forms. `masked` is the escaped form.
+  Outcome apply_escaped(ByteView original, Escape escape) const;
+  /// The same for any line that is made of an event (line_form.h). Sets `form.removed`.
+  Outcome apply(LineForm& form) const;
+  /// Applies only the masks, to a value that is no event of its own.
+  Outcome mask(ByteView value) const;
   struct LineCounts {
     uint64_t dropped = 0;
     uint64_t overruns = 0;
@@ -62,6 +72,7 @@ class Filter {
 
  private:
   struct Step;
+  class Pass;
   std::vector<std::unique_ptr<Step>> steps_;
 };
 
