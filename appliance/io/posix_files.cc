@@ -2,6 +2,7 @@
 
 #include <dirent.h>
 #include <fcntl.h>
+#include <pwd.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
@@ -593,6 +594,15 @@ Result<port::DiskSpace> PosixFiles::space(const std::string& path) {
   if (::statvfs(path.c_str(), &system) != 0) return file_error(path, errno);
   return port::DiskSpace{system.f_blocks * system.f_frsize, system.f_bavail * system.f_frsize, system.f_files,
                          system.f_favail};
+}
+
+std::optional<uint32_t> PosixFiles::user_named(const std::string& name) const {
+  constexpr size_t kEntryMax = 16'384;
+  std::string texts(kEntryMax, '\0');
+  passwd entry{};
+  passwd* found = nullptr;
+  ::getpwnam_r(name.c_str(), &entry, texts.data(), texts.size(), &found);
+  return found ? std::optional(found->pw_uid) : std::nullopt;
 }
 
 }  // namespace ph::io

@@ -27,6 +27,7 @@ class PosixFiles final : public port::Files {
   Result<std::optional<port::FileStat>> stat(const std::string& path) override;
   Result<std::unique_ptr<port::Directory>> open_directory(const std::string& path) override;
   uint32_t user() const override;
+  std::optional<uint32_t> user_named(const std::string& name) const override;
   Result<std::vector<port::DirectoryEntry>> list(const std::string& path) override;
   /// Mode 0770 for those it makes, less the umask, or as a default ACL of the parent has it; see also share(). Below a
   /// shared directory the error is "file.denied" if `path` exists and this process cannot make entries in it.

@@ -161,6 +161,8 @@ class Files {
   virtual Result<std::unique_ptr<Directory>> open_directory(const std::string& path) = 0;
   /// Returns the user id that the file system uses for permission checks.
   virtual uint32_t user() const = 0;
+  /// Returns the id of a user; nullopt if the system has no such name.
+  virtual std::optional<uint32_t> user_named(const std::string& /*name*/) const { return std::nullopt; }
   /// Returns the entries, unsorted, without "." and "..". A missing directory is "file.not_found".
   virtual Result<std::vector<DirectoryEntry>> list(const std::string& path) = 0;
   virtual Result<> make_directories(const std::string& path) = 0;

@@ -45,6 +45,9 @@ struct Agent {
   bool mode_set = false;             // the configuration contains agent.mode
   std::vector<std::string> include;  // empty: all
   std::vector<std::string> exclude;
+  ph::agent::StartAt start_at = ph::agent::StartAt::beginning;
+  std::optional<Duration> ignore_older;
+  std::vector<std::string> trusted_owners;  // names or numbers
   uint32_t owner_categories_max = 2000;
   std::optional<bool> journal;
   std::vector<AgentCategory> categories;

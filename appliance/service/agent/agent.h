@@ -202,7 +202,7 @@ static_assert(all_declared<AgentStats>(sizeof(AgentStats::staying)));
 inline constexpr size_t kStayingMax = 100;
 
 struct TailStats {
-  uint64_t tail_copy_bytes = 0, tail_copied_bytes = 0, tail_copy_failures = 0, archives = 0;
+  uint64_t tail_copy_bytes = 0, tail_copied_bytes = 0, tail_copy_failures = 0, archives = 0, ignored_bytes = 0;
 
   using Self = TailStats;
   static constexpr Metric<Self> kMetrics[] = {
@@ -212,6 +212,8 @@ struct TailStats {
       PH_METRIC(tail_copy_failures,
                 {"agent_tail_copy_failures_total", "Failed disk operations on copies of tailed files."}),
       PH_METRIC(archives, {"agent_compressed_rotations_total", "Compressed rotations that the agent has read."}),
+      PH_METRIC(ignored_bytes,
+                {"agent_ignored_bytes_total", "Bytes of tailed files that start_at or ignore_older has skipped."}),
   };
 };
 static_assert(all_declared<TailStats>());

@@ -28,7 +28,7 @@ class CategoryShares {
   static constexpr Duration kAlarmFor = std::chrono::minutes(10);  // after the last refusal
 
   /// `each`: maximum number of categories of one peer.
-  CategoryShares(size_t each, const chunk::FilesSink& sink, port::Loop& loop, port::KeyedStore& store)
+  CategoryShares(size_t each, chunk::FilesSink& sink, port::Loop& loop, port::KeyedStore& store)
       : each_(each), sink_(sink), loop_(loop), store_(store) {}
   /// Reads the store. Errors: of the store.
   Result<> load();
@@ -48,7 +48,7 @@ class CategoryShares {
   void forget_gone(Share& share, port::WriteBatch& entries) const;
 
   const size_t each_;
-  const chunk::FilesSink& sink_;
+  chunk::FilesSink& sink_;
   port::Loop& loop_;
   port::KeyedStore& store_;
   std::map<std::string, Share> shares_;

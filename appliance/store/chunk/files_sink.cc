@@ -53,6 +53,7 @@ class SinkImpl final : public FilesSink {
 
   std::string_view refuses(std::string_view name, Planned planned) override;
   bool knows(const std::string& category) const override { return categories_.contains(category); }
+  bool expire_empty(const std::vector<std::string>&) override { return false; }
   std::string_view block_reason(std::string_view name, Planned planned) override;
   bool displaces(std::string_view name) override { return &categories_.place_of(name) != &categories_.get(name); }
   bool room() override { return !options_.reserve || options_.reserve->room(); }

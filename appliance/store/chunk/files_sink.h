@@ -87,6 +87,7 @@ struct FilesSinkStats {
   uint64_t late_commits = 0;
   uint64_t maybe_duplicate = 0;
   uint64_t displaced = 0;
+  uint64_t expired_categories = 0;
   std::string alarm;  // reason why no lines can be written; empty: none
 
   using Self = FilesSinkStats;
@@ -104,6 +105,8 @@ struct FilesSinkStats {
       PH_METRIC(over_max_bytes, {"files_over_size_bytes_total", "Bytes of these chunks."}),
       PH_METRIC(over_quota, {"files_over_quota_total", "Events refused because of a quota."}),
       PH_METRIC(open_categories, {"files_open_categories", "Categories in use."}),
+      PH_METRIC(expired_categories,
+                {"files_categories_expired_total", "Empty categories that were removed to make room for new ones."}),
       PH_METRIC(stored_bytes, {"files_stored_bytes", "Disk space of all files."}),
       PH_METRIC(stored_chunks,
                 {"files_stored_chunks", "Closed chunks under retention or a quota; each uses an inode."}),
@@ -154,6 +157,9 @@ class FilesSink : public commit::Participant {
   virtual std::string_view refuses(std::string_view category, Planned planned = {}) = 0;
   /// Returns true if the category counts for categories_max. obstacle() adds none.
   virtual bool knows(const std::string& category) const = 0;
+  /// Makes room at a limit: the oldest empty ones of these categories stop counting, and are removed soon. Examines the
+  /// files of each. Returns false if no further one is empty.
+  virtual bool expire_empty(const std::vector<std::string>& categories) = 0;
   /// Returns the temporary reason why lines of the category cannot be written: another entry in place of its file or
   /// directory, a used up quota, or an unreadable stored state, which is read again after 1 s, later every 30 s. Empty
   /// if there is none, and for categories that refuses() refuses. The caller keeps the lines and asks again. There is
