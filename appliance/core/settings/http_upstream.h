@@ -21,6 +21,7 @@ struct HttpUpstream {
   PostFormat format = PostFormat::lines;
   std::vector<std::string> headers;  // "name: value"
   std::vector<std::string> labels;   // "name=value"
+  std::vector<std::string> fields;   // names of the fields of events that are sent
   Bytes batch_max{1_MiB};
   Duration batch_interval = 1s;
   bool operator==(const HttpUpstream&) const = default;
