@@ -6,6 +6,7 @@
 #include <chrono>
 
 #include "base/ascii.h"
+#include "codec/json/scan.h"
 
 namespace ph::event {
 namespace {
@@ -73,6 +74,14 @@ std::optional<int64_t> parse_epoch_time(ByteView text) {
   for (int64_t unit = kSecondNs; unit > 0 && text.empty(); unit /= 1000)
     if (whole >= kEarliest / unit && whole < kLatest / unit) return whole * unit + fraction / (kSecondNs / unit);
   return std::nullopt;
+}
+
+std::optional<int64_t> time_of_member(ByteView event, ByteView key) {
+  JsonMember member{key};
+  if (key.empty() || scan_json(event, {&member, 1}) == JsonCheck::invalid || member.value.empty()) return std::nullopt;
+  const ByteView text = member.value.starts_with('"') ? between_quotes(member.value) : member.value;
+  const auto written = parse_time(text);
+  return written ? written : parse_epoch_time(text);
 }
 
 void append_time(std::string& out, int64_t time_ns) {

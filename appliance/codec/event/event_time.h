@@ -18,6 +18,9 @@ std::optional<int64_t> parse_time(ByteView text);
 /// unit. Returns nullopt before March 1973, because such a number is rather a duration.
 std::optional<int64_t> parse_epoch_time(ByteView text);
 
+/// Returns the time in the member `key` of a JSON object, in one of these forms. Returns nullopt for an empty key.
+std::optional<int64_t> time_of_member(ByteView event, ByteView key);
+
 /// Appends a time that is not negative as "2026-12-27T07:36:59.123456789Z".
 void append_time(std::string& out, int64_t time_ns);
 

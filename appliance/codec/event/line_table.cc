@@ -46,6 +46,15 @@ void LineTable::add(const LineTable& other, size_t first, size_t last) {
         other.details(line));
 }
 
+void LineTable::clear() {
+  rows_.assign(1, Row{});
+  sets_.clear();
+  numbers_.clear();
+  set_memory_ = 0;
+  positions_are_bytes_ = true;
+  has_details_ = false;
+}
+
 Details LineTable::details(size_t line) const {
   const Row& row = rows_[line];
   return {row.time_ns != 0 ? std::optional(row.time_ns) : std::nullopt,

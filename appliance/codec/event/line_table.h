@@ -62,6 +62,9 @@ class LineTable {
   /// Adds the lines [first, last) of another table.
   void add(const LineTable& other, size_t first, size_t last);
 
+  /// Removes all lines, and keeps their memory.
+  void clear();
+
   size_t lines() const { return rows_.size() - 1; }
   /// Return the beginning of a line in the payload, and among the positions of the block; for lines(), the end.
   size_t offset(size_t line) const { return rows_[line].offset; }

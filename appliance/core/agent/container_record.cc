@@ -2,15 +2,13 @@
 
 #include <algorithm>
 #include <array>
-#include <boost/json.hpp>
 #include <optional>
+
+#include "codec/event/event_time.h"
+#include "codec/json/scan.h"
 
 namespace ph::agent {
 namespace {
-
-ContainerRecord::Stream stream_named(ByteView name) {
-  return name == "stdout" ? ContainerRecord::out : name == "stderr" ? ContainerRecord::err : ContainerRecord::none;
-}
 
 std::optional<ContainerRecord> read_cri(ByteView line) {
   const auto word = [&line] {
@@ -22,35 +20,34 @@ std::optional<ContainerRecord> read_cri(ByteView line) {
   const ContainerRecord::Stream stream = stream_named(word());
   const ByteView tags = word(), tag = tags.substr(0, tags.find(':'));
   if (!time.contains('T') || stream == ContainerRecord::none || (tag != "P" && tag != "F")) return std::nullopt;
-  return ContainerRecord{stream, tag == "P", std::string(line)};
+  return ContainerRecord{stream, tag == "P", event::parse_time(time), line};
 }
 
-std::optional<ContainerRecord> read_docker(ByteView line) {
-  std::array<unsigned char, 4096> buffer;
-  boost::json::monotonic_resource memory(buffer.data(), buffer.size());
-  boost::system::error_code failed;
-  const boost::json::value parsed = boost::json::parse(line, failed, &memory);
-  if (failed || !parsed.is_object()) return std::nullopt;
-  const boost::json::value* const log = parsed.get_object().if_contains("log");
-  const boost::json::value* const stream = parsed.get_object().if_contains("stream");
-  if (!log || !log->is_string() || !stream || !stream->is_string()) return std::nullopt;
-  ByteView text = log->get_string();
-  ContainerRecord out{stream_named(stream->get_string()), !text.ends_with('\n'), {}};
+std::optional<ContainerRecord> read_docker(ByteView line, std::string& buffer) {
+  std::array<JsonMember, 3> members{{{"log"}, {"stream"}, {"time"}}};
+  const auto& [log, stream, time] = members;
+  if (scan_json(line, members) != JsonCheck::valid || !log.value.starts_with('"')) return std::nullopt;
+  ContainerRecord out{.stream = stream_named(between_quotes(stream.value)),
+                      .time_ns = event::parse_time(between_quotes(time.value))};
   if (out.stream == ContainerRecord::none) return std::nullopt;
-  if (!out.continues) text.remove_suffix(1);
-  for (size_t at = text.find('\n'); at != ByteView::npos; at = text.find('\n')) {
-    out.text.append(text.substr(0, at)).append("\\n");
-    text.remove_prefix(at + 1);
-  }
-  out.text.append(text);
+  buffer.clear();
+  append_unescaped(buffer, between_quotes(log.value));
+  out.continues = !buffer.ends_with('\n');
+  out.text = ByteView(buffer).substr(0, buffer.size() - (out.continues ? 0 : 1));
   return out;
 }
 
 }  // namespace
 
-ContainerRecord read_container_record(ByteView line, LogFormat format) {
-  auto record = format == LogFormat::cri ? read_cri(line) : read_docker(line);
-  return record ? std::move(*record) : ContainerRecord{.text = std::string(line)};
+ContainerRecord::Stream stream_named(ByteView name) {
+  return name == "stdout" ? ContainerRecord::out : name == "stderr" ? ContainerRecord::err : ContainerRecord::none;
+}
+
+ContainerRecord read_container_record(ByteView line, LogFormat format, std::string& buffer) {
+  const auto record = format == LogFormat::cri      ? read_cri(line)
+                      : format == LogFormat::docker ? read_docker(line, buffer)
+                                                    : std::nullopt;
+  return record ? *record : ContainerRecord{.text = line};
 }
 
 }  // namespace ph::agent

@@ -72,60 +72,23 @@ std::vector<event::Record> records_of(const Slice& packed, bool escaped) {
       out.push_back({.kind = event::RecordKind::filtered, .span = span});
     else if (block->gap)
       out.push_back({.kind = event::RecordKind::gap, .span = span, .bytes = kOversizeReason});
-    for (ByteView rest = block->payload.view(); !rest.empty();) {
-      const ByteView line = rest.substr(0, rest.find('\n'));
-      rest.remove_prefix(line.size() + 1);
+    const ByteView lines = block->payload.view();
+    for (size_t at = 0, end = 0; at < lines.size(); at = end) {
+      end = lines.find('\n', at) + 1;
+      const event::Details details = event::details_at(*block, at);
       out.push_back({.unterminated = block->newline_added,
                      .truncated = block->truncated,
                      .piece = block->piece,
                      .escaped = escaped,
-                     .span = block->atomic() ? span : line.size() + 1,
-                     .bytes = line});
+                     .span = event::position_at(*block, end) - event::position_at(*block, at),
+                     .time_ns = details.time_ns,
+                     .bytes = lines.substr(at, end - at - 1)});
+      if (const auto stream = stream_named(event::field_value(details.fields, kStreamField));
+          stream != ContainerRecord::none)
+        out.back().fields = {{kStreamField, kStreamNames[stream]}};
     }
   }
   return out;
-}
-
-void RecordPacker::add(const event::Record& record, uint64_t last, WallTime accepted_at) {
-  const bool is_event = record.kind == event::RecordKind::event, filtered = record.kind == event::RecordKind::filtered;
-  const bool flagged = record.unterminated || record.truncated || record.piece;
-  const bool plain = is_event && !flagged && record.bytes.size() + 1 == last - position();
-  const bool continues =
-      filtered ? filtered_ > 0 : plain && block_.events > 0 && !block_.atomic() && accepted_at == block_.accepted_at;
-  if (!continues) {
-    end_block();
-    block_.accepted_at = accepted_at;
-    block_.gap = !is_event;
-    block_.topic = filtered ? event::kPassedOver : is_event ? ByteView() : record.bytes;
-    block_.newline_added = is_event && record.unterminated;
-    block_.truncated = is_event && record.truncated;
-    block_.piece = is_event && record.piece;
-    block_.joined = is_event && !flagged && !plain;
-  }
-  if (is_event) payload_.append(record.bytes).push_back('\n');
-  block_.events += is_event;
-  filtered_ += filtered;
-  block_.id.last = last;
-}
-
-void RecordPacker::end_block() {
-  const uint64_t span = block_.id.last - block_.id.first;
-  if (span == 0) return;
-  std::string header;
-  event::encode_header(block_, header);
-  put_varint(out_.packed, span);
-  put_varint(out_.packed, header.size() + payload_.size());
-  out_.packed.append(header).append(payload_);
-  out_.source_bytes += span;
-  out_.events += std::exchange(block_.events, 0);
-  if (filtered_ > 0) out_.filtered.push_back({block_.id.last, std::exchange(filtered_, 0)});
-  payload_.clear();
-  block_.id.first = block_.id.last;
-}
-
-PackedEvents RecordPacker::finish() && {
-  end_block();
-  return std::move(out_);
 }
 
 }  // namespace ph::agent

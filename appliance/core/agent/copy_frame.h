@@ -41,27 +41,7 @@ Result<CopyFrame> decode_copy_frame(ByteView bytes);
 uint64_t filter_id(const filter::Rule& rule);
 
 /// Returns the records of a batch that was packed with PackOptions::dropped_apart. They point into `packed`.
+/// Of the fields they keep the stream, because the others follow from the path.
 std::vector<event::Record> records_of(const Slice& packed, bool escaped);
-
-/// Makes a batch of records, by the rules of event_packer.h.
-class RecordPacker {
- public:
-  /// `head` has the fields that all blocks share, and the first position.
-  explicit RecordPacker(event::Block head) : block_(std::move(head)) {}
-
-  /// Adds a record with the positions from position() to `last`.
-  void add(const event::Record& record, uint64_t last, WallTime accepted_at);
-  uint64_t position() const { return block_.id.last; }
-  size_t bytes() const { return out_.packed.size() + payload_.size(); }
-  PackedEvents finish() &&;
-
- private:
-  void end_block();
-
-  event::Block block_;
-  std::string payload_;
-  uint64_t filtered_ = 0;  // events of the block
-  PackedEvents out_;
-};
 
 }  // namespace ph::agent

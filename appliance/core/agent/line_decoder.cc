@@ -1,10 +1,10 @@
 #include "core/agent/line_decoder.h"
 
+#include <algorithm>
 #include <array>
 #include <span>
 #include <utility>
 
-#include "core/agent/container_record.h"
 #include "core/agent/line_encoding.h"
 
 namespace ph::agent {
@@ -25,28 +25,64 @@ bool for_each_source_line(const SourceBytes& source, const Visit& visit) {
   return false;
 }
 
-void add_line(DecodedLines& to, ByteView text, Encoding encoding, size_t source_end, bool parts_before) {
-  to.text.append(without_line_marks(text, encoding)).push_back('\n');
-  to.lines.push_back({to.text.size(), source_end, parts_before});
-}
-
 struct PlacedRecord : ContainerRecord {
   size_t end = 0;
 };
-using StreamParts = std::array<std::string, 3>;  // by ContainerRecord::Stream
+/// The first parts of a line.
+struct LineParts {
+  std::string text;
+  std::optional<int64_t> time_ns;
+};
+using StreamParts = std::array<LineParts, 3>;  // by ContainerRecord::Stream
+
+/// Calls visit(record) for each whole line of the source. Returns true if an oversize line follows them.
+template <class Visit>
+bool for_each_record(const SourceBytes& source, KeptTexts& kept, const Visit& visit) {
+  std::string buffer;
+  return for_each_source_line(source, [&](ByteView line, size_t at) {
+    const size_t end = at + line.size();
+    if (is_utf16(source.encoding)) {
+      buffer.clear();
+      append_decoded(buffer, line, source.position + at, source.encoding);
+      line = kept.keep(buffer);
+    }
+    PlacedRecord record{read_container_record(without_line_marks(line, source.encoding), source.format, buffer), end};
+    if (record.text.data() == buffer.data()) record.text = kept.keep(record.text);
+    visit(record);
+  });
+}
+
+/// Adds a line if the record is its last part.
+void add_record(DecodedLines& to, PlacedRecord record, StreamParts& parts, Encoding encoding) {
+  LineParts& own = parts[record.stream];
+  if (record.continues || !own.text.empty()) {
+    if (own.text.empty()) own.time_ns = record.time_ns;
+    own.text.append(record.text);
+    if (record.continues) return;
+    record.text = to.kept.keep(own.text);
+    record.time_ns = own.time_ns;
+    own.text.clear();
+  }
+  // A further newline at the end belongs to the text.
+  to.lines.push_back({record.text.ends_with('\n') ? record.text : without_line_marks(record.text, encoding), record.end,
+                      record.time_ns, record.stream, !parts[0].text.empty() || !parts[1].text.empty()});
+}
 
 /// Returns the parts of lines that continue behind `before`. If the last record is such a part of this file, the caller
 /// has hurried, and has had the parts as a line.
 StreamParts parts_in(ByteView before, LogFormat format, bool of_this_file) {
   StreamParts out;
+  std::string buffer;
   std::array<bool, 3> found{};  // the end of the previous line of each stream
   for (bool last = of_this_file; before.ends_with('\n') && !(found[0] && found[1]); last = false) {
     before.remove_suffix(1);
     const ByteView line = before.substr(before.rfind('\n') + 1);
     before.remove_suffix(line.size());
-    const ContainerRecord record = read_container_record(line, format);
+    const ContainerRecord record = read_container_record(line, format, buffer);
     found[record.stream] = found[record.stream] || !record.continues || last;
-    if (!found[record.stream]) out[record.stream].insert(0, record.text);
+    if (found[record.stream] || record.text.empty()) continue;
+    out[record.stream].text.insert(0, record.text);
+    out[record.stream].time_ns = record.time_ns;
   }
   return out;
 }
@@ -61,16 +97,13 @@ size_t records_until_line_ends(std::span<const PlacedRecord> records) {
   return 0;
 }
 
-DecodedLines decode_container_lines(const SourceBytes& source) {
-  DecodedLines out;
-  std::vector<PlacedRecord> records;
-  out.oversize = for_each_source_line(source, [&](ByteView line, size_t at) {
-    std::string text;
-    append_decoded(text, line, source.position + at, source.encoding);
-    records.push_back(
-        {read_container_record(without_line_marks(text, source.encoding), source.format), at + line.size()});
-  });
+void decode_container_lines(const SourceBytes& source, DecodedLines& out) {
   StreamParts parts = parts_in(source.before, source.format, source.position > 0);
+  std::vector<PlacedRecord> records;  // from the first split line on
+  out.oversize = for_each_record(source, out.kept, [&](const PlacedRecord& record) {
+    if (records.empty() && !record.continues) return add_record(out, record, parts, source.encoding);
+    records.push_back(record);
+  });
   for (std::span<PlacedRecord> rest = records; !rest.empty();) {
     size_t count = records_until_line_ends(rest);
     if (count == 0) {
@@ -79,34 +112,41 @@ DecodedLines decode_container_lines(const SourceBytes& source) {
       while (count < rest.size() && rest[count].stream == rest.front().stream) ++count;
       rest[count - 1].continues = false;
     }
-    for (const PlacedRecord& record : rest.first(count)) {
-      std::string& line = parts[record.stream].append(record.text);
-      if (record.continues) continue;
-      const std::string whole = std::exchange(line, {});
-      add_line(out, whole, source.encoding, record.end, !parts[0].empty() || !parts[1].empty());
-    }
+    for (const PlacedRecord& record : rest.first(count)) add_record(out, record, parts, source.encoding);
     rest = rest.subspan(count);
   }
   out.oversize = out.oversize && !out.waits;
-  return out;
 }
 
 }  // namespace
 
+ByteView KeptTexts::keep(ByteView text) {
+  constexpr size_t kChunkBytes = 32UL * 1024;
+  if (chunks_.empty() || chunks_.back().capacity() - chunks_.back().size() < text.size())
+    chunks_.emplace_back().reserve(std::max(kChunkBytes, text.size()));
+  std::vector<char>& chunk = chunks_.back();
+  chunk.insert(chunk.end(), text.begin(), text.end());
+  return {chunk.data() + chunk.size() - text.size(), text.size()};
+}
+
 DecodedLines decode_lines(const SourceBytes& source) {
-  if (source.format != LogFormat::lines) return decode_container_lines(source);
   DecodedLines out;
-  out.text.reserve(source.bytes.size());
-  std::string decoded;
-  out.oversize = for_each_source_line(source, [&](ByteView line, size_t at) {
-    const size_t end = at + line.size();
-    if (is_utf16(source.encoding)) {
-      decoded.clear();
-      append_decoded(decoded, line, source.position + at, source.encoding);
-      line = decoded;
-    }
-    add_line(out, line, source.encoding, end, false);
-  });
+  out.lines.reserve(count_newlines(source.bytes) + 1);
+  if (source.format != LogFormat::lines)
+    decode_container_lines(source, out);
+  else
+    out.oversize =
+        for_each_record(source, out.kept, [&](const PlacedRecord& r) { out.lines.push_back({r.text, r.end}); });
+  return out;
+}
+
+DecodedLines decode_lines_before(const SourceBytes& source) {
+  const size_t size = source.before.size(), of_other_file = size - std::min<uint64_t>(size, source.position);
+  DecodedLines out;
+  StreamParts parts;
+  for_each_record({source.before, source.position - size, source.encoding, source.format, size}, out.kept,
+                  [&](const PlacedRecord& record) { add_record(out, record, parts, source.encoding); });
+  std::erase_if(out.lines, [&](const DecodedLines::Line& line) { return line.source_end <= of_other_file; });
   return out;
 }
 

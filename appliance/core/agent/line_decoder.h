@@ -7,10 +7,13 @@
 #pragma once
 
 #include <cstdint>
+#include <list>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "base/bytes.h"
+#include "core/agent/container_record.h"
 #include "core/agent/line_rules.h"
 
 namespace ph::agent {
@@ -26,18 +29,31 @@ struct SourceBytes {
   bool hurry = false;  // if the first line is split and its last part is missing, its first parts are a line
 };
 
+/// Texts that are no part of the source. They keep their addresses when the object moves.
+class KeptTexts {
+ public:
+  ByteView keep(ByteView text);
+
+ private:
+  std::list<std::vector<char>> chunks_;
+};
+
 struct DecodedLines {
   struct Line {
-    size_t text_end = 0;        // behind its newline
-    size_t source_end = 0;      // in SourceBytes::bytes
+    ByteView text;                     // without the newline at its end; a part of the source, or of `kept`
+    size_t source_end = 0;             // in SourceBytes::bytes
+    std::optional<int64_t> time_ns{};  // of its first record
+    ContainerRecord::Stream stream = ContainerRecord::none;
     bool parts_before = false;  // a later line has parts before this end
   };
-  std::string text;  // each line has a newline
+  KeptTexts kept;
   std::vector<Line> lines;
   bool oversize = false;  // the line of the file behind them is longer than line_max
   bool waits = false;     // the line behind them is split, and its last part is missing
 };
 
 DecodedLines decode_lines(const SourceBytes& source);
+/// Returns the lines of this file that end in `before`, with their ends in it.
+DecodedLines decode_lines_before(const SourceBytes& source);
 
 }  // namespace ph::agent

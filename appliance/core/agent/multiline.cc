@@ -3,6 +3,11 @@
 #include <re2/re2.h>
 
 #include <algorithm>
+#include <array>
+#include <utility>
+
+#include "base/limits.h"
+#include "codec/json/scan.h"
 
 namespace ph::agent {
 
@@ -29,48 +34,123 @@ Result<std::shared_ptr<const Multiline>> Multiline::make(MultilineOptions option
 }
 
 bool Multiline::begins(ByteView line) const {
-  const size_t look = std::min(line.size(), kLookMax);
-  return start_->regex.Match({line.data(), look}, 0, look, RE2::ANCHOR_START, nullptr, 0);
+  std::array<char, kLookMax> look;  // a pattern may match the newline
+  size_t size = line.copy(look.data(), look.size());
+  if (size < look.size()) look[size++] = '\n';
+  return start_->regex.Match({look.data(), size}, 0, size, RE2::ANCHOR_START, nullptr, 0);
 }
 
-Multiline::Cut Multiline::cut(ByteView lines, bool last) const {
-  Cut cut;
-  while (cut.plain < lines.size()) {
-    size_t end = lines.find('\n', cut.plain) + 1;  // of the event so far
-    size_t count = 1;
-    bool whole = false;
-    while (end < lines.size()) {
-      const ByteView next = lines.substr(end, lines.find('\n', end) + 1 - end);
-      whole = begins(next) || count == options_.lines_max || end - cut.plain + next.size() > options_.bytes_max;
-      if (whole) break;
-      end += next.size();
-      ++count;
+/// Has an open event for each stream. Ends count from the position of the read, so earlier lines have none above 0.
+class Multiline::Joiner {
+ public:
+  using Line = DecodedLines::Line;
+
+  Joiner(const Multiline& rules, KeptTexts& kept) : rules_(rules), limits_(rules.options_), kept_(kept) {}
+
+  void add(const Line& line, int64_t end) {
+    Open& own = open_[line.stream];
+    for (Open& other : open_)
+      if (&other != &own && other.lines > 0 && !outlasts(other, line, end)) close(other);
+    const bool starts = rules_.begins(line.text);
+    if (starts || own.text.size() + line.text.size() + 2 > limits_.bytes_max) close(own);
+    if (own.lines++ == 0) {
+      own.first = line;
+      own.first_end = end;
+      own.has_start = starts;
+      own.text = line.text;
+    } else {
+      own.text.append("\n").append(line.text);
     }
-    whole = whole || last || count == options_.lines_max || end - cut.plain >= options_.bytes_max;
-    if (!whole) break;
-    if (count == 1 && lines.substr(cut.plain, end - cut.plain).find('\\') == ByteView::npos) {
-      cut.plain = end;
-      continue;
-    }
-    if (cut.plain == 0) cut.joined = end;
-    break;
+    own.last = line;
+    own.last_end = end;
+    if (own.lines == limits_.lines_max || own.text.size() + 1 >= limits_.bytes_max) close(own);
   }
-  return cut;
+
+  void close(ContainerRecord::Stream stream) { close(open_[stream]); }
+
+  std::vector<Line> finish(bool last) {
+    int64_t until = INT64_MAX, later_begin = INT64_MAX;
+    for (Open& event : open_) {
+      if (last) close(event);
+      if (event.lines == 0) continue;
+      if (event.last_end > 0) until = std::min(until, event.last_end);  // it may end there, so later events wait
+      later_begin = std::min(later_begin, event.first_end);
+    }
+    std::ranges::sort(closed_, std::greater(), [](const auto& event) { return event.first.source_end; });
+    std::vector<Line> out;
+    out.reserve(closed_.size());
+    for (auto& [line, first_end] : closed_) {
+      line.parts_before = line.parts_before || std::cmp_less(later_begin, line.source_end);
+      later_begin = std::min(later_begin, first_end);
+      if (std::cmp_less(line.source_end, until)) out.push_back(line);
+    }
+    std::ranges::reverse(out);
+    return out;
+  }
+
+ private:
+  struct Open {
+    size_t lines = 0;  // 0: the stream has no open event
+    std::string text;
+    Line first, last;
+    int64_t first_end = 0, last_end = 0;
+    bool has_start = false;  // the first line matches the pattern
+  };
+
+  /// Returns true if the event can continue behind a line of another stream. A read that begins behind that line must
+  /// find the same event, so the answer depends only on the file, from a nearby matching line on.
+  bool outlasts(const Open& event, const Line& line, int64_t end) const {
+    constexpr int64_t kReach = limits::kBlockBytesMax / 2;
+    const bool timed_out = event.last.time_ns && line.time_ns &&
+                           std::chrono::nanoseconds(*line.time_ns - *event.last.time_ns) > limits_.timeout;
+    return event.has_start && !timed_out && end - event.first_end + std::ssize(event.first.text) <= kReach;
+  }
+
+  void close(Open& event) {
+    const size_t lines = std::exchange(event.lines, 0);
+    if (lines == 0 || event.last_end <= 0) return;  // an earlier read has had it
+    Line& line = closed_.emplace_back(event.last, event.first_end).first;
+    line.time_ns = event.first.time_ns;
+    if (lines > 1) line.text = kept_.keep(event.text);
+  }
+
+  const Multiline& rules_;
+  const MultilineOptions& limits_;
+  KeptTexts& kept_;
+  std::array<Open, 3> open_;                      // by ContainerRecord::Stream
+  std::vector<std::pair<Line, int64_t>> closed_;  // each with the end of its first line
+};
+
+void Multiline::join(DecodedLines& decoded, const SourceBytes& source, bool last) const {
+  Joiner joiner(*this, decoded.kept);
+  const DecodedLines before = decode_lines_before(source);
+  for (const auto& line : before.lines)
+    joiner.add(line, static_cast<int64_t>(line.source_end) - std::ssize(source.before));
+  if (!before.lines.empty() && before.lines.back().source_end == source.before.size())
+    joiner.close(before.lines.back().stream);  // a read begins at the end of an event
+  for (const auto& line : decoded.lines) joiner.add(line, static_cast<int64_t>(line.source_end));
+  decoded.lines = joiner.finish(last);
 }
 
-std::string joined(ByteView lines) {
+bool needs_escapes(ByteView event) {
+  return event.contains('\n') || (event.contains('\\') && scan_json(event) == JsonCheck::invalid);
+}
+
+void append_escaped(std::string& out, ByteView bytes) {
+  for (const char c : bytes) {
+    if (c == '\\' || c == '\n') out += '\\';
+    out += c == '\n' ? 'n' : c;
+  }
+}
+
+std::string unescaped(ByteView line) {
+  if (!needs_escapes(line)) return std::string(line);
   std::string out;
-  out.reserve(lines.size() + lines.size() / 16 + 16);
-  if (lines.ends_with('\n')) lines.remove_suffix(1);
-  for (char c : lines) {
-    if (c == '\\')
-      out += "\\\\";
-    else if (c == '\n')
-      out += "\\n";
-    else
-      out += c;
+  for (size_t at = 0; at < line.size(); ++at) {
+    const bool escape = line[at] == '\\' && at + 1 < line.size() && (line[at + 1] == 'n' || line[at + 1] == '\\');
+    at += escape;
+    out += escape && line[at] == 'n' ? '\n' : line[at];
   }
-  out += '\n';
   return out;
 }
 

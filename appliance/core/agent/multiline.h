@@ -3,8 +3,8 @@
 // bytes, in linear time.
 //
 // An event is complete when the next one begins, when a limit is reached, or when the caller reports that nothing
-// follows. It is sent as one line, with newlines as "\n" and backslashes as "\\", as in LSD's files. Consecutive events
-// of one line without a backslash are sent unchanged.
+// follows. It is sent as one line, with newlines as "\n" and backslashes as "\\", as in LSD's files. A single line of
+// JSON is sent unchanged. Each stream of a container is joined alone (service/agent/docs/reading.md).
 #pragma once
 
 #include <cstddef>
@@ -14,6 +14,7 @@
 #include "base/bytes.h"
 #include "base/result.h"
 #include "base/time.h"
+#include "core/agent/line_decoder.h"
 
 namespace ph::agent {
 
@@ -32,23 +33,24 @@ class Multiline {
   /// Errors: agent.bad_pattern.
   static Result<std::shared_ptr<const Multiline>> make(MultilineOptions options);
 
-  struct Cut {
-    size_t plain = 0;   // bytes of events that leave as they are; with them nothing else
-    size_t joined = 0;  // else bytes of the first event, which has to be joined; 0: it is not whole
-  };
-  /// `lines`: whole lines, the first one begins an event. `last`: no further line belongs to it.
-  Cut cut(ByteView lines, bool last) const;
+  /// Replaces the lines, which were decoded from `source`, by their complete events, in the order of their last lines.
+  /// `last`: no further line belongs to any event.
+  void join(DecodedLines& decoded, const SourceBytes& source, bool last) const;
   const MultilineOptions& options() const { return options_; }
 
  private:
   struct Pattern;
+  class Joiner;
   Multiline(MultilineOptions options, std::unique_ptr<Pattern> start);
   bool begins(ByteView line) const;
   MultilineOptions options_;
   std::unique_ptr<Pattern> start_;
 };
 
-/// One line of whole lines.
-std::string joined(ByteView lines);
+/// Returns false if the event is sent as it is.
+bool needs_escapes(ByteView event);
+void append_escaped(std::string& out, ByteView bytes);
+/// Returns the event that was sent as this line.
+std::string unescaped(ByteView line);
 
 }  // namespace ph::agent

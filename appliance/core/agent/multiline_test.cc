@@ -11,10 +11,31 @@ std::shared_ptr<const Multiline> dated(size_t lines_max = 1000, size_t bytes_max
   return Multiline::make({"\\d{4}-\\d\\d-\\d\\d ", lines_max, bytes_max}).value();
 }
 
+DecodedLines events_of(const Multiline& m, SourceBytes source, bool last) {
+  source.line_max = 1 << 20;
+  DecodedLines out = decode_lines(source);
+  m.join(out, source, last);
+  return out;
+}
+
+std::string joined(std::string_view lines) {
+  std::string out;
+  append_escaped(out, lines.substr(0, lines.size() - 1));
+  return out + "\n";
+}
+
+/// `plain`: bytes of the leading events that need no escapes. `whole`: without those, the bytes of the first event.
 void expect_cut(const Multiline& m, std::string_view lines, bool last, size_t plain, size_t whole) {
-  const Multiline::Cut cut = m.cut(lines, last);
-  EXPECT_EQ(cut.plain, plain) << lines;
-  EXPECT_EQ(cut.joined, whole) << lines;
+  const DecodedLines events = events_of(m, {lines}, last);
+  const auto first = std::ranges::find_if(events.lines, needs_escapes, &DecodedLines::Line::text);
+  EXPECT_EQ(first == events.lines.begin() ? 0 : first[-1].source_end, plain) << lines;
+  EXPECT_EQ(plain == 0 && !events.lines.empty() ? events.lines[0].source_end : 0, whole) << lines;
+}
+
+std::vector<std::string> texts_of(const DecodedLines& events) {
+  std::vector<std::string> out;
+  for (const auto& line : events.lines) out.emplace_back(line.text);
+  return out;
 }
 
 }  // namespace
@@ -66,14 +87,59 @@ TEST(Multiline, whatever_is_cut_ends_at_a_line_and_everything_leaves) {
     const auto m = dated(1 + random.below(10), 1 + random.below(100));
     std::string_view rest = lines;
     while (!rest.empty()) {
-      const Multiline::Cut cut = m->cut(rest, true);
-      const size_t size = cut.plain ? cut.plain : cut.joined;
+      const size_t size = events_of(*m, {rest}, true).lines.at(0).source_end;
       ASSERT_GT(size, 0u);
       ASSERT_LE(size, rest.size());
       ASSERT_EQ(rest[size - 1], '\n');
       ASSERT_EQ(count_newlines(joined(rest.substr(0, size))), 1u);
       rest.remove_prefix(size);
     }
+  }
+}
+
+TEST(Multiline, a_line_of_json_stays_json) {
+  EXPECT_FALSE(needs_escapes(R"({"a":"say \"hi\"\n"})"));
+  EXPECT_FALSE(needs_escapes(R"({"a":"\ud83d"})"));
+  EXPECT_TRUE(needs_escapes(R"({"a":"C:\dir"})"));
+  EXPECT_EQ(unescaped(R"({"a":"\n"})"), R"({"a":"\n"})");
+  EXPECT_EQ(unescaped(R"(a\\n\nb)"), "a\\n\nb");
+}
+
+TEST(Multiline, each_stream_is_joined_alone_and_a_silent_one_delays_the_other_for_the_timeout) {
+  std::string file =
+      "2026-01-01T00:00:00.1Z stderr F 2024-01-01 error\n2026-01-01T00:00:00.2Z stdout F 2024-01-01 a\n"
+      "2026-01-01T00:00:00.3Z stderr F   at x\n2026-01-01T00:00:00.4Z stdout F 2024-01-01 b\n";
+  EXPECT_EQ(texts_of(events_of(*dated(), {.bytes = file, .format = LogFormat::cri}, false)),
+            std::vector<std::string>{"2024-01-01 a"});
+  file += "2026-01-01T00:00:01.4Z stdout F 2024-01-01 c\n";
+  const DecodedLines events = events_of(*dated(), {.bytes = file, .format = LogFormat::cri}, false);
+  ASSERT_EQ(texts_of(events), (std::vector<std::string>{"2024-01-01 a", "2024-01-01 error\n  at x", "2024-01-01 b"}));
+  EXPECT_EQ(events.lines[1].time_ns, 1'767'225'600'100'000'000);
+}
+
+TEST(Multiline, a_read_from_the_end_of_any_event_finds_the_same_later_events) {
+  Random random(4);
+  for (int round = 0; round < 300; ++round) {
+    std::string file;
+    for (int n = 0; n < 30; ++n) {
+      file += "2026-01-01T00:00:0" + std::to_string(n / 4) +
+              (n == 28 || (n < 28 && random.below(2)) ? "Z stdout" : "Z stderr");
+      file += n < 28 && random.below(6) == 0 ? " P " : " F ";
+      file += (random.below(3) ? "  <" : "2024-01-01 <") + std::to_string(n) + "\n";
+    }
+    const auto m = dated(1 + random.below(6), 1 + random.below(100));
+    const DecodedLines all = events_of(*m, {.bytes = file, .format = LogFormat::cri}, true);
+    std::vector<std::string> later = texts_of(all);
+    size_t records = 0;
+    for (const auto& event : all.lines) {
+      records += std::ranges::count(event.text, '<');
+      later.erase(later.begin());
+      const ByteView bytes = file;
+      SourceBytes rest{.bytes = bytes.substr(event.source_end), .position = event.source_end, .format = LogFormat::cri};
+      if (event.parts_before || random.below(2)) rest.before = bytes.substr(0, event.source_end);
+      ASSERT_EQ(texts_of(events_of(*m, rest, true)), later) << file << event.source_end;
+    }
+    ASSERT_EQ(records, 30U) << file;
   }
 }
 

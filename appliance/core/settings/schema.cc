@@ -384,6 +384,10 @@ const Table<Route>& route_table() {
                "Events that enter here carry the name of this node and the path of their source file, for envelopes. "
                "Below "
                "data level 0.3.0, a relay passes both on only if one of its routes has this setting."),
+          text("time_key", &Route::time_key,
+               "Member of JSON lines that has their own time: RFC 3339, or seconds, milliseconds, microseconds or "
+               "nanoseconds since 1970. It applies where the lines enter, from files or from an [[input]].")
+              .like(R"("timestamp")"),
       },
       {"spool", "filter"});
   return table;

@@ -189,6 +189,7 @@ constexpr Feature kFeatures[] = {
      .format = "cluster_kept",
      .restricts_access = false,
      .needs_level = true},
+    {.name = "time of JSON lines", .since = "0.3.0", .key = "route.time_key", .restricts_access = false},
     {.name = "events keep their own time and fields",
      .since = "0.3.0",
      .format = "event_line_table",

@@ -61,6 +61,7 @@ struct RouteOptions {
   std::vector<TargetOptions> targets;
   std::vector<filter::Rule> filters{};
   std::string node_name{};  // not empty: the blocks have origin details
+  std::string time_key{};
 };
 
 /// How a category's files are read.

@@ -149,6 +149,11 @@ void Conversions::write(Generation& g, bool complete) {
   g.has_reading = true;
 }
 
+SourceFields Conversions::fields_of(const Generation& g, const Conversion* conversion) {
+  if (!conversion || conversion->rules.format == LogFormat::lines) return {};
+  return container_fields(g.shown_path, conversion->filter.get());
+}
+
 PinnedConversion Conversions::at_read(const Cursor& c) {
   const PinnedConversion present{UINT64_MAX, c.generation->conversion};
   const auto pin = std::ranges::upper_bound(c.pinned, c.read, {}, &PinnedConversion::until);

@@ -12,6 +12,7 @@
 #include <memory>
 
 #include "core/agent/conversion_records.h"
+#include "core/agent/source_fields.h"
 #include "core/filter/filter.h"
 #include "service/agent/generation_table.h"
 
@@ -39,6 +40,8 @@ class Conversions {
   static ReadingRecord record_of(const Generation& g);
   /// Returns the conversion of the next line of a cursor, and the position at which another one begins.
   static PinnedConversion at_read(const Cursor& c);
+  /// Returns the fields of the lines that are read with a conversion, which may be null.
+  static SourceFields fields_of(const Generation& g, const Conversion* conversion);
 
  private:
   Result<Conversion*> make(LineRules rules);

@@ -145,7 +145,8 @@ SourceReader::Outcome SourceReader::read_unlocked(Cursor& c, port::File& f, size
   Outcome outcome;
   const uint64_t file_size = g.size;
   if (*c.in_oversize && parts_.options.on_oversize != Oversize::split) return skip_rest(c, f, reading.encoding);
-  if (!*c.in_oversize && (reading.conversion || reading.until != UINT64_MAX))
+  const bool by_event = (g.options && g.options->multiline) || (g.route && !g.route->time_key.empty());
+  if (!*c.in_oversize && (by_event || reading.conversion || reading.until != UINT64_MAX))
     return read_converted(c, f, bytes_max, reading);
 
   const size_t line_max = parts_.options.line_max.value;
@@ -160,19 +161,6 @@ SourceReader::Outcome SourceReader::read_unlocked(Cursor& c, port::File& f, size
     if (*c.in_oversize) return read_oversize(c, std::move(t), reading);
     LineCut cut = cut_lines(t.payload(), line_max);
     const bool more = t.size == want && want < file_size - c.read;  // there are bytes after the read ones
-    if (cut.size > 0 && g.options && g.options->multiline) {
-      const Multiline& multiline = *g.options->multiline;
-      const bool last = cut.oversize || (!more && tail_is_whole(c, outcome));
-      const Multiline::Cut events = multiline.cut(t.payload().substr(0, cut.size), last);
-      if (events.joined > 0) return read_joined(c, std::move(t), events.joined);
-      cut.size = events.plain;
-      if (cut.size == 0 && more && limit < limits::kBlockBytesMax) {
-        limit = limits::kBlockBytesMax;
-        continue;
-      }
-      if (cut.size == 0) return outcome;
-      outcome.again.reset();
-    }
     if (cut.size > 0) {
       event::Block flags;
       uint64_t events = count_newlines(t.payload().substr(0, cut.size));
@@ -213,19 +201,6 @@ bool SourceReader::tail_is_whole(Cursor& c, Outcome& outcome) {
   if (now - c.tail_since >= timeout) return true;
   outcome.again = c.tail_since + timeout - now;
   return false;
-}
-
-SourceReader::Outcome SourceReader::read_joined(Cursor& c, Taken t, size_t size) {
-  const std::string line = joined(t.payload().substr(0, size));
-  BlockBuffer buffer(line.size());
-  std::copy_n(line.data(), line.size(), buffer.payload());
-  event::Block flags;
-  flags.joined = true;
-  Outcome outcome;
-  outcome.read = block(c, std::move(buffer), size, line.size(), 1, std::move(flags));
-  outcome.read->window = t.window(c.read, size);
-  ++parts_.stats.joined_events;
-  return outcome;
 }
 
 event::Block SourceReader::head_of(const Cursor& c, event::Block head) const {

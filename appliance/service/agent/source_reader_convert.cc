@@ -1,4 +1,4 @@
-// SourceReader: lines with an encoding, a container format or filters.
+// SourceReader: lines with an encoding, a container format, filters or a time, and multiline events.
 #include <algorithm>
 #include <utility>
 
@@ -51,10 +51,14 @@ SourceReader::Outcome SourceReader::read_converted(Cursor& c, port::File& file, 
   Generation& g = *c.generation;
   Outcome outcome;
   SourceBytes source{.position = c.read, .encoding = reading.encoding, .line_max = parts_.options.line_max.value};
-  PackOptions packing{.multiline = g.options ? g.options->multiline.get() : nullptr,
+  const Multiline* const multiline = g.options ? g.options->multiline.get() : nullptr;
+  PackOptions packing{.multiline = multiline != nullptr,
                       .bytes_max = std::clamp(bytes_max, kReadMin, limits::kBlockBytesMax),
                       .until = reading.until,
-                      .dropped_apart = c.source == nullptr};
+                      .dropped_apart = c.source == nullptr,
+                      .tables = parts_.options.data_level() >= DataLevel::v0_3_0,
+                      .time_key = g.route ? ByteView(g.route->time_key) : ByteView(),
+                      .fields = Conversions::fields_of(g, reading.conversion)};
   if (reading.conversion) {
     source.format = reading.conversion->rules.format;
     packing.filter = reading.conversion->filter.get();
@@ -77,9 +81,10 @@ SourceReader::Outcome SourceReader::read_converted(Cursor& c, port::File& file, 
     source.bytes = t.payload();
     source.ends = g.final_size == c.read + t.size && outcome.stat.size == *g.final_size;
     source.hurry = full || (!more && waited >= kSplitPatience);
-    const DecodedLines decoded = decode_lines(source);
-    packing.last =
-        decoded.oversize || full || (!more && packing.multiline && !decoded.lines.empty() && tail_is_whole(c, outcome));
+    DecodedLines decoded = decode_lines(source);
+    const bool has_lines = !decoded.lines.empty();
+    if (multiline && has_lines)
+      multiline->join(decoded, source, decoded.oversize || full || (!more && tail_is_whole(c, outcome)));
     PackedEvents events = pack_events(decoded, head_of(c, {}), packing);
     if (events.source_bytes > 0) {
       parts_.stats.joined_events += events.joined_events;
@@ -98,7 +103,7 @@ SourceReader::Outcome SourceReader::read_converted(Cursor& c, port::File& file, 
     }
     if (decoded.oversize) return read_oversize(c, std::move(t), reading);
     if (more && !full) continue;
-    if (decoded.waits && decoded.lines.empty()) {
+    if (decoded.waits && !has_lines) {
       if (!c.split_since) c.split_since = parts_.loop.now();
       outcome.again = kSplitPatience - waited;
     }

@@ -7,10 +7,18 @@
 #include "service/agent/conversions.h"
 
 namespace ph::agent {
+namespace {
+
+filter::Filter::Outcome filter_record(const event::Record& record, const filter::Filter& filter) {
+  if (!record.escaped || record.truncated || record.kind != event::RecordKind::event) return filter.apply(record.bytes);
+  return line_of(unescaped(record.bytes), &filter, true);
+}
+
+}  // namespace
 
 SourceReader::Outcome TailCopyReader::read(Cursor& c, size_t bytes_max) {
-  Filling batch{RecordPacker(parts_.reader->head_of(c, {})), Conversions::at_read(c),
-                std::clamp(bytes_max, SourceReader::kReadMin, limits::kBlockBytesMax)};
+  Filling batch{RecordPacker(parts_.reader->head_of(c, {}), parts_.options.data_level() >= DataLevel::v0_3_0),
+                Conversions::at_read(c), std::clamp(bytes_max, SourceReader::kReadMin, limits::kBlockBytesMax)};
   if (const auto filled = fill(c, batch); !filled) {
     ++parts_.tail_stats.tail_copy_failures;
     log_warn("tail_copy_not_read", {{"path", parts_.path(*c.generation)}, {"error", filled.error().to_string()}});
@@ -56,7 +64,8 @@ Result<> TailCopyReader::fill(Cursor& c, Filling& batch) {
     if (intact > position) {
       if (position > c.read || g.readable()) break;  // an unreadable file may return
       log_error("tail_copy_incomplete", {{"path", parts_.path(g)}, {"from", position}, {"to", intact}});
-      batch.packer.add({.kind = event::RecordKind::gap, .bytes = event::kPassedOver}, intact, parts_.loop.wall_now());
+      batch.packer.add({.kind = event::RecordKind::gap, .bytes = event::kPassedOver}, {}, intact,
+                       parts_.loop.wall_now());
       batch.read.lost_bytes = intact - position;
       break;
     }
@@ -72,10 +81,11 @@ Result<bool> TailCopyReader::add_frame(const Cursor& c, const CopyFrame& frame, 
   using event::RecordKind;
   uint64_t last = frame.block.first;
   const filter::Filter* filter = later_filters(batch.rules.conversion, frame.filters);
+  const SourceFields fields = Conversions::fields_of(*c.generation, batch.rules.conversion);
   for (const event::Record& stored : frame.block.records) {
     last += stored.span;
     if (last <= batch.packer.position()) continue;
-    const bool full = last - c.read > batch.bytes_max || batch.packer.bytes() >= batch.bytes_max;
+    const bool full = last - c.read > batch.bytes_max || batch.packer.full(batch.bytes_max);
     if (batch.packer.position() > c.read && (full || last > batch.rules.until || stored.kind == RecordKind::refused))
       return false;
     // No target has had an event as a whole that ends behind the pin.
@@ -83,7 +93,7 @@ Result<bool> TailCopyReader::add_frame(const Cursor& c, const CopyFrame& frame, 
     event::Record record = stored;
     filter::Filter::Outcome outcome;
     if (filter && (record.kind == RecordKind::event || record.kind == RecordKind::refused)) {
-      PH_ASSIGN(outcome, record.piece ? filter_piece(c, frame, *filter) : filter->apply(record.bytes));
+      PH_ASSIGN(outcome, record.piece ? filter_piece(c, frame, *filter) : filter_record(record, *filter));
     }
     parts_.stats.mask_overruns += outcome.overrun;
     if (outcome.dropped_by) record.kind = RecordKind::filtered;
@@ -95,7 +105,8 @@ Result<bool> TailCopyReader::add_frame(const Cursor& c, const CopyFrame& frame, 
       batch.read.dead_letter = Slice(event::encode(letter));
       record = {.kind = RecordKind::gap, .bytes = kOversizeReason};
     }
-    batch.packer.add(record, last, frame.block.accepted_at);
+    const auto stream = stream_named(record.fields.empty() ? ByteView() : record.fields.front().value);
+    batch.packer.add(record, fields[stream], last, frame.block.accepted_at);
     batch.read.window = last == frame.window.end ? frame.window : CursorFingerprint{};
     batch.read.in_oversize = frame.in_oversize;
   }
