@@ -59,6 +59,7 @@ class TableInput final : public relay::Input {
 
   Result<> start() override {
     LineInputs::Running& running = *running_;
+    running.gate->begin_with(writer_->category_filters());
     if (!running.server) {
       running.settings = table_;
       running.material = material_;

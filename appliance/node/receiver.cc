@@ -28,7 +28,7 @@ std::vector<relay::IntakeRoute> intake_routes(const ReceiverContext& context) {
 
 /// Settings without a default route are refused, so every category has a route.
 std::function<size_t(std::string_view category)> route_of(const ReceiverContext& context) {
-  return [&routes = context.routes](std::string_view category) { return routes.of_category(category).value_or(0); };
+  return [routes = context.routes](std::string_view category) { return routes.of_category(category).value_or(0); };
 }
 
 }  // namespace
@@ -55,7 +55,10 @@ Result<std::unique_ptr<Receiver>> Receiver::open(const ReceiverContext& context)
                                       .store = ports.store,
                                       .committer = context.storage.committer(),
                                       .files = context.files,
-                                      .filters = context.filters};
+                                      .filters = context.filters,
+                                      .data_level = [&storage = context.storage] { return storage.data_level(); },
+                                      .disk = ports.disk,
+                                      .dead_letters = context.storage.dead_letters()};
   std::unique_ptr<Receiver> out(new Receiver);
   if (context.settings.receiver && !context.settings.receiver->link.empty()) {
     PH_ASSIGN(auto link,

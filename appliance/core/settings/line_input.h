@@ -17,6 +17,7 @@ namespace ph::settings {
 
 enum class InputProtocol : uint8_t { http, syslog, otlp };
 enum class Transport : uint8_t { both, tcp, udp };
+enum class OnBadRecord : uint8_t { refuse, dead_letter };
 
 struct InputToken {
   std::string name;
@@ -32,6 +33,7 @@ struct LineInput {
   std::optional<Transport> transport;  // always set after parse()
   bool tls = false;
   bool insecure_plain = false;
+  bool proxy_protocol = false;
   std::string cert, key;                // empty: those of [tls]
   std::string ca;                       // not empty: senders need a certificate
   std::vector<std::string> allow_from;  // networks; empty: all
@@ -40,7 +42,8 @@ struct LineInput {
   uint32_t categories_max = 1000;
   MessageFormat format = MessageFormat::raw;
   std::optional<Bytes> line_max;  // always set after parse()
-  Bytes request_max{8UL << 20};
+  OnBadRecord on_bad_record = OnBadRecord::refuse;
+  Bytes request_max{32UL << 20};
   Duration request_timeout = 60s;
   Bytes memory_max{32UL << 20};
   uint32_t connections_max = 2000;

@@ -11,6 +11,7 @@ namespace ph::settings {
 namespace {
 
 constexpr size_t kSecretBytesAdvised = 16;
+constexpr Bytes kFormerRequestMax = 8_MiB;  // `config show` of release 0.2.0 prints it for each protocol
 
 const Table<LineInput>& input_table() {
   using Row = LineInput;
@@ -31,6 +32,10 @@ const Table<LineInput>& input_table() {
               .like("\"udp\""),
           flag("tls", &Row::tls, "Use TLS with the certificate of [tls], or that of `cert`."),
           flag("insecure_plain", &Row::insecure_plain, "Allow listening without TLS on addresses other than loopback."),
+          flag("proxy_protocol", &Row::proxy_protocol,
+               "Every TCP connection begins with a PROXY header (version 1 or 2) from a load balancer, which contains "
+               "the sender's address. Only load balancers may reach this input, because any sender that can connect "
+               "can claim any address."),
           text("cert", &Row::cert, "File with this input's certificate (PEM), in place of tls.cert.")
               .like("\"/etc/posthouse/tls/public.crt\""),
           text("key", &Row::key, "File with the private key of `cert` (PEM).")
@@ -110,7 +115,7 @@ void check_input_keys(const LineInput& input, const At& at, Diagnostics& out) {
       {"categories_max", input.categories_max != fallback.categories_max},
       {"token", !input.tokens.empty()},
       {"allow_anonymous", input.allow_anonymous},
-      {"request_max", input.request_max != fallback.request_max},
+      {"request_max", input.request_max != fallback.request_max && input.request_max != kFormerRequestMax},
       {"request_timeout", input.request_timeout != fallback.request_timeout},
       {"idempotency_ttl", input.idempotency_ttl != fallback.idempotency_ttl},
       {"idempotency_keys_max", input.idempotency_keys_max != fallback.idempotency_keys_max}};

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/limits.h"
+#include "codec/event/line_table.h"
 
 namespace ph::relay {
 namespace {
@@ -17,12 +18,27 @@ size_t record_bytes(ByteView payload) {
   return end + 1;
 }
 
+/// The same for a block with a table, whose fields can be longer than their lines.
+size_t record_bytes(const event::LineTable& table, size_t at) {
+  constexpr size_t kRowBytesMax = 16;
+  const size_t first = table.line_at_offset(at);
+  size_t line = first, table_bytes = 0;
+  for (ByteView previous; line < table.lines(); ++line) {
+    const ByteView fields = table.details(line).fields;
+    table_bytes += kRowBytesMax + (fields.data() == previous.data() ? 0 : fields.size());
+    previous = fields;
+    if (line > first && table.offset(line + 1) - at + table_bytes > limits::kBlockBytesMax) break;
+  }
+  return table.offset(line) - at;
+}
+
 /// One line that no frame of a link could carry, as several.
 void append_pieces(spool::SegmentLog& log, const event::Block& block, size_t at, size_t size) {
   for (size_t done = 0; done < size;) {
     size_t n = std::min(kLinePieceMax, size - done);
     event::Block part = block;
     part.piece = true;
+    part.table = nullptr;
     part.id.first = block.id.first + at + done;
     part.id.last = part.id.first + n;
     part.events = 1;
@@ -37,9 +53,10 @@ void append_pieces(spool::SegmentLog& log, const event::Block& block, size_t at,
 }  // namespace
 
 void append_lines(spool::SegmentLog& log, const event::Block& block) {
+  PH_ASSERT(!block.table || block.table->positions_are_bytes(), "the positions of an input are its bytes");
   ByteView payload = block.payload.view();
   for (size_t at = 0; at < payload.size();) {
-    size_t size = record_bytes(payload.substr(at));
+    size_t size = block.table ? record_bytes(*block.table, at) : record_bytes(payload.substr(at));
     if (size > kLinePieceMax) {
       append_pieces(log, block, at, size);
     } else {

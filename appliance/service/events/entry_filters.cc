@@ -32,11 +32,15 @@ void EntryFilters::filter_lines(size_t route, const std::string& category, Slice
                                 Dropped& dropped) {
   const filter::Filter* const filter = (*routes_)[route].filter.get();
   if (!filter) return;
-  const auto [count, overruns] = filter->apply_to_lines(lines);
-  mask_overruns_ += overruns;
-  if (count == 0) return;
-  events -= count;
-  dropped[{route, category}] += count;
+  const filter::Filter::LineCounts counts = filter->apply_to_lines(lines);
+  events -= counts.dropped;
+  note(route, category, counts, dropped);
+}
+
+void EntryFilters::note(size_t route, const std::string& category, filter::Filter::LineCounts counts,
+                        Dropped& dropped) {
+  mask_overruns_ += counts.overruns;
+  if (counts.dropped > 0) dropped[{route, category}] += counts.dropped;
 }
 
 bool EntryFilters::filter_message(size_t route, const std::string& category, Slice& payload, Dropped& dropped) {

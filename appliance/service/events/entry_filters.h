@@ -31,6 +31,9 @@ class EntryFilters {
   /// Sets a callback that count() runs, so that it can add to the same commit.
   void on_dropped(OnDropped dropped) { on_dropped_ = std::move(dropped); }
 
+  /// Returns null if the route has no filter. Pass the results of the filter to note().
+  const std::shared_ptr<const filter::Filter>& filter_of(size_t route) const { return (*routes_)[route].filter; }
+  void note(size_t route, const std::string& category, filter::Filter::LineCounts counts, Dropped& dropped);
   /// Filters whole lines, and reduces `events` by the dropped ones.
   void filter_lines(size_t route, const std::string& category, Slice& lines, uint64_t& events, Dropped& dropped);
   /// Masks the payload of a message. Returns false if the message is dropped.

@@ -13,8 +13,10 @@
 #include <string_view>
 #include <vector>
 
+#include "base/data_level.h"
 #include "base/metric_values.h"
 #include "core/settings/settings.h"
+#include "port/dead_letters.h"
 #include "port/keyed_store.h"
 #include "port/loop.h"
 #include "port/network.h"
@@ -54,7 +56,7 @@ struct InputContext {
   const settings::Settings& settings;
   NodeId self;
   std::vector<IntakeRoute> routes;
-  std::function<size_t(std::string_view category)> route_of;  // returns an index into `routes`
+  std::function<size_t(std::string_view category)> route_of;  // an index into `routes`; valid after a reload
   std::function<bool()> room;                                 // on the disk of the logs
   port::Loop& loop;
   port::Network& network;
@@ -62,6 +64,9 @@ struct InputContext {
   commit::Committer& committer;
   chunk::FilesSink* files = nullptr;  // null: no directory for received files
   EntryFilters& filters;
+  std::function<DataLevel()> data_level;
+  port::DiskQueue& disk;
+  port::DeadLetters& dead_letters;
 };
 
 /// Adds the inputs of one protocol that the settings have, if any. Errors: of the store, file.*, net.bad_address.

@@ -15,6 +15,7 @@ struct InputCounters {
   uint64_t refused = 0;
   uint64_t dropped_full = 0;
   uint64_t dropped_kernel = 0;
+  uint64_t dead_lettered = 0;  // part of refused
   uint64_t stored_bytes = 0;
   uint64_t unparsed = 0;
   uint64_t split = 0;
@@ -39,6 +40,7 @@ struct InputCounters {
       PH_METRIC(refused, kLines, "refused"),
       PH_METRIC(dropped_full, kLines, "dropped_full"),
       PH_METRIC(dropped_kernel, kLines, "dropped_kernel"),
+      PH_METRIC(dead_lettered, {"input_dead_lettered_total", "Refused records that are kept as dead letters."}),
       PH_METRIC(stored_bytes, {"input_stored_bytes_total", "Bytes of the stored lines."}),
       PH_METRIC(unparsed, {"input_unparsed_total", "Syslog messages without a valid priority. They are stored."}),
       PH_METRIC(split, {"input_split_total", "Further pieces of syslog messages that are longer than line_max."}),

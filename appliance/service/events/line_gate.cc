@@ -12,35 +12,68 @@ LineGate::LineGate(std::string name, port::Loop& loop)
 
 LineGate::~LineGate() {
   uint64_t lost = 0;
-  for (const auto& [category, waiting] : waiting_) lost += waiting.count;
+  for (const auto& [category, waiting] : waiting_) lost += waiting.lines.received();
   if (lost > 0) log_error("input_lines_dropped", {{"input", name_}, {"lines", lost}, {"reason", obstacle_}});
 }
 
 void LineGate::configure(const settings::LineInput& from, std::function<void()> on_room) {
   memory_max_ = from.memory_max.value;
-  categories_max_ = from.categories_max;
+  shares_.set_limit(memory_max_);
+  categories_max_ = from.category.contains('{') ? from.categories_max : 0;
+  answers_ = from.protocol != settings::InputProtocol::syslog;
   on_room_ = std::move(on_room);
+}
+
+void LineGate::begin_with(std::shared_ptr<CategoryFilters> filters) {
+  if (!filters_) filters_ = std::move(filters);
 }
 
 void LineGate::use(LineWriter* writer) {
   if (!writer) flush();
   writer_ = writer;
+  if (writer) filters_ = writer->category_filters();
   flush_soon();
   made_room();
 }
 
-void LineGate::limit(std::string& category, uint64_t lines) {
-  if (categories_.admit(category, categories_max_, loop_.now())) return;
-  counters_.other_category += lines;
-  limited_at_ = loop_.now();
-  category = name_;
+bool LineGate::refused_by_files(const std::string& category) {
+  if (answers_ || !writer_ || category == name_ || waiting_.contains(category)) return false;
+  if (refused_.contains(category)) return true;
+  const auto obstacle = writer_->obstacle(category);
+  if (!obstacle || !obstacle->permanent) return false;
+  refused_.insert(category);
+  return true;
 }
 
-void LineGate::write(const std::vector<Lines>& lines, port::WriteBatch entries,
-                     std::function<void(const Result<>&)> done, commit::Sync sync) {
+Admission LineGate::admit(const std::string& category) {
+  const bool overflow =
+      (categories_max_ > 0 && !categories_.admit(category, categories_max_, loop_.now())) || refused_by_files(category);
+  const std::string& taken = overflow ? name_ : category;
+  return {taken, filters_->of(category, taken), overflow};
+}
+
+void LineGate::note_overflow(uint64_t lines) {
+  counters_.other_category += lines;
+  limited_at_ = loop_.now();
+}
+
+void LineGate::write(ByteView sender, const std::vector<Lines>& lines, port::WriteBatch entries,
+                     std::function<void(const Result<>&)> done) {
+  intake::SenderShares::Charges charges;
+  for (const Lines& part : lines) shares_.charge(sender, part.memory(), charges);
+  auto written = [this, charges = std::move(charges), done = std::move(done)](const Result<>& outcome) {
+    shares_.release(charges);
+    done(outcome);
+  };
+  commit_lines(lines, std::move(entries), std::move(written), commit::Sync::awaited);
+}
+
+/// `done` does not run after the end of the gate.
+void LineGate::commit_lines(const std::vector<Lines>& lines, port::WriteBatch entries,
+                            std::function<void(const Result<>&)> done, commit::Sync sync) {
   uint64_t count = 0, bytes = 0;
   for (const Lines& part : lines) {
-    count += part.count;
+    count += part.received();
     bytes += part.text.size();
   }
   counters_.waiting += count;
@@ -64,16 +97,42 @@ void LineGate::write(const std::vector<Lines>& lines, port::WriteBatch entries,
       sync);
 }
 
-void LineGate::add(const std::string& category, ByteView line) {
-  Waiting& waiting = waiting_[category];
-  waiting.text += line;
-  ++waiting.count;
+void LineGate::add(const Admission& admission, ByteView sender, ByteView line, const event::Details& details) {
+  if (admission.overflow) note_overflow(1);
+  Waiting& waiting = waiting_[admission.category];
+  const size_t before = waiting.lines.memory();
+  waiting.lines.add(line, details);
+  const size_t charged = shares_.charge(sender, waiting.lines.memory() - before, waiting.charges);
   ++counters_.waiting;
   counters_.waiting_bytes += line.size();
   if (waiting.held)
-    held_bytes_ += line.size();
+    held_bytes_ += charged;
   else
     flush_soon();
+}
+
+void LineGate::add(const Admission& admission, filter::Filter::LineCounts filtered) {
+  if (filtered.dropped == 0 && filtered.overruns == 0) return;
+  if (admission.overflow) note_overflow(filtered.dropped);
+  Waiting& waiting = waiting_[admission.category];
+  waiting.lines.add(filtered);
+  counters_.waiting += filtered.dropped;
+  if (!waiting.held) flush_soon();
+}
+
+Lines LineGate::take(const std::string& category, Waiting& from) {
+  Lines lines = from.lines.take(category);
+  counters_.waiting -= lines.received();
+  counters_.waiting_bytes -= lines.text.size();
+  return lines;
+}
+
+void LineGate::put(const Lines& lines, const intake::SenderShares::Charges& charges) {
+  Waiting& waiting = waiting_[lines.category];
+  waiting.lines.add(lines);
+  for (const auto& [sender, bytes] : charges) waiting.charges[sender] += bytes;
+  counters_.waiting += lines.received();
+  counters_.waiting_bytes += lines.text.size();
 }
 
 bool LineGate::holds(const std::string& category) const {
@@ -96,30 +155,28 @@ void LineGate::flush_soon() {
 
 /// Marks the categories that must wait. The lines of those that the files refuse for good get the input's name.
 void LineGate::find_obstacles() {
-  Waiting moved;
+  refused_.clear();
   held_bytes_ = 0;
   const auto hold = [this](Waiting& waiting, std::optional<LineWriter::Obstacle> why) {
     waiting.held = why.has_value();
     if (!why) return;
-    held_bytes_ += waiting.text.size();
+    for (const auto& [sender, bytes] : waiting.charges) held_bytes_ += bytes;
     note_obstacle(std::move(why->reason));
   };
   for (auto it = waiting_.begin(); it != waiting_.end();) {
     auto obstacle = it->first == name_ ? std::nullopt : writer_->obstacle(it->first);
     if (obstacle && obstacle->permanent) {
-      moved.text += it->second.text;
-      moved.count += it->second.count;
+      Lines moved = take(name_, it->second);
+      note_overflow(moved.received());
+      // The filter of their own route has seen these lines already.
+      if (const auto filter = filters_->of(name_, name_); filter && !filters_->same_route(it->first, name_))
+        intake::apply_filter(*filter, moved);
+      put(moved, it->second.charges);
       it = waiting_.erase(it);
     } else {
       hold(it->second, std::move(obstacle));
       ++it;
     }
-  }
-  if (moved.count > 0) {
-    counters_.other_category += moved.count;
-    limited_at_ = loop_.now();
-    waiting_[name_].text += moved.text;
-    waiting_[name_].count += moved.count;
   }
   if (const auto own = waiting_.find(name_); own != waiting_.end()) hold(own->second, writer_->obstacle(name_));
 }
@@ -128,40 +185,36 @@ void LineGate::flush() {
   if (!writer_) return;
   find_obstacles();
   std::vector<Lines> lines;
+  std::vector<intake::SenderShares::Charges> charges;  // of each of them
   for (auto it = waiting_.begin(); it != waiting_.end();) {
     if (it->second.held) {
       ++it;
       continue;
     }
-    counters_.waiting -= it->second.count;  // write() counts them again
-    counters_.waiting_bytes -= it->second.text.size();
-    lines.push_back({it->first, Slice(std::move(it->second.text)), it->second.count});
+    lines.push_back(take(it->first, it->second));
+    charges.push_back(std::move(it->second.charges));
     it = waiting_.erase(it);
   }
   if (!waiting_.empty() && !retry_->pending()) retry_->start(kRetryAfter, [this] { flush_soon(); });
   if (lines.empty()) return;
   ++flushes_;
-  const auto written = [this, lines](const Result<>& outcome) {
+  auto written = [this, lines, charges = std::move(charges)](const Result<>& outcome) {
     --flushes_;
+    for (size_t i = 0; i < lines.size(); ++i) outcome ? shares_.release(charges[i]) : put_back(lines[i], charges[i]);
     if (outcome) return flush_soon();
-    put_back(lines);
     failed_ = true;
     retry_->start(kRetryAfter, [this] {
       failed_ = false;
       flush_soon();
     });
   };
-  write(lines, {}, written, commit::Sync::later);
+  commit_lines(lines, {}, std::move(written), commit::Sync::later);
 }
 
-void LineGate::put_back(const std::vector<Lines>& lines) {
-  for (const Lines& part : lines) {
-    Waiting& waiting = waiting_[part.category];
-    waiting.text.insert(0, part.text.view());
-    waiting.count += part.count;
-    counters_.waiting += part.count;
-    counters_.waiting_bytes += part.text.size();
-  }
+void LineGate::put_back(const Lines& lines, const intake::SenderShares::Charges& charges) {
+  const Lines later = take(lines.category, waiting_[lines.category]);
+  put(lines, charges);
+  put(later, {});
 }
 
 void LineGate::made_room() {

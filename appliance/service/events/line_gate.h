@@ -1,24 +1,38 @@
 // LineGate: the way from the server of one [[input]] to the disk. It exists for as long as the settings have an input
 // of its name, while reloads replace the LineWriter behind it and the server in front of it. Event plane's loop.
 //
+// The gate is the admission step of all protocols: has_room() decides whether a sender may go on, and admit() decides
+// the category and the filter of its events. The server applies the filter, because it has the original bytes.
+//
 // Senders that get an answer use write(). The lines of other senders wait in the gate, one text for each category, and
 // are written in groups. Lines of a category with an obstacle stay and are tried again each second, without delaying
 // other categories.
 //
-// Bound: `memory_max` for all lines that are not on disk. Categories with an obstacle may use half of it.
+// Bound: `memory_max` for all lines that are not on disk, with their details (sender_shares.h). Categories with an
+// obstacle may use half of it.
 #pragma once
 
 #include <functional>
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
+#include <vector>
 
 #include "core/intake/category_limit.h"
+#include "core/intake/sender_shares.h"
 #include "service/events/input_counters.h"
 #include "service/events/line_writer.h"
 
 namespace ph::relay {
+
+/// The result of LineGate::admit().
+struct Admission {
+  std::string category;
+  std::shared_ptr<const filter::Filter> filter{};  // null: none
+  bool overflow = false;                           // `category` is the input's name, in place of the event's own
+};
 
 class LineGate : public std::enable_shared_from_this<LineGate> {
  public:
@@ -30,22 +44,32 @@ class LineGate : public std::enable_shared_from_this<LineGate> {
 
   /// Sets the limits, and a function that runs when the gate may have room again.
   void configure(const settings::LineInput& from, std::function<void()> on_room);
+  /// Sets the filters for the time before the first writer.
+  void begin_with(std::shared_ptr<CategoryFilters> filters);
   /// Null: lines wait for the next writer. The previous one gets the lines that wait now.
   void use(LineWriter* writer);
   /// The writer is being destroyed, and gets no further lines.
   void forget_writer() { writer_ = nullptr; }
   LineWriter* writer() const { return writer_; }
-  bool full() const { return counters_.waiting_bytes >= memory_max_; }
+  /// Returns true if no sender has room.
+  bool full() const { return shares_.full(); }
+  /// Returns false if the sender should wait for `on_room`. A sender is an address without port, or a name.
+  bool has_room(ByteView sender) const { return shares_.has_room(sender); }
 
-  /// Replaces a category that would exceed categories_max by the input's name. Counts `lines` then.
-  void limit(std::string& category, uint64_t lines);
+  /// Events get the input's name as their category beyond categories_max, and those of senders without an answer also
+  /// if the files refuse their category. The filter then has the rules of both routes.
+  Admission admit(const std::string& category);
+  /// Counts lines for write() whose admission has `overflow`.
+  void note_overflow(uint64_t lines);
 
   /// As LineWriter::write(). Requires a writer().
-  void write(const std::vector<Lines>& lines, port::WriteBatch entries, std::function<void(const Result<>&)> done,
-             commit::Sync sync = commit::Sync::awaited);
+  void write(ByteView sender, const std::vector<Lines>& lines, port::WriteBatch entries,
+             std::function<void(const Result<>&)> done);
 
-  /// Adds one line, with its newline, also to a full gate.
-  void add(const std::string& category, ByteView line);
+  /// Adds one filtered line, with its newline, also to a full gate. The fields must be masked, too.
+  void add(const Admission& admission, ByteView sender, ByteView line, const event::Details& details = {});
+  /// Counts events that the filter has dropped, and overruns of its masks.
+  void add(const Admission& admission, filter::Filter::LineCounts filtered);
   /// Returns true if a sender of this category should wait because of the category's obstacle.
   bool holds(const std::string& category) const;
 
@@ -60,23 +84,32 @@ class LineGate : public std::enable_shared_from_this<LineGate> {
 
  private:
   struct Waiting {
-    std::string text;
-    uint64_t count = 0;
+    intake::LinesBuilder lines;
+    intake::SenderShares::Charges charges;
     bool held = false;
   };
+  bool refused_by_files(const std::string& category);
+  void commit_lines(const std::vector<Lines>& lines, port::WriteBatch entries,
+                    std::function<void(const Result<>&)> done, commit::Sync sync);
+  Lines take(const std::string& category, Waiting& from);
+  void put(const Lines& lines, const intake::SenderShares::Charges& charges);
   void flush_soon();
   void flush();
   void find_obstacles();
-  void put_back(const std::vector<Lines>& lines);
+  void put_back(const Lines& lines, const intake::SenderShares::Charges& charges);
   void made_room();
 
   const std::string name_;
   port::Loop& loop_;
   size_t memory_max_ = 0;
-  size_t categories_max_ = 0;
+  size_t categories_max_ = 0;  // 0: the categories come from no template
+  bool answers_ = false;       // the protocol can refuse lines
   std::function<void()> on_room_;
   LineWriter* writer_ = nullptr;
+  std::shared_ptr<CategoryFilters> filters_;  // of the last writer
+  intake::SenderShares shares_;
   intake::CategoryLimit categories_;
+  std::set<std::string> refused_;  // by the files, since the last flush
   std::map<std::string, Waiting> waiting_;
   size_t held_bytes_ = 0;
   size_t flushes_ = 0;  // whose commit has not ended

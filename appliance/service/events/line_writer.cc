@@ -17,6 +17,11 @@ LineWriter::LineWriter(const InputContext& context)
       committer_(context.committer),
       files_(context.files),
       filters_(context.filters),
+      category_filters_(std::make_shared<CategoryFilters>(context)),
+      data_level_(context.data_level),
+      settings_(context.settings),
+      disk_(context.disk),
+      dead_letters_(context.dead_letters),
       totals_("c/input", routes_) {}
 
 std::optional<LineWriter::Obstacle> LineWriter::obstacle(const std::string& category) {
@@ -44,6 +49,7 @@ event::Block LineWriter::make_block(const Lines& lines, size_t route) {
   block.accepted_at = loop_.wall_now();
   block.node_name = filters_.node_name(route);
   block.payload = lines.text;
+  if (lines.table && lines.table->has_details() && data_level_() >= DataLevel::v0_3_0) block.table = lines.table;
   return block;
 }
 
@@ -53,9 +59,9 @@ void LineWriter::write(const std::vector<Lines>& lines, port::WriteBatch entries
   IntakeCounters all;
   IntakeTotals::ByRoute direct;
   EntryFilters::Dropped dropped;
-  for (Lines part : lines) {
+  for (const Lines& part : lines) {
     const size_t route = route_of_(part.category);
-    filters_.filter_lines(route, part.category, part.text, part.count, dropped);
+    filters_.note(route, part.category, part.filtered, dropped);
     if (part.text.empty()) continue;
     const IntakeCounters counted{.events = part.count, .bytes = part.text.size()};
     add_metrics(all, counted);

@@ -12,16 +12,13 @@
 #include <unordered_map>
 #include <vector>
 
+#include "core/intake/lines.h"
+#include "service/events/category_filters.h"
 #include "service/events/input.h"
 
 namespace ph::relay {
 
-/// Whole lines of one category.
-struct Lines {
-  std::string category;
-  Slice text;
-  uint64_t count = 0;
-};
+using intake::Lines;
 
 class LineWriter {
  public:
@@ -37,12 +34,16 @@ class LineWriter {
   Result<> load() { return totals_.load(store_); }
 
   std::optional<Obstacle> obstacle(const std::string& category);
-  /// Filters the lines, and commits them together with `entries`. Requires that their categories have no obstacle.
+  /// Commits filtered lines together with `entries`. Requires that their categories have no obstacle.
   /// `done` runs when all copies are durable, which may be after the end of this object. After an error no line is
   /// stored. With commit::Sync::later, `done` may precede the sync.
   void write(const std::vector<Lines>& lines, port::WriteBatch entries, std::function<void(const Result<>&)> done,
              commit::Sync sync);
 
+  /// Stores filtered lines as dead letters for each target of their route. `done` runs as that of write().
+  void write_dead_letters(const Lines& lines, const std::string& reason, std::function<void(const Result<>&)> done);
+
+  const std::shared_ptr<CategoryFilters>& category_filters() const { return category_filters_; }
   const IntakeTotals& totals() const { return totals_; }
 
  private:
@@ -61,6 +62,11 @@ class LineWriter {
   commit::Committer& committer_;
   chunk::FilesSink* const files_;
   EntryFilters& filters_;
+  const std::shared_ptr<CategoryFilters> category_filters_;
+  const std::function<DataLevel()> data_level_;
+  const settings::Settings& settings_;
+  port::DiskQueue& disk_;
+  port::DeadLetters& dead_letters_;
   IntakeTotals totals_;
   std::unordered_map<std::string, Stream> streams_;  // by category; all begin anew at limits::kCategoriesMax
   std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);

@@ -218,7 +218,12 @@ std::optional<Refusal> RequestServer::place(Posted& posted) {
   std::vector<Lines>& all = posted.content.lines;
   for (Lines& lines : all) {
     // Before the limit, so that a token cannot use it up with categories that it may not send.
-    if (!forbidden(lines) && reader_->makes_categories()) gate_.limit(lines.category, lines.count);
+    if (!forbidden(lines)) {
+      const Admission admission = gate_.admit(lines.category);
+      lines.category = admission.category;
+      if (admission.overflow) gate_.note_overflow(lines.count);
+      if (admission.filter) intake::apply_filter(*admission.filter, lines);
+    }
     if (forbidden(lines)) return Refusal{403, "FORBIDDEN", "this token may not send the category " + lines.category};
   }
   for (const Lines& lines : all)
@@ -239,7 +244,7 @@ void RequestServer::store(Posted posted) {
     keys_.put(posted.key, posted.fingerprint, entries);
     writing_[posted.key];
   }
-  gate_.write(posted.content.lines, std::move(entries),
+  gate_.write(posted.exchange->caller().name, posted.content.lines, std::move(entries),
               [this, alive = alive_, &counters = gate_.counters(), exchange = posted.exchange, key = posted.key,
                events = posted.events, response](const Result<>& outcome) {
                 if (!outcome) counters.refused += events;

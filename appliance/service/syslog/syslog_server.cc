@@ -41,18 +41,22 @@ class SyslogIntake {
     ++counters.received;
     if (!fields) ++(continued ? counters.split : counters.unparsed);
     if (!continued) choose_category(fields, sender);
-    const bool held = gate_.holds(sender.category);
-    if (!sender.can_wait && (held || gate_.full())) {
+    const Admission admission = gate_.admit(sender.category);
+    const bool held = gate_.holds(admission.category);
+    if (!sender.can_wait && (held || !gate_.has_room(sender.address))) {
       ++counters.dropped_full;
       return;
     }
-    if (held) sender.held_in = sender.category;
+    if (held) sender.held_in = admission.category;
     line_.clear();
     if (json_)
       intake::append_json_line(line_, {bytes, fields, sender.address, time_text(), continued});
     else
       intake::append_raw_line(line_, bytes);
-    gate_.add(sender.category, line_);
+    if (!admission.filter) return gate_.add(admission, sender.address, line_);
+    Slice line{std::string(line_)};
+    gate_.add(admission, admission.filter->apply_to_lines(line));
+    if (!line.empty()) gate_.add(admission, sender.address, line.view());
   }
 
  private:
@@ -66,7 +70,6 @@ class SyslogIntake {
       values = {fields->host.empty() ? sender.address : fields->host, fields->program, syslog::facility_name(*fields),
                 syslog::severity_name(*fields), sender.address};
     template_.fill(values, sender.category);
-    gate_.limit(sender.category, 1);
   }
 
   const std::string& time_text() {

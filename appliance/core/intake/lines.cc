@@ -1,0 +1,69 @@
+#include "core/intake/lines.h"
+
+#include <utility>
+
+namespace ph::intake {
+
+void apply_filter(const filter::Filter& filter, Lines& lines) {
+  if (!lines.table) {
+    const filter::Filter::LineCounts counts = filter.apply_to_lines(lines.text);
+    lines.count -= counts.dropped;
+    lines.filtered.dropped += counts.dropped;
+    lines.filtered.overruns += counts.overruns;
+    return;
+  }
+  const event::LineTable& table = *lines.table;
+  LinesBuilder kept;
+  kept.add(lines.filtered);
+  for (size_t i = 0; i < table.lines(); ++i) {
+    Slice line = lines.text.sub(table.offset(i), table.offset(i + 1) - table.offset(i));
+    kept.add(filter.apply_to_lines(line));
+    if (!line.empty()) kept.add(line.view(), table.details(i));
+  }
+  lines = kept.take(lines.category);
+}
+
+void LinesBuilder::add_plain_rows(ByteView lines) {
+  while (!lines.empty()) {
+    const size_t size = lines.find('\n') + 1;
+    table_->add(size, size, {});
+    lines.remove_prefix(size);
+  }
+}
+
+void LinesBuilder::begin_table() {
+  if (table_) return;
+  table_ = std::make_unique<event::LineTable>();
+  add_plain_rows(text_);
+}
+
+void LinesBuilder::add(ByteView line, const event::Details& details) {
+  if (details != event::Details{}) begin_table();
+  if (table_) table_->add(line.size(), line.size(), details);
+  text_ += line;
+  ++count_;
+}
+
+void LinesBuilder::add(const Lines& lines) {
+  if (lines.table) {
+    begin_table();
+    table_->add(*lines.table, 0, lines.table->lines());
+  } else if (table_) {
+    add_plain_rows(lines.text.view());
+  }
+  text_ += lines.text.view();
+  count_ += lines.count;
+  add(lines.filtered);
+}
+
+void LinesBuilder::add(filter::Filter::LineCounts filtered) {
+  filtered_.dropped += filtered.dropped;
+  filtered_.overruns += filtered.overruns;
+}
+
+Lines LinesBuilder::take(std::string category) {
+  return {std::move(category), Slice(std::exchange(text_, {})), std::exchange(count_, 0), std::move(table_),
+          std::exchange(filtered_, {})};
+}
+
+}  // namespace ph::intake

@@ -1,0 +1,51 @@
+// Lines: events of one category on their way from an [[input]] to the disk, each as one line. Pure.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <string>
+
+#include "base/bytes.h"
+#include "codec/event/line_table.h"
+#include "core/filter/filter.h"
+
+namespace ph::intake {
+
+struct Lines {
+  std::string category;
+  Slice text;
+  uint64_t count = 0;                               // of the lines in `text`
+  std::shared_ptr<const event::LineTable> table{};  // null: no line has details. Its positions are bytes
+  filter::Filter::LineCounts filtered{};            // the dropped lines are not in `text`
+
+  uint64_t received() const { return count + filtered.dropped; }
+  size_t memory() const { return text.size() + (table ? table->memory() : 0); }
+};
+
+/// Masks and drops lines. The remaining ones keep their details, which are not masked.
+void apply_filter(const filter::Filter& filter, Lines& lines);
+
+/// Collects lines. The table begins with the first details, so that lines without any need no memory for it.
+class LinesBuilder {
+ public:
+  /// `line` ends with its only newline.
+  void add(ByteView line, const event::Details& details);
+  void add(const Lines& lines);
+  void add(filter::Filter::LineCounts filtered);
+
+  uint64_t received() const { return count_ + filtered_.dropped; }
+  size_t memory() const { return text_.size() + (table_ ? table_->memory() : 0); }
+  /// Leaves the builder empty.
+  Lines take(std::string category);
+
+ private:
+  void begin_table();
+  void add_plain_rows(ByteView lines);
+
+  std::string text_;
+  uint64_t count_ = 0;
+  std::unique_ptr<event::LineTable> table_;
+  filter::Filter::LineCounts filtered_;
+};
+
+}  // namespace ph::intake
