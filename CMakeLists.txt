@@ -123,6 +123,7 @@ include(tools/precompiled.cmake)
 # Libraries that each room needs.
 set(PH_USES_base fmt::fmt spdlog::spdlog PkgConfig::ZLIB)
 set(PH_USES_codec_link PkgConfig::ZSTD PkgConfig::ZLIB)
+set(PH_USES_codec_event ph_codec_json)
 set(PH_USES_codec_http Boost::headers)
 set(PH_USES_codec_json Boost::headers)
 set(PH_USES_core_link PkgConfig::RE2)

@@ -5,6 +5,7 @@
 
 #include "core/agent/conversion_records.h"
 #include "core/agent/event_packer.h"
+#include "core/agent/multiline.h"
 #include "core/link/packed.h"
 
 namespace {
@@ -24,18 +25,21 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   if (const auto record = ph::agent::decode_reading(all))
     need(ph::agent::decode_reading(encode(*record)).value() == *record);
   for (size_t at = 0; at < all.size();) {
-    const ph::agent::DecodedLines lines =
-        ph::agent::decode_lines({.bytes = all.substr(at),
-                                 .position = at,
-                                 .encoding = static_cast<ph::agent::Encoding>(data[0] & 3),
-                                 .format = static_cast<ph::agent::LogFormat>((data[0] >> 2 & 3) % 3),
-                                 .line_max = 200,
-                                 .before = all.substr(0, at),
-                                 .ends = true});
+    const ph::agent::SourceBytes source{.bytes = all.substr(at),
+                                        .position = at,
+                                        .encoding = static_cast<ph::agent::Encoding>(data[0] & 3),
+                                        .format = static_cast<ph::agent::LogFormat>((data[0] >> 2 & 3) % 3),
+                                        .line_max = 200,
+                                        .before = all.substr(0, at),
+                                        .ends = true};
+    const bool joins = (data[0] & 16) != 0;
+    ph::agent::DecodedLines lines = ph::agent::decode_lines(source);
+    if (joins) multiline->join(lines, source, true);
     ph::event::Block head;
     head.id.first = at;
-    ph::agent::PackedEvents out =
-        ph::agent::pack_events(lines, head, {filter.get(), (data[0] & 16) != 0 ? multiline.get() : nullptr, true, 100});
+    ph::agent::PackedEvents out = ph::agent::pack_events(
+        lines, head,
+        {.filter = filter.get(), .multiline = joins, .bytes_max = 100, .tables = (data[0] & 32) == 0, .time_key = "t"});
     if (out.source_bytes == 0) {
       need(lines.oversize);
       break;

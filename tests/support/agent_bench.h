@@ -112,7 +112,7 @@ struct Receiver {
           size_t nl = rest.find('\n');
           line = rest.substr(0, nl);
           rest.remove_prefix(nl + 1);
-          if (!block->atomic()) end = pos + nl + 1;
+          end = event::position_at(*block, block->payload.size() - rest.size());
         }
         if (covered(h, pos, end)) {
           known += !block->gap;

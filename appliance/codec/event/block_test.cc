@@ -83,7 +83,7 @@ TEST(Block, origin_details_need_version_2_and_survive_hops_and_spools) {
 
 TEST(Block, rejects_a_newer_version_by_name) {
   std::string bytes = encode(lines_block());
-  bytes[0] = static_cast<char>(3 << 4 | 1);
+  bytes[0] = static_cast<char>(4 << 4 | 1);
   EXPECT_EQ(decode(Slice(bytes)).error().code, errors::newer_version);
 }
 
@@ -128,7 +128,7 @@ TEST(Block, is_not_taken_apart_when_its_bytes_would_not_come_back) {
   ASSERT_TRUE(decode(Slice(bytes)));
   EXPECT_FALSE(split(bytes));
   bytes = encode(message_block());
-  bytes[0] = 3 << 4 | 1;
+  bytes[0] = 4 << 4 | 1;
   EXPECT_FALSE(split(bytes)) << "newer";
   EXPECT_FALSE(split("")) << "empty";
 }
