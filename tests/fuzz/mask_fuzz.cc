@@ -3,6 +3,7 @@
 #include "codec/json/read.h"
 #include "core/filter/filter.h"
 #include "core/filter/json_strings.h"
+#include "core/filter/unescaped.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   static const auto filter = ph::filter::Filter::make({{.mask = R"(pw=(?P<secret>\S+))", .replace = "\""}}).value();
@@ -11,8 +12,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   // Behind a key that ends with pw=, the pattern selects the value and all further members.
   if (!ph::is_json(event) || (event.contains(':') && (event.contains("pw=\"") || event.contains("pw=\\")))) return 0;
   PH_ASSERT(ph::is_json(masked), "a masked event stays JSON");
-  const auto strings = ph::filter::json_strings(masked);
-  for (const ph::filter::JsonString& string : strings)
-    PH_ASSERT(!string.text().contains("pw=x"), "a mask leaves no secret");
+  for (const ph::filter::Extent string : ph::filter::json_strings(masked))
+    PH_ASSERT(!ph::filter::Unescaped(string.of(masked)).text().contains("pw=x"), "a mask leaves no secret");
   return 0;
 }

@@ -2,201 +2,87 @@
 
 #include <algorithm>
 
-#include "base/base64.h"
 #include "base/json_text.h"
-#include "core/filter/json_strings.h"
-#include "core/filter/secret_search.h"
+#include "core/filter/line_form.h"
+#include "core/filter/mask.h"
 
 namespace ph::filter {
 namespace {
 
 enum class Action : uint8_t { keep, drop, mask };
 
-/// A line, and the piece of it that is the event.
-struct Piece {
-  ByteView line;
-  size_t first = 0;
-  size_t last = 0;
-  /// The place of the first overrun. The bytes behind it stay until all rules have run: without them, a later rule
-  /// would miss a secret that begins before this place, or that needs valid JSON.
-  size_t unsearched = SIZE_MAX;
-  ByteView text() const { return line.substr(first, last - first); }
-};
-
-/// Bytes of a line that a mask replaces.
-struct Secret {
-  size_t begin = 0;
-  size_t end = 0;
-  std::string replacement;
-};
-
-/// The member in which an input for syslog repeats a message that is no UTF-8.
-constexpr ByteView kBase64Key = R"("base64")";
-
-/// Returns false if no string of the line can differ from its bytes.
-bool may_hide_text(ByteView line) {
-  return line.contains('"') && (line.contains('\\') || line.contains(kBase64Key));
-}
-
-/// Returns the place of the quote that closes the string in which a secret begins.
-std::optional<size_t> closing_quote(const std::vector<JsonString>& strings, Extent secret) {
-  const auto string = std::ranges::lower_bound(strings, secret.begin, {}, &JsonString::closing_quote);
-  if (string == strings.end() || string->place(0) >= secret.begin) return std::nullopt;
-  return string->closing_quote();
-}
-
-/// In {"a":"pw=","b":1}, the pattern `pw=(?P<secret>\S+)` takes the closing quote and all further members for the
-/// secret, and likewise if an escaped space follows. Returns true for such a secret.
-bool is_empty_value(ByteView line, Extent secret, size_t quote) {
-  if (secret.end <= quote || (secret.begin != quote && line[secret.begin] != '\\')) return false;
-  const size_t next = line.find_first_not_of(" \t\r\n", quote + 1);
-  return next == ByteView::npos || line[next] != ':';  // not a key
-}
-
-/// Returns true if `bytes` stop behind the backslash of an escape. They must not begin at such a place.
-bool cuts_escape(ByteView bytes) {
-  return (bytes.size() - (bytes.find_last_not_of('\\') + 1)) % 2 == 1;
-}
-
-/// Returns the line without its secrets, and moves the ends of `piece` to their places in it. `secrets` is sorted.
-std::string replace(Piece& piece, const std::vector<Secret>& secrets, size_t size_max) {
-  const Piece before = piece;
-  std::string out;
-  size_t copied = 0;
-  for (auto secret = secrets.begin(); secret != secrets.end();) {
-    const size_t begin = secret->begin;
-    const std::string& replacement = secret->replacement;
-    size_t end = secret->end;
-    for (++secret; secret != secrets.end() && secret->begin < end; ++secret) end = std::max(end, secret->end);
-    out.append(before.line.substr(copied, begin - copied));
-    const size_t place = out.size();
-    const bool fits = place + replacement.size() + before.line.size() - end <= size_max;
-    out.append(replacement, 0, fits ? replacement.size() : end - begin);
-    if (before.first > begin) piece.first = before.first < end ? place : out.size() + before.first - end;
-    if (before.last > begin) piece.last = out.size() + std::max(before.last, end) - end;
-    if (before.unsearched > begin && before.unsearched != SIZE_MAX)
-      piece.unsearched = before.unsearched < end ? place : out.size() + before.unsearched - end;
-    copied = end;
-  }
-  return std::move(out.append(before.line.substr(copied)));
-}
-
-/// Returns the line with one replacement for all bytes behind an overrun.
-std::string replace_unsearched(Piece& piece, size_t size_max) {
-  size_t begin = piece.unsearched;
-  // A character of UTF-8 has up to three continuation bytes, and must not be cut.
-  while (begin > 0 && piece.unsearched - begin < 3 && (piece.line[begin] & 0xC0) == 0x80) --begin;
-  return replace(piece, {{begin, piece.line.size(), std::string(kReplacement)}}, size_max);
-}
-
 }  // namespace
 
 struct Filter::Step {
   Step(Action what, const std::string& text) : action(what), pattern(text, what == Action::mask) {}
-
-  /// Needs no budget, because each rule calls it only once for each of its patterns.
-  bool matches(ByteView text, ScanBudget& budget) const {
-    budget.scanned += text.size();
-    return pattern.whole.Match({text.data(), text.size()}, 0, text.size(), RE2::UNANCHORED, nullptr, 0);
-  }
-
-  /// Returns a string of base64 without its secrets, if it has any.
-  std::optional<Secret> secret_in_base64(const JsonString& string, Piece& event, size_t size_max,
-                                         ScanBudget& budget) const {
-    const size_t last = string.text().size() - 1;
-    const std::string bytes = security::base64_decode(string.text().substr(1, last - 1)).value_or("");
-    std::vector<Secret> secrets;
-    SecretSearch search(pattern, bytes, {0, bytes.size()}, budget);
-    while (const auto secret = search.next()) secrets.push_back({secret->begin, secret->end, replacement});
-    if (search.exhausted()) event.unsearched = std::min(event.unsearched, string.place(1));
-    if (secrets.empty()) return std::nullopt;
-    Piece piece{bytes, 0, bytes.size()};
-    return Secret{string.place(1), string.place(last), security::base64_encode(replace(piece, secrets, size_max))};
-  }
-
-  /// Returns the secrets that lie in one string of a JSON event, sorted.
-  std::vector<Secret> secrets_in_strings(const std::vector<JsonString>& strings, Piece& piece, size_t size_max,
-                                         ScanBudget& budget) const {
-    std::vector<Secret> out;
-    bool base64 = false;
-    for (const JsonString& string : strings) {
-      if (string.place(1) >= piece.unsearched) break;
-      const ByteView text = string.text();
-      if (auto encoded = base64 ? secret_in_base64(string, piece, size_max, budget) : std::nullopt) {
-        out.push_back(std::move(*encoded));
-      } else {
-        SecretSearch search(pattern, text, {1, text.size() - 1}, budget);
-        while (const auto secret = search.next()) {
-          if (string.place(secret->begin) >= piece.unsearched) break;
-          out.push_back({string.place(secret->begin), string.place(secret->end), replacement_in_json});
-        }
-        if (search.exhausted()) piece.unsearched = std::min(piece.unsearched, string.place(search.position()));
-      }
-      base64 = text == kBase64Key;
-    }
-    return out;
-  }
-
-  /// Returns `in_strings` and the further secrets in the bytes of the line.
-  std::vector<Secret> secrets_in_line(const std::vector<JsonString>& strings, const std::vector<Secret>& in_strings,
-                                      Piece& piece, ScanBudget& budget) const {
-    const auto known = [&](Extent secret) {
-      const auto inner = std::ranges::upper_bound(in_strings, secret.begin, {}, &Secret::end);
-      return inner != in_strings.end() && inner->begin <= secret.begin ? &*inner : nullptr;
-    };
-    const auto empty_value = [&](Extent secret) {
-      const auto quote = closing_quote(strings, secret);
-      return quote && pattern.group > 0 && is_empty_value(piece.line, secret, *quote);
-    };
-    // In compact JSON these matches run to the end of the line. To follow each of them would take quadratic time.
-    SecretSearch::EndIgnored end_ignored;
-    if (!strings.empty()) end_ignored = [&](Extent secret) { return known(secret) || empty_value(secret); };
-
-    std::vector<Secret> out = in_strings;
-    SecretSearch search(pattern, piece.line, {0, piece.line.size()}, budget);
-    size_t whole_escapes = 0;  // end of the previous secret in a string, so that each backslash is counted once
-    while (auto secret = search.next(end_ignored)) {
-      if (secret->begin >= piece.unsearched) break;
-      if (const Secret* inner = known(*secret)) {
-        search.move_to(inner->end);  // the match in the line would continue into the next members
-        continue;
-      }
-      const auto quote = closing_quote(strings, *secret);
-      if (quote && empty_value(*secret)) {
-        secret->end = *quote;
-        search.move_to(*quote + 1);
-      }
-      const bool in_string = quote && secret->end <= *quote;
-      if (in_string) {
-        if (cuts_escape(piece.line.substr(whole_escapes, secret->end - whole_escapes))) ++secret->end;
-        whole_escapes = secret->end;
-      }
-      if (secret->begin < secret->end)
-        out.push_back({secret->begin, secret->end, in_string ? replacement_in_json : replacement});
-    }
-    if (search.exhausted()) piece.unsearched = std::min(piece.unsearched, search.position());
-    return out;
-  }
-
-  /// Returns the masked line, and moves the places of `piece` to those in it. Returns nullopt without a match.
-  /// Each of the two passes adds `share` to the budget, so an overrun does not cause another one.
-  std::optional<std::string> mask(Piece& piece, size_t size_max, uint64_t share, ScanBudget& budget) const {
-    if (!matches(piece.line, budget) && !may_hide_text(piece.line)) return std::nullopt;
-    const std::vector<JsonString> strings = json_strings(piece.line);
-    budget.left += share;
-    const std::vector<Secret> in_strings = secrets_in_strings(strings, piece, size_max, budget);
-    budget.left += share;
-    std::vector<Secret> secrets = secrets_in_line(strings, in_strings, piece, budget);
-    if (secrets.empty()) return std::nullopt;
-    std::ranges::sort(secrets, {}, &Secret::begin);
-    return replace(piece, secrets, size_max);
-  }
+  bool drops(bool matches) const { return matches == (action == Action::drop); }
 
   Action action;
   Pattern pattern;
   size_t rule = 0;
-  std::string replacement;
-  std::string replacement_in_json;  // with escapes
+  Replacement replacement;
+};
+
+/// One line on its way through the steps.
+class Filter::Pass {
+ public:
+  /// `event` is the piece of the line that is the event. `secrets`, unless null, gets all changes of the line.
+  Pass(ByteView line, Extent event, std::vector<Secret>* secrets = nullptr)
+      : line_(line),
+        event_(event),
+        secrets_(secrets),
+        reserve_(std::max(kScansReserve * line.size(), kReserveBytesMin)),
+        state_{.budget = {.left = reserve_}, .size_max = line.size() + kGrowthMax} {}
+
+  void skip_last_base64() { state_.skip_last_base64 = true; }
+  uint64_t scanned() const { return state_.budget.scanned; }
+
+  /// Needs no budget, because it is one search.
+  bool matches(const Step& step) {
+    const ByteView text = event_.of(line_);
+    if (!step.pattern.prefilter.may_match(text)) return false;
+    state_.budget.scanned += text.size();
+    return step.pattern.whole.Match({text.data(), text.size()}, 0, text.size(), RE2::UNANCHORED, nullptr, 0);
+  }
+
+  void mask(const Step& step) {
+    constexpr uint64_t kScansPerPass = (kScansPerRule - 2) / 2;  // `keep` and `drop` each need one
+    // One pattern must not get the unused shares of all others.
+    state_.budget.left = std::min(state_.budget.left, reserve_);
+    if (!views_) views_.emplace(line_);
+    auto secrets = find_secrets(step.pattern, step.replacement, *views_, state_, kScansPerPass * line_.size());
+    if (!secrets.empty()) change(std::move(secrets));
+  }
+
+  Outcome finish() {
+    const bool overrun = state_.unsearched < event_.end;
+    if (overrun) {
+      size_t begin = state_.unsearched;
+      // A character of UTF-8 has up to three continuation bytes, and must not be cut.
+      while (begin > 0 && state_.unsearched - begin < 3 && (line_[begin] & 0xC0) == 0x80) --begin;
+      change({{begin, line_.size(), std::string(kReplacement)}});
+    }
+    if (masked_) masked_->erase(event_.end).erase(0, event_.begin);
+    return {.masked = std::move(masked_), .overrun = overrun, .scanned_bytes = scanned()};
+  }
+
+ private:
+  void change(std::vector<Secret> secrets) {
+    views_.reset();
+    masked_ = replace(line_, secrets, state_.size_max);
+    line_ = *masked_;
+    event_ = after_replace(event_, secrets);
+    if (size_t& place = state_.unsearched; place != SIZE_MAX) place = after_replace({place, place}, secrets).begin;
+    if (secrets_) *secrets_ = compose(*secrets_, secrets, line_);
+  }
+
+  ByteView line_;
+  Extent event_;
+  std::vector<Secret>* secrets_;
+  uint64_t reserve_;
+  MaskState state_;
+  std::optional<std::string> masked_;
+  std::optional<LineViews> views_;
 };
 
 Filter::Filter() = default;
@@ -221,37 +107,62 @@ std::expected<std::shared_ptr<const Filter>, std::string> Filter::make(const std
       if (!step.pattern.whole.ok())
         return std::unexpected("the pattern is no regular expression: " + step.pattern.whole.error());
       step.rule = index;
-      step.replacement = replacement;
       std::string quoted;
       append_json_string(quoted, replacement);
-      step.replacement_in_json = quoted.substr(1, quoted.size() - 2);
+      step.replacement = {replacement, quoted.substr(1, quoted.size() - 2)};
     }
   }
   return out;
 }
 
 Filter::Outcome Filter::apply(ByteView line, size_t first, size_t last) const {
-  Piece piece{line, first, last};
-  std::optional<std::string> masked;
-  const size_t size_max = line.size() + kGrowthMax;
-  const uint64_t reserve = std::max(kScansReserve * line.size(), kReserveBytesMin);
-  ScanBudget budget{.left = reserve};
-  for (const auto& each : steps_) {
-    const Step& step = *each;
-    constexpr uint64_t kScansPerPass = (kScansPerRule - 3) / 2;  // `keep`, `drop` and `mask` each call matches()
-    budget.left = std::min(budget.left, reserve);  // one pattern must not get the unused shares of all others
-    if (step.action != Action::mask) {
-      if (step.matches(piece.text(), budget) == (step.action == Action::drop))
-        return {.dropped_by = step.rule, .scanned_bytes = budget.scanned};
-    } else if (auto changed = step.mask(piece, size_max, kScansPerPass * piece.line.size(), budget)) {
-      masked = std::move(changed);
-      piece.line = *masked;
+  Pass pass(line, {first, last});
+  for (const auto& step : steps_) {
+    if (step->action == Action::mask)
+      pass.mask(*step);
+    else if (step->drops(pass.matches(*step)))
+      return {.dropped_by = step->rule, .scanned_bytes = pass.scanned()};
+  }
+  return pass.finish();
+}
+
+Filter::Outcome Filter::mask(ByteView value) const {
+  Pass pass(value, {0, value.size()});
+  for (const auto& step : steps_)
+    if (step->action == Action::mask) pass.mask(*step);
+  return pass.finish();
+}
+
+Filter::Outcome Filter::apply_escaped(ByteView original, Escape escape) const {
+  LineForm form;
+  form.reset(original, {0, original.size()});
+  form.append(original, escape);
+  return apply(form);
+}
+
+Filter::Outcome Filter::apply(LineForm& form) const {
+  std::vector<Secret> in_original, in_line;
+  Pass original(form.original, form.event, &in_original), line(form.line, {0, form.line.size()}, &in_line);
+  if (form.base64.size() > 0) line.skip_last_base64();
+  const bool differs = form.line != form.original;
+  Outcome out;
+  for (const auto& step : steps_) {
+    if (step->action == Action::mask) {
+      original.mask(*step);
+      if (differs) line.mask(*step);
+    } else if (!out.dropped_by && step->drops(original.matches(*step) || (differs && line.matches(*step)))) {
+      out.dropped_by = step->rule;
+      if (form.event.end == form.original.size()) break;  // otherwise the next piece needs the secrets of this one
     }
   }
-  const bool overrun = piece.unsearched < piece.last;
-  if (overrun) piece.line = masked.emplace(replace_unsearched(piece, size_max));
-  if (!masked) return {.scanned_bytes = budget.scanned};
-  return {.masked = std::string(piece.text()), .overrun = overrun, .scanned_bytes = budget.scanned};
+  const bool original_overrun = original.finish().overrun, line_overrun = line.finish().overrun;
+  out.scanned_bytes = original.scanned() + line.scanned();
+  form.removed.insert(form.removed.end(), in_original.begin(), in_original.end());
+  join_overlaps(form.removed);
+  if (out.dropped_by) return out;
+  out.overrun = original_overrun || line_overrun;
+  if (!form.removed.empty() || !in_line.empty()) out.masked = masked_line(form, std::move(in_line));
+  return out;
 }
 
 Filter::LineCounts Filter::apply_to_lines(Slice& lines) const {

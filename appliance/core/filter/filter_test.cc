@@ -3,6 +3,8 @@
 #include <gtest/gtest.h>
 
 #include "base/base64.h"
+#include "base/json_text.h"
+#include "base/random.h"
 
 namespace ph::filter {
 namespace {
@@ -67,6 +69,79 @@ TEST(Filter, a_pattern_may_span_the_members_of_json) {
 TEST(Filter, a_mask_covers_the_bytes_of_the_member_base64) {
   // "\xE9 pw=12" and "\xE9 pw=***"
   EXPECT_EQ(masked({.mask = R"(pw=(?P<secret>\S+))"}, R"({"base64":"6SBwdz0xMg=="})"), R"({"base64":"6SBwdz0qKio="})");
+}
+
+TEST(Filter, escapes_hide_no_secret_at_any_depth_or_in_broken_json) {
+  const auto filter = made({{.mask = R"re(pw="(?P<secret>[^"]*)")re"}, {.mask = R"(\b\d{16}\b)"}});
+  std::string event = "pw=\"abc\"\n4111111111111111", result = "pw=\"***\"\n***";
+  for (int depth = 1; depth <= 8; ++depth) {
+    for (std::string* text : {&event, &result}) {
+      std::string outer = R"({"m":)";
+      append_json_string(outer, *text);
+      *text = outer + "}";
+    }
+    for (const auto& [head, tail] : {std::pair("", ""),
+                                     {"INFO \" ", " end"},
+                                     {"[\"\xE9\",", "]"},
+                                     {R"(["\ud83d",)", R"(,"\ude00\q"])"},
+                                     {"[NaN,", R"(,"cut\u00)"}})
+      EXPECT_EQ(filter->apply(head + event + tail).masked, head + result + tail);
+  }
+}
+
+TEST(Filter, flawed_json_keeps_its_other_members) {
+  const auto filter = made({{.mask = R"(\d{4})"}, {.mask = R"(pw=(?P<secret>\S+))"}});
+  EXPECT_EQ(filter->apply("{\"n\":1234,\"a\":\"\xE9 pw=x\\ud83dy\",\"b\":1}").masked,
+            "{\"n\":***,\"a\":\"\xE9 pw=***\",\"b\":1}");
+}
+
+TEST(Filter, a_secret_cuts_no_escape_of_json) {
+  EXPECT_EQ(masked({.mask = R"(\w+@\w+)"}, R"(["to\nbob@example"])"), R"(["to\n***"])");
+  EXPECT_EQ(masked({.mask = R"(\d+)"}, R"(["\u00e9 12"])"), R"(["\u00e9 ***"])");
+  EXPECT_EQ(masked({.mask = R"(pw=(?P<secret>\S+))"}, R"(["pw=a\\","b"])"), R"(["pw=***","b"])");
+}
+
+TEST(Filter, an_escaped_key_hides_no_value) {
+  EXPECT_EQ(masked({.mask = R"re("clé":"(?P<secret>[^"]*)")re"}, R"({"cl\u00e9":"x","b":1})"),
+            R"({"cl\u00e9":"***","b":1})");
+}
+
+void escape_lines(std::string& out, ByteView bytes) {
+  for (const char c : bytes) out += c == '\n' ? "\\n" : c == '\\' ? "\\\\" : std::string(1, c);
+}
+
+TEST(Filter, patterns_search_an_event_with_and_without_its_escapes) {
+  const auto apply = [](const std::vector<Rule>& rules) {
+    return made(rules)->apply_escaped("a=1\nb 22\\", escape_lines);
+  };
+  EXPECT_EQ(apply({{.mask = "(?m)^b"}}).masked, R"(a=1\n*** 22\\)");
+  EXPECT_EQ(apply({{.mask = R"(\\nb (?P<secret>\d+))"}}).masked, R"(a=1\nb ***\\)");
+  EXPECT_EQ(apply({{.mask = "[a-z]+ "}}).masked, R"(a=1\n***22\\)");
+  EXPECT_EQ(apply({{.mask = R"(\d+)", .replace = "<0>"}}).masked, R"(a=<0>\nb <0>\\)");
+  // In the escaped form, the first mask takes the key of the second one.
+  EXPECT_EQ(apply({{.mask = R"(a=\S+)"}, {.mask = R"(b (?P<secret>\d+))"}}).masked, R"(*** ***\\)");
+  for (const char* pattern : {R"(1\nb)", R"(1\\nb)"}) {
+    EXPECT_EQ(apply({{.drop = pattern}}).dropped_by, 0U);
+    EXPECT_FALSE(apply({{.keep = pattern}}).dropped_by);
+  }
+}
+
+TEST(Filter, masks_that_change_replacements_have_one_result_in_both_forms) {
+  const auto filter = made({{.mask = "ab", .replace = ""},
+                            {.mask = "ca", .replace = "bdb"},
+                            {.mask = "bb+|dd", .replace = "a"},
+                            {.mask = "da|ac", .replace = ""}});
+  Random random(1);
+  for (int round = 0; round < 2000; ++round) {
+    std::string event = "ab", expected;
+    while (event.size() < 20) event += "aabbccd\n"[random.below(8)];
+    escape_lines(expected, *filter->apply(event).masked);
+    EXPECT_EQ(filter->apply_escaped(event, escape_lines).masked, expected) << event;
+  }
+}
+
+TEST(Filter, a_value_is_masked_but_never_dropped) {
+  EXPECT_EQ(made({{.keep = "x", .drop = "a", .mask = "b"}})->mask("ab").masked, "a***");
 }
 
 TEST(Filter, a_secret_in_two_pieces_is_masked_in_both) {

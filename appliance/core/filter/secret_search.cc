@@ -22,7 +22,9 @@ RE2::Options on_bytes() {
 }  // namespace
 
 Pattern::Pattern(const std::string& text, bool mask) : whole(text, on_bytes()) {
-  if (!mask || !whole.ok()) return;
+  if (!whole.ok()) return;
+  prefilter = Prefilter(text);
+  if (!mask) return;
   const auto& names = whole.NamedCapturingGroups();
   if (const auto secret = names.find("secret"); secret != names.end()) group = static_cast<size_t>(secret->second);
   if (!partial.emplace(partial_pattern(text), on_bytes()).ok()) partial.reset();
@@ -30,12 +32,17 @@ Pattern::Pattern(const std::string& text, bool mask) : whole(text, on_bytes()) {
 }
 
 SecretSearch::SecretSearch(const Pattern& pattern, ByteView text, Extent range, ScanBudget& budget)
-    : pattern_(pattern), text_(text), at_(range.begin), end_(range.end), budget_(budget), groups_(pattern.group + 1) {
-  PH_ASSERT(at_ <= end_ && end_ <= text.size(), "the range lies in the text");
+    : pattern_(pattern), text_(text), at_(range.begin), end_(range.begin), range_end_(range.end), budget_(budget) {
+  PH_ASSERT(at_ <= range_end_ && range_end_ <= text.size(), "the range lies in the text");
 }
 
 std::optional<Extent> SecretSearch::next(const EndIgnored& end_ignored) {
-  while (at_ < end_ && find(end_ignored)) {
+  while (at_ < end_ || next_candidate()) {
+    if (end_ - at_ < pattern_.prefilter.size_min() || !find(end_ignored)) {
+      if (exhausted_) break;
+      at_ = end_;
+      continue;
+    }
     const Extent all = extent(0);
     at_ = std::max(all.end, all.begin + 1);
     // In `a=(?P<secret>.)|b=.`, the second alternative matches without the group.
@@ -43,6 +50,16 @@ std::optional<Extent> SecretSearch::next(const EndIgnored& end_ignored) {
     if (secret.begin < secret.end) return secret;
   }
   return std::nullopt;
+}
+
+bool SecretSearch::next_candidate() {
+  const std::optional<Extent> candidate = pattern_.prefilter.find(text_, {at_, range_end_});
+  if (!candidate) return false;
+  at_ = candidate->begin;
+  end_ = candidate->end;
+  first_ = true;
+  groups_.resize(pattern_.group + 1);
+  return true;
 }
 
 bool SecretSearch::charge(size_t bytes) {
@@ -55,7 +72,7 @@ bool SecretSearch::charge(size_t bytes) {
 
 /// Searches the next match. Returns false if there is none, or if the budget does not suffice.
 bool SecretSearch::find(const EndIgnored& end_ignored) {
-  // Most texts have no match, and one search of each text is linear.
+  // One search of each candidate is linear.
   const bool probes =
       !std::exchange(first_, false) && pattern_.partial && budget_.scanned + end_ - at_ > kUnprobedBytes;
   size_t reach = end_;

@@ -17,15 +17,18 @@
 #include <vector>
 
 #include "base/bytes.h"
+#include "core/filter/prefilter.h"
+#include "core/filter/secret.h"
 
 namespace ph::filter {
 
 /// The compiled pattern of a rule. Safe for all threads.
 struct Pattern {
-  /// Only a mask has more than `whole`. The caller checks whole.ok().
+  /// Only a mask has more than `whole` and `prefilter`. The caller checks whole.ok().
   Pattern(const std::string& text, bool mask);
 
   RE2 whole;
+  Prefilter prefilter;
   std::optional<RE2> partial;  // nullopt if it is too large for RE2: then each search costs the rest of its text
   std::optional<RE2> lead;     // of lead_of_secret()
   size_t group = 0;            // with the name `secret`; 0: the whole match
@@ -35,13 +38,6 @@ struct Pattern {
 struct ScanBudget {
   uint64_t left = 0;
   uint64_t scanned = 0;
-};
-
-/// The bytes [begin, end) of a text.
-struct Extent {
-  size_t begin = 0;
-  size_t end = 0;
-  bool operator==(const Extent&) const = default;
 };
 
 class SecretSearch {
@@ -60,6 +56,7 @@ class SecretSearch {
   bool exhausted() const { return exhausted_; }
 
  private:
+  bool next_candidate();
   bool charge(size_t bytes);
   bool find(const EndIgnored& end_ignored);
   bool find_open_secret(Extent window, const EndIgnored& end_ignored);
@@ -70,7 +67,8 @@ class SecretSearch {
   const Pattern& pattern_;
   ByteView text_;
   size_t at_;
-  size_t end_;
+  size_t end_;  // of the current candidate of the prefilter
+  size_t range_end_;
   ScanBudget& budget_;
   std::vector<re2::StringPiece> groups_;  // the buffer that RE2 fills
   bool first_ = true;

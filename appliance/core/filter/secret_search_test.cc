@@ -56,6 +56,50 @@ TEST(SecretSearch, probes_change_no_result) {
   }
 }
 
+TEST(SecretSearch, the_prefilter_changes_no_result) {
+  size_t found = 0, skipped = 0;
+  for (uint32_t seed = 0; seed < 2000; ++seed) {
+    Random random(seed);
+    std::string source = (seed % 5 ? "" : "(?i)") + random_pattern(random, 2);
+    if (seed % 2) source += "(?P<secret>" + random_pattern(random, 1) + ")";
+    if (seed % 7 == 0) source += "|" + random_pattern(random, 1);
+    Pattern pattern(source, true);
+    pattern.partial.reset();
+    const Prefilter prefilter = pattern.prefilter;
+    for (const size_t size : {3, 15, 17, 33, 600}) {
+      std::string text(size > 500 ? 490 : 0, '\n');
+      while (text.size() < size) text += "aaabbzAB .{]\n\xE9"[random.below(14)];
+      pattern.prefilter = {};
+      const std::vector<Extent> expected = all_secrets(pattern, text);
+      pattern.prefilter = prefilter;
+      EXPECT_TRUE(all_secrets(pattern, text) == expected) << source << " in " << text;
+      EXPECT_TRUE(prefilter.may_match(text) || !RE2::PartialMatch(text, pattern.whole)) << source << " in " << text;
+      found += !expected.empty();
+      skipped += !prefilter.may_match(text);
+    }
+  }
+  EXPECT_GT(found, 1000U);
+  EXPECT_GT(skipped, 1000U);
+}
+
+TEST(Prefilter, rare_syntax_hides_no_match) {
+  const std::pair<const char*, const char*> cases[] = {{"xa+(?i)?y", "xY"},
+                                                       {R"(xa+\Q\E?y)", "xy"},
+                                                       {"x(?i:y)[^a]", "xYA"},
+                                                       {"(?s)a.b", "a\nb"},
+                                                       {R"(a\Cb{0}c{,2})", "a\nc{,2}"},
+                                                       {"(?i)\xC4", "\xE4"},
+                                                       {"x(|a)y", "xy"},
+                                                       {R"(=\d{13};)", "=1234567890123;"},
+                                                       {"<(abcdefghijklmn|opqrstuvwxyz)>", "<abcdefghijklmn>"}};
+  for (const auto& [source, text] : cases) {
+    const Pattern pattern(source, false);
+    const Extent all{0, ByteView(text).size()};
+    ASSERT_TRUE(RE2::FullMatch(text, pattern.whole)) << source;
+    EXPECT_TRUE(pattern.prefilter.find(text, all) == all) << source;
+  }
+}
+
 TEST(SecretSearch, a_search_costs_the_bytes_behind_its_match) {
   const std::string text(10'000, 'a');
   const Pattern pattern("a.*z|a", true);

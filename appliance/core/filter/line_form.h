@@ -1,0 +1,45 @@
+// LineForm: an event, the line that is stored for it, and the places at which that line repeats the event. Pure.
+//
+// Filter searches both texts separately, and then replaces the secrets of both in the line at once. To mask the event
+// first would replace a secret twice, and could destroy the header of a syslog message before it is parsed.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "base/bytes.h"
+#include "core/filter/filter.h"
+#include "core/filter/secret.h"
+
+namespace ph::filter {
+
+struct LineForm {
+  /// Bytes of `original` that the line has at `place`. Their Escape must keep ASCII letters and digits.
+  struct Part {
+    Extent source;
+    size_t place = 0;
+    Escape escape = nullptr;
+  };
+
+  /// Begins an empty line for the bytes `piece` of `text`. The other bytes are context for masks.
+  void reset(ByteView text, Extent piece);
+  /// Appends `bytes`, which lie in `original`.
+  void append(ByteView bytes, Escape escape);
+  /// Appends the event as base64. It must become the last string of a JSON line.
+  void append_base64();
+  /// Returns true if a mask has removed any of `bytes`, which lie in `original`.
+  bool has_removed(ByteView bytes) const;
+
+  ByteView original;
+  Extent event;
+  std::string line;  // without a newline
+  std::vector<Part> parts;
+  Extent base64;  // in `line`
+  /// The secrets of `original`, sorted. Filter adds to those that the caller knows from an earlier piece.
+  std::vector<Secret> removed;
+};
+
+/// Returns the line without `form.removed` and without its own secrets. Adds the latter to `form.removed`.
+std::string masked_line(LineForm& form, std::vector<Secret> in_line);
+
+}  // namespace ph::filter

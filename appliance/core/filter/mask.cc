@@ -1,0 +1,233 @@
+#include "core/filter/mask.h"
+
+#include <algorithm>
+
+#include "base/base64.h"
+#include "core/filter/json_strings.h"
+
+namespace ph::filter {
+namespace {
+
+/// The syslog input repeats a message that is no UTF-8 as `base64`. `bytesValue` occurs in the JSON of OTLP.
+bool is_base64_key(ByteView key) {
+  return key == "base64" || key == "bytesValue";
+}
+
+bool may_have_base64_key(ByteView line) {
+  static const Prefilter kKeys(R"("b(?:ase64"|ytesValue"))");
+  return kKeys.may_match(line);
+}
+
+class MaskSearch {
+ public:
+  MaskSearch(const Pattern& pattern, const Replacement& replacement, LineViews& views, MaskState& state)
+      : pattern_(pattern), replacement_(replacement), views_(views), line_(views.line()), state_(state) {}
+
+  std::vector<Secret> run(uint64_t share) && {
+    const bool hidden = std::ranges::any_of(views_.levels(), [this](const Unescaped& level) { return hides(level); });
+    const std::optional<Extent> first = pattern_.prefilter.find(line_, {0, line_.size()});
+    const bool only_bytes = !hidden && !views_.may_have_base64();
+    if (only_bytes && !first) return {};
+    state_.budget.left += share;
+    const size_t from = only_bytes ? search_while_plain(*first) : 0;
+    if (from == line_.size()) return std::move(secrets_);
+    search_strings(from);
+    join_overlaps(secrets_);
+    state_.budget.left += share;
+    if (first) search_line(std::max(from, first->begin));
+    if (hidden && (views_.strings().empty() || has_escaped_key())) search_levels();
+    join_overlaps(secrets_);
+    return std::move(secrets_);
+  }
+
+ private:
+  /// Returns false if the level has no match that its source lacks.
+  bool hides(const Unescaped& level) const {
+    const ByteView text = level.text();
+    Extent range = pattern_.prefilter.widen(text, level.escaped_part(), {0, text.size()});
+    while (const auto candidate = pattern_.prefilter.find(text, range)) {
+      if (level.touches_escape(*candidate)) return true;
+      range.begin = candidate->end;
+    }
+    return false;
+  }
+
+  void add(Extent secret, const std::string& replacement) {
+    if (secret.begin < secret.end) secrets_.push_back({secret.begin, secret.end, replacement});
+  }
+  void overrun_at(size_t place) { state_.unsearched = std::min(state_.unsearched, place); }
+
+  /// The fast path: a candidate without quote and escape has the same secrets in JSON as in any other text. Returns the
+  /// place of the first other candidate, or the end of the line.
+  size_t search_while_plain(Extent first) {
+    for (std::optional<Extent> candidate = first; candidate && candidate->begin < state_.unsearched;
+         candidate = pattern_.prefilter.find(line_, {candidate->end, line_.size()})) {
+      if (!is_plain(*candidate) && !views_.strings().empty()) return candidate->begin;
+      search(line_, *candidate, replacement_.text, std::identity());
+    }
+    return line_.size();
+  }
+
+  bool is_plain(Extent candidate) const {
+    if (replacement_.text.size() != replacement_.in_json.size() || candidate.of(line_).contains('"')) return false;
+    if (views_.levels().empty()) return true;
+    const Unescaped& level = views_.levels().front();
+    return !level.touches_escape({level.from_source(candidate.begin), level.from_source(candidate.end)});
+  }
+
+  /// Adds the secrets in a range of a text. `in_line` returns the place of an extent in the line.
+  template <class InLine>
+  void search(ByteView text, Extent range, const std::string& replacement, const InLine& in_line) {
+    SecretSearch matches(pattern_, text, range, state_.budget);
+    while (const auto found = matches.next()) {
+      const Extent secret = in_line(*found);
+      if (secret.begin >= state_.unsearched) break;
+      add(secret, replacement);
+    }
+    if (matches.exhausted()) overrun_at(in_line(Extent{matches.position(), range.end}).begin);
+  }
+
+  void search_strings(size_t from) {
+    const std::vector<Extent>& strings = views_.strings();
+    for (size_t i = 0; i < strings.size() && strings[i].begin < state_.unsearched; ++i) {
+      if (strings[i].end <= from) continue;
+      const bool base64 = views_.may_have_base64() && i > 0 && is_base64_key(strings[i - 1].of(line_)) &&
+                          !(state_.skip_last_base64 && i + 1 == strings.size());
+      if (!base64 || !search_base64(strings[i])) search_string({std::max(from, strings[i].begin), strings[i].end});
+    }
+  }
+
+  void search_string(Extent string) {
+    if (string.size() < pattern_.prefilter.size_min()) return;
+    const std::vector<Unescaped>& levels = views_.levels();
+    if (levels.empty()) search(line_, string, replacement_.in_json, std::identity());
+    Extent range = string;
+    for (size_t level = 0; level < levels.size(); ++level) {
+      range = {levels[level].from_source(range.begin), levels[level].from_source(range.end)};
+      if (level > 0 && !levels[level].touches_escape(range)) break;
+      search(levels[level].text(), range, replacement_.in_json, [&](Extent part) {
+        // In a deeper level, a backslash at the end of the string escapes the closing quote.
+        const Extent place = views_.in_line(level, part);
+        return Extent{place.begin, std::min(place.end, string.end)};
+      });
+    }
+  }
+
+  /// Returns true if the bytes of the string have a secret.
+  bool search_base64(Extent string) {
+    const std::string bytes = security::base64_decode(Unescaped(string.of(line_)).text()).value_or("");
+    LineViews views(bytes);
+    MaskState state{.budget = state_.budget, .size_max = state_.size_max};
+    std::vector<Secret> secrets = find_secrets(pattern_, replacement_, views, state, 0);
+    state_.budget = state.budget;
+    if (state.unsearched != SIZE_MAX) overrun_at(string.begin);
+    if (!secrets.empty()) add(string, security::base64_encode(replace(bytes, secrets, state_.size_max)));
+    return !secrets.empty();
+  }
+
+  /// Returns the string in which a secret begins, with its closing quote; or null.
+  const Extent* string_of(Extent secret) {
+    const std::vector<Extent>& strings = views_.strings();
+    const auto string = std::ranges::lower_bound(strings, secret.begin, {}, &Extent::end);
+    return string != strings.end() && string->begin <= secret.begin ? &*string : nullptr;
+  }
+
+  /// In {"a":"pw=","b":1}, the pattern `pw=(?P<secret>\S+)` takes the closing quote and all further members for the
+  /// secret, and likewise if an escaped space follows. Returns true for such a secret.
+  bool is_empty_value(Extent secret) {
+    const Extent* const string = string_of(secret);
+    return string && pattern_.group > 0 && secret.end > string->end &&
+           (secret.begin == string->end || line_[secret.begin] == '\\') && !is_key(line_, *string);
+  }
+
+  /// Moves the ends of a secret in JSON out of escapes. In "a\nbob", `\w+` must not take the "n".
+  Extent with_whole_escapes(Extent secret) {
+    if (views_.levels().empty() || views_.strings().empty()) return secret;
+    const Unescaped& level = views_.levels().front();
+    return level.to_source({level.from_source(secret.begin), level.from_source(secret.end)});
+  }
+
+  /// Adds the secrets in the bytes of the line that no string has.
+  void search_line(size_t from) {
+    const auto known = [this, count = static_cast<ptrdiff_t>(secrets_.size())](Extent secret) {
+      const size_t begin = with_whole_escapes(secret).begin;
+      const auto end = secrets_.begin() + count;
+      const auto inner = std::ranges::upper_bound(secrets_.begin(), end, begin, {}, &Secret::end);
+      return inner != end && inner->begin <= begin ? &*inner : nullptr;
+    };
+    // In compact JSON these matches run to the end of the line. To follow each of them would take quadratic time.
+    SecretSearch::EndIgnored end_ignored;
+    if (!views_.strings().empty()) end_ignored = [&](Extent secret) { return known(secret) || is_empty_value(secret); };
+
+    SecretSearch matches(pattern_, line_, {from, line_.size()}, state_.budget);
+    while (auto secret = matches.next(end_ignored)) {
+      if (secret->begin >= state_.unsearched) break;
+      if (const Secret* inner = known(*secret)) {
+        matches.move_to(inner->end);  // the match in the line would continue into the next members
+        continue;
+      }
+      const Extent* const string = string_of(*secret);
+      if (string && is_empty_value(*secret)) {
+        secret->end = string->end;
+        matches.move_to(string->end + 1);
+      }
+      add(with_whole_escapes(*secret), string && secret->end <= string->end ? replacement_.in_json : replacement_.text);
+    }
+    if (matches.exhausted()) overrun_at(matches.position());
+  }
+
+  /// Python writes the key "clé" as "cl\u00e9", which a pattern for a key and its value would miss.
+  bool has_escaped_key() {
+    return std::ranges::any_of(
+        views_.strings(), [this](Extent string) { return is_key(line_, string) && string.of(line_).contains('\\'); });
+  }
+
+  /// Adds the secrets of the whole line without its escapes.
+  void search_levels() {
+    const std::string& replacement = views_.strings().empty() ? replacement_.text : replacement_.in_json;
+    for (size_t level = 0; level < views_.levels().size(); ++level) {
+      const ByteView text = views_.levels()[level].text();
+      search(text, {0, text.size()}, replacement, [&](Extent part) {
+        Extent secret = views_.in_line(level, part);
+        const Extent* const string = string_of(secret);
+        const bool spans_member = string && pattern_.group == 0 && is_key(line_, *string);
+        if (string && !spans_member) secret.end = std::min(secret.end, string->end);
+        return secret;
+      });
+    }
+  }
+
+  const Pattern& pattern_;
+  const Replacement& replacement_;
+  LineViews& views_;
+  ByteView line_;
+  MaskState& state_;
+  std::vector<Secret> secrets_;
+};
+
+}  // namespace
+
+LineViews::LineViews(ByteView line) : line_(line), may_have_base64_(may_have_base64_key(line)) {
+  for (ByteView text = line; levels_.size() < kLevelsMax && text.contains('\\'); text = levels_.back().text()) {
+    Unescaped next(text);
+    if (!next.has_escapes()) break;
+    levels_.push_back(std::move(next));
+  }
+}
+
+Extent LineViews::in_line(size_t level, Extent part) const {
+  for (size_t left = level + 1; left > 0; --left) part = levels_[left - 1].to_source(part);
+  return part;
+}
+
+const std::vector<Extent>& LineViews::strings() {
+  if (!strings_) strings_ = json_strings(line_);
+  return *strings_;
+}
+
+std::vector<Secret> find_secrets(const Pattern& pattern, const Replacement& replacement, LineViews& views,
+                                 MaskState& state, uint64_t share) {
+  return MaskSearch(pattern, replacement, views, state).run(share);
+}
+
+}  // namespace ph::filter

@@ -1,0 +1,62 @@
+// Finds the secrets of one mask in a line: in its bytes, behind its escapes, and in its base64. Pure. Used by Filter.
+//
+// In JSON, each string is searched alone, so that a secret ends with its string and the event stays valid. The bytes of
+// the line are searched as well, for patterns that span a key and its value.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/bytes.h"
+#include "core/filter/secret.h"
+#include "core/filter/secret_search.h"
+#include "core/filter/unescaped.h"
+
+namespace ph::filter {
+
+/// A line in the forms that masks search. All masks share it until one of them changes the line.
+class LineViews {
+ public:
+  /// At this depth of JSON in JSON, a quote has 255 backslashes.
+  static constexpr size_t kLevelsMax = 8;
+
+  explicit LineViews(ByteView line);
+
+  ByteView line() const { return line_; }
+  /// Each level is the one before it without its escapes. Empty if the line has none.
+  const std::vector<Unescaped>& levels() const { return levels_; }
+  /// Returns the place in the line of a part of a level.
+  Extent in_line(size_t level, Extent part) const;
+  bool may_have_base64() const { return may_have_base64_; }
+  /// Returns json_strings() of the line.
+  const std::vector<Extent>& strings();
+
+ private:
+  ByteView line_;
+  std::vector<Unescaped> levels_;
+  bool may_have_base64_;
+  std::optional<std::vector<Extent>> strings_;
+};
+
+struct Replacement {
+  std::string text;
+  std::string in_json;  // with escapes
+};
+
+/// The state of all masks in one line.
+struct MaskState {
+  ScanBudget budget;
+  size_t size_max = 0;
+  /// The place of the first overrun. The bytes behind it stay until all rules have run: without them, a later rule
+  /// would miss a secret that begins before this place, or that needs valid JSON.
+  size_t unsearched = SIZE_MAX;
+  bool skip_last_base64 = false;  // the caller makes the last string anew
+};
+
+/// Returns secrets that are sorted and do not overlap. Each of the two passes adds `share` to the budget, so an overrun
+/// does not cause another one.
+std::vector<Secret> find_secrets(const Pattern& pattern, const Replacement& replacement, LineViews& views,
+                                 MaskState& state, uint64_t share);
+
+}  // namespace ph::filter

@@ -1,0 +1,86 @@
+#include "core/filter/unescaped.h"
+
+#include <algorithm>
+#include <charconv>
+#include <optional>
+
+#include "base/result.h"
+#include "base/utf8.h"
+
+namespace ph::filter {
+namespace {
+
+constexpr size_t kUnitSize = 6;  // of \u0041
+
+std::optional<uint32_t> code_unit(ByteView text) {
+  if (text.size() < kUnitSize || !text.starts_with("\\u")) return std::nullopt;
+  uint32_t unit = 0;
+  const char* const end = text.data() + kUnitSize;
+  return std::from_chars(text.data() + 2, end, unit, 16).ptr == end ? std::optional(unit) : std::nullopt;
+}
+
+/// `text` begins with a backslash. Returns the character, and the size of its escape, which is 0 if there is none.
+Character read_escape(ByteView text) {
+  constexpr ByteView kNames = R"("\nt/rbf')", kValues = "\"\\\n\t/\r\b\f'";
+  if (text.size() < 2) return {};
+  for (size_t i = 0; i < kNames.size(); ++i)
+    if (text[1] == kNames[i]) return {static_cast<char32_t>(kValues[i]), 2};
+  const auto unit = code_unit(text);
+  if (!unit) return {};
+  if (*unit < 0xD800 || *unit > 0xDFFF) return {*unit, kUnitSize};
+  const uint32_t low = code_unit(text.substr(kUnitSize)).value_or(0);
+  if (*unit >= 0xDC00 || low < 0xDC00 || low > 0xDFFF) return {0xFFFD, kUnitSize};
+  return {0x10000 + ((*unit - 0xD800) << 10) + (low - 0xDC00), 2 * kUnitSize};
+}
+
+/// Returns the number of bytes.
+uint8_t write_utf8(char* out, char32_t point) {
+  const uint8_t size = point < 0x80 ? 1 : point < 0x800 ? 2 : point < 0x10000 ? 3 : 4;
+  for (size_t i = size - 1U; i > 0; --i, point >>= 6) out[i] = static_cast<char>(0x80 | (point & 0x3F));
+  out[0] = static_cast<char>(size == 1 ? point : (0xFF00U >> size) | point);
+  return size;
+}
+
+}  // namespace
+
+Unescaped::Unescaped(ByteView source) : text_(source) {
+  PH_ASSERT(source.size() <= UINT32_MAX, "no event has 4 GiB");
+  constexpr size_t kUsualEscapes = 16;
+  escapes_.reserve(kUsualEscapes);
+  size_t read = 0, written = 0;  // no character is longer than its escape
+  for (size_t at = source.find('\\'); at != ByteView::npos; at = source.find('\\', std::max(at + 1, read))) {
+    const Character escape = read_escape(source.substr(at));
+    if (escape.size == 0) continue;
+    written += source.copy(text_.data() + written, at - read, read);
+    escapes_.push_back({static_cast<uint32_t>(written), static_cast<uint32_t>(at),
+                        write_utf8(text_.data() + written, escape.point), static_cast<uint8_t>(escape.size)});
+    written = escapes_.back().end();
+    read = at + escape.size;
+  }
+  text_.resize(written + source.copy(text_.data() + written, ByteView::npos, read));
+}
+
+bool Unescaped::touches_escape(Extent part) const {
+  const auto escape = std::ranges::lower_bound(escapes_, part.begin, {}, &Sequence::end);
+  return escape != escapes_.end() && escape->place <= part.end;
+}
+
+Extent Unescaped::to_source(Extent part) const {
+  const auto source_of = [this](size_t place, bool is_end) -> size_t {
+    auto escape = std::ranges::lower_bound(escapes_, place, {}, &Sequence::place);
+    if (escape == escapes_.begin()) return place;
+    --escape;
+    if (place >= escape->end()) return escape->source_end() + place - escape->end();
+    return is_end ? escape->source_end() : escape->source;
+  };
+  return {source_of(part.begin, false), source_of(part.end, true)};
+}
+
+size_t Unescaped::from_source(size_t place) const {
+  auto escape = std::ranges::lower_bound(escapes_, place, {}, &Sequence::source);
+  if (escape == escapes_.begin()) return place;
+  --escape;
+  return escape->end() + place - std::min(place, escape->source_end());
+}
+
+}  // namespace ph::filter
