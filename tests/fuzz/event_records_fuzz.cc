@@ -1,8 +1,9 @@
-// Any bytes as a block of records, and as the body of a frame of a tail copy: they are refused, or survive a round
-// trip.
+// Any bytes as a block of records, as a line table, and as the body of a frame of a tail copy: they are refused, or
+// survive a round trip.
 
 #include "base/coding.h"
 #include "base/result.h"
+#include "codec/event/line_table.h"
 #include "codec/event/record.h"
 #include "core/agent/copy_frame.h"
 
@@ -13,6 +14,15 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     const auto again = ph::agent::decode_copy_frame(frame);
     PH_ASSERT(again && again->block == *block, "records survive a round trip");
     PH_ASSERT(block->last() > block->first, "positions advance");
+  }
+  if (const auto table = ph::event::LineTable::decode(bytes, "a\n\nbc\n")) {
+    const ph::event::Block block{.id = {.last = table->position(3)},
+                                 .events = 3,
+                                 .payload = ph::Slice(std::string("a\n\nbc\n")),
+                                 .table = std::make_shared<ph::event::LineTable>(*table)};
+    for (const ph::event::Block& run : cut_into_runs(block))
+      for (const ph::event::Block& form : {run, without_table(run)})
+        PH_ASSERT(ph::event::decode(ph::Slice(encode(form))).value().id == run.id, "events keep their ids");
   }
   std::string framed;
   ph::put_fixed<uint32_t>(framed, static_cast<uint32_t>(size + 8));
