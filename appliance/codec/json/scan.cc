@@ -39,8 +39,8 @@ class JsonScanner {
 
  private:
   void skip_space() {
-    while (!rest_.empty() && rest_[0] <= ' ' && (take(' ') || take('\t') || take('\r') || take('\n'))) {
-    }
+    const auto is_space = [](char c) { return c == ' ' || c == '\t' || c == '\r' || c == '\n'; };
+    while (!rest_.empty() && is_space(rest_[0])) rest_.remove_prefix(1);
   }
   bool take(char c) {
     if (!rest_.starts_with(c)) return false;
@@ -48,6 +48,7 @@ class JsonScanner {
     return true;
   }
   bool take_token(char c) {
+    if (take(c)) return true;
     skip_space();
     return take(c);
   }
@@ -105,12 +106,10 @@ class JsonScanner {
 
   bool finish_string() {
     while (!rest_.empty()) {
-      const size_t plain = plain_lanes(load_lanes(rest_));
-      if (plain == sizeof(JsonLanes)) {
-        rest_.remove_prefix(sizeof(JsonLanes));  // a constant, so that the next load does not wait for this one
-        continue;
-      }
-      rest_.remove_prefix(plain);
+      ByteView rest = rest_;  // a copy stays in registers
+      size_t plain = 0;
+      while ((plain = plain_lanes(load_lanes(rest))) == sizeof(JsonLanes)) rest.remove_prefix(sizeof(JsonLanes));
+      rest_ = {rest.data() + plain, rest.size() - plain};
       if (take('"')) return true;
       if (rest_.empty() || !(rest_[0] == '\\' ? take_escape() : take_character())) return false;
     }
