@@ -175,16 +175,21 @@ SourceReader::Outcome SourceReader::read_unlocked(Cursor& c, port::File& f, size
       continue;
     }
     if (g.final_size != c.read + t.size || outcome.stat.size != *g.final_size) return outcome;
-    event::Block flags;
-    flags.newline_added = true;
-    size_t size = t.size;
-    CursorFingerprint window = t.window(c.read, size);
-    t.buffer.payload()[size] = '\n';
-    ++parts_.stats.newline_added;
-    outcome.read = block(c, std::move(t.buffer), size, size + 1, 1, flags);
-    outcome.read->window = window;
-    return outcome;
+    return read_unterminated(c, std::move(t));
   }
+}
+
+SourceReader::Outcome SourceReader::read_unterminated(Cursor& c, Taken t) {
+  Outcome outcome;
+  event::Block flags;
+  flags.newline_added = true;
+  size_t size = t.size;
+  CursorFingerprint window = t.window(c.read, size);
+  t.buffer.payload()[size] = '\n';
+  ++parts_.stats.newline_added;
+  outcome.read = block(c, std::move(t.buffer), size, size + 1, 1, flags);
+  outcome.read->window = window;
+  return outcome;
 }
 
 /// Returns true if an event of several lines at the end of the file is complete: no writer is left, or its timeout has

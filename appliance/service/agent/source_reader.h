@@ -124,6 +124,7 @@ class SourceReader {
   static Result<uint64_t> behind_hole(port::File& file, uint64_t at);
   bool lock(Generation& g, port::File& file, Outcome& outcome);
   bool tail_is_whole(Cursor& c, Outcome& outcome);
+  Outcome read_unterminated(Cursor& c, Taken taken);
   Outcome read_oversize(Cursor& c, Taken taken, const Reading& reading);
   Outcome skip_rest(Cursor& c, port::File& file, Encoding encoding);
   // source_reader_convert.cc

@@ -79,7 +79,8 @@ SourceReader::Outcome SourceReader::read_converted(Cursor& c, port::File& file, 
     const bool more = t.size == want && want < g.size - c.read, full = more && limit == most;
     const Duration waited = parts_.loop.now() - c.split_since.value_or(parts_.loop.now());
     source.bytes = t.payload();
-    source.ends = g.final_size == c.read + t.size && outcome.stat.size == *g.final_size;
+    const bool ends = g.final_size == c.read + t.size && outcome.stat.size == *g.final_size;
+    source.ends = ends && (reading.conversion || reading.until != UINT64_MAX);
     source.hurry = full || (!more && waited >= kSplitPatience);
     DecodedLines decoded = decode_lines(source);
     const bool has_lines = !decoded.lines.empty();
@@ -102,6 +103,7 @@ SourceReader::Outcome SourceReader::read_converted(Cursor& c, port::File& file, 
       return next ? read_unlocked(c, file, bytes_max, *next) : lost(g, next.error());
     }
     if (decoded.oversize) return read_oversize(c, std::move(t), reading);
+    if (ends && !source.ends && !has_lines && t.size > 0) return read_unterminated(c, std::move(t));
     if (more && !full) continue;
     if (decoded.waits && !has_lines) {
       if (!c.split_since) c.split_since = parts_.loop.now();
