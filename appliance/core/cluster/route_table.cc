@@ -274,7 +274,9 @@ void RouteTable::update_groups(SessionRow& session) {
   if (!session.online || !at.reachable)
     session.state_ = State::offline;
   else if (const auto load = at.rows.find(load_row(session.uid, {}).key))
-    session.state_ = load->value.starts_with(static_cast<char>(State::busy)) ? State::busy : State::stalled;
+    session.state_ = load->value.starts_with(static_cast<char>(State::busy)) ? State::busy
+                     : session.durable                                       ? State::stalled
+                                                                             : State::stalled_in_memory;
   else
     session.state_ = State::ready;
   for (topics::SharedGroup* group : session.groups_) group->set({session.handle_, session.node}, session.state_);
@@ -402,7 +404,9 @@ std::optional<peer::Recipient> RouteTable::choose(Group& group, const Search& se
   const auto fitness = [&](const SessionRow& row) {
     const bool reachable = nodes_[row.node].reachable;
     const bool works = row.state_ <= topics::MemberState::busy;
-    return !successor(row) ? 0 : row.online && reachable ? 4 + works : row.durable ? 2 + reachable : 1;
+    if (!successor(row)) return 0;
+    if (row.state_ == topics::MemberState::stalled_in_memory) return 2;
+    return row.online && reachable ? 5 + works : row.durable ? 3 + reachable : 1;
   };
   const ByteView publisher = search.publisher ? ByteView(search.publisher->key) : ByteView();
   const uint64_t hash = search.strategy == Strategy::hash_topic      ? fnv1a(search.topic)
@@ -410,7 +414,7 @@ std::optional<peer::Recipient> RouteTable::choose(Group& group, const Search& se
                                                                      : search.event;
   const Subscriber* best = nullptr;
   if (hash == 0) best = &group.members.at(group.selection.choose(search.strategy, {kSelf}, random)->uid);
-  if (!best || fitness(*best->row) < 3) {
+  if (!best || fitness(*best->row) < 4) {
     // The keys of the members decide, because handles differ between nodes.
     const uint64_t salt = hash != 0 ? hash : random.next();
     std::pair<int, uint64_t> highest{};

@@ -29,7 +29,7 @@ void SharedGroup::set(SharedMember member, MemberState state) {
 void SharedGroup::remove(uint64_t uid) {
   auto it = at_.find(uid);
   if (it == at_.end()) return;
-  set(members_[it->second], MemberState::offline);
+  set(members_[it->second], MemberState::stalled_in_memory);
   swap(it->second, members_.size() - 1);
   members_.pop_back();
   at_.erase(uid);
@@ -54,8 +54,9 @@ const SharedMember& SharedGroup::by_turn(size_t candidates) {
 
 size_t SharedGroup::count_candidates(SharedStrategy strategy) const {
   if (!has_affinity(strategy) && up_to(MemberState::ready) > 0) return up_to(MemberState::ready);
-  if (up_to(MemberState::busy) > 0) return up_to(MemberState::busy);
-  return online() > 0 ? online() : members_.size();
+  for (const MemberState state : {MemberState::busy, MemberState::stalled, MemberState::offline})
+    if (up_to(state) > 0) return up_to(state);
+  return members_.size();
 }
 
 Demand SharedGroup::demand(SharedStrategy strategy) const {

@@ -40,6 +40,7 @@ enum class MemberState : uint8_t {
   busy,     // messages wait for it
   stalled,  // and it takes none
   offline,
+  stalled_in_memory,  // its small queue would drop the messages that an offline member keeps on disk
 };
 
 /// When the members of a group can take more of its backlog.
@@ -78,7 +79,7 @@ class SharedGroup {
   const SharedMember* redelivery_member(const std::set<uint64_t>& has) const;
   bool empty() const { return members_.empty(); }
   size_t size() const { return members_.size(); }
-  size_t online() const { return up_to(MemberState::stalled); }
+  size_t online() const { return up_to(MemberState::stalled) + size() - up_to(MemberState::offline); }
   Demand demand(SharedStrategy strategy) const;
 
   /// Selects the member for the next message; null without members. Valid until the next change.
@@ -95,7 +96,7 @@ class SharedGroup {
   SharedKey key_;
   std::vector<SharedMember> members_;  // sorted by state
   std::unordered_map<uint64_t, size_t> at_;
-  std::array<size_t, 3> ends_{};  // in members_, of each state except offline
+  std::array<size_t, 4> ends_{};  // in members_, of each state except the last
   uint64_t turn_;
   uint64_t stuck_to_ = 0;
 };

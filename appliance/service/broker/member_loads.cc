@@ -32,10 +32,10 @@ MemberState MemberLoads::judge(Watch& watch) const {
   const Instant now = context_.loop.now();
   if (std::exchange(watch.progress, backlog.progress()) != backlog.progress())
     watch.progress_at = now;
-  else if (before == MemberState::stalled)
+  else if (before >= MemberState::stalled)
     return before;
   if (now - watch.progress_at >= (session.over_half_full() ? kStalledSoonAfter : kStalledAfter))
-    return MemberState::stalled;
+    return session.durable() ? MemberState::stalled : MemberState::stalled_in_memory;
   const bool busy = before != MemberState::ready || now - watch.blocked_at >= kBusyAfter || backlog.far_behind();
   return busy ? MemberState::busy : MemberState::ready;
 }
