@@ -115,7 +115,8 @@ constexpr AlarmKind kAlarmKinds[] = {
      "Set receiver.retain_size or route.spool.size_max, end the outage that fills a queue, or enlarge the disk. For "
      "inodes, also raise receiver.category.chunk_interval."},
     {"disk_full", Severity::critical,
-     "A file system has reached node.disk_reserve, or its last inodes. The node keeps all acknowledged data, and "
+     "A file system has reached node.disk_reserve (for MQTT, twice that), or its last inodes. The node keeps all "
+     "acknowledged data, and "
      "accepts no more.",
      "Free space, or let the queues drain. To prevent it, set receiver.retain_size and route.spool.size_max. On an "
      "appliance, set these limits, or enlarge the disk and run `posthouse system reboot`."},
