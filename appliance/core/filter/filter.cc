@@ -1,6 +1,7 @@
 #include "core/filter/filter.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "base/json_text.h"
 #include "core/filter/line_form.h"
@@ -19,6 +20,8 @@ struct Filter::Step {
 
   Action action;
   Pattern pattern;
+  std::shared_ptr<const FilterClues> clues;  // of all steps
+  ClueSet::Buckets buckets = 0;
   size_t rule = 0;
   Replacement replacement;
 };
@@ -40,7 +43,8 @@ class Filter::Pass {
   /// Needs no budget, because it is one search.
   bool matches(const Step& step) {
     const ByteView text = event_.of(line_);
-    if (!step.pattern.prefilter.may_match(text)) return false;
+    if (!found_) found_ = step.clues->set.scan(text);
+    if ((*found_ & step.buckets) == 0 || !step.pattern.prefilter.may_match(text)) return false;
     state_.budget.scanned += text.size();
     return step.pattern.whole.Match({text.data(), text.size()}, 0, text.size(), RE2::UNANCHORED, nullptr, 0);
   }
@@ -49,9 +53,18 @@ class Filter::Pass {
     constexpr uint64_t kScansPerPass = (kScansPerRule - 2) / 2;  // `keep` and `drop` each need one
     // One pattern must not get the unused shares of all others.
     state_.budget.left = std::min(state_.budget.left, reserve_);
-    if (!views_) views_.emplace(line_);
-    auto secrets = find_secrets(step.pattern, step.replacement, *views_, state_, kScansPerPass * line_.size());
-    if (!secrets.empty()) change(std::move(secrets));
+    if (!views_) views_.emplace(line_, *step.clues);
+    const uint64_t share = kScansPerPass * line_.size() / (intact_ ? 2 : 1);
+    std::vector<Secret> secrets;
+    if (views_->may_match(step.buckets)) secrets = find_secrets(step.pattern, step.replacement, *views_, state_, share);
+    if (intact_ && intact_->views.may_match(step.buckets)) add_from_intact(step, share, secrets);
+    if (secrets.empty()) return;
+    const auto crosses_value = [this](const Secret& secret) {
+      const ByteView bytes = line_.substr(secret.begin, secret.end - secret.begin);
+      return bytes.contains('"') || bytes.contains('\\');
+    };
+    if (!intact_ && std::ranges::any_of(secrets, crosses_value)) intact_ = std::make_unique<Intact>(line_, *step.clues);
+    change(std::move(secrets));
   }
 
   Outcome finish() {
@@ -67,12 +80,37 @@ class Filter::Pass {
   }
 
  private:
+  /// A secret that runs over a quote or an escape can take the key of the next secret with it: in `pw=1\nBearer x`,
+  /// `pw=\S+` leaves " x". Later masks therefore also search the line as it was before.
+  struct Intact {
+    Intact(ByteView bytes, const FilterClues& clues) : line(bytes), views(line, clues) {}
+    std::string line;
+    LineViews views;
+    std::vector<Secret> replaced;
+  };
+
+  void add_from_intact(const Step& step, uint64_t share, std::vector<Secret>& secrets) {
+    const size_t unsearched = std::exchange(state_.unsearched, SIZE_MAX);
+    const auto found = find_secrets(step.pattern, step.replacement, intact_->views, state_, share);
+    move_unsearched(intact_->replaced);
+    state_.unsearched = std::min(state_.unsearched, unsearched);
+    for (Secret& secret : remainders(found, intact_->replaced)) secrets.push_back(std::move(secret));
+    join_overlaps(secrets);
+  }
+
+  void move_unsearched(const std::vector<Secret>& secrets) {
+    size_t& place = state_.unsearched;
+    if (place != SIZE_MAX) place = after_replace({place, place}, secrets).begin;
+  }
+
   void change(std::vector<Secret> secrets) {
     views_.reset();
+    found_.reset();
     masked_ = replace(line_, secrets, state_.size_max);
     line_ = *masked_;
     event_ = after_replace(event_, secrets);
-    if (size_t& place = state_.unsearched; place != SIZE_MAX) place = after_replace({place, place}, secrets).begin;
+    move_unsearched(secrets);
+    if (intact_) intact_->replaced = compose(intact_->replaced, secrets, line_);
     if (secrets_) *secrets_ = compose(*secrets_, secrets, line_);
   }
 
@@ -82,6 +120,8 @@ class Filter::Pass {
   uint64_t reserve_;
   MaskState state_;
   std::optional<std::string> masked_;
+  std::optional<ClueSet::Buckets> found_;  // in the event
+  std::unique_ptr<Intact> intact_;
   std::optional<LineViews> views_;
 };
 
@@ -90,6 +130,7 @@ Filter::~Filter() = default;
 
 std::expected<std::shared_ptr<const Filter>, std::string> Filter::make(const std::vector<Rule>& rules) {
   auto out = std::make_shared<Filter>();
+  const auto clues = std::make_shared<FilterClues>();
   for (size_t index = 0; index < rules.size(); ++index) {
     const Rule& rule = rules[index];
     if (rule.keep.empty() && rule.drop.empty() && rule.mask.empty())
@@ -106,6 +147,8 @@ std::expected<std::shared_ptr<const Filter>, std::string> Filter::make(const std
       Step& step = *out->steps_.emplace_back(std::make_unique<Step>(action, *text));
       if (!step.pattern.whole.ok())
         return std::unexpected("the pattern is no regular expression: " + step.pattern.whole.error());
+      step.clues = clues;
+      step.buckets = clues->add(step.pattern, action == Action::mask);
       step.rule = index;
       std::string quoted;
       append_json_string(quoted, replacement);

@@ -1,10 +1,13 @@
 #include "core/filter/filter.h"
 
+#include <fmt/format.h>
 #include <gtest/gtest.h>
 
+#include "base/ascii.h"
 #include "base/base64.h"
 #include "base/json_text.h"
 #include "base/random.h"
+#include "codec/json/read.h"
 
 namespace ph::filter {
 namespace {
@@ -86,6 +89,33 @@ TEST(Filter, escapes_hide_no_secret_at_any_depth_or_in_broken_json) {
                                      {R"(["\ud83d",)", R"(,"\ude00\q"])"},
                                      {"[NaN,", R"(,"cut\u00)"}})
       EXPECT_EQ(filter->apply(head + event + tail).masked, head + result + tail);
+  }
+}
+
+TEST(Filter, no_choice_of_escapes_hides_a_secret) {
+  const auto filter = made({{.mask = R"(pw=(?P<secret>\S+))"},
+                            {.mask = R"(\bQ{3}\b)"},
+                            {.mask = "(?m)^k:Q$"},
+                            {.mask = R"re(key "(?P<secret>Q+)")re"},
+                            {.mask = "Q+@Q+"}});
+  constexpr const char* kWords[] = {"pw=Q/Q", "QQQ", "\nk:Q\n", "key \"QQ\"", "Q@QQ", "text", "\\", "\"", "é"};
+  Random random(1);
+  for (int round = 0; round < 10'000; ++round) {
+    std::string event;
+    for (size_t words = 1 + random.below(3); words > 0; --words)
+      event.append(kWords[random.below(std::size(kWords))]).append(1, " \n"[random.below(2)]);
+    for (size_t depth = 1 + random.below(3); depth > 0; --depth) {
+      std::string outer = R"([")";
+      for (const char c : event) {
+        if (is_alnum_or(c, "=@: \"\\") && c != 'Q' && random.below(15) == 0)
+          outer += fmt::format("\\u{:04x}", static_cast<int>(c));
+        else
+          outer += c == '\n' ? "\\n" : ByteView("\"\\/").contains(c) ? std::string{'\\', c} : std::string{c};
+      }
+      event = outer + R"(",1])";
+    }
+    const std::string result = filter->apply(event).masked.value_or(event);
+    ASSERT_TRUE(!result.contains('Q') && is_json(result) && result.ends_with(",1]")) << event << "\n" << result;
   }
 }
 

@@ -13,9 +13,9 @@ bool is_base64_key(ByteView key) {
   return key == "base64" || key == "bytesValue";
 }
 
-bool may_have_base64_key(ByteView line) {
+const Prefilter& base64_keys() {
   static const Prefilter kKeys(R"("b(?:ase64"|ytesValue"))");
-  return kKeys.may_match(line);
+  return kKeys;
 }
 
 class MaskSearch {
@@ -46,7 +46,9 @@ class MaskSearch {
     const ByteView text = level.text();
     Extent range = pattern_.prefilter.widen(text, level.escaped_part(), {0, text.size()});
     while (const auto candidate = pattern_.prefilter.find(text, range)) {
-      if (level.touches_escape(*candidate)) return true;
+      const bool same_end =
+          candidate->end < text.size() && pattern_.prefilter.ends_like_backslash(text[candidate->end]);
+      if (level.touches_escape({candidate->begin, candidate->end - (same_end ? 1 : 0)})) return true;
       range.begin = candidate->end;
     }
     return false;
@@ -72,7 +74,7 @@ class MaskSearch {
     if (replacement_.text.size() != replacement_.in_json.size() || candidate.of(line_).contains('"')) return false;
     if (views_.levels().empty()) return true;
     const Unescaped& level = views_.levels().front();
-    return !level.touches_escape({level.from_source(candidate.begin), level.from_source(candidate.end)});
+    return !level.touches_escape({level.from_source(candidate.begin), level.from_source(candidate.end - 1)});
   }
 
   /// Adds the secrets in a range of a text. `in_line` returns the place of an extent in the line.
@@ -99,7 +101,7 @@ class MaskSearch {
 
   void search_string(Extent string) {
     if (string.size() < pattern_.prefilter.size_min()) return;
-    const std::vector<Unescaped>& levels = views_.levels();
+    const auto& levels = views_.levels();
     if (levels.empty()) search(line_, string, replacement_.in_json, std::identity());
     Extent range = string;
     for (size_t level = 0; level < levels.size(); ++level) {
@@ -116,7 +118,7 @@ class MaskSearch {
   /// Returns true if the bytes of the string have a secret.
   bool search_base64(Extent string) {
     const std::string bytes = security::base64_decode(Unescaped(string.of(line_)).text()).value_or("");
-    LineViews views(bytes);
+    LineViews views(bytes, views_.clues());
     MaskState state{.budget = state_.budget, .size_max = state_.size_max};
     std::vector<Secret> secrets = find_secrets(pattern_, replacement_, views, state, 0);
     state_.budget = state.budget;
@@ -207,10 +209,23 @@ class MaskSearch {
 
 }  // namespace
 
-LineViews::LineViews(ByteView line) : line_(line), may_have_base64_(may_have_base64_key(line)) {
+ClueSet::Buckets FilterClues::add(const Pattern& pattern, bool mask) {
+  if (mask && base64_keys == 0) base64_keys = set.add(filter::base64_keys().clues());
+  return set.add(pattern.prefilter.clues());
+}
+
+LineViews::LineViews(ByteView line, const FilterClues& clues)
+    : line_(line),
+      clues_(clues),
+      found_(clues.set.scan(line)),
+      may_have_base64_((found_ & clues.base64_keys) != 0 && base64_keys().may_match(line)) {
   for (ByteView text = line; levels_.size() < kLevelsMax && text.contains('\\'); text = levels_.back().text()) {
-    Unescaped next(text);
+    Unescaped next(text, &memory_);
     if (!next.has_escapes()) break;
+    // Only a clue with an escaped character is new.
+    const Extent escaped = next.escaped_part();
+    const size_t before = std::min(escaped.begin, ClueSet::kWidth - 1);
+    found_ |= clues.set.scan(next.text().substr(escaped.begin - before, before + escaped.size() + ClueSet::kWidth - 1));
     levels_.push_back(std::move(next));
   }
 }

@@ -4,16 +4,28 @@
 // the line are searched as well, for patterns that span a key and its value.
 #pragma once
 
+#include <array>
+#include <memory_resource>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "base/bytes.h"
+#include "core/filter/clue_set.h"
 #include "core/filter/secret.h"
 #include "core/filter/secret_search.h"
 #include "core/filter/unescaped.h"
 
 namespace ph::filter {
+
+/// The clues of all patterns of a filter.
+struct FilterClues {
+  /// Adds those of a pattern, and returns their buckets.
+  ClueSet::Buckets add(const Pattern& pattern, bool mask);
+
+  ClueSet set;
+  ClueSet::Buckets base64_keys = 0;
+};
 
 /// A line in the forms that masks search. All masks share it until one of them changes the line.
 class LineViews {
@@ -21,11 +33,15 @@ class LineViews {
   /// At this depth of JSON in JSON, a quote has 255 backslashes.
   static constexpr size_t kLevelsMax = 8;
 
-  explicit LineViews(ByteView line);
+  LineViews(ByteView line, const FilterClues& clues);
+
+  const FilterClues& clues() const { return clues_; }
+  /// Returns false if a mask with these buckets has no secret in any form.
+  bool may_match(ClueSet::Buckets buckets) const { return (found_ & buckets) != 0 || may_have_base64_; }
 
   ByteView line() const { return line_; }
   /// Each level is the one before it without its escapes. Empty if the line has none.
-  const std::vector<Unescaped>& levels() const { return levels_; }
+  const std::pmr::vector<Unescaped>& levels() const { return levels_; }
   /// Returns the place in the line of a part of a level.
   Extent in_line(size_t level, Extent part) const;
   bool may_have_base64() const { return may_have_base64_; }
@@ -34,7 +50,11 @@ class LineViews {
 
  private:
   ByteView line_;
-  std::vector<Unescaped> levels_;
+  const FilterClues& clues_;
+  std::array<std::byte, 2048> buffer_;  // usual lines need no allocation
+  std::pmr::monotonic_buffer_resource memory_{buffer_.data(), buffer_.size(), std::pmr::new_delete_resource()};
+  std::pmr::vector<Unescaped> levels_{&memory_};
+  ClueSet::Buckets found_;
   bool may_have_base64_;
   std::optional<std::vector<Extent>> strings_;
 };

@@ -4,7 +4,7 @@
 #include <bit>
 #include <cstring>
 
-#include "core/filter/pattern_facts.h"
+#include "base/ascii.h"
 
 namespace ph::filter {
 namespace {
@@ -29,7 +29,7 @@ struct ByteRange {
 
 }  // namespace
 
-Prefilter::Prefilter(ByteView pattern) {
+Prefilter::Prefilter(ByteView pattern) : sees_line_ends_(pattern.contains('$')) {
   PatternFacts facts = facts_of(pattern);
   size_min_ = facts.size_min;
   for (size_t value = 0; value < in_match_.size(); ++value) in_match_[value] = facts.bytes[value];
@@ -47,6 +47,17 @@ Prefilter::Prefilter(ByteView pattern) {
       rarest->share += 1;  // only a short clue uses a class twice
     }
   }
+}
+
+bool Prefilter::ends_like_backslash(char byte) const {
+  return !clues_.empty() && !sees_line_ends_ && !in_match_['\\'] && !in_match_[static_cast<uint8_t>(byte)] &&
+         !is_alnum_or(byte, "_");
+}
+
+std::vector<ClassSequence> Prefilter::clues() const {
+  std::vector<ClassSequence> out;
+  for (const Clue& clue : clues_) out.push_back(clue.classes);
+  return out;
 }
 
 bool Prefilter::Clue::is_at(const char* bytes) const {

@@ -4,17 +4,16 @@
 // Three facts follow from the pattern: the bytes that a match can have, its least size, and *clues*, of which each
 // match contains one. A clue is a short sequence of byte classes. `(pw|key)=\d+` has the clues "pw" and "key".
 //
-// RE2::Set reads each byte through a DFA, which is several times slower, and it reports no places. FilteredRE2 knows
-// only literals, so it has nothing for `\d{16}`.
+// FilteredRE2 knows only literals, so it has nothing for `\d{16}`, and it reports no places.
 #pragma once
 
 #include <array>
-#include <bitset>
 #include <cstdint>
 #include <optional>
 #include <vector>
 
 #include "base/bytes.h"
+#include "core/filter/pattern_facts.h"
 #include "core/filter/secret.h"
 
 namespace ph::filter {
@@ -32,6 +31,9 @@ class Prefilter {
   bool may_match(ByteView text) const { return clues_.empty() || find_clue(text, {0, text.size()}) < text.size(); }
   /// Extends `part` by the adjacent bytes of `range` that a match can have.
   Extent widen(ByteView text, Extent part, Extent range) const;
+  /// Returns true if neither `byte` nor a backslash can be in a match, and no assertion can tell them apart.
+  bool ends_like_backslash(char byte) const;
+  std::vector<ClassSequence> clues() const;
   size_t size_min() const { return size_min_; }
 
  private:
@@ -43,7 +45,7 @@ class Prefilter {
     size_t offset;
   };
   struct Clue {
-    std::vector<std::bitset<256>> classes;
+    ClassSequence classes;
     std::array<Probe, 3> probes;  // of its rarest classes
 
     bool is_at(const char* bytes) const;
@@ -56,6 +58,7 @@ class Prefilter {
   std::vector<Clue> clues_;
   std::array<bool, 256> in_match_{};
   size_t size_min_ = 0;
+  bool sees_line_ends_ = true;
 };
 
 }  // namespace ph::filter

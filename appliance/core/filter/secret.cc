@@ -52,6 +52,20 @@ Extent after_replace(Extent extent, const std::vector<Secret>& secrets) {
   return out;
 }
 
+std::vector<Secret> remainders(const std::vector<Secret>& secrets, const std::vector<Secret>& replaced) {
+  std::vector<Secret> out;
+  auto gone = replaced.begin();
+  size_t grown = 0;
+  for (const Secret& secret : secrets) {
+    for (size_t at = secret.begin; at < secret.end; at = gone == replaced.end() ? secret.end : gone->end) {
+      while (gone != replaced.end() && gone->end <= at) grown += growth(*gone++);
+      const size_t end = gone == replaced.end() ? secret.end : std::min(secret.end, gone->begin);
+      if (at < end) out.push_back({at + grown, end + grown, secret.replacement});
+    }
+  }
+  return out;
+}
+
 std::vector<Secret> compose(const std::vector<Secret>& earlier, const std::vector<Secret>& later, ByteView result) {
   std::vector<Secret> out;
   auto one = earlier.begin(), two = later.begin();

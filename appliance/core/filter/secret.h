@@ -33,6 +33,9 @@ std::string replace(ByteView text, std::vector<Secret>& secrets, size_t size_max
 /// Returns the place of an extent after replace(). The result includes the replacements of the secrets that it cuts.
 Extent after_replace(Extent extent, const std::vector<Secret>& secrets);
 
+/// Returns the parts of `secrets` that `replaced` has left of the same text, at their new places.
+std::vector<Secret> remainders(const std::vector<Secret>& secrets, const std::vector<Secret>& replaced);
+
 /// Returns the secrets of a text that lead to `result` in one step, as `earlier` and then `later` did in two.
 std::vector<Secret> compose(const std::vector<Secret>& earlier, const std::vector<Secret>& later, ByteView result);
 

@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "base/random.h"
+#include "core/filter/clue_set.h"
 #include "core/filter/partial_pattern.h"
 
 namespace ph::filter {
@@ -66,6 +67,8 @@ TEST(SecretSearch, the_prefilter_changes_no_result) {
     Pattern pattern(source, true);
     pattern.partial.reset();
     const Prefilter prefilter = pattern.prefilter;
+    ClueSet set;
+    const ClueSet::Buckets buckets = set.add(prefilter.clues());
     for (const size_t size : {3, 15, 17, 33, 600}) {
       std::string text(size > 500 ? 490 : 0, '\n');
       while (text.size() < size) text += "aaabbzAB .{]\n\xE9"[random.below(14)];
@@ -74,6 +77,7 @@ TEST(SecretSearch, the_prefilter_changes_no_result) {
       pattern.prefilter = prefilter;
       EXPECT_TRUE(all_secrets(pattern, text) == expected) << source << " in " << text;
       EXPECT_TRUE(prefilter.may_match(text) || !RE2::PartialMatch(text, pattern.whole)) << source << " in " << text;
+      EXPECT_TRUE((set.scan(text) & buckets) != 0 || !prefilter.may_match(text)) << source << " in " << text;
       found += !expected.empty();
       skipped += !prefilter.may_match(text);
     }

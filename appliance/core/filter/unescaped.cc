@@ -43,7 +43,7 @@ uint8_t write_utf8(char* out, char32_t point) {
 
 }  // namespace
 
-Unescaped::Unescaped(ByteView source) : text_(source) {
+Unescaped::Unescaped(ByteView source, std::pmr::memory_resource* memory) : text_(source, memory), escapes_(memory) {
   PH_ASSERT(source.size() <= UINT32_MAX, "no event has 4 GiB");
   constexpr size_t kUsualEscapes = 16;
   escapes_.reserve(kUsualEscapes);

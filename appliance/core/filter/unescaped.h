@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <memory_resource>
 #include <string>
 #include <vector>
 
@@ -15,7 +16,7 @@ namespace ph::filter {
 
 class Unescaped {
  public:
-  explicit Unescaped(ByteView source);
+  explicit Unescaped(ByteView source, std::pmr::memory_resource* memory = std::pmr::new_delete_resource());
 
   ByteView text() const { return text_; }
   bool has_escapes() const { return !escapes_.empty(); }
@@ -36,8 +37,8 @@ class Unescaped {
     size_t end() const { return size_t{place} + size; }
     size_t source_end() const { return size_t{source} + source_size; }
   };
-  std::string text_;
-  std::vector<Sequence> escapes_;
+  std::pmr::string text_;
+  std::pmr::vector<Sequence> escapes_;
 };
 
 }  // namespace ph::filter
