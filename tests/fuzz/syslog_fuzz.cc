@@ -18,7 +18,8 @@ void need(bool holds) {
 std::vector<std::string> messages(ph::ByteView stream, size_t step) {
   constexpr size_t kSizeMax = 200;
   std::vector<std::string> out;
-  const ph::syslog::Framer::Receiver add = [&](ph::ByteView message, bool) {
+  const ph::syslog::Framer::Receiver add = [&](const ph::syslog::Piece& piece) {
+    const ph::ByteView message = piece.bytes();
     need(message.size() <= kSizeMax);
     out.emplace_back(message);
   };
@@ -28,6 +29,13 @@ std::vector<std::string> messages(ph::ByteView stream, size_t step) {
   return out;
 }
 
+std::string line_of(ph::ByteView message, bool json) {
+  static const auto filter = ph::filter::Filter::make({{.mask = R"(\b7\w*)", .replace = "\""}}).value();
+  ph::intake::SyslogLines lines(json);
+  ph::intake::SyslogMessageState state;
+  return std::string(lines.make({{message}, ph::syslog::parse(message), "::1", {}}, filter.get(), state).text);
+}
+
 }  // namespace
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
@@ -35,9 +43,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const std::vector<std::string> whole = messages(stream, size);
   need(whole == messages(stream, 1 + size % 7));
   for (const std::string& message : whole) {
-    std::string raw, json;
-    ph::intake::append_raw_line(raw, message);
-    ph::intake::append_json_line(json, {message, ph::syslog::parse(message), "::1", "now"});
+    const std::string raw = line_of(message, false), json = line_of(message, true);
     need(raw.find('\n') == raw.size() - 1 && json.find('\n') == json.size() - 1);
     boost::system::error_code failed;
     need(boost::json::parse(json, failed).is_object());

@@ -101,6 +101,18 @@ def test_allow_from_applies_to_datagrams_and_connections(net):
     wait_number(node, "refused_senders", 2)
 
 
+@pytest.mark.parametrize("keys, peer", [({}, "127.0.0.1"), ({"proxy_protocol": True, "transport": "tcp"}, "192.0.2.7")],
+                         ids=["ignored", "trusted"])
+def test_a_proxy_header_is_no_event(net, keys, peer):
+    node = input_node(net, "syslog", category="{peer}", **keys).start()
+    for header in (b"PROXY TCP4 192.0.2.7 192.0.2.1 5000 514\r\n",
+                   b"\r\n\r\n\0\r\nQUIT\n\x21\x11\0\x0c" + bytes([192, 0, 2, 7, 192, 0, 2, 1, 19, 136, 2, 2])):
+        with connect(node) as sender:
+            sender.sendall(header + b"<13>text\n")
+    assert stored(node, peer, 2) == [b"<13>text"] * 2
+    assert ("proxy_header_ignored" in node.log()) == (not keys)
+
+
 def test_datagrams_that_the_kernel_drops_are_counted(net):
     node = input_node(net, "syslog").start()
     node.freeze()

@@ -7,6 +7,29 @@ namespace {
 
 constexpr size_t kLengthDigitsMax = 9;
 
+ByteView without_terminator(ByteView message) {
+  while (message.ends_with('\n') || message.ends_with('\r') || message.ends_with('\0')) message.remove_suffix(1);
+  return message;
+}
+
+size_t context_size(size_t size_max) {
+  return std::max(size_max, Piece::kContextMin);
+}
+
+/// Passes on the pieces from `at` whose context has arrived. Returns the place of the next one.
+size_t pass_pieces(ByteView bytes, size_t at, bool complete, size_t size_max, const Framer::Receiver& to) {
+  const size_t context = context_size(size_max);
+  for (; at < bytes.size(); at += size_max) {
+    const size_t before = std::min(at, context), rest = bytes.size() - at;
+    const bool has_end = rest <= size_max + context;
+    if (has_end && !complete) break;
+    ByteView text = bytes.substr(at - before, before + size_max + context);
+    if (rest <= size_max) text = without_terminator(text);
+    if (text.size() > before) to({text, before, std::min(before + size_max, text.size()), has_end});
+  }
+  return at;
+}
+
 }  // namespace
 
 void Framer::feed(ByteView bytes, const Receiver& to) {
@@ -54,18 +77,11 @@ bool Framer::take_length(char c) {
 
 void Framer::take(ByteView bytes, bool complete, const Receiver& to) {
   if (!held_.empty() || !complete) bytes = held_.append(bytes);
-  for (; bytes.size() > size_max_; bytes.remove_prefix(size_max_)) {
-    to(bytes.substr(0, size_max_), continued_);
-    continued_ = true;
-  }
-  if (!complete) {
-    held_.erase(0, held_.size() - bytes.size());
-    if (held_.capacity() > 2 * size_max_) held_.shrink_to_fit();
-    return;
-  }
-  to(without_terminator(bytes), continued_);
-  held_.clear();
-  continued_ = false;
+  const size_t next = pass_pieces(bytes, passed_, complete, size_max_, to);
+  passed_ = complete ? 0 : std::min(next, context_size(size_max_));
+  held_.erase(0, complete ? held_.size() : next - passed_);
+  if (held_.capacity() > 2 * std::max(size_max_, held_.size())) held_.shrink_to_fit();
+  if (!complete) return;
   state_ = State::between;
 }
 
@@ -73,9 +89,8 @@ void Framer::finish(const Receiver& to) {
   if (state_ != State::between) take({}, true, to);
 }
 
-ByteView without_terminator(ByteView message) {
-  while (message.ends_with('\n') || message.ends_with('\r') || message.ends_with('\0')) message.remove_suffix(1);
-  return message;
+void split_message(ByteView message, size_t size_max, const Framer::Receiver& to) {
+  pass_pieces(without_terminator(message), 0, true, size_max, to);
 }
 
 }  // namespace ph::syslog

@@ -3,7 +3,8 @@
 // Each frame shows its own framing. One that begins with a number, a space and '<' has that many bytes. Any other ends
 // with a newline or a zero byte. No input is an error, so no byte is discarded except for lengths and terminators.
 //
-// Bound: `size_max` bytes. A longer message is passed on in pieces of that size.
+// Bound: a message of more than `size_max` bytes is passed on in pieces of that size. The framer holds one piece with
+// its context.
 #pragma once
 
 #include <cstdint>
@@ -14,10 +15,23 @@
 
 namespace ph::syslog {
 
+/// A message, or the bytes [first, last) of a long one. It is never empty. So that masks find a secret at a cut, the
+/// context has `size_max` further bytes of the message on each side, and at least kContextMin.
+struct Piece {
+  static constexpr size_t kContextMin = 4096;
+
+  ByteView context;
+  size_t first = 0;
+  size_t last = context.size();
+  bool has_end = true;  // the message ends with `context`
+
+  ByteView bytes() const { return context.substr(first, last - first); }
+  bool continued() const { return first > 0; }
+};
+
 class Framer {
  public:
-  /// `continued`: the bytes are a further piece of the previous message. They may be empty.
-  using Receiver = std::function<void(ByteView message, bool continued)>;
+  using Receiver = std::function<void(const Piece&)>;
 
   explicit Framer(size_t size_max) : size_max_(size_max) {}
 
@@ -37,11 +51,11 @@ class Framer {
   const size_t size_max_;
   State state_ = State::between;
   size_t missing_ = 0;  // bytes of a counted message
-  std::string held_;    // the beginning of the frame
-  bool continued_ = false;
+  std::string held_;    // of the current frame
+  size_t passed_ = 0;   // bytes of `held_` that are only context
 };
 
-/// Returns a message without the newlines, carriage returns and zero bytes at its end.
-ByteView without_terminator(ByteView message);
+/// Passes on the pieces of a whole message, without the newlines, carriage returns and zero bytes at its end.
+void split_message(ByteView message, size_t size_max, const Framer::Receiver& to);
 
 }  // namespace ph::syslog

@@ -1,5 +1,7 @@
 #include "codec/syslog/message.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <array>
 
@@ -16,6 +18,11 @@ constexpr std::array<std::string_view, 8> kSeverities = {"emerg",   "alert",  "c
                                                          "warning", "notice", "info", "debug"};
 constexpr std::array<std::string_view, 12> kMonths = {"Jan", "Feb", "Mar", "Apr", "May", "Jun",
                                                       "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"};
+/// Another word in this place is a host.
+constexpr auto kZones = std::to_array<std::string_view>(
+    {"UTC", "GMT", "WET", "WEST", "BST", "CET",  "CEST", "MET",  "MEST", "MEZ",  "MESZ", "EET",  "EEST", "MSK",
+     "IST", "SGT", "HKT", "JST",  "KST", "AWST", "ACST", "ACDT", "AEST", "AEDT", "NZST", "NZDT", "SAST", "BRT",
+     "AST", "ADT", "EST", "EDT",  "CST", "CDT",  "MST",  "MDT",  "PST",  "PDT",  "AKST", "AKDT", "HST"});
 constexpr size_t kWordMax = 255;
 
 bool is_capital(char c) {
@@ -49,6 +56,15 @@ struct Scanner {
   ByteView word() {
     return take([](char c) { return c != ' '; });
   }
+  bool at_word_end() const { return rest.empty() || rest.starts_with(' '); }
+  bool at_field_end() const { return at_word_end() || rest.starts_with(':'); }
+  /// Takes `least` to `most` digits into `out`.
+  bool number(size_t least, size_t most, int& out) {
+    const ByteView taken = take(is_digit, most);
+    out = 0;
+    for (const char c : taken) out = out * 10 + (c - '0');
+    return taken.size() >= least;
+  }
   void spaces() {
     take([](char c) { return c == ' '; });
   }
@@ -57,28 +73,30 @@ struct Scanner {
 
 // --- RFC 5424
 
-/// Takes the rest of a quoted value. Only '"', '\' and ']' have escapes; another backslash is text.
-bool take_value(Scanner& in, std::string* value) {
-  while (!in.rest.empty()) {
-    if (in.skip("\"")) return true;
-    if (in.rest.size() > 1 && in.rest[0] == '\\' && ByteView("\"\\]").contains(in.rest[1])) in.rest.remove_prefix(1);
-    if (value) value->push_back(in.rest[0]);
-    in.rest.remove_prefix(1);
-  }
-  return false;
+/// Only '"', '\' and ']' have escapes; another backslash is text.
+bool begins_with_escape(ByteView text) {
+  return text.size() > 1 && text[0] == '\\' && ByteView("\"\\]").contains(text[1]);
+}
+
+bool take_value(Scanner& in, ByteView& value) {
+  in.skip(" ");  // rsyslog accepts this space, too
+  if (!in.skip("\"")) return false;
+  const Scanner before = in;
+  while (!in.rest.empty() && in.rest[0] != '"') in.rest.remove_prefix(begins_with_escape(in.rest) ? 2 : 1);
+  value = in.since(before);
+  return in.skip("\"");
 }
 
 bool take_data(Scanner& in, const ParameterFn* visit) {
   const auto in_name = [](char c) { return c != ' ' && c != '=' && c != ']' && c != '"'; };
-  std::string value;
   while (in.skip("[")) {
     const ByteView element = in.take(in_name);
     if (element.empty()) return false;
     if (visit && in.rest.starts_with(']')) (*visit)(element, {}, {});
     while (in.skip(" ")) {
       const ByteView name = in.take(in_name);
-      value.clear();
-      if (name.empty() || !in.skip("=\"") || !take_value(in, visit ? &value : nullptr)) return false;
+      ByteView value;
+      if (name.empty() || !in.skip("=") || !take_value(in, value)) return false;
       if (visit) (*visit)(element, name, value);
     }
     if (!in.skip("]")) return false;
@@ -109,53 +127,98 @@ void take_version_1(Scanner in, Message& out) {
 
 // --- RFC 3164
 
-bool take_clock(Scanner& in) {
-  return in.digits(1, 2) && in.skip(":") && in.digits(2, 2) && in.skip(":") && in.digits(2, 2) &&
-         (!in.skip(".") || in.digits(1, 9));
-}
+struct TimeParts {
+  int year = 0, month = 0, day = 0, hour = 0;  // year 0: missing
+  ByteView minute_and_second, fraction;
+  ByteView offset;  // from UTC; empty: unknown
+};
 
-/// A year or zone after the clock must not be mistaken for a host.
-void take_year_and_zone(Scanner& in) {
-  if (Scanner year = in;
-      year.skip(" 20") && year.digits(2, 2) && (year.rest.starts_with(' ') || year.rest.starts_with(':')))
-    in = year;
-  Scanner zone = in;
-  if (!zone.skip(" ")) return;
-  const ByteView name = zone.take(is_capital, 5);
-  // "CRON: text" has the same form, but Cisco's zones are followed by a mnemonic.
-  if (name.size() >= 2 && (name == "UTC" || name == "GMT" ? zone.rest.starts_with(": ") : zone.rest.starts_with(": %")))
-    in = zone;
-}
-
-bool take_date_and_clock(Scanner& in) {
-  // Sophos writes 2026:12:26-10:00:00.
-  if (Scanner iso = in; iso.digits(4, 4) && iso.skip_one_of("-:") && iso.digits(2, 2) && iso.skip_one_of("-:") &&
-                        iso.digits(2, 2) && iso.skip_one_of("T -") && take_clock(iso)) {
-    if (Scanner zone = iso;
-        zone.skip("Z") || (zone.skip_one_of("+-") && zone.digits(2, 2) && (zone.skip(":"), zone.digits(2, 2))))
-      iso = zone;
-    in = iso;
-    return true;
-  }
-  if (Scanner year = in; year.digits(4, 4) && year.skip(" ")) in = year;
-  if (std::ranges::none_of(kMonths, [&](std::string_view month) { return in.skip(month); }) || !in.skip(" "))
-    return false;
-  in.skip(" ");
-  if (!in.digits(1, 2) || !in.skip(" ")) return false;
-  if (Scanner year = in; year.digits(4, 4) && year.skip(" ")) in = year;
-  if (!take_clock(in)) return false;
-  take_year_and_zone(in);
+bool take_clock(Scanner& in, TimeParts& out) {
+  if (!in.number(1, 2, out.hour) || !in.skip(":")) return false;
+  const Scanner before = in;
+  if (!in.digits(2, 2) || !in.skip(":") || !in.digits(2, 2)) return false;
+  out.minute_and_second = in.since(before);
+  if (in.skip_one_of(".,")) out.fraction = in.take(is_digit);
   return true;
 }
 
-/// Returns an empty view, and takes nothing, if there is no time. Cisco marks an unsynchronized clock with '*' or '.'.
-ByteView take_time(Scanner& in) {
+/// Takes "Z", "+02", "+0200" or "+02:00".
+ByteView take_offset(Scanner& in) {
+  const Scanner before = in;
+  if (Scanner hours = in; !in.skip("Z") && hours.skip_one_of("+-") && hours.digits(2, 2)) {
+    Scanner minutes = hours;
+    minutes.skip(":");
+    in = minutes.digits(2, 2) ? minutes : hours;
+  }
+  return in.since(before);
+}
+
+void take_zone(Scanner& in, TimeParts& out) {
+  out.offset = take_offset(in);
   Scanner at = in;
-  if (!at.skip("*")) at.skip(".");
-  const Scanner before = at;
-  if (!take_date_and_clock(at) || !(at.rest.empty() || at.rest.starts_with(' ') || at.rest.starts_with(':'))) return {};
+  if (!out.offset.empty() || !at.skip(" ")) return;
+  const ByteView name = at.take(is_capital, 5), offset = take_offset(at);
+  // "CRON: text" has the form of a zone, but Cisco's zones are followed by a mnemonic.
+  const bool named = std::ranges::count(kZones, name) > 0 || (name.size() >= 2 && at.rest.starts_with(": %"));
+  if (!at.at_field_end() || (name.empty() ? offset.empty() : !named)) return;
+  out.offset = offset.empty() && (name == "UTC" || name == "GMT") ? "Z" : offset;
   in = at;
-  return at.since(before);
+}
+
+void take_year(Scanner& in, TimeParts& out) {
+  Scanner at = in;
+  int year = 0;
+  if (out.year != 0 || !at.skip(" ") || !at.number(4, 4, year) || year < 1970 || year > 2099 || !at.at_field_end())
+    return;
+  out.year = year;
+  in = at;
+}
+
+bool take_date(Scanner& in, TimeParts& out) {
+  // Sophos writes 2026:12:26-10:00:00.
+  if (Scanner iso = in; iso.number(4, 4, out.year) && iso.skip_one_of("-:") && iso.number(2, 2, out.month) &&
+                        iso.skip_one_of("-:") && iso.number(2, 2, out.day) && iso.skip_one_of("T -")) {
+    in = iso;
+    return true;
+  }
+  out.year = 0;
+  const auto year_and_space = [&] {
+    int year = 0;
+    if (Scanner at = in; at.number(4, 4, year) && at.skip(" ")) {
+      out.year = year;
+      in = at;
+    }
+  };
+  year_and_space();
+  const ByteView name = in.take(is_letter, 3);
+  const auto month = std::ranges::find_if(kMonths, [name](ByteView each) { return equal_ignoring_case(each, name); });
+  if (month == kMonths.end() || !in.skip(" ")) return false;
+  out.month = static_cast<int>(month - kMonths.begin()) + 1;
+  in.skip(" ");
+  if (!in.number(1, 2, out.day) || !in.skip(" ")) return false;
+  year_and_space();
+  return true;
+}
+
+/// A year or zone after the clock must not be mistaken for a host.
+bool take_time_parts(Scanner& in, TimeParts& out) {
+  if (!take_date(in, out) || !take_clock(in, out)) return false;
+  take_year(in, out);
+  take_zone(in, out);
+  take_year(in, out);
+  return in.at_field_end();
+}
+
+/// Takes nothing if there is no time. Cisco marks a clock that was never set with '*', and a lost NTP server with '.'.
+bool take_time(Scanner& in, Message& out) {
+  Scanner at = in;
+  at.skip_one_of("*.");
+  const Scanner before = at;
+  if (TimeParts parts; !take_time_parts(at, parts)) return false;
+  out.unsynchronized = in.rest.starts_with('*');
+  out.time = at.since(before);
+  in = at;
+  return true;
 }
 
 void take_sequences(Scanner& in, Message& out) {
@@ -174,7 +237,10 @@ void take_origin(Scanner& in, Message& out) {
   Scanner ahead = at;
   Message ignored;
   take_sequences(ahead, ignored);
-  if (!ahead.rest.starts_with('%') && (out.sequence.empty() || take_time(ahead).empty())) return;
+  const bool of_cisco = take_time(ahead, ignored) ? !out.sequence.empty() || ignored.unsynchronized ||
+                                                        ahead.rest.starts_with(": %") || ahead.rest.starts_with(" %")
+                                                  : ahead.rest.starts_with('%');
+  if (!of_cisco) return;
   out.host = name.substr(0, name.size() - 1);
   in = at;
   take_sequences(in, out);
@@ -198,45 +264,131 @@ bool take_tag(Scanner& in, Message& out) {
   return true;
 }
 
-void take_host(Scanner& in, Message& out) {
+/// Takes a name that is certainly no part of JSON, CSV or key=value.
+ByteView take_program_name(Scanner& in) {
+  if (in.rest.empty() || (!is_letter(in.rest[0]) && in.rest[0] != '/')) return {};
+  return in.take([](char c) { return is_alnum_or(c, "._-/()@"); });
+}
+
+/// Takes the tag of "program:text". URLs, addresses of IPv6 and MAC, and the formats CEF and LEEF only look like it.
+bool take_tight_tag(Scanner& in, Message& out) {
   Scanner at = in;
+  const ByteView program = take_program_name(at);
+  if (program.empty() || !at.skip(":") || at.rest.starts_with("//") || program == "CEF" || program == "LEEF")
+    return false;
+  const ByteView word = Scanner(in).word();
+  if (std::ranges::count(word, ':') > 1 && word.find_first_not_of("0123456789abcdefABCDEF:.") >= word.find('%'))
+    return false;
+  out.program = program;
+  in = at;
+  return true;
+}
+
+/// Takes the tag of "program text". Only its place behind a host shows that it is one.
+void take_bare_tag(Scanner& in, Message& out) {
+  Scanner at = in;
+  const ByteView program = take_program_name(at);
+  if (program.empty() || !at.at_word_end() || in.rest.starts_with("last message repeated")) return;
+  at.skip(" ");
+  out.program = program;
+  in = at;
+}
+
+bool take_host(Scanner& in, Message& out) {
+  Scanner at = in;
+  const bool forwarded = at.skip("Message forwarded from ");  // by AIX, with a colon behind the host
   const ByteView name = at.take(in_host);
-  if (name.empty() || name.ends_with(':') || !at.skip(" ")) return;
+  if (name.empty() || name.ends_with(':') != forwarded || !at.at_word_end()) return false;
+  at.skip(" ");
   at.skip(": ");
-  out.host = name;
+  out.host = forwarded ? name.substr(0, name.size() - 1) : name;
+  in = at;
+  return true;
+}
+
+/// Where most senders write no host, a word is one only in front of a clear tag.
+void take_unexpected_host(Scanner& in, Message& out) {
+  Scanner at = in;
+  Message found = out;
+  if (!take_host(at, found) || !take_tag(at, found) || (out.time.empty() && found.pid.empty())) return;
+  out = found;
   in = at;
 }
 
 void take_traditional(Scanner in, Message& out) {
   in.spaces();
+  // Without a sequence number, Cisco's devices still write its colon.
+  if (Scanner at = in; at.skip(":")) {
+    Message found = out;
+    at.spaces();
+    take_sequences(at, found);
+    take_origin(at, found);
+    if (Scanner ahead = at; at.rest.starts_with('%') || take_time(ahead, found)) {
+      out = found;
+      in = at;
+    }
+  }
   take_sequences(in, out);
   take_origin(in, out);
-  out.time = take_time(in);
-  const bool host_follows = !out.time.empty() && !in.skip(":") && out.host.empty();
+  const bool host_expected = take_time(in, out) && !in.skip(":");
   in.spaces();
-  if (!take_tag(in, out) && host_follows) {
-    take_host(in, out);
-    take_tag(in, out);
+  if (!take_tag(in, out) && !take_tight_tag(in, out) && out.host.empty()) {
+    if (!host_expected) {
+      if (out.sequence.empty()) take_unexpected_host(in, out);
+    } else if (take_host(in, out) && !take_tag(in, out) && !take_tight_tag(in, out)) {
+      take_bare_tag(in, out);
+    }
   }
   out.text = in.rest;
+}
+
+std::optional<Message> parse_without_priority(Scanner in) {
+  Message out;
+  if (Scanner at = in; at.skip("1 ") && take_time(at, out)) {
+    in.skip("1 ");
+    take_version_1(in, out);
+    return out;
+  }
+  take_traditional(in, out);
+  const bool has_header = !out.time.empty() || !out.pid.empty() || (!out.program.empty() && in.word().ends_with(':'));
+  return has_header ? std::optional(out) : std::nullopt;
 }
 
 }  // namespace
 
 std::optional<Message> parse(ByteView bytes) {
   Scanner in{bytes};
-  if (!in.skip("<")) return std::nullopt;
-  const ByteView digits = in.take(is_digit, 3);
-  size_t priority = 0;
-  for (const char c : digits) priority = priority * 10 + static_cast<size_t>(c - '0');
-  if (digits.empty() || !in.skip(">") || priority / kSeverities.size() >= kFacilities.size()) return std::nullopt;
-  Message out{.facility = static_cast<uint8_t>(priority / kSeverities.size()),
-              .severity = static_cast<uint8_t>(priority % kSeverities.size())};
+  if (!in.skip("<")) return parse_without_priority(in);
+  int priority = 0;
+  if (!in.number(1, 3, priority) || !in.skip(">") || priority / std::ssize(kSeverities) >= std::ssize(kFacilities))
+    return std::nullopt;
+  Message out{.facility = static_cast<uint8_t>(priority / std::ssize(kSeverities)),
+              .severity = static_cast<uint8_t>(priority % std::ssize(kSeverities))};
   if (in.skip("1 "))
     take_version_1(in, out);
   else
     take_traditional(in, out);
   return out;
+}
+
+std::string rfc3339_of(ByteView time, WallTime now) {
+  Scanner in{time};
+  TimeParts parts;
+  if (!take_time_parts(in, parts) || parts.offset.empty()) return {};
+  if (parts.year == 0) {
+    const std::chrono::year_month_day today(std::chrono::floor<std::chrono::days>(now));
+    const std::chrono::year_month latest = today.year() / today.month() + std::chrono::months(1);
+    parts.year = int(latest.year()) - (static_cast<unsigned>(parts.month) > unsigned(latest.month()) ? 1 : 0);
+  }
+  return fmt::format("{:04}-{:02}-{:02}T{:02}:{}.{:0<9}{}", parts.year, parts.month, parts.day, parts.hour,
+                     parts.minute_and_second, parts.fraction.substr(0, 9), parts.offset);
+}
+
+ByteView take_unescaped(ByteView& value) {
+  if (begins_with_escape(value)) value.remove_prefix(1);
+  const ByteView taken = value.substr(0, value.find('\\', 1));
+  value.remove_prefix(taken.size());
+  return taken;
 }
 
 void for_each_parameter(ByteView data, const ParameterFn& visit) {

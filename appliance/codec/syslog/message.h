@@ -1,7 +1,7 @@
 // Reads the fields of a syslog message: RFC 5424, and RFC 3164 as devices write it. Pure.
 //
-// RFC 3164 only describes common practice, so all parts after the priority are optional:
-//   <PRI> [number: ...] [host: ] [*|.]time[:] [host [:]] [program[[pid]]:] text
+// RFC 3164 only describes common practice, so all parts are optional:
+//   [<PRI>] [number: ...] [host: ] [*|.]time[:] [host [:]] [program[[pid]][:]] text
 // The numbers and the first place of the host are those of Cisco's devices. A time is "Mmm dd hh:mm:ss", with or
 // without year, fraction and zone, or has the form of RFC 3339.
 #pragma once
@@ -12,14 +12,16 @@
 #include <string>
 
 #include "base/bytes.h"
+#include "base/time.h"
 
 namespace ph::syslog {
 
 /// All views are parts of the parsed bytes. A missing field is empty.
 struct Message {
-  uint8_t facility = 0;
-  uint8_t severity = 0;
-  ByteView time;  // as written: RFC 3164 has neither year nor zone
+  uint8_t facility = 1;  // without a priority: user.notice (RFC 3164, 4.3.3)
+  uint8_t severity = 5;
+  bool unsynchronized = false;  // the sender has marked its time as unreliable
+  ByteView time;                // as written: RFC 3164 has neither year nor zone
   ByteView host;
   ByteView program;
   ByteView pid;
@@ -29,13 +31,19 @@ struct Message {
   ByteView text;
 };
 
-/// Returns nullopt if the bytes have no valid priority.
+/// Returns nullopt if the priority is invalid, or if the bytes have neither priority nor time nor program.
 std::optional<Message> parse(ByteView bytes);
 
-/// Visits the parameters of Message::data, without the escapes of their values. An element without parameters is
+/// Visits the parameters of Message::data, with the escapes of their values. An element without parameters is
 /// visited once, with an empty name.
-using ParameterFn = std::function<void(ByteView element, ByteView name, const std::string& value)>;
+using ParameterFn = std::function<void(ByteView element, ByteView name, ByteView value)>;
 void for_each_parameter(ByteView data, const ParameterFn& visit);
+/// Takes bytes of a value up to the next escape, without the backslash of an escape in front.
+ByteView take_unescaped(ByteView& value);
+
+/// Returns Message::time in the form of RFC 3339, or an empty text unless its zone is UTC or a number. A missing year
+/// is the latest one that puts the time at most into the month after `now`.
+std::string rfc3339_of(ByteView time, WallTime now);
 
 /// "local7" and "notice", as in syslog.conf.
 std::string_view facility_name(const Message& message);

@@ -36,8 +36,9 @@ TEST(syslog_message, version_1_has_all_fields) {
 TEST(syslog_message, parameters_lose_their_escapes) {
   std::vector<std::string> found;
   for_each_parameter(parse(R"(<1>1 - - - - - [a x="q\"\]\\" x="c:\d" y=""][b] [no data])").value_or(Message{}).data,
-                     [&](ByteView element, ByteView name, const std::string& value) {
-                       found.push_back(std::string(element).append(".").append(name).append("=").append(value));
+                     [&](ByteView element, ByteView name, ByteView value) {
+                       found.push_back(std::string(element).append(".").append(name).append("="));
+                       while (!value.empty()) found.back() += take_unescaped(value);
                      });
   EXPECT_THAT(found, ElementsAre(R"(a.x=q"]\)", R"(a.x=c:\d)", "a.y=", "b.="));
 }
@@ -49,7 +50,7 @@ TEST(syslog_message, traditional_headers_may_lack_each_part) {
       {"<34>Oct 1 2:04:05 sshd[12]: no host", "Oct 1 2:04:05||sshd|12||no host"},
       {"<34>Oct 11 22:14:15 CRON: no host", "Oct 11 22:14:15||CRON|||no host"},
       {"<34>Oct 11 22:14:15 fe80::1 postfix/smtpd[9]: x", "Oct 11 22:14:15|fe80::1|postfix/smtpd|9||x"},
-      {"<34>Oct 11 22:14:15 10.0.0.1 link is down", "Oct 11 22:14:15|10.0.0.1||||link is down"},
+      {"<34>Oct 11 22:14:15 10.0.0.1 link is down", "Oct 11 22:14:15|10.0.0.1|link|||is down"},
       {"<34>Oct 11 22:14:15 2026 sw1 app: x", "Oct 11 22:14:15 2026|sw1|app|||x"},
       {"<34>2026-10-11T22:14:15.5+02:00 gw app[1]:x", "2026-10-11T22:14:15.5+02:00|gw|app|1||x"},
       {"<30>2026:12:26-10:00:00 utm ulogd[1]: x", "2026:12:26-10:00:00|utm|ulogd|1||x"},
@@ -70,6 +71,45 @@ TEST(syslog_message, headers_of_cisco_have_numbers_and_mnemonics) {
       {"<189>7: %SYS-5-RELOAD: now", "||SYS-5-RELOAD||7|now"},
       {"<166>Oct 11 2026 22:14:15 asa1 : %ASA-6-302013: built", "Oct 11 2026 22:14:15|asa1|ASA-6-302013|||built"}};
   for (const auto& [bytes, expected] : cases) EXPECT_EQ(fields(bytes), expected) << bytes;
+}
+
+TEST(syslog_message, devices_bend_the_traditional_header) {
+  const std::pair<ByteView, ByteView> cases[] = {
+      {"<9>May  4 08:09:10 nas backup:done", "May  4 08:09:10|nas|backup|||done"},
+      {"<9>May  4 08:09:10 backup:all done", "May  4 08:09:10||backup|||all done"},
+      {"<9>backup:done", "||backup|||done"},
+      {"<9>May  4 08:09:10 nas backup is done", "May  4 08:09:10|nas|backup|||is done"},
+      {"<9>May  4 08:09:10 nas", "May  4 08:09:10|nas||||"},
+      {"<9>nas backup[4]: done", "|nas|backup|4||done"},
+      {"May  4 08:09:10 nas backup[4]: done", "May  4 08:09:10|nas|backup|4||done"},
+      {"1 2026-05-04T08:09:10Z nas backup - - - done", "2026-05-04T08:09:10Z|nas|backup|||done"},
+      {"backup: done", "||backup|||done"},
+      {"<9>JAN 04 08:09:10. nas backup: done", "JAN 04 08:09:10.|nas|backup|||done"},
+      {"<9>May  4 08:09:10 CEST nas backup: done", "May  4 08:09:10 CEST|nas|backup|||done"},
+      {"<9>May  4 08:09:10 UTC 2026 nas backup: done", "May  4 08:09:10 UTC 2026|nas|backup|||done"},
+      {"<9>2026-05-04 08:09:10 -0700 nas backup: done", "2026-05-04 08:09:10 -0700|nas|backup|||done"},
+      {"<9>May  4 08:09:10 NAS backup: done", "May  4 08:09:10|NAS|backup|||done"},
+      {"<9>May  4 08:09:10: nas backup: done", "May  4 08:09:10|nas|backup|||done"},
+      {"<9>May  4 08:09:10 Message forwarded from nas: su: x", "May  4 08:09:10|nas|su|||x"},
+      {"<9>sw1: May  4 08:09:10: %SYS-5-RELOAD: now", "May  4 08:09:10|sw1|SYS-5-RELOAD|||now"},
+      {"<9>: sw1: *May  4 08:09:10: %SYS-5-RELOAD: now", "May  4 08:09:10|sw1|SYS-5-RELOAD|||now"},
+      {"<9>: 2026 May  4 08:09:10 UTC: %VSHD-5-X: y", "2026 May  4 08:09:10 UTC||VSHD-5-X|||y"},
+      {"<9>backup: May  4 08:09:10 done", "||backup|||May  4 08:09:10 done"},
+      {"<9>write failed: full", "|||||write failed: full"}};
+  for (const auto& [bytes, expected] : cases) EXPECT_EQ(fields(bytes), expected) << bytes;
+}
+
+TEST(syslog_message, structured_text_has_no_tag) {
+  for (const char* text : {"CEF:0|a|b", R"({"a":1})", "a=1 b=2", "1,2026/05/04 08:09", "https://a/ b", "fe80::1 up"})
+    EXPECT_EQ(fields("<9>May  4 08:09:10 nas "s + text), "May  4 08:09:10|nas||||"s + text);
+}
+
+TEST(syslog_message, a_time_needs_a_certain_zone) {
+  const WallTime now = std::chrono::sys_days(std::chrono::year(2027) / 1 / 1);
+  EXPECT_EQ(rfc3339_of("Dec 31 23:59:58.5 UTC", now), "2026-12-31T23:59:58.500000000Z");
+  EXPECT_EQ(rfc3339_of("JAN  1 1:00:00 +0200", now - 1s), "2027-01-01T01:00:00.000000000+0200");
+  EXPECT_EQ(rfc3339_of("May  4 2020 08:09:10 GMT", now), "2020-05-04T08:09:10.000000000Z");
+  EXPECT_EQ(rfc3339_of("May  4 08:09:10", now) + rfc3339_of("May  4 08:09:10 CST", now), "");
 }
 
 TEST(syslog_message, an_incomplete_header_of_version_1_ends_where_it_is_invalid) {
@@ -93,8 +133,8 @@ std::vector<std::string> framed(ByteView stream, size_t size_max = 100) {
   std::vector<std::string> whole;
   for (size_t step = stream.size(); step > 0; --step) {
     std::vector<std::string> out;
-    const Framer::Receiver add = [&](ByteView message, bool continued) {
-      if (!message.empty()) out.push_back((continued ? "+" : "") + std::string(message));
+    const Framer::Receiver add = [&](const Piece& piece) {
+      out.push_back((piece.continued() ? "+" : "") + std::string(piece.bytes()));
     };
     Framer framer(size_max);
     for (size_t at = 0; at < stream.size(); at += step) framer.feed(stream.substr(at, step), add);
@@ -118,6 +158,24 @@ TEST(syslog_framer, a_line_that_begins_with_a_number_is_no_counted_frame) {
 TEST(syslog_framer, a_long_message_is_passed_on_in_pieces) {
   EXPECT_THAT(framed("<1>abcdefgh3 <x\n12 <2>abcdefghi<3>abcdefgh\n", 11),
               ElementsAre("<1>abcdefgh", "+3 <x", "<2>abcdefgh", "+i", "<3>abcdefgh"));
+}
+
+TEST(syslog_framer, the_context_of_a_piece_does_not_depend_on_the_reads) {
+  std::string message = "<1>";
+  while (message.size() < 20'000) message += std::to_string(message.size());
+  for (const size_t step : {1, 999, 30'000}) {
+    size_t place = 0;
+    const Framer::Receiver check = [&](const Piece& piece) {
+      EXPECT_EQ(piece.first, std::min(place, Piece::kContextMin));
+      EXPECT_EQ(piece.context, message.substr(place - piece.first, piece.first + 1000 + Piece::kContextMin));
+      EXPECT_EQ(piece.has_end, message.ends_with(piece.context));
+      place += piece.bytes().size();
+    };
+    Framer framer(1000);
+    for (size_t at = 0; at < message.size(); at += step) framer.feed(ByteView(message).substr(at, step), check);
+    framer.finish(check);
+    EXPECT_EQ(place, message.size());
+  }
 }
 
 TEST(syslog_framer, a_cut_counted_frame_is_kept) {

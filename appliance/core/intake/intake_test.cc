@@ -6,7 +6,6 @@
 #include "core/intake/body_lines.h"
 #include "core/intake/category_limit.h"
 #include "core/intake/otlp_logs.h"
-#include "core/intake/syslog_lines.h"
 
 namespace ph::intake {
 namespace {
@@ -56,29 +55,6 @@ TEST(body_lines, the_media_type_selects_the_format) {
   EXPECT_EQ(body_format("application/cloudevents+json"), BodyFormat::json);
   EXPECT_EQ(body_format("application/x-ndjson"), BodyFormat::ndjson);
   EXPECT_EQ(body_format("application/x-www-form-urlencoded"), BodyFormat::lines);
-}
-
-std::string json_of_syslog(ByteView bytes) {
-  std::string out;
-  append_json_line(out, {bytes, syslog::parse(bytes), "::1", "T"});
-  return out;
-}
-
-TEST(syslog_lines, a_message_is_one_line) {
-  std::string raw;
-  append_raw_line(raw, "<1>a\nb\\n");
-  EXPECT_EQ(raw, "<1>a#012b\\n\n");
-  EXPECT_EQ(json_of_syslog("<14>1 T h p 1 m [e a=\"1\" a=\"2\" b=\"\\\"\"][f] x\ny"),
-            R"({"received":"T","peer":"::1","facility":"user","severity":"info","time":"T","host":"h","program":"p",)"
-            R"("pid":"1","message_id":"m","data":{"e":{"a":["1","2"],"b":"\""},"f":{}},"message":"x\ny"})"
-            "\n");
-}
-
-TEST(syslog_lines, bytes_that_are_no_text_are_kept) {
-  EXPECT_EQ(json_of_syslog("gr\xFCn"), R"({"received":"T","peer":"::1","unparsed":true,"message":"gr)"
-                                       "\xEF\xBF\xBD"
-                                       R"(n","base64":"Z3L8bg=="})"
-                                       "\n");
 }
 
 std::string otlp_lines(ByteView body, OtlpEncoding encoding = OtlpEncoding::json, OtlpLimits limits = {1000, 10'000}) {

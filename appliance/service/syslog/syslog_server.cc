@@ -3,9 +3,9 @@
 #include <array>
 #include <map>
 
-#include "base/json_text.h"
 #include "base/log.h"
 #include "codec/event/category_template.h"
+#include "codec/proxy/header.h"
 #include "codec/syslog/framer.h"
 #include "core/intake/syslog_lines.h"
 
@@ -25,38 +25,38 @@ class SyslogIntake {
       : gate_(context.gate),
         loop_(context.loop),
         template_(std::move(category)),
-        json_(context.settings.format == settings::MessageFormat::json) {}
+        lines_(context.settings.format == settings::MessageFormat::json) {}
 
   struct Sender {
     ByteView address;       // without port
     bool can_wait = false;  // otherwise its lines are dropped while the gate has no room for them
     std::string category;   // of its last message
     std::string held_in;    // a category for which it has to wait; empty: none
+    Admission admission;    // of its last message
+    intake::SyslogMessageState message;
   };
 
-  void take(ByteView bytes, bool continued, Sender& sender) {
-    if (bytes.empty()) return;
+  void take(const syslog::Piece& piece, Sender& sender) {
     InputCounters& counters = gate_.counters();
-    const auto fields = continued ? std::nullopt : syslog::parse(bytes);
+    const auto fields = piece.continued() ? std::nullopt : syslog::parse(piece.bytes());
     ++counters.received;
-    if (!fields) ++(continued ? counters.split : counters.unparsed);
-    if (!continued) choose_category(fields, sender);
-    const Admission admission = gate_.admit(sender.category);
+    if (!fields) ++(piece.continued() ? counters.split : counters.unparsed);
+    if (!piece.continued()) {
+      choose_category(fields, sender);
+      sender.admission = gate_.admit(sender.category);
+    }
+    const Admission& admission = sender.admission;
     const bool held = gate_.holds(admission.category);
     if (!sender.can_wait && (held || !gate_.has_room(sender.address))) {
-      ++counters.dropped_full;
+      ++counters.dropped_full;  // and so are its further pieces, which follow before any room is made
       return;
     }
     if (held) sender.held_in = admission.category;
-    line_.clear();
-    if (json_)
-      intake::append_json_line(line_, {bytes, fields, sender.address, time_text(), continued});
-    else
-      intake::append_raw_line(line_, bytes);
-    if (!admission.filter) return gate_.add(admission, sender.address, line_);
-    Slice line{std::string(line_)};
-    gate_.add(admission, admission.filter->apply_to_lines(line));
-    if (!line.empty()) gate_.add(admission, sender.address, line.view());
+    const auto line =
+        lines_.make({piece, fields, sender.address, loop_.wall_now()}, admission.filter.get(), sender.message);
+    if (line.dropped_by || line.overrun)
+      gate_.add(admission, {.dropped = line.dropped_by.has_value(), .overruns = line.overrun});
+    if (!line.dropped_by) gate_.add(admission, sender.address, line.text, sender.message.details());
   }
 
  private:
@@ -72,21 +72,10 @@ class SyslogIntake {
     template_.fill(values, sender.category);
   }
 
-  const std::string& time_text() {
-    if (const WallTime now = loop_.wall_now(); now != time_ || time_text_.empty()) {
-      time_ = now;
-      time_text_ = to_rfc3339(now);
-    }
-    return time_text_;
-  }
-
   LineGate& gate_;
   port::Loop& loop_;
   const event::CategoryTemplate template_;
-  const bool json_;
-  std::string line_;
-  WallTime time_{};
-  std::string time_text_;
+  intake::SyslogLines lines_;
 };
 
 class SyslogServer final : public LineServer {
@@ -104,9 +93,11 @@ class SyslogServer final : public LineServer {
     const settings::LineInput& table = context.settings;
     PH_ASSIGN(port::Endpoint at, port::parse_endpoint(table.bind));
     if (table.transport != settings::Transport::udp) {
-      PH_ASSIGN(listener_,
-                context.network.listen(at, {.tls = context.material.tls, .connections_max = table.connections_max},
-                                       [this](std::unique_ptr<port::Connection>&& c) { return accept(std::move(c)); }));
+      port::ListenOptions options{.tls = context.material.tls, .connections_max = table.connections_max};
+      options.proxy_protocol = table.proxy_protocol;
+      PH_ASSIGN(listener_, context.network.listen(at, options, [this](std::unique_ptr<port::Connection>&& c) {
+        return accept(std::move(c));
+      }));
       at.port = listener_->local().port;
     }
     if (table.transport != settings::Transport::tcp) {
@@ -155,14 +146,14 @@ class SyslogServer final : public LineServer {
     }
 
     void on_open(port::Connection&) override {
-      if (server_.paused_all_) pause();
+      if (server_.paused_all_ || !has_room()) pause();
     }
     port::Consumed on_data(port::Connection& connection, ByteView bytes) override {
       if (bytes.empty()) return {};
-      framer_.feed(bytes, take_);
+      framer_.feed(spoke_ ? bytes : without_proxy_header(bytes), take_);
       if (!std::exchange(spoke_, true) && !connection.authenticated(connection.peer().certificate_name))
         connection.close(Duration::zero());
-      if (!sender_.held_in.empty()) pause();
+      if (!sender_.held_in.empty() || !has_room()) pause();
       server_.after_read(number_);
       return {bytes.size(), 0};
     }
@@ -189,19 +180,30 @@ class SyslogServer final : public LineServer {
     void resume() {
       if (!sender_.held_in.empty() && server_.gate_.holds(sender_.held_in)) return pause();
       sender_.held_in.clear();
+      if (!has_room()) return pause();
       if (!ended_) connection_->pause_reading(false);
     }
 
    private:
+    bool has_room() const { return server_.gate_.has_room(address_); }
+
+    /// Any sender can write a header, so its address counts only with the setting. To close the connection would lose
+    /// messages, because syslog has no retry. The protocol requires a balancer to send the header at once.
+    ByteView without_proxy_header(ByteView bytes) const {
+      const auto header = proxy::decode(bytes);
+      if (!header || !*header) return bytes;
+      log_warn("proxy_header_ignored",
+               {{"input", server_.name_}, {"peer", address_}, {"remedy", "set input.proxy_protocol = true"}});
+      return bytes.substr((*header)->size);
+    }
+
     SyslogServer& server_;
     const uint64_t number_;
     const std::unique_ptr<port::Connection> connection_;
     const std::string address_{without_port(connection_->peer().address)};
     syslog::Framer framer_;
     SyslogIntake::Sender sender_;
-    const syslog::Framer::Receiver take_ = [this](ByteView bytes, bool continued) {
-      server_.intake_.take(bytes, continued, sender_);
-    };
+    const syslog::Framer::Receiver take_ = [this](const syslog::Piece& piece) { server_.intake_.take(piece, sender_); };
     bool spoke_ = false;
     bool ended_ = false;
   };
@@ -229,9 +231,8 @@ class SyslogServer final : public LineServer {
   void on_datagram(ByteView datagram, const std::string& from) {
     if (!admits(from)) return;
     datagram_sender_.address = without_port(from);
-    datagram = syslog::without_terminator(datagram);
-    for (size_t at = 0; at < datagram.size(); at += line_max_)
-      intake_.take(datagram.substr(at, line_max_), at > 0, datagram_sender_);
+    syslog::split_message(datagram, line_max_,
+                          [this](const syslog::Piece& piece) { intake_.take(piece, datagram_sender_); });
   }
 
   const std::string name_;
