@@ -9,6 +9,7 @@
 #include "cli/cli.h"
 #include "cli/node.h"
 #include "cli/verbs.h"
+#include "io/clock.h"
 #include "io/posix_files.h"
 #include "service/admin/json_text.h"
 #include "service/admin/list_text.h"
@@ -59,6 +60,7 @@ int route_explain(const RouteOptions& o) {
     return there && *there;
   });
   explained.line = o.line;
+  explained.now = io::wall_now();
   if (o.json)
     print_json(admin::to_json(explained), {{.name = "size_max_bytes", .former = "max_bytes"},
                                            {.name = "on_full", .former = "full"},
@@ -81,7 +83,9 @@ void add_route_verbs(CLI::App& app, int& code) {
       explained->add_option("SAMPLE", o->sample, "category, path of a source file, or MQTT topic");
   explained->add_option("--as", o->kind, "kind of the sample; default: guessed")
       ->check(CLI::IsMember({"category", "file", "topic"}));
-  explained->add_option("--line", o->line, "a line or MQTT payload: show what the filters of the route make of it")
+  explained
+      ->add_option("--line", o->line,
+                   "lines, a syslog message or an MQTT payload: show them after decoding and filters")
       ->needs(sample);
   explained->footer("Exit: 0 a route takes it; 1 no route matches; 2 invalid arguments or configuration.");
   explained->callback([o, &code] { code = route_explain(*o); });

@@ -168,6 +168,30 @@ def test_route_explain_tries_a_line(net):
     assert json.loads(explain("pw=1", "--json"))["routes"][0]["line"] == "pw=***"
 
 
+def explained(node, sample, line):
+    done = node.command("route", "explain", sample, "--line", line, "--json", "-c", str(node.config_path))
+    return json.loads(done.stdout)["routes"][0]["line"]
+
+
+@pytest.mark.parametrize("form", ["raw", "json"])
+def test_route_explain_shows_the_line_that_syslog_stores(net, form):
+    node = input_node(net, "syslog", routes=routes("files"), format=form, category="syslog_{host}").start()
+    message = '<13>1 - gw app - - [auth pw="hunter2" user="a"] one\ntwo'
+    with connect(node) as sender:
+        sender.sendall(f"{len(message)} {message}".encode())
+    shown, stored = explained(node, "syslog_gw", message), wait_lines(node, "syslog_gw", 1)[0]
+    assert shown.split('"facility"')[-1] == stored.split('"facility"')[-1] and "hunter2" not in stored
+
+
+def test_route_explain_shows_the_lines_that_the_agent_stores(net):
+    agent = {"category": [{"match": ["app"], "format": "cri", "multiline_start": "[A-Z]"}]}
+    node = net.node("gw", agent=agent, receiver={"link": None}, routes=routes("files")).start()
+    text = text_of(f"2026-12-27T07:36:59Z stdout {rest}" for rest in ("F ERROR", "P  p", "F w=1", "F DEBUG", "F  x", "F INFO"))
+    append(node.source_dir / "app.log", text)
+    for sample in ("app", str(node.source_dir / "app.log")):
+        assert explained(node, sample, text).split("\n") == wait_lines(node, "app", 2) == ["ERROR\\n pw=***", "INFO"]
+
+
 def test_a_filter_without_an_effect_is_refused(net):
     node = net.receiver(routes=routes("files"))
     done = node.command("config", "check", str(node.config_path))

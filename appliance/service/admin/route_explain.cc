@@ -10,9 +10,9 @@
 #include "core/agent/source_name.h"
 #include "core/agent/tree_rule.h"
 #include "core/event_routes/route_table.h"
-#include "core/filter/filter.h"
 #include "core/settings/inputs.h"
 #include "service/admin/json_text.h"
+#include "service/admin/sample_events.h"
 #include "service/admin/text_table.h"
 
 namespace ph::admin {
@@ -85,11 +85,6 @@ void explain_tree_file(const settings::Settings& s, const agent::Tree& tree,
   explain_category(s, out);
 }
 
-filter::Filter::Outcome filtered(const settings::Route& r, const std::string& line) {
-  const auto made = filter::Filter::make(r.filters);
-  return made ? (*made)->apply(line) : filter::Filter::Outcome{};
-}
-
 std::string rule_text(const filter::Rule& rule) {
   std::string out;
   for (const auto& [key, pattern] : {std::pair("keep ", &rule.keep), {"drop ", &rule.drop}, {"mask ", &rule.mask}})
@@ -97,23 +92,36 @@ std::string rule_text(const filter::Rule& rule) {
   return out;
 }
 
-std::string filter_lines(const settings::Route& r, const std::optional<std::string>& line) {
+std::string filter_lines(const settings::Route& r, const Explanation& e) {
   std::string out;
   for (size_t i = 0; i < r.filters.size(); ++i)
     out += fmt::format("    filter {}: {}\n", i + 1, printable(rule_text(r.filters[i])));
-  if (!line) return out;
-  const filter::Filter::Outcome outcome = filtered(r, *line);
-  if (outcome.dropped_by) return out + fmt::format("    line: dropped by filter {}\n", *outcome.dropped_by + 1);
-  return out + (outcome.masked ? "    line: masked: " + printable(*outcome.masked) + "\n" : "    line: unchanged\n");
+  if (!e.line) return out;
+  const SampleEvents sample = sample_events(e, r);
+  out += "    read as: " + sample.read_as + "\n";
+  for (const auto& [line, dropped_by, masked] : sample.events) {
+    if (dropped_by)
+      out += fmt::format("    line: dropped by filter {}\n", *dropped_by + 1);
+    else if (masked || line != *e.line)
+      out += fmt::format("    line: {}: {}\n", masked ? "masked" : "unchanged by filters", printable(line));
+    else
+      out += "    line: unchanged\n";
+  }
+  return out;
 }
 
-void add_filters(const settings::Route& r, const std::optional<std::string>& line, json::object& to) {
+void add_filters(const settings::Route& r, const Explanation& e, json::object& to) {
   json::array& rules = to["filters"].emplace_array();
   for (const filter::Rule& rule : r.filters) rules.emplace_back(rule_text(rule));
-  if (!line) return;
-  const filter::Filter::Outcome outcome = filtered(r, *line);
-  to["dropped_by"] = outcome.dropped_by ? json::value(*outcome.dropped_by + 1) : json::value(nullptr);
-  to["line"] = outcome.dropped_by ? json::value(nullptr) : json::value(outcome.masked.value_or(*line));
+  if (!e.line) return;
+  const SampleEvents sample = sample_events(e, r);
+  std::optional<std::string> kept;
+  for (const SampleEvents::Event& each : sample.events)
+    if (!each.dropped_by) (kept ? kept->append("\n") : kept.emplace()).append(each.line);
+  const bool dropped = !kept && !sample.events.empty();
+  to["dropped_by"] = dropped ? json::value(*sample.events[0].dropped_by + 1) : json::value(nullptr);
+  to["line"] = kept ? json::value(*kept) : json::value(nullptr);
+  to["read_as"] = sample.read_as;
 }
 
 void explain_file(const settings::Settings& s, const std::function<bool(std::string_view)>& exists, Explanation& out) {
@@ -198,6 +206,7 @@ SampleKind guess_kind(const settings::Settings& s, std::string_view sample) {
 Explanation explain(const settings::Settings& s, SampleKind kind, const std::string& sample,
                     const std::function<bool(std::string_view)>& exists) {
   Explanation out;
+  out.settings = &s;
   out.kind = kind;
   out.sample = sample;
   if (kind == SampleKind::file) explain_file(s, exists, out);
@@ -226,7 +235,7 @@ std::string to_text(const Explanation& e) {
     for (const std::string& t : targets(*why.route)) out += " " + printable(t);
     out += "\n    stream: " + printable(e.stream[i]) + "\n";
     for (const std::string& p : policies(*why.route, e.kind)) out += "    " + p + "\n";
-    out += filter_lines(*why.route, e.line);
+    out += filter_lines(*why.route, e);
   }
   return out;
 }
@@ -253,7 +262,7 @@ std::string to_json(const Explanation& e) {
                       r.spool.expire_after
                           ? json::value(std::chrono::duration_cast<std::chrono::seconds>(*r.spool.expire_after).count())
                           : json::value(nullptr)}});
-    add_filters(r, e.line, routes.back().get_object());
+    add_filters(r, e, routes.back().get_object());
   }
   return json_text(json::object{{"kind", kind_name(e.kind)},
                                 {"sample", e.sample},

@@ -21,12 +21,14 @@ struct RouteWhy {
 };
 
 struct Explanation {
+  const settings::Settings* settings = nullptr;
   SampleKind kind = SampleKind::category;
   std::string sample;
   std::string category;             // of a file or a category
   std::string refused;              // why nothing takes it; empty: `routes` do
   std::vector<RouteWhy> routes;     // one for a category or file; all that match for a topic
   std::optional<std::string> line;  // a sample event for the filters; the caller sets it
+  WallTime now{};                   // the arrival of `line`
   std::vector<std::string> stream;  // as text, by route: the stream that numbers the events, and where they wait
 };
 
