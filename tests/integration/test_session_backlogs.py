@@ -61,6 +61,14 @@ def test_a_member_with_a_new_client_id_takes_the_backlog(nodes, clean):
     assert sorted(drain(subscriber(nodes[1], "new", GROUP, clean), 5000)) == list(range(1, 5001))
 
 
+def test_an_offline_member_keeps_the_messages_that_a_hanging_memory_session_would_drop(nodes):
+    subscriber(nodes[0], "away", GROUP).disconnect()
+    hung = subscriber(nodes[1], "hung", GROUP, clean=True)
+    publish_all(nodes[0], 3000)
+    got = drain(Session(nodes[0].mqtt_port, "away"), 3000 - WINDOW)
+    assert sorted(got + drain(hung, WINDOW)) == list(range(1, 3001))
+
+
 @needs_root
 def test_a_queue_at_its_share_raises_an_alarm_and_stops_no_other_subscriber(net, small_disk):  # noqa: F811
     node = net.node("one", listener=True)

@@ -4,9 +4,9 @@
 
 #include <array>
 #include <boost/json.hpp>
-#include <random>
 
 #include "base/json_text.h"
+#include "base/random.h"
 #include "base/utf8.h"
 
 namespace ph {
@@ -23,12 +23,13 @@ TEST(ScanJson, agrees_with_the_library_about_damaged_documents) {
       R"( {"a long name of a member":[1,-0.5e+3,true,false,null,{},[]], "b" : {"c":"\"\\\/\n ä€"},)"
       R"("d":"\ud83d\ude00\u00e4","e":123456789012345678901234567890} )";
   const ByteView bytes = "{}[]\",:\\ud0.-+ \t\n\x01\x7F\xC3\xFF";
-  std::mt19937 random(1);
+  Random random(1);
   size_t valid = 0;
   for (int round = 0; round < 20'000; ++round) {
     std::string text = whole;
-    text.replace(random() % text.size(), random() % 3, random() % 2, bytes[random() % bytes.size()]);
-    if (round % 10 == 0) text.resize(random() % text.size());
+    text.replace(random.next() % text.size(), random.next() % 3, random.next() % 2,
+                 bytes[random.next() % bytes.size()]);
+    if (round % 10 == 0) text.resize(random.next() % text.size());
     ASSERT_EQ(scan_json(text) == JsonCheck::valid, library_accepts(text)) << text;
     valid += scan_json(text) == JsonCheck::valid;
   }
@@ -50,15 +51,15 @@ TEST(ScanJson, finds_the_members_of_the_outer_object_despite_bad_unicode) {
 TEST(ScanJson, escapes_of_any_text_are_read_back) {
   const std::array<ByteView, 9> parts = {"a",      "plain text of some size", "\"", "\\", "\n", "\t", "\x7F", "😀",
                                          {"\0", 1}};
-  std::mt19937 random(2);
+  Random random(2);
   for (size_t size = 0; size < 600; ++size) {
     std::string text, quoted, back;
-    for (size_t i = 0; i < size; ++i) text += parts[random() % parts.size()];
+    for (size_t i = 0; i < size; ++i) text += parts[random.next() % parts.size()];
     ASSERT_TRUE(append_json_string(quoted, text) && is_utf8(text));
     ASSERT_EQ(ByteView(boost::json::parse(quoted).get_string()), text);
     append_unescaped(back, between_quotes(quoted));
     ASSERT_EQ(back, text);
-    text.insert(random() % (text.size() + 1), "\xFF");
+    text.insert(random.next() % (text.size() + 1), "\xFF");
     ASSERT_FALSE(append_json_string(quoted, text) || is_utf8(text));
   }
   std::string pair;
