@@ -62,6 +62,7 @@ std::string otlp_lines(ByteView body, OtlpEncoding encoding = OtlpEncoding::json
   if (!logs) return logs.error().to_string();
   std::string out;
   for (const OtlpLogs::Resource& resource : logs->resources) out += resource.service + " " + resource.lines;
+  out += logs->fault;
   return logs->too_long > 0 ? out + "too long: " + std::to_string(logs->too_long) : out;
 }
 
@@ -108,6 +109,33 @@ TEST(otlp_logs, deep_values_are_refused) {
   for (int depth = 0; depth < 2000; ++depth) value = in_field(5, in_field(1, value));
   EXPECT_THAT(otlp_lines(in_field(1, in_field(2, in_field(2, in_field(5, value)))), OtlpEncoding::protobuf),
               HasSubstr("nested too deeply"));
+}
+
+TEST(otlp_logs, a_malformed_record_scope_or_resource_costs_only_its_records) {
+  const std::string good = in_field(2, in_field(5, in_field(1, "x"))), bad = "\x0A\x7F";
+  const std::string scopes =
+      in_field(2, good + in_field(2, in_field(5, bad)) + good) + in_field(2, in_field(1, bad) + good);
+  const auto logs = read_otlp_logs(in_field(1, scopes) + in_field(1, in_field(1, bad) + in_field(2, good + good)),
+                                   OtlpEncoding::protobuf, {1000, 10'000})
+                        .value();
+  ASSERT_EQ(logs.resources.size(), 1U);
+  EXPECT_EQ(logs.resources[0].lines, "{\"body\":\"x\"}\n{\"body\":\"x\"}\n");
+  EXPECT_EQ(logs.resources[0].table.lines(), 2U);
+  EXPECT_EQ(logs.malformed, 4U);
+  EXPECT_THAT(logs.fault, StartsWith("record 2 is not valid"));
+}
+
+TEST(otlp_logs, records_have_their_time_and_masked_bytes) {
+  const OtlpMask mask = [](const OtlpLogs::Resource&, ByteView value) { return std::string(value.size(), '*'); };
+  const auto logs = read_otlp_logs(with_records(R"({"body":{"bytesValue":"YWJj"}},{"observedTimeUnixNano":5},
+      {"timeUnixNano":7,"observedTimeUnixNano":9})"),
+                                   OtlpEncoding::json, {1000, 10'000}, mask)
+                        .value();
+  const OtlpLogs::Resource& resource = logs.resources.at(0);
+  EXPECT_THAT(resource.lines, StartsWith(R"({"body":"Kioq"})"));
+  EXPECT_EQ(resource.table.details(0).time_ns, std::nullopt);
+  EXPECT_EQ(resource.table.details(1).time_ns, 5);
+  EXPECT_EQ(resource.table.details(2).time_ns, 7);
 }
 
 TEST(otlp_logs, a_long_record_is_rejected_alone) {

@@ -9,14 +9,16 @@
 
 #include "base/base64.h"
 #include "base/json_text.h"
+#include "base/utf8.h"
+#include "codec/event/event_time.h"
+#include "codec/event/otlp_hints.h"
 #include "core/intake/otlp_json.h"
 
 namespace ph::intake {
 namespace {
 
 using Wire = protozero::pbf_wire_type;
-
-constexpr int kValueDepthMax = 32;
+using event::OtlpType;
 
 constexpr uint32_t sized_field(uint32_t number) {
   return protozero::tag_and_type(number, Wire::length_delimited);
@@ -71,26 +73,44 @@ void append_number_member(std::string& out, ByteView name, uint64_t number) {
 void append_time_member(std::string& out, ByteView name, uint64_t nanoseconds) {
   constexpr uint64_t kOfMillisecond = 1'000'000;
   if (nanoseconds == 0) return;
+  if (nanoseconds <= INT64_MAX) {
+    begin_json_member(out, name);
+    event::append_time(out += '"', static_cast<int64_t>(nanoseconds));
+    return out.push_back('"');
+  }
   std::string text = to_rfc3339(WallTime(std::chrono::milliseconds(nanoseconds / kOfMillisecond)));
   append_text_member(out, name, text.insert(text.size() - 1, fmt::format("{:06}", nanoseconds % kOfMillisecond)));
 }
 
-void append_any_value(std::string& out, ByteView value, int depth);
+/// Accompanies the values of one record, scope or resource.
+struct ValueContext {
+  const OtlpMask& mask;
+  const OtlpLogs::Resource& resource;
+  std::string types{};
+
+  void note(OtlpType type) { types.push_back(static_cast<char>(type)); }
+  std::string masked(ByteView value) const {
+    std::optional<std::string> changed = mask ? mask(resource, value) : std::nullopt;
+    return changed ? std::move(*changed) : std::string(value);
+  }
+};
+
+void append_any_value(std::string& out, ByteView value, int depth, ValueContext& values);
 
 /// Appends the KeyValue messages with this number as one object.
-void append_pairs(std::string& out, ByteView message, uint32_t number, int depth) {
+void append_pairs(std::string& out, ByteView message, uint32_t number, int depth, ValueContext& values) {
   out.push_back('{');
   for_each_field(message, number, [&](ByteView pair) {
     begin_json_member(out, last_field(pair, 1));
-    append_any_value(out, last_field(pair, 2), depth + 1);
+    append_any_value(out, last_field(pair, 2), depth + 1, values);
   });
   out.push_back('}');
 }
 
-void append_pairs_member(std::string& out, ByteView name, ByteView message, uint32_t number) {
+void append_pairs_member(std::string& out, ByteView name, ByteView message, uint32_t number, ValueContext& values) {
   if (last_field(message, number).data() == nullptr) return;
   begin_json_member(out, name);
-  append_pairs(out, message, number, 0);
+  append_pairs(out, message, number, 0, values);
 }
 
 void append_double(std::string& out, double value) {
@@ -101,44 +121,54 @@ void append_double(std::string& out, double value) {
 }
 
 /// Returns false, without taking the field, if it is no member of AnyValue.
-bool append_value_field(std::string& out, protozero::pbf_reader& in, int depth) {
+bool append_value_field(std::string& out, protozero::pbf_reader& in, int depth, ValueContext& values) {
   switch (in.tag_and_type()) {
     case sized_field(1):
-      append_json_string(out, bytes_of(in));
+      if (const ByteView text = bytes_of(in); is_utf8(text))
+        append_json_string(out, text);
+      else
+        append_json_string(out, values.masked(text));
+      values.note(OtlpType::plain);
       return true;
     case varint_field(2):
       out += in.get_uint64() != 0 ? "true" : "false";
+      values.note(OtlpType::plain);
       return true;
     case varint_field(3):
       out += std::to_string(in.get_int64());
+      values.note(OtlpType::plain);
       return true;
     case fixed64_field(4):
       append_double(out, in.get_double());
+      values.note(OtlpType::real);
       return true;
     case sized_field(5):
       out.push_back('[');
       for_each_field(bytes_of(in), 1, [&](ByteView element) {
         if (out.back() != '[') out.push_back(',');
-        append_any_value(out, element, depth + 1);
+        append_any_value(out, element, depth + 1, values);
       });
       out.push_back(']');
       return true;
     case sized_field(6):
-      append_pairs(out, bytes_of(in), 1, depth);
+      append_pairs(out, bytes_of(in), 1, depth, values);
       return true;
     case sized_field(7):
-      append_json_string(out, security::base64_encode(bytes_of(in)));
+      append_json_string(out, security::base64_encode(values.masked(bytes_of(in))));
+      values.note(OtlpType::bytes);
       return true;
     default:
       return false;
   }
 }
 
-void append_any_value(std::string& out, ByteView value, int depth) {
-  if (depth > kValueDepthMax) throw TooDeep();
+void append_any_value(std::string& out, ByteView value, int depth, ValueContext& values) {
+  if (depth > event::kOtlpDepthMax) throw TooDeep();
   for (protozero::pbf_reader in(value.data(), value.size()); in.next(); in.skip())
-    if (append_value_field(out, in, depth)) return;
+    if (append_value_field(out, in, depth, values)) return;
   out += "null";
+  const bool absent = value.data() == nullptr, body = depth == 0;
+  values.note(absent == body ? OtlpType::plain : absent ? OtlpType::absent : OtlpType::empty);
 }
 
 /// The fields of a LogRecord that are numbers.
@@ -174,8 +204,8 @@ RecordNumbers numbers_of(ByteView record) {
   return out;
 }
 
-/// Appends the object of a record without its closing brace.
-void append_record(std::string& out, ByteView record) {
+/// Appends the object of a record without its closing brace. Returns its time; 0: it has none.
+uint64_t append_record(std::string& out, ByteView record, ValueContext& values) {
   const RecordNumbers numbers = numbers_of(record);
   out.push_back('{');
   append_time_member(out, "time", numbers.time);
@@ -184,28 +214,29 @@ void append_record(std::string& out, ByteView record) {
   append_number_member(out, "severity_number", numbers.severity);
   append_text_member(out, "event_name", last_field(record, 12));
   begin_json_member(out, "body");
-  append_any_value(out, last_field(record, 5), 0);
-  append_pairs_member(out, "attributes", record, 6);
+  append_any_value(out, last_field(record, 5), 0, values);
+  append_pairs_member(out, "attributes", record, 6, values);
   append_number_member(out, "dropped_attributes", numbers.dropped_attributes);
   append_text_member(out, "trace_id", to_hex(last_field(record, 9)));
   append_text_member(out, "span_id", to_hex(last_field(record, 10)));
   append_number_member(out, "flags", numbers.flags);
+  return numbers.time != 0 ? numbers.time : numbers.observed_time;
 }
 
 /// Returns the members of a scope or resource for the end of a line, beginning with a comma; empty if it has none.
-std::string scope_text(ByteView scope_logs) {
+std::string scope_text(ByteView scope_logs, ValueContext& values) {
   const ByteView scope = last_field(scope_logs, 1);
   std::string out = R"(,"scope":{)";
   append_text_member(out, "name", last_field(scope, 1));
   append_text_member(out, "version", last_field(scope, 2));
-  append_pairs_member(out, "attributes", scope, 3);
+  append_pairs_member(out, "attributes", scope, 3, values);
   append_text_member(out, "schema_url", last_field(scope_logs, 3));
   return out.back() == '{' ? "" : out + "}";
 }
 
-std::string resource_text(ByteView resource_logs) {
+std::string resource_text(ByteView resource_logs, ValueContext& values) {
   std::string out = "}";  // stands for the members of the record
-  append_pairs_member(out, "resource", last_field(resource_logs, 1), 1);
+  append_pairs_member(out, "resource", last_field(resource_logs, 1), 1, values);
   append_text_member(out, "resource_schema_url", last_field(resource_logs, 3));
   return out.substr(1);
 }
@@ -218,9 +249,27 @@ std::string text_attribute(ByteView resource, ByteView key) {
   return std::string(out);
 }
 
+/// The part of each line that comes from a scope or a resource.
+struct SharedPart {
+  std::string text;
+  std::string hints;
+  std::string fault;  // empty: it is well-formed
+};
+
+/// `number`: of the field dropped_attributes_count.
+std::string hints_of(ByteView message, uint32_t number, const ValueContext& values) {
+  event::OtlpHints hints{.types = values.types};
+  for (protozero::pbf_reader in(message.data(), message.size()); in.next(number, Wire::varint);)
+    hints.dropped_attributes = in.get_uint32();
+  std::string out;
+  event::put_otlp_hints(out, hints);
+  return out;
+}
+
 class LogsReader {
  public:
-  explicit LogsReader(OtlpLimits limits) : limits_(limits) {}
+  LogsReader(OtlpEncoding encoding, OtlpLimits limits, const OtlpMask& mask)
+      : encoding_(encoding), limits_(limits), values_{mask, current_} {}
 
   Result<OtlpLogs> read(ByteView request) {
     try {
@@ -235,35 +284,76 @@ class LogsReader {
   }
 
  private:
+  /// Runs `convert`, which reads `message`. Returns the reason if that is malformed.
+  std::string fault_of(ByteView message, ByteView kind, const auto& convert) {
+    // The translation from JSON leaves its reason in the place of the message.
+    if (encoding_ == OtlpEncoding::json && message.size() > 1 && message[0] == '\x07')
+      return std::string(message.substr(1));
+    if (bytes_ > limits_.bytes_max) return {};
+    values_.types.clear();
+    try {
+      convert();
+      return {};
+    } catch (const protozero::exception& fault) {
+      bytes_ += 512;  // limits their number: millions of exceptions would stall the node
+      return fmt::format("{} {} is not valid: {}", kind, records_ + 1, fault.what());
+    }
+  }
+
   void read_resource(ByteView resource_logs) {
-    const std::string resource = resource_text(resource_logs);
-    std::string lines;
-    for_each_field(resource_logs, 2, [&](ByteView scope_logs) {
-      const std::string scope = scope_text(scope_logs);
-      for_each_field(scope_logs, 2, [&](ByteView record) { read_record(record, scope, resource, lines); });
+    const ByteView message = last_field(resource_logs, 1);
+    current_ = {};
+    resource_.fault = fault_of(message, "the resource of record", [&] {
+      current_.service = text_attribute(message, "service.name");
+      current_.host = text_attribute(message, "host.name");
+      resource_.text = resource_text(resource_logs, values_);
+      resource_.hints = hints_of(message, 2, values_);
     });
-    if (lines.empty()) return;
-    const ByteView attributes = last_field(resource_logs, 1);
-    logs_.resources.push_back(
-        {text_attribute(attributes, "service.name"), text_attribute(attributes, "host.name"), std::move(lines)});
+    for_each_field(resource_logs, 2, [this](ByteView scope_logs) { read_scope(scope_logs); });
+    if (current_.lines.empty()) return;
+    logs_.resources.push_back(std::move(current_));
     bytes_ += sizeof(OtlpLogs::Resource);
   }
 
-  void read_record(ByteView record, const std::string& scope, const std::string& resource, std::string& lines) {
-    if (bytes_ > limits_.bytes_max) return;
-    const size_t begin = lines.size();
-    append_record(lines, record);
-    ++records_;
-    if (lines.size() - begin + scope.size() + resource.size() + 1 > limits_.line_max) {
-      lines.resize(begin);
-      ++logs_.too_long;
-      return;
-    }
-    lines.append(scope).append(resource).append("}\n");
-    bytes_ += lines.size() - begin;
+  void read_scope(ByteView scope_logs) {
+    const ByteView message = last_field(scope_logs, 1);
+    scope_.fault = fault_of(message, "the scope of record", [&] {
+      scope_.text = scope_text(scope_logs, values_);
+      scope_.hints = hints_of(message, 4, values_);
+    });
+    for_each_field(scope_logs, 2, [this](ByteView record) { read_record(record); });
   }
 
+  void read_record(ByteView record) {
+    if (bytes_ > limits_.bytes_max) return;
+    std::string& lines = current_.lines;
+    const size_t begin = lines.size();
+    uint64_t time = 0;
+    std::string fault = resource_.fault.empty() ? scope_.fault : resource_.fault;
+    if (fault.empty()) fault = fault_of(record, "record", [&] { time = append_record(lines, record, values_); });
+    ++records_;
+    if (!fault.empty() || lines.size() - begin + scope_.text.size() + resource_.text.size() + 1 > limits_.line_max) {
+      lines.resize(begin);
+      ++(fault.empty() ? logs_.too_long : logs_.malformed);
+      if (logs_.fault.empty()) logs_.fault = std::move(fault);
+      return;
+    }
+    const size_t size = lines.append(scope_.text).append(resource_.text).append("}\n").size() - begin;
+    hints_.clear();
+    fields_.clear();
+    event::put_otlp_hints(hints_, {.types = values_.types});
+    event::put_field(fields_, event::kOtlpField, hints_.append(scope_.hints).append(resource_.hints));
+    const size_t table_before = current_.table.memory();
+    current_.table.add(size, size, {time <= INT64_MAX ? static_cast<int64_t>(time) : 0, fields_});
+    bytes_ += size + current_.table.memory() - table_before;
+  }
+
+  const OtlpEncoding encoding_;
   const OtlpLimits limits_;
+  OtlpLogs::Resource current_;
+  ValueContext values_;
+  SharedPart resource_, scope_;
+  std::string hints_, fields_;  // keep their memory for the next record
   OtlpLogs logs_;
   size_t records_ = 0;
   size_t bytes_ = 0;
@@ -271,10 +361,10 @@ class LogsReader {
 
 }  // namespace
 
-Result<OtlpLogs> read_otlp_logs(ByteView body, OtlpEncoding encoding, OtlpLimits limits) {
-  if (encoding == OtlpEncoding::protobuf) return LogsReader(limits).read(body);
+Result<OtlpLogs> read_otlp_logs(ByteView body, OtlpEncoding encoding, OtlpLimits limits, const OtlpMask& mask) {
+  if (encoding == OtlpEncoding::protobuf) return LogsReader(encoding, limits, mask).read(body);
   PH_ASSIGN(const std::string request, otlp_json_to_protobuf(body));
-  return LogsReader(limits).read(request);
+  return LogsReader(encoding, limits, mask).read(request);
 }
 
 std::string otlp_response(OtlpEncoding encoding, uint64_t rejected, ByteView reason) {

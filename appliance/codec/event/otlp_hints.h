@@ -1,0 +1,42 @@
+// The internal field of an OTLP record with the facts that its line of JSON cannot express. The OTLP input writes it,
+// and the OTLP output reads it. It has no part of any value, because masks do not see it. Pure.
+//
+// Encoding: three parts, for the record, its scope and its resource. A reader ignores further bytes.
+//   varint  dropped attributes; 0 for the record, whose line has the number
+//   sized   an OtlpType for each value other than arrays and maps, in the order of the line; empty if all are plain
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+#include "base/coding.h"
+
+namespace ph::event {
+
+inline constexpr ByteView kOtlpField = ".otlp";
+inline constexpr int kOtlpDepthMax = 64;  // of nested values
+
+enum class OtlpType : char {
+  plain,   // JSON shows the type
+  real,    // a double: 2.0 is written as 2, and NaN as a string
+  bytes,   // a string of base64
+  empty,   // null is an AnyValue without a member, where the usual meaning is no AnyValue: in the body
+  absent,  // null is no AnyValue, where the usual meaning is one without a member: in an attribute
+};
+
+struct OtlpHints {
+  uint64_t dropped_attributes = 0;
+  ByteView types{};
+};
+
+inline void put_otlp_hints(std::string& out, const OtlpHints& hints) {
+  put_varint(out, hints.dropped_attributes);
+  const bool plain = hints.types.find_first_not_of(static_cast<char>(OtlpType::plain)) == ByteView::npos;
+  put_sized(out, plain ? ByteView() : hints.types);
+}
+
+inline OtlpHints read_otlp_hints(Reader& in) {
+  return {in.varint(), in.sized()};
+}
+
+}  // namespace ph::event
