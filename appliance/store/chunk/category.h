@@ -44,7 +44,7 @@ struct Category {
   uint64_t promised_bytes = 0;  // appended, but neither durable nor failed
   uint64_t stored_bytes = 0;    // of its files, as of the last scan and later writes
   Holding holding;              // as of the last scan
-  std::vector<Slice> lines;
+  std::vector<LinePart> lines;
   ChunkCategory chunks;
   ChunkIndex index;
   PlainCategory plain;

@@ -111,7 +111,7 @@ Result<> ChunkWriter::write_group(std::vector<ChunkWork>& group, Instant now, ui
   return {};
 }
 
-Result<> ChunkWriter::plan(ChunkCategory& c, const std::vector<Slice>& lines, Instant now, uint32_t today) {
+Result<> ChunkWriter::plan(ChunkCategory& c, const std::vector<LinePart>& lines, Instant now, uint32_t today) {
   c.pieces.clear();
   c.greatest_before_group = c.greatest;
   if (auto due = c.rotation_due(); due && *due <= now) end_open(c);
@@ -136,7 +136,7 @@ Result<> ChunkWriter::plan(ChunkCategory& c, const std::vector<Slice>& lines, In
   }
   for (size_t i = 0; i < lines.size(); ++i) {
     bool full = piece.bytes > 0 && piece.lines_before + piece.bytes >= c.chunk_max;
-    if (full && lines[i - 1].view().ends_with('\n')) {
+    if (full && lines[i - 1].ends_line()) {
       piece.last_line = i;
       c.pieces.push_back(piece);
       PH_TRY(begin_piece(i));
@@ -186,7 +186,7 @@ Result<> ChunkWriter::reserve(const std::vector<ChunkCategory*>& categories) {
   return batch.empty() ? Result<>() : store_.write(batch, true);
 }
 
-Result<> ChunkWriter::write_pieces(ChunkCategory& c, const std::vector<Slice>& lines, uint32_t today) {
+Result<> ChunkWriter::write_pieces(ChunkCategory& c, const std::vector<LinePart>& lines, uint32_t today) {
   bool moved = false;
   for (size_t i = 0; i < c.pieces.size();) {
     PH_ASSIGN(bool written, write_piece(c, c.pieces[i], lines));
@@ -216,15 +216,15 @@ Result<> ChunkWriter::move_to_new_names(ChunkCategory& c, uint32_t today) {
 }
 
 /// False: the chunk is not, or no longer, under its name.
-Result<bool> ChunkWriter::write_piece(ChunkCategory& c, ChunkPiece& piece, const std::vector<Slice>& lines) {
+Result<bool> ChunkWriter::write_piece(ChunkCategory& c, ChunkPiece& piece, const std::vector<LinePart>& lines) {
   PH_ASSIGN(port::File * file, file_of(c, piece));
   if (!file) return false;
   piece.written = true;
   GatheredWrite out(*file, piece.chunk.size, buffer_);
-  std::span<const Slice> part(lines.begin() + static_cast<ptrdiff_t>(piece.first_line),
-                              lines.begin() + static_cast<ptrdiff_t>(piece.last_line));
+  std::span<const LinePart> part(lines.begin() + static_cast<ptrdiff_t>(piece.first_line),
+                                 lines.begin() + static_cast<ptrdiff_t>(piece.last_line));
   if (piece.chunk.compression == Compression::none) {
-    for (const Slice& line : part) PH_TRY(out.add(line.view()));
+    for (const LinePart& line : part) PH_TRY(out.add(line.bytes().view()));
     piece.stored = piece.bytes;
   } else {
     PH_ASSIGN(piece.stored, compressor_.member(piece.chunk.compression, part, [&](ByteView b) { return out.add(b); }));

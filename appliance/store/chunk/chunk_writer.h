@@ -84,7 +84,7 @@ struct ChunkCategory {
 
 struct ChunkWork {
   ChunkCategory* category = nullptr;
-  std::vector<Slice> lines;
+  std::vector<LinePart> lines;
 };
 
 struct ChunkCounters {
@@ -143,10 +143,10 @@ class ChunkWriter {
   Result<> write_group(std::vector<ChunkWork>& group, Instant now, uint32_t today);
   static Result<> none_stuck(std::vector<ChunkWork>& group);
   static Result<> name_next(ChunkCategory& c, ChunkMark& chunk, uint32_t today);
-  Result<> plan(ChunkCategory& c, const std::vector<Slice>& lines, Instant now, uint32_t today);
+  Result<> plan(ChunkCategory& c, const std::vector<LinePart>& lines, Instant now, uint32_t today);
   Result<> reserve(const std::vector<ChunkCategory*>& categories);
-  Result<> write_pieces(ChunkCategory& c, const std::vector<Slice>& lines, uint32_t today);
-  Result<bool> write_piece(ChunkCategory& c, ChunkPiece& piece, const std::vector<Slice>& lines);
+  Result<> write_pieces(ChunkCategory& c, const std::vector<LinePart>& lines, uint32_t today);
+  Result<bool> write_piece(ChunkCategory& c, ChunkPiece& piece, const std::vector<LinePart>& lines);
   Result<port::File*> file_of(ChunkCategory& c, ChunkPiece& piece);
   Result<port::File*> make_file(ChunkCategory& c, ChunkMark& mark);
   Result<> move_to_new_names(ChunkCategory& c, uint32_t today);

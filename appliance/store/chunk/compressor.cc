@@ -52,13 +52,13 @@ struct Compressor::Zstd {
 Compressor::Compressor() = default;
 Compressor::~Compressor() = default;
 
-Result<uint64_t> Compressor::member(Compression how, std::span<const Slice> lines, const Out& out) {
+Result<uint64_t> Compressor::member(Compression how, std::span<const LinePart> lines, const Out& out) {
   PH_ASSERT(how != Compression::none, "lines as they are need no compressor");
   piece_.resize(kPiece);
   return how == Compression::gzip ? gzip_member(lines, out) : zstd_frame(lines, out);
 }
 
-Result<uint64_t> Compressor::gzip_member(std::span<const Slice> lines, const Out& out) {
+Result<uint64_t> Compressor::gzip_member(std::span<const LinePart> lines, const Out& out) {
   if (!gzip_) gzip_ = std::make_unique<Gzip>();
   z_stream& z = gzip_->stream;
   if (!gzip_->usable || deflateReset(&z) != Z_OK) {
@@ -80,12 +80,12 @@ Result<uint64_t> Compressor::gzip_member(std::span<const Slice> lines, const Out
     } while (z.avail_out == 0);
     return {};
   };
-  for (const Slice& line : lines) PH_TRY(run(line.view(), Z_NO_FLUSH));
+  for (const LinePart& line : lines) PH_TRY(run(line.bytes().view(), Z_NO_FLUSH));
   PH_TRY(run({}, Z_FINISH));
   return made;
 }
 
-Result<uint64_t> Compressor::zstd_frame(std::span<const Slice> lines, const Out& out) {
+Result<uint64_t> Compressor::zstd_frame(std::span<const LinePart> lines, const Out& out) {
   if (!zstd_) zstd_ = std::make_unique<Zstd>();
   if (!zstd_->context) {
     zstd_.reset();
@@ -105,7 +105,7 @@ Result<uint64_t> Compressor::zstd_frame(std::span<const Slice> lines, const Out&
     }
     return {};
   };
-  for (const Slice& line : lines) PH_TRY(run(line.view(), ZSTD_e_continue));
+  for (const LinePart& line : lines) PH_TRY(run(line.bytes().view(), ZSTD_e_continue));
   PH_TRY(run({}, ZSTD_e_end));
   return made;
 }

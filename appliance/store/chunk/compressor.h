@@ -14,6 +14,7 @@
 #include "base/bytes.h"
 #include "base/result.h"
 #include "core/settings/files.h"
+#include "store/chunk/line_part.h"
 
 namespace ph::chunk {
 
@@ -40,13 +41,13 @@ class Compressor {
 
   /// Passes one member or frame with `lines` to `out`, in pieces of at most kPiece, and returns its size. The same
   /// lines give the same bytes. `how` must not be none. Errors: chunk.compressor (memory), those of `out`.
-  Result<uint64_t> member(Compression how, std::span<const Slice> lines, const Out& out);
+  Result<uint64_t> member(Compression how, std::span<const LinePart> lines, const Out& out);
 
  private:
   struct Gzip;
   struct Zstd;
-  Result<uint64_t> gzip_member(std::span<const Slice> lines, const Out& out);
-  Result<uint64_t> zstd_frame(std::span<const Slice> lines, const Out& out);
+  Result<uint64_t> gzip_member(std::span<const LinePart> lines, const Out& out);
+  Result<uint64_t> zstd_frame(std::span<const LinePart> lines, const Out& out);
 
   std::unique_ptr<Gzip> gzip_;  // created when first needed
   std::unique_ptr<Zstd> zstd_;

@@ -14,7 +14,7 @@ class CompressorOf : public testing::TestWithParam<Compression> {
   std::string member(const std::vector<Slice>& lines) {
     std::string out;
     uint64_t said = compressor_
-                        .member(GetParam(), lines,
+                        .member(GetParam(), std::vector<LinePart>(lines.begin(), lines.end()),
                                 [&](ByteView piece) {
                                   EXPECT_LE(piece.size(), Compressor::kPiece);
                                   out.append(piece);
@@ -53,7 +53,7 @@ TEST_P(CompressorOf, the_same_lines_give_the_same_bytes) {
 
 TEST_P(CompressorOf, goes_on_after_a_write_that_failed) {
   std::string big = noise(500'000);
-  auto failed = compressor_.member(GetParam(), std::vector<Slice>{Slice(big)},
+  auto failed = compressor_.member(GetParam(), std::vector{LinePart(Slice(big))},
                                    [](ByteView) { return Result<>(fail(port::file_errors::no_space, "")); });
   ASSERT_FALSE(failed);
   EXPECT_EQ(failed.error().code, port::file_errors::no_space);

@@ -10,6 +10,7 @@
 #include "store/chunk/categories.h"
 #include "store/chunk/chunk_writer.h"
 #include "store/chunk/consumers.h"
+#include "store/chunk/envelope_parts.h"
 #include "store/chunk/message_line.h"
 #include "store/chunk/plain_writer.h"
 #include "store/chunk/rotation_times.h"
@@ -185,13 +186,13 @@ void SinkImpl::append(const event::Block& block, std::string_view peer_site) {
   Category& c = categories_.place_of(block.category);
   const size_t before = c.lines.size();
   if (c.options->envelope)
-    c.lines.emplace_back(envelope::Envelope(block, options_.here, block.accepted_at, peer_site).lines());
+    append_envelopes(block, options_.here, peer_site, pending_bytes_, c.lines);
   else if (block.kind == event::BlockKind::lines)
-    c.lines.push_back(block.payload);
+    c.lines.emplace_back(block.payload);
   else if (c.options->format == MessageFormat::raw)
     append_raw_line(block, c.lines);
   else
-    c.lines.emplace_back(to_json_line(block));
+    c.lines.emplace_back(Slice(to_json_line(block)));
   uint64_t bytes = 0;
   for (size_t i = before; i < c.lines.size(); ++i) bytes += c.lines[i].size();
   c.pending_bytes += bytes;
@@ -243,7 +244,7 @@ void SinkImpl::begin(port::WriteBatch&) {
 commit::Growth SinkImpl::growth() const {
   uint64_t bytes = groups_.back().bytes;
   for (const PlainWork& work : groups_.back().plain)
-    for (const Slice& line : work.lines) bytes += line.size();
+    for (const LinePart& line : work.lines) bytes += line.size();
   return {options_.reserve, bytes};
 }
 

@@ -7,6 +7,7 @@
 #include "base/json_text.h"
 #include "base/utf8.h"
 #include "core/envelope/envelope.h"
+#include "store/chunk/line_part.h"
 
 namespace ph::chunk {
 namespace {
@@ -18,12 +19,13 @@ const Slice& newline() {
 
 }  // namespace
 
-void append_raw_line(const event::Block& message, std::vector<Slice>& out) {
+template <class Part>
+void append_raw_line(const event::Block& message, std::vector<Part>& out) {
   ByteView p = message.payload.view();
   auto special = static_cast<size_t>(std::count_if(p.begin(), p.end(), [](char c) { return c == '\\' || c == '\n'; }));
   if (special == 0) {
-    if (!p.empty()) out.push_back(message.payload);
-    out.push_back(newline());
+    if (!p.empty()) out.emplace_back(message.payload);
+    out.emplace_back(newline());
     return;
   }
   std::string line;
@@ -33,8 +35,10 @@ void append_raw_line(const event::Block& message, std::vector<Slice>& out) {
     line.push_back(c == '\n' ? 'n' : c);
   }
   line.push_back('\n');
-  out.emplace_back(std::move(line));
+  out.emplace_back(Slice(std::move(line)));
 }
+template void append_raw_line(const event::Block&, std::vector<Slice>&);
+template void append_raw_line(const event::Block&, std::vector<LinePart>&);
 
 std::string to_json_line(const event::Block& message) {
   std::string out = "{\"topic\":";

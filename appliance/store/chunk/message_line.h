@@ -18,7 +18,8 @@
 namespace ph::chunk {
 
 /// Appends the line of a message, with its '\n', as slices. The payload is shared, not copied, if it needs no escape.
-void append_raw_line(const event::Block& message, std::vector<Slice>& out);
+template <class Part>  // Slice or LinePart
+void append_raw_line(const event::Block& message, std::vector<Part>& out);
 std::string to_json_line(const event::Block& message);
 
 }  // namespace ph::chunk

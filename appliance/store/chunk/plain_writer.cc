@@ -7,9 +7,9 @@
 namespace ph::chunk {
 namespace {
 
-uint64_t size_of(const std::vector<Slice>& bytes) {
+uint64_t size_of(const std::vector<LinePart>& bytes) {
   uint64_t sum = 0;
-  for (const Slice& s : bytes) sum += s.size();
+  for (const LinePart& s : bytes) sum += s.size();
   return sum;
 }
 
@@ -41,7 +41,7 @@ Result<> PlainWriter::open(const std::function<PlainCategory&(std::string_view n
         PlainCategory* c = &category(name);
         auto it = std::find_if(backlog_.begin(), backlog_.end(), [&](const Copy& b) { return b.category == c; });
         if (it == backlog_.end()) it = backlog_.insert(it, Copy{.category = c, .compression = how, .bytes = {}});
-        it->bytes.push_back(std::move(bytes));
+        it->bytes.emplace_back(std::move(bytes));
       },
       [&](port::File& file, const std::string& name) {
         if (auto stat = file.stat()) cut_.save(file, 0, stat->size, "journal-" + name);
@@ -72,7 +72,13 @@ Result<> PlainWriter::append(std::vector<PlainWork>& group, commit::DeferredSync
   PH_TRY(journal_.begin(mark_.end));
   for (PlainWork& work : group) {
     PH_TRY(compress(work));
-    PH_TRY(journal_.append(work.category->name, work.category->compression, work.lines, buffer_));
+    std::vector<Slice> record;
+    for (const LinePart& part : work.lines) {
+      record.push_back(part.bytes());
+      if (part.in_memory() && &part != &work.lines.back()) continue;
+      PH_TRY(journal_.append(work.category->name, work.category->compression, record, buffer_));
+      record.clear();
+    }
   }
   PH_ASSIGN(next_mark_.end, journal_.sync(mark_.end, deferred));
   journaled_ = std::move(group);
@@ -89,7 +95,7 @@ Result<> PlainWriter::compress(PlainWork& work) {
     return Result<>();
   }));
   work.lines.clear();
-  work.lines.emplace_back(std::move(member));
+  work.lines.emplace_back(Slice(std::move(member)));
   return {};
 }
 
@@ -242,7 +248,7 @@ Result<> PlainWriter::write(Copy& copy) {
   PH_ASSIGN(port::File * file, open_.existing(copy.path, copy.to.file));
   if (!file) return fail(port::file_errors::not_found, copy.path);
   GatheredWrite out(*file, copy.to.offset, buffer_);
-  for (const Slice& s : copy.bytes) PH_TRY(out.add(s.view()));
+  for (const LinePart& s : copy.bytes) PH_TRY(out.add(s.bytes().view()));
   PH_TRY(out.finish());
   sync_.file_at_end(open_.share(copy.path));  // never deferred: other programs move and truncate a plain log
   copy.after = {copy.to.file, copy.to.offset + size_of(copy.bytes), copy.compression};

@@ -44,7 +44,7 @@ struct PlainCategory {
 
 struct PlainWork {
   PlainCategory* category = nullptr;
-  std::vector<Slice> lines;  // bytes for the file, after they are in the journal
+  std::vector<LinePart> lines;  // bytes for the file, after they are in the journal
 };
 
 struct PlainCounters {
@@ -86,7 +86,7 @@ class PlainWriter {
   struct Copy {
     PlainCategory* category = nullptr;
     Compression compression = Compression::none;
-    std::vector<Slice> bytes;
+    std::vector<LinePart> bytes;
     std::string path = {};  // location of the file; usually category->path(compression)
     PlainEntry to = {};
     PlainEntry after = {};

@@ -88,7 +88,7 @@ Result<> decode_table(ByteView table, Section& section) {
 
 Result<std::string> compressed(Compressor& compressor, Compression how, std::string bytes) {
   std::string out;
-  const Slice whole(std::move(bytes));
+  const LinePart whole(Slice(std::move(bytes)));
   PH_TRY(compressor.member(how, {&whole, 1}, [&out](ByteView piece) {
     out.append(piece);
     return Result<>();
