@@ -6,6 +6,15 @@
 #include "base/log.h"
 
 namespace ph::relay {
+namespace {
+
+size_t charged_bytes(const intake::SenderShares::Charges& charges) {
+  size_t sum = 0;
+  for (const auto& [sender, bytes] : charges) sum += bytes;
+  return sum;
+}
+
+}  // namespace
 
 LineGate::LineGate(std::string name, port::Loop& loop)
     : name_(std::move(name)), loop_(loop), retry_(loop.make_timer()) {}
@@ -60,9 +69,10 @@ void LineGate::note_overflow(uint64_t lines) {
 void LineGate::write(ByteView sender, const std::vector<Lines>& lines, port::WriteBatch entries,
                      std::function<void(const Result<>&)> done) {
   intake::SenderShares::Charges charges;
-  for (const Lines& part : lines) shares_.charge(sender, part.memory(), charges);
+  for (const Lines& part : lines) counters_.waiting_bytes += shares_.charge(sender, part.memory(), charges);
   auto written = [this, charges = std::move(charges), done = std::move(done)](const Result<>& outcome) {
     shares_.release(charges);
+    counters_.waiting_bytes -= charged_bytes(charges);
     done(outcome);
   };
   commit_lines(lines, std::move(entries), std::move(written), commit::Sync::awaited);
@@ -77,14 +87,12 @@ void LineGate::commit_lines(const std::vector<Lines>& lines, port::WriteBatch en
     bytes += part.text.size();
   }
   counters_.waiting += count;
-  counters_.waiting_bytes += bytes;
   writer_->write(
       lines, std::move(entries),
       [weak = weak_from_this(), count, bytes, done = std::move(done)](const Result<>& outcome) {
         const auto gate = weak.lock();
         if (!gate) return;
         gate->counters_.waiting -= count;
-        gate->counters_.waiting_bytes -= bytes;
         if (outcome) {
           gate->counters_.stored += count;
           gate->counters_.stored_bytes += bytes;
@@ -104,7 +112,7 @@ void LineGate::add(const Admission& admission, ByteView sender, ByteView line, c
   waiting.lines.add(line, details);
   const size_t charged = shares_.charge(sender, waiting.lines.memory() - before, waiting.charges);
   ++counters_.waiting;
-  counters_.waiting_bytes += line.size();
+  counters_.waiting_bytes += charged;
   if (waiting.held)
     held_bytes_ += charged;
   else
@@ -123,7 +131,6 @@ void LineGate::add(const Admission& admission, filter::Filter::LineCounts filter
 Lines LineGate::take(const std::string& category, Waiting& from) {
   Lines lines = from.lines.take(category);
   counters_.waiting -= lines.received();
-  counters_.waiting_bytes -= lines.text.size();
   return lines;
 }
 
@@ -132,7 +139,6 @@ void LineGate::put(const Lines& lines, const intake::SenderShares::Charges& char
   waiting.lines.add(lines);
   for (const auto& [sender, bytes] : charges) waiting.charges[sender] += bytes;
   counters_.waiting += lines.received();
-  counters_.waiting_bytes += lines.text.size();
 }
 
 bool LineGate::holds(const std::string& category) const {
@@ -160,7 +166,7 @@ void LineGate::find_obstacles() {
   const auto hold = [this](Waiting& waiting, std::optional<LineWriter::Obstacle> why) {
     waiting.held = why.has_value();
     if (!why) return;
-    for (const auto& [sender, bytes] : waiting.charges) held_bytes_ += bytes;
+    held_bytes_ += charged_bytes(waiting.charges);
     note_obstacle(std::move(why->reason));
   };
   for (auto it = waiting_.begin(); it != waiting_.end();) {
@@ -200,8 +206,14 @@ void LineGate::flush() {
   ++flushes_;
   auto written = [this, lines, charges = std::move(charges)](const Result<>& outcome) {
     --flushes_;
-    for (size_t i = 0; i < lines.size(); ++i) outcome ? shares_.release(charges[i]) : put_back(lines[i], charges[i]);
-    if (outcome) return flush_soon();
+    if (outcome) {
+      for (const intake::SenderShares::Charges& each : charges) {
+        shares_.release(each);
+        counters_.waiting_bytes -= charged_bytes(each);
+      }
+      return flush_soon();
+    }
+    for (size_t i = 0; i < lines.size(); ++i) put_back(lines[i], charges[i]);
     failed_ = true;
     retry_->start(kRetryAfter, [this] {
       failed_ = false;
