@@ -10,6 +10,7 @@
 #include <protozero/pbf_writer.hpp>
 
 #include "base/base64.h"
+#include "core/intake/json_parts.h"
 
 namespace ph::intake {
 namespace {
@@ -52,10 +53,12 @@ constexpr ProtoField kProtoFields[] = {
     {Proto::scope, "name", 1, Form::text},
     {Proto::scope, "version", 2, Form::text},
     {Proto::scope, "attributes", 3, Form::messages, Proto::pair},
+    {Proto::scope, "droppedAttributesCount", 4, Form::integer},
     {Proto::scope_logs, "scope", 1, Form::message, Proto::scope},
     {Proto::scope_logs, "logRecords", 2, Form::messages, Proto::record},
     {Proto::scope_logs, "schemaUrl", 3, Form::text},
     {Proto::resource, "attributes", 1, Form::messages, Proto::pair},
+    {Proto::resource, "droppedAttributesCount", 2, Form::integer},
     {Proto::resource_logs, "resource", 1, Form::message, Proto::resource},
     {Proto::resource_logs, "scopeLogs", 2, Form::messages, Proto::scope_logs},
     {Proto::resource_logs, "schemaUrl", 3, Form::text},
@@ -171,42 +174,144 @@ Result<> add_proto_field(const json::value& from, const ProtoField& field, proto
   return {};
 }
 
+/// Returns null for a member that is skipped.
+Result<const ProtoField*> find_proto_field(Proto type, std::string_view name) {
+  const auto* const field =
+      std::ranges::find_if(kProtoFields, [&](const ProtoField& f) { return f.of == type && f.name == name; });
+  if (field != std::end(kProtoFields)) return field;
+  if (std::ranges::find(kWrongNames, name) == std::end(kWrongNames)) return nullptr;
+  return fail(errors::malformed, fmt::format(".{} is no name of OTLP 1.0, whose names are like logRecords", name));
+}
+
 Result<std::string> proto_message(const json::value& from, Proto type) {
   if (!from.is_object()) return not_of_form("an object");
   std::string out;
   protozero::pbf_writer to(out);
   for (const json::key_value_pair& member : from.get_object()) {
     const std::string_view name = member.key();
-    const auto* const field =
-        std::ranges::find_if(kProtoFields, [&](const ProtoField& f) { return f.of == type && f.name == name; });
-    if (field == std::end(kProtoFields) && std::ranges::find(kWrongNames, name) != std::end(kWrongNames))
-      return fail(errors::malformed, fmt::format(".{} is no name of OTLP 1.0, whose names are like logRecords", name));
-    if (field == std::end(kProtoFields) || member.value().is_null()) continue;
+    PH_ASSIGN(const ProtoField* const field, find_proto_field(type, name));
+    if (!field || member.value().is_null()) continue;
     if (const auto added = add_proto_field(member.value(), *field, to); !added)
       return fail(errors::malformed, fmt::format(".{}{}", name, added.error().detail));
   }
   return out;
 }
 
+/// Puts the number of each "doubleValue" into quotes, so that std::from_chars reads it. Boost.JSON 1.81 can be wrong in
+/// the last digit.
+std::string with_quoted_doubles(ByteView text) {
+  constexpr ByteView kKey = R"("doubleValue")";
+  std::string out;
+  size_t copied = 0;
+  for (size_t at = text.find(kKey); at != ByteView::npos; at = text.find(kKey, at + kKey.size())) {
+    const size_t first = text.find_first_not_of(" \t\r\n:", at + kKey.size());
+    if (first == ByteView::npos) break;
+    double number = 0;
+    const auto [end, fault] = std::from_chars(text.data() + first, text.data() + text.size(), number);
+    if (fault != std::errc()) continue;
+    out.append(text.substr(copied, first - copied)).append("\"").append(text.data() + first, end).append("\"");
+    copied = static_cast<size_t>(end - text.data());
+  }
+  return out.append(text.substr(copied));
+}
+
+/// Walks through the outer levels of a request, and parses each record alone. The memory is thus that of one record.
+class RequestTranslator {
+ public:
+  RequestTranslator(ByteView body, Doubles doubles)
+      : doubles_(doubles), memory_(std::min(kMemoryLeast + kMemoryPerByte * body.size(), kMemoryMost)) {}
+
+  Result<std::string> outer_message(ByteView text, Proto type, const std::string& path) {
+    std::string out;
+    protozero::pbf_writer to(out);
+    PH_TRY(each_part(text, '{', path, [&](ByteView member) { return add_member(member, type, path, to); }));
+    return out;
+  }
+
+ private:
+  static constexpr size_t kMemoryLeast = 1UL << 20, kMemoryPerByte = 12, kMemoryMost = 64UL << 20;
+  static constexpr size_t kDepthMax = 272;     // a level of AnyValue has up to four
+  static constexpr size_t kFaultsMax = 65536;  // the reason of a fault can be 40 times as long as its record
+
+  template <class Value>
+  static Result<Value> at_path(Result<Value> result, const std::string& path) {
+    if (!result) result.error().detail.insert(0, path);
+    return result;
+  }
+
+  Result<json::value> parse(ByteView text) {
+    try {
+      json::parse_options options;
+      options.max_depth = kDepthMax;
+      options.allow_invalid_utf8 = true;
+      json::parser parser(&memory_, options);
+      parser.reset(&memory_);
+      boost::system::error_code failed;
+      const size_t read = parser.write(text, failed);
+      if (failed) return fail(errors::malformed, fmt::format(": byte {} is no JSON: {}", read + 1, failed.message()));
+      return parser.release();
+    } catch (const std::bad_alloc&) {
+      return fail(errors::too_large, ": the JSON has too many values for its size");
+    }
+  }
+
+  Result<> each_part(ByteView text, char opening, const std::string& path,
+                     const std::function<Result<>(ByteView)>& visit) {
+    Result<> outcome;
+    const auto proceed = [&](ByteView part) {
+      if (!part.empty()) outcome = visit(part);
+      return !part.empty() && outcome.has_value();
+    };
+    if (text.starts_with(opening) && for_each_json_part(text, proceed) == text.size()) return {};
+    if (!outcome) return outcome;
+    PH_TRY(at_path(parse(text), path));
+    return at_path<void>(not_of_form(opening == '{' ? "an object" : "an array"), path);
+  }
+
+  Result<> add_member(ByteView member, Proto type, const std::string& parent, protozero::pbf_writer& to) {
+    const size_t key_size = json_string_size(member).value_or(0);
+    const auto key = parse(member.substr(0, key_size));
+    ByteView text = without_json_space(member.substr(key_size));
+    if (!key || !text.starts_with(':')) return at_path<void>(not_of_form("an object of JSON"), parent);
+    text = without_json_space(text.substr(1));
+    PH_ASSIGN(const ProtoField* const field, at_path(find_proto_field(type, key->get_string().subview()), parent));
+    if (text == "null") return {};
+    const std::string path = fmt::format("{}.{}", parent, field ? field->name : "*");
+    if (field && field->form == Form::message) return add_message(text, *field, path, to);
+    if (size_t index = 0; field && field->form == Form::messages)
+      return each_part(text, '[', path, [&](ByteView element) {
+        return add_message(element, *field, fmt::format("{}[{}]", path, index++), to);
+      });
+    PH_ASSIGN(const json::value value, at_path(parse(text), path));
+    return field ? at_path(add_proto_field(value, *field, to), path) : Result<>();
+  }
+
+  Result<std::string> inner_message(ByteView text, Proto type) {
+    PH_ASSIGN(const json::value value, doubles_ == Doubles::exact ? parse(with_quoted_doubles(text)) : parse(text));
+    return proto_message(value, type);
+  }
+
+  Result<> add_message(ByteView text, const ProtoField& field, const std::string& path, protozero::pbf_writer& to) {
+    const bool outer = field.inner == Proto::resource_logs || field.inner == Proto::scope_logs;
+    auto message = outer ? outer_message(text, field.inner, path) : at_path(inner_message(text, field.inner), path);
+    if (!message && (outer || ++faults_ > kFaultsMax)) return std::unexpected(message.error());
+    if (!message) message = "\x07" + message.error().detail;
+    to.add_message(field.number, *message);
+    return {};
+  }
+
+  const Doubles doubles_;
+  DocumentMemory memory_;
+  size_t faults_ = 0;
+};
+
 }  // namespace
 
-Result<std::string> otlp_json_to_protobuf(ByteView text) {
-  constexpr size_t kMemoryLeast = 1UL << 20, kMemoryPerByte = 12, kDepthMax = 160;
+Result<std::string> otlp_json_to_protobuf(ByteView text, Doubles doubles) {
   if (text.starts_with("\xEF\xBB\xBF")) text.remove_prefix(3);
-  DocumentMemory memory(kMemoryLeast + kMemoryPerByte * text.size());
-  try {
-    json::parse_options options;
-    options.max_depth = kDepthMax;
-    json::parser parser(&memory, options);
-    parser.reset(&memory);
-    boost::system::error_code failed;
-    const size_t read = parser.write(text, failed);
-    if (failed) return fail(errors::malformed, fmt::format("byte {} is no JSON: {}", read + 1, failed.message()));
-    auto request = proto_message(parser.release(), Proto::request);
-    return request ? std::move(request) : fail(errors::malformed, "body" + request.error().detail);
-  } catch (const std::bad_alloc&) {
-    return fail(errors::too_large, "the JSON has too many values for its size");
-  }
+  const auto repaired = without_half_pairs(text);
+  if (repaired) text = *repaired;
+  return RequestTranslator(text, doubles).outer_message(without_json_space(text), Proto::request, "body");
 }
 
 }  // namespace ph::intake

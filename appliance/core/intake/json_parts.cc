@@ -1,0 +1,75 @@
+#include "core/intake/json_parts.h"
+
+#include <algorithm>
+
+#include "base/number_text.h"
+
+namespace ph::intake {
+namespace {
+
+constexpr ByteView kReplacementEscape = R"(\ufffd)";
+constexpr size_t kEscapeBytes = kReplacementEscape.size();
+constexpr unsigned kFirstHalf = 0xD800, kSecondHalf = 0xDC00;
+
+/// Returns kFirstHalf or kSecondHalf if the text begins with the escape of one.
+unsigned half_at(ByteView text) {
+  if (text.size() < kEscapeBytes || !text.starts_with("\\u")) return 0;
+  return parse_number<unsigned>(text.substr(2, 4), 16).value_or(0) & 0xFC00U;
+}
+
+}  // namespace
+
+ByteView without_json_space(ByteView text) {
+  constexpr ByteView kSpace = " \t\r\n";
+  text.remove_prefix(std::min(text.find_first_not_of(kSpace), text.size()));
+  return text.substr(0, text.find_last_not_of(kSpace) + 1);
+}
+
+std::optional<size_t> json_string_size(ByteView text) {
+  if (!text.starts_with('"')) return std::nullopt;
+  for (size_t i = 1; i < text.size() && text[i] != '\n'; ++i) {
+    if (text[i] == '"') return i + 1;
+    if (text[i] == '\\') ++i;
+  }
+  return std::nullopt;
+}
+
+std::optional<size_t> for_each_json_part(ByteView text, const std::function<bool(ByteView part)>& visit) {
+  if (!text.starts_with('[') && !text.starts_with('{')) return std::nullopt;
+  const char closing = text.starts_with('[') ? ']' : '}';
+  for (size_t i = 1, begin = 1, depth = 0; i < text.size(); ++i) {
+    const char c = text[i];
+    if (c == '"') {
+      const auto size = json_string_size(text.substr(i));
+      if (!size) return std::nullopt;
+      i += *size - 1;
+    } else if (c == '[' || c == '{') {
+      ++depth;
+    } else if (depth > 0) {
+      if (c == ']' || c == '}') --depth;
+    } else if (c == ',' || c == closing) {
+      const ByteView part = without_json_space(text.substr(begin, i - begin));
+      const bool has_no_parts = c == closing && begin == 1 && part.empty();
+      if (!has_no_parts && !visit(part)) return std::nullopt;
+      if (c == closing) return i + 1;
+      begin = i + 1;
+    }
+  }
+  return std::nullopt;
+}
+
+std::optional<std::string> without_half_pairs(ByteView text) {
+  std::optional<std::string> out;
+  for (size_t at = text.find('\\'); at != ByteView::npos; at = text.find('\\', at + 2)) {
+    const unsigned half = half_at(text.substr(at));
+    if (half == kFirstHalf && half_at(text.substr(at + kEscapeBytes)) == kSecondHalf) {
+      at += kEscapeBytes;
+    } else if (half == kFirstHalf || half == kSecondHalf) {
+      if (!out) out.emplace(text);
+      out->replace(at, kEscapeBytes, kReplacementEscape);
+    }
+  }
+  return out;
+}
+
+}  // namespace ph::intake
