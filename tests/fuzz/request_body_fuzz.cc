@@ -6,6 +6,8 @@
 #include <string>
 
 #include "core/intake/body_lines.h"
+#include "core/intake/json_parts.h"
+#include "core/intake/msgpack_lines.h"
 #include "core/intake/otlp_logs.h"
 
 namespace {
@@ -16,9 +18,12 @@ void need(bool holds) {
 
 constexpr size_t kLineMax = 2000;
 
-void check(ph::ByteView lines, bool json) {
+void check(ph::ByteView lines, bool json, bool original_strings = false) {
   boost::json::parse_options options;
   options.max_depth = kLineMax;
+  options.allow_invalid_utf8 = original_strings;
+  const auto repaired = original_strings ? ph::intake::without_half_pairs(lines) : std::nullopt;
+  if (repaired) lines = *repaired;
   while (!lines.empty()) {
     const size_t end = lines.find('\n');
     need(end <= kLineMax);
@@ -34,9 +39,14 @@ void check(ph::ByteView lines, bool json) {
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   using ph::intake::BodyFormat, ph::intake::OtlpEncoding;
   const ph::ByteView body(reinterpret_cast<const char*>(data), size);
-  for (const BodyFormat format : {BodyFormat::lines, BodyFormat::ndjson, BodyFormat::json})
-    if (const auto lines = ph::intake::body_lines(ph::Slice(nullptr, body), format, kLineMax))
-      check(lines->view(), format != BodyFormat::lines);
+  ph::intake::BadRecords records;
+  for (ph::intake::BadRecords* const bad : {&records, static_cast<ph::intake::BadRecords*>(nullptr)}) {
+    for (const BodyFormat format : {BodyFormat::lines, BodyFormat::ndjson, BodyFormat::json})
+      if (const auto lines = ph::intake::body_lines(ph::Slice(nullptr, body), format, kLineMax, bad))
+        check(lines->view(), format != BodyFormat::lines, true);
+    if (const auto lines = ph::intake::msgpack_lines(body, {kLineMax, 100'000}, bad)) check(lines->text.view(), true);
+  }
+  need(ph::count_newlines(records.lines) == records.count);
   for (const OtlpEncoding encoding : {OtlpEncoding::protobuf, OtlpEncoding::json})
     if (const auto logs = ph::intake::read_otlp_logs(body, encoding, {kLineMax, 100'000}))
       for (const auto& resource : logs->resources) check(resource.lines, true);

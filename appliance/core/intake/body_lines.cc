@@ -7,6 +7,7 @@
 
 #include "base/ascii.h"
 #include "base/saved_text.h"
+#include "core/intake/json_parts.h"
 
 namespace ph::intake {
 namespace {
@@ -43,23 +44,48 @@ struct JsonChecker {
   // clang-format on
 };
 
-/// Returns the length of the JSON value at the front of `text`, which is a part of `body`, with the space behind it.
-Result<size_t> json_value_size(ByteView text, ByteView body, bool alone) {
-  json::parse_options options;
-  options.max_depth = kJsonDepthMax;
-  json::basic_parser<JsonChecker> parser(options);
-  error_code failed;
-  const size_t size = parser.write_some(false, text.data(), text.size(), failed);
-  if (!failed && (!alone || size == text.size())) return size;
-  const ByteView before(body.data(), text.data() + size);
-  return fail(errors::malformed, fmt::format("line {}, column {} is no JSON: {}", count_newlines(before) + 1,
-                                             before.size() - (before.rfind('\n') + 1) + 1,
-                                             failed ? failed.message() : "text behind the value"));
-}
+/// Checks the values in one body.
+class JsonBody {
+ public:
+  struct Checked {
+    size_t size = 0;  // of the value with the space behind it, or up to the fault
+    error_code failed;
+  };
 
-/// Appends a valid value without the space between its parts, and an array as one line for each element.
-void append_json_events(ByteView value, std::string& out) {
-  const bool array = value.starts_with('[');
+  explicit JsonBody(ByteView body) : body_(body), repaired_(without_half_pairs(body)) {}
+
+  /// Checks the value at the front of `text`, which is a part of the body.
+  Checked check(ByteView text) const {
+    json::parse_options options;
+    options.max_depth = kJsonDepthMax;
+    options.allow_invalid_utf8 = true;
+    json::basic_parser<JsonChecker> parser(options);
+    const char* const first = repaired_ ? repaired_->data() + (text.data() - body_.data()) : text.data();
+    Checked out;
+    out.size = parser.write_some(false, first, text.size(), out.failed);
+    return out;
+  }
+
+  bool is_value(ByteView text) const {
+    const Checked checked = check(text);
+    return !checked.failed && checked.size == text.size();
+  }
+
+  std::unexpected<Error> fault_of(ByteView text) const {
+    const auto [size, failed] = check(text);
+    const ByteView before(body_.data(), text.data() + size);
+    return fail(errors::malformed, fmt::format("line {}, column {} is no JSON: {}", count_newlines(before) + 1,
+                                               before.size() - (before.rfind('\n') + 1) + 1,
+                                               failed ? failed.message() : "text behind the value"));
+  }
+
+ private:
+  const ByteView body_;
+  const std::optional<std::string> repaired_;
+};
+
+/// Appends a valid value without the space between its parts; with `array`, one line for each of its elements.
+void append_json_events(ByteView value, bool array, std::string& out) {
   const size_t begin = out.size();
   size_t depth = 0;
   for (size_t i = 0; i < value.size(); ++i) {
@@ -77,18 +103,40 @@ void append_json_events(ByteView value, std::string& out) {
   if (out.size() > begin) out.push_back('\n');
 }
 
-Result<Slice> json_events(ByteView body) {
+/// Divides the invalid array or object at the front of `text` into events and bad records, and returns its size.
+Result<size_t> salvage_json(const JsonBody& body, ByteView text, std::string& out, BadRecords& bad) {
+  const auto take = [&](ByteView record) {
+    if (!body.is_value(record)) return set_aside(record, &bad, [&] { return body.fault_of(record); }).has_value();
+    append_json_events(record, false, out);
+    return true;
+  };
+  const bool array = text.starts_with('[');
+  const auto size = for_each_json_part(text, [&](ByteView part) { return !array || (!part.empty() && take(part)); });
+  if (!size || (!array && !take(text.substr(0, *size)))) return body.fault_of(text);
+  return *size;
+}
+
+Result<Slice> json_events(ByteView body, BadRecords* bad) {
+  const JsonBody values(body);
   std::string out;
+  out.reserve(body.size() + 1);
   for (size_t at = body.find_first_not_of(kJsonSpace); at != ByteView::npos;
        at = body.find_first_not_of(kJsonSpace, at)) {
-    PH_ASSIGN(const size_t size, json_value_size(body.substr(at), body, false));
-    append_json_events(body.substr(at, size), out);
+    const ByteView text = body.substr(at);
+    auto [size, failed] = values.check(text);
+    if (failed && !bad) return values.fault_of(text);
+    if (failed) {
+      PH_ASSIGN(size, salvage_json(values, text, out, *bad));
+    } else {
+      append_json_events(text.substr(0, size), text.starts_with('['), out);
+    }
     at += size;
   }
   return Slice(std::move(out));
 }
 
-Result<Slice> rewritten_lines(ByteView body, bool ndjson) {
+Result<Slice> rewritten_lines(ByteView body, bool ndjson, BadRecords* bad) {
+  const JsonBody values(ndjson ? body : ByteView());
   std::string out;
   out.reserve(body.size() + 1);
   const char line_end = body.contains('\n') ? '\n' : '\r';  // as decode_text() decides
@@ -97,24 +145,40 @@ Result<Slice> rewritten_lines(ByteView body, bool ndjson) {
     at += line.size() + 1;
     if (line.ends_with('\r')) line.remove_suffix(1);
     if (ndjson && line.find_first_not_of(kJsonSpace) == ByteView::npos) continue;
-    if (ndjson) PH_TRY(json_value_size(line, body, true));
+    if (ndjson && !values.is_value(line)) {
+      PH_TRY(set_aside(line, bad, [&] { return values.fault_of(line); }));
+      continue;
+    }
     out.append(line).push_back('\n');
   }
   return Slice(std::move(out));
 }
 
-Result<> check_line_sizes(ByteView lines, size_t line_max) {
+Result<Slice> without_long_lines(Slice all, size_t line_max, BadRecords* bad) {
+  const ByteView lines = all.view();
+  std::string out;
+  size_t copied = 0;
   for (size_t at = 0; lines.size() - at > line_max + 1;) {
-    const size_t end = lines.substr(at, line_max + 1).rfind('\n');
-    if (end == ByteView::npos)
-      return fail(errors::too_large, fmt::format("event {} is longer than input.line_max, which is {} bytes",
-                                                 count_newlines(lines.substr(0, at)) + 1, line_max));
-    at += end + 1;
+    size_t size = lines.substr(at, line_max + 1).rfind('\n');
+    if (size == ByteView::npos) {
+      size = lines.find('\n', at) - at;
+      const auto fault = [&] { return long_event(count_newlines(lines.substr(0, at)) + 1, line_max); };
+      PH_TRY(set_aside(lines.substr(at, size), bad, fault));
+      out.append(lines.substr(copied, at - copied));
+      copied = at + size + 1;
+    }
+    at += size + 1;
   }
-  return {};
+  if (copied == 0) return all;
+  return Slice(std::move(out.append(lines.substr(copied))));
 }
 
 }  // namespace
+
+std::unexpected<Error> long_event(uint64_t number, size_t line_max) {
+  return fail(errors::too_large,
+              fmt::format("event {} is longer than input.line_max, which is {} bytes", number, line_max));
+}
 
 BodyFormat body_format(ByteView content_type) {
   const std::string type = ascii_lower(without_blanks(content_type.substr(0, content_type.find(';'))));
@@ -123,7 +187,7 @@ BodyFormat body_format(ByteView content_type) {
                                                                                              : BodyFormat::lines;
 }
 
-Result<Slice> body_lines(Slice body, BodyFormat format, size_t line_max) {
+Result<Slice> body_lines(Slice body, BodyFormat format, size_t line_max, BadRecords* bad) {
   if (has_utf16_mark(body.view())) {
     auto text = decode_text(std::string(body.view()));
     if (!text) return fail(errors::malformed, text.error().detail);
@@ -133,12 +197,11 @@ Result<Slice> body_lines(Slice body, BodyFormat format, size_t line_max) {
   }
   const ByteView text = body.view();
   if (format == BodyFormat::json) {
-    PH_ASSIGN(body, json_events(text));
+    PH_ASSIGN(body, json_events(text, bad));
   } else if (format == BodyFormat::ndjson || !text.ends_with('\n') || text.contains('\r')) {
-    PH_ASSIGN(body, rewritten_lines(text, format == BodyFormat::ndjson));
+    PH_ASSIGN(body, rewritten_lines(text, format == BodyFormat::ndjson, bad));
   }
-  PH_TRY(check_line_sizes(body.view(), line_max));
-  return body;
+  return without_long_lines(std::move(body), line_max, bad);
 }
 
 }  // namespace ph::intake

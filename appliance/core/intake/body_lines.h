@@ -4,6 +4,7 @@
 #include <cstdint>
 
 #include "base/bytes.h"
+#include "core/intake/bad_records.h"
 #include "core/intake/errors.h"
 
 namespace ph::intake {
@@ -23,7 +24,11 @@ inline bool has_utf16_mark(ByteView body) {
 
 /// Returns the events, each with a newline. Removes a byte order mark and the carriage returns of line ends, and
 /// converts UTF-16 with such a mark. JSON keeps its numbers and escapes. The result shares a body that needs no change.
-/// Errors: intake.malformed, intake.too_large.
-Result<Slice> body_lines(Slice body, BodyFormat format, size_t line_max);
+/// Its strings may have half of a surrogate pair, and bytes that are no UTF-8. With `bad`, a record that is no JSON or
+/// too long goes there, if its end is certain. Errors: intake.malformed, intake.too_large.
+Result<Slice> body_lines(Slice body, BodyFormat format, size_t line_max, BadRecords* bad = nullptr);
+
+/// Returns the error for an event beyond input.line_max. Events count from 1.
+std::unexpected<Error> long_event(uint64_t number, size_t line_max);
 
 }  // namespace ph::intake

@@ -278,8 +278,8 @@ class LogsReader {
       return fail(errors::malformed, fmt::format("no valid protobuf after {} records: {}", records_, fault.what()));
     }
     if (bytes_ > limits_.bytes_max)
-      return fail(errors::too_large, fmt::format("the lines of the records exceed input.memory_max, which is {} bytes",
-                                                 limits_.bytes_max));
+      return fail(errors::too_large,
+                  fmt::format("the lines of the records exceed {} bytes; raise input.request_max", limits_.bytes_max));
     return std::move(logs_);
   }
 
