@@ -77,6 +77,9 @@ Result<std::map<std::string, std::string>> read_secrets(const settings::LineInpu
   std::map<std::string, std::string> out;
   for (const settings::InputToken& token : input.tokens) {
     PH_ASSIGN(std::string secret, io::secret_text(token.secret));
+    // HTTP removes the white space around the value of a header, so no bearer token could match with it.
+    secret.erase(secret.find_last_not_of(" \t\r\n") + 1);
+    secret.erase(0, secret.find_first_not_of(" \t\r\n"));
     for (const auto& [name, other] : out)
       if (other == secret)
         return fail("input.same_secret", fmt::format("tokens {} and {} of input {}", name, token.name, input.name));
