@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/log.h"
+#include "codec/proxy/header.h"
 
 namespace ph::http {
 
@@ -74,6 +75,11 @@ void ServerConnection::go_on(size_t bytes) {
 
 port::Consumed ServerConnection::on_data(port::Connection&, ByteView bytes) {
   const auto self = shared_from_this();
+  if (requests_ == 0 && progress_ == Progress::head && proxy::decode(bytes).value_or(std::nullopt)) {
+    constexpr std::string_view kReason = "unexpected PROXY header; an [[input]] needs `proxy_protocol = true` for it";
+    log_warn("proxy_header_refused", {{"peer", connection_->peer().address}, {"reason", kReason}});
+    refuse(error_response(400, "BAD_REQUEST", std::string(kReason)));
+  }
   size_t taken = 0;
   while (progress_ <= Progress::body) {
     if (progress_ == Progress::body && !has_room(bytes.size() - taken)) break;
