@@ -116,3 +116,25 @@ def test_the_path_audit_knows_nothing_behind_an_older_node_and_is_exact_after_it
     wipe(relay)
     dc.start()
     has_row([dc], missing=7)
+
+
+@pytest.mark.parametrize("protocol", ["http", "otlp"])
+def test_idempotency_keys_of_the_last_release_still_match(net, program, release, rng, protocol):
+    values = [{"bytesValue": "cGluPTE="}, {"doubleValue": 2.0}, *({"doubleValue": rng.random()} for _ in range(200))]
+    logs = json.dumps({"resourceLogs": [{"resource": {"attributes": [{"key": "service.name", "value": {"stringValue": name}}]},
+                                         "scopeLogs": [{"logRecords": [{"body": value} for value in values]}]}
+                                        for name in "bab"]})
+    requests = [("/v1/logs", logs, "json")]
+    if protocol == "http":
+        requests = [("/events/a", logs, "json"), ("/events/a", b"\x81\xa1k\n\x80", "msgpack")]
+    node = senders.input_node(net, protocol, category="{service}" if protocol == "otlp" else None,
+                              routes=[{"name": "all", "to": ["files"], "filter": [{"mask": "pin=1"}]}])
+
+    def statuses():
+        return {senders.post(node, path, body, {"Content-Type": f"application/{form}", "Idempotency-Key": form}).status
+                for path, body, form in requests}
+    node.program = release(OLD)
+    node.start()
+    assert statuses() == {200}
+    switch(node, program)
+    assert statuses() == {200} and senders.numbers(node)["stored"] == 0

@@ -61,6 +61,11 @@ const Table<LineInput>& input_table() {
                "Maximum length of a line. syslog stores a longer message in pieces; http and otlp refuse it. Default: "
                "64KiB for syslog, otherwise 1MiB.")
               .like("\"256KiB\""),
+          choice<Row, OnBadRecord, OnBadRecord>(
+              "on_bad_record", &Row::on_bad_record,
+              {{"refuse", OnBadRecord::refuse}, {"dead_letter", OnBadRecord::dead_letter}},
+              "For http: a record is no JSON, or exceeds line_max. refuse: store nothing of its request. dead_letter: "
+              "keep the record as a dead letter, after the filters of its route, and store the others."),
           size("request_max", &Row::request_max, 1_KiB, 64_MiB,
                "For http and otlp: maximum size of a body, before and after its decompression."),
           duration("request_timeout", &Row::request_timeout, 1s, std::chrono::hours(1),
@@ -100,6 +105,7 @@ const Table<InputToken>& input_token_table() {
 bool input_uses_key(InputProtocol protocol, std::string_view key) {
   if (key == "transport" || key == "format") return protocol == InputProtocol::syslog;
   if (key == "category" || key == "categories_max") return protocol != InputProtocol::http;
+  if (key == "on_bad_record") return protocol == InputProtocol::http;
   const bool of_requests =
       key == "token" || key == "allow_anonymous" || key.starts_with("request_") || key.starts_with("idempotency_");
   return !of_requests || protocol != InputProtocol::syslog;
@@ -113,6 +119,7 @@ void check_input_keys(const LineInput& input, const At& at, Diagnostics& out) {
       {"format", input.format != fallback.format},
       {"category", !input.category.empty() && input.category != input.name},
       {"categories_max", input.categories_max != fallback.categories_max},
+      {"on_bad_record", input.on_bad_record != fallback.on_bad_record},
       {"token", !input.tokens.empty()},
       {"allow_anonymous", input.allow_anonymous},
       {"request_max", input.request_max != fallback.request_max && input.request_max != kFormerRequestMax},
@@ -148,6 +155,8 @@ void refuse_empty_list(const At& at, std::string_view key, Diagnostics& out) {
 }
 
 void check_input_access(const LineInput& input, const At& at, const ValueChecks& checks, Diagnostics& out) {
+  if (input.proxy_protocol && input.transport == Transport::udp)
+    out.error(at.place("proxy_protocol"), "`proxy_protocol` has no effect with `transport = \"udp\"`");
   refuse_empty_list(at, "allow_from", out);
   for (size_t i = 0; i < input.allow_from.size(); ++i)
     if (!security::parse_network(input.allow_from[i]))

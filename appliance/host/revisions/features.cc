@@ -134,6 +134,8 @@ constexpr Feature kFeatures[] = {
      .value = "syslog",
      .restricts_access = false},
     {.name = "rate of all outputs", .since = "0.3.0", .key = "upstream.rate", .restricts_access = false},
+    {.name = "PROXY headers at inputs", .since = "0.3.0", .key = "input.proxy_protocol", .restricts_access = true},
+    {.name = "dead letters of inputs", .since = "0.3.0", .key = "input.on_bad_record", .restricts_access = false},
     {.name = "metered links", .since = "0.3.0", .key = "upstream.metered", .restricts_access = false},
     {.name = "priorities of routes", .since = "0.3.0", .key = "route.priority", .restricts_access = false},
     {.name = "static routes", .since = "0.3.0", .key = "system.interface.route", .restricts_access = false},

@@ -10,16 +10,8 @@ namespace {
 
 constexpr size_t kLinePieceMax = 8UL * 1024 * 1024;  // of a line in a segment log: it must fit a link's frame
 
-/// The part of `payload` that makes one record: whole lines up to the size of a block, or one longer line.
-size_t record_bytes(ByteView payload) {
-  if (payload.size() <= limits::kBlockBytesMax) return payload.size();
-  size_t end = payload.rfind('\n', limits::kBlockBytesMax - 1);
-  if (end == payload.npos) end = payload.find('\n');
-  return end + 1;
-}
-
-/// The same for a block with a table, whose fields can be longer than their lines.
-size_t record_bytes(const event::LineTable& table, size_t at) {
+/// As record_bytes(), for a block with a table, whose fields can be longer than their lines.
+size_t table_record_bytes(const event::LineTable& table, size_t at) {
   constexpr size_t kRowBytesMax = 16;
   const size_t first = table.line_at_offset(at);
   size_t line = first, table_bytes = 0;
@@ -52,11 +44,18 @@ void append_pieces(spool::SegmentLog& log, const event::Block& block, size_t at,
 
 }  // namespace
 
+size_t record_bytes(ByteView payload) {
+  if (payload.size() <= limits::kBlockBytesMax) return payload.size();
+  size_t end = payload.rfind('\n', limits::kBlockBytesMax - 1);
+  if (end == payload.npos) end = payload.find('\n');
+  return end + 1;
+}
+
 void append_lines(spool::SegmentLog& log, const event::Block& block) {
   PH_ASSERT(!block.table || block.table->positions_are_bytes(), "the positions of an input are its bytes");
   ByteView payload = block.payload.view();
   for (size_t at = 0; at < payload.size();) {
-    size_t size = block.table ? record_bytes(*block.table, at) : record_bytes(payload.substr(at));
+    size_t size = block.table ? table_record_bytes(*block.table, at) : record_bytes(payload.substr(at));
     if (size > kLinePieceMax) {
       append_pieces(log, block, at, size);
     } else {

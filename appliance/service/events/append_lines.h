@@ -6,6 +6,9 @@
 
 namespace ph::relay {
 
+/// Returns the size of the first record of `payload`: whole lines up to the size of a block, or one longer line.
+size_t record_bytes(ByteView payload);
+
 /// Appends records of the size that an agent makes, so that readers get batches of that size.
 void append_lines(spool::SegmentLog& log, const event::Block& block);
 

@@ -90,4 +90,28 @@ void LineWriter::write(const std::vector<Lines>& lines, port::WriteBatch entries
       sync);
 }
 
+void LineWriter::write_dead_letters(const Lines& lines, const std::string& reason,
+                                    std::function<void(const Result<>&)> done) {
+  const size_t index = route_of_(lines.category);
+  const settings::Route& route = settings_.routes[index];
+  // A stream of their own, because they would leave a hole in that of the category.
+  const event::Block all{.category = lines.category,
+                         .id = {self_, loop_.random().stream_id(), 0, lines.text.size()},
+                         .events = lines.count,
+                         .accepted_at = loop_.wall_now(),
+                         .node_name = filters_.node_name(index),
+                         .payload = lines.text};
+  std::vector<port::DeadLetter> letters;
+  for (size_t first = 0, last = 0; first < lines.text.size(); first = last) {
+    last = first + record_bytes(lines.text.view().substr(first));
+    const Slice block(event::encode(event::cut(all, first, last)));
+    for (const settings::Target& target : route.to)
+      letters.push_back(
+          {all.accepted_at, route.name, target.name(), all.category, reason, all.id.stream, first, last, block});
+  }
+  const auto outcome = std::make_shared<Result<>>();
+  disk_.run([outcome, &to = dead_letters_, letters = std::move(letters)] { *outcome = to.append(letters); },
+            [outcome, done = std::move(done)] { done(*outcome); });
+}
+
 }  // namespace ph::relay

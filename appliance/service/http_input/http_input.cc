@@ -2,6 +2,7 @@
 
 #include <fmt/core.h>
 
+#include <algorithm>
 #include <array>
 
 #include "base/ascii.h"
@@ -9,6 +10,8 @@
 #include "base/utf8.h"
 #include "codec/event/category_template.h"
 #include "core/intake/body_lines.h"
+#include "core/intake/msgpack_lines.h"
+#include "core/intake/otlp_json.h"
 #include "core/intake/otlp_logs.h"
 #include "service/http_input/request_server.h"
 
@@ -24,30 +27,54 @@ http::Response response_with(int status, std::string body, std::string_view medi
   return out;
 }
 
+/// Lines can be much longer than their body: each record of OTLP repeats its resource.
+size_t lines_memory_max(const settings::LineInput& input) {
+  constexpr uint64_t kGrowthMax = 4;
+  return std::max(input.memory_max.value, kGrowthMax * input.request_max.value);
+}
+
+uint64_t add_to_fingerprint(uint64_t fingerprint, ByteView lines) {
+  return ((fingerprint >> 32) + count_newlines(lines)) << 32 | crc32c(lines, static_cast<uint32_t>(fingerprint));
+}
+
+/// Returns the remedy for a body that has no lines; empty for other bodies. `type` is in lower case.
+std::string_view media_fault(std::string_view type, ByteView body) {
+  constexpr std::array<std::string_view, 7> kBinary = {"protobuf", "grpc", "cbor", "bson", "avro", "parquet", ".arrow"};
+  const std::string_view media = type.substr(0, type.find(';'));
+  if (media.starts_with("multipart/")) return "send the lines as the body, not as a form";
+  if (!media.contains("json") && std::ranges::any_of(kBinary, [&](auto name) { return media.contains(name); }))
+    return "send text, JSON or MessagePack; OpenTelemetry needs an input with the protocol otlp";
+  if (type.contains("utf-16") && !body.empty() && !intake::has_utf16_mark(body))
+    return "UTF-16 needs a byte order mark";
+  return {};
+}
+
 class LinesReader final : public BodyReader {
  public:
-  explicit LinesReader(size_t line_max) : line_max_(line_max) {}
+  explicit LinesReader(const settings::LineInput& input)
+      : line_max_(input.line_max.value_or(Bytes{}).value),
+        memory_max_(lines_memory_max(input)),
+        keeps_bad_(input.on_bad_record == settings::OnBadRecord::dead_letter) {}
 
   std::string path() const override { return "/events/{category}"; }
-  bool makes_categories() const override { return false; }
 
-  std::expected<Content, Refusal> read(const http::Exchange& exchange, Slice body) const override {
-    const std::string& category = exchange.parameter("category");
+  std::expected<Content, Refusal> read(const Request& request) const override {
+    const std::string& category = request.exchange.parameter("category");
     const std::string_view fault = is_utf8(category) ? event::category_fault(category) : "category is no UTF-8";
     if (!fault.empty()) return std::unexpected(Refusal{400, "BAD_REQUEST", std::string(fault)});
-    const ByteView type = exchange.request().fields.single("Content-Type");
-    if (ascii_lower(type).starts_with("multipart/"))
-      return std::unexpected(Refusal{415, "UNSUPPORTED_MEDIA_TYPE", "send the lines as the body, not as a form"});
-    if (ascii_lower(type).contains("utf-16") && !body.empty() && !intake::has_utf16_mark(body.view()))
-      return std::unexpected(Refusal{415, "UNSUPPORTED_MEDIA_TYPE", "UTF-16 needs a byte order mark"});
-    const auto lines = intake::body_lines(std::move(body), intake::body_format(type), line_max_);
-    if (!lines) return std::unexpected(refusal_of(lines.error()));
-    if (lines->empty()) return Content{};
-    return Content{.lines = {{category, *lines, count_newlines(lines->view())}}};
+    const std::string type = ascii_lower(request.exchange.request().fields.single("Content-Type"));
+    if (const std::string_view remedy = media_fault(type, request.body.view()); !remedy.empty())
+      return std::unexpected(Refusal{415, "UNSUPPORTED_MEDIA_TYPE", std::string(remedy)});
+    auto content = content_of(request, category, type);
+    if (!content) return std::unexpected(refusal_of(content.error()));
+    return std::move(*content);
   }
 
-  http::Response accepted(const http::Request&, uint64_t events, uint64_t, bool repeated) const override {
-    return response_with(200, fmt::format("{{\"events\":{},\"repeated\":{}}}\n", events, repeated), kJsonMedia);
+  http::Response accepted(const http::Request&, uint64_t events, const Content& content, bool repeated) const override {
+    std::string body = fmt::format(R"({{"events":{},"repeated":{})", events, repeated);
+    if (content.rejected > 0)
+      append_json_string(body.append(fmt::format(R"(,"rejected":{},"message":)", content.rejected)), content.fault);
+    return response_with(200, body + "}\n", kJsonMedia);
   }
 
   http::Response refused(const http::Request&, const Refusal& refusal) const override {
@@ -57,7 +84,34 @@ class LinesReader final : public BodyReader {
   }
 
  private:
+  Result<Content> content_of(const Request& request, const std::string& category, std::string_view type) const {
+    intake::BadRecords bad;
+    intake::BadRecords* const aside = keeps_bad_ ? &bad : nullptr;
+    Content out;
+    Lines lines;
+    if (type.contains("msgpack") || type.contains("messagepack")) {
+      if (request.keyed) {  // release 0.2.0 has read such a body as text
+        PH_ASSIGN(const Slice text, intake::body_lines(request.body, intake::BodyFormat::lines, request.body.size()));
+        out.fingerprint = add_to_fingerprint(0, text.view());
+      }
+      PH_ASSIGN(lines, intake::msgpack_lines(request.body.view(), {line_max_, memory_max_, request.filter_of(category)},
+                                             aside));
+    } else {
+      PH_ASSIGN(lines.text, intake::body_lines(request.body, intake::body_format(type), line_max_, aside));
+      lines.count = count_newlines(lines.text.view());
+      if (request.keyed) out.fingerprint = add_to_fingerprint(add_to_fingerprint(0, lines.text.view()), bad.lines);
+    }
+    lines.category = category;
+    if (lines.count > 0) out.lines.push_back(std::move(lines));
+    out.rejected = bad.count;
+    out.fault = std::move(bad.first_fault);
+    if (bad.count > 0) out.dead_letters = {category, Slice(std::move(bad.lines)), bad.count};
+    return out;
+  }
+
   const size_t line_max_;
+  const size_t memory_max_;
+  const bool keeps_bad_;
 };
 
 class OtlpReader final : public BodyReader {
@@ -66,33 +120,19 @@ class OtlpReader final : public BodyReader {
       : template_(std::move(category)), limits_(limits) {}
 
   std::string path() const override { return "/v1/logs"; }
-  bool makes_categories() const override { return template_.has_fields(); }
 
-  std::expected<Content, Refusal> read(const http::Exchange& exchange, Slice body) const override {
-    const http::Request& request = exchange.request();
+  std::expected<Content, Refusal> read(const Request& posted) const override {
+    const http::Request& request = posted.exchange.request();
     if (!has_media(request, kJsonMedia) && !has_media(request, kProtobufMedia))
       return std::unexpected(
           Refusal{415, "UNSUPPORTED_MEDIA_TYPE", "Content-Type must be application/x-protobuf or application/json"});
-    auto logs = intake::read_otlp_logs(body.view(), encoding_of(request), limits_);
-    if (!logs) return std::unexpected(refusal_of(logs.error()));
-    std::map<std::string, std::string> by_category;
-    std::string category;
-    for (const intake::OtlpLogs::Resource& resource : logs->resources) {
-      template_.fill(std::array<std::string_view, settings::kOtlpFields.size()>{resource.service, resource.host},
-                     category);
-      by_category[category] += resource.lines;
-    }
-    Content out{.rejected = logs->too_long};
-    for (auto& [name, text] : by_category) {
-      const uint64_t count = count_newlines(text);
-      out.lines.push_back({name, Slice(std::move(text)), count});
-    }
-    return out;
+    auto content = content_of(posted, encoding_of(request));
+    if (!content) return std::unexpected(refusal_of(content.error()));
+    return std::move(*content);
   }
 
-  http::Response accepted(const http::Request& request, uint64_t, uint64_t rejected, bool) const override {
-    return respond(request, 200,
-                   intake::otlp_response(encoding_of(request), rejected, "records are longer than input.line_max"));
+  http::Response accepted(const http::Request& request, uint64_t, const Content& content, bool) const override {
+    return respond(request, 200, intake::otlp_response(encoding_of(request), content.rejected, content.fault));
   }
 
   http::Response refused(const http::Request& request, const Refusal& refusal) const override {
@@ -100,6 +140,65 @@ class OtlpReader final : public BodyReader {
   }
 
  private:
+  using Resource = intake::OtlpLogs::Resource;
+
+  std::string category_of(const Resource& resource) const {
+    std::string out;
+    template_.fill(std::array<std::string_view, settings::kOtlpFields.size()>{resource.service, resource.host}, out);
+    return out;
+  }
+
+  /// Returns the lines in the order of their categories. Small resources share a block, and large ones are not copied.
+  std::vector<Lines> take_lines(intake::OtlpLogs& logs) const {
+    std::map<std::string, std::vector<Resource*>> by_category;
+    for (Resource& resource : logs.resources) by_category[category_of(resource)].push_back(&resource);
+    std::vector<Lines> out;
+    for (const auto& [category, resources] : by_category) {
+      intake::LinesBuilder small;
+      for (Resource* resource : resources) {
+        const auto table = std::make_shared<const event::LineTable>(std::move(resource->table));
+        Lines lines{category, Slice(std::move(resource->lines)), table->lines(), table};
+        const bool alone = resources.size() == 1 || lines.text.size() >= limits::kBlockBytesMax;
+        if (small.received() > 0 && (alone || small.memory() >= limits::kBlockBytesMax))
+          out.push_back(small.take(category));
+        alone ? out.push_back(std::move(lines)) : small.add(lines);
+      }
+      if (small.received() > 0) out.push_back(small.take(category));
+    }
+    return out;
+  }
+
+  /// Reads the body without masks, so that a retry still matches after a change of the filters.
+  Result<uint64_t> fingerprint_of(ByteView body, intake::OtlpEncoding encoding) const {
+    std::string translated;
+    if (encoding == intake::OtlpEncoding::json) {
+      PH_ASSIGN(translated, intake::otlp_json_to_protobuf(body, intake::Doubles::approximate));
+      body = translated;
+    }
+    PH_ASSIGN(auto logs, intake::read_otlp_logs(body, intake::OtlpEncoding::protobuf, limits_));
+    uint64_t out = 0;
+    for (const Lines& lines : take_lines(logs)) out = add_to_fingerprint(out, lines.text.view());
+    return out;
+  }
+
+  Result<Content> content_of(const Request& request, intake::OtlpEncoding encoding) const {
+    Content out;
+    if (request.keyed) {
+      PH_ASSIGN(out.fingerprint, fingerprint_of(request.body.view(), encoding));
+    }
+    const auto mask = [&](const Resource& resource, ByteView value) {
+      const filter::Filter* const filter = request.filter_of(category_of(resource));
+      return filter ? filter->mask(value).masked : std::nullopt;
+    };
+    PH_ASSIGN(auto logs, intake::read_otlp_logs(request.body.view(), encoding, limits_, mask));
+    out.lines = take_lines(logs);
+    out.rejected = logs.too_long + logs.malformed;
+    out.fault = logs.fault;
+    if (logs.too_long > 0)
+      out.fault.append(out.fault.empty() ? "" : "; ").append("records are longer than input.line_max");
+    return out;
+  }
+
   static bool has_media(const http::Request& request, std::string_view media) {
     return ascii_lower(request.fields.single("Content-Type")).starts_with(media);
   }
@@ -114,20 +213,17 @@ class OtlpReader final : public BodyReader {
   const intake::OtlpLimits limits_;
 };
 
-size_t line_max_of(const LineServerContext& context) {
-  return context.settings.line_max.value_or(Bytes{}).value;
-}
-
 }  // namespace
 
 Result<std::unique_ptr<LineServer>> open_http_input(const LineServerContext& context) {
-  return RequestServer::open(context, std::make_unique<LinesReader>(line_max_of(context)));
+  return RequestServer::open(context, std::make_unique<LinesReader>(context.settings));
 }
 
 Result<std::unique_ptr<LineServer>> open_otlp_input(const LineServerContext& context) {
   auto category = event::CategoryTemplate::parse(context.settings.category, settings::kOtlpFields);
   if (!category) return fail(event::errors::bad_category, category.error());
-  const intake::OtlpLimits limits{line_max_of(context), context.settings.memory_max.value};
+  const intake::OtlpLimits limits{context.settings.line_max.value_or(Bytes{}).value,
+                                  lines_memory_max(context.settings)};
   return RequestServer::open(context, std::make_unique<OtlpReader>(std::move(*category), limits));
 }
 

@@ -7,12 +7,14 @@
 #include "base/ascii.h"
 #include "base/base64.h"
 #include "base/coding.h"
+#include "base/counted.h"
 #include "base/gzip.h"
 #include "base/log.h"
 #include "base/mask.h"
 #include "base/saved_text.h"
 #include "core/intake/errors.h"
 #include "core/security/password.h"
+#include "core/security/peer_network.h"
 
 namespace ph::relay {
 namespace {
@@ -32,7 +34,11 @@ std::string presented_secret(const http::Request& request) {
   const ByteView value = without_blanks(field.substr(space));
   if (scheme == "bearer") return std::string(value);
   const std::string login = scheme == "basic" ? security::base64_decode(value).value_or("") : "";
-  return login.contains(':') ? login.substr(login.find(':') + 1) : "";
+  return login.contains(':') ? std::string(without_blanks(ByteView(login).substr(login.find(':') + 1))) : "";
+}
+
+std::string sender_of(const http::Exchange& exchange) {
+  return exchange.caller().name + "@" + security::peer_name(exchange.peer().address);
 }
 
 std::expected<Slice, Refusal> plain_body(const http::ExchangePtr& exchange, size_t bytes_max) {
@@ -65,7 +71,8 @@ Result<std::unique_ptr<LineServer>> RequestServer::open(const LineServerContext&
   PH_ASSIGN(const port::Endpoint at, port::parse_endpoint(context.settings.bind));
   auto out = std::make_unique<RequestServer>(context, std::move(reader));
   PH_TRY(out->keys_.load());
-  PH_TRY(out->server_.listen(context.network, at, {.tls = context.material.tls}));
+  PH_TRY(out->server_.listen(context.network, at,
+                             {.tls = context.material.tls, .proxy_protocol = context.settings.proxy_protocol}));
   log_info("input_listening", {{"input", context.settings.name}, {"address", out->server_.local().to_string()}});
   return out;
 }
@@ -136,17 +143,30 @@ void RequestServer::arrive(const http::ExchangePtr& exchange) {
     return exchange->respond(refuse(exchange->request(), unavailable("the disk does not keep up")));
   const size_t bytes = exchange->body().size() + kRequestCost;
   *kept_bytes_ += bytes;
-  waiting_.emplace_back(exchange.get(),
-                        [owner = exchange, bytes, kept = kept_bytes_](http::Exchange*) { *kept -= bytes; });
+  waiting_[sender_of(*exchange)].emplace_back(
+      exchange.get(), [owner = exchange, bytes, kept = kept_bytes_](http::Exchange*) { *kept -= bytes; });
   resume();
 }
 
-void RequestServer::resume() {
-  while (!waiting_.empty() && (closed_ || (gate_.writer() && !gate_.full()))) {
-    const http::ExchangePtr exchange = std::move(waiting_.front());
-    waiting_.pop_front();
-    handle(exchange);
+/// Returns the oldest request of the next sender with room, or null.
+http::ExchangePtr RequestServer::take_turn() {
+  if (!closed_ && (writes_letters_ || !gate_.writer() || gate_.full())) return nullptr;
+  if (lettered_) return lettered_;
+  auto it = waiting_.upper_bound(last_sender_);
+  for (size_t left = waiting_.size(); left > 0; --left, ++it) {
+    if (it == waiting_.end()) it = waiting_.begin();
+    if (!closed_ && !gate_.has_room(it->first)) continue;
+    last_sender_ = it->first;
+    http::ExchangePtr exchange = std::move(it->second.front());
+    it->second.pop_front();
+    if (it->second.empty()) waiting_.erase(it);
+    return exchange;
   }
+  return nullptr;
+}
+
+void RequestServer::resume() {
+  while (const http::ExchangePtr exchange = take_turn()) handle(exchange);
 }
 
 void RequestServer::close() {
@@ -163,28 +183,32 @@ void RequestServer::count() {
 
 void RequestServer::handle(const http::ExchangePtr& exchange) {
   const http::Request& request = exchange->request();
+  const bool has_letters = std::exchange(lettered_, nullptr) == exchange;
   if (closed_) return exchange->respond(refuse(request, unavailable("the input is being closed")));
   auto posted = read(exchange);
   if (!posted) return exchange->respond(refuse(request, posted.error()));
   if (const auto first = writing_.find(posted->key); first != writing_.end()) return first->second.push_back(exchange);
-  InputCounters& counters = gate_.counters();
-  counters.received += posted->events + posted->content.rejected;
-  counters.refused += posted->content.rejected;
   const auto known = posted->key.empty() ? std::nullopt : keys_.find(posted->key);
-  if (known && *known == posted->fingerprint) return repeat(*posted);
+  const bool repeated = known && *known == posted->content.fingerprint;
   std::optional<Refusal> refusal;
   if (!known)
     refusal = unavailable(known.error().to_string());
-  else if (*known)
-    refusal = {422, "KEY_REUSED", "a request with other lines has used this Idempotency-Key"};
-  else
+  else if (!*known)
     refusal = place(*posted);
+  else if (!repeated)
+    refusal = {422, "KEY_REUSED", "a request with other lines has used this Idempotency-Key"};
+  if (!refusal && !repeated && !has_letters && posted->content.dead_letters.count > 0)
+    return store_dead_letters(*posted);
+  InputCounters& counters = gate_.counters();
+  counters.received += posted->events + posted->content.rejected;
+  counters.refused += posted->content.rejected;
+  if (repeated) return repeat(*posted);
   if (!refusal) return store(std::move(*posted));
   counters.refused += posted->events;
   exchange->respond(refuse(request, *refusal));
 }
 
-std::expected<RequestServer::Posted, Refusal> RequestServer::read(const http::ExchangePtr& exchange) const {
+std::expected<RequestServer::Posted, Refusal> RequestServer::read(const http::ExchangePtr& exchange) {
   const http::Request& request = exchange->request();
   ByteView key = request.fields.single("Idempotency-Key");
   if (key.size() > 2 && key.starts_with('"') && key.ends_with('"')) key = key.substr(1, key.size() - 2);
@@ -192,14 +216,12 @@ std::expected<RequestServer::Posted, Refusal> RequestServer::read(const http::Ex
     return std::unexpected(Refusal{400, "BAD_REQUEST", "Idempotency-Key must occur once, with 1 to 255 bytes"});
   PH_ASSIGN(Slice body, plain_body(exchange, settings_.request_max.value));
   Posted out{.exchange = exchange};
-  PH_ASSIGN(out.content, reader_->read(*exchange, std::move(body)));
-  uint32_t sum = 0;
-  for (const Lines& lines : out.content.lines) {
-    out.events += lines.count;
-    if (!key.empty()) sum = crc32c(lines.text.view(), sum);
-  }
+  const auto filter_of = [&](const std::string& category) { return admit(out, category).filter.get(); };
+  PH_ASSIGN(out.content, reader_->read({*exchange, std::move(body), !key.empty(), filter_of}));
+  for (const Lines& lines : out.content.lines) out.events += lines.count;
+  if (out.events > kEventsMax)
+    return std::unexpected(Refusal{413, "TOO_LARGE", fmt::format("a request may have {} events", kEventsMax)});
   if (key.empty()) return out;
-  out.fingerprint = out.events << 32 | sum;
   std::string scope;  // two senders may choose the same key, and one sender may use it for two categories
   for (const ByteView part : {ByteView(exchange->caller().name), http::path_of(request.target), key})
     put_sized(scope, part);
@@ -207,62 +229,98 @@ std::expected<RequestServer::Posted, Refusal> RequestServer::read(const http::Ex
   return out;
 }
 
-/// Decides the categories of the lines, and returns the reason if they cannot be written now.
+bool RequestServer::forbids(const http::Request& request, const std::string& category) const {
+  const settings::InputToken* token = token_of(request);
+  return token && !token->categories.empty() &&
+         std::ranges::none_of(token->categories, [&](const auto& mask) { return mask_matches(mask, category); });
+}
+
+/// A token cannot use up categories_max with categories that it may not send; place() refuses those.
+const Admission& RequestServer::admit(Posted& posted, const std::string& category) {
+  const auto [entry, is_new] = posted.admissions.try_emplace(category);
+  if (is_new)
+    entry->second = forbids(posted.exchange->request(), category) ? Admission{category} : gate_.admit(category);
+  return entry->second;
+}
+
+/// Decides the categories of the lines and filters them, or returns the reason why they cannot be written now.
 std::optional<Refusal> RequestServer::place(Posted& posted) {
-  const settings::InputToken* token = token_of(posted.exchange->request());
-  const auto forbidden = [token](const Lines& lines) {
-    return token && !token->categories.empty() && std::ranges::none_of(token->categories, [&](const auto& mask) {
-             return mask_matches(mask, lines.category);
-           });
-  };
-  std::vector<Lines>& all = posted.content.lines;
-  for (Lines& lines : all) {
-    // Before the limit, so that a token cannot use it up with categories that it may not send.
-    if (!forbidden(lines)) {
-      const Admission admission = gate_.admit(lines.category);
-      lines.category = admission.category;
-      if (admission.overflow) gate_.note_overflow(lines.count);
-      if (admission.filter) intake::apply_filter(*admission.filter, lines);
-    }
-    if (forbidden(lines)) return Refusal{403, "FORBIDDEN", "this token may not send the category " + lines.category};
+  std::vector<Lines*> all;
+  for (Lines& lines : posted.content.lines) all.push_back(&lines);
+  if (posted.content.dead_letters.count > 0) all.push_back(&posted.content.dead_letters);
+  for (const Lines* lines : all) {
+    const Admission& admission = admit(posted, lines->category);
+    if (admission.overflow) gate_.note_overflow(lines->count);
+    if (forbids(posted.exchange->request(), admission.category))
+      return Refusal{403, "FORBIDDEN", "this token may not send the category " + admission.category};
   }
-  for (const Lines& lines : all)
-    if (const auto obstacle = gate_.writer()->obstacle(lines.category)) {
+  for (const Lines* lines : all)
+    if (const auto obstacle = gate_.writer()->obstacle(admit(posted, lines->category).category)) {
       const std::string& reason = obstacle->reason;
       gate_.note_obstacle(reason);
       return obstacle->permanent ? Refusal{507, "INSUFFICIENT_STORAGE", reason} : unavailable(reason);
     }
+  for (Lines* lines : all) {
+    const Admission& admission = admit(posted, lines->category);
+    lines->category = admission.category;
+    if (admission.filter) intake::apply_filter(*admission.filter, *lines);
+  }
   return std::nullopt;
 }
 
+/// The letters precede the lines: after the commit of the key, a retry could no longer bring them. The request is then
+/// handled again, because a reload may have changed its route meanwhile.
+void RequestServer::store_dead_letters(const Posted& posted) {
+  const BodyReader::Content& content = posted.content;
+  const std::string reason = fmt::format("input {} refused {} of a request; {}", settings_.name,
+                                         counted(content.rejected, "record"), content.fault);
+  writes_letters_ = true;
+  gate_.writer()->write_dead_letters(
+      content.dead_letters, reason,
+      [this, alive = alive_, exchange = posted.exchange, count = content.dead_letters.count](const Result<>& outcome) {
+        if (!*alive) return;
+        writes_letters_ = false;
+        if (outcome) {
+          gate_.counters().dead_lettered += count;
+          lettered_ = exchange;
+        } else {
+          gate_.note_obstacle(outcome.error().to_string());
+          exchange->respond(refuse(exchange->request(), unavailable("the dead letters cannot be written")));
+        }
+        resume();
+      });
+}
+
 void RequestServer::store(Posted posted) {
-  const http::Response response =
-      reader_->accepted(posted.exchange->request(), posted.events, posted.content.rejected, false);
-  if (posted.events == 0) return posted.exchange->respond(response);
+  const BodyReader::Content& content = posted.content;
+  if (content.rejected > 0)
+    log_warn("input_records_refused",
+             {{"input", settings_.name}, {"records", content.rejected}, {"reason", content.fault}});
+  const http::Response response = reader_->accepted(posted.exchange->request(), posted.events, content, false);
+  if (posted.events == 0 && (content.dead_letters.count == 0 || posted.key.empty()))
+    return posted.exchange->respond(response);
   port::WriteBatch entries;
   if (!posted.key.empty()) {
-    keys_.put(posted.key, posted.fingerprint, entries);
+    keys_.put(posted.key, content.fingerprint, entries);
     writing_[posted.key];
   }
-  gate_.write(posted.exchange->caller().name, posted.content.lines, std::move(entries),
+  gate_.write(sender_of(*posted.exchange), content.lines, std::move(entries),
               [this, alive = alive_, &counters = gate_.counters(), exchange = posted.exchange, key = posted.key,
                events = posted.events, response](const Result<>& outcome) {
                 if (!outcome) counters.refused += events;
                 if (!*alive) return;
                 exchange->respond(outcome ? response : refuse(exchange->request(), unavailable("the disk has failed")));
                 if (const auto same = writing_.extract(key))
-                  waiting_.insert(waiting_.begin(), same.mapped().begin(), same.mapped().end());
+                  for (const http::ExchangePtr& each : same.mapped()) waiting_[sender_of(*each)].push_front(each);
               });
 }
 
 /// The first request may have lost its connection while it waited for a second copy of the spool.
 void RequestServer::repeat(const Posted& posted) {
   gate_.counters().repeated += posted.events;
-  committer_.copies().wait(
-      [exchange = posted.exchange,
-       response = reader_->accepted(posted.exchange->request(), posted.events, posted.content.rejected, true)] {
-        exchange->respond(response);
-      });
+  committer_.copies().wait([exchange = posted.exchange,
+                            response = reader_->accepted(posted.exchange->request(), posted.events, posted.content,
+                                                         true)] { exchange->respond(response); });
 }
 
 http::Response RequestServer::refuse(const http::Request& request, const Refusal& refusal) {

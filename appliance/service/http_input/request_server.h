@@ -3,8 +3,9 @@
 //
 //   address and token -> body -> wait for room in the gate -> gzip -> lines -> rights, obstacles -> commit -> response
 //
-// A request is stored as a whole or not at all. It waits for a slow disk and for a reload, but a full disk or spool is
-// answered with 503 at once, because the sender can keep its lines better than the node's memory.
+// The senders take turns. The lines of a request are stored as a whole or not at all. It waits for a slow disk and for
+// a reload, but a full disk or spool is answered with 503 at once, because the sender can keep its lines better than
+// the node's memory.
 //
 // Bounds: connections_max with one request each; request_max; memory_max for all bodies, and again for their lines.
 #pragma once
@@ -35,15 +36,24 @@ class BodyReader {
  public:
   struct Content {
     std::vector<Lines> lines;
-    uint64_t rejected = 0;  // events that the response reports as not stored
+    uint64_t rejected = 0;     // events that the response reports as not stored
+    std::string fault{};       // of the first of them
+    Lines dead_letters{};      // all of them, or none
+    uint64_t fingerprint = 0;  // only with Request::keyed. Stored keys have it, so it must never change
+  };
+  struct Request {
+    const http::Exchange& exchange;
+    Slice body;
+    bool keyed = false;
+    /// Returns the filter of a category, or null. The server applies it to the lines; a reader only masks the bytes
+    /// that its lines do not keep as they are.
+    std::function<const filter::Filter*(const std::string& category)> filter_of;
   };
 
   virtual ~BodyReader() = default;
   virtual std::string path() const = 0;
-  /// Returns true if the categories come from a template, so that categories_max applies.
-  virtual bool makes_categories() const = 0;
-  virtual std::expected<Content, Refusal> read(const http::Exchange& exchange, Slice body) const = 0;
-  virtual http::Response accepted(const http::Request& request, uint64_t events, uint64_t rejected,
+  virtual std::expected<Content, Refusal> read(const Request& request) const = 0;
+  virtual http::Response accepted(const http::Request& request, uint64_t events, const Content& content,
                                   bool repeated) const = 0;
   virtual http::Response refused(const http::Request& request, const Refusal& refusal) const = 0;
 };
@@ -52,6 +62,7 @@ class RequestServer final : public LineServer {
  public:
   static constexpr int kRetryAfterSeconds = 5;
   static constexpr size_t kKeyMax = 255;
+  static constexpr uint64_t kEventsMax = 8UL << 20;  // of a request; its envelopes keep the loop busy
 
   /// Errors: net.*, of the store.
   static Result<std::unique_ptr<LineServer>> open(const LineServerContext& context, std::unique_ptr<BodyReader> reader);
@@ -68,17 +79,21 @@ class RequestServer final : public LineServer {
     http::ExchangePtr exchange;
     BodyReader::Content content;
     uint64_t events = 0;
-    std::string key;  // the digest of its Idempotency-Key; empty: it has none
-    uint64_t fingerprint = 0;
+    std::string key;                              // the digest of its Idempotency-Key; empty: it has none
+    std::map<std::string, Admission> admissions;  // by the own category of the lines
   };
 
   http::ServerOptions server_options();
   const settings::InputToken* token_of(const http::Request& request) const;
   std::optional<http::Response> screen(const http::Request& request, const port::Peer& peer);
   void arrive(const http::ExchangePtr& exchange);
+  bool forbids(const http::Request& request, const std::string& category) const;
+  http::ExchangePtr take_turn();
   void handle(const http::ExchangePtr& exchange);
-  std::expected<Posted, Refusal> read(const http::ExchangePtr& exchange) const;
+  std::expected<Posted, Refusal> read(const http::ExchangePtr& exchange);
+  const Admission& admit(Posted& posted, const std::string& category);
   std::optional<Refusal> place(Posted& posted);
+  void store_dead_letters(const Posted& posted);
   void store(Posted posted);
   void repeat(const Posted& posted);
   http::Response refuse(const http::Request& request, const Refusal& refusal);
@@ -93,8 +108,11 @@ class RequestServer final : public LineServer {
   RequestKeys keys_;
   http::Router router_;
   http::Server server_;
-  uint64_t refused_by_server_ = 0;         // for their size; the gate has counted them
-  std::deque<http::ExchangePtr> waiting_;  // for room in the gate
+  uint64_t refused_by_server_ = 0;                                // for their size; the gate has counted them
+  std::map<std::string, std::deque<http::ExchangePtr>> waiting_;  // for room in the gate, by sender
+  std::string last_sender_;
+  bool writes_letters_ = false;  // other requests wait, which limits the memory for dead letters
+  http::ExchangePtr lettered_;   // its dead letters are durable, and its lines are next
   // By the key of each request that is being written: further requests with that key.
   std::map<std::string, std::vector<http::ExchangePtr>> writing_;
   const std::shared_ptr<size_t> kept_bytes_ = std::make_shared<size_t>(0);  // of all requests that have arrived

@@ -1,0 +1,228 @@
+"""What ordinary senders write to an [[input]]: large batches, bad records, and too many categories (docs/inputs.md)."""
+import base64
+import gzip
+import json
+import socket
+import struct
+
+import pytest
+
+from harness import readers
+from harness.disk_faults import disk  # noqa: F401
+from harness.node import MIB
+from harness.senders import check_audit, connect, input_node, numbers, port_of, post, reload, stored, wait_number
+from harness.waiting import wait_until
+
+JSON = {"Content-Type": "application/json"}
+NDJSON = {"Content-Type": "application/x-ndjson"}
+PASSWORD = {"mask": r"password=(?P<secret>\w+)"}
+TWO_FILTERS = [{"name": "own", "categories": ["of_*"], "to": ["files"], "filter": [PASSWORD, {"drop": "noise"}]},
+               {"name": "all", "to": ["files"], "filter": [{"mask": r"pin=(?P<secret>\d+)"}]}]
+
+
+def resource(records, **attributes):
+    pairs = [{"key": f"{key}.name", "value": {"stringValue": text}} for key, text in attributes.items()]
+    return {"resource": {"attributes": pairs}, "scopeLogs": [{"logRecords": records}]}
+
+
+def logs(*resources):
+    return json.dumps({"resourceLogs": resources}).encode()
+
+
+def record(text):
+    return {"body": {"stringValue": text}}
+
+
+def bodies(lines):
+    return [json.loads(line)["body"] for line in lines]
+
+
+@pytest.mark.parametrize("limit", [{"categories_max": 2}, {"receiver": {"categories_max": 3}}], ids=["input", "files"])
+def test_syslog_beyond_a_limit_of_categories_passes_the_filters_of_both_routes(net, limit):
+    node = input_node(net, "syslog", category="{host}", routes=TWO_FILTERS, **limit).start()
+    with connect(node) as sender:
+        sender.sendall(b"<13>1 - in - - - - first\n")
+        wait_number(node, "stored", 1)
+        sender.sendall(b"".join(b"<13>1 - of_%d - - - - %s\n" % (host, text) for host in range(9)
+                                for text in (b"password=hunter2 pin=1", b"noise")))
+    overflow = stored(node, "in", 19)[1:]
+    assert len(overflow) >= 7 and all(line.endswith(b"password=*** pin=***") for line in overflow), overflow
+    assert readers.lines(node.events_dir, "of_0") == [b"<13>1 - of_0 - - - - password=*** pin=1"]
+    assert (node.total("dropped_filter"), numbers(node)["waiting_bytes"]) == (9, 0)
+    check_audit(node)
+
+
+def test_otlp_beyond_the_limit_of_categories_passes_the_filters_of_both_routes(net):
+    node = input_node(net, "otlp", category="of_{service}", categories_max=1, routes=TWO_FILTERS).start()
+    text = "password=hunter2 pin=1"
+    records = [record(text), record("noise"), {"body": {"bytesValue": base64.b64encode(text.encode()).decode()}}]
+    assert post(node, "/v1/logs", logs(resource(records, service="a"), resource(records, service="b")), JSON).status == 200
+    for category, masked in (("of_a", "password=*** pin=1"), ("in", "password=*** pin=***")):
+        assert bodies(stored(node, category, 6)) == [masked, base64.b64encode(masked.encode()).decode()]
+    check_audit(node)
+
+
+def test_json_with_half_an_emoji_or_latin_1_is_stored_as_it_is(net):
+    node = input_node(net, "http").start()
+    lines = [b'{"n":%d}' % n for n in range(498)] + [rb'{"m":"cut \ud83d"}', b'{"m":"gr\xfcn"}']
+    assert post(node, "/events/a", b"\n".join(lines), NDJSON).status == 200
+    assert post(node, "/events/a", b"[" + b", ".join(lines) + b"]", JSON).status == 200
+    assert stored(node, "a", 1000) == lines * 2
+
+
+def test_a_bad_otlp_record_costs_only_itself(net):
+    node = input_node(net, "otlp").start()
+    body = logs(resource([record("cut \ud83d"), {"traceId": "zz"}, record("LATIN"), 7, record("RAW"), record("last")]),
+                {**resource([record("of a bad resource")]), "resource": []})
+    reply = post(node, "/v1/logs", body.replace(b"LATIN", b"gr\xfcn").replace(b"RAW", b"\x1b"), JSON)
+    assert json.loads(reply.body)["partialSuccess"] == {
+        "rejectedLogRecords": "4", "errorMessage": "body.resourceLogs[0].scopeLogs[0].logRecords[1].traceId must be hex"}
+    assert bodies(stored(node, "in", 3)) == ["cut \ufffd", "gr\ufffdn", "last"] and numbers(node)["refused"] == 4
+    check_audit(node)
+
+
+def test_doubles_of_otlp_json_are_exact(net, rng):
+    node = input_node(net, "otlp").start()
+    values = [rng.random() * 10.0 ** rng.randrange(-300, 300) for _ in range(500)]
+    assert post(node, "/v1/logs", logs(resource([{"body": {"doubleValue": value}} for value in values])), JSON).status == 200
+    assert bodies(stored(node, "in", 500)) == values
+
+
+def test_bad_records_become_masked_dead_letters_once(net):
+    node = input_node(net, "http", on_bad_record="dead_letter", line_max="1KiB", routes=TWO_FILTERS).start()
+    long = b'"' + b"x" * 1020 + b' password=hunter2"'
+    body = b'1\n{"cut": "password=hunter2\nnoise\n' + long + b"\n2\n"
+    for repeated in (False, True):
+        answer = json.loads(post(node, "/events/of_a", body, {**NDJSON, "Idempotency-Key": "k"}).body)
+        assert "line 2" in answer.pop("message") and answer == {"events": 2, "rejected": 3, "repeated": repeated}
+    assert numbers(node)["dead_lettered"] == 2
+    check_audit(node)
+    node.kill()
+    assert b"hunter2" not in (node.data / "dead-letters/own.log").read_bytes()
+    node.start()
+
+    def retried():
+        node.command("dead-letter", "retry", "--all", "-c", str(node.config_path))
+        return len(readers.lines(node.events_dir, "of_a")) > 2
+    wait_until(retried, 60, step=1)
+    assert readers.lines(node.events_dir, "of_a") == [b"1", b"2", b'{"cut": "password=***', long.replace(b"hunter2", b"***")]
+    check_audit(node)
+
+
+def test_a_request_whose_dead_letters_cannot_be_written_stores_nothing(net, disk):  # noqa: F811
+    node = input_node(net, "http", on_bad_record="dead_letter")
+    failing = disk(node)
+    failing.start()
+    assert post(node, "/events/a", b"only bad", NDJSON).status == 200
+    failing.fail("write", node.data / "dead-letters")
+    assert post(node, "/events/a", b"1\nbad", NDJSON).status == 503
+    failing.heal()
+    assert post(node, "/events/a", b"1\nbad", NDJSON).status == 200 and stored(node, "a", 1) == [b"1"]
+    check_audit(node)
+
+
+def test_a_batch_of_10_mb_is_stored(net):
+    node = input_node(net, "http").start()
+    events = [{"n": n, "message": "x" * 1000} for n in range(10_000)]
+    assert post(node, "/events/a", json.dumps(events), JSON).status == 200
+    assert list(map(json.loads, stored(node, "a", 10_000))) == events
+
+
+def test_8192_otlp_records_with_a_large_resource_reach_the_next_node(net):
+    far = net.receiver()
+    node = input_node(net, "otlp", routes=[{"name": "all", "to": ["far"]}], tables={"upstreams": {"far": [far.link]}})
+    net.start()
+    texts = [f"{n:1100}" for n in range(8192)]
+    records = [{**record(text), "timeUnixNano": str(17 * 10**17 + n)} for n, text in enumerate(texts)]
+    assert post(node, "/v1/logs", logs(resource(records, process="p" * 4096)), JSON)[:2] == (200, b"{}")
+    net.wait_drained()
+    assert bodies(readers.lines(far.events_dir, "in")) == texts
+
+
+def test_messagepack_becomes_masked_json(net):
+    node = input_node(net, "http", routes=TWO_FILTERS).start()
+    body = b"".join(b"\x92\x92\xd7\0" + struct.pack(">II", 1_700_000_000, n) + b"\x80\x81\xa3log\xa5pin=1" for n in range(100))
+    assert post(node, "/events/a", body, {"Content-Type": "application/msgpack"}).status == 200
+    assert stored(node, "a", 100) == [b'{"date":1700000000.%09d,"log":"pin=***"}' % n for n in range(100)]
+
+
+@pytest.mark.parametrize("way, form", [("http", {}), ("http", {"mode": "plain"}), ("link", {"compress": "gzip"}), ("file", {})])
+def test_envelopes_of_short_lines_need_little_memory(net, way, form):
+    count, files = 1_000_000, {"category": [{"match": ["a"], "envelope": True, **form}]}
+    if way == "link":
+        far = net.receiver(**files)
+        node = input_node(net, "http", routes=[{"name": "all", "to": ["far"]}], tables={"upstreams": {"far": [far.link]}})
+    else:
+        far = node = input_node(net, "http", receiver=files, tables={"agent": {}})
+    net.start()
+    before = far.note_rss()
+    if way == "file":
+        (node.source_dir / "a.log").write_bytes(b"1\n" * count)
+    else:
+        assert post(node, "/events/a", b"1\n" * count).status == 200
+    wait_until(lambda: far.status()["files"]["events"] == count, 120)
+    plain = far.events_dir / "a"
+    if "mode" in form:  # the copy from the journal follows the commit
+        wait_until(lambda: plain.exists() and plain.stat().st_size == far.status()["files"]["bytes"], 60)
+    assert far.note_rss() - before < 64 * MIB  # the envelopes have about 180 MB
+    position = 0
+    for path in [plain] if plain.is_file() else sorted(plain.glob("a-*")):
+        with (gzip.open if "compress" in form else open)(path, "rb") as lines:
+            for line in lines:
+                assert line.endswith(b'-%x","payload":1}\n' % position)
+                position += 2
+    assert position == 2 * count
+
+
+def test_a_flood_of_datagrams_leaves_room_for_another_sender(net, disk):  # noqa: F811
+    node = input_node(net, "syslog", memory_max="1MiB")
+    failing = disk(node)
+    failing.start()
+
+    def send(source, text, count):
+        with socket.socket(type=socket.SOCK_DGRAM) as sender:
+            sender.bind((source, 0))
+            received = numbers(node)["received"]
+            for _ in range(count):
+                sender.sendto(text, ("127.0.0.1", port_of(node)))
+            wait_number(node, "received", received + count)
+    failing.fail("write", node.events_dir)
+    for _ in range(30):
+        send("127.0.0.1", b"<13>" + b"x" * 4000, 10)
+    assert numbers(node)["dropped_full"] > 0
+    send("127.0.0.2", b"<13>quiet", 10)
+    failing.heal()
+    wait_number(node, "waiting", 0, 90)
+    assert readers.lines(node.events_dir, "in").count(b"<13>quiet") == 10
+
+
+@pytest.mark.parametrize("protocol, path", [("http", b"/events/in"), ("otlp", b"/v1/logs")])
+def test_a_proxy_header_names_the_sender(net, protocol, path):
+    node = input_node(net, protocol, allow_from=["127.0.0.9"]).start()
+    text = b"PROXY TCP4 127.0.0.9 127.0.0.1 1 2\r\n"
+    binary = b"\r\n\r\n\0\r\nQUIT\n\x21\x11\0\x0c" + bytes([127, 0, 0, 9, 127, 0, 0, 1, 0, 1, 0, 2])
+    body = logs(resource([record("x")]))
+
+    def answer(header):
+        with connect(node) as sender:
+            sender.sendall(header + b"POST %s HTTP/1.0\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s"
+                           % (path, len(body), body))
+            return sender.makefile("rb").read()
+    assert b"proxy_protocol = true" in answer(text) and b"proxy_protocol = true" in answer(binary)
+    node.tables["input"][0]["proxy_protocol"] = True
+    assert reload(node) is None
+    assert [answer(header).split()[1] for header in (text, binary, text.replace(b".9", b".8"))] == [b"200", b"200", b"403"]
+    assert len(stored(node, "in", 2)) == 2
+
+
+def test_white_space_around_a_token_in_its_file_is_ignored(net, tmp_path):
+    secret = tmp_path / "token"
+    secret.write_text("\n s3cret \t\r\n \n")
+    node = input_node(net, "http", token=[{"name": "a", "secret": {"file": secret}}]).start()
+    logins = ["Bearer s3cret", "Basic " + base64.b64encode(b"a:s3cret ").decode(), "Bearer s3cre"]
+    assert [post(node, "/events/a", b"x", {"Authorization": login}).status for login in logins] == [200, 200, 401]
+
+
+def test_the_former_default_of_request_max_is_no_error_for_syslog(net):
+    node = input_node(net, "syslog", request_max="8MiB")
+    assert node.command("config", "check", str(node.config_path)).returncode == 0
