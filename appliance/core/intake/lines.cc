@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "codec/event/event_time.h"
+
 namespace ph::intake {
 
 void apply_filter(const filter::Filter& filter, Lines& lines) {
@@ -21,6 +23,26 @@ void apply_filter(const filter::Filter& filter, Lines& lines) {
     if (!line.empty()) kept.add(line.view(), table.details(i));
   }
   lines = kept.take(lines.category);
+}
+
+std::vector<Lines> with_member_times(const Lines& lines, ByteView key) {
+  constexpr uint64_t kPartLines = 4096;
+  const ByteView text = lines.text.view();
+  std::vector<Lines> out;
+  for (size_t at = 0, line = 0; at < text.size();) {
+    const size_t begin = at;
+    auto table = std::make_shared<event::LineTable>();
+    for (; at < text.size() && table->lines() < kPartLines; ++line) {
+      const size_t size = text.find('\n', at) + 1 - at;
+      event::Details details = lines.table ? lines.table->details(line) : event::Details{};
+      if (const auto time = event::time_of_member(text.substr(at, size), key)) details.time_ns = time;
+      table->add(size, size, details);
+      at += size;
+    }
+    out.push_back(
+        {lines.category, lines.text.sub(begin, at - begin), table->lines(), table->has_details() ? table : nullptr});
+  }
+  return out;
 }
 
 void LinesBuilder::add_plain_rows(ByteView lines) {

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "base/bytes.h"
 #include "codec/event/line_table.h"
@@ -24,6 +25,10 @@ struct Lines {
 
 /// Masks and drops lines. The remaining ones keep their details, which are not masked.
 void apply_filter(const filter::Filter& filter, Lines& lines);
+
+/// Returns the lines with the times of their JSON member `key`. They come in parts, because a table for all of many
+/// short lines, of which one has a time, would be much larger than they are.
+std::vector<Lines> with_member_times(const Lines& lines, ByteView key);
 
 /// Collects lines. The table begins with the first details, so that lines without any need no memory for it.
 class LinesBuilder {

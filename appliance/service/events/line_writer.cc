@@ -65,12 +65,13 @@ void LineWriter::write(const std::vector<Lines>& lines, port::WriteBatch entries
     if (part.text.empty()) continue;
     const IntakeCounters counted{.events = part.count, .bytes = part.text.size()};
     add_metrics(all, counted);
-    commit::Participant* place = files_;
-    if (spool::SegmentLog* log = routes_[route].log) {
-      append_lines(*log, make_block(part, route));
-      place = log;
-    } else {
-      files_->append(make_block(part, route));
+    spool::SegmentLog* const log = routes_[route].log;
+    const std::string& time_key = settings_.routes[route].time_key;
+    for (const Lines& each : time_key.empty() ? std::vector{part} : intake::with_member_times(part, time_key))
+      log ? append_lines(*log, make_block(each, route)) : files_->append(make_block(each, route));
+    commit::Participant* place = log;
+    if (!log) {
+      place = files_;
       add_metrics(direct[route], counted);
     }
     if (std::ranges::find(needs, place) == needs.end()) needs.push_back(place);
