@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "codec/json/read.h"
 #include "service/admin/incident_kinds.h"
+#include "service/admin/json_text.h"
 
 namespace ph::admin {
 namespace {
@@ -46,7 +47,7 @@ void AlarmHistory::save(Instant now, bool last) {
   for (const Alarm& a : alarms_.history())
     if (rows.size() < Alarms::kHistoryMax) rows.push_back(record_of(a));
   port::WriteBatch entries;
-  entries.put(std::string(kKey), boost::json::serialize(boost::json::object{{"schema", 1}, {"data", std::move(rows)}}));
+  entries.put(std::string(kKey), json_text(boost::json::object{{"schema", 1}, {"data", std::move(rows)}}));
   *writing_ = true;
   committer_.request_alone(std::move(entries), [writing = writing_] { *writing = false; });
 }

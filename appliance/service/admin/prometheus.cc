@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <map>
 
+#include "base/utf8.h"
+
 namespace ph::admin {
 namespace {
 
@@ -192,13 +194,21 @@ void add_cluster(const std::optional<ClusterView>& view, Families& to) {
 }  // namespace
 
 std::string escaped_label(std::string_view value) {
+  constexpr std::string_view kReplacement = "\xEF\xBF\xBD";
   std::string out;
-  for (const char c : value) {
-    if (c == '\\' || c == '"') out += '\\';
-    if (c == '\n')
+  while (!value.empty()) {
+    const std::string_view character = value.substr(0, first_character(value).size);
+    if (character.empty())
+      out += fmt::format("{}{:02X}", kReplacement, static_cast<uint8_t>(value.front()));
+    else if (character == kReplacement)
+      out.append(kReplacement).append(kReplacement);
+    else if (character == "\n")
       out += "\\n";
+    else if (character == "\\" || character == "\"")
+      out.append("\\").append(character);
     else
-      out += c;
+      out += character;
+    value.remove_prefix(std::max<size_t>(character.size(), 1));
   }
   return out;
 }

@@ -15,7 +15,8 @@ inline constexpr std::string_view kMetricsType = "text/plain; version=0.0.4; cha
 
 std::string to_prometheus(const Status& status);
 
-/// Returns the value of a label as it stands between the quotes.
+/// Returns the value of a label as it stands between the quotes. Prometheus rejects a scrape that is not UTF-8, so an
+/// invalid byte becomes U+FFFD and its two hex digits. U+FFFD itself is doubled, so different values stay different.
 std::string escaped_label(std::string_view value);
 
 }  // namespace ph::admin
