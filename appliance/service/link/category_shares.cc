@@ -37,7 +37,7 @@ bool CategoryShares::take(const std::string& peer, const std::string& category, 
     counted->second = on_its_way_until;
     return true;
   }
-  if (share.categories.size() >= each_) forget_gone(share, entries);
+  while (share.categories.size() >= each_ && loop_.now() >= share.look_at) forget_gone(share, entries);
   if (share.categories.size() >= each_) {
     if (share.refused_at == Instant{} || loop_.now() - share.refused_at > kAlarmFor)
       log_warn("peer_categories_refused", {{"peer", peer}, {"categories", share.categories.size()}});
@@ -49,9 +49,13 @@ bool CategoryShares::take(const std::string& peer, const std::string& category, 
   return true;
 }
 
+/// Either removes a category from the share, or postpones the next check.
 void CategoryShares::forget_gone(Share& share, port::WriteBatch& entries) const {
-  if (loop_.now() < share.look_at) return;
-  share.look_at = loop_.now() + kLookAgain;
+  std::vector<std::string> settled;
+  for (const auto& [category, on_its_way_until] : share.categories)
+    if (loop_.now() >= on_its_way_until) settled.push_back(category);
+  const bool some_gone = !std::ranges::all_of(settled, [this](const std::string& name) { return sink_.knows(name); });
+  if (!some_gone && !sink_.expire_empty(settled)) share.look_at = loop_.now() + kLookAgain;
   std::erase_if(share.categories, [&](const auto& counted) {
     const auto& [category, on_its_way_until] = counted;
     if (sink_.knows(category) || loop_.now() < on_its_way_until) return false;

@@ -1,7 +1,7 @@
 // CategoryShares: counts the categories that each peer created on this node, so that one peer cannot use up
 // receiver.categories_max. Owned by the intake, on the event plane's loop.
 //
-// A category counts for the peer that first sent it, until its files have been removed. On a route with a log, the
+// A category counts for the peer that first sent it, until it is empty and has expired. On a route with a log, the
 // files are created later than the category is counted; it then counts for kOnItsWay without files. Categories that are
 // older than this count, or have another origin, belong to no peer.
 //
@@ -22,7 +22,7 @@ namespace ph::relay {
 class CategoryShares {
  public:
   // interval of checks for removed files of a peer at its limit
-  static constexpr Duration kLookAgain = std::chrono::seconds(30);
+  static constexpr Duration kLookAgain = std::chrono::seconds(5);
   // maximum time from the intake through a log into files
   static constexpr Duration kOnItsWay = std::chrono::minutes(10);
   static constexpr Duration kAlarmFor = std::chrono::minutes(10);  // after the last refusal

@@ -7,12 +7,17 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "codec/event/block.h"
+#include "store/chunk/empty_category.h"
 
 namespace ph::chunk {
 namespace {
 
 constexpr Backoff kReadBackoff{1s, 30s};
-constexpr Duration kLookForGone = std::chrono::seconds(30);
+constexpr Duration kLookForEmpty = 5s;  // after a scan that has left no empty category
+constexpr Duration kChunksIdle = 5s;    // an accepted event may not be appended yet
+constexpr Duration kPlainIdle = 1h;     // a plain log is empty after each rotation
+constexpr size_t kExpiredPart = 10;     // a tenth expires at once, so that scans are rare
+constexpr size_t kRemovedPerGroup = 64;
 constexpr Duration kRefusalShown = std::chrono::minutes(10);  // as an alarm, after the last one
 constexpr std::string_view kUnread = "the store cannot read which of its lines are committed";
 constexpr std::string_view kFailed = "its files cannot be written, for the reason in the node's log";
@@ -111,19 +116,77 @@ std::vector<Category*> Categories::take_unrecovered(size_t max) {
   return out;
 }
 
-uint64_t Categories::forget_gone() {
-  if (!full_at_ || loop_.now() < look_for_gone_at_) return 0;
-  look_for_gone_at_ = loop_.now() + kLookForGone;
-  uint64_t bytes = 0;
-  const size_t forgotten = std::erase_if(by_name_, [&](const auto& of) {
-    const Category& c = *of.second;
-    if (c.options->mode == FileMode::plain) return false;  // others rotate its file, and it comes back
-    if (c.scheduled || !c.block_reason.empty() || c.promised_bytes > 0 || !gone(of.first)) return false;
-    bytes += c.stored_bytes;
+// --- expiry
+
+Category& Categories::use(std::string_view name) {
+  Category& c = get(name);
+  c.used_at = loop_.now();
+  expired_.erase(c.chunks.name);
+  return c;
+}
+
+void Categories::make_room() {
+  if (loop_.now() < look_for_empty_at_) return;
+  std::vector<std::string> names;
+  for (const auto& [name, c] : by_name_) names.push_back(name);
+  bool more = true;
+  while (more && count() >= options_.categories_max) more = expire_empty(names);
+  if (!more) look_for_empty_at_ = loop_.now() + kLookForEmpty;
+}
+
+std::optional<int64_t> Categories::idle_and_empty_since(const Category& c) const {
+  const bool plain = c.options->mode == FileMode::plain;
+  if (c.used_at && loop_.now() - *c.used_at < (plain ? kPlainIdle : kChunksIdle)) return std::nullopt;
+  if (c.promised_bytes > 0 || c.unread || !c.block_reason.empty()) return std::nullopt;
+  if (!plain) return empty_since(files_, options_.dir, c.chunks.name);
+  const auto file = files_.stat(c.plain.path());
+  if (!file || (*file && (*file)->size > 0)) return std::nullopt;
+  return *file ? (*file)->modified_ns : 0;
+}
+
+bool Categories::expire_empty(const std::vector<std::string>& names) {
+  if (expired_.size() >= options_.categories_max) return false;
+  std::vector<std::pair<int64_t, std::string_view>> empty;
+  for (const std::string& name : names)
+    if (const auto since = counts(name) ? idle_and_empty_since(get(name)) : std::nullopt)
+      empty.emplace_back(*since, name);
+  std::ranges::sort(empty);
+  const size_t taken = std::min(empty.size(), names.size() / kExpiredPart + 1);
+  for (size_t i = 0; i < taken; ++i) expired_.emplace(empty[i].second);
+  if (taken > 0) log_info("categories_forgotten", {{"categories", taken}});
+  return taken < empty.size();
+}
+
+bool Categories::removable(const Category& c) const {
+  const ChunkCategory& chunks = c.chunks;
+  const bool referred = c.queued || c.scheduled || !c.block_reason.empty() || chunks.link_owed || chunks.stuck ||
+                        chunks.removal_owed || !chunks.pieces.empty();
+  // A consumer may have the position of the empty chunk. Without the link, only the store determines the next name.
+  return !referred && chunks.linked <= next_name(std::max(chunks.stored.last.name, chunks.stored.reserved_last),
+                                                 date_of(loop_.wall_now(), options_.utc()));
+}
+
+Categories::Removal Categories::remove_expired(bool plain) {
+  Removal out;
+  size_t left = kRemovedPerGroup;
+  std::erase_if(expired_, [&](const std::string& name) {
+    const Category& c = *by_name_.at(name);
+    const bool is_plain = c.options->mode == FileMode::plain;
+    if (left == 0 || (is_plain && !plain) || !removable(c)) return false;
+    --left;
+    if (is_plain) {  // its file stays, because a program may follow it
+      if (c.fault.empty()) plain_paths_.erase(c.plain.path());
+    } else if (const Result<> removed = remove_empty(files_, options_.dir, name); !removed) {
+      log_warn("category_not_removed", {{"category", name}, {"error", removed.error().to_string()}});
+      return true;  // it counts again
+    }
+    out.stored_bytes += c.stored_bytes;
+    ++removed_;
+    by_name_.erase(name);
     return true;
   });
-  if (forgotten > 0) log_info("categories_forgotten", {{"categories", forgotten}});
-  return bytes;
+  out.more = left == 0;
+  return out;
 }
 
 // --- reasons why a category cannot be written
@@ -131,13 +194,14 @@ uint64_t Categories::forget_gone() {
 std::string_view Categories::refuses(std::string_view name) {
   const std::string_view fault = fault_of(name);
   if (fault == kTooMany) full_at_ = loop_.now();
-  return fault.empty() ? get(name).fault : fault;
+  return fault.empty() ? use(name).fault : fault;
 }
 
-std::string_view Categories::fault_of(std::string_view name) const {
+std::string_view Categories::fault_of(std::string_view name) {
   if (auto fault = event::category_fault(name); !fault.empty()) return fault;
-  const bool room = by_name_.size() < options_.categories_max || contains(name);
-  return room ? std::string_view() : kTooMany;
+  if (count() < options_.categories_max || counts(std::string(name))) return {};
+  make_room();
+  return count() < options_.categories_max ? std::string_view() : kTooMany;
 }
 
 Category* Categories::checked(std::string_view name) {
@@ -186,7 +250,7 @@ void Categories::check(Category& c) {
 
 Category& Categories::place_of(std::string_view name) {
   constexpr int kAttempts = 1000;  // other users may have taken some names
-  Category& c = get(name);
+  Category& c = use(name);
   if (c.options->mode == FileMode::plain || c.unread) return c;  // the lines of a plain log have a journal
   if (!c.checked) check(c);
   if (c.block_reason.empty()) return c;
@@ -196,7 +260,7 @@ Category& Categories::place_of(std::string_view name) {
     if (!event::category_fault(other).empty()) break;
     const bool fresh = !contains(other);
     if (fresh && !in_place_of(options_.dir + "/" + other, options_of(other).mode).empty()) continue;
-    Category& beside = get(other);
+    Category& beside = use(other);
     if (!beside.checked) check(beside);
     if (!beside.fault.empty() || !beside.block_reason.empty()) continue;
     if (fresh) log_error("category_displaced", {{"path", c.path()}, {"lines_in", beside.path()}});
@@ -214,7 +278,7 @@ std::vector<BlockedCategory> Categories::blocked() {
   if (full_at_ && loop_.now() - *full_at_ < kRefusalShown)
     out.push_back({"categories_full", options_.dir,
                    "events of new categories go to their senders' dead letters, because there are " +
-                       std::to_string(by_name_.size()) +
+                       std::to_string(count()) +
                        " categories; remove directories of old ones, or raise receiver.categories_max"});
   return out;
 }

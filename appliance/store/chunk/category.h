@@ -40,6 +40,7 @@ struct Category {
   std::string_view fault;         // permanent reason why it cannot be written
   std::optional<Unread> unread;   // set: the committed sizes of its files are unknown, so none of them is changed
   std::optional<Setback> setback;
+  std::optional<Instant> used_at;  // when it last accepted an event; nullopt: not since the start
   uint64_t pending_bytes = 0;
   uint64_t promised_bytes = 0;  // appended, but neither durable nor failed
   uint64_t stored_bytes = 0;    // of its files, as of the last scan and later writes

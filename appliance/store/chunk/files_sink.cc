@@ -53,8 +53,8 @@ class SinkImpl final : public FilesSink {
   Result<> start();
 
   std::string_view refuses(std::string_view name, Planned planned) override;
-  bool knows(const std::string& category) const override { return categories_.contains(category); }
-  bool expire_empty(const std::vector<std::string>&) override { return false; }
+  bool knows(const std::string& category) const override { return categories_.counts(category); }
+  bool expire_empty(const std::vector<std::string>& names) override { return categories_.expire_empty(names); }
   std::string_view block_reason(std::string_view name, Planned planned) override;
   bool displaces(std::string_view name) override { return &categories_.place_of(name) != &categories_.get(name); }
   bool room() override { return !options_.reserve || options_.reserve->room(); }
@@ -82,7 +82,7 @@ class SinkImpl final : public FilesSink {
   void set_back(Category& c);
   void check_displaced();
   void recover_some();
-  void forget_gone();
+  void remove_expired();
 
   const FilesSinkOptions options_;
   port::Loop& loop_;
@@ -306,7 +306,7 @@ void SinkImpl::finished(const Result<>& outcome) {
     retry_timer_->start(kRetry, [this] { committer_.touch(*this); });
   recover_some();
   rotations_.arm();
-  forget_gone();
+  remove_expired();
 }
 
 /// Returns true if another group is needed at once, to move links and to copy the lines of plain logs that are now
@@ -371,10 +371,11 @@ void SinkImpl::recover_some() {
   if (!some.empty()) committer_.touch(*this);
 }
 
-void SinkImpl::forget_gone() {
-  const bool referred = !groups_.empty() || !queued_.empty() || !categories_.all_taken() || !sizes_.idle() ||
-                        chunk_writer_.owes() || plain_writer_.owes();
-  if (!referred) sizes_.forget(categories_.forget_gone());
+void SinkImpl::remove_expired() {
+  if (!groups_.empty() || !categories_.all_taken() || !sizes_.idle()) return;
+  const Categories::Removal removal = categories_.remove_expired(!plain_writer_.owes());
+  sizes_.forget(removal.stored_bytes);
+  if (removal.more) committer_.touch(*this);
 }
 
 FilesSinkStats SinkImpl::stats() const {
@@ -393,7 +394,8 @@ FilesSinkStats SinkImpl::stats() const {
   s.stored_bytes = sizes_.needed() ? sizes_.bytes() : 0;
   s.stored_chunks = sizes_.chunks();
   s.repacked_chunks = chunk_counters_.repacked;
-  s.open_categories = categories_.all().size();
+  s.open_categories = categories_.count();
+  s.expired_categories = categories_.removed();
   s.pending_bytes = pending_bytes_;
   s.vanished_chunks = chunk_counters_.vanished;
   s.shortened_chunks = chunk_counters_.shortened;

@@ -479,6 +479,42 @@ TEST(FilesSink, removed_directories_make_room_for_new_categories_after_a_restart
   }
 }
 
+TEST(FilesSink, categories_that_retention_has_emptied_expire_only_at_the_limit) {
+  SinkFixture f;
+  f.options.categories_max = 3;
+  f.options.retain_age = 1s;
+  f.files.clock_ns = to_unix_ms(f.loop->wall_now()) * 1'000'000;
+  f.restart();
+  EXPECT_EQ(f.write("noted", "1\n"), "ok");
+  f.files.append("/srv/events/noted/offset", "");
+  for (int n = 0; n < 20; ++n) {
+    ASSERT_EQ(f.write("pod" + std::to_string(n % 7), "1\n"), "ok") << n;
+    f.advance(1min);
+    EXPECT_EQ(f.files.list("/srv/events")->size(), n == 0 ? 2U : 3U);
+    if (n % 5 == 4) f.restart();
+  }
+  EXPECT_TRUE(f.sink->knows("noted")) << "it has a file of another program";
+}
+
+TEST(FilesSink, a_plain_log_expires_if_it_stays_empty_after_its_rotation) {
+  SinkFixture f;
+  f.options.categories_max = 1;
+  f.options.categories = {{.match = {"*"}, .mode = FileMode::plain}};
+  f.restart();
+  EXPECT_EQ(f.write("a", "1\n"), "ok");
+  for (const auto& [old, fresh] : {std::pair("a", "b"), {"b", "a"}}) {
+    f.loop->advance(1min);
+    f.files.unlink(f.options.dir + "/" + old).value();
+    EXPECT_EQ(f.write(fresh, "22\n"), "too many categories");
+    f.loop->advance(1h);
+    EXPECT_EQ(f.write(fresh, "22\n"), "ok");
+  }
+  f.loop->advance(2h);
+  EXPECT_EQ(f.files.stat("/srv/events/a").value().value().size, 3U);
+  EXPECT_EQ(f.write("b", "3\n"), "too many categories");
+  EXPECT_EQ(f.sink->stats().expired_categories, 2U);
+}
+
 TEST(FilesSink, something_else_in_a_categorys_place_is_an_obstacle_until_it_is_gone) {
   SinkFixture f;
   f.options.categories = {{.match = {"p"}, .mode = FileMode::plain}};
