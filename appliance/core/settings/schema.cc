@@ -85,6 +85,12 @@ const Table<Agent>& agent_table() {
           texts("exclude", &Agent::exclude,
                 "Patterns for files that the agent does not start to read. Takes precedence over include.")
               .like("[\"debug/*\"]"),
+          start_at_key(&Agent::start_at,
+                       "Start position in the files that a directory has when it is tailed for the first time. Later "
+                       "files are read from the beginning."),
+          ignore_older_key(&Agent::ignore_older,
+                           "Skip the present lines of a newly found tailed file if its last change is older than this, "
+                           "and than the first scan of its directory."),
           flag("journal", &Agent::journal,
                "Read the systemd journal as events of the category `journal`, one JSON object for each "
                "entry. The service posthouse-journal does this. Default: true in the appliance image "

@@ -68,6 +68,8 @@ const Table<Tree>& tree_table() {
               .like("[\"/var/lib/docker/containers\"]"),
           encoding_key(&Tree::encoding, "Overrides agent.category.encoding.").like("\"utf-16\""),
           log_format_key(&Tree::format, "Overrides agent.category.format.").like("\"cri\""),
+          start_at_key(&Tree::start_at, "Overrides agent.start_at.").like("\"end\""),
+          ignore_older_key(&Tree::ignore_older, "Overrides agent.ignore_older."),
       });
   return table;
 }

@@ -265,6 +265,7 @@ port::WriteBatch AgentSource::advance_entries(StreamId stream, uint64_t settled,
   Cursor* c = streams_.find(stream);
   if (!c) return entries;
   commits_itself_ = true;
+  c->known = true;
   settle(*c, settled, events, 0);
   c->far = c->far_own = c->settled;  // a sink of this node is the end of the way
   Generation& g = *c->generation;

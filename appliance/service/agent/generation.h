@@ -146,7 +146,7 @@ struct Cursor : EventProgress {  // Large class: the record of a target's progre
   uint64_t stored_settled = 0;  // durable
   uint64_t stored_far = 0;
   CursorFingerprint stored_window;
-  bool known = false;  // has a record of an earlier run
+  bool known = false;  // has a record, which may be on its way to the disk
   bool dirty = false;
   size_t dirty_at = 0;    // place in the ledger's list while dirty
   bool in_group = false;  // listed in its source's group as having data

@@ -204,10 +204,13 @@ void GenerationTable::add_alarms(std::vector<AgentAlarm>& to) const {
                   orphaned_bytes_lost_});
 }
 
-Generation& GenerationTable::create(Place place, const port::FileStat& stat) {
+Generation& GenerationTable::create(Place place, const port::FileStat& stat, uint64_t start) {
   const std::string path = parts_.options.begins_at ? parts_.path(place.directory, place.name) : std::string();
   Generation& g = add_new(std::move(place), stat);
-  if (parts_.options.begins_at) begin_at(g, std::min(parts_.options.begins_at(path, stat), stat.size));
+  if (parts_.options.begins_at)
+    begin_at(g, std::min(parts_.options.begins_at(path, stat), stat.size));
+  else if (start > 0 && start <= stat.size)
+    begin_at(g, start);
   grown(g, stat.size);
   parts_.retirement->consider(g);
   return g;

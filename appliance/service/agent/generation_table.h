@@ -91,8 +91,8 @@ class GenerationTable {
   /// Takes a stored generation in; its cursors begin as stored (by target), new targets at 0. If the route has a new
   /// target instead of one that it lost, the new one begins where the lost one stood.
   Generation& load(GenerationRecord record, std::map<std::string, CursorRecord> cursors, TailCopy copied);
-  /// A file not seen before: a new id, cursors at 0.
-  Generation& create(Place place, const port::FileStat& stat);
+  /// A file not seen before: a new id, cursors at `start`.
+  Generation& create(Place place, const port::FileStat& stat, uint64_t start = 0);
   /// The file of `old` now has other content: ends `old`, and counts its unread bytes as dropped.
   Generation& replace(Generation& old, const port::FileStat& stat);
   /// Returns true if a truncated generation can continue in a copy of its bytes: its end was not reported yet, and the

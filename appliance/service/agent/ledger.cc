@@ -161,7 +161,7 @@ void Ledger::build(Flush& f) {
     // are written with the cursor.
     list(generations_, g);
     // Before its first commit such a sink has nothing that this record could take back.
-    if (c->source->commits_itself() && (c->known || c->settled > 0)) continue;
+    if (c->source->commits_itself() && c->known) continue;
     c->known = true;
     reserve_positions(*c, parts_.reader->step_max(*c));
     CursorRecord record = record_of(*c);

@@ -90,7 +90,9 @@ Result<> Scanner::load() {
     if (in_tree(g.directory) && parts_.tree.contains(g.directory)) add_directory(g.directory);
   });
   PH_TRY(parts_.lost_files->load());
+  PH_TRY(starts_.load());
   PH_TRY(scan_all());
+  starts_.end_first_scan();
   parts_.table->each([this](Generation& g) { read_copy_instead(parts_, g); });
   return {};
 }
@@ -409,6 +411,7 @@ void Scanner::create_fresh() {
 }
 
 void Scanner::create(Fresh& f) {
+  starts_.found(f);
   if (std::string_view fault = event::category_fault(f.source.category); !fault.empty())
     return reports_.refuse(f.directory, f.name, fault);
   auto opened = parts_.tree.directory(f.directory);
@@ -435,7 +438,7 @@ void Scanner::create(Fresh& f) {
   if (copy.verdict == CopyWatch::Verdict::wait) {
     if (copy.again) rescan_within(kAbsentRescan + kAbsentRescan);
   } else if (copy.verdict == CopyWatch::Verdict::unrelated) {
-    Generation& g = parts_.table->create(std::move(place), copy.stat);
+    Generation& g = parts_.table->create(std::move(place), copy.stat, starts_.take(f));
     g.seen_in_scan = scan_;
     learn(g);
   } else if (++parts_.stats.copies; parts_.table->can_move(*copy.original, copy.stat)) {

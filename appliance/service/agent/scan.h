@@ -26,6 +26,7 @@
 #include "service/agent/file_reports.h"
 #include "service/agent/generation_table.h"
 #include "service/agent/resting_directories.h"
+#include "service/agent/start_positions.h"
 #include "service/agent/tree_selection.h"
 
 namespace ph::agent {
@@ -115,6 +116,7 @@ class Scanner {
   FileReports reports_;
   Backlogs backlogs_;
   RestingDirectories resting_{parts_};
+  StartPositions starts_{parts_};
   std::set<std::string> added_;  // directories that scan_added() lists
   std::vector<std::pair<StreamId, port::FileStat>> grown_copies_;
   std::set<std::string> around_;                                      // directories that are about to be listed
