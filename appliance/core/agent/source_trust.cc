@@ -1,17 +1,21 @@
 #include "core/agent/source_trust.h"
 
+#include <algorithm>
+
 namespace ph::agent {
 namespace {
 
-constexpr uint32_t kSticky = 01000, kGroupWrite = 0020, kOthersWrite = 0002;
+constexpr uint32_t kSetGroup = 02000, kSticky = 01000, kGroupRead = 0040, kGroupWrite = 0020, kOthersWrite = 0002;
 constexpr uint32_t kRead = 4, kReadAndSearch = 5;  // rights of one class of users
+constexpr uint32_t kAdmGroup = 4;
+// The range from which packages get their groups. Lower ones can have people or web applications: users, www-data.
+constexpr uint32_t kServiceGroupMin = 101, kServiceGroupMax = 999;
 
 constexpr std::string_view kLink = "a hard link to another user's file; a copy of the file is accepted";
 constexpr std::string_view kPrivate =
-    "a private file that another user may have moved there; to deliver it, make it readable: chmod a+r";
+    "a private file that another user may have moved there; to deliver it, add its owner to `trusted_owners`";
 constexpr std::string_view kPrivateDirectory =
-    "in a private directory that other users can rename; to deliver it, make the directory and the file readable: "
-    "chmod -R a+rX";
+    "in a private directory that other users can rename; to deliver it, add the file's owner to `trusted_owners`";
 
 bool shared(const Rights& directory) {
   return (directory.mode & (kGroupWrite | kOthersWrite)) != 0;
@@ -20,6 +24,14 @@ bool shared(const Rights& directory) {
 /// Whether one group, and not every user, can make entries.
 bool shared_by_group(const Rights& directory) {
   return (directory.mode & (kGroupWrite | kOthersWrite)) == kGroupWrite;
+}
+
+/// Returns the rights without those of a service's group. The set-group-id bit marks a directory of many producers.
+Rights without_service(Rights directory) {
+  if (directory.owner == 0 && directory.group >= kServiceGroupMin && directory.group <= kServiceGroupMax &&
+      (directory.mode & kSetGroup) == 0)
+    directory.mode &= ~kGroupWrite;
+  return directory;
 }
 
 class Judge {
@@ -38,6 +50,12 @@ class Judge {
     const bool readable = open_to_writers(*place.source, directory, kReadAndSearch) &&
                           (open_to_writers(*place.source, file, kRead) || of_producer(*place.source, file));
     return readable ? std::string_view() : kPrivateDirectory;
+  }
+
+  bool is_usual_log(const FilePlace& place, const Rights& file) const {
+    if (file.group == kAdmGroup && (file.mode & kGroupRead) != 0) return true;
+    if (shared(place.directory) && !privileged(file)) return true;
+    return file_in({without_service(place.directory), place.source.transform(without_service)}, file, 1).empty();
   }
 
  private:
@@ -75,7 +93,11 @@ class Judge {
 }  // namespace
 
 std::string_view distrust(const FilePlace& place, const Rights& file, uint32_t links, uint32_t agent) {
-  return Judge(agent).file_in(place, file, links);
+  const Judge judge(agent);
+  const std::string_view reason = judge.file_in(place, file, links);
+  if (reason.empty() || reason == kLink) return reason;
+  const bool trusted = std::ranges::count(place.trusted_owners, file.owner) > 0;
+  return trusted || (place.tailed && links <= 1 && judge.is_usual_log(place, file)) ? std::string_view() : reason;
 }
 
 }  // namespace ph::agent

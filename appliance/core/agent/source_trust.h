@@ -6,10 +6,17 @@
 // be renamed there together with its files. A file is accepted if every user that can put it into its place can read it
 // anyway, or if it belongs to a producer: its group is the one that may write to its directory. Files that are created
 // in a directory with the set-group-id bit have that group; files that are moved into it keep their own.
+//
+// The rights of tailed directories are set by distributions and container engines, so three more kinds of files are
+// accepted there if they have only one name:
+// - an ordinary user's file in a shared directory, such as a pod's volume;
+// - a file that the group adm can read, which marks it as a log;
+// - any file where only root and the group of one service can write, such as Ubuntu's /var/log.
 #pragma once
 
 #include <cstdint>
 #include <optional>
+#include <span>
 #include <string_view>
 
 namespace ph::agent {
@@ -25,6 +32,8 @@ struct Rights {
 struct FilePlace {
   Rights directory;
   std::optional<Rights> source;  // the source directory, if `directory` is one of its subdirectories
+  bool tailed = false;
+  std::span<const uint32_t> trusted_owners{};
 };
 
 /// Returns why a file must not be delivered, and how an operator can permit it; empty if it may be delivered. `links`

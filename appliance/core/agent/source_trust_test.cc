@@ -74,5 +74,33 @@ TEST(SourceTrust, a_subdirectory_that_a_group_can_move_delivers_private_files_on
   EXPECT_EQ(below(group, {kOther, kProject, 02770}, {kOther, kProject, 0660}), "") << "who moves it can read it";
 }
 
+TEST(SourceTrust, tailed_directories_deliver_the_logs_of_stock_layouts_but_no_hard_link) {
+  constexpr uint32_t kSyslog = 104, kAdm = 4, kUsers = 100;
+  const Rights ubuntu{0, kSyslog, 0775}, volume{0, 0, 0777}, secret{0, 0, 0600};
+  for (const auto& [directory, file] : {std::pair(ubuntu, secret),
+                                        {ubuntu, {kSyslog, kAdm, 0640}},
+                                        {volume, {kOther, kOther, 0600}},
+                                        {volume, {0, kAdm, 0640}}}) {
+    EXPECT_EQ(distrust({directory, {}, true}, file, 1, kAgent), "");
+    EXPECT_NE(distrust({directory, {}, true}, file, 2, kAgent), "");
+    EXPECT_NE(at_top(directory, file), "") << "a spool";
+  }
+  for (const Rights& directory : {volume,
+                                  {0, kUsers, 0775},
+                                  {0, kProducer, 0775},
+                                  {0, kSyslog, 02770},
+                                  {0, kSyslog, 0777},
+                                  {kProducer, kSyslog, 0775}})
+    EXPECT_NE(distrust({directory, {}, true}, secret, 1, kAgent), "");
+}
+
+TEST(SourceTrust, a_trusted_owner_permits_its_own_files_but_no_hard_link) {
+  const uint32_t root[] = {0};
+  const FilePlace place{.directory = {0, 0, 0777}, .source = {}, .trusted_owners = root};
+  EXPECT_EQ(distrust(place, {0, 0, 0600}, 1, kAgent), "");
+  EXPECT_NE(distrust(place, {0, 0, 0600}, 2, kAgent), "");
+  EXPECT_NE(distrust(place, {kOther, 0, 0600}, 1, kAgent), "");
+}
+
 }  // namespace
 }  // namespace ph::agent

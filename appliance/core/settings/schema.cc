@@ -91,6 +91,10 @@ const Table<Agent>& agent_table() {
           ignore_older_key(&Agent::ignore_older,
                            "Skip the present lines of a newly found tailed file if its last change is older than this, "
                            "and than the first scan of its directory."),
+          texts("trusted_owners", &Agent::trusted_owners,
+                "Users, by name or number, whose private files are read also where another user could have moved them. "
+                "The rules for links still apply.")
+              .like("[\"root\", \"1000\"]"),
           flag("journal", &Agent::journal,
                "Read the systemd journal as events of the category `journal`, one JSON object for each "
                "entry. The service posthouse-journal does this. Default: true in the appliance image "

@@ -70,6 +70,8 @@ const Table<Tree>& tree_table() {
           log_format_key(&Tree::format, "Overrides agent.category.format.").like("\"cri\""),
           start_at_key(&Tree::start_at, "Overrides agent.start_at.").like("\"end\""),
           ignore_older_key(&Tree::ignore_older, "Overrides agent.ignore_older."),
+          texts("trusted_owners", &Tree::trusted_owners, "Adds to agent.trusted_owners, for dir and links_into.")
+              .like("[\"root\", \"1000\"]"),
       });
   return table;
 }

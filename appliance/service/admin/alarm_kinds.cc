@@ -300,8 +300,9 @@ constexpr AlarmKind kAlarmKinds[] = {
      "The agent does not read an entry of its directories: it is private and belongs to no producer, is no regular "
      "file, or "
      "its name is no valid category.",
-     "If it has events, give it the group posthouse-spool, replace the link by the file, or rename it. Otherwise move "
-     "it away. On an appliance, keep agent.dir in /var/spool/posthouse, where only the node writes."},
+     "If it has events, add its owner to agent.trusted_owners, replace the link by the file, or rename it. Otherwise "
+     "exclude it, or move it away. On an appliance, keep agent.dir in /var/spool/posthouse, where only the node "
+     "writes."},
     {"spool_copy_damaged", Severity::error,
      "The copy of a failed node's spool is damaged. The events of the damaged part are lost.",
      "Check the disk. If the failed node returns with its disk, it sends these events. Then run `posthouse alarms "

@@ -212,6 +212,7 @@ Result<> AgentImpl::check_marker() {
 }
 
 Result<> AgentImpl::load() {
+  PH_TRY(parts_.tree.set_trust(parts_.options));
   PH_TRY(check_marker());
   PH_ASSIGN(auto clean, parts_.store.get(kCleanKey));
   parts_.last_run.stopped_cleanly = clean.has_value();

@@ -1,9 +1,9 @@
 #include "service/agent/source_tree.h"
 
 #include <algorithm>
+#include <charconv>
 
 #include "core/agent/source_name.h"
-#include "core/agent/source_trust.h"
 #include "core/agent/tree_rule.h"
 
 namespace ph::agent {
@@ -21,6 +21,38 @@ SourceTree::SourceTree(port::Files& files, std::string root, const std::vector<T
     tops_.push_back(tree.dir);
     tops_.insert(tops_.end(), tree.links_into.begin(), tree.links_into.end());
   }
+}
+
+Result<> SourceTree::set_trust(const settings::Agent& settings) {
+  const auto spools = [](const settings::AgentCategory& c) { return c.mode == settings::AgentMode::spool; };
+  root_tailed_ = settings.mode == settings::AgentMode::tail && std::ranges::none_of(settings.categories, spools);
+  PH_TRY(trust("", settings.trusted_owners));
+  for (const std::string& top : tops_) trusted_[top] = trusted_[""];
+  for (const Tree& tree : settings.directories) {
+    PH_TRY(trust(tree.dir, tree.trusted_owners));
+    for (const std::string& top : tree.links_into) PH_TRY(trust(top, tree.trusted_owners));
+  }
+  return {};
+}
+
+Result<> SourceTree::trust(const std::string& top, const std::vector<std::string>& owners) {
+  for (const std::string& owner : owners) {
+    uint32_t number = 0;
+    const auto [end, error] = std::from_chars(owner.data(), owner.data() + owner.size(), number);
+    const bool numeric = error == std::errc() && end == owner.data() + owner.size();
+    const auto user = numeric ? std::optional(number) : files_.user_named(owner);
+    if (!user)
+      return fail(errors::unknown_owner, "`trusted_owners` of " + (top.empty() ? "[agent]" : top) +
+                                             ": this machine has no user \"" + owner + "\"; write the user's number");
+    trusted_[top].push_back(*user);
+  }
+  return {};
+}
+
+FilePlace SourceTree::place_in(std::string_view top, const port::FileStat& directory) const {
+  FilePlace place{rights(directory), {}, root_tailed_ || !top.empty()};
+  if (const auto owners = trusted_.find(top); owners != trusted_.end()) place.trusted_owners = owners->second;
+  return place;
 }
 
 /// Returns the innermost configured directory that contains the path; empty if there is none.
@@ -57,11 +89,15 @@ std::string_view SourceTree::distrust_in_tree(const std::string& path, const por
   std::vector<port::FileStat> chain;
   if (!descend(path, &chain)) return "the rights of the directories above it cannot be read";
   chain.push_back(directory);
-  std::string_view reason = agent::distrust({rights(directory), {}}, rights(file), file.links, files_.user());
+  FilePlace place = place_in(top_of(path), directory);
+  std::string_view reason = agent::distrust(place, rights(file), file.links, files_.user());
   for (size_t inner = 1; inner < chain.size(); ++inner) {
     if (inner + 1 < chain.size() && !privileged(chain[inner].owner)) continue;
-    for (size_t outer = 0; outer < inner && reason.empty(); ++outer)
-      reason = agent::distrust({rights(chain[inner]), rights(chain[outer])}, rights(file), file.links, files_.user());
+    place.directory = rights(chain[inner]);
+    for (size_t outer = 0; outer < inner && reason.empty(); ++outer) {
+      place.source = rights(chain[outer]);
+      reason = agent::distrust(place, rights(file), file.links, files_.user());
+    }
   }
   return reason;
 }
@@ -106,7 +142,7 @@ Result<std::unique_ptr<port::File>> SourceTree::open_file(const std::string& in,
 std::string_view SourceTree::distrust(const std::string& name, const port::FileStat& directory,
                                       const port::FileStat& file) const {
   if (in_tree(name)) return distrust_in_tree(name, directory, file);
-  FilePlace place{rights(directory), {}};
+  FilePlace place = place_in("", directory);
   if (!name.empty() && name != kHiddenDirectory) {  // the agent itself moved the files into its hidden directory
     auto source = root_->stat();
     if (!source) return "the rights of the source directory cannot be read";

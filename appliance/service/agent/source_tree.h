@@ -10,13 +10,16 @@
 // user's.
 #pragma once
 
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "core/agent/source_trust.h"
 #include "core/agent/tree.h"
+#include "core/settings/agent.h"
 #include "port/files.h"
 
 namespace ph::agent {
@@ -26,6 +29,8 @@ class SourceTree {
   /// `root` may be empty.
   SourceTree(port::Files& files, std::string root, const std::vector<Tree>& trees = {});
 
+  /// Takes the mode and the trusted owners from the settings. Errors: agent.unknown_owner.
+  Result<> set_trust(const settings::Agent& settings);
   /// Opens the source directory again, because another one may have its name. Call it first. After an error the handle
   /// is still the one before.
   Result<> open();
@@ -47,6 +52,8 @@ class SourceTree {
   bool privileged(uint32_t user) const { return user == 0 || user == files_.user(); }
 
  private:
+  Result<> trust(const std::string& top, const std::vector<std::string>& owners);
+  FilePlace place_in(std::string_view top, const port::FileStat& directory) const;
   std::string_view top_of(std::string_view path) const;
   Result<std::shared_ptr<port::Directory>> descend(const std::string& path, std::vector<port::FileStat>* above) const;
   std::string_view distrust_in_tree(const std::string& path, const port::FileStat& directory,
@@ -55,12 +62,15 @@ class SourceTree {
   port::Files& files_;
   std::vector<std::string> tops_;
   std::string root_path_;
+  bool root_tailed_ = false;
+  std::map<std::string, std::vector<uint32_t>, std::less<>> trusted_;  // by top; "" is the source directory
   std::shared_ptr<port::Directory> root_;
 };
 
 namespace errors {
 inline constexpr ErrorCode distrusted{"agent.distrusted"};
 inline constexpr ErrorCode no_tree{"agent.no_tree"};  // it may be unmounted, so its files do not count as deleted
+inline constexpr ErrorCode unknown_owner{"agent.unknown_owner"};
 inline constexpr ErrorCode foreign_directory{"agent.foreign_directory"};
 }  // namespace errors
 
