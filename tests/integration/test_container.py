@@ -13,6 +13,7 @@ import subprocess
 import types
 
 from harness import containers, mqtt, namespaces
+from harness.appending import append, wait_lines
 from harness.containers import SECONDS, TREE, USER, Container
 from harness.dashboard_client import Browser
 from harness.node import binary
@@ -268,3 +269,36 @@ def test_the_stateful_set_forms_a_cluster_and_survives_new_addresses(make, tmp_p
         assert carries("bob") and b"inflight_max = 7" in third.output("config", "export")
     finally:
         network.end()
+
+
+def test_the_daemon_set_delivers_the_logs_of_two_hosts_over_a_restart(make, net, tmp_path):
+    found = {one["kind"]: one for one in yaml.safe_load_all((TREE / "config/kubernetes-logs.yaml").read_text())}
+    spec, tls = found["DaemonSet"]["spec"]["template"]["spec"], tmp_path / "tls"
+    mounts = {one["name"]: one["mountPath"] for one in spec["containers"][0]["volumeMounts"]}
+    assert set(mounts) == {one["name"] for one in spec["volumes"]} and mounts["data"] == "/var/lib/posthouse"
+    for command in (["init", tls], ["issue", tls, "pod-logs"], ["issue", tls, "far", "--ip", "127.0.0.1"]):
+        subprocess.run([binary(), "pki", *command], check=True, stdout=subprocess.DEVNULL)
+    far = net.node("far", receiver={}, routes=[{"name": "all", "to": ["files"]}],
+                   tls={"ca": tls / "ca.crt", "cert": tls / "far.crt", "key": tls / "far.key"}).start()
+    text, replaced = re.subn(r"logs\.example:3706", far.link, found["ConfigMap"]["data"]["posthouse.toml"])
+    assert replaced == 1
+    containers.project(tmp_path / "config", {"posthouse.toml": text})
+
+    def write(pod, container, line):
+        append(pod.folder / f"pods/shop_cart-{line}_1f/{container}/0.log", f"2026-12-27T07:36:59.123456789Z stdout F {line}\n")
+
+    pods = [make(name, namespaces.open_current()) for name in ("a", "b")]
+    for pod in pods:
+        user = pod.spec["user"] = {"uid": spec["securityContext"]["runAsUser"], "gid": spec["securityContext"]["runAsGroup"]}
+        os.chown(pod.volume, user["uid"], user["gid"])
+        pod.mounts = {mounts["config"]: tmp_path / "config", mounts["tls"]: tls, mounts["pods"]: pod.folder / "pods"}
+        write(pod, "app", pod.name)
+        write(pod, spec["containers"][0]["name"], "own")
+        pod.start()
+    wait_lines(far, "k8s_shop_app", 2)
+    pods[0].send_signal(signal.SIGTERM)
+    assert pods[0].wait() == 0
+    write(pods[0], "app", "later")
+    pods[0].start()
+    assert sorted(wait_lines(far, "k8s_shop_app", 3)) == ["a", "b", "later"]
+    assert os.listdir(far.events_dir) == ["k8s_shop_app"] and far.status()["alarms"] == []

@@ -1,7 +1,10 @@
 """[[agent.directory]], container formats and encodings (docs/log-trees.md)."""
 import json
 import os
+import pathlib
+import re
 import shutil
+import tomllib
 
 import pytest
 
@@ -205,3 +208,15 @@ def test_a_reload_adds_a_tree_and_refuses_one_with_the_nodes_own_files(net, logs
     assert reload(node) is None and wait_lines(node, "more_a", 1) == ["one"]
     node.tables["agent"]["directory"].append({"dir": tmp_path})
     assert reload(node) and "overlap" in node.log()
+
+
+def test_the_manuals_example_for_links_makes_no_category_of_a_container_id(net, logs):
+    manual = (pathlib.Path(__file__).resolve().parents[2] / "docs/log-trees.md").read_text()
+    example, = (part for part in re.findall(r"```toml\n(.*?)```", manual, re.S) if "/var/log/containers" in part)
+    (logs / "containers").mkdir()
+    for pod in "ab":
+        target = logs / f"pods/my-shop_cart-{pod}_1f/web-app/0.log"
+        append(target, cri(f"stdout F {pod}"))
+        (logs / f"containers/cart-{pod}_my-shop_web-app-{pod * 64}.log").symlink_to(target)
+    node = reader(net, *tomllib.loads(example.replace("/var/log", str(logs)))["agent"]["directory"]).start()
+    assert sorted(wait_lines(node, "k8s_my-shop_web-app", 2)) == ["a", "b"]
