@@ -54,12 +54,15 @@ std::string_view reason_phrase(int status) {
 }
 
 std::string to_text(const Request& request, ByteView host) {
+  return head_text(request, host, request.body.size()) + request.body;
+}
+
+std::string head_text(const Request& request, ByteView host, size_t length) {
   std::string out = fmt::format("{} {} HTTP/1.1\r\nHost: {}\r\nConnection: {}\r\n", request.method, request.target,
                                 host, request.keep_alive ? "keep-alive" : "close");
   append_fields(out, request.fields);
-  if (!request.body.empty() || request.method != "GET")
-    out += fmt::format("Content-Length: {}\r\n", request.body.size());
-  return out.append("\r\n").append(request.body);
+  if (length > 0 || request.method != "GET") out += fmt::format("Content-Length: {}\r\n", length);
+  return out.append("\r\n");
 }
 
 std::string head_text(const Response& response, std::optional<size_t> length) {

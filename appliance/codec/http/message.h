@@ -59,6 +59,8 @@ std::string_view reason_phrase(int status);
 
 /// Returns a request as text. Adds Host, Connection and Content-Length.
 std::string to_text(const Request& request, ByteView host);
+/// Returns the part of that text before a body of `length` bytes.
+std::string head_text(const Request& request, ByteView host, size_t length);
 
 /// Returns the head of a response as text. Adds Connection, and Content-Length or chunked transfer coding.
 /// `length`: bytes of the body; nullopt: the body follows in chunks, or in HTTP/1.0 ends with the connection. Status

@@ -18,7 +18,7 @@ class Client::Line final : public port::ConnectionHandler {
   Line(Client& owner, const Destination& to)
       : owner_(owner), to_(to), parser_(kResponseHeadMax), timer_(owner.loop_.make_timer()) {}
 
-  void begin(uint64_t number, const Destination& to, Request request, Done then) {
+  void begin(uint64_t number, const Destination& to, Request request, Slice body, Done then) {
     number_ = number;
     to_ = to;
     done = std::move(then);
@@ -27,10 +27,11 @@ class Client::Line final : public port::ConnectionHandler {
     head_only_ = request.method == "HEAD";
     parser_ = new_parser();
     request.keep_alive = to.keep > Duration::zero();
-    text_ = to_text(request, to.endpoint.is_local() ? "localhost" : to.endpoint.to_string());
+    head_ = head_text(request, to.endpoint.is_local() ? "localhost" : to.endpoint.to_string(), body.size());
+    body_ = std::move(body);
     timer_->cancel();
     if (open_ || to.connect_timeout == Duration::zero() || !to.extend) wait();
-    if (open_) return connection_->send(Slice(std::exchange(text_, {})));
+    if (open_) return write(*connection_);
     port::ConnectOptions options;
     options.connect_timeout = to.connect_timeout > Duration::zero() ? to.connect_timeout : to.timeout;
     options.tls = to.tls;
@@ -53,7 +54,7 @@ class Client::Line final : public port::ConnectionHandler {
   void on_open(port::Connection& connection) override {
     open_ = true;
     if (!timer_->pending()) wait();  // the connection had timeouts of its own
-    connection.send(Slice(std::exchange(text_, {})));
+    write(connection);
   }
 
   port::Consumed on_data(port::Connection& connection, ByteView bytes) override {
@@ -102,6 +103,10 @@ class Client::Line final : public port::ConnectionHandler {
   Done done;
 
  private:
+  void write(port::Connection& connection) {
+    connection.send(Slice(std::exchange(head_, {})));
+    if (!body_.empty()) connection.send(std::exchange(body_, {}));
+  }
   ResponseParser new_parser() const {
     ResponseParser parser(kResponseHeadMax, to_.response_max);
     if (head_only_) parser.skip_body();
@@ -130,7 +135,8 @@ class Client::Line final : public port::ConnectionHandler {
   Client& owner_;
   Destination to_;
   uint64_t number_ = 0;
-  std::string text_;
+  std::string head_;
+  Slice body_;
   ResponseParser parser_;
   std::unique_ptr<port::Timer> timer_;
   std::unique_ptr<port::Connection> connection_;
@@ -146,11 +152,16 @@ Client::Client(port::Loop& loop, port::Network& network) : loop_(loop), network_
 Client::~Client() = default;
 
 uint64_t Client::send(const Destination& to, Request request, Done done) {
+  Slice body(std::exchange(request.body, {}));
+  return send(to, std::move(request), std::move(body), std::move(done));
+}
+
+uint64_t Client::send(const Destination& to, Request request, Slice body, Done done) {
   const uint64_t number = ++last_;
   std::unique_ptr<Line> line = take_idle(to);
   if (!line) line = std::make_unique<Line>(*this, to);
   Line& used = *calls_.emplace(number, std::move(line)).first->second;
-  used.begin(number, to, std::move(request), std::move(done));
+  used.begin(number, to, std::move(request), std::move(body), std::move(done));
   return number;
 }
 

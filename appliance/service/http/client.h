@@ -56,6 +56,8 @@ class Client {
 
   /// Calls `done` once, later on the loop, unless the request is cancelled before. Returns the request's number.
   uint64_t send(const Destination& to, Request request, Done done);
+  /// Likewise with `body` in the place of the request's own. It is not copied.
+  uint64_t send(const Destination& to, Request request, Slice body, Done done);
   /// Closes the request's connection. Does nothing if the request is over.
   void cancel(uint64_t request);
   size_t open() const { return calls_.size(); }
