@@ -26,6 +26,11 @@ struct WindowUse {
   std::optional<bool> proof_needed;  // by the oldest request in doubt
 };
 
+/// Returns the limit for the events of a request. Tiny events with envelopes would need a hundred times their batch.
+uint64_t request_events_max(const DeliveryOptions& options, const DeliveryProtocol::Traits& traits) {
+  return traits.wraps_events ? std::max<uint64_t>(options.batch_bytes / 64, post::BatchQueue::kEntriesMax) : UINT64_MAX;
+}
+
 }  // namespace
 
 DeliveryDriver::DeliveryDriver(DeliveryOptions options, std::unique_ptr<DeliveryProtocol> protocol,
@@ -118,7 +123,7 @@ void DeliveryDriver::pump() {
     const std::vector<bool> room = rooms();
     for (size_t source = 0; source < queues_.size(); ++source) {
       DeliveryQueue& queue = *queues_[source];
-      if (queue.pull(wanted)) pump_.soon();
+      if (queue.pull(wanted, room[source])) pump_.soon();
       if (post::Batch* const batch = room[source] ? queue.take() : nullptr) begin(source, *batch);
       queue.settle();
       due = std::min(due, queue.due(room[source]));
@@ -212,6 +217,8 @@ std::vector<bool> DeliveryDriver::rooms() {
 void DeliveryDriver::begin(size_t source, post::Batch& batch) {
   DeliveryQueue& queue = *queues_[source];
   batch.source = source;
+  protocol_->begin(batch);
+  const uint64_t most = request_events_max(options_, protocol_->traits);
   uint64_t events = 0;
   for (const auto& [stream, part] : batch.parts) events += part.events;
   const uint64_t repeated = batch.restored ? events : batch.repeated;
@@ -220,13 +227,14 @@ void DeliveryDriver::begin(size_t source, post::Batch& batch) {
        post::requests_of(batch, [this](const event::Block& block) { return protocol_->destination_of(block); })) {
     protocol_->prepare(request.destination, entries);
     post::Lane& lane = lanes_.try_emplace(request.destination, context_, !request.destination.empty()).first->second;
-    const auto add = [&](post::Request part) {
-      if (part.events > 0) lane.add(batch, std::move(part), repeated == events, loop_.now());
+    const auto add = [&](const post::Request& part) {
+      for (uint64_t first = 0; first < part.events; first += most)
+        lane.add(batch, post::slice(part, first, std::min(first + most, part.events)), repeated == events, loop_.now());
     };
     if (const auto parked = queue.source().parked(request.destination)) add(post::extract(request, parked->stream));
     while (context_.order == post::Order::stream && request.events > 0)
       add(post::extract(request, request.pieces.front().entry->stream));
-    add(std::move(request));
+    add(request);
   }
   if (queue.use_streams(batch)) queue.source().persist_now(waited(batch));
   if (repeated > 0) queue.source().rerouted_unasked(repeated, waited(batch));
@@ -279,7 +287,9 @@ void DeliveryDriver::send(Lanes::iterator lane, post::Post& first, size_t server
   const uint64_t number = ++last_call_;
   Call& call = calls_.try_emplace(number, server).first->second;
   std::vector<const post::Request*> parts;
+  uint64_t events = 0;
   const auto add = [&](post::Post& post) {
+    events += post.request.events;
     lane->second.sent(post, number, now);
     lane->second.server = server;
     last_served_[lane->second.healthy()] = lane->first;
@@ -292,6 +302,7 @@ void DeliveryDriver::send(Lanes::iterator lane, post::Post& first, size_t server
   for (size_t left = combines ? lanes_.size() : 0; left > 0; --left) {
     while (post::Post* const post = lane->second.next(now, number, protocol_->serial(lane->first), true)) {
       if (call.bytes + post->request.bytes > std::min(traits.combined_bytes, context_.request_max) ||
+          events + post->request.events > request_events_max(options_, traits) ||
           (traits.sends_ids && post->batch != first.batch))
         break;
       add(*post);
@@ -300,7 +311,9 @@ void DeliveryDriver::send(Lanes::iterator lane, post::Post& first, size_t server
   }
   if (combines) {
     call.combined = post::joined(parts);
-    if (call.combined.pieces.size() == first.batch->entries.size()) call.combined.id = first.batch->id;
+    const auto whole = [](const post::Piece& piece) { return piece.events == piece.entry->block.events; };
+    if (std::ranges::count_if(call.combined.pieces, whole) == std::ssize(first.batch->entries))
+      call.combined.id = first.batch->id;
   }
   if (const uint64_t rate = options_.rate(loop_.wall_now()).value_or(0))
     rate_allows_at_ = std::max(rate_allows_at_, now - 1s) + std::chrono::microseconds(call.bytes * 1'000'000 / rate);

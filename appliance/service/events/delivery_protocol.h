@@ -37,6 +37,7 @@ class DeliveryTarget {
     size_t batches = 32;        // of a source, in flight at a time
     size_t combined_bytes = 0;  // requests of several destinations are sent as one up to this size
     bool sends_ids = false;     // the server may drop repeated requests, so a restart forms the same ones
+    bool wraps_events = false;  // each event adds up to hundreds of bytes to a request
   };
   struct Server {
     std::string address;
@@ -92,6 +93,8 @@ class DeliveryProtocol : public DeliveryTarget {
   virtual std::optional<size_t> free_server(size_t first) = 0;
   /// Returns true if a request must wait for the answers to those before it (post::Order).
   virtual bool serial(const std::string& /*destination*/) const { return false; }
+  /// Is called once for each batch, before its first request.
+  virtual void begin(post::Batch& /*batch*/) {}
   /// Adds entries that must be on disk before a request for the destination is sent.
   virtual void prepare(const std::string& /*destination*/, port::WriteBatch& /*entries*/) {}
   /// Calls `done` once, unless stop() comes first. The request is valid until then.

@@ -68,12 +68,13 @@ void DeliveryQueue::restore(post::Batch batch) {
   if (protocol_.traits.sends_ids) batches_.restore(std::move(batch), protocol_.loop.now());
 }
 
-bool DeliveryQueue::pull(const Wanted& wanted) {
+bool DeliveryQueue::pull(const Wanted& wanted, bool may_take) {
   resume(wanted);
   if (stalled_) batches_.extend_refill(protocol_.loop.now());
   if (accumulates()) return false;
   for (int pulls = 0; pulls < kPullsPerTurn; ++pulls) {
-    stalled_ = has_more_ && !(protocol_.reachable() && batches_.has_room());
+    const bool ahead = !may_take && batches_.bytes() >= options_.batch_bytes * 3 / 2;
+    stalled_ = has_more_ && (ahead || !protocol_.reachable() || !batches_.has_room());
     if (stalled_ || !has_more_) return pulls > 0;
     if (!pull_once(wanted)) return false;
   }

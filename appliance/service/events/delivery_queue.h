@@ -34,7 +34,8 @@ class DeliveryQueue {
   /// Continues with a batch of an earlier run.
   void restore(post::Batch batch);
   /// Takes a bounded amount of events. Returns true if it has taken any. Null: all destinations are wanted.
-  bool pull(const Wanted& wanted);
+  /// Without `may_take`, it forms no batch behind two full ones, because that would only wait in memory.
+  bool pull(const Wanted& wanted, bool may_take = true);
   /// Takes the next events of one stream, without a check of the limits. Returns false if there are none.
   bool pull_once(const Wanted& wanted);
   /// Leaves the further events of a stream on disk until resume(). Returns false if its source cannot do that.
