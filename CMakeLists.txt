@@ -24,7 +24,7 @@ set(PH_SANITIZE "" CACHE STRING "comma-separated sanitizers")
 # With sanitizers, clang compiles twice as fast without optimization, so only code that runs for long is optimized.
 set(PH_HOT_OPTIMIZATION "" CACHE STRING "optimization level of the simulators and of the rooms in which tests spend their time")
 set(PH_HOT_ROOMS "^(base|codec|core|port|store|service_(agent|bridge|broker|cluster|events|http_output|link|lsd|mirror|replica))")
-set(PH_COLD_ROOMS "^(codec_json|core_(http_output|migrate|security|settings|tally))$")  # exceptions from PH_HOT_ROOMS
+set(PH_COLD_ROOMS "^(codec_json|core_(migrate|security|settings|tally))$")  # exceptions from PH_HOT_ROOMS
 
 find_program(CCACHE ccache)
 if(CCACHE)

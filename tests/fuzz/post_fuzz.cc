@@ -7,6 +7,8 @@
 #include "base/json_text.h"
 #include "base/result.h"
 #include "core/http_output/answer.h"
+#include "core/http_output/otlp_record.h"
+#include "core/http_output/time_refusal.h"
 
 using namespace ph;
 
@@ -25,6 +27,11 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     PH_ASSERT(fault.place >= after && fault.place < events, "each event has one result");
     after = fault.place + 1;
   }
+  (void)post::read_loki_refusal(bytes);
+  (void)post::read_bulk_refusal(bytes);
+  post::RestoredRecord record;
+  const ByteView hints = bytes.substr(bytes.rfind('\n') + 1);
+  for (const ByteView each : {ByteView(), hints, hints}) (void)record.read(bytes.substr(0, bytes.find('\n')), each, 0);
   (void)post::parse_retry_after(bytes, WallTime{});
   std::string text;
   append_json_string(text, bytes);

@@ -165,6 +165,7 @@ class Everything:
             **{f"upstream.{name}": at_server("mqtt", port, name, value) for name, value in {
                 "inflight_max": 5, "packet_max": "128KiB", "clean_session": True, "retain": False, "alpn": "mqtt",
                 "state_topic": "gw/state", "state_remote": False}.items()},
+            "upstream.fields": at_server("http", port, "fields", ["stream"], format="loki"),
             "upstream.labels": at_server("http", port, "labels", ["env=production"], format="loki"),
             **{f"upstream.subscribe.{name}": subscription(port, name) for name in ("filter", "qos", "topic", "strip")},
             "node.data_dir": str(folder / "other"),

@@ -24,15 +24,26 @@
 
 namespace ph::post {
 
+/// The answers of a server about the times of an entry's events, which later attempts must follow. The marks are by
+/// offset in the text, and empty until the first one is set.
+struct RefusedTimes {
+  std::vector<bool> replaced;  // the event is sent with `replacement_ns`
+  std::vector<bool> passed;    // its time was accepted, in a request that was refused for other events
+  int64_t replacement_ns = 0;
+  int64_t newest_passed_ns = 0;  // in such a request
+};
+
 /// A block with its positions in a stream of the source.
 struct Entry {
   StreamId stream;
   uint64_t first = 0;
   uint64_t last = 0;  // exclusive
   Slice encoded;
-  event::Block block;  // a gap has positions, but no events
-  Slice text;          // lines: the payload. A message: its text, without a newline at the end
-  size_t rank = 0;     // of its part
+  event::Block block;              // a gap has positions, but no events
+  Slice text;                      // lines: the payload. A message: its text, without a newline at the end
+  size_t rank = 0;                 // of its part
+  std::vector<uint32_t> shifts{};  // nanoseconds to add to the own time of each line; may be empty
+  mutable RefusedTimes refusals{};
 };
 
 /// Returns the events before and after a position; nullopt if no event ends there.

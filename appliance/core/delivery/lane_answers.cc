@@ -137,7 +137,7 @@ Lane::Verdict Lane::refused(Post& post, const Answer& answer, Instant now) {
   }
   Sieve& sieve = post.sifting->sieve;
   unproven_at_ = now + kUnprovenInterval;
-  if (post.request.events == 1 && !answer.too_old && !may_reject(post.sifting->proofs_before, 1)) {
+  if (post.request.events == 1 && !may_reject(post.sifting->proofs_before, 1)) {
     sieve.park(now);
     end(post);
     return keep_refused(now);
@@ -145,8 +145,6 @@ Lane::Verdict Lane::refused(Post& post, const Answer& answer, Instant now) {
   if (post.request.events == 1) {
     ++faults_.dead_letters;
     context_.reject(*post.batch, post.request.pieces.front(), answer.reason);
-    if (answer.too_old)
-      for (const Piece& piece : sieve.take_older()) context_.reject(*post.batch, piece, answer.reason);
   }
   sieve.refused(answer.outcome == Outcome::refused, now);
   end(post);

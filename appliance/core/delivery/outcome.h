@@ -35,7 +35,6 @@ struct Answer {
   std::string reason;  // "HTTP 429 Too Many Requests: ..."
   std::optional<Duration> retry_after;
   std::vector<EventFault> faults;  // ascending. Unless the request is accepted, each is accepted or invalid
-  bool too_old = false;            // Loki has refused events because of their time
   uint64_t duplicates = 0;         // events that the server had already
   uint64_t discarded = 0;          // OTLP: events of an accepted request that the server has rejected, for `reason`
   uint64_t uncertain = 0;          // events that the server may have, although they are sent again

@@ -11,10 +11,6 @@ namespace {
 constexpr unsigned kOrderedRefusalsMin = 24;  // enough to find one bad event, however slow the server is
 constexpr uint64_t kSinglesMax = 8;           // in the last phase, most events of such a small part are bad
 
-ByteView first_hop(const Piece& piece) {
-  return piece.entry->block.hops.empty() ? ByteView() : ByteView(piece.entry->block.hops.front());
-}
-
 }  // namespace
 
 Sieve::Sieve(Request request, Phase phase, Instant now)
@@ -107,23 +103,6 @@ std::deque<Sieve::Part> Sieve::merged() const {
 std::vector<Request> Sieve::rest() const {
   std::vector<Request> out;
   for (const Part& part : merged()) out.push_back(slice(request_, part.first, part.last));
-  return out;
-}
-
-std::vector<Piece> Sieve::take_older() {
-  const Piece limit = slice(request_, present_.first, present_.last).pieces.front();
-  const auto is_older = [&limit](const Piece& piece) {
-    return first_hop(piece) == first_hop(limit) &&
-           piece.time_ns + static_cast<int64_t>(piece.events) <= limit.time_ns + 1;
-  };
-  std::vector<Piece> out;
-  std::erase_if(parts_, [&](const Part& part) {
-    if (part.first > present_.first) return false;
-    const Request events = slice(request_, part.first, part.last);
-    if (!std::ranges::all_of(events.pieces, is_older)) return false;
-    out.insert(out.end(), events.pieces.begin(), events.pieces.end());
-    return true;
-  });
   return out;
 }
 

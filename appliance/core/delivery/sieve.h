@@ -33,8 +33,6 @@ class Sieve {
   void refused(bool content, Instant now);
   /// Keeps the present part, a refused event, and sends it again after all other parts.
   void park(Instant now);
-  /// Removes the parts that are not newer than the present one, a single event, and have its site. Returns them.
-  std::vector<Piece> take_older();
   /// Removes events of the present part that have their outcome, by their ascending places in it.
   void remove(std::vector<uint64_t> places);
   /// Returns all parts but the present one, in the order of their events.

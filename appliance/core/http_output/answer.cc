@@ -26,7 +26,6 @@ constexpr int kClickHouseBusyErrors[] = {201, 202, 203, 225, 242, 243, 252, 285,
 constexpr int kClickHouseUnansweredErrors[] = {159, 209, 210, 241, 319};
 /// Those for a missing table or database, a syntax error in the query, and missing rights, ascending.
 constexpr int kClickHouseTableErrors[] = {60, 62, 81, 164, 497};
-constexpr std::string_view kLokiTooOld[] = {"timestamp too old", "entry too far behind", "entry out of order"};
 
 Outcome outcome_of(int status) {
   switch (status) {
@@ -158,15 +157,10 @@ bool is_for_people(const http::Response& response) {
 
 }  // namespace
 
-std::optional<Duration> parse_retry_after(ByteView value, WallTime now) {
+std::optional<WallTime> parse_http_date(ByteView value) {
   const auto number = [&value](size_t at, size_t size) -> int64_t {
     return parse_number<int64_t>(value.substr(std::min(at, value.size()), size)).value_or(-1);
   };
-  const auto bounded = [](int64_t seconds) {
-    return std::min<Duration>(std::chrono::seconds(std::clamp<int64_t>(seconds, 0, 1'000'000)), kRetryAfterMax);
-  };
-  if (const int64_t seconds = number(0, value.size()); seconds >= 0) return bounded(seconds);
-  // "Wed, 21 Oct 2015 07:28:00 GMT"
   static constexpr std::array<std::string_view, 12> kMonths = {"Jan", "Feb", "Mar", "Apr", "May", "Jun",
                                                                "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"};
   if (value.size() != 29 || !value.ends_with(" GMT")) return std::nullopt;
@@ -176,8 +170,17 @@ std::optional<Duration> parse_retry_after(ByteView value, WallTime now) {
                                          std::chrono::day(static_cast<unsigned>(number(5, 2))));
   const int64_t hours = number(17, 2), minutes = number(20, 2), seconds = number(23, 2);
   if (!date.ok() || hours < 0 || minutes < 0 || seconds < 0) return std::nullopt;
-  const WallTime at = std::chrono::sys_days(date) + std::chrono::seconds(hours * 3600 + minutes * 60 + seconds);
-  return bounded(std::chrono::duration_cast<std::chrono::seconds>(at - now).count());
+  return std::chrono::sys_days(date) + std::chrono::seconds(hours * 3600 + minutes * 60 + seconds);
+}
+
+std::optional<Duration> parse_retry_after(ByteView value, WallTime now) {
+  int64_t seconds = parse_number<int64_t>(value).value_or(-1);
+  if (seconds < 0) {
+    const auto at = parse_http_date(value);
+    if (!at) return std::nullopt;
+    seconds = std::chrono::duration_cast<std::chrono::seconds>(*at - now).count();
+  }
+  return std::min<Duration>(std::chrono::seconds(std::clamp<int64_t>(seconds, 0, 1'000'000)), kRetryAfterMax);
 }
 
 Answer read_answer(Format format, const http::Response& response, uint64_t events, WallTime now) {
@@ -199,8 +202,6 @@ Answer read_answer(Format format, const http::Response& response, uint64_t event
   if (format == Format::otlp && out.outcome == Outcome::refused) out.outcome = Outcome::rejected;
   if (response.status >= 500 && out.outcome != Outcome::refused && out.outcome != Outcome::too_large)
     out.uncertain = events;
-  out.too_old = format == Format::loki && response.status == 400 &&
-                std::ranges::any_of(kLokiTooOld, [&](std::string_view text) { return response.body.contains(text); });
   ByteView text = format == Format::otlp ? otlp_status_message(response.body) : response.body;
   if (const ByteView place = response.fields.single("Location"); response.status < 400 && !place.empty()) text = place;
   out.reason = reason_of(response.status, text);

@@ -31,6 +31,8 @@ inline constexpr Duration kRetryAfterMax = std::chrono::minutes(10);
 /// `events`: number of events in the request. `now` is for a Retry-After with a date.
 Answer read_answer(Format format, const http::Response& response, uint64_t events, WallTime now);
 
+/// Reads "Wed, 21 Oct 2015 07:28:00 GMT".
+std::optional<WallTime> parse_http_date(ByteView value);
 /// Returns the delay of a Retry-After field (RFC 9110 10.2.3), at most kRetryAfterMax; nullopt if it is not valid.
 std::optional<Duration> parse_retry_after(ByteView value, WallTime now);
 

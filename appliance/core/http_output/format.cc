@@ -1,12 +1,12 @@
 #include "core/http_output/format.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
-#include <map>
+#include <array>
+#include <charconv>
 
 #include "base/fill_template.h"
 #include "base/json_text.h"
+#include "codec/event/event_time.h"
 #include "codec/http/url.h"
 #include "codec/json/read.h"
 #include "core/http_output/otlp.h"
@@ -14,104 +14,88 @@
 namespace ph::post {
 namespace {
 
-/// Returns the site where the event entered.
-ByteView site_of(const Entry& entry, const BodyOptions& options) {
-  return envelope::site_of(entry.block, options.site);
-}
-
-/// Calls visit(piece, envelope) for each event. The time is that of the piece, so a request that is sent again after a
-/// restart has the same text.
-void for_each_envelope(const Piece& piece, const BodyOptions& options, const auto& visit) {
-  const envelope::Envelope envelopes(piece.entry->block, options.here(), from_unix_ms(piece.time_ns / 1'000'000));
-  std::string text;
-  for_each_event(piece, [&](const Piece& one) {
-    text.clear();
-    envelopes.append(text, one.offset);
-    visit(one, ByteView(text));
-  });
-}
-
-std::string envelopes_body(const Request& request, const BodyOptions& options) {
-  std::string out;
+void append_envelopes(std::string& out, const Request& request, const BodyOptions& options) {
+  SharedTexts texts(options);
   for (const Piece& piece : request.pieces)
-    for_each_envelope(piece, options, [&](const Piece& one, ByteView text) {
-      if (options.format == Format::elasticsearch) {
-        envelope::append_id(out.append("{\"create\":{\"_id\":\""), one.entry->block, one.offset);
-        out.append("\"}}\n{\"@timestamp\":\"").append(to_rfc3339(from_unix_ms(one.time_ns / 1'000'000))).append("\",");
-        text.remove_prefix(1);
-      }
-      out.append(text).push_back('\n');
+    for_each_outgoing(piece, 0, [&](const Outgoing& one) {
+      texts.append_open_envelope(out, one);
+      texts.append_fields(out, one);
+      (out += '}') += '\n';
     });
-  return out;
 }
 
-std::string lines_body(const Request& request) {
-  std::string out;
-  out.reserve(request.bytes + request.pieces.size());
+void append_lines(std::string& out, const Request& request) {
   for (const Piece& piece : request.pieces) {
     out.append(piece.entry->text.view().substr(piece.offset, piece.size));
     if (piece.entry->block.kind == event::BlockKind::message) out.push_back('\n');
   }
-  return out;
 }
 
-std::string loki_body(const Request& request, const BodyOptions& options) {
-  std::map<std::pair<ByteView, ByteView>, std::vector<const Piece*>> streams;  // by category and site
-  for (const Piece& piece : request.pieces)
-    streams[{piece.entry->block.category, site_of(*piece.entry, options)}].push_back(&piece);
-  std::string out = "{\"streams\":[";
-  out.reserve(request.bytes + request.bytes / 8 + request.events * 28 + 256);
-  for (const auto& [labels, pieces] : streams) {
-    out.append(out.back() == '[' ? "{\"stream\":{\"category\":" : ",{\"stream\":{\"category\":");
-    append_json_string(out, labels.first);
-    out.append(",\"site\":");
-    append_json_string(out, labels.second);
-    for (const auto& [name, value] : options.labels) {
-      out.push_back(',');
-      append_json_string(out, name);
-      out.push_back(':');
-      append_json_string(out, value);
-    }
-    out.append("},\"values\":[");
-    const auto add = [&out](const Piece& one, ByteView text) {
-      fmt::format_to(std::back_inserter(out), "{}[\"{}\",", out.back() == '[' ? "" : ",", one.time_ns);
-      append_json_string(out, text);
-      out.push_back(']');
-    };
-    for (const Piece* piece : pieces)
-      if (options.envelopes)
-        for_each_envelope(*piece, options, add);
-      else
-        for_each_event(*piece, [&add](const Piece& one) { add(one, one.line()); });
-    out.append("]}");
-  }
-  return out.append("]}");
+void append_original_time(std::string& out, const Outgoing& one) {
+  event::append_time(out.append("\"original_time\":\""), one.original_ns());
+  out.push_back('"');
 }
 
-std::string bulk_body(const Request& request, const BodyOptions& options) {
-  std::string out;
-  out.reserve(request.bytes + request.bytes / 8 + request.events * 192);
-  for (const Piece& piece : request.pieces) {
-    const event::Block& block = piece.entry->block;
-    const std::string origin = fmt::format("{}-{:x}", block.id.origin.hex(), block.id.stream.value);
-    std::string rest = ",\"category\":";  // of the document
-    append_json_string(rest, block.category);
-    rest.append(",\"site\":");
-    append_json_string(rest, site_of(*piece.entry, options));
-    if (block.kind == event::BlockKind::message) {
-      rest.append(",\"topic\":");
-      append_json_string(rest, block.topic);
+void append_loki_streams(std::string& out, const std::vector<Group>& groups, const BodyOptions& options,
+                         bool metadata) {
+  SharedTexts texts(options);
+  std::string envelope;
+  std::array<char, 32> head{'[', '"'};
+  const auto append_entry = [&](const Outgoing& one) {
+    char* const end = std::copy_n("\",", 2, std::to_chars(head.begin() + 2, head.end() - 2, one.time_ns).ptr);
+    out.append(head.data(), static_cast<size_t>(end - head.data()));
+    envelope.clear();
+    if (options.envelopes) texts.append_open_envelope(envelope, one);
+    append_json_string(out, options.envelopes ? ByteView(envelope += '}') : one.line());
+    if (one.replaced && metadata) {
+      append_original_time(out.append(",{"), one);
+      out.push_back('}');
     }
-    rest.append("}\n");
-    for_each_event(piece, [&](const Piece& one) {
-      fmt::format_to(std::back_inserter(out),
-                     "{{\"create\":{{\"_id\":\"{}-{:x}\"}}}}\n{{\"@timestamp\":\"{}\",\"message\":", origin,
-                     one.position(), to_rfc3339(from_unix_ms(one.time_ns / 1'000'000)));
-      append_json_string(out, one.line());
-      out.append(rest);
-    });
+    (out += ']') += ',';
+  };
+  out.append("{\"streams\":[");
+  // Loki reports the refusals of the last stream, which must therefore be one with original times.
+  for (const bool replaced : {true, false})
+    for (const Group& group : groups) {
+      if (std::ranges::find(group.events, replaced, &Outgoing::replaced) == group.events.end()) continue;
+      out.append(out.back() == '[' ? "" : ",").append("{\"stream\":{").append(group.labels);
+      out.append(replaced ? ",\"time_replaced\":\"true\"" : "").append("},\"values\":[");
+      for (const Outgoing& one : group.events)
+        if (one.replaced == replaced) append_entry(one);
+      out.back() = ']';
+      out.push_back('}');
+    }
+  out.append("]}");
+}
+
+void append_bulk_origin(std::string& out, const event::Block& block, const BodyOptions& options) {
+  append_json_string(out.append(",\"category\":"), block.category);
+  append_json_string(out.append(",\"site\":"), envelope::site_of(block, options.site));
+  if (block.kind == event::BlockKind::message) append_json_string(out.append(",\"topic\":"), block.topic);
+}
+
+void append_bulk(std::string& out, const std::vector<Outgoing>& events, const BodyOptions& options) {
+  SharedTexts texts(options);
+  const Entry* entry = nullptr;
+  std::string origin;
+  for (const Outgoing& one : events) {
+    out.append("{\"create\":{\"_id\":\"").append(texts.id(one)).append("\"}}\n{\"@timestamp\":\"");
+    event::append_time(out, one.time_ns);
+    if (!one.has_own_time || one.replaced) out.erase(out.size() - 7, 6);  // the node's clock has milliseconds
+    const size_t members = (out += '"').size();
+    if (options.envelopes) {
+      texts.append_open_envelope(out, one);
+      out[members] = ',';
+    } else {
+      if (std::exchange(entry, &one.entry()) != &one.entry()) append_bulk_origin(origin.erase(), one.block(), options);
+      append_json_string(out.append(",\"message\":"), one.line());
+      out.append(origin);
+    }
+    // At the top of the document, host and container would clash with the objects of the Elastic Common Schema.
+    texts.append_fields(out, one);
+    if (one.replaced) append_original_time(out += ',', one);
+    (out += '}') += '\n';
   }
-  return out;
 }
 
 void append_query_name(std::string& out, std::string_view value) {
@@ -130,18 +114,22 @@ std::string fill(std::string_view text, const Values& values, const auto& write)
 
 }  // namespace
 
-std::string body_of(const Request& request, const BodyOptions& options) {
+void append_body(std::string& out, const Request& request, const std::vector<Group>& groups, const BodyOptions& options,
+                 bool metadata) {
+  // Pages that stay untouched cost nothing, whereas growth holds the body twice.
+  const size_t for_event = options.envelopes ? 512 : options.format == Format::lines ? 1 : 256;
+  if (const size_t size = request.bytes + request.events * for_event; out.capacity() < size)
+    out.reserve(size + size / 2);
   switch (options.format) {
     case Format::lines:
-      return options.envelopes ? envelopes_body(request, options) : lines_body(request);
+      return options.envelopes ? append_envelopes(out, request, options) : append_lines(out, request);
     case Format::loki:
-      return loki_body(request, options);
+      return append_loki_streams(out, groups, options, metadata);
     case Format::elasticsearch:
-      return options.envelopes ? envelopes_body(request, options) : bulk_body(request, options);
+      return append_bulk(out, groups.front().events, options);
     case Format::otlp:
-      return otlp_body(request, options.here());
+      return append_otlp_body(out, groups.front().events, options);
   }
-  return {};
 }
 
 std::string_view content_type(Format format) {

@@ -1,14 +1,15 @@
 // Bodies of requests that carry events, and the values that addresses and header fields can contain. Pure.
 //
 //   lines          each event as a line, for ClickHouse, Vector and others
-//   loki           JSON of Loki's push API. Labels: category, site, and those of the configuration. Times are unique
-//                  nanoseconds that stay the same when a batch is sent again, so Loki drops repeated events.
+//   loki           JSON of Loki's push API. Labels: category, site, and those of the configuration. Times stay the
+//                  same when a batch is sent again, so Loki drops repeated events (distinct_times.h).
 //   elasticsearch  actions of the bulk API (also OpenSearch). Each event creates a document with the identity of the
 //                  event as _id, so the server refuses repeated events. Fields: @timestamp, message, category, site,
 //                  and topic for MQTT messages
 //   otlp           logs of OpenTelemetry (otlp.h)
 //
-// With envelopes, the envelope of an event replaces its line, or its document.
+// An event has its own time, or else that of its acceptance. With envelopes, the envelope of an event replaces its
+// line, or its document.
 #pragma once
 
 #include <cstdint>
@@ -31,11 +32,15 @@ struct BodyOptions {
   NodeId self{};
   std::string node{};
   bool envelopes = false;
+  std::vector<std::string> fields{};  // of events, that are sent
 
   envelope::Here here() const { return {self, node, site}; }
 };
 
-std::string body_of(const Request& request, const BodyOptions& options);
+struct Group;
+/// Appends the body for groups of a request (outgoing.h). `metadata`: Loki takes structured metadata.
+void append_body(std::string& out, const Request& request, const std::vector<Group>& groups, const BodyOptions& options,
+                 bool metadata);
 std::string_view content_type(Format format);
 
 /// Returns the text of an MQTT message for `format`. Lines cannot contain a newline. In JSON documents it is white

@@ -7,13 +7,12 @@
 #include <cstdint>
 #include <string>
 
-#include "core/delivery/request.h"
-#include "core/envelope/envelope.h"
+#include "core/http_output/outgoing.h"
 
 namespace ph::post {
 
-/// Returns an ExportLogsServiceRequest.
-std::string otlp_body(const Request& request, const envelope::Here& here);
+/// Appends an ExportLogsServiceRequest.
+void append_otlp_body(std::string& out, const std::vector<Outgoing>& events, const BodyOptions& options);
 
 struct OtlpPartialSuccess {
   uint64_t rejected = 0;

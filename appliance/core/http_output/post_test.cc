@@ -7,7 +7,7 @@
 
 #include "core/delivery/batch_queue.h"
 #include "core/http_output/answer.h"
-#include "core/http_output/format.h"
+#include "core/http_output/outgoing.h"
 
 namespace ph::post {
 namespace {
@@ -55,6 +55,12 @@ Entry gap(uint64_t stream, uint64_t first, uint64_t last) {
 std::vector<std::string> texts(const Request& request) {
   std::vector<std::string> out;
   for_each_event(request, [&](const Piece& one) { out.emplace_back(one.line()); });
+  return out;
+}
+
+std::string body_of(const Request& request, const BodyOptions& options) {
+  std::string out;
+  append_body(out, request, groups_of(request, options), options, true);
   return out;
 }
 

@@ -46,6 +46,25 @@ void check_header(const std::string& text, const Upstream& upstream, Place place
     out.error(place, "the node sets the header " + in_quotes(name) + " itself");
 }
 
+void check_event_fields(const Upstream& upstream, const At& at, Diagnostics& out) {
+  static constexpr std::string_view kNames[] = {"stream", "namespace", "pod",     "container",
+                                                "host",   "program",   "severity"};
+  const HttpUpstream& http = *upstream.http;
+  std::vector<std::string> taken;
+  for (const std::string& label : http.labels) taken.push_back(name_and_value(label, '=').first);
+  for (size_t i = 0; i < http.fields.size(); ++i) {
+    const std::string& name = http.fields[i];
+    if (std::ranges::count(kNames, name) == 0)
+      out.error(at.item("fields", i), "events have no field " + in_quotes(name.substr(0, 40)),
+                "known are stream, namespace, pod, container, host, program and severity");
+    else if (std::ranges::count(taken, name) > 0)
+      out.error(at.item("fields", i), in_quotes(name) + " is already in `fields` or `labels`");
+    taken.push_back(name);
+  }
+  if (!http.fields.empty() && http.format == PostFormat::lines && !upstream.envelope)
+    out.error(at.place("fields"), "plain lines cannot carry `fields`", "set `envelope = true`, or another `format`");
+}
+
 }  // namespace
 
 std::pair<std::string, std::string> name_and_value(const std::string& text, char separator) {
@@ -82,6 +101,10 @@ std::vector<Key<HttpUpstream>> http_keys() {
       texts("labels", &HttpUpstream::labels,
             "With format = \"loki\": labels of all events. Each event also has the labels category and site.")
           .like("[\"env=production\"]"),
+      texts("fields", &HttpUpstream::fields,
+            "Fields of events to send as labels, members or attributes: stream, namespace, pod, container, host, "
+            "program, severity.")
+          .like("[\"stream\", \"pod\"]"),
       size("batch_max", &HttpUpstream::batch_max, 16_KiB, 64_MiB, "Maximum size of the events in one request."),
       duration("batch_interval", &HttpUpstream::batch_interval, 10ms, std::chrono::hours(1),
                "Maximum time that events wait for further ones before they are sent together."),
@@ -98,6 +121,7 @@ void check_http_upstream(const Upstream& upstream, const At& at, Diagnostics& ou
       out.error(at.item("labels", i), "`labels` must have texts like \"env=production\"");
   if (!http.labels.empty() && http.format != PostFormat::loki)
     out.error(at.place("labels"), "`upstream.labels` is for `format = \"loki\"`");
+  check_event_fields(upstream, at, out);
   if (upstream.envelope && http.format == PostFormat::otlp)
     out.error(at.place("envelope"), "`envelope` cannot be used with `format = \"otlp\"`",
               "the attributes of each record have its origin");

@@ -327,6 +327,7 @@ const std::vector<KeyUse>& key_uses() {
       {"format", {http}},
       {"headers", {http}},
       {"labels", {http}},
+      {"fields", {http}},
       {"batch_max", {http}},
       {"batch_interval", {http}},
       {"envelope", {lsd, mqtt, http, kafka, syslog}},

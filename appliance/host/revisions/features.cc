@@ -46,6 +46,7 @@ constexpr Feature kFeatures[] = {
     {.name = "envelopes", .since = "0.2.0", .key = "upstream.envelope", .restricts_access = false},
     {.name = "envelopes", .since = "0.2.0", .key = "route.to.envelope", .restricts_access = false},
     {.name = "OTLP output", .since = "0.2.0", .key = "upstream.format", .value = "otlp", .restricts_access = false},
+    {.name = "fields at HTTP upstreams", .since = "0.3.0", .key = "upstream.fields", .restricts_access = false},
     {.name = "Kafka",
      .since = "0.2.0",
      .key = "upstream.protocol",

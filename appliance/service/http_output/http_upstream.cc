@@ -12,7 +12,8 @@ namespace {
 
 // A response of the bulk API names each document; only the results are needed.
 constexpr std::string_view kBulkFilter = "filter_path=errors,items.*.status,items.*.error.type,items.*.error.reason";
-constexpr int kUnauthorizedShare = 4;  // a pause is this part of the time for which the login has been refused
+constexpr size_t kResponseForEvent = 1024;  // a server may name each event that it refuses
+constexpr int kUnauthorizedShare = 4;       // a pause is this part of the time for which the login has been refused
 
 /// Returns false if the server cannot have received the request.
 bool was_sent(const Error& error) {
@@ -35,7 +36,8 @@ DeliveryProtocol::Traits http_traits(const HttpUpstreamOptions& options) {
           .order = post::Order::source,
           .batches = options.connections,
           .combined_bytes = combines ? SIZE_MAX : 0,
-          .sends_ids = true};
+          .sends_ids = true,
+          .wraps_events = options.body.format != post::Format::lines || options.body.envelopes};
 }
 
 }  // namespace
@@ -64,6 +66,7 @@ std::map<StreamId, uint64_t> HttpUpstream::load(port::KeyedStore& store, const s
 
 Instant HttpUpstream::tend(bool busy) {
   const Instant now = loop.now();
+  if (now - buffers_used_at_ >= kKeepConnection) buffers_.clear();
   for (size_t index = 0; index < states_.size(); ++index) {
     State& state = states_[index];
     if (now < state.probe_at) continue;
@@ -100,54 +103,81 @@ std::string HttpUpstream::destination_of(const event::Block& block) {
   return by_category_ || traits.combined_bytes > 0 ? block.category : "";
 }
 
+void HttpUpstream::begin(post::Batch& batch) {
+  if (options_.body.format == post::Format::loki) distinct_times_.assign(batch);
+}
+
 void HttpUpstream::prepare(const std::string& destination, port::WriteBatch& entries) {
   if (names_) names_->claim(destination, entries);
 }
 
 void HttpUpstream::send(const post::Request& events, size_t index, Done done) {
-  const HttpUpstreamOptions::Server& server = options_.servers[index];
   State& state = states_[index];
-  const std::string table = names_ ? names_->name_of(events.destination) : std::string();
-  const post::Values values{events.destination, options_.body.site, options_.node, events.id, table};
-  http::Request request{.method = "POST", .target = post::fill_target(server.target, values)};
-  for (const http::Field& field : options_.fields)
-    request.fields.add(field.name, post::fill_field(field.value, values));
-  if (request.fields.count("Content-Type") == 0)
-    request.fields.add("Content-Type", post::content_type(options_.body.format));
-  request.fields.add("Idempotency-Key", events.id);
-  request.fields.add("User-Agent", "posthouse");
+  std::optional<std::string> authorization;
   if (options_.authorization) {
     const auto value = options_.authorization();
     if (!value) return done({post::Outcome::busy, value.error().to_string()});
-    request.fields.add("Authorization", *value);
+    authorization = *value;
     const size_t credentials = std::hash<std::string>{}(*value);
     if (std::exchange(state.credentials, credentials) != credentials) state.unauthorized.reset();
   }
   // Each attempt with refused credentials would upload a whole batch.
   if (state.unauthorized && loop.now() < state.unauthorized->pause_until)
     return done({post::Outcome::busy, servers[index].last_error});
-  request.body = post::body_of(events, options_.body);
-  if (options_.gzip) {
-    request.body = gzip(request.body);
-    request.fields.add("Content-Encoding", "gzip");
-  }
+  post_next(std::make_unique<Delivery>(post::Exchange(events, options_.body, state.time_limits, loop.wall_now()),
+                                       events, index, std::move(authorization), std::move(done)));
+}
+
+Slice HttpUpstream::body_of(const post::Exchange& exchange) {
+  const auto unused = std::ranges::find_if(buffers_, [](const auto& buffer) { return buffer.use_count() == 1; });
+  const auto buffer = unused != buffers_.end() ? *unused : std::make_shared<std::string>();
+  if (unused == buffers_.end() && buffers_.size() < options_.connections) buffers_.push_back(buffer);
+  buffers_used_at_ = loop.now();
+  buffer->clear();
+  exchange.append_body(*buffer);
+  return options_.gzip ? Slice(gzip(*buffer)) : Slice(buffer, *buffer);
+}
+
+void HttpUpstream::post_next(std::unique_ptr<Delivery> delivery) {
+  const size_t index = delivery->server;
+  const HttpUpstreamOptions::Server& server = options_.servers[index];
+  const post::Request& events = delivery->events;
+  const std::string id = delivery->exchange.id();
+  const std::string table = names_ ? names_->name_of(events.destination) : std::string();
+  const post::Values values{events.destination, options_.body.site, options_.node, id, table};
+  http::Request request{.method = "POST", .target = post::fill_target(server.target, values)};
+  for (const http::Field& field : options_.fields)
+    request.fields.add(field.name, post::fill_field(field.value, values));
+  if (request.fields.count("Content-Type") == 0)
+    request.fields.add("Content-Type", post::content_type(options_.body.format));
+  request.fields.add("Idempotency-Key", id);
+  request.fields.add("User-Agent", "posthouse");
+  if (delivery->authorization) request.fields.add("Authorization", *delivery->authorization);
+  if (options_.gzip) request.fields.add("Content-Encoding", "gzip");
+  Slice body = body_of(delivery->exchange);
+  auto answered = [this, index, delivery = std::move(delivery)](const Result<http::Response>& response) mutable {
+    --in_flight_;
+    post::Exchange& exchange = delivery->exchange;
+    auto answer = exchange.answered(classify(response, index, exchange.events()), response ? &*response : nullptr,
+                                    loop.wall_now());
+    if (!answer) return post_next(std::move(delivery));
+    stats_.replaced_times += exchange.replaced();
+    delivery->done(std::move(*answer));
+  };
   ++servers[index].attempts;
-  state.probe_at = loop.now() + kProbeInterval;
+  states_[index].probe_at = loop.now() + kProbeInterval;
   ++in_flight_;
-  client_->send({.endpoint = server.endpoint,
-                 .tls = server.tls ? options_.tls : nullptr,
-                 .timeout = options_.request_timeout,
-                 .response_max = kResponseMax,
-                 .connect_timeout = options_.connect_timeout,
-                 .server_name = options_.server_name,
-                 .extend = true,
-                 .keep = kKeepConnection,
-                 .proxy = options_.proxy},
-                std::move(request),
-                [this, index, count = events.events, done = std::move(done)](const Result<http::Response>& response) {
-                  --in_flight_;
-                  done(classify(response, index, count));
-                });
+  client_->send(
+      {.endpoint = server.endpoint,
+       .tls = server.tls ? options_.tls : nullptr,
+       .timeout = options_.request_timeout,
+       .response_max = std::max<size_t>(kResponseMax, traits.wraps_events ? events.events * kResponseForEvent : 0),
+       .connect_timeout = options_.connect_timeout,
+       .server_name = options_.server_name,
+       .extend = true,
+       .keep = kKeepConnection,
+       .proxy = options_.proxy},
+      std::move(request), std::move(body), std::move(answered));
 }
 
 post::Answer HttpUpstream::classify(const Result<http::Response>& response, size_t index, uint64_t events) {

@@ -11,7 +11,8 @@
 #include <string>
 #include <vector>
 
-#include "core/http_output/answer.h"
+#include "core/http_output/distinct_times.h"
+#include "core/http_output/exchange.h"
 #include "service/events/delivery_protocol.h"
 #include "service/events/server_probe.h"
 #include "service/http/client.h"
@@ -46,6 +47,7 @@ struct HttpUpstreamStats {
   uint64_t refused = 0;
   uint64_t failed = 0;
   uint64_t discarded = 0;
+  uint64_t replaced_times = 0;
 
   using Self = HttpUpstreamStats;
   static constexpr MetricFamily kRequests{"http_upstream_requests_total", "Requests with events to HTTP servers.",
@@ -56,6 +58,9 @@ struct HttpUpstreamStats {
       PH_METRIC(failed, kRequests, "failed"),
       PH_METRIC(discarded,
                 {"http_upstream_discarded_events_total", "Events that an OTLP server rejected in a partial success."}),
+      PH_METRIC(replaced_times,
+                {"http_upstream_replaced_times_total",
+                 "Events that were delivered with the current time, because the server refuses their own."}),
   };
 };
 static_assert(all_declared<HttpUpstreamStats>());
@@ -76,6 +81,7 @@ class HttpUpstream final : public DeliveryProtocol {
   Slice text_of(const event::Block& message) const override {
     return post::message_text(message, options_.body.format);
   }
+  void begin(post::Batch& batch) override;
   void prepare(const std::string& destination, port::WriteBatch& entries) override;
   void send(const post::Request& events, size_t index, Done done) override;
   void stop() override;
@@ -95,8 +101,18 @@ class HttpUpstream final : public DeliveryProtocol {
     std::optional<Unauthorized> unauthorized;
     Instant probe_at{};
     std::unique_ptr<ServerProbe> probe;
+    post::TimeLimits time_limits;
+  };
+  struct Delivery {
+    post::Exchange exchange;
+    const post::Request& events;
+    size_t server;
+    std::optional<std::string> authorization;
+    Done done;
   };
 
+  void post_next(std::unique_ptr<Delivery> delivery);
+  Slice body_of(const post::Exchange& exchange);
   void probe(size_t index);
   post::Answer classify(const Result<http::Response>& response, size_t index, uint64_t events);
 
@@ -107,6 +123,10 @@ class HttpUpstream final : public DeliveryProtocol {
   std::vector<State> states_;           // by server
   std::optional<CategoryNames> names_;  // if a query contains the category
   size_t in_flight_ = 0;
+  post::DistinctTimes distinct_times_;
+  /// The memory of bodies is used again, because page faults cost more than to write a body. One for each connection.
+  std::vector<std::shared_ptr<std::string>> buffers_;
+  Instant buffers_used_at_{};
   std::string discard_reason_;  // of the last partial success
   HttpUpstreamStats stats_;
 };

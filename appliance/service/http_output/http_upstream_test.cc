@@ -498,15 +498,44 @@ TEST_F(HttpUpstreamTest, a_backlog_that_is_too_old_for_loki_needs_few_requests) 
   PostServer server(network, kFirstServer);
   options.body.format = post::Format::loki;
   server.respond = [](const http::Request& r) {
-    if (!r.body.contains("old")) return http::Response{};
+    if (r.body.contains("time_replaced")) return http::Response{};
     return http::Response{.status = 400, .body = "entry for stream '{}' has timestamp too old: 2020-01-01T00:00:00Z"};
   };
   source.add(1, "a", lines("old", 50'000) + "\nnew");
   start();
   run_slowly(server, 10s);
-  EXPECT_EQ(dead_lines(), 50'000u);
-  EXPECT_EQ(source.delivered, 1u);
-  EXPECT_LT(server.requests.size(), 600u);
+  EXPECT_EQ(dead_lines(), 0u);
+  EXPECT_EQ(source.delivered, 50'001u);
+  EXPECT_LE(server.requests.size(), 8u);
+}
+
+TEST_F(HttpUpstreamTest, events_wait_while_loki_refuses_each_time_and_then_follow_its_clock) {
+  PostServer server(network, kFirstServer);
+  options.body.format = post::Format::loki;
+  http::Response refusal{.status = 400, .body = "entry for stream '{}' has timestamp too new: 2026-01-01T00:00:00Z"};
+  server.respond = [&](const http::Request& r) {
+    return r.body.contains("[\"1600000000") ? http::Response{} : refusal;
+  };
+  source.accepted_at = loop.wall_now();
+  source.add(1, "a", "one\ntwo");
+  start();
+  settle(60s);
+  EXPECT_EQ(dead_lines() + source.delivered, 0u);
+  EXPECT_THAT(receiver().last_error, HasSubstr("too new"));
+  refusal.fields.add("Date", "Sun, 13 Sep 2020 12:26:40 GMT");
+  settle(60s);
+  EXPECT_EQ(source.delivered, 2u);
+}
+
+TEST_F(HttpUpstreamTest, tiny_events_form_requests_of_a_bounded_size_with_ids_of_their_own) {
+  PostServer server(network, kFirstServer);
+  options.body.format = post::Format::otlp;
+  source.add(1, "a", std::string(49'999, '\n'));
+  start();
+  settle();
+  EXPECT_EQ(source.delivered, 50'000u);
+  const std::vector<std::string> ids = server.ids();
+  EXPECT_EQ(std::set(ids.begin(), ids.end()).size(), 4u);
 }
 
 TEST_F(HttpUpstreamTest, documents_that_elasticsearch_refuses_all_wait_for_a_proof_and_delay_no_others) {

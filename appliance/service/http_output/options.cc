@@ -44,6 +44,7 @@ Result<HttpUpstreamOptions> http_upstream_options(const settings::Settings& sett
   out.body.format = static_cast<post::Format>(from.http->format);
   out.body.site = settings.node.site;
   out.body.node = settings.node.name;
+  out.body.fields = from.http->fields;
   out.body.envelopes = from.envelope;
   for (const std::string& label : from.http->labels) out.body.labels.push_back(settings::name_and_value(label, '='));
   for (const std::string& header : from.http->headers) {

@@ -1,0 +1,96 @@
+#include "core/http_output/outgoing.h"
+
+#include <charconv>
+#include <map>
+#include <tuple>
+#include <utility>
+
+#include "base/json_text.h"
+#include "base/utf8.h"
+
+namespace ph::post {
+namespace {
+
+/// Loki refuses a label above 2048 bytes, and a byte that is no UTF-8 becomes three.
+constexpr size_t kFieldValueMax = 512;
+
+void append_label(std::string& out, ByteView name, ByteView value) {
+  append_json_string(out += ',', name);
+  append_json_string(out += ':', value);
+}
+
+std::vector<Group> loki_streams(const Request& request, const BodyOptions& options) {
+  std::map<std::tuple<ByteView, ByteView, std::string>, std::vector<Outgoing>, std::less<>> streams;
+  SharedTexts texts(options);
+  uint32_t place = 0;
+  for (const Piece& piece : request.pieces) {
+    const ByteView category = piece.entry->block.category, site = envelope::site_of(piece.entry->block, options.site);
+    auto stream = streams.end();
+    for_each_outgoing(piece, place, [&](const Outgoing& one) {
+      const ByteView fields = texts.fields(one);
+      if (stream == streams.end() || std::get<2>(stream->first) != fields)
+        stream = streams.find(std::tuple(category, site, fields));
+      if (stream == streams.end()) stream = streams.try_emplace({category, site, std::string(fields)}).first;
+      if (place++ == 0) stream->second.reserve(request.events);
+      stream->second.push_back(one);
+    });
+  }
+  std::vector<Group> out;
+  for (auto& [key, events] : streams) {
+    std::string labels = "\"category\":";
+    append_json_string(labels, std::get<0>(key));
+    append_label(labels, "site", std::get<1>(key));
+    for (const auto& [name, value] : options.labels) append_label(labels, name, value);
+    out.push_back({labels + std::get<2>(key), std::move(events)});
+  }
+  return out;
+}
+
+}  // namespace
+
+std::vector<Group> groups_of(const Request& request, const BodyOptions& options) {
+  if (options.format == Format::loki) return loki_streams(request, options);
+  std::vector<Group> out(1);
+  if (options.format == Format::lines) return out;  // no time can be refused, so the body is made from the request
+  std::vector<Outgoing>& events = out.front().events;
+  events.reserve(request.events);
+  for (const Piece& piece : request.pieces)
+    for_each_outgoing(piece, static_cast<uint32_t>(events.size()), [&](const Outgoing& one) { events.push_back(one); });
+  return out;
+}
+
+ByteView SharedTexts::id(const Outgoing& one) {
+  if (std::exchange(id_entry_, &one.entry()) != &one.entry()) {
+    id_.clear();
+    envelope::append_id(id_, one.block(), one.offset);
+    id_prefix_ = id_.rfind('-') + 1;
+    id_.resize(id_prefix_ + 2 * sizeof(uint64_t));
+  }
+  return {id_.data(), std::to_chars(id_.data() + id_prefix_, id_.data() + id_.size(), one.position(), 16).ptr};
+}
+
+ByteView SharedTexts::fields(const Outgoing& one) {
+  if (options_.fields.empty()) return {};
+  if (const ByteView encoded = one.details().fields; std::exchange(encoded_fields_, encoded) != encoded) {
+    fields_.clear();
+    for (const std::string& name : options_.fields)
+      if (const ByteView value = beginning(event::field_value(encoded, name), kFieldValueMax); !value.empty())
+        append_label(fields_, name, value);
+  }
+  return fields_;
+}
+
+void SharedTexts::append_fields(std::string& out, const Outgoing& one) {
+  if (const ByteView members = fields(one); !members.empty())
+    out.append(",\"fields\":{").append(members.substr(1)).push_back('}');
+}
+
+void SharedTexts::append_open_envelope(std::string& out, const Outgoing& one) {
+  // With the time of the piece, a request that is sent again after a restart has the same text.
+  if (std::exchange(envelope_piece_, one.piece) != one.piece)
+    envelope_.emplace(one.block(), here_, from_unix_ms(one.piece->time_ns / kMillisecondNs));
+  envelope_->append(out, one.offset);
+  out.pop_back();
+}
+
+}  // namespace ph::post
