@@ -1,0 +1,69 @@
+"""A record passes from the OTLP input to the OTLP output with the same bytes, apart from masks (docs/outputs.md)."""
+import math
+import random
+import struct
+
+from harness.appending import wait_total
+from harness.http_hook import Hook
+from harness.senders import input_node, post
+
+
+def varint(value):
+    return bytes([value]) if value < 128 else bytes([value & 127 | 128]) + varint(value >> 7)
+
+
+def number(field, value):
+    return bytes([field << 3]) + varint(value % 2**64)
+
+
+def sized(field, content):
+    return bytes([field << 3 | 2]) + varint(len(content)) + content
+
+
+def double(value):
+    return b"\x21" + struct.pack("<d", value)
+
+
+def pair(field, key, value):
+    return sized(field, sized(1, key) + (b"" if value is None else sized(2, value)))
+
+
+def record(body, attributes=b""):
+    return sized(2, (b"" if body is None else sized(5, body)) + attributes + pair(6, b"log.record.uid", sized(1, b"id")))
+
+
+def request(records, shared):
+    scope = sized(1, sized(1, b"library") + pair(3, b"s", shared) + number(4, 3)) + sized(3, b"scope schema")
+    return sized(1, sized(1, pair(1, b"r", shared) + number(2, 5)) + sized(3, b"schema") + sized(2, scope + b"".join(records)))
+
+
+def passed(net, body, count, **route):
+    hook = Hook(lambda _: (200, b""))
+    node = input_node(net, "otlp", routes=[{"name": "all", "to": ["out"], **route}],
+                      tables={"upstreams": {"out": {"protocol": "http", "format": "otlp", "addresses": [hook.url()]}}}).start()
+    assert post(node, "/v1/logs", body, {"Content-Type": "application/x-protobuf"}).status == 200
+    wait_total(node, "delivered", count)
+    hook.stop()
+    return b"".join(each.body for each in hook.requests)
+
+
+def test_values_of_all_types_stay_the_same(net):
+    chance, deep = random.Random(1), double(1)
+    for _ in range(30):
+        deep = sized(5, sized(1, sized(6, pair(1, b"k", deep))))
+    reals = [2.0, -0.0, 1e15, 2.0**63, 5e-324, math.nan, math.inf, -math.inf]
+    reals += [chance.random() * 10.0**chance.randint(-300, 300) for _ in range(50)]
+    texts = [b"", b"NaN", b"YWJj", 'a\n\0"ü\\'.encode(), b"x" * 300]
+    values = [None, b"", deep, number(2, 0), number(3, 2), number(3, -2**63), sized(5, b""), sized(6, b""),
+              sized(5, sized(1, b"")), sized(7, b""), sized(7, b"\xff\0"), *map(double, reals), *(sized(1, text) for text in texts)]
+    records = [record(value, pair(6, b"twice", value) + pair(6, b"twice", chance.choice(values))) for value in values]
+    body = request(records[:1], number(3, 2)) + request(records[1:], double(2))
+    assert passed(net, body, len(records)) == body
+
+
+def test_masks_change_only_their_values(net):
+    def body(secret, card):
+        raw = sized(7, b"\xff password=" + secret + b" end")
+        return request([record(raw, pair(6, b"card", card) + pair(6, b"d", double(2)))], raw)
+    masks = [{"mask": r"password=(?P<secret>\w+)"}, {"mask": r"\b\d{16}\b"}]
+    assert passed(net, body(b"horse", number(3, 4111111111111111)), 1, filter=masks) == body(b"***", sized(1, b"***"))
