@@ -68,11 +68,12 @@ bool SharedBacklog::may_return(Search& search, const KeptEntry& entry, bool sent
     search.from = entry.sequence + 1;
   }
   if (!entry.shared || *entry.shared != *search.group) return false;
+  // Its publisher asked for one delivery, also if this member has subscribed with QoS 1.
+  const bool once = entry.qos == 2 || (entry.qos == 1 && entry.message && entry.message->qos == 2);
   // Before a crash, the client may have completed one window that is still stored, and received the next one.
-  if (entry.qos == 2 && entry.sequence < state_.doubtful_below &&
-      ++search.doubtful <= 2 * session_.context_->limits.inflight_max)
+  if (once && entry.sequence < state_.doubtful_below && ++search.doubtful <= 2 * session_.context_->limits.inflight_max)
     return false;
-  return belongs_to_group(entry, sent);
+  return !entry.released && !(once && sent);
 }
 
 SharedPage SharedBacklog::take(const std::string& group) {

@@ -215,7 +215,9 @@ void SessionTransfers::merge(Client& client, size_t maybe_sent, const std::vecto
   for (const session::KeptEntry& e : inflight) {
     if (e.released) continue;
     outgoing.reset(e.message);
-    client.session->deliver(outgoing, {e.qos, e.retain, false, 0, e.subscription_ids, &e.shared}, context_.loop.now());
+    // A new entry counts as unsent, so its group would give it to a second member [MQTT-4.8.2-5].
+    const session::SharedKey group = e.qos == 2 && maybe_sent > 0 ? nullptr : e.shared;
+    client.session->deliver(outgoing, {e.qos, e.retain, false, 0, e.subscription_ids, &group}, context_.loop.now());
   }
 }
 
