@@ -171,6 +171,10 @@ void SessionMoves::finish(const std::string& key) {
   if (const Import* const import = std::get_if<Import>(&ended)) {
     importing_.erase(import->source);
     forwarder_.fence_if_moved(key, import->task.session->row.owner);
+  } else if (const SessionRow* const local = context_.table.local(key);
+             local && local->durable && std::holds_alternative<Connect>(ended)) {
+    // At the first delivery, which may be much later, a fault of the client's earlier node would delay the next move.
+    forwarder_.fence_if_moved(key, local->owner);
   }
   advance(key);
 }
