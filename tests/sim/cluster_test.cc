@@ -40,6 +40,24 @@ TEST(ClusterSeeds, a_loop_between_stale_tables_loses_no_message) {
   EXPECT_EQ(run_cluster_seed(4913, false).failures, "");
 }
 
+// In these runs, a member gets a QoS 2 message just before its node dies. It has QoS 1, or its session is then merged.
+TEST(ClusterSeeds, a_sent_qos_2_message_goes_to_no_second_member) {
+  for (const uint64_t number : {1632, 1675}) {
+    const RunningSeed seed(kClusterCommand, number);
+    EXPECT_EQ(run_cluster_seed(number, false).failures, "");
+  }
+}
+
+TEST(ClusterSeeds, the_node_of_an_ended_session_delays_no_later_move) {
+  const RunningSeed seed(kClusterCommand, 2431);
+  EXPECT_EQ(run_cluster_seed(2431, false).failures, "");
+}
+
+TEST(FailoverSeeds, the_local_log_enters_the_journal_before_later_messages) {
+  const RunningSeed seed(kClusterCommand, 2207);
+  EXPECT_EQ(run_cluster_seed(2207, true).failures, "");
+}
+
 TEST(FailoverSeeds, keep_all_promises) {
   run_seeds(true);
 }
