@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cstdlib>
 #include <utility>
 
 #include "base/limits.h"
@@ -68,6 +69,15 @@ class Multiline::Joiner {
 
   void close(ContainerRecord::Stream stream) { close(open_[stream]); }
 
+  /// Closes each event for which all complete ones wait.
+  void close_blocking() {
+    size_t first = SIZE_MAX;
+    for (const auto& event : closed_) first = std::min(first, event.first.source_end);
+    for (Open& event : open_)
+      if (first != SIZE_MAX && event.last_end > 0 && std::cmp_less(event.last_end, first)) close(event);
+  }
+  size_t complete() const { return closed_.size(); }
+
   std::vector<Line> finish(bool last) {
     int64_t until = INT64_MAX, later_begin = INT64_MAX;
     for (Open& event : open_) {
@@ -102,7 +112,7 @@ class Multiline::Joiner {
   bool outlasts(const Open& event, const Line& line, int64_t end) const {
     constexpr int64_t kReach = limits::kBlockBytesMax / 2;
     const bool timed_out = event.last.time_ns && line.time_ns &&
-                           std::chrono::nanoseconds(*line.time_ns - *event.last.time_ns) > limits_.timeout;
+                           std::chrono::nanoseconds(std::abs(*line.time_ns - *event.last.time_ns)) > limits_.timeout;
     return event.has_start && !timed_out && end - event.first_end + std::ssize(event.first.text) <= kReach;
   }
 
@@ -121,7 +131,7 @@ class Multiline::Joiner {
   std::vector<std::pair<Line, int64_t>> closed_;  // each with the end of its first line
 };
 
-void Multiline::join(DecodedLines& decoded, const SourceBytes& source, bool last) const {
+bool Multiline::join(DecodedLines& decoded, const SourceBytes& source, bool last, bool overdue) const {
   Joiner joiner(*this, decoded.kept);
   const DecodedLines before = decode_lines_before(source);
   for (const auto& line : before.lines)
@@ -129,7 +139,9 @@ void Multiline::join(DecodedLines& decoded, const SourceBytes& source, bool last
   if (!before.lines.empty() && before.lines.back().source_end == source.before.size())
     joiner.close(before.lines.back().stream);  // a read begins at the end of an event
   for (const auto& line : decoded.lines) joiner.add(line, static_cast<int64_t>(line.source_end));
+  if (overdue) joiner.close_blocking();
   decoded.lines = joiner.finish(last);
+  return decoded.lines.size() < joiner.complete();
 }
 
 bool needs_escapes(ByteView event) {

@@ -34,8 +34,9 @@ class Multiline {
   static Result<std::shared_ptr<const Multiline>> make(MultilineOptions options);
 
   /// Replaces the lines, which were decoded from `source`, by their complete events, in the order of their last lines.
-  /// `last`: no further line belongs to any event.
-  void join(DecodedLines& decoded, const SourceBytes& source, bool last) const;
+  /// `last`: no further line belongs to any event. `overdue`: nor to one for which complete events wait. Returns true
+  /// if complete events wait for an open one of another stream.
+  bool join(DecodedLines& decoded, const SourceBytes& source, bool last, bool overdue = false) const;
   const MultilineOptions& options() const { return options_; }
 
  private:

@@ -84,8 +84,11 @@ SourceReader::Outcome SourceReader::read_converted(Cursor& c, port::File& file, 
     source.hurry = full || (!more && waited >= kSplitPatience);
     DecodedLines decoded = decode_lines(source);
     const bool has_lines = !decoded.lines.empty();
-    if (multiline && has_lines)
-      multiline->join(decoded, source, decoded.oversize || full || (!more && tail_is_whole(c, outcome)));
+    // The times of the records end the event of a silent stream. If they stand still, this node's clock does.
+    const bool blocked =
+        multiline && has_lines &&
+        multiline->join(decoded, source, decoded.oversize || full || (!more && tail_is_whole(c, outcome)),
+                        !more && waited >= multiline->options().timeout);
     PackedEvents events = pack_events(decoded, head_of(c, {}), packing);
     if (events.source_bytes > 0) {
       parts_.stats.joined_events += events.joined_events;
@@ -105,6 +108,7 @@ SourceReader::Outcome SourceReader::read_converted(Cursor& c, port::File& file, 
     if (decoded.oversize) return read_oversize(c, std::move(t), reading);
     if (ends && !source.ends && !has_lines && t.size > 0) return read_unterminated(c, std::move(t));
     if (more && !full) continue;
+    if (blocked && !c.split_since) c.split_since = parts_.loop.now();
     if (decoded.waits && !has_lines) {
       if (!c.split_since) c.split_since = parts_.loop.now();
       outcome.again = kSplitPatience - waited;
