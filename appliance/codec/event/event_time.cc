@@ -67,6 +67,14 @@ std::optional<int64_t> parse_time(ByteView text) {
 
 std::optional<int64_t> parse_epoch_time(ByteView text) {
   constexpr int64_t kEarliest = 100'000'000 * kSecondNs, kLatest = 9'000'000'000 * kSecondNs;
+  // Java writes 1.7960832E9. Moving the point keeps the digits exact.
+  std::string plain;
+  if (const size_t mark = text.find_first_of("eE"); mark != ByteView::npos && mark > 2 && text[1] == '.') {
+    const ByteView power = text.substr(mark + (text.substr(mark + 1).starts_with('+') ? 2 : 1));
+    size_t shift = 0;
+    if (std::from_chars(power.begin(), power.end(), shift).ptr != power.end() || shift > 18) return std::nullopt;
+    text = plain.assign(text, 0, mark).erase(1, 1).append(shift, '0').insert(shift + 1, ".");
+  }
   int64_t whole = 0;
   const char* const end = std::from_chars(text.data(), text.data() + text.size(), whole).ptr;
   text.remove_prefix(static_cast<size_t>(end - text.data()));

@@ -75,7 +75,8 @@ TEST(EventTime, reads_the_usual_forms_and_guesses_nothing) {
   for (const char* text : {"", "2020-02-29T23:59:59.5", "2021-02-29T00:00:00Z", "0001-01-01T00:00:00Z",
                            "9999-01-01T00:00:00Z", "2020-01-01T24:00:00Z", "2020-01-01T00:00:00Zx"})
     EXPECT_EQ(parse_time(text), std::nullopt) << text;
-  for (const char* text : {"1583020799.5", "1583020799500", "1583020799500000.0", "1583020799500000000"})
+  for (const char* text : {"1583020799.5", "1.5830207995E9", "1.5830207995e+12", "1583020799500", "1583020799500000.0",
+                           "1583020799500000000"})
     EXPECT_EQ(parse_epoch_time(text), kTime) << text;
   for (const char* text : {"", "12", "-1583020799", "99999999999999999999", "1583020799s"})
     EXPECT_EQ(parse_epoch_time(text), std::nullopt) << text;
