@@ -109,6 +109,65 @@ def test_bad_records_become_masked_dead_letters_once(net):
     check_audit(node)
 
 
+def masking(*masks):
+    """A second replacement would show, because the first one has a space."""
+    return [{"name": "all", "to": ["files"], "filter": [{"mask": mask, "replace": "<a b>"} for mask in masks]}]
+
+
+ANCHORED = masking(r"pin (?P<secret>\w+)$", r"^\d{16}$", r"\Akey (?P<secret>\w+)", r"(^| )pw=(?P<secret>\S+)")
+MEMBER = masking(r'"password":"(?P<secret>(?:[^"\\]|\\.)*)"', r"pin: (?P<secret>\d+)")
+CARD = "4111111111111111"
+TEXTS = {'"ä"\tpin 12': '"ä"\tpin <a b>', CARD: "<a b>", "key k x": "key <a b> x", "pw=1 pw=2 x": "pw=<a b> pw=<a b> x",
+         "a key k pin 1 x": "a key k pin 1 x", "": ""}
+
+
+def test_anchored_masks_match_the_string_values_of_otlp(net):
+    node = input_node(net, "otlp", routes=ANCHORED).start()
+    values = [{"intValue": "1"}, {"bytesValue": CARD}, {}, {"stringValue": CARD}]
+    pairs = {"attributes": [{"key": "k", "value": {"arrayValue": {"values": values}}}]}
+    records = [{**record(text), **pairs, "spanId": CARD} for text in TEXTS]
+    body = logs({"resource": pairs, "scopeLogs": [{"scope": pairs, "logRecords": records}]})
+    for _ in range(2):
+        assert post(node, "/v1/logs", body, {**JSON, "Idempotency-Key": "k"}).status == 200
+    assert post(node, "/v1/logs", body.replace(b"pin 12", b"pin 13"), {**JSON, "Idempotency-Key": "k"}).status == 422
+    masked = {"k": [1, CARD, None, "<a b>"]}
+    assert list(map(json.loads, stored(node, "in", len(TEXTS)))) == [
+        {"body": text, "attributes": masked, "span_id": CARD, "scope": {"attributes": masked}, "resource": masked}
+        for text in TEXTS.values()]
+
+
+@pytest.mark.parametrize("form", ["raw", "json"])
+@pytest.mark.parametrize("head", ["<13>1 - gw app - - - ", "<13>May  4 08:09:10 gw app: "])
+def test_anchored_masks_match_the_text_of_syslog(net, form, head):
+    node = input_node(net, "syslog", routes=ANCHORED, format=form).start()
+    with connect(node) as sender:
+        sender.sendall("".join(f"{head}{text}\n" for text in TEXTS).encode())
+    assert [json.loads(line)["message"] if form == "json" else line.decode().removeprefix(head)
+            for line in stored(node, "in", len(TEXTS))] == list(TEXTS.values())
+
+
+def test_anchors_do_not_match_the_strings_of_other_json(net):
+    node = input_node(net, "http", routes=ANCHORED).start()
+    assert post(node, "/events/a", b'{"body":"key k"}', JSON).status == 200
+    assert stored(node, "a", 1) == [b'{"body":"key k"}']
+
+
+def test_a_bad_json_record_loses_the_secrets_of_its_compact_form(net):
+    node = input_node(net, "http", on_bad_record="dead_letter", routes=MEMBER).start()
+    body = b'[{"password": "S1"},{"password" :\r\n\t"S2", "x, y": NaN, pin: 12 or so}, {"x": NaN}]'
+    assert post(node, "/events/a", body, JSON).status == 200
+    assert stored(node, "a", 1) == [b'{"password":"<a b>"}']
+    letters = (node.data / "dead-letters/all.log").read_bytes()
+    assert b'{"password":"<a b>","x, y":NaN,pin:<a b> or so}' in letters and b'{"x": NaN}' in letters
+
+
+def test_a_mask_for_a_member_matches_messagepack_that_is_no_utf8(net):
+    node = input_node(net, "http", routes=MEMBER).start()
+    body = b"".join(b"\x82\xa8password" + head + b'S"\xe9\xa1b\xc4\x01\xff' for head in (b"\xc4\x03", b"\xa3"))
+    assert post(node, "/events/a", body, {"Content-Type": "application/msgpack"}).status == 200
+    assert stored(node, "a", 2) == [b'{"password":"<a b>","b":{"base64":"/w=="}}'] * 2
+
+
 def test_a_request_whose_dead_letters_cannot_be_written_stores_nothing(net, disk):  # noqa: F811
     node = input_node(net, "http", on_bad_record="dead_letter")
     failing = disk(node)

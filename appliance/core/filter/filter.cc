@@ -12,6 +12,12 @@ namespace {
 
 enum class Action : uint8_t { keep, drop, mask };
 
+std::string with_json_escapes(ByteView text) {
+  std::string quoted;
+  append_json_string(quoted, text);
+  return quoted.substr(1, quoted.size() - 2);
+}
+
 }  // namespace
 
 struct Filter::Step {
@@ -30,11 +36,11 @@ struct Filter::Step {
 class Filter::Pass {
  public:
   /// `event` is the piece of the line that is the event. `secrets`, unless null, gets all changes of the line.
-  Pass(ByteView line, Extent event, std::vector<Secret>* secrets = nullptr)
+  Pass(ByteView line, Extent event, std::vector<Secret>* secrets = nullptr, uint64_t reserve_min = kReserveBytesMin)
       : line_(line),
         event_(event),
         secrets_(secrets),
-        reserve_(std::max(kScansReserve * line.size(), kReserveBytesMin)),
+        reserve_(std::max(kScansReserve * line.size(), reserve_min)),
         state_{.budget = {.left = reserve_}, .size_max = line.size() + kGrowthMax} {}
 
   void skip_last_base64() { state_.skip_last_base64 = true; }
@@ -77,6 +83,28 @@ class Filter::Pass {
     }
     if (masked_) masked_->erase(event_.end).erase(0, event_.begin);
     return {.masked = std::move(masked_), .overrun = overrun, .scanned_bytes = scanned()};
+  }
+
+  /// Masks each text like a line, and adds its secrets to `form.removed`. All texts share the least reserve.
+  static Outcome mask_texts(const Filter& filter, LineForm& form) {
+    Outcome out;
+    for (const auto& [source, in_json] : form.texts) {
+      ByteView text = source.of(form.original);
+      std::optional<Unescaped> plain;
+      if (in_json && text.contains('\\')) text = plain.emplace(text).text();
+      std::vector<Secret> secrets;
+      Pass pass(text, {0, text.size()}, &secrets, kReserveBytesMin - std::min(kReserveBytesMin, out.scanned_bytes));
+      for (const auto& step : filter.steps_)
+        if (step->action == Action::mask) pass.mask(*step);
+      if (pass.finish().overrun) out.overrun = true;
+      out.scanned_bytes += pass.scanned();
+      for (const auto& [begin, end, replacement] : secrets) {
+        const Extent place = plain ? plain->to_source({begin, end}) : Extent{begin, end};
+        form.removed.push_back({source.begin + place.begin, source.begin + place.end,
+                                in_json ? with_json_escapes(replacement) : replacement});
+      }
+    }
+    return out;
   }
 
  private:
@@ -150,9 +178,7 @@ std::expected<std::shared_ptr<const Filter>, std::string> Filter::make(const std
       step.clues = clues;
       step.buckets = clues->add(step.pattern, action == Action::mask);
       step.rule = index;
-      std::string quoted;
-      append_json_string(quoted, replacement);
-      step.replacement = {replacement, quoted.substr(1, quoted.size() - 2)};
+      step.replacement = {replacement, with_json_escapes(replacement)};
     }
   }
   return out;
@@ -199,11 +225,13 @@ Filter::Outcome Filter::apply(LineForm& form) const {
     }
   }
   const bool original_overrun = original.finish().overrun, line_overrun = line.finish().overrun;
-  out.scanned_bytes = original.scanned() + line.scanned();
+  form.texts_searched = !steps_.empty() && steps_.front()->clues->anchored_mask;
+  const Outcome texts = form.texts_searched ? Pass::mask_texts(*this, form) : Outcome{};
+  out.scanned_bytes = original.scanned() + line.scanned() + texts.scanned_bytes;
   form.removed.insert(form.removed.end(), in_original.begin(), in_original.end());
   join_overlaps(form.removed);
   if (out.dropped_by) return out;
-  out.overrun = original_overrun || line_overrun;
+  out.overrun = original_overrun || line_overrun || texts.overrun;
   if (!form.removed.empty() || !in_line.empty()) out.masked = masked_line(form, std::move(in_line));
   return out;
 }

@@ -90,6 +90,7 @@ void LineForm::reset(ByteView text, Extent piece) {
   event = piece;
   line.clear();
   parts.clear();
+  texts.clear();
   base64 = {};
   removed.clear();
 }
@@ -105,11 +106,22 @@ void LineForm::append_base64() {
   base64.end = line.append(security::base64_encode(event.of(original))).size();
 }
 
+void LineForm::add_text(ByteView bytes, bool in_json) {
+  if (!bytes.empty()) texts.push_back({extent_in(original, bytes), in_json});
+}
+
 bool LineForm::has_removed(ByteView bytes) const {
   if (bytes.empty()) return false;
   const Extent extent = extent_in(original, bytes);
   const auto secret = std::ranges::upper_bound(removed, extent.begin, {}, &Secret::end);
   return secret != removed.end() && secret->begin < extent.end;
+}
+
+bool searches_texts(const Filter& filter) {
+  LineForm empty;
+  empty.reset("", {});
+  filter.apply(empty);
+  return empty.texts_searched;
 }
 
 std::string masked_line(LineForm& form, std::vector<Secret> in_line) {

@@ -21,12 +21,20 @@ struct LineForm {
     Escape escape = nullptr;
   };
 
+  /// Bytes of `original` that the sender wrote as a text of their own. Anchors of masks also match at its ends.
+  struct Text {
+    Extent source;
+    bool in_json = false;  // it has the escapes of a JSON string
+  };
+
   /// Begins an empty line for the bytes `piece` of `text`. The other bytes are context for masks.
   void reset(ByteView text, Extent piece);
   /// Appends `bytes`, which lie in `original`.
   void append(ByteView bytes, Escape escape);
   /// Appends the event as base64. It must become the last string of a JSON line.
   void append_base64();
+  /// Adds `bytes`, which lie in `original`, to `texts`.
+  void add_text(ByteView bytes, bool in_json);
   /// Returns true if a mask has removed any of `bytes`, which lie in `original`.
   bool has_removed(ByteView bytes) const;
 
@@ -34,10 +42,15 @@ struct LineForm {
   Extent event;
   std::string line;  // without a newline
   std::vector<Part> parts;
-  Extent base64;  // in `line`
+  std::vector<Text> texts;
+  bool texts_searched = false;  // set by Filter
+  Extent base64;                // in `line`
   /// The secrets of `original`, sorted. Filter adds to those that the caller knows from an earlier piece.
   std::vector<Secret> removed;
 };
+
+/// Returns false if no mask has an anchor, so that the caller need not find the texts.
+bool searches_texts(const Filter& filter);
 
 /// Returns the line without `form.removed` and without its own secrets. Adds the latter to `form.removed`.
 std::string masked_line(LineForm& form, std::vector<Secret> in_line);

@@ -4,6 +4,7 @@
 
 #include "base/base64.h"
 #include "core/filter/json_strings.h"
+#include "core/filter/pattern_tokens.h"
 
 namespace ph::filter {
 namespace {
@@ -16,6 +17,10 @@ bool is_base64_key(ByteView key) {
 const Prefilter& base64_keys() {
   static const Prefilter kKeys(R"("b(?:ase64"|ytesValue"))");
   return kKeys;
+}
+
+bool is_anchor(const Token& token) {
+  return token.text == "^" || token.text == "$" || token.text == "\\A" || token.text == "\\z";
 }
 
 class MaskSearch {
@@ -211,6 +216,7 @@ class MaskSearch {
 
 ClueSet::Buckets FilterClues::add(const Pattern& pattern, bool mask) {
   if (mask && base64_keys == 0) base64_keys = set.add(filter::base64_keys().clues());
+  if (mask && std::ranges::any_of(tokens_of(pattern.whole.pattern()), is_anchor)) anchored_mask = true;
   return set.add(pattern.prefilter.clues());
 }
 

@@ -25,6 +25,7 @@ struct FilterClues {
 
   ClueSet set;
   ClueSet::Buckets base64_keys = 0;
+  bool anchored_mask = false;
 };
 
 /// A line in the forms that masks search. All masks share it until one of them changes the line.

@@ -172,10 +172,22 @@ class MsgpackReader {
     return {};
   }
 
-  Result<> append_value(std::string& out, int depth) {
+  /// Returns true if a mask needs both the key and the value, between which {"base64": would stand.
+  bool masks_member(ByteView key, ByteView bytes) const {
+    const auto masked = [this](const std::string& text) { return filter_->mask(text).masked.value_or(text); };
+    std::string name, value;
+    append_json_string(name, key);
+    append_json_string(value, bytes);
+    return masked("{" + name + ":" + value + "}") != "{" + masked(name) + ":" + masked(value) + "}";
+  }
+
+  Result<> append_value(std::string& out, int depth, ByteView key = {}) {
     if (depth > kMsgpackDepthMax) return malformed("values are nested too deeply");
     MsgpackToken token = take_msgpack_token(rest_);
     if (out.size() + token.bytes.size() > BadRecords::kRecordBytesMax) return long_event(records_ + 1, line_max_);
+    if (filter_ && token.kind == Kind::binary && !key.empty() && !is_utf8(token.bytes) &&
+        masks_member(key, token.bytes))
+      token.kind = Kind::text;
     const bool lossy = filter_ && token.kind == Kind::text && !is_utf8(token.bytes);
     const auto masked = lossy ? filter_->mask(token.bytes).masked : std::nullopt;
     if (masked) token.bytes = *masked;
@@ -203,7 +215,7 @@ class MsgpackReader {
       if (!has_bytes && !append_msgpack_scalar(other, key)) return malformed("a key must be a whole string or number");
       append_json_string(out.append(i > 0 ? "," : ""), has_bytes ? key.bytes : ByteView(other));
       has_date = has_date || key.bytes == "date";
-      PH_TRY(append_value(out.append(":"), depth + 1));
+      PH_TRY(append_value(out.append(":"), depth + 1, key.bytes));
     }
     out.push_back('}');
     return has_date;

@@ -85,6 +85,10 @@ SyslogLines::Line SyslogLines::make(const SyslogArrival& arrival, const filter::
     write_json(arrival);
   else
     form_.append(piece.bytes(), escape_newlines);
+  if (filter && arrival.fields && !arrival.fields->text.empty()) {
+    // The text of a split message continues behind its first piece.
+    form_.add_text({arrival.fields->text.data(), piece.context.data() + piece.context.size()}, false);
+  }
   if (!piece.continued()) state.open_secret.end = 0;
   Line out = filter ? apply(*filter, piece, state.open_secret) : Line{};
   if (!piece.continued()) find_details(arrival, out.masked, state);

@@ -13,6 +13,7 @@
 #include "core/intake/msgpack_lines.h"
 #include "core/intake/otlp_json.h"
 #include "core/intake/otlp_logs.h"
+#include "core/intake/record_filters.h"
 #include "service/http_input/request_server.h"
 
 namespace ph::relay {
@@ -98,6 +99,7 @@ class LinesReader final : public BodyReader {
                                              aside));
     } else {
       PH_ASSIGN(lines.text, intake::body_lines(request.body, intake::body_format(type), line_max_, aside));
+      if (intake::body_format(type) == intake::BodyFormat::json) out.filter_letters = intake::filter_bad_json;
       lines.count = count_newlines(lines.text.view());
       if (request.keyed) out.fingerprint = add_to_fingerprint(add_to_fingerprint(0, lines.text.view()), bad.lines);
     }
@@ -192,6 +194,7 @@ class OtlpReader final : public BodyReader {
     };
     PH_ASSIGN(auto logs, intake::read_otlp_logs(request.body.view(), encoding, limits_, mask));
     out.lines = take_lines(logs);
+    out.filter_lines = intake::filter_otlp_records;
     out.rejected = logs.too_long + logs.malformed;
     out.fault = logs.fault;
     if (logs.too_long > 0)

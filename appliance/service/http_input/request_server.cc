@@ -263,7 +263,9 @@ std::optional<Refusal> RequestServer::place(Posted& posted) {
   for (Lines* lines : all) {
     const Admission& admission = admit(posted, lines->category);
     lines->category = admission.category;
-    if (admission.filter) intake::apply_filter(*admission.filter, *lines);
+    const BodyReader::Content& content = posted.content;
+    const auto apply = lines == &content.dead_letters ? content.filter_letters : content.filter_lines;
+    if (admission.filter) apply(*admission.filter, *lines);
   }
   return std::nullopt;
 }

@@ -40,6 +40,9 @@ class BodyReader {
     std::string fault{};       // of the first of them
     Lines dead_letters{};      // all of them, or none
     uint64_t fingerprint = 0;  // only with Request::keyed. Stored keys have it, so it must never change
+    using ApplyFilter = void (*)(const filter::Filter&, Lines&);
+    ApplyFilter filter_lines = intake::apply_filter;
+    ApplyFilter filter_letters = intake::apply_filter;
   };
   struct Request {
     const http::Exchange& exchange;
