@@ -3,6 +3,7 @@ import json
 
 import pytest
 
+from harness import readers
 from harness.appending import append, audited, wait_lines
 from harness.levels import as_upgraded, finalize
 from harness.senders import input_node, post
@@ -82,6 +83,19 @@ def test_a_trace_on_stderr_survives_the_filter_for_stdout(net, log):
     net.start()
     assert sorted(pairs(far, 6000)) == [pair for n in range(0, 15000, 5)
                                         for pair in ((time_of(n), "Error\\n at f\\n\t***"), (time_of(n + 3), {"a": '"b"'}))]
+
+
+def test_a_silent_stream_does_not_block_the_other_while_the_clock_stands_still(net, log):
+    far = net.receiver(category=ENVELOPES)
+    collector(net, log, {"next": [far.link]}, categories=[{**TRACES[0], "multiline_timeout": "1s"}])
+    net.start()
+    append(log, record(1, "Error", "stderr"))
+
+    def arrives_while_writing():
+        append(log, record(1, "GET"))
+        return readers.chunks(far.events_dir, "app")
+    wait_until(arrives_while_writing, 20, step=0.2)
+    assert pairs(far, 2)[:2] == [(time_of(1), "Error"), (time_of(1), "GET")]
 
 
 def test_the_copy_of_a_deleted_log_keeps_its_times_and_gets_a_later_mask(net, log):

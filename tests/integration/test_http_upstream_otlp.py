@@ -55,7 +55,8 @@ def test_values_of_all_types_stay_the_same(net):
     reals += [chance.random() * 10.0**chance.randint(-300, 300) for _ in range(50)]
     texts = [b"", b"NaN", b"YWJj", 'a\n\0"ü\\'.encode(), b"x" * 300]
     values = [None, b"", deep, number(2, 0), number(3, 2), number(3, -2**63), sized(5, b""), sized(6, b""),
-              sized(5, sized(1, b"")), sized(7, b""), sized(7, b"\xff\0"), *map(double, reals), *(sized(1, text) for text in texts)]
+              sized(5, sized(1, b"")), sized(7, b""), sized(7, b"\xff\0"), *map(double, reals),
+              *(sized(1, text) for text in texts)]
     records = [record(value, pair(6, b"twice", value) + pair(6, b"twice", chance.choice(values))) for value in values]
     body = request(records[:1], number(3, 2)) + request(records[1:], double(2))
     assert passed(net, body, len(records)) == body
