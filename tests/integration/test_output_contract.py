@@ -172,8 +172,8 @@ def test_a_large_batch_accumulates_on_disk_until_it_is_full(net, server):
     server.keys.update(batch_interval="10m", batch_max="64KiB")
     edge, _ = path_to(net, server)
     server.start()
+    sent = write(edge, "a", range(100))  # a running node may find the file empty, and its read then finds the lines
     edge.start()
-    sent = write(edge, "a", range(100))
     wait_until(edge.waiting)
     holds_for(lambda: edge.total("in") == 0, 2)
     sent += write(edge, "a", range(100, 7000))
