@@ -116,6 +116,18 @@ def test_any_times_in_many_streams_arrive_once(site, seed):
     assert site.replaced() == sum(e.original is not None for e in loki.entries) < len(sent)
 
 
+def test_the_backlog_of_many_pods_arrives_although_another_node_advances_a_stream(site):
+    loki, sent = Loki(), []
+    site.start(loki, fields=["namespace", "pod", "container"])
+    for turn in range(2):
+        for pod in range(12):
+            site.write([(site.now - 5 * HOUR + turn, f"{pod}.{turn}")], f"shop_pod{pod:02}_1f/web/0")
+            sent.append(("shop", f"pod{pod:02}", "web", f"{pod}.{turn}"))
+        site.delivered(len(sent))
+        loki.newest.update({labels: site.now for labels in loki.newest if ("pod", "pod09") in labels})
+    assert sorted((*map(dict(e.labels).get, ("namespace", "pod", "container")), e.line) for e in loki.entries) == sorted(sent)
+
+
 def test_the_search_for_a_long_line_makes_no_duplicates(site):
     loki = Loki(line_max=100)
     records = [(site.now - (50 - n) * HOUR, f"line {n:02}") for n in range(40)]

@@ -18,7 +18,6 @@ constexpr int64_t kMinuteNs = 60 * kSecondNs;
 constexpr int64_t kSafeAgeNs = 20 * kMinuteNs;
 constexpr int64_t kCurrentNs = 5 * kMinuteNs;  // a younger time of acceptance counts as the current time
 constexpr int64_t kLimitsLastNs = kMinuteNs;
-constexpr size_t kCheckedStreams = 8;  // of a request are sent alone, although they continue in order
 constexpr unsigned kRefusalsBeforeGuess = 4;
 
 bool marked(const std::vector<bool>& marks, const Outgoing& one) {
@@ -80,7 +79,7 @@ TimeLimits::Scope Exchange::known(const std::string& labels) const {
   if (found == limits_.scopes.end()) return {};
   const TimeLimits::Scope& all = found->second;
   if (std::abs(now_ns_ - all.learned_ns) < kLimitsLastNs) return all;
-  return {.learned_ns = now_ns_, .newest_ns = all.newest_ns, .checked_ns = all.checked_ns};
+  return {.learned_ns = now_ns_};
 }
 
 TimeLimits::Scope& Exchange::scope(const std::string& labels) {
@@ -117,7 +116,6 @@ void Exchange::apply_limits(Group& group) {
 /// Gives a request of its own to each stream that may be too far behind, because Loki reports only one stream.
 void Exchange::plan_streams(std::vector<Group> groups) {
   Round shared;
-  std::multimap<int64_t, Group> old;  // by the time of their last check; 0: they need one
   for (Group& group : groups) {
     int64_t oldest = INT64_MAX;
     for (const Outgoing& one : group.events) oldest = std::min(oldest, one.time_ns);
@@ -126,12 +124,8 @@ void Exchange::plan_streams(std::vector<Group> groups) {
       continue;
     }
     sort_by_time(group);
-    const TimeLimits::Scope stream = known(group.labels);
-    old.emplace(oldest >= stream.newest_ns - kSafeAgeNs ? stream.checked_ns : 0, std::move(group));
+    rounds_.emplace_back().groups.push_back(std::move(group));
   }
-  for (auto& [checked_ns, group] : old)
-    (checked_ns == 0 || rounds_.size() < kCheckedStreams ? rounds_.emplace_back() : shared)
-        .groups.push_back(std::move(group));
   if (!shared.groups.empty()) rounds_.push_back(std::move(shared));
 }
 
@@ -199,17 +193,11 @@ std::optional<Answer> Exchange::answered(Answer answer, const http::Response* re
 }
 
 std::optional<Answer> Exchange::accepted(Answer answer) {
-  const std::vector<Group>& groups = rounds_.front().groups;
-  for (const Group& group : groups) {
-    TimeLimits::Scope& stream = scope(group.labels);
+  for (const Group& group : rounds_.front().groups)
     for (const Outgoing& one : group.events) {
       replaced_ += one.replaced;
       if (rounds_.size() > 1) stored_.push_back(one.place);
-      if (one.replaced) continue;
-      stream.newest_ns = std::max(stream.newest_ns, one.time_ns);
-      if (groups.size() == 1) stream.checked_ns = now_ns_;
     }
-  }
   rounds_.pop_front();
   return rounds_.empty() ? std::optional(std::move(answer)) : std::nullopt;
 }

@@ -24,8 +24,6 @@ struct TimeLimits {
     int64_t oldest_ns = 0;         // that the server accepts
     int64_t ahead_ns = INT64_MAX;  // it refuses times so far in the future
     int64_t learned_ns = 0;
-    int64_t newest_ns = 0;   // that a stream has got
-    int64_t checked_ns = 0;  // when a request with only this stream was accepted
   };
   std::map<std::string, Scope> scopes;  // by destination, which the labels of a stream may follow
   int64_t clock_offset_ns = 0;          // of the server
