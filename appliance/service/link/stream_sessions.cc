@@ -64,8 +64,9 @@ bool StreamSessions::accepts(const Key& key, uint32_t epoch, const Client& clien
 uint64_t StreamSessions::hold(const Key& key, HoldReasons reasons) {
   if (held_.contains(key)) return 0;
   const uint64_t serial = next_hold_++;
-  // Senders compete for the room in a queue, and one that pauses would lose each time.
-  const bool competes = reasons.route != SIZE_MAX || !reasons.far_full.empty() || reasons.staging;
+  // Senders compete for the room in a queue or a quota, and one that pauses would lose each time.
+  const bool competes =
+      reasons.route != SIZE_MAX || !reasons.far_full.empty() || reasons.staging || !reasons.blocked.empty();
   const bool again = released_.erase(key) > 0 && !competes;
   held_[key] = {.reasons = std::move(reasons), .serial = serial, .again = again};
   return serial;
