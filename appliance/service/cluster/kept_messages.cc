@@ -146,7 +146,8 @@ void KeptMessages::pump(bool congested) {
 Result<> KeptMessages::step(bool congested) {
   if (context_.shared.discarding) return erase_page(journal_, UINT64_MAX);
   // New messages for a late subscription enter even a stalled journal. A stand-in would deliver them before these.
-  if (!local_.empty() && late_.any_waiting()) return move_page();
+  // Without such a message they stay, because a failover during the move leaves them in both shards.
+  if (!local_.empty() && late_.any_waiting() && added_bytes_ > 0) return move_page();
   if (stalled() || !context_.shared.owns_sessions(context_.loop.now())) return {};
   if (!local_.empty()) return move_page();
   if (late_.any_waiting()) return congested ? Result<>() : match_page();
