@@ -29,8 +29,9 @@ const Table<Fleet>& fleet_table() {
                 "Public keys that may sign the plans of this node. A manager copies them into invitations.")
               .like("[]"),
           texts("allow", &Fleet::allow,
-                "Rights of plans: \"config\", \"update\", and \"trust\" to replace keys and authorities. Default: "
-                "none, so the node only reports its status.")
+                "Rights of plans: \"config\", \"update\", and \"trust\" to replace keys and authorities. "
+                "\"diagnose\" permits `fleet fetch`, and \"actions\" permits `fleet run`. Default: none, so the node "
+                "only reports its status.")
               .like("[\"config\", \"update\"]"),
           texts("keep", &Fleet::keep, "Tables that no plan changes, besides [fleet] and [tls]."),
           text("window", &Fleet::window,

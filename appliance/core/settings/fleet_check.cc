@@ -49,8 +49,10 @@ void check_trusted(const At& at, const std::string& key, const std::vector<std::
 void check_plan_rights(const At& at, const Settings& settings, Diagnostics& out) {
   const Fleet& fleet = settings.fleet;
   for (size_t i = 0; i < fleet.allow.size(); ++i)
-    if (const std::string& right = fleet.allow[i]; right != "config" && right != "update" && right != "trust")
-      out.error(at.item("allow", i), "`fleet.allow` has " + in_quotes(right), R"(write "config", "update" or "trust")");
+    if (const std::string& right = fleet.allow[i];
+        right != "config" && right != "update" && right != "trust" && right != "diagnose" && right != "actions")
+      out.error(at.item("allow", i), "`fleet.allow` has " + in_quotes(right),
+                R"(write "config", "update", "trust", "diagnose" or "actions")");
   for (size_t i = 0; i < fleet.keep.size(); ++i)
     if (fleet.keep[i].contains('.') || !find_table(fleet.keep[i]))
       out.error(at.item("keep", i), "`fleet.keep` has " + in_quotes(fleet.keep[i]) + ", which is no top-level table");
