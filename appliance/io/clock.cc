@@ -31,4 +31,10 @@ bool clock_synchronized() {
   return ::access("/run/systemd/timesync", F_OK) != 0 || ::access("/run/systemd/timesync/synchronized", F_OK) == 0;
 }
 
+std::optional<WallTime> synchronized_now() {
+  timex state{};
+  if (const int result = ::adjtimex(&state); result < 0 || result == TIME_ERROR) return std::nullopt;
+  return from_unix_ms(int64_t{state.time.tv_sec} * 1000);
+}
+
 }  // namespace ph::io
