@@ -3,6 +3,7 @@
 #include "base/name.h"
 #include "service/fleet/alarms.h"
 #include "service/fleet/api.h"
+#include "service/fleet/desk.h"
 #include "service/fleet/metrics.h"
 
 namespace ph {
@@ -54,14 +55,14 @@ void Fleet::serve(link::Ask ask, const link::OnAnswer& done) {
   };
   const settings::Settings& used = parts_.in_use();
   if (!is_name(ask.origin)) return counted(link::Answer::refused("the request has no valid name"));
-  if (used.fleet.manager) return manager_.serve(ask, counted);
+  if (used.fleet.manager) return manager_.desk().serve(ask, counted);
   if (!used.fleet.upstream.empty()) return member_.relay(std::move(ask), counted);
   counted(link::Answer::unavailable(used.node.name + " has neither [fleet.manager] nor fleet.upstream"));
 }
 
 void Fleet::tick() {
   timer_->start(1s, [this] { tick(); });
-  manager_.tick();
+  manager_.desk().tick();
   member_.tick();
   registry_.sweep(loop_.now());
   if (assembly_.storage().data_reserve().room()) store_.save_some();  // the reserve is for the cursors of events
@@ -74,14 +75,16 @@ void Fleet::stop() {
 }
 
 void Fleet::add_routes(http::Router& router) {
-  fleet::add_routes(router, registry_, store_, loop_);
+  fleet::add_routes(router, registry_, store_, manager_.desk().records(), loop_);
   manager_.add_routes(router);
+  manager_.desk().add_routes(router);
   member_.add_routes(router);
 }
 
 void Fleet::add_alarms(std::vector<admin::Alarm>& to) const {
   member_.add_alarms(to);
   manager_.add_alarms(to);
+  manager_.desk().add_alarms(to);
   fleet::add_alarms(registry_, now(), to);
 }
 

@@ -97,20 +97,37 @@ inline bool is_under_way(Phase phase) {
   return phase > Phase::pending && phase < Phase::done;
 }
 
+/// The parts of a gateway's state that plans set. The numbers are checksums (desired.h); 0 and empty mean unknown.
+struct Holdings {
+  uint32_t configuration = 0;
+  uint32_t keys = 0;
+  uint32_t issuers = 0;
+  uint32_t authorities = 0;
+  std::string version;
+  bool edited = false;   // the configuration was changed since its plan
+  bool passive = false;  // fleet.allow permits no plans
+  PH_FIELDS(configuration, keys, issuers, authorities, version, edited, passive)
+  bool operator==(const Holdings&) const = default;
+};
+
 struct Progress {
   static constexpr size_t kDetailMax = 400;
 
   uint64_t serial = 0;
   Phase phase = Phase::pending;
-  std::string detail;  // for operators
-  PH_FIELDS(serial, phase, detail)
+  std::string detail;      // for operators
+  bool unchanged = false;  // with `done`: the gateway had the content of the plan before
+  std::string holdings{};  // Holdings; release 0.2.0 sends none
+  PH_FIELDS(serial, phase, detail, peer::kMayEnd, unchanged, holdings)
 };
 
 struct Orders {
   uint64_t serial = 0;
   bool proceed = false;  // the gateway may load, or apply if it is `ready`
   std::string plan;      // a SignedPlan; empty unless it is released, and the request had another serial
-  PH_FIELDS(serial, proceed, plan)
+  bool action = false;   // an action waits for the gateway (action.h)
+  uint8_t outdated = 0;  // parts of `plan` that later plans replace (desired.h)
+  PH_FIELDS(serial, proceed, plan, peer::kMayEnd, action, outdated)
 };
 
 struct PieceRequest {

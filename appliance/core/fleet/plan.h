@@ -57,7 +57,11 @@ struct Plan {
   bool overwrite = false;   // replaces a configuration that was edited on the gateway
   uint64_t confirm_ms = 0;  // for reaching a manager with a new configuration; a new version has three times as long
   uint64_t soak_ms = 0;
-  PH_FIELDS(format, name, serial, configuration, values, updates, trust, overwrite, confirm_ms, soak_ms)
+  bool finalize = false;     // raises the data level after the soak time
+  bool move_queued = false;  // the waiting events of removed targets go to the targets that replace them
+  bool rollback = false;     // it has the last good configuration, which stays even if a target is down
+  PH_FIELDS(format, name, serial, configuration, values, updates, trust, overwrite, confirm_ms, soak_ms, peer::kMayEnd,
+            finalize, move_queued, rollback)
 };
 
 struct SignedPlan {

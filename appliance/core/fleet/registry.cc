@@ -185,7 +185,8 @@ void Registry::sweep(Instant now) {
     }
     // A shorter `silent_after` needs a moment to reach the gateway, which keeps its earlier heartbeat until then.
     const bool agreed = !row.report.down && age <= link::extra_silence(row.report) + 2 * link::kReportInterval;
-    const bool overdue = !row.forgotten && !agreed && row.silent_after && age > *row.silent_after;
+    const bool overdue =
+        !row.forgotten && !row.record.revoked && !agreed && row.silent_after && age > *row.silent_after;
     const bool silent = overdue && (row.silent || now - *started_ > *row.silent_after);
     if (std::exchange(row.silent, silent) != silent) row.stored.reset();
     ++it;

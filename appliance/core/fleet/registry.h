@@ -13,6 +13,7 @@
 
 #include "core/fleet/gateway.h"
 #include "core/fleet/options.h"
+#include "core/fleet/record.h"
 
 namespace ph::fleet {
 
@@ -23,6 +24,8 @@ enum class State : uint8_t {
 };
 
 struct Row : Gateway {
+  GatewayRecord record;  // derived from the tables, so it is neither stored nor sent
+
   std::optional<Duration> silent_after;    // nullopt: no table watches the gateway
   Instant shared_until = Instant::min();   // until then, two nodes count as using this name
   Instant refused_until = Instant::min();  // until then, this relay counts as passing on reports without the right
@@ -71,6 +74,8 @@ class Registry {
   void restore(Gateway gateway);
   /// Takes the row of another node of the cluster if it is newer.
   void merge(Gateway gateway, Instant now);
+  /// Requires a row with this name.
+  void set_record(const std::string& name, GatewayRecord record) { rows_.at(name).record = std::move(record); }
   /// Forgets the gateways that match, until their next contact. Returns their names.
   std::vector<std::string> forget(ByteView mask, Instant now);
 

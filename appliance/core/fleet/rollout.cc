@@ -18,7 +18,7 @@ bool is_busy(Phase phase) {
 }  // namespace
 
 Rollout Rollout::begin(uint64_t serial, WaveRules rules, uint32_t gateways, uint32_t present) {
-  Rollout out{.serial = serial, .rules = std::move(rules), .gateways = gateways};
+  Rollout out{.serial = serial, .rules = std::move(rules), .gateways = gateways, .present = std::max(present, 1U)};
   uint64_t given = 0;
   for (const Amount& amount : out.rules.waves) {
     const uint64_t places = std::max<uint64_t>(amount.of(present), 1);
@@ -34,11 +34,21 @@ Rollout Rollout::begin(uint64_t serial, WaveRules rules, uint32_t gateways, uint
 bool Rollout::report(const std::string& name, Place& place, const Progress& progress, uint64_t now) {
   const Phase reported = progress.serial == serial ? progress.phase : Phase::pending;
   const Phase before = place.phase;
+  const bool same = reported == Phase::done && progress.unchanged;
   if (before == Phase::pending || before == Phase::absent) {
-    if (!take_place(place)) return false;
+    if (same)
+      place = {.serial = serial, .wave = wave};
+    else if (!take_place(place))
+      return false;
   } else if (!is_under_way(before) && before != Phase::lost) {
     // The outcome is final, unless another machine with this name needs the plan. That one keeps the place.
     if (is_failure(before) || progress.serial >= serial) return false;
+  }
+  if (same) {
+    // It has tested nothing, so its wave gets another place.
+    ++unchanged;
+    if (waves.back().places > 0) --waves.back().places;
+    ++waves[std::min(place.wave, wave)].places;
   }
   Phase next = reported;
   bool proceed = false;
@@ -53,6 +63,7 @@ bool Rollout::report(const std::string& name, Place& place, const Progress& prog
     place.heard = now;
     place.detail = std::move(detail);
     move(name, place, next);
+    completed = is_complete();
   }
   return proceed;
 }
@@ -94,6 +105,7 @@ void Rollout::move(const std::string& name, Place& place, Phase to) {
   uint64_t opened = 0;
   for (uint32_t i = 0; i <= wave; ++i)
     opened += std::max(waves[i].places, waves[i].under_way + waves[i].done + waves[i].failed);
+  opened -= std::min<uint64_t>(opened, unchanged);
   if (++failures <= rules.failures_max.of(opened) && place.wave > 0) return;
   state = State::stopped;
   reason = name + ": " + std::string(name_of(to)) + ": " + place.detail;
@@ -103,6 +115,19 @@ void Rollout::resume() {
   if (state == State::stopped) failures = 0;
   state = State::running;
   reason.clear();
+}
+
+bool Rollout::is_complete() const {
+  const Wave all = totals();
+  const bool succeeded = all.done > (all.failed > 0 ? unchanged : 0);
+  return completed || (state < State::stopped && succeeded &&
+                       all.done + all.failed + edited >= (present > 0 ? present : all.places));
+}
+
+bool Rollout::proven() const {
+  const Wave all = totals();
+  const bool half = all.done > unchanged && 2 * all.done >= (present > 0 ? present : all.places) + unchanged;
+  return is_complete() || (state == State::running && half);
 }
 
 Wave Rollout::totals() const {

@@ -65,7 +65,12 @@ struct Rollout {
   uint32_t failures = 0;               // since the start, or the last resume() after a stop
   std::vector<std::string> documents;  // digests
   std::vector<std::string> updates;    // digests
-  PH_FIELDS(serial, rules, state, reason, gateways, waves, wave, busy, edited, failures, documents, updates)
+  uint32_t present = 0;                // see begin(); 0 if release 0.2.0 has written the row
+  uint32_t unchanged = 0;              // gateways that are done without a change
+  bool completed = false;              // as many gateways as were present have had an outcome without a stop
+  bool rollback = false;
+  PH_FIELDS(serial, rules, state, reason, gateways, waves, wave, busy, edited, failures, documents, updates,
+            peer::kMayEnd, present, unchanged, completed, rollback)
 
   /// `present`: the number of its gateways with a recent contact, to which percentages refer.
   static Rollout begin(uint64_t serial, WaveRules rules, uint32_t gateways, uint32_t present);
@@ -76,12 +81,15 @@ struct Rollout {
   void give_up(const std::string& name, Place& place, bool silent);
   void resume();
 
+  /// Returns true if the plans count as good: the rollout was completed, or it runs and has changed half its gateways.
+  bool proven() const;
   Wave totals() const;
   /// Returns "running", "paused", "stopped", "withdrawn", or "finished" if each gateway has an outcome.
   std::string_view state_name() const;
 
  private:
   bool has_room() const { return state == State::running && busy < rules.at_once; }
+  bool is_complete() const;
   bool take_place(Place& place);
   void count(const Place& place, int step);
   void move(const std::string& name, Place& place, Phase to);

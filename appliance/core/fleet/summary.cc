@@ -1,6 +1,7 @@
 #include "core/fleet/summary.h"
 
 #include <algorithm>
+#include <array>
 #include <cstring>
 #include <map>
 #include <ranges>
@@ -12,6 +13,9 @@
 
 namespace ph::fleet {
 namespace {
+
+constexpr std::array kByUrgency = {Trouble::silent, Trouble::away,   Trouble::differs,
+                                   Trouble::alarm,  Trouble::behind, Trouble::certificate};
 
 bool is_selected(const Row& row, const Selection& s, Now now) {
   if (row.forgotten || (s.state && row.state(now.instant) != *s.state)) return false;
@@ -29,10 +33,9 @@ uint64_t rank(const Row& row, Order order, Now now) {
   const std::optional<link::NodeState>& state = row.report.state;
   switch (order) {
     case Order::urgency:
-      for (const Trouble trouble :
-           {Trouble::silent, Trouble::away, Trouble::alarm, Trouble::behind, Trouble::certificate})
-        if (has_trouble(row, trouble, now)) return static_cast<uint64_t>(trouble);
-      return UINT64_MAX;
+      for (size_t i = 0; i < kByUrgency.size(); ++i)
+        if (has_trouble(row, kByUrgency[i], now)) return i;
+      return row.record.revoked ? UINT64_MAX : kByUrgency.size();
     case Order::contact:  // online gateways keep their places
       return row.state(now.instant) == State::online ? UINT64_MAX : UINT64_MAX - 1 - (now.instant - row.contact) / 1s;
     case Order::lag:
@@ -58,6 +61,8 @@ std::string_view version_of(const Row& row) {
 }
 
 bool has_trouble(const Row& row, Trouble trouble, Now now) {
+  if (row.record.revoked || trouble == Trouble::revoked) return row.record.revoked && trouble == Trouble::revoked;
+  if (trouble == Trouble::differs) return row.record.differs();
   const State present = row.state(now.instant);
   if (trouble == Trouble::silent) return present == State::silent;
   if (trouble == Trouble::away) return present == State::away;
@@ -71,6 +76,9 @@ bool has_trouble(const Row& row, Trouble trouble, Now now) {
 
 void Group::add(const Row& row, Now now) {
   ++gateways;
+  revoked += row.record.revoked ? 1 : 0;
+  if (row.record.revoked) return;
+  differing += row.record.differs() ? 1 : 0;
   const State state = row.state(now.instant);
   ++(state == State::online ? online : state == State::away ? away : silent);
   if (state != State::online) return;
@@ -101,7 +109,7 @@ std::vector<Group> groups(const Registry& registry, GroupBy by, Now now) {
   out.reserve(named.size());
   for (auto& [name, group] : named) out.emplace_back(std::move(group)).name = name;
   std::ranges::stable_sort(out, std::greater(), [](const Group& g) {
-    return std::tuple(g.silent, g.away, g.alarmed + g.behind, g.gateways);
+    return std::tuple(g.silent, g.away, g.differing + g.alarmed + g.behind, g.gateways);
   });
   return out;
 }

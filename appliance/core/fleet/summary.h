@@ -23,8 +23,8 @@ struct Now {
   }
 };
 
-/// A reason for an operator to look at a gateway. The last three rest on its last report.
-enum class Trouble : uint8_t { silent, away, alarm, behind, certificate };
+/// A reason for an operator to look at a gateway. `alarm`, `behind` and `certificate` rest on its last report.
+enum class Trouble : uint8_t { silent, away, alarm, behind, certificate, differs, revoked };
 bool has_trouble(const Row& row, Trouble trouble, Now now);
 
 /// Gateways with a common site, relay or version.
@@ -34,6 +34,8 @@ struct Group {
   uint64_t online = 0;
   uint64_t away = 0;
   uint64_t silent = 0;
+  uint64_t revoked = 0;  // they are in no other number, except for `gateways`
+  uint64_t differing = 0;
   uint64_t alarmed = 0;  // this number and those below count online gateways only
   uint64_t behind = 0;
   uint64_t certificates_ending = 0;

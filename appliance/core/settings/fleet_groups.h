@@ -25,6 +25,7 @@ struct FleetGroup {
   Duration soak = 30min;
   Duration confirm = 10min;
   Duration silent_after = 1h;
+  bool finalize = false;
 };
 
 std::vector<FleetGroup> read_fleet_groups(std::string_view text, Diagnostics& out);

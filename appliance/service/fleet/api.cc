@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "service/admin/list_page.h"
 #include "service/fleet/documents.h"
+#include "service/fleet/gateway_records.h"
 
 namespace ph::fleet {
 namespace {
@@ -18,7 +19,8 @@ using admin::error_json;
 using admin::json_text;
 
 // By the values of their enumerations.
-constexpr std::array<std::string_view, 5> kTroubleNames = {"silent", "away", "alarm", "behind", "certificate"};
+constexpr std::array<std::string_view, 7> kTroubleNames = {"silent",      "away",    "alarm",  "behind",
+                                                           "certificate", "differs", "revoked"};
 constexpr std::array<std::string_view, 8> kOrderNames = {"name", "urgency",     "contact", "lag",
                                                          "disk", "certificate", "version", "site"};
 constexpr std::array<std::string_view, 3> kGroupingNames = {"site", "via", "version"};
@@ -74,7 +76,7 @@ boost::json::object page_of(const std::vector<Element>& all, const port::ListPag
   return {{"data", std::move(data)}, {"meta", std::move(meta)}};
 }
 
-void list_gateways(http::Exchange& exchange, const Registry& registry, Now now) {
+void list_gateways(http::Exchange& exchange, const Registry& registry, GatewayRecords& records, Now now) {
   const auto page = admin::read_page(exchange.query(), kPageRowsMax);
   auto selection = read_selection(exchange.query());
   if (!page || !selection)
@@ -84,7 +86,7 @@ void list_gateways(http::Exchange& exchange, const Registry& registry, Now now) 
   if (page->after) selection->after = page->after->client_id;
   const std::vector<const Row*> rows = select(registry, *selection, now);
   boost::json::object out = page_of(rows, *page, admin::page_number(exchange.query()),
-                                    [now](const Row* row) { return gateway_json(*row, now, false); });
+                                    [&](const Row* row) { return gateway_json(records.renew(*row), now, false); });
   if (const size_t end = page->skip + page->rows_max; by_name && end < rows.size())
     out["meta"].get_object()["cursor"] = admin::cursor_text({rows[end - 1]->name(), {}, {}});
   exchange.respond(200, json_text(std::move(out)));
@@ -121,7 +123,8 @@ void forget_gateways(const http::ExchangePtr& exchange, Registry& registry, Regi
 
 }  // namespace
 
-void add_routes(http::Router& router, Registry& registry, RegistryStore& store, port::Loop& loop) {
+void add_routes(http::Router& router, Registry& registry, RegistryStore& store, GatewayRecords& records,
+                port::Loop& loop) {
   using http::ExchangePtr;
   const auto now = [&loop] { return Now{loop.now(), loop.wall_now()}; };
   const std::string one_gateway = std::string(kGatewaysPath) + "/{name}";
@@ -139,12 +142,14 @@ void add_routes(http::Router& router, Registry& registry, RegistryStore& store, 
                         {"page", "integer", "Number of the page, from 1."}},
               .response = std::move(group),
               .shape = http::Shape::page});
-  router.get(std::string(kGatewaysPath), [&registry, now](const ExchangePtr& e) { list_gateways(*e, registry, now()); },
+  router.get(std::string(kGatewaysPath),
+             [&registry, &records, now](const ExchangePtr& e) { list_gateways(*e, registry, records, now()); },
              {.summary = "Lists gateways.",
               .query = admin::page_query(
                   {{"search", "string", "A part of name or site in any case, or a pattern for names with *."},
                    {"state", "string", "\"online\", \"away\" or \"silent\"."},
-                   {"trouble", "string", "\"silent\", \"away\", \"alarm\", \"behind\" or \"certificate\"."},
+                   {"trouble", "string",
+                    "\"silent\", \"away\", \"alarm\", \"behind\", \"certificate\", \"differs\" or \"revoked\"."},
                    {"site", "string", ""},
                    {"via", "string", "Name of a relay; \"-\": none."},
                    {"version", "string", "\"-\": unknown."},
@@ -154,9 +159,9 @@ void add_routes(http::Router& router, Registry& registry, RegistryStore& store, 
               .response = gateway_fields(false),
               .shape = http::Shape::page});
   router.get(one_gateway,
-             [&registry, now](const ExchangePtr& e) {
+             [&registry, &records, now](const ExchangePtr& e) {
                const Row* const row = registry.find(e->parameter("name"));
-               row ? e->respond(200, json_text(gateway_json(*row, now(), true))) : respond_unknown(*e);
+               row ? e->respond(200, json_text(gateway_json(records.renew(*row), now(), true))) : respond_unknown(*e);
              },
              {.summary = "Returns a gateway with its routes.", .response = gateway_fields(true)});
   router.add({"DELETE",

@@ -11,6 +11,8 @@
 
 namespace ph::fleet {
 
+class GatewayRecords;
+
 inline constexpr std::string_view kFleetPath = "/api/v5/fleet";
 inline constexpr std::string_view kMemberPath = "/api/v5/fleet/self";
 inline constexpr std::string_view kAgentPath = "/api/v5/fleet/self/requests";  // takes an AgentRequest
@@ -18,6 +20,7 @@ inline constexpr std::string_view kGatewaysPath = "/api/v5/fleet/gateways";
 inline constexpr size_t kPageRowsMax = 500;  // bounds the time for which a request occupies the loop
 
 /// The arguments outlive the router's requests.
-void add_routes(http::Router& router, Registry& registry, RegistryStore& store, port::Loop& loop);
+void add_routes(http::Router& router, Registry& registry, RegistryStore& store, GatewayRecords& records,
+                port::Loop& loop);
 
 }  // namespace ph::fleet

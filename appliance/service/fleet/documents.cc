@@ -61,6 +61,37 @@ value certificate_end_of(const Shown& g) {
   return value(admin::rfc3339(from_unix_ms(end * 1000)));
 }
 
+constexpr Column<GatewayRecord> kGatewayPlanColumns[] = {
+    {"serial", "integer", "", [](const GatewayRecord& r) { return value(r.serial); }},
+    {"signed_at", "string", "",
+     [](const GatewayRecord& r) { return value(admin::rfc3339(from_unix_ms(static_cast<int64_t>(r.serial)))); }},
+    {"phase", "string", "", [](const GatewayRecord& r) { return value(r.phase); }},
+    {"failed", "boolean", "", [](const GatewayRecord& r) { return value(r.failed); }},
+    {"detail", "string", "The cause of a failure or delay.", [](const GatewayRecord& r) { return value(r.detail); }},
+};
+
+struct ShownDifference {
+  const Difference& of;
+  Now now;
+};
+
+constexpr Column<ShownDifference> kDifferenceColumns[] = {
+    {"kind", "string", "", [](const ShownDifference& d) { return value(d.of.kind); }},
+    {"text", "string", "", [](const ShownDifference& d) { return value(d.of.text); }},
+    {"remedy", "string", "", [](const ShownDifference& d) { return value(d.of.remedy); }},
+    {"since_at", "string", "When this node has first seen it.",
+     [](const ShownDifference& d) { return value(admin::rfc3339(d.now.wall_time_of(d.of.since))); }},
+    {"lasting", "boolean", "Whether it raises an alarm.",
+     [](const ShownDifference& d) { return value(d.of.lasts == Difference::Lasts::now); }},
+};
+
+value differences_json(const Shown& g) {
+  boost::json::array out;
+  for (const Difference& each : g.row.record.differences)
+    out.push_back(row_json(kDifferenceColumns, ShownDifference{each, g.now}));
+  return out;
+}
+
 constexpr Column<Shown> kGatewayColumns[] = {
     {"name", "string", "Name of the node.", [](const Shown& g) { return value(g.row.name()); }},
     {"site", "string", "", [](const Shown& g) { return value(g.row.report.site); }},
@@ -79,6 +110,16 @@ constexpr Column<Shown> kGatewayColumns[] = {
      [](const Shown& g) { return value(g.now.instant < g.row.shared_until); }},
     {"relays_refused", "boolean", "Whether it passes on reports that its `relays` on this node do not permit.",
      [](const Shown& g) { return value(g.now.instant < g.row.refused_until); }},
+    {"enrolment", "string?", R"("enrolled" or "revoked"; null: it has not enrolled at this manager.)",
+     [](const Shown& g) {
+       return text_or_null(g.row.record.revoked ? "revoked" : g.row.record.enrolled ? "enrolled" : "");
+     }},
+    {"group", "string?", "", [](const Shown& g) { return text_or_null(g.row.record.group); }},
+    {"plan", "object?", "Its part in the rollout of its group.",
+     [](const Shown& g) {
+       return g.row.record.serial == 0 ? value() : value(row_json(kGatewayPlanColumns, g.row.record));
+     }},
+    {"differences", "array", "Between its desired and its reported state.", differences_json},
     {"version", "string?", "null here and below: the gateway, or a relay on its way, is too old to report the value.",
      [](const Shown& g) { return text_or_null(version_of(g.row)); }},
     {"architecture", "string?", "",
@@ -107,6 +148,8 @@ constexpr Column<Group> kGroupColumns[] = {
     {"online", "integer", "", [](const Group& g) { return value(g.online); }},
     {"away", "integer", "", [](const Group& g) { return value(g.away); }},
     {"silent", "integer", "", [](const Group& g) { return value(g.silent); }},
+    {"revoked", "integer", "They count in no state.", [](const Group& g) { return value(g.revoked); }},
+    {"differing", "integer", "Gateways with a lasting difference.", [](const Group& g) { return value(g.differing); }},
     {"alarmed", "integer", "Gateways with an alarm. This member and those below count online ones only.",
      [](const Group& g) { return value(g.alarmed); }},
     {"behind", "integer", "Gateways with a lag above a minute.", [](const Group& g) { return value(g.behind); }},
@@ -130,8 +173,11 @@ boost::json::object gateway_json(const Row& row, Now now, bool routes) {
 
 std::vector<http::Property> gateway_fields(bool routes) {
   std::vector<http::Property> out = fields_of(kGatewayColumns);
-  for (http::Property& field : out)
+  for (http::Property& field : out) {
     if (field.name == "alarms") field.members = fields_of(kGatewayAlarmColumns);
+    if (field.name == "plan") field.members = fields_of(kGatewayPlanColumns);
+    if (field.name == "differences") field.members = fields_of(kDifferenceColumns);
+  }
   if (routes)
     out.push_back({"routes", "array", "Those with the highest lag, at most 8.", fields_of(kGatewayRouteColumns)});
   return out;

@@ -10,7 +10,7 @@
 namespace ph::fleet {
 namespace {
 
-enum GatewayMetric : uint8_t { kInfo, kContact, kSilent, kLag, kWaiting, kAlarms, kDisk, kCertificate };
+enum GatewayMetric : uint8_t { kInfo, kContact, kSilent, kLag, kWaiting, kAlarms, kDisk, kCertificate, kDiffers };
 
 constexpr std::array kGatewayFamilies = {
     MetricFamily{"fleet_gateway_info", "Always 1. The labels are gateway, site, version and via (its relay)."},
@@ -22,13 +22,14 @@ constexpr std::array kGatewayFamilies = {
     MetricFamily{"fleet_gateway_disk_free_bytes", "Free space of the fullest file system of an online gateway."},
     MetricFamily{"fleet_gateway_certificate_expiry_timestamp_seconds",
                  "Unix time at which the first certificate of the gateway expires."},
+    MetricFamily{"fleet_gateway_differs", "1 for a gateway with a lasting difference from its desired state."},
 };
 
 }  // namespace
 
 FleetNumbers numbers_of(const Registry& registry, Now now) {
   const Group all = whole_fleet(registry, now);
-  return {all.online, all.away, all.silent, all.alarmed, registry.refused()};
+  return {all.online, all.away, all.silent, all.alarmed, registry.refused(), all.differing};
 }
 
 // The samples are appended directly, because a scrape of a large fleet occupies the loop that carries the events.
@@ -53,6 +54,7 @@ std::string gateway_metrics(const Registry& registry, Now now) {
     if (online && state) add(kAlarms, state->alarms_count);
     if (online && state && state->disk_free_bytes) add(kDisk, *state->disk_free_bytes);
     if (state && state->certificate_end) add(kCertificate, *state->certificate_end);
+    if (row.record.differs()) add(kDiffers, 1);
     labels.append("\",site=\"").append(escaped_label(row.report.site));
     labels.append("\",version=\"").append(escaped_label(version_of(row)));
     labels.append("\",via=\"").append(escaped_label(row.via));

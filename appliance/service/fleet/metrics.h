@@ -15,6 +15,7 @@ struct FleetNumbers {
   uint64_t silent = 0;
   uint64_t alarmed = 0;
   uint64_t refused = 0;
+  uint64_t differing = 0;
 
   using Self = FleetNumbers;
   static constexpr MetricFamily kGateways{"fleet_gateways", "Known gateways by their state.", "state"};
@@ -24,6 +25,8 @@ struct FleetNumbers {
       PH_METRIC(silent, kGateways, "silent"),
       PH_METRIC(alarmed, {"fleet_gateways_alarmed", "Online gateways that have an alarm."}),
       PH_METRIC(refused, {"fleet_refused_total", "Contacts of new gateways that found no room in the list."}),
+      PH_METRIC(differing,
+                {"fleet_gateways_differing", "Gateways with a lasting difference from their desired state."}),
   };
 };
 static_assert(all_declared<FleetNumbers>());

@@ -1,0 +1,91 @@
+#include "service/fleet/desk.h"
+
+#include "service/fleet/rollout_api.h"
+
+namespace ph::fleet {
+namespace {
+
+constexpr uint64_t kTicksOfSweep = 5;
+
+}  // namespace
+
+Desk::Desk(Parts parts)
+    : parts_(std::move(parts)),
+      scheduler_(parts_.tables, parts_.jobs.loop),
+      records_(parts_.registry, parts_.tables, parts_.revocations, parts_.jobs.loop) {}
+
+void Desk::tick() {
+  records_.sweep();
+  if (parts_.settings().manager && ++ticks_ % kTicksOfSweep == 0) scheduler_.sweep();
+}
+
+void Desk::serve(const link::Ask& ask, const link::OnAnswer& done) {
+  using Kind = link::Ask::Kind;
+  if (ask.kind != Kind::certificate && parts_.enrolments.is_revoked(ask.origin))
+    return done(link::Answer::refused("the key of the gateway is revoked"));
+  switch (ask.kind) {
+    case Kind::certificate:
+      if (const auto request = peer::unpack<CertificateRequest>(ask.body))
+        return parts_.enrolments.certify(ask.origin, *request, done);
+      break;
+    case Kind::standing:
+      if (const auto request = peer::unpack<StandingRequest>(ask.body)) {
+        // A relay must fetch the revocations from a manager that has all of them.
+        if (request->current && !parts_.tables.current())
+          return done(link::Answer::unavailable("the manager has no quorum"));
+        return done(link::Answer::of(peer::pack(parts_.enrolments.standing(ask.origin, *request))));
+      }
+      break;
+    case Kind::progress:
+      if (auto progress = peer::unpack<Progress>(ask.body))
+        return scheduler_.report(ask.origin, std::move(*progress), done);
+      break;
+    case Kind::document:
+    case Kind::update:
+      if (const auto piece = peer::unpack<PieceRequest>(ask.body); piece && is_digest(piece->digest))
+        return ask.kind == Kind::update ? send_update_piece(*piece, done) : done(document_piece(*piece));
+      break;
+  }
+  done(link::Answer::refused("the request is damaged, or needs a newer manager"));
+}
+
+link::Answer Desk::document_piece(const PieceRequest& piece) const {
+  const auto piece_of = [&piece](const std::string& bytes) {
+    return link::Answer::of(bytes.substr(std::min<uint64_t>(piece.offset, bytes.size()), kDocumentPiece));
+  };
+  if (const Document& revoked = parts_.revocations.document(); revoked.digest == piece.digest)
+    return piece_of(revoked.bytes);
+  const auto found = scheduler_.document(piece.digest);
+  return found ? piece_of(*found) : link::Answer::unavailable("the manager lacks the document");
+}
+
+void Desk::send_update_piece(const PieceRequest& piece, const link::OnAnswer& done) const {
+  // NOLINTNEXTLINE(clang-analyzer-cplusplus.NewDeleteLeaks): the closure owns its copy of `done`, and frees it.
+  parts_.jobs.run(
+      "updates", [files = parts_.update_files(), piece] { return files.read(piece.digest, piece.offset); },
+      [done](Result<std::string> bytes) {
+        if (bytes) return done(link::Answer::of(std::move(*bytes)));
+        const bool missing = bytes.error().code == port::file_errors::not_found;
+        done(link::Answer::unavailable(missing ? "the manager lacks the update; run `posthouse fleet upload` there"
+                                               : bytes.error().detail));
+      });
+}
+
+void Desk::add_routes(http::Router& router) {
+  const auto updates = [this] {
+    UpdateFiles files = parts_.update_files();
+    for_each_row<Rollout>(parts_.tables, kRolloutPrefix, [&](const std::string&, const Rollout& rollout) {
+      files.needed.insert(rollout.updates.begin(), rollout.updates.end());
+    });
+    return files;
+  };
+  add_rollout_routes(router, {parts_.tables, parts_.registry, parts_.crypto, parts_.jobs, parts_.settings, updates});
+}
+
+void Desk::add_alarms(std::vector<admin::Alarm>& to) const {
+  for_each_row<Rollout>(parts_.tables, kRolloutPrefix, [&](const std::string& group, const Rollout& rollout) {
+    if (rollout.state == Rollout::State::stopped) to.push_back({"rollout_stopped", "group " + group, rollout.reason});
+  });
+}
+
+}  // namespace ph::fleet

@@ -1,0 +1,41 @@
+// GatewayRecords: joins each row of the registry with the enrolment, the plans and the reported state of its gateway
+// (core/fleet/record.h). The key of all of them is the name in the gateway's certificate. Event plane's loop.
+#pragma once
+
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "core/fleet/registry.h"
+#include "service/fleet/revocations.h"
+
+namespace ph::fleet {
+
+class GatewayRecords {
+ public:
+  static constexpr size_t kRowsOfSweep = 500;  // bounds the time for which a sweep occupies the loop
+  /// A gateway has this time to end a difference by itself, in addition to its heartbeat.
+  static constexpr Duration kGrace = 2min;
+
+  /// Appends further differences of a gateway, each kind at most once.
+  using Check = std::function<void(const Row& row, std::vector<Difference>& to)>;
+
+  GatewayRecords(Registry& registry, table::TableStore& tables, const Revocations& revocations, port::Loop& loop)
+      : registry_(registry), tables_(tables), revocations_(revocations), loop_(loop) {}
+
+  void add_check(Check check) { checks_.push_back(std::move(check)); }
+  /// Renews the records of the next rows. Call it once a second.
+  void sweep();
+  /// Renews the record of a row of the registry, and returns the row.
+  const Row& renew(const Row& row);
+
+ private:
+  Registry& registry_;
+  table::TableStore& tables_;
+  const Revocations& revocations_;
+  port::Loop& loop_;
+  std::vector<Check> checks_;
+  std::string next_;  // name at which the next sweep begins
+};
+
+}  // namespace ph::fleet
