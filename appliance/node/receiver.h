@@ -39,6 +39,7 @@ struct ReceiverContext {
   EventTls tls;
   uint64_t incarnation = 0;  // a random number that differs in each run of the event plane
   port::TallySink* tallies = nullptr;
+  relay::CommandSwitch* commands = nullptr;
 };
 
 class Receiver {

@@ -60,6 +60,7 @@ class Targets {
   /// Returns the upstreams of all protocols, those of the link first.
   const std::vector<relay::UpstreamOutput*>& upstreams() const { return upstreams_; }
   const std::vector<relay::Upstream*>& links() const { return links_; }
+  relay::CommandSwitch* commands() const { return commands_.get(); }
   /// Lets upstreams try refusing servers again, because credentials may have changed.
   void forget_refusals() const;
 
@@ -71,6 +72,7 @@ class Targets {
 
   const settings::Settings& settings_;
   std::vector<std::unique_ptr<relay::UpstreamNetwork>> networks_;  // one for each upstream
+  std::shared_ptr<relay::CommandSwitch> commands_;
   std::unique_ptr<relay::RenewedIds> renewed_ids_;
   std::vector<std::unique_ptr<relay::Output>> outputs_;  // the upstreams are the last ones
   std::vector<relay::UpstreamOutput*> upstreams_;

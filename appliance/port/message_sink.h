@@ -30,6 +30,7 @@ struct Message {
   uint64_t position = 0;
   uint64_t part = 0;
   uint64_t identity = 0;  // to a sink: hash of the event's identity, the same on each node that has the event; 0: none
+  uint64_t gateway = 0;   // to a sink: fnv1a() of the name of the event's origin, which gets no echo; 0: unknown
 };
 
 namespace errors {
@@ -58,6 +59,8 @@ class MessageTap {
   }
 };
 
+class CommandSource;
+
 /// The broker implements it, the event plane calls it on its loop.
 class MessageSink {
  public:
@@ -69,6 +72,8 @@ class MessageSink {
   /// The event plane keeps the hop list: a message from a sink becomes an event again only if a route leads to a site
   /// that is not on the list.
   virtual void publish(Message message, std::move_only_function<void(Result<>)> done) = 0;
+  /// Returns the sessions of gateways (commands.h); null: the sink has none.
+  virtual CommandSource* commands() { return nullptr; }
   /// Returns true if durable sessions store the stream and position of received messages, so that a message that is
   /// published again after a restart is not delivered twice. settle() then advances the cursor.
   virtual bool remembers() const { return false; }

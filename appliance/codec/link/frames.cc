@@ -31,6 +31,7 @@
 //  25 TALLY    sized body
 //  26 HEARTBEAT  u32 interval (ms), u32 relayed (ms), u8 hops
 //  27 DELTA    see delta.h
+//  28 CHANNEL  id, sized body
 //   route      sized route, sized upstream, list of { sized node, sized site }, u8 state (unknown ones: connecting),
 //              sized cause, waiting bytes, waiting events, events a minute, lag (ms), time to drain (ms + 1; 0: none)
 //   entry      sized filter, list of sized site (at most kHopsMax)
@@ -83,12 +84,14 @@ enum class Type : uint8_t {
   ask,
   answer,
   tally,
-  heartbeat
+  heartbeat,
+  channel = 28
 };
-constexpr const char* kNames[] = {"",         "HELLO",  "REFUSE",  "RESUME", "RESUMED", "EVENTS",   "ACK",
-                                  "CREDIT",   "HOLD",   "RELEASE", "CLOSE",  "PING",    "PONG",     "GOODBYE",
-                                  "DECIDE",   "NEED",   "",        "",       "",        "",         "INTEREST_ASK",
-                                  "INTEREST", "REPORT", "ASK",     "ANSWER", "TALLY",   "HEARTBEAT"};
+constexpr const char* kNames[] = {"",       "HELLO",   "REFUSE",       "RESUME",   "RESUMED", "EVENTS",
+                                  "ACK",    "CREDIT",  "HOLD",         "RELEASE",  "CLOSE",   "PING",
+                                  "PONG",   "GOODBYE", "DECIDE",       "NEED",     "",        "",
+                                  "",       "",        "INTEREST_ASK", "INTEREST", "REPORT",  "ASK",
+                                  "ANSWER", "TALLY",   "HEARTBEAT",    "",         "CHANNEL"};
 bool is_known(uint8_t type) {
   return type < std::size(kNames) && *kNames[type];
 }
@@ -324,6 +327,11 @@ Type put(std::string& out, const Heartbeat& f) {
   put_fixed(out, f.relayed_ms);
   put_fixed(out, f.hops);
   return Type::heartbeat;
+}
+Type put(std::string& out, const Channel& f) {
+  put_varint(out, f.id);
+  put_sized(out, f.body);
+  return Type::channel;
 }
 Type put(std::string& out, const Ask& f) {
   put_varint(out, f.id);
@@ -577,6 +585,10 @@ void get(Reader& r, Heartbeat& f, bool&) {
   f.relayed_ms = r.fixed<uint32_t>();
   f.hops = r.fixed<uint8_t>();
 }
+void get(Reader& r, Channel& f, bool&) {
+  f.id = r.varint();
+  f.body = get_text(r);
+}
 void get(Reader& r, Ask& f, bool&) {
   f.id = r.varint();
   f.kind = static_cast<Ask::Kind>(r.fixed<uint8_t>());
@@ -644,6 +656,8 @@ Result<Frame> parse_any(Type type, ByteView body) {
       return parse<Answer>(type, body);
     case Type::heartbeat:
       return parse<Heartbeat>(type, body);
+    case Type::channel:
+      return parse<Channel>(type, body);
     case Type::tally:
       return parse<Tally>(type, body);
   }

@@ -73,6 +73,7 @@ inline constexpr uint64_t owed = 1 << 12;        // receivers only: RESUMED.owed
 inline constexpr uint64_t heartbeat = 1 << 13;   // the node uses HEARTBEAT
 inline constexpr uint64_t delta = 1 << 14;       // receivers only: the node accepts DELTA (delta.h)
 inline constexpr uint64_t line_table = 1 << 15;  // receivers only: the node stores blocks with a LineTable
+inline constexpr uint64_t commands = 1 << 16;    // receivers only: the node responds to CHANNEL
 }  // namespace features
 
 struct Hello {
@@ -251,13 +252,22 @@ struct Heartbeat {
   bool operator==(const Heartbeat&) const = default;
 };
 
+/// Both sides: a message about the commands for one gateway. The sender opens the channel, and only at a receiver with
+/// features::commands. It needs no credit.
+struct Channel {
+  uint64_t id = 0;   // unique within the connection
+  std::string body;  // core/link/command_messages.h
+  bool operator==(const Channel&) const = default;
+};
+
 namespace codecs {
 inline constexpr uint8_t none = 0;
 inline constexpr uint8_t zstd = 1;  // see compression.h
 }  // namespace codecs
 
-using Frame = std::variant<Hello, Refuse, Resume, Resumed, Events, Ack, Credit, Hold, Release, CloseStream, Ping, Pong,
-                           Goodbye, Decide, InterestAsk, Interest, Need, Report, Ask, Answer, Tally, Heartbeat>;
+using Frame =
+    std::variant<Hello, Refuse, Resume, Resumed, Events, Ack, Credit, Hold, Release, CloseStream, Ping, Pong, Goodbye,
+                 Decide, InterestAsk, Interest, Need, Report, Ask, Answer, Tally, Heartbeat, Channel>;
 
 /// A frame to send: small fields first, then for EVENTS the packed blocks, which are shared and not copied.
 struct Encoded {

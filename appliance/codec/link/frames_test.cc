@@ -47,6 +47,7 @@ std::vector<Frame> all_frames() {
              .state = {{"0.2.0", "arm64", 60, 0, std::nullopt, 9, {{"disk_full", 2, "/var"}}}}},
       Report{.origin = random.node_id(), .state = NodeState(), .heartbeat_ms = 90'000},
       Heartbeat{240'000, 5000, 3},
+      Channel{9, "body"},
       Ask{7, Ask::Kind::update, 2, "gw-17", "body"},
       Answer{7, Answer::Status::refused, "reason"},
       Hold{b, "spool_full"},

@@ -40,6 +40,9 @@ struct Peer {
   std::string node_id;                  // 32 hex digits; empty: the id that the certificate used first
   std::vector<std::string> categories;  // masks; empty: all
   std::vector<std::string> relays;      // "*", node ids, or masks of certificate names
+  std::vector<std::string> commands{};  // topic filters with {node}
+  Duration command_expiry = std::chrono::hours(1);
+  std::vector<std::string> relay_commands{};  // masks of certificate names
   bool operator==(const Peer&) const = default;
 };
 struct Receiver : Files {

@@ -87,6 +87,7 @@ class Broker final : public port::MessageSink {
   /// port::MessageSink, on the event loop. Messages of one topic keep their order. Errors: broker.busy (the worker's
   /// mailbox is full: try again later), broker.bad_topic.
   void publish(port::Message message, std::move_only_function<void(Result<>)> done) override;
+  port::CommandSource* commands() override { return commands_.get(); }
   bool remembers() const override { return journal_ != nullptr; }
   void settle(StreamId stream, uint64_t upto, port::WriteBatch cursor, port::Task done, bool synced) override;
 
@@ -135,6 +136,7 @@ class Broker final : public port::MessageSink {
   SessionQuery session_query_;
   BrokerPacketTracer tracer_;
   MessageQuery messages_;
+  std::shared_ptr<port::CommandSource> commands_;  // null without a journal
   Journal* journal_;
   std::mutex policy_mutex_;
   security::PolicyPtr policy_;  // of the last set_policy()

@@ -49,6 +49,7 @@ struct ListenerOptions : settings::Listener {
   std::shared_ptr<port::TlsContext> tls_context;  // null: neither `tls` nor `psk`
   std::shared_ptr<ListenerRates> rates;           // of all workers together; set by the Broker. Identifies the listener
   bool for_operators = false;  // a Unix socket whose mode decides which users may connect; no rules apply to them
+  bool for_gateways = false;   // no socket: the link has verified the name and the grant (gateway_sessions.h)
 
   /// `address`: of the client; nullopt for a Unix socket.
   bool anonymous_allowed(const std::optional<security::Address>& address) const;

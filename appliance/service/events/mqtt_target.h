@@ -65,6 +65,9 @@ class MqttTarget final : public Output {
   /// Returns true while a cursor is committed.
   bool settling() const override { return settling_ > 0; }
 
+  /// Returns port::Message::gateway for the origin of an event.
+  std::function<uint64_t(const NodeId&)> gateway_of = [](const NodeId&) { return uint64_t{0}; };
+
  private:
   /// A block of batch_ that is not completely published.
   struct Piece {

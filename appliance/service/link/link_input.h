@@ -35,6 +35,7 @@ class LinkInput final : public Input {
     RequestDesk* desk = nullptr;
     DataLevel data_level = kCurrentLevel;
     port::TallySink* tallies = nullptr;
+    CommandSwitch* commands = nullptr;
   };
   /// Requires `receiver.link`. Errors: of the store, file.*, net.bad_address.
   static Result<std::unique_ptr<LinkInput>> open(const InputContext& context, const Parts& parts);
@@ -64,6 +65,7 @@ class LinkInput final : public Input {
   const uint32_t peer_categories_max_;
   std::unique_ptr<Peers> peers_;            // null: links without TLS
   std::unique_ptr<CategoryShares> shares_;  // null: no directory for received files
+  CommandSwitch* commands_ = nullptr;
   std::unique_ptr<Intake> intake_;
   std::unique_ptr<Staging> staging_;
   std::unique_ptr<LinkServer> server_;

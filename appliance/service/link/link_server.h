@@ -32,6 +32,8 @@
 
 namespace ph::relay {
 
+class CommandSwitch;
+
 struct LinkServerOptions {
   port::Endpoint bind;
   std::shared_ptr<port::TlsContext> tls;
@@ -49,6 +51,7 @@ struct LinkServerOptions {
   bool takes_origin = false;                  // false: senders remove the origin details of blocks
   bool takes_tables = false;                  // false: senders remove their line tables
   RequestDesk* desk = nullptr;                // null: requests are refused
+  CommandSwitch* commands = nullptr;          // null: senders open no channels
 };
 
 struct LinkServerStats {

@@ -36,6 +36,9 @@ struct PeerRule {
   std::string node_id;                  // hex; belongs to this name, also if another certificate used it before
   std::vector<std::string> categories;  // masks; empty: every category
   std::vector<std::string> relays;      // origins: "*", node ids in hex, or masks of the names that own a node id
+  std::vector<std::string> commands{};  // topic filters; {node} is the certificate's name
+  Duration command_expiry{};
+  std::vector<std::string> relay_commands{};  // masks of the gateways whose commands the peer may carry
 };
 
 class Peers {
@@ -71,6 +74,8 @@ class Peers {
   /// Returns the names of the certificates that were recently refused because they have no role. A name leaves the list
   /// when a rule names it, or when it connects with a role.
   std::vector<std::string> without_role() const;
+  /// Returns null if no rule matches the name.
+  const PeerRule* rule_of(std::string_view name) const;
 
  private:
   struct Owner {
@@ -79,7 +84,6 @@ class Peers {
     const PeerRule* rule = nullptr;  // the rule for the name; null: none
     bool edge = false;               // the role of its last certificate
   };
-  const PeerRule* rule_of(std::string_view name) const;
   bool named(std::string_view name) const;
   void note_without_role(const std::string& name);
   void own(const NodeId& node, const std::string& name);

@@ -677,6 +677,10 @@ std::string away_owner_text(const std::string& upstream, const link::AwayOwner& 
 
 }  // namespace
 
+std::vector<MetricValue> Upstream::metrics() const {
+  return {};
+}
+
 void Upstream::add_conditions(const UpstreamStatus& now, Conditions& to) const {
   const std::string about = "upstream " + now.name;
   for (const link::AwayOwner& owner : now.away_owners)

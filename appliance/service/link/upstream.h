@@ -32,6 +32,9 @@
 
 namespace ph::relay {
 
+class CommandInbox;
+class CommandSwitch;
+
 struct UpstreamOptions {
   std::string name;
   using Address = UpstreamAddress;
@@ -80,6 +83,7 @@ class Upstream final : public UpstreamOutput {
   void stop() override;
   const std::string& name() const { return options_.name; }
   UpstreamStatus status() const override;
+  std::vector<MetricValue> metrics() const override;
   void add_conditions(const UpstreamStatus& now, Conditions& to) const override;
   /// Strict: stops waiting for receivers at this address, unless they are connected. `done` gets the number of batches
   /// that now go elsewhere, after that is on disk.
@@ -92,6 +96,11 @@ class Upstream final : public UpstreamOutput {
   link::RelayLimit relay_limit() const;
   /// Call it before start(). `tallies` must outlive the upstream.
   void use_tallies(port::TallySource& tallies) { options_.tallies = &tallies; }
+  /// Call it before start(). Both must outlive the connections. `inbox` is null without subscriptions.
+  void use_commands(CommandSwitch& commands, const CommandInbox* inbox) {
+    commands_ = &commands;
+    inbox_ = inbox;
+  }
   /// Sends the tallies that are due, on the first connection to each receiver. Call it each second.
   void send_tallies(bool before_batch = false);
   /// Returns the sender of requests to the receivers of this upstream.
@@ -128,6 +137,8 @@ class Upstream final : public UpstreamOutput {
   std::unique_ptr<Requester> requester_;  // null before the first request
   std::unique_ptr<port::Timer> timer_;
   std::unique_ptr<port::Timer> rate_timer_;
+  CommandSwitch* commands_ = nullptr;
+  const CommandInbox* inbox_ = nullptr;
   SourceTurns turns_;
   uint64_t renewed_ = 0;
   std::vector<uint64_t> looped_;  // by source
