@@ -13,7 +13,7 @@ struct Ask {
   static constexpr size_t kOriginMax = 64;
   static constexpr size_t kBodyMax = 4UL * 1024;
   /// A relay also passes on kinds that are not listed here.
-  enum class Kind : uint8_t { certificate = 1, standing, progress, document, update, action };
+  enum class Kind : uint8_t { certificate = 1, standing, progress, document, update, action, witness, receipts };
 
   uint64_t id = 0;  // unique among the open requests of a connection
   Kind kind = Kind::standing;

@@ -45,6 +45,8 @@ void Desk::serve(const link::Ask& ask, const link::OnAnswer& done) {
       if (const auto piece = peer::unpack<PieceRequest>(ask.body); piece && is_digest(piece->digest))
         return ask.kind == Kind::update ? send_update_piece(*piece, done) : done(document_piece(*piece));
       break;
+    default:
+      break;
   }
   done(link::Answer::refused("the request is damaged, or needs a newer manager"));
 }

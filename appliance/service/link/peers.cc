@@ -102,6 +102,7 @@ std::string Peers::refusal(const port::Peer& peer) {
            " --role node`, or add a table [[receiver.peer]] with name = \"" + name +
            "\" to the receiver's configuration";
   }
+  if (desk_ && !peer.certificate_key.empty()) desk_->seen(name, peer.certificate_key);
   without_role_.erase(name);
   return {};
 }

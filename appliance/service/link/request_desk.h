@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <string>
 
 #include "base/bytes.h"
 #include "base/rate.h"
@@ -17,6 +18,10 @@ struct RequestDesk {
   std::function<void(link::Ask ask, link::OnAnswer done)> serve;
   /// Returns true if the key with this fingerprint is revoked.
   std::function<bool(ByteView key)> revoked = [](ByteView) { return false; };
+  /// Returns true if the enrolled key of the gateway with this name is revoked, also behind a relay.
+  std::function<bool(const std::string& name)> name_revoked = [](const std::string&) { return false; };
+  /// Notes that a peer has proven a certificate of the fleet's issuer.
+  std::function<void(const std::string& name, const std::string& key)> seen = [](const auto&, const auto&) {};
   uint64_t revocation_changes = 0;  // after each change, open links are checked again
 
   SharedRateBucket strangers;  // requests of connections without a certificate

@@ -39,6 +39,7 @@ std::optional<link::Answer> RequestIntake::refusal(const link::Ask& ask, port::C
   if (std::string reason = peers_->refusal(peer); !reason.empty()) return Answer::refused(std::move(reason));
   if (!connection.authenticated(name)) return Answer::unavailable("the receiver is at its maximum of connections");
   const bool own = ask.origin == name;
+  if (own && ask.kind == link::Ask::Kind::witness) return Answer::refused("only a relay reports certificates");
   if (!own && !peers_->may_ask_for(peer, ask.origin))
     return Answer::refused("'" + name + "' may not relay for '" + ask.origin +
                            "': its receiver needs a table [[receiver.peer]] with `relays`");
