@@ -41,6 +41,8 @@ class Api {
   Result<> open(const TlsContexts& tls);
   http::Router& routes() { return routes_; }
   Monitor::OfApi for_monitor();
+  /// Call it before the assembly stops.
+  void stop() { dashboard_->stop(); }
 
   // For a reload:
   /// Adds the routes of the broker, if there is one. Call it when a reload has made the first one.

@@ -221,6 +221,7 @@ void Daemon::shut_down() {
   log_info("posthouse_stopping", {});
   host::notify_stopping();
   monitor_->save();
+  api_->stop();
   fleet_->stop();
   std::optional<bool> clean;
   assembly_->stop([&clean](bool all_written) { clean = all_written; });

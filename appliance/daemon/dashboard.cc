@@ -14,6 +14,7 @@
 #include "service/dashboard/categories_api.h"
 #include "service/dashboard/pages.h"
 #include "service/dashboard/paths.h"
+#include "service/dashboard/recorder.h"
 
 namespace ph {
 namespace {
@@ -83,10 +84,19 @@ Dashboard::Dashboard(Parts parts)
       overview_(overview_parts(), parts_.ports.loop),
       streams_(parts_.ports.loop, overview_, parts_.assembly.storage().tables(),
                [this](const http::Exchange& exchange) { return still_permitted(exchange); }),
+      recorder_(std::make_unique<dashboard::Recorder>(parts_.ports.loop, parts_.ports.store,
+                                                      parts_.assembly.storage().committer(),
+                                                      parts_.assembly.storage().gateways())),
       rate_timer_(parts_.ports.loop.make_timer()),
       report_timer_(parts_.ports.loop.make_timer()) {
   rate_timer_->start({}, [this] { sample_rates(); });
   report_timer_->start({}, [this] { report_links(); });
+}
+
+Dashboard::~Dashboard() = default;
+
+void Dashboard::stop() {
+  if (!parts_.assembly.events().changing()) record(status_of_links(), true);
 }
 
 void Dashboard::add_routes(http::Router& router) {
@@ -95,6 +105,7 @@ void Dashboard::add_routes(http::Router& router) {
   router.get(std::string(dashboard::kAddressPath),
              [this](const http::ExchangePtr& e) { respond_address(e, in_use().api); }, {.listed = false});
   streams_.add_routes(router);
+  recorder_->add_route(router);
   dashboard::add_page_routes(router, read_dashboard_file);
   dashboard::add_mqtt_route(router, ports.network, streams_, [this] {
     return parts_.assembly.broker() ? settings::websocket_socket(in_use().api.socket) : "";
@@ -149,6 +160,7 @@ void Dashboard::summarize(std::function<void(std::string)> done) {
   auto finish = [this, done = std::move(done)](const std::vector<port::ClientTraffic>& clients) {
     auto facts = dashboard::node_facts(parts_.status());
     facts["appliance"] = io::is_appliance();
+    recorder_->add_facts(facts);
     facts[kEventRate] = node_rates_.of(kEventRate);
     for (const auto& [name, member] : kBrokerRates) facts[name] = node_rates_.of(name);
     node::Storage& storage = parts_.assembly.storage();
@@ -183,13 +195,29 @@ void Dashboard::sample_rates() {
   node_rates_.sample(std::move(counters), parts_.ports.loop.now());
 }
 
+admin::Status Dashboard::status_of_links() const {
+  admin::Status status{.node = in_use().node.name, .now = parts_.ports.loop.wall_now()};
+  parts_.fill_links(status);
+  return status;
+}
+
+void Dashboard::record(const admin::Status& status, bool last) {
+  std::set<std::string> peers;
+  if (parts_.assembly.peers())
+    for (const port::Peers::Node& peer : parts_.assembly.peers()->nodes()) peers.insert(peer.name);
+  if (std::exchange(recorded_with_, parts_.assembly.settings()) != parts_.assembly.settings()) recorder_->note_reload();
+  recorder_->sample(status, peers);
+  // Most gateways have no dashboard, and cheap flash.
+  if (!in_use().api.bind.empty() || parts_.assembly.peers()) recorder_->save(last);
+}
+
 void Dashboard::report_links() {
   report_timer_->start(link::kReportInterval, [this] { report_links(); });
   if (parts_.assembly.events().changing()) return;
   port::Loop& loop = parts_.ports.loop;
   node::Storage& storage = parts_.assembly.storage();
-  admin::Status status{.now = loop.wall_now()};
-  parts_.fill_links(status);
+  const admin::Status status = status_of_links();
+  record(status, false);
   storage.reports().set_own({.origin = storage.id(),
                              .name = in_use().node.name,
                              .site = in_use().node.site,

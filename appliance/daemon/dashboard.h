@@ -16,6 +16,9 @@
 #include "service/dashboard/streams.h"
 
 namespace ph {
+namespace dashboard {
+class Recorder;
+}
 
 /// Returns a file of the dashboard, compressed with gzip; empty if this build has none. tools/dashboard.cmake generates
 /// the definition.
@@ -31,7 +34,10 @@ class Dashboard {
     std::function<link::NodeState()> state;
   };
   explicit Dashboard(Parts parts);
+  ~Dashboard();
 
+  /// Stores the history of the charts. Call it before the assembly stops.
+  void stop();
   void add_routes(http::Router& router);
   // For http::Server:
   std::optional<http::Response> screen(const http::Request& request, const port::Peer& peer, const http::Route& route);
@@ -46,6 +52,8 @@ class Dashboard {
   dashboard::MachineView machine() const;
   void sample_rates();
   void report_links();
+  void record(const admin::Status& status, bool last);
+  admin::Status status_of_links() const;
 
   const Parts parts_;
   LazyJobs hashes_{1024};
@@ -57,6 +65,8 @@ class Dashboard {
   node::SettingsPtr hosts_of_;
   dashboard::Rates node_rates_;
   dashboard::Rates route_rates_;
+  std::unique_ptr<dashboard::Recorder> recorder_;
+  node::SettingsPtr recorded_with_;
   std::unique_ptr<port::Timer> rate_timer_;
   std::unique_ptr<port::Timer> report_timer_;
 };

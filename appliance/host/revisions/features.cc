@@ -130,6 +130,7 @@ constexpr Feature kFeatures[] = {
      .since = "0.2.0",
      .key = "broker.jwt.jwks_refresh",
      .restricts_access = false},
+    {.name = "history of the charts", .since = "0.3.0", .format = "dashboard_history", .restricts_access = false},
     {.name = "lasting alarms for losses", .since = "0.3.0", .format = "incident", .restricts_access = false},
     {.name = "far acknowledgements after an upgrade",
      .since = "0.3.0",

@@ -48,6 +48,7 @@ json::object node_facts(const admin::Status& status) {
           {"uptime_seconds", status.uptime_seconds},
           {"broker", status.mqtt.has_value()},
           {"receiver", status.receiver || status.files || !status.inputs.empty()},
+          {"routes", status.routes.size()},
           {"connections", of_broker("clients")},
           {"sessions", of_broker("sessions")},
           {"subscriptions", of_broker("subscriptions")},

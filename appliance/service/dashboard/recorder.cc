@@ -1,0 +1,57 @@
+#include "service/dashboard/recorder.h"
+
+#include "base/log.h"
+#include "service/dashboard/json.h"
+
+namespace ph::dashboard {
+namespace {
+
+constexpr const char* kHistoryPrefix = "n/history/";
+
+}  // namespace
+
+Recorder::Recorder(port::Loop& loop, port::KeyedStore& store, commit::Committer& committer,
+                   const fleet::Registry& gateways)
+    : loop_(loop), committer_(committer), gateways_(gateways) {
+  const auto read = store.scan(kHistoryPrefix, [this](ByteView key, ByteView record) {
+    if (!history_.restore(record)) log_warn("dashboard_history_unreadable", {{"key", key}});
+    return true;
+  });
+  if (!read) log_warn("dashboard_history_unreadable", {{"error", read.error().to_string()}});
+}
+
+void Recorder::add_route(http::Router& router) {
+  router.get("/api/v5/dashboard/history",
+             [this](const ExchangePtr& exchange) { respond(exchange, history_.document(loop_.wall_now())); },
+             {.listed = false});
+}
+
+void Recorder::sample(const admin::Status& status, const std::set<std::string>& peers) {
+  const Instant now = loop_.now();
+  latest_ = meter_.sample(status, peers, now);
+  for (const auto& [name, row] : gateways_.rows())
+    if (!row.forgotten && row.state(now) == fleet::State::online && name != status.node && !peers.contains(name))
+      latest_.gateways_waiting_bytes += row.totals.waiting_bytes;
+  history_.add(latest_, loop_.wall_now());
+}
+
+void Recorder::save(bool last) {
+  const bool due = latest_.events > 0 && !*writing_ && (!saved_ || loop_.now() - *saved_ >= kStoreEvery);
+  if (last ? history_.blank() : !due) return;
+  port::WriteBatch entries;
+  for (auto& [slot, record] : history_.take_changed())
+    entries.put(kHistoryPrefix + std::to_string(slot), std::move(record));
+  saved_ = loop_.now();
+  *writing_ = true;
+  committer_.request_alone(
+      std::move(entries), [writing = writing_] { *writing = false; },
+      last ? commit::Sync::awaited : commit::Sync::later);
+}
+
+void Recorder::add_facts(json::object& facts) const {
+  facts["events_rate"] = meter_.events_rate();
+  facts["waiting_bytes"] = latest_.waiting_bytes;
+  facts["gateways_waiting_bytes"] = latest_.gateways_waiting_bytes;
+}
+
+}  // namespace ph::dashboard
