@@ -12,6 +12,7 @@ namespace ph::fleet {
 namespace {
 
 constexpr std::chrono::milliseconds kOldestContact = std::chrono::years(20);
+constexpr size_t kReceiversKept = 4;  // of a route, for repeats.h
 /// Keeps sums over a whole fleet within 63 bits.
 constexpr uint64_t kTotalMax = uint64_t{1} << 44;
 
@@ -57,7 +58,10 @@ Gateway gateway_of(const link::Report& report, ByteView via, Instant contact) {
     totals.events_a_minute = bounded(totals.events_a_minute + bounded(route.events_a_minute));
   }
   for (link::RouteReport route : report.routes | std::views::take(Gateway::kRoutesKept)) {
-    route.receivers = std::vector<link::RouteReport::Receiver>();
+    std::vector<link::RouteReport::Receiver> kept;
+    for (const auto& receiver : route.receivers | std::views::take(kReceiversKept))
+      kept.push_back({clean_name(receiver.node), {}});
+    route.receivers = std::move(kept);
     out.report.routes.push_back(std::move(route));
   }
   return out;

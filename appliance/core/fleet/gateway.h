@@ -26,7 +26,7 @@ struct Totals {
 struct Gateway {
   static constexpr size_t kRoutesKept = 8;
 
-  link::Report report;  // its first routes, without their receivers; serial 0: the gateway has sent no report
+  link::Report report;  // its first routes and their first receivers; serial 0: the gateway has sent no report
   Totals totals;
   std::string via;         // name of the relay that passed the report on; empty: the gateway is a sender of a receiver
   Instant contact{};       // of a forgotten gateway: when it was forgotten

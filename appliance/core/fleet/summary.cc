@@ -10,6 +10,7 @@
 
 #include "base/ascii.h"
 #include "base/mask.h"
+#include "core/fleet/repeats.h"
 
 namespace ph::fleet {
 namespace {
@@ -92,18 +93,25 @@ void Group::add(const Row& row, Now now) {
 
 Group whole_fleet(const Registry& registry, Now now) {
   Group out;
-  for (const Row& row : registry.rows() | std::views::values)
-    if (!row.forgotten) out.add(row, now);
+  const Repeats repeats(registry, now.instant);
+  for (const Row& row : registry.rows() | std::views::values) {
+    if (row.forgotten) continue;
+    out.add(row, now);
+    out.totals.events_a_minute -= repeats.of(row);
+  }
   return out;
 }
 
 std::vector<Group> groups(const Registry& registry, GroupBy by, Now now) {
   std::map<std::string_view, Group> named;
+  const Repeats repeats(registry, now.instant);
   for (const Row& row : registry.rows() | std::views::values) {
     if (row.forgotten) continue;
     std::string_view name = version_of(row);
     if (by != GroupBy::version) name = by == GroupBy::site ? row.report.site : row.via;
-    named[name].add(row, now);
+    Group& group = named[name];
+    group.add(row, now);
+    group.totals.events_a_minute -= repeats.of(row);
   }
   std::vector<Group> out;
   out.reserve(named.size());

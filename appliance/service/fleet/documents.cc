@@ -157,7 +157,7 @@ constexpr Column<Group> kGroupColumns[] = {
      [](const Group& g) { return value(g.certificates_ending); }},
     {"lag_seconds", "number", "The highest one.", [](const Group& g) { return seconds_of(g.totals.lag_ms); }},
     {"waiting_bytes", "integer", "", [](const Group& g) { return value(g.totals.waiting_bytes); }},
-    {"events_rate", "number", "Events a second. A relay counts those of its senders again.",
+    {"events_rate", "number", "Events a second. Relayed events count once, at their origin.",
      [](const Group& g) { return value(static_cast<double>(g.totals.events_a_minute) / 60); }},
 };
 
