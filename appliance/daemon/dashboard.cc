@@ -59,6 +59,12 @@ void respond_address(const http::ExchangePtr& exchange, const settings::Api& api
                                    .fields = {{"Content-Type", "text/plain"}}});
 }
 
+/// Returns true if an operator has ended the link of a gateway, so that its absence is no fault.
+bool is_retired(const fleet::Registry& gateways, const std::string& name) {
+  const fleet::Row* const row = gateways.find(name);
+  return row ? row->record.revoked : gateways.is_forgotten(name);
+}
+
 void add_appliance_versions(const update::Machine& machine, dashboard::MachineView& to) {
   const auto versions = update::Versions::load(machine.state);
   for (const update::VersionRecord& r : versions.records())
@@ -165,8 +171,7 @@ void Dashboard::summarize(std::function<void(std::string)> done) {
     for (const auto& [name, member] : kBrokerRates) facts[name] = node_rates_.of(name);
     node::Storage& storage = parts_.assembly.storage();
     std::vector<link::Report> reports = storage.reports().list(parts_.ports.loop.now());
-    std::erase_if(reports,
-                  [&](const link::Report& r) { return r.hops > 0 && storage.gateways().is_forgotten(r.name); });
+    std::erase_if(reports, [&](const link::Report& r) { return r.hops > 0 && is_retired(storage.gateways(), r.name); });
     done(dashboard::encode_summary(std::move(facts), clients, reports));
   };
   if (!inspector()) return finish({});

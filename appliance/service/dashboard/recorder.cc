@@ -1,6 +1,7 @@
 #include "service/dashboard/recorder.h"
 
 #include "base/log.h"
+#include "core/fleet/summary.h"
 #include "service/dashboard/json.h"
 
 namespace ph::dashboard {
@@ -27,12 +28,13 @@ void Recorder::add_route(http::Router& router) {
 }
 
 void Recorder::sample(const admin::Status& status, const std::set<std::string>& peers) {
-  const Instant now = loop_.now();
-  latest_ = meter_.sample(status, peers, now);
+  const fleet::Now now{loop_.now(), loop_.wall_now()};
+  latest_ = meter_.sample(status, peers, now.instant);
+  fleet::Group others;
   for (const auto& [name, row] : gateways_.rows())
-    if (!row.forgotten && row.state(now) == fleet::State::online && name != status.node && !peers.contains(name))
-      latest_.gateways_waiting_bytes += row.totals.waiting_bytes;
-  history_.add(latest_, loop_.wall_now());
+    if (!row.forgotten && name != status.node && !peers.contains(name)) others.add(row, now);
+  latest_.gateways_waiting_bytes = others.totals.waiting_bytes;
+  history_.add(latest_, now.wall);
 }
 
 void Recorder::save(bool last) {
