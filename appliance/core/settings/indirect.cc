@@ -2,6 +2,7 @@
 
 #include "core/settings/http_upstream.h"
 #include "core/settings/kafka_upstream.h"
+#include "core/settings/s3_upstream.h"
 
 namespace ph::settings {
 
@@ -27,5 +28,6 @@ bool Indirect<T>::operator==(const Indirect& other) const {
 
 template class Indirect<HttpUpstream>;
 template class Indirect<KafkaUpstream>;
+template class Indirect<S3Upstream>;
 
 }  // namespace ph::settings

@@ -265,6 +265,8 @@ std::string_view name_of(Protocol protocol) {
       return "kafka";
     case Protocol::syslog:
       return "syslog";
+    case Protocol::s3:
+      return "s3";
   }
   return "";
 }

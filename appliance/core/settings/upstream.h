@@ -22,6 +22,7 @@ namespace ph::settings {
 
 struct HttpUpstream;
 struct KafkaUpstream;
+struct S3Upstream;
 struct TableInfo;
 struct Settings;
 
@@ -37,7 +38,7 @@ struct Balance {
   uint32_t level = 0;  // of the topic
   bool operator==(const Balance&) const = default;
 };
-enum class Protocol : uint8_t { link, lsd, mqtt, http, kafka, syslog };
+enum class Protocol : uint8_t { link, lsd, mqtt, http, kafka, syslog, s3 };
 enum class Dedup : uint8_t { fast, strict };
 enum class LinkCompress : uint8_t { none, zstd, automatic, gzip };  // gzip: not with protocol link
 /// A text that is written in the configuration, or the path of the file that contains it.
@@ -82,6 +83,7 @@ struct Upstream {
   MqttUpstream mqtt;
   Indirect<HttpUpstream> http;  // protocol http
   Indirect<KafkaUpstream> kafka;
+  Indirect<S3Upstream> s3;
   bool operator==(const Upstream&) const = default;
 };
 

@@ -38,6 +38,8 @@ class DeliveryTarget {
     size_t combined_bytes = 0;  // requests of several destinations are sent as one up to this size
     bool sends_ids = false;     // the server may drop repeated requests, so a restart forms the same ones
     bool wraps_events = false;  // each event adds up to hundreds of bytes to a request
+    /// Each request costs money and stays as an object, so a batch is neither sent early nor cut into small requests.
+    bool stores_requests = false;
   };
   struct Server {
     std::string address;
