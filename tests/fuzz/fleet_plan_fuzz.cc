@@ -1,6 +1,7 @@
 // Any bytes as a plan, a bundle, a report, or one of the operator's files: they are refused, or their result can be
 // used.
 
+#include "core/fleet/action.h"
 #include "core/fleet/value_table.h"
 #include "core/settings/fleet_groups.h"
 #include "core/settings/fleet_template.h"
@@ -23,6 +24,15 @@ void check_messages(ByteView bytes) {
   (void)peer::unpack<fleet::Progress>(bytes);
   (void)peer::unpack<fleet::Orders>(bytes);
   (void)peer::unpack<fleet::PieceRequest>(bytes);
+}
+
+void check_actions(ByteView bytes) {
+  if (const auto action =
+          fleet::accept_action(bytes, [](ByteView, ByteView) { return false; }, "shop-1", {"diagnose", "actions"}))
+    PH_ASSERT(action->gateway == "shop-1" && is_diagnostic(action->kind), "no change runs without a signature");
+  (void)peer::unpack<fleet::ActionReport>(bytes);
+  (void)peer::unpack<fleet::ActionOffer>(bytes);
+  (void)peer::unpack<fleet::UsedSerials>(bytes);
 }
 
 /// Each byte is the report of one of eight gateways, or an act of the manager.
@@ -68,6 +78,7 @@ void check_files(ByteView text) {
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const ByteView bytes(reinterpret_cast<const char*>(data), size);
   check_messages(bytes);
+  check_actions(bytes);
   check_reports(bytes);
   check_files(bytes);
   return 0;
