@@ -102,6 +102,7 @@ std::optional<admin::Numbers> Fleet::numbers() const {
   requests.certificates_issued = manager_.certificates_issued();
   requests.revoked_keys = revocations_.size();
   admin::append(out, requests);
+  admin::append(out, manager_.desk().actions().numbers());
   return out;
 }
 

@@ -1,5 +1,6 @@
 #include "service/fleet/desk.h"
 
+#include "service/fleet/action_api.h"
 #include "service/fleet/rollout_api.h"
 
 namespace ph::fleet {
@@ -16,7 +17,9 @@ Desk::Desk(Parts parts)
 
 void Desk::tick() {
   records_.sweep();
-  if (parts_.settings().manager && ++ticks_ % kTicksOfSweep == 0) scheduler_.sweep();
+  if (!parts_.settings().manager || ++ticks_ % kTicksOfSweep != 0) return;
+  scheduler_.sweep();
+  actions_.sweep();
 }
 
 void Desk::serve(const link::Ask& ask, const link::OnAnswer& done) {
@@ -38,8 +41,10 @@ void Desk::serve(const link::Ask& ask, const link::OnAnswer& done) {
       break;
     case Kind::progress:
       if (auto progress = peer::unpack<Progress>(ask.body))
-        return scheduler_.report(ask.origin, std::move(*progress), done);
+        return scheduler_.report(ask.origin, std::move(*progress), actions_.announcing(ask.origin, done));
       break;
+    case Kind::action:
+      return actions_.serve(ask.origin, ask.body, done);
     case Kind::document:
     case Kind::update:
       if (const auto piece = peer::unpack<PieceRequest>(ask.body); piece && is_digest(piece->digest))
@@ -74,6 +79,8 @@ void Desk::send_update_piece(const PieceRequest& piece, const link::OnAnswer& do
 }
 
 void Desk::add_routes(http::Router& router) {
+  add_action_routes(router, {actions_, parts_.tables, parts_.registry, parts_.revocations, parts_.crypto, parts_.jobs,
+                             parts_.settings});
   const auto updates = [this] {
     UpdateFiles files = parts_.update_files();
     for_each_row<Rollout>(parts_.tables, kRolloutPrefix, [&](const std::string&, const Rollout& rollout) {

@@ -8,6 +8,7 @@
 
 #include "core/settings/fleet_settings.h"
 #include "service/admin/alarms.h"
+#include "service/fleet/action_desk.h"
 #include "service/fleet/enrolments.h"
 #include "service/fleet/gateway_records.h"
 #include "service/fleet/scheduler.h"
@@ -38,6 +39,7 @@ class Desk {
   void add_routes(http::Router& router);
   void add_alarms(std::vector<admin::Alarm>& to) const;
   GatewayRecords& records() { return records_; }
+  const ActionDesk& actions() const { return actions_; }
 
  private:
   link::Answer document_piece(const PieceRequest& piece) const;
@@ -46,6 +48,7 @@ class Desk {
   const Parts parts_;
   Scheduler scheduler_;
   GatewayRecords records_;
+  ActionDesk actions_{parts_.tables, parts_.jobs.loop};
   uint64_t ticks_ = 0;
 };
 
