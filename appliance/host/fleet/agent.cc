@@ -110,6 +110,7 @@ Result<> FleetAgent::step() {
   const fleet::Progress own{state_.plan.serial, state_.phase, state_.detail};
   PH_ASSIGN(const fleet::Orders orders, line_.report(is_under_way(own.phase) ? own : rejected_.value_or(own)));
   news_ = false;
+  if (orders.action) actions_.serve(config_, line_, {state_.plan.serial, state_.phase == Phase::soaking});
   if (!orders.plan.empty()) return take(orders);
   if (orders.serial != own.serial || (own.phase != Phase::loading && own.phase != Phase::waiting)) return {};
   return settle(carry_out());

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "base/random.h"
+#include "host/fleet/action_runner.h"
 #include "host/fleet/planned_config.h"
 #include "host/fleet/planned_update.h"
 #include "host/update/actions.h"
@@ -70,6 +71,7 @@ class FleetAgent {
   std::string stored_;  // the bytes of the file
   PlannedConfig config_;
   RequestLine line_;
+  ActionRunner actions_;
   std::optional<fleet::Progress> rejected_;  // an offer that accept_plan() has refused
   std::optional<Instant> soak_end_;
   Instant permitted_at_{};
