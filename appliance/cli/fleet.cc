@@ -60,6 +60,7 @@ void add_fleet_verbs(CLI::App& app, int& code) {
       "NAME", o->name, "name of the gateway, or a pattern such as 'shop-1*'");
   add_enrolment_verbs(*fleet, code);
   add_rollout_verbs(*fleet, code);
+  add_action_verbs(*fleet, code);
 }
 
 }  // namespace ph::cli
