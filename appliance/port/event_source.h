@@ -186,6 +186,8 @@ class EventSource {
   virtual std::optional<ParkedQueue> parked(const std::string& /*destination*/) const { return std::nullopt; }
   /// Returns true if a publisher waits for queued events: for their far acknowledgement, or for their space.
   virtual bool publisher_waits() const { return false; }
+  /// Returns true in the second of these cases.
+  virtual bool lacks_space() const { return false; }
 
   /// Reports at a stop that no receiver has got positions from `from` on in this run, although next() has returned
   /// them. New filters then apply to them after the next start.

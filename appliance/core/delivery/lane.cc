@@ -146,7 +146,7 @@ void Lane::offer(bool with_sieves, const std::function<bool(Post&)>& take) {
 // --- state
 
 bool Lane::stalled(Instant now) const {
-  return named_ && in_flight_ > 0 && context_.order == Order::lane &&
+  return named_ && in_flight_ > 0 && context_.order == Order::lane && !context_.long_requests &&
          now - progress_at_ >= (context_.successes > successes_then_ ? kStalledAfter : context_.request_timeout);
 }
 

@@ -66,6 +66,7 @@ struct LaneContext {
   Duration request_timeout;
   uint64_t successes = 0;         // of all lanes
   size_t request_max = SIZE_MAX;  // in bytes, while the server throttles
+  bool long_requests = false;     // a late answer is no sign of a blocked destination
 };
 
 class Lane {

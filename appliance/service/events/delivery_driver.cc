@@ -47,6 +47,7 @@ DeliveryDriver::DeliveryDriver(DeliveryOptions options, std::unique_ptr<Delivery
                  queues_[batch.source]->reject(batch, piece, reason);
                },
                options_.request_timeout} {
+  context_.long_requests = protocol_->traits.stores_requests;
   protocol_->wake = [this] { pump_.soon(); };
 }
 

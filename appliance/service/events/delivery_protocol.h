@@ -38,7 +38,7 @@ class DeliveryTarget {
     size_t combined_bytes = 0;  // requests of several destinations are sent as one up to this size
     bool sends_ids = false;     // the server may drop repeated requests, so a restart forms the same ones
     bool wraps_events = false;  // each event adds up to hundreds of bytes to a request
-    /// Each request costs money and stays as an object, so a batch is neither sent early nor cut into small requests.
+    /// Each request becomes an object and has a price. It may take long, and `ack = "far"` does not send it early.
     bool stores_requests = false;
   };
   struct Server {

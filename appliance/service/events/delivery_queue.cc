@@ -114,7 +114,8 @@ bool DeliveryQueue::accumulates() {
   const port::TargetCounters counters = source_.counters();
   const uint64_t bytes = counters.queued_bytes + counters.unread_bytes;
   next.checked_at = now;
-  next.overdue = now - next.since >= options_.batch_interval || (now > next.since && source_.publisher_waits());
+  const bool awaited = protocol_.traits.stores_requests ? source_.lacks_space() : source_.publisher_waits();
+  next.overdue = now - next.since >= options_.batch_interval || (now > next.since && awaited);
   next.reading = next.overdue || bytes == 0 || bytes >= options_.batch_bytes;
   return !next.reading;
 }

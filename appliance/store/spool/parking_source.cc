@@ -108,8 +108,12 @@ std::optional<port::ParkedQueue> ParkingSource::parked(const std::string& destin
   return port::ParkedQueue{queue->id(), queue->counters().queued_bytes + queue->pending_bytes};
 }
 
+bool ParkingSource::lacks_space() const {
+  return queues_.congested() || catching_up_->pending() || queues_.context().intake_waits();
+}
+
 bool ParkingSource::publisher_waits() const {
-  if (queues_.congested() || catching_up_->pending() || queues_.context().intake_waits()) return true;
+  if (lacks_space()) return true;
   if (std::ranges::any_of(queues_.all(), [](const auto& q) { return !q.paused && !q.holds.empty(); })) return true;
   const uint64_t settled = main().settled(), end = queues_.context().log.durable_end();
   if (const uint64_t from = std::max(settled, searched_); first_awaited_ && awaited_ < settled && from < end) {

@@ -54,6 +54,7 @@ class ParkingSource final : public port::EventSource {
   }
   std::optional<port::ParkedQueue> parked(const std::string& destination) const override;
   bool publisher_waits() const override;
+  bool lacks_space() const override;
   void on_closed(std::move_only_function<void(StreamId)> closed) override { main().on_closed(std::move(closed)); }
   port::TargetCounters counters() const override { return queues_.counters(); }
 
