@@ -22,6 +22,10 @@ std::optional<uint64_t> LateSubscriptions::add(uint32_t node, const peer::Row& r
   const bool suback_waits = value->first_ms == 0 && (node == kSelf || leases_.held(node));
   const SessionRow* const session = context_.table.session_of(node, row.key);
   if (suback_waits || !session || has_route(*session, filter, value->identity())) return std::nullopt;
+  // A stand-in can bring the rows of a session that a clean start has ended. Its messages are not for the new session.
+  const SessionRow* const latest =
+      context_.table.next_hop(context_.table.find_client(session->key), session->owner).row;
+  if (!value->shared && latest && latest->clean_stamp > session->stamp) return std::nullopt;
 
   const LateRecord record{context_.durable.next(), std::string(value->shared ? filter : ByteView(session->key)),
                           std::string(filter.substr(value->prefix)),
