@@ -50,13 +50,21 @@ void SharedBacklog::note(const SharedKey& group, uint64_t sequence) {
   }
 }
 
+void SharedBacklog::note_merged(uint64_t first_sequence) {
+  if (!state_.member) return;
+  if (state_.member->merged_below == 0) state_.member->merged_from = first_sequence;
+  state_.member->merged_below = session_.next_sequence_;
+}
+
 std::vector<SharedKey> SharedBacklog::groups() {
   if (std::exchange(state_.restored, false))
     for (const auto& [filter, subscription] : session_.subscriptions_) note(subscription.shared, 1);
   std::vector<SharedKey> out;
   if (!state_.member) return out;
-  if (session_.mqueue_.empty() && session_.stored_.empty() && (session_.output_ || session_.inflight_.empty()))
+  if (session_.mqueue_.empty() && session_.stored_.empty() && (session_.output_ || session_.inflight_.empty())) {
     state_.member->searches.clear();
+    state_.member->merged_below = 0;
+  }
   for (const Search& search : state_.member->searches) out.push_back(search.group);
   return out;
 }
@@ -70,6 +78,8 @@ bool SharedBacklog::may_return(Search& search, const KeptEntry& entry, bool sent
   if (!entry.shared || *entry.shared != *search.group) return false;
   // Its publisher asked for one delivery, also if this member has subscribed with QoS 1.
   const bool once = entry.qos == 2 || (entry.qos == 1 && entry.message && entry.message->qos == 2);
+  if (once && entry.sequence >= state_.member->merged_from && entry.sequence < state_.member->merged_below)
+    return false;
   // Before a crash, the client may have completed one window that is still stored, and received the next one.
   if (once && entry.sequence < state_.doubtful_below && ++search.doubtful <= 2 * session_.context_->limits.inflight_max)
     return false;

@@ -38,6 +38,8 @@ class SharedBacklog {
     std::shared_ptr<std::atomic<bool>> pending;
     size_t extra_messages = 0;  // see allow()
     size_t extra_bytes = 0;
+    uint64_t merged_from = 0;  // see note_merged()
+    uint64_t merged_below = 0;
   };
 
  public:
@@ -56,6 +58,9 @@ class SharedBacklog {
 
   /// Notes an entry that waits. `group` may be null. `sequence` is 0 for an entry that is only in memory.
   void note(const SharedKey& group, uint64_t sequence);
+  /// Notes that the client may have the entries from this sequence on, from a session that was merged into this one.
+  /// Their groups get those with QoS 2 only when the session ends.
+  void note_merged(uint64_t first_sequence);
   /// Returns the groups that may have messages in the queue.
   std::vector<SharedKey> groups();
   /// Removes the next messages of a group from the queue. Those in flight stay while the client is connected.

@@ -212,13 +212,16 @@ void SessionTransfers::merge(Client& client, size_t maybe_sent, const std::vecto
   for (size_t i = 0; client.durable && i < std::min(maybe_sent, inflight.size()); ++i)
     if (inflight[i].qos == 2) client.session->release_foreign(inflight[i], context_.loop.now());
   session::Outgoing outgoing;
-  for (const session::KeptEntry& e : inflight) {
+  const uint64_t first_sequence = client.session->next_sequence();
+  for (size_t i = 0; i < inflight.size(); ++i) {
+    const session::KeptEntry& e = inflight[i];
     if (e.released) continue;
     outgoing.reset(e.message);
     // A new entry counts as unsent, so its group would give it to a second member [MQTT-4.8.2-5].
-    const session::SharedKey group = e.qos == 2 && maybe_sent > 0 ? nullptr : e.shared;
+    const session::SharedKey group = e.qos == 2 && i < maybe_sent ? nullptr : e.shared;
     client.session->deliver(outgoing, {e.qos, e.retain, false, 0, e.subscription_ids, &group}, context_.loop.now());
   }
+  if (maybe_sent > 0) client.backlog().note_merged(first_sequence);
 }
 
 }  // namespace ph::broker
