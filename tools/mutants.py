@@ -36,6 +36,11 @@ def mutate(mutant):
     return text.replace(mutant["old"], mutant["new"])
 
 
+def directed_test(mutant: dict[str, str]) -> str:
+    """Returns the full name of the mutant's directed test."""
+    return mutant["test"] if "." in mutant["test"] else f"{mutant.get('suite', 'Cluster')}Scenario.{mutant['test']}"
+
+
 def build(mutant, build_dir, program):
     """Compiles the mutant and links the simulator with it, with the options of the build.
 
@@ -76,7 +81,7 @@ def examine(mutant, program, original):
         output = "".join(failure(program, AUDIT_TEST, PH_SIM_MUTANT=place) for place in mutant["places"])
         return not output, output or f"the audit reports the loss at {', '.join(mutant['places'])}"
     suite = mutant.get("suite", "Cluster")
-    directed, seeds = f"{suite}Scenario.{mutant['test']}", f"{suite}Seeds.keep_all_promises"
+    directed, seeds = directed_test(mutant), f"{suite}Seeds.keep_all_promises"
     if not failure(program, directed):
         return False, "the directed test PASSES"
     if "seed" not in mutant:

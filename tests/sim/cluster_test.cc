@@ -58,6 +58,12 @@ TEST(FailoverSeeds, the_local_log_enters_the_journal_before_later_messages) {
   EXPECT_EQ(run_cluster_seed(2207, true).failures, "");
 }
 
+// In this run, a stand-in brings the rows of a session after its client has made a clean start.
+TEST(FailoverSeeds, a_clean_start_gets_no_kept_messages_of_the_old_session) {
+  const RunningSeed seed(kClusterCommand, 4927);
+  EXPECT_EQ(run_cluster_seed(4927, true).failures, "");
+}
+
 TEST(FailoverSeeds, keep_all_promises) {
   run_seeds(true);
 }
@@ -271,6 +277,51 @@ TEST_F(ClusterScenario, new_member_takes_the_backlog_of_an_offline_one_except_fo
   sim_->inject(NodeFault::power_cut, 0, 1s);  // the start would find entries that were not removed
   wait(7s);
   EXPECT_EQ(received(fresh), 296u);
+}
+
+TEST_F(ClusterScenario, ended_member_leaves_its_backlog_except_for_sent_qos_2) {
+  begin({.inflight_max = 4});
+  MqttClient &old = add("old", 0, "$share/group/a"), &sender = add("sender", 2);
+  old.hang();
+  publish(sender, 20, {.topic = "a", .qos = 2}, 10ms);
+  const MqttClient& fresh = add_late("fresh", 1, "$share/group/a");
+  old.leave(Ending::session_ended, 20s);
+  wait(10s);
+  EXPECT_EQ(received(fresh), 16u);
+}
+
+TEST_F(ClusterScenario, merged_member_leaves_its_unsent_qos_2_when_it_ends) {
+  begin({.absent_session = "new", .inflight_max = 4});
+  MqttClient &old = add("old", 0, "$share/group/a"), &sender = add("sender", 2);
+  old.hang();
+  publish(sender, 20, {.topic = "a", .qos = 2}, 10ms);
+  old.leave(Ending::disconnected, 2s, "n1");
+  wait(1s);
+  sim_->inject(NodeFault::kill, 0, 30s);
+  wait(20s);
+  ASSERT_TRUE(old.at_rest());
+  old.leave(Ending::disconnected, 40s, "n1");
+  old.start_clean();
+  wait(20s);
+  const MqttClient& fresh = add_late("fresh", 2, "$share/group/a");
+  wait(10s);
+  EXPECT_EQ(received(fresh), 12u);  // after a crash, the client could have a second window
+  wait(20s);
+  EXPECT_EQ(received(fresh) + received(old), 20u);
+}
+
+TEST_F(ClusterScenario, offline_durable_member_goes_before_a_hanging_memory_session) {
+  begin({.inflight_max = 4});
+  MqttClient &hung = add("hung", 0, "$share/group/a", false), &durable = add("durable", 1, "$share/group/a");
+  MqttClient& sender = add("sender", 2);
+  durable.leave(Ending::disconnected, 30s);
+  hung.hang();
+  wait(1s);
+  publish(sender, 10, {.topic = "a", .qos = 1}, 500ms);
+  publish(sender, 1500, {.topic = "a", .qos = 1}, 5ms);
+  wait(30s);
+  EXPECT_EQ(received(durable), 1506u);
+  hung.leave(Ending::dropped, 0s);
 }
 
 TEST_F(ClusterScenario, shared_messages_of_an_ended_session_reach_another_node_once) {

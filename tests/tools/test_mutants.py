@@ -15,7 +15,7 @@ def test_mutant_changes_its_file_and_has_a_directed_test(name):
     mutant = mutants.load()[name]
     assert mutants.mutate(mutant) != (TREE / "appliance" / mutant["file"]).read_text()
     assert mutant.get("seed", 1) > 0
-    test = f"TEST_F({mutant.get('suite', 'Cluster')}Scenario, {mutant['test']})"
+    test = f"({mutants.directed_test(mutant).replace('.', ', ')}) {{"
     assert any(test in path.read_text() for path in (TREE / "tests/sim").glob("cluster_*test.cc"))
 
 
