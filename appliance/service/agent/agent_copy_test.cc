@@ -222,6 +222,47 @@ TEST(AgentCopy, an_empty_file_with_a_rotations_name_is_no_copy_yet) {
   }
 }
 
+/// Rotates twice with a copier that pauses after `cut` bytes. Two bits of `plan` decide what the agent does after each
+/// step.
+void run_paused_copies(size_t cut, unsigned plan) {
+  SCOPED_TRACE("cut " + std::to_string(cut) + ", plan " + std::to_string(plan));
+  enum Turn : uint8_t { delivers, reads, sleeps, dies };
+  Tailing b;
+  bool alive = false;
+  const auto take_turn = [&](unsigned turn) {
+    if (std::exchange(alive, turn != dies) != (turn != dies)) alive ? void(b.start()) : void(b.kill());
+    if (turn == delivers) b.pass(10s);
+    for (int i = 0; turn == reads && i < 10; ++i) {
+      b.notice();
+      b.puller().pull(4096);
+      b.loop.advance(1s);
+    }
+  };
+  const auto next_turn = [&] { take_turn(std::exchange(plan, plan / 4) % 4); };
+  for (const int first : {0, 3}) {
+    const std::string lines = numbered("L", first, 3);
+    b.append("a.log", lines);
+    first == 0 ? take_turn(delivers) : next_turn();
+    if (first > 0) {
+      b.files.shrink(b.at("a.log.1"), 0);
+      next_turn();
+    }
+    b.append("a.log.1", lines.substr(0, cut));
+    first == 0 ? take_turn(delivers) : next_turn();
+    b.append("a.log.1", lines.substr(cut));
+    b.files.shrink(b.at("a.log"), 0);
+    next_turn();
+  }
+  take_turn(delivers);
+  b.pass(15s);
+  EXPECT_EQ(sorted(b.far().lines), lines_of("a", numbered("L", 0, 6)));
+}
+
+TEST(AgentCopy, the_beginning_of_an_earlier_copy_hides_no_line_of_the_next_one) {
+  for (const size_t cut : {3, 8, 12})
+    for (unsigned plan = 0; plan < 1024; ++plan) run_paused_copies(cut, plan);
+}
+
 TEST(AgentCopy, a_chain_of_copies_is_delivered_once) {
   Tailing b;
   std::string all;

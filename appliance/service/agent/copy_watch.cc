@@ -20,6 +20,11 @@ bool is_read_error(const Error& error) {
   return error.code == port::file_errors::failed;
 }
 
+/// The lines of a log begin alike, so a file with less than one would pass for the beginning of each later copy.
+bool has_whole_line(port::File& file, uint64_t size) {
+  return size >= kPrefixMax || port::read_range(file, 0, size).value_or("").contains('\n');
+}
+
 }  // namespace
 
 /// Lies in its place, under the original's name or a younger rotation's, or is a copy itself.
@@ -186,9 +191,10 @@ CopyWatch::Decision CopyWatch::judge(const std::string& directory, const std::st
       return decided(Verdict::unrelated, nullptr);
     covered = original && std::ranges::all_of(original->cursors, [&](const auto& c) { return c->read >= stat.size; });
   }
-  if (unchanged_for(key, stat) >= kStable && covered) return decided(Verdict::copy, original);
+  const Duration unchanged = unchanged_for(key, stat);
+  if (unchanged >= kStable && covered && has_whole_line(**file, stat.size)) return decided(Verdict::copy, original);
   out.verdict = Verdict::wait;
-  out.again = true;
+  out.again = !covered || unchanged < kGivenUp;
   return out;
 }
 

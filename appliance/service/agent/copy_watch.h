@@ -5,7 +5,7 @@
 // Only a file with the name of a rotation and with new content can be a copy: its inode is unknown, or its content
 // changed (`cp` over the previous copy). It may be a copy of a truncated generation, of the file that now has the
 // original name, or of a younger rotation (`cp x.log.1 x.log.2`) or copy. Rotation by rename keeps the inode and is
-// never mistaken for a copy. An empty file is not a copy yet.
+// never mistaken for a copy. An empty file is not a copy yet, nor is a part of the first line.
 //
 // Not recognized: a copy that appears more than a minute after its original was truncated and delivered.
 #pragma once
