@@ -1,7 +1,6 @@
 #include "codec/json/scan.h"
 
 #include <algorithm>
-#include <charconv>
 #include <optional>
 
 #include "base/ascii.h"
@@ -9,6 +8,7 @@
 #include "base/json_lanes.h"
 #include "base/saved_text.h"
 #include "base/utf8.h"
+#include "codec/json/escape.h"
 
 namespace ph {
 namespace {
@@ -19,11 +19,8 @@ constexpr ByteView kEscapedBytes = "\"\n\\/\b\f\r\t";
 
 /// Removes a leading escape of the form \u00e4, and returns its unit of UTF-16.
 std::optional<uint16_t> take_unit(ByteView& text) {
-  uint16_t unit = 0;
-  if (text.size() < 6 || !text.starts_with("\\u") ||
-      std::from_chars(text.data() + 2, text.data() + 6, unit, 16).ptr != text.data() + 6)
-    return std::nullopt;
-  text.remove_prefix(6);
+  const auto unit = escaped_unit(text);
+  if (unit) text.remove_prefix(kUnitEscapeBytes);
   return unit;
 }
 

@@ -1,23 +1,13 @@
 #include "core/filter/unescaped.h"
 
 #include <algorithm>
-#include <charconv>
-#include <optional>
 
 #include "base/result.h"
 #include "base/utf8.h"
+#include "codec/json/escape.h"
 
 namespace ph::filter {
 namespace {
-
-constexpr size_t kUnitSize = 6;  // of \u0041
-
-std::optional<uint32_t> code_unit(ByteView text) {
-  if (text.size() < kUnitSize || !text.starts_with("\\u")) return std::nullopt;
-  uint32_t unit = 0;
-  const char* const end = text.data() + kUnitSize;
-  return std::from_chars(text.data() + 2, end, unit, 16).ptr == end ? std::optional(unit) : std::nullopt;
-}
 
 /// `text` begins with a backslash. Returns the character, and the size of its escape, which is 0 if there is none.
 Character read_escape(ByteView text) {
@@ -25,12 +15,12 @@ Character read_escape(ByteView text) {
   if (text.size() < 2) return {};
   for (size_t i = 0; i < kNames.size(); ++i)
     if (text[1] == kNames[i]) return {static_cast<char32_t>(kValues[i]), 2};
-  const auto unit = code_unit(text);
+  const auto unit = escaped_unit(text);
   if (!unit) return {};
-  if (*unit < 0xD800 || *unit > 0xDFFF) return {*unit, kUnitSize};
-  const uint32_t low = code_unit(text.substr(kUnitSize)).value_or(0);
-  if (*unit >= 0xDC00 || low < 0xDC00 || low > 0xDFFF) return {0xFFFD, kUnitSize};
-  return {0x10000 + ((*unit - 0xD800) << 10) + (low - 0xDC00), 2 * kUnitSize};
+  if (*unit < 0xD800 || *unit > 0xDFFF) return {*unit, kUnitEscapeBytes};
+  const uint32_t low = escaped_unit(text.substr(kUnitEscapeBytes)).value_or(0);
+  if (*unit >= 0xDC00 || low < 0xDC00 || low > 0xDFFF) return {0xFFFD, kUnitEscapeBytes};
+  return {0x10000 + ((*unit - 0xD800U) << 10) + (low - 0xDC00), 2 * kUnitEscapeBytes};
 }
 
 /// Returns the number of bytes.

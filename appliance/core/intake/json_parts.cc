@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "base/number_text.h"
+#include "codec/json/escape.h"
 
 namespace ph::intake {
 namespace {
@@ -13,8 +13,7 @@ constexpr unsigned kFirstHalf = 0xD800, kSecondHalf = 0xDC00;
 
 /// Returns kFirstHalf or kSecondHalf if the text begins with the escape of one.
 unsigned half_at(ByteView text) {
-  if (text.size() < kEscapeBytes || !text.starts_with("\\u")) return 0;
-  return parse_number<unsigned>(text.substr(2, 4), 16).value_or(0) & 0xFC00U;
+  return escaped_unit(text).value_or(0) & 0xFC00U;
 }
 
 }  // namespace
