@@ -10,6 +10,7 @@
 #include "service/consumers/chunks_api.h"
 #include "service/consumers/consumers_api.h"
 #include "service/consumers/read_api.h"
+#include "service/consumers/replay_api.h"
 
 namespace ph {
 namespace {
@@ -30,29 +31,36 @@ std::optional<http::Response> refuse_other_routes(const http::Request& /*request
 
 }  // namespace
 
+struct ConsumerApi::Parts {
+  Parts(const node::Ports& ports, const node::Assembly& assembly)
+      : context{ports.loop,
+                jobs,
+                ports.files,
+                ports.store,
+                assembly.storage().consumers(),
+                assembly.storage().id(),
+                [&assembly]() -> const settings::Files* {
+                  const auto& receiver = assembly.settings()->receiver;
+                  return receiver && !receiver->dir.empty() ? &*receiver : nullptr;
+                }} {}
+
+  LazyJobs jobs{1024};
+  const consumers::Context context;
+  consumers::Streams streams{context};
+  consumers::LagMeter meter{context};
+};
+
 ConsumerApi::ConsumerApi(const node::Ports& ports, const node::Assembly& assembly, http::Router& router)
-    : ports_(ports),
-      assembly_(assembly),
-      router_(router),
-      context_{ports.loop,
-               jobs_,
-               ports.files,
-               ports.store,
-               assembly.storage().consumers(),
-               assembly.storage().id(),
-               [&assembly]() -> const settings::Files* {
-                 const auto& receiver = assembly.settings()->receiver;
-                 return receiver && !receiver->dir.empty() ? &*receiver : nullptr;
-               }},
-      streams_(context_),
-      meter_(context_) {
-  consumers::add_read_route(router, context_, streams_);
-  consumers::add_consumer_routes(router, context_, meter_);
-  consumers::add_chunk_routes(router, context_, streams_);
+    : ports_(ports), assembly_(assembly), router_(router), parts_(std::make_unique<Parts>(ports, assembly)) {
+  consumers::add_read_route(router, parts_->context, parts_->streams);
+  consumers::add_consumer_routes(router, parts_->context, parts_->meter);
+  consumers::add_chunk_routes(router, parts_->context, parts_->streams);
   consumers::add_replay_route(
-      router, context_, streams_,
+      router, parts_->context, parts_->streams,
       {assembly.storage().committer(), [this](const consumers::ReplayTarget& to) { return replay_log(to); }});
 }
+
+ConsumerApi::~ConsumerApi() = default;
 
 Result<> ConsumerApi::serve(const settings::Settings& settings) {
   if (server_ || !settings.system || settings.system->consumers.empty()) return {};

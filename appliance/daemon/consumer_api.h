@@ -11,10 +11,11 @@
 
 #include "daemon/lazy_jobs.h"
 #include "node/assembly.h"
-#include "service/consumers/lag_meter.h"
-#include "service/consumers/replay_api.h"
-#include "service/consumers/streams.h"
 #include "service/http/server.h"
+
+namespace ph::consumers {
+struct ReplayTarget;
+}
 
 namespace ph {
 
@@ -22,6 +23,7 @@ class ConsumerApi {
  public:
   /// Adds the routes. The referenced objects outlive this one.
   ConsumerApi(const node::Ports& ports, const node::Assembly& assembly, http::Router& router);
+  ~ConsumerApi();
 
   /// Opens the socket if the settings need it. It then stays open, because callers are checked against the settings in
   /// use. Errors: net.*.
@@ -29,16 +31,15 @@ class ConsumerApi {
   const http::Server* server() const { return server_.get(); }  // null: no socket is open
 
  private:
+  struct Parts;
+
   http::Caller identify(const http::Request& request, const port::Peer& peer) const;
   Result<spool::SegmentLog*> replay_log(const consumers::ReplayTarget& to) const;
 
   const node::Ports& ports_;
   const node::Assembly& assembly_;
   const http::Router& router_;
-  LazyJobs jobs_{1024};
-  const consumers::Context context_;
-  consumers::Streams streams_;
-  consumers::LagMeter meter_;
+  std::unique_ptr<Parts> parts_;
   std::unique_ptr<http::Server> server_;
 };
 

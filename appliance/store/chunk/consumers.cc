@@ -61,6 +61,7 @@ Result<std::optional<Position>> read_first_needed(port::KeyedStore& store, std::
 }
 
 Result<> Consumers::load(port::KeyedStore& store) {
+  store_ = &store;
   Result<> outcome;
   PH_TRY(store.scan(kConsumerKeys, [&](ByteView key, ByteView value) {
     key.remove_prefix(kConsumerKeys.size());
@@ -115,10 +116,11 @@ Result<Consumer*> Consumers::claim(const Use& use) {
   return &all_[use.category].try_emplace(use.name, Consumer{.owner = use.owner}).first->second;
 }
 
-Result<> Consumers::open(const Use& use, port::Task durable) {
-  const bool stored = find(use.category, use.name) && *writes_ == 0;
-  PH_ASSIGN(const Consumer* const consumer, claim(use));
-  if (stored)
+Result<> Consumers::open(const Use& use, port::Task durable, const Position& first) {
+  const bool known = find(use.category, use.name) != nullptr;
+  PH_ASSIGN(Consumer* const consumer, claim(use));
+  if (!known) consumer->position = first;
+  if (known && *writes_ == 0)
     loop_.post(std::move(durable));
   else
     write(use.category, use.name, consumer, std::move(durable));
@@ -127,7 +129,10 @@ Result<> Consumers::open(const Use& use, port::Task durable) {
 
 Result<> Consumers::confirm(const Use& use, const Position& position, port::Task durable) {
   PH_ASSIGN(Consumer* const consumer, claim(use));
-  if (position > consumer->position) consumer->recently_missed_bytes = 0;
+  if (position > consumer->position) {
+    consumer->recently_missed_bytes = 0;
+    consumer->advanced = true;
+  }
   consumer->position = std::max(consumer->position, position);
   consumer->confirmed_at = loop_.wall_now();
   write(use.category, use.name, consumer, std::move(durable));
@@ -164,6 +169,18 @@ void Consumers::chunk_deleted(const std::string& category, const Position& end) 
     consumer.recently_missed_bytes += bytes;
     consumer.missed_at = loop_.wall_now();
     consumer.position = end;
+    write(category, name, &consumer, [] {});
+  }
+}
+
+void Consumers::rewind_behind(const std::string& category, const Position& end) {
+  const auto found = all_.find(category);
+  if (found == all_.end()) return;
+  for (auto& [name, consumer] : found->second) {
+    if (consumer.advanced || consumer.position <= end) continue;
+    log_warn("consumer_rewound", {{"category", category}, {"consumer", name}});
+    consumer.position = {};
+    consumer.confirmed_at = {};
     write(category, name, &consumer, [] {});
   }
 }

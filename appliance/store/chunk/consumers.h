@@ -39,7 +39,8 @@ struct Consumer {
   uint64_t missed_bytes = 0;  // that retention deleted before their confirmation
   uint64_t recently_missed_bytes = 0;
   WallTime missed_at{};
-  Lag lag;  // as of the last measurement; not stored
+  Lag lag;                // as of the last measurement; not stored
+  bool advanced = false;  // since the start, so the position is one of this store; not stored
 };
 
 /// Since the start.
@@ -51,6 +52,8 @@ struct ConsumerCounters {
   uint64_t deleted_chunks = 0;
   uint64_t refused_requests = 0;
   uint64_t streams = 0;
+  uint64_t read_gaps = 0;
+  uint64_t lease_conflicts = 0;
 
   using Self = ConsumerCounters;
   static constexpr Metric<Self> kMetrics[] = {
@@ -63,6 +66,9 @@ struct ConsumerCounters {
       PH_METRIC(refused_requests,
                 {"consumer_refused_requests_total", "Requests refused at a limit of streams or consumers."}),
       PH_METRIC(streams, {"consumer_streams", "Running reads, downloads and replays."}),
+      PH_METRIC(read_gaps, {"consumer_gaps_total", "Times that a reader found events deleted."}),
+      PH_METRIC(lease_conflicts,
+                {"consumer_lease_conflicts_total", "Reads and confirmations refused because of another run's lease."}),
   };
 };
 static_assert(all_declared<ConsumerCounters>());
@@ -87,14 +93,16 @@ class Consumers {
   /// Errors: chunk.newer_version, those of the store.
   Result<> load(port::KeyedStore& store);
 
+  /// Requires load().
+  port::KeyedStore& store() const { return *store_; }
   const ByCategory& all() const { return all_; }
   const Consumer* find(std::string_view category, std::string_view name) const;
 
   // These functions change the state at once, and run `durable` when the change is on disk. After an error they do not.
   // Errors: consumer.invalid (name), consumer.foreign (it has another owner), consumer.full.
 
-  /// Makes the consumer if it is new. It then begins at the oldest chunk.
-  Result<> open(const Use& use, port::Task durable);
+  /// Makes the consumer if it is new. It then begins at `first`.
+  Result<> open(const Use& use, port::Task durable, const Position& first = {});
   /// Like open(), and advances the position. An earlier position than the present one changes nothing.
   Result<> confirm(const Use& use, const Position& position, port::Task durable);
   /// Also consumer.not_found.
@@ -104,6 +112,9 @@ class Consumers {
   std::optional<Position> first_needed(std::string_view category) const;
   /// Counts a loss for each consumer before `end`, which is the end of a deleted chunk.
   void chunk_deleted(const std::string& category, const Position& end);
+  /// Returns the consumers behind `end` to the oldest chunk. No lines lie there, so their positions are from the backup
+  /// of a store with other chunks, and would skip new lines.
+  void rewind_behind(const std::string& category, const Position& end);
   /// Has no effect if the consumer was removed meanwhile.
   void set_lag(std::string_view category, std::string_view name, const Lag& lag);
 
@@ -122,6 +133,7 @@ class Consumers {
 
   port::Loop& loop_;
   commit::Committer& committer_;
+  port::KeyedStore* store_ = nullptr;
   ByCategory all_;
   std::shared_ptr<size_t> writes_ = std::make_shared<size_t>(0);
   Watchers<const std::string&> watchers_;

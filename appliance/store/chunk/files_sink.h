@@ -15,7 +15,8 @@
 // the last result plus the bytes appended since. It can be exceeded by one frame of lines, and by files of other
 // programs.
 //
-// Store keys: f/c/<category> (category_entry.h), f/journal (journal.h), f/totals (sink_totals.h), e/ (consumers.h).
+// Store keys: f/c/<category> (category_entry.h), f/h/ (chunk_record.h), f/journal (journal.h), f/totals
+// (sink_totals.h), e/ (consumers.h).
 #pragma once
 
 #include <functional>
@@ -55,7 +56,7 @@ struct FilesSinkOptions : settings::Files {
   size_t sync_each_max = 32;
   commit::DiskReserve* reserve = nullptr;  // of the directory's file system; no lines are written to its reserve
   Consumers* consumers = nullptr;          // null: there are no named ones
-  std::function<bool()> repacks = [] { return true; };  // false: the data level has no repacked chunks
+  std::function<bool()> repacks = [] { return true; };  // false: the data level has no repacked chunks and no marks
   envelope::Here here{};
   // An envelope can be much longer than its event. At this size of unwritten lines, categories with envelopes wait.
   uint64_t unwritten_max = 128UL << 20;

@@ -28,8 +28,13 @@ Number take_field(std::string_view& text, int base) {
 PositionText::PositionText(const NodeId& node, std::string_view category)
     : tag_(crc32c(category, crc32c(node.bytes()))) {}
 
-std::string PositionText::write(const Position& position) const {
-  return position_text(position, tag_);
+std::string PositionText::write(const Position& position, uint32_t mark) const {
+  return position_text(position, tag_ ^ mark);
+}
+
+uint32_t PositionText::mark_of(std::string_view text) const {
+  text.remove_prefix(text.rfind('-') + 1);
+  return take_field<uint32_t>(text, 16) ^ tag_;
 }
 
 Result<Position> PositionText::read(std::string_view text) const {
@@ -41,7 +46,7 @@ Result<Position> PositionText::read(std::string_view text) const {
   out.inflated = take_field<uint64_t>(rest, 16);
   const auto tag = take_field<uint32_t>(rest, 16);
   if (position_text(out, tag) != text) return fail(errors::bad_position, "this text is no position of a batch");
-  if (tag != tag_) return fail(errors::bad_position, "the position belongs to another node or category");
+  if ((tag ^ tag_) > kMarkMax) return fail(errors::bad_position, "the position belongs to another node or category");
   return out;
 }
 

@@ -2,7 +2,8 @@
 //
 // Text: <date>_<counter>-<offset>-<inflated>-<tag>, such as 2026-12-26_000002-00000004d2-0000000000-3ca6e839. The last
 // three fields are hexadecimal. All have a fixed width, so the texts of one category sort like their positions. The tag
-// is a checksum of node id and category: a position of another node or category would skip events here.
+// is a checksum of node id and category: a position of another node or category would skip events here. Its low
+// bits are XORed with a mark, which names the history of the store (history.h). Positions of 0.2.0 have the mark 0.
 #pragma once
 
 #include <compare>
@@ -27,11 +28,15 @@ struct Position {
 /// Writes and reads the positions of one category on one node.
 class PositionText {
  public:
+  static constexpr uint32_t kMarkMax = (1U << 20) - 1;
+
   PositionText(const NodeId& node, std::string_view category);
 
-  std::string write(const Position& position) const;
+  std::string write(const Position& position, uint32_t mark = 0) const;
   /// Errors: chunk.bad_position.
   Result<Position> read(std::string_view text) const;
+  /// Requires a text that read() accepts.
+  uint32_t mark_of(std::string_view text) const;
 
  private:
   uint32_t tag_;
