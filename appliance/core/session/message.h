@@ -52,6 +52,7 @@ struct Origin {
   uint64_t part = 0;      // of several messages at one position
   bool again = false;     // may have been published before a restart
   uint64_t identity = 0;  // port::Message::identity
+  uint64_t gateway = 0;   // port::Message::gateway
 };
 
 /// The same with its own bytes. Immutable, and shared by all sessions that store it.
@@ -107,6 +108,14 @@ struct Copy {
   bool plain() const {
     return qos == 0 && !retain && !dup && subscription_ids.empty() && topic_skip == 0 && topic_alias == 0;
   }
+};
+
+/// Takes the messages of a session as values instead of packets.
+class MessageTaker {
+ public:
+  virtual ~MessageTaker() = default;
+  /// `sequence`: of the entry in a durable queue, the same when it is sent again. Must not call the session.
+  virtual void take(const MessagePtr& message, const Copy& copy, uint64_t sequence) = 0;
 };
 
 /// Returns numbers that are never used twice, also after restarts.
