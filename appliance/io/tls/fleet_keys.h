@@ -35,6 +35,11 @@ struct CertificateFacts {
 Result<CertificateFacts> certificate_facts(ByteView certificate);
 /// Returns the certificates in a file as PEM, without its other content. Errors: tls.bad_file.
 Result<std::string> certificates_pem(const std::string& path);
+/// Returns true if `issuer` has signed the certificate. Ignores all dates.
+bool is_issued_by(ByteView certificate, ByteView issuer);
+/// Returns true if a client that connects to this host name or IP address accepts the names of the certificate.
+bool names_host(ByteView certificate, const std::string& host);
+bool is_ip_address(const std::string& host);
 
 struct Issuer {
   std::string certificate;

@@ -9,6 +9,7 @@
 #include "base/mask.h"
 #include "io/clock.h"
 #include "io/tls/fleet_keys.h"
+#include "io/tls/fleet_trust.h"
 #include "io/tls/pem_files.h"
 #include "io/tls/tls_session.h"
 
@@ -16,6 +17,16 @@ namespace ph::io {
 namespace {
 
 using mbed::to_seconds;
+
+constexpr uint32_t kDateFaults = MBEDTLS_X509_BADCERT_FUTURE | MBEDTLS_X509_BADCERT_EXPIRED |
+                                 MBEDTLS_X509_BADCRL_FUTURE | MBEDTLS_X509_BADCRL_EXPIRED;
+/// A longer file is a bundle of public authorities, some of which always end soon.
+constexpr size_t kWatchedAuthoritiesMax = 16;
+
+/// Also true for the issuer itself, and if `ca_file` has it instead of `issuers`.
+bool is_of_fleet(const mbedtls_x509_crt& certificate) {
+  return mbed::view(certificate.issuer_raw).contains("posthouse fleet");
+}
 
 bool covers(const mbedtls_x509_crl& list, const mbedtls_x509_crt& certificate) {
   const auto issuer = [](const auto& of) { return std::span(of.issuer_raw.p, of.issuer_raw.len); };
@@ -74,7 +85,11 @@ Result<std::shared_ptr<const TlsMaterial>> TlsMaterial::load(const TlsOptions& o
   material->asks_for_certificates_ = options.peer != PeerCertificate::none;
   material->suites_ = mbed::suites(has_aes_instructions(), options.psk != nullptr, options.strict);
   material->requires_certificates_ = options.peer == PeerCertificate::required;
-  material->ignores_start_ = options.ignores_start;
+  material->fleet_ = {.trust = options.fleet,
+                      .receives_links = !options.issuers.empty(),
+                      .doubts_clock = options.clock_floor,
+                      .ignores_start = options.ignores_start,
+                      .ignores_dates = options.ignores_dates};
   material->tls13_only_ = options.tls13_only;
   if (options.resumes) material->saved_sessions_ = std::make_unique<SavedTlsSessions>();
   PH_TRY(material->read_files(options));
@@ -86,9 +101,11 @@ Result<std::shared_ptr<const TlsMaterial>> TlsMaterial::load(const TlsOptions& o
 Result<> TlsMaterial::read_files(const TlsOptions& options) {
   if (!options.ca_file.empty()) {
     PH_TRY(read_certificates(options.ca_file, authorities_, options.ca_may_have_others));
+    if (!options.ca_may_have_others) watch_authorities(authorities_.get());
     PH_TRY(add_issuers(options.issuers));
     for (mbedtls_x509_crt* ca = authorities_.get(); ca; ca = ca->next) {
       anchors_.try_emplace(anchor_hash(*ca));
+      if (asks_for_certificates_ && is_of_fleet(*ca)) fleet_.trusts_issuer = true;
       mbed::keep_signing_tables(ca, &ca->pk);
     }
     has_ca_ = true;
@@ -102,12 +119,21 @@ Result<> TlsMaterial::read_files(const TlsOptions& options) {
     if (mbed::check_pair(own_.get(), key_.get(), generator_) != 0)
       return fail(tls_errors::mismatch, options.key_file + " is not the key of " + options.certificate_file);
     mbed::keep_signing_tables(own_.get(), key_.get());
+    watch_authorities(own_->next);
     has_certificate_ = true;
     has_clock_floor_ = options.clock_floor;
     expires_ = to_seconds(own_->valid_to);
   }
   mbed::warm_up(has_certificate_ ? key_.get() : nullptr, has_ca_ ? authorities_.get() : nullptr, generator_);
   return {};
+}
+
+void TlsMaterial::watch_authorities(const mbedtls_x509_crt* first) {
+  size_t count = 0;
+  for (const mbedtls_x509_crt* ca = first; ca; ca = ca->next) ++count;
+  for (const mbedtls_x509_crt* ca = first; ca && count <= kWatchedAuthoritiesMax; ca = ca->next)
+    if (AuthorityTimes& times = authority_times_[anchor_hash(*ca)]; times.until < to_seconds(ca->valid_to))
+      times = {mbed::subject_part(ca, mbed::kCommonName), to_seconds(ca->valid_from), to_seconds(ca->valid_to)};
 }
 
 Result<> TlsMaterial::add_issuers(const std::vector<std::string>& issuers) {
@@ -189,13 +215,35 @@ Result<> TlsMaterial::configure(mbedtls_ssl_config* config, const TlsOptions& op
 }
 
 void TlsMaterial::apply_clock_floor(const mbedtls_x509_crt& certificate, uint32_t& flags) const {
-  if (ignores_start_) flags &= ~uint32_t{MBEDTLS_X509_BADCERT_FUTURE | MBEDTLS_X509_BADCRL_FUTURE};
+  if (fleet_.ignores_dates) flags &= ~kDateFaults;
+  if (fleet_.ignores_start) flags &= ~uint32_t{MBEDTLS_X509_BADCERT_FUTURE | MBEDTLS_X509_BADCRL_FUTURE};
   if (!has_clock_floor_ || !mbedtls_x509_time_is_future(&own_.get()->valid_from)) return;
   const auto floor = to_seconds(own_.get()->valid_from);
   flags &= ~uint32_t{MBEDTLS_X509_BADCERT_FUTURE | MBEDTLS_X509_BADCRL_FUTURE};
   if (to_seconds(certificate.valid_to) < floor) flags |= MBEDTLS_X509_BADCERT_EXPIRED;
   for (const mbedtls_x509_crl* list = revoked_.get(); list && list->raw.p; list = list->next)
     if (covers(*list, certificate) && to_seconds(list->next_update) < floor) flags |= MBEDTLS_X509_BADCRL_EXPIRED;
+}
+
+/// The key that proves the time could also sign a gateway's certificate with any date, so these need no permission.
+bool TlsMaterial::takes_proven_time(const TlsPeer& peer) const {
+  const auto anchor = anchors_.find(peer.anchor);
+  return fleet_.trust && anchor != anchors_.end() && (fleet_.doubts_clock || !anchor->second.empty());
+}
+
+void TlsMaterial::apply_proven_time(const mbedtls_x509_crt& certificate, const TlsPeer& peer, uint32_t& flags) const {
+  if ((flags & kDateFaults) == 0 || !takes_proven_time(peer)) return;
+  auto from = to_seconds(certificate.valid_from);
+  for (const mbedtls_x509_crl* list = revoked_.get(); list && list->raw.p; list = list->next)
+    if (covers(*list, certificate)) from = std::max(from, to_seconds(list->this_update));
+  if (const auto now = fleet_.trust->time(); now && from <= *now && *now <= verified_until(certificate))
+    flags &= ~kDateFaults;
+  else
+    ++fleet_.trust->date_refusals;
+}
+
+bool TlsMaterial::revokes(const TlsPeer& peer) const {
+  return fleet_.trust && !fleet_.receives_links && fleet_.trust->is_revoked(peer.key);
 }
 
 std::chrono::sys_seconds TlsMaterial::verified_until(const mbedtls_x509_crt& certificate) const {
@@ -216,7 +264,10 @@ void TlsMaterial::note(const mbedtls_x509_crt& certificate, int depth, TlsPeer& 
     peer.key = key_fingerprint(mbed::view(certificate.pk_raw));
     if (!mask_matches(issuer->second, mbed::subject_part(&certificate, mbed::kCommonName)))
       flags |= MBEDTLS_X509_BADCERT_NOT_TRUSTED;
+  } else if (is_of_fleet(certificate)) {
+    peer.key = key_fingerprint(mbed::view(certificate.pk_raw));
   }
+  if (revokes(peer)) flags |= MBEDTLS_X509_BADCERT_REVOKED;
   peer.issuer = fnv1a(mbed::view(certificate.issuer_raw));
   if (!required_issuers_.empty() && !required_issuers_.contains(peer.issuer) && flags == 0)
     flags |= MBEDTLS_X509_BADCERT_OTHER;
@@ -235,8 +286,9 @@ const char* TlsMaterial::refusal_of(const TlsPeer& peer, int suite, const securi
     return "the peer's certificate is revoked";
   if (!anchors_.contains(peer.anchor) || (!required_issuers_.empty() && !required_issuers_.contains(peer.issuer)))
     return "the peer's CA is not trusted any more";
-  return peer.valid_until < std::chrono::floor<std::chrono::seconds>(wall_now()) ? "the peer's certificate has expired"
-                                                                                 : nullptr;
+  auto now = std::chrono::floor<std::chrono::seconds>(wall_now());
+  if (takes_proven_time(peer)) now = std::min(now, fleet_.trust->time().value_or(now));
+  return peer.valid_until < now && !fleet_.ignores_dates ? "the peer's certificate has expired" : nullptr;
 }
 
 std::vector<ExpiringList> TlsMaterial::expiring_lists(WallTime now) const {
@@ -246,6 +298,15 @@ std::vector<ExpiringList> TlsMaterial::expiring_lists(WallTime now) const {
         std::min<std::chrono::seconds>(
             kExpiryNotice, std::max<std::chrono::seconds>((list.until - list.from) / 3, std::chrono::days(1))))
       out.push_back({list.file, list.until});
+  return out;
+}
+
+std::vector<ExpiringAuthority> TlsMaterial::expiring_authorities(WallTime now) const {
+  std::vector<ExpiringAuthority> out;
+  for (const auto& [anchor, ca] : authority_times_)
+    if (ca.until - std::chrono::floor<std::chrono::seconds>(now) <=
+        std::min<std::chrono::seconds>(kAuthorityNotice, (ca.until - ca.from) / 3))
+      out.push_back({ca.name, ca.until});
   return out;
 }
 
@@ -292,6 +353,14 @@ std::optional<WallTime> TlsContext::expires() const {
 
 std::vector<io::ExpiringList> TlsContext::expiring_lists(WallTime now) const {
   return material()->expiring_lists(now);
+}
+
+std::vector<io::ExpiringAuthority> TlsContext::expiring_authorities(WallTime now) const {
+  return material()->expiring_authorities(now);
+}
+
+bool TlsContext::trusts_issuer() const {
+  return material()->trusts_issuer();
 }
 
 std::shared_ptr<const io::TlsMaterial> TlsContext::material() const {

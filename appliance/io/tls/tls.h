@@ -32,9 +32,13 @@ inline constexpr ErrorCode unsupported{"tls.unsupported"};  // an option that th
 
 /// A warning is due so long before the own certificate expires.
 inline constexpr auto kExpiryNotice = std::chrono::days(30);
+/// A new authority must reach each node, also those that are switched off for months.
+inline constexpr auto kAuthorityNotice = std::chrono::days(365);
 
 /// Server: request for client certificates. A certificate that a client sends must be valid in any case.
 enum class PeerCertificate { required, optional, none };
+
+class FleetTrust;
 
 struct TlsOptions {
   std::string ca_file;           // PEM, one or more; empty: no trusted authority (only for servers with peer = none)
@@ -55,7 +59,14 @@ struct TlsOptions {
   /// Certificates (DER) of further authorities. Their peers have the role edge, and must have one of their names
   /// (fleet_keys.h).
   std::vector<std::string> issuers{};
-  bool ignores_start = false;  // of a client whose clock may have stopped: no certificate is "not valid yet"
+  bool ignores_start = false;           // of a client whose clock may have stopped: no certificate is "not valid yet"
+  bool ignores_dates = false;           // of a client that sends no secret, and accepts only signed answers
+  std::shared_ptr<FleetTrust> fleet{};  // null: no key is revoked, and only the clock counts
+};
+
+struct ExpiringAuthority {
+  std::string name;
+  WallTime at;
 };
 
 /// A revocation list that expires soon, or has expired.
@@ -96,6 +107,11 @@ class TlsContext {
   std::optional<WallTime> expires() const;
   /// Returns the lists within kExpiryNotice of their end. A list that is renewed often counts in its last third.
   std::vector<io::ExpiringList> expiring_lists(WallTime now) const;
+  /// Returns the authorities of `ca_file` and of the own chain that are within kAuthorityNotice of their end, and in
+  /// the last third of their life. Omits renewed ones, and bundles of public authorities.
+  std::vector<io::ExpiringAuthority> expiring_authorities(WallTime now) const;
+  /// Returns true if the certificates of enrolled gateways are accepted.
+  bool trusts_issuer() const;
   /// Returns the present credentials, for connections of this room.
   std::shared_ptr<const io::TlsMaterial> material() const;
 

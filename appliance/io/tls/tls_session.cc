@@ -160,6 +160,7 @@ int TlsSession::check_certificate(void* session, mbedtls_x509_crt* certificate, 
     *flags |= MBEDTLS_X509_BADCERT_CN_MISMATCH;
   TlsPeer& peer = self.peer_;
   self.material_->note(*certificate, depth, peer, *flags);
+  self.material_->apply_proven_time(*certificate, peer, *flags);
   peer.resumable_until = std::min(peer.resumable_until, self.material_->verified_until(*certificate));
   self.library_->path_length = std::max(self.library_->path_length, depth + 1);
   if (*flags != 0) self.suspect_chain_ = true;
@@ -362,6 +363,7 @@ void TlsSession::establish() {
 
 const char* TlsSession::refusal_by(const port::TlsContext& context) const {
   const auto present = context.material();
+  if (present->revokes(peer_)) return "the key of the gateway is revoked";
   if (present == material_) return nullptr;
   return present->refusal_of(peer_, suite_, psk_identity_.empty() ? nullptr : &*material_->psk()->find(psk_identity_));
 }

@@ -37,6 +37,11 @@ class TlsMaterial {
   /// Corrects the verification `flags` of a peer's certificate if the clock is before the floor, which is the start
   /// date of the own certificate. The true time is then the floor or any later one, so only end dates can be checked.
   void apply_clock_floor(const mbedtls_x509_crt& certificate, uint32_t& flags) const;
+  /// Removes the faults of dates from `flags` if the certificate is valid at the time that a manager has proven. That
+  /// time adds no fault, so a wrong clock of the manager ends no link. Call it after note().
+  void apply_proven_time(const mbedtls_x509_crt& certificate, const TlsPeer& peer, uint32_t& flags) const;
+  /// Returns true if the peer is a revoked gateway.
+  bool revokes(const TlsPeer& peer) const;
   /// Returns the end of a peer's certificate, or of its issuer's revocation list if that is earlier.
   std::chrono::sys_seconds verified_until(const mbedtls_x509_crt& certificate) const;
   /// Adds a certificate of a verified path to `peer`; the authority comes first. Corrects the verification `flags`.
@@ -45,6 +50,8 @@ class TlsMaterial {
   /// expired revocation list is no reason here. `psk`: identity and key of a client with a pre-shared key.
   const char* refusal_of(const TlsPeer& peer, int suite, const security::PskKeys::value_type* psk) const;
   std::vector<ExpiringList> expiring_lists(WallTime now) const;
+  std::vector<ExpiringAuthority> expiring_authorities(WallTime now) const;
+  bool trusts_issuer() const { return fleet_.trusts_issuer; }
   /// Returns null unless TlsOptions::resumes is set.
   SavedTlsSessions* saved_sessions() const { return saved_sessions_.get(); }
   /// The common name of the own certificate; empty without one.
@@ -58,6 +65,21 @@ class TlsMaterial {
     std::chrono::sys_seconds from, until;
   };
 
+  struct AuthorityTimes {
+    std::string name;
+    std::chrono::sys_seconds from, until;
+  };
+  struct FleetRules {
+    std::shared_ptr<FleetTrust> trust;
+    bool trusts_issuer = false;
+    bool receives_links = false;  // then the link refuses a revoked key itself, and sends the reason
+    bool doubts_clock = false;
+    bool ignores_start = false;
+    bool ignores_dates = false;
+  };
+
+  bool takes_proven_time(const TlsPeer& peer) const;
+  void watch_authorities(const mbedtls_x509_crt* first);
   Result<> read_files(const TlsOptions& options);
   Result<> add_issuers(const std::vector<std::string>& issuers);
   Result<> read_lists(const std::string& file, bool required);
@@ -81,7 +103,8 @@ class TlsMaterial {
   std::unordered_map<uint64_t, std::string> anchors_;  // as in TlsPeer; that of an issuer has its mask of names
   std::unordered_set<uint64_t> revoked_certificates_;  // as in TlsPeer
   std::unordered_set<uint64_t> required_issuers_;      // of TlsOptions::required_crl_file
-  bool ignores_start_ = false;
+  std::unordered_map<uint64_t, AuthorityTimes> authority_times_;  // by anchor
+  FleetRules fleet_;
   bool requires_certificates_ = false;
   bool tls13_only_ = false;
   bool has_ca_ = false;
