@@ -56,7 +56,12 @@ void append_table(Value& table, const std::string& path, std::string& out) {
       continue;
     }
     const auto append_inner = [&](Value& row) {
-      out += (out.empty() ? "" : "\n") + inner->header() + "\n";
+      // Operators append a [fleet] to the export. Other headers stay, because gateways store digests of these texts.
+      const bool implied =
+          name == "fleet" && !row.entries.empty() && std::ranges::all_of(row.entries, [](const Entry& in) {
+            return find_table(full_name("fleet", in.key)) != nullptr;
+          });
+      if (!implied) out += (out.empty() ? "" : "\n") + inner->header() + "\n";
       append_table(row, name, out);
     };
     if (inner->array)
