@@ -2,11 +2,13 @@
 // and digests are SHA-256 in hexadecimal.
 //
 //   kind         request             answer
-//   certificate  CertificateRequest  CertificateAnswer
+//   certificate  CertificateRequest  CertificateAnswer; TimeProof if the request has a nonce
 //   standing     StandingRequest     Standing
 //   progress     Progress            Orders
 //   document     PieceRequest        bytes of a template, of authorities or of the revocations; none at their end
 //   update       PieceRequest        bytes of an update file; none at its end
+//   witness      a fingerprint       nothing. A relay has seen a certificate with this key and the origin's name
+//   receipts     ReceiptList         ReceiptList (receipts.h)
 #pragma once
 
 #include <array>
@@ -33,8 +35,23 @@ struct CertificateRequest {
   std::string signature;   // of certificate_claim(), with this key
   std::string invitation;  // id; empty: the gateway has no token
   std::string proof;       // HMAC of certificate_claim(), keyed with the token
-  PH_FIELDS(public_key, signature, invitation, proof)
+  std::string held;        // the gateway's present certificate, DER; empty from release 0.2.0
+  /// Asks only for the time. It is no kind of its own, because relays of 0.2.0 pass on no other without a certificate.
+  std::string nonce;
+  PH_FIELDS(public_key, signature, invitation, proof, peer::kMayEnd, held, nonce)
 };
+
+struct TimeProof {
+  uint64_t time = 0;
+  std::string issuer;     // its certificate, DER
+  std::string signature;  // of time_claim(), with the issuer's key
+  std::string proof;      // HMAC of time_claim(), keyed with the token; empty if the invitation is unknown
+  PH_FIELDS(time, issuer, signature, proof)
+};
+
+inline std::string time_claim(const std::string& nonce, uint64_t time) {
+  return "posthouse time\n" + std::to_string(time) + "\n" + nonce;
+}
 
 /// Returns the bytes that bind a key to a name.
 inline std::string certificate_claim(const std::string& name, const std::string& public_key) {
@@ -54,14 +71,18 @@ struct CertificateAnswer {
 struct StandingRequest {
   uint64_t certificate_end = 0;  // 0: the node is not enrolled
   bool current = false;          // only a manager with a quorum may answer
-  PH_FIELDS(certificate_end, current)
+  uint64_t clock = 0;            // of the node; 0 from release 0.2.0
+  std::string invitation;        // id of fleet.token, until the first answer without a renewal
+  PH_FIELDS(certificate_end, current, peer::kMayEnd, clock, invitation)
 };
 
 struct Standing {
   bool renew = false;
   uint64_t valid_ms = 0;    // until the renewal is due; 0: there is none
   std::string revocations;  // digest of the document with all revoked fingerprints
-  PH_FIELDS(renew, valid_ms, revocations)
+  uint64_t clock = 0;       // of the manager; 0 from release 0.2.0
+  uint32_t run = 0;         // only for relays. It changes when the manager may have lost rows
+  PH_FIELDS(renew, valid_ms, revocations, peer::kMayEnd, clock, run)
 };
 
 /// The state of one plan on one gateway.

@@ -455,7 +455,8 @@ const Table<Tls>& tls_table() {
               "clock", &Tls::clock, {{"strict", TlsClock::strict}, {"floor", TlsClock::floor}},
               "Time for checking the certificates of peers. strict: the clock. floor: while the clock is before the "
               "start date of `cert`, as after a start in 1970, end dates are compared with that date, and start dates "
-              "are not checked."),
+              "are not checked. In a fleet, floor also accepts a certificate that is valid at the signed time of the "
+              "manager."),
       });
   return table;
 }

@@ -33,6 +33,10 @@ constexpr AlarmKind kAlarmKinds[] = {
     {"category_names_clash", Severity::warning,
      "Two categories get the same name in the address of an HTTP server, so the second one has a suffix.",
      "Rename a category, or create the name with the suffix at the server."},
+    {"authority_expires", Severity::warning,
+     "A certificate authority ends within a year, or has ended. Then all its certificates are refused.",
+     "Add a new authority to the file on all nodes, in a fleet with a rollout. Then renew the certificates, and remove "
+     "the old authority."},
     {"certificate_expires", Severity::warning,
      "The certificate of the node or of a listener expires soon, or has expired. Then no peer or client with TLS can "
      "connect.",
@@ -46,6 +50,9 @@ constexpr AlarmKind kAlarmKinds[] = {
      "fsync.",
      "Let consumers delete whole chunks only. The log line chunk_is_shorter_than_committed names the file. Then run "
      "`posthouse alarms resolve chunks_shortened`."},
+    {"clock_offset", Severity::warning,
+     "The clock differs from that of the fleet's manager by five minutes or more, so events get wrong times.",
+     "Check the time servers of this node. If all gateways have the alarm, check those of the manager."},
     {"clock_unsynchronized", Severity::warning,
      "The appliance has reached no time server since its start, and a certificate seems invalid, or five minutes have "
      "passed and nobody has set the time.",
@@ -164,6 +171,11 @@ constexpr AlarmKind kAlarmKinds[] = {
      "The gateway cannot enrol, or cannot renew its certificate. Without a valid one, its events wait.",
      "Remove the cause that the alarm names. Each receiver of the gateway needs fleet.issuers. `posthouse fleet "
      "invite` makes a new token."},
+    {"fleet_certificate_unknown", Severity::error,
+     "A gateway has a certificate of the issuer that the manager has no record of, as after a restore. It delivers "
+     "events, but gets no renewal.",
+     "If the gateway is yours, run `posthouse fleet adopt NAME`, otherwise `posthouse fleet revoke NAME --key KEY`. "
+     "Without a restore, the issuer's key may be stolen."},
     {"fleet_full", Severity::error, "The list of gateways is full. New gateways are neither listed nor watched.",
      "Raise fleet.gateways_max, or remove old gateways with `posthouse fleet forget`."},
     {"fleet_issuer_expires", Severity::warning,
@@ -278,6 +290,9 @@ constexpr AlarmKind kAlarmKinds[] = {
      "Install a new list, and reload the node. On an appliance, use `posthouse config put NAME`."},
     {"revocation_list_expires", Severity::warning, "A revocation list expires soon.",
      "Install a new list, and reload the node. On an appliance, use `posthouse config put NAME`."},
+    {"revocations_missing", Severity::warning,
+     "A port trusts the issuer of a fleet, but the node has no manager, so it also admits revoked gateways.",
+     "Set fleet.upstream to an upstream that leads to the manager, or remove the issuer from the file."},
     {"rollout_stopped", Severity::error,
      "Too many gateways have failed with their plan. No further gateway of the group applies it.",
      "`posthouse fleet status GROUP` shows the causes. Apply corrected plans, or run `posthouse fleet resume` or "
