@@ -34,11 +34,8 @@ class SubscribeHandler {
   /// Makes the change of an operator. Unless it is refused, `done` is called when all workers and nodes have it.
   mqtt::ReasonCode apply(ClientConnection& connection, const port::SubscriptionChange& change, port::Task done);
   /// Makes these filters the only subscriptions of the client, with the identifier `id`. `done` runs as for apply().
-  struct Replaced {
-    std::vector<std::string> retained;  // for offer_retained()
-    std::string fault;                  // about a filter that was refused
-  };
-  Replaced replace(Client& client, const std::vector<mqtt::Filter>& filters, uint32_t id, port::Task done);
+  /// Returns why a filter was refused; empty if none was.
+  std::string replace(Client& client, const std::vector<mqtt::Filter>& filters, uint32_t id, port::Task done);
   /// Sends the retained messages of these filters when all workers have the subscriptions.
   void offer_retained(uint64_t connection, std::vector<std::string> filters);
   SubscriptionMap::iterator unsubscribe(Client& client, SubscriptionMap::iterator it);
