@@ -101,7 +101,7 @@ Result<std::shared_ptr<const TlsMaterial>> TlsMaterial::load(const TlsOptions& o
 Result<> TlsMaterial::read_files(const TlsOptions& options) {
   if (!options.ca_file.empty()) {
     PH_TRY(read_certificates(options.ca_file, authorities_, options.ca_may_have_others));
-    if (!options.ca_may_have_others) watch_authorities(authorities_.get());
+    if (!options.ca_may_have_others) watch_authorities(authorities_.get(), options.ca_file);
     PH_TRY(add_issuers(options.issuers));
     for (mbedtls_x509_crt* ca = authorities_.get(); ca; ca = ca->next) {
       anchors_.try_emplace(anchor_hash(*ca));
@@ -119,7 +119,7 @@ Result<> TlsMaterial::read_files(const TlsOptions& options) {
     if (mbed::check_pair(own_.get(), key_.get(), generator_) != 0)
       return fail(tls_errors::mismatch, options.key_file + " is not the key of " + options.certificate_file);
     mbed::keep_signing_tables(own_.get(), key_.get());
-    watch_authorities(own_->next);
+    watch_authorities(own_->next, options.certificate_file);
     has_certificate_ = true;
     has_clock_floor_ = options.clock_floor;
     expires_ = to_seconds(own_->valid_to);
@@ -128,12 +128,12 @@ Result<> TlsMaterial::read_files(const TlsOptions& options) {
   return {};
 }
 
-void TlsMaterial::watch_authorities(const mbedtls_x509_crt* first) {
+void TlsMaterial::watch_authorities(const mbedtls_x509_crt* first, const std::string& file) {
   size_t count = 0;
   for (const mbedtls_x509_crt* ca = first; ca; ca = ca->next) ++count;
   for (const mbedtls_x509_crt* ca = first; ca && count <= kWatchedAuthoritiesMax; ca = ca->next)
     if (AuthorityTimes& times = authority_times_[anchor_hash(*ca)]; times.until < to_seconds(ca->valid_to))
-      times = {mbed::subject_part(ca, mbed::kCommonName), to_seconds(ca->valid_from), to_seconds(ca->valid_to)};
+      times = {file, mbed::subject_part(ca, mbed::kCommonName), to_seconds(ca->valid_from), to_seconds(ca->valid_to)};
 }
 
 Result<> TlsMaterial::add_issuers(const std::vector<std::string>& issuers) {
@@ -306,7 +306,7 @@ std::vector<ExpiringAuthority> TlsMaterial::expiring_authorities(WallTime now) c
   for (const auto& [anchor, ca] : authority_times_)
     if (ca.until - std::chrono::floor<std::chrono::seconds>(now) <=
         std::min<std::chrono::seconds>(kAuthorityNotice, (ca.until - ca.from) / 3))
-      out.push_back({ca.name, ca.until});
+      out.push_back({ca.file, ca.name, ca.until});
   return out;
 }
 

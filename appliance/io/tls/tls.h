@@ -65,6 +65,7 @@ struct TlsOptions {
 };
 
 struct ExpiringAuthority {
+  std::string file;
   std::string name;
   WallTime at;
 };

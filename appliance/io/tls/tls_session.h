@@ -66,7 +66,7 @@ class TlsMaterial {
   };
 
   struct AuthorityTimes {
-    std::string name;
+    std::string file, name;
     std::chrono::sys_seconds from, until;
   };
   struct FleetRules {
@@ -79,7 +79,7 @@ class TlsMaterial {
   };
 
   bool takes_proven_time(const TlsPeer& peer) const;
-  void watch_authorities(const mbedtls_x509_crt* first);
+  void watch_authorities(const mbedtls_x509_crt* first, const std::string& file);
   Result<> read_files(const TlsOptions& options);
   Result<> add_issuers(const std::vector<std::string>& issuers);
   Result<> read_lists(const std::string& file, bool required);
