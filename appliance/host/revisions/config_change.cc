@@ -171,6 +171,7 @@ struct ConfigChange::Change {
   std::string before, after, origin, warnings;
   QueuePlan queues;
   FileSet files;
+  std::vector<QueueMove> undone;  // a revert reverses them
 };
 
 ConfigChange::ConfigChange(std::string file, std::string version, Service& service)
@@ -333,8 +334,19 @@ HelperAnswer ConfigChange::change(RevisionLog& log, const std::string& text, con
   if (!planned)
     return planned.error().code == queue_errors::bad_decision ? refusal(kInvalid, planned.error().detail)
                                                               : failure(planned.error());
+  const auto old = settings_in(next.before);
+  if (old && options.move_queued) {
+    planned->moves = successors(*old, *fresh);  // also of empty queues, which can get events until the reload
+    std::erase_if(planned->undecided, [&](const Queue& q) {
+      return std::ranges::any_of(
+          planned->moves, [&](const QueueMove& m) { return m.from_route == q.route && m.from_target == q.target; });
+    });
+  }
   if (!planned->undecided.empty()) return would_lose(planned->undecided);
   next.queues = std::move(*planned);
+  next.undone = next.queues.moves;
+  if (old && options.return_queued)
+    for (const QueueMove& back : successors(*fresh, *old)) next.undone.push_back(back.reversed());
   return activate(log, next, options);
 }
 
@@ -361,7 +373,7 @@ HelperAnswer ConfigChange::activate(RevisionLog& log, const Change& next, const 
       next.after,
       {.applied_at = io::wall_now(), .version = version_, .origin = next.origin, .state = RevisionState::pending});
   if (!number) return failure(number.error());
-  log.set_pending(PendingChange{*number, previous, until, next.queues.moves});
+  log.set_pending(PendingChange{*number, previous, until, next.undone});
   log.set_version(version_);
   auto ready = record_files(log, *number, directory_, next.files);
   if (ready) ready = log.save();

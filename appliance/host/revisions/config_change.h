@@ -41,6 +41,9 @@ struct ChangeOptions {
   FileSet files{};                   // change together with the text
   bool restore_credentials = false;  // a rollback also restores removed users and keys
   std::string origin{};              // of apply() and apply_files() in the history, if it is not `config`
+  // For changes without an operator at the node; see successors():
+  bool move_queued = false;    // in place of `queues`
+  bool return_queued = false;  // a revert moves the events that wait for the new targets
 };
 
 class ConfigChange {

@@ -5,6 +5,8 @@
 #include <optional>
 
 #include "codec/json/read.h"
+#include "core/event_routes/route_table.h"
+#include "node/options.h"
 #include "service/bridge/options.h"
 
 namespace ph::host {
@@ -57,7 +59,35 @@ std::optional<std::string_view> new_name(const Queue& queue, std::string_view de
   return std::nullopt;
 }
 
+/// Returns the route that gets the events of `old`. If there is none, any route is better than their loss.
+const settings::Route& next_route(const settings::Route& old, const settings::Settings& after) {
+  if (const settings::Route* same = find_route(after, old.name)) return *same;
+  const route::RouteTable table(node::route_rules(after.routes));
+  for (std::string topic : old.topics) {
+    std::ranges::replace_if(topic, [](char c) { return c == '+' || c == '#'; }, '_');
+    if (const auto found = table.of_topic(topic); !found.empty()) return after.routes[found.front()];
+  }
+  return after.routes[table.of_category(old.categories.empty() ? old.category : old.categories.front()).value_or(0)];
+}
+
 }  // namespace
+
+std::vector<QueueMove> successors(const settings::Settings& before, const settings::Settings& after) {
+  std::vector<QueueMove> out;
+  if (after.routes.empty()) return out;
+  std::vector<Queue> queues = queues_of(before);
+  remove_read(queues, after);
+  for (const Queue& queue : queues) {
+    const settings::Route &old = *find_route(before, queue.route), &next = next_route(old, after);
+    // A target that `old` had as well has its own copy of the events.
+    const auto best = std::ranges::max_element(next.to, {}, [&](const settings::Target& t) {
+      return std::tuple(t.name() == queue.target, !has_target(old, t.name()),
+                        t.kind == settings::Target::Kind::upstream);
+    });
+    if (best != next.to.end()) out.push_back({queue.route, queue.target, next.name, best->name()});
+  }
+  return out;
+}
 
 Result<std::vector<Queue>> queues_in(std::string_view status) {
   const json::value document = parse_json(status);

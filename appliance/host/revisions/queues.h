@@ -44,6 +44,10 @@ struct QueuePlan {
 Result<QueuePlan> plan_queues(const std::vector<Queue>& queues, const QueueDecision& decision,
                               const settings::Settings& fresh);
 
+/// Returns a move for each target of `before` that `after` lacks, to a target that gets such events afterwards. If
+/// `after` has no route, there are none.
+std::vector<QueueMove> successors(const settings::Settings& before, const settings::Settings& after);
+
 /// Returns the document that the node reads at its next start (appliance/node/queue_decisions.h). `id` differs for each
 /// one.
 std::string queues_document(std::string_view id, const QueuePlan& plan);
