@@ -46,14 +46,16 @@ void add_fleet_verbs(CLI::App& app, int& code) {
   list->add_option("SEARCH", o->name, "a part of name or site, or a pattern for names such as 'shop-*'");
   list->add_option("--state", o->state, "only gateways in this state")
       ->check(CLI::IsMember({"online", "away", "silent"}));
-  list->add_option("--trouble", o->trouble, "only online gateways with an alarm, a lag, or a certificate that ends")
-      ->check(CLI::IsMember({"alarm", "behind", "certificate"}));
+  list->add_option("--trouble", o->trouble,
+                   "only gateways with an alarm, a lag, a certificate that ends, a lasting difference or a revoked key")
+      ->check(CLI::IsMember({"alarm", "behind", "certificate", "differs", "revoked"}));
   list->add_option("--site", o->site, "only gateways of this site");
   list->add_option("--via", o->via, "only gateways behind this relay; - for none");
   list->add_option("--version", o->version, "only gateways with this version; - for an unknown one");
   list->add_option("--limit", o->limit, "read only the first gateways by name")->check(CLI::Range(1, 100'000'000));
-  add_name_argument(add_node_verb(*fleet, o, code, "show", "show the last report of a gateway", show_gateway), "NAME",
-                    o->name, "name of the gateway");
+  add_name_argument(add_node_verb(*fleet, o, code, "show",
+                                  "show the last report of a gateway, its plan and its differences", show_gateway),
+                    "NAME", o->name, "name of the gateway");
   add_name_argument(
       add_node_verb(*fleet, o, code, "forget",
                     "remove gateways from the list and end their alarms, until their next contact", forget_gateways),

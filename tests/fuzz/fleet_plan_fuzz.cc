@@ -2,6 +2,8 @@
 // used.
 
 #include "core/fleet/action.h"
+#include "core/fleet/course.h"
+#include "core/fleet/line_diff.h"
 #include "core/fleet/value_table.h"
 #include "core/settings/fleet_groups.h"
 #include "core/settings/fleet_template.h"
@@ -21,7 +23,12 @@ void check_messages(ByteView bytes) {
   (void)peer::unpack<fleet::CertificateRequest>(bytes);
   (void)peer::unpack<fleet::CertificateAnswer>(bytes);
   (void)peer::unpack<fleet::Standing>(bytes);
-  (void)peer::unpack<fleet::Progress>(bytes);
+  fleet::Course course{.desired = peer::unpack<fleet::Desired>(bytes).value_or(fleet::Desired{}),
+                       .reported = peer::unpack<fleet::Reported>(bytes)};
+  const auto progress = peer::unpack<fleet::Progress>(bytes).value_or(fleet::Progress{});
+  const fleet::Orders orders = course.answer(progress, 0);
+  PH_ASSERT(orders.plan.empty() || orders.serial > progress.serial, "a gateway gets no older plan");
+  (void)course.differences({});
   (void)peer::unpack<fleet::Orders>(bytes);
   (void)peer::unpack<fleet::PieceRequest>(bytes);
 }
@@ -57,6 +64,7 @@ void check_reports(ByteView bytes) {
 }
 
 void check_files(ByteView text) {
+  PH_ASSERT(fleet::line_diff(text, text.substr(text.size() / 2)).size() <= fleet::kDiffLinesMax, "a diff is bounded");
   settings::Diagnostics ignored;
   (void)settings::read_fleet_groups(text, ignored);
   settings::Value tree = settings::read_template(text, ignored);

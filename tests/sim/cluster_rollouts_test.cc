@@ -38,7 +38,7 @@ class FleetSim : public TableCluster {
     cut_power(node);
     start(node);
     attach(node);
-    schedulers_[node].emplace(store(node), members[node].run->loop);
+    schedulers_[node].emplace(store(node), no_contacts_, members[node].run->loop);
   }
 
   bool change(const std::function<void(table::Done)>& begin) {
@@ -118,6 +118,7 @@ class FleetSim : public TableCluster {
     });
   }
 
+  fleet::Registry no_contacts_;
   std::array<std::optional<fleet::Scheduler>, kManagers> schedulers_;
 };
 

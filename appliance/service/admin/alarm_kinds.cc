@@ -193,6 +193,9 @@ constexpr AlarmKind kAlarmKinds[] = {
      "A sender has reported that events were damaged on its disk. They will not arrive.",
      "Check the disk of the sender that the log line gap_received names. Then run `posthouse alarms resolve "
      "gap_received`."},
+    {"gateway_differs", Severity::warning,
+     "A gateway differs from its desired state, and no rollout is on its way to change that.",
+     "`posthouse fleet show NAME` lists each difference with its remedy."},
     {"gateway_name_shared", Severity::warning,
      "Two watched gateways have the same name, so the silence of one of them would raise no alarm.",
      "Give each gateway its own node.name."},
@@ -295,8 +298,8 @@ constexpr AlarmKind kAlarmKinds[] = {
      "Set fleet.upstream to an upstream that leads to the manager, or remove the issuer from the file."},
     {"rollout_stopped", Severity::error,
      "Too many gateways have failed with their plan. No further gateway of the group applies it.",
-     "`posthouse fleet status GROUP` shows the causes. Apply corrected plans, or run `posthouse fleet resume` or "
-     "`withdraw`."},
+     "`posthouse fleet status GROUP` shows the causes. Apply corrected plans, or run `posthouse fleet rollback`, "
+     "`resume` or `withdraw`."},
     {"route_stalled", Severity::error, "Events wait for a target, and it accepts none.",
      "Remove the cause that the alarm names. Without a cause, `posthouse selftest` shows where events stop."},
     {"seen_forgotten_early", Severity::warning,

@@ -4,6 +4,7 @@
 #include <ranges>
 
 #include "base/counted.h"
+#include "base/join.h"
 #include "service/admin/access_api.h"
 
 namespace ph::fleet {
@@ -26,6 +27,13 @@ void add_silent(std::vector<admin::Alarm>& to, std::vector<const Row*> silent, N
         counted(silent.size(), "gateway") + " without contact in all; posthouse fleet list --state silent names them");
 }
 
+std::string lasting_text(const Row& row) {
+  std::vector<std::string> texts;
+  for (const Difference& each : row.record.differences)
+    if (each.lasts == Difference::Lasts::now) texts.push_back(each.text);
+  return join_texts(texts, "; ");
+}
+
 }  // namespace
 
 void add_alarms(const Registry& registry, Now now, std::vector<admin::Alarm>& to) {
@@ -34,13 +42,18 @@ void add_alarms(const Registry& registry, Now now, std::vector<admin::Alarm>& to
         "new gateways are neither listed nor watched, because fleet.gateways_max is " +
             std::to_string(registry.options().gateways_max));
   std::vector<const Row*> silent;
-  size_t shared = 0;
+  size_t shared = 0, differing = 0;
   for (const Row& row : registry.rows() | std::views::values) {
+    if (!row.forgotten && row.record.differs() && ++differing <= kAlarmedGatewaysMax)
+      add(to, "gateway_differs", "gateway " + row.name(), lasting_text(row));
     if (row.silent) silent.push_back(&row);
     if (row.silent_after && now.instant < row.shared_until && ++shared <= kAlarmedGatewaysMax)
       add(to, "gateway_name_shared", "gateway " + row.name(),
           "the nodes " + row.former.hex() + " and " + row.report.origin.hex() + " both have this name");
   }
+  if (differing > kAlarmedGatewaysMax)
+    add(to, "gateway_differs", "further gateways",
+        counted(differing, "gateway") + " differ in all; posthouse fleet list --trouble differs names them");
   add_silent(to, std::move(silent), now);
 }
 

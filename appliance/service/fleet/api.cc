@@ -109,12 +109,14 @@ void respond_unknown(http::Exchange& exchange) {
   exchange.respond(404, error_json("NOT_FOUND", "no known gateway has the name " + exchange.parameter("name")));
 }
 
-void forget_gateways(const http::ExchangePtr& exchange, Registry& registry, RegistryStore& store, Now now) {
+void forget_gateways(const http::ExchangePtr& exchange, Registry& registry, RegistryStore& store,
+                     GatewayRecords& records, Now now) {
   const std::string& mask = exchange->parameter("name");
   if (mask.size() > kMaskMax) return respond_unknown(*exchange);
   const size_t online = select(registry, {.mask = mask, .state = State::online}, now).size();
   const std::vector<std::string> names = registry.forget(mask, now.instant);
   if (names.empty()) return respond_unknown(*exchange);
+  records.forget(names);
   log_info("gateways_forgotten", {{"mask", mask}, {"gateways", names.size()}, {"by", exchange->caller().name}});
   store.save_all(false, [exchange, body = json_text({{"forgotten", names.size()}, {"online", online}})] {
     exchange->respond(200, body);
@@ -167,7 +169,9 @@ void add_routes(http::Router& router, Registry& registry, RegistryStore& store, 
   router.add({"DELETE",
               one_gateway,
               http::Role::administrator,
-              [&registry, &store, now](const ExchangePtr& e) { forget_gateways(e, registry, store, now()); },
+              [&registry, &store, &records, now](const ExchangePtr& e) {
+                forget_gateways(e, registry, store, records, now());
+              },
               {.summary = "Forgets the gateways that match a name or pattern, until their next contact.",
                .response = {{"forgotten", "integer", "Number of gateways."},
                             {"online", "integer", "Those of them that were online, and will return."}}}});

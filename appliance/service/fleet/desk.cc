@@ -1,6 +1,7 @@
 #include "service/fleet/desk.h"
 
 #include "service/fleet/action_api.h"
+#include "service/fleet/course_rows.h"
 #include "service/fleet/rollout_api.h"
 
 namespace ph::fleet {
@@ -12,7 +13,7 @@ constexpr uint64_t kTicksOfSweep = 5;
 
 Desk::Desk(Parts parts)
     : parts_(std::move(parts)),
-      scheduler_(parts_.tables, parts_.jobs.loop),
+      scheduler_(parts_.tables, parts_.registry, parts_.jobs.loop),
       records_(parts_.registry, parts_.tables, parts_.revocations, parts_.jobs.loop) {}
 
 void Desk::tick() {
@@ -62,7 +63,7 @@ link::Answer Desk::document_piece(const PieceRequest& piece) const {
   };
   if (const Document& revoked = parts_.revocations.document(); revoked.digest == piece.digest)
     return piece_of(revoked.bytes);
-  const auto found = scheduler_.document(piece.digest);
+  const auto found = find_document(parts_.tables, piece.digest);
   return found ? piece_of(*found) : link::Answer::unavailable("the manager lacks the document");
 }
 
@@ -83,9 +84,7 @@ void Desk::add_routes(http::Router& router) {
                              parts_.settings});
   const auto updates = [this] {
     UpdateFiles files = parts_.update_files();
-    for_each_row<Rollout>(parts_.tables, kRolloutPrefix, [&](const std::string&, const Rollout& rollout) {
-      files.needed.insert(rollout.updates.begin(), rollout.updates.end());
-    });
+    files.needed = needed_digests(parts_.tables);
     return files;
   };
   add_rollout_routes(router, {parts_.tables, parts_.registry, parts_.crypto, parts_.jobs, parts_.settings, updates});

@@ -2,7 +2,32 @@
 
 #include <algorithm>
 
+#include "service/fleet/course_rows.h"
+#include "service/fleet/rollout_changes.h"
+
 namespace ph::fleet {
+
+void GatewayRecords::forget(const std::vector<std::string>& names) {
+  forget_plans(tables_, names);
+}
+
+void GatewayRecords::add_plans(const Row& row, GatewayRecord& record) {
+  const Course course = course_of(tables_, row.name());
+  Course::Context context{.online = row.state(loop_.now()) == State::online,
+                          .enrolled = record.enrolled,
+                          .fleet_has_plans = !tables_.scan(kPlanPrefix).empty()};
+  if (const auto& current = course.current) {
+    record.group = current->group;
+    record.serial = current->plan.serial;
+    record.phase = name_of(current->place.phase);
+    record.failed = is_failure(current->place.phase);
+    record.detail = current->place.detail;
+    if (current->plan.sets.configuration == 0 && plan_with(course.goal(), parts::configuration))
+      templated_[record.group] = record.serial;
+    context.group_has_template = templated_[record.group] == record.serial;
+  }
+  if (!record.revoked) record.differences = course.differences(context);
+}
 
 void GatewayRecords::sweep() {
   const Registry::Rows& rows = registry_.rows();
@@ -18,6 +43,7 @@ const Row& GatewayRecords::renew(const Row& row) {
   const auto enrolment = decode_row<Enrolment>(tables_.find(kEnrolmentPrefix + row.name()));
   GatewayRecord record{.enrolled = enrolment.has_value(),
                        .revoked = enrolment && revocations_.contains(enrolment->key)};
+  add_plans(row, record);
   for (const Check& check : checks_) check(row, record.differences);
   for (Difference& each : record.differences) {
     const auto before = std::ranges::find(row.record.differences, each.kind, &Difference::kind);

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <string>
 #include <vector>
 
@@ -28,14 +29,19 @@ class GatewayRecords {
   void sweep();
   /// Renews the record of a row of the registry, and returns the row.
   const Row& renew(const Row& row);
+  /// Call it with the result of Registry::forget().
+  void forget(const std::vector<std::string>& names);
 
  private:
+  void add_plans(const Row& row, GatewayRecord& record);
+
   Registry& registry_;
   table::TableStore& tables_;
   const Revocations& revocations_;
   port::Loop& loop_;
   std::vector<Check> checks_;
-  std::string next_;  // name at which the next sweep begins
+  std::map<std::string, uint64_t> templated_;  // by group: the last rollout in which a member had a template
+  std::string next_;                           // name at which the next sweep begins
 };
 
 }  // namespace ph::fleet

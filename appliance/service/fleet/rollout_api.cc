@@ -9,6 +9,7 @@
 #include "service/admin/list_page.h"
 #include "service/fleet/api_parts.h"
 #include "service/fleet/rollout_changes.h"
+#include "service/fleet/rollout_diff.h"
 
 namespace ph::fleet {
 namespace {
@@ -37,6 +38,8 @@ json::object rollout_json(const std::string& group, const Rollout& rollout) {
           {"done", all.done},
           {"failed", all.failed},
           {"edited", rollout.edited},
+          {"unchanged", std::min(rollout.unchanged, all.done)},
+          {"rollback", rollout.rollback},
           {"wave", rollout.wave + 1},
           {"waves", std::move(waves)}};
 }
@@ -54,6 +57,8 @@ std::vector<http::Property> rollout_fields() {
       {"done", "integer", ""},
       {"failed", "integer", ""},
       {"edited", "integer", "Gateways that keep a local change."},
+      {"unchanged", "integer", "Those of `done` that had the content before."},
+      {"rollback", "boolean", "Whether it returns to the last good plans."},
       {"wave", "integer", "The last open wave, from 1."},
       {"waves",
        "array",
@@ -83,33 +88,66 @@ int urgency_of(Phase phase) {
 /// Returns why a gateway has no place, as far as the manager can see it. `row` is null for an unknown gateway.
 std::string pending_cause(const Rollout& rollout, const Row* row, Instant now) {
   if (!row) return "no gateway with this name has connected";
+  if (!row->record.differences.empty() && row->record.differences.front().kind == "plan_unknown")
+    return row->record.differences.front().text;
   if (rollout.state != Rollout::State::running) return "the rollout is " + std::string(rollout.state_name());
   if (row->state(now) != State::online) return "it is not online";
   if (rollout.totals().under_way > 0) return "";
   return "it has not asked yet; it needs fleet.allow and the fleet agent";
 }
 
+/// The phase `done` is final, so the detail shows a later difference.
+std::string place_detail(const Place& place, const Row* row) {
+  if (place.phase != Phase::done || !place.detail.empty() || !row || !row->record.differs()) return place.detail;
+  return "differs: " + row->record.differences.front().text;
+}
+
+/// Responds with an error if the group has none.
+std::optional<Rollout> requested_rollout(const http::ExchangePtr& exchange, const table::TableStore& tables) {
+  const std::string& group = exchange->parameter("group");
+  auto rollout = decode_row<Rollout>(tables.find(kRolloutPrefix + group));
+  if (rollout && rollout->state != Rollout::State::withdrawn) return rollout;
+  exchange->respond(404, admin::error_json("NOT_FOUND", "a rollout of group " + group + " does not exist"));
+  return std::nullopt;
+}
+
+void show_diff(const http::ExchangePtr& exchange, const table::TableStore& tables) {
+  if (const auto rollout = requested_rollout(exchange, tables))
+    exchange->respond(200, admin::json_text(diff_json(tables, exchange->parameter("group"), *rollout)));
+}
+
+void send_good_plans(const http::ExchangePtr& exchange, const table::TableStore& tables) {
+  const auto rollout = requested_rollout(exchange, tables);
+  if (!rollout) return;
+  const GroupBundle good = last_good_plans(tables, exchange->parameter("group"), *rollout);
+  if (good.plans.empty())
+    return exchange->respond(404,
+                             admin::error_json("NOT_FOUND", "no gateway of group " + good.group +
+                                                                " has an earlier good configuration; sign a corrected "
+                                                                "template, with --move-queued if it removes a target"));
+  exchange->respond(200, admin::json_text({{"good_plans", security::base64_encode(peer::pack(good))}}));
+}
+
 void list_places(const http::ExchangePtr& exchange, const RolloutApi& api) {
   const table::TableStore& tables = api.tables;
   const std::string& group = exchange->parameter("group");
-  const auto rollout = decode_row<Rollout>(tables.find(kRolloutPrefix + group));
-  if (!rollout || rollout->state == Rollout::State::withdrawn)
-    return exchange->respond(404, admin::error_json("NOT_FOUND", "a rollout of group " + group + " does not exist"));
+  const auto rollout = requested_rollout(exchange, tables);
+  if (!rollout) return;
   const std::string mask = search_mask(exchange->query());
   std::multimap<int, json::object> ranked;
   for_each_row<PlanRow>(tables, kPlanPrefix, [&](const std::string& name, const PlanRow& plan) {
     if (plan.group != group || plan.serial != rollout->serial || !mask_matches(mask, name)) return;
     const Place place = place_of(tables, plan, name);
+    const Row* const row = api.registry.find(name);
     const bool placed = place.phase != Phase::pending;
-    ranked.emplace(
-        urgency_of(place.phase),
-        json::object{
-            {"name", name},
-            {"phase", name_of(place.phase)},
-            {"failed", is_failure(place.phase)},
-            {"wave", placed ? json::value(place.wave + 1) : nullptr},
-            {"reported_at", placed ? json::value(time_text(place.heard)) : nullptr},
-            {"detail", placed ? place.detail : pending_cause(*rollout, api.registry.find(name), api.jobs.loop.now())}});
+    ranked.emplace(urgency_of(place.phase),
+                   json::object{{"name", name},
+                                {"phase", name_of(place.phase)},
+                                {"failed", is_failure(place.phase)},
+                                {"wave", placed ? json::value(place.wave + 1) : nullptr},
+                                {"reported_at", placed ? json::value(time_text(place.heard)) : nullptr},
+                                {"detail", placed ? place_detail(place, row)
+                                                  : pending_cause(*rollout, row, api.jobs.loop.now())}});
   });
   json::array rows;
   for (auto& [rank, row] : ranked) rows.push_back(std::move(row));
@@ -210,6 +248,14 @@ void add_rollout_routes(http::Router& router, const RolloutApi& api) {
                .body = {{"schema", "integer", ""}, {"plans", "string", ""}},
                .response = all},
               kBundleMax / 2 * 3});
+  router.get(one + "/diff", [api](const ExchangePtr& e) { show_diff(e, api.tables); },
+             {.summary = "Compares the plans of a group with its last good ones.", .response = diff_fields()});
+  router.add({"GET",
+              one + "/good_plans",
+              http::Role::administrator,
+              [api](const ExchangePtr& e) { send_good_plans(e, api.tables); },
+              {.summary = "Returns the input of `posthouse fleet sign --rollback`.",
+               .response = {{"good_plans", "string", ""}}}});
   const auto add_change = [&](const char* method, const char* path, Rollout::State state, const char* event,
                               const char* summary) {
     router.add({method,
@@ -224,7 +270,7 @@ void add_rollout_routes(http::Router& router, const RolloutApi& api) {
   add_change("POST", "/pause", Rollout::State::paused, "rollout_paused", "Lets no further gateway apply its plan.");
   add_change("POST", "/resume", Rollout::State::running, "rollout_resumed", "Continues a paused or stopped rollout.");
   add_change("DELETE", "", Rollout::State::withdrawn, "rollout_withdrawn",
-             "Deletes the plans of a group. Gateways keep their state.");
+             "Ends the rollout of a group. Gateways keep their state.");
   // For `posthouse fleet upload`, which verifies the chunks. An empty piece completes the file.
   router.add({"PUT",
               std::string(kUpdatesPath) + "/{digest}/{offset}",

@@ -3,6 +3,7 @@
 #include <deque>
 #include <utility>
 
+#include "service/fleet/course_rows.h"
 #include "store/access/access_store.h"
 
 namespace ph::fleet {
@@ -22,20 +23,8 @@ void commit_in_order(table::TableStore& tables, Steps steps, table::Done done) {
   });
 }
 
-/// Deletes the plans and places that no rollout will use again. A row that remains after an error has no effect, and
-/// the next call deletes it.
-void remove_outdated(table::TableStore& tables) {
-  std::map<std::string, uint64_t> oldest;  // serial that counts, by group
-  std::vector<std::string> keys;
-  for_each_row<Rollout>(tables, kRolloutPrefix, [&](const std::string& group, const Rollout& rollout) {
-    oldest[group] = rollout.serial + (rollout.state == Rollout::State::withdrawn ? 1 : 0);
-    for_each_row<Place>(tables, place_key(group, {}), [&](const std::string& name, const Place& place) {
-      if (place.serial < oldest[group]) keys.push_back(place_key(group, name));
-    });
-  });
-  for_each_row<PlanRow>(tables, kPlanPrefix, [&](const std::string& name, const PlanRow& plan) {
-    if (plan.serial < oldest[plan.group]) keys.push_back(kPlanPrefix + name);
-  });
+/// Deletes existing rows, unless they change meanwhile.
+void remove_rows(table::TableStore& tables, std::vector<std::string> keys) {
   Steps steps;
   while (!keys.empty()) {
     std::map<std::string, std::string> rows;
@@ -50,6 +39,26 @@ void remove_outdated(table::TableStore& tables) {
     });
   }
   commit_in_order(tables, std::move(steps), [](const Result<>&) {});
+}
+
+/// Deletes the plans, places and documents that no gateway will use again. A row that remains after an error has no
+/// effect, and the next call deletes it.
+void remove_outdated(table::TableStore& tables) {
+  std::map<std::string, uint64_t> oldest;  // serial that counts, by group
+  std::vector<std::string> keys;
+  for_each_row<Rollout>(tables, kRolloutPrefix, [&](const std::string& group, const Rollout& rollout) {
+    oldest[group] = rollout.serial + (rollout.state == Rollout::State::withdrawn ? 1 : 0);
+    for_each_row<Place>(tables, place_key(group, {}), [&](const std::string& name, const Place& place) {
+      if (place.serial < oldest[group]) keys.push_back(place_key(group, name));
+    });
+  });
+  for_each_row<PlanRow>(tables, kPlanPrefix, [&](const std::string& name, const PlanRow& plan) {
+    if (plan.serial < oldest[plan.group]) keys.push_back(kPlanPrefix + name);
+  });
+  const std::set<std::string> needed = needed_digests(tables);
+  for (const auto& [key, row] : tables.scan(kKeptDocumentPrefix))
+    if (!needed.contains(key.substr(key.rfind('/') + 1))) keys.push_back(key);
+  remove_rows(tables, std::move(keys));
 }
 
 table::Done then_remove_outdated(table::TableStore& tables, table::Done done) {
@@ -69,29 +78,98 @@ Result<bool> has_rollout(const table::TableStore& tables, const std::string& gro
   return fail(access::errors::invalid, "the plans of group " + group + " were replaced or withdrawn; sign them again");
 }
 
+/// The rollouts that end: for whole groups, and for single gateways that get a plan in another group.
+struct Endings {
+  std::map<std::string, Desired::End> groups;
+  std::set<std::string> gateways;
+};
+
+using Retirements = std::vector<std::pair<std::string, Desired::End>>;  // with the name of the gateway
+
+table::Transaction retire_plans(const table::TableStore& tables, const Retirements& gateways, uint64_t before) {
+  table::Transaction out;
+  for (const auto& [name, end] : gateways) {
+    Course course = course_of(tables, name);
+    if (!course.current || course.current->plan.serial >= before) continue;  // another manager was faster
+    course.desired.retire(course.current->plan, course.current->place.phase, course.current->rollout, end);
+    const std::string key = kDesiredPrefix + name;
+    out.expect(key, tables.revision_of(key)).put(key, encode_row(course.desired));
+  }
+  return out;
+}
+
+table::Transaction keep_documents(const table::TableStore& tables, const std::string& group) {
+  table::Transaction out;
+  const Documents documents = decode_row<Documents>(tables.find(kDocumentsPrefix + group)).value_or(Documents{});
+  for (const Document& each : documents.all) out.put(kKeptDocumentPrefix + each.digest, encode_row(each));
+  return out;
+}
+
+/// Returns the steps that keep the plans with a serial below `before` as the desired state of their gateways. They
+/// precede each other step, so an interrupted change forgets no plan.
+Steps retirement_steps(const table::TableStore& tables, const Endings& endings, uint64_t before) {
+  Steps out;
+  std::set<std::string> groups;
+  Retirements part;
+  size_t bytes = 0;
+  const auto end_part = [&] {
+    out.emplace_back([&tables, before, all = std::exchange(part, {})]() -> Result<table::Transaction> {
+      return retire_plans(tables, all, before);
+    });
+    bytes = 0;
+  };
+  for_each_row<PlanRow>(tables, kPlanPrefix, [&](const std::string& name, const PlanRow& plan) {
+    const auto whole = endings.groups.find(plan.group);
+    if (whole == endings.groups.end() && !endings.gateways.contains(name)) return;
+    if (groups.insert(plan.group).second)
+      out.emplace_front(
+          [&tables, group = plan.group]() -> Result<table::Transaction> { return keep_documents(tables, group); });
+    part.emplace_back(name, whole == endings.groups.end() ? Desired::End::replaced : whole->second);
+    const table::Row* const kept = tables.find(kDesiredPrefix + name);
+    bytes += plan.plan.size() + (kept ? kept->value.size() : 0);
+    if (part.size() == table::kChangesMax || bytes > table::kTransactionBytesMax / 2) end_part();
+  });
+  if (!part.empty()) end_part();
+  return out;
+}
+
+Result<> check_newest(const table::TableStore& tables, const std::string& name, uint64_t serial) {
+  if (const auto now = decode_row<PlanRow>(tables.find(kPlanPrefix + name)); now && now->serial > serial)
+    return fail(access::errors::invalid, name + " has a newer plan in group " + now->group + "; sign the plans again");
+  if (const auto kept = decode_row<Desired>(tables.find(kDesiredPrefix + name)); kept && kept->newest > serial)
+    return fail(access::errors::invalid, name + " has had a newer plan; sign the plans again");
+  return {};
+}
+
 using PlanRows = std::vector<std::pair<std::string, PlanRow>>;  // with the name of the gateway
 
 Result<table::Transaction> put_plans(const table::TableStore& tables, const PlanRows& rows) {
   table::Transaction out;
   for (const auto& [name, row] : rows) {
     const std::string key = kPlanPrefix + name;
-    if (const auto now = decode_row<PlanRow>(tables.find(key)); now && now->serial > row.serial)
-      return fail(access::errors::invalid,
-                  name + " has a newer plan in group " + now->group + "; sign the plans again");
+    PH_TRY(check_newest(tables, name, row.serial));
     out.expect(key, tables.revision_of(key)).put(key, encode_row(row));
   }
   return out;
 }
 
 Result<> add_steps(table::TableStore& tables, GroupBundle group, const std::function<bool(const std::string&)>& present,
-                   Steps& steps) {
+                   Endings& endings, Steps& steps) {
   PH_ASSIGN(const bool repeated, has_rollout(tables, group.group, group.serial));
   if (repeated) return {};
   PH_ASSIGN(const Plan first, read_plan(group.plans.front()));
+  endings.groups[group.group] = first.rollback ? Desired::End::rolled_back : Desired::End::replaced;
   uint32_t recent = 0;
   PlanRows rows;
+  std::set<std::string> kept;  // templates that the bundle does not bring
   for (std::string& bytes : group.plans) {
     PH_ASSIGN(const Plan plan, read_plan(bytes));
+    PH_TRY(check_newest(tables, plan.name, group.serial));
+    if (plan.rollback && !tables.find(kKeptDocumentPrefix + plan.configuration))
+      return fail(access::errors::invalid,
+                  "the manager no longer has the template of " + plan.name + "; run `posthouse fleet rollback` again");
+    if (plan.rollback) kept.insert(plan.configuration);
+    endings.gateways.insert(plan.name);
     recent += present(plan.name) ? 1 : 0;
     const bool last = &bytes == &group.plans.back();
     rows.emplace_back(plan.name, PlanRow{group.group, group.serial, std::move(bytes)});
@@ -99,6 +177,8 @@ Result<> add_steps(table::TableStore& tables, GroupBundle group, const std::func
       steps.emplace_back([&tables, part = std::exchange(rows, {})] { return put_plans(tables, part); });
   }
   Rollout rollout = Rollout::begin(group.serial, group.rules, static_cast<uint32_t>(group.plans.size()), recent);
+  rollout.rollback = first.rollback;
+  rollout.documents.assign(kept.begin(), kept.end());
   for (const Document& document : group.documents) rollout.documents.push_back(document.digest);
   for (const PlanUpdate& update : first.updates) rollout.updates.push_back(update.digest);
   steps.emplace_back([&tables, name = group.group, rollout,
@@ -116,9 +196,16 @@ Result<> add_steps(table::TableStore& tables, GroupBundle group, const std::func
 void begin_rollouts(table::TableStore& tables, Bundle bundle, std::function<bool(const std::string& name)> present,
                     table::Done done) {
   Steps steps;
-  for (GroupBundle& group : bundle.groups)
-    if (auto added = add_steps(tables, std::move(group), present, steps); !added) return done(std::move(added));
-  commit_in_order(tables, std::move(steps), then_remove_outdated(tables, std::move(done)));
+  Endings endings;
+  uint64_t serial = 0;
+  for (GroupBundle& group : bundle.groups) {
+    serial = std::max(serial, group.serial);
+    if (auto added = add_steps(tables, std::move(group), present, endings, steps); !added)
+      return done(std::move(added));
+  }
+  Steps all = retirement_steps(tables, endings, serial);
+  std::ranges::move(steps, std::back_inserter(all));
+  commit_in_order(tables, std::move(all), then_remove_outdated(tables, std::move(done)));
 }
 
 void set_rollout_state(table::TableStore& tables, const std::string& group, Rollout::State state, table::Done done) {
@@ -132,7 +219,18 @@ void set_rollout_state(table::TableStore& tables, const std::string& group, Roll
     table::Transaction out = table::replace_row(tables, kRolloutPrefix + group, encode_row(*rollout));
     return state == withdrawn ? out.remove(kDocumentsPrefix + group) : out;
   };
-  tables.update(plan, state == withdrawn ? then_remove_outdated(tables, std::move(done)) : std::move(done));
+  if (state != withdrawn) return tables.update(plan, std::move(done));
+  Steps steps = retirement_steps(tables, {.groups = {{group, Desired::End::withdrawn}}}, UINT64_MAX);
+  steps.emplace_back(plan);
+  commit_in_order(tables, std::move(steps), then_remove_outdated(tables, std::move(done)));
+}
+
+void forget_plans(table::TableStore& tables, const std::vector<std::string>& names) {
+  std::vector<std::string> keys;
+  for (const std::string& name : names)
+    for (const char* prefix : {kDesiredPrefix, kReportedPrefix})
+      if (tables.find(prefix + name) && !tables.find(kPlanPrefix + name)) keys.push_back(prefix + name);
+  remove_rows(tables, std::move(keys));
 }
 
 }  // namespace ph::fleet

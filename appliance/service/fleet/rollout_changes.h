@@ -16,7 +16,10 @@ inline constexpr size_t kGroupsMax = 1000;
 void begin_rollouts(table::TableStore& tables, Bundle bundle, std::function<bool(const std::string& name)> present,
                     table::Done done);
 
-/// Pauses, resumes or withdraws a rollout. A withdrawn one keeps only its serial.
+/// Pauses, resumes or withdraws a rollout. A withdrawn one keeps its serial, and its plans if it was completed.
 void set_rollout_state(table::TableStore& tables, const std::string& group, Rollout::State state, table::Done done);
+
+/// Deletes the desired and the reported state of those gateways that are in no group.
+void forget_plans(table::TableStore& tables, const std::vector<std::string>& names);
 
 }  // namespace ph::fleet

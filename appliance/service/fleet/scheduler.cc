@@ -4,11 +4,13 @@
 #include <map>
 #include <utility>
 
+#include "service/fleet/course_rows.h"
+
 namespace ph::fleet {
 namespace {
 
-/// Each report can change a place and a rollout.
-constexpr size_t kReportsOfTransaction = table::kChangesMax / 2;
+/// Each report can change a place, a rollout and a reported state.
+constexpr size_t kReportsOfTransaction = table::kChangesMax / 3;
 
 /// Changes of rollouts and places that are not committed yet.
 class Draft {
@@ -16,19 +18,22 @@ class Draft {
   Draft(const table::TableStore& tables, WallTime now)
       : tables_(tables), now_(static_cast<uint64_t>(to_unix_ms(now))) {}
 
-  Orders report(const std::string& name, const Progress& progress) {
-    auto plan = decode_row<PlanRow>(tables_.find(kPlanPrefix + name));
-    if (!plan) return {};
-    auto rollout = rollout_of(plan->group);
-    if (!rollout || rollout->serial != plan->serial || rollout->state == Rollout::State::withdrawn) return {};
-    const std::string key = place_key(plan->group, name);
-    const Place before = places_.contains(key) ? places_.at(key) : place_of(tables_, *plan, name);
-    Place place = before;
-    Orders out{.serial = plan->serial, .proceed = rollout->report(name, place, progress, now_)};
-    if (out.proceed && progress.serial != plan->serial) out.plan = std::move(plan->plan);
-    if (place != before) {
-      places_[key] = std::move(place);
-      rollouts_[plan->group] = std::move(*rollout);
+  /// `listed`: the registry has the gateway. This bounds the rows of gateways without a plan.
+  Orders report(const std::string& name, const Progress& progress, bool listed) {
+    Course course = course_of(tables_, name);
+    std::optional<Course::Current>& current = course.current;
+    if (!listed && !current && course.desired.newest == 0) return {};
+    const std::string key = current ? place_key(current->group, name) : "";
+    if (current && rollouts_.contains(current->group)) current->rollout = rollouts_.at(current->group);
+    if (current && places_.contains(key)) current->place = places_.at(key);
+    if (reported_.contains(name)) course.reported = reported_.at(name);
+    const std::optional<Reported> reported = course.reported;
+    const Place place = current ? current->place : Place{};
+    Orders out = course.answer(progress, now_);
+    if (course.reported != reported) reported_[name] = *course.reported;
+    if (current && current->place != place) {
+      places_[key] = std::move(current->place);
+      rollouts_[current->group] = std::move(current->rollout);
     }
     return out;
   }
@@ -47,8 +52,8 @@ class Draft {
     });
   }
 
-  bool empty() const { return places_.empty(); }
-  /// Each change of a place also writes its rollout, so the revisions of the rollouts are the only conditions.
+  bool empty() const { return places_.empty() && reported_.empty(); }
+  /// Each change of a place also writes its rollout, so places need no conditions.
   table::Transaction transaction() const {
     table::Transaction out;
     for (const auto& [group, rollout] : rollouts_) {
@@ -57,18 +62,19 @@ class Draft {
       out.put(key, encode_row(rollout));
     }
     for (const auto& [key, place] : places_) out.put(key, encode_row(place));
+    for (const auto& [name, reported] : reported_) {
+      const std::string key = kReportedPrefix + name;
+      out.expect(key, tables_.revision_of(key)).put(key, encode_row(reported));
+    }
     return out;
   }
 
  private:
-  std::optional<Rollout> rollout_of(const std::string& group) const {
-    return rollouts_.contains(group) ? rollouts_.at(group) : decode_row<Rollout>(tables_.find(kRolloutPrefix + group));
-  }
-
   const table::TableStore& tables_;
   const uint64_t now_;
-  std::map<std::string, Rollout> rollouts_;  // by group
-  std::map<std::string, Place> places_;      // by key
+  std::map<std::string, Rollout> rollouts_;   // by group
+  std::map<std::string, Place> places_;       // by key
+  std::map<std::string, Reported> reported_;  // by name
 };
 
 }  // namespace
@@ -78,7 +84,7 @@ void Scheduler::report(const std::string& name, Progress progress, link::OnAnswe
     return done(link::Answer::refused("the request has an unknown phase"));
   if (!tables_.current()) return done(link::Answer::unavailable("the manager has no quorum"));
   Draft draft(tables_, loop_.wall_now());
-  const Orders orders = draft.report(name, progress);
+  const Orders orders = draft.report(name, progress, registry_.find(name) != nullptr);
   if (draft.empty()) return done(link::Answer::of(peer::pack(orders)));
   if (waiting_.size() >= kWaitingMax) return done(link::Answer::unavailable("too many reports wait for the tables"));
   waiting_.push_back({name, std::move(progress), std::move(done)});
@@ -92,7 +98,8 @@ void Scheduler::commit() {
     reports->push_back(std::move(waiting_.front()));
   const auto plan = [this, reports]() -> Result<table::Transaction> {
     Draft draft(tables_, loop_.wall_now());
-    for (Report& each : *reports) each.orders = draft.report(each.name, each.progress);
+    for (Report& each : *reports)
+      each.orders = draft.report(each.name, each.progress, registry_.find(each.name) != nullptr);
     return draft.transaction();
   };
   tables_.update(plan, [this, reports](const Result<>& outcome) {
@@ -118,17 +125,6 @@ void Scheduler::sweep() {
   sweeping_ = true;
   tables_.update([this]() -> Result<table::Transaction> { return silent_places(); },
                  [this](const Result<>&) { sweeping_ = false; });  // after an error, the next sweep repeats it
-}
-
-std::optional<std::string> Scheduler::document(const std::string& digest) const {
-  std::optional<std::string> out;
-  for_each_row<Rollout>(tables_, kRolloutPrefix, [&](const std::string& group, const Rollout& rollout) {
-    if (out || std::ranges::count(rollout.documents, digest) == 0) return;
-    Documents documents = decode_row<Documents>(tables_.find(kDocumentsPrefix + group)).value_or(Documents{});
-    for (Document& each : documents.all)
-      if (each.digest == digest) out = std::move(each.bytes);
-  });
-  return out;
 }
 
 }  // namespace ph::fleet

@@ -6,6 +6,7 @@
 #include <deque>
 #include <string>
 
+#include "core/fleet/registry.h"
 #include "service/fleet/records.h"
 
 namespace ph::fleet {
@@ -14,13 +15,12 @@ class Scheduler {
  public:
   static constexpr size_t kWaitingMax = 4096;  // reports; further ones get `unavailable`
 
-  Scheduler(table::TableStore& tables, port::Loop& loop) : tables_(tables), loop_(loop), hears_since_(loop.now()) {}
+  Scheduler(table::TableStore& tables, const Registry& registry, port::Loop& loop)
+      : tables_(tables), registry_(registry), loop_(loop), hears_since_(loop.now()) {}
 
   void report(const std::string& name, Progress progress, link::OnAnswer done);
   /// Ends the places of silent gateways. Call it every few seconds.
   void sweep();
-  /// Returns a template or authorities of a rollout.
-  std::optional<std::string> document(const std::string& digest) const;
 
  private:
   struct Report {
@@ -33,6 +33,7 @@ class Scheduler {
   table::Transaction silent_places() const;
 
   table::TableStore& tables_;
+  const Registry& registry_;
   port::Loop& loop_;
   std::deque<Report> waiting_;
   Instant hears_since_;  // an outage of this manager makes no gateway silent

@@ -6,6 +6,7 @@
 #include <map>
 
 #include "base/counted.h"
+#include "base/join.h"
 #include "codec/json/read.h"
 #include "core/fleet/summary.h"
 #include "service/admin/status.h"
@@ -47,10 +48,24 @@ std::string alarms_cell(const Object& row) {
   return count == 0 ? "none" : count == 1 ? first : fmt::format("{} +{}", first, count - 1);
 }
 
+std::string state_cell(const Object& row) {
+  return text_field(row, "enrolment") == "revoked" ? "revoked" : text_field(row, "state");
+}
+
+/// A difference that does not last is in parentheses.
+std::string differences_cell(const Object& row) {
+  std::vector<std::string> kinds;
+  for_each_object(row, "differences", [&](const Object& each) {
+    kinds.push_back(flag_field(each, "lasting") ? text_field(each, "kind") : "(" + text_field(each, "kind") + ")");
+  });
+  return kinds.empty() ? "none" : join_texts(kinds, ",");
+}
+
 int urgency(const Object* row) {
-  const std::string state = text_field(*row, "state");
+  const std::string state = state_cell(*row);
+  if (state == "revoked") return -1;
   if (state != "online") return state == "silent" ? 4 : 3;
-  if (number_field(*row, "alarms_count") > 0) return 2;
+  if (number_field(*row, "alarms_count") > 0 || differences_cell(*row) != "none") return 2;
   return real_field(*row, "lag_seconds") > static_cast<double>(kBehindAfter / 1s) ? 1 : 0;
 }
 
@@ -73,25 +88,38 @@ Result<std::string> list_as_text(std::string_view document, bool whole) {
   for_each_object(list, "data", [&](const Object& row) { rows.push_back(&row); });
   if (rows.empty()) return whole ? "no gateway has connected to this node or its cluster\n" : "no gateway matches\n";
   std::ranges::stable_sort(rows, std::greater(), urgency);
-  admin::TextTable table(
-      {"NAME", "STATE", "SITE", "VIA", "VERSION", "ALARMS", "CERTIFICATE ENDS", "LAST CONTACT", "LAG", "FREE DISK"});
+  std::vector<std::string> titles = {
+      "NAME", "STATE", "SITE", "VIA", "VERSION", "ALARMS", "CERTIFICATE ENDS", "LAST CONTACT", "LAG", "FREE DISK"};
+  const bool planned = std::ranges::any_of(
+      rows, [](const Object* row) { return is_known(*row, "group") || differences_cell(*row) != "none"; });
+  if (planned) titles.insert(titles.end(), {"GROUP", "DIFFERENCES"});
+  admin::TextTable table(std::move(titles));
   std::map<std::string, size_t> states;
   std::string notes;
   size_t watched = 0, noted = 0;
   for (const Object* row : rows) {
-    table.add({text_field(*row, "name"), text_field(*row, "state"), text_field(*row, "site"), word_cell(*row, "via"),
-               word_cell(*row, "version"), alarms_cell(*row), word_cell(*row, "certificate_expires_at").substr(0, 10),
-               seconds_cell(*row, "last_contact_seconds") + " ago",
-               text_field(*row, "state") == "online" ? seconds_cell(*row, "lag_seconds") : kUnknown,
-               bytes_cell(*row, "disk_free_bytes")});
-    ++states[text_field(*row, "state")];
+    std::vector<std::string> cells = {
+        text_field(*row, "name"),
+        state_cell(*row),
+        text_field(*row, "site"),
+        word_cell(*row, "via"),
+        word_cell(*row, "version"),
+        alarms_cell(*row),
+        word_cell(*row, "certificate_expires_at").substr(0, 10),
+        seconds_cell(*row, "last_contact_seconds") + " ago",
+        text_field(*row, "state") == "online" ? seconds_cell(*row, "lag_seconds") : kUnknown,
+        bytes_cell(*row, "disk_free_bytes")};
+    if (planned) cells.insert(cells.end(), {word_cell(*row, "group"), differences_cell(*row)});
+    table.add(std::move(cells));
+    ++states[state_cell(*row)];
     watched += is_known(*row, "silent_after_seconds") ? 1 : 0;
     if (const std::string note = notes_of(*row); !note.empty() && ++noted <= kNotesMax) notes += note;
   }
   std::string out;
   table.print(out, 7);
-  out += fmt::format("\n{}: {} online, {} away, {} silent\n", counted(rows.size(), "gateway"), states["online"],
-                     states["away"], states["silent"]);
+  out += fmt::format("\n{}: {} online, {} away, {} silent{}\n", counted(rows.size(), "gateway"), states["online"],
+                     states["away"], states["silent"],
+                     states.contains("revoked") ? fmt::format(", {} revoked", states["revoked"]) : "");
   if (const auto* meta = list.if_contains("meta");
       meta && meta->is_object() && flag_field(meta->get_object(), "hasnext"))
     out += "note: further gateways follow by name; raise --limit\n";
@@ -117,7 +145,7 @@ Result<std::string> gateway_text(std::string_view document) {
     out += fmt::format("{:<18}{}\n", title, printable(text));
   };
   line("name", text_field(row, "name"));
-  line("state", text_field(row, "state"));
+  line("state", state_cell(row));
   line("last contact", text_field(row, "last_contact_at") + ", " + seconds_cell(row, "last_contact_seconds") + " ago");
   line("watched",
        is_known(row, "silent_after_seconds") ? "alarm after " + seconds_cell(row, "silent_after_seconds") : "no");
@@ -129,6 +157,16 @@ Result<std::string> gateway_text(std::string_view document) {
   line("uptime", seconds_cell(row, "uptime_seconds"));
   line("free disk", bytes_cell(row, "disk_free_bytes"));
   line("certificate ends", word_cell(row, "certificate_expires_at"));
+  if (const Object* plan = is_known(row, "plan") ? row.at("plan").if_object() : nullptr) {
+    line("group", word_cell(row, "group"));
+    line("plan", fmt::format("{}, signed {}: {}", number_field(*plan, "serial"), text_field(*plan, "signed_at"),
+                             text_field(*plan, "phase")));
+    if (const std::string detail = text_field(*plan, "detail"); !detail.empty()) line("", detail);
+  }
+  for_each_object(row, "differences", [&](const Object& each) {
+    line("difference", text_field(each, "kind") + ": " + text_field(each, "text"));
+    line("", text_field(each, "remedy"));
+  });
   line("alarms", is_known(row, "alarms_count") ? std::to_string(number_field(row, "alarms_count")) : kUnknown);
   for_each_object(row, "alarms", [&](const Object& alarm) {
     line("", text_field(alarm, "severity") + " " + text_field(alarm, "code") + ": " + text_field(alarm, "about"));
@@ -174,12 +212,31 @@ Result<std::string> rollouts_text(std::string_view document) {
     for (const char* key : {"pending", "under_way", "done", "edited", "failed"})
       cells.push_back(std::to_string(number_field(row, key)));
     if (const std::string reason = text_field(row, "reason"); !reason.empty())
-      notes += printable(cells.front() + " was stopped by " + reason) + "\n";
+      notes += printable(cells.front() + " was stopped by " + reason) + "\n" +
+               printable("`posthouse fleet diff " + cells.front() + "` shows its changes and the way back") + "\n";
     table.add(std::move(cells));
   });
   if (table.empty()) return "no rollouts\n";
   table.print(out, 4);
   return out + notes;
+}
+
+Result<std::string> diff_text(std::string_view document) {
+  PH_ASSIGN(const Object diff, parse_document(document));
+  std::string out;
+  for_each_object(diff, "changes", [&](const Object& change) {
+    out += printable(text_field(change, "part")) + ", " + counted(number_field(change, "gateways"), "gateway") + "\n";
+    if (const auto* lines = is_known(change, "lines") ? change.at("lines").if_array() : nullptr)
+      for (const boost::json::value& line : *lines)
+        if (line.is_string()) out += printable(line.get_string()) + "\n";
+    out += "\n";
+  });
+  if (out.empty()) out = "no difference from the last good plans\n";
+  const Object* const back = is_known(diff, "way_back") ? diff.at("way_back").if_object() : nullptr;
+  if (!back) return out + "No gateway has an earlier good configuration.\n";
+  return out + fmt::format("To return to the configuration signed at {}, run one of these:\n  {}\n  {}\n",
+                           printable(text_field(*back, "signed_at")), printable(text_field(*back, "command")),
+                           printable(text_field(*back, "remote_command")));
 }
 
 }  // namespace ph::fleet

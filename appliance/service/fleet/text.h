@@ -17,5 +17,6 @@ Result<std::string> selection_text(std::string_view document);
 Result<std::string> gateway_text(std::string_view document);
 Result<std::string> forgotten_text(std::string_view document);
 Result<std::string> rollouts_text(std::string_view document);
+Result<std::string> diff_text(std::string_view document);
 
 }  // namespace ph::fleet

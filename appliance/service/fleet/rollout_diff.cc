@@ -1,0 +1,134 @@
+#include "service/fleet/rollout_diff.h"
+
+#include <map>
+#include <ranges>
+#include <tuple>
+
+#include "base/join.h"
+#include "core/fleet/line_diff.h"
+#include "core/settings/fleet_template.h"
+#include "core/settings/secrets.h"
+#include "core/settings/tree.h"
+#include "service/fleet/api_parts.h"
+#include "service/fleet/course_rows.h"
+
+namespace ph::fleet {
+namespace {
+
+constexpr size_t kChangesShownMax = 16;
+constexpr size_t kValuesShownMax = 5;  // gateways
+
+/// Collects the changes of the gateways of one group. Equal ones are shown once.
+class GroupDiff {
+ public:
+  explicit GroupDiff(const table::TableStore& tables) : tables_(tables) {}
+
+  void add(const Course& course) {
+    const Chain planned = followed_by(course.desired.carried, {course.current->plan});
+    for (const PartSet part : {parts::configuration, parts::version, parts::keys, parts::issuers, parts::authorities}) {
+      const KeptPlan *const old = plan_with(course.desired.good, part), *const fresh = plan_with(planned, part);
+      if (fresh) add_part(part, old ? old->content() : Plan{}, fresh->content());
+    }
+  }
+
+  boost::json::array rows() const {
+    boost::json::array out;
+    const auto add_row = [&out](std::string_view part, size_t gateways, const std::vector<std::string>& lines) {
+      if (!lines.empty())
+        out.push_back(
+            boost::json::object{{"part", part}, {"gateways", gateways}, {"lines", boost::json::value_from(lines)}});
+    };
+    for (const auto& [change, gateways] : changes_ | std::views::take(kChangesShownMax)) {
+      const auto& [part, before, after] = change;
+      add_row(part, gateways,
+              part == "template" ? line_diff(shown(before, {}), shown(after, {})) : line_diff(before, after));
+    }
+    add_row("values", revalued_, value_lines_);
+    return out;
+  }
+
+ private:
+  void add_part(PartSet part, const Plan& before, const Plan& after) {
+    const auto note = [&](std::string_view name, const auto& text_of) {
+      if (text_of(before) != text_of(after)) ++changes_[{name, text_of(before), text_of(after)}];
+    };
+    if (part == parts::version) return note("version", [](const Plan& p) { return holdings_of(p).version; });
+    if (part == parts::keys) return note("keys", [](const Plan& p) { return join_texts(p.trust.keys, "\n"); });
+    if (part == parts::issuers) return note("issuers", [](const Plan& p) { return join_texts(p.trust.issuers, "\n"); });
+    if (part == parts::authorities) return note("authorities", [](const Plan& p) { return p.trust.authorities; });
+    note("template", [](const Plan& p) { return p.configuration; });
+    const bool same = std::ranges::equal(before.values, after.values, {}, &PlanValue::text, &PlanValue::text);
+    if (same || before.configuration.empty() || ++revalued_ > kValuesShownMax) return;
+    // Only its place in the template shows whether a value is a secret.
+    value_lines_.push_back("  # " + after.name);
+    std::ranges::move(line_diff(shown(before.configuration, before.values), shown(after.configuration, after.values)),
+                      std::back_inserter(value_lines_));
+  }
+
+  std::string shown(const std::string& digest, const std::vector<PlanValue>& values) const {
+    settings::Value tree = settings::read_tree(find_document(tables_, digest).value_or(""));
+    settings::Diagnostics checked_at_signing;
+    if (!values.empty()) settings::fill_values(tree, values, checked_at_signing);
+    return settings::without_secrets(settings::write_tree(std::move(tree)));
+  }
+
+  const table::TableStore& tables_;
+  std::map<std::tuple<std::string_view, std::string, std::string>, size_t> changes_;  // part, before, after
+  size_t revalued_ = 0;
+  std::vector<std::string> value_lines_;
+};
+
+void add_good_plan(const Course& course, GroupBundle& to) {
+  const KeptPlan* const good = plan_with(course.desired.good, parts::configuration);
+  if (!good) return;
+  to.serial = std::max(to.serial, good->serial);
+  to.plans.push_back(good->plan);
+}
+
+}  // namespace
+
+GroupBundle last_good_plans(const table::TableStore& tables, const std::string& group, const Rollout& rollout) {
+  GroupBundle out{.group = group, .rules = rollout.rules};
+  for_each_member(tables, group, [&out](const Course& course) { add_good_plan(course, out); });
+  return out;
+}
+
+boost::json::object diff_json(const table::TableStore& tables, const std::string& group, const Rollout& rollout) {
+  GroupDiff diff(tables);
+  GroupBundle good;
+  for_each_member(tables, group, [&](const Course& course) {
+    diff.add(course);
+    add_good_plan(course, good);
+  });
+  boost::json::value back;
+  if (!good.plans.empty())
+    back = boost::json::object{
+        {"serial", good.serial},
+        {"signed_at", time_text(good.serial)},
+        {"gateways", good.plans.size()},
+        {"command", "posthouse fleet rollback " + group + " --key plan.key"},
+        {"remote_command", "ssh admin@MANAGER fleet rollback " + group +
+                               " --unsigned | posthouse fleet sign DIR --rollback | ssh admin@MANAGER fleet apply"}};
+  return {{"group", group}, {"serial", rollout.serial}, {"changes", diff.rows()}, {"way_back", std::move(back)}};
+}
+
+std::vector<http::Property> diff_fields() {
+  return {{"group", "string", ""},
+          {"serial", "integer", ""},
+          {"changes",
+           "array",
+           "",
+           {{"part", "string", R"("template", "values", "version", "keys", "issuers" or "authorities".)"},
+            {"gateways", "integer", ""},
+            {"lines", "array", "Each begins with a space, - or +."}}},
+          {"way_back",
+           "object?",
+           "null: no gateway has an earlier good configuration.",
+           {{"serial", "integer", ""},
+            {"signed_at", "string", ""},
+            {"gateways", "integer", ""},
+            {"command", "string", "On a manager with the operator's key."},
+            {"remote_command", "string", "On the operator's machine."}}}};
+}
+
+}  // namespace ph::fleet
