@@ -24,6 +24,7 @@
 #include "service/admin/json_text.h"
 #include "service/admin/list_text.h"
 #include "service/fleet/api.h"
+#include "service/fleet/api_parts.h"
 #include "service/fleet/rollout_api.h"
 #include "service/fleet/text.h"
 
@@ -31,21 +32,70 @@ namespace ph::cli {
 namespace {
 
 constexpr Duration kManagerAnswerMax = 2min;
+constexpr const char* kSignedByHelp = "public key that has signed the last good plans, if it is another one";
 
 struct RolloutOptions : NodeOptions {
   host::SignOptions sign;
   std::string file = "-", group;
+  bool rollback = false, only_print = false;
 };
 
 std::string rollout_path(const RolloutOptions& o) {
   return fleet::kRolloutsPath + ("/" + http::percent_encode(o.group));
 }
 
+void print_error_lines(const std::string& text) {
+  for (const auto line : std::views::split(text, '\n'))
+    fmt::print(stderr, "{}\n", printable({line.begin(), line.end()}));
+}
+
+std::string plans_document(const fleet::Bundle& bundle) {
+  return R"({"plans":")" + security::base64_encode(peer::pack(bundle)) + "\"}";
+}
+
+Result<fleet::Bundle> sign_good_plans(const RolloutOptions& o, std::string_view document) {
+  const std::string text = text_field(fleet::parse_document(document).value_or(boost::json::object()), "good_plans");
+  std::set<uint64_t> serials;
+  PH_ASSIGN(fleet::Bundle bundle, host::sign_rollback(o.sign, security::base64_decode(text).value_or(""), serials));
+  for (const uint64_t serial : serials)
+    fmt::print(stderr, "back to the configuration signed at {}\n", fleet::time_text(serial));
+  return bundle;
+}
+
+Result<fleet::Bundle> signed_bundle(const RolloutOptions& o) {
+  if (o.rollback) {
+    PH_ASSIGN(const std::string document, io::read_text("-", 3 * fleet::kBundleMax));
+    return sign_good_plans(o, document);
+  }
+  std::set<std::string> warnings;
+  auto bundle = host::sign_fleet(o.sign, warnings);
+  std::ranges::for_each(warnings, print_error_lines);
+  return bundle;
+}
+
+int roll_group_back(const RolloutOptions& o) {
+  if (o.sign.key.empty() && !o.only_print)
+    return report_error(kInvalid,
+                        Error{fleet::kBadPlan,
+                              "a rollback needs the operator's signature: add --key FILE, or pass the output of "
+                              "--unsigned through `posthouse fleet sign DIR --rollback` to `posthouse fleet apply`"});
+  int code = kDone;
+  const auto good = ask_node(o, {.target = rollout_path(o) + "/good_plans"}, code, kManagerAnswerMax);
+  if (!good) return code;
+  if (o.only_print) {
+    print_json(*good);
+    return kDone;
+  }
+  const auto bundle = sign_good_plans(o, *good);
+  if (!bundle) return report_error(kInvalid, bundle.error());
+  return print_answer(o, {.method = "POST", .target = fleet::kRolloutsPath, .body = plans_document(*bundle)},
+                      fleet::rollouts_text, kManagerAnswerMax);
+}
+
 int sign_plans(const RolloutOptions& o) {
-  const auto bundle = host::sign_fleet(o.sign);
+  const auto bundle = signed_bundle(o);
   if (!bundle) {
-    for (const auto line : std::views::split(bundle.error().detail, '\n'))
-      fmt::print(stderr, "{}\n", printable({line.begin(), line.end()}));
+    print_error_lines(bundle.error().detail);
     return kInvalid;
   }
   for (const fleet::GroupBundle& group : bundle->groups)
@@ -53,7 +103,7 @@ int sign_plans(const RolloutOptions& o) {
   if (is_terminal() && !o.json)
     fmt::print("Pass the output to `posthouse fleet apply` on a manager.\n");
   else
-    print_json(R"({"plans":")" + security::base64_encode(peer::pack(*bundle)) + "\"}");
+    print_json(plans_document(*bundle));
   return kDone;
 }
 
@@ -153,6 +203,11 @@ void add_rollout_verbs(CLI::App& fleet, int& code) {
   sign->add_option("--group", o->sign.group, "only this group");
   sign->add_option("--key", o->sign.key, "file with the private key; default: plan.key in DIR");
   sign->add_flag("--overwrite", o->sign.overwrite, "also replace configurations that were changed on their gateways");
+  sign->add_flag("--move-queued", o->sign.move_queued,
+                 "give the waiting events of removed targets to the targets that replace them");
+  sign->add_flag("--rollback", o->rollback, "sign the output of `fleet rollback --unsigned`, from standard input")
+      ->excludes("--group");
+  sign->add_option("--signed-by", o->sign.signed_by, kSignedByHelp)->needs("--rollback");
   sign->add_flag("--json", o->json, "print the plans also on a terminal");
   sign->callback([o, &code] { code = sign_plans(*o); });
 
@@ -169,9 +224,20 @@ void add_rollout_verbs(CLI::App& fleet, int& code) {
     };
     add_name_argument(add_node_verb(fleet, o, code, name, help, run), "GROUP", o->group, "name of the group");
   };
+  add_change("diff", "compare the plans of a group with its last good ones", "GET", "/diff", ph::fleet::diff_text);
+  CLI::App* back =
+      add_node_verb(fleet, o, code, "rollback",
+                    "return a group to its last good configuration, with the waiting events", roll_group_back);
+  add_name_argument(back, "GROUP", o->group, "name of the group");
+  back->add_option("--key", o->sign.key, "file with the operator's private key");
+  back->add_option("--signed-by", o->sign.signed_by, kSignedByHelp)->needs("--key");
+  back->add_flag("--overwrite", o->sign.overwrite, "also replace configurations that were changed on their gateways")
+      ->needs("--key");
+  back->add_flag("--unsigned", o->only_print, "only print the plans, for `fleet sign --rollback` on another machine")
+      ->excludes("--key");
   add_change("pause", "let no further gateway of a group apply its plan", "POST", "/pause");
   add_change("resume", "continue a paused or stopped rollout", "POST", "/resume");
-  add_change("withdraw", "delete the plans of a group; its gateways keep their state", "DELETE", "", withdrawal_text);
+  add_change("withdraw", "end the rollout of a group; its gateways keep their state", "DELETE", "", withdrawal_text);
 
   CLI::App* agent = fleet.add_subcommand("agent", "carry out the plans of this gateway; started by systemd");
   agent->add_option("-c,--config", o->config, "configuration of the gateway");

@@ -42,6 +42,7 @@ const std::vector<Key<FleetGroup>>& group_keys() {
       texts("keys", &FleetGroup::keys, ""),
       texts("issuers", &FleetGroup::issuers, ""),
       text("authorities", &FleetGroup::authorities, ""),
+      flag("finalize", &FleetGroup::finalize, ""),
       {.name = "waves", .read = read_waves},
       {.name = "failures_max",
        .read = [](FleetGroup& group, const Value& v, const Field& f) { group.failures_max = read_amount(v, f, 0); }},
@@ -71,7 +72,7 @@ FleetGroup read_group(const Value& table, Diagnostics& out) {
   if (group.updates.size() > fleet::kPlanUpdatesMax)
     out.error(at.place("updates"), "more than " + std::to_string(fleet::kPlanUpdatesMax) + " updates");
   if (group.template_file.empty() && group.updates.empty() && group.keys.empty() && group.issuers.empty() &&
-      group.authorities.empty())
+      group.authorities.empty() && !group.finalize)
     out.error(table.place, "the group changes nothing", "add `template` or `updates`");
   if (group.silent_after <= group.confirm)
     out.error(at.place("confirm"), "`silent_after` must be longer than `confirm`");

@@ -4,6 +4,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/ascii.h"
 #include "core/settings/proxy.h"
 #include "core/settings/server_url.h"
 #include "core/settings/tree.h"
@@ -83,6 +84,15 @@ void restore_table(Value& edited, const Value& current, const std::string& path,
 
 std::string without_secrets(std::string_view text) {
   return marked_text(read_tree(text), {});
+}
+
+bool is_literal_secret(std::string_view name, const std::string& text) {
+  if (text.empty() || text.contains(kSecretMark) || marked(name, text) == text) return false;
+  if (std::ranges::find(kSecretKeys, name) != std::end(kSecretKeys)) return !name.ends_with("_hash");
+  // Each header and query gets a mark, but most have no secret.
+  constexpr std::string_view kSigns[] = {"@", "auth", "cookie", "key", "pass", "secret", "sig", "token"};
+  return std::ranges::any_of(kSigns,
+                             [lower = ascii_lower(text)](std::string_view sign) { return lower.contains(sign); });
 }
 
 void restore_secrets(Value& edited, const Value& current, Diagnostics& out) {

@@ -6,6 +6,7 @@
 //   fleet.toml    the groups (core/settings/fleet_groups.h), and an example of a template and a table
 #pragma once
 
+#include <set>
 #include <string>
 
 #include "core/fleet/plan.h"
@@ -20,9 +21,14 @@ struct SignOptions {
   std::string group;  // empty: all
   std::string key;    // empty: plan.key in the directory
   bool overwrite = false;
+  bool move_queued = false;
+  std::string signed_by;  // for a rollback: a further public key whose plans count
 };
 /// Checks the configuration of each gateway, and signs its plan. The detail of an error names file and line, and can
 /// have several lines.
-Result<fleet::Bundle> sign_fleet(const SignOptions& options);
+Result<fleet::Bundle> sign_fleet(const SignOptions& options, std::set<std::string>& warnings);
+/// Signs the configurations in a manager's last good plans again. Refuses a plan that the key has not signed, so the
+/// manager can only choose among the operator's own plans; `serials` gets theirs. Needs no file but the key.
+Result<fleet::Bundle> sign_rollback(const SignOptions& options, ByteView good_plans, std::set<uint64_t>& serials);
 
 }  // namespace ph::host

@@ -1,16 +1,21 @@
 #include <filesystem>
 #include <map>
 
+#include "base/base64.h"
 #include "base/join.h"
 #include "core/fleet/value_table.h"
 #include "core/settings/fleet_groups.h"
 #include "core/settings/fleet_template.h"
+#include "core/settings/secrets.h"
+#include "core/settings/tree.h"
 #include "host/fleet/operator_directory.h"
 #include "host/update/source.h"
 #include "host/update/update_file.h"
 #include "io/clock.h"
 #include "io/fleet_issuer.h"
 #include "io/text_file.h"
+#include "io/tls/crypto.h"
+#include "service/fleet/rollout_api.h"
 
 namespace ph::host {
 namespace {
@@ -39,9 +44,30 @@ Result<fleet::PlanUpdate> describe_update(const std::string& path) {
                            manifest.readable_from};
 }
 
+Result<std::string> read_plan_key(const SignOptions& options) {
+  return io::read_private_key(options.key.empty() ? (std::filesystem::path(options.directory) / "plan.key").string()
+                                                  : options.key);
+}
+
+Result<std::string> sign_plan(const std::string& key, const fleet::Plan& plan) {
+  fleet::SignedPlan out{.plan = peer::pack(plan)};
+  PH_ASSIGN(out.signature, io::sign_bytes(key, out.claim()));
+  return peer::pack(out);
+}
+
+void warn_of_secrets(const settings::Value& filled, const std::string& file, std::set<std::string>& warnings) {
+  settings::for_each_string(filled, {}, [&](const std::string& key, const settings::Value& string) {
+    if (!settings::is_literal_secret(key, string.text)) return;
+    const settings::Diagnostic warning{settings::Severity::warning, string.place,
+                                       "`" + key + "` has a secret in plain text, which managers and relays can read",
+                                       R"x(use a file on the gateway, or "(secret)" to keep the gateway's value)x"};
+    warnings.insert(warning.to_string(file));
+  });
+}
+
 class Signer {
  public:
-  explicit Signer(const SignOptions& options) : options_(options) {}
+  Signer(const SignOptions& options, std::set<std::string>& warnings) : options_(options), warnings_(warnings) {}
 
   Result<fleet::Bundle> run() {
     const std::string file = path("fleet.toml");
@@ -49,7 +75,7 @@ class Signer {
     settings::Diagnostics diagnostics;
     const auto groups = settings::read_fleet_groups(text, diagnostics);
     PH_TRY(report_errors(diagnostics.take(), file));
-    PH_ASSIGN(key_, io::read_private_key(options_.key.empty() ? path("plan.key") : options_.key));
+    PH_ASSIGN(key_, read_plan_key(options_));
     fleet::Bundle out;
     for (const settings::FleetGroup& group : groups) {
       PH_ASSIGN(const auto rows, read_rows(group));
@@ -81,7 +107,9 @@ class Signer {
                      .trust = {group.keys, group.issuers},
                      .overwrite = options_.overwrite,
                      .confirm_ms = static_cast<uint64_t>(group.confirm / 1ms),
-                     .soak_ms = static_cast<uint64_t>(group.soak / 1ms)};
+                     .soak_ms = static_cast<uint64_t>(group.soak / 1ms),
+                     .finalize = group.finalize,
+                     .move_queued = options_.move_queued};
     PH_TRY(in_file(path("fleet.toml"), io::read_issuer({.issuers = group.issuers, .keys = group.keys})));
     for (const std::string& file : group.updates) {
       PH_ASSIGN(plan.updates.emplace_back(), describe_update(path(file)));
@@ -118,17 +146,17 @@ class Signer {
         settings::Diagnostics diagnostics;
         plan.values = settings::fill_values(*tree, row.values, diagnostics);
         PH_TRY(report_errors(diagnostics.take(), file));
+        warn_of_secrets(*tree, file, warnings_);
         PH_TRY(report_errors(settings::template_errors(std::move(*tree), row.name), file, row.name));
       }
-      fleet::SignedPlan signed_plan{.plan = peer::pack(plan)};
-      PH_ASSIGN(signed_plan.signature, io::sign_bytes(key_, signed_plan.claim()));
-      PH_TRY(in_file(path(group.gateways) + ": " + row.name,
-                     fleet::read_plan(out.plans.emplace_back(peer::pack(signed_plan)))));
+      PH_ASSIGN(out.plans.emplace_back(), sign_plan(key_, plan));
+      PH_TRY(in_file(path(group.gateways) + ": " + row.name, fleet::read_plan(out.plans.back())));
     }
     return out;
   }
 
   const SignOptions& options_;
+  std::set<std::string>& warnings_;
   const uint64_t serial_ = static_cast<uint64_t>(to_unix_ms(io::wall_now()));
   std::string key_;
   std::map<std::string, std::string> group_of_;  // by gateway
@@ -136,8 +164,37 @@ class Signer {
 
 }  // namespace
 
-Result<fleet::Bundle> sign_fleet(const SignOptions& options) {
-  return Signer(options).run();
+Result<fleet::Bundle> sign_fleet(const SignOptions& options, std::set<std::string>& warnings) {
+  return Signer(options, warnings).run();
+}
+
+Result<fleet::Bundle> sign_rollback(const SignOptions& options, ByteView good_plans, std::set<uint64_t>& serials) {
+  auto group = peer::unpack<fleet::GroupBundle>(good_plans);
+  if (!group || group->plans.empty())
+    return fail(fleet::kBadPlan, "the input is no complete output of `posthouse fleet rollback GROUP --unsigned`");
+  PH_ASSIGN(const std::string key, read_plan_key(options));
+  PH_ASSIGN(const std::string own, io::public_key_of(key));
+  const io::MbedCrypto crypto;
+  const fleet::Verify verify = fleet::plan_verifier(crypto, {security::base64_encode(own), options.signed_by});
+  group->serial = static_cast<uint64_t>(to_unix_ms(io::wall_now()));
+  group->rules.waves = {{1, false}};  // the configuration has had its waves and its soak time
+  for (std::string& bytes : group->plans) {
+    PH_ASSIGN(const fleet::Plan good, fleet::read_plan(bytes));
+    if (!fleet::accept_plan(bytes, verify, good.name, 0))
+      return fail(fleet::kBadPlan, "another key has signed the last good plan of " + good.name +
+                                       "; if it is yours, pass its entry of fleet.keys with --signed-by");
+    serials.insert(good.serial);
+    const fleet::Plan again{.name = good.name,
+                            .serial = group->serial,
+                            .configuration = good.configuration,
+                            .values = good.values,
+                            .overwrite = options.overwrite,
+                            .confirm_ms = good.confirm_ms,
+                            .move_queued = true,
+                            .rollback = true};
+    PH_ASSIGN(bytes, sign_plan(key, again));
+  }
+  return fleet::read_bundle(peer::pack(fleet::Bundle{{std::move(*group)}}));
 }
 
 }  // namespace ph::host
