@@ -10,7 +10,9 @@
 #include "cli/cli.h"
 #include "cli/helper.h"
 #include "cli/install.h"
+#include "cli/node.h"
 #include "core/settings/units.h"
+#include "host/fleet/agent_state.h"
 #include "host/helper/command.h"
 #include "host/notify.h"
 #include "host/revisions/config_change.h"
@@ -45,7 +47,14 @@ int health(const ImageOptions& o) {
   if (!open) return report_error(kFailed, open.error());
   const update::GateTimes times{.steady = std::chrono::seconds(o.steady_seconds),
                                 .limit = std::chrono::seconds(o.within_seconds)};
-  auto result = update::run_health_gate(open->machine, update::local_checks(open->machine), times);
+  const auto agent_runs = []() -> Result<> {
+    PH_TRY(host::run_checked({"systemctl", "is-active", "--quiet", "posthouse-fleet.service"}, {.timeout = 20s}));
+    return {};
+  };
+  std::vector<update::Check> checks = update::local_checks(open->machine);
+  checks.push_back(
+      {"fleet agent", [&] { return host::check_fleet_agent(default_config(), open->machine.root_hash, agent_runs); }});
+  auto result = update::run_health_gate(open->machine, checks, times);
   if (!result) return report_error(kFailed, result.error());
   fmt::print("{}\n", result->text);
   if (result->verdict == update::Verdict::good) return kDone;

@@ -10,6 +10,7 @@
 
 #include "base/backoff.h"
 #include "base/log.h"
+#include "core/fleet/desired.h"
 #include "core/settings/fleet.h"
 #include "host/helper/durable_file.h"
 #include "host/revisions/revert_timer.h"
@@ -20,7 +21,6 @@
 #include "io/directory_lock.h"
 #include "io/random_seed.h"
 #include "io/tls/crypto.h"
-#include "port/files.h"
 #include "service/events/output_context.h"
 #include "service/fleet/rollout_api.h"
 
@@ -31,7 +31,7 @@ using fleet::Phase;
 using std::chrono::milliseconds;
 
 constexpr int kConfirmsOfVersion = 3;
-constexpr size_t kStateMax = 1024UL * 1024;
+constexpr Duration kSoakMin = 2s;  // the node renews its alarms once a second
 constexpr const char* kHeldByManager = "the rollout permits no change now";
 
 Result<> check_right(const settings::Fleet& fleet, const std::string& right) {
@@ -39,10 +39,14 @@ Result<> check_right(const settings::Fleet& fleet, const std::string& right) {
                              : fail(fleet::kBadPlan, "`fleet.allow` of the gateway lacks \"" + right + "\"");
 }
 
+std::string skipped_update(const FleetAgent::System& system, const fleet::Plan& plan) {
+  return system.machine || plan.updates.empty() ? "" : "no update, because it is no appliance";
+}
+
 }  // namespace
 
 FleetAgent::FleetAgent(System system)
-    : system_(std::move(system)), path_(revisions_of(system_.config) + "/plan"), random_(io::random_seed()) {}
+    : system_(std::move(system)), path_(AgentState::path(system_.config)), random_(io::random_seed()) {}
 
 Error FleetAgent::run() {
   const auto lock = io::DirectoryLock::take(std::filesystem::path(system_.config).parent_path(), "directory");
@@ -63,20 +67,14 @@ Duration FleetAgent::pause() {
   if (std::exchange(news_, false)) return {};
   const Duration poll =
       random_.jitter(is_under_way(state_.phase) ? config_.settings.fleet.poll : settings::idle_poll(config_.settings));
-  return soak_end_ ? std::min(poll, std::max<Duration>(*soak_end_ - io::steady_now(), 1s)) : poll;
+  const Duration left = soak_end_ ? *soak_end_ - io::steady_now() : poll;
+  return left > -kSoakMin ? std::min(poll, std::max<Duration>(left, 1s)) : poll;
 }
 
 // --- the stored state
 
 Result<> FleetAgent::load() {
-  auto bytes = read_file(path_, kStateMax);
-  if (!bytes) return bytes.error().code == port::file_errors::not_found ? Result<>() : std::unexpected(bytes.error());
-  Reader in(*bytes);
-  const ByteView packed = in.take(bytes->size() - sizeof(uint32_t));
-  auto state = in.fixed<uint32_t>() == crc32c(packed) ? peer::unpack<State>(packed) : std::nullopt;
-  if (!state) return fail("fleet.bad_state", path_ + " is damaged; without it, the gateway also accepts older plans");
-  state_ = std::move(*state);
-  stored_ = std::move(*bytes);
+  PH_ASSIGN(state_, AgentState::read(system_.config));
   return {};
 }
 
@@ -86,11 +84,11 @@ Result<> FleetAgent::enter(Phase phase, std::string detail) {
     log_info("plan_advanced", {{"serial", state_.plan.serial}, {"phase", name_of(phase)}, {"detail", detail}});
     news_ = true;
     soak_end_.reset();
+    fault_since_.reset();
   }
   state_.phase = phase;
   state_.detail = std::move(detail);
-  std::string bytes = peer::pack(state_);
-  put_fixed(bytes, crc32c(bytes));
+  std::string bytes = state_.bytes();
   if (bytes == stored_) return {};
   if (::mkdir(revisions_of(system_.config).c_str(), 0700) == 0)
     PH_TRY(sync_directory(std::filesystem::path(system_.config).parent_path()));
@@ -106,9 +104,11 @@ Result<> FleetAgent::step() {
   line_.socket = config_.settings.api.socket;
   if (state_.phase == Phase::applying) return state_.staged.empty() ? recover() : judge_version();
   if (config_.settings.fleet.allow.empty()) return {};
-  if (state_.phase == Phase::soaking) PH_TRY(soak());
+  if (state_.plan.name != config_.settings.node.name) state_ = {};  // the disk is a copy of another gateway's
+  if (state_.phase == Phase::soaking && state_.trial_failure.empty()) PH_TRY(soak());
+  if (state_.phase == Phase::soaking && !state_.trial_failure.empty()) return end_trial();
   const fleet::Progress own{state_.plan.serial, state_.phase, state_.detail};
-  PH_ASSIGN(const fleet::Orders orders, line_.report(is_under_way(own.phase) ? own : rejected_.value_or(own)));
+  PH_ASSIGN(const fleet::Orders orders, report(is_under_way(own.phase) ? own : rejected_.value_or(own)));
   news_ = false;
   if (orders.action) actions_.serve(config_, line_, {state_.plan.serial, state_.phase == Phase::soaking});
   if (!orders.plan.empty()) return take(orders);
@@ -119,20 +119,69 @@ Result<> FleetAgent::step() {
 Result<> FleetAgent::take(const fleet::Orders& orders) {
   // The request was about a rejected offer, so the manager lacks the state of the present plan.
   if (orders.serial == state_.plan.serial && std::exchange(rejected_, std::nullopt)) return {};
-  const io::MbedCrypto crypto;
-  const settings::Settings& local = config_.settings;
-  auto plan = fleet::accept_plan(orders.plan, fleet::plan_verifier(crypto, local.fleet.keys), local.node.name,
-                                 state_.plan.serial);
+  auto plan = accepted(orders.plan, state_.plan.serial);
   if (!plan) {
     log_error("plan_rejected", {{"serial", orders.serial}, {"reason", plan.error().detail}});
     rejected_ = {orders.serial, Phase::refused, plan.error().detail};
-    PH_TRY(line_.report(*rejected_));
+    PH_TRY(report(*rejected_));
     return {};
   }
-  PH_ASSIGN(auto alarms, line_.critical_alarms());
+  PH_ASSIGN(const fleet::Health health, line_.health());
   rejected_.reset();
-  state_ = {.plan = std::move(*plan), .base = state_.base, .alarms = std::move(alarms)};
+  fleet::remove_parts(*plan, orders.outdated);
+  AgentState next{.plan = std::move(*plan),
+                  .base = state_.base,
+                  .whole = true,
+                  .unchanged = true,
+                  .configuration = state_.configuration};
+  for (const fleet::Health::Fault& alarm : health.alarms)
+    if (alarm.critical) next.alarms.push_back(alarm.code);
+  // A change that has not passed its soak time must not pass as unchanged with the next plan.
+  if (!state_.unchanged && (is_under_way(state_.phase) || state_.phase == Phase::alarmed)) {
+    next.unchanged = false;
+    next.before = state_.phase == Phase::alarmed ? health : state_.before;
+    if (state_.phase == Phase::soaking && fleet::holdings_of(next.plan) == fleet::holdings_of(state_.plan)) {
+      next.applied = state_.applied;
+      next.previous = state_.previous;
+    }
+  }
+  state_ = std::move(next);
   return enter(Phase::loading);
+}
+
+Result<fleet::Plan> FleetAgent::accepted(ByteView bytes, uint64_t highest) const {
+  const io::MbedCrypto crypto;
+  const settings::Settings& local = config_.settings;
+  return fleet::accept_plan(bytes, fleet::plan_verifier(crypto, local.fleet.keys), local.node.name, highest);
+}
+
+bool FleetAgent::is_edited() const {
+  return !state_.base.empty() && state_.base != config_.digest_of_keys(config_.text);
+}
+
+Result<fleet::Orders> FleetAgent::report(fleet::Progress progress) {
+  fleet::Holdings holdings = config_.holdings();
+  holdings.configuration = state_.configuration;
+  holdings.edited = is_edited();
+  progress.holdings = peer::pack(holdings);
+  progress.unchanged = progress.phase == Phase::done && state_.unchanged;
+  auto orders = line_.report(std::move(progress));
+  // The configuration has reached a manager before, so this is an outage, which is no reason for a revert.
+  if (!orders) fault_since_.reset();
+  return orders;
+}
+
+/// Fetches the plan again, because the agent of release 0.2.0 has stored it without its newer members.
+Result<> FleetAgent::complete_plan() {
+  const uint64_t serial = state_.plan.serial;
+  PH_ASSIGN(const fleet::Orders orders, report({serial - 1, Phase::loading}));
+  if (orders.serial == serial && orders.plan.empty()) return fail(kNoManager, kHeldByManager);
+  if (auto plan = accepted(orders.plan, serial - 1); plan && plan->serial == serial) {
+    fleet::remove_parts(*plan, orders.outdated);
+    state_.plan = std::move(*plan);
+  }
+  state_.whole = true;
+  return {};
 }
 
 /// Ends the plan after a final error. Another error becomes the detail of its phase.
@@ -150,14 +199,15 @@ Result<> FleetAgent::settle(const Result<>& outcome) {
 }
 
 Result<> FleetAgent::carry_out() {
+  if (!state_.whole) PH_TRY(complete_plan());
   const fleet::Plan& plan = state_.plan;
   if (!plan.configuration.empty()) PH_TRY(check_right(config_.settings.fleet, "config"));
   if (!plan.trust.empty()) PH_TRY(check_right(config_.settings.fleet, "trust"));
+  if (plan.finalize) PH_TRY(check_right(config_.settings.fleet, "update"));
   if (state_.attempts >= kAttemptsMax)
     return fail(fleet::kBadPlan, std::to_string(kAttemptsMax) + " attempts have not ended: " + state_.detail);
   if (config_.pending()) return fail(kNoManager, "a change on the gateway waits for its confirmation");
-  if (!plan.configuration.empty() && !plan.overwrite && !state_.base.empty() &&
-      state_.base != config_.digest_of_keys(config_.text))
+  if (!plan.configuration.empty() && !plan.overwrite && is_edited())
     return enter(Phase::edited, "the configuration was changed on the gateway; `fleet sign --overwrite` replaces it");
   // Updates come first, because the template may use new keys.
   if (system_.machine) {
@@ -169,14 +219,23 @@ Result<> FleetAgent::carry_out() {
 
 Result<> FleetAgent::permission(Phase phase) {
   PH_ASSIGN(const fleet::Orders orders,
-            line_.report({state_.plan.serial, phase, phase == Phase::ready ? "" : state_.detail}));
+            report({state_.plan.serial, phase, phase == Phase::ready ? "" : state_.detail}));
   if (!orders.proceed || orders.serial != state_.plan.serial) return fail(kNoManager, kHeldByManager);
   permitted_at_ = io::steady_now();
   return {};
 }
 
-Result<> FleetAgent::begin_change() {
+Result<> FleetAgent::prepare_change() {
   PH_TRY(permission(Phase::ready));
+  if (state_.before.targets.empty()) {
+    PH_ASSIGN(state_.before, line_.health());
+  }
+  state_.unchanged = false;
+  return {};
+}
+
+Result<> FleetAgent::begin_change() {
+  PH_TRY(prepare_change());
   ++state_.attempts;
   return enter(Phase::applying);
 }
@@ -190,31 +249,89 @@ Result<> FleetAgent::configure() {
     return enter(Phase::edited, "a change by the API would override the plan; `posthouse config rollback 0` ends it");
   if (planned != config_.text) {
     state_.applied = update::sha256(planned);
+    state_.previous = {update::sha256(config_.text), state_.base, state_.configuration};
     state_.staged.clear();
     PH_TRY(begin_change());
-    PH_TRY(config_.apply(planned, milliseconds(plan.confirm_ms), line_));
+    PH_TRY(config_.apply(planned, plan, state_.before, line_));
+    config_.text = planned;
   }
-  if (!plan.configuration.empty()) state_.base = config_.digest_of_keys(planned);
-  return enter(Phase::soaking, system_.machine || plan.updates.empty() ? "" : "no update, because it is no appliance");
+  return begin_soak();
 }
 
 /// Continues after a change of the configuration that has not ended.
 Result<> FleetAgent::recover() {
   const bool in_file = update::sha256(config_.text) == state_.applied;
-  if (in_file && !config_.pending()) {
-    if (!state_.plan.configuration.empty()) state_.base = config_.digest_of_keys(config_.text);
-    return enter(Phase::soaking);
-  }
+  if (in_file && !config_.pending()) return begin_soak();
   if (in_file) PH_TRY(config_.revert());
   return enter(Phase::loading, state_.detail.empty() ? "the change was interrupted" : state_.detail);
 }
 
+// --- the soak time
+
+Result<> FleetAgent::begin_soak() {
+  const fleet::Plan& plan = state_.plan;
+  if (!plan.configuration.empty()) {
+    state_.base = config_.digest_of_keys(config_.text);
+    state_.configuration = fleet::holdings_of(plan).configuration;
+  }
+  PH_ASSIGN(const bool finalizing, finalizes());
+  if (finalizing && state_.unchanged) PH_TRY(prepare_change());
+  state_.attempts = 0;
+  return enter(state_.unchanged ? Phase::done : Phase::soaking, skipped_update(system_, plan));
+}
+
 Result<> FleetAgent::soak() {
-  PH_ASSIGN(const auto alarms, line_.critical_alarms());
-  for (const std::string& code : alarms)
-    if (std::ranges::count(state_.alarms, code) == 0) return enter(Phase::alarmed, "new critical alarm " + code);
-  if (!soak_end_) soak_end_ = io::steady_now() + milliseconds(state_.plan.soak_ms);
-  return io::steady_now() < *soak_end_ ? Result<>() : enter(Phase::done, state_.detail);
+  PH_ASSIGN(const fleet::Health health, line_.health());
+  for (const fleet::Health::Fault& alarm : health.alarms)
+    if (alarm.critical && std::ranges::count(state_.alarms, alarm.code) == 0)
+      return enter(Phase::alarmed, "new critical alarm " + alarm.code);
+  const Instant now = io::steady_now();
+  if (!soak_end_) soak_end_ = now + std::max<Duration>(milliseconds(state_.plan.soak_ms), kSoakMin);
+  const bool judged = !state_.plan.rollback && !state_.before.targets.empty();
+  const std::string fault = judged ? fleet::new_fault(state_.before, health) : "";
+  state_.detail = fault.empty() ? skipped_update(system_, state_.plan) : fault;
+  if (fault.empty()) {
+    fault_since_.reset();
+    return now < *soak_end_ ? Result<>() : finish();
+  }
+  if (!fault_since_) fault_since_ = now;
+  if (now < *fault_since_ + milliseconds(state_.plan.confirm_ms)) return {};
+  state_.trial_failure = fault;
+  return enter(Phase::soaking, fault);
+}
+
+/// Takes the configuration back after a lasting fault. It can be repeated after a crash.
+Result<> FleetAgent::end_trial() {
+  const AgentState::Previous& previous = state_.previous;
+  const std::string& fault = state_.trial_failure;
+  const std::string in_file = update::sha256(config_.text);
+  if (previous.text.empty() || (in_file != state_.applied && in_file != previous.text))
+    return enter(Phase::alarmed, fault);
+  if (config_.pending()) return config_.revert();
+  if (const auto back = config_.return_to(previous.text); !back)
+    return enter(Phase::alarmed, fault + "; the revert failed: " + back.error().detail);
+  state_.base = previous.base;
+  state_.configuration = previous.configuration;
+  return enter(Phase::reverted, fault);
+}
+
+Result<bool> FleetAgent::finalizes() const {
+  // A package that has skipped the update keeps its way back.
+  if (!state_.plan.finalize ||
+      (fleet::lacking(config_.holdings(), fleet::holdings_of(state_.plan)) & fleet::parts::version))
+    return false;
+  return line_.can_finalize();
+}
+
+Result<> FleetAgent::finish() {
+  PH_ASSIGN(const bool finalizing, finalizes());
+  if (!finalizing) return enter(Phase::done, state_.detail);
+  // This step cannot be undone, so a rollout that has stopped meanwhile holds it.
+  if (!permission(Phase::ready)) return enter(Phase::soaking, "finalizing waits for the rollout");
+  const Result<> finalized = line_.finalize();
+  if (finalized) return enter(Phase::done, state_.detail);
+  return enter(++state_.attempts < kAttemptsMax ? Phase::soaking : Phase::refused,
+               "not finalized: " + finalized.error().detail);
 }
 
 // --- updates
@@ -265,8 +382,11 @@ Result<> FleetAgent::judge_version() {
     if (!state_.trial_failure.empty()) return enter(Phase::rolled_back, state_.trial_failure);
     return enter(Phase::loading, state_.detail.empty() ? "the new version has not started" : state_.detail);
   }
-  if (!is(update::VersionState::good))
+  if (!is(update::VersionState::good)) {
+    state_.started = machine.root_hash;  // for check_fleet_agent()
+    PH_TRY(enter(Phase::applying));
     return fail(update::install_errors::not_blessed, "the new version waits for its health gate");
+  }
   if (state_.trial_failure.empty()) {
     const Result<> reached = line_.await_manager(kConfirmsOfVersion * milliseconds(state_.plan.confirm_ms));
     if (reached) {

@@ -1,8 +1,5 @@
 // FleetAgent: `posthouse fleet agent`. Asks the manager for the plan of this gateway, verifies it, and carries it out
 // (core/fleet/docs/rollouts.md). It runs as root without a network, and survives the restarts of the node.
-//
-// The file revisions/plan beside posthouse.toml is a State in the encoding of codec/peer/fields.h, and then its
-// CRC-32C. It is written before each change of the machine. Both slots read it, so later versions only append members.
 #pragma once
 
 #include <functional>
@@ -12,6 +9,7 @@
 
 #include "base/random.h"
 #include "host/fleet/action_runner.h"
+#include "host/fleet/agent_state.h"
 #include "host/fleet/planned_config.h"
 #include "host/fleet/planned_update.h"
 #include "host/update/actions.h"
@@ -36,19 +34,6 @@ class FleetAgent {
   Error run();
 
  private:
-  struct State {
-    fleet::Plan plan;  // the newest one that was accepted
-    fleet::Phase phase = fleet::Phase::pending;
-    std::string detail;
-    uint32_t attempts = 0;
-    std::string base;                 // PlannedConfig::digest_of_keys() after the last plan
-    std::string applied;              // digest of the configuration that this plan has begun to apply
-    std::string staged;               // root hash in the other slot; with `applying`, that version is on trial
-    std::string trial_failure;        // not empty: the machine returns to the previous version
-    std::vector<std::string> alarms;  // critical ones from before the plan
-    PH_FIELDS(plan, phase, detail, attempts, base, applied, staged, trial_failure, alarms)
-  };
-
   Result<> load();
   Result<> enter(fleet::Phase phase, std::string detail = {});
   Result<> step();
@@ -56,24 +41,34 @@ class FleetAgent {
   Result<> settle(const Result<>& outcome);
   Result<> carry_out();
   Result<> permission(fleet::Phase phase);
+  Result<> prepare_change();
   Result<> begin_change();
   Result<> configure();
   Result<> install(const fleet::PlanUpdate& planned);
   Result<> recover();
   Result<> judge_version();
   Result<> soak();
+  Result<> end_trial();
+  Result<> finish();
+  Result<> begin_soak();
+  Result<> complete_plan();
+  Result<bool> finalizes() const;
+  Result<fleet::Orders> report(fleet::Progress progress);
+  Result<fleet::Plan> accepted(ByteView bytes, uint64_t highest) const;
+  bool is_edited() const;
   bool in_window() const;
   Duration pause();
 
   const System system_;
   const std::string path_;
-  State state_;
+  AgentState state_;
   std::string stored_;  // the bytes of the file
   PlannedConfig config_;
   RequestLine line_;
   ActionRunner actions_;
   std::optional<fleet::Progress> rejected_;  // an offer that accept_plan() has refused
   std::optional<Instant> soak_end_;
+  std::optional<Instant> fault_since_;  // during the soak time
   Instant permitted_at_{};
   bool damaged_ = false;  // the last download
   bool news_ = false;     // the manager lacks the present state

@@ -1,9 +1,11 @@
 #include "host/fleet/planned_config.h"
 
 #include <filesystem>
+#include <ranges>
 
 #include "base/join.h"
 #include "codec/json/read.h"
+#include "core/fleet/desired.h"
 #include "core/settings/fleet_template.h"
 #include "core/settings/tree.h"
 #include "host/helper/durable_file.h"
@@ -49,7 +51,24 @@ std::unexpected<Error> change_failure(const HelperAnswer& answer) {
   for_each_object(answer.document, "queues", [&](const boost::json::object& queue) {
     queues.push_back("route " + text_field(queue, "route") + " to " + text_field(queue, "target"));
   });
-  return fail(fleet::kBadPlan, "unsent events would have no reader: " + join_texts(queues));
+  return fail(fleet::kBadPlan,
+              "unsent events would have no reader: " + join_texts(queues) + "; `fleet sign --move-queued` moves them");
+}
+
+/// Returns the newest revision that the node has kept, and whose text passes the test.
+std::optional<uint64_t> kept_revision(const std::string& file, const std::function<bool(const std::string&)>& test) {
+  const RevisionLog log = RevisionLog::read(revisions_of(file));
+  for (const Revision& each : log.revisions() | std::views::reverse)
+    if (each.state == RevisionState::applied && test(log.text(each.number).value_or(""))) return each.number;
+  return std::nullopt;
+}
+
+Result<> await_connections(const fleet::Plan& plan, const fleet::Health& before, const RequestLine& line) {
+  const std::chrono::milliseconds confirm(plan.confirm_ms);
+  const Instant deadline = io::steady_now() + confirm;
+  if (const auto reached = line.await_manager(confirm); !reached)
+    return fail(kPlanReverted, "no manager answered with the new configuration: " + reached.error().detail);
+  return plan.rollback ? Result<>() : line.await_targets(before, deadline);
 }
 
 }  // namespace
@@ -87,15 +106,25 @@ Result<std::string> PlannedConfig::render(const fleet::Plan& plan, const Request
          settings::write_tree(std::move(tree));
 }
 
-Result<> PlannedConfig::apply(const std::string& planned, Duration confirm, const RequestLine& line) const {
+Result<> PlannedConfig::apply(const std::string& planned, const fleet::Plan& plan, const fleet::Health& before,
+                              const RequestLine& line) const {
   if (io::read_config_text(file) != text) return fail(kNotApplied, "another change came between");
   const auto service = service_of(file, file);
   ConfigChange change(file, version, *service);
+  // An old template that was signed again is a rollback, so it must not fail at the events of the target that it
+  // removes.
+  const auto has_same_keys = [this, keys = digest_of_keys(planned)](const std::string& old) {
+    return digest_of_keys(old) == keys;
+  };
+  const bool moves = plan.move_queued || kept_revision(file, has_same_keys);
   // This function takes the change back itself. The timer acts if this process ends.
-  const HelperAnswer applied = change.apply(planned, {.confirm = confirm + 1min, .origin = "fleet plan"});
+  const HelperAnswer applied = change.apply(planned, {.confirm = std::chrono::milliseconds(plan.confirm_ms) + 1min,
+                                                      .origin = "fleet plan",
+                                                      .move_queued = moves,
+                                                      .return_queued = true});
   if (applied.exit != 0) return change_failure(applied);
   const uint64_t revision = number_field(applied.document, "revision");
-  const Result<> reached = line.await_manager(confirm);
+  const Result<> reached = await_connections(plan, before, line);
   const RevisionLog log = RevisionLog::read(revisions_of(file));
   if (!log.pending() || log.pending()->revision != revision)
     return log.current() == revision
@@ -103,9 +132,33 @@ Result<> PlannedConfig::apply(const std::string& planned, Duration confirm, cons
                : fail(kPlanReverted, "the change was not confirmed in time, or was taken back on the gateway");
   const HelperAnswer ended = reached ? change.confirm() : change.revert(revision);
   if (reached) return ended.exit == 0 ? Result<>() : fail(kNotApplied, ended.text);
-  const std::string reason = "no manager answered with the new configuration: " + reached.error().detail;
+  const std::string& reason = reached.error().detail;
   return ended.exit == 0 ? fail(kPlanReverted, reason)
                          : fail(kNotApplied, reason + "; the revert failed: " + ended.text);
+}
+
+Result<> PlannedConfig::return_to(const std::string& digest) const {
+  const auto revision = kept_revision(file, [&](const std::string& old) { return update::sha256(old) == digest; });
+  if (!revision) return fail(kNotApplied, "the history lacks the previous configuration");
+  PH_ASSIGN(const std::string previous, RevisionLog::read(revisions_of(file)).text(*revision));
+  const auto service = service_of(file, file);
+  const HelperAnswer answer =
+      ConfigChange(file, version, *service)
+          .apply(previous, {.origin = "revert of a fleet plan", .move_queued = true, .return_queued = true});
+  return answer.exit == 0 ? Result<>() : fail(kNotApplied, answer.text);
+}
+
+fleet::Holdings PlannedConfig::holdings() const {
+  const settings::Fleet& own = settings.fleet;
+  const std::string authorities =
+      settings.tls
+          ? read_file(std::filesystem::path(file).parent_path() / settings.tls->ca, fleet::kTemplateMax).value_or("")
+          : "";
+  return {.keys = fleet::checksum_of(own.keys),
+          .issuers = fleet::checksum_of(own.issuers),
+          .authorities = fleet::checksum_of({update::sha256(authorities)}),
+          .version = version,
+          .passive = !own.allows("config") && !own.allows("update") && !own.allows("trust")};
 }
 
 bool PlannedConfig::pending() const {

@@ -26,8 +26,13 @@ struct PlannedConfig {
   std::string digest_of_keys(const std::string& content) const;
   /// Returns the configuration of the plan, and stores its authorities in a new file.
   Result<std::string> render(const fleet::Plan& plan, const RequestLine& line) const;
-  /// Applies a result of render(). Takes it back unless a manager answers in time.
-  Result<> apply(const std::string& planned, Duration confirm, const RequestLine& line) const;
+  /// Applies a result of render(). Takes it back unless a manager answers and the targets connect in time.
+  Result<> apply(const std::string& planned, const fleet::Plan& plan, const fleet::Health& before,
+                 const RequestLine& line) const;
+  /// Returns to the revision whose text has this digest, together with the waiting events.
+  Result<> return_to(const std::string& digest) const;
+  /// Returns the parts that the files show, which are all but the configuration.
+  fleet::Holdings holdings() const;
 
   /// Returns true if a change waits for its confirmation.
   bool pending() const;

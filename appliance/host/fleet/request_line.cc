@@ -12,6 +12,7 @@
 #include "io/clock.h"
 #include "io/random_seed.h"
 #include "service/fleet/api.h"
+#include "service/upgrade/upgrade_api.h"
 
 namespace ph::host {
 namespace {
@@ -21,6 +22,29 @@ Result<std::string> body_from(const std::string& socket, http::Request request, 
   if (!response) return fail(kNoManager, response.error().to_string());
   if (response->status != 200) return fail(kNoManager, std::move(response->body));
   return std::move(response->body);
+}
+
+Result<boost::json::object> object_from(const std::string& socket, const std::string& path) {
+  PH_ASSIGN(const std::string body, body_from(socket, {.target = path}, 30s));
+  boost::json::value parsed = parse_json(body);
+  if (!parsed.is_object()) return fail(kNoManager, "the node has sent no document for " + path);
+  return std::move(parsed.get_object());
+}
+
+fleet::Health::Target health_of_target(const boost::json::object& upstream, const boost::json::object& status) {
+  fleet::Health::Target out{.name = text_field(upstream, "name")};
+  for_each_object(upstream, "receivers", [&](const boost::json::object& receiver) {
+    out.addresses.push_back(text_field(receiver, "address"));
+    out.connected |= text_field(receiver, "state") == "ready";
+    out.paused |= !text_field(receiver, "pause_reason").empty();
+    if (const std::string error = text_field(receiver, "last_error"); !error.empty())
+      out.cause = out.addresses.back() + ": " + error;
+  });
+  for_each_object(status, "routes", [&](const boost::json::object& route) {
+    if (text_field(route, "target") == out.name) out.routes.push_back(text_field(route, "route"));
+  });
+  std::ranges::sort(out.routes);
+  return out;
 }
 
 }  // namespace
@@ -69,15 +93,42 @@ Result<> RequestLine::await_manager(Duration limit) const {
   }
 }
 
-Result<std::vector<std::string>> RequestLine::critical_alarms() const {
-  PH_ASSIGN(const std::string body, body_from(socket, {.target = "/api/v5/alarms"}, 30s));
-  const boost::json::value list = parse_json(body);
-  if (!list.is_object()) return fail(kNoManager, "the node has sent no list of alarms");
-  std::vector<std::string> out;
-  for_each_object(list.get_object(), "data", [&](const boost::json::object& alarm) {
-    if (text_field(alarm, "severity") == "critical") out.push_back(text_field(alarm, "code"));
+Result<fleet::Health> RequestLine::health() const {
+  PH_ASSIGN(const boost::json::object status, object_from(socket, "/api/v5/status"));
+  fleet::Health out;
+  for_each_object(status, "upstreams",
+                  [&](const boost::json::object& row) { out.targets.push_back(health_of_target(row, status)); });
+  for_each_object(status, "alarms", [&](const boost::json::object& alarm) {
+    if (const std::string severity = text_field(alarm, "severity"); severity != "warning")
+      out.alarms.push_back({text_field(alarm, "code"), text_field(alarm, "about"), severity == "critical"});
+  });
+  // A gateway has at least fleet.upstream. Without this check, a node that is starting would have no broken target.
+  if (out.targets.empty() && out.alarms.empty()) return fail(kNoManager, "the node has not opened its upstreams");
+  return out;
+}
+
+Result<> RequestLine::await_targets(const fleet::Health& before, Instant deadline) const {
+  for (Duration pause = 100ms;; pause = std::min<Duration>(2 * pause, 2s)) {
+    const auto now = health();
+    const std::string broken = now ? fleet::broken_target(before, *now) : now.error().detail;
+    if (broken.empty()) return {};
+    if (io::steady_now() >= deadline) return fail(kNoManager, broken);
+    std::this_thread::sleep_for(pause);
+  }
+}
+
+Result<bool> RequestLine::can_finalize() const {
+  PH_ASSIGN(const boost::json::object levels, object_from(socket, upgrade::kUpgradePath));
+  bool out = false;
+  for_each_object(levels, "data", [&](const boost::json::object& row) {
+    out |= text_field(row, "level") != text_field(row, "program_level");
   });
   return out;
+}
+
+Result<> RequestLine::finalize() const {
+  PH_TRY(body_from(socket, {.method = "POST", .target = upgrade::kFinalizePath}, 1min));
+  return {};
 }
 
 }  // namespace ph::host

@@ -8,6 +8,7 @@
 #include "base/result.h"
 #include "base/time.h"
 #include "core/fleet/messages.h"
+#include "core/fleet/trial.h"
 
 namespace ph::host {
 
@@ -24,8 +25,12 @@ struct RequestLine {
   /// Waits until a manager has answered over the link, and over a new connection: an old connection can survive a
   /// broken network configuration.
   Result<> await_manager(Duration limit) const;
-  /// Returns the codes of the node's critical alarms.
-  Result<std::vector<std::string>> critical_alarms() const;
+  Result<fleet::Health> health() const;
+  /// Waits until the node has no broken target (core/fleet/trial.h).
+  Result<> await_targets(const fleet::Health& before, Instant deadline) const;
+  /// Returns true if the data level of the node is below that of its program.
+  Result<bool> can_finalize() const;
+  Result<> finalize() const;
 };
 
 }  // namespace ph::host
