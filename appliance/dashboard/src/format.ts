@@ -15,6 +15,7 @@ export const formatCompact = new Intl.NumberFormat(language, { notation: "compac
 export const formatPercent = (share: number) => `${whole.format(100 * share)}%`;
 export const formatByteRate = (bytes: number) => `${formatBytes(bytes)}/s`;
 export const formatClock = (time: string | number) => formatWith(clock, time);
+export const formatMinute = (time: number) => formatWith(minutes, time);
 export const formatDate = (time?: string | number | null) => (time ? formatWith(calendar, time) : NONE);
 export const formatDay = (time: string | null) => (time ? formatWith(day, time) : NONE);
 

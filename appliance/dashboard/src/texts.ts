@@ -82,6 +82,12 @@ export const t = {
 
   // Frame and components
   cancel: text("Cancel", "キャンセル"),
+  copy: text("Copy", "コピー"),
+  copied: text("Copied", "コピーしました"),
+  notCopied: text(
+    "The browser refused. Select the text and copy it.",
+    "ブラウザーに拒否されました。テキストを選択してコピーしてください。",
+  ),
   sections: text("Sections", "セクション"),
   pageNumber: (number: string) => text(`Page ${number}`, `${number} ページ`),
   previous: text("Previous", "前へ"),
@@ -361,7 +367,7 @@ export const t = {
   nodeLoad: (connections: string, rate: string) =>
     text(`${connections} connected · ${rate} msg/s`, `${connections} 接続 · ${rate} 件/秒`),
   live: text("Live", "ライブ"),
-  messageRate: text("Messages per second", "毎秒のメッセージ数"),
+  messageRate: text("MQTT messages per second", "毎秒の MQTT メッセージ数"),
   messageRateChart: text("Messages per second in the last minutes", "直近数分間の毎秒のメッセージ数"),
   received: text("Received", "受信"),
   sent: text("Sent", "送信"),
@@ -393,6 +399,29 @@ export const t = {
   eventsPerSecond: text("Events/s", "イベント/秒"),
   interrupted: (links: string) => text(`Interrupted: ${links}`, `中断中のリンク: ${links}`),
   atThatTime: (waiting: string) => text(`${waiting} at that time`, `その時点で ${waiting}`),
+  sharedEventRate: (rate: string) => text(`part of ${rate} events/s`, `${rate} イベント/秒の一部`),
+  withoutContact: (count: string) => text(`Gateways without contact: ${count}`, `通信のないゲートウェイ: ${count}`),
+  upWithAlarm: text("Up, with alarm", "稼働中（アラームあり）"),
+  eventsAndBacklog: text("Events and backlog", "イベントと待機量"),
+  period: text("Period", "期間"),
+  lastDay: text("Last 24 hours", "過去 24 時間"),
+  lastHour: text("Last hour", "過去 1 時間"),
+  eventsChart: text("Events per second in this period", "この期間の毎秒のイベント数"),
+  backlogChart: text("Bytes waiting in this period", "この期間の待機量"),
+  eventsInPeriod: text("Events in this period", "この期間のイベント数"),
+  waitingHere: text("Waiting here", "ここでの待機量"),
+  waitingAtGateways: text("At online gateways", "オンラインのゲートウェイ"),
+  peak: text("Peak", "最大"),
+  historyLacks: (nodes: string) =>
+    text(`The charts lack the history of ${nodes}.`, `グラフには ${nodes} の履歴が含まれていません。`),
+  activeAlarms: (count: string) => text(`Active alarms: ${count}`, `発生中のアラーム: ${count}`),
+  rolloutStopped: (group: string) =>
+    text(`The rollout of ${group} has stopped.`, `${group} のロールアウトが停止しました。`),
+  rolloutPaused: (group: string) =>
+    text(`The rollout of ${group} is paused.`, `${group} のロールアウトは一時停止中です。`),
+  rolloutRunning: (group: string) =>
+    text(`The rollout of ${group} is running.`, `${group} のロールアウトを実行中です。`),
+  doneOf: (count: string, all: string) => text(`Done: ${count} of ${all}.`, `${all} 台中 ${count} 台が完了。`),
   allPrompt: text(
     "Each link delivers its events within seconds.",
     "すべてのリンクが数秒以内にイベントを配信しています。",
@@ -758,6 +787,11 @@ export const t = {
     "The gateways behind this relay are not listed. Add it to [[receiver.peer]] with the key “relays”.",
     "このリレーの背後のゲートウェイは表示されません。[[receiver.peer]] に「relays」キー付きで追加してください。",
   ),
+  adopt: text("Adopt", "承認"),
+  adoptEffect: text(
+    "The manager enrols this certificate and renews it from now on. Another enrolled key of this name is revoked. Do not adopt a gateway that was stolen or replaced.",
+    "この証明書を登録し、今後は更新します。同じ名前で登録済みの別の鍵は失効します。盗難または交換されたゲートウェイは承認しないでください。",
+  ),
   revoke: text("Revoke", "失効"),
   revoked: text("Revoked", "失効済み"),
   revokeGatewayEffect: text(
@@ -811,6 +845,48 @@ export const t = {
     "Further gateways apply their plans. Failed ones are not tried again.",
     "残りのゲートウェイがプランを適用します。失敗したものは再試行されません。",
   ),
+  gatewayRevoked: text(
+    "This gateway is revoked, so its connections are refused. It needs a new invitation to return.",
+    "このゲートウェイは失効済みのため、接続は拒否されます。復帰には新しい招待が必要です。",
+  ),
+  noAlarmsThen: text("Unknown. There were none at the last contact.", "不明です。最終通信時にはありませんでした。"),
+  noTally: text("No events of this origin are known here.", "この送信元のイベントの記録はありません。"),
+  plan: text("Plan", "プラン"),
+  noPlan: text("No plan", "プランなし"),
+  planFailed: text("Plan failed", "プラン失敗"),
+  differs: text("Differs", "差異あり"),
+  differences: text("Differences", "差異"),
+  differencesHint: text("Between the desired state and the reported one.", "あるべき状態と報告された状態の違いです。"),
+  noDifferences: text("No differences.", "差異はありません。"),
+  noDifferencesThen: text("No differences at the last contact.", "最終通信時に差異はありませんでした。"),
+  lasting: text("Needs action", "要対応"),
+  finishedWithFailures: text("Finished with failures", "終了（失敗あり）"),
+  rollback: text("Rollback", "ロールバック"),
+  withdraw: text("Withdraw", "取り下げ"),
+  withdrawEffect: text(
+    "No further gateway gets these plans. Gateways that have applied them keep their changes.",
+    "以降、このプランは配布されません。適用済みのゲートウェイの変更はそのまま残ります。",
+  ),
+  planChanges: text("Changes", "変更内容"),
+  planChangesHint: text("Compared with the last good plans.", "最後に成功したプランとの比較です。"),
+  noPlanChanges: text("These plans change nothing.", "このプランによる変更はありません。"),
+  partFor: (part: string, count: string) => text(`${part} · gateways: ${count}`, `${part} · ${count} 台`),
+  planValues: text("Values", "値"),
+  planKeys: text("Plan keys", "プランの鍵"),
+  planIssuers: text("Issuers", "発行者"),
+  planAuthorities: text("Authorities", "認証局"),
+  wayBack: text("Way back", "元に戻す方法"),
+  wayBackTo: (time: string) =>
+    text(
+      `One command returns the group to its last good plans, signed ${time}. It needs your plan key.`,
+      `1 つのコマンドで、最後に成功したプラン（${time} 署名）に戻せます。プランの鍵が必要です。`,
+    ),
+  noWayBack: text(
+    "This group has no earlier good plan. To undo a change, correct the files, then sign and apply them again.",
+    "このグループには成功した以前のプランがありません。変更を戻すには、ファイルを修正し、再度署名して適用してください。",
+  ),
+  keyOnManager: text("If the key is on the manager", "鍵がマネージャーにある場合"),
+  keyElsewhere: text("If the key is on your computer", "鍵が手元のコンピューターにある場合"),
   wavesOf: (group: string) => text(`Waves of ${group}`, `${group} のウェーブ`),
   oldGateway: text(
     "This gateway, or a relay on its way, is too old to report all values.",

@@ -8,6 +8,8 @@ export interface FleetCounts {
   online: number;
   away: number;
   silent: number;
+  revoked: number;
+  differing: number;
   /** This member and those below count online gateways only. */
   alarmed: number;
   behind: number;
@@ -16,6 +18,8 @@ export interface FleetCounts {
   waiting_bytes: number;
   events_rate: number;
 }
+
+export const inService = ({ online, away, silent }: FleetCounts) => online + away + silent;
 
 export interface Group extends FleetCounts {
   name: string;
@@ -35,6 +39,15 @@ export interface GatewayRoute {
   lag_seconds: number;
   waiting_bytes: number;
   events_rate: number;
+}
+
+export interface Difference {
+  kind: string;
+  text: string;
+  remedy: string;
+  since_at: string;
+  /** False while it can end by itself: a rollout is on its way, or the gateway is off. */
+  lasting: boolean;
 }
 
 export interface Gateway {
@@ -58,4 +71,26 @@ export interface Gateway {
   alarms: GatewayAlarm[];
   disk_free_bytes: number | null;
   certificate_expires_at: string | null;
+  enrolment: "enrolled" | "revoked" | null;
+  group: string | null;
+  plan: { signed_at: string; phase: string; failed: boolean; detail: string } | null;
+  differences: Difference[];
+}
+
+export interface Counts {
+  under_way: number;
+  done: number;
+  failed: number;
+}
+
+export interface Rollout extends Counts {
+  group: string;
+  serial: number;
+  rollback: boolean;
+  state: string;
+  reason: string;
+  signed_at: string;
+  gateways: number;
+  wave: number;
+  waves: (Counts & { places: number })[];
 }

@@ -30,8 +30,14 @@ export interface NodeSummary {
   messages_in_rate?: number;
   messages_out_rate?: number;
   events_in_rate?: number;
+  /** Of all inputs, over the last minute. Nodes of release 0.2.0 lack this member and the next two. */
+  events_rate?: number;
+  waiting_bytes?: number;
+  gateways_waiting_bytes?: number;
+  routes?: number;
   dead_letters?: number;
   alarms_count?: number;
+  alarms?: { code: string; severity: string }[];
 }
 
 /** The newest report of a sender about one route and upstream. */

@@ -61,8 +61,12 @@ interface NodeResponse<T> {
 export function useEachNode<T>(
   path: string,
   query: Query = {},
+  refreshMs = REFRESH_MS,
 ): Resource<{ responses: NodeResponse<T>[]; missing: string[] }> {
-  const { data: page, ...state } = useResource<ListPage<NodeResponse<T>>>(path + queryText({ ...query, node: "*" }));
+  const { data: page, ...state } = useResource<ListPage<NodeResponse<T>>>(
+    path + queryText({ ...query, node: "*" }),
+    refreshMs,
+  );
   if (!page) return state;
   const responses = page.data
     .filter(({ status }) => status === 200)

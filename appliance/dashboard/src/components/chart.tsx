@@ -1,28 +1,46 @@
 import uPlot from "uplot";
-import { useEffect, useRef } from "preact/hooks";
-import { formatClock, formatCompact, formatNumber } from "../format";
+import type { ComponentChildren } from "preact";
+import { useEffect, useRef, useState } from "preact/hooks";
+import { formatBytes, formatClock, formatCompact, formatMinute, formatNumber, NONE } from "../format";
 import { themeStore } from "../state/preferences";
 import { useStore } from "../state/store";
+import { t } from "../texts";
 import { Fact } from "./values";
 import "uplot/dist/uPlot.min.css";
 
 const HEIGHT = 150;
-const SPAN_SECONDS_MIN = 20;
+const MINUTE_TICKS = [1, 2, 5, 10, 15, 30, 60, 120, 180, 240, 360, 720].map((minutes) => 60 * minutes);
+const BYTE_TICKS = Array.from({ length: 60 }, (_, power) => 2 ** power);
 
 interface ChartProps {
   label: string;
   /** Unix times in seconds. */
   times: number[];
-  /** One or two series; null leaves a gap. */
-  series: { label: string; values: (number | null)[] }[];
+  spanSecondsMin: number;
+  unit?: "bytes";
+  /** One or two series; null leaves a gap. The legend has the value under the pointer, or else `present`. */
+  series: { label: string; values: (number | null)[]; present: number }[];
+  /** Further facts beside the legend. */
+  children?: ComponentChildren;
 }
 
-function timeSpan(times: number[]): [number, number] {
+const isByMinute = ({ spanSecondsMin }: ChartProps) => spanSecondsMin > 60;
+const timeText = (chart: ChartProps, time: number) => (isByMinute(chart) ? formatMinute : formatClock)(1000 * time);
+
+function timeSpan(times: number[], secondsMin: number): [number, number] {
   const last = times.at(-1) ?? 0;
-  return [Math.min(times[0] ?? 0, last - SPAN_SECONDS_MIN), last];
+  return [Math.min(times[0] ?? 0, last - secondsMin), last];
 }
 
-function plotOptions({ series }: ChartProps, box: HTMLElement): uPlot.Options {
+/** Returns the indexes of the values between two gaps, which no line shows. */
+function lonePoints({ data }: uPlot, series: number): number[] {
+  const known = Array.from(data[series] ?? [], (value) => typeof value === "number");
+  return known.flatMap((is, index) => (is && !known[index - 1] && !known[index + 1] ? index : []));
+}
+
+function plotOptions(chart: ChartProps, box: HTMLElement, point: (index?: number) => void): uPlot.Options {
+  const { series, spanSecondsMin } = chart;
+  const bytes = chart.unit === "bytes";
   const style = getComputedStyle(box);
   const color = (name: string) => style.getPropertyValue(`--${name}`);
   const axis = { stroke: color("muted"), font: `11px ${style.fontFamily}`, ticks: { show: false } };
@@ -30,20 +48,28 @@ function plotOptions({ series }: ChartProps, box: HTMLElement): uPlot.Options {
     width: box.clientWidth,
     height: HEIGHT,
     legend: { show: false },
-    cursor: { show: false },
+    cursor: { y: false, drag: { x: false } },
+    hooks: { setCursor: [({ cursor }) => point(cursor.idx ?? undefined)] },
     scales: {
-      x: { range: ({ data }) => timeSpan(Array.from(data[0] ?? [])) },
-      y: { range: (_plot, _min, max) => [0, Math.max(4, max * 1.15)] },
+      x: { range: ({ data }) => timeSpan(Array.from(data[0] ?? []), spanSecondsMin) },
+      y: { range: (_plot, _min, max) => [0, Math.max(bytes ? 1024 : 1, max * 1.15)] },
     },
     axes: [
       {
         ...axis,
         size: 24,
-        space: 90,
+        space: 70,
+        ...(isByMinute(chart) && { incrs: MINUTE_TICKS }),
         grid: { show: false },
-        values: (_, ticks) => ticks.map((tick) => formatClock(1000 * tick)),
+        values: (_, ticks) => ticks.map((tick) => timeText(chart, tick)),
       },
-      { ...axis, size: 36, grid: { stroke: color("line"), width: 1 }, values: (_, ticks) => ticks.map(formatCompact) },
+      {
+        ...axis,
+        size: bytes ? 60 : 44,
+        ...(bytes && { incrs: BYTE_TICKS }),
+        grid: { stroke: color("line"), width: 1 },
+        values: (_, ticks) => ticks.map(bytes ? formatBytes : formatCompact),
+      },
     ],
     series: [
       {},
@@ -51,14 +77,15 @@ function plotOptions({ series }: ChartProps, box: HTMLElement): uPlot.Options {
         stroke: color(`series-${index}`),
         fill: `${color(`series-${index}`)}14`,
         width: 2,
-        points: { show: false },
+        points: { show: false, filter: lonePoints, size: 7, fill: color(`series-${index}`) },
       })),
     ],
   };
 }
 
 export function Chart(chart: ChartProps) {
-  const { label, times, series } = chart;
+  const { label, times, series, unit, children } = chart;
+  const [pointed, setPointed] = useState<number>();
   const element = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot>();
   const theme = useStore(themeStore);
@@ -66,22 +93,31 @@ export function Chart(chart: ChartProps) {
   useEffect(() => {
     const box = element.current;
     if (!box) return;
-    const made = (plot.current = new uPlot(plotOptions(chart, box), [], box));
+    const made = (plot.current = new uPlot(plotOptions(chart, box, setPointed), [], box));
     const observer = new ResizeObserver(() => made.setSize({ width: box.clientWidth, height: HEIGHT }));
     observer.observe(box);
     return () => {
       observer.disconnect();
       made.destroy();
     };
-  }, [theme]);
+  }, [theme, series.length]);
   useEffect(() => plot.current?.setData([times, ...series.map(({ values }) => values)]));
 
+  const time = pointed === undefined ? undefined : times[pointed];
+  const format = unit === "bytes" ? formatBytes : formatNumber;
   return (
     <div class="chart padded">
       <dl class="figures">
-        {series.map((one) => (
-          <Fact label={one.label}>{formatNumber(one.values.at(-1) ?? 0)}</Fact>
-        ))}
+        {series.map((one, index) => {
+          const value = pointed === undefined ? one.present : one.values[pointed];
+          return (
+            <div>
+              <dt class={`series series-${index}`}>{one.label}</dt>
+              <dd>{typeof value === "number" ? format(value) : NONE}</dd>
+            </div>
+          );
+        })}
+        {time === undefined ? children : <Fact label={t.time}>{timeText(chart, time)}</Fact>}
       </dl>
       <div ref={element} role="img" aria-label={label} style={{ height: `${HEIGHT}px` }} />
     </div>

@@ -1,25 +1,46 @@
 // Parts that the overview and the fleet page share.
-import type { FleetCounts, Gateway } from "../api/fleet";
+import { inService, type FleetCounts, type Gateway } from "../api/fleet";
+import { nodeTime } from "../api/stream";
 import { formatBytes, formatDuration, formatNumber, NONE, printable } from "../format";
 import { linkTo } from "../state/address";
 import { t } from "../texts";
 import { nameColumn, numberColumn, type Column } from "./table";
 import { Badge, Fact, Name, type Tone } from "./values";
 
-const STATES: Record<Gateway["state"], { tone: Tone; title: string }> = {
-  online: { tone: "good", title: t.online },
-  away: { tone: "warn", title: t.away },
-  silent: { tone: "bad", title: t.silent },
-};
+// The thresholds by which the node counts troubles (core/fleet/summary.h).
+const BEHIND_SECONDS = 60;
+const CERTIFICATE_NOTICE_MS = 30 * 86_400_000;
 
 /** The values of the filter `trouble`, the worst one first. */
 export const TROUBLES: { id: string; count: keyof FleetCounts; tone: Tone; title: string }[] = [
   { id: "silent", count: "silent", tone: "bad", title: t.silent },
   { id: "away", count: "away", tone: "warn", title: t.away },
   { id: "alarm", count: "alarmed", tone: "warn", title: t.withAlarm },
+  { id: "differs", count: "differing", tone: "warn", title: t.differs },
   { id: "behind", count: "behind", tone: "warn", title: t.behind },
   { id: "certificate", count: "certificates_ending", tone: "warn", title: t.certificateEndsSoon },
 ];
+
+export const troublesOf = (counts: FleetCounts) => TROUBLES.filter(({ count }) => counts[count]);
+
+/** Returns false if the reported values of a gateway are from the past. */
+export const isPresent = ({ state, enrolment }: Gateway) => state === "online" && enrolment !== "revoked";
+
+/** Returns the worst fact about a gateway. Only a gateway that needs nothing is green. */
+export function conditionOf(gateway: Gateway): { tone: Tone; title: string } {
+  const { state, alarms, certificate_expires_at: end } = gateway;
+  if (gateway.enrolment === "revoked") return { tone: "neutral", title: t.revoked };
+  if (state === "silent") return { tone: "bad", title: t.silent };
+  if (state === "away") return { tone: "warn", title: t.away };
+  if (alarms.some(({ severity }) => severity !== "warning")) return { tone: "bad", title: t.alarm };
+  if (gateway.plan?.failed) return { tone: "bad", title: t.planFailed };
+  if (gateway.alarms_count || gateway.name_shared || gateway.relays_refused) return { tone: "warn", title: t.warning };
+  if (gateway.differences.some(({ lasting }) => lasting)) return { tone: "warn", title: t.differs };
+  if ((gateway.lag_seconds ?? 0) > BEHIND_SECONDS) return { tone: "warn", title: t.behind };
+  if (end && Date.parse(end) < nodeTime() + CERTIFICATE_NOTICE_MS)
+    return { tone: "warn", title: t.certificateEndsSoon };
+  return { tone: "good", title: t.online };
+}
 
 export function GatewayLink({ name }: { name: string }) {
   return (
@@ -29,8 +50,9 @@ export function GatewayLink({ name }: { name: string }) {
   );
 }
 
-export function GatewayState({ state }: Gateway) {
-  return <Badge tone={STATES[state].tone}>{STATES[state].title}</Badge>;
+export function GatewayState(gateway: Gateway) {
+  const { tone, title } = conditionOf(gateway);
+  return <Badge tone={tone}>{title}</Badge>;
 }
 
 /** Each number leads to its gateways. */
@@ -38,7 +60,7 @@ export function FleetFigures({ counts }: { counts: FleetCounts }) {
   return (
     <dl class="figures totals fleet-figures">
       <Fact label={t.online}>
-        <a href={linkTo("fleet")}>{t.countOf(formatNumber(counts.online), formatNumber(counts.gateways))}</a>
+        <a href={linkTo("fleet")}>{t.countOf(formatNumber(counts.online), formatNumber(inService(counts)))}</a>
       </Fact>
       {TROUBLES.map(({ id, count, tone, title }) => (
         <Fact key={id} label={title}>
@@ -51,6 +73,11 @@ export function FleetFigures({ counts }: { counts: FleetCounts }) {
           )}
         </Fact>
       ))}
+      {counts.revoked > 0 && (
+        <Fact label={t.revoked}>
+          <a href={linkTo("fleet", { trouble: "revoked" })}>{formatNumber(counts.revoked)}</a>
+        </Fact>
+      )}
     </dl>
   );
 }
@@ -68,7 +95,7 @@ export const GATEWAY_COLUMNS: Column<Gateway>[] = [
   nameColumn(t.site, (row) => row.site),
   nameColumn(t.relay, (row) => row.via),
   nameColumn(t.version, (row) => row.version),
-  { title: t.alarms, cell: alarmsOf },
-  numberColumn(t.lag, (row) => (row.state === "online" ? row.lag_seconds : null), formatDuration),
+  { title: t.alarms, cell: (row) => (isPresent(row) && row.alarms_count !== null ? alarmsOf(row) : t.unknown) },
+  numberColumn(t.lag, (row) => (isPresent(row) ? row.lag_seconds : null), formatDuration),
   numberColumn(t.freeDisk, (row) => row.disk_free_bytes, formatBytes),
 ];

@@ -72,9 +72,10 @@ export function Tabs({ tabs }: { tabs: { id: string; title: string; view: Compon
 
 export const Empty = ({ text }: { text: string }) => <p class="empty">{text}</p>;
 
-export function Notice({ tone, children }: { tone: Tone; children: ComponentChildren }) {
+/** `lasting`: the notice shows a state, and no failure of the page, so it does not interrupt a screen reader. */
+export function Notice({ tone, lasting, children }: { tone: Tone; lasting?: boolean; children: ComponentChildren }) {
   return (
-    <div class={`notice ${tone}`} role={tone === "bad" ? "alert" : "status"}>
+    <div class={`notice ${tone}`} role={tone === "bad" && !lasting ? "alert" : "status"}>
       <Icon name={tone === "good" ? "check" : "warning"} />
       <div>{children}</div>
     </div>

@@ -39,13 +39,13 @@ function details({ reason, drops }: Row): string {
   return [reason, ...dropped].filter(Boolean).join("; ");
 }
 
-/** The rows of `posthouse audit --path`. */
-export function PathAudit({ node }: AtNode) {
+/** The rows of `posthouse audit --path`. `of`: only those of this origin. */
+export function PathAudit({ node, of }: AtNode & { of?: string }) {
   const { origin } = useAddress().query;
-  const query = queryText({ node, origin: origin ? `*${origin}*` : undefined, limit: `${ROWS_MAX}` });
+  const query = queryText({ node, origin: of ?? (origin && `*${origin}*`), limit: `${ROWS_MAX}` });
   const audit = useResource<{ count: number; data: Row[] }>(`/audit/path${query}`, REFRESH_MS);
   return (
-    <Card title={t.pathAudit} hint={t.pathAuditHint} actions={<Search name="origin" label={t.eventOrigin} />}>
+    <Card title={t.pathAudit} hint={t.pathAuditHint} actions={!of && <Search name="origin" label={t.eventOrigin} />}>
       <Loaded from={audit}>
         {({ count, data }) => (
           <>
@@ -53,9 +53,9 @@ export function PathAudit({ node }: AtNode) {
             <PagedTable<Row>
               rows={data}
               identify={(row) => [row.origin_id, row.category]}
-              empty={t.noMatch}
+              empty={of ? t.noTally : t.noMatch}
               columns={[
-                nameColumn(t.eventOrigin, (row) => row.origin),
+                ...(of ? [] : [nameColumn<Row>(t.eventOrigin, (row) => row.origin)]),
                 nameColumn(t.category, (row) => row.category),
                 {
                   title: t.state,

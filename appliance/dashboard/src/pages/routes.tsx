@@ -1,5 +1,6 @@
 import { change } from "../api/request";
 import { useResource } from "../api/resource";
+import { useLive } from "../api/stream";
 import { Action } from "../components/dialog";
 import { Checkbox, type FormValues } from "../components/form";
 import { Card, Page } from "../components/layout";
@@ -10,7 +11,7 @@ import { Badge } from "../components/values";
 import { formatBytes, formatDuration } from "../format";
 import { queryText, useAddress } from "../state/address";
 import { t } from "../texts";
-import { BEHIND_SECONDS, formatDrain } from "./overview/link_health";
+import { BEHIND_SECONDS, formatDrain, healthOf } from "./overview/link_health";
 
 interface Route {
   route: string;
@@ -58,6 +59,15 @@ export function RoutesPage() {
   );
 }
 
+/** An empty queue does not show that its upstream works. */
+function RouteState(row: Route & AtNode) {
+  const link = useLive().overview?.links.find(
+    ({ node, route, upstream }) => node === row.node && route === row.route && upstream === row.target,
+  );
+  if (link && link.state !== "ready") return <Badge tone={healthOf(link).tone}>{healthOf(link).title}</Badge>;
+  return <Badge tone={isBehind(row) ? "warn" : "good"}>{isBehind(row) ? t.behind : t.keepingUp}</Badge>;
+}
+
 function Routes() {
   return (
     <Card title={t.targets} hint={t.lagHint}>
@@ -70,12 +80,7 @@ function Routes() {
           nameColumn(t.route, (row) => row.route),
           nameColumn(t.target, (row) => row.target),
           nameColumn(t.node, (row) => row.node),
-          {
-            title: t.state,
-            cell: (row) => (
-              <Badge tone={isBehind(row) ? "warn" : "good"}>{isBehind(row) ? t.behind : t.keepingUp}</Badge>
-            ),
-          },
+          { title: t.state, cell: (row) => <RouteState {...row} /> },
           numberColumn(t.waiting, (row) => row.waiting_bytes, formatBytes),
           numberColumn(t.lag, (row) => row.oldest_unacked_seconds, formatDuration),
           { title: t.timeToDrain, kind: "number", cell: (row) => formatDrain(row.drain_seconds, isBehind(row)) },

@@ -50,12 +50,21 @@ export function Difference({ before, after }: { before: string; after: string })
   const lines = compare(before.split("\n"), after.split("\n"));
   const nearEdit = (index: number) =>
     lines.slice(Math.max(0, index - CONTEXT_LINES), index + CONTEXT_LINES + 1).some(({ sign }) => sign !== " ");
+  const shown = lines.flatMap(({ sign, text }, index) => {
+    if (nearEdit(index)) return `${sign} ${text}`;
+    return nearEdit(index - 1) ? "  …" : [];
+  });
+  return <MarkedLines lines={shown} />;
+}
+
+/** Shows lines that begin with " ", "-" or "+". */
+export function MarkedLines({ lines }: { lines: string[] }) {
   return (
     <pre class="difference" tabIndex={0}>
-      {lines.map(({ sign, text }, index) => {
-        if (sign === "+") return <ins class="good">+ {printable(text)}</ins>;
-        if (sign === "-") return <del class="bad">- {printable(text)}</del>;
-        return nearEdit(index) ? <span>{`  ${text}`}</span> : nearEdit(index - 1) && <span>{"  …"}</span>;
+      {lines.map((line) => {
+        const text = line.replace(/\r$/, "").replace(/[^\t]+/g, printable);
+        if (line.startsWith("+")) return <ins class="good">{text}</ins>;
+        return line.startsWith("-") ? <del class="bad">{text}</del> : <span>{text}</span>;
       })}
     </pre>
   );

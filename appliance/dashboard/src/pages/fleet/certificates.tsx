@@ -8,13 +8,14 @@ import { Remove } from "../../components/remove";
 import { dateColumn, nameColumn } from "../../components/table";
 import { Badge } from "../../components/values";
 import { formatNumber } from "../../format";
-import { useAddress } from "../../state/address";
+import { queryText, useAddress } from "../../state/address";
 import { t } from "../../texts";
 
 const STATES = {
   valid: { title: t.valid, tone: "good" },
   expired: { title: t.expired, tone: "warn" },
   revoked: { title: t.revoked, tone: "bad" },
+  unknown: { title: t.unknown, tone: "bad" },
 } as const;
 
 const STATE_CHOICES: Choices = [
@@ -24,6 +25,7 @@ const STATE_CHOICES: Choices = [
 
 interface Certificate {
   name: string;
+  key: string;
   state: keyof typeof STATES;
   enrolled_at: string;
   renewed_at: string;
@@ -38,18 +40,50 @@ interface Invitation {
   until_at: string;
 }
 
-function Revoke({ name }: { name: string }) {
+/** Without `keyId`, an action is about each key of the name. */
+interface Holder {
+  name: string;
+  keyId?: string;
+}
+
+export function Adopt({ name, keyId }: Holder) {
+  return (
+    <Action
+      label={t.adopt}
+      subject={name}
+      effect={t.adoptEffect}
+      run={() => change("POST", escaped`/fleet/certificates/${name}/adopt` + queryText({ key: keyId }))}
+      done={t.saved}
+    />
+  );
+}
+
+export function Revoke({ name, keyId }: Holder) {
   return (
     <Action
       label={t.revoke}
       subject={name}
       effect={t.revokeGatewayEffect}
       kind="danger"
-      run={() => change("DELETE", escaped`/fleet/certificates/${name}`)}
+      run={() => change("DELETE", escaped`/fleet/certificates/${name}` + queryText({ key: keyId }))}
       done={t.revoked}
     />
   );
 }
+
+function actionsOf({ name, key: keyId, state }: Certificate) {
+  if (state !== "unknown") return state === "revoked" ? null : <Revoke name={name} />;
+  return (
+    <>
+      <Adopt name={name} keyId={keyId} />
+      <Revoke name={name} keyId={keyId} />
+    </>
+  );
+}
+
+/** The manager has no dates of an unknown certificate. */
+const knownDate = (title: string, member: "enrolled_at" | "renewed_at" | "until_at") =>
+  dateColumn<Certificate>(title, (row) => (row.state === "unknown" ? null : row[member]));
 
 export function Certificates() {
   const { search, state } = useAddress().query;
@@ -65,16 +99,16 @@ export function Certificates() {
         <List<Certificate>
           path="/fleet/certificates"
           query={{ search, state }}
-          identify={(row) => row.name}
+          identify={(row) => [row.name, row.key]}
           empty={search || state ? t.noMatch : t.noEnrolledGateways}
           columns={[
             nameColumn(t.gateway, (row) => row.name),
             { title: t.state, cell: (row) => <Badge tone={STATES[row.state].tone}>{STATES[row.state].title}</Badge> },
-            dateColumn(t.enrolled, (row) => row.enrolled_at),
-            dateColumn(t.renewed, (row) => row.renewed_at),
-            dateColumn(t.expires, (row) => row.until_at),
+            knownDate(t.enrolled, "enrolled_at"),
+            knownDate(t.renewed, "renewed_at"),
+            knownDate(t.expires, "until_at"),
           ]}
-          actions={(row) => row.state !== "revoked" && <Revoke name={row.name} />}
+          actions={actionsOf}
         />
       </Card>
       <Card title={t.invitations} hint={t.gatewayInvitationsHint}>

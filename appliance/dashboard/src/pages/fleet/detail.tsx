@@ -2,13 +2,16 @@ import type { Gateway, GatewayAlarm, GatewayRoute } from "../../api/fleet";
 import { change, escaped } from "../../api/request";
 import { useResource } from "../../api/resource";
 import { Action } from "../../components/dialog";
-import { GatewayLink, GatewayState } from "../../components/gateways";
+import { GatewayLink, GatewayState, isPresent } from "../../components/gateways";
 import { Card, Loaded, Notice, Page } from "../../components/layout";
 import { nameColumn, numberColumn, proseColumn, Table } from "../../components/table";
 import { Badge, Fact, Name } from "../../components/values";
-import { formatBytes, formatDate, formatDuration, NONE, printable } from "../../format";
+import { formatBytes, formatDate, formatDuration, formatNumber, NONE, printable } from "../../format";
 import { linkTo } from "../../state/address";
 import { t } from "../../texts";
+import { PathAudit } from "../path_audit";
+import { Adopt, Revoke } from "./certificates";
+import { Differences, Plan } from "./plan";
 
 interface Details extends Gateway {
   routes: GatewayRoute[];
@@ -31,30 +34,49 @@ export function GatewayDetail({ name }: { name: string }) {
   return (
     <>
       <a href={linkTo("fleet")}>← {t.allGateways}</a>
-      <Page title={printable(name)} actions={found.data && <Forget name={name} />}>
-        <Loaded from={found}>
-          {(gateway) => (
-            <>
-              {gateway.name_shared && <Notice tone="warn">{t.nameShared}</Notice>}
-              {gateway.relays_refused && <Notice tone="warn">{t.relaysRefused}</Notice>}
-              {gateway.version === null && <Notice tone="neutral">{t.oldGateway}</Notice>}
-              <Facts gateway={gateway} />
-              {gateway.alarms_count !== null && <Alarms alarms={gateway.alarms} />}
-              <Routes routes={gateway.routes} />
-            </>
-          )}
-        </Loaded>
+      <Page title={printable(name)} actions={found.data && <Controls {...found.data} />}>
+        <Loaded from={found}>{(gateway) => <Cards gateway={gateway} />}</Loaded>
       </Page>
     </>
   );
 }
 
+function Controls({ name, enrolment, differences }: Gateway) {
+  const unknown = differences.some(({ kind }) => kind === "certificate_unknown");
+  return (
+    <>
+      {unknown && <Adopt name={name} />}
+      {(unknown || enrolment === "enrolled") && <Revoke name={name} />}
+      <Forget name={name} />
+    </>
+  );
+}
+
+function Cards({ gateway }: { gateway: Details }) {
+  const revoked = gateway.enrolment === "revoked";
+  const managed = gateway.enrolment !== null || gateway.group !== null;
+  return (
+    <>
+      {revoked && <Notice tone="warn">{t.gatewayRevoked}</Notice>}
+      {gateway.name_shared && <Notice tone="warn">{t.nameShared}</Notice>}
+      {gateway.relays_refused && <Notice tone="warn">{t.relaysRefused}</Notice>}
+      {gateway.version === null && <Notice tone="neutral">{t.oldGateway}</Notice>}
+      <Facts gateway={gateway} />
+      {managed && <Plan gateway={gateway} />}
+      {((managed && !revoked) || gateway.differences.length > 0) && <Differences gateway={gateway} />}
+      {gateway.alarms_count !== null && <Alarms gateway={gateway} />}
+      <Routes gateway={gateway} />
+      <PathAudit of={gateway.name} />
+    </>
+  );
+}
+
 function Facts({ gateway }: { gateway: Gateway }) {
-  const { silent_after_seconds: silentAfter, state } = gateway;
+  const silentAfter = gateway.enrolment === "revoked" ? null : gateway.silent_after_seconds;
   return (
     <Card
       title={t.gateway}
-      hint={state === "online" ? undefined : t.lastValues}
+      hint={isPresent(gateway) ? undefined : t.lastValues}
       actions={<GatewayState {...gateway} />}
     >
       <dl class="facts padded">
@@ -82,13 +104,15 @@ function Facts({ gateway }: { gateway: Gateway }) {
   );
 }
 
-function Alarms({ alarms }: { alarms: GatewayAlarm[] }) {
+function Alarms({ gateway }: { gateway: Gateway }) {
+  const { alarms, alarms_count: count } = gateway;
+  const part = count && count > alarms.length ? t.worstOf(formatNumber(alarms.length), formatNumber(count)) : undefined;
   return (
-    <Card title={t.alarms}>
+    <Card title={t.alarms} hint={isPresent(gateway) || alarms.length === 0 ? part : t.lastValues}>
       <Table<GatewayAlarm>
         rows={alarms}
         identify={(row) => alarms.indexOf(row)}
-        empty={t.noAlarms}
+        empty={isPresent(gateway) ? t.noAlarms : t.noAlarmsThen}
         columns={[
           nameColumn(t.alarm, (row) => row.code),
           {
@@ -102,7 +126,10 @@ function Alarms({ alarms }: { alarms: GatewayAlarm[] }) {
   );
 }
 
-function Routes({ routes }: { routes: GatewayRoute[] }) {
+function Routes({ gateway }: { gateway: Details }) {
+  const { routes } = gateway;
+  const present = isPresent(gateway);
+  const stateOf = (row: GatewayRoute) => [present ? ROUTE_STATES[row.state] : t.noReport, row.cause];
   return (
     <Card title={t.routes} hint={t.lagHint}>
       <Table<GatewayRoute>
@@ -112,10 +139,10 @@ function Routes({ routes }: { routes: GatewayRoute[] }) {
         columns={[
           nameColumn(t.route, (row) => row.route),
           nameColumn(t.upstream, (row) => row.upstream),
-          proseColumn(t.state, (row) => [ROUTE_STATES[row.state], row.cause].filter(Boolean).join(": ")),
-          numberColumn(t.eventsPerSecond, (row) => row.events_rate),
-          numberColumn(t.waiting, (row) => row.waiting_bytes, formatBytes),
-          numberColumn(t.lag, (row) => row.lag_seconds, formatDuration),
+          proseColumn(t.state, (row) => stateOf(row).filter(Boolean).join(": ")),
+          numberColumn(t.eventsPerSecond, (row) => (present ? row.events_rate : null)),
+          numberColumn(present ? t.waiting : t.waitingThen, (row) => row.waiting_bytes, formatBytes),
+          numberColumn(t.lag, (row) => (present ? row.lag_seconds : null), formatDuration),
         ]}
       />
     </Card>

@@ -15,7 +15,11 @@ import { Rollouts } from "./rollouts";
 
 const GROUPS_REFRESH_MS = 30_000;
 
-const TROUBLE_CHOICES: Choices = [["", t.anyState], ...TROUBLES.map(({ id, title }): [string, string] => [id, title])];
+const TROUBLE_CHOICES: Choices = [
+  ["", t.anyState],
+  ...TROUBLES.map(({ id, title }): [string, string] => [id, title]),
+  ["revoked", t.revoked],
+];
 
 const ORDERS: Choices = [
   ["", t.troubleFirst],

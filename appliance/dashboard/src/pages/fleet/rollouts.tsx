@@ -1,14 +1,17 @@
+import { type Counts, type Rollout } from "../../api/fleet";
 import { change, escaped, type ListPage } from "../../api/request";
 import { useResource } from "../../api/resource";
 import { Action } from "../../components/dialog";
 import { Search } from "../../components/filters";
+import { GatewayLink } from "../../components/gateways";
 import { Card, Loaded, Notice } from "../../components/layout";
 import { List, PagedTable } from "../../components/list";
-import { dateColumn, nameColumn, numberColumn, proseColumn, Table } from "../../components/table";
+import { dateColumn, numberColumn, proseColumn, Table } from "../../components/table";
 import { Badge, Bar, Name, type Tone } from "../../components/values";
 import { formatNumber, printable } from "../../format";
 import { linkTo, useAddress } from "../../state/address";
 import { t } from "../../texts";
+import { Changes } from "./changes";
 
 /** The states of rollouts, and the phases of their gateways. */
 const STATES: Record<string, [string, Tone]> = {
@@ -31,22 +34,6 @@ const STATES: Record<string, [string, Tone]> = {
   lost: [t.planLost, "bad"],
 };
 
-interface Counts {
-  under_way: number;
-  done: number;
-  failed: number;
-}
-
-interface Rollout extends Counts {
-  group: string;
-  state: string;
-  reason: string;
-  signed_at: string;
-  gateways: number;
-  wave: number;
-  waves: (Counts & { places: number })[];
-}
-
 interface Place {
   name: string;
   phase: string;
@@ -61,9 +48,26 @@ const COUNT_COLUMNS = [
   numberColumn<Counts>(t.failed, (row) => row.failed),
 ];
 
-function State({ id }: { id: string }) {
+export function GroupLink({ group }: { group: string }) {
+  return (
+    <a href={linkTo("fleet", { tab: "rollouts", group })}>
+      <Name text={group} />
+    </a>
+  );
+}
+
+export function Phase({ id }: { id: string }) {
   const [title, tone] = STATES[id] ?? [id, "neutral"];
   return <Badge tone={tone}>{title}</Badge>;
+}
+
+function RolloutState({ state, failed, rollback }: Rollout) {
+  return (
+    <>
+      {state === "finished" && failed > 0 ? <Badge tone="warn">{t.finishedWithFailures}</Badge> : <Phase id={state} />}{" "}
+      {rollback && <Badge tone="neutral">{t.rollback}</Badge>}
+    </>
+  );
 }
 
 function Control({ group, state }: Rollout) {
@@ -71,20 +75,36 @@ function Control({ group, state }: Rollout) {
   const [verb, label, effect] =
     state === "running" ? ["pause", t.pause, t.pauseRolloutEffect] : ["resume", t.resume, t.resumeRolloutEffect];
   return (
-    <Action
-      label={label}
-      subject={group}
-      effect={effect}
-      run={() => change("POST", escaped`/fleet/rollouts/${group}/${verb}`)}
-      done={t.saved}
-    />
+    <>
+      {state !== "running" && (
+        <Action
+          label={t.withdraw}
+          subject={group}
+          effect={t.withdrawEffect}
+          kind="danger"
+          run={() => change("DELETE", escaped`/fleet/rollouts/${group}`)}
+          done={t.removed}
+        />
+      )}
+      <Action
+        label={label}
+        subject={group}
+        effect={effect}
+        run={() => change("POST", escaped`/fleet/rollouts/${group}/${verb}`)}
+        done={t.saved}
+      />
+    </>
   );
 }
 
 function Waves({ rollout }: { rollout: Rollout }) {
   return (
     <Card title={t.wavesOf(rollout.group)} actions={<Control {...rollout} />}>
-      {rollout.reason && <Notice tone="warn">{printable(rollout.reason)}</Notice>}
+      {rollout.reason && (
+        <Notice tone={rollout.state === "stopped" ? "bad" : "warn"} lasting>
+          {printable(rollout.reason)}
+        </Notice>
+      )}
       <Table
         rows={rollout.waves.map((wave, index) => ({ ...wave, number: index + 1 }))}
         identify={(row) => row.number}
@@ -117,8 +137,11 @@ function Places({ group }: { group: string }) {
         identify={(row) => row.name}
         empty={t.noMatch}
         columns={[
-          nameColumn(t.gateway, (row) => row.name),
-          { title: t.state, cell: (row) => <State id={row.phase} /> },
+          {
+            title: t.gateway,
+            cell: (row) => (row.reported_at ? <GatewayLink name={row.name} /> : <Name text={row.name} />),
+          },
+          { title: t.state, cell: (row) => <Phase id={row.phase} /> },
           numberColumn(t.wave, (row) => row.wave),
           dateColumn(t.time, (row) => row.reported_at),
           proseColumn(t.reason, (row) => row.detail),
@@ -144,15 +167,8 @@ export function Rollouts() {
               identify={(row) => row.group}
               empty={t.noRollouts}
               columns={[
-                {
-                  title: t.group,
-                  cell: (row) => (
-                    <a href={linkTo("fleet", { tab: "rollouts", group: row.group })}>
-                      <Name text={row.group} />
-                    </a>
-                  ),
-                },
-                { title: t.state, cell: (row) => <State id={row.state} /> },
+                { title: t.group, cell: (row) => <GroupLink group={row.group} /> },
+                { title: t.state, cell: (row) => <RolloutState {...row} /> },
                 dateColumn(t.signed, (row) => row.signed_at),
                 numberColumn(t.gateways, (row) => row.gateways),
                 ...COUNT_COLUMNS,
@@ -162,6 +178,7 @@ export function Rollouts() {
         </Loaded>
       </Card>
       {shown && <Waves rollout={shown} />}
+      {shown && <Changes key={`${shown.group} ${shown.serial} ${shown.state}`} rollout={shown} />}
       {shown && <Places group={shown.group} />}
     </>
   );

@@ -1,10 +1,10 @@
 // The parts of the overview for a fleet that is too large for a place on the map for each gateway.
-import { NO_NAME, type FleetCounts, type Gateway, type Group } from "../../api/fleet";
+import { inService, NO_NAME, type FleetCounts, type Gateway, type Group } from "../../api/fleet";
 import type { ListPage } from "../../api/request";
 import { useResource } from "../../api/resource";
 import { Filter } from "../../components/filters";
 import type { Choices } from "../../components/form";
-import { GATEWAY_COLUMNS, TROUBLES } from "../../components/gateways";
+import { GATEWAY_COLUMNS, troublesOf } from "../../components/gateways";
 import { Card, Loaded } from "../../components/layout";
 import { Table } from "../../components/table";
 import { Name } from "../../components/values";
@@ -23,11 +23,12 @@ export const isLarge = (fleet?: FleetCounts) => (fleet?.gateways ?? 0) > BRANCHE
 export const GroupChoice = () => <Filter name="group" label={t.grouping} choices={GROUPINGS} />;
 
 function GroupWire({ group }: { group: Group }) {
-  const troubles = TROUBLES.filter(({ count }) => group[count] > 0);
+  const troubles = troublesOf(group);
   const [worst, ...others] = troubles.map(({ count, title }) => `${title}: ${formatNumber(group[count])}`);
+  const [tone, title] = group.online > 0 ? ["good", t.keepingUp] : ["neutral", t.revoked];
   return (
-    <div class={`wire ${troubles[0]?.tone ?? "good"} ${group.online === 0 ? "broken" : ""}`}>
-      <span class="toned">{worst ?? t.keepingUp}</span>
+    <div class={`wire ${troubles[0]?.tone ?? tone} ${group.online === 0 ? "broken" : ""}`}>
+      <span class="toned">{worst ?? title}</span>
       <span class="line" />
       <small>{[...others, t.eventRate(formatNumber(group.events_rate))].join(" · ")}</small>
     </div>
@@ -45,7 +46,7 @@ export function GroupedSenders() {
         <li key={group.name} class="branch">
           <a class="place group" href={linkTo("fleet", { [by]: group.name })}>
             <strong>{group.name === NO_NAME ? t.withoutRelay : <Name text={group.name} />}</strong>
-            <small>{t.onlineOf(formatNumber(group.online), formatNumber(group.gateways))}</small>
+            <small>{t.onlineOf(formatNumber(group.online), formatNumber(inService(group)))}</small>
           </a>
           <GroupWire group={group} />
         </li>
@@ -73,6 +74,7 @@ function WorstGateways({ count }: { count: number }) {
 
 /** An online gateway may have several troubles, so the highest of their counts is sure to name only troubled ones. */
 export function TroubledGateways({ fleet }: { fleet: FleetCounts }) {
-  const count = fleet.silent + fleet.away + Math.max(fleet.alarmed, fleet.behind, fleet.certificates_ending);
+  const online = Math.max(fleet.alarmed, fleet.behind, fleet.certificates_ending);
+  const count = Math.max(fleet.silent + fleet.away + online, fleet.differing);
   return count > 0 ? <WorstGateways count={Math.min(count, BRANCHES_MAX)} /> : null;
 }

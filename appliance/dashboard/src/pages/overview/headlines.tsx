@@ -47,10 +47,17 @@ export function InterruptedLinks({ links }: { links: Link[] }) {
   return <Notice tone="bad">{t.interrupted(printable(names.slice(0, NAMES_MAX).join("; ")) + more)}</Notice>;
 }
 
-export function WorstLink({ overview }: { overview: Overview }) {
+/** `absent`: the gateways without contact. After a restart of the node, they have no link that could be down. */
+export function WorstLink({ overview, absent }: { overview: Overview; absent: number }) {
   const [link, ...others] = overview.links
     .filter((one) => !isHealthy(one))
     .sort((one, other) => (other.lag_seconds ?? 0) - (one.lag_seconds ?? 0));
+  if (!link && absent > 0)
+    return (
+      <Headline title={t.linkState} tone="warn" badge={t.noReport}>
+        <p class="answer">{t.withoutContact(formatNumber(absent))}</p>
+      </Headline>
+    );
   if (!link) return <HealthyLinks overview={overview} />;
   const { tone, title } = healthOf(link);
   const drained = link.drain_seconds && Date.parse(overview.at) + 1000 * (link.drain_seconds - link.age_seconds);

@@ -1,43 +1,56 @@
 // The map is nested lists, not a drawing: a receiver is as high as its senders together, so each wire is a straight line.
+import { createContext } from "preact";
+import { useContext } from "preact/hooks";
+import type { Gateway } from "../../api/fleet";
 import type { NodeSummary, Overview } from "../../api/overview";
-import { GatewayLink } from "../../components/gateways";
+import type { ListPage } from "../../api/request";
+import { useResource } from "../../api/resource";
+import { conditionOf, GatewayLink, GatewayState } from "../../components/gateways";
 import { Card } from "../../components/layout";
 import { NodeState } from "../../components/nodes";
-import { Name } from "../../components/values";
+import { Badge, Name } from "../../components/values";
 import { formatBytes, formatDuration, formatNumber, sumOf } from "../../format";
 import { t } from "../../texts";
 import { GroupChoice, GroupedSenders } from "./groups";
 import { drainOf, healthOf, isHealthy, lagOf, lastReportOf } from "./link_health";
-import { arrange, type Hop, type Place, type Tree } from "./topology";
+import { arrange, BRANCHES_MAX, type Hop, type Place, type Tree } from "./topology";
+
+const Gateways = createContext<Gateway[]>([]);
 
 /** `grouped`: the senders are groups of gateways. */
 export function LinkMap({ overview, grouped }: { overview: Overview; grouped: boolean }) {
   const { home, outgoing, others } = arrange(overview);
+  const gateways = useResource<ListPage<Gateway>>(
+    `/fleet/gateways?limit=${BRANCHES_MAX}`,
+    grouped ? Infinity : undefined,
+  );
   return (
     <Card title={t.map} actions={grouped && <GroupChoice />}>
-      <div class="map" tabIndex={0}>
-        <div class="branch">
-          {grouped ? <GroupedSenders /> : <Senders tree={home} />}
-          <Home nodes={overview.nodes} />
-          {outgoing.length > 0 && (
-            <ul>
-              {outgoing.map((hop) => (
-                <li key={hop.to.node} class="branch">
-                  <Wire hop={hop} />
-                  <Remote place={hop.to} />
-                </li>
-              ))}
-            </ul>
-          )}
+      <Gateways.Provider value={gateways.data?.data ?? []}>
+        <div class="map" tabIndex={0}>
+          <div class="branch">
+            {grouped ? <GroupedSenders /> : <Senders tree={home} />}
+            <Home nodes={overview.nodes} />
+            {outgoing.length > 0 && (
+              <ul>
+                {outgoing.map((hop) => (
+                  <li key={hop.to.node} class="branch">
+                    <Wire hop={hop} />
+                    <Remote place={hop.to} />
+                  </li>
+                ))}
+              </ul>
+            )}
+          </div>
+          {!grouped &&
+            others.map((tree) => (
+              <div key={tree.place.node} class="branch">
+                <Senders tree={tree} />
+                <Remote place={tree.place} />
+              </div>
+            ))}
         </div>
-        {!grouped &&
-          others.map((tree) => (
-            <div key={tree.place.node} class="branch">
-              <Senders tree={tree} />
-              <Remote place={tree.place} />
-            </div>
-          ))}
-      </div>
+      </Gateways.Provider>
     </Card>
   );
 }
@@ -59,6 +72,7 @@ function Senders({ tree: { senders, omitted } }: { tree: Tree }) {
 }
 
 function Remote({ place, sender }: { place: Place; sender?: boolean }) {
+  const gateway = useContext(Gateways).find(({ name }) => sender && name === place.node);
   return (
     <div class="place">
       {place.site && (
@@ -67,14 +81,15 @@ function Remote({ place, sender }: { place: Place; sender?: boolean }) {
         </small>
       )}
       <strong>{sender ? <GatewayLink name={place.node} /> : <Name text={place.node} />}</strong>
+      {gateway && conditionOf(gateway).tone !== "good" && <GatewayState {...gateway} />}
     </div>
   );
 }
 
-function Wire({ hop: { links } }: { hop: Hop }) {
+function Wire({ hop: { links, shared } }: { hop: Hop }) {
   const [worst] = links;
   const { tone, title } = healthOf(worst);
-  const rate = t.eventRate(formatNumber(sumOf(links, (link) => link.events_rate ?? 0)));
+  const rate = (shared ? t.sharedEventRate : t.eventRate)(formatNumber(sumOf(links, (link) => link.events_rate ?? 0)));
   const waiting = t.bytesWaiting(formatBytes(sumOf(links, (link) => link.waiting_bytes)));
   const drain = worst.drain_seconds ? t.drainsIn(drainOf(worst)) : worst.waiting_bytes > 0 && t.notDraining;
   const details = worst.stale
@@ -118,18 +133,22 @@ function Home({ nodes }: { nodes: NodeSummary[] }) {
 
 function Member({ node }: { node: NodeSummary }) {
   const seen = node.age_seconds === null ? node.cause : t.lastSeen(formatDuration(node.age_seconds));
-  const load = node.broker
-    ? t.nodeLoad(formatNumber(node.connections ?? 0), formatNumber(node.messages_in_rate ?? 0))
-    : node.receiver && t.eventRate(formatNumber(node.events_in_rate ?? 0));
+  const events = node.events_rate ?? node.events_in_rate ?? 0;
+  const clients = !!node.connections || (node.broker && !node.routes);
+  const load = [
+    clients && t.nodeLoad(formatNumber(node.connections ?? 0), formatNumber(node.messages_in_rate ?? 0)),
+    (events > 0 || !clients) && t.eventRate(formatNumber(events)),
+  ];
+  const severe = node.alarms?.some(({ severity }) => severity !== "warning");
   return (
     <li>
       <div class="heading">
         <strong>
           <Name text={node.node} />
         </strong>
-        <NodeState state={node.state} />
+        {node.state === "up" && severe ? <Badge tone="bad">{t.upWithAlarm}</Badge> : <NodeState state={node.state} />}
       </div>
-      <small>{node.state === "up" ? load : seen}</small>
+      {(node.state === "up" ? load : [seen]).map((line) => line && <small>{line}</small>)}
     </li>
   );
 }

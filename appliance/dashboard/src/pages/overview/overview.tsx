@@ -1,9 +1,10 @@
-import type { FleetCounts } from "../../api/fleet";
-import { totalOf, type NodeSummary } from "../../api/overview";
+import { type FleetCounts, type Rollout } from "../../api/fleet";
+import { totalOf, type NodeSummary, type Overview } from "../../api/overview";
+import type { ListPage } from "../../api/request";
 import { useResource } from "../../api/resource";
 import { useLive } from "../../api/stream";
 import { Chart } from "../../components/chart";
-import { FleetFigures } from "../../components/gateways";
+import { FleetFigures, troublesOf } from "../../components/gateways";
 import { Card, Loading, Page } from "../../components/layout";
 import { Badge, Fact } from "../../components/values";
 import { formatClock, formatNumber } from "../../format";
@@ -11,14 +12,16 @@ import { changeQuery, linkTo, useAddress } from "../../state/address";
 import { t } from "../../texts";
 import { isLarge, TroubledGateways } from "./groups";
 import { BusiestClient, InterruptedLinks, WorstLink } from "./headlines";
+import { History } from "./history";
 import { LinkMap } from "./map";
+import { ActiveAlarms, UnfinishedRollouts } from "./notices";
 import { LinkTable, TopClients } from "./tables";
 
 export function OverviewPage() {
   const { overview, lost } = useLive();
   const { welcome } = useAddress().query;
   const { data: fleet, outdated } = useResource<FleetCounts>("/fleet");
-  const large = isLarge(fleet);
+  const rollouts = useResource<ListPage<Rollout>>("/fleet/rollouts").data?.data ?? [];
   const state = overview && !lost && (
     <Badge tone="good">
       {t.live} · {formatClock(overview.at)}
@@ -29,28 +32,48 @@ export function OverviewPage() {
       {welcome && <NextSteps />}
       {overview && !outdated ? (
         <div class={lost ? "stack outdated" : "stack"}>
-          {!large && <InterruptedLinks links={overview.links} />}
-          {fleet && (large || fleet.online < fleet.gateways) && (
-            <Card title={t.fleet}>
-              <FleetFigures counts={fleet} />
-            </Card>
-          )}
-          <div class="split">
-            <WorstLink overview={overview} />
-            <BusiestClient overview={overview} />
-          </div>
-          <LinkMap overview={overview} grouped={large} />
-          {fleet && large && <TroubledGateways fleet={fleet} />}
-          <div class="split">
-            <TopClients top={overview.top_clients} />
-            <Traffic nodes={overview.nodes} />
-          </div>
-          {!large && overview.links.length > 0 && <LinkTable overview={overview} />}
+          <UnfinishedRollouts rollouts={rollouts} />
+          <ActiveAlarms nodes={overview.nodes} />
+          <Panels overview={overview} fleet={fleet} />
         </div>
       ) : (
         <Loading />
       )}
     </Page>
+  );
+}
+
+function Panels({ overview, fleet }: { overview: Overview; fleet?: FleetCounts }) {
+  const { nodes, links, top_clients: top } = overview;
+  const { samples } = useLive();
+  const large = isLarge(fleet);
+  const hasGateways = (fleet?.gateways ?? 0) > 0;
+  // The samples keep the panels in place between the messages of a quiet client.
+  const hasPublishers = top.messages.length > 0 || samples.some(({ received }) => received);
+  const hasClients = hasPublishers || nodes.some((node) => node.connections || node.sessions);
+  return (
+    <>
+      {!large && <InterruptedLinks links={links} />}
+      {fleet && (large || troublesOf(fleet).length > 0) && (
+        <Card title={t.fleet}>
+          <FleetFigures counts={fleet} />
+        </Card>
+      )}
+      <div class="split">
+        <WorstLink overview={overview} absent={fleet ? fleet.silent + fleet.away : 0} />
+        {hasPublishers && <BusiestClient overview={overview} />}
+      </div>
+      {(hasGateways || nodes.some((node) => node.routes)) && <History nodes={nodes} hasGateways={hasGateways} />}
+      <LinkMap overview={overview} grouped={large} />
+      {fleet && <TroubledGateways fleet={fleet} />}
+      {hasClients && (
+        <div class="split">
+          {hasPublishers && <TopClients top={top} />}
+          <Traffic nodes={nodes} />
+        </div>
+      )}
+      {!large && links.length > 0 && <LinkTable overview={overview} />}
+    </>
   );
 }
 
@@ -60,11 +83,15 @@ function Traffic({ nodes }: { nodes: NodeSummary[] }) {
     <Card title={t.messageRate} hint={t.allNodes}>
       <Chart
         label={t.messageRateChart}
-
+        spanSecondsMin={20}
         times={samples.map(({ time }) => time)}
         series={[
-          { label: t.received, values: samples.map(({ received }) => received ?? null) },
-          { label: t.sent, values: samples.map(({ sent }) => sent ?? null) },
+          {
+            label: t.received,
+            values: samples.map(({ received }) => received ?? null),
+            present: samples.at(-1)?.received ?? 0,
+          },
+          { label: t.sent, values: samples.map(({ sent }) => sent ?? null), present: samples.at(-1)?.sent ?? 0 },
         ]}
       />
       <dl class="figures totals">

@@ -15,6 +15,8 @@ export interface Hop {
   from: Place;
   to: Place;
   links: [Link, ...Link[]];
+  /** True if a link also leads to another place. Its report does not say which place gets how many events. */
+  shared: boolean;
 }
 
 export interface Tree {
@@ -32,11 +34,13 @@ function hopsOf({ nodes, links }: Overview): Hop[] {
   const hops = new Map<string, Hop>();
   for (const link of links) {
     const from = placeOf(link);
-    for (const to of new Set(link.to.map(placeOf))) {
+    const places = new Set(link.to.map(placeOf));
+    const shared = places.size > 1;
+    for (const to of places) {
       const key = JSON.stringify([from.node, to.node]);
       const known = hops.get(key);
-      if (known) known.links.push(link);
-      else if (from.node !== to.node) hops.set(key, { from, to, links: [link] });
+      if (known) hops.set(key, { ...known, links: [...known.links, link], shared: shared || known.shared });
+      else if (from.node !== to.node) hops.set(key, { from, to, links: [link], shared });
     }
   }
   return [...hops.values()];
