@@ -27,7 +27,7 @@ constexpr std::string_view kTooMany = "too many categories";
 
 Result<> Categories::load() {
   Result<> outcome;
-  std::vector<std::string> names;
+  std::vector<std::string> names, forgotten;
   port::WriteBatch old;
   PH_TRY(store_.scan(kCategoryKeys, [&](ByteView key, ByteView value) {
     const std::string name(key.substr(kCategoryKeys.size()));
@@ -39,11 +39,19 @@ Result<> Categories::load() {
     if (!gone(name))
       names.push_back(name);
     else if (entry && names_are_old(*entry))
-      old.remove(std::string(key));
+      forgotten.push_back(name);
     return true;
   }));
   PH_TRY(outcome);
   for (const std::string& name : names) get(name);
+  for (const std::string& name : forgotten) {
+    old.remove(category_key(name));
+    const ChunkRecords records(store_, name);
+    PH_TRY(records.scan({}, [&](const ChunkRecord& record) {
+      old.remove(records.key(record.name));
+      return true;
+    }));
+  }
   return old.empty() ? Result<>() : store_.write(old, false);
 }
 

@@ -1,5 +1,5 @@
-// Category: the state of one category in the files sink. The sink's loop owns it, except for `chunks`, `index` and
-// `plain`, which belong to the disk thread while a group is written.
+// Category: the state of one category in the files sink. The sink's loop owns it, except for `chunks`, `recorder`,
+// `index` and `plain`, which belong to the disk thread while a group is written.
 #pragma once
 
 #include <cstdint>
@@ -11,6 +11,7 @@
 #include "base/bytes.h"
 #include "base/result.h"
 #include "base/time.h"
+#include "store/chunk/chunk_recorder.h"
 #include "store/chunk/chunk_writer.h"
 #include "store/chunk/files_sink.h"
 #include "store/chunk/plain_writer.h"
@@ -47,6 +48,7 @@ struct Category {
   Holding holding;              // as of the last scan
   std::vector<LinePart> lines;
   ChunkCategory chunks;
+  ChunkRecorder recorder;
   ChunkIndex index;
   PlainCategory plain;
 

@@ -8,6 +8,7 @@ namespace ph::chunk {
 namespace {
 
 constexpr size_t kReadBytesMin = 4096;
+constexpr std::chrono::minutes kBackdatedMin{1};
 
 /// Appends `size` bytes of the file. Errors: file.*, also if another program has truncated it.
 Result<> append_from(port::File& file, uint64_t offset, size_t size, std::string& to) {
@@ -40,20 +41,28 @@ Result<ChunkName> first_of_earlier_day(const CommittedChunks& chunks, const std:
 Result<LineBatch> ChunkReader::next(size_t bytes) {
   PH_ASSIGN(const CommittedChunks chunks, CommittedChunks::open(place_));
   if (!range_.follow && !last_) last_ = chunks.end();
-  if (range_.since && at_ == range_.after) {
+  if (before_since() && at_ == range_.after) {
     PH_ASSIGN(const ChunkName first, first_of_earlier_day(chunks, place_.category, *range_.since));
     move_to(std::max(at_, Position{first}));
   }
   LineBatch out;
   for (size_t count = 0; count < kChunksOfBatchMax && !out.at_end; ++count) {
     PH_ASSIGN(const auto chunk, next_chunk(chunks, out));
+    PH_ASSIGN(const auto gap, gap_before(chunks, chunk));
+    if (gap) {
+      if (!out.lines.empty()) break;
+      out.gap = gap;
+      gap_until_ = gap->until;
+      // A missing directory may return with its file system, so a consumer must not confirm its lines.
+      out.at_end = chunks.directory() == nullptr;
+      if (!out.at_end) move_to(gap->until);
+      break;
+    }
     out.at_end = !chunk;
     if (!chunk) break;
-    if (range_.since && chunk->written_at < *range_.since) {
-      move_to(chunk->end());
-      continue;
-    }
-    range_.since.reset();
+    PH_ASSIGN(const Choice choice, choose(*chunk));
+    out.at_end = choice == Choice::end;
+    if (choice != Choice::read) continue;
     if (out.lines.size() >= bytes) break;
     PH_TRY(read_chunk(chunks, *chunk, bytes, out));
     if (at_ < chunk->end()) break;
@@ -79,11 +88,72 @@ Result<std::optional<CommittedChunk>> ChunkReader::next_chunk(const CommittedChu
     PH_ASSIGN(chunk, chunks.first_from(next_name(chunk->name, 0)));
   }
   if (!chunk || (last_ && Position{chunk->name} >= *last_)) return std::nullopt;
-  if (range_.until && chunk->name != at_.chunk &&
-      chunk->written_at - std::chrono::ceil<std::chrono::milliseconds>(range_.chunk_interval) > *range_.until)
-    return std::nullopt;
   if (last_ && chunk->name == last_->chunk) chunk->end_offset = std::min(chunk->end_offset, last_->offset);
   return chunk;
+}
+
+/// Returns the deleted lines between the position and `next`, or else the end of the range.
+Result<std::optional<LineGap>> ChunkReader::gap_before(const CommittedChunks& chunks,
+                                                       const std::optional<CommittedChunk>& next) const {
+  if (next && next->name == at_.chunk) return std::nullopt;
+  std::optional<Position> end = chunks.end_of_lines();
+  if (next) {
+    PH_ASSIGN(end, records_.end_before(next->name));
+  } else if (last_ && end > last_) {  // lines have come since the first batch
+    PH_ASSIGN(end, last_->offset > 0 ? last_ : records_.end_before(last_->chunk));
+  }
+  if (end ? *end <= std::max(at_, gap_until_) : !next || !at_.chunk) return std::nullopt;
+  PH_ASSIGN(const auto present, chunks.find(at_.chunk));
+  // A compressed chunk that ends early is reported as damaged, unless another program has compressed it.
+  if (end && present && end->chunk == at_.chunk && compression_of(present->file) != Compression::none)
+    return std::nullopt;
+  if (!end && present && next->name == next_name(at_.chunk, next->name.date)) return std::nullopt;
+  const LineGap gap{at_, end ? *end : Position{next->name}, end.has_value()};
+  PH_ASSIGN(const bool wanted, in_range(gap));
+  return wanted ? std::optional(gap) : std::nullopt;
+}
+
+Result<bool> ChunkReader::in_range(const LineGap& gap) const {
+  if (before_since()) {
+    PH_ASSIGN(const auto last, records_.find(gap.until.chunk));
+    if (!gap.certain || !last || last->latest < *range_.since) return false;
+  } else if (!gap.after.chunk && !range_.expects_all) {
+    return false;
+  }
+  if (!range_.until) return true;
+  PH_ASSIGN(const auto first, records_.first_from({gap.after.chunk.date, gap.after.chunk.counter + 1}));
+  return !first || first->previous > gap.after || first->earliest <= *range_.until;
+}
+
+/// Compares a chunk with the times of the range. Moves the position if the chunk is skipped.
+Result<ChunkReader::Choice> ChunkReader::choose(const CommittedChunk& chunk) {
+  if (!before_since() && !range_.until) return Choice::read;
+  PH_ASSIGN(const ChunkRecord times, times_of(chunk));
+  if (before_since() && times.latest < *range_.since) {
+    move_to(chunk.end());
+    return Choice::skipped;
+  }
+  if (!range_.until || at_ > Position{chunk.name} || times.earliest <= *range_.until) {
+    range_.since_reached = true;
+    return Choice::read;
+  }
+  // If the clock was ahead for a while, later chunks are in the range again.
+  ChunkName again;
+  PH_TRY(records_.scan({chunk.name.date, chunk.name.counter + 1}, [&](const ChunkRecord& later) {
+    if (later.earliest <= range_.until && later.latest >= range_.since) again = later.name;
+    return !again;
+  }));
+  if (!again || (last_ && Position{again} >= *last_)) return Choice::end;
+  move_to({again});
+  return Choice::skipped;
+}
+
+/// A copy or a recovery advances the time of a file, so the record applies. Only an operator sets that time back.
+Result<ChunkRecord> ChunkReader::times_of(const CommittedChunk& chunk) const {
+  PH_ASSIGN(const auto record, records_.first_from(chunk.name));
+  if (record && record->name == chunk.name && chunk.written_at + kBackdatedMin >= record->earliest) return *record;
+  const auto interval = record ? record->interval : std::chrono::ceil<std::chrono::milliseconds>(range_.chunk_interval);
+  return ChunkRecord{.earliest = chunk.written_at - interval, .latest = chunk.written_at};
 }
 
 Result<> ChunkReader::read_chunk(const CommittedChunks& chunks, const CommittedChunk& chunk, size_t bytes,

@@ -3,7 +3,7 @@
 // that pauses keeps no deleted chunk on the disk.
 //
 // The rest of a damaged chunk is skipped and reported, because no later attempt could read it. A failed read is no
-// damage: it is an error, and the position stays.
+// damage: it is an error, and the position stays. Deleted lines are reported as a gap, in a batch without lines.
 #pragma once
 
 #include <cstdint>
@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "base/limits.h"
+#include "store/chunk/chunk_record.h"
 #include "store/chunk/committed_chunks.h"
 #include "store/chunk/decompressor.h"
 
@@ -23,8 +24,16 @@ struct ReadRange {
   Position after;
   std::optional<WallTime> since;
   std::optional<WallTime> until;
-  Duration chunk_interval{};  // maximum time between the first and the last line of a chunk
-  bool follow = false;        // false: the range ends at the lines that are committed at the first batch
+  Duration chunk_interval{};   // assumed while no chunk of the category has a record
+  bool follow = false;         // false: the range ends at the lines that are committed at the first batch
+  bool since_reached = false;  // an earlier reader of this range has returned lines
+  bool expects_all = false;    // chunks that were deleted before the oldest one are a gap, also without `after`
+};
+
+struct LineGap {
+  Position after, until;
+  bool certain = true;  // false: chunks without records are missing, but their names may never have had lines
+  bool operator==(const LineGap&) const = default;
 };
 
 struct LineBatch {
@@ -33,6 +42,7 @@ struct LineBatch {
   Position end;
   bool at_end = false;               // of the range; with `follow`, later batches may have lines again
   std::vector<std::string> damaged;  // names of chunks with skipped bytes
+  std::optional<LineGap> gap;
 };
 
 class ChunkReader {
@@ -51,6 +61,8 @@ class ChunkReader {
   const std::optional<Position>& last() const { return last_; }
 
  private:
+  enum class Choice : uint8_t { read, skipped, end };
+
   /// State in a compressed chunk.
   struct Inflation {
     std::unique_ptr<Decompressor> decompressor;
@@ -61,6 +73,12 @@ class ChunkReader {
   };
 
   Result<std::optional<CommittedChunk>> next_chunk(const CommittedChunks& chunks, LineBatch& to);
+  Result<std::optional<LineGap>> gap_before(const CommittedChunks& chunks,
+                                            const std::optional<CommittedChunk>& next) const;
+  Result<bool> in_range(const LineGap& gap) const;
+  Result<Choice> choose(const CommittedChunk& chunk);
+  Result<ChunkRecord> times_of(const CommittedChunk& chunk) const;
+  bool before_since() const { return range_.since && !range_.since_reached; }
   Result<> read_chunk(const CommittedChunks& chunks, const CommittedChunk& chunk, size_t bytes, LineBatch& to);
   Result<> copy_lines(port::File& file, uint64_t end, size_t bytes, std::string& to);
   Result<> inflate_lines(port::File& file, const CommittedChunk& chunk, size_t bytes, std::string& to);
@@ -69,7 +87,9 @@ class ChunkReader {
   void move_to(const Position& position);
 
   const CategoryPlace place_;
+  const ChunkRecords records_{place_.store, place_.category};
   ReadRange range_;
+  Position gap_until_;  // of the last reported gap
   Position at_;
   std::optional<Position> last_;  // end of a range without `follow`
   std::optional<Inflation> inflation_;

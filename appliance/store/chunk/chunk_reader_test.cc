@@ -4,6 +4,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "store/chunk/history.h"
 #include "support/sink_fixture.h"
 
 namespace ph::chunk {
@@ -26,6 +27,7 @@ class ChunkReaderTest : public testing::TestWithParam<Compression> {
       const LineBatch batch = reader.next(4096).value();
       all.lines += batch.lines;
       all.damaged.insert(all.damaged.end(), batch.damaged.begin(), batch.damaged.end());
+      if (batch.gap) all.gap = batch.gap;
       all.end = batch.end;
       all.at_end = batch.at_end;
     }
@@ -101,12 +103,16 @@ TEST_P(ChunkReaderTest, a_consumer_gets_each_committed_line_once_over_power_cuts
     SinkFixture node(seed);
     use(node);
     Random random(seed);
-    std::string committed, got;
+    std::string committed, got, text;
     Position position;
     const auto consume = [&] {
       ChunkReader reader(place_in(node), {.after = position});
       const LineBatch all = read_to_end(reader);
       EXPECT_THAT(all.damaged, testing::IsEmpty());
+      EXPECT_FALSE(all.gap);
+      const History history(node.store, {}, "c");
+      EXPECT_TRUE(text.empty() || history.read(text, CommittedChunks::open(place_in(node)).value())) << text;
+      text = history.write(all.end).value();
       got += all.lines;
       position = all.end;
     };
@@ -145,7 +151,8 @@ TEST_P(ChunkReaderTest, times_select_the_chunks_that_can_have_such_lines) {
   };
   EXPECT_EQ(between(times[1], times[1]), "b\n");
   EXPECT_EQ(between(times[0] + 1ms, times[2] - 6s), "b\n");
-  EXPECT_EQ(between(times[0], times[2] - 5s), "a\nb\nc\n");
+  EXPECT_EQ(between(times[0], times[2] - 1ms), "a\nb\n");
+  EXPECT_EQ(between(times[0], times[2]), "a\nb\nc\n");
   EXPECT_EQ(between(times[2] + 1ms, times[2] + 1h), "");
 }
 
@@ -185,6 +192,94 @@ TEST_P(ChunkReaderTest, a_failed_read_is_an_error_and_no_damage) {
   EXPECT_EQ(ChunkReader(place_in(f), {}).next(4096).error().code, port::file_errors::failed);
   f.files.fault = nullptr;
   EXPECT_EQ(read().lines, "a\n");
+}
+
+TEST_P(ChunkReaderTest, a_clock_that_was_ahead_does_not_end_a_range) {
+  const WallTime first = f.loop->wall_now();
+  write_closed("a\n");
+  f.loop->set_wall(first + 5h);
+  write_closed("ahead\n");
+  f.loop->set_wall(first + 1min);
+  write_closed("b\n");
+  const LineBatch all = read({.since = first, .until = first + 1h});
+  EXPECT_EQ(all.lines, "a\nb\n");
+  EXPECT_FALSE(all.gap);
+}
+
+TEST_P(ChunkReaderTest, a_gap_is_reported_exactly_if_lines_behind_the_position_are_deleted) {
+  constexpr uint32_t kChunks = 4;
+  for (uint32_t deleted = 0; deleted < 1U << kChunks; ++deleted) {
+    SinkFixture node;
+    use(node);
+    std::vector<Position> ends;  // two in each chunk
+    for (uint32_t n = 1; n <= 2 * kChunks; ++n) {
+      ASSERT_EQ(node.write("c", "a\n"), "ok");
+      ends.push_back(CommittedChunks::open(place_in(node))->end());
+      if (n % 2 == 0) node.advance(n == 4 ? 24h : 6s);
+    }
+    for (size_t n = 0; n < kChunks; ++n)
+      if ((deleted >> n & 1) != 0)
+        node.files.unlink("/srv/events/c/" + to_file_name("c", ends[2 * n].chunk, GetParam())).value();
+    for (size_t n = 0; n < ends.size(); ++n) {
+      ChunkReader reader(place_in(node), {.after = ends[n]});
+      const LineBatch all = read_to_end(reader);
+      EXPECT_EQ(all.gap.has_value(), count_newlines(all.lines) < ends.size() - n - 1) << deleted << " " << n;
+      EXPECT_TRUE(!all.gap || all.gap->certain);
+    }
+  }
+}
+
+TEST_P(ChunkReaderTest, only_gaps_within_the_times_are_reported) {
+  const WallTime first = f.loop->wall_now();
+  for (const char* line : {"a\n", "b\n", "c\n"}) write_closed(line);
+  f.files.unlink(path_of(2)).value();
+  EXPECT_FALSE(read({.until = first + 3s}).gap);
+  EXPECT_TRUE(read({.until = first + 9s}).gap);
+  f.files.unlink(path_of(1)).value();
+  EXPECT_FALSE(read().gap);
+  EXPECT_TRUE(read({.since = first + 3s}).gap);
+  EXPECT_FALSE(read({.since = first + 9s}).gap);
+}
+
+TEST_P(ChunkReaderTest, records_of_deleted_chunks_are_removed_and_their_positions_stay_valid) {
+  const History history(f.store, {}, "c");
+  write_closed("a\n");
+  const std::string early = history.write(read().end).value();
+  for (uint32_t counter = 2; counter < 200; ++counter) {
+    write_closed("a\n");
+    f.files.unlink(path_of(counter - 1)).value();
+  }
+  size_t records = 0;
+  ChunkRecords(f.store, "c").scan({}, [&records](const ChunkRecord&) { return ++records > 0; }).value();
+  EXPECT_LT(records, 20u);
+  EXPECT_TRUE(read({.after = history.read(early, CommittedChunks::open(place_in(f)).value()).value()}).gap);
+}
+
+TEST_P(ChunkReaderTest, positions_have_no_mark_at_the_data_level_of_0_2_0) {
+  f.options.repacks = [] { return false; };
+  f.restart();
+  write_closed("a\n");
+  EXPECT_EQ(History(f.store, {}, "c").write(read().end).value(), PositionText({}, "c").write(read().end));
+}
+
+TEST_P(ChunkReaderTest, a_position_behind_its_chunk_is_valid_only_if_its_lines_were_unsynced) {
+  write_closed("a\n");
+  const History history(f.store, {}, "c");
+  const PositionText texts({}, "c");
+  Position lost = read().end;
+  lost.offset += 100;
+  write_closed("b\n");
+  const auto chunks = CommittedChunks::open(place_in(f)).value();
+  const uint32_t mark = texts.mark_of(history.write(lost).value());
+  EXPECT_FALSE(history.read(texts.write(lost, mark), chunks));
+  EXPECT_EQ(read({.after = history.read(texts.write(lost, mark | kUnsyncedMark), chunks).value()}).lines, "b\n");
+}
+
+TEST(ChunkRecord, survives_its_encoding_and_no_truncation) {
+  const ChunkRecord record{{20261226, 2}, 0xABC, from_unix_ms(5000), from_unix_ms(7000), 5s, {{20261225, 9}, 300}, 17};
+  const std::string bytes = encode_record(record);
+  EXPECT_EQ(decode_record(record.name, bytes), record);
+  for (size_t size = 0; size < bytes.size(); ++size) EXPECT_FALSE(decode_record(record.name, bytes.substr(0, size)));
 }
 
 INSTANTIATE_TEST_SUITE_P(Compressions, ChunkReaderTest, testing::ValuesIn(kCompressions));

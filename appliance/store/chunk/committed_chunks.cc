@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <set>
 
+#include "store/chunk/chunk_index.h"
 #include "store/chunk/section.h"
 
 namespace ph::chunk {
@@ -31,7 +32,27 @@ Result<CommittedChunks> CommittedChunks::open(const CategoryPlace& place) {
     if (entry && std::holds_alternative<ChunkEntry>(*entry)) out.stored_ = std::get<ChunkEntry>(std::move(*entry));
   }
   PH_ASSIGN(out.directory_, open_category(place));
+  if (!value && out.linked_ && out.directory_) PH_TRY(out.adopt_linked(place.store));
   return out;
+}
+
+/// Counts the chunk that a lost store has left open. The sink stores an entry before it writes a line, so if there is
+/// still none afterwards, the size includes no uncommitted line of this node.
+Result<> CommittedChunks::adopt_linked(port::KeyedStore& store) {
+  PH_ASSIGN(const auto file, ChunkDirectory(*directory_, category_).find(linked_));
+  if (!file || file->usage.bytes == 0) return {};
+  PH_ASSIGN(const uint64_t end, end_offset(*directory_, file->file, file->usage.bytes));
+  PH_ASSIGN(const auto value, store.get(category_key(category_)));
+  if (!value) stored_.last = {.name = linked_, .size = end};
+  return {};
+}
+
+Result<std::optional<CommittedChunk>> CommittedChunks::find(ChunkName name) const {
+  for (const Compression how : kCompressions) {
+    PH_ASSIGN(auto found, find(to_file_name(category_, name, how)));
+    if (found) return found;
+  }
+  return std::nullopt;
 }
 
 Result<std::optional<CommittedChunk>> CommittedChunks::find(const std::string& file) const {
@@ -56,10 +77,8 @@ Result<std::optional<CommittedChunk>> CommittedChunks::find(const std::string& f
 /// Names have few gaps, so the directory is read only at a new date or behind a removed chunk.
 Result<std::optional<CommittedChunk>> CommittedChunks::first_from(ChunkName name) const {
   if (!directory_ || !counts(name)) return std::nullopt;
-  for (const Compression how : kCompressions) {
-    PH_ASSIGN(auto found, find(to_file_name(category_, name, how)));
-    if (found) return found;
-  }
+  PH_ASSIGN(auto named, find(name));
+  if (named) return named;
   constexpr size_t kCandidates = 1024;  // retention may delete the first ones meanwhile
   for (;;) {
     PH_ASSIGN(const std::vector<std::string> files, files_from(name, kCandidates));
@@ -86,7 +105,7 @@ Result<std::vector<std::string>> CommittedChunks::files_from(ChunkName name, siz
 }
 
 Position CommittedChunks::end() const {
-  return std::max(Position{linked_}, Position{stored_.last.name, stored_.last.size});
+  return std::max(Position{linked_}, end_of_lines());
 }
 
 }  // namespace ph::chunk

@@ -49,10 +49,13 @@ class CommittedChunks {
   Result<std::optional<CommittedChunk>> first_from(ChunkName name) const;
   /// Returns nullopt if the file is missing, or is no committed chunk.
   Result<std::optional<CommittedChunk>> find(const std::string& file) const;
+  Result<std::optional<CommittedChunk>> find(ChunkName name) const;
   /// Returns the sorted names of the files of the first `max` chunks from `name` on. Reads the directory.
   Result<std::vector<std::string>> files_from(ChunkName name, size_t max) const;
   /// Returns the position behind the last committed line.
   Position end() const;
+  /// Returns the same, but never the beginning of an empty chunk. The default: the store has no size.
+  Position end_of_lines() const { return {stored_.last.name, stored_.last.size}; }
 
   /// Returns the name before which all chunks are closed.
   ChunkName first_open() const { return linked_ ? linked_ : stored_.last.name; }
@@ -64,6 +67,7 @@ class CommittedChunks {
   Result<> remove(const CommittedChunk& chunk) const { return directory_->unlink(chunk.file); }
 
  private:
+  Result<> adopt_linked(port::KeyedStore& store);
   bool counts(ChunkName name) const { return name < linked_ || name <= stored_.last.name; }
 
   std::string category_;

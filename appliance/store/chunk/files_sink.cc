@@ -32,6 +32,7 @@ struct Group {
   std::vector<Category*> categories;
   std::vector<uint64_t> category_bytes;  // of each of them
   Instant now{};
+  WallTime wall{};
   uint32_t today = 0;
   uint64_t events = 0;
   uint64_t bytes = 0;
@@ -39,6 +40,9 @@ struct Group {
   bool flushed = false;
   std::optional<Error> unread;  // set: the group has lines of a category with unreadable state, and fails
 
+  bool has_chunk_lines(size_t i) const {
+    return category_bytes[i] > 0 && categories[i]->options->mode == FileMode::chunks;
+  }
   Totals totals() const {
     Totals t{.events = events, .bytes = bytes};
     scans.count_removed(t);
@@ -220,7 +224,8 @@ void SinkImpl::queue(Category& c) {
 void SinkImpl::begin(port::WriteBatch&) {
   Group& group = groups_.emplace_back();
   group.now = loop_.now();
-  group.today = date_of(loop_.wall_now(), options_.utc());
+  group.wall = loop_.wall_now();
+  group.today = date_of(group.wall, options_.utc());
   group.repacks = options_.repacks();
   group.events = std::exchange(pending_events_, 0);
   group.bytes = std::exchange(pending_bytes_, 0);
@@ -268,16 +273,23 @@ Result<> SinkImpl::flush() {
 }
 
 void SinkImpl::add_flushed(port::WriteBatch& entries) {
+  const Group& group = groups_.front();
+  for (size_t i = 0; i < group.categories.size(); ++i)
+    if (Category& c = *group.categories[i]; group.has_chunk_lines(i))
+      c.recorder.add(c.chunks, {files_, store_, group.now, group.wall, group.repacks}, entries);
   chunk_writer_.add_entries(entries);
   plain_writer_.add_entries(entries);
   // Chunks and rejections of this group are in the next one's totals: they are counted when it is durable.
-  totals_.put(groups_.front().totals(), cut_.bytes(), entries);
+  totals_.put(group.totals(), cut_.bytes(), entries);
 }
 
 /// A start cuts an open chunk to its stored size. A link that has moved and a plain log cannot be taken back.
-bool SinkImpl::may_finish_unsynced(port::WriteBatch&) {
+bool SinkImpl::may_finish_unsynced(port::WriteBatch& entries) {
   const Group& group = groups_.front();
-  return group.chunks.size() == group.categories.size() && chunk_writer_.only_appended() && !plain_writer_.owes();
+  if (group.chunks.size() != group.categories.size() || !chunk_writer_.only_appended() || plain_writer_.owes())
+    return false;
+  for (Category* c : group.categories) c->recorder.add_unsynced(c->chunks, store_, entries);
+  return true;
 }
 
 void SinkImpl::finished(const Result<>& outcome) {
@@ -313,6 +325,9 @@ void SinkImpl::finished(const Result<>& outcome) {
 /// durable.
 bool SinkImpl::succeed(Group& group) {
   totals_.committed(group.totals(), cut_.bytes());
+  for (size_t i = 0; options_.consumers && i < group.categories.size(); ++i)
+    if (const ChunkCategory& c = group.categories[i]->chunks; group.has_chunk_lines(i) && c.pieces.front().fresh)
+      options_.consumers->rewind_behind(c.name, {c.pieces.front().chunk.name});
   bool links_owed = chunk_writer_.committed();
   bool copies_owed = plain_writer_.committed();
   totals_.add({.chunks = chunk_writer_.counters().chunks - chunk_counters_.chunks});
