@@ -8,6 +8,7 @@
 #include <cerrno>
 
 #include "service/consumers/chunks_api.h"
+#include "service/consumers/cluster_store.h"
 #include "service/consumers/consumers_api.h"
 #include "service/consumers/read_api.h"
 #include "service/consumers/replay_api.h"
@@ -33,11 +34,14 @@ std::optional<http::Response> refuse_other_routes(const http::Request& /*request
 
 struct ConsumerApi::Parts {
   Parts(const node::Ports& ports, const node::Assembly& assembly)
-      : context{ports.loop,
+      : leases(ports.loop, assembly.storage().committer(), assembly.storage().consumers()),
+        context{ports.loop,
                 jobs,
                 ports.files,
                 ports.store,
                 assembly.storage().consumers(),
+                leases,
+                assembly.peers(),
                 assembly.storage().id(),
                 [&assembly]() -> const settings::Files* {
                   const auto& receiver = assembly.settings()->receiver;
@@ -45,6 +49,7 @@ struct ConsumerApi::Parts {
                 }} {}
 
   LazyJobs jobs{1024};
+  consumers::Leases leases;
   const consumers::Context context;
   consumers::Streams streams{context};
   consumers::LagMeter meter{context};
@@ -54,6 +59,8 @@ ConsumerApi::ConsumerApi(const node::Ports& ports, const node::Assembly& assembl
     : ports_(ports), assembly_(assembly), router_(router), parts_(std::make_unique<Parts>(ports, assembly)) {
   consumers::add_read_route(router, parts_->context, parts_->streams);
   consumers::add_consumer_routes(router, parts_->context, parts_->meter);
+  consumers::add_consumer_backup_routes(router, parts_->context, assembly.storage().committer());
+  if (assembly.peers()) consumers::serve_members(parts_->context);
   consumers::add_chunk_routes(router, parts_->context, parts_->streams);
   consumers::add_replay_route(
       router, parts_->context, parts_->streams,

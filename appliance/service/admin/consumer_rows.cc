@@ -10,6 +10,7 @@
 #include "service/admin/columns.h"
 #include "service/admin/text_table.h"
 #include "store/chunk/consumers.h"
+#include "store/chunk/history.h"
 
 namespace ph::admin {
 namespace {
@@ -38,7 +39,7 @@ std::vector<ConsumerRow> consumer_rows(const chunk::Consumers& from, const NodeI
   for (const auto& [category, named] : from.all())
     for (const auto& [name, c] : named) {
       const std::chrono::duration<double> age = now - std::min(now, c.lag.since.value_or(now));
-      out.push_back({category, name, chunk::PositionText(node, category).write(c.position),
+      out.push_back({category, name, chunk::History(from.store(), node, category).write(c.position).value_or(""),
                      c.confirmed_at == WallTime{} ? std::nullopt : std::optional(c.confirmed_at), c.lag.bytes,
                      age.count(), c.missed_bytes});
     }

@@ -2,9 +2,12 @@
 
 #include <boost/json.hpp>
 
+#include "base/join.h"
 #include "codec/json/read.h"
 #include "service/admin/consumer_rows.h"
 #include "service/admin/list_page.h"
+#include "service/consumers/request.h"
+#include "store/chunk/consumer_backup.h"
 
 namespace ph::consumers {
 namespace {
@@ -17,53 +20,37 @@ void list_consumers(const Context& context, const http::ExchangePtr& exchange) {
   admin::respond_rows(exchange, std::move(rows));
 }
 
-/// Returns nullopt for "end".
-Result<std::optional<chunk::Position>> position_in(ByteView body, const chunk::PositionText& texts) {
-  const boost::json::value parsed = parse_json(body);
-  const std::string text = parsed.is_object() ? text_field(parsed.get_object(), "position") : "";
-  if (text.empty()) return fail(errors::bad_request, R"(the body is {"position": the position of a batch, or "end"})");
-  if (text == "end") return std::nullopt;
-  return texts.read(text);
-}
-
-Result<chunk::Position> committed_end(const chunk::CategoryPlace& place) {
-  PH_ASSIGN(const auto chunks, chunk::CommittedChunks::open(place));
-  return chunks.end();
-}
-
 Result<> confirm_position(const Context& context, const http::ExchangePtr& exchange) {
-  PH_ASSIGN(const chunk::CategoryPlace place, context.place_of(*exchange));
-  const chunk::PositionText texts(context.node, place.category);
-  PH_ASSIGN(const auto asked, position_in(exchange->body(), texts));
-  const chunk::Consumers::Use use{place.category, exchange->parameter("consumer"), owner_of(*exchange)};
-  const auto confirm = [&context, exchange, texts, asked, use](const Result<chunk::Position>& end) -> Result<> {
-    if (!end) return std::unexpected(end.error());
-    const chunk::Consumer* const known = context.consumers.find(use.category, use.name);
-    if (asked && *asked > std::max(*end, known ? known->position : *end))
-      return fail(chunk::errors::bad_position, "the position lies behind the last stored event");
-    if (asked && !known)
-      return fail(chunk::consumer_errors::not_found,
-                  "the category " + use.category + " has no consumer " + use.name + "; its first read makes one");
-    const chunk::Position present = known ? known->position : chunk::Position{};
-    const chunk::Position position = std::max(asked.value_or(*end), present);
-    return context.consumers.confirm(use, position, [exchange, text = texts.write(position)] {
-      exchange->respond(200, admin::json_text(boost::json::object{{"position", text}}));
-    });
-  };
-  context.run<chunk::Position>(
-      exchange->caller().name, [place] { return committed_end(place); },
-      [exchange, confirm](const Result<chunk::Position>& end) {
-        if (const Result<> begun = confirm(end); !begun) refuse(*exchange, begun.error());
-      });
+  const boost::json::object body = parse_object_or_empty(exchange->body());
+  PH_ASSIGN(Request request, Request::of(context, *exchange, text_field(body, "position")));
+  if (request.call.position.empty())
+    return fail(errors::bad_request, R"(the body is {"position": the position of a batch, or "end"})");
+  request.call.consumer = exchange->parameter("consumer");
+  request.call.lease = text_field(body, "lease");
+  if (body.contains("lease") && request.call.lease.empty())
+    return fail(errors::bad_request, "lease is the id of a run");
+  request.perform(context, Call::Kind::confirm, [exchange](const Result<Batch>& done) {
+    if (!done) return refuse(*exchange, done.error());
+    boost::json::object out{{"position", done->position}};
+    add_losses(*done, out);
+    exchange->respond(200, admin::json_text(out));
+  });
   return {};
 }
 
-/// Needs no directory, so that a consumer can be removed after its category has lost its chunks.
-Result<> remove_consumer(const Context& context, const http::ExchangePtr& exchange) {
-  const std::string& category = exchange->parameter("category");
-  PH_TRY(check_reader(*exchange, category));
-  return context.consumers.remove({category, exchange->parameter("consumer"), owner_of(*exchange)},
-                                  [exchange] { exchange->respond(204, ""); });
+/// Returns the handler for a call without a result.
+http::Handler changing(const Context& context, Call::Kind kind) {
+  return refusing([&context, kind](const http::ExchangePtr& exchange) -> Result<> {
+    PH_ASSIGN(Request request, Request::of(context, *exchange));
+    request.call.consumer = exchange->parameter("consumer");
+    if (kind != Call::Kind::forget) request.call.lease = exchange->parameter("lease");
+    request.perform(context, kind, [exchange](const Result<Batch>& done) {
+      if (!done) return refuse(*exchange, done.error());
+      if (done->absent.empty()) return exchange->respond(204, "");
+      refuse(*exchange, {errors::absent, "done, except on the absent members: " + join_texts(done->absent)});
+    });
+    return {};
+  });
 }
 
 }  // namespace
@@ -85,13 +72,44 @@ void add_consumer_routes(http::Router& router, const Context& context, LagMeter&
               http::Role::consumer,
               refusing([&context](const http::ExchangePtr& exchange) { return confirm_position(context, exchange); }),
               {.summary = "Confirms the events up to a position. An earlier position changes nothing.",
-               .body = {{"position", "string", R"(Position of a batch, or "end" for all stored events.)"}},
-               .response = {{"position", "string", "Position of the consumer, which is on disk."}}}});
-  router.add({"DELETE",
+               .query = {cluster_parameter()},
+               .body = {{"position", "string", R"(Position of a batch, or "end" for all stored events.)"},
+                        {"lease", "string", "Confirm only if this run still holds the lease, and renew it."}},
+               .response = {{"position", "string", "Position of the consumer, which is on disk."},
+                            {"absent", "array", "Members that have not stored their part, if there are any."}}}});
+  const auto add = [&](const char* method, const std::string& at, Call::Kind kind, const char* summary) {
+    router.add({method,
+                at,
+                http::Role::consumer,
+                changing(context, kind),
+                {.summary = summary, .query = {cluster_parameter()}}});
+  };
+  add("DELETE", path, Call::Kind::forget, "Removes a consumer. Retention no longer keeps its events.");
+  add("PUT", path + "/leases/{lease}", Call::Kind::renew, "Renews the lease that a read has taken.");
+  add("DELETE", path + "/leases/{lease}", Call::Kind::release, "Releases a lease, so that the next run need not wait.");
+}
+
+void add_consumer_backup_routes(http::Router& router, const Context& context, commit::Committer& committer) {
+  const auto save = [&context](const http::ExchangePtr& exchange) -> Result<> {
+    PH_ASSIGN(std::string bytes, chunk::back_up_consumers(context.store, context.node));
+    exchange->respond({.body = std::move(bytes), .fields = {{"Content-Type", "application/octet-stream"}}});
+    return {};
+  };
+  const auto restore = [&context, &committer](const http::ExchangePtr& exchange) -> Result<> {
+    PH_ASSIGN(const chunk::ConsumerBackup backup, chunk::decode_consumer_backup(exchange->body()));
+    return chunk::restore_consumers(backup, context.node, context.consumers, committer,
+                                    [exchange] { exchange->respond(204, ""); });
+  };
+  const std::string path = "/api/v5/backup/consumers";
+  router.add({"GET",
               path,
-              http::Role::consumer,
-              refusing([&context](const http::ExchangePtr& exchange) { return remove_consumer(context, exchange); }),
-              {.summary = "Removes a consumer. Retention no longer keeps its events."}});
+              http::Role::owner,
+              refusing(save),
+              {.summary = "Returns the named consumers, for a backup.",
+               .shape = http::Shape::text,
+               .media = "application/octet-stream"}});
+  router.add(
+      {"POST", path, http::Role::owner, refusing(restore), {.summary = "Adds the named consumers of a backup."}});
 }
 
 }  // namespace ph::consumers

@@ -11,5 +11,6 @@ namespace ph::consumers {
 
 /// `context` and `meter` must outlive the router's requests.
 void add_consumer_routes(http::Router& router, const Context& context, LagMeter& meter);
+void add_consumer_backup_routes(http::Router& router, const Context& context, commit::Committer& committer);
 
 }  // namespace ph::consumers

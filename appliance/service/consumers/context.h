@@ -10,6 +10,8 @@
 
 #include "core/settings/files.h"
 #include "port/crypto.h"
+#include "port/peers.h"
+#include "service/consumers/leases.h"
 #include "service/http/router.h"
 #include "store/chunk/chunk_reader.h"
 #include "store/chunk/consumers.h"
@@ -18,15 +20,23 @@ namespace ph::consumers {
 
 inline constexpr std::string_view kEventsPath = "/api/v5/events";
 inline constexpr std::string_view kConsumersPath = "/api/v5/consumers";
+inline constexpr uint32_t kReadLeaseMs = 30'000;  // if the client names no time
 
 namespace errors {
 inline constexpr ErrorCode bad_request{"consumer.bad_request"};
 inline constexpr ErrorCode forbidden{"consumer.forbidden"};
 inline constexpr ErrorCode conflict{"consumer.conflict"};
+inline constexpr ErrorCode no_files{"consumer.no_files"};
+inline constexpr ErrorCode gap{"consumer.gap"};
+inline constexpr ErrorCode absent{"consumer.absent"};
 }  // namespace errors
 
 /// Responds with the status that belongs to the error's code.
 void refuse(http::Exchange& exchange, const Error& error);
+/// Returns the field "code" of that response.
+std::string_view api_code_of(const Error& error);
+/// Returns the error code with this name; nullopt if it is one of an internal error.
+std::optional<ErrorCode> refusal_named(std::string_view name);
 /// Returns a handler that responds with the error of `begin`, if it has one.
 http::Handler refusing(std::function<Result<>(const http::ExchangePtr& exchange)> begin);
 /// Checks that the name is valid, and that the caller may read this category.
@@ -41,13 +51,16 @@ struct Context {
   port::Files& files;
   port::KeyedStore& store;
   chunk::Consumers& consumers;
+  Leases& leases;
+  port::Peers* peers;  // null: the node is in no cluster
   NodeId node;
   std::function<const settings::Files*()> files_in_use;  // returns null if the node writes no files
 
   /// Returns the category in the path of a request, if the caller may read its events.
   Result<chunk::CategoryPlace> place_of(const http::Exchange& exchange) const;
-  /// Returns the range in the parameters `after`, `since` and `until`.
-  Result<chunk::ReadRange> range_of(const http::Exchange& exchange, const std::string& category) const;
+  /// Stored chunks stay readable if the mode of their category changes, but none will follow.
+  Result<chunk::CategoryPlace> place_of(const std::string& category, bool follow = false) const;
+  void fail_later(const BatchDone& done, const Error& error) const;
 
   /// Runs `job` on the thread for files, then `done` with its result on the loop. Jobs of different sources take turns.
   template <class Value>
@@ -60,8 +73,5 @@ struct Context {
     loop.post([done] { done(fail(chunk::consumer_errors::full, "too many requests wait for the disk")); });
   }
 };
-
-/// The parameters that Context::range_of() reads, followed by `others`.
-std::vector<http::Property> range_query(std::vector<http::Property> others);
 
 }  // namespace ph::consumers

@@ -8,6 +8,7 @@
 #include "codec/event/block.h"
 #include "service/admin/json_text.h"
 #include "service/consumers/read_api.h"
+#include "service/consumers/request.h"
 
 namespace ph::consumers {
 namespace {
@@ -29,24 +30,24 @@ class Replay : public std::enable_shared_from_this<Replay> {
   using Done = std::function<void(Result<Piece>)>;
 
   Replay(const Context& context, ReplayQueues queues, std::shared_ptr<bool> writing, ReplayTarget target,
-         const chunk::CategoryPlace& place, const chunk::ReadRange& range)
+         BatchSource source)
       : context_(context),
         queues_(std::move(queues)),
         writing_(std::move(writing)),
         target_(std::move(target)),
-        reader_(std::make_shared<chunk::ChunkReader>(place, range)),
+        source_(std::move(source)),
         stream_{context.loop.random().next()} {}
 
   void next(Done done) {
-    auto go_on = [self = shared_from_this(), done = std::move(done)](Result<chunk::LineBatch> batch) {
+    auto go_on = [self = shared_from_this(), done = std::move(done)](Result<Batch> batch) {
       if (const Result<> begun = self->append(std::move(batch), done); !begun) done(self->failure(begun.error()));
     };
     if (held_) return context_.loop.post([go_on, batch = *std::exchange(held_, {})] { go_on(batch); });
-    context_.run<chunk::LineBatch>("replay", [reader = reader_] { return reader->next(kBatchBytesMax); }, go_on);
+    source_(go_on);
   }
 
  private:
-  Result<> append(Result<chunk::LineBatch> batch, const Done& done) {
+  Result<> append(Result<Batch> batch, const Done& done) {
     if (!batch) return std::unexpected(std::move(batch).error());
     PH_ASSIGN(spool::SegmentLog* const log, queues_.log_of(target_));
     if (!log) ++context_.consumers.counters().replay_waits;
@@ -88,13 +89,12 @@ class Replay : public std::enable_shared_from_this<Replay> {
     return out;
   }
 
-  Piece progress(const chunk::LineBatch& batch) {
+  Piece progress(const Batch& batch) {
     events_ += batch.events;
     context_.consumers.counters().replayed_events += batch.events;
-    context_.consumers.counters().damaged_chunks += batch.damaged.size();
-    boost::json::object line{{"position", chunk::PositionText(context_.node, target_.category).write(batch.end)},
-                             {"events", events_}};
-    if (!batch.damaged.empty()) line["damaged"] = boost::json::value_from(batch.damaged);
+    boost::json::object line{{"position", batch.position}, {"events", events_}};
+    add_losses(batch, line);
+    if (!batch.notes.empty()) line["notes"] = boost::json::value_from(batch.notes);
     if (batch.at_end)
       log_info("events_replayed", {{"category", target_.category}, {"target", target_.target}, {"events", events_}});
     return piece(admin::json_text(line) + "\n", batch.at_end ? Piece::Then::end : Piece::Then::more);
@@ -102,7 +102,7 @@ class Replay : public std::enable_shared_from_this<Replay> {
 
   Result<Piece> failure(const Error& error) {
     if (!begun_) return std::unexpected(error);
-    return piece(admin::json_text(boost::json::object{{"error", error.to_string()}}) + "\n", Piece::Then::abort);
+    return piece(error_line(error), Piece::Then::abort);
   }
 
   Piece piece(std::string line, Piece::Then then) {
@@ -115,9 +115,9 @@ class Replay : public std::enable_shared_from_this<Replay> {
   const ReplayQueues queues_;
   const std::shared_ptr<bool> writing_;  // of all replays: the stored total is not current
   const ReplayTarget target_;
-  const std::shared_ptr<chunk::ChunkReader> reader_;
+  const BatchSource source_;
   const StreamId stream_;
-  std::optional<chunk::LineBatch> held_;  // for which the log had no room
+  std::optional<Batch> held_;  // for which the log had no room
   uint64_t offset_ = 0;
   uint64_t events_ = 0;
   bool begun_ = false;
@@ -125,16 +125,17 @@ class Replay : public std::enable_shared_from_this<Replay> {
 
 Result<> begin_replay(const Context& context, Streams& streams, const ReplayQueues& queues,
                       const std::shared_ptr<bool>& writing, const http::ExchangePtr& exchange) {
-  PH_ASSIGN(const chunk::CategoryPlace place, context.place_of(*exchange));
-  PH_ASSIGN(const chunk::ReadRange range, context.range_of(*exchange, place.category));
+  PH_ASSIGN(Request request, Request::of(context, *exchange));
+  request.call.batch_bytes = kBatchBytesMax;
   const http::Query& query = exchange->query();
   if (!query.find("to")) return fail(errors::bad_request, "a replay needs a target");
   if (!query.find("since") && !query.find("after"))
     return fail(errors::bad_request, "a replay needs a beginning: since or after");
-  ReplayTarget target{place.category, query.find("route") ? *query.find("route") : "", *query.find("to")};
+  ReplayTarget target{request.call.category, query.find("route") ? *query.find("route") : "", *query.find("to")};
   PH_TRY(queues.log_of(target));
   PH_TRY(streams.check_room(*exchange));
-  const auto replay = std::make_shared<Replay>(context, queues, writing, std::move(target), place, range);
+  PH_ASSIGN(BatchSource source, request.read(context));
+  const auto replay = std::make_shared<Replay>(context, queues, writing, std::move(target), std::move(source));
   streams.begin(exchange, [replay](Replay::Done done) { replay->next(std::move(done)); });
   return {};
 }

@@ -4,8 +4,8 @@
 //
 // The lines become new events of this node in the retry log of the route and target, so no receiver takes them for
 // duplicates, and no other target gets them. The response has a JSON line for each batch that is on disk there:
-// {"position", "events"} with the sum so far, and "damaged" as in read_api.h; or {"error"}. A replay ends when its
-// client leaves.
+// {"position", "events"} with the sum so far, "notes", and the fields of add_losses(); or {"error"}. A replay ends when
+// its client leaves.
 //
 // Store key c/replayed/<name of the log>: varint, the replayed events in this log since it was made.
 #pragma once

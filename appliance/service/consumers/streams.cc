@@ -9,11 +9,21 @@
 #include "base/log.h"
 
 namespace ph::consumers {
+namespace {
+
+/// Streams of a lower rank cannot take the last places of a higher one.
+size_t rank_of(const http::Exchange& exchange) {
+  if (!owner_of(exchange).empty()) return 0;
+  const std::string* const follow = exchange.query().find("follow");
+  return follow && *follow == "true" ? 1 : 2;
+}
+
+}  // namespace
 
 class Streams::Stream : public std::enable_shared_from_this<Stream> {
  public:
-  Stream(http::ExchangePtr exchange, Producer producer)
-      : exchange_(std::move(exchange)), producer_(std::move(producer)) {}
+  Stream(http::ExchangePtr exchange, Producer producer, Ended ended)
+      : exchange_(std::move(exchange)), producer_(std::move(producer)), ended_(std::move(ended)) {}
 
   /// Returns null if the response has ended, or its client has left.
   const http::Exchange* running() const {
@@ -25,6 +35,12 @@ class Streams::Stream : public std::enable_shared_from_this<Stream> {
     waiting_ = false;
     woken_ = true;
     produce();
+  }
+
+  /// Reports the end once, and returns the exchange for the last word.
+  http::ExchangePtr finish(bool whole) {
+    if (ended_) std::exchange(ended_, {})(whole);
+    return std::exchange(exchange_, {});
   }
 
  private:
@@ -43,15 +59,15 @@ class Streams::Stream : public std::enable_shared_from_this<Stream> {
   void take(Result<Piece> piece) {
     producing_ = false;
     if (!exchange_) return;
-    if (!piece && !begun_) return refuse(*std::exchange(exchange_, {}), piece.error());
+    if (!piece && !begun_) return refuse(*finish(false), piece.error());
     if (!piece) {
       log_warn("consumer_stream_failed", {{"caller", exchange_->caller().name}, {"error", piece.error().to_string()}});
       piece = Piece{.then = Piece::Then::abort};
     }
     if (!std::exchange(begun_, true)) {
-      if (piece->head->status >= 300) return std::exchange(exchange_, {})->respond(std::move(*piece->head));
+      if (piece->head->status >= 300) return finish(false)->respond(std::move(*piece->head));
       exchange_->begin(std::move(*piece->head));
-      if (exchange_->request().method == "HEAD") return std::exchange(exchange_, {})->end();
+      if (exchange_->request().method == "HEAD") return finish(true)->end();
     }
     waiting_ = piece->then == Piece::Then::wait && !woken_;
     complete_ = piece->then == Piece::Then::end || piece->then == Piece::Then::abort;
@@ -72,8 +88,8 @@ class Streams::Stream : public std::enable_shared_from_this<Stream> {
           if (const auto self = weak.lock()) self->send();
         });
       }
-      if (piece.then == Piece::Then::end) return std::exchange(exchange_, {})->end();
-      if (piece.then == Piece::Then::abort) return std::exchange(exchange_, {})->abort();
+      if (piece.then == Piece::Then::end) return finish(true)->end();
+      if (piece.then == Piece::Then::abort) return finish(false)->abort();
       pieces_.pop_front();
       sent_ = 0;
       produce();
@@ -82,6 +98,7 @@ class Streams::Stream : public std::enable_shared_from_this<Stream> {
 
   http::ExchangePtr exchange_;  // null: ended
   const Producer producer_;
+  Ended ended_;
   std::deque<Piece> pieces_;
   size_t sent_ = 0;  // bytes of the first piece
   bool begun_ = false;
@@ -106,19 +123,25 @@ Result<> Streams::check_room(const http::Exchange& exchange) {
   remove_ended();
   const std::string& owner = owner_of(exchange);
   const auto same_key = [&](const auto& stream) { return !owner.empty() && owner_of(*stream->running()) == owner; };
-  if (streams_.size() < kMax && std::cmp_less(std::ranges::count_if(streams_, same_key), kOfKeyMax)) return {};
+  const size_t rank = rank_of(exchange);
+  const auto not_lower = [rank](const auto& stream) { return rank_of(*stream->running()) >= rank; };
+  if (streams_.size() < kMax + rank * kReserve && std::cmp_less(std::ranges::count_if(streams_, not_lower), kMax) &&
+      std::cmp_less(std::ranges::count_if(streams_, same_key), kOfKeyMax))
+    return {};
   ++context_.consumers.counters().refused_requests;
   return fail(chunk::consumer_errors::full,
               fmt::format("a node serves at most {} streams of events at once, and {} for one key", kMax, kOfKeyMax));
 }
 
-void Streams::begin(const http::ExchangePtr& exchange, Producer producer) {
-  streams_.emplace_back(std::make_shared<Stream>(exchange, std::move(producer)))->wake();
+void Streams::begin(const http::ExchangePtr& exchange, Producer producer, Ended ended) {
+  streams_.emplace_back(std::make_shared<Stream>(exchange, std::move(producer), std::move(ended)))->wake();
   context_.consumers.counters().streams = streams_.size();
   if (!timer_->pending()) timer_->start(kLookEvery, [this] { look(); });
 }
 
 void Streams::remove_ended() {
+  for (const auto& stream : streams_)
+    if (!stream->running()) stream->finish(false);
   std::erase_if(streams_, [](const auto& stream) { return !stream->running(); });
   context_.consumers.counters().streams = streams_.size();
 }

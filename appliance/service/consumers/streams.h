@@ -29,9 +29,14 @@ struct Piece {
 /// Calls `done` once, later on the loop. An error before the first piece is the response; a later one aborts it.
 using Producer = std::function<void(std::function<void(Result<Piece>)> done)>;
 
+/// `whole` is false if the response has failed, or its client has left.
+using Ended = std::function<void(bool whole)>;
+
 class Streams {
  public:
   static constexpr size_t kMax = 32;  // half of a server's connections
+  /// Beyond kMax, for administrators if consumers have the places, and again for their finite streams if followers do.
+  static constexpr size_t kReserve = 4;
   static constexpr size_t kOfKeyMax = 16;
   static constexpr Duration kLookEvery = 1s;
 
@@ -41,7 +46,7 @@ class Streams {
   /// Errors: consumer.full.
   Result<> check_room(const http::Exchange& exchange);
   /// Requires that check_room() has succeeded.
-  void begin(const http::ExchangePtr& exchange, Producer producer);
+  void begin(const http::ExchangePtr& exchange, Producer producer, Ended ended = {});
 
  private:
   class Stream;

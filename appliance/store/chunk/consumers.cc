@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "core/settings/files.h"
 #include "store/chunk/category_entry.h"
+#include "store/chunk/consumer_backup.h"
 
 namespace ph::chunk {
 namespace {
@@ -30,6 +31,8 @@ std::string encode_consumer(const Consumer& c) {
   return out;
 }
 
+}  // namespace
+
 Result<Consumer> decode_consumer(ByteView bytes) {
   Reader in(bytes);
   const auto version = in.fixed<uint8_t>();
@@ -47,8 +50,6 @@ Result<Consumer> decode_consumer(ByteView bytes) {
   if (version != kConsumerVersion || !in.ok() || !in.at_end()) return fail(errors::damaged);
   return out;
 }
-
-}  // namespace
 
 Result<std::optional<Position>> read_first_needed(port::KeyedStore& store, std::string_view category) {
   std::optional<Position> least;
@@ -129,10 +130,8 @@ Result<> Consumers::open(const Use& use, port::Task durable, const Position& fir
 
 Result<> Consumers::confirm(const Use& use, const Position& position, port::Task durable) {
   PH_ASSIGN(Consumer* const consumer, claim(use));
-  if (position > consumer->position) {
-    consumer->recently_missed_bytes = 0;
-    consumer->advanced = true;
-  }
+  if (position >= consumer->position) consumer->recently_missed_bytes = 0;
+  if (position > consumer->position) consumer->advanced = true;
   consumer->position = std::max(consumer->position, position);
   consumer->confirmed_at = loop_.wall_now();
   write(use.category, use.name, consumer, std::move(durable));

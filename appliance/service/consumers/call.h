@@ -1,0 +1,70 @@
+// Call and Batch: a request of a consumer whose rights are checked, and its result. They are the same for this node
+// (local_store.h) and for a cluster (cluster_store.h), whose members exchange them. Append new members behind kMayEnd.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "base/result.h"
+#include "codec/peer/fields.h"
+
+namespace ph::consumers {
+
+struct Call {
+  enum class Kind : uint8_t {
+    read,
+    confirm,
+    forget,
+    renew,
+    release,
+    expire,  // another run may take the lease at once; until then it stays valid
+  };
+  Kind kind = Kind::read;
+  std::string category;
+  std::string consumer;  // empty: none
+  std::string owner;     // see chunk::Consumers::Use
+  std::string caller;
+  std::string position;        // to read after, or to confirm
+  std::string lease;           // id of the run
+  uint32_t lease_ms = 0;       // above 0: the read takes the lease for so long
+  bool lease_of_read = false;  // the client has named no lease: each batch renews it, and it ends with the response
+  uint64_t since_ms = 0, until_ms = 0;  // Unix time; 0: no limit
+  bool since_reached = false;
+  bool follow = false;
+  uint32_t batch_bytes = 0;
+  uint32_t waited_ms = 0;  // for the lease, since the client has chosen `position`
+  PH_FIELDS(kind, category, consumer, owner, caller, position, lease, lease_ms, lease_of_read, since_ms, until_ms,
+            since_reached, follow, batch_bytes, waited_ms)
+};
+
+struct Gap {
+  std::string after, until;  // positions on one node
+  bool certain = true;
+  std::string node;  // empty without a cluster
+  PH_FIELDS(after, until, certain, node)
+};
+
+/// The result of other calls than reads has at most `position` and `absent`.
+struct Batch {
+  std::string lines;
+  uint64_t events = 0;
+  std::string position;
+  std::string end;     // behind all stored events; empty for a follower
+  bool moved = false;  // `position` is a new one
+  bool at_end = false;
+  uint64_t missed_bytes = 0;
+  std::vector<Gap> gaps;
+  std::vector<std::string> damaged;
+  std::vector<std::string> absent;  // members
+  std::vector<std::string> notes;
+  PH_FIELDS(lines, events, position, end, moved, at_end, missed_bytes, gaps, damaged, absent, notes)
+};
+
+/// Runs once, later on the loop.
+using BatchDone = std::function<void(Result<Batch>)>;
+/// Reads the next batch. Call it again only after `done`, and not after an error.
+using BatchSource = std::function<void(const BatchDone& done)>;
+
+}  // namespace ph::consumers

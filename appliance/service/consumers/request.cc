@@ -1,0 +1,130 @@
+#include "service/consumers/request.h"
+
+#include <fmt/core.h>
+
+#include <boost/json.hpp>
+#include <utility>
+
+#include "base/join.h"
+#include "core/settings/units.h"
+#include "service/admin/access_api.h"
+#include "service/admin/json_text.h"
+#include "service/consumers/cluster_position.h"
+#include "service/consumers/cluster_store.h"
+#include "service/consumers/local_store.h"
+
+namespace ph::consumers {
+namespace {
+
+/// Returns milliseconds of Unix time; 0 if the parameter is missing.
+Result<uint64_t> time_in(const http::Query& query, std::string_view name, WallTime now) {
+  const std::string* const text = query.find(name);
+  if (!text) return 0;
+  std::optional<WallTime> time = admin::parse_rfc3339(*text);
+  if (const auto ago = settings::parse_duration(*text))
+    time = now - std::chrono::floor<std::chrono::milliseconds>(*ago);
+  if (time) return static_cast<uint64_t>(std::max<int64_t>(to_unix_ms(*time), 1));
+  return fail(errors::bad_request, std::string(name) + " is a time like 2026-11-30T09:00:00Z, or an age like 15m");
+}
+
+/// `at_stored_position`: retention moves that position over a loss, so the reader finds no gap there.
+Result<> check_complete(const Batch& batch, bool at_stored_position) {
+  constexpr std::string_view kRemedy = "; to accept the loss, run once without --fail-on-gap";
+  if (!batch.gaps.empty()) return fail(errors::gap, gap_text(batch.gaps.front()).append(kRemedy));
+  if (!batch.damaged.empty())
+    return fail(errors::gap, fmt::format("gap: damaged chunks: {}{}", join_texts(batch.damaged), kRemedy));
+  if (at_stored_position && batch.missed_bytes > 0)
+    return fail(errors::gap, fmt::format("gap: retention has deleted {} bytes of unconfirmed events{}",
+                                         batch.missed_bytes, kRemedy));
+  if (!batch.absent.empty()) return fail(errors::absent, "absent members: " + join_texts(batch.absent));
+  return {};
+}
+
+}  // namespace
+
+Result<bool> choice_in(const http::Query& query, const std::string& name, const std::string& yes, const std::string& no,
+                       bool otherwise) {
+  const std::string* const text = query.find(name);
+  if (text && *text != yes && *text != no) return fail(errors::bad_request, name + " is " + yes + " or " + no);
+  return text ? *text == yes : otherwise;
+}
+
+Result<Request> Request::of(const Context& context, const http::Exchange& exchange, const std::string& position) {
+  const http::Query& query = exchange.query();
+  const std::string* const after = query.find("after");
+  Request out{{.category = exchange.parameter("category"),
+               .owner = owner_of(exchange),
+               .caller = exchange.caller().name,
+               .position = after ? *after : position}};
+  Call& asked = out.call;
+  PH_TRY(check_reader(exchange, asked.category));
+  if (after && after->empty()) return fail(chunk::errors::bad_position, "this text is no position of a batch");
+  const WallTime now = context.loop.wall_now();
+  PH_ASSIGN(asked.since_ms, time_in(query, "since", now));
+  PH_ASSIGN(asked.until_ms, time_in(query, "until", now));
+  if (asked.until_ms > 0 && asked.since_ms > asked.until_ms)
+    return fail(errors::bad_request, "since is later than until");
+  PH_ASSIGN(out.fail_on_gap, choice_in(query, "on_gap", "fail", "report"));
+  PH_ASSIGN(out.cluster, choice_in(query, "cluster", "true", "false", is_cluster_position(asked.position)));
+  out.cluster = out.cluster && context.peers != nullptr;
+  return out;
+}
+
+Result<BatchSource> Request::read(const Context& context) const {
+  PH_ASSIGN(const BatchSource source, cluster ? read_cluster(context, call) : read_locally(context, call));
+  const bool partial = !cluster && context.peers != nullptr && !context.peers->nodes().empty();
+  return BatchSource([source, partial, strict = fail_on_gap, stored = call.position.empty(),
+                      begun = false](const BatchDone& done) mutable {
+    source([partial, strict, stored, done, first = !std::exchange(begun, true)](Result<Batch> batch) {
+      if (batch && first && partial)
+        batch->notes.emplace_back(
+            "these are the events of one member of a cluster; --cluster (cluster=true) reads all");
+      const Result<> complete = batch && strict ? check_complete(*batch, first && stored) : Result<>();
+      done(complete ? std::move(batch) : std::unexpected(complete.error()));
+    });
+  });
+}
+
+void Request::perform(const Context& context, Call::Kind kind, const BatchDone& done) const {
+  Call own = call;
+  own.kind = kind;
+  cluster ? call_cluster(context, own, done) : call_locally(context, own, done);
+}
+
+http::Property cluster_parameter() {
+  return {"cluster", "boolean", "true: on all members of the cluster. Default with the position of a cluster."};
+}
+
+std::vector<http::Property> range_query(std::vector<http::Property> others) {
+  others.insert(others.begin(),
+                {{"after", "string", "Position of a batch; its events and earlier ones are left out."},
+                 {"since", "string", "Earliest time at which the node stored an event: RFC 3339, or an age like 15m."},
+                 {"until", "string", "Latest such time."},
+                 {"on_gap", "string", R"("report", the default, or "fail": stop where events are missing.)"},
+                 cluster_parameter()});
+  return others;
+}
+
+void add_losses(const Batch& batch, boost::json::object& to) {
+  boost::json::array gaps;
+  for (const Gap& gap : batch.gaps) {
+    boost::json::object row{{"after", gap.after}, {"until", gap.until}, {"certain", gap.certain}};
+    if (!gap.node.empty()) row["node"] = gap.node;
+    gaps.emplace_back(std::move(row));
+  }
+  if (batch.missed_bytes > 0) to["missed_bytes"] = batch.missed_bytes;
+  if (!gaps.empty()) to["gaps"] = std::move(gaps);
+  if (!batch.damaged.empty()) to["damaged"] = boost::json::value_from(batch.damaged);
+  if (!batch.absent.empty()) to["absent"] = boost::json::value_from(batch.absent);
+}
+
+std::string error_line(const Error& error) {
+  return admin::json_text(boost::json::object{{"error", error.to_string()}, {"code", api_code_of(error)}}) + "\n";
+}
+
+std::string gap_text(const Gap& gap) {
+  return fmt::format("gap: the events {}after {} up to {} {} deleted", gap.node.empty() ? "" : "of " + gap.node + " ",
+                     gap.after, gap.until, gap.certain ? "were" : "may have been");
+}
+
+}  // namespace ph::consumers

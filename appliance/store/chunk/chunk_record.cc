@@ -1,0 +1,88 @@
+#include "store/chunk/chunk_record.h"
+
+#include <bit>
+
+#include "base/coding.h"
+#include "store/chunk/category_entry.h"
+
+namespace ph::chunk {
+namespace {
+
+constexpr uint8_t kChunkRecordVersion = 1;
+constexpr uint64_t kRecordedMsMax = uint64_t{1} << 48;  // sums of such times do not overflow
+
+}  // namespace
+
+std::string encode_record(const ChunkRecord& record) {
+  std::string out;
+  put_fixed(out, kChunkRecordVersion);
+  put_varint(out, record.mark);
+  for (const auto time : {record.earliest.time_since_epoch(), record.latest - record.earliest, record.interval})
+    put_varint(out, static_cast<uint64_t>(time.count()));
+  put_varint(out, record.previous.chunk.date);
+  put_varint(out, record.previous.chunk.counter);
+  put_varint(out, record.previous.offset);
+  put_varint(out, record.unsynced_from);
+  return out;
+}
+
+std::optional<ChunkRecord> decode_record(ChunkName name, ByteView bytes) {
+  Reader in(bytes);
+  if (in.fixed<uint8_t>() != kChunkRecordVersion) return std::nullopt;
+  const auto time = [&in] { return std::chrono::milliseconds(in.varint() % kRecordedMsMax); };
+  ChunkRecord out{.name = name, .mark = static_cast<uint32_t>(in.varint())};
+  out.earliest = WallTime(time());
+  out.latest = out.earliest + time();
+  out.interval = time();
+  out.previous.chunk.date = static_cast<uint32_t>(in.varint());
+  out.previous.chunk.counter = static_cast<uint32_t>(in.varint());
+  out.previous.offset = in.varint();
+  out.unsynced_from = in.varint();
+  if (!in.ok() || !in.at_end() || out.mark > PositionText::kMarkMax) return std::nullopt;
+  return out;
+}
+
+std::string ChunkRecords::key(ChunkName name) const {
+  std::string out = prefix();
+  put_fixed(out, std::byteswap(name.date));
+  put_fixed(out, std::byteswap(name.counter));
+  return out;
+}
+
+Result<std::optional<ChunkRecord>> ChunkRecords::find(ChunkName name) const {
+  PH_ASSIGN(const auto value, store_.get(key(name)));
+  return value ? decode_record(name, *value) : std::nullopt;
+}
+
+Result<std::optional<ChunkRecord>> ChunkRecords::first_from(ChunkName name) const {
+  PH_ASSIGN(auto out, find(name));  // cheaper than a scan
+  if (out) return out;
+  PH_TRY(scan(name, [&out](const ChunkRecord& record) {
+    out = record;
+    return false;
+  }));
+  return out;
+}
+
+Result<> ChunkRecords::scan(ChunkName name, const std::function<bool(const ChunkRecord&)>& visit) const {
+  const std::string own = prefix();
+  return store_.scan_from(own, key(name), [&](ByteView found, ByteView value) {
+    Reader in(found.substr(own.size()));
+    const auto record =
+        decode_record({std::byteswap(in.fixed<uint32_t>()), std::byteswap(in.fixed<uint32_t>())}, value);
+    return !record || !in.ok() || visit(*record);
+  });
+}
+
+/// Reads the entry first: if the sink begins the chunk meanwhile, its record has the answer.
+Result<std::optional<Position>> ChunkRecords::end_before(ChunkName name) const {
+  PH_ASSIGN(const auto value, store_.get(category_key(category_)));
+  const CategoryEntry entry = decode_entry(value.value_or("")).value_or(ChunkEntry{});
+  Position end;
+  if (const auto* const chunks = std::get_if<ChunkEntry>(&entry)) end = {chunks->last.name, chunks->last.size};
+  PH_ASSIGN(const auto next, first_from(name));
+  if (next) end = next->previous;
+  return end.chunk && end.chunk < name ? std::optional(end) : std::nullopt;
+}
+
+}  // namespace ph::chunk

@@ -1,0 +1,58 @@
+// ChunkRecord: the facts about a chunk that its file does not keep. The sink writes it in the batch of each commit
+// (chunk_recorder.h). Readers use it for times, gaps and the history of positions. Any thread.
+//
+// Store key f/h/<category>/<date><counter>, both as big-endian u32. All other integers are varints:
+//   u8 version (1); mark; milliseconds of the earliest commit; milliseconds from there to the latest one; milliseconds
+//   of chunk_interval; date, counter and size of the previous chunk; first unsynced offset
+// A damaged or newer record counts as missing. Chunks of 0.2.0, of other programs and of a lost store have none.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "base/time.h"
+#include "port/keyed_store.h"
+#include "store/chunk/position.h"
+
+namespace ph::chunk {
+
+/// The bit of a mark for positions whose lines a power cut may remove.
+inline constexpr uint32_t kUnsyncedMark = 1;
+
+struct ChunkRecord {
+  ChunkName name;
+  uint32_t mark = 0;  // differs if a restored store uses the name again. 0: written at the data level 0.2.0
+  WallTime earliest{}, latest{};
+  std::chrono::milliseconds interval{};
+  Position previous;           // end of the previous chunk with lines; the default if the store has none
+  uint64_t unsynced_from = 0;  // lines from here on were readable before their sync; 0: none were
+  bool operator==(const ChunkRecord&) const = default;
+};
+
+std::string encode_record(const ChunkRecord& record);
+std::optional<ChunkRecord> decode_record(ChunkName name, ByteView bytes);
+
+/// The records of one category. Errors: those of the store.
+class ChunkRecords {
+ public:
+  ChunkRecords(port::KeyedStore& store, std::string_view category) : store_(store), category_(category) {}
+
+  std::string key(ChunkName name) const;
+  Result<std::optional<ChunkRecord>> find(ChunkName name) const;
+  Result<std::optional<ChunkRecord>> first_from(ChunkName name) const;
+  /// Visits the records from `name` on, until `visit` returns false.
+  Result<> scan(ChunkName name, const std::function<bool(const ChunkRecord&)>& visit) const;
+  /// Returns the end of the last lines before a chunk, also if they are deleted; nullopt if it is unknown.
+  Result<std::optional<Position>> end_before(ChunkName name) const;
+
+ private:
+  std::string prefix() const { return "f/h/" + category_ + "/"; }
+
+  port::KeyedStore& store_;
+  std::string category_;
+};
+
+}  // namespace ph::chunk

@@ -1,0 +1,35 @@
+// ChunkRecorder: writes the records of one category's chunks (chunk_record.h), and removes those of deleted chunks. It
+// runs on the disk thread, after the writer's flush().
+//
+// Any program may delete chunks, so the recorder examines the records in turns, four for each new chunk. The record of
+// the last one in a series of deleted chunks stays: it has the time at which the gap ends.
+#pragma once
+
+#include "store/chunk/chunk_record.h"
+#include "store/chunk/chunk_writer.h"
+
+namespace ph::chunk {
+
+class ChunkRecorder {
+ public:
+  struct Commit {
+    port::Files& files;
+    port::KeyedStore& store;
+    Instant now;
+    WallTime wall;
+    bool marks = true;  // false: the data level has only positions that 0.2.0 accepts
+  };
+
+  /// Adds the records for the pieces of `c`.
+  void add(const ChunkCategory& c, const Commit& commit, port::WriteBatch& entries);
+  /// The lines of the last add(), which has extended the open chunk, may be read before their sync.
+  void add_unsynced(const ChunkCategory& c, port::KeyedStore& store, port::WriteBatch& entries);
+
+ private:
+  Result<> prune(const ChunkCategory& c, const Commit& commit, port::WriteBatch& entries);
+
+  ChunkRecord newest_;
+  ChunkName pruned_until_;
+};
+
+}  // namespace ph::chunk
