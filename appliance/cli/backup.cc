@@ -36,7 +36,7 @@ constexpr std::string_view kMachineEntries = "machine/";
 
 struct BackupOptions {
   std::string file = "-", config, confirm;
-  bool private_keys = false, host_keys = false, no_confirm = false, json = false;
+  bool private_keys = false, host_keys = false, no_confirm = false, consumers_only = false, json = false;
   std::string path() const { return config.empty() ? default_config() : config; }
 };
 
@@ -73,6 +73,11 @@ Result<> write_backup(const BackupOptions& o, const settings::Settings& settings
   }
   for (const host::BackupFile& file : files.machine)
     PH_TRY(archive.add(std::string(kMachineEntries) + file.path, file.bytes));
+  PH_ASSIGN(const json::object named, perform_backup(o, "backup.consumers", {}));
+  if (!named.contains("consumers"))
+    fmt::print(stderr, "warning: the running node is older than 0.3.0, so its named consumers are not included\n");
+  if (const std::string bytes = security::base64_decode(text_field(named, "consumers")).value_or(""); !bytes.empty())
+    PH_TRY(archive.add("consumers", bytes));
   std::string from;
   uint64_t number = 0;
   do {
@@ -126,6 +131,7 @@ struct ReadBackup {
   host::NodeFiles files;
   json::object manifest;
   uint64_t pages = 0;
+  std::string consumers;
 };
 
 /// Adds the paths of the files, which the manifest has.
@@ -149,11 +155,12 @@ Result<ReadBackup> read_backup(const BackupOptions& o, int descriptor) {
   const auto take = [&](const std::string& name, std::string bytes) -> Result<> {
     if (!name.starts_with("records/") && (file_bytes += bytes.size()) > 2 * host::kNodeFilesMax)
       return fail(host::archive_errors::damaged, "its files are larger than those of any backup");
+    if (name == "consumers") out.consumers = bytes;
     if (name == "posthouse.toml") out.files.configuration = std::move(bytes);
     if (name.starts_with("files/")) out.files.files.push_back({{}, 0640, std::move(bytes)});
     if (name.starts_with(kMachineEntries))
       out.files.machine.push_back({name.substr(kMachineEntries.size()), 0640, std::move(bytes)});
-    if (!name.starts_with("records/")) return {};
+    if (!name.starts_with("records/") || o.consumers_only) return {};
     PH_ASSIGN(const host::Descriptor page, descriptor_of(bytes));
     PH_TRY(perform_backup(o, "restore.page", {{"number", ++out.pages}}, page.get()));
     return {};
@@ -181,11 +188,21 @@ Result<std::string> restore_machine(const BackupOptions& o, host::NodeFiles file
   return note + text_field(done, "keys");
 }
 
+Result<> restore_consumers(const BackupOptions& o, const std::string& bytes) {
+  if (bytes.empty()) return o.consumers_only ? fail(kBackupFailed, "the backup has no named consumers") : Result<>();
+  PH_ASSIGN(const host::Descriptor body, descriptor_of(bytes));
+  PH_TRY(perform_backup(o, "restore.consumers", {}, body.get()));
+  return {};
+}
+
 int restore(const BackupOptions& o) {
   const host::Descriptor file(o.file == "-" ? ::dup(STDIN_FILENO) : ::open(o.file.c_str(), O_RDONLY | O_CLOEXEC));
   if (!file.open()) return report_error(kInvalid, fail_errno(kBackupFailed, o.file, errno).error());
   const auto read = read_backup(o, file.get());
   if (!read) return report_error(read.error().code == kBackupFailed ? kFailed : kInvalid, read.error());
+  // First, because the restored configuration starts the retention even before it is confirmed.
+  if (const Result<> added = restore_consumers(o, read->consumers); !added) return report_error(kFailed, added.error());
+  if (o.consumers_only) return print({kDone, "restored the named consumers", {}}, o.json);
   const auto body = descriptor_of(json::serialize(host::to_json(read->files)));
   if (!body) return report_error(kFailed, body.error());
   host::HelperAnswer answer =
@@ -220,7 +237,8 @@ int restore(const BackupOptions& o) {
 void add_backup_verbs(CLI::App& app, int& code) {
   const auto o = std::make_shared<BackupOptions>();
   CLI::App* save = app.add_subcommand(
-      "backup", "write configuration, certificates, SSH keys, users, rules, bans and retained messages to FILE");
+      "backup",
+      "write configuration, certificates, SSH keys, users, rules, bans, retained messages and consumers to FILE");
   save->add_option("FILE", o->file, "a tar archive; default: standard output");
   save->add_flag("--private-keys", o->private_keys,
                  "include the private keys of the node, their certificates, and the SSH host keys");
@@ -236,6 +254,7 @@ void add_backup_verbs(CLI::App& app, int& code) {
   load->add_option("FILE", o->file, "file of `posthouse backup`; default: standard input, with --confirm 5m");
   add_confirm_options(*load, o->confirm, o->no_confirm);
   load->add_flag("--host-keys", o->host_keys, "also replace the SSH host keys, if the backup has them");
+  load->add_flag("--consumers-only", o->consumers_only, "only add the named consumers, also on a member of a cluster");
   load->add_flag("--json", o->json, "print the result as JSON");
   load->add_option("-c,--config", o->config, "configuration of the node, which this command restarts");
   load->footer(

@@ -22,7 +22,9 @@
 #include "host/revisions/node_service.h"
 #include "io/api_client.h"
 #include "io/config_file.h"
+#include "node/node_id_key.h"
 #include "service/admin/access_api.h"
+#include "store/chunk/consumer_backup.h"
 
 namespace ph::cli {
 namespace {
@@ -180,6 +182,35 @@ host::HelperAnswer use_pages(const std::string& config, const std::string& servi
   return {kFailed, "restart the node to complete the restore; the attempt has failed: " + done.error().to_string(), {}};
 }
 
+// --- consumers
+
+Result<std::string> stored_consumers(port::KeyedStore& store) {
+  PH_ASSIGN(const auto id, store.get(node::kNodeIdKey));
+  return chunk::back_up_consumers(store, NodeId::from_bytes(id.value_or("")).value_or(NodeId{}));
+}
+
+host::HelperAnswer read_consumers(const std::string& config) {
+  const auto settings = load_settings(config);
+  if (!settings) return {kInvalid, "the configuration is not valid", {}};
+  auto bytes = ask_node(*settings, {.target = "/consumers"});
+  if (!bytes && bytes.error().code == io::api_errors::unreachable)
+    bytes = host::read_stopped_store(settings->node.data_dir, host::kArchiveEntryMax, stored_consumers);
+  if (!bytes && bytes.error().detail.starts_with("NOT_FOUND")) return {};  // an older version is still running
+  if (!bytes) return failure_of(kFailed, bytes.error());
+  return {kDone, {}, {{"consumers", security::base64_encode(*bytes)}}};
+}
+
+host::HelperAnswer add_consumers(const std::string& config, host::HelperRequest& request) {
+  const auto settings = load_settings(config);
+  if (!settings) return {kInvalid, "the configuration is not valid", {}};
+  auto bytes = request.body.read_all();
+  if (!bytes) return failure_of(kInvalid, bytes.error());
+  const auto added = ask_node(*settings, {.method = "POST", .target = "/consumers", .body = std::move(*bytes)});
+  if (added) return {};
+  const bool stopped = added.error().code == io::api_errors::unreachable;
+  return {kFailed, (stopped ? "start the node first, with any configuration: " : "") + added.error().detail, {}};
+}
+
 }  // namespace
 
 void add_backup_actions(host::HelperActions& actions, const std::string& service) {
@@ -190,6 +221,9 @@ void add_backup_actions(host::HelperActions& actions, const std::string& service
               [config](HelperRequest& request, const Progress&) { return read_files(config, request); });
   actions.add("backup.page", 0,
               [config](HelperRequest& request, const Progress&) { return read_page(config, request); });
+  actions.add("backup.consumers", 0, [config](HelperRequest&, const Progress&) { return read_consumers(config); });
+  actions.add("restore.consumers", http::kBodyMax,
+              [config](HelperRequest& request, const Progress&) { return add_consumers(config, request); });
   actions.add("restore.page", host::kArchiveEntryMax,
               [config](HelperRequest& request, const Progress&) { return keep_page(config, request); });
   actions.add("restore.files", 2 * host::kNodeFilesMax, [config, service](HelperRequest& request, const Progress&) {
