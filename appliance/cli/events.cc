@@ -7,17 +7,17 @@
 #include <cstdio>
 #include <memory>
 
-#include "base/counted.h"
-#include "base/printable.h"
 #include "cli/cli.h"
+#include "cli/events_node.h"
 #include "cli/events_read.h"
 #include "cli/ssh.h"
 #include "cli/verbs.h"
 #include "codec/json/read.h"
+#include "core/settings/units.h"
 #include "service/admin/consumer_rows.h"
 #include "service/admin/json_text.h"
 #include "service/admin/list_text.h"
-#include "service/consumers/context.h"
+#include "service/consumers/read_api.h"
 
 namespace ph::cli {
 namespace {
@@ -56,7 +56,8 @@ int print_chunks(const EventsVerbOptions& o) {
 
 int delete_below_category(const EventsVerbOptions& o, const std::string& kind, const std::string& name) {
   EventsClient client(o);
-  const auto answer = client.send({"DELETE", events_target(o, "/" + kind + "/" + http::percent_encode(name))});
+  const auto answer = client.send({"DELETE", events_target(o, "/" + kind + "/" + http::percent_encode(name),
+                                                           {{"cluster", o.cluster ? "true" : ""}})});
   return answer ? print_done(o, *answer, "removed " + name) : client.code();
 }
 
@@ -69,37 +70,35 @@ int print_chunk(const EventsVerbOptions& o) {
 }
 
 int replay_events(const EventsVerbOptions& o) {
-  boost::json::object progress{{"position", ""}, {"events", 0}};
-  std::string line;
-  bool damaged = false;
-  const auto take = [&](ByteView part) {
-    for (const char c : part) {
-      line += c;
-      if (c != '\n') continue;
-      const boost::json::value parsed = parse_json(std::exchange(line, {}));
-      if (!parsed.is_object()) continue;
-      const boost::json::object& fields = parsed.get_object();
-      if (fields.contains("position")) progress = fields;
-      damaged = damaged || fields.contains("damaged");
-      if (fields.contains("error") || fields.contains("damaged"))
-        fmt::print(stderr, "posthouse: {}\n", admin::json_text(fields));
-    }
+  return replay_at_node(o, o.target, o.route);
+}
+
+CLI::Option* add_lease_duration(CLI::App& verb, const std::string& name, Duration& to, Duration min,
+                                const std::string& help) {
+  const auto take = [name, &to, min](const std::string& text) {
+    to = text == "0" ? 0s : settings::parse_duration(text).value_or(-1s);
+    if (to < min || to > consumers::kLeaseTimeMax)
+      throw CLI::ValidationError(name, fmt::format("must be a duration from {}s to 24h", min / 1s));
   };
-  const Parameters query{
-      {"to", o.target}, {"route", o.route}, {"after", o.after}, {"since", o.since}, {"until", o.until}};
-  EventsClient client(o);
-  const bool whole = client.send({"POST", events_target(o, "/replay", query)}, take).has_value();
-  const std::string done = counted(number_field(progress, "events"), "event") + " queued for " + o.target;
-  if (whole) print_done(o, admin::json_text(progress), done);
-  if (const std::string position = text_field(progress, "position"); !whole && !position.empty())
-    fmt::print(stderr, "posthouse: {}; continue with --after {}\n", printable(done), printable(position));
-  return whole && damaged ? kFailed : client.code();
+  return verb.add_option_function<std::string>(name, take, help);
+}
+
+CLI::Option* add_lease_id(CLI::App& verb, EventsVerbOptions& o, const std::string& help) {
+  return verb.add_option("--lease", o.lease, help)->check([](const std::string& id) {
+    return settings::is_consumer_name(id) ? "" : "the id has " + std::string(settings::kConsumerNameRule);
+  });
+}
+
+void add_cluster_flag(CLI::App& verb, EventsVerbOptions& o) {
+  verb.add_flag("--cluster", o.cluster, "on all members of the cluster, with one position");
 }
 
 void add_range_options(CLI::App& verb, EventsVerbOptions& o) {
   verb.add_option("--since", o.since, "earliest time of storing: 2026-11-30T09:00:00Z, or an age like 15m");
   verb.add_option("--until", o.until, "latest time of storing");
   verb.add_option("--after", o.after, "begin behind this position");
+  verb.add_flag("--fail-on-gap", o.fail_on_gap, "stop where events are missing, instead of a warning");
+  add_cluster_flag(verb, o);
 }
 
 void add_read_options(CLI::App& read, EventsVerbOptions& o) {
@@ -107,6 +106,12 @@ void add_read_options(CLI::App& read, EventsVerbOptions& o) {
   CLI::Option* const consumer =
       read.add_option("--consumer", o.consumer, "begin at the confirmed position of this consumer, which may be new")
           ->check([](const std::string& name) { return name.empty() ? "the name is empty" : ""; });
+  add_lease_id(read, o, "unique id of a script's run, which keeps the lease until `events release`")->needs(consumer);
+  add_lease_duration(read, "--lease-time", o.lease_time, consumers::kLeaseTimeMin,
+                     "time for which a dead run keeps the lease; default: 10s, with --lease 5m")
+      ->needs(consumer);
+  add_lease_duration(read, "--wait", o.lease_wait, 0s, "time to wait for the lease of another run; default: 15s")
+      ->needs(consumer);
   read.add_flag("-f,--follow", o.follow, "wait for further events");
   add_range_options(read, o);
   CLI::Option* const format =
@@ -126,7 +131,9 @@ void add_read_options(CLI::App& read, EventsVerbOptions& o) {
 void add_events_verbs(CLI::App& app, int& code) {
   CLI::App* const events = app.add_subcommand("events", "read the events that this node has stored");
   events->require_subcommand(1);
-  events->footer("Exit: 0 done; 1 failed, or a damaged chunk was skipped; 2 invalid arguments.");
+  events->footer(
+      "Exit: 0 done; 1 failed, or a damaged chunk or an absent member was skipped; 2 invalid arguments; 3 a gap, with "
+      "--fail-on-gap; 4 another run has the lease.");
   const auto o = std::make_shared<EventsVerbOptions>();
   const auto verb = [&](const std::string& name, const std::string& help, int (*run)(const EventsVerbOptions&)) {
     CLI::App* const out = events->add_subcommand(name, help);
@@ -143,8 +150,14 @@ void add_events_verbs(CLI::App& app, int& code) {
   verb("consumers", "list the named consumers, with their lag", print_consumers);
   CLI::App* const forget = verb("forget", "remove a consumer; retention no longer keeps its events",
                                 [](Options x) { return delete_below_category(x, "consumers", x.consumer); });
-  for (CLI::App* const sub : {confirm, forget})
+  CLI::App* const release =
+      verb("release", "end the lease of a script's run", [](Options x) { return release_lease(x); });
+  for (CLI::App* const sub : {confirm, forget, release}) {
     sub->add_option("--consumer", o->consumer, "name of the consumer")->required();
+    add_cluster_flag(*sub, *o);
+  }
+  add_lease_id(*confirm, *o, "confirm only if this run still holds the lease");
+  add_lease_id(*release, *o, "id of the run")->required();
   verb("chunks", "list the closed chunks of a category, oldest first", print_chunks)
       ->add_option("--limit", o->limit, "maximum number of rows")
       ->check(CLI::Range(1, 100'000'000))

@@ -4,6 +4,7 @@
 
 #include "base/base64.h"
 #include "cli/cli.h"
+#include "cli/events_store.h"
 #include "cli/ssh.h"
 #include "core/settings/server_url.h"
 #include "io/loop.h"
@@ -42,23 +43,23 @@ EventsClient::EventsClient(const EventsOptions& options) : options_(options) {}
 
 EventsClient::~EventsClient() = default;
 
-std::optional<std::string> EventsClient::send(http::Request request, const OnPart& on_part) {
-  code_ = kInvalid;
-  Result<http::Response> response;
+Result<http::Response> EventsClient::ask(http::Request request, const OnPart& on_part) {
   if (!options_.url.empty()) {
-    if (const Result<> opened = open_remote(); !opened) {
-      report_error(kInvalid, opened.error());
-      return std::nullopt;
-    }
-    response = send_remote(std::move(request), on_part);
-  } else {
-    const std::optional<SshConsumer> consumer = ssh_consumer();
-    if (consumer) request.fields.add(settings::kConsumerField, consumer->name);
-    if (!socket_) socket_ = consumer ? consumer->socket : socket_of(options_.socket, options_.config);
-    if (!socket_) return std::nullopt;
-    response = io::ask_api(*socket_, std::move(request), kEventsTimeout, on_part);
+    if (const Result<> opened = open_remote(); !opened) return fail(store_errors::invalid, opened.error().detail);
+    return send_remote(std::move(request), on_part);
   }
-  if (!response)
+  const std::optional<SshConsumer> consumer = ssh_consumer();
+  if (consumer) request.fields.add(settings::kConsumerField, consumer->name);
+  if (!socket_) socket_ = consumer ? consumer->socket : socket_of(options_.socket, options_.config);
+  if (!socket_) return fail(store_errors::invalid, "the socket of the node is unknown");
+  return io::ask_api(*socket_, std::move(request), kEventsTimeout, on_part);
+}
+
+std::optional<std::string> EventsClient::send(http::Request request, const OnPart& on_part) {
+  Result<http::Response> response = ask(std::move(request), on_part);
+  if (!response && response.error().code == store_errors::invalid)
+    code_ = report_error(kInvalid, response.error());
+  else if (!response)
     code_ = report_failure(options_, response.error());
   else
     code_ = response->status >= 300 ? report_refusal(options_, *response) : kDone;

@@ -38,6 +38,8 @@ class EventsClient {
   /// Returns the body of a successful response; nullopt after an error. With `on_part`, the body goes there as it
   /// arrives, and only its head has a timeout.
   std::optional<std::string> send(http::Request request, const OnPart& on_part = {});
+  /// The same, but returns each response, and prints no error of the request.
+  Result<http::Response> ask(http::Request request, const OnPart& on_part = {});
   /// Returns the exit code for the last request.
   int code() const { return code_; }
 

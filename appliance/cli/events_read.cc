@@ -5,103 +5,42 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include <array>
 #include <boost/json.hpp>
 #include <cerrno>
 #include <cstdlib>
 
 #include "base/base64.h"
+#include "base/join.h"
 #include "base/printable.h"
 #include "base/saved_text.h"
 #include "base/utf8.h"
 #include "cli/cli.h"
-#include "codec/json/read.h"
+#include "cli/events_node.h"
 #include "host/helper/descriptor.h"
 #include "io/child_process.h"
+#include "io/clock.h"
+#include "io/random_seed.h"
+#include "io/repeating_thread.h"
 #include "io/write_all.h"
 #include "service/admin/json_text.h"
-#include "service/consumers/read_api.h"
+#include "service/consumers/request.h"
 
 namespace ph::cli {
 namespace {
 
 constexpr ErrorCode kBatchFailed{"cli.batch_failed"};
-
-struct EventBatch {
-  std::string position;
-  uint64_t events = 0;
-  std::string lines;
-  std::string end;  // position behind all stored events; empty for a follower
-};
+constexpr Duration kLeaseOfRun = 10s;
+constexpr Duration kLeaseOfScript = 5min;  // nothing renews it between two commands
+constexpr int kLeaseRetryMs = 500;
 
 Result<> write_whole(int descriptor, ByteView bytes) {
   if (!io::write_all(descriptor, bytes)) return fail_errno(kBatchFailed, "the events cannot be written", errno);
   return {};
 }
 
-/// Reads the format `batches` (service/consumers/read_api.h), and prints its warnings. It passes on only whole batches,
-/// so a lost connection leaves no half line.
-class BatchReader {
- public:
-  explicit BatchReader(std::function<void(const EventBatch&)> take) : take_(std::move(take)) {}
-
-  void add(ByteView part) {
-    while (!part.empty()) {
-      if (left_ == 0) {
-        const size_t size = std::min(part.find('\n'), part.size() - 1) + 1;
-        head_ += part.substr(0, size);
-        part.remove_prefix(size);
-        if (head_.ends_with('\n')) begin(std::exchange(head_, {}));
-        continue;
-      }
-      const ByteView own = part.substr(0, left_);
-      batch_.lines += own;
-      part.remove_prefix(own.size());
-      left_ -= own.size();
-      if (left_ == 0) take_(batch_);
-    }
-  }
-  /// Returns true if events were skipped.
-  bool incomplete() const { return incomplete_; }
-
- private:
-  void begin(const std::string& line) {
-    const boost::json::value parsed = parse_json(line);
-    if (!parsed.is_object()) return end_if_output_is_closed();
-    const boost::json::object& head = parsed.get_object();
-    warn_of(head);
-    batch_.position = text_field(head, "position");
-    batch_.end = text_field(head, "end");
-    batch_.events = number_field(head, "events");
-    batch_.lines.clear();
-    left_ = number_field(head, "bytes");
-    if (left_ == 0 && !batch_.position.empty()) take_(batch_);
-  }
-
-  void warn_of(const boost::json::object& head) {
-    for (const char* kind : {"note", "error"})
-      if (head.contains(kind)) fmt::print(stderr, "posthouse: {}: {}\n", kind, printable(text_field(head, kind)));
-    if (const uint64_t missed = number_field(head, "missed_bytes"); missed > std::exchange(missed_, missed))
-      fmt::print(stderr, "posthouse: warning: retention has deleted {} bytes of unconfirmed events\n", missed);
-    if (const boost::json::value* const damaged = head.if_contains("damaged")) {
-      fmt::print(stderr, "posthouse: skipped the rest of damaged chunks: {}\n", admin::json_text(*damaged));
-      incomplete_ = true;
-    }
-  }
-
-  /// Without events, no write would notice that the reader of the output has gone.
-  static void end_if_output_is_closed() {
-    pollfd output{STDOUT_FILENO, 0, 0};
-    if (::poll(&output, 1, 0) > 0) std::_Exit(kFailed);
-  }
-
-  const std::function<void(const EventBatch&)> take_;
-  std::string head_;
-  EventBatch batch_;
-  uint64_t left_ = 0;
-  uint64_t missed_ = 0;
-  bool incomplete_ = false;
-};
+consumers::Gap gap_of(const EventGap& gap) {
+  return {gap.after, gap.until, gap.certain, gap.node};
+}
 
 std::string batch_json(const EventBatch& batch) {
   boost::json::array events;
@@ -112,7 +51,11 @@ std::string batch_json(const EventBatch& batch) {
     else
       events.emplace_back(boost::json::object{{"base64", security::base64_encode(line)}});
   }
-  return admin::json_text(boost::json::object{{"schema", 1}, {"position", batch.position}, {"events", events}}) + "\n";
+  boost::json::object out{{"schema", 1}, {"position", batch.position}, {"events", std::move(events)}};
+  consumers::Batch losses{.missed_bytes = batch.missed_bytes, .damaged = batch.damaged, .absent = batch.absent};
+  for (const EventGap& gap : batch.gaps) losses.gaps.push_back(gap_of(gap));
+  consumers::add_losses(losses, out);
+  return admin::json_text(out) + "\n";
 }
 
 Result<> print_batch(const EventsReadOptions& o, const EventBatch& batch) {
@@ -146,58 +89,138 @@ Result<> run_for_batch(const EventsReadOptions& o, const EventBatch& batch) {
                           signal == 0 ? "exit code" : "signal", signal == 0 ? code : signal, batch.position));
 }
 
-http::Request read_request(const EventsReadOptions& o, const std::string& after, Parameters more = {}) {
-  more.insert(more.end(), {{"format", "batches"},
-                           {"consumer", o.consumer},
-                           {"after", after},
-                           {"since", o.since},
-                           {"until", o.until},
-                           {"follow", o.follow ? "true" : ""}});
-  return {.target = events_target(o, "", more)};
+Result<std::unique_ptr<EventStore>> open_store(const EventsReadOptions& o) {
+  return open_node_store(o);
 }
 
-http::Request confirmation(const EventsReadOptions& o, const std::string& position) {
-  return {"PUT", events_target(o, "/consumers/" + http::percent_encode(o.consumer)),
-          admin::json_text(boost::json::object{{"position", position}})};
-}
-
-/// Requests one batch at a time, so that no connection is open while the command runs.
-int run_for_batches(const EventsReadOptions& o) {
-  EventsClient client(o);
-  EventBatch batch{o.after, 0, {}};
-  BatchReader reader([&batch](const EventBatch& got) { batch = got; });
-  const Parameters one{{"batches", "1"}, {"batch_bytes", std::to_string(consumers::kBatchBytesMax)}};
-  std::string end;  // as of the first batch, so that a producer cannot keep the command running
-  while (true) {
-    const std::string before = batch.position;
-    batch.events = 0;
-    if (!client.send(read_request(o, before, one), [&reader](ByteView part) { reader.add(part); }))
-      return client.code();
-    if (batch.events > 0)
-      if (const Result<> ran = run_for_batch(o, batch); !ran) return report_error(kFailed, ran.error());
-    if (!batch.position.empty() && !client.send(confirmation(o, batch.position))) return client.code();
-    if (end.empty()) end = batch.end;
-    if (batch.events == 0 || (!end.empty() && batch.position >= end)) return reader.incomplete() ? kFailed : kDone;
+/// One run of a reader, with the lease of its consumer. A thread renews the lease, so a slow command or a full pipe
+/// keeps it, and a frozen process does not.
+class ReaderRun {
+ public:
+  ReaderRun(const EventsReadOptions& options, EventStore& store) : o_(options), store_(store) {
+    if (o_.consumer.empty()) return;
+    lease_ = o_.lease.empty() ? to_hex(io::random_bytes(8)) : o_.lease;
+    lease_time_ = o_.lease.empty() ? kLeaseOfRun : kLeaseOfScript;
+    if (o_.lease_time > 0s) lease_time_ = o_.lease_time;
+    // If a renewal fails, the next read or confirmation shows whether that matters.
+    renewer_.emplace(lease_time_ / 3, [this] { (void)store_.renew(lease_); });
   }
-}
+
+  /// Takes the lease, and waits for it if necessary.
+  Result<> read_first(bool one_batch, const BatchHandler& handle) {
+    const Instant until = io::steady_now() + o_.lease_wait;
+    for (bool first = true;; first = false) {
+      Result<> done = read({o_.after, one_batch, lease_, lease_time_}, handle);
+      if (done || done.error().code != store_errors::leased || begun_ || io::steady_now() >= until) return done;
+      if (first) fmt::print(stderr, "posthouse: waiting: {}\n", printable(done.error().detail));
+      ::poll(nullptr, 0, kLeaseRetryMs);
+    }
+  }
+
+  /// Requests one batch at a time, so that no connection is open while the command runs.
+  Result<> run_commands() {
+    EventBatch batch{o_.after};
+    bool partial = false;
+    const BatchHandler keep = [&](const EventBatch& got) {
+      batch = got;
+      partial = partial || !got.absent.empty();
+      return Result<>();
+    };
+    PH_TRY(read_first(true, keep));
+    while (true) {
+      if (batch.events > 0) PH_TRY(run_for_batch(o_, batch));
+      if (!batch.position.empty()) PH_TRY(store_.confirm(batch.position, lease_));
+      if (std::exchange(batch.events, 0) == 0 || batch.last) return {};
+      // A member that was absent may not have this lease yet.
+      PH_TRY(read({batch.position, true, lease_, std::exchange(partial, false) ? lease_time_ : Duration{}}, keep));
+    }
+  }
+
+  /// Returns the exit code. A lease that cannot be released expires.
+  int end(const Result<>& outcome) {
+    const int code = outcome ? losses_.exit_code() : report_store_error(o_, &store_, outcome.error());
+    renewer_.reset();
+    if (!lease_.empty() && o_.lease.empty()) (void)store_.release(lease_);
+    return code;
+  }
+
+ private:
+  Result<> read(const EventStore::Read& what, const BatchHandler& handle) {
+    return store_.read(what, [&](const EventBatch& batch) {
+      begun_ = true;
+      losses_.add(batch);
+      const bool stop = o_.fail_on_gap && (!batch.gaps.empty() || !batch.damaged.empty());
+      const Result<> handled =
+          stop ? fail(store_errors::gap, "to accept the loss, run once without --fail-on-gap") : handle(batch);
+      if (handled) return;
+      const int code = end(handled);
+      std::fflush(stdout);
+      std::_Exit(code);
+    });
+  }
+
+  const EventsReadOptions& o_;
+  EventStore& store_;
+  std::string lease_;
+  Duration lease_time_{};
+  LossReport losses_;
+  bool begun_ = false;
+  std::optional<io::RepeatingThread> renewer_;
+};
 
 }  // namespace
 
+void LossReport::add(const EventBatch& batch) {
+  const auto warn = [](const std::string& text) { fmt::print(stderr, "posthouse: warning: {}\n", printable(text)); };
+  for (const EventGap& gap : batch.gaps) warn(consumers::gap_text(gap_of(gap)));
+  if (batch.missed_bytes > std::exchange(missed_bytes_, batch.missed_bytes))
+    warn(fmt::format("retention has deleted {} bytes of unconfirmed events", batch.missed_bytes));
+  if (!batch.damaged.empty()) warn("skipped the rest of damaged chunks: " + join_texts(batch.damaged));
+  if (!batch.absent.empty() && batch.absent != std::exchange(absent_, batch.absent))
+    warn("the events of absent members are left out: " + join_texts(batch.absent));
+  incomplete_ = incomplete_ || !batch.damaged.empty() || !batch.absent.empty();
+}
+
+int LossReport::exit_code() const {
+  return incomplete_ ? kFailed : kDone;
+}
+
+int report_store_error(const EventsReadOptions& o, const EventStore* store, const Error& error) {
+  if (error.code == kBatchFailed) return report_error(kFailed, error);
+  if (!store || !store->print_refusal()) report_failure(o, error);
+  if (error.code == store_errors::invalid) return kInvalid;
+  if (error.code == store_errors::gap) return kGap;
+  return error.code == store_errors::leased || error.code == store_errors::lease_lost ? kLeased : kFailed;
+}
+
+int for_each_batch(const EventsReadOptions& o, EventStore& store, const BatchHandler& handle) {
+  ReaderRun run(o, store);
+  return run.end(run.read_first(false, handle));
+}
+
 int read_events(const EventsReadOptions& o) {
-  if (!o.command.empty()) return run_for_batches(o);
-  BatchReader reader([&o](const EventBatch& batch) {
-    if (const Result<> printed = print_batch(o, batch); !printed) std::_Exit(report_error(kFailed, printed.error()));
-  });
-  EventsClient client(o);
-  if (!client.send(read_request(o, o.after), [&reader](ByteView part) { reader.add(part); })) return client.code();
-  return reader.incomplete() ? kFailed : kDone;
+  const auto store = open_store(o);
+  if (!store) return report_store_error(o, nullptr, store.error());
+  if (o.command.empty()) return for_each_batch(o, **store, [&o](const EventBatch& b) { return print_batch(o, b); });
+  ReaderRun run(o, **store);
+  return run.end(run.run_commands());
 }
 
 int confirm_events(const EventsReadOptions& o, const std::string& position) {
-  EventsClient client(o);
-  const auto answer = client.send(confirmation(o, position));
-  if (answer && o.json) print_json(*answer);
-  return client.code();
+  const auto store = open_store(o);
+  if (!store) return report_store_error(o, nullptr, store.error());
+  const auto stored = (*store)->confirm(position, o.lease);
+  if (!stored) return report_store_error(o, store->get(), stored.error());
+  if (o.json) print_json(admin::json_text(boost::json::object{{"position", *stored}}));
+  return kDone;
+}
+
+int release_lease(const EventsReadOptions& o) {
+  const auto store = open_store(o);
+  const Result<> released = store ? (*store)->release(o.lease) : std::unexpected(store.error());
+  if (!released) return report_store_error(o, nullptr, released.error());
+  if (o.json) print_json("{}");
+  return kDone;
 }
 
 }  // namespace ph::cli

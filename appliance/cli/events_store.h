@@ -60,6 +60,8 @@ class EventStore {
   virtual Result<> renew(const std::string& lease) = 0;
   /// Has no effect if another run holds the lease.
   virtual Result<> release(const std::string& lease) = 0;
+  /// Prints the error of the last read() or confirm() in the words of a server. Returns false if it has none.
+  virtual bool print_refusal() const { return false; }
 };
 
 }  // namespace ph::cli

@@ -97,7 +97,7 @@ constexpr std::string_view kVerbs[] = {"accounts",
                                        "upstream",
                                        "users"};
 constexpr std::string_view kConsumerVerbs[] = {"events",          "events chunks", "events confirm", "events consumers",
-                                               "events download", "events forget", "events read"};
+                                               "events download", "events forget", "events read",    "events release"};
 constexpr std::array<std::string_view, 3> kOptionsRefused = {"--config", "--socket", "--boot"};
 /// Names of arguments that are files or directories of the gateway.
 constexpr std::array<std::string_view, 3> kFileArguments = {"FILE", "DIR", "LSD_CONF"};

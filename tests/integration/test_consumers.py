@@ -3,112 +3,19 @@ import contextlib
 import datetime
 import json
 import os
-import select
-import signal
 import socket
 import subprocess
 
 import pytest
 from harness import readers, writers
 from harness.api import Api, add_key
+from harness.consuming import (alarms, batches, command_line, consumer_key, curl, events, next_line, numbered, output, reload, row_of,
+                               running, start, store, unconfirmed, wait_closed)
 from harness.node import UnixConnection
 from harness.pki import Authority
 from harness.waiting import holds_for, patience, wait_until
 
 MIB = 1024 * 1024
-
-
-def start(net, category=None, tls=None, system=None, **receiver):
-    """Returns a node that stores the lines of its own source files."""
-    port = net.ports.take()
-    more = {name: table for name, table in (("tls", tls), ("system", system)) if table}
-    node = net.node("dc", agent={}, receiver={"category": [{"match": ["*"], **(category or {})}], **receiver},
-                    routes=[{"name": "all", "to": ["files"]}], api={"bind": f"127.0.0.1:{port}"}, **more).start()
-    node.api_port = port
-    return node
-
-
-def store(node, lines, category="clicks"):
-    """Returns when the lines are committed."""
-    expected = node.status()["files"]["events"] + lines.count(b"\n")
-    writers.append(node.source_dir / category / "a.log", lines)
-    wait_until(lambda: node.status()["files"]["events"] == expected, 30)
-
-
-def wait_closed(node):
-    current = node.events_dir / "clicks/clicks_current"
-    wait_until(lambda: current.exists() and current.stat().st_size == 0, 30, "the last chunk with lines is closed")
-
-
-def numbered(first, count, size=100):
-    return b"".join(writers.line("a", n, size) for n in range(first, first + count))
-
-
-def command_line(node, *arguments):
-    return [str(word) for word in (node.program, "events", *arguments, "-c", node.config_path)]
-
-
-def events(node, *arguments):
-    return subprocess.run(command_line(node, *arguments), capture_output=True, timeout=patience(60), cwd=node.folder)
-
-
-def output(node, *arguments):
-    done = events(node, *arguments)
-    assert done.returncode == 0, done.stderr
-    return done.stdout
-
-
-def batches(text):
-    """Returns (position, lines) of each batch."""
-    out, lines = [], iter(text.splitlines(keepends=True))
-    for head in lines:
-        position, count = head.split()
-        out.append((position.decode(), b"".join(next(lines) for _ in range(int(count)))))
-    return out
-
-
-def unconfirmed(node, name):
-    return b"".join(lines for _, lines in batches(output(node, "read", "clicks", "--consumer", name)))
-
-
-def row_of(node, name):
-    return next(row for row in node.status()["consumers"] if row["consumer"] == name)
-
-
-def alarms(node):
-    return {alarm["code"] for alarm in node.status()["alarms"]}
-
-
-def reload(node):
-    before = node.status()["configuration"]["reloads"]
-    node.write_config()
-    node.process.send_signal(signal.SIGHUP)
-    wait_until(lambda: node.status()["configuration"] == {"reloads": before + 1, "error": ""}, 30)
-
-
-@contextlib.contextmanager
-def running(command, **more):
-    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, bufsize=0, **more) as process:
-        try:
-            yield process
-        finally:
-            process.kill()
-
-
-def next_line(process):
-    assert select.select([process.stdout], [], [], patience(30))[0], "no line came"
-    return process.stdout.readline()
-
-
-def curl(node, key, path, *more):
-    return ["curl", "-sSN", "-u", ":".join(key), *more, f"http://127.0.0.1:{node.api_port}/api/v5{path}"]
-
-
-def consumer_key(node, name, *masks):
-    categories = [word for mask in masks for word in ("--category", mask)]
-    done = node.command("api-keys", "add", *categories, name, "--role", "consumer", "-c", str(node.config_path))
-    assert done.returncode == 0, done.stderr
-    return name, done.stdout.strip()
 
 
 @pytest.mark.parametrize("compress", ["none", "gzip", "zstd"])
@@ -214,6 +121,22 @@ def test_times_select_chunks(net):
     assert output(node, "read", "clicks", "--since", "1h") == b""
 
 
+def test_a_range_depends_neither_on_later_settings_nor_on_a_copy_of_the_files(net):
+    node = start(net, {"chunk_interval": "1h"})
+    store(node, b"early\n")
+    between = datetime.datetime.now(datetime.timezone.utc).replace(microsecond=0) + datetime.timedelta(seconds=1)
+    wait_until(lambda: (datetime.datetime.now(datetime.timezone.utc) - between).total_seconds() > 1.1, 30)
+    store(node, b"same chunk\n")
+    node.restart()
+    store(node, b"late\n")
+    for change in ({"chunk_interval": "1s"}, {"chunk_interval": "1h"}, {"mode": "plain", "chunk_interval": None}):
+        node.tables["receiver"]["category"][0].update(change)
+        reload(node)
+        assert output(node, "read", "clicks", "--until", f"{between:%Y-%m-%dT%H:%M:%SZ}") == b"early\nsame chunk\n", change
+        for path in readers.chunks(node.events_dir, "clicks"):
+            os.utime(path, (between.timestamp() + 86_400,) * 2)
+
+
 def test_mistakes_are_refused_with_their_reason(net):
     node = start(net)
     store(node, b"a\n")
@@ -230,6 +153,8 @@ def test_mistakes_are_refused_with_their_reason(net):
             (("read", "views", "--consumer", "x", "--since", "1h"), 2, "neither since nor until"),
             (("read", "views", "--since", "yesterday"), 2, "2026-11-30T09:00:00Z"),
             (("read", "views", "--exec", "true"), 2, "--consumer"),
+            (("read", "views", "--consumer", "x", "--lease", ""), 2, "the id has"),
+            (("read", "views", "--consumer", "x", "--lease-time", "5"), 2, "1s to 24h"),
             (("read", "../data"), 2, "category"),
             (("download", "views", "../../posthouse.toml"), 1, "no such chunk"),
             (("forget", "views", "--consumer", "x"), 1, "no consumer x"),
@@ -263,6 +188,7 @@ def test_retention_keeps_unconfirmed_events_up_to_the_limit_and_reports_a_loss(n
     assert output(node, "read", "views") == b"" and unconfirmed(node, "slow") == numbered(0, 7000)
     store(node, numbered(7000, 13_000))
     wait_until(lambda: row_of(node, "slow")["missed_bytes"] >= 2_000_000 - MIB, 70)
+    assert events(node, "read", "clicks", "--consumer", "slow", "--fail-on-gap").returncode == 3
     done = events(node, "read", "clicks", "--consumer", "slow", "--format", "lines")
     assert b"retention has deleted" in done.stderr and "consumer_missed_events" in alarms(node)
     assert done.stdout == numbered(0, 20_000)[row_of(node, "slow")["missed_bytes"]:]
@@ -404,6 +330,19 @@ def test_readers_that_read_nothing_are_limited_and_delay_nothing(net):
         holds_for(lambda: node.status()["files"]["read_events"] < 32 * 20_000, 1)
     wait_until(lambda: node.status()["files"]["streams"] == 0, 30)
     assert node.status()["files"]["refused_requests"] == 1 and output(node, "read", "clicks").endswith(b"more\n")
+
+
+def test_followers_leave_places_for_the_administrator(net):
+    node = start(net)
+    store(node, b"a\n")
+    keys = [consumer_key(node, name, "clicks") for name in ("one", "two", "three")]
+    with contextlib.ExitStack() as stack:
+        commands = [curl(node, key, "/events/clicks?follow=true") for key in keys[:2] * 16]
+        for command in commands + [command_line(node, "read", "clicks", "--follow")] * 4:
+            assert next_line(stack.enter_context(running(command))) == b"a\n"
+        assert Api(node.api_port, keys[2]).ask("GET", "/api/v5/events/clicks")[0] == 429
+        assert node.request("GET", "/events/clicks?follow=true").status == 429
+        assert output(node, "read", "clicks") == b"a\n"
 
 
 def forced(node, name, command):

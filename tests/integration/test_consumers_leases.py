@@ -1,0 +1,67 @@
+"""One run at a time reads and confirms as a named consumer."""
+import signal
+
+from harness.consuming import (batches, command_line, consumer_key, curl, events, next_line, numbered, output, running, start, store,
+                               unconfirmed)
+from harness.waiting import patience
+
+JOB = ["clicks", "--consumer", "job"]
+UNTIL_GO = "echo began; for n in $(seq 1200); do test -e go && break; sleep 0.1; done"
+
+
+def test_overlapping_runs_process_each_event_once(net):
+    node = start(net)
+    store(node, numbered(0, 30_000))
+    command = command_line(node, "read", *JOB, "--wait", "5m", "--exec", UNTIL_GO + "; cat >> processed")
+    with running(command, cwd=node.folder) as first:
+        assert next_line(first) == b"began\n"
+        refused = events(node, "read", *JOB, "--wait", "12s")  # longer than a lease that is not renewed
+        assert (refused.returncode, refused.stdout) == (4, b"") and b"another run holds the lease" in refused.stderr
+        with running(command, cwd=node.folder) as second:
+            assert b"waiting" in second.stderr.readline()
+            (node.folder / "go").touch()
+            assert [run.wait(patience(60)) for run in (first, second)] == [0, 0]
+    assert (node.folder / "processed").read_bytes() == numbered(0, 30_000)
+
+
+def test_a_frozen_holder_blocks_nobody_and_confirms_nothing_later(net):
+    node = start(net)
+    store(node, b"a\n")
+    with running(command_line(node, "read", *JOB, "--lease-time", "1s", "--exec", UNTIL_GO), cwd=node.folder) as frozen:
+        assert next_line(frozen) == b"began\n"
+        frozen.send_signal(signal.SIGSTOP)
+        assert unconfirmed(node, "job") == b"a\n"
+        node.restart()
+        (node.folder / "go").touch()
+        frozen.send_signal(signal.SIGCONT)
+        assert frozen.wait(patience(30)) == 4 and b"lost the lease" in frozen.stderr.read()
+    assert unconfirmed(node, "job") == b"a\n"
+
+
+def test_the_lease_of_a_follower_ends_with_its_connection(net):
+    node = start(net)
+    store(node, b"a\n")
+    for command in (curl(node, consumer_key(node, "key", "*"), "/events/clicks?consumer=job&follow=true&format=lines"),
+                    command_line(node, "read", *JOB, "--follow", "--format", "lines", "--lease-time", "1h")):
+        with running(command) as follower:
+            assert next_line(follower) == b"a\n"
+            assert node.request("GET", "/events/clicks?consumer=job").document["code"] == "LEASED"
+        assert unconfirmed(node, "job") == b"a\n"
+
+
+def test_a_script_keeps_its_lease_between_commands_and_over_a_restart(net):
+    node = start(net)
+    store(node, b"a\n")
+    [(early, _)] = batches(output(node, "read", *JOB, "--lease", "one"))
+    store(node, b"b\n")
+    node.kill()
+    node.start()
+    assert events(node, "confirm", *JOB, "--lease", "two", early).returncode == 4
+    output(node, "release", *JOB, "--lease", "two")
+    with running(command_line(node, "read", *JOB, "--after", early, "--wait", "5m")) as waiting:
+        assert b"waiting" in waiting.stderr.readline()
+        output(node, "confirm", *JOB, "--lease", "one", "end")
+        output(node, "release", *JOB, "--lease", "one")
+        lines, errors = waiting.communicate(timeout=patience(30))
+        assert (waiting.returncode, lines) == (4, b"") and b"--after is outdated" in errors
+    assert output(node, "read", *JOB, "--wait", "0") == b""
