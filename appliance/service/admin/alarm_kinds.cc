@@ -14,6 +14,10 @@ constexpr AlarmKind kAlarmKinds[] = {
      "The stored positions or counters of source files are damaged. Lines can arrive twice, or be lost without a "
      "count.",
      "Check the disk. Then run `posthouse alarms resolve agent_records_damaged`."},
+    {"authority_expires", Severity::warning,
+     "A certificate authority ends within a year, or has ended. Then all its certificates are refused.",
+     "Add a new authority to the file on all nodes, in a fleet with a rollout. Then renew the certificates, and remove "
+     "the old authority."},
     {"bridge_messages_dropped", Severity::error, "Messages of another broker were too long or invalid, and are lost.",
      "Correct their publisher, or raise the limit for the size of packets. Then run `posthouse alarms resolve "
      "bridge_messages_dropped`."},
@@ -33,10 +37,6 @@ constexpr AlarmKind kAlarmKinds[] = {
     {"category_names_clash", Severity::warning,
      "Two categories get the same name in the address of an HTTP server, so the second one has a suffix.",
      "Rename a category, or create the name with the suffix at the server."},
-    {"authority_expires", Severity::warning,
-     "A certificate authority ends within a year, or has ended. Then all its certificates are refused.",
-     "Add a new authority to the file on all nodes, in a fleet with a rollout. Then renew the certificates, and remove "
-     "the old authority."},
     {"certificate_expires", Severity::warning,
      "The certificate of the node or of a listener expires soon, or has expired. Then no peer or client with TLS can "
      "connect.",
