@@ -136,7 +136,7 @@ int revert_later(const ConfigOptions& o) {
 CLI::App* add_verb(CLI::App& config, const SharedConfigOptions& o, const std::string& name, const std::string& text) {
   CLI::App* verb = config.add_subcommand(name, text);
   verb->add_flag("--json", o->json, "print the result as JSON");
-  verb->add_flag("--local", o->local, "use only posthouse.toml of this node, not the keys of its cluster");
+  verb->add_flag("--local", o->local, "use only posthouse.toml of this node, not the settings of its cluster");
   verb->add_option("-c,--config", o->config,
                    "configuration to change; default: $POSTHOUSE_CONFIG, then that of the service");
   return verb;

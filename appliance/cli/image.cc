@@ -82,7 +82,7 @@ void add_update_verb(CLI::App& image, int& code, const std::shared_ptr<ImageOpti
   update->add_flag("--json", o->json, "as JSON");
   update->footer(
       "After an interruption, the same command continues the update. The new version must pass the health gate; "
-      "otherwise the machine returns to the version that runs now.");
+      "otherwise the machine rolls back to the version that runs now.");
   update->callback([o, &code] {
     warn_after_install("image-update");
     code = image_update(*o);
@@ -124,7 +124,8 @@ void add_image_verbs(CLI::App& app, int& code) {
   rollback->add_flag("--force", o->force,
                      "also if that version cannot read the data, or any revision of the configuration");
   rollback->footer(
-      "Lists the enabled features that the other version cannot read, the keys that change, and the restrictions of "
+      "Lists the enabled features that the other version cannot read, the settings that change, and the restrictions "
+      "of "
       "access that end. Refuses if that version would lose or reject stored data, and names the remedy.");
   action("disks", "disks that `image install` can use", "image-disks");
   CLI::App* install =

@@ -23,8 +23,10 @@ const Table<filter::Rule>& filter_table() {
   using filter::Rule;
   static const Table<Rule> table(
       "route.filter", true,
-      "Drops or masks events that enter at this node, before they are stored or sent. The tables apply in their order. "
-      "In one table, keep comes first, then drop, then mask. Each key is a regular expression (RE2, on bytes), which "
+      "Drops or redacts events that enter at this node, before they are stored or sent. The tables apply in their "
+      "order. "
+      "In one table, keep comes first, then drop, then mask. Each setting is a regular expression (RE2, on bytes), "
+      "which "
       "searches the line or the MQTT payload. Events of other "
       "nodes pass unchanged.",
       {
