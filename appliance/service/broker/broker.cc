@@ -4,6 +4,7 @@
 #include <functional>
 
 #include "codec/mqtt/text.h"
+#include "service/broker/gateway_sessions.h"
 #include "service/broker/worker.h"
 
 namespace ph::broker {
@@ -75,6 +76,7 @@ Broker::Broker(BrokerOptions options, const std::vector<WorkerPlace>& places, po
   session_query_.set_workers(all);
   tracer_.set_workers(all);
   messages_.set_workers(all);
+  if (journal && event_loop) commands_ = std::make_shared<GatewaySessions>(*event_loop, all, [this] { return !held_; });
   if (journal) journal->set_members({all.begin(), all.end()});
 }
 
@@ -236,7 +238,8 @@ void Broker::publish(port::Message message, std::move_only_function<void(Result<
   if (port::MessageTap* tap = worker.context().tap;
       tap && message.topic.starts_with("$SYS/") && tap->matches(message.topic))
     tap->take(message, {}, [](const Result<>&) {});
-  session::Origin origin{message.stream.value, message.position, message.part, false, message.identity};
+  session::Origin origin{message.stream.value, message.position, message.part, false,
+                         message.identity,     message.gateway};
   if (const auto before = published_.find(origin.stream); before != published_.end())
     origin.again = origin.position <= before->second;
   auto m = message_of(std::move(message));

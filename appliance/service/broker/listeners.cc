@@ -88,7 +88,7 @@ void Listeners::close_unless(const std::function<bool(const port::Endpoint& at)>
 void Listeners::close_connections() {
   std::vector<uint64_t> removed;
   for (const auto& [id, connection] : worker_.connections().all())
-    if (!listeners_.contains(connection->listener->rates)) removed.push_back(id);
+    if (!connection->listener->for_gateways && !listeners_.contains(connection->listener->rates)) removed.push_back(id);
   for (const uint64_t id : removed)
     if (ClientConnection* const connection = worker_.connections().find(id))
       connection->channel().kick(mqtt::ReasonCode::administrative_action);

@@ -142,7 +142,26 @@ ReasonCode SubscribeHandler::apply(ClientConnection& connection, const port::Sub
   return ReasonCode::success;
 }
 
+std::string SubscribeHandler::replace(Client& client, const std::vector<mqtt::Filter>& filters, uint32_t id,
+                                      port::Task done) {
+  std::string fault;
+  for (const mqtt::Filter& filter : filters) {
+    const Subscribed result = subscribe(client, filter, id);
+    if (is_error(result.reason))
+      fault = "the broker refuses \"" + std::string(filter.filter) + "\": " + std::string(mqtt::name(result.reason));
+    else
+      store(client, *result.place);
+  }
+  auto& subscriptions = client.session->subscriptions();
+  for (auto it = subscriptions.begin(); it != subscriptions.end();)
+    it = std::ranges::count(filters, ByteView(it->first), &mqtt::Filter::filter) > 0 ? std::next(it)
+                                                                                     : unsubscribe(client, it);
+  when_subscribed(client, std::move(done));
+  return fault;
+}
+
 std::vector<std::string> SubscribeHandler::auto_subscribe(ClientConnection& connection) {
+  if (connection.listener->for_gateways) return {};
   std::vector<std::string> retained;
   for (const settings::AutoSubscribe& a : context_.options.auto_subscriptions) {
     const std::string filter = context_.names.auto_filter(

@@ -1,0 +1,40 @@
+// CommandSource: the durable sessions in which commands wait for gateways (core/link/docs/commands.md). The broker
+// implements it. All calls and callbacks are on the event plane's loop.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <string>
+#include <variant>
+#include <vector>
+
+#include "base/time.h"
+#include "core/link/command_messages.h"
+
+namespace ph::port {
+
+/// The caller has verified the name, and has limited the filters to the grant.
+struct CommandRequest {
+  link::ChannelOpen open;
+  Duration expiry{};    // of commands without their own
+  std::string address;  // of the link's peer, for operators
+};
+
+using CommandEvent = std::variant<link::ChannelState, link::Command, link::ChannelClose>;
+
+class CommandSession {
+ public:
+  /// Disconnects the gateway. The session keeps all commands that are not acknowledged.
+  virtual ~CommandSession() = default;
+  /// Acknowledges the oldest commands, also those with QoS 0.
+  virtual void acknowledge(size_t commands) = 0;
+};
+
+class CommandSource {
+ public:
+  virtual ~CommandSource() = default;
+  /// `on_event` runs later, and only while the result exists. It may destroy the result.
+  virtual std::unique_ptr<CommandSession> open(CommandRequest request, std::function<void(CommandEvent)> on_event) = 0;
+};
+
+}  // namespace ph::port
