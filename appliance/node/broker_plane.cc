@@ -69,6 +69,8 @@ replica::Policy replica_policy(const settings::Cluster& from) {
 
 bool needs_broker(const settings::Settings& settings) {
   const auto receives = [](const settings::Upstream& u) { return !u.mqtt.subscriptions.empty(); };
+  const auto grants = [](const settings::Peer& peer) { return !peer.commands.empty(); };
+  if (settings.receiver && std::ranges::any_of(settings.receiver->peers, grants)) return true;
   return !settings.listeners.empty() || settings.cluster.enabled() ||
          std::ranges::any_of(settings.upstreams, receives) ||
          std::ranges::any_of(settings.routes, [](const settings::Route& r) {

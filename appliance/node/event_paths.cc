@@ -193,7 +193,8 @@ Result<> EventPaths::connect(const BrokerSide& broker, EventTls tls, LineInputs&
                                          .interest = interest_->local(),
                                          .tls = std::move(tls),
                                          .incarnation = incarnation_,
-                                         .tallies = audit_.get()}));
+                                         .tallies = audit_.get(),
+                                         .commands = targets_->commands()}));
   }
   // Now that all that wait for it exist: a queue reports at once what a crash may have kept from them.
   queues_->on_far([this](const std::string& log, link::Range records) {

@@ -72,7 +72,8 @@ Result<std::unique_ptr<Receiver>> Receiver::open(const ReceiverContext& context)
                                                  .segment_bytes = ports.machine.segment_bytes,
                                                  .desk = &context.storage.desk(),
                                                  .data_level = context.storage.data_level(),
-                                                 .tallies = context.tallies}));
+                                                 .tallies = context.tallies,
+                                                 .commands = context.commands}));
     out->link_ = link.get();
     out->inputs_.push_back(std::move(link));
   }

@@ -8,6 +8,7 @@
 #include "service/events/mqtt_target.h"
 #include "service/http_output/options.h"
 #include "service/kafka/options.h"
+#include "service/link/command_inbox.h"
 #include "service/link/options.h"
 #include "service/lsd/options.h"
 #include "service/syslog_output/syslog_output.h"
@@ -63,10 +64,35 @@ relay::OutputContext output_context(const settings::Upstream& upstream, const Ta
   return out;
 }
 
+std::shared_ptr<relay::CommandSwitch> command_switch(const TargetsContext& context) {
+  const settings::Settings& settings = context.settings;
+  relay::CommandSwitch::Options options{.node_name = settings.node.name,
+                                        .broker = context.broker ? context.broker->commands() : nullptr,
+                                        .gateways = &context.storage.gateways()};
+  for (const settings::Upstream& u : settings.upstreams)
+    if (u.protocol == settings::Protocol::link) options.relay_to.insert(u.name);
+  return std::make_shared<relay::CommandSwitch>(std::move(options), context.ports.loop);
+}
+
+/// Returns null for a link without subscriptions.
+Result<std::unique_ptr<relay::CommandInbox>> open_inbox(const settings::Upstream& from, const TargetsContext& context,
+                                                        relay::CommandSwitch& commands) {
+  if (from.mqtt.subscriptions.empty() || !context.broker) return nullptr;
+  const settings::Settings& settings = context.settings;
+  const bool passes_on = settings.cluster.enabled() || (settings.receiver && !settings.receiver->link.empty());
+  auto out = std::make_unique<relay::CommandInbox>(
+      relay::CommandInbox::Options{from.name, settings.node.site, from.mqtt.subscriptions, passes_on}, commands,
+      relay::CommandQueue::Parts{context.ports.loop, context.ports.store, context.storage.committer(),
+                                 *context.broker});
+  PH_TRY(out->load());
+  return out;
+}
+
 }  // namespace
 
 Result<std::unique_ptr<Targets>> Targets::open(const TargetsContext& context) {
   std::unique_ptr<Targets> out(new Targets(context.settings));
+  out->commands_ = command_switch(context);
   if (context.files)
     for (port::EventSource* s : sources_of("files", context))
       out->outputs_.push_back(
@@ -89,10 +115,13 @@ void Targets::open_mqtt(const TargetsContext& context) {
     for (const auto& t : r.to) {
       if (t.kind != settings::Target::Kind::mqtt) continue;
       for (port::EventSource* s : sources_of(t.name(), context))
-        if (s->route() == r.name)
-          outputs_.push_back(std::make_unique<relay::MqttTarget>(
+        if (s->route() == r.name) {
+          auto target = std::make_unique<relay::MqttTarget>(
               relay::fill_node(t.text, node.site, node.name), *s, *context.broker, context.ports.loop, context.tap,
-              node.site, t.envelope ? std::optional(here) : std::nullopt, context.cluster));
+              node.site, t.envelope ? std::optional(here) : std::nullopt, context.cluster);
+          target->gateway_of = std::bind_front(&relay::CommandSwitch::gateway_of, commands_.get());
+          outputs_.push_back(std::move(target));
+        }
     }
   // The topics were made when the messages were stored.
   for (const RetryQueue& q : context.queues.received())
@@ -104,6 +133,9 @@ Result<> Targets::open_link(const settings::Upstream& from, const TargetsContext
   PH_ASSIGN(auto upstream, relay::open_link_output(output_context(from, context, new_network(context.ports)),
                                                    context.incarnation, context.interest.remote(),
                                                    context.interest.categories_of(from.name), *renewed_ids_));
+  PH_ASSIGN(auto inbox, open_inbox(from, context, *commands_));
+  upstream->use_commands(*commands_, inbox.get());
+  if (inbox) outputs_.insert(outputs_.begin(), std::move(inbox));
   links_.push_back(upstream.get());
   upstreams_.push_back(upstream.get());
   outputs_.push_back(std::move(upstream));

@@ -1,4 +1,5 @@
 #include "core/settings/check.h"
+#include "core/settings/commands.h"
 #include "core/settings/fleet.h"
 
 #include <re2/re2.h>
@@ -62,6 +63,7 @@ class Check {  // Large class: one function per table
     for (size_t i = 0; i < s_.upstreams.size(); ++i)
       if (s_.upstreams[i].protocol == Protocol::mqtt)
         check_mqtt_upstream(s_, s_.upstreams[i], root_.row("upstream", i), out_);
+    check_commands(s_, root_, out_);
     check_fleet(*root_.table, s_, out_);
     if (s_.system) check_system(*root_.table, *s_.system, out_);
   }

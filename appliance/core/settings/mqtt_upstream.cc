@@ -105,12 +105,14 @@ std::vector<Key<MqttUpstream>> mqtt_upstream_keys() {
 const Table<UpstreamSubscription>& upstream_subscribe_table() {
   static const Table<UpstreamSubscription> table(
       "upstream.subscribe", true,
-      "With protocol = \"mqtt\": messages of the broker that this node publishes to its own clients and routes. They "
-      "are "
-      "acknowledged to the broker when they are on disk here.",
+      "Messages of the remote broker that this node publishes to its own clients; with protocol = \"mqtt\" also to its "
+      "routes. A link needs a grant in receiver.peer.commands. They are acknowledged when they are on disk here.",
       {
-          text("filter", &UpstreamSubscription::filter, "Topic filter at the broker.").needed().like("\"commands/#\""),
-          integer("qos", &UpstreamSubscription::qos, 0, 2, "Maximum QoS of the messages."),
+          text("filter", &UpstreamSubscription::filter,
+               "Topic filter at the broker. On a link, it and `strip` may contain {node} and {site}.")
+              .needed()
+              .like("\"commands/#\""),
+          integer("qos", &UpstreamSubscription::qos, 0, 2, "Maximum QoS of the messages. On a link, the default is 2."),
           text("topic", &UpstreamSubscription::topic, "Topic template on this node, as in route.to."),
           text("strip", &UpstreamSubscription::strip, "Text to remove from the beginning of the broker's topic.")
               .like("\"commands/\""),

@@ -267,6 +267,15 @@ const Table<Peer>& peer_table() {
                 "connected to this node, or node ids. An event that two such peers bring is stored once. Events of "
                 "other origins count as events of the peer, so a second copy is not recognized.")
               .like("[\"*\"]"),
+          texts("commands", &Peer::commands,
+                "Topic filters of this node's broker that the peer may get over its link, also through a relay. {node} "
+                "stands for the name in its certificate. Default: none.")
+              .like("[\"shops/{node}/#\"]"),
+          duration("command_expiry", &Peer::command_expiry, 1s, 30 * kDay,
+                   "Time for which a command without an expiry of its own waits for the peer."),
+          texts("relay_commands", &Peer::relay_commands,
+                "Patterns for the names of gateways whose commands the peer may carry, and so read. Default: none.")
+              .like("[\"shop-*\"]"),
           text("node_id", &Peer::node_id,
                "Node id that belongs to this certificate. By default, a node id belongs to the first certificate "
                "name that used it. Set this after a node was renamed.")

@@ -325,7 +325,7 @@ const std::vector<KeyUse>& key_uses() {
       {"alpn", {mqtt}},
       {"state_topic", {mqtt}},
       {"state_remote", {mqtt}},
-      {"subscribe", {mqtt}},
+      {"subscribe", {link, mqtt}},
       {"format", {http}},
       {"headers", {http}},
       {"labels", {http}},

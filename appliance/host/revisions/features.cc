@@ -147,6 +147,14 @@ constexpr Feature kFeatures[] = {
     {.name = "rate of all outputs", .since = "0.3.0", .key = "upstream.rate", .restricts_access = false},
     {.name = "PROXY headers at inputs", .since = "0.3.0", .key = "input.proxy_protocol", .restricts_access = true},
     {.name = "dead letters of inputs", .since = "0.3.0", .key = "input.on_bad_record", .restricts_access = false},
+    {.name = "commands over links",
+     .since = "0.3.0",
+     .key = "upstream.subscribe",
+     .format = "commands",
+     .restricts_access = false},
+    {.name = "commands over links", .since = "0.3.0", .key = "receiver.peer.commands", .restricts_access = false},
+    {.name = "commands over links", .since = "0.3.0", .key = "receiver.peer.command_expiry", .restricts_access = false},
+    {.name = "commands over links", .since = "0.3.0", .key = "receiver.peer.relay_commands", .restricts_access = false},
     {.name = "metered links", .since = "0.3.0", .key = "upstream.metered", .restricts_access = false},
     {.name = "priorities of routes", .since = "0.3.0", .key = "route.priority", .restricts_access = false},
     {.name = "static routes", .since = "0.3.0", .key = "system.interface.route", .restricts_access = false},
@@ -262,11 +270,14 @@ bool implies_key(std::string_view configuration, std::string_view path) {
   return system && std::ranges::any_of(system->interfaces, [](const auto& own) { return own.on_link.has_value(); });
 }
 
-/// Returns true if older versions accept the key where it is written: the rate of a link or an MQTT bridge.
+/// Returns true if older versions accept the key where it is written: the rate of a link or an MQTT bridge, and the
+/// subscriptions of a bridge.
 bool has_only_old_uses(const settings::Value& root, std::string_view path) {
-  const settings::Entry* upstreams = path == "upstream.rate" ? root.find("upstream") : nullptr;
-  return upstreams && std::ranges::all_of(upstreams->value.items, [](const settings::Value& row) {
+  const bool rate = path == "upstream.rate";
+  const settings::Entry* upstreams = rate || path == "upstream.subscribe" ? root.find("upstream") : nullptr;
+  return upstreams && std::ranges::all_of(upstreams->value.items, [rate](const settings::Value& row) {
            const settings::Entry* protocol = row.find("protocol");
+           if (!rate) return !row.find("subscribe") || (protocol && protocol->value.text == "mqtt");
            return !row.find("rate") || !protocol || protocol->value.text == "link" || protocol->value.text == "mqtt";
          });
 }

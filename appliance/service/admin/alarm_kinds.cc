@@ -81,6 +81,12 @@ constexpr AlarmKind kAlarmKinds[] = {
      "Bring the node back, raise cluster.spool_max, or give it up with `posthouse cluster force-leave`."},
     {"cluster_spool_orphaned", Severity::error, "Messages wait for a node that is no longer in cluster.peers.",
      "Add the node to cluster.peers again, under its old name, until its queue is empty."},
+    {"commands_interrupted", Severity::warning,
+     "The link is up, but brings no commands. They wait in the datacenter until they expire.",
+     "Check the node that the alarm names, and its links."},
+    {"commands_refused", Severity::error, "A filter of [[upstream.subscribe]] gets no commands over its link.",
+     "Set receiver.peer.commands or receiver.peer.relay_commands at the node that the alarm names, or remove the "
+     "filter. Each node on the way needs TLS and version 0.3.0."},
     {"configuration_failed", Severity::error,
      "A revision of the cluster's configuration fails on this node. Later revisions wait.",
      "Remove the cause, and the node tries again. Or pass the revision with `posthouse config skip` or `posthouse "

@@ -162,7 +162,8 @@ void MqttTarget::take_from(Piece& piece) {
                         batch_->stream,
                         piece.first,
                         0,
-                        identity_hash(block.id)});
+                        identity_hash(block.id),
+                        gateway_of(block.id.origin)});
     } else {
       batch_->events -= block.events;
       source_.expired(batch_->stream, piece.first, piece.last);

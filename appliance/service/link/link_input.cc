@@ -8,6 +8,7 @@
 #include "base/limits.h"
 #include "base/printable.h"
 #include "core/settings/origin.h"
+#include "service/link/command_switch.h"
 
 namespace ph::relay {
 namespace {
@@ -15,7 +16,8 @@ namespace {
 std::vector<PeerRule> peer_rules(const settings::Receiver& from) {
   std::vector<PeerRule> out;
   out.reserve(from.peers.size());
-  for (const settings::Peer& p : from.peers) out.push_back({p.name, p.node_id, p.categories, p.relays});
+  for (const settings::Peer& p : from.peers)
+    out.push_back({p.name, p.node_id, p.categories, p.relays, p.commands, p.command_expiry, p.relay_commands});
   return out;
 }
 
@@ -99,7 +101,9 @@ Result<> LinkInput::open_server(const InputContext& context, const Parts& parts)
                             .gateways = &parts.gateways,
                             .takes_origin = settings::stores_origin(context.settings, parts.data_level),
                             .takes_tables = parts.data_level >= DataLevel::v0_3_0,
-                            .desk = parts.desk};
+                            .desk = parts.desk,
+                            .commands = parts.commands};
+  commands_ = parts.commands;
   server_ = std::make_unique<LinkServer>(std::move(options), context.loop, context.network, *intake_, staging_.get());
   return {};
 }
@@ -112,6 +116,7 @@ std::vector<MetricValue> LinkInput::metrics() const {
   std::vector<MetricValue> out = values_of(intake_->counters());
   for (const auto& more : {values_of(server_->stats()), values_of(staging_->stats())})
     out.insert(out.end(), more.begin(), more.end());
+  if (commands_) std::ranges::copy(values_of(commands_->stats()), std::back_inserter(out));
   const auto add = [&out](std::string_view key, const MetricFamily& family, uint64_t value) {
     out.push_back({key, family, {}, value});
   };

@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "codec/link/delta.h"
 #include "core/security/peer_network.h"
+#include "service/link/command_outlet.h"
 #include "service/link/handshake.h"
 #include "service/link/report_intake.h"
 #include "service/link/request_intake.h"
@@ -59,6 +60,7 @@ class LinkServer::Session : public port::ConnectionHandler,
                                  (server_.options_.takes_origin ? link::features::origin : 0) |
                                  (server_.options_.takes_tables ? link::features::line_table : 0) |
                                  (server_.options_.reports ? link::features::report : 0) |
+                                 (server_.options_.commands ? link::features::commands : 0) |
                                  (server_.options_.tallies ? link::features::tally : 0) |
                                  (server_.options_.local_interest ? link::features::interest : 0),
                      .wall_time = server_.loop_.wall_now()});
@@ -86,6 +88,10 @@ class LinkServer::Session : public port::ConnectionHandler,
       taken += next->taken;
     }
     return {bytes.size(), 0};
+  }
+
+  void on_drained(port::Connection&) override {
+    if (commands_) commands_->drained();
   }
 
   void on_close(port::Connection&, const Error& why) override {
@@ -150,6 +156,7 @@ class LinkServer::Session : public port::ConnectionHandler,
   void check_time(Instant now) {
     const Peers* const peers = server_.options_.peers;
     if (closing_ || (ready_ && peers && peers->revision() != rules_revision_ && !keeps_node_id())) return;
+    if (commands_) commands_->tick();
     if (std::exchange(interest_due_, false)) send_interest();
     if (ready_) reports_.note_input(hello_, last_input_);
     if (const auto limits = ready_ ? reports_.new_limits(hello_) : std::nullopt) send(*limits);
@@ -240,6 +247,7 @@ class LinkServer::Session : public port::ConnectionHandler,
     return false;
   }
   void close_account() {
+    commands_.reset();
     if (!std::exchange(account_closed_, true)) memory_->close(*this);
   }
 
@@ -284,6 +292,7 @@ class LinkServer::Session : public port::ConnectionHandler,
     ++server_.stats_.refused;
     log_warn("link_peer_refused", {{"peer", peer()}, {"node", hello_.name}, {"reason", reason}});
     send(link::Refuse{reason});
+    commands_.reset();
     closing_ = true;
     connection_->close();
   }
@@ -310,6 +319,8 @@ class LinkServer::Session : public port::ConnectionHandler,
       if (!reports_.take(hello_, std::move(*report), last_input_)) ++server_.stats_.reports_refused;
     } else if (auto* tally = std::get_if<link::Tally>(&frame)) {
       if (!reports_.take(hello_, *tally)) ++server_.stats_.tallies_refused;
+    } else if (auto* channel = std::get_if<link::Channel>(&frame)) {
+      on_channel(*channel);
     } else if (auto* chosen = std::get_if<link::Heartbeat>(&frame)) {
       heartbeat = link::heartbeat_of(chosen->interval_ms);
     } else if (auto* ping = std::get_if<link::Ping>(&frame)) {
@@ -400,6 +411,13 @@ class LinkServer::Session : public port::ConnectionHandler,
     flush();
   }
 
+  void on_channel(const link::Channel& frame) {
+    const LinkServerOptions& node = server_.options_;
+    if (!commands_ && node.commands)
+      commands_ = std::make_unique<CommandOutlet>(*node.commands, node.peers, node.desk, hello_.node, *connection_);
+    if (!commands_ || !commands_->take(frame)) protocol_error("a CHANNEL that is not valid");
+  }
+
   void on_ask(const link::InterestAsk& ask) {
     if (!server_.options_.local_interest) return;
     if (ask.categories.size() > LocalInterest::kAsksMax) return protocol_error("INTEREST_ASK for too many categories");
@@ -480,6 +498,7 @@ class LinkServer::Session : public port::ConnectionHandler,
   ReportIntake reports_{{server_.options_.self, server_.options_.peers, server_.options_.reports,
                          server_.options_.gateways, server_.options_.tallies}};
   RequestIntake requests_;
+  std::unique_ptr<CommandOutlet> commands_;  // null before the first CHANNEL
   link::DeltaReader deltas_;
   uint64_t rules_revision_ = 0;  // of Peers, at the last check
   uint64_t target_ = 0;

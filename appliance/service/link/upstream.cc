@@ -8,6 +8,7 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "service/events/loop_stop.h"
+#include "service/link/command_inbox.h"
 #include "service/link/handshake.h"
 #include "service/link/reporter.h"
 
@@ -45,6 +46,7 @@ class Upstream::Link : public port::ConnectionHandler {
 
   void open() {
     opened_ = hello_received_ = false;
+    commands_.reset();
     goodbye_.clear();
     heartbeat_max_.reset();
     ++attempt_;
@@ -189,11 +191,15 @@ class Upstream::Link : public port::ConnectionHandler {
                                       {"site", hello->site}});
       up_.sender_->connected(index_, *hello, up_.loop_.now());
       up_.choose_asker(place());
+      if (up_.commands_) commands_.emplace(*up_.commands_, up_.options_.name, *hello, *connection_);
     } else if (!hello_received_) {
       return fail("a frame before HELLO");
     } else if (auto* answer = std::get_if<link::Answer>(&frame)) {
       up_.sender_->received(index_, frame, up_.loop_.now());
       if (up_.requester_) up_.requester_->answered(place(), std::move(*answer));
+    } else if (auto* channel = std::get_if<link::Channel>(&frame)) {
+      if (!commands_ || !commands_->take(*channel)) fail("a CHANNEL that is not valid");
+      return;
     } else if (auto* most = std::get_if<link::Heartbeat>(&frame)) {
       on_heartbeat(*most);
     } else if (auto* interest = std::get_if<link::Interest>(&frame)) {
@@ -252,6 +258,7 @@ class Upstream::Link : public port::ConnectionHandler {
   void ended() {
     if (reporter_) idle_limit_.broke(std::min(up_.loop_.now() - input_at_, reporter_->heartbeat()), up_.loop_.now());
     reporter_.reset();
+    commands_.reset();
     up_.far_check_->disconnected(index_);
     up_.link_ended(place());
   }
@@ -292,6 +299,7 @@ class Upstream::Link : public port::ConnectionHandler {
   bool supports_interest_ = false;
   bool supports_requests_ = false;
   std::optional<Reporter> reporter_;       // from HELLO to the end of the connection
+  std::optional<CommandUplink> commands_;  // likewise
   std::optional<Duration> heartbeat_max_;  // of the receiver
   link::RelayLimit relay_limit_;
   link::IdleLimit idle_limit_;
@@ -678,11 +686,12 @@ std::string away_owner_text(const std::string& upstream, const link::AwayOwner& 
 }  // namespace
 
 std::vector<MetricValue> Upstream::metrics() const {
-  return {};
+  return inbox_ ? inbox_->metrics() : std::vector<MetricValue>();
 }
 
 void Upstream::add_conditions(const UpstreamStatus& now, Conditions& to) const {
   const std::string about = "upstream " + now.name;
+  if (inbox_) inbox_->add_conditions(to);
   for (const link::AwayOwner& owner : now.away_owners)
     to.push_back({"upstream_strict_waits", about + ", receiver " + owner.address, away_owner_text(now.name, owner)});
   if (!now.unreachable())

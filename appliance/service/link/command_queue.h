@@ -1,0 +1,102 @@
+// CommandQueue: enters the commands of one upstream into the broker of a gateway, each once and in order. A command
+// is stored together with its id, then published, then deleted. It uses the store and no spool, so a backlog that has
+// filled the disk to its reserve does not stop it. No route takes these messages. Event plane's loop.
+//
+// Store, in the encoding of codec/peer/fields.h:
+//   u/commands/<upstream>                  Record. A newer version is an error
+//   u/commands/<upstream>/<u64 position>   StoredCommand (command_queue.cc)
+#pragma once
+
+#include <deque>
+#include <functional>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "base/metrics.h"
+#include "core/link/command_messages.h"
+#include "port/message_sink.h"
+#include "store/commit/committer.h"
+
+namespace ph::relay {
+
+struct CommandQueueStats {
+  uint64_t commands = 0;
+  uint64_t commands_repeated = 0;
+  uint64_t commands_dropped = 0;
+
+  using Self = CommandQueueStats;
+  static constexpr Metric<Self> kMetrics[] = {
+      PH_METRIC(commands, {"upstream_commands_total", "Commands that have entered this node's broker."}),
+      PH_METRIC(commands_repeated, {"upstream_commands_repeated_total", "Commands that came again, and were ignored."}),
+      PH_METRIC(commands_dropped, {"upstream_commands_dropped_total",
+                                   "Commands that expired on their way, matched no filter, or had no valid topic."}),
+  };
+};
+static_assert(all_declared<CommandQueueStats>());
+
+class CommandQueue {
+ public:
+  struct Parts {
+    port::Loop& loop;
+    port::KeyedStore& store;
+    commit::Committer& committer;
+    port::MessageSink& broker;
+  };
+  /// `finished` runs for each command in order, when it is published or dropped.
+  CommandQueue(const std::string& upstream, const Parts& parts, std::function<void()> finished);
+  /// Errors: of the store, relay.commands_newer.
+  Result<> load();
+  /// Starts or stops publishing. Stored commands continue after the next load().
+  void run(bool running);
+
+  /// A command without life is dropped.
+  void add(link::Command command);
+  /// Returns ChannelState::filters of the last channel that was served.
+  const std::vector<uint64_t>& filters() const { return record_.filters; }
+  void set_filters(std::vector<uint64_t> filters);
+
+  /// Returns the memory of the commands that are not finished; 0 only without any.
+  size_t bytes() const { return bytes_; }
+  /// Returns true while the broker or the disk has work of this object.
+  bool busy() const { return publishing_ || writes_ > 0; }
+  const CommandQueueStats& stats() const { return stats_; }
+
+ private:
+  struct Record {
+    uint8_t version = 0;
+    uint64_t stream = 0;  // with a position, it names a command for the durable sessions of the broker
+    uint64_t last_position = 0;
+    std::vector<uint64_t> filters;
+    std::vector<uint64_t> ids;  // of the latest commands
+    PH_FIELDS(version, stream, last_position, filters, ids)
+  };
+  struct Entry {
+    link::Command command;
+    Instant since;
+    uint64_t position = 0;  // 0: it is not stored
+    bool repeated = false;
+  };
+
+  std::string key_of(uint64_t position) const;
+  void write(port::WriteBatch entries);
+  void pump();
+  void publish(const Entry& entry);
+  void finish(uint64_t& counter);
+
+  const std::string key_;
+  const Parts parts_;
+  const std::function<void()> finished_;
+  Record record_;
+  std::deque<Entry> entries_;
+  uint64_t durable_ = 0;  // position
+  size_t bytes_ = 0;
+  size_t writes_ = 0;
+  bool running_ = false;
+  bool publishing_ = false;
+  CommandQueueStats stats_;
+  const std::unique_ptr<port::Timer> retry_ = parts_.loop.make_timer();
+  const std::shared_ptr<void> alive_ = std::make_shared<bool>();
+};
+
+}  // namespace ph::relay

@@ -1,0 +1,144 @@
+// CommandSwitch: the ways by which a node gets commands, for itself or for its senders: its broker, and the open
+// connections of its upstreams (core/link/docs/commands.md). It stores nothing. Event plane's loop.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <set>
+#include <string>
+#include <unordered_map>
+#include <utility>
+#include <vector>
+
+#include "base/metrics.h"
+#include "base/watchers.h"
+#include "codec/link/frames.h"
+#include "core/fleet/registry.h"
+#include "port/commands.h"
+#include "port/loop.h"
+#include "port/network.h"
+
+namespace ph::relay {
+
+class CommandSwitch;
+
+std::string channel_frame(uint64_t id, const link::ChannelMessage& message);
+
+/// The channels that this node has opened on one connection to a receiver.
+class CommandUplink {
+ public:
+  /// May destroy its channel, and must do so after a ChannelClose.
+  using Handler = std::function<void(link::ChannelMessage)>;
+
+  class Channel {
+   public:
+    Channel(CommandUplink& uplink, const link::ChannelOpen& open, Handler handler);
+    Channel(const Channel&) = delete;
+    Channel& operator=(const Channel&) = delete;
+    ~Channel();
+    void send(link::ChannelTaken taken);
+
+   private:
+    friend class CommandUplink;
+    void end(std::string reason);
+
+    CommandUplink* uplink_;  // null: ended
+    const uint64_t id_;
+    const Handler handler_;
+    size_t in_window_ = 0;
+    bool has_state_ = false;
+  };
+
+  CommandUplink(CommandSwitch& owner, std::string upstream, const link::Hello& peer, port::Connection& connection);
+  CommandUplink(const CommandUplink&) = delete;
+  CommandUplink& operator=(const CommandUplink&) = delete;
+  /// Ends all channels, and does not use the connection.
+  ~CommandUplink();
+  /// Returns false if the receiver has broken the protocol.
+  bool take(const link::Channel& frame);
+
+ private:
+  friend class CommandSwitch;
+
+  CommandSwitch& owner_;
+  const std::string upstream_;
+  const std::string peer_;
+  port::Connection& connection_;
+  std::string fault_;  // why the connection carries no commands
+  std::map<uint64_t, Channel*> channels_;
+  uint64_t last_id_ = 0;
+};
+
+struct CommandStats {
+  uint64_t channels = 0;
+  uint64_t delivered = 0;
+  uint64_t relayed = 0;
+  uint64_t refused = 0;
+
+  using Self = CommandStats;
+  static constexpr Metric<Self> kMetrics[] = {
+      {&Self::channels,
+       "command_channels",
+       {"receiver_command_channels", "Gateways that get commands from or through this node now."}},
+      {&Self::delivered,
+       "commands_delivered",
+       {"receiver_commands_delivered_total", "Commands of this node's broker that gateways have acknowledged."}},
+      {&Self::relayed,
+       "commands_relayed",
+       {"receiver_commands_relayed_total", "Commands of other nodes that gateways have acknowledged."}},
+      {&Self::refused,
+       "command_channels_refused",
+       {"receiver_command_channels_refused_total", "Requests for commands without a grant, or beyond a limit."}},
+  };
+};
+static_assert(all_declared<CommandStats>());
+
+class CommandSwitch {
+ public:
+  static constexpr size_t kGatewaysMax = 100'000;  // of one relay, and names of origins
+
+  struct Options {
+    std::string node_name;
+    port::CommandSource* broker = nullptr;      // null: the node has none
+    std::set<std::string> relay_to;             // upstreams for the channels of senders without a grant here
+    const fleet::Registry* gateways = nullptr;  // may be null
+  };
+  CommandSwitch(Options options, port::Loop& loop) : options_(std::move(options)), loop_(loop) {}
+
+  const Options& options() const { return options_; }
+  port::Loop& loop() const { return loop_; }
+  CommandStats& stats() { return stats_; }
+
+  /// Returns why no connection of these upstreams can carry a channel; no trouble if one can.
+  link::ChannelState obstacle(const std::set<std::string>& upstreams) const;
+  /// Returns null if there is an obstacle, or if the receiver does not read.
+  std::unique_ptr<CommandUplink::Channel> open(const std::set<std::string>& upstreams, link::ChannelOpen open,
+                                               CommandUplink::Handler handler);
+  /// Changes with the open connections.
+  uint64_t revision() const { return revision_; }
+  /// Runs `connected` with the upstream of each new connection, until the result is destroyed.
+  [[nodiscard]] std::shared_ptr<void> watch(std::function<void(std::string)> connected) {
+    return watchers_.add(std::move(connected));
+  }
+
+  /// Notes the name of an origin, so that its events do not return to it as commands.
+  void note_gateway(const NodeId& node, ByteView name);
+  /// Returns port::Message::gateway for an event of this origin.
+  uint64_t gateway_of(const NodeId& origin);
+
+ private:
+  friend class CommandUplink;
+
+  const Options options_;
+  port::Loop& loop_;
+  std::vector<CommandUplink*> uplinks_;
+  uint64_t revision_ = 0;
+  Watchers<std::string> watchers_;
+  CommandStats stats_;
+  std::unordered_map<NodeId, uint64_t> names_;
+  uint64_t listed_changes_ = 0;  // of the registry, when its names were last read
+  Instant next_listing_ = Instant::min();
+};
+
+}  // namespace ph::relay
