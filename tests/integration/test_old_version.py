@@ -2,7 +2,8 @@
 import subprocess
 import sys
 
-from harness import far_update, fleet, managed, previous, readers, recorded_site, writers
+from harness import far_update, fleet, levels, managed, previous, readers, recorded_site, writers
+from harness.fleet_verbs import must
 from harness.net import QUICK_AGENT
 from harness.recorded_site import publish, stored_numbers
 from harness.waiting import holds_for, wait_until
@@ -121,6 +122,32 @@ def test_gateways_of_both_versions_enrol_and_take_a_plan(shops, program, release
     shops.wait_phases("done", "done")
     shops.write(*gateways)
     shops.check_delivered()
+
+
+def test_an_old_gateway_takes_the_template_that_it_missed_and_its_next_version_finalizes(shops, program):
+    shops.add_manager().start()
+    (first,) = shops.start_gateways("shop-1", allow="config,update")
+    late = levels.as_upgraded(shops.add_gateway("shop-2", "--allow", "config,update"))
+    late.program = previous.BY_VERSION["0.2.0"].program(program)
+    shops.roll_out([first, late])
+    shops.wait_phases("done", "pending")
+    shops.roll_out([first, late], template=None, finalize=True)
+    shops.start_agent(late.start())
+    shops.wait_phases("done", "done")
+    assert late.status()["site"] == "planned" and not fleet.gateways(shops.manager)["shop-2"]["differences"]
+
+    # The old agent stores the plan without `finalize`. A change that waits for confirmation holds it, as an update does.
+    must(late, "config", "apply", "--confirm", "10m", text=late.config_path.read_text() + "# held\n")
+    shops.apply()
+    wait_until(lambda: "confirmation" in (managed.own_state(late)["detail"] or ""), 60)
+    shops.kill_agent("shop-2")
+    must(late, "config", "confirm")
+    late.stop()
+    late.program = program
+    assert levels.level_of(late.start()) == levels.OLD
+    shops.start_agent(late)
+    shops.wait_phases("done", "done")
+    assert levels.level_of(late) == levels.CURRENT and not fleet.gateways(shops.manager)["shop-2"]["differences"]
 
 
 def test_a_release_without_a_fleet_sends_to_a_manager_and_admits_no_enrolled_gateway(shops, net, program):

@@ -99,15 +99,20 @@ def test_an_interrupted_change_is_taken_back_and_tried_three_times(shops, whole_
 def test_a_plan_that_removes_a_route_with_unsent_events_is_refused(shops):
     shops.add_manager().start()
     (gateway,) = shops.start_gateways("shop-1")
-    archive = f'[[upstream]]\nname = "archive"\naddresses = ["{nowhere(shops)}"]\n' \
+    far = shops.add_relay("archive").start()
+    archive = f'[[upstream]]\nname = "archive"\naddresses = ["{far.link}"]\n' \
               '[[route]]\nname = "audit"\ncategories = ["clicks"]\nto = ["archive"]\n'
     shops.roll_out([gateway], template=TEMPLATE + archive)
     shops.wait_phases("done")
+    far.stop()
     shops.write(gateway)
     wait_until(gateway.waiting)
     shops.roll_out([gateway])
     assert "route audit to archive" in shops.wait_phases("refused")["detail"]
     assert gateway.waiting()
+    shops.apply("--move-queued")
+    shops.wait_phases("done")
+    shops.check_delivered()
 
 
 def test_a_local_change_stays_until_a_plan_overwrites_it(shops):

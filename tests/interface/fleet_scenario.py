@@ -54,6 +54,12 @@ def add_rollout(probe, shops, gateway):
     probe.verb(config, "fleet status", "shops", case="group")
     for path in ("fleet/rollouts", "fleet/rollouts/shops/gateways"):
         probe.request(manager, "GET", path)
+    if probe.has("fleet rollback"):
+        shops.roll_out([gateway], site="next")
+        probe.verb(config, "fleet diff", "shops")
+        for path in ("fleet/rollouts/shops/diff", "fleet/rollouts/shops/good_plans"):
+            probe.request(manager, "GET", path)
+        probe.verb(config, "fleet rollback", "shops", "--key", shops.folder / "plan.key")
     probe.verb(config, "fleet withdraw", "shops")
 
 
