@@ -159,7 +159,9 @@ post::Batch* DeliveryQueue::take() {
   const Instant now = protocol_.loop.now();
   if (accumulation_ && accumulation_->overdue && !has_more_) batches_.hurry(now);
   while (post::Batch* const batch = batches_.take(now)) {
-    accumulation_.reset();
+    // The events behind a full batch are overdue too, and must not wait for another interval.
+    const bool rest = has_more_ || batches_.due() != Instant::max();
+    if (accumulation_ && !(accumulation_->overdue && rest)) accumulation_.reset();
     changed_ = true;  // parts that have only gaps are finished
     if (!batch->entries.empty()) return batch;
   }
