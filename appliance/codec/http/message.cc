@@ -58,8 +58,9 @@ std::string to_text(const Request& request, ByteView host) {
 }
 
 std::string head_text(const Request& request, ByteView host, size_t length) {
-  std::string out = fmt::format("{} {} HTTP/1.1\r\nHost: {}\r\nConnection: {}\r\n", request.method, request.target,
-                                host, request.keep_alive ? "keep-alive" : "close");
+  std::string out = fmt::format("{} {} HTTP/1.1\r\n", request.method, request.target);
+  if (request.fields.count("Host") == 0) out += fmt::format("Host: {}\r\n", host);  // a signed request has its own
+  out += request.keep_alive ? "Connection: keep-alive\r\n" : "Connection: close\r\n";
   append_fields(out, request.fields);
   if (length > 0 || request.method != "GET") out += fmt::format("Content-Length: {}\r\n", length);
   return out.append("\r\n");

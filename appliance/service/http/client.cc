@@ -25,6 +25,7 @@ class Client::Line final : public port::ConnectionHandler {
     busy_ = true;
     resting_ = reusable_ = false;
     head_only_ = request.method == "HEAD";
+    downloads_ = request.method == "GET";
     parser_ = new_parser();
     request.keep_alive = to.keep > Duration::zero();
     head_ = head_text(request, to.endpoint.is_local() ? "localhost" : to.endpoint.to_string(), body.size());
@@ -71,6 +72,7 @@ class Client::Line final : public port::ConnectionHandler {
         return {bytes.size(), 0};
       }
       taken += *n;
+      if (downloads_ && parser_.has_head() && parser_.message().status == 200) downloaded_ += *n;
       pass_part();
       if (parser_.complete() && parser_.message().status < 200) {
         parser_ = new_parser();  // 100 Continue: the response follows
@@ -121,7 +123,7 @@ class Client::Line final : public port::ConnectionHandler {
   }
   void wait() {
     timer_->start(to_.timeout, [this] {
-      const uint64_t acked = open_ ? connection_->bytes_acked() : 0;
+      const uint64_t acked = open_ ? connection_->bytes_acked() + downloaded_ : 0;
       if (to_.extend && std::exchange(acked_, acked) != acked) return wait();
       end(fail(client_errors::timeout, to_.endpoint.to_string() + ": no response in time", 0));
     });
@@ -141,6 +143,8 @@ class Client::Line final : public port::ConnectionHandler {
   std::unique_ptr<port::Timer> timer_;
   std::unique_ptr<port::Connection> connection_;
   uint64_t acked_ = 0;
+  uint64_t downloaded_ = 0;  // extends the timeout like the bytes of a request
+  bool downloads_ = false;
   bool head_only_ = false;
   bool busy_ = false;  // a request is open
   bool open_ = false;

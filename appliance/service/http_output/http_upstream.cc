@@ -6,6 +6,7 @@
 #include "base/gzip.h"
 #include "base/log.h"
 #include "service/events/upstream_network.h"
+#include "service/http/was_sent.h"
 
 namespace ph::relay {
 namespace {
@@ -14,13 +15,6 @@ namespace {
 constexpr std::string_view kBulkFilter = "filter_path=errors,items.*.status,items.*.error.type,items.*.error.reason";
 constexpr size_t kResponseForEvent = 1024;  // a server may name each event that it refuses
 constexpr int kUnauthorizedShare = 4;       // a pause is this part of the time for which the login has been refused
-
-/// Returns false if the server cannot have received the request.
-bool was_sent(const Error& error) {
-  using namespace port::net_errors;
-  return error.code != refused && error.code != name && error.code != timeout && error.code != tls &&
-         error.code != proxy;
-}
 
 bool contains_category(const HttpUpstreamOptions& options) {
   const auto found = [](const std::string& text) { return text.find("{category}") != text.npos; };
@@ -183,7 +177,7 @@ void HttpUpstream::post_next(std::unique_ptr<Delivery> delivery) {
 post::Answer HttpUpstream::classify(const Result<http::Response>& response, size_t index, uint64_t events) {
   using enum post::Outcome;
   State& state = states_[index];
-  state.reachable = response || was_sent(response.error());
+  state.reachable = response || http::was_sent(response.error());
   if (!response) {
     ++stats_.failed;
     return {.outcome = state.reachable ? unanswered : busy,
