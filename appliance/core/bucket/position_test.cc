@@ -1,0 +1,57 @@
+#include "core/bucket/position.h"
+
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <vector>
+
+#include "base/random.h"
+
+namespace ph::bucket {
+namespace {
+
+constexpr Day kSomeDay = std::chrono::year(2026) / 12 / 31;
+
+TEST(ObjectName, has_one_text) {
+  const std::string text = "date=2026-12-31/writer=dc-1f/0000000012.ndjson.zst";
+  EXPECT_EQ(parse_object_name(text), (ObjectName{kSomeDay, "dc-1f", 12, ".zst"}));
+  for (size_t size = 0; size < text.size(); ++size)
+    EXPECT_EQ(parse_object_name(text.substr(0, size)).has_value(), size == text.size() - 4) << size;
+  EXPECT_FALSE(parse_object_name("date=2026-02-31/writer=a/0000000001.ndjson"));
+  EXPECT_FALSE(parse_object_name("date=2026-12-31/writer=a/1.ndjson"));
+  EXPECT_EQ(category_folder("a=\xFF"), "category=a%3D%FF/");
+}
+
+TEST(BucketPosition, refuses_damage_and_other_categories) {
+  Position position;
+  position.pass({kSomeDay, "a", 300});
+  const std::string text = position.text("clicks");
+  EXPECT_FALSE(Position::parse(text, "views"));
+  for (size_t at = 1; at < text.size(); ++at) {
+    std::string changed = text;
+    changed[at] ^= 1;
+    EXPECT_FALSE(Position::parse(changed, "clicks"));
+    EXPECT_FALSE(Position::parse(text.substr(0, at), "clicks"));
+  }
+}
+
+TEST(BucketPosition, covers_the_objects_of_all_merged_ones) {
+  Random random(1);
+  Position merged;
+  std::vector<Position> parts;
+  for (uint64_t turn = 0; turn < 200; ++turn) {
+    const auto some = [&] {
+      return ObjectName{kSomeDay + std::chrono::days(turn / 20 + random.below(4)), std::to_string(random.below(3)),
+                        1 + random.below(50)};
+    };
+    parts.emplace_back().pass(some());
+    parts.back().close_before(some().day - std::chrono::days(2));
+    merged.merge(parts.back());
+    merged = Position::parse(merged.text("c"), "c").value();
+    const ObjectName name = some();
+    EXPECT_EQ(merged.covers(name), std::ranges::any_of(parts, [&](const Position& p) { return p.covers(name); }));
+  }
+}
+
+}  // namespace
+}  // namespace ph::bucket
