@@ -11,6 +11,7 @@
 #include "service/link/command_inbox.h"
 #include "service/link/options.h"
 #include "service/lsd/options.h"
+#include "service/s3/s3_output.h"
 #include "service/syslog_output/syslog_output.h"
 
 namespace ph::node {
@@ -24,7 +25,7 @@ struct OutputProtocol {
 constexpr OutputProtocol kOutputProtocols[] = {
     {settings::Protocol::lsd, relay::open_lsd_output},       {settings::Protocol::mqtt, relay::open_bridge_output},
     {settings::Protocol::http, relay::open_http_output},     {settings::Protocol::kafka, relay::open_kafka_output},
-    {settings::Protocol::syslog, relay::open_syslog_output},
+    {settings::Protocol::syslog, relay::open_syslog_output}, {settings::Protocol::s3, s3::open_output},
 };
 
 std::vector<port::EventSource*> sources_of(const std::string& target, const TargetsContext& context) {

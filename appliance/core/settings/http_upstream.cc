@@ -46,6 +46,8 @@ void check_header(const std::string& text, const Upstream& upstream, Place place
     out.error(place, "the node sets the header " + in_quotes(name) + " itself");
 }
 
+}  // namespace
+
 void check_event_fields(const Upstream& upstream, const At& at, Diagnostics& out) {
   static constexpr std::string_view kNames[] = {"stream", "namespace", "pod",     "container",
                                                 "host",   "program",   "severity"};
@@ -64,8 +66,6 @@ void check_event_fields(const Upstream& upstream, const At& at, Diagnostics& out
   if (!http.fields.empty() && http.format == PostFormat::lines && !upstream.envelope)
     out.error(at.place("fields"), "plain lines cannot carry `fields`", "set `envelope = true`, or another `format`");
 }
-
-}  // namespace
 
 std::pair<std::string, std::string> name_and_value(const std::string& text, char separator) {
   const auto trimmed = [](std::string_view part) {
@@ -105,9 +105,10 @@ std::vector<Key<HttpUpstream>> http_keys() {
             "Fields of events to send as labels, members or attributes: stream, namespace, pod, container, host, "
             "program, severity.")
           .like("[\"stream\", \"pod\"]"),
-      size("batch_max", &HttpUpstream::batch_max, 16_KiB, 64_MiB, "Maximum size of the events in one request."),
+      size("batch_max", &HttpUpstream::batch_max, 16_KiB, 64_MiB,
+           "Maximum size of the events in one request. Default for S3: 16 MiB."),
       duration("batch_interval", &HttpUpstream::batch_interval, 10ms, std::chrono::hours(1),
-               "Maximum time that events wait for further ones before they are sent together."),
+               "Maximum time that events wait for further ones before they are sent together. Default for S3: 30 s."),
   };
 }
 

@@ -29,6 +29,7 @@ struct HttpUpstream {
 
 std::vector<Key<HttpUpstream>> http_keys();
 void check_http_upstream(const Upstream& upstream, const At& at, Diagnostics& out);
+void check_event_fields(const Upstream& upstream, const At& at, Diagnostics& out);
 
 /// Returns the texts before and after the first `separator`, without white space around them.
 std::pair<std::string, std::string> name_and_value(const std::string& text, char separator);

@@ -61,6 +61,7 @@ void add_server_files(const Value& root, std::vector<NamedFile>& to) {
   if (!upstreams) return;
   for (const Value& row : upstreams->items) {
     add_files(&row, {{"ca", Kind::authorities}, {"cert", Kind::server_certificate}, {"key", Kind::server_key}}, to);
+    add_files(&row, {{"credentials_file", Kind::server_secret}}, to);
     for (const std::string_view key : {"password", "token"})
       if (const Entry* e = row.find(key); e && e->value.is(Value::Kind::table))
         add_files(&e->value, {{"file", Kind::server_secret}}, to);

@@ -15,7 +15,7 @@ constexpr std::string_view kNodeKeys[] = {
     "agent.dir", "agent.mode", "agent.include", "agent.exclude", "agent.journal", "agent.category", "agent.directory",
     "receiver.dir", "listener.bind",
     "listener.ca", "listener.cert", "listener.key", "listener.crl", "broker.realm.password_file", "broker.jwt.jwks_ca",
-    "upstream.ca", "upstream.cert", "upstream.key", "upstream.client_id",
+    "upstream.ca", "upstream.cert", "upstream.key", "upstream.client_id", "upstream.credentials_file",
     "broker.authn.password_file", "broker.psk.file", "broker.http.ca", "broker.http_authz.ca",
     "broker.jwt.secret_file", "broker.jwt.public_key_file", "broker.jwt.jwks_file",
     "fleet.upstream", "fleet.token", "fleet.issuers", "fleet.keys", "fleet.allow", "fleet.keep", "fleet.window",

@@ -38,7 +38,7 @@ std::string marked_text(Value table, const std::string& path) {
 /// Returns the keys that select the server of an upstream as text.
 std::string server_text(const Value& row) {
   Value keys;
-  for (const char* key : {"protocol", "addresses", "server_name", "proxy"})
+  for (const char* key : {"protocol", "addresses", "server_name", "proxy", "bucket"})
     if (const Entry* e = row.find(key)) keys.entries.push_back(*e);
   return marked_text(std::move(keys), "upstream");
 }

@@ -12,6 +12,7 @@
 #include "core/settings/mqtt_upstream_keys.h"
 #include "core/settings/proxy.h"
 #include "core/settings/rows.h"
+#include "core/settings/s3_upstream.h"
 #include "core/settings/server_url.h"
 
 namespace ph::settings {
@@ -41,7 +42,8 @@ Key<Upstream> addresses_key() {
       "again. Several MQTT brokers must be one cluster with common sessions; otherwise messages are "
       "lost when the node changes to another one. With protocol = \"kafka\": some brokers of the cluster, as "
       "\"kafka://host:9092\" or, with TLS, \"kafkas://host:9093\". With protocol = \"syslog\": "
-      "\"syslog://host:514\" or, with TLS, \"syslogs://host:6514\".",
+      "\"syslog://host:514\" or, with TLS, \"syslogs://host:6514\". With protocol = \"s3\": the endpoint without the "
+      "bucket, such as \"https://s3.eu-central-1.amazonaws.com\".",
       [](Upstream& row, const Value& v, const Field& f) {
         if (!f.expect(v, Value::Kind::array, "an array of addresses")) return;
         for (const Value& item : v.items) read_address(item, f, row);
@@ -149,12 +151,15 @@ std::vector<Key<Upstream>> link_keys() {
            {"mqtt", Protocol::mqtt},
            {"http", Protocol::http},
            {"kafka", Protocol::kafka},
-           {"syslog", Protocol::syslog}},
+           {"syslog", Protocol::syslog},
+           {"s3", Protocol::s3}},
           "link: posthouse's own protocol. lsd: the LSD protocol, which has no TLS and delivers at "
           "least once. mqtt: any MQTT broker. http: an HTTP server that takes lines, Loki, Elasticsearch or OTLP. "
-          "kafka: a cluster of Kafka. syslog: RFC 5424 over TCP or TLS, which has no acknowledgement."),
+          "kafka: a cluster of Kafka. syslog: RFC 5424 over TCP or TLS, which has no acknowledgement. s3: a bucket of "
+          "AWS S3 or a compatible server."),
       flag("envelope", &Upstream::envelope,
-           "Send each event as a JSON object with its time, origin and identity. Not for protocol = \"link\"."),
+           "Send each event as a JSON object with its time, origin and identity. Not for protocol = \"link\". Default "
+           "for S3: true."),
       balance_key(),
       size("window_max", &Upstream::window_max, 256_KiB, 1_GiB,
            "Maximum number of unacknowledged bytes over all receivers; they are held in memory. On a "
@@ -164,7 +169,7 @@ std::vector<Key<Upstream>> link_keys() {
       integer("connections", &Upstream::connections, 1, 16,
               "Connections to each address. With more than one, lines of a stream may arrive in a "
               "different order. Default with protocol = \"lsd\": 4, each with one request in flight. With "
-              "protocol = \"http\": requests at a time."),
+              "protocol = \"http\": requests at a time. With \"s3\": uploads at a time, by default 8."),
       choice<Upstream, LinkCompress, LinkCompress>(
           "compress", &Upstream::compress,
           {{"none", LinkCompress::none},
@@ -173,7 +178,7 @@ std::vector<Key<Upstream>> link_keys() {
            {"gzip", LinkCompress::gzip}},
           "Compression on the link. auto: up to 1 MiB/s always, and above that while events are waiting and a receiver "
           "takes less than 32 MiB/s. With protocol = \"lsd\" or \"http\": gzip or, by default, none. With \"kafka\" "
-          "also zstd."),
+          "also zstd, which is the default of \"s3\"."),
       flag("metered", &Upstream::metered,
            "Trade latency for fewer bytes: events of routes without a `priority` wait up to 30 s for a batch, and "
            "heartbeats, reports and requests for plans are rarer."),
@@ -245,6 +250,8 @@ const Table<Upstream>& upstream_table() {
                                          keys.push_back(part(&Upstream::http, std::move(key)));
                                        for (Key<KafkaUpstream>& key : kafka_keys())
                                          keys.push_back(part(&Upstream::kafka, std::move(key)));
+                                       for (Key<S3Upstream>& key : s3_keys())
+                                         keys.push_back(part(&Upstream::s3, std::move(key)));
                                        return keys;
                                      }(),
                                      {"subscribe"});
@@ -279,7 +286,7 @@ void check_file(const std::string& path, std::string_view key, const At& at, Dia
 void check_url(const Upstream& upstream, const std::string& text, Place place, Diagnostics& out) {
   if (upstream.protocol == Protocol::kafka && text.contains(','))
     return out.error(place, "`upstream.addresses` has several brokers in one text", "write a text for each one");
-  const std::string scheme(name_of(upstream.protocol));
+  const std::string scheme(upstream.protocol == Protocol::s3 ? "http" : name_of(upstream.protocol));
   const auto url = upstream.protocol == Protocol::mqtt ? parse_server_url(text, {"mqtt", "mqtts", "ws", "wss"})
                                                        : parse_server_url(text, {scheme, scheme + "s"});
   if (!url) return out.error(place, "`upstream.addresses`: " + in_quotes(text.substr(0, 80)) + ": " + url.error());
@@ -302,16 +309,16 @@ const std::vector<KeyUse>& key_uses() {
       {"resume_timeout", {link}},
       {"dedup", {link}},
       {"strict_give_up", {link}},
-      {"connections", {link, lsd, http}},
-      {"compress", {link, lsd, http, kafka}},
+      {"connections", {link, lsd, http, s3}},
+      {"compress", {link, lsd, http, kafka, s3}},
       {"tls", {link, lsd}},
-      {"server_name", {link, mqtt, http, syslog}},
-      {"username", {mqtt, http, kafka}},
-      {"password", {mqtt, http, kafka}},
-      {"token", {http}},
-      {"ca", {mqtt, http, kafka, syslog}},
-      {"cert", {mqtt, http, kafka, syslog}},
-      {"key", {mqtt, http, kafka, syslog}},
+      {"server_name", {link, mqtt, http, syslog, s3}},
+      {"username", {mqtt, http, kafka, s3}},
+      {"password", {mqtt, http, kafka, s3}},
+      {"token", {http, s3}},
+      {"ca", {mqtt, http, kafka, syslog, s3}},
+      {"cert", {mqtt, http, kafka, syslog, s3}},
+      {"key", {mqtt, http, kafka, syslog, s3}},
       {"mqtt_version", {mqtt}},
       {"client_id", {mqtt}},
       {"keep_alive", {mqtt}},
@@ -329,16 +336,21 @@ const std::vector<KeyUse>& key_uses() {
       {"format", {http}},
       {"headers", {http}},
       {"labels", {http}},
-      {"fields", {http}},
-      {"batch_max", {http}},
-      {"batch_interval", {http}},
-      {"envelope", {lsd, mqtt, http, kafka, syslog}},
-      {"proxy", {link, lsd, mqtt, http, syslog}},
-      {"connect_timeout", {link, lsd, mqtt, http, syslog}},
+      {"fields", {http, s3}},
+      {"batch_max", {http, s3}},
+      {"batch_interval", {http, s3}},
+      {"envelope", {lsd, mqtt, http, kafka, syslog, s3}},
+      {"proxy", {link, lsd, mqtt, http, syslog, s3}},
+      {"connect_timeout", {link, lsd, mqtt, http, syslog, s3}},
       {"topic", {kafka}},
       {"partition_key", {kafka}},
       {"sasl", {kafka}},
       {"message_max", {kafka}},
+      {"bucket", {s3}},
+      {"prefix", {s3}},
+      {"region", {s3}},
+      {"path_style", {s3}},
+      {"credentials_file", {s3}},
   };
   return uses;
 }
@@ -373,12 +385,14 @@ void check_servers(Upstream& upstream, const At& at, Diagnostics& out) {
   check_file(login.key, "key", at, out);
   check_file(login.password.file, "password", at, out);
   check_file(login.token.file, "token", at, out);
+  check_file(upstream.s3->credentials_file, "credentials_file", at, out);
   if (login.cert.empty() != login.key.empty())
     out.error(at.place(login.cert.empty() ? "key" : "cert"), "`cert` and `key` are given together or not at all");
   if (!login.cert.empty() && !tls)
     out.error(at.place("cert"), "`cert` needs an address with TLS", "certificates are presented only over TLS");
   if (upstream.protocol == Protocol::http) check_http_upstream(upstream, at, out);
   if (upstream.protocol == Protocol::kafka) check_kafka_upstream(upstream, at, out);
+  if (upstream.protocol == Protocol::s3) check_s3_upstream(upstream, at, out);
 }
 
 std::vector<TableInfo> upstream_tables() {

@@ -4,6 +4,7 @@
 
 #include "core/settings/parse.h"
 #include "core/settings/proxy.h"
+#include "core/settings/s3_upstream.h"
 #include "core/settings/schema.h"
 #include "core/settings/server_url.h"
 #include "core/settings/topic_template.h"
@@ -93,6 +94,23 @@ Outcome parse_output(const std::string& protocol, const std::string& address, co
       "[[upstream]]\nname = 'out'\nprotocol = '" +
           protocol + "'\naddresses = ['" + address + "']\n" + keys,
       "host");
+}
+
+TEST(S3Upstream, has_defaults_of_its_own_and_names_each_mistake) {
+  const std::string login = "username = 'a'\npassword = 'b'\n", keys = login + "bucket = 'b'\n";
+  const Upstream aws = parse_output("s3", "https://s3.amazonaws.com", keys).settings.value().upstreams[0];
+  EXPECT_TRUE(aws.envelope && aws.compress == LinkCompress::zstd && !*aws.s3->path_style);
+  EXPECT_THAT(parse_output("s3", "https://store/b", keys).to_string("f"), HasSubstr("has no path"));
+  EXPECT_THAT(parse_output("s3", "http://store", keys).to_string("f"), HasSubstr("without TLS"));
+  const std::pair<std::string, std::string> mistakes[] = {{login, "name of a bucket"},
+                                                          {login + "bucket = 's3://b'", "name of a bucket"},
+                                                          {"bucket = 'b'", "needs credentials"},
+                                                          {keys + "credentials_file = '/c'", "excludes"},
+                                                          {keys + "prefix = 'a/../b'", "relative path"},
+                                                          {keys + "region = ''", "`region`"},
+                                                          {keys + "path_style = false", "host name"}};
+  for (const auto& [text, error] : mistakes)
+    EXPECT_THAT(parse_output("s3", "http://127.0.0.1", text).to_string("f"), HasSubstr(error));
 }
 
 TEST(SyslogUpstream, has_urls_and_the_keys_of_tls) {
