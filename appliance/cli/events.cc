@@ -7,6 +7,7 @@
 #include <cstdio>
 #include <memory>
 
+#include "cli/bucket_verbs.h"
 #include "cli/cli.h"
 #include "cli/events_node.h"
 #include "cli/events_read.h"
@@ -42,6 +43,7 @@ Result<std::string> chunks_text(std::string_view document) {
 }
 
 int print_consumers(const EventsVerbOptions& o) {
+  if (!o.bucket.empty()) return print_bucket_consumers(o);
   EventsClient client(o);
   const auto answer = client.send({.target = std::string(consumers::kConsumersPath)});
   return answer ? print_document(o, *answer, consumers_text) : client.code();
@@ -61,6 +63,10 @@ int delete_below_category(const EventsVerbOptions& o, const std::string& kind, c
   return answer ? print_done(o, *answer, "removed " + name) : client.code();
 }
 
+int forget_consumer(const EventsVerbOptions& o) {
+  return o.bucket.empty() ? delete_below_category(o, "consumers", o.consumer) : forget_bucket_consumer(o);
+}
+
 int print_chunk(const EventsVerbOptions& o) {
   EventsClient client(o);
   client.send({.target = events_target(o, "/chunks/" + http::percent_encode(o.chunk))},
@@ -70,6 +76,7 @@ int print_chunk(const EventsVerbOptions& o) {
 }
 
 int replay_events(const EventsVerbOptions& o) {
+  if (!o.bucket.empty()) return replay_from_bucket(o, o.target, o.route);
   return replay_at_node(o, o.target, o.route);
 }
 
@@ -148,8 +155,7 @@ void add_events_verbs(CLI::App& app, int& code) {
       verb("confirm", "advance the position of a consumer", [](Options x) { return confirm_events(x, x.position); });
   confirm->add_option("POSITION", o->position, "position of the last processed batch, or `end`")->required();
   verb("consumers", "list the named consumers, with their lag", print_consumers);
-  CLI::App* const forget = verb("forget", "remove a consumer; retention no longer keeps its events",
-                                [](Options x) { return delete_below_category(x, "consumers", x.consumer); });
+  CLI::App* const forget = verb("forget", "remove a consumer; retention no longer keeps its events", forget_consumer);
   CLI::App* const release =
       verb("release", "end the lease of a script's run", [](Options x) { return release_lease(x); });
   for (CLI::App* const sub : {confirm, forget, release}) {
@@ -170,6 +176,8 @@ void add_events_verbs(CLI::App& app, int& code) {
   add_range_options(*replay, *o);
   replay->add_option("--to", o->target, "an upstream of a route, or mqtt:TEMPLATE")->required();
   replay->add_option("--route", o->route, "the route, if several have this target");
+  for (const char* name : {"read", "confirm", "consumers", "forget", "release", "replay"})
+    add_bucket_option(*events->get_subcommand(name), *o);
 }
 
 }  // namespace ph::cli

@@ -14,6 +14,7 @@
 #include "base/printable.h"
 #include "base/saved_text.h"
 #include "base/utf8.h"
+#include "cli/bucket_store.h"
 #include "cli/cli.h"
 #include "cli/events_node.h"
 #include "host/helper/descriptor.h"
@@ -90,6 +91,7 @@ Result<> run_for_batch(const EventsReadOptions& o, const EventBatch& batch) {
 }
 
 Result<std::unique_ptr<EventStore>> open_store(const EventsReadOptions& o) {
+  if (!o.bucket.empty()) return open_bucket_store(o);
   return open_node_store(o);
 }
 
