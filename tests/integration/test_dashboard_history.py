@@ -6,7 +6,7 @@ from harness.waiting import wait_until
 
 
 def history(node):
-    return node.request("GET", "/dashboard/history").document
+    return node.request("GET", "/dashboard/history?node=*").document["data"][0]["body"]
 
 
 def after_next_sample(*nodes):

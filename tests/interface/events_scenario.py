@@ -15,7 +15,7 @@ LETTERS = 7  # one for each case that removes a dead letter, and two that stay
 LISTS = ["status", "audit", "routes", "upstreams", "spool", "receiver", "alarms", "alarms?history=true", "nodes", "nodes/edge",
          "nodes/edge/stats", "nodes/edge/metrics", "stats", "metrics", "listeners", "listeners/tcp:plain", "cluster",
          "cluster/members", "configs", "configs/document", "configs/history", "configs/nodes", "configs/schema", "log/level",
-         "machine", "prometheus/stats", "spool/dead-letters?limit=1", "spool/dead-letters?route=all"]
+         "dashboard/history", "machine", "prometheus/stats", "spool/dead-letters?limit=1", "spool/dead-letters?route=all"]
 
 
 def route(status, name):

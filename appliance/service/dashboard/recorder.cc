@@ -24,7 +24,13 @@ Recorder::Recorder(port::Loop& loop, port::KeyedStore& store, commit::Committer&
 void Recorder::add_route(http::Router& router) {
   router.get("/api/v5/dashboard/history",
              [this](const ExchangePtr& exchange) { respond(exchange, history_.document(loop_.wall_now())); },
-             {.listed = false});
+             {.summary = "Returns the events and the backlog of a node in each minute of the last 24 hours.",
+              .response = {{"first_seconds", "integer", "Unix time of the first step."},
+                           {"step_seconds", "integer", "Each array has one number for each step."},
+                           {"span_ms", "array", "The measured time; 0: the node has no record."},
+                           {"events", "array", "Events that entered a route."},
+                           {"waiting_bytes", "array", "The highest backlog of the node."},
+                           {"gateways_waiting_bytes", "array", "That of its online gateways together."}}});
 }
 
 void Recorder::sample(const admin::Status& status, const std::set<std::string>& peers) {
