@@ -878,8 +878,8 @@ export const t = {
   wayBack: text("Way back", "元に戻す方法"),
   wayBackTo: (time: string) =>
     text(
-      `One command returns the group to its last good plans, signed ${time}. It needs your plan key.`,
-      `1 つのコマンドで、最後に成功したプラン（${time} 署名）に戻せます。プランの鍵が必要です。`,
+      `One command returns the group to its last good configuration, signed ${time}. It needs your plan key.`,
+      `1 つのコマンドで、最後に成功した設定（${time} 署名）に戻せます。プランの鍵が必要です。`,
     ),
   noWayBack: text(
     "This group has no earlier good plan. To undo a change, correct the files, then sign and apply them again.",

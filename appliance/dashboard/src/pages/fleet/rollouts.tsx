@@ -22,6 +22,7 @@ const STATES: Record<string, [string, Tone]> = {
   pending: [t.planPending, "neutral"],
   loading: [t.planLoading, "neutral"],
   waiting: [t.planWaiting, "neutral"],
+  ready: [t.planWaiting, "neutral"],
   applying: [t.planApplying, "neutral"],
   soaking: [t.planSoaking, "neutral"],
   done: [t.planDone, "good"],
