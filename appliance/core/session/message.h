@@ -18,6 +18,8 @@
 
 namespace ph::session {
 
+class MessageTaker;
+
 /// Where packets leave: one client's connection, appended to during a turn and written once at its end.
 class Output {
  public:
@@ -27,6 +29,8 @@ class Output {
   virtual size_t unsent_bytes() const = 0;
   /// Session::on_drained() is to be called once unsent_bytes() <= mark.
   virtual void notify_below(size_t mark) = 0;
+
+  MessageTaker* taker = nullptr;  // null: messages leave as PUBLISH packets
 };
 
 /// Name of the user that a retained message is counted for; null: none.

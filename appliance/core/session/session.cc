@@ -57,7 +57,6 @@ void Session::resume(Instant now) {
 
 void Session::detach(Instant now) {
   output_ = nullptr;
-  taker_ = nullptr;
   aliases_.reset();
   detached_at_ = now;
   for (size_t i = 0; i < inflight_.size(); ++i) SharedBacklog(*this).note(inflight_[i].shared, inflight_[i].sequence);
@@ -110,9 +109,9 @@ size_t Session::mount_size(ByteView topic) const {
 }
 
 void Session::write(Outgoing& message, const Copy& copy, Instant now) {
-  if (taker_) [[unlikely]] {
+  if (output_->taker) [[unlikely]] {
     const size_t i = find(copy.packet_id);  // deliver() makes the entry afterwards
-    taker_->take(message.share(), copy, i < inflight_.size() ? inflight_[i].sequence : next_sequence_);
+    output_->taker->take(message.share(), copy, i < inflight_.size() ? inflight_[i].sequence : next_sequence_);
   } else if (aliases_ || !attachment_.mountpoint.empty()) {
     Copy own = copy;
     own.topic_skip = mount_size(message.view().topic);

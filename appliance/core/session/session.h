@@ -134,8 +134,6 @@ class Session {  // Large class: one protocol state machine
   /// Sends the messages that were in flight again, in order, then the queued ones. Call after CONNACK.
   void resume(Instant now);
   void detach(Instant now);
-  /// Applies until detach().
-  void set_taker(MessageTaker& taker) { taker_ = &taker; }
   bool attached() const { return output_ != nullptr; }
   Instant detached_at() const { return detached_at_; }
 
@@ -287,7 +285,6 @@ class Session {  // Large class: one protocol state machine
   Owner owner_;
   std::string address_;
   Output* output_ = nullptr;
-  MessageTaker* taker_ = nullptr;
   Attachment attachment_;
   std::unique_ptr<TopicAliases> aliases_;  // null: the client accepts none
   uint32_t expiry_ = 0;

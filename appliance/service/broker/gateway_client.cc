@@ -121,7 +121,7 @@ void GatewayClient::keep_alive() {
 /// Runs before the session sends its first message.
 void GatewayClient::accepted() {
   session::Session& session = *connection_->client->session;
-  session.set_taker(*this);
+  connection_->taker = this;
   for (const link::CommandFilter& f : request_.open.filters)
     if (!session.subscriptions().contains(f.filter) || std::ranges::count(request_.open.known, fnv1a(f.filter)) == 0)
       fresh_.push_back(f.filter);

@@ -87,12 +87,12 @@ void MqttTarget::start() {
 }
 
 void MqttTarget::stop() {
-  finishing_ = stopped_ = true;
+  phase_ = Phase::stopped;
   retry_->cancel();
 }
 
 void MqttTarget::pump() {
-  if (finishing_ || batch_ || settling_ >= kSettlingMax) return;
+  if (phase_ != Phase::running || batch_ || settling_ >= kSettlingMax) return;
   batch_ = source_.next(kBatchBytes);
   if (!batch_) return;
   if (!sink_.remembers() || begun_ == batch_->stream) return publish_batch();
@@ -114,7 +114,7 @@ void MqttTarget::settle(uint64_t upto, uint64_t events, port::Task then) {
                        [this, stream, upto, then = std::move(then)]() mutable {
                          --settling_;
                          source_.far_advanced(stream, upto);
-                         if (!stopped_) then();
+                         if (phase_ != Phase::stopped) then();
                        }),
                !source_.syncs_before_release());
 }
@@ -219,7 +219,7 @@ void MqttTarget::pass_on_slice() {
 }
 
 void MqttTarget::passed_on() {
-  if (--outstanding_ > 0 || stopped_) return;
+  if (--outstanding_ > 0 || phase_ == Phase::stopped) return;
   if (passing_.empty()) return publish_slice();
   wait_and([this] { pass_on_slice(); });
 }
@@ -239,7 +239,7 @@ void MqttTarget::publish_slice() {
 
 void MqttTarget::answered(size_t index, const Result<>& outcome) {
   if (!outcome) refused_.push_back(index);
-  if (--outstanding_ > 0 || stopped_) return;
+  if (--outstanding_ > 0 || phase_ == Phase::stopped) return;
   if (refused_.empty()) return next_slice();
   std::ranges::sort(refused_);
   std::vector<port::Message> again;

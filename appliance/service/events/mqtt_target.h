@@ -11,7 +11,9 @@
 // stop the route.
 #pragma once
 
+#include <algorithm>
 #include <deque>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -58,7 +60,7 @@ class MqttTarget final : public Output {
   ~MqttTarget() override;
   void start() override;
   /// Takes no more events. Those that it has are published until stop(): see drained().
-  void finish() override { finishing_ = true; }
+  void finish() override { phase_ = std::max(phase_, Phase::finishing); }
   bool drained() const override { return !batch_ && settling_ == 0; }
   /// Publishes nothing more. Subscribers without a durable session get the messages of an unfinished batch again.
   void stop() override;
@@ -121,8 +123,8 @@ class MqttTarget final : public Output {
   size_t settling_ = 0;  // commits of the cursor in progress
   std::unique_ptr<port::Timer> retry_;
   Pump pump_{loop_, [this] { pump(); }};
-  bool finishing_ = false;
-  bool stopped_ = false;
+  enum class Phase : uint8_t { running, finishing, stopped };
+  Phase phase_ = Phase::running;
   const std::shared_ptr<void> alive_ = std::make_shared<bool>();
 };
 

@@ -157,7 +157,7 @@ class LinkServer::Session : public port::ConnectionHandler,
     const Peers* const peers = server_.options_.peers;
     if (closing_ || (ready_ && peers && peers->revision() != rules_revision_ && !keeps_node_id())) return;
     if (commands_) commands_->tick();
-    if (std::exchange(interest_due_, false)) send_interest();
+    if (std::exchange(interest_.due, false)) send_interest();
     if (ready_) reports_.note_input(hello_, last_input_);
     if (const auto limits = ready_ ? reports_.new_limits(hello_) : std::nullopt) send(*limits);
     const bool verified = !connection_->peer().certificate_name.empty();
@@ -183,16 +183,16 @@ class LinkServer::Session : public port::ConnectionHandler,
   }
   /// Sends the changes of the filters since the last INTEREST.
   void send_interest() {
-    if (closing_ || !ready_ || !asked_) return;
+    if (closing_ || !ready_ || !interest_.asked) return;
     if (connection_->answers_full()) {  // the next tick sends the changes that are left then
-      interest_due_ = true;
+      interest_.due = true;
       return;
     }
     LocalInterest::Filters now = server_.options_.local_interest->filters_for(
-        std::string(event::NodeMark(hello_.node, hello_.name).text()), *asked_);
-    if (!now || now == sent_filters_) return;
-    link::Interest frame{.reset = !sent_filters_};
-    if (frame.reset) frame.categories = {asked_->begin(), asked_->end()};
+        std::string(event::NodeMark(hello_.node, hello_.name).text()), *interest_.asked);
+    if (!now || now == interest_.sent) return;
+    link::Interest frame{.reset = !interest_.sent};
+    if (frame.reset) frame.categories = {interest_.asked->begin(), interest_.asked->end()};
     size_t bytes = 0;
     const auto add = [&](std::vector<link::Interest::Entry>& to, const link::Interest::Entry& entry) {
       to.push_back(entry);
@@ -204,13 +204,13 @@ class LinkServer::Session : public port::ConnectionHandler,
       bytes = 0;
     };
     for (const auto& e : *now)
-      if (!sent_filters_ || !sent_filters_->contains(e)) add(frame.added, e);
-    if (sent_filters_)
-      for (const auto& e : *sent_filters_)
+      if (!interest_.sent || !interest_.sent->contains(e)) add(frame.added, e);
+    if (interest_.sent)
+      for (const auto& e : *interest_.sent)
         if (!now->contains(e)) add(frame.removed, e);
     frame.more = false;
     send(frame);
-    sent_filters_ = std::move(now);
+    interest_.sent = std::move(now);
   }
   bool ready() const { return ready_; }
   uint64_t target() const { return target_; }
@@ -320,7 +320,10 @@ class LinkServer::Session : public port::ConnectionHandler,
     } else if (auto* tally = std::get_if<link::Tally>(&frame)) {
       if (!reports_.take(hello_, *tally)) ++server_.stats_.tallies_refused;
     } else if (auto* channel = std::get_if<link::Channel>(&frame)) {
-      on_channel(*channel);
+      const LinkServerOptions& node = server_.options_;
+      if (!commands_ && node.commands)
+        commands_ = std::make_unique<CommandOutlet>(*node.commands, node.peers, node.desk, hello_.node, *connection_);
+      if (!commands_ || !commands_->take(*channel)) protocol_error("a CHANNEL that is not valid");
     } else if (auto* chosen = std::get_if<link::Heartbeat>(&frame)) {
       heartbeat = link::heartbeat_of(chosen->interval_ms);
     } else if (auto* ping = std::get_if<link::Ping>(&frame)) {
@@ -366,10 +369,6 @@ class LinkServer::Session : public port::ConnectionHandler,
     return server_.staging_ && server_.staging_->stage(stream, hello_.site, events, bytes, shared_from_this());
   }
 
-  bool writing(StreamId stream) const {
-    return server_.intake_.writing(key(stream)) || (server_.staging_ && server_.staging_->writing(key(stream)));
-  }
-
   /// Copies the payload out of the loop's read buffer, uncompressed. Sets `bytes` to the size that counts.
   bool copy_payload(link::Events& events, size_t& bytes) {
     if (events.codec == link::codecs::none) {
@@ -411,20 +410,13 @@ class LinkServer::Session : public port::ConnectionHandler,
     flush();
   }
 
-  void on_channel(const link::Channel& frame) {
-    const LinkServerOptions& node = server_.options_;
-    if (!commands_ && node.commands)
-      commands_ = std::make_unique<CommandOutlet>(*node.commands, node.peers, node.desk, hello_.node, *connection_);
-    if (!commands_ || !commands_->take(frame)) protocol_error("a CHANNEL that is not valid");
-  }
-
   void on_ask(const link::InterestAsk& ask) {
     if (!server_.options_.local_interest) return;
     if (ask.categories.size() > LocalInterest::kAsksMax) return protocol_error("INTEREST_ASK for too many categories");
-    asked_.emplace();
+    interest_.asked.emplace();
     for (const std::string& category : ask.categories)
-      if (event::category_fault(category).empty()) asked_->insert(category);
-    sent_filters_.reset();
+      if (event::category_fault(category).empty()) interest_.asked->insert(category);
+    interest_.sent.reset();
     send_interest();
   }
 
@@ -439,8 +431,10 @@ class LinkServer::Session : public port::ConnectionHandler,
                                   {"node", hello_.name},
                                   {"peer", peer()},
                                   {"effect", "two nodes with one id take turns: was a data_dir copied?"}});
-    if (std::ranges::none_of(resume.streams, [this](const auto& s) { return writing(s.stream); }))
-      return answer_resume(resume);
+    const auto writing = [this](const link::Resume::Stream& s) {
+      return server_.intake_.writing(key(s.stream)) || (server_.staging_ && server_.staging_->writing(key(s.stream)));
+    };
+    if (std::ranges::none_of(resume.streams, writing)) return answer_resume(resume);
     resuming_ = true;
     connection_->pause_reading(true);
     server_.intake_.after_writes([weak = weak_from_this(), resume] {
@@ -511,10 +505,12 @@ class LinkServer::Session : public port::ConnectionHandler,
   bool detached_ = false;
   bool account_closed_ = false;
   bool flush_posted_ = false;
-  bool resuming_ = false;                       // a RESUME waits for writes
-  bool interest_due_ = false;                   // changes wait until the peer has read
-  std::optional<std::set<std::string>> asked_;  // categories for which the peer requested filters
-  LocalInterest::Filters sent_filters_;         // the filters that were sent for them
+  bool resuming_ = false;  // a RESUME waits for writes
+  struct {
+    bool due = false;                            // changes wait until the peer has read
+    std::optional<std::set<std::string>> asked;  // categories for which the peer requested filters
+    LocalInterest::Filters sent;                 // the filters that were sent for them
+  } interest_;
   std::map<StreamId, link::Ack> acks_;
   uint64_t consumed_ = 0;
 };
