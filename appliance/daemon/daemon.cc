@@ -5,6 +5,7 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "daemon/copied_data.h"
+#include "daemon/gateway_certificate.h"
 #include "host/notify.h"
 #include "io/clock.h"
 #include "io/config_file.h"
@@ -59,11 +60,11 @@ Daemon::~Daemon() {
 Result<> Daemon::open() {
   const Instant started = loop_.now();
   PH_TRY(open_ports());
-  PH_ASSIGN(tls_, read_tls(*settings_));
+  PH_ASSIGN(tls_, read_tls(*settings_, fleet_trust_));
   PH_ASSIGN(node::Material material, read_material(*settings_, tls_));
   material.queue_decisions = queue_decisions_;
   PH_ASSIGN(assembly_, node::Assembly::open(settings_, *ports_, std::move(material)));
-  PH_ASSIGN(fleet_, Fleet::open(*assembly_, *ports_, tls_));
+  PH_ASSIGN(fleet_, Fleet::open(*assembly_, *ports_, tls_, *fleet_trust_));
   monitor_ = std::make_unique<Monitor>(
       Monitor::Parts{*assembly_, *ports_, loop_, worker_loops_, *store_, *fleet_, tls_, stopping_, started});
   warn_of_limits();
@@ -100,6 +101,7 @@ Result<> Daemon::open_ports() {
     files_.keep_private(dir + "/" + name);
   PH_ASSIGN(store_, io::LevelStore::open_in(dir));
   PH_TRY(adopt_copied_data(*settings_, files_, *store_));
+  PH_TRY(follow_gateway_name(*settings_, *store_));
   const auto membership = members::read_record(files_, dir);  // the membership reports a damaged record
   PH_TRY(host::replace_records(*store_, dir, membership && membership->in_cluster()));
   disk_ = std::make_unique<io::IoDiskQueue>(loop_);

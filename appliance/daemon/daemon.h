@@ -92,6 +92,8 @@ class Daemon {
   void watch_loops();
   /// Reads the files that the settings name, except for certificates.
   Result<node::Material> read_material(const settings::Settings& from, const TlsContexts& tls) const;
+  /// Closes the connections of all loops that their TLS contexts would refuse now.
+  void check_tls_peers();
   void shut_down();
   void warn_of_limits() const;
 
@@ -108,6 +110,8 @@ class Daemon {
   std::optional<node::Ports> ports_;                                 // from open() on
   std::optional<Error> failed_;
   bool stopping_ = false;
+  std::shared_ptr<io::FleetTrust> fleet_trust_ =
+      std::make_shared<io::FleetTrust>([this] { loop_.post([this] { check_tls_peers(); }); });
   TlsContexts tls_;
   std::vector<std::unique_ptr<io::IoLoop>> worker_loops_;  // in a cluster, the last one is that of the hub
   std::unique_ptr<io::IoJobPool> jobs_;                    // answers to the loops: it ends before they do

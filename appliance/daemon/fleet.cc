@@ -1,9 +1,11 @@
 #include "daemon/fleet.h"
 
 #include "base/name.h"
+#include "daemon/tls_alarms.h"
 #include "service/fleet/alarms.h"
 #include "service/fleet/api.h"
 #include "service/fleet/desk.h"
+#include "service/fleet/identity_desk.h"
 #include "service/fleet/metrics.h"
 
 namespace ph {
@@ -13,29 +15,38 @@ constexpr size_t kFleetJobsMax = 2048;
 
 }  // namespace
 
-Fleet::Fleet(const node::Assembly& assembly, const node::Ports& ports, const TlsContexts& tls)
+Fleet::Fleet(const node::Assembly& assembly, const node::Ports& ports, const TlsContexts& tls, io::FleetTrust& trust)
     : assembly_(assembly),
       loop_(ports.loop),
       registry_(assembly.storage().gateways()),
       store_(registry_, ports.loop, assembly.storage().committer()),
       timer_(ports.loop.make_timer()),
       desk_(assembly.storage().desk()),
-      revocations_(assembly.storage().tables(), ports.crypto, [this] { ++desk_.revocation_changes; }),
+      revocations_(assembly.storage().tables(), ports.crypto, [this] { use_revocations(); }),
       jobs_(kFleetJobsMax),
-      parts_{assembly, ports, tls, {jobs_, loop_}, revocations_, requests_},
-      manager_(parts_),
-      member_(parts_) {
+      parts_{assembly, ports, tls, trust, {jobs_, loop_}, revocations_, requests_},
+      host_(parts_),
+      receipts_(host_, revocations_),
+      manager_(parts_, receipts_),
+      member_(host_, loop_, ports.crypto, revocations_, receipts_),
+      passed_on_(host_, member_, parts_.jobs, [this] { return parts_.update_files(); }, requests_) {
   desk_.serve = std::bind_front(&Fleet::serve, this);
   desk_.revoked = std::bind_front(&fleet::Revocations::contains, &revocations_);
+  desk_.name_revoked = [this](const std::string& name) { return manager_.enrolments().is_revoked(name); };
+  desk_.seen = [this](const std::string& name, const std::string& key) {
+    parts_.in_use().fleet.manager ? manager_.identities().unknown().seen(name, key) : member_.witness().seen(name, key);
+  };
   if (port::Peers* const peers = assembly.peers())
     cluster_rows_ = std::make_unique<fleet::ClusterRows>(registry_, loop_, *peers);
 }
 
 Result<std::unique_ptr<Fleet>> Fleet::open(const node::Assembly& assembly, const node::Ports& ports,
-                                           const TlsContexts& tls) {
-  std::unique_ptr<Fleet> out(new Fleet(assembly, ports, tls));
+                                           const TlsContexts& tls, io::FleetTrust& trust) {
+  std::unique_ptr<Fleet> out(new Fleet(assembly, ports, tls, trust));
   out->configure();
   PH_TRY(out->member_.load());
+  out->receipts_.load();
+  out->use_revocations();
   PH_TRY(out->store_.load(ports.store));
   out->timer_->start({}, [self = out.get()] { self->tick(); });
   return out;
@@ -45,6 +56,12 @@ void Fleet::configure() {
   registry_.configure(parts_.in_use().fleet.list);
   manager_.configure();
   member_.configure();
+  passed_on_.configure();
+}
+
+void Fleet::use_revocations() {
+  ++desk_.revocation_changes;
+  parts_.trust.set_revoked(revocations_.document().bytes);
 }
 
 void Fleet::serve(link::Ask ask, const link::OnAnswer& done) {
@@ -55,15 +72,18 @@ void Fleet::serve(link::Ask ask, const link::OnAnswer& done) {
   };
   const settings::Settings& used = parts_.in_use();
   if (!is_name(ask.origin)) return counted(link::Answer::refused("the request has no valid name"));
+  if (used.fleet.manager && manager_.identities().serve(ask, counted)) return;
   if (used.fleet.manager) return manager_.desk().serve(ask, counted);
-  if (!used.fleet.upstream.empty()) return member_.relay(std::move(ask), counted);
+  if (!used.fleet.upstream.empty()) return passed_on_.relay(std::move(ask), counted);
   counted(link::Answer::unavailable(used.node.name + " has neither [fleet.manager] nor fleet.upstream"));
 }
 
 void Fleet::tick() {
   timer_->start(1s, [this] { tick(); });
   manager_.desk().tick();
+  if (parts_.in_use().fleet.manager) manager_.identities().tick();
   member_.tick();
+  receipts_.save();
   registry_.sweep(loop_.now());
   if (assembly_.storage().data_reserve().room()) store_.save_some();  // the reserve is for the cursors of events
   if (cluster_rows_) cluster_rows_->pull();
@@ -78,11 +98,13 @@ void Fleet::add_routes(http::Router& router) {
   fleet::add_routes(router, registry_, store_, manager_.desk().records(), loop_);
   manager_.add_routes(router);
   manager_.desk().add_routes(router);
-  member_.add_routes(router);
+  passed_on_.add_routes(router);
 }
 
 void Fleet::add_alarms(std::vector<admin::Alarm>& to) const {
+  add_trust_alarms(parts_, to);
   member_.add_alarms(to);
+  passed_on_.add_alarms(to);
   manager_.add_alarms(to);
   manager_.desk().add_alarms(to);
   fleet::add_alarms(registry_, now(), to);
@@ -99,7 +121,8 @@ std::optional<admin::Numbers> Fleet::numbers() const {
   admin::append(out, fleet::numbers_of(registry_, now()));
   fleet::RequestNumbers requests = requests_;
   requests.requests_refused += desk_.refused;
-  requests.certificates_issued = manager_.certificates_issued();
+  requests.certificates_issued = manager_.enrolments().issued();
+  requests.keys_dropped = manager_.identities().unknown().dropped() + member_.witness().dropped();
   requests.revoked_keys = revocations_.size();
   admin::append(out, requests);
   admin::append(out, manager_.desk().actions().numbers());

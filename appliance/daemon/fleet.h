@@ -14,6 +14,7 @@
 #include "node/assembly.h"
 #include "service/admin/status.h"
 #include "service/fleet/cluster_rows.h"
+#include "service/fleet/member_requests.h"
 #include "service/fleet/registry_store.h"
 #include "service/http/router.h"
 
@@ -23,7 +24,7 @@ class Fleet {
  public:
   /// Requires that the links have not started. The arguments outlive the result. Errors: of the store.
   static Result<std::unique_ptr<Fleet>> open(const node::Assembly& assembly, const node::Ports& ports,
-                                             const TlsContexts& tls);
+                                             const TlsContexts& tls, io::FleetTrust& trust);
 
   /// Call it after each change of the settings.
   void configure();
@@ -36,10 +37,11 @@ class Fleet {
   void stop();
 
  private:
-  Fleet(const node::Assembly& assembly, const node::Ports& ports, const TlsContexts& tls);
+  Fleet(const node::Assembly& assembly, const node::Ports& ports, const TlsContexts& tls, io::FleetTrust& trust);
   void serve(link::Ask ask, const link::OnAnswer& done);
   fleet::Now now() const { return {loop_.now(), loop_.wall_now()}; }
   bool in_use() const;
+  void use_revocations();
   void tick();
 
   const node::Assembly& assembly_;
@@ -53,8 +55,11 @@ class Fleet {
   fleet::RequestNumbers requests_;
   LazyJobs jobs_;
   const FleetParts parts_;
+  FleetMember host_;
+  fleet::KeptReceipts receipts_;
   FleetDesk manager_;
-  FleetMember member_;
+  fleet::Member member_;
+  fleet::MemberRequests passed_on_;
 };
 
 }  // namespace ph

@@ -1,11 +1,16 @@
 #include "daemon/fleet_desk.h"
 
+#include "base/join.h"
 #include "base/log.h"
+#include "base/mask.h"
+#include "core/settings/address.h"
 #include "io/clock.h"
 #include "io/fleet_issuer.h"
+#include "io/tls/pki_files.h"
 #include "service/admin/access_api.h"
 #include "service/fleet/desk.h"
 #include "service/fleet/enrolment_api.h"
+#include "service/fleet/identity_desk.h"
 
 namespace ph {
 namespace {
@@ -14,14 +19,20 @@ constexpr auto kIssuerNotice = std::chrono::days(365);
 
 }  // namespace
 
-FleetDesk::FleetDesk(const FleetParts& parts)
+FleetDesk::FleetDesk(const FleetParts& parts, fleet::KeptReceipts& receipts)
     : parts_(parts),
       tables_(parts.assembly.storage().tables()),
       enrolments_(tables_, parts.ports.crypto, parts.jobs, parts.revocations),
+      identities_(
+          std::make_unique<fleet::IdentityDesk>(tables_, parts.ports.crypto, parts.jobs, enrolments_, receipts)),
       desk_(std::make_unique<fleet::Desk>(
           fleet::Desk::Parts{tables_, parts.assembly.storage().gateways(), parts.ports.crypto, parts.jobs, enrolments_,
                              parts.revocations, [this]() -> const settings::Fleet& { return parts_.in_use().fleet; },
-                             [this] { return parts_.update_files(); }})) {}
+                             [this] { return parts_.update_files(); }})) {
+  desk_->records().add_check([this](const fleet::Row& row, std::vector<fleet::Difference>& to) {
+    identities_->add_differences(row.name(), to);
+  });
+}
 
 FleetDesk::~FleetDesk() = default;
 
@@ -44,6 +55,16 @@ void FleetDesk::configure() {
   issuing.issue = [issuer](const std::string& name, ByteView key, WallTime until) {
     return io::issue_edge(issuer, name, key, {io::wall_now() - io::kClockTolerance, until});
   };
+  issuing.certificate = issuer.certificate;
+  issuing.secret = parts_.ports.crypto.hmac(port::Hash::sha256, issuer.private_key, "posthouse receipts");
+  issuing.sign = [issuer](ByteView bytes) { return io::sign_bytes(issuer.private_key, bytes); };
+  issuing.has_issued = [all = io::from_base64(from.issuers)](ByteView certificate, const std::string& name,
+                                                             ByteView key) {
+    const auto facts = io::certificate_facts(certificate);
+    return facts && facts->name == name && facts->public_key == key && std::ranges::any_of(all, [&](ByteView one) {
+             return mask_matches(*io::issuer_names(one), name) && io::is_issued_by(facts->der, one);
+           });
+  };
   enrolments_.configure(std::move(issuing));
 }
 
@@ -52,11 +73,29 @@ void FleetDesk::add_routes(http::Router& router) {
     if (!parts_.in_use().fleet.manager) return fail("fleet.no_manager", "this node has no table [fleet.manager]");
     return io::certificates_pem(parts_.in_use().tls->ca);
   };
-  fleet::add_enrolment_routes(router, {enrolments_, parts_.revocations, tables_, parts_.ports.crypto, parts_.ports.loop,
-                                       authorities, [this] { return parts_.in_use().fleet.keys; }});
+  const auto names_without = [this](const std::string& host) -> std::string {
+    const std::string pem = io::certificates_pem(parts_.in_use().tls->cert).value_or("");
+    const auto own = io::pki_read(pem);
+    if (!own || io::names_host(pem, host)) return {};
+    return own->names.empty() ? own->name : join_texts(own->names);
+  };
+  const auto has_other_receivers = [this](uint16_t port) {
+    const settings::Receiver& receiver = *parts_.in_use().receiver;
+    const bool own_port = settings::parse_host_port(receiver.link, true)->port == port;
+    const auto is_relay = [&](const auto& peer) {
+      const auto matches = [&](const auto& row) { return mask_matches(peer.name, row.first); };
+      return !peer.relays.empty() &&
+             (!own_port || std::ranges::any_of(parts_.assembly.storage().gateways().rows(), matches));
+    };
+    return parts_.in_use().cluster.enabled() || std::ranges::any_of(receiver.peers, is_relay);
+  };
+  fleet::add_enrolment_routes(
+      router, {enrolments_, parts_.revocations, tables_, parts_.ports.crypto, parts_.ports.loop, authorities,
+               [this] { return parts_.in_use().fleet.keys; }, names_without, has_other_receivers});
 }
 
 void FleetDesk::add_alarms(std::vector<admin::Alarm>& to) const {
+  identities_->unknown().add_alarms(to);
   if (issuer_end_ && *issuer_end_ < parts_.ports.loop.wall_now() + kIssuerNotice)
     to.push_back({"fleet_issuer_expires", "fleet", "the issuer ends at " + admin::rfc3339(*issuer_end_)});
 }

@@ -13,24 +13,28 @@
 namespace ph {
 namespace fleet {
 class Desk;
-}
+class IdentityDesk;
+class KeptReceipts;
+}  // namespace fleet
 
 class FleetDesk {
  public:
-  explicit FleetDesk(const FleetParts& parts);
+  FleetDesk(const FleetParts& parts, fleet::KeptReceipts& receipts);
   ~FleetDesk();
 
   /// Reads the issuer of the settings in use.
   void configure();
   fleet::Desk& desk() const { return *desk_; }
+  fleet::IdentityDesk& identities() const { return *identities_; }
+  const fleet::Enrolments& enrolments() const { return enrolments_; }
   void add_routes(http::Router& router);
   void add_alarms(std::vector<admin::Alarm>& to) const;
-  uint64_t certificates_issued() const { return enrolments_.issued(); }
 
  private:
   const FleetParts parts_;
   table::TableStore& tables_;
   fleet::Enrolments enrolments_;
+  std::unique_ptr<fleet::IdentityDesk> identities_;
   std::unique_ptr<fleet::Desk> desk_;
   std::optional<WallTime> issuer_end_;
 };

@@ -1,69 +1,33 @@
-// FleetMember: the side of a node that has a fleet.upstream. It asks the manager for renewals and revocations, and
-// passes on the requests of the fleet agent and of the gateways behind this node. Event plane's loop.
-//
-// The file fleet/revoked has a version byte, and then the fingerprints of the revoked keys.
+// FleetMember: gives the member of a fleet (service/fleet/member.h) the upstream, the TLS contexts and the files of
+// this process. Event plane's loop.
 #pragma once
 
-#include <deque>
-#include <string>
-#include <vector>
-
-#include "base/rate.h"
-#include "daemon/gateway_certificate.h"
-#include "service/admin/status.h"
-#include "service/fleet/update_cache.h"
-#include "service/http/router.h"
+#include "daemon/fleet_parts.h"
+#include "service/fleet/member_host.h"
 
 namespace ph {
 
-class FleetMember {
+class FleetMember final : public fleet::MemberHost {
  public:
-  explicit FleetMember(const FleetParts& parts);
+  explicit FleetMember(const FleetParts& parts) : parts_(parts) {}
 
-  /// Reads the stored revocations. Errors: file.*, fleet.bad_revocations.
-  Result<> load();
-  /// Call it at the start, and after each change of the settings.
-  void configure();
-  /// Call it once a second.
-  void tick();
-  /// Passes on the request of another node.
-  void relay(link::Ask ask, link::OnAnswer done);
-  void add_routes(http::Router& router);
-  void add_alarms(std::vector<admin::Alarm>& to) const;
+  const settings::Settings& in_use() const override { return parts_.in_use(); }
+  void ask(link::Ask ask, fleet::Way way, link::OnAnswer done) override;
+  bool trusts_issuer() const override;
+  Result<std::optional<std::string>> read(const std::string& name, size_t bytes_max) const override;
+  void write(const std::string& name, std::string bytes, Done<> done) override;
+  End certificate_end() const override;
+  std::string invitation() const override;
+  void make_request(Done<std::string> done) override;
+  void install(std::string answer, Done<End> done) override;
+  uint64_t date_refusals() const override { return parts_.trust.date_refusals; }
+  void verify(fleet::TimeProof proof, std::string nonce, Done<> done) override;
+  void use_time(std::optional<WallTime> now) override;
 
  private:
-  const settings::Fleet& options() const { return parts_.in_use().fleet; }
-  link::Ask own(link::Ask::Kind kind, std::string body) const {
-    return {.kind = kind, .origin = parts_.in_use().node.name, .body = std::move(body)};
-  }
-  void send(link::Ask ask, link::OnAnswer done, bool alone = false);
-  void send_paced(link::Ask ask, link::OnAnswer done);
-  void release_paced();
-  void take_standing(const link::Answer& answer);
-  void fetch_revocations(const std::shared_ptr<fleet::Document>& list);
-  void store_revocations(const fleet::Document& list);
-  void end_contact(const std::string& trouble, Duration pause);
-  void serve_agent(const http::ExchangePtr& exchange);
-  std::string status_document() const;
+  void forget_refusals() const;
 
   const FleetParts parts_;
-  port::Loop& loop_;
-  GatewayCertificate certificate_;
-  fleet::UpdateCache cache_;
-
-  std::deque<std::pair<link::Ask, link::OnAnswer>> paced_;  // pieces of updates that wait for upstream.rate
-  RateBucket rate_;
-  std::unique_ptr<port::Timer> rate_timer_;
-
-  bool asking_ = false;
-  Instant due_{};
-  std::optional<WallTime> contact_;
-  std::string trouble_;  // of the last attempt
-  Instant trouble_since_{};
-  std::string stored_revocations_;  // digest at the manager
-
-  fleet::Progress progress_;  // the last report of the agent
-  Instant agent_heard_{};
 };
 
 }  // namespace ph

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "daemon/tls_contexts.h"
+#include "io/tls/fleet_trust.h"
 #include "node/assembly.h"
 #include "service/fleet/jobs.h"
 #include "service/fleet/metrics.h"
@@ -14,6 +15,7 @@ struct FleetParts {
   const node::Assembly& assembly;
   const node::Ports& ports;
   const TlsContexts& tls;
+  io::FleetTrust& trust;
   fleet::Jobs jobs;
   fleet::Revocations& revocations;
   fleet::RequestNumbers& numbers;

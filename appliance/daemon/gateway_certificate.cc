@@ -2,7 +2,6 @@
 
 #include <unistd.h>
 
-#include "base/backoff.h"
 #include "base/log.h"
 #include "base/saved_text.h"
 #include "host/helper/durable_file.h"
@@ -10,15 +9,52 @@
 #include "io/fleet_issuer.h"
 #include "io/posix_files.h"
 #include "io/text_file.h"
-#include "service/admin/access_api.h"
+#include "node/node_id_key.h"
 #include "service/fleet/enrolments.h"
 
 namespace ph {
 namespace {
 
-/// Longer than the return of 10,000 gateways to a restarted manager, which further handshakes would delay.
-constexpr int kPollsOfDoubt = 6;
-constexpr int kLongerIfRefused = 5;  // each request costs a TLS handshake
+constexpr size_t kFormerFileMax = 16UL * 1024;
+
+Result<io::CertificateFacts> facts_in(const std::string& path) {
+  return io::certificate_facts(io::read_bytes(path).value_or(""));
+}
+
+std::string former_file(const settings::Settings& settings, const char* ending) {
+  return settings::fleet_directory(settings.node.data_dir) + "/former." + ending;
+}
+
+/// The files count only while former.crt exists.
+Result<> drop_former(const settings::Settings& settings) {
+  for (const char* ending : {"crt", "key", "id"})
+    if (const std::string path = former_file(settings, ending); ::access(path.c_str(), F_OK) == 0)
+      PH_TRY(host::remove_file(path));
+  return {};
+}
+
+Result<> keep_as_former(const settings::Settings& settings, const io::CertificateFacts& own, port::KeyedStore& store) {
+  PH_TRY(drop_former(settings));
+  PH_ASSIGN(const auto key, host::read_if_present(settings.tls->key, kFormerFileMax));
+  if (!key) return {};
+  PH_ASSIGN(const auto id, store.get(node::kNodeIdKey));
+  PH_TRY(replace_private_file(former_file(settings, "key"), *key));
+  PH_TRY(replace_private_file(former_file(settings, "id"), id.value_or("")));
+  return replace_private_file(former_file(settings, "crt"), own.pem);
+}
+
+Result<> return_to_former(const settings::Settings& settings, const io::CertificateFacts& former,
+                          port::KeyedStore& store) {
+  PH_ASSIGN(const std::string key, host::read_file(former_file(settings, "key"), kFormerFileMax));
+  PH_ASSIGN(std::string id, host::read_file(former_file(settings, "id"), kFormerFileMax));
+  port::WriteBatch batch;
+  batch.put(std::string(node::kNodeIdKey), std::move(id));
+  PH_TRY(store.write(batch, true));
+  PH_TRY(replace_private_file(settings.tls->key, key));
+  PH_TRY(replace_private_file(settings.tls->cert, former.pem));
+  log_info("gateway_identity_restored", {{"name", former.name}});
+  return drop_former(settings);
+}
 
 Result<> make_gateway_key(const settings::Settings& settings) {
   PH_TRY(io::PosixFiles().make_directories(settings::fleet_directory(settings.node.data_dir)));
@@ -26,6 +62,65 @@ Result<> make_gateway_key(const settings::Settings& settings) {
   PH_ASSIGN(const std::string key, io::new_private_key());
   PH_ASSIGN(const std::string pem, io::private_key_pem(key));
   return replace_private_file(settings.tls->key, pem);
+}
+
+/// Stores only the first certificate of an answer, and only if it is that of this gateway.
+Result<io::CertificateFacts> store_certificate(const settings::Settings& settings, const std::string& certificate) {
+  PH_ASSIGN(const io::CertificateFacts own, prepare_gateway_files(settings));
+  PH_ASSIGN(io::CertificateFacts fresh, io::certificate_facts(certificate));
+  if (fresh.name != settings.node.name || fresh.public_key != own.public_key)
+    return fail(io::pki_errors::failed, "the answer has the certificate of another gateway");
+  if (fresh.der != own.der) PH_TRY(replace_private_file(settings.tls->cert, fresh.pem));
+  PH_TRY(drop_former(settings));  // a copy must not keep the key of its original
+  return fresh;
+}
+
+}  // namespace
+
+Result<> replace_private_file(const std::string& path, ByteView bytes) {
+  return host::replace_file(path, bytes, {0600, ::geteuid(), ::getegid()});
+}
+
+Result<io::CertificateFacts> prepare_gateway_files(const settings::Settings& settings) {
+  PH_ASSIGN(const auto found, io::PosixFiles().stat(settings.tls->key));
+  if (!found) PH_TRY(make_gateway_key(settings));
+  PH_ASSIGN(const std::string key, io::read_private_key(settings.tls->key));
+  PH_ASSIGN(const std::string public_key, io::public_key_of(key));
+  auto facts = facts_in(settings.tls->cert);
+  // Another name stays for follow_gateway_name(), because `config check --connect` also calls this function.
+  if (facts && facts->public_key == public_key) return facts;
+  const WallTime now = io::wall_now();
+  PH_ASSIGN(const std::string own,
+            io::issue_edge({.private_key = key}, settings.node.name, public_key, {now, now + io::kLeafValidity}));
+  PH_TRY(replace_private_file(settings.tls->cert, own));
+  return io::certificate_facts(own);
+}
+
+/// The certificate changes last, so the next start repeats an interrupted call.
+Result<> follow_gateway_name(const settings::Settings& settings, port::KeyedStore& store) {
+  if (!settings.fleet.enrols) return {};
+  const auto own = facts_in(settings.tls->cert);
+  if (own && own->name == settings.node.name) return own->self_signed ? Result<>() : drop_former(settings);
+  const auto former = facts_in(former_file(settings, "crt"));
+  if (former && former->name == settings.node.name) return return_to_former(settings, *former, store);
+  if (!own) return {};
+  if (!own->self_signed && !(former && former->der == own->der)) PH_TRY(keep_as_former(settings, *own, store));
+  log_warn(
+      "gateway_identity_renewed",
+      {{"from", own->name},
+       {"to", settings.node.name},
+       {"effect", "new key and node id; if this disk is a copy, its waiting events can arrive from both gateways"}});
+  port::WriteBatch batch;
+  batch.remove(std::string(node::kNodeIdKey));
+  PH_TRY(store.write(batch, true));
+  PH_TRY(host::remove_file(settings.tls->key));
+  return host::remove_file(settings.tls->cert);
+}
+
+std::optional<io::CertificateFacts> enrolled_certificate(const settings::Settings& settings) {
+  if (!settings.fleet.enrols) return std::nullopt;
+  const auto own = facts_in(settings.tls->cert);
+  return own && !own->self_signed && own->name == settings.node.name ? std::optional(*own) : std::nullopt;
 }
 
 /// A renewal needs no token, so its file may be gone.
@@ -43,22 +138,13 @@ Result<std::string> certificate_request(const settings::Settings& settings, cons
     out.invitation = fleet::invitation_id(crypto, token);
     out.proof = crypto.hmac(port::Hash::sha256, token, claim);
   }
+  if (const auto own = enrolled_certificate(settings)) out.held = own->der;
   return peer::pack(out);
 }
 
-/// Stores only the first certificate of an answer, and only if it is that of this gateway.
-Result<io::CertificateFacts> store_certificate(const settings::Settings& settings, const std::string& certificate) {
-  PH_ASSIGN(const io::CertificateFacts own, prepare_gateway_files(settings));
-  PH_ASSIGN(io::CertificateFacts fresh, io::certificate_facts(certificate));
-  if (fresh.name != own.name || fresh.public_key != own.public_key)
-    return fail(io::pki_errors::failed, "the answer has the certificate of another gateway");
-  if (fresh.der != own.der) PH_TRY(replace_private_file(settings.tls->cert, fresh.pem));
-  return fresh;
-}
-
 /// The order to replace a key needs the proof of the token, so that no relay can destroy the identity of a gateway.
-Result<io::CertificateFacts> take_answer(const settings::Settings& settings, const port::Crypto& crypto,
-                                         ByteView body) {
+Result<io::CertificateFacts> take_certificate_answer(const settings::Settings& settings, const port::Crypto& crypto,
+                                                     ByteView body) {
   const auto answer = peer::unpack<fleet::CertificateAnswer>(body);
   if (answer && !answer->certificate.empty()) return store_certificate(settings, answer->certificate);
   PH_ASSIGN(const io::CertificateFacts own, prepare_gateway_files(settings));
@@ -70,102 +156,17 @@ Result<io::CertificateFacts> take_answer(const settings::Settings& settings, con
   return prepare_gateway_files(settings);
 }
 
-}  // namespace
-
-Result<> replace_private_file(const std::string& path, ByteView bytes) {
-  return host::replace_file(path, bytes, {0600, ::geteuid(), ::getegid()});
-}
-
-Result<io::CertificateFacts> prepare_gateway_files(const settings::Settings& settings) {
-  PH_ASSIGN(const auto found, io::PosixFiles().stat(settings.tls->key));
-  if (!found) PH_TRY(make_gateway_key(settings));
-  PH_ASSIGN(const std::string key, io::read_private_key(settings.tls->key));
-  PH_ASSIGN(const std::string public_key, io::public_key_of(key));
-  auto facts = io::certificate_facts(io::read_bytes(settings.tls->cert).value_or(""));
-  if (facts && facts->name == settings.node.name && facts->public_key == public_key) return facts;
-  const WallTime now = io::wall_now();
-  PH_ASSIGN(const std::string own,
-            io::issue_edge({.private_key = key}, settings.node.name, public_key, {now, now + io::kLeafValidity}));
-  PH_TRY(replace_private_file(settings.tls->cert, own));
-  return io::certificate_facts(own);
-}
-
-void GatewayCertificate::configure() {
-  const settings::Settings& used = parts_.in_use();
-  end_.reset();
-  trouble_.clear();
-  if (!used.fleet.enrols) return;
-  const auto facts = io::certificate_facts(io::read_bytes(used.tls->cert).value_or(""));
-  if (facts && !facts->self_signed) end_ = facts->until;
-  needed_ = !end_ || *end_ < parts_.ports.loop.wall_now();
-  due_ = parts_.ports.loop.now() + (needed_ ? 0s : used.fleet.poll / 3);
-  failures_ = 0;
-}
-
-void GatewayCertificate::confirmed(bool renew) {
-  if (renew && !needed_) due_ = parts_.ports.loop.now();
-  needed_ = renew;
-  if (renew) return;
-  due_ = Instant::max();
-  failures_ = 0;
-  trouble_.clear();
-}
-
-void GatewayCertificate::doubted() {
-  port::Loop& loop = parts_.ports.loop;
-  if (due_ == Instant::max()) due_ = loop.now() + loop.random().jitter(kPollsOfDoubt * parts_.in_use().fleet.poll);
-}
-
-void GatewayCertificate::tick() {
-  if (!parts_.in_use().fleet.enrols || parts_.ports.loop.now() < due_ || std::exchange(busy_, true)) return;
-  parts_.jobs.run(
-      "gateway",
-      [used = parts_.assembly.settings(), &crypto = parts_.ports.crypto] { return certificate_request(*used, crypto); },
-      [this](const Result<std::string>& request) { request ? send(*request) : retry(request.error().detail, true); });
-}
-
-void GatewayCertificate::send(const std::string& request) {
-  relay::Requester* const requester = parts_.requester();
-  if (!requester || !parts_.in_use().fleet.enrols) return retry("the upstream is not open", false);
-  requester->ask_alone({.kind = link::Ask::Kind::certificate, .origin = parts_.in_use().node.name, .body = request},
-                       parts_.tls.at({.by = TlsUse::By::enrolment}),
-                       [this](const link::Answer& answer) { install(answer); });
-}
-
-void GatewayCertificate::install(const link::Answer& answer) {
-  if (!answer.ok() || !parts_.in_use().fleet.enrols)
-    return retry(answer.body, answer.status == link::Answer::Status::refused);
-  const node::SettingsPtr used = parts_.assembly.settings();
-  parts_.jobs.run(
-      "gateway", [used, &crypto = parts_.ports.crypto, body = answer.body] { return take_answer(*used, crypto, body); },
-      [this, used](const Result<io::CertificateFacts>& facts) {
-        if (!facts) return retry(facts.error().detail, true);
-        for (const auto& [use, context] : parts_.tls)
-          if (context->options().certificate_file == used->tls->cert)
-            if (const auto read = context->reload(); !read) return retry(read.error().detail, true);
-        if (facts->self_signed) {
-          configure();
-        } else {
-          if (std::exchange(end_, facts->until) != facts->until) {
-            log_info("certificate_installed", {{"until", admin::rfc3339(facts->until)}});
-            if (!parts_.assembly.events().changing()) parts_.assembly.events().targets().forget_refusals();
-          }
-          confirmed(false);
-        }
-        busy_ = false;
-      });
-}
-
-/// `certain`: the cause is not the network.
-void GatewayCertificate::retry(const std::string& reason, bool certain) {
-  port::Loop& loop = parts_.ports.loop;
-  busy_ = false;
-  if (!parts_.in_use().fleet.enrols) return;
-  const Duration longest = kPollsOfDoubt * parts_.in_use().fleet.poll;
-  const Backoff backoff{needed_ ? 2s : longest, certain ? kLongerIfRefused * longest : longest};
-  due_ = loop.now() + backoff.delay(++failures_, loop.random());
-  if ((certain || needed_) && std::exchange(trouble_, reason) != reason)
-    log_warn("certificate_not_received", {{"reason", reason}});
+Result<> verify_time(const settings::Settings& settings, const port::Crypto& crypto, const fleet::TimeProof& proof,
+                     const std::string& nonce) {
+  const std::string claim = fleet::time_claim(nonce, proof.time), token = gateway_token(settings);
+  const auto own = enrolled_certificate(settings);
+  // Other gateways may have the same token, so it counts only while there is no better proof.
+  if (!own && !token.empty() && proof.proof == crypto.hmac(port::Hash::sha256, token, claim)) return {};
+  const auto issuer = io::certificate_facts(proof.issuer);
+  const bool trusted = issuer && (std::ranges::count(io::from_base64(settings.fleet.issuers), issuer->der) > 0 ||
+                                  (own && io::is_issued_by(own->der, issuer->der)));
+  if (trusted && crypto.verify_ecdsa(port::Hash::sha256, issuer->public_key, claim, proof.signature)) return {};
+  return fail(io::pki_errors::failed, "the time has no signature of this node's issuer, and no proof of its token");
 }
 
 }  // namespace ph

@@ -1,51 +1,39 @@
-// GatewayCertificate: enrols a gateway, and renews its certificate (core/fleet/docs/enrolment.md). Event plane's loop.
+// The key and the certificate of a gateway that enrols (core/fleet/docs/enrolment.md). The functions block.
 //
 // The files node.key and node.crt are in the node's own directory, so no step needs root. Until the enrolment, the
-// certificate is self-signed: listeners and upstreams open as usual, and events wait.
+// certificate is self-signed: listeners and upstreams open as usual, and events wait. From a change of node.name until
+// the next enrolment, former.key, former.crt and former.id (16 bytes) keep the previous identity.
 #pragma once
 
+#include <optional>
 #include <string>
 
-#include "daemon/fleet_parts.h"
+#include "core/fleet/messages.h"
+#include "core/settings/settings.h"
 #include "io/tls/fleet_keys.h"
+#include "port/crypto.h"
+#include "port/keyed_store.h"
 
 namespace ph {
 
-/// Makes the key if it is missing, and a certificate if none fits to key and name. Requires `fleet.enrols`.
+/// Removes key and node id if they belong to another node.name, as on a copied card. Restores them if that name returns
+/// before an enrolment. Call it before anything reads them.
+Result<> follow_gateway_name(const settings::Settings& settings, port::KeyedStore& store);
+/// Makes the key if it is missing, and a certificate if none fits to the key. Requires `fleet.enrols`.
 Result<io::CertificateFacts> prepare_gateway_files(const settings::Settings& settings);
 /// Replaces a file of the node durably. Only its user can read it.
 Result<> replace_private_file(const std::string& path, ByteView bytes);
 
-class GatewayCertificate {
- public:
-  explicit GatewayCertificate(const FleetParts& parts) : parts_(parts) {}
-
-  /// Call it at the start, and after each change of the settings.
-  void configure();
-  /// Call it once a second.
-  void tick();
-  /// A manager has answered over the link.
-  void confirmed(bool renew);
-  /// No manager has answered. The cause can be the certificate, whatever the clock of this machine shows.
-  void doubted();
-
-  /// Returns nullopt before the enrolment.
-  std::optional<WallTime> end() const { return end_; }
-  /// Returns why the gateway has not enrolled, or has not got a renewal that it needs; empty: neither is the case.
-  const std::string& trouble() const { return trouble_; }
-
- private:
-  void send(const std::string& request);
-  void install(const link::Answer& answer);
-  void retry(const std::string& reason, bool certain);
-
-  const FleetParts parts_;
-  std::optional<WallTime> end_;
-  Instant due_ = Instant::max();
-  unsigned failures_ = 0;
-  bool busy_ = false;
-  bool needed_ = false;
-  std::string trouble_;
-};
+/// Returns nullopt unless the node has a certificate from a manager.
+std::optional<io::CertificateFacts> enrolled_certificate(const settings::Settings& settings);
+std::string gateway_token(const settings::Settings& settings);
+/// Returns a packed CertificateRequest.
+Result<std::string> certificate_request(const settings::Settings& settings, const port::Crypto& crypto);
+/// Stores the certificate of a packed CertificateAnswer, or makes a new key with a self-signed one.
+Result<io::CertificateFacts> take_certificate_answer(const settings::Settings& settings, const port::Crypto& crypto,
+                                                     ByteView body);
+/// As fleet::MemberHost::verify().
+Result<> verify_time(const settings::Settings& settings, const port::Crypto& crypto, const fleet::TimeProof& proof,
+                     const std::string& nonce);
 
 }  // namespace ph

@@ -7,11 +7,14 @@
 #include "base/log.h"
 #include "core/settings/schema.h"
 #include "daemon/daemon.h"
+#include "daemon/gateway_certificate.h"
 #include "io/api_socket.h"
 #include "io/fleet_issuer.h"
 
 namespace ph {
 namespace {
+
+using FleetTrustPtr = std::shared_ptr<io::FleetTrust>;
 
 io::PeerCertificate peer_certificate(settings::ClientCertificate from) {
   switch (from) {
@@ -25,23 +28,25 @@ io::PeerCertificate peer_certificate(settings::ClientCertificate from) {
   return io::PeerCertificate::required;
 }
 
-io::TlsOptions tls_options(const settings::Tls& from) {
+io::TlsOptions tls_options(const settings::Tls& from, const FleetTrustPtr& fleet) {
   return {.ca_file = from.ca,
           .certificate_file = from.cert,
           .key_file = from.key,
           .crl_file = from.crl,
           .clock_floor = from.clock == settings::TlsClock::floor,
           .resumes = true,
-          .strict = true};
+          .strict = true,
+          .fleet = fleet};
 }
 
 /// The files of a listener replace those of [tls], except that both revocation lists apply.
-Result<> add_listener(const settings::Listener& listener, const settings::Settings& from, TlsContexts& to) {
+Result<> add_listener(const settings::Listener& listener, const settings::Settings& from, const FleetTrustPtr& fleet,
+                      TlsContexts& to) {
   if (!listener.tls && !listener.psk) return {};
-  io::TlsOptions options;
+  io::TlsOptions options{.fleet = fleet};
   options.peer = io::PeerCertificate::none;
   if (listener.tls) {
-    if (from.tls) options = tls_options(*from.tls);
+    if (from.tls) options = tls_options(*from.tls, fleet);
     if (!listener.ca.empty()) options.ca_file = listener.ca;
     if (!listener.cert.empty())
       std::tie(options.certificate_file, options.key_file) = std::tie(listener.cert, listener.key);
@@ -60,9 +65,10 @@ Result<> add_listener(const settings::Listener& listener, const settings::Settin
   return {};
 }
 
-Result<> add_input(const settings::LineInput& input, const settings::Settings& from, TlsContexts& to) {
+Result<> add_input(const settings::LineInput& input, const settings::Settings& from, const FleetTrustPtr& fleet,
+                   TlsContexts& to) {
   if (!input.tls) return {};
-  io::TlsOptions options = from.tls ? tls_options(*from.tls) : io::TlsOptions{};
+  io::TlsOptions options = from.tls ? tls_options(*from.tls, fleet) : io::TlsOptions{.fleet = fleet};
   if (!input.cert.empty()) std::tie(options.certificate_file, options.key_file) = std::tie(input.cert, input.key);
   if (!input.ca.empty()) options.ca_file = input.ca;
   options.peer = input.ca.empty() ? io::PeerCertificate::none : io::PeerCertificate::required;
@@ -120,16 +126,24 @@ Result<> add_etcd(const settings::ClusterStore& store, TlsContexts& to) {
 }
 
 /// Only the receiver of links trusts the issuers, so their certificates open no listener, upstream or cluster.
-Result<> add_fleet(const settings::Settings& from, TlsContexts& to) {
+Result<> add_fleet(const settings::Settings& from, const FleetTrustPtr& fleet, TlsContexts& to) {
   PH_TRY(io::read_issuer(from.fleet));
+  io::TlsOptions anonymous{.ca_file = from.tls->ca,
+                           .crl_file = from.tls->crl,
+                           .clock_floor = from.tls->clock == settings::TlsClock::floor,
+                           .strict = true,
+                           .ignores_start = true,
+                           .fleet = fleet};
   if (from.fleet.enrols) {
     PH_TRY(prepare_gateway_files(from));
-    PH_ASSIGN(to[{.by = TlsUse::By::enrolment}],
-              io::make_tls_client(
-                  {.ca_file = from.tls->ca, .crl_file = from.tls->crl, .strict = true, .ignores_start = true}));
+    PH_ASSIGN(to[{.by = TlsUse::By::enrolment}], io::make_tls_client(anonymous));
+  }
+  if (!from.fleet.upstream.empty()) {
+    anonymous.ignores_dates = true;
+    PH_ASSIGN(to[{.by = TlsUse::By::time}], io::make_tls_client(anonymous));
   }
   if (from.fleet.issuers.empty()) return {};
-  io::TlsOptions options = tls_options(*from.tls);
+  io::TlsOptions options = tls_options(*from.tls, fleet);
   options.issuers = io::from_base64(from.fleet.issuers);
   options.peer = io::PeerCertificate::optional;
   PH_ASSIGN(to[{.by = TlsUse::By::receiver}], io::make_tls_server(options));
@@ -154,15 +168,15 @@ void after_posted_tasks(std::span<const std::unique_ptr<io::IoLoop>> others, por
 
 }  // namespace
 
-Result<TlsContexts> read_tls(const settings::Settings& from) {
+Result<TlsContexts> read_tls(const settings::Settings& from, const FleetTrustPtr& fleet) {
   TlsContexts out;
   if (from.tls) {
-    PH_TRY(add_fleet(from, out));
-    PH_ASSIGN(out[{}], port::TlsContext::load(tls_options(*from.tls)));
+    PH_TRY(add_fleet(from, fleet, out));
+    PH_ASSIGN(out[{}], port::TlsContext::load(tls_options(*from.tls, fleet)));
   }
-  for (const settings::Listener& listener : from.listeners) PH_TRY(add_listener(listener, from, out));
+  for (const settings::Listener& listener : from.listeners) PH_TRY(add_listener(listener, from, fleet, out));
   if (from.tls && from.api.tls.value_or(false)) {
-    io::TlsOptions options = tls_options(*from.tls);
+    io::TlsOptions options = tls_options(*from.tls, fleet);
     options.peer = io::PeerCertificate::none;
     PH_ASSIGN(out[{.by = TlsUse::By::api}], io::make_tls_server(options));
   }
@@ -170,7 +184,7 @@ Result<TlsContexts> read_tls(const settings::Settings& from) {
   PH_TRY(add_server(from.broker.access.http_authz, TlsUse::By::authorization_server, out));
   if (const auto& jwt = from.broker.access.jwt) PH_TRY(add_server(jwt->key_set, TlsUse::By::key_set, out));
   for (const settings::Upstream& upstream : from.upstreams) PH_TRY(add_upstream(upstream, out));
-  for (const settings::LineInput& input : from.inputs) PH_TRY(add_input(input, from, out));
+  for (const settings::LineInput& input : from.inputs) PH_TRY(add_input(input, from, fleet, out));
   PH_TRY(add_etcd(from.cluster.store, out));
   return out;
 }
@@ -202,7 +216,7 @@ Result<> Daemon::reload(settings::Settings fresh, std::string queue_decisions) {
   settings::keep_fixed(*settings_, fresh);
   fresh.api.socket = io::api_socket_to_serve(fresh);
   const auto next = std::make_shared<const settings::Settings>(std::move(fresh));
-  PH_ASSIGN(const TlsContexts read, read_tls(*next));
+  PH_ASSIGN(const TlsContexts read, read_tls(*next, fleet_trust_));
   // Contexts in use stay, so that connections and listeners need not change with every certificate.
   TlsContexts used = read;
   for (auto& [use, context] : used)
@@ -227,15 +241,19 @@ Result<> Daemon::reload(settings::Settings fresh, std::string queue_decisions) {
   }
   for (const auto& [use, context] : read) used[use]->use(context->options(), context->material());
   tls_ = std::move(used);
-  loop_.check_tls_peers();
+  check_tls_peers();
   if (!assembly_->events().changing()) assembly_->events().targets().forget_refusals();
-  for (const auto& other : std::span(worker_loops_).first(worker_threads_.size()))
-    other->post([loop = other.get()] { loop->check_tls_peers(); });
   api_->set_log_level(next->log.level);
   settings_ = next;
   fleet_->configure();
   warn_of_limits();
   return {};
+}
+
+void Daemon::check_tls_peers() {
+  loop_.check_tls_peers();
+  for (const auto& other : std::span(worker_loops_).first(worker_threads_.size()))
+    other->post([loop = other.get()] { loop->check_tls_peers(); });
 }
 
 /// Applies settings whose files are read. After an error, directories of these settings may be locked.

@@ -23,8 +23,9 @@ struct TlsUse {
     etcd,
     key_set,
     input,
-    receiver,  // of links, with the issuers of a fleet
-    enrolment  // of a gateway, without its certificate
+    receiver,   // of links, with the issuers of a fleet
+    enrolment,  // of a gateway, without its certificate
+    time        // of a gateway or relay that asks for the signed time
   };
   By by = By::links;
   std::string name{};  // of the upstream, listener or input
@@ -34,6 +35,6 @@ struct TlsUse {
 };
 using TlsContexts = std::map<TlsUse, std::shared_ptr<port::TlsContext>>;
 /// Reads the certificates and keys that the settings name. Errors: tls.*, security.*, file.*
-Result<TlsContexts> read_tls(const settings::Settings& from);
+Result<TlsContexts> read_tls(const settings::Settings& from, const std::shared_ptr<io::FleetTrust>& fleet = nullptr);
 
 }  // namespace ph

@@ -2,8 +2,10 @@
 // used.
 
 #include "core/fleet/action.h"
+#include "core/fleet/clock_offset.h"
 #include "core/fleet/course.h"
 #include "core/fleet/line_diff.h"
+#include "core/fleet/receipts.h"
 #include "core/fleet/value_table.h"
 #include "core/settings/fleet_groups.h"
 #include "core/settings/fleet_template.h"
@@ -22,6 +24,12 @@ void check_messages(ByteView bytes) {
                 "no wave exceeds its group");
   (void)peer::unpack<fleet::CertificateRequest>(bytes);
   (void)peer::unpack<fleet::CertificateAnswer>(bytes);
+  (void)peer::unpack<fleet::TimeProof>(bytes);
+  if (const auto request = peer::unpack<fleet::StandingRequest>(bytes))
+    (void)fleet::clock_offset_text(fleet::clock_offset(request->clock, request->certificate_end));
+  fleet::ReceiptList kept;
+  kept.merge(peer::unpack<fleet::ReceiptList>(bytes).value_or(kept).all, fleet::ReceiptList::kAtMember);
+  PH_ASSERT(peer::pack(kept).size() <= link::Ask::kBodyMax, "the receipts of a member fit into a request");
   (void)peer::unpack<fleet::Standing>(bytes);
   fleet::Course course{.desired = peer::unpack<fleet::Desired>(bytes).value_or(fleet::Desired{}),
                        .reported = peer::unpack<fleet::Reported>(bytes)};

@@ -170,6 +170,7 @@ constexpr Feature kFeatures[] = {
     {.name = "commands over links", .since = "0.3.0", .key = "receiver.peer.commands", .restricts_access = false},
     {.name = "commands over links", .since = "0.3.0", .key = "receiver.peer.command_expiry", .restricts_access = false},
     {.name = "commands over links", .since = "0.3.0", .key = "receiver.peer.relay_commands", .restricts_access = false},
+    {.name = "receipts of revocations", .since = "0.3.0", .format = "fleet_receipts", .restricts_access = false},
     {.name = "metered links", .since = "0.3.0", .key = "upstream.metered", .restricts_access = false},
     {.name = "priorities of routes", .since = "0.3.0", .key = "route.priority", .restricts_access = false},
     {.name = "static routes", .since = "0.3.0", .key = "system.interface.route", .restricts_access = false},

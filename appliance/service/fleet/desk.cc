@@ -28,18 +28,6 @@ void Desk::serve(const link::Ask& ask, const link::OnAnswer& done) {
   if (ask.kind != Kind::certificate && parts_.enrolments.is_revoked(ask.origin))
     return done(link::Answer::refused("the key of the gateway is revoked"));
   switch (ask.kind) {
-    case Kind::certificate:
-      if (const auto request = peer::unpack<CertificateRequest>(ask.body))
-        return parts_.enrolments.certify(ask.origin, *request, done);
-      break;
-    case Kind::standing:
-      if (const auto request = peer::unpack<StandingRequest>(ask.body)) {
-        // A relay must fetch the revocations from a manager that has all of them.
-        if (request->current && !parts_.tables.current())
-          return done(link::Answer::unavailable("the manager has no quorum"));
-        return done(link::Answer::of(peer::pack(parts_.enrolments.standing(ask.origin, *request))));
-      }
-      break;
     case Kind::progress:
       if (auto progress = peer::unpack<Progress>(ask.body))
         return scheduler_.report(ask.origin, std::move(*progress), actions_.announcing(ask.origin, done));

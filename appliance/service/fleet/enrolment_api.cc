@@ -4,10 +4,12 @@
 
 #include "base/mask.h"
 #include "codec/json/read.h"
+#include "core/settings/address.h"
 #include "core/settings/key.h"
 #include "core/settings/parse.h"
 #include "service/admin/list_page.h"
 #include "service/fleet/api_parts.h"
+#include "service/fleet/unknown_keys.h"
 
 namespace ph::fleet {
 namespace {
@@ -75,6 +77,26 @@ Result<std::string> seed_of(const json::object& body, const Invitation& invitati
   return text(invitation.names);
 }
 
+/// Returns the warnings. This node does not have the certificates of relays, so it can refuse only if it knows none.
+Result<json::array> check_addresses(const json::object& body, const EnrolmentApi& api) {
+  json::array out;
+  if (body.contains("unchecked") && body.at("unchecked") == true) return out;
+  PH_ASSIGN(const auto addresses, list_member(body, "addresses"));
+  for (const std::string& address : addresses) {
+    const auto parsed = settings::parse_host_port(address, false);
+    if (!parsed) return fail(kBadInvitation, "address " + settings::in_quotes(address) + ": " + parsed.error());
+    const std::string names = api.names_without(parsed->host);
+    if (names.empty()) continue;
+    const std::string fault = fmt::format("the manager's certificate is for {}, not for {}", names, parsed->host);
+    if (!api.has_other_receivers(parsed->port))
+      return fail(kBadInvitation, fault +
+                                      "; use one of these names, or add it with `posthouse pki request --renew`. For "
+                                      "the address of a future relay, add --unchecked");
+    out.emplace_back(fault + "; the gateway connects only if this is another node, whose certificate has that name");
+  }
+  return out;
+}
+
 json::object invitation_json(const std::string& id, const Invitation& row) {
   return {{"id", id},         {"names", row.names},     {"uses", row.uses},
           {"used", row.used}, {"replace", row.replace}, {"until_at", time_text(row.until)}};
@@ -85,7 +107,7 @@ Result<> invite(const http::ExchangePtr& exchange, const EnrolmentApi& api) {
   if (!parsed.is_object()) return fail(kBadInvitation, "the body must be a JSON object");
   const json::object& body = parsed.get_object();
   const std::string unknown =
-      unknown_member(body, {"names", "addresses", "allow", "uses", "lifetime_seconds", "replace"});
+      unknown_member(body, {"names", "addresses", "allow", "uses", "lifetime_seconds", "replace", "unchecked"});
   if (!unknown.empty()) return fail(kBadInvitation, "an invitation has no " + unknown);
   PH_ASSIGN(const uint64_t uses, number_member(body, "uses", 1, kUsesMax));
   PH_ASSIGN(const uint64_t seconds, number_member(body, "lifetime_seconds", 7 * kDaySeconds, 730 * kDaySeconds));
@@ -98,6 +120,7 @@ Result<> invite(const http::ExchangePtr& exchange, const EnrolmentApi& api) {
   out["token"] = invitation.token;
   PH_ASSIGN(out["configuration"], seed_of(body, invitation, api));
   PH_ASSIGN(out["authorities"], api.authorities());
+  PH_ASSIGN(out["warnings"], check_addresses(body, api));
   api.enrolments.invite(invitation,
                         logged_change(exchange, "gateways_invited", invitation.names, [out] { return out; }));
   return {};
@@ -114,13 +137,12 @@ void list_invitations(const http::ExchangePtr& exchange, const EnrolmentApi& api
 
 void list_certificates(const http::ExchangePtr& exchange, const EnrolmentApi& api) {
   const std::string* const wanted = exchange->query().find("state");
-  if (wanted && *wanted != "valid" && *wanted != "expired" && *wanted != "revoked")
-    return admin::refuse_request(exchange, "state is one of: valid, expired, revoked");
+  if (wanted && *wanted != "valid" && *wanted != "expired" && *wanted != "revoked" && *wanted != "unknown")
+    return admin::refuse_request(exchange, "state is one of: valid, expired, revoked, unknown");
   const std::string mask = search_mask(exchange->query());
   const auto now = static_cast<uint64_t>(to_unix_ms(api.loop.wall_now()));
   json::array rows;
-  for_each_row<Enrolment>(api.tables, kEnrolmentPrefix, [&](const std::string& name, const Enrolment& row) {
-    const char* const state = api.revocations.contains(row.key) ? "revoked" : now < row.until ? "valid" : "expired";
+  const auto add = [&](const std::string& name, const char* state, const Enrolment& row) {
     if (!mask_matches(mask, name) || (wanted && *wanted != state)) return;
     rows.push_back(json::object{{"name", name},
                                 {"state", state},
@@ -129,20 +151,45 @@ void list_certificates(const http::ExchangePtr& exchange, const EnrolmentApi& ap
                                 {"enrolled_at", time_text(row.enrolled)},
                                 {"renewed_at", time_text(row.issued)},
                                 {"until_at", time_text(row.until)}});
+  };
+  for_each_row<UnknownRow>(api.tables, kUnknownPrefix, [&](const std::string& name, const UnknownRow&) {
+    for (const UnknownKey& one : unknown_keys(api.tables, name))
+      add(name, "unknown", {.key = one.key, .enrolled = one.seen, .issued = one.seen, .until = one.seen});
+  });
+  for_each_row<Enrolment>(api.tables, kEnrolmentPrefix, [&](const std::string& name, const Enrolment& row) {
+    add(name, api.revocations.contains(row.key) ? "revoked" : now < row.until ? "valid" : "expired", row);
   });
   admin::respond_rows(exchange, std::move(rows));
+}
+
+std::string chosen_key(const http::Exchange& exchange) {
+  const std::string* const key = exchange.query().find("key");
+  return key ? *key : "";
+}
+
+void adopt(const http::ExchangePtr& exchange, const EnrolmentApi& api) {
+  const std::string& name = exchange->parameter("name");
+  const auto done = std::make_shared<Enrolments::Adoption>();
+  api.enrolments.adopt(
+      name, chosen_key(*exchange), done, logged_change(exchange, "gateway_adopted", name, [name, done] {
+        return json::object{{"adopted", name},
+                            {"key", to_hex(done->key)},
+                            {"replaced", done->replaced.empty() ? json::value() : json::value(to_hex(done->replaced))}};
+      }));
 }
 
 void revoke(const http::ExchangePtr& exchange, const EnrolmentApi& api) {
   const std::string& name = exchange->parameter("name");
   const std::string* const keep = exchange->query().find("keep_invitation");
   const auto withdrawn = std::make_shared<std::string>();
-  api.enrolments.revoke(name, keep && *keep == "true" ? nullptr : withdrawn,
-                        logged_change(exchange, "gateway_revoked", name, [name, withdrawn] {
-                          return json::object{
-                              {"revoked", name},
-                              {"withdrawn", withdrawn->empty() ? json::value() : json::value(*withdrawn)}};
-                        }));
+  api.enrolments.revoke(
+      name, keep && *keep == "true" ? nullptr : withdrawn,
+      logged_change(exchange, "gateway_revoked", name,
+                    [name, withdrawn] {
+                      return json::object{{"revoked", name},
+                                          {"withdrawn", withdrawn->empty() ? json::value() : json::value(*withdrawn)}};
+                    }),
+      chosen_key(*exchange));
 }
 
 void add_invitation_routes(http::Router& router, const EnrolmentApi& api) {
@@ -157,7 +204,8 @@ void add_invitation_routes(http::Router& router, const EnrolmentApi& api) {
               .shape = http::Shape::page});
   fields.insert(fields.end(), {{"token", "string", "Returned only once."},
                                {"configuration", "string", "posthouse.toml of the gateway."},
-                               {"authorities", "string", "ca.crt of the gateway."}});
+                               {"authorities", "string", "ca.crt of the gateway."},
+                               {"warnings", "array", "About addresses that this node's certificate lacks."}});
   router.add({"POST",
               kInvitationsPath,
               http::Role::administrator,
@@ -170,7 +218,8 @@ void add_invitation_routes(http::Router& router, const EnrolmentApi& api) {
                         {"allow", "array", "fleet.allow of the gateway."},
                         {"uses", "integer", "Default: 1."},
                         {"lifetime_seconds", "integer", "Default: 7 days."},
-                        {"replace", "boolean", "Admits another key for an enrolled name."}},
+                        {"replace", "boolean", "Admits another key for an enrolled name."},
+                        {"unchecked", "boolean", "Does not compare the addresses with this node's certificate."}},
                .response = fields}});
   router.add({"DELETE",
               std::string(kInvitationsPath) + "/{id}",
@@ -192,22 +241,34 @@ void add_enrolment_routes(http::Router& router, const EnrolmentApi& api) {
       kCertificatesPath, [api](const http::ExchangePtr& e) { list_certificates(e, api); },
       {.summary = "Lists the enrolled gateways.",
        .query = admin::rows_query({{"search", "string", "A part of the name, or a pattern."}, {"state", "string", ""}}),
-       .response = {{"name", "string", ""},
-                    {"state", "string", R"("valid", "expired" or "revoked".)"},
-                    {"key", "string", "Fingerprint."},
-                    {"invitation", "string", "Its id."},
-                    {"enrolled_at", "string", ""},
-                    {"renewed_at", "string", ""},
-                    {"until_at", "string", ""}},
+       .response =
+           {{"name", "string", ""},
+            {"state", "string",
+             R"("valid", "expired", "revoked" or "unknown". The times of an unknown one are when it was first seen.)"},
+            {"key", "string", "Fingerprint."},
+            {"invitation", "string", "Its id."},
+            {"enrolled_at", "string", ""},
+            {"renewed_at", "string", ""},
+            {"until_at", "string", ""}},
        .shape = http::Shape::page});
   router.add({"DELETE",
               std::string(kCertificatesPath) + "/{name}",
               http::Role::administrator,
               [api](const http::ExchangePtr& e) { revoke(e, api); },
               {.summary = "Revokes the key of a gateway, and withdraws its invitation.",
-               .query = {{"keep_invitation", "boolean", "true: other gateways can still use its token."}},
+               .query = {{"keep_invitation", "boolean", "true: other gateways can still use its token."},
+                         {"key", "string", "Only the key with this fingerprint; default: all keys of the name."}},
                .response = {{"revoked", "string", "Its name."},
                             {"withdrawn", "string?", "Id of the invitation, if it had uses left."}}}});
+  router.add({"POST",
+              std::string(kCertificatesPath) + "/{name}/adopt",
+              http::Role::administrator,
+              [api](const http::ExchangePtr& e) { adopt(e, api); },
+              {.summary = "Enrols a gateway whose certificate is unknown, as after a restore.",
+               .query = {{"key", "string", "Fingerprint, if the name has several unknown keys."}},
+               .response = {{"adopted", "string", "Its name."},
+                            {"key", "string", "Fingerprint."},
+                            {"replaced", "string?", "The key that the name had, which is now revoked."}}}});
 }
 
 }  // namespace ph::fleet

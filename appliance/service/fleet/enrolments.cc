@@ -1,10 +1,13 @@
 #include "service/fleet/enrolments.h"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 
 #include "base/log.h"
 #include "base/mask.h"
 #include "base/name.h"
+#include "service/fleet/unknown_keys.h"
 #include "store/access/access_store.h"
 
 namespace ph::fleet {
@@ -34,6 +37,21 @@ bool Enrolments::is_revoked(const std::string& name) const {
   return row && revocations_.contains(row->key);
 }
 
+bool Enrolments::invites_replacement(const std::string& name, const std::string& id) const {
+  const auto row = decode_row<Invitation>(tables_.find(kInvitationPrefix + id));
+  return row && row->replace && row->names == name && row->used < row->uses && now() < row->until;
+}
+
+/// Returns another name that is enrolled with the key; empty if there is none. Release 0.2.0 has permitted that.
+std::string Enrolments::other_holder(const std::string& key, const std::string& name) const {
+  for (const auto& [place, row] : tables_.scan(kEnrolmentPrefix)) {
+    if (!ByteView(row.value).substr(0, 2 * kFingerprintBytes).contains(key)) continue;  // faster than decoding each row
+    std::string other = place.substr(ByteView(kEnrolmentPrefix).size());
+    if (other != name && decode_row<EnrolledKey>(&row).value_or(EnrolledKey{}).key == key) return other;
+  }
+  return {};
+}
+
 uint64_t Enrolments::renewal_time(const Enrolment& row) const {
   if (std::ranges::count(issuing_->trusted, row.issuer) == 0) return 0;
   if (row.issued > now() + 1h / 1ms) return 0;  // the clock of a manager was ahead
@@ -45,7 +63,7 @@ Standing Enrolments::standing(const std::string& name, const StandingRequest& re
   const auto row = find(name);
   if (!row || !issuing_ || request.certificate_end == 0) return out;
   const uint64_t at = now(), due = renewal_time(*row);
-  out.renew = at >= due || request.certificate_end != row->until;
+  out.renew = at >= due || request.certificate_end != row->until || invites_replacement(name, request.invitation);
   if (!out.renew) out.valid_ms = due - at;
   return out;
 }
@@ -75,21 +93,35 @@ Result<Enrolments::Step> Enrolments::decide(const std::string& name, const Certi
   const auto invitation = invitation_for(name, request);
   const bool name_free = !tables_.find(kEnrolmentPrefix + name) || (invitation && invitation->replace);
   if (revocations_.contains(key)) {
-    if (invitation && name_free) return Step::new_key;
+    // Until revoke_again() has run, the thief's token may be valid again.
+    if (invitation && name_free && tables_.find(kRevokedPrefix + key)) return Step::new_key;
     return fail(kNotAdmitted, "the key of the gateway is revoked" + remedy);
   }
   if (const auto row = find(name); row && row->key == key) {
-    if (now() < row->issued + issuing_->absent_max / 1ms) return now() < renewal_time(*row) ? Step::keep : Step::renew;
+    if (invitation && invitation->replace) return Step::new_key;  // the replaced machine has a copy of this key
+    // A gateway of 0.2.0 ignores start dates only while its clock is before that of its own certificate. If it asks
+    // early, its link fails, and a new certificate helps if the cause is a late clock.
+    const bool stuck = request.held.empty() && now() > row->issued + 1h / 1ms;
+    if (now() < row->issued + issuing_->absent_max / 1ms)
+      return now() < renewal_time(*row) && !stuck ? Step::keep : Step::renew;
     if (invitation) return Step::enrol;
     return fail(kNotAdmitted, "the gateway was absent for longer than fleet.manager.absent_max" + remedy);
   }
+  if (!(invitation && name_free) && std::ranges::count(unknown_keys(tables_, name), key, &UnknownKey::key) > 0)
+    return fail(kNotAdmitted,
+                "the manager has no record of the gateway; run `posthouse fleet adopt " + name + "` there");
   PH_TRY(invitation);
   if (!name_free) return fail(kNotAdmitted, "the name belongs to another key" + remedy);
+  PH_TRY(check_room());
+  return other_holder(key, name).empty() ? Step::enrol : Step::new_key;
+}
+
+Result<> Enrolments::check_room() const {
   // Each enrolled key keeps its room in the list of revocations.
   const size_t rows = count_rows(tables_, kEnrolmentPrefix);
   if (rows >= issuing_->gateways_max + revocations_.size() || rows + revocations_.size() >= kRevocationsMax)
     return fail(kNotAdmitted, "the manager has its maximum of gateways (fleet.gateways_max)");
-  return Step::enrol;
+  return {};
 }
 
 void Enrolments::certify(const std::string& name, const CertificateRequest& request, const link::OnAnswer& done) {
@@ -134,14 +166,16 @@ void Enrolments::commit(const std::string& name, const CertificateRequest& reque
 Result<table::Transaction> Enrolments::record(const std::string& name, const CertificateRequest& request,
                                               Enrolment fresh) const {
   PH_ASSIGN(const Step step, decide(name, request));
-  if (step == Step::new_key) return fail(kNotAdmitted, "the key of the gateway is revoked");
+  if (step == Step::new_key) return fail(kNotAdmitted, "the key of the gateway is revoked, or has another name");
   const auto before = find(name);
   table::Transaction out;
   if (step == Step::enrol) {
     PH_ASSIGN(Invitation invitation, invitation_for(name, request));
     ++invitation.used;
     out = table::replace_row(tables_, kInvitationPrefix + request.invitation, encode_row(invitation));
-    if (before && before->key != fresh.key) out.put(kRevokedPrefix + before->key, name);
+    if (before && before->key != fresh.key) revoke_replaced(name, before->key, out);
+    for (const UnknownKey& one : unknown_keys(tables_, name))
+      if (invitation.replace && !one.key.empty() && one.key != fresh.key) revoke_replaced(name, one.key, out);
   } else {
     fresh.invitation = before->invitation;
     fresh.enrolled = before->enrolled;
@@ -180,18 +214,109 @@ void Enrolments::uninvite(const std::string& id, table::Done done) {
   tables_.update(plan, std::move(done));
 }
 
-void Enrolments::revoke(const std::string& name, std::shared_ptr<std::string> withdrawn, table::Done done) {
-  const auto plan = [this, name, withdrawn = std::move(withdrawn)]() -> Result<table::Transaction> {
-    const auto row = find(name);
-    if (!row) return fail(access::errors::not_found, "an enrolled gateway " + name);
+// --- revocation and adoption
+
+/// A key that another name has too stays valid, or the repair of a copied card would lock out its original.
+void Enrolments::revoke_replaced(const std::string& name, const std::string& key, table::Transaction& in) const {
+  if (other_holder(key, name).empty()) in.put(kRevokedPrefix + key, name);
+}
+
+/// A restore makes used tokens valid again. Returns the id of one that is withdrawn; empty if there is none.
+std::string Enrolments::withdraw_invitations(const std::string& name, table::Transaction& in) const {
+  std::string out;
+  for_each_row<Invitation>(tables_, kInvitationPrefix, [&](const std::string& id, const Invitation& row) {
+    if (row.names != name || row.used >= row.uses || in.changes.size() >= table::kChangesMax / 2) return;
+    in.remove(kInvitationPrefix + id);
+    out = id;
+  });
+  return out;
+}
+
+/// The row has no issuer, so its renewal is due. No certificate ends later than the row.
+std::string Enrolments::row_without_certificate(const std::string& key) const {
+  const uint64_t life = issuing_ ? issuing_->certificate_life / 1ms : 0;
+  return encode_row(Enrolment{.key = key, .enrolled = now(), .issued = now(), .until = now() + life});
+}
+
+Result<std::vector<std::string>> Enrolments::chosen_unknown_keys(const std::string& name,
+                                                                 const std::string& only) const {
+  std::vector<std::string> out;
+  for (const UnknownKey& one : unknown_keys(tables_, name)) {
+    if (one.key.empty()) return fail(access::errors::invalid, name + ": " + unknown_key_remedy(name, one));
+    if (only.empty() || only == to_hex(one.key)) out.push_back(one.key);
+  }
+  return out;
+}
+
+void Enrolments::revoke(const std::string& name, std::shared_ptr<std::string> withdrawn, table::Done done,
+                        const std::string& only) {
+  const auto plan = [this, name, only, withdrawn = std::move(withdrawn)]() -> Result<table::Transaction> {
     table::Transaction out;
-    const auto invitation = decode_row<Invitation>(tables_.find(kInvitationPrefix + row->invitation));
-    if (withdrawn && invitation && invitation->used < invitation->uses && now() < invitation->until) {
-      out.remove(kInvitationPrefix + row->invitation);
-      *withdrawn = row->invitation;
+    PH_ASSIGN(std::vector<std::string> keys, chosen_unknown_keys(name, only));
+    if (!keys.empty() && revocations_.size() + count_rows(tables_, kEnrolmentPrefix) + keys.size() > kRevocationsMax)
+      return fail(access::errors::full, "the list of revocations is full; replace the issuer");
+    if (withdrawn && !keys.empty()) *withdrawn = withdraw_invitations(name, out);
+    const auto row = find(name);
+    if (row && (only.empty() || only == to_hex(row->key))) {
+      keys.push_back(row->key);
+      const auto invitation = decode_row<Invitation>(tables_.find(kInvitationPrefix + row->invitation));
+      if (withdrawn && invitation && invitation->used < invitation->uses && now() < invitation->until) {
+        out.remove(kInvitationPrefix + row->invitation);
+        *withdrawn = row->invitation;
+      }
     }
-    return out.expect(kEnrolmentPrefix + name, tables_.revision_of(kEnrolmentPrefix + name))
-        .put(kRevokedPrefix + row->key, name);
+    if (keys.empty())
+      return fail(access::errors::not_found, "an enrolled gateway " + name + (only.empty() ? "" : " with this key"));
+    for (const std::string& key : keys) {
+      if (const std::string other = other_holder(key, name);
+          only.empty() && !other.empty() && !revocations_.contains(key))
+        return fail(access::errors::invalid,
+                    fmt::format("{0} has the same key as {1}; add `--key {2}` to revoke both, or give {0} its own key "
+                                "with `posthouse fleet invite {0} --replace`",
+                                name, other, to_hex(key)));
+      out.put(kRevokedPrefix + key, name);
+    }
+    if (!row) out.put(kEnrolmentPrefix + name, row_without_certificate(keys.front()));  // the name stays taken
+    for (const char* prefix : {kEnrolmentPrefix, kUnknownPrefix})
+      out.expect(prefix + name, tables_.revision_of(prefix + name));
+    return out;
+  };
+  tables_.update(plan, std::move(done));
+}
+
+void Enrolments::revoke_again(const std::string& name, const std::string& key, table::Done done) {
+  const auto plan = [this, name, key]() -> Result<table::Transaction> {
+    if (tables_.find(kRevokedPrefix + key)) return fail(access::errors::exists, "the revocation");
+    table::Transaction out = table::replace_row(tables_, kRevokedPrefix + key, name);
+    withdraw_invitations(name, out);
+    if (!tables_.find(kEnrolmentPrefix + name))
+      out.expect(kEnrolmentPrefix + name, 0).put(kEnrolmentPrefix + name, row_without_certificate(key));
+    return out;
+  };
+  tables_.update(plan, std::move(done));
+}
+
+void Enrolments::adopt(const std::string& name, const std::string& only, std::shared_ptr<Adoption> result,
+                       table::Done done) {
+  const auto plan = [this, name, only, result = std::move(result)]() -> Result<table::Transaction> {
+    using access::errors::invalid;
+    if (!issuing_) return fail(invalid, kNoIssuer);
+    PH_ASSIGN(const std::vector<std::string> keys, chosen_unknown_keys(name, only));
+    if (keys.empty())
+      return fail(access::errors::not_found,
+                  "an unknown certificate of " + name + (only.empty() ? "" : " with this key"));
+    if (keys.size() > 1)
+      return fail(invalid, name + " has several unknown keys; choose one of `posthouse fleet certificates` with --key");
+    if (!mask_matches(issuing_->names, name))
+      return fail(invalid, "the issuer is for the names " + issuing_->names + ", not for " + name);
+    if (const std::string other = other_holder(keys.front(), name); !other.empty())
+      return fail(invalid, "the key belongs to " + other + "; " + name + " needs a new token");
+    if (const auto room = check_room(); !room) return fail(access::errors::full, room.error().detail);
+    *result = {keys.front(), find(name).value_or(Enrolment{}).key};
+    table::Transaction out = table::replace_row(tables_, kEnrolmentPrefix + name, row_without_certificate(result->key));
+    if (!result->replaced.empty()) revoke_replaced(name, result->replaced, out);
+    withdraw_invitations(name, out);
+    return out.expect(kRevokedPrefix + result->key, 0);
   };
   tables_.update(plan, std::move(done));
 }

@@ -31,6 +31,15 @@ class Enrolments {
     std::function<std::string(ByteView public_key)> fingerprint;
     /// Returns a certificate. Runs as a job.
     std::function<Result<std::string>(const std::string& name, ByteView public_key, WallTime until)> issue;
+    std::string certificate;  // of the issuer, DER
+    std::string secret;       // for the seals of receipts; equal on all managers with the issuer's key
+    /// Returns a signature with the issuer's key. Runs as a job.
+    std::function<Result<std::string>(ByteView bytes)> sign;
+    /// Returns true if a trusted issuer has signed the certificate, and it has this name and key. Runs as a job.
+    std::function<bool(ByteView certificate, const std::string& name, ByteView public_key)> has_issued;
+  };
+  struct Adoption {
+    std::string key, replaced;  // fingerprints; `replaced` is empty if the name had no key
   };
 
   Enrolments(table::TableStore& tables, const port::Crypto& crypto, const Jobs& jobs, Revocations& revocations)
@@ -41,21 +50,35 @@ class Enrolments {
   void certify(const std::string& name, const CertificateRequest& request, const link::OnAnswer& done);
   Standing standing(const std::string& name, const StandingRequest& request) const;
   bool is_revoked(const std::string& name) const;
+  /// Returns true if the invitation with this id is open, and admits another key for the name.
+  bool invites_replacement(const std::string& name, const std::string& id) const;
+  const std::optional<Issuing>& issuing() const { return issuing_; }
   uint64_t issued() const { return issued_; }
 
   // Errors: access.*, table.*
   void invite(const Invitation& invitation, table::Done done);
   void uninvite(const std::string& id, table::Done done);
   /// Also withdraws the invitation of the gateway if it has uses left, because the gateway has its token. `withdrawn`
-  /// gets its id; null keeps the invitation.
-  void revoke(const std::string& name, std::shared_ptr<std::string> withdrawn, table::Done done);
+  /// gets its id; null keeps the invitation. `only` selects a key in hexadecimal; empty: all keys of the name.
+  void revoke(const std::string& name, std::shared_ptr<std::string> withdrawn, table::Done done,
+              const std::string& only = {});
+  /// Repeats a revocation that a restore has removed from the tables.
+  void revoke_again(const std::string& name, const std::string& key, table::Done done);
+  /// Enrols an unknown key, and revokes the key that the name had. `only` is as in revoke().
+  void adopt(const std::string& name, const std::string& only, std::shared_ptr<Adoption> result, table::Done done);
 
  private:
   enum class Step : uint8_t { keep, renew, enrol, new_key };
 
   uint64_t now() const { return static_cast<uint64_t>(to_unix_ms(jobs_.loop.wall_now())); }
   std::optional<Enrolment> find(const std::string& name) const;
+  std::string other_holder(const std::string& key, const std::string& name) const;
+  Result<std::vector<std::string>> chosen_unknown_keys(const std::string& name, const std::string& only) const;
+  std::string row_without_certificate(const std::string& key) const;
+  std::string withdraw_invitations(const std::string& name, table::Transaction& in) const;
+  void revoke_replaced(const std::string& name, const std::string& key, table::Transaction& in) const;
   uint64_t renewal_time(const Enrolment& row) const;
+  Result<> check_room() const;
   Result<Invitation> invitation_for(const std::string& name, const CertificateRequest& request) const;
   Result<Step> decide(const std::string& name, const CertificateRequest& request) const;
   Result<table::Transaction> record(const std::string& name, const CertificateRequest& request, Enrolment fresh) const;

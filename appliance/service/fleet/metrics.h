@@ -40,6 +40,7 @@ struct RequestNumbers {
   uint64_t certificates_issued = 0;
   uint64_t revoked_keys = 0;
   uint64_t update_bytes = 0;
+  uint64_t keys_dropped = 0;
 
   using Self = RequestNumbers;
   static constexpr MetricFamily kRequests{"fleet_requests_total",
@@ -51,6 +52,8 @@ struct RequestNumbers {
       PH_METRIC(certificates_issued, {"fleet_certificates_issued_total", "Enrolments and renewals at this manager."}),
       PH_METRIC(revoked_keys, {"fleet_revoked_keys", "Keys of gateways that this node refuses."}),
       PH_METRIC(update_bytes, {"fleet_update_bytes_total", "Bytes of updates that came from fleet.upstream."}),
+      PH_METRIC(keys_dropped, {"fleet_keys_dropped_total",
+                               "Certificates of gateways that found no room in a list of seen or unknown keys."}),
   };
 };
 static_assert(all_declared<RequestNumbers>());

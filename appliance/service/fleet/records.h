@@ -4,6 +4,8 @@
 //   x/f/i/<id>            Invitation
 //   x/f/e/<name>          Enrolment
 //   x/f/r/<fingerprint>   the name of the gateway whose key is revoked, as plain text
+//   x/f/u/<name>          UnknownRow
+//   x/f/k/<name>          ClockRow; only for an enrolled gateway with a wrong clock
 //   x/f/g/<group>         Rollout
 //   x/f/d/<group>         Documents
 //   x/f/p/<name>          PlanRow; it counts only if the rollout of its group has the same serial
@@ -24,6 +26,8 @@ inline constexpr uint8_t kRowVersion = 1;
 inline constexpr const char* kInvitationPrefix = "x/f/i/";
 inline constexpr const char* kEnrolmentPrefix = "x/f/e/";
 inline constexpr const char* kRevokedPrefix = "x/f/r/";
+inline constexpr const char* kUnknownPrefix = "x/f/u/";
+inline constexpr const char* kClockPrefix = "x/f/k/";
 inline constexpr const char* kRolloutPrefix = "x/f/g/";
 inline constexpr const char* kDocumentsPrefix = "x/f/d/";
 inline constexpr const char* kPlanPrefix = "x/f/p/";
@@ -46,11 +50,35 @@ struct Enrolment {
   std::string key;  // fingerprint
   std::string invitation;
   uint64_t enrolled = 0;
-  std::string certificate;  // the last one, PEM
+  std::string certificate;  // the last one, PEM; empty from an adoption until the renewal
   std::string issuer;       // digest of its certificate
   uint64_t issued = 0;
   uint64_t until = 0;
   PH_FIELDS(key, invitation, enrolled, certificate, issuer, issued, until)
+};
+
+/// The beginning of an Enrolment, for searches.
+struct EnrolledKey {
+  std::string key;
+  PH_FIELDS(key)
+};
+
+struct UnknownKey {
+  std::string key;  // fingerprint; empty: only nodes of release 0.2.0 have seen the certificate
+  uint64_t seen = 0;
+  uint64_t until = 0;  // 0: until an operator decides
+  PH_FIELDS(key, seen, until)
+};
+
+struct UnknownRow {
+  std::vector<UnknownKey> keys;
+  PH_FIELDS(keys)
+};
+
+struct ClockRow {
+  uint64_t seconds = 0;
+  bool late = false;
+  PH_FIELDS(seconds, late)
 };
 
 struct Documents {
