@@ -3,14 +3,13 @@
 
 #include <filesystem>
 
+#include "cli/fleet_setup.h"
 #include "cli/node_verb.h"
 #include "cli/verbs.h"
 #include "codec/json/read.h"
-#include "codec/tar/tar.h"
 #include "core/settings/units.h"
 #include "host/archive/output_file.h"
 #include "host/fleet/operator_directory.h"
-#include "io/clock.h"
 #include "io/posix_files.h"
 #include "io/tls/pki.h"
 #include "service/admin/json_text.h"
@@ -22,10 +21,10 @@ namespace ph::cli {
 namespace {
 
 struct EnrolmentOptions : NodeOptions {
-  std::string name, directory = "-", lifetime = "7d", state;
+  std::string name, directory = "-", lifetime = "7d", state, key;
   std::vector<std::string> addresses, allow;
   uint32_t uses = 1;
-  bool replace = false, keep_invitation = false;
+  bool replace = false, keep_invitation = false, unchecked = false;
 };
 
 /// The names of the files of an invitation, and their members in the document.
@@ -36,9 +35,10 @@ int init_directory(const EnrolmentOptions& o) {
   if (const auto made = host::init_fleet(o.directory, o.name); !made)
     return report_error(made.error().code == io::pki_errors::bad_name ? kInvalid : kFailed, made.error());
   if (!o.json)
-    fmt::print("Append manager.toml to the configuration of each manager, and relay.toml to that of each relay.\n");
+    fmt::print(
+        "Run `posthouse fleet configure` with manager.toml on each manager, and with relay.toml on each relay.\n");
   return print_done(o, admin::json_text(boost::json::object{{"directory", o.directory}}),
-                    "Keep plan.key and manager.toml secret, and make a backup of both.");
+                    "Keep plan.key and manager.toml secret, and make a backup of both. Store spare.key offline.");
 }
 
 Result<> write_output(const std::string& path, std::string_view bytes) {
@@ -54,13 +54,9 @@ Result<> write_seed(const std::string& directory, const boost::json::object& inv
       PH_TRY(write_output(directory + "/" + name, text_field(invitation, member)));
     return {};
   }
-  std::string archive;
-  for (const auto& [name, member] : kSeedFiles) {
-    const std::string text = text_field(invitation, member);
-    archive += tar::header({name, text.size(), 0600, static_cast<uint64_t>(to_unix_ms(io::wall_now()) / 1000)});
-    archive.append(text).append(tar::padding(text.size()), '\0');
-  }
-  return write_output("-", archive + tar::end());
+  host::FleetFiles files;
+  for (const auto& [name, member] : kSeedFiles) files.push_back({name, text_field(invitation, member)});
+  return hand_out(files, "-");
 }
 
 int invite_gateways(const EnrolmentOptions& o) {
@@ -74,18 +70,21 @@ int invite_gateways(const EnrolmentOptions& o) {
   for (const auto& [name, member] : kSeedFiles)
     if (!piped && std::filesystem::exists(o.directory + "/" + name, ignored))
       return refuse(o.directory + "/" + name + " is there already");
-  const boost::json::object body{{"names", o.name},
-                                 {"addresses", boost::json::value_from(o.addresses)},
-                                 {"allow", boost::json::value_from(o.allow)},
-                                 {"uses", o.uses},
-                                 {"lifetime_seconds", *lifetime / 1s},
-                                 {"replace", o.replace}};
+  boost::json::object body{{"names", o.name},
+                           {"addresses", boost::json::value_from(o.addresses)},
+                           {"allow", boost::json::value_from(o.allow)},
+                           {"uses", o.uses},
+                           {"lifetime_seconds", *lifetime / 1s},
+                           {"replace", o.replace}};
+  if (o.unchecked) body["unchecked"] = true;
   int code = kDone;
   const auto answer =
       ask_node(o, {.method = "POST", .target = fleet::kInvitationsPath, .body = admin::json_text(body)}, code);
   if (!answer) return code;
   const auto invitation = fleet::parse_document(*answer);
   if (!invitation) return report_error(kFailed, invitation.error());
+  if (const auto* warnings = invitation->if_contains("warnings"); warnings && warnings->is_array())
+    for (const auto& text : warnings->get_array()) fmt::print(stderr, "warning: {}\n", text.as_string().c_str());
   if (!piped || !o.json)
     if (const auto written = write_seed(o.directory, *invitation); !written)
       return report_error(kFailed, written.error());
@@ -123,7 +122,8 @@ int list_certificates(const EnrolmentOptions& o) {
                              {"state", "state"},
                              {"enrolled_at", "enrolled"},
                              {"renewed_at", "renewed"},
-                             {"until_at", "valid until"}},
+                             {"until_at", "valid until"},
+                             {"key", "key"}},
                             "no such enrolled gateways");
   });
 }
@@ -136,14 +136,28 @@ Result<std::string> revocation_text(std::string_view document) {
 }
 
 int revoke_gateway(const EnrolmentOptions& o) {
-  const std::string path = "/" + http::percent_encode(o.name) + (o.keep_invitation ? "?keep_invitation=true" : "");
+  const std::string path = "/" + http::percent_encode(o.name) + "?key=" + http::percent_encode(o.key) +
+                           (o.keep_invitation ? "&keep_invitation=true" : "");
   return print_answer(o, {.method = "DELETE", .target = fleet::kCertificatesPath + path}, revocation_text);
+}
+
+Result<std::string> adoption_text(std::string_view document) {
+  PH_ASSIGN(const auto done, fleet::parse_document(document));
+  const std::string replaced = text_field(done, "replaced");
+  return text_field(done, "adopted") + " is enrolled with the key " + text_field(done, "key") + ".\n" +
+         (replaced.empty() ? "" : "It replaces the key " + replaced + ".\n");
+}
+
+int adopt_gateway(const EnrolmentOptions& o) {
+  const std::string path = "/" + http::percent_encode(o.name) + "/adopt?key=" + http::percent_encode(o.key);
+  return print_answer(o, {.method = "POST", .target = fleet::kCertificatesPath + path}, adoption_text);
 }
 
 }  // namespace
 
 void add_enrolment_verbs(CLI::App& fleet, int& code) {
   const auto o = std::make_shared<EnrolmentOptions>();
+  add_setup_verbs(fleet, code);
   CLI::App* init = fleet.add_subcommand("init", "make the keys and first files of a fleet, on the operator's machine");
   add_name_argument(init, "DIR", o->directory, "directory for the files");
   add_name_argument(init, "--names", o->name, "pattern for the names that managers may enrol, such as 'shop-*'");
@@ -162,10 +176,11 @@ void add_enrolment_verbs(CLI::App& fleet, int& code) {
   invite->add_option("--allow", o->allow, "rights of plans, with commas; default: none")
       ->delimiter(',')
       ->allow_extra_args(false)
-      ->check(CLI::IsMember({"config", "update", "trust"}));
+      ->check(CLI::IsMember({"config", "update", "trust", "diagnose", "actions"}));
   invite->add_option("--uses", o->uses, "number of gateways")->capture_default_str();
   invite->add_option("--for", o->lifetime, "lifetime of the token")->capture_default_str();
   invite->add_flag("--replace", o->replace, "admit another key for an enrolled name, and then revoke the old one");
+  invite->add_flag("--unchecked", o->unchecked, "accept an address that the manager's certificate lacks");
 
   add_node_verb(fleet, o, code, "invitations", "list the invitations that can be used", list_invitations);
   add_name_argument(add_node_verb(fleet, o, code, "uninvite", "withdraw an invitation", withdraw_invitation), "ID",
@@ -174,12 +189,17 @@ void add_enrolment_verbs(CLI::App& fleet, int& code) {
       add_node_verb(fleet, o, code, "certificates", "list the enrolled gateways", list_certificates);
   certificates->add_option("SEARCH", o->name, "a part of the name, or a pattern");
   certificates->add_option("--state", o->state, "only certificates in this state")
-      ->check(CLI::IsMember({"valid", "expired", "revoked"}));
+      ->check(CLI::IsMember({"valid", "expired", "revoked", "unknown"}));
   CLI::App* revoke = add_node_verb(
       fleet, o, code, "revoke", "refuse the key of an enrolled gateway for good, and close its links", revoke_gateway);
   add_name_argument(revoke, "NAME", o->name, "name of the gateway");
   revoke->add_flag("--keep-invitation", o->keep_invitation,
                    "do not withdraw its invitation, although the gateway has the token");
+  revoke->add_option("--key", o->key, "only this key of `fleet certificates`; default: all keys of the name");
+  CLI::App* adopt = add_node_verb(fleet, o, code, "adopt",
+                                  "enrol a gateway whose certificate is unknown, as after a restore", adopt_gateway);
+  add_name_argument(adopt, "NAME", o->name, "name of the gateway");
+  adopt->add_option("--key", o->key, "its key in `fleet certificates`, if several are unknown");
 }
 
 }  // namespace ph::cli

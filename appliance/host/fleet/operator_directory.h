@@ -1,6 +1,7 @@
 // The directory in which an operator keeps a fleet: `posthouse fleet init` and `posthouse fleet sign`.
 //
 //   plan.key      signs the plans; it stays with the operator
+//   spare.key     signs them if plan.key is lost or stolen
 //   manager.toml  tables for each manager, with the key of the issuer
 //   relay.toml    tables for each other receiver of gateways
 //   fleet.toml    the groups (core/settings/fleet_groups.h), and an example of a template and a table

@@ -4,6 +4,7 @@
 #include <filesystem>
 
 #include "base/base64.h"
+#include "host/fleet/manager_setup.h"
 #include "host/fleet/operator_directory.h"
 #include "host/helper/durable_file.h"
 #include "io/clock.h"
@@ -17,7 +18,7 @@ constexpr std::string_view kManagerTables = R"(
 # For posthouse.toml of each manager. The last line is a secret.
 [fleet]
 issuers = ["{0}"]
-keys = ["{1}"]
+keys = ["{1}", "{3}"]  # of plan.key and spare.key
 
 [fleet.manager]
 issuer_key = "{2}"
@@ -28,7 +29,7 @@ constexpr std::string_view kRelayTables = R"(
 [fleet]
 upstream = "datacenter"  # the name of its [[upstream]] that leads to the manager
 issuers = ["{0}"]
-keys = ["{1}"]
+keys = ["{1}", "{3}"]  # of plan.key and spare.key
 )";
 
 constexpr const char* kExampleGroups = R"([[group]]
@@ -61,34 +62,45 @@ to = ["datacenter"]
 
 }  // namespace
 
-Result<> init_fleet(const std::string& directory, const std::string& names) {
+Result<FleetFiles> new_fleet_files(const std::string& names) {
   using security::base64_encode;
   PH_ASSIGN(const io::Issuer issuer, io::make_issuer(names, io::wall_now()));
   PH_ASSIGN(const std::string key, io::new_private_key());
   PH_ASSIGN(const std::string pem, io::private_key_pem(key));
   PH_ASSIGN(const std::string public_key, io::public_key_of(key));
+  PH_ASSIGN(const std::string spare, io::new_private_key());
+  PH_ASSIGN(const std::string spare_pem, io::private_key_pem(spare));
+  PH_ASSIGN(const std::string public_spare, io::public_key_of(spare));
   const auto filled = [&](std::string_view text) {
     return fmt::format(fmt::runtime(text), base64_encode(issuer.certificate), base64_encode(public_key),
-                       base64_encode(issuer.private_key));
+                       base64_encode(issuer.private_key), base64_encode(public_spare));
   };
-  const struct {
-    std::string name, text;
-    mode_t mode;
-  } files[] = {{"plan.key", pem, 0600},
-               {"manager.toml", filled(kManagerTables), 0600},
-               {"relay.toml", filled(kRelayTables), 0644},
-               {"fleet.toml", kExampleGroups, 0644},
-               {"gateway.toml", kExampleTemplate, 0644},
-               {"gateways.csv", "name,site,address\n", 0644},
-               {".gitignore", "plan.key\nmanager.toml\n*.update\n", 0644}};
+  return FleetFiles{{"plan.key", pem, 0600},
+                    {"spare.key", spare_pem, 0600},
+                    {"manager.toml", filled(kManagerTables), 0600},
+                    {"relay.toml", filled(kRelayTables), 0644},
+                    {"fleet.toml", kExampleGroups, 0644},
+                    {"gateway.toml", kExampleTemplate, 0644},
+                    {"gateways.csv", "name,site,address\n", 0644},
+                    {".gitignore", "*.key\nmanager.toml\n*.update\n", 0644}};
+}
+
+Result<> write_fleet_files(const std::string& directory, const FleetFiles& files) {
   std::error_code ignored;
   for (const auto& file : files)
     if (const std::string path = directory + "/" + file.name; std::filesystem::exists(path, ignored))
       return fail(io::pki_errors::exists, path + " is there already");
-  PH_TRY(io::PosixFiles().make_directories(directory));
-  for (const auto& file : files)
-    PH_TRY(replace_file(directory + "/" + file.name, file.text, {file.mode, ::geteuid(), ::getegid()}));
+  for (const auto& file : files) {
+    const std::filesystem::path path = directory + "/" + file.name;
+    PH_TRY(io::PosixFiles().make_directories(path.parent_path()));
+    PH_TRY(replace_file(path, file.text, {file.mode, ::geteuid(), ::getegid()}));
+  }
   return {};
+}
+
+Result<> init_fleet(const std::string& directory, const std::string& names) {
+  PH_ASSIGN(const FleetFiles files, new_fleet_files(names));
+  return write_fleet_files(directory, files);
 }
 
 }  // namespace ph::host

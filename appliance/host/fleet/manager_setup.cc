@@ -1,0 +1,161 @@
+#include "host/fleet/manager_setup.h"
+
+#include <fmt/core.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstdlib>
+#include <filesystem>
+
+#include "core/settings/address.h"
+#include "core/settings/at.h"
+#include "core/settings/key.h"
+#include "core/settings/tree.h"
+#include "io/text_file.h"
+#include "io/tls/fleet_keys.h"
+
+namespace ph::host {
+namespace {
+
+void merge_tables(settings::Value& into, const settings::Value& from) {
+  using Kind = settings::Value::Kind;
+  for (const settings::Entry& entry : from.entries) {
+    settings::Entry* const own = into.find(entry.key);
+    if (!own) {
+      into.entries.push_back(entry);
+    } else if (entry.value.is(Kind::table)) {
+      merge_tables(own->value, entry.value);
+    } else if (entry.key == "issuers" || entry.key == "keys" || entry.key == "watch") {
+      for (const settings::Value& item : entry.value.items)
+        if (item.is(Kind::table) ? !settings::matching_row(own->value, item)
+                                 : std::ranges::count(own->value.items, item.text, &settings::Value::text) == 0)
+          own->value.items.push_back(item);
+    } else {
+      own->value = entry.value;
+    }
+  }
+}
+
+void merge_text(settings::Value& into, const std::string& text) {
+  merge_tables(into, settings::read_tree(text));
+}
+
+Result<> make_authority_in(const std::filesystem::path& folder, const io::PkiRequest& names, ManagerSetup& to) {
+  const auto take = [](FleetFiles& files, const std::string& path, const std::string& name) -> Result<> {
+    PH_ASSIGN(std::string text, io::read_bytes(path));
+    files.push_back({name, std::move(text), name.ends_with(".key") ? 0600U : 0644U});
+    return {};
+  };
+  PH_ASSIGN(const io::PkiIssued authority, io::pki_init(folder));
+  PH_ASSIGN(const io::PkiIssued own, io::pki_issue(folder, names));
+  PH_TRY(take(to.for_node, authority.certificate_file, "ca.crt"));
+  PH_TRY(take(to.for_node, own.certificate_file, "node.crt"));
+  PH_TRY(take(to.for_node, own.key_file, "node.key"));
+  PH_TRY(take(to.for_operator, authority.certificate_file, "authority/ca.crt"));
+  PH_TRY(take(to.for_operator, authority.key_file, "authority/ca.key"));
+  std::error_code ignored;  // pki_issue() has just written the one file
+  for (const auto& record : std::filesystem::directory_iterator(folder / "issued", ignored))
+    PH_TRY(take(to.for_operator, record.path(), "authority/issued/" + record.path().filename().string()));
+  return {};
+}
+
+/// The key of the authority must not reach a disk of the node, so its directory is in memory.
+Result<> make_authority(const io::PkiRequest& names, ManagerSetup& to) {
+  std::string folder = "/dev/shm/posthouse-XXXXXX";
+  if (!::mkdtemp(folder.data())) return fail_errno(io::pki_errors::failed, "/dev/shm", errno);
+  Result<> made = make_authority_in(folder, names, to);
+  std::error_code failed;
+  std::filesystem::remove_all(folder, failed);
+  if (failed) return fail_errno(io::pki_errors::failed, folder, failed.value());
+  return made;
+}
+
+/// [tls] switches the API and the links of upstreams to TLS, but their peers do not have the new authority.
+void add_tls_table(settings::Value& root, const std::string& directory, FleetFiles& files) {
+  if (settings::Entry* const api = root.find("api"); api && api->value.find("bind"))
+    merge_text(api->value, "tls = false");
+  if (settings::Entry* const upstreams = root.find("upstream"))
+    for (settings::Value& one : upstreams->value.items)
+      if (const settings::Entry* protocol = one.find("protocol"); !protocol || protocol->value.text == "link")
+        merge_text(one, "tls = false");
+  // A listener or an upstream may use the usual names already.
+  std::string prefix = "tls/";
+  settings::for_each_string(root, {}, [&](const std::string&, const settings::Value& value) {
+    if (value.text.starts_with(directory + "/tls/")) prefix = "tls/fleet-";
+  });
+  for (FleetFile& file : files) file.name.insert(0, prefix);
+  const auto path = [&](const char* name) { return settings::in_quotes(directory + "/" + prefix + name); };
+  merge_text(root,
+             fmt::format("[tls]\nca = {}\ncert = {}\nkey = {}\n", path("ca.crt"), path("node.crt"), path("node.key")));
+}
+
+Result<> add_receiver(settings::Value& root, const SetupRequest& request, const settings::HostPort& address) {
+  const auto at = [&root](const char* table, const char* key) { return settings::At{&root}.inner(table).value(key); };
+  if (!at("receiver", "link")) {
+    const std::string link = address.is_loopback() ? request.addresses.front() : "*:" + std::to_string(address.port);
+    merge_text(root, "receiver.link = " + settings::in_quotes(link));
+  } else if (const auto bound = settings::parse_host_port(at("receiver", "link")->text, true);
+             bound && bound->is_loopback() && !address.is_loopback()) {
+    return fail(kBadSetup, "receiver.link is a loopback address, which no gateway reaches as " + address.host);
+  } else if (request.has_senders &&
+             !(at("receiver", "tls") ? at("receiver", "tls")->boolean : root.find("tls") != nullptr)) {
+    return fail(kBadSetup,
+                "a fleet needs TLS at receiver.link, which would lock out the senders in `posthouse fleet list`; "
+                "give them certificates first, or remove them with `posthouse fleet forget`");
+  }
+  if (at("receiver", "tls")) merge_text(root, "receiver.tls = true");
+  if (root.find("route")) return {};
+  const std::string data = at("node", "data_dir") ? at("node", "data_dir")->text : settings::Node{}.data_dir;
+  if (!at("receiver", "dir")) merge_text(root, "receiver.dir = " + settings::in_quotes(data + "/events"));
+  merge_text(root, "[[route]]\nname = 'all'\nto = ['files']\n");
+  return {};
+}
+
+}  // namespace
+
+Result<std::string> with_fleet_tables(const std::string& configuration, const std::string& addition,
+                                      const std::string& origin) {
+  settings::Diagnostics diagnostics;
+  const settings::Value added = settings::read_document(addition, diagnostics);
+  settings::Settings unused;
+  settings::read_settings(added, unused, diagnostics);
+  for (const settings::Entry& entry : added.entries)
+    if (entry.key != "fleet")
+      diagnostics.error(entry.place, "only [fleet] can be added", "use `posthouse config apply`");
+  if (diagnostics.errors() > 0) {
+    std::string text = settings::Outcome{.diagnostics = diagnostics.take()}.to_string(origin);
+    if (text.ends_with('\n')) text.pop_back();
+    return fail(kBadSetup, std::move(text));
+  }
+  if (added.entries.empty()) return fail(kBadSetup, origin + " has no table [fleet]");
+  settings::Value root = settings::read_tree(configuration);
+  merge_tables(root, added);
+  return settings::write_tree(std::move(root));
+}
+
+Result<ManagerSetup> plan_manager(const SetupRequest& request) {
+  settings::Value root = settings::read_tree(request.configuration);
+  if (const settings::At own = settings::At{&root}.inner("fleet"); own.has("manager") || own.has("upstream"))
+    return fail(kBadSetup, request.node + " belongs to a fleet already");
+  io::PkiRequest names{.name = request.node};
+  for (const std::string& text : request.addresses) {
+    const auto address = settings::parse_host_port(text, false);
+    if (!address) return fail(kBadSetup, "--address " + settings::in_quotes(text) + ": " + address.error());
+    if (address->host != request.node)
+      (io::is_ip_address(address->host) ? names.ip : names.dns).push_back(address->host);
+  }
+  PH_TRY(add_receiver(root, request, *settings::parse_host_port(request.addresses.front(), false)));
+  ManagerSetup out;
+  PH_ASSIGN(out.for_operator, new_fleet_files(request.names));
+  if (!root.find("tls")) {
+    PH_TRY(make_authority(names, out));
+    add_tls_table(root, request.directory, out.for_node);
+  }
+  merge_text(root, std::ranges::find(out.for_operator, "manager.toml", &FleetFile::name)->text);
+  if (!settings::At{&root}.inner("fleet").has("watch"))
+    merge_text(root, "[[fleet.watch]]\nname = " + settings::in_quotes(request.names));
+  out.for_node.push_back({"posthouse.toml", settings::write_tree(std::move(root))});
+  return out;
+}
+
+}  // namespace ph::host

@@ -1,0 +1,47 @@
+// The keys and settings that make a node the manager of a new fleet: `posthouse fleet setup` and `fleet configure`.
+// The functions change nothing; the caller applies their results as a revision.
+#pragma once
+
+#include <sys/types.h>
+
+#include <string>
+#include <vector>
+
+#include "base/result.h"
+
+namespace ph::host {
+
+inline constexpr ErrorCode kBadSetup{"fleet.bad_setup"};
+
+struct FleetFile {
+  std::string name, text;
+  mode_t mode = 0600;
+};
+using FleetFiles = std::vector<FleetFile>;
+
+/// Returns the files of an operator's directory (operator_directory.h), with new keys. Errors: pki.*
+Result<FleetFiles> new_fleet_files(const std::string& names);
+/// Makes the directory and the files. Writes none if one exists. Errors: pki.exists, file.*
+Result<> write_fleet_files(const std::string& directory, const FleetFiles& files);
+
+/// Returns the configuration with the keys of `addition`, which has only [fleet] and its inner tables. Issuers, plan
+/// keys and watches are added to the present ones. `origin` names the addition in errors.
+Result<std::string> with_fleet_tables(const std::string& configuration, const std::string& addition,
+                                      const std::string& origin);
+
+struct SetupRequest {
+  std::string configuration;           // in use
+  std::string directory;               // of its file
+  std::string node;                    // its name
+  std::string names;                   // mask of gateways
+  std::vector<std::string> addresses;  // HOST:PORT, at least one
+  bool has_senders = false;
+};
+struct ManagerSetup {
+  FleetFiles for_operator;
+  FleetFiles for_node;  // posthouse.toml, and the files of a new table [tls]
+};
+/// Adds what the node lacks: an authority and a certificate, a receiver, a route to files, and a watch.
+Result<ManagerSetup> plan_manager(const SetupRequest& request);
+
+}  // namespace ph::host
