@@ -2,7 +2,7 @@
 import json
 
 import declared
-from harness import fleet, managed
+from harness import fleet, identities, managed
 from harness.net import Net
 from harness.waiting import wait_until
 
@@ -63,6 +63,24 @@ def add_rollout(probe, shops, gateway):
     probe.verb(config, "fleet withdraw", "shops")
 
 
+def add_setup(probe, shops):
+    """Another manager, whose restore forgets a gateway."""
+    if not probe.has("fleet setup"):
+        return
+    net = shops.net
+    shops.manager = manager = net.receiver("ams").start()
+    probe.verb(manager.config_path, "fleet setup", net.folder / "keys", "--names", "shop-*", "--address", manager.link)
+    probe.verb(manager.config_path, "fleet configure", given="[fleet]\ngateways_max = 50\n")
+    identities.back_up(manager)
+    gateway = shops.add_gateway("shop-9").start()
+    managed.wait_enrolled(gateway)
+    identities.restore(manager)
+    identities.wait_states(manager, "shop-9 unknown")
+    probe.verb(manager.config_path, "fleet adopt", "shop-9")
+    gateway.stop()
+    manager.stop()
+
+
 def add(probe):
     if not probe.has("fleet"):
         return
@@ -81,3 +99,4 @@ def add(probe):
     probe.verb(manager.config_path, "fleet revoke", "shop-1")
     probe.verb(manager.config_path, "fleet forget", "shop-1")
     manager.stop()
+    add_setup(probe, shops)

@@ -1,0 +1,123 @@
+"""From a running node to a manager with its first gateway."""
+import io
+import subprocess
+import tarfile
+import tomllib
+
+from harness import fleet, managed, readers, toml_text, writers
+from harness.fleet_verbs import must, run
+from harness.pki import Pki
+from harness.waiting import wait_until
+import pytest
+
+
+def set_up(node, address, *words):
+    return run(node, "fleet", "setup", "--names", "shop-*", "--address", address, *words)
+
+
+def with_paths_of(gateway, archive):
+    """Returns the archive of an invitation with the paths of a node of the test."""
+    out = io.BytesIO()
+    with tarfile.open(fileobj=io.BytesIO(archive.encode())) as seed, tarfile.open(fileobj=out, mode="w") as moved:
+        for member in seed:
+            content = seed.extractfile(member).read()
+            if member.name == "posthouse.toml":
+                tables = tomllib.loads(content.decode().replace("/etc/posthouse", str(gateway.folder)))
+                tables["node"]["data_dir"] = gateway.data
+                content = toml_text.document({**tables, "api": gateway.tables["api"], "agent": gateway.tables["agent"]}).encode()
+            member.size = len(content)
+            moved.addfile(member, io.BytesIO(content))
+    return out.getvalue().decode()
+
+
+@pytest.mark.parametrize("before", ["broker", "plain receiver", "receiver with TLS"])
+def test_three_commands_enrol_the_first_gateway(net, before):
+    tls = {"tls": Pki(net, "pki").issue("fra")} if "TLS" in before else {}
+    node = net.node("fra", listener=True) if before == "broker" else net.node("fra", receiver={}, routes=managed.TO_FILES, **tls)
+    address, events = (f"127.0.0.1:{net.ports.take()}", node.data / "events") if before == "broker" else (node.link, node.events_dir)
+    gateway = net.node("new", listener=True)
+    net.start()
+    gateway.tables["agent"] = {"dir": gateway.folder / "in", "mode": "spool"}
+    gateway.source_dir.mkdir()
+
+    done = set_up(node, address)
+    assert done.returncode == 0, done.stderr
+    subprocess.run(["tar", "-x"], input=done.stdout, text=True, cwd=net.folder, check=True)
+    seed = run(node, "fleet", "invite", "shop-1", "--address", address, "--allow", "config").stdout
+    must(gateway, "config", "apply", "--no-confirm", text=with_paths_of(gateway, seed))
+
+    writers.append(gateway.source_dir / "clicks/1.log", b"first\n")
+    wait_until(lambda: readers.lines_so_far(events, "clicks") == [b"first"], 60)
+    keys = list((net.folder / "fleet-fra").rglob("*.key"))
+    assert {key.name for key in keys} == {"plan.key", "spare.key", *([] if tls else ["ca.key"])}
+    on_node = b"".join(file.read_bytes() for file in node.folder.rglob("*") if file.is_file() and node.data not in file.parents)
+    assert all(key.stat().st_mode & 0o077 == 0 and key.read_bytes() not in on_node for key in keys)
+    assert tls or [row["name"] for row in must(node, "pki", "list", net.folder / "fleet-fra/authority")["data"]] == ["fra"]
+    again = set_up(node, address)
+    assert (again.returncode, again.stdout) == (2, "") and "already" in again.stderr
+
+
+def test_the_spare_key_signs_plans(shops):
+    shops.add_manager().start()
+    (shops.folder / "plan.key").unlink()
+    shops.roll_out(shops.start_gateways("shop-1"), "--key", shops.folder / "spare.key")
+    shops.wait_phases("done")
+
+
+def test_a_setup_cuts_no_plain_link(net):
+    far = net.receiver()
+    node = net.relay("fra", [far], agent={})
+    edge = net.edge("edge", [node])
+    net.start()
+    fleet.wait_states(node, {"edge": "online"})
+    text = node.config_path.read_text()
+    for address, reason in ((node.link, "lock out"), ("fra.example:3706", "loopback"), ("fra", "--address")):
+        refused = set_up(node, address, net.folder / "keys")
+        assert refused.returncode == 2 and reason in refused.stderr
+    assert node.config_path.read_text() == text and not (net.folder / "keys").exists()
+    edge.stop()
+    fleet.wait_states(node, {"edge": "away"})
+    must(node, "fleet", "forget", "edge")
+    assert set_up(node, node.link, net.folder / "keys").returncode == 0
+    node.restart()
+    writers.append(node.source_dir / "clicks/1.log", b"first\n")
+    wait_until(lambda: readers.lines_so_far(far.events_dir, "clicks") == [b"first"], 60)
+
+
+@pytest.mark.parametrize("way", ["append", "configure"])
+def test_the_tables_of_a_manager_join_those_of_the_node(shops, net, way):
+    manager = shops.add_manager()
+    manager.tables["fleet"] = own = {**fleet.WATCH, **({"gateways_max": 50} if way == "configure" else {})}
+    manager.write_config()
+    manager.start()
+    text = (shops.folder / "manager.toml").read_text()
+    if way == "append":
+        must(manager, "config", "apply", "--no-confirm", text=run(manager, "config", "export").stdout + text)
+    for wrong, reason in (("", "no table [fleet]"), ("[log]\n", "input:1:"), ("[fleet]\nkeys = 1\n", "input:2:")):
+        refused = run(manager, "fleet", "configure", text=wrong)
+        assert refused.returncode == 2 and reason in refused.stderr
+    must(manager, "fleet", "configure", text=text)
+    assert tomllib.loads(manager.config_path.read_text())["fleet"] == {**own, **shops.table}
+    other = managed.init_fleet(net, "next")
+    must(manager, "fleet", "configure", net.folder / "next/manager.toml")
+    assert tomllib.loads(manager.config_path.read_text())["fleet"]["issuers"] == shops.table["issuers"] + other["issuers"]
+    managed.wait_enrolled(shops.add_gateway("shop-1").start())
+
+
+def test_an_invitation_needs_an_address_of_the_certificate(shops):
+    shops.names = ("--dns", "*.fra.example", "--ip", "::1")
+    manager = shops.add_manager().start()
+
+    def invite(host, *words):
+        return run(manager, "fleet", "invite", "shop-1", "--address", f"{host}:{manager.link_port}", *words)
+    for host in ("127.0.0.2", "fra.example", "a.b.fra.example"):
+        refused = invite(host)
+        assert refused.returncode == 2 and f"not for {host}" in refused.stderr and "localhost" in refused.stderr
+    assert must(manager, "fleet", "invitations")["data"] == []
+    for words in (["LOCALHOST"], ["link.fra.example"], ["[0:0::1]"], ["relay.example", "--unchecked"]):
+        done = invite(*words)
+        assert done.returncode == 0 and "warning" not in done.stderr
+    shops.add_relay().start()
+    fleet.wait_states(manager, {"relay": "online"})
+    done = invite("relay.example")
+    assert done.returncode == 0 and "warning: the manager's certificate" in done.stderr
