@@ -121,7 +121,6 @@ Result<> TlsMaterial::read_files(const TlsOptions& options) {
     mbed::keep_signing_tables(own_.get(), key_.get());
     watch_authorities(own_->next, options.certificate_file);
     has_certificate_ = true;
-    has_clock_floor_ = options.clock_floor;
     expires_ = to_seconds(own_->valid_to);
   }
   mbed::warm_up(has_certificate_ ? key_.get() : nullptr, has_ca_ ? authorities_.get() : nullptr, generator_);
@@ -217,7 +216,7 @@ Result<> TlsMaterial::configure(mbedtls_ssl_config* config, const TlsOptions& op
 void TlsMaterial::apply_clock_floor(const mbedtls_x509_crt& certificate, uint32_t& flags) const {
   if (fleet_.ignores_dates) flags &= ~kDateFaults;
   if (fleet_.ignores_start) flags &= ~uint32_t{MBEDTLS_X509_BADCERT_FUTURE | MBEDTLS_X509_BADCRL_FUTURE};
-  if (!has_clock_floor_ || !mbedtls_x509_time_is_future(&own_.get()->valid_from)) return;
+  if (!fleet_.doubts_clock || !has_certificate_ || !mbedtls_x509_time_is_future(&own_.get()->valid_from)) return;
   const auto floor = to_seconds(own_.get()->valid_from);
   flags &= ~uint32_t{MBEDTLS_X509_BADCERT_FUTURE | MBEDTLS_X509_BADCRL_FUTURE};
   if (to_seconds(certificate.valid_to) < floor) flags |= MBEDTLS_X509_BADCERT_EXPIRED;

@@ -110,7 +110,6 @@ class TlsMaterial {
   bool has_ca_ = false;
   bool asks_for_certificates_ = false;  // of clients
   bool has_certificate_ = false;
-  bool has_clock_floor_ = false;
   std::optional<WallTime> expires_;
 };
 
