@@ -38,7 +38,7 @@ void BatchQueue::restore(Batch batch, Instant now) {
 }
 
 bool BatchQueue::full() const {
-  return open_ && (open_->bytes >= bytes_max_ || open_->entries.size() >= kEntriesMax);
+  return open_ && (open_->bytes >= bytes_max_ || open_->entries.size() >= entries_max_);
 }
 
 bool BatchQueue::has_room() const {

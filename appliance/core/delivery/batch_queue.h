@@ -23,12 +23,12 @@ class BatchQueue {
  public:
   static constexpr Duration kRefillMax = 30s;    // since the last event of a restored batch arrived
   static constexpr size_t kUnsettledMax = 1024;  // batches that wait for an older one; more: has_room() is false
-  static constexpr size_t kEntriesMax = 10'000;  // of a batch
+  static constexpr size_t kEntriesMax = 10'000;  // of a batch, by default
 
-  /// A batch is complete with `bytes_max` bytes or kEntriesMax blocks, or `delay` after its first event. `random` must
-  /// outlive the queue.
-  BatchQueue(size_t bytes_max, Duration delay, Random& random)
-      : bytes_max_(bytes_max), delay_(delay), random_(random) {}
+  /// A batch is complete with `bytes_max` bytes or `entries_max` blocks, or `delay` after its first event. `random`
+  /// must outlive the queue.
+  BatchQueue(size_t bytes_max, Duration delay, Random& random, size_t entries_max = kEntriesMax)
+      : bytes_max_(bytes_max), entries_max_(entries_max), delay_(delay), random_(random) {}
 
   /// Adds a stored batch behind those before it. Call it before add(). `parts` must be above the settled positions.
   void restore(Batch batch, Instant now);
@@ -68,6 +68,7 @@ class BatchQueue {
   void close_open();
 
   const size_t bytes_max_;
+  const size_t entries_max_;
   const Duration delay_;
   Random& random_;
   std::deque<std::unique_ptr<Batch>> batches_;

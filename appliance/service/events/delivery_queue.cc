@@ -14,6 +14,8 @@ namespace {
 constexpr size_t kPullBytes = 256UL * 1024;
 constexpr int kPullsPerTurn = 16;           // so that the loop serves its sockets between
 constexpr Duration kInMemoryInterval = 1s;  // a batch with a longer interval accumulates on disk
+/// A thousand categories with a line a second fit into one batch, so each gets one object for each interval.
+constexpr size_t kStoredEntriesMax = 50'000;
 
 }  // namespace
 
@@ -34,7 +36,8 @@ DeliveryQueue::DeliveryQueue(const DeliveryOptions& options, DeliveryTarget& pro
       source_(source),
       obsolete_(obsolete),
       json_(std::ranges::count(options.json_routes, source.route()) > 0),
-      batches_(options.batch_bytes, options.batch_interval, protocol.loop.random()) {
+      batches_(options.batch_bytes, options.batch_interval, protocol.loop.random(),
+               protocol.traits.stores_requests ? kStoredEntriesMax : post::BatchQueue::kEntriesMax) {
   source_.on_ready([this] {
     has_more_ = true;
     protocol_.wake();
