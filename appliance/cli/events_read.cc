@@ -177,7 +177,9 @@ void LossReport::add(const EventBatch& batch) {
   for (const EventGap& gap : batch.gaps) warn(consumers::gap_text(gap_of(gap)));
   if (batch.missed_bytes > std::exchange(missed_bytes_, batch.missed_bytes))
     warn(fmt::format("retention has deleted {} bytes of unconfirmed events", batch.missed_bytes));
-  if (!batch.damaged.empty()) warn("skipped the rest of damaged chunks: " + join_texts(batch.damaged));
+  if (!batch.damaged.empty())
+    fmt::print(stderr, "posthouse: skipped the rest of damaged chunks: {}\n",
+               admin::json_text(boost::json::value_from(batch.damaged)));
   if (!batch.absent.empty() && batch.absent != std::exchange(absent_, batch.absent))
     warn("the events of absent members are left out: " + join_texts(batch.absent));
   incomplete_ = incomplete_ || !batch.damaged.empty() || !batch.absent.empty();
