@@ -139,7 +139,7 @@ class LocalRead : public std::enable_shared_from_this<LocalRead> {
     const chunk::Consumer* const known = consumer();
     if (bounds.asked || !known) return written(bounds.asked.value_or(chunk::Position{}));
     if (known->advanced) return known->position;  // it may be newer than `bounds`
-    if (known->position.chunk > bounds.end.chunk)
+    if (chunk::Position{known->position.chunk} >= bounds.end)
       context_.consumers.rewind_behind(call_.category, {known->position.chunk});
     return written(known->position);
   }
