@@ -9,8 +9,8 @@ import subprocess
 import pytest
 from harness import readers, writers
 from harness.api import Api, add_key
-from harness.consuming import (alarms, batches, command_line, consumer_key, curl, events, next_line, numbered, output, reload, row_of,
-                               running, start, store, unconfirmed, wait_closed)
+from harness.consuming import (alarms, batches, command_line, consumer_key, curl, events, next_line, numbered, output, reload,
+                               row_of, running, start, store, unconfirmed, wait_closed)
 from harness.node import UnixConnection
 from harness.pki import Authority
 from harness.waiting import holds_for, patience, wait_until

@@ -1,8 +1,8 @@
 """One run at a time reads and confirms as a named consumer."""
 import signal
 
-from harness.consuming import (batches, command_line, consumer_key, curl, events, next_line, numbered, output, running, start, store,
-                               unconfirmed)
+from harness.consuming import (batches, command_line, consumer_key, curl, events, next_line, numbered, output, running, start,
+                               store, unconfirmed)
 from harness.waiting import patience
 
 JOB = ["clicks", "--consumer", "job"]
