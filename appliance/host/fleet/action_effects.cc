@@ -51,12 +51,16 @@ Result<std::string> recent_log(const PlannedConfig& config) {
   return out;
 }
 
-/// A traced packet can have its payload.
-std::string without_traced_packets(const std::string& log) {
+/// A traced packet can have its payload, and the message about a mistyped key of the configuration can quote a secret.
+std::string redacted_log(const std::string& log) {
   std::string out;
-  for (const auto part : std::views::split(log, '\n'))
-    if (const std::string line(part.begin(), part.end()); !line.empty() && !line.contains(" mqtt_packet_traced "))
-      out += line + "\n";
+  for (const auto part : std::views::split(log, '\n')) {
+    std::string line(part.begin(), part.end());
+    if (line.empty() || line.contains(" mqtt_packet_traced ")) continue;
+    for (const std::string_view mark : {": error: ", ": warning: "})
+      if (const size_t at = line.find(mark); at != line.npos) line.replace(at + mark.size(), line.npos, "(redacted)");
+    out += line + "\n";
+  }
   return out;
 }
 
@@ -82,7 +86,7 @@ Result<std::string> perform_action(fleet::ActionKind kind, const PlannedConfig& 
       return own_command(config, {"alarms", "list"});
     case ActionKind::log: {
       PH_ASSIGN(const std::string log, recent_log(config));
-      return without_traced_packets(log);
+      return redacted_log(log);
     }
     case ActionKind::status: {  // the command `status` would also print the setup code of the dashboard
       PH_ASSIGN(const std::string document, node_document(config, "/api/v5/status"));
