@@ -202,6 +202,7 @@ def add_fleet_rows(served, shops):
     shops.invite("shop-*")
     shops.roll_out(shops.start_gateways("shop-1"))
     shops.wait_phases("done")
+    assert shops.manager.request("POST", "/fleet/actions", {"gateway": "shop-1", "action": "log"}).status == 200
     shops.manager.stop()
     served.start()
 

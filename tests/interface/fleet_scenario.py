@@ -38,6 +38,23 @@ def add_list(probe, manager):
     declared.add_metrics(probe.listing, probe.request(manager, "GET", "/metrics"))
 
 
+def add_actions(probe, shops, gateway):
+    """Requires that the agent runs. It reads the new rights at its next poll."""
+    if not probe.has("fleet fetch"):
+        return
+    manager, config = shops.manager, shops.manager.config_path
+    probe.verb(config, "fleet fetch", "shop-1", "log", case="no right")
+    gateway.tables["fleet"]["allow"] += ["diagnose", "actions"]
+    gateway.write_config()
+    probe.verb(config, "fleet fetch", "shop-1", "log", until=lambda done: "lacks" not in done.stdout)
+    selftest = ("shop-1", "selftest", "--key", shops.folder / "plan.key")
+    probe.verb(config, "fleet run", *selftest)
+    probe.verb(config, "fleet submit", given=json.dumps(probe.verb(None, "fleet run", *selftest, "--sign-only", case="only signed")))
+    probe.verb(config, "fleet actions")
+    probe.request(manager, "POST", "fleet/actions", {"gateway": "shop-1", "action": "alarms"})
+    probe.request(manager, "GET", "fleet/actions")
+
+
 def add_rollout(probe, shops, gateway):
     manager, config = shops.manager, shops.manager.config_path
     shops.describe([gateway])
@@ -92,6 +109,7 @@ def add(probe):
     shops.start_agent(gateway)  # without it, the gateway has an alarm after a few polls
     try:
         add_list(probe, manager)
+        add_actions(probe, shops, gateway)
     finally:
         shops.kill_agent(gateway.name)
     add_rollout(probe, shops, gateway)
