@@ -3,7 +3,8 @@
 # through sudo. It asks dpkg first, so it takes a tenth of a second if no package is missing. On another system it lists the
 # dependencies, and succeeds if they exist; with apt, as on Ubuntu, it installs the missing ones.
 #   tools/install.sh [build] [dashboard] [test] [interop] [browser] [demo] [lint] [fuzz] [chroot] [package] [image]
-#                    [container]      (default: all)
+#                    [container] [s3]      (default: all but s3)
+# s3 installs MinIO and DuckDB, which Debian lacks, from conda-forge to build/s3. It needs micromamba.
 # interop installs MQTT.js and the exporters of OpenTelemetry, in the versions of tests/interop/package-lock.json, to build/interop.
 # browser and lint also install the packages of appliance/dashboard/package-lock.json beside that file.
 set -euo pipefail
@@ -37,14 +38,15 @@ package=(dpkg-dev file)
 image=(mmdebstrap debian-archive-keyring genisoimage qemu-system-x86 qemu-system-arm qemu-utils ovmf qemu-efi-aarch64 swtpm mtools zstd
   socat u-boot-qemu mosquitto-clients curl cpio kmod openssl openssh-client python3 python3-pytest)
 container=(mmdebstrap debian-archive-keyring python3 "${containers[@]}")
+s3=(curl python3 zstd)
 
 sets=("$@")
 [ ${#sets[@]} -gt 0 ] || sets=(build dashboard test interop browser demo lint fuzz chroot package image container)
 wanted=()
 for set in "${sets[@]}"; do
   case "$set" in
-    build | dashboard | test | interop | browser | demo | lint | fuzz | chroot | package | image | container) declare -n of="$set"; wanted+=("${of[@]}"); unset -n of ;;
-    *) echo "tools/install.sh: no such set: $set (build dashboard test interop browser demo lint fuzz chroot package image container)" >&2; exit 2 ;;
+    build | dashboard | test | interop | browser | demo | lint | fuzz | chroot | package | image | container | s3) declare -n of="$set"; wanted+=("${of[@]}"); unset -n of ;;
+    *) echo "tools/install.sh: no such set: $set (build dashboard test interop browser demo lint fuzz chroot package image container s3)" >&2; exit 2 ;;
   esac
 done
 
@@ -74,6 +76,16 @@ dashboard_modules() {
   cp "$at/package-lock.json" "$at/node_modules/.installed"
 }
 
+conda_programs() {
+  [[ " ${sets[*]} " == *" s3 "* ]] || return 0
+  [ -x build/s3/bin/minio ] && [ -x build/s3/bin/duckdb ] && return 0
+  if ! command -v micromamba >/dev/null; then
+    echo "tools/install.sh: install micromamba, or put the programs minio and duckdb into build/s3/bin" >&2
+    exit 1
+  fi
+  micromamba create -q -y -p "$PWD/build/s3" --override-channels -c conda-forge minio-server=2025.01 duckdb-cli=1.5 >&2
+}
+
 missing_now() {
   comm -13 <(dpkg-query -W -f='${binary:Package} ${db:Status-Status}\n' 2>/dev/null |
     awk '$2 == "installed" { sub(/:.*/, "", $1); print $1 }' | sort -u) <(printf '%s\n' "${wanted[@]}" | sort -u | sed '/^$/d')
@@ -96,6 +108,7 @@ fi
 if [ ${#missing[@]} -eq 0 ]; then
   node_modules
   dashboard_modules
+  conda_programs
   exit 0
 fi
 
@@ -121,3 +134,4 @@ if ! known || ! install; then
 fi
 node_modules
 dashboard_modules
+conda_programs

@@ -3,7 +3,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-steps=(seeds deployments mutants analyzer releases gcc release package debian-12 debian-13 races fuzz long trickle image-x86-64 image-arm64 appliance container portable)
+steps=(seeds deployments mutants analyzer releases gcc release package debian-12 debian-13 races fuzz long s3 trickle image-x86-64 image-arm64 appliance container portable)
 
 usage() {
   cat <<'TEXT'
@@ -22,6 +22,7 @@ usage: tools/dev release-check [STEP...]      default: all steps, in this order
   races          the cluster, and reloads under load, with ThreadSanitizer
   fuzz           each target with libFuzzer, for 10 s
   long           the long forms of the tests
+  s3             object storage with MinIO and DuckDB, and its recipe with a million events; needs micromamba
   trickle        flash wear and data volume stay within tests/bench/trickle_limits.toml
   image-x86-64   the image is built and booted
   image-arm64    the same for ARM64
@@ -59,6 +60,11 @@ run_step() {
     races) tools/dev test --preset tsan --target posthouse --target delay_proxy '^integration\.(cluster_|reload)' ;;
     fuzz) tools/dev fuzz 10 ;;
     long) tools/dev test --full --label 'integration|spec|interop' ;;
+    s3)
+      tools/dev install test s3
+      tools/dev build dev posthouse
+      PH_S3_TOOLS=$PWD/build/s3/bin pytest-3 -q tests/integration/test_s3_*.py
+      ;;
     trickle) tools/dev bench trickle --check ;;
     image-x86-64)
       tools/dev image build

@@ -8,7 +8,7 @@ import signal
 import socket
 import subprocess
 
-from harness import foreign_broker, kafka, lsd, mqtt
+from harness import foreign_broker, kafka, lsd, mqtt, s3
 from harness.http_hook import Hook
 from harness.waiting import wait_until
 
@@ -88,6 +88,15 @@ class Kafka:
         self.cluster.call("topic_set_error", category, 0)
 
 
+class S3(s3.Bucket):
+    def __init__(self, net):
+        super().__init__(net)
+        self.deny, self.allow = self.server.denied.add, self.server.denied.discard
+
+    def lines(self, category):
+        return lines_in(b"".join(s3.unpacked(key, one.body) for key, one in list(self.server.objects.items())), category)
+
+
 class Mosquitto:
     """With an unlimited queue (0), Mosquitto 2.0.11 disconnects a client at each denial."""
 
@@ -165,7 +174,7 @@ class Rsyslog:
 
 
 SERVERS = {"http": Http, "elasticsearch": lambda net: Http(net, "elasticsearch"), "otlp": lambda net: Http(net, "otlp", "/"),
-           "lsd": Lsd, "kafka": Kafka, "mqtt": Mosquitto, "syslog": Rsyslog}
+           "lsd": Lsd, "kafka": Kafka, "mqtt": Mosquitto, "syslog": Rsyslog, "s3": S3}
 DENYING = {name: make for name, make in SERVERS.items() if name != "syslog"}
 DENYING["closing_mqtt"] = lambda net: Mosquitto(net, 0, qos=2)  # with QoS 1, each lost connection may repeat messages
 DENYING["silent_kafka"] = lambda net: Kafka(net, kafka.TOPIC_DENIED)

@@ -165,6 +165,10 @@ class Everything:
             **{f"upstream.{name}": at_server("mqtt", port, name, value) for name, value in {
                 "inflight_max": 5, "packet_max": "128KiB", "clean_session": True, "retain": False, "alpn": "mqtt",
                 "state_topic": "gw/state", "state_remote": False}.items()},
+            **{f"upstream.{name}": at_server("s3", port, name, value, addresses=[f"https://127.0.0.1:{port}"], bucket="events",
+                                             credentials_file=key)
+               for name, value in {"bucket": "other", "prefix": "logs/", "region": "eu-1", "path_style": True,
+                                   "credentials_file": key}.items()},
             "upstream.fields": at_server("http", port, "fields", ["stream"], format="loki"),
             "upstream.labels": at_server("http", port, "labels", ["env=production"], format="loki"),
             **{f"upstream.subscribe.{name}": subscription(port, name) for name in ("filter", "qos", "topic", "strip")},

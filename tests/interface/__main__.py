@@ -16,6 +16,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 sys.dont_write_bytecode = True
 sys.path.append(str(HERE.parent))
 
+import bucket_scenario  # noqa: E402
 import cluster_scenario  # noqa: E402
 import declared  # noqa: E402
 import events_scenario  # noqa: E402
@@ -26,7 +27,7 @@ import listing  # noqa: E402
 from probe import Probe  # noqa: E402
 from harness.waiting import MissedDeadline  # noqa: E402
 
-SCENARIOS = (files_scenario, events_scenario, cluster_scenario, inputs_scenario, fleet_scenario)
+SCENARIOS = (files_scenario, events_scenario, cluster_scenario, inputs_scenario, bucket_scenario, fleet_scenario)
 
 
 def generate(program, sources):

@@ -1,0 +1,211 @@
+"""`posthouse events --bucket` (docs/object-storage.md)."""
+import contextlib
+import json
+import signal
+import subprocess
+import time
+
+import pytest
+
+from harness.appending import wait_lines
+from harness.faketime import shifted_clock
+from harness.output_servers import SERVERS, line
+from harness.s3 import events, events_command, payloads, upload
+from harness.waiting import patience, wait_until
+
+BILLING = ("clicks", "--consumer", "billing")
+
+
+def consume(node, *more, **how):
+    return events(node, "read", *BILLING, "--exec", "cat", *more, **how)
+
+
+def batches(node, *more):
+    return [json.loads(text) for text in events(node, "read", "clicks", "--json", *more).stdout.splitlines()]
+
+
+def key_of(days_ago, writer, number=1):
+    date = time.strftime("%F", time.gmtime(time.time() - days_ago * 86400))
+    return f"category=clicks/date={date}/writer={writer}/{number:010}.ndjson"
+
+
+@contextlib.contextmanager
+def background(node, *arguments):
+    out = node.folder / "out"
+    with open(out, "w") as file, subprocess.Popen(events_command(node, *arguments), stdout=file, stderr=file) as process:
+        try:
+            yield process, out
+        finally:
+            process.kill()
+
+
+def test_a_consumer_gets_the_events_of_all_writers_once(bucket):
+    one, two = bucket.writer("one").start(), bucket.writer("two").start()
+    assert consume(one).stdout == ""
+    for turn in range(3):
+        upload(two, f"two {turn}")
+        upload(one, f"one {turn}")
+        one.stop()
+        events(one, "read", *BILLING, "--exec", "false", code=1)
+        assert sorted(payloads(consume(one, "--fail-on-gap").stdout)) == [f"one {turn}", f"two {turn}"]
+        one.start()
+    assert consume(one).stdout == "" and "billing" in events(one, "consumers").stdout
+    events(one, "forget", *BILLING)
+    assert "no consumer billing" in events(one, "forget", *BILLING, code=1).stderr
+    assert len(payloads(consume(one).stdout)) == 6
+
+
+def test_positions_and_times_select_objects(bucket):
+    node = bucket.writer().start()
+    for text in "abcdef":
+        upload(node, text)
+    positions = [batch["position"] for batch in batches(node, "--consumer", "billing")]
+    assert payloads(events(node, "read", "clicks", "--after", positions[1]).stdout) == list("cdef")
+    for confirmed in (positions[3], positions[0]):
+        events(node, "confirm", *BILLING, confirmed)
+    assert payloads(events(node, "read", *BILLING).stdout) == list("ef")
+    events(node, "confirm", *BILLING, "end")
+    upload(node, "g")
+    assert payloads(consume(node).stdout) == ["g"]
+    for times, count in ((["--since", "1h"], 7), (["--until", "1h"], 0), (["--since", "2100-01-01T00:00:00Z"], 0)):
+        assert len(payloads(events(node, "read", "clicks", *times).stdout)) == count
+    for wrong in (["other", "--after", positions[0]], ["clicks", "--after", positions[0][:-2]], ["clicks", "--since", "noon"],
+                  ["clicks", "--consumer", "a/b"], ["a/b"]):
+        assert events(node, "read", *wrong, code=2).stdout == ""
+
+
+def test_a_follower_finds_new_writers(bucket):
+    node = bucket.writer().start()
+    with background(node, "read", "clicks", "--follow") as (_, out):
+        for count, text in enumerate("ab", 1):
+            upload(node.restart(), text)
+            wait_until(lambda count=count: out.read_text().count("\n") == count, 30, out.read_text)
+    assert payloads(out.read_text()) == ["a", "b"]
+
+
+@pytest.mark.parametrize("deleted", ["ab", "b", "c", "d", "abcd"])
+def test_deleted_objects_are_a_gap(bucket, deleted):
+    node = bucket.writer().start()
+    upload(node, "a")
+    consume(node)
+    for text in "bcde":
+        upload(node.restart() if text in "de" else node, text)
+    bucket.delete(*(name for name, text in zip(bucket.names(), "abcde") if text in deleted))
+    stopped = consume(node, "--fail-on-gap", code=3)
+    assert payloads(stopped.stdout) == [text for text in "bcde" if text < deleted[0]]
+    assert any(batch.get("gaps") for batch in batches(node, "--consumer", "billing"))
+    done = consume(node)
+    assert "gap" in done.stderr and payloads(stopped.stdout + done.stdout) == [text for text in "bcde" if text not in deleted]
+    assert consume(node).stderr == ""
+    events(node, "read", "clicks", "--fail-on-gap", code=0 if "a" in deleted else 3)  # a new reader begins at the oldest object
+
+
+@pytest.mark.parametrize("deleted", [1, 2])
+@pytest.mark.parametrize("last_writer", ["dc", "new"])
+def test_expired_days_are_a_gap_if_they_may_have_had_unread_objects(fake_s3, deleted, last_writer):
+    fake_s3.server.checks_clock = False
+    for days, name in ((9, "dc"), (6, "dc"), (0, last_writer)):
+        fake_s3.server.offset = -days * 86400
+        node = fake_s3.writer(name).launch(**shifted_clock(f"-{days}d")).wait_ready()
+        upload(node, f"{days} days")
+        node.stop()
+        if days == 9:
+            consume(node)
+    fake_s3.delete(*fake_s3.names()[:deleted])
+    consume(node, "--fail-on-gap", code=3 if deleted == 2 else 0)
+
+
+def test_a_position_stays_small_and_still_finds_a_late_object(fake_s3):
+    node, server = fake_s3.writer(), fake_s3.server
+    server.checks_clock, server.offset = False, 1800 - time.time() % 86400  # half an hour after midnight
+    for days in range(60):
+        for writer in range(3):
+            server.store(key_of(days, f"dc-{days}x{writer}"), b"old\n")
+    found = batches(node)
+    assert sum(len(batch["events"]) for batch in found) == 180 and max(len(batch["position"]) for batch in found) < 150
+    server.store(key_of(1, "a-late"), b"late\n")
+    server.requests.clear()
+    assert events(node, "read", "clicks", "--after", found[-1]["position"]).stdout == "late\n" and len(server.requests) < 20
+
+
+def test_a_damaged_object_is_named_and_foreign_ones_are_ignored(fake_s3):
+    node = fake_s3.writer().start()
+    for text in "abc":
+        upload(node, text)
+    name = fake_s3.names()[1]
+    fake_s3.server.store(name, fake_s3.server.objects[name].body[:-1])
+    for other in ("category=clicks/_SUCCESS", "category=clicks/date=soon/x", name + ".bak"):
+        fake_s3.server.store(other, b"x\n")
+    done = events(node, "read", "clicks", code=1)
+    assert payloads(done.stdout) == ["a", "c"] and name in done.stderr
+
+
+def test_overlapping_runs_process_each_event_once(bucket):
+    node = bucket.writer().start()
+    for text in "abc":
+        upload(node, text)
+    command = events_command(node, "read", *BILLING, "--exec", "cat", "--wait", "5m")
+    runs = [subprocess.Popen(command, stdout=subprocess.PIPE, text=True) for _ in range(4)]
+    assert payloads("".join(run.communicate(timeout=patience(120))[0] for run in runs)) == list("abc")
+    assert [run.returncode for run in runs] == [0] * 4
+
+
+def test_a_frozen_holder_loses_its_lease(bucket):
+    node = bucket.writer().start()
+    upload(node, "a")
+    with background(node, "read", *BILLING, "--follow") as (holder, out):
+        wait_until(lambda: "payload" in out.read_text())
+        assert "holds the lease" in consume(node, "--wait", "12s", code=4).stderr  # longer than a lease without renewals
+        holder.send_signal(signal.SIGSTOP)
+        assert payloads(consume(node, "--wait", "1m").stdout) == ["a"]
+        holder.send_signal(signal.SIGCONT)
+        assert holder.wait(patience(30)) == 4
+
+
+def test_a_script_confirms_only_with_its_lease(bucket):
+    node = bucket.writer().start()
+    upload(node, "a")
+    position = batches(node, "--consumer", "billing", "--lease", "first")[0]["position"]
+    consume(node, "--wait", "0s", code=4)
+    events(node, "release", *BILLING, "--lease", "first")
+    events(node, "confirm", *BILLING, position, "--lease", "first", code=4)
+    assert payloads(consume(node).stdout) == ["a"]
+
+
+def test_named_consumers_need_conditional_writes(fake_s3):
+    fake_s3.server.conditions = "ignored"
+    assert "ignores If-Match" in consume(fake_s3.writer(), code=1).stderr
+
+
+def replay(bucket, keys, lines, code=0):
+    node = bucket.writer(envelope=False).start()
+    upload(node, *lines[:1])
+    upload(node, *lines[1:])
+    node.stop()
+    node.tables["upstream"].append({"name": "out", **keys})
+    node.write_config()
+    done = events(node, "replay", "clicks", "--since", "1h", "--to", "out", code=code, TMPDIR=str(node.folder))
+    assert not list(node.folder.glob("posthouse-replay-*"))
+    return done
+
+
+@pytest.mark.parametrize("output", ["http", "kafka", "mqtt"])
+def test_a_replay_needs_no_node(bucket, net, output):
+    server, lines = SERVERS[output](net), [line("clicks", number) for number in range(500)]
+    try:
+        server.start()
+        assert "500 events" in replay(bucket, server.keys, lines).stdout
+        wait_until(lambda: server.lines("clicks") == lines)
+    finally:
+        server.end()
+
+
+def test_a_replay_reaches_a_receiver(bucket, net):
+    far, lines = net.receiver().start(), [f"line {number}" for number in range(50_000)]
+    replay(bucket, {"addresses": [far.link]}, lines)
+    assert wait_lines(far, "clicks", len(lines)) == lines
+
+
+def test_a_replay_to_a_dead_target_fails_with_the_cause(bucket, net):
+    keys = {"addresses": [f"127.0.0.1:{net.ports.take()}"], "request_timeout": "2s"}
+    assert "refused" in replay(bucket, keys, ["a", "b"], code=1).stderr
