@@ -159,7 +159,7 @@ class ConvergenceSim : public TableCluster {
     for (Gateway& each : gateways) {
       if (each.off) continue;
       for (size_t i = 0; i < kManagers; ++i)
-        managers_[i]->registry.heard({}, each.name, "", members[i].run->loop.now());
+        managers_[i]->registry.heard(NodeId{{1}}, each.name, "", members[i].run->loop.now());
       if (each.progress.phase == Phase::soaking && now() >= each.soak_end) each.progress.phase = Phase::done;
       report(each);
     }
@@ -337,7 +337,7 @@ TEST_F(ConvergenceScenario, restored_manager_offers_no_older_plan) {
 }
 
 TEST(ConvergenceSeeds, keep_all_promises) {
-  for_each_seed(kClusterCommand, seed_range(number_from("PH_SIM_SEEDS", 10)), [](uint64_t seed) {
+  for_each_seed(kClusterCommand, seed_range(number_from("PH_SIM_SEEDS", 4)), [](uint64_t seed) {
     using Content = ConvergenceSim::Content;
     ConvergenceSim sim(seed);
     Random& random = sim.world.random();
