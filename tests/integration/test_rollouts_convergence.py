@@ -78,12 +78,29 @@ def test_a_mistyped_target_reverts_with_its_waiting_events(shops, targets, renam
     till.check()
 
 
-@pytest.mark.parametrize("protocol, scheme", [("http", "http"), ("mqtt", "mqtt"), ("syslog", "tcp")])
-def test_an_idle_canary_finds_a_mistyped_target_and_passes_a_working_one(shops, net, protocol, scheme):
+def test_both_earlier_targets_get_the_events_that_waited_for_a_mistyped_one(shops, net):
+    till = Till(shops)
+    archive = net.node("archive", receiver={}, routes=managed.TO_FILES).start()
+    both = till.to_archive(archive.link, '"datacenter", "archive"') + "tls = false\n"
+    till.plan(both, "done")
+    till.good = till.gateway.config_path.read_text()
+    wait_until(lambda: not till.gateway.waiting())
+    typo = archive_at(nowhere(shops)).replace("archive", "typo")
+    till.plan(both.replace('"datacenter", "archive"', '"typo"') + typo, "applying", confirm="8s")
+    wait_alarm(till.gateway, "upstream_unreachable", "")
+    till.sell()
+    shops.wait_phases("reverted")
+    till.check()
+    for category, expected in (("clicks", shops.received()[100:]), ("sales", till.sold[10:])):
+        wait_until(lambda: set(expected) <= set(readers.lines_so_far(archive.events_dir, category)), 20, category)
+
+
+@pytest.mark.parametrize("protocol", ["http", "mqtt", "syslog"])
+def test_an_idle_canary_finds_a_mistyped_target_and_passes_a_working_one(shops, net, protocol):
     shops.add_manager().start()
     gateways = shops.start_gateways("shop-1", "shop-2")
     server = net.node("server", listener=True)
-    target = archive_at(f"{scheme}://{server.tables['listener'][0]['bind']}", f'protocol = "{protocol}"\n')
+    target = archive_at(f"{protocol}://{server.tables['listener'][0]['bind']}", f'protocol = "{protocol}"\n')
     template = TEMPLATE + target + '[[route]]\nname = "audit"\ntopics = ["audit/#"]\nto = ["archive"]\n'
     shops.roll_out(gateways, template=template, confirm="5s")
     assert "upstream archive is unreachable" in shops.wait_phases("reverted", "pending")["detail"]
