@@ -51,6 +51,8 @@ void check_hazards(const Value& root, const Settings& settings, Diagnostics& out
   if (settings.agent) source_directory(file.inner("agent"), *settings.agent, out);
   for (size_t i = 0; i < settings.listeners.size(); ++i)
     listener(file.row("listener", i), settings.listeners[i], file.has("tls"), out);
+  // The file of a machine that only reads a bucket has no routes.
+  if (settings.routes.empty() && std::ranges::count(settings.upstreams, Protocol::s3, &Upstream::protocol) > 0) return;
   // After another error, the table of a component may exist under a misspelled name.
   if (!settings.agent && !settings.receiver && settings.inputs.empty() && settings.listeners.empty() &&
       out.errors() == 0)
