@@ -94,8 +94,15 @@ class BucketStore final : public EventStore {
   Result<> seek(const Read& what) {
     PH_ASSIGN(bucket::Position from, bucket::Position::parse(what.after, scope_));
     if (!options_.consumer.empty()) {
-      PH_ASSIGN(const std::string confirmed, consumer_.take(what.lease, what.lease_time));
-      PH_ASSIGN(from, bucket::Position::parse(what.after.empty() ? confirmed : what.after, scope_));
+      const bool waited = std::exchange(waiting_, true);
+      PH_ASSIGN(const std::string text, consumer_.take(what.lease, what.lease_time));
+      waiting_ = false;
+      PH_ASSIGN(bucket::Position confirmed, bucket::Position::parse(text, scope_));
+      if (what.after.empty()) from = confirmed;
+      confirmed.merge(from);
+      if (waited && confirmed != from)
+        return fail(store_errors::lease_lost,
+                    "another run has confirmed events while this one waited, so --after is outdated");
     }
     if (reader_ && reader_->position() == from) return {};  // --exec continues its round
     return reader_.emplace(*session_, options_.category, std::move(from), range_).begin_round();
@@ -130,6 +137,7 @@ class BucketStore final : public EventStore {
   std::optional<bucket::CategoryReader> reader_;
   EventBatch batch_;
   std::atomic<bool> in_doubt_ = false;  // a renewal has failed, so another run may have the lease
+  bool waiting_ = false;                // for the lease
   bool ending_ = false;                 // this round began after --until
 };
 

@@ -172,6 +172,24 @@ def test_a_script_confirms_only_with_its_lease(bucket):
     assert payloads(consume(node).stdout) == ["a"]
 
 
+def test_a_position_from_before_the_wait_for_a_lease_is_refused(bucket):
+    node = bucket.writer().start()
+    for text in "ab":
+        upload(node, text)
+    old, *_, new = (batch["position"] for batch in batches(node, "--consumer", "billing", "--lease", "first"))
+    with background(node, "read", *BILLING, "--after", old, "--wait", "5m") as (second, out):
+        wait_until(lambda: "waiting" in out.read_text())
+        events(node, "confirm", *BILLING, new, "--lease", "first")
+        events(node, "release", *BILLING, "--lease", "first")
+        assert second.wait(patience(30)) == 4 and "--after is outdated" in out.read_text()
+
+
+def test_the_configuration_of_a_reader_needs_only_the_upstream(bucket, net):
+    upload(bucket.writer().start(), "a")
+    done = consume(net.node("reader", upstreams={"lake": bucket.keys}))
+    assert (payloads(done.stdout), done.stderr) == (["a"], "")
+
+
 def test_named_consumers_need_conditional_writes(fake_s3):
     fake_s3.server.conditions = "ignored"
     assert "ignores If-Match" in consume(fake_s3.writer(), code=1).stderr

@@ -158,6 +158,22 @@ def test_a_crash_makes_no_second_object(fake_s3, stored, change):
     assert payloads(fake_s3.text()) == payloads(done.stdout) == ["a", "b", "c"]
 
 
+def test_a_crash_within_a_batch_of_many_categories_repeats_none(fake_s3, net):
+    server = fake_s3.server
+    dc = net.node("dc", receiver={"dir": None}, upstreams={"lake": {**fake_s3.keys, "batch_interval": "2s"}},
+                  routes=[{"name": "all", "to": ["lake"]}])
+    edge = net.edge("edge", [dc])
+    for number in range(30):
+        append(edge.source_dir / f"c{number}.log", f"{number}\n")
+    server.responds = lambda *_: len(server.objects) < 12
+    net.start()
+    wait_until(lambda: len(server.objects) >= 12)
+    dc.kill()
+    server.responds = lambda *_: True
+    wait_total(dc.start(), "delivered", 30)
+    assert sorted(payloads(fake_s3.text())) == list(range(30))
+
+
 def test_a_restored_disk_overwrites_nothing(fake_s3, net):
     fake_s3.server.conditions = "ignored"
     node = fake_s3.writer().start()
