@@ -200,8 +200,10 @@ def add_fleet_rows(served, shops):
     served.stop()
     shops.add_manager(node={"data_dir": served.data}).start()
     shops.invite("shop-*")
-    shops.roll_out(shops.start_gateways("shop-1"))
+    gateways = shops.start_gateways("shop-1")
+    shops.roll_out(gateways)
     shops.wait_phases("done")
+    shops.roll_out(gateways, site="next")  # it has a diff and a way back
     assert shops.manager.request("POST", "/fleet/actions", {"gateway": "shop-1", "action": "log"}).status == 200
     shops.manager.stop()
     served.start()

@@ -23,7 +23,8 @@ def nowhere(shops):
 def wait_differences(shops, name, *kinds):
     def found():
         return fleet.gateways(shops.manager).get(name, {}).get("differences")
-    wait_until(lambda: [(one["kind"], one["lasting"]) for one in found() or []] == [(kind, True) for kind in kinds], 60, found, step=0.1)
+    wait_until(lambda: [(one["kind"], one["lasting"]) for one in found() or []] == [(kind, True) for kind in kinds],
+               60, found, step=0.1)
 
 
 class Till:
@@ -70,7 +71,8 @@ class Till:
 def test_a_mistyped_target_reverts_with_its_waiting_events(shops, targets, renamed):
     till = Till(shops)
     template = till.to_archive(nowhere(shops), targets)
-    till.plan(template.replace('[[route]]\nname = "', '[[route]]\nname = "new-') if renamed else template, "applying", confirm="8s")
+    till.plan(template.replace('[[route]]\nname = "', '[[route]]\nname = "new-') if renamed else template,
+              "applying", confirm="8s")
     wait_alarm(till.gateway, "upstream_unreachable", "")
     till.sell()
     assert "upstream archive is unreachable" in shops.wait_phases("reverted")["detail"]
@@ -125,6 +127,16 @@ def test_a_fault_during_the_soak_time_reverts_also_after_the_plan_was_signed_aga
     wait_differences(shops, "shop-1")
 
 
+def test_a_target_that_connects_but_refuses_the_events_reverts(shops, net):
+    till = Till(shops)
+    address = nowhere(shops)
+    net.node("server", listener=True, api={"bind": address}).start()  # answers 401
+    till.plan(till.to_archive(f"http://{address}/api/v5/publish") + 'protocol = "http"\n', "soaking", soak=None, confirm="8s")
+    till.sell()
+    assert "HTTP 401" in shops.wait_phases("reverted")["detail"]
+    till.check()
+
+
 @pytest.mark.parametrize("way", ["key", "pipeline", "old template"])
 def test_one_command_returns_to_the_last_good_plan_with_the_waiting_events(shops, net, way):
     till = Till(shops)
@@ -139,7 +151,8 @@ def test_one_command_returns_to_the_last_good_plan_with_the_waiting_events(shops
         (shops.folder / name).unlink()
     if way == "key":
         managed.init_fleet(net, "other")
-        assert "another key has signed" in run(manager, "fleet", "rollback", "shops", "--key", net.folder / "other/plan.key").stderr
+        refused = run(manager, "fleet", "rollback", "shops", "--key", net.folder / "other/plan.key")
+        assert "another key has signed" in refused.stderr
         must(manager, "fleet", "rollback", "shops", "--key", shops.folder / "plan.key")
     elif way == "pipeline":
         good = run(manager, "fleet", "rollback", "shops", "--unsigned").stdout
@@ -162,7 +175,8 @@ def test_a_replacement_and_a_gateway_that_was_off_get_the_mask_of_an_earlier_pla
     for keys in ({"template": TEMPLATE + MASK}, {"template": None, "keys": shops.table["keys"]}):
         shops.roll_out(gateways, **keys)
         shops.wait_phases("done", "done", "pending")
-    assert [(one["kind"], one["lasting"]) for one in fleet.gateways(manager)["shop-3"]["differences"]][0] == ("configuration", False)
+    waiting = fleet.gateways(manager)["shop-3"]["differences"][0]
+    assert (waiting["kind"], waiting["lasting"]) == ("configuration", False)
     broken.stop()
     shops.kill_agent("shop-2")
     manager.restart()
