@@ -49,6 +49,7 @@ constexpr std::string_view kVerbs[] = {"accounts",
                                        "fleet apply",
                                        "fleet certificates",
                                        "fleet configure",
+                                       "fleet diff",
                                        "fleet fetch",
                                        "fleet forget",
                                        "fleet invitations",
@@ -57,6 +58,7 @@ constexpr std::string_view kVerbs[] = {"accounts",
                                        "fleet pause",
                                        "fleet resume",
                                        "fleet revoke",
+                                       "fleet rollback",
                                        "fleet setup",
                                        "fleet show",
                                        "fleet status",
@@ -126,7 +128,8 @@ std::string no_file(const std::string& value) {
 void restrict_options(CLI::App& verb) {
   for (CLI::Option* option : verb.get_options()) {
     const auto has_name = [option](std::string_view name) { return option->check_name(std::string(name)); };
-    if (std::ranges::any_of(kOptionsRefused, has_name))
+    const bool key_file = verb.get_name() == "rollback" && has_name("--key");  // the key stays with the operator
+    if (key_file || std::ranges::any_of(kOptionsRefused, has_name))
       verb.remove_option(option);
     else if (std::ranges::any_of(kFileArguments, has_name))
       option->check(no_file);
