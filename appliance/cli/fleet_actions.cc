@@ -1,8 +1,8 @@
 // The verbs of `posthouse fleet` for diagnostics and signed actions: fetch, run, submit, actions.
 #include <fmt/core.h>
+#include <poll.h>
 
 #include <ranges>
-#include <thread>
 
 #include "base/base64.h"
 #include "base/name.h"
@@ -107,7 +107,7 @@ Result<> await_action(const std::string& socket, json::object& row) {
       if (!is_open_action(row)) return {};
       heard = io::steady_now();
     }
-    std::this_thread::sleep_for(kResultInterval);
+    ::poll(nullptr, 0, static_cast<int>(kResultInterval / 1ms));
   }
   return fail("fleet.no_result",
               "the node has stopped answering about the action; try " + result_command(row) + " later");

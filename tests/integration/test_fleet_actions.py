@@ -169,7 +169,8 @@ def test_each_node_of_a_cluster_requests_and_shows_actions(shops, make_cluster):
     gateway, = shops.start_gateways("shop-1", allow=BOTH, via=a)
     says(act(shops, "restart", at=b), 0, "has restarted")
     assert fetch(c, "config")["config"] == run(gateway, "config", "show").stdout
-    assert [(row["action"], row["state"]) for row in must(c, "fleet", "actions")["data"]] == [("restart", "done"), ("config", "done")]
+    rows = must(c, "fleet", "actions")["data"]
+    assert [(row["action"], row["state"]) for row in rows] == [("restart", "done"), ("config", "done")]
     assert starts(gateway) == 2
 
 
