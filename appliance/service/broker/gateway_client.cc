@@ -142,6 +142,7 @@ void GatewayClient::subscribe() {
 }
 
 void GatewayClient::subscribed() {
+  offered_at_ = worker_.context().loop.exact_now();
   worker_.subscriptions().offer_retained(connection_->id(), fresh_);
   link::ChannelState state{.served = true, .refused = !fault_.empty(), .trouble = fault_};
   for (const auto& [filter, options] : connection_->client->session->subscriptions())
@@ -211,7 +212,7 @@ bool GatewayClient::admit(const session::Message& message, Duration life) {
 
 /// A replaced gateway gets the retained messages again, of which some may also wait in the queue.
 bool GatewayClient::offered_twice(const session::Message& message) {
-  if (message.received > peer_.accepted || retained_.size() >= kOfferedTopicsMax ||
+  if (message.received > offered_at_ || retained_.size() >= kOfferedTopicsMax ||
       std::ranges::none_of(fresh_, [&](const std::string& filter) { return mqtt::matches(filter, message.topic); }))
     return false;
   const uint64_t content = fnv1a(message.properties, crc32c(message.payload.view())) | uint64_t{1} << 63;

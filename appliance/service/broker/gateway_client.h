@@ -73,6 +73,7 @@ class GatewayClient final : public port::Connection, private session::MessageTak
   std::string fault_;                      // of a filter, or the reason for the end
   std::vector<std::string> fresh_;         // filters that get their retained messages
   std::map<uint64_t, uint64_t> retained_;  // of these filters: hashes of topic and last payload
+  Instant offered_at_ = Instant::max();
   std::list<Sent> sent_;
   size_t awaiting_disk_ = 0;
   size_t qos0_bytes_ = 0;
