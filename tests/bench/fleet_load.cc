@@ -1,5 +1,6 @@
 // Many idle gateways in one process: the product's own senders, each with its own certificate and connection, and a
-// report every 5 s. Each one also makes the requests of a fleet agent. For `tools/dev bench fleet`.
+// report every 5 s. Each one also makes the requests of a fleet agent, and subscribes to commands. For `tools/dev bench
+// fleet`.
 //
 //   fleet_load HOST:PORT AUTHORITY FIRST COUNT
 //
@@ -19,6 +20,7 @@
 #include "io/loop.h"
 #include "io/tls/pki.h"
 #include "io/tls/tls.h"
+#include "service/link/command_inbox.h"
 #include "service/link/upstream.h"
 
 namespace ph {
@@ -81,6 +83,25 @@ class Agent {
   std::string template_;
 };
 
+/// Stands for the disks and brokers of all gateways: it accepts each write and each command, and keeps nothing.
+class Discard final : public port::KeyedStore, public port::DiskQueue, public port::MessageSink {
+ public:
+  explicit Discard(port::Loop& loop) : loop_(loop) {}
+  Result<std::optional<std::string>> get(ByteView) override { return std::nullopt; }
+  Result<> scan_from(ByteView, ByteView, const std::function<bool(ByteView, ByteView)>&) override { return {}; }
+  Result<> write(const port::WriteBatch&, bool) override { return {}; }
+  void run(port::Task job, port::Task done) override {
+    job();
+    loop_.post(std::move(done));
+  }
+  void publish(port::Message, std::move_only_function<void(Result<>)> done) override {
+    loop_.post([done = std::move(done)]() mutable { done({}); });
+  }
+
+ private:
+  port::Loop& loop_;
+};
+
 class Gateways {
  public:
   Result<> add(const port::Endpoint& receiver, const std::string& authority, size_t number) {
@@ -107,12 +128,18 @@ class Gateways {
     auto upstream =
         std::make_unique<relay::Upstream>(std::move(options), loop_, loop_, std::vector<port::EventSource*>());
     auto agent = std::make_unique<Agent>(loop_, upstream->requester(), name, std::move(for_confirmations));
-    all_.emplace_back(std::move(report), std::move(upstream), std::move(agent));
+    auto commands = std::make_unique<relay::CommandSwitch>(relay::CommandSwitch::Options{.node_name = name}, loop_);
+    auto inbox = std::make_unique<relay::CommandInbox>(
+        relay::CommandInbox::Options{"dc", report.site, {{"gateways/{node}/#"}, {"all/#"}}}, *commands,
+        relay::CommandQueue::Parts{loop_, discard_, committer_, discard_});
+    upstream->use_commands(*commands, inbox.get());
+    all_.emplace_back(std::move(report), std::move(commands), std::move(inbox), std::move(upstream), std::move(agent));
     return {};
   }
 
   void run() {
     for (Gateway& gateway : all_) {
+      gateway.inbox->start();
       gateway.upstream->start();
       gateway.agent->report_after(Duration(loop_.random().below(kPoll.count())));
     }
@@ -123,6 +150,8 @@ class Gateways {
  private:
   struct Gateway {
     link::Report report;
+    std::unique_ptr<relay::CommandSwitch> commands;
+    std::unique_ptr<relay::CommandInbox> inbox;
     std::unique_ptr<relay::Upstream> upstream;
     std::unique_ptr<Agent> agent;
   };
@@ -144,6 +173,8 @@ class Gateways {
   }
 
   io::IoLoop loop_;
+  Discard discard_{loop_};
+  commit::Committer committer_{loop_, discard_, discard_};
   std::unique_ptr<port::Timer> timer_ = loop_.make_timer();
   std::vector<Gateway> all_;
 };

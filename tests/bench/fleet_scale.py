@@ -11,7 +11,9 @@ import subprocess
 import tempfile
 import time
 
+from harness import wire
 from harness.chromium import Chromium, url_of
+from harness.client import Client
 from harness.dashboard_client import add_account
 from harness.fleet_verbs import init_fleet, must
 from harness.net import Net
@@ -21,6 +23,8 @@ from harness.waiting import wait_until
 TREE = pathlib.Path(__file__).resolve().parents[2]
 IDLE_SECONDS = 30
 RUNS = 5
+COMMANDS = 1000
+GRANT = {"name": "gw-*", "commands": ["gateways/{node}/#", "all/#"]}
 
 
 def processor_seconds(node):
@@ -66,8 +70,41 @@ def roll_out(node, folder, count):
             "peak memory with the rollout": f"{node.note_rss() / MIB:.0f} MiB"}
 
 
+def send_commands(net, node, authority, count):
+    """Returns the rows for commands with QoS 1. Single ones go to a device behind one more gateway, which is a real node with
+    a disk. The round trip on loopback is not subtracted."""
+    def wait_receiver(counter, value):
+        wait_until(lambda: node.status()["receiver"][counter] >= value, 900, counter, step=0.05)
+
+    def to_all():
+        before = node.status()["receiver"]["commands_delivered"]
+        application.publish("all/price", bytes(100), 1)
+        wait_receiver("commands_delivered", before + count)
+
+    def to_one():
+        time.sleep(0.01)
+        begun = time.monotonic()
+        application.send(wire.publish(5, f"gateways/{name}/door", bytes(100), 1, pid=application.new_id()))
+        device.message()
+        seconds = time.monotonic() - begun
+        application.expect("puback")
+        return 1000 * seconds
+
+    name = f"gw-real-{count}"
+    subprocess.run([node.program, "pki", "issue", authority, name], stdout=subprocess.DEVNULL, check=True)
+    gateway = net.edge(name, [node], listener=True, upstream={"subscribe": [{"filter": "gateways/{node}/#"}]},
+                       tls={"ca": authority / "ca.crt", "cert": authority / f"{name}.crt", "key": authority / f"{name}.key"}).start()
+    wait_receiver("command_channels", count + 1)
+    application, device = Client(node.mqtt_port, 5).connect(), Client(gateway.mqtt_port, 5).connect()
+    device.subscribe("gateways/#", 1)
+    out = {"a command reaches all, slowest run": f"{max(seconds_of(to_all) for _ in range(RUNS)):.2f} s"}
+    centiles = statistics.quantiles([to_one() for _ in range(COMMANDS)], n=100)
+    gateway.stop()
+    return {**out, "a command to a device: median": f"{centiles[49]:.1f} ms", "a command to a device: p99": f"{centiles[98]:.1f} ms"}
+
+
 def measure(net, authority, tls, load, count):
-    node = net.node(f"dc-{count}", node={"name": "dc"}, receiver={"connections_max": 20_000}, tls=tls,
+    node = net.node(f"dc-{count}", node={"name": "dc"}, receiver={"connections_max": 20_000, "peer": [GRANT]}, tls=tls, listener=True,
                     routes=[{"name": "all", "to": ["files"]}],
                     api={"bind": f"127.0.0.1:{net.ports.take()}"},
                     fleet={**init_fleet(net, f"operator-{count}", "gw-*"), "watch": [{"name": "gw-*"}]}).start()
@@ -98,6 +135,7 @@ def measure(net, authority, tls, load, count):
         out["restart until all are back"] = f"{seconds_of(lambda: (node.restart(), wait_online())):.0f} s"
         out["alarms after the restart"] = str(len(node.status()["alarms"]))
         out.update(roll_out(node, net.folder / f"operator-{count}", count))
+        out.update(send_commands(net, node, authority, count))
     node.stop()
     return out
 
