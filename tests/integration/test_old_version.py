@@ -5,6 +5,7 @@ import sys
 from harness import far_update, fleet, levels, managed, previous, readers, recorded_site, writers
 from harness.fleet_verbs import must
 from harness.net import QUICK_AGENT
+from harness.pki import Pki
 from harness.recorded_site import publish, stored_numbers
 from harness.waiting import holds_for, wait_until
 import pytest
@@ -27,6 +28,17 @@ def test_an_upgrade_loses_nothing(net, program, release):
     with recorded_site.site(net, release.lacks) as site:
         site.fill(release.program(program))
         site.check(program)
+
+
+@each_version
+def test_a_receiver_without_commands_takes_events_and_is_named_in_an_alarm(net, program, release):
+    pki = Pki(net, "pki")
+    far = net.node("far", receiver={}, routes=managed.TO_FILES, tls=pki.issue("far"))
+    far.program = release.program(program)
+    edge = net.edge("edge", [far.start()], upstream={"subscribe": [{"filter": "#"}]}, tls=pki.issue("edge")).start()
+    managed.wait_alarm(edge, "commands_refused", "the version of 'far' carries no commands")
+    writers.append_lines(edge.source_dir / "clicks/1.log", "edge", 0, 10)
+    wait_until(lambda: len(readers.lines_so_far(far.events_dir, "clicks")) == 10, 60)
 
 
 @each_version

@@ -188,6 +188,10 @@ class Connection final : public port::Connection {
   Connection(std::shared_ptr<End> end, std::string peer_address) : end_(std::move(end)) {
     end_->connection = this;
     peer_.address = std::move(peer_address);
+    if (!end_->fabric.certifies_hosts) return;
+    peer_.encrypted = true;
+    peer_.certificate_name = end_->peer_host;
+    peer_.certificate_role = port::CertificateRole::node;
   }
   ~Connection() override {
     if (end_->connection == this) end_->abandon();

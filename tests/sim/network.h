@@ -67,6 +67,8 @@ class Fabric {
   }
   /// Connections made from now on have a delay of up to this besides that of their way.
   Duration own_delay_max{};
+  /// New connections show the name of the peer's host as that of a node's certificate.
+  bool certifies_hosts = false;
   /// Another name of a host.
   void alias(const std::string& name, const std::string& host) { aliases_[name] = host; }
   std::string host_of(const std::string& name) const {

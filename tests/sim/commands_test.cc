@@ -1,0 +1,161 @@
+// Commands from an application in the datacenter, through a relay, to a device behind a gateway. Default settings.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <deque>
+#include <string>
+#include <vector>
+
+#include "node/assembly.h"
+#include "sim/mqtt_client.h"
+#include "sim/node.h"
+
+namespace ph::sim {
+namespace {
+
+struct CommandPath {
+  explicit CommandPath(uint64_t seed, bool subscribes = true) : world(seed) {
+    fabric.certifies_hosts = true;
+    const std::string receiver = "[receiver]\nlink = '0.0.0.0:3706'\ntls = true\ndir = '/events'\n";
+    const auto link_to = [](const std::string& host) {
+      return "[[route]]\nname = 'all'\nto = ['up']\n[[upstream]]\nname = 'up'\ntls = true\naddresses = ['" + host +
+             ":3706']\n";
+    };
+    add("dc", receiver + R"(
+[[receiver.peer]]
+name = "shop"
+commands = ["to/{node}/#"]
+[[receiver.peer]]
+name = "relay"
+relay_commands = ["shop"]
+[[route]]
+name = "all"
+to = ["files"]
+)");
+    add("relay", receiver + link_to("dc"));
+    add("shop", link_to("relay") + (subscribes ? "[[upstream.subscribe]]\nfilter = 'to/{node}/#'\n" : ""));
+    application.start();
+    device.start();
+    world.run_for(20s);
+  }
+  void add(const std::string& name, const std::string& tables) {
+    const std::string config = "[node]\nname = '" + name + "'\ndata_dir = '/data'\n" + R"(
+[tls]
+ca = "/ca"
+cert = "/cert"
+key = "/key"
+[broker]
+workers = 2
+[[listener]]
+bind = "0.0.0.0:1883"
+tls = false
+allow_anonymous = true
+)" + tables;
+    const auto pause = [] { return std::optional<Duration>(200ms); };
+    nodes.emplace_back(world, fabric, NodeOptions{.name = name, .config = config, .restart_after = pause}).start();
+  }
+  void command(uint8_t qos, size_t filler = 0, bool retain = false) {
+    sent.push_back(std::to_string(sent.size()));
+    application.publish({"to/shop/" + std::to_string(sent.size() % 3), sent.back(), filler, qos, retain});
+  }
+  std::vector<std::string> received() const {
+    std::vector<std::string> out;
+    for (const Receipt& one : device.history().received) out.push_back(one.token);
+    return out;
+  }
+  /// Strikes one of the first `count` nodes, or a link.
+  void strike(size_t count) {
+    Random& random = world.random();
+    Node& node = nodes[random.below(count)];
+    if (!node.up() || random.below(5) == 0) return fabric.reset_between("relay", random.below(2) ? "dc" : "shop");
+    if (random.below(5) == 0) return node.reload();
+    node.arm(random.below(2) ? Crash::kill : Crash::power_cut, 1 + random.below(8));
+  }
+  void settle() {
+    for (Node& node : nodes) node.disarm();
+    for (int i = 0; i < 120 && received().size() < sent.size(); ++i) world.run_for(5s);
+    world.run_for(20s);
+  }
+  uint64_t carried() { return fabric.way("shop", "relay").carried + fabric.way("relay", "shop").carried; }
+
+  World world;
+  Fabric fabric{world};
+  std::deque<Node> nodes;
+  MqttClient application{world, fabric, {.name = "application"}, [] { return "dc"; }};
+  MqttClient device{world, fabric, {.name = "device", .filter = "to/#", .qos = 2}, [] { return "shop"; }};
+  std::vector<std::string> sent;
+};
+
+TEST(Commands, each_arrives_once_and_in_order_across_crashes_of_all_nodes) {
+  for (uint64_t seed = 1; seed <= 20; ++seed) {
+    CommandPath path(seed);
+    for (int round = 0; round < 15; ++round) {
+      for (int i = 0; i < 10; ++i) path.command(2, i == 0 ? 40'000 : 0);
+      path.world.run_for(static_cast<int>(path.world.random().below(40)) * 1ms);
+      path.strike(3);
+      path.world.run_for(8s);
+    }
+    path.settle();
+    ASSERT_EQ(path.received(), path.sent) << "seed " << seed;
+  }
+}
+
+/// QoS 1 lets both clients repeat a message, so the application finishes first, and the device keeps its connection.
+TEST(Commands, qos_1_arrives_once_across_crashes_of_datacenter_and_relay) {
+  uint64_t repeated = 0;
+  for (uint64_t seed = 1; seed <= 20; ++seed) {
+    CommandPath path(seed);
+    path.fabric.cut("relay", "shop");
+    for (int i = 0; i < 300; ++i) path.command(1);
+    for (int i = 0; i < 600 && !path.application.at_rest(); ++i) path.world.run_for(100ms);
+    path.fabric.heal_all();
+    for (size_t arrived = 20; arrived < 300; arrived += 50) {
+      for (int i = 0; i < 30'000 && path.device.history().received.size() < arrived; ++i) path.world.run_for(10ms);
+      path.strike(2);
+    }
+    path.settle();
+    ASSERT_EQ(path.received(), path.sent) << "seed " << seed;
+    for (const MetricValue& one : path.nodes[2].assembly().events().targets().links().front()->metrics())
+      if (one.key == "commands_repeated") repeated += one.value;
+  }
+  EXPECT_GT(repeated, 0U) << "no crash has hit a command in flight";
+}
+
+TEST(Commands, they_wait_for_an_hour_but_the_last_retained_one_stays) {
+  CommandPath path(1);
+  path.nodes[2].crash(Crash::kill);
+  path.world.run_for(5min);
+  path.command(1, 0, true);  // replaced by the fourth one
+  path.command(0);
+  path.command(1);
+  path.command(1, 0, true);
+  path.world.run_for(10min);
+  path.command(1);
+  path.world.run_for(55min);
+  path.nodes[2].start();
+  path.world.run_for(1min);
+  EXPECT_THAT(path.received(), testing::ElementsAre("3", "4"));
+  EXPECT_EQ(path.nodes[0].mqtt().dropped_expired.get(), 3U);
+}
+
+TEST(Commands, a_long_one_passes_a_slow_link_in_one_attempt) {
+  CommandPath path(1);
+  path.fabric.way("shop", "relay") = path.fabric.way("relay", "shop") = {300ms, 1ms, 50'000 / 8.0};
+  path.command(1, 1'000'000);
+  path.settle();
+  EXPECT_EQ(path.received(), path.sent);
+  EXPECT_LT(path.carried(), 1'020'000U);
+}
+
+TEST(Commands, a_subscription_adds_no_idle_bytes) {
+  const auto idle_bytes = [](bool subscribes) {
+    CommandPath path(1, subscribes);
+    const uint64_t before = path.carried();
+    path.world.run_for(20min);
+    return path.carried() - before;
+  };
+  EXPECT_EQ(idle_bytes(true), idle_bytes(false));
+}
+
+}  // namespace
+}  // namespace ph::sim
