@@ -36,8 +36,8 @@ class Minio:
                        "MINIO_UPDATE": "off", "MINIO_BROWSER": "off", "MINIO_CALLHOME_ENABLE": "off"}
         address = f"127.0.0.1:{self.bucket.port}"
         with open(self.folder / "log", "ab") as log:
-            self.process = subprocess.Popen([f"{self.tools}/minio", "server", "--quiet", "--address", address, self.folder / "data"],
-                                            env=environment, stdout=log, stderr=log)
+            self.process = subprocess.Popen([f"{self.tools}/minio", "server", "--quiet", "--address", address,
+                                             self.folder / "data"], env=environment, stdout=log, stderr=log)
         create = [*self.bucket.curl, "-X", "PUT", "-w", "%{http_code}", self.bucket.url()]
         wait_for_step(lambda: subprocess.run(create, capture_output=True).stdout in (b"200", b"409"), 60,
                       (self.folder / "log").read_text, step=0.2)

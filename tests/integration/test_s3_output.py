@@ -120,7 +120,7 @@ def test_host_style_with_tls_through_a_proxy(fake_s3, net):
     fake_s3.start()
     with ConnectProxy({f"events.localhost:{fake_s3.port}": fake_s3.port}, "Basic YTpi") as proxy:
         node = fake_s3.writer(addresses=[f"https://localhost:{fake_s3.port}"], path_style=False, ca=files["ca"],
-                            proxy=f"http://a:b@127.0.0.1:{proxy.port}").start()
+                              proxy=f"http://a:b@127.0.0.1:{proxy.port}").start()
         upload(node, "a")
         assert payloads(events(node, "read", "clicks").stdout) == ["a"]
         proxy.authorization = "another"
