@@ -10,7 +10,9 @@ const minutes = new Intl.DateTimeFormat(language, { timeStyle: "short", hourCycl
 const day = new Intl.DateTimeFormat(language, { dateStyle: "medium" });
 const calendar = new Intl.DateTimeFormat(language, { dateStyle: "medium", timeStyle: "short", hourCycle: "h23" });
 
-export const formatNumber = (value: number) => (value < 10 ? tenths : whole).format(value);
+/** A rate of one event a minute must not look like none. */
+export const formatNumber = (value: number) =>
+  value > 0 && value < 0.05 ? "< 0.1" : (value < 10 ? tenths : whole).format(value);
 export const formatCompact = new Intl.NumberFormat(language, { notation: "compact" }).format;
 export const formatPercent = (share: number) => `${whole.format(100 * share)}%`;
 export const formatByteRate = (bytes: number) => `${formatBytes(bytes)}/s`;

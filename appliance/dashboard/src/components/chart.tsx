@@ -52,20 +52,20 @@ function plotOptions(chart: ChartProps, box: HTMLElement, point: (index?: number
     hooks: { setCursor: [({ cursor }) => point(cursor.idx ?? undefined)] },
     scales: {
       x: { range: ({ data }) => timeSpan(Array.from(data[0] ?? []), spanSecondsMin) },
-      y: { range: (_plot, _min, max) => [0, Math.max(bytes ? 1024 : 1, max * 1.15)] },
+      y: { range: (_plot, _min, max) => [0, Math.max(bytes ? 1024 : 0, max * 1.15) || 1] },
     },
     axes: [
       {
         ...axis,
         size: 24,
-        space: 70,
+        space: isByMinute(chart) ? 55 : 90,
         ...(isByMinute(chart) && { incrs: MINUTE_TICKS }),
         grid: { show: false },
         values: (_, ticks) => ticks.map((tick) => timeText(chart, tick)),
       },
       {
         ...axis,
-        size: bytes ? 60 : 44,
+        size: 56,
         ...(bytes && { incrs: BYTE_TICKS }),
         grid: { stroke: color("line"), width: 1 },
         values: (_, ticks) => ticks.map(bytes ? formatBytes : formatCompact),

@@ -4,7 +4,7 @@ import type { ListPage } from "../../api/request";
 import { useResource } from "../../api/resource";
 import { Filter } from "../../components/filters";
 import type { Choices } from "../../components/form";
-import { GATEWAY_COLUMNS, troublesOf } from "../../components/gateways";
+import { conditionOf, GATEWAY_COLUMNS, troublesOf } from "../../components/gateways";
 import { Card, Loaded } from "../../components/layout";
 import { Table } from "../../components/table";
 import { Name } from "../../components/values";
@@ -60,21 +60,21 @@ export function GroupedSenders() {
   );
 }
 
-function WorstGateways({ count }: { count: number }) {
+export function TroubledGateways() {
+  const worst = useResource<ListPage<Gateway>>(`/fleet/gateways?sort=urgency&limit=${BRANCHES_MAX}`);
+  const isTroubled = (row: Gateway) => ["warn", "bad"].includes(conditionOf(row).tone);
   return (
     <Card title={t.needAttention} actions={<a href={linkTo("fleet")}>{t.allGateways}</a>}>
-      <Loaded from={useResource<ListPage<Gateway>>(`/fleet/gateways?sort=urgency&limit=${count}`)}>
+      <Loaded from={worst}>
         {({ data }) => (
-          <Table<Gateway> rows={data} identify={(row) => row.name} empty={t.noGateways} columns={GATEWAY_COLUMNS} />
+          <Table<Gateway>
+            rows={data.filter(isTroubled)}
+            identify={(row) => row.name}
+            empty={t.noMatch}
+            columns={GATEWAY_COLUMNS}
+          />
         )}
       </Loaded>
     </Card>
   );
-}
-
-/** An online gateway may have several troubles, so the highest of their counts is sure to name only troubled ones. */
-export function TroubledGateways({ fleet }: { fleet: FleetCounts }) {
-  const online = Math.max(fleet.alarmed, fleet.behind, fleet.certificates_ending);
-  const count = Math.max(fleet.silent + fleet.away + online, fleet.differing);
-  return count > 0 ? <WorstGateways count={Math.min(count, BRANCHES_MAX)} /> : null;
 }

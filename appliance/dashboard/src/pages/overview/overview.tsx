@@ -48,24 +48,25 @@ function Panels({ overview, fleet }: { overview: Overview; fleet?: FleetCounts }
   const { samples } = useLive();
   const large = isLarge(fleet);
   const hasGateways = (fleet?.gateways ?? 0) > 0;
+  const absent = fleet ? fleet.silent + fleet.away : 0;
   // The samples keep the panels in place between the messages of a quiet client.
   const hasPublishers = top.messages.length > 0 || samples.some(({ received }) => received);
   const hasClients = hasPublishers || nodes.some((node) => node.connections || node.sessions);
   return (
     <>
       {!large && <InterruptedLinks links={links} />}
-      {fleet && (large || troublesOf(fleet).length > 0) && (
+      {fleet && (large || absent + fleet.alarmed + fleet.differing > 0) && (
         <Card title={t.fleet}>
           <FleetFigures counts={fleet} />
         </Card>
       )}
       <div class="split">
-        <WorstLink overview={overview} absent={fleet ? fleet.silent + fleet.away : 0} />
+        <WorstLink overview={overview} absent={absent} />
         {hasPublishers && <BusiestClient overview={overview} />}
       </div>
       {(hasGateways || nodes.some((node) => node.routes)) && <History nodes={nodes} hasGateways={hasGateways} />}
       <LinkMap overview={overview} grouped={large} />
-      {fleet && <TroubledGateways fleet={fleet} />}
+      {fleet && troublesOf(fleet).length > 0 && <TroubledGateways />}
       {hasClients && (
         <div class="split">
           {hasPublishers && <TopClients top={top} />}
