@@ -858,6 +858,10 @@ export const t = {
   differences: text("Differences", "差異"),
   differencesHint: text("Between the desired state and the reported one.", "あるべき状態と報告された状態の違いです。"),
   noDifferences: text("No differences.", "差異はありません。"),
+  noFurtherDifferences: text(
+    "None, except that the plan above is not done.",
+    "上記のプランが未完了であること以外に差異はありません。",
+  ),
   noDifferencesThen: text("No differences at the last contact.", "最終通信時に差異はありませんでした。"),
   lasting: text("Needs action", "要対応"),
   finishedWithFailures: text("Finished with failures", "終了（失敗あり）"),

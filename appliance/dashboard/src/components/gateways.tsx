@@ -32,8 +32,8 @@ export function conditionOf(gateway: Gateway): { tone: Tone; title: string } {
   if (gateway.enrolment === "revoked") return { tone: "neutral", title: t.revoked };
   if (state === "silent") return { tone: "bad", title: t.silent };
   if (state === "away") return { tone: "warn", title: t.away };
-  if (alarms.some(({ severity }) => severity !== "warning")) return { tone: "bad", title: t.alarm };
   if (gateway.plan?.failed) return { tone: "bad", title: t.planFailed };
+  if (alarms.some(({ severity }) => severity !== "warning")) return { tone: "bad", title: t.alarm };
   if (gateway.alarms_count || gateway.name_shared || gateway.relays_refused) return { tone: "warn", title: t.warning };
   if (gateway.differences.some(({ lasting }) => lasting)) return { tone: "warn", title: t.differs };
   if ((gateway.lag_seconds ?? 0) > BEHIND_SECONDS) return { tone: "warn", title: t.behind };

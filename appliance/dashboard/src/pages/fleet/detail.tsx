@@ -1,5 +1,5 @@
 import type { Gateway, GatewayAlarm, GatewayRoute } from "../../api/fleet";
-import { change, escaped } from "../../api/request";
+import { change, escaped, type ListPage } from "../../api/request";
 import { useResource } from "../../api/resource";
 import { Action } from "../../components/dialog";
 import { GatewayLink, GatewayState, isPresent } from "../../components/gateways";
@@ -41,8 +41,9 @@ export function GatewayDetail({ name }: { name: string }) {
   );
 }
 
-function Controls({ name, enrolment, differences }: Gateway) {
-  const unknown = differences.some(({ kind }) => kind === "certificate_unknown");
+function Controls({ name, enrolment }: Gateway) {
+  const found = useResource<ListPage<{ name: string }>>(escaped`/fleet/certificates?state=unknown&search=${name}`);
+  const unknown = found.data?.data.some((row) => row.name === name);
   return (
     <>
       {unknown && <Adopt name={name} />}

@@ -20,13 +20,14 @@ export function Plan({ gateway: { group, plan } }: { gateway: Gateway }) {
   );
 }
 
-export function Differences({ gateway: { differences, state } }: { gateway: Gateway }) {
+export function Differences({ gateway: { differences, state, plan } }: { gateway: Gateway }) {
+  const none = plan && plan.phase !== "done" ? t.noFurtherDifferences : t.noDifferences;
   return (
     <Card title={t.differences} hint={t.differencesHint}>
       <Table<Difference>
         rows={differences}
         identify={(row) => row.kind}
-        empty={state === "online" ? t.noDifferences : t.noDifferencesThen}
+        empty={state === "online" ? none : t.noDifferencesThen}
         columns={[
           {
             title: t.kind,
