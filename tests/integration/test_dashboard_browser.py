@@ -190,6 +190,11 @@ def test_the_overview_names_the_link_that_is_behind(admin, company):
     admin("findsLinkBehind", company.behind.name)
 
 
+def test_the_charts_of_a_cluster_have_the_backlog_of_a_gateway_once(admin):
+    admin("seesCards", "overview", {"Events and backlog": r"Events/s[1-9].*At online gateways[1-5]\d MiBPeak5\d MiB"})
+    admin("missesText", "overview", "lack the history")
+
+
 @pytest.mark.parametrize("view", VIEWS)
 def test_a_view_shows_its_data_accessibly(admin, view, full):
     admin("showsView", view, VIEWS[view], LOOKS if full or view == "overview" else [])

@@ -1,11 +1,18 @@
 """The overview and the fleet page in headless Chromium, with many gateways behind three relays."""
 import contextlib
+import re
+import shlex
+import subprocess
 import threading
 import time
 
 from harness import fleet
 from harness.chromium import Chromium, installed
+from harness.client import Session
 from harness.dashboard_client import add_account
+from harness.managed import TEMPLATE, TO_FILES, wait_enrolled
+from harness.path_audit import deliver, wipe
+from harness.waiting import wait_until
 import pytest
 
 pytestmark = pytest.mark.skipif(not installed(), reason="needs `tools/dev install browser`")
@@ -58,6 +65,11 @@ def test_an_operator_finds_and_forgets_a_silent_gateway(net):
         browser.run("choosesGateways", {"Order": {"label": "By lag"}}, "shop-012")
         browser.run("choosesGateways", {"Version": {"label": "0.2.1 (1)"}}, "shop-021")
         browser.run("forgetsGateway", HOSTILE)
+        for condition in (("shop-007", "Alarm", "bad"), ("shop-012", "Behind", "warn"), ("shop-013", "Online", "good")):
+            browser.run("seesCondition", *condition)
+        browser.run("seesCards", "fleet?name=shop-001", {"Alarms": "Unknown", "Routes": "No report"})
+        browser.run("seesCards", "overview", {"Sites and links": "Without a relay3 of 3 onlineKeeping up0 events/s"})
+        browser.run("seesRows", "Gateways that need attention", ["shop-001", "shop-010", "shop-007", "shop-012"])
         for view, text in (("overview", "Silent"), ("fleet", "shop-001"), ("fleet?name=shop-007", "disk_full")):
             browser.run("showsView", view, text, LOOKS)
         browser.run("showsView", "fleet?name=shop-020", "too old", [])
@@ -79,5 +91,81 @@ def test_an_operator_resumes_a_rollout_and_revokes_a_gateway(shops, net):
         browser.run("resumesRollout", "shops", 'lacks "config"')
         browser.run("revokesGateway", "shop-3", "shop-6")
         browser.run("showsView", "fleet?tab=certificates", "Revoked", LOOKS)
-    assert shops.rollout()["state"] == "paused"
+        browser.run("seesCondition", "shop-3", "Revoked", "neutral")
+        browser.run("missesText", "fleet?name=shop-3", "Silent|Connected|No active alarms")
+        browser.run("showsView", "fleet?name=shop-3", "is revoked", LOOKS)
+        browser.run("missesText", "overview", "shop-3 →|Interrupted")
+        assert shops.rollout()["state"] == "paused"
+        browser.run("actsIn", "fleet?tab=rollouts", "Withdraw")
+        browser.run("sees", "No group has plans")
     refusing.wait_log("is revoked")
+
+
+@contextlib.contextmanager
+def signed_in(node):
+    add_account(node)
+    with contextlib.closing(Chromium()) as browser:
+        browser.sign_in(node)
+        yield browser
+
+
+def test_the_overview_charts_earlier_events_and_has_mqtt_panels_only_with_clients(net):
+    dc = net.node("dc", receiver={}, routes=TO_FILES, listener=True, api={"bind": f"127.0.0.1:{net.ports.take()}"}).start()
+    edge = net.edge("shop-17", [net.relay("relay", [dc]).start()]).start()
+    deliver(edge, 1234)
+    wait_until(lambda: dc.total("delivered") == 1234, 60)
+    mqtt = ["Busiest client", "Top clients", "MQTT messages per second"]
+    with signed_in(dc) as browser:
+        browser.run("seesCards", "overview", {"Events and backlog": "this period1,234", **dict.fromkeys(mqtt)})
+        dc.stop()
+        edge.stop()
+        browser.sign_in(dc.start())
+        browser.run("seesCards", "overview?period=hour", {"Events and backlog": "this period1,234"})
+        assert re.fullmatch(r"Events/s[\d.,]+Time\d\d:\d\d", browser.run("pointsAtChart", "Events per second"))
+        browser.run("seesCards", "fleet?name=shop-17", {"Path audit": "orders.*1,234", "Plan": None})
+        client = Session(dc.mqtt_port, "sensor")
+        browser.run("seesCards", "overview", {mqtt[2]: "Connections1", mqtt[1]: None})
+        client.send_publish("t", "x", 1, 1)
+        browser.run("seesCards", "overview", dict.fromkeys(mqtt, ""))
+
+
+def test_an_idle_route_to_an_unreachable_upstream_is_not_keeping_up(net):
+    edge = net.edge("edge", [net.receiver("off")], api={"bind": f"127.0.0.1:{net.ports.take()}"}).start()
+    with signed_in(edge) as browser:
+        browser.run("seesCards", "routes", {"Routes and targets": "Unreachable"})
+
+
+def test_a_stopped_rollout_shows_its_changes_and_a_way_back_that_works(shops, net):
+    manager = shops.add_manager(api={"bind": f"127.0.0.1:{net.ports.take()}"}).start()
+    gateways = shops.start_gateways("shop-1", "shop-2")
+    shops.write(*gateways)
+    shops.roll_out(gateways)
+    shops.wait_phases("done", "done")
+    mistyped = f'[[upstream]]\nname = "archive"\naddresses = ["127.0.0.1:{net.ports.take()}"]\n'
+    shops.roll_out(gateways, template=TEMPLATE.replace('["datacenter"]', '["datacenter", "archive"]') + mistyped,
+                   waves=[1], confirm="10s")
+    failed = shops.wait_phases("pending", "reverted", seconds=180)["name"]
+    with signed_in(manager) as browser:
+        browser.run("seesCards", f"fleet?name={failed}", {"Gateway": "Plan failed", "Plan": "Groupshops.*Reverted.*archive",
+                                                          "Differences": "not done", "Path audit": "clicksComplete100100"})
+        for view, text in ((f"fleet?name={failed}", "Reverted"), ("overview", "has stopped"), ("fleet?tab=rollouts", "Way back")):
+            browser.run("showsView", view, text, LOOKS)
+        words = shlex.split(browser.run("findsWayBack", "shops", 'name = "archive"'))
+        subprocess.run([net.program, *words[1:], "-c", manager.config_path], cwd=shops.folder, check=True)
+        shops.wait_phases("done", "done")
+        browser.run("seesRows", "Rollouts", ["shops Finished Rollback"])
+        browser.run("seesCondition", failed, "Online", "good")
+        browser.run("missesText", "overview", "The rollout")
+        shops.start_gateways("shop-3")
+        browser.run("seesCards", "fleet?name=shop-3", {"Plan": "No plan", "Differences": "no_plan.*Remedy"})
+        browser.run("showsView", "fleet?name=shop-3", "no_plan", LOOKS)
+
+
+def test_a_gateway_that_a_restored_manager_lacks_is_adopted_on_its_page(shops, net):
+    manager = shops.add_manager(api={"bind": f"127.0.0.1:{net.ports.take()}"}).start()
+    wait_enrolled(shops.add_gateway("shop-1").start())
+    wipe(manager)
+    with signed_in(manager) as browser:
+        browser.run("seesCards", "fleet?tab=certificates", {"Enrolled gateways": "shop-1Unknown–––AdoptRevoke"})
+        browser.run("actsIn", "fleet?name=shop-1", "Adopt")
+        browser.run("seesCards", "fleet?tab=certificates", {"Enrolled gateways": "shop-1Valid"})

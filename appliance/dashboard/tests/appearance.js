@@ -8,6 +8,7 @@ const PHONE = { width: 390, height: 850 };
 export async function inspect(user, name) {
   const { page } = user;
   await user.photograph(name);
+  await user.photograph(`${name}-whole`, { fullPage: true });
   if (!(await page.evaluate(() => "axe" in window))) await page.evaluate(axe.source);
   const findings = await page.evaluate(async () => {
     const { violations } = await window.axe.run({ resultTypes: ["violations"], preload: false, elementRef: true });

@@ -6,6 +6,7 @@ import * as access from "./access.js";
 import * as appearance from "./appearance.js";
 import * as broker from "./broker.js";
 import * as cluster from "./cluster.js";
+import * as conditions from "./conditions.js";
 import * as configuration from "./configuration.js";
 import * as events from "./events.js";
 import * as fleet from "./fleet.js";
@@ -19,6 +20,7 @@ const steps = {
   ...appearance,
   ...broker,
   ...cluster,
+  ...conditions,
   ...configuration,
   ...events,
   ...fleet,
