@@ -868,8 +868,8 @@ export const t = {
   rollback: text("Rollback", "ロールバック"),
   withdraw: text("Withdraw", "取り下げ"),
   withdrawEffect: text(
-    "No further gateway gets these plans. Gateways that have applied them keep their changes.",
-    "以降、このプランは配布されません。適用済みのゲートウェイの変更はそのまま残ります。",
+    "No further gateway gets these plans. Gateways that have applied them keep their changes, and the way back is no longer offered.",
+    "以降、このプランは配布されません。適用済みのゲートウェイの変更はそのまま残り、元に戻す方法は表示されなくなります。",
   ),
   planChanges: text("Changes", "変更内容"),
   planChangesHint: text("Compared with the last good plans.", "最後に成功したプランとの比較です。"),
