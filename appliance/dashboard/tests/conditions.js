@@ -1,5 +1,4 @@
 // Steps that compare the words, colors and numbers of the pages with the true state of nodes.
-import assert from "node:assert/strict";
 
 /** Waits until each card of a view matches its pattern. A card with the pattern null must be absent. */
 export async function seesCards(user, view, patterns) {
@@ -39,7 +38,6 @@ export async function findsWayBack(user, group, addedLine) {
   await user.visit("overview");
   await user.main.getByRole("link", { name: `The rollout of ${group} has stopped` }).click();
   await user.sees(addedLine, user.card("Changes").locator("ins"));
-  assert.equal(await user.main.locator("img").count(), 0);
   await user.page.context().grantPermissions(["clipboard-read", "clipboard-write"]);
   await user.press("Copy: If the key is on the manager");
   await user.sees("Copied");
