@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/ascii.h"
 #include "base/printable.h"
 #include "base/saved_text.h"
 #include "base/utf8.h"
@@ -154,6 +155,10 @@ std::string typing_fault(std::string_view statement) {
   if (value.empty() || value.size() > 80 || value.find_first_of("\"'[{") != value.npos ||
       value.find_first_not_of("0123456789+-_") == value.npos)
     return {};
+  // The message also reaches the log, which viewers can read.
+  const std::string key = ascii_lower(statement.substr(0, equals));
+  for (const std::string_view sign : {"pass", "token", "secret", "key", "headers", "proxy", "url", "addresses"})
+    if (key.contains(sign)) return "a text needs quotes";
   return "a text, size or duration needs quotes: write \"" + printable(value) + "\"";
 }
 

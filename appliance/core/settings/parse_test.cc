@@ -180,6 +180,8 @@ TEST(Parse, units_are_asked_for_and_named) {
   EXPECT_THAT(complaints("[broker]\npacket_max = 10\n"),
               ElementsAre(AllOf(HasSubstr("needs a unit"), HasSubstr("\"10MiB\""))));
   EXPECT_THAT(complaints("[broker]\nconnect_timeout = 10\n"), ElementsAre(HasSubstr("write \"10s\"")));
+  EXPECT_THAT(complaints("[fleet]\ntoken = hush\n"), testing::AllOf(testing::Contains(HasSubstr("needs quotes")),
+                                                                    testing::Each(testing::Not(HasSubstr("hush")))));
   EXPECT_THAT(complaints("[broker]\npacket_max = \"10mib\"\n"), ElementsAre(HasSubstr("did you mean \"MiB\"?")));
   EXPECT_THAT(complaints("[broker]\npacket_max = \"1.5MiB\"\n"), ElementsAre(HasSubstr("not a whole number")));
   EXPECT_THAT(complaints("[broker]\npacket_max = \"999999999TiB\"\n"), ElementsAre(HasSubstr("too great")));
