@@ -4,7 +4,7 @@ import shutil
 import subprocess
 
 from harness.faketime import shifted_clock
-from harness.fleet_verbs import must
+from harness.fleet_verbs import must, run
 from harness.waiting import patience, wait_until
 
 UNKNOWN = "fleet_certificate_unknown"
@@ -26,7 +26,8 @@ def alarm_codes(node):
 
 
 def back_up(manager):
-    must(manager, "backup", manager.folder / "backup.tar")
+    done = run(manager, "backup", manager.folder / "backup.tar")
+    assert done.returncode == 0, done.stderr
 
 
 def restore(manager, new_disk=False):

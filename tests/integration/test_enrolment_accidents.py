@@ -93,7 +93,7 @@ def test_a_forgotten_gateway_with_an_expired_certificate_is_adopted(shops):
     gateway = shops.add_gateway("shop-1").start()
     wait_enrolled(gateway)
     gateway.stop()
-    restore(manager)
+    restore(manager, new_disk=True)
     manager.stop()
     start_at(manager, 200)
     shops.write(start_at(gateway, 200))

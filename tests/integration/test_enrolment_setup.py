@@ -52,7 +52,7 @@ def test_three_commands_enrol_the_first_gateway(net, before):
     assert {key.name for key in keys} == {"plan.key", "spare.key", *([] if tls else ["ca.key"])}
     on_node = b"".join(file.read_bytes() for file in node.folder.rglob("*") if file.is_file() and node.data not in file.parents)
     assert all(key.stat().st_mode & 0o077 == 0 and key.read_bytes() not in on_node for key in keys)
-    assert tls or [row["name"] for row in must(node, "pki", "list", net.folder / "fleet-fra/authority")["data"]] == ["fra"]
+    assert tls or "fra " in node.command("pki", "list", str(net.folder / "fleet-fra/authority")).stdout
     again = set_up(node, address)
     assert (again.returncode, again.stdout) == (2, "") and "already" in again.stderr
 

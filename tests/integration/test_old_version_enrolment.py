@@ -23,7 +23,7 @@ def test_a_forgotten_gateway_is_adopted(shops, program, old, older):
     for node in (relay, gateway):
         (old(node) if node.name in older else node).start()
     wait_enrolled(gateway)
-    restore(manager)
+    restore(manager, new_disk=True)
     gateway.restart()
     if older == "relay shop-1":
         wait_alarm(manager, UNKNOWN, "update its relay")

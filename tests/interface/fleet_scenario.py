@@ -92,7 +92,7 @@ def add_setup(probe, shops):
     identities.back_up(manager)
     gateway = shops.add_gateway("shop-9").start()
     managed.wait_enrolled(gateway)
-    identities.restore(manager)
+    identities.restore(manager, new_disk=True)
     identities.wait_states(manager, "shop-9 unknown")
     probe.verb(manager.config_path, "fleet adopt", "shop-9")
     gateway.stop()
