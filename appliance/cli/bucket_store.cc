@@ -1,5 +1,6 @@
 #include "cli/bucket_store.h"
 
+#include <fmt/core.h>
 #include <poll.h>
 #include <unistd.h>
 
@@ -9,6 +10,7 @@
 #include <utility>
 
 #include "base/name.h"
+#include "base/printable.h"
 #include "codec/event/block.h"
 #include "core/settings/units.h"
 #include "host/bucket/category_reader.h"
@@ -105,7 +107,19 @@ class BucketStore final : public EventStore {
                     "another run has confirmed events while this one waited, so --after is outdated");
     }
     if (reader_ && reader_->position() == from) return {};  // --exec continues its round
-    return reader_.emplace(*session_, options_.category, std::move(from), range_).begin_round();
+    const bool from_oldest = from == bucket::Position();
+    PH_TRY(reader_.emplace(*session_, options_.category, std::move(from), range_).begin_round());
+    return from_oldest ? begin_at_oldest(what.lease) : Result<>();
+  }
+
+  /// A new consumer stores its beginning, so that deletions before its first confirmation are a gap.
+  Result<> begin_at_oldest(const std::string& lease) {
+    PH_ASSIGN(const s3::Listing days, session_->list(bucket::category_folder(options_.category)));
+    if (days.folders.empty()) fmt::print(stderr, "posthouse: note: {} has no stored events\n", printable(scope_));
+    if (options_.consumer.empty()) return {};
+    PH_TRY(reader_->place());
+    PH_TRY(consumer_.confirm(reader_->position(), lease, false));
+    return {};
   }
 
   /// Returns false at the end of a round.

@@ -74,13 +74,33 @@ def test_positions_and_times_select_objects(bucket):
         assert events(node, "read", *wrong, code=2).stdout == ""
 
 
+def test_a_deletion_before_the_first_confirmation_is_a_gap(bucket):
+    node = bucket.writer().start()
+    for text in "ab":
+        upload(node, text)
+    events(node, "read", *BILLING, "--exec", "false", code=1)
+    bucket.delete(bucket.names()[0])
+    assert consume(node, "--fail-on-gap", code=3).stdout == ""
+    events(node, "read", "clicks", "--since", "1h", "--fail-on-gap", code=3)
+    assert "has no stored events" in events(node, "read", "klicks").stderr
+
+
+def test_a_damaged_consumer_hides_no_other(fake_s3):
+    node = fake_s3.writer()
+    consume(node)
+    fake_s3.server.store("_consumers/category=views/broken.json", b"junk")
+    rows = json.loads(events(node, "consumers", "--json").stdout)["data"]
+    assert [(row["category"], row["consumer"]) for row in rows] == [("clicks", "billing"), ("views", "broken")]
+
+
 def test_a_follower_finds_new_writers(bucket):
     node = bucket.writer().start()
     with background(node, "read", "clicks", "--follow") as (_, out):
-        for count, text in enumerate("ab", 1):
+        wait_until(lambda: "has no stored events" in out.read_text())
+        for count, text in enumerate("ab", 2):
             upload(node.restart(), text)
             wait_until(lambda count=count: out.read_text().count("\n") == count, 30, out.read_text)
-    assert payloads(out.read_text()) == ["a", "b"]
+    assert payloads(out.read_text().partition("\n")[2]) == ["a", "b"]
 
 
 @pytest.mark.parametrize("deleted", ["ab", "b", "c", "d", "abcd"])

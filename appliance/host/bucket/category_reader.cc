@@ -51,6 +51,12 @@ Result<> CategoryReader::begin_round() {
   return {};
 }
 
+Result<> CategoryReader::place() {
+  while (unplaced_ && !days_.empty()) PH_TRY(list_day(days_.extract(days_.begin()).value()));
+  if (std::exchange(unplaced_, false)) position_.close_before(open_);
+  return {};
+}
+
 Result<> CategoryReader::list_day(Day day) {
   current_ = day;
   if (unplaced_) {
@@ -71,7 +77,7 @@ Result<> CategoryReader::list_series(Day day, const std::string& folder) {
   read->sequence = position_.sequence(day, read->writer);
   PH_ASSIGN(const s3::Listing listing, session_.list(folder_ + folder, read->text().substr(folder.size())));
   WallTime stored{};
-  bool first = true;
+  bool first = range_.since == WallTime();  // otherwise the missing beginning of a series may be within the range
   for (const auto& [key, modified] : listing.objects) {
     const auto name = parse_object_name(folder + key);
     if (!name || position_.covers(*name)) continue;

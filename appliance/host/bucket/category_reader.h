@@ -36,6 +36,8 @@ class CategoryReader {
 
   /// Begins a round through the bucket. Errors here and below: those of Session.
   Result<> begin_round();
+  /// Moves a reader without a position to just before the oldest objects. Call after begin_round().
+  Result<> place();
   /// Replaces `lines` with those of the next object. Returns nullopt at the end of the round.
   Result<std::optional<Step>> next(std::string& lines);
   const Position& position() const { return position_; }

@@ -143,7 +143,10 @@ Result<std::vector<ConsumerState>> list_consumers(Session& session) {
       const std::string key = kConsumersFolder + category + name.key;
       PH_ASSIGN(const auto object, session.get(key, kConsumerBytesMax));
       if (!object) continue;
-      PH_ASSIGN(out.emplace_back(), parse_consumer(object->body, session.path_of(key)));
+      const std::string folder = category.substr(0, category.size() - 1);
+      const ConsumerState damaged{http::percent_decode(folder.substr(folder.find('=') + 1)).value_or(folder),
+                                  name.key.substr(0, name.key.rfind('.')), "(damaged)"};
+      out.push_back(parse_consumer(object->body, session.path_of(key)).value_or(damaged));
     }
   }
   return out;
