@@ -73,13 +73,13 @@ Result<> print_batch(const EventsReadOptions& o, const EventBatch& batch) {
   return write_whole(STDOUT_FILENO, shown);
 }
 
-/// The command gets a file as its input, so it may stop reading at any time.
+/// The command gets a file as its input, so it may stop reading at any time. It must not outlive the lease.
 Result<> run_for_batch(const EventsReadOptions& o, const EventBatch& batch) {
   const host::Descriptor input(::memfd_create("events", MFD_CLOEXEC));
   if (!input.open()) return fail_errno(kBatchFailed, "memfd_create", errno);
   PH_TRY(write_whole(input.get(), batch.lines));
   ::lseek(input.get(), 0, SEEK_SET);
-  io::ChildOptions how{.input = input.get(), .inherits_descriptors = true};
+  io::ChildOptions how{.input = input.get(), .inherits_descriptors = true, .ends_with_parent = true};
   how.environment = {"POSTHOUSE_CATEGORY=" + o.category, "POSTHOUSE_POSITION=" + batch.position,
                      "POSTHOUSE_EVENTS=" + std::to_string(batch.events)};
   PH_ASSIGN(auto child, io::ChildProcess::start({"/bin/sh", "-c", o.command, "sh"}, std::move(how), kBatchFailed));

@@ -35,9 +35,9 @@ void become_child(const ChildStart& start) {
   for (int number = 1; number < NSIG; ++number)
     if (std::signal(number, SIG_DFL) == SIG_IGN && !o.own_group) std::signal(number, SIG_IGN);
   if (o.own_group && ::setpgid(0, 0) != 0) return;
-  if (o.supervised) {
-    ::prctl(PR_CAP_AMBIENT, PR_CAP_AMBIENT_CLEAR_ALL, 0L, 0L, 0L);
-    if (::prctl(PR_SET_PDEATHSIG, long{SIGKILL}) != 0 || ::getppid() != start.parent) return;
+  if (o.supervised) ::prctl(PR_CAP_AMBIENT, PR_CAP_AMBIENT_CLEAR_ALL, 0L, 0L, 0L);
+  if (o.supervised || o.ends_with_parent) {
+    if (::prctl(PR_SET_PDEATHSIG, long{o.supervised ? SIGKILL : SIGTERM}) != 0 || ::getppid() != start.parent) return;
   }
   if (!o.directory.empty() && ::chdir(o.directory.c_str()) != 0) return;
   const int streams[] = {o.input, o.output, o.errors};

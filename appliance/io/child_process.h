@@ -21,6 +21,7 @@ struct ChildOptions {
   bool inherits_descriptors = false;         // those above the streams
   bool own_group = false;                    // a process group of its own, and no ignored or blocked signals
   bool supervised = false;                   // it dies with the calling thread, and gets no ambient capabilities
+  bool ends_with_parent = false;             // it gets SIGTERM when the calling thread ends
 };
 
 class ChildProcess {

@@ -24,6 +24,17 @@ def test_overlapping_runs_process_each_event_once(net):
     assert (node.folder / "processed").read_bytes() == numbered(0, 30_000)
 
 
+def test_the_command_of_a_killed_run_ends(net):
+    node = start(net)
+    store(node, b"a\n")
+    with running(command_line(node, "read", *JOB, "--exec", UNTIL_GO + "; cat"), cwd=node.folder) as run:
+        assert next_line(run) == b"began\n"
+        run.kill()
+        run.wait()
+        (node.folder / "go").touch()
+        assert run.stdout.read() == b""
+
+
 def test_a_frozen_holder_blocks_nobody_and_confirms_nothing_later(net):
     node = start(net)
     store(node, b"a\n")
