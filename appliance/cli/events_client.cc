@@ -1,8 +1,11 @@
 #include "cli/events_client.h"
 
+#include <fmt/core.h>
+
 #include <CLI/CLI.hpp>
 
 #include "base/base64.h"
+#include "base/printable.h"
 #include "cli/cli.h"
 #include "cli/events_store.h"
 #include "cli/ssh.h"
@@ -18,6 +21,12 @@ namespace {
 constexpr ErrorCode kBadRemote{"cli.bad_input"};
 constexpr Duration kEventsTimeout = 60s;  // a confirmation waits for the disk
 constexpr Duration kKeepConnection = 5s;  // a node closes it after 10 s
+
+Result<http::Response> with_note_printed(Result<http::Response> response) {
+  if (response && response->fields.count("Posthouse-Note") == 1)
+    fmt::print(stderr, "posthouse: note: {}\n", printable(response->fields.single("Posthouse-Note")));
+  return response;
+}
 
 }  // namespace
 
@@ -46,13 +55,13 @@ EventsClient::~EventsClient() = default;
 Result<http::Response> EventsClient::ask(http::Request request, const OnPart& on_part) {
   if (!options_.url.empty()) {
     if (const Result<> opened = open_remote(); !opened) return fail(store_errors::invalid, opened.error().detail);
-    return send_remote(std::move(request), on_part);
+    return with_note_printed(send_remote(std::move(request), on_part));
   }
   const std::optional<SshConsumer> consumer = ssh_consumer();
   if (consumer) request.fields.add(settings::kConsumerField, consumer->name);
   if (!socket_) socket_ = consumer ? consumer->socket : socket_of(options_.socket, options_.config);
   if (!socket_) return fail(store_errors::invalid, "the socket of the node is unknown");
-  return io::ask_api(*socket_, std::move(request), kEventsTimeout, on_part);
+  return with_note_printed(io::ask_api(*socket_, std::move(request), kEventsTimeout, on_part));
 }
 
 std::optional<std::string> EventsClient::send(http::Request request, const OnPart& on_part) {

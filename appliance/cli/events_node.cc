@@ -104,6 +104,8 @@ class NodeStore final : public EventStore {
       leases_ = false;
       done = stream({.target = read_target(what)}, std::bind_front(&NodeStore::take_batch, this, take));
     }
+    if (!done && done.error().detail.contains("unknown parameter"))
+      note("--cluster, --fail-on-gap and --lease need a node of release 0.3.0");
     waiting_ = !done && done.error().code == store_errors::leased;
     return done;
   }

@@ -1,5 +1,6 @@
 """`--cluster` reads the events of all members with one position."""
 import json
+import shutil
 
 import pytest
 from harness.consuming import batches, command_line, events, next_line, numbered, output, running, store
@@ -48,6 +49,22 @@ def test_any_member_serves_the_events_of_all(members, far):
     wait_until(lambda: lines(output(far, "read", "clicks")) == written, 60, step=0.5)
     output(b, "forget", *JOB)
     assert [node.status()["consumers"] for node in members] == [[], [], []]
+
+
+def test_a_member_that_has_lost_its_disk_is_a_gap(members):
+    a, b, _ = members
+    store(a, b"read\n")
+    assert output(a, "read", *JOB, "--fail-on-gap", "--exec", "cat") == b"read\n"
+    store(b, b"lost\n")
+    b.kill()
+    for folder in (b.data_dir, b.events_dir):
+        shutil.rmtree(folder)
+    b.start()
+    wait_until(lambda: events(a, "read", "clicks", "--cluster").returncode == 0)
+    done = events(a, "read", *JOB, "--fail-on-gap")
+    assert done.returncode == 3 and b"events of b" in done.stderr
+    for change in (["confirm", "clicks", "end"], ["forget", "clicks"]):
+        assert b"--cluster" in events(a, *change, "--consumer", "job").stderr
 
 
 def test_an_absent_member_is_reported_and_its_events_come_later(members):

@@ -59,7 +59,10 @@ struct Batch {
   std::vector<std::string> damaged;
   std::vector<std::string> absent;  // members
   std::vector<std::string> notes;
-  PH_FIELDS(lines, events, position, end, moved, at_end, missed_bytes, gaps, damaged, absent, notes)
+  bool consumer_is_new = false;
+  bool consumer_has_confirmed = false;
+  PH_FIELDS(lines, events, position, end, moved, at_end, missed_bytes, gaps, damaged, absent, notes, consumer_is_new,
+            consumer_has_confirmed)
 };
 
 /// Runs once, later on the loop.

@@ -129,6 +129,8 @@ class ClusterRead : public std::enable_shared_from_this<ClusterRead> {
     if (!call_.follow && part.at_end) end_[key] = part.position;
     member.finished = !call_.follow && part.position >= end_[key];
     member.had_events = member.had_events || part.events > 0;
+    if (part.consumer_is_new) unknown_at_.push_back(member.name);
+    has_confirmed_ = has_confirmed_ || part.consumer_has_confirmed;
     member.missed_bytes = part.missed_bytes;
     position_[key] = part.position;
     batch_.lines += part.lines;
@@ -146,6 +148,11 @@ class ClusterRead : public std::enable_shared_from_this<ClusterRead> {
     if (position_.empty() && !batch_.absent.empty()) return fail(errors::absent, batch_.notes.front());
     if (position_.empty()) return fail(errors::no_files, "no member stores events: receiver.dir is not set");
     for (const auto& [key, member] : members_) batch_.missed_bytes += member.missed_bytes;
+    for (const std::string& name : std::exchange(unknown_at_, {})) {
+      if (!has_confirmed_) break;
+      batch_.gaps.push_back({"the last confirmation", "its oldest event", false, name});
+      batch_.notes.push_back("the member " + name + " has lost its disk, or was not read before");
+    }
     batch_.position = to_text(position_);
     batch_.end = to_text(end_);
     return std::move(batch_);
@@ -154,8 +161,10 @@ class ClusterRead : public std::enable_shared_from_this<ClusterRead> {
   const Context& context_;
   const Call call_;
   ClusterPosition position_, end_;
-  Members members_;  // changes only between two rounds
-  Batch batch_;      // of the running round
+  Members members_;                      // changes only between two rounds
+  bool has_confirmed_ = false;           // the consumer, at any member
+  std::vector<std::string> unknown_at_;  // members that have created it in this round
+  Batch batch_;                          // of the running round
 };
 
 /// The answers of the members to a change.

@@ -20,6 +20,12 @@ void list_consumers(const Context& context, const http::ExchangePtr& exchange) {
   admin::respond_rows(exchange, std::move(rows));
 }
 
+/// Returns a hint as a header if the other members of a cluster do not get the change.
+http::Fields partial_hint(const Context& context, bool partial) {
+  if (!partial || context.peers == nullptr || context.peers->nodes().empty()) return {};
+  return {{"Posthouse-Note", "done on one member of a cluster; --cluster (cluster=true) covers all"}};
+}
+
 Result<> confirm_position(const Context& context, const http::ExchangePtr& exchange) {
   const boost::json::object body = parse_object_or_empty(exchange->body());
   PH_ASSIGN(Request request, Request::of(context, *exchange, text_field(body, "position")));
@@ -29,11 +35,13 @@ Result<> confirm_position(const Context& context, const http::ExchangePtr& excha
   request.call.lease = text_field(body, "lease");
   if (body.contains("lease") && request.call.lease.empty())
     return fail(errors::bad_request, "lease is the id of a run");
-  request.perform(context, Call::Kind::confirm, [exchange](const Result<Batch>& done) {
+  http::Fields fields = partial_hint(context, !request.cluster && request.call.position == "end");
+  fields.add("Content-Type", "application/json");
+  request.perform(context, Call::Kind::confirm, [exchange, fields](const Result<Batch>& done) {
     if (!done) return refuse(*exchange, done.error());
     boost::json::object out{{"position", done->position}};
     add_losses(*done, out);
-    exchange->respond(200, admin::json_text(out));
+    exchange->respond({.body = admin::json_text(out), .fields = fields});
   });
   return {};
 }
@@ -44,9 +52,10 @@ http::Handler changing(const Context& context, Call::Kind kind) {
     PH_ASSIGN(Request request, Request::of(context, *exchange));
     request.call.consumer = exchange->parameter("consumer");
     if (kind != Call::Kind::forget) request.call.lease = exchange->parameter("lease");
-    request.perform(context, kind, [exchange](const Result<Batch>& done) {
+    const http::Fields fields = partial_hint(context, !request.cluster && kind == Call::Kind::forget);
+    request.perform(context, kind, [exchange, fields](const Result<Batch>& done) {
       if (!done) return refuse(*exchange, done.error());
-      if (done->absent.empty()) return exchange->respond(204, "");
+      if (done->absent.empty()) return exchange->respond({.status = 204, .fields = fields});
       refuse(*exchange, {errors::absent, "done, except on the absent members: " + join_texts(done->absent)});
     });
     return {};

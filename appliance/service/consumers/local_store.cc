@@ -167,8 +167,12 @@ class LocalRead : public std::enable_shared_from_this<LocalRead> {
       log_error("chunk_damaged", {{"category", call_.category}, {"file", file}});
     context_.consumers.counters().damaged_chunks += batch->damaged.size();
     context_.consumers.counters().read_gaps += batch->gaps.size();
-    if (const chunk::Consumer* const known = consumer()) batch->missed_bytes = known->recently_missed_bytes;
-    if (std::exchange(new_consumer_, false))
+    if (const chunk::Consumer* const known = consumer()) {
+      batch->missed_bytes = known->recently_missed_bytes;
+      batch->consumer_has_confirmed = known->advanced;
+    }
+    batch->consumer_is_new = std::exchange(new_consumer_, false);
+    if (batch->consumer_is_new)
       batch->notes.push_back("the consumer " + call_.consumer + " is new; retention keeps its events from now on");
     return batch;
   }
