@@ -34,7 +34,8 @@ def with_paths_of(gateway, archive):
 def test_three_commands_enrol_the_first_gateway(net, before):
     tls = {"tls": Pki(net, "pki").issue("fra")} if "TLS" in before else {}
     node = net.node("fra", listener=True) if before == "broker" else net.node("fra", receiver={}, routes=managed.TO_FILES, **tls)
-    address, events = (f"127.0.0.1:{net.ports.take()}", node.data / "events") if before == "broker" else (node.link, node.events_dir)
+    address = f"127.0.0.1:{net.ports.take()}" if before == "broker" else node.link
+    events = node.data / "events" if before == "broker" else node.events_dir
     gateway = net.node("new", listener=True)
     net.start()
     gateway.tables["agent"] = {"dir": gateway.folder / "in", "mode": "spool"}
@@ -121,3 +122,12 @@ def test_an_invitation_needs_an_address_of_the_certificate(shops):
     fleet.wait_states(manager, {"relay": "online"})
     done = invite("relay.example")
     assert done.returncode == 0 and "warning: the manager's certificate" in done.stderr
+
+
+def test_a_cluster_becomes_a_manager_node_by_node(shops, net, make_cluster):
+    shops.table = {"gateways_max": 50}
+    a, b, _ = shops.add_managers(make_cluster)
+    done = set_up(a, a.link, net.folder / "keys")
+    assert done.returncode == 0, done.stderr
+    b.must("fleet", "configure", str(net.folder / "keys/manager.toml"))
+    managed.wait_enrolled(shops.add_gateway("shop-1", via=b).start())
