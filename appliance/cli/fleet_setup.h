@@ -4,7 +4,7 @@
 #include <string>
 
 #include "cli/node.h"
-#include "host/fleet/manager_setup.h"
+#include "host/fleet/node_setup.h"
 
 namespace ph::cli {
 

@@ -4,7 +4,7 @@
 #include <filesystem>
 
 #include "base/base64.h"
-#include "host/fleet/manager_setup.h"
+#include "host/fleet/node_setup.h"
 #include "host/fleet/operator_directory.h"
 #include "host/helper/durable_file.h"
 #include "io/clock.h"

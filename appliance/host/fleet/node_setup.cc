@@ -1,4 +1,4 @@
-#include "host/fleet/manager_setup.h"
+#include "host/fleet/node_setup.h"
 
 #include <fmt/core.h>
 
