@@ -5,8 +5,7 @@ import pytest
 from paho.mqtt.packettypes import PacketTypes
 from paho.mqtt.properties import Properties
 
-from harness import mqtt, wire
-from harness.client import Client
+from harness import mqtt
 from harness.disks import alarm_codes, free_bytes, needs_root, small_disk  # noqa: F401
 from harness.fleet_verbs import must
 from harness.managed import Fleet, wait_alarm, wait_enrolled
@@ -187,9 +186,11 @@ def test_both_sides_and_the_relay_need_a_grant_also_for_waiting_commands(shops):
     expect(device, DOOR.encode(), b"waited")
     wait_until(lambda: "commands_refused" not in alarm_codes(gateway), 60)
 
-    other = Client(dc.mqtt_port, 5)
-    other.send(wire.connect(5, "$link/shop-1"))
-    other.refused(0x85)
+    namesake = shops.client(dc, "own", name="$link/shop-1")
+    application.publish("shops/shop-1/light", b"later", 1)
+    application.publish("own", b"own", 1)
+    expect(device, DOOR.encode(), b"waited", b"later")
+    expect(namesake, b"own")
 
 
 def test_a_gateway_without_a_certificate_is_listed_and_gets_no_commands(net):

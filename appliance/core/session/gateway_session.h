@@ -1,23 +1,34 @@
-// The sessions in which commands wait for gateways (core/link/docs/commands.md). No MQTT client can have their ids.
+// The sessions in which commands wait for gateways (core/link/docs/commands.md). No MQTT client can reach them.
 #pragma once
 
 #include <cstdint>
 
 #include "base/bytes.h"
 #include "base/hash.h"
+#include "core/session/owner.h"
 
 namespace ph::session {
 
 /// The name in the gateway's certificate follows.
 inline constexpr ByteView kGatewayPrefix = "$link/";
 
-inline bool is_gateway_session(ByteView key) {
-  return key.starts_with(kGatewayPrefix) && !key.contains('\0');
+/// Each mountpoint has its own client ids, and no listener can have this one. It is never added to a topic.
+inline constexpr ByteView kGatewayMountpoint = "+";
+
+inline bool is_gateway_session(const Owner& owner) {
+  return owner.mountpoint == kGatewayMountpoint;
 }
 
 /// Returns true if the session would return an event to its gateway. `gateway`: Origin::gateway of the message.
-inline bool is_echo(uint64_t gateway, ByteView key) {
-  return gateway != 0 && is_gateway_session(key) && fnv1a(key.substr(kGatewayPrefix.size())) == gateway;
+inline bool is_echo(uint64_t gateway, const SessionName& session) {
+  return gateway != 0 && session.mountpoint == kGatewayMountpoint && session.client_id.starts_with(kGatewayPrefix) &&
+         fnv1a(session.client_id.substr(kGatewayPrefix.size())) == gateway;
+}
+
+/// The same for a session_key().
+inline bool is_echo_to_key(uint64_t gateway, ByteView key) {
+  const size_t end = key.find('\0');
+  return end != ByteView::npos && is_echo(gateway, {key.substr(end + 1), key.substr(0, end)});
 }
 
 }  // namespace ph::session

@@ -56,7 +56,7 @@ bool ClientAccess::may_receive(const session::Session& session, const session::O
     const auto& access = static_cast<const ClientConnection*>(output)->access;
     return !access || access->may_receive(topic);
   }
-  if (session::is_gateway_session(session.client_id())) return true;  // its grant decides
+  if (session::is_gateway_session(session.owner())) return true;  // its grant decides
   // If the rights of an offline client are not certain, the message waits for the check at its next connection.
   if (session.owner().kind == session::Owner::Kind::operators || may_have_other_rights(session.owner().username))
     return true;
@@ -256,7 +256,7 @@ std::optional<bool> ClientAccess::superuser_now(const security::Access& access, 
 
 bool ClientAccess::may_keep_subscription(const Client& offline, ByteView filter) {
   const session::Session& session = *offline.session;
-  if (session::is_gateway_session(session.key()) || context_.names.auto_subscribed(session, filter)) return true;
+  if (session::is_gateway_session(session.owner()) || context_.names.auto_subscribed(session, filter)) return true;
   const std::string inner = unmounted(session.owner().mountpoint, filter);
   return in_any_realm(publisher_of(session), [&](const security::Access& access) {
     // A banned client keeps its subscriptions, because bans end; until then it cannot connect.

@@ -31,7 +31,9 @@ bool EventDelivery::must_wait(const Client& client, const PublishCompletionPtr& 
 
 void EventDelivery::deliver(Client& client, session::Outgoing& message, const session::Copy& copy,
                             const PublishCompletionPtr& completion, uint64_t record) {
-  if (session::is_echo(message.share()->origin.gateway, client.session->client_id())) return;
+  if (session::is_echo(message.share()->origin.gateway,
+                       {client.session->client_id(), client.session->owner().mountpoint}))
+    return;
   if (delivered_before(*message.share(), client.uid, copy.shared ? *copy.shared : nullptr)) return;
   const Instant now = context_.loop.now();
   const bool crowded = client.session->attached() && must_wait(client, completion);

@@ -40,7 +40,8 @@ GatewaySessions::GatewaySessions(port::Loop& loop, std::vector<Worker*> workers,
 
 std::unique_ptr<port::CommandSession> GatewaySessions::open(port::CommandRequest request, OnCommandEvent on_event) {
   // A restart puts the session on its home worker, so it never has to move within the node.
-  const std::string key = std::string(session::kGatewayPrefix) + request.open.name;
+  const std::string key =
+      session::session_key(session::kGatewayMountpoint, std::string(session::kGatewayPrefix) + request.open.name);
   Worker& worker = *workers_[workers_.front()->context().mail.home_of(key)];
   const auto handler = std::make_shared<OnCommandEvent>(std::move(on_event));
   const auto emit = [&loop = loop_, weak = std::weak_ptr(handler)](port::CommandEvent event) {

@@ -71,7 +71,7 @@ void Logins::on_connect(ClientConnection& connection, const mqtt::Connect& conne
   }
   const ListenerOptions& listener = *connection.listener;
   if (listener.for_gateways) {
-    // A release without commands gives such a session only to a certificate with this name, which none has.
+    pending.owner.mountpoint = session::kGatewayMountpoint;
     pending.owner.kind = session::Owner::Kind::certificate;
     return claims_.connect(connection.id(), std::move(pending));
   }
@@ -169,7 +169,6 @@ void Logins::admit(uint64_t ticket, PendingConnect&& pending, const Login& login
     pending.assigned = *verdict.client_id != pending.client_id;
     pending.client_id = *verdict.client_id;
   }
-  if (session::is_gateway_session(pending.client_id)) return refuse(ReasonCode::client_identifier_not_valid);
   if (verdict.expires) connection->expires = context_.loop.now() + (*verdict.expires - context_.loop.wall_now());
   // Records and logs separate a user name from other text by control characters.
   if (verdict.username && !verdict.username->empty() && !security::name_valid(*verdict.username))

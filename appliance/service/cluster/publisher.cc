@@ -68,7 +68,8 @@ void Publisher::route(uint32_t worker, const broker::ClusterPublish& m, broker::
                                                    context_.loop.random());
   found.nodes |= also_nodes;
   if (const uint64_t gateway = message.origin.gateway)
-    std::erase_if(found.recipients, [gateway](const peer::Recipient& r) { return session::is_echo(gateway, r.key); });
+    std::erase_if(found.recipients,
+                  [gateway](const peer::Recipient& r) { return session::is_echo_to_key(gateway, r.key); });
   const bool routed_before = message.origin.again && durable.got(message.origin, broker::kHubUid, nullptr);
   if (routed_before) {
     // A crash has kept the cursor of the event's source from advancing, but the durable copies exist.
