@@ -85,8 +85,10 @@ void list_gateways(http::Exchange& exchange, const Registry& registry, GatewayRe
   if (page->after && !by_name) return exchange.respond(400, error_json("BAD_REQUEST", "cursor needs sort=name"));
   if (page->after) selection->after = page->after->client_id;
   const std::vector<const Row*> rows = select(registry, *selection, now);
-  boost::json::object out = page_of(rows, *page, admin::page_number(exchange.query()),
-                                    [&](const Row* row) { return gateway_json(records.renew(*row), now, false); });
+  boost::json::object out = page_of(rows, *page, admin::page_number(exchange.query()), [&](const Row* row) {
+    records.renew(*row);
+    return gateway_json(*row, now, false);
+  });
   if (const size_t end = page->skip + page->rows_max; by_name && end < rows.size())
     out["meta"].get_object()["cursor"] = admin::cursor_text({rows[end - 1]->name(), {}, {}});
   exchange.respond(200, json_text(std::move(out)));
@@ -163,7 +165,9 @@ void add_routes(http::Router& router, Registry& registry, RegistryStore& store, 
   router.get(one_gateway,
              [&registry, &records, now](const ExchangePtr& e) {
                const Row* const row = registry.find(e->parameter("name"));
-               row ? e->respond(200, json_text(gateway_json(records.renew(*row), now(), true))) : respond_unknown(*e);
+               if (!row) return respond_unknown(*e);
+               records.renew(*row);
+               e->respond(200, json_text(gateway_json(*row, now(), true)));
              },
              {.summary = "Returns a gateway with its routes.", .response = gateway_fields(true)});
   router.add({"DELETE",

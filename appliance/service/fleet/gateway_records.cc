@@ -37,7 +37,7 @@ void GatewayRecords::sweep() {
   next_ = at == rows.end() ? "" : at->first;
 }
 
-const Row& GatewayRecords::renew(const Row& row) {
+void GatewayRecords::renew(const Row& row) {
   using Lasts = Difference::Lasts;
   const Instant now = loop_.now();
   const auto enrolment = decode_row<Enrolment>(tables_.find(kEnrolmentPrefix + row.name()));
@@ -54,7 +54,6 @@ const Row& GatewayRecords::renew(const Row& row) {
       each.lasts = Lasts::now;
   }
   registry_.set_record(row.name(), std::move(record));
-  return row;
 }
 
 }  // namespace ph::fleet

@@ -27,8 +27,8 @@ class GatewayRecords {
   void add_check(Check check) { checks_.push_back(std::move(check)); }
   /// Renews the records of the next rows. Call it once a second.
   void sweep();
-  /// Renews the record of a row of the registry, and returns the row.
-  const Row& renew(const Row& row);
+  /// Renews the record of a row of the registry.
+  void renew(const Row& row);
   /// Call it with the result of Registry::forget().
   void forget(const std::vector<std::string>& names);
 
