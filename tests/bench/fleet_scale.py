@@ -93,18 +93,21 @@ def send_commands(net, node, authority, count):
     name = f"gw-real-{count}"
     subprocess.run([node.program, "pki", "issue", authority, name], stdout=subprocess.DEVNULL, check=True)
     gateway = net.edge(name, [node], listener=True, upstream={"subscribe": [{"filter": "gateways/{node}/#"}]},
-                       tls={"ca": authority / "ca.crt", "cert": authority / f"{name}.crt", "key": authority / f"{name}.key"}).start()
+                       tls={"ca": authority / "ca.crt", "cert": authority / f"{name}.crt",
+                            "key": authority / f"{name}.key"}).start()
     wait_receiver("command_channels", count + 1)
     application, device = Client(node.mqtt_port, 5).connect(), Client(gateway.mqtt_port, 5).connect()
     device.subscribe("gateways/#", 1)
     out = {"a command reaches all, slowest run": f"{max(seconds_of(to_all) for _ in range(RUNS)):.2f} s"}
     centiles = statistics.quantiles([to_one() for _ in range(COMMANDS)], n=100)
     gateway.stop()
-    return {**out, "a command to a device: median": f"{centiles[49]:.1f} ms", "a command to a device: p99": f"{centiles[98]:.1f} ms"}
+    return {**out, "a command to a device: median": f"{centiles[49]:.1f} ms",
+            "a command to a device: p99": f"{centiles[98]:.1f} ms"}
 
 
 def measure(net, authority, tls, load, count):
-    node = net.node(f"dc-{count}", node={"name": "dc"}, receiver={"connections_max": 20_000, "peer": [GRANT]}, tls=tls, listener=True,
+    node = net.node(f"dc-{count}", node={"name": "dc"}, receiver={"connections_max": 20_000, "peer": [GRANT]},
+                    tls=tls, listener=True,
                     routes=[{"name": "all", "to": ["files"]}],
                     api={"bind": f"127.0.0.1:{net.ports.take()}"},
                     fleet={**init_fleet(net, f"operator-{count}", "gw-*"), "watch": [{"name": "gw-*"}]}).start()

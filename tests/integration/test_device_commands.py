@@ -59,7 +59,8 @@ class Shops:
     def gateway(self, *to, name="shop-1", subscribe=({"filter": "shops/{node}/#"},), **tables):
         upstream = {"addresses": [one.link for one in to], "subscribe": list(subscribe)}
         return self.net.node(name, upstreams={"dc": upstream}, listener=True, tls=self.issue(name),
-                             routes=[{"name": "up", "topics": ["shops/#"], "to": ["dc"]}, *tables.pop("routes", [])], **tables).start()
+                             routes=[{"name": "up", "topics": ["shops/#"], "to": ["dc"]}, *tables.pop("routes", [])],
+                             **tables).start()
 
     def client(self, node, topic=None, name=""):
         self.clients.append(client := mqtt.Client(node.mqtt_port, name, version=5, clean=not name, expiry=3600 if name else None))
