@@ -120,7 +120,8 @@ class Fleet:
         if via:
             seed["upstream"][0]["addresses"] = [via.link]
         authority = self.net.folder / (folder or name) / "ca.crt"
-        node = self.net.node(folder or name, node={"name": name}, agent={}, upstream=seed["upstream"], routes=seed["route"],
+        agent = {key: value for key, value in seed["agent"].items() if key != "dir"}
+        node = self.net.node(folder or name, node={"name": name}, agent=agent, upstream=seed["upstream"], routes=seed["route"],
                              tls={**seed["tls"], "ca": authority}, fleet={**seed["fleet"], "poll": "1s", **keys})
         authority.write_text(invitation["authorities"])
         return node

@@ -2,6 +2,8 @@
 
 #include <fmt/core.h>
 
+#include <algorithm>
+
 #include "base/mask.h"
 #include "codec/json/read.h"
 #include "core/settings/address.h"
@@ -9,6 +11,7 @@
 #include "core/settings/parse.h"
 #include "service/admin/list_page.h"
 #include "service/fleet/api_parts.h"
+#include "service/fleet/course_rows.h"
 #include "service/fleet/unknown_keys.h"
 
 namespace ph::fleet {
@@ -37,7 +40,7 @@ allow = {allow}
 
 [agent]
 dir = "/var/spool/posthouse"
-
+{hold}
 [[upstream]]
 name = "datacenter"
 addresses = {addresses}
@@ -46,6 +49,9 @@ addresses = {addresses}
 name = "all"
 to = ["datacenter"]
 )";
+
+// The route stays, because a gateway refuses [agent] without one.
+constexpr std::string_view kHold = "exclude = [\"*\"]  # lines wait in their files for the filters of the template\n";
 
 Result<std::vector<std::string>> list_member(const json::object& body, const std::string& name) {
   if (!body.contains(name)) return {};
@@ -60,14 +66,27 @@ Result<uint64_t> number_member(const json::object& body, const std::string& name
   return number;
 }
 
-Result<std::string> seed_of(const json::object& body, const Invitation& invitation, const EnrolmentApi& api) {
+/// Returns true if a template will replace the first configuration, which lacks its masks.
+Result<bool> awaits_template(const json::object& body, const std::string& names, const table::TableStore& tables) {
+  PH_ASSIGN(const auto allow, list_member(body, "allow"));
+  if (std::ranges::count(allow, "config") == 0) return false;
+  for (const ByteView prefix : {kPlanPrefix, kDesiredPrefix})
+    for (const auto& [key, row] : tables.scan(prefix)) {
+      const std::string name = key.substr(prefix.size());
+      if (mask_matches(names, name) && plan_with(course_of(tables, name).goal(), parts::configuration)) return true;
+    }
+  return false;
+}
+
+Result<std::string> seed_of(const json::object& body, const Invitation& invitation, bool held,
+                            const EnrolmentApi& api) {
   PH_ASSIGN(const auto addresses, list_member(body, "addresses"));
   PH_ASSIGN(const auto allow, list_member(body, "allow"));
   if (!allow.empty() && api.plan_keys().empty()) return fail(kBadInvitation, "allow needs fleet.keys on the manager");
   const auto text = [&](const std::string& name) {
     return fmt::format(fmt::runtime(kSeed), fmt::arg("name", settings::in_quotes(name)),
                        fmt::arg("token", invitation.token), fmt::arg("keys", settings::quoted_list(api.plan_keys())),
-                       fmt::arg("allow", settings::quoted_list(allow)),
+                       fmt::arg("allow", settings::quoted_list(allow)), fmt::arg("hold", held ? kHold : ""),
                        fmt::arg("addresses", settings::quoted_list(addresses)));
   };
   const settings::Outcome checked = settings::parse(text("gateway"), {});
@@ -118,9 +137,13 @@ Result<> invite(const http::ExchangePtr& exchange, const EnrolmentApi& api) {
                               .replace = body.contains("replace") && body.at("replace") == true};
   json::object out = invitation_json(invitation_id(api.crypto, invitation.token), invitation);
   out["token"] = invitation.token;
-  PH_ASSIGN(out["configuration"], seed_of(body, invitation, api));
+  PH_ASSIGN(const bool held, awaits_template(body, invitation.names, api.tables));
+  PH_ASSIGN(out["configuration"], seed_of(body, invitation, held, api));
   PH_ASSIGN(out["authorities"], api.authorities());
   PH_ASSIGN(out["warnings"], check_addresses(body, api));
+  if (held)
+    out["warnings"].as_array().emplace_back(
+        "the gateway reads no files until it has taken a plan with a template, so that no line misses its filters");
   api.enrolments.invite(invitation,
                         logged_change(exchange, "gateways_invited", invitation.names, [out] { return out; }));
   return {};
@@ -202,10 +225,12 @@ void add_invitation_routes(http::Router& router, const EnrolmentApi& api) {
               .query = admin::rows_query(),
               .response = fields,
               .shape = http::Shape::page});
-  fields.insert(fields.end(), {{"token", "string", "Returned only once."},
-                               {"configuration", "string", "posthouse.toml of the gateway."},
-                               {"authorities", "string", "ca.crt of the gateway."},
-                               {"warnings", "array", "About addresses that this node's certificate lacks."}});
+  fields.insert(fields.end(),
+                {{"token", "string", "Returned only once."},
+                 {"configuration", "string", "posthouse.toml of the gateway."},
+                 {"authorities", "string", "ca.crt of the gateway."},
+                 {"warnings", "array",
+                  "About addresses that this node's certificate lacks, and files that wait for a template."}});
   router.add({"POST",
               kInvitationsPath,
               http::Role::administrator,
