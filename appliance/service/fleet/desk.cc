@@ -1,5 +1,7 @@
 #include "service/fleet/desk.h"
 
+#include <algorithm>
+
 #include "service/fleet/action_api.h"
 #include "service/fleet/course_rows.h"
 #include "service/fleet/rollout_api.h"
@@ -8,6 +10,24 @@ namespace ph::fleet {
 namespace {
 
 constexpr uint64_t kTicksOfSweep = 5;
+constexpr Duration kFirstReport = 10s;  // after an enrolment
+
+/// A backup has the enrolments, but not the contacts. The last known contact is then the issue of the certificate.
+void list_enrolled(Registry& registry, const table::TableStore& tables, const Revocations& revocations,
+                   port::Loop& loop) {
+  const ByteView prefix = kEnrolmentPrefix;
+  for (const auto& [key, row] : tables.scan(prefix)) {
+    // A crowded registry would delete such rows again.
+    if ((registry.rows().size() + 1) * 10 >= size_t{registry.options().gateways_max} * 9) return;
+    const ByteView name = ByteView(key).substr(prefix.size());
+    if (registry.rows().contains(name)) continue;
+    const auto enrolment = decode_row<Enrolment>(&row);
+    if (!enrolment || revocations.contains(enrolment->key)) continue;
+    const Duration age =
+        loop.wall_now() - from_unix_ms(static_cast<int64_t>(std::max(enrolment->issued, enrolment->enrolled)));
+    if (age > kFirstReport) registry.restore({.report = {.name = std::string(name)}, .contact = loop.now() - age});
+  }
+}
 
 }  // namespace
 
@@ -19,6 +39,7 @@ Desk::Desk(Parts parts)
 void Desk::tick() {
   records_.sweep();
   if (!parts_.settings().manager || ++ticks_ % kTicksOfSweep != 0) return;
+  list_enrolled(parts_.registry, parts_.tables, parts_.revocations, parts_.jobs.loop);
   scheduler_.sweep();
   actions_.sweep();
 }
