@@ -1,6 +1,7 @@
 #include "service/fleet/alarms.h"
 
 #include <algorithm>
+#include <map>
 #include <ranges>
 
 #include "base/counted.h"
@@ -25,6 +26,27 @@ void add_silent(std::vector<admin::Alarm>& to, std::vector<const Row*> silent, N
   if (named != silent.end())
     add(to, "gateway_silent", "further gateways",
         counted(silent.size(), "gateway") + " without contact in all; posthouse fleet list --state silent names them");
+}
+
+/// Only their first receiver can tell two copies of a gateway apart, so this repeats the alarms of relays. The repeated
+/// alarm is about a name instead of a node id, so nodes that report to each other do not keep it alive.
+void add_copies(std::vector<admin::Alarm>& to, const Registry& registry, Instant now) {
+  std::map<std::string, std::string> relays;  // by the subject of the alarm
+  for (const Row& row : registry.rows() | std::views::values) {
+    if (!row.report.state || row.record.enrolled || row.state(now) != State::online) continue;
+    for (const link::AlarmReport& alarm : row.report.state->alarms)
+      if (alarm.code == "node_id_twice") relays.emplace(alarm.about, row.name());
+  }
+  if (relays.empty()) return;
+  size_t named = 0;
+  for (const Row& row : registry.rows() | std::views::values) {
+    if (row.via.empty() || row.record.revoked) continue;
+    const auto relay = relays.find("node " + row.report.origin.hex());
+    if (relay != relays.end() && ++named <= kAlarmedGatewaysMax)
+      add(to, "node_id_twice", "gateway " + row.name(),
+          "two machines with its node id take each other's place at " + relay->second +
+              ", so each can miss commands: was a data_dir copied?");
+  }
 }
 
 std::string lasting_text(const Row& row) {
@@ -54,6 +76,7 @@ void add_alarms(const Registry& registry, Now now, std::vector<admin::Alarm>& to
   if (differing > kAlarmedGatewaysMax)
     add(to, "gateway_differs", "further gateways",
         counted(differing, "gateway") + " differ in all; posthouse fleet list --trouble differs names them");
+  add_copies(to, registry, now.instant);
   add_silent(to, std::move(silent), now);
 }
 
