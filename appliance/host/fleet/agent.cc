@@ -43,6 +43,20 @@ std::string skipped_update(const FleetAgent::System& system, const fleet::Plan& 
   return system.machine || plan.updates.empty() ? "" : "no update, because it is no appliance";
 }
 
+std::filesystem::file_time_type changed_at(const std::string& file) {
+  std::error_code ignored;  // a missing file has the earliest time
+  return std::filesystem::last_write_time(file, ignored);
+}
+
+/// Returns false if the file is unchanged after `longest`.
+bool await_change(const std::string& file, std::filesystem::file_time_type seen, Duration longest) {
+  for (Duration left = longest; left > 0s; left -= 1s) {
+    std::this_thread::sleep_for(std::min<Duration>(left, 1s));
+    if (changed_at(file) != seen) return true;
+  }
+  return false;
+}
+
 }  // namespace
 
 FleetAgent::FleetAgent(System system)
@@ -55,11 +69,17 @@ Error FleetAgent::run() {
   if (!lock) return lock.error();
   if (const auto loaded = load(); !loaded) return loaded.error();
   for (std::string logged;;) {
+    const auto seen = changed_at(system_.config);
     const Result<> outcome = step();
     const std::string error = outcome ? "" : outcome.error().detail;
     if (std::exchange(logged, error) != error && !outcome) log_info("plan_delayed", {{"reason", error}});
     failures_ = outcome ? 0 : failures_ + 1;
-    std::this_thread::sleep_for(outcome ? pause() : Backoff{2s, config_.settings.fleet.poll}.delay(failures_, random_));
+    const Duration wait = outcome ? pause() : Backoff{2s, config_.settings.fleet.poll}.delay(failures_, random_);
+    // The package starts the agent before the node has its invitation.
+    if (!config_.settings.fleet.allow.empty())
+      std::this_thread::sleep_for(wait);
+    else if (await_change(system_.config, seen, wait))
+      failures_ = 0;
   }
 }
 
