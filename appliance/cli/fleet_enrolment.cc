@@ -114,10 +114,20 @@ int withdraw_invitation(const EnrolmentOptions& o) {
                       admin::fields_text);
 }
 
+/// The times of an unknown certificate are those of its discovery, which fits no column.
+std::string without_unknown_times(std::string_view list) {
+  auto document = fleet::parse_document(list).value_or(boost::json::object());
+  if (auto* const rows = document["data"].if_array())
+    for (auto& row : *rows)
+      if (row.is_object() && text_field(row.get_object(), "state") == "unknown")
+        for (const char* time : {"enrolled_at", "renewed_at", "until_at"}) row.get_object()[time] = nullptr;
+  return admin::json_text(document);
+}
+
 int list_certificates(const EnrolmentOptions& o) {
   const std::string query = "?search=" + http::percent_encode(o.name) + (o.state.empty() ? "" : "&state=" + o.state);
   return print_answer(o, {.target = fleet::kCertificatesPath + query}, [](std::string_view list) {
-    return admin::list_text(list,
+    return admin::list_text(without_unknown_times(list),
                             {{"name", "gateway"},
                              {"state", "state"},
                              {"enrolled_at", "enrolled"},

@@ -327,9 +327,10 @@ HelperAnswer ConfigChange::change(RevisionLog& log, const std::string& text, con
   next.warnings += unused_file_warnings(next.before, text, next.files, directory_);
   next.after = without_removed_admins(text, next.warnings);
   if (next.after == next.before && next.after == file && next.files.empty())
-    return {0,
-            fmt::format("{}revision {} is in use already; nothing was changed", next.warnings, log.current()),
-            {{"schema", 1}, {"revision", log.current()}, {"state", "unchanged"}}};
+    return {
+        0,
+        fmt::format("{}revision {} is in use already; the configuration stays the same", next.warnings, log.current()),
+        {{"schema", 1}, {"revision", log.current()}, {"state", "unchanged"}}};
   auto planned = plan(*fresh, next.before, options.queues);
   if (!planned)
     return planned.error().code == queue_errors::bad_decision ? refusal(kInvalid, planned.error().detail)

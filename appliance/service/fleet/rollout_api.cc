@@ -8,6 +8,7 @@
 #include "codec/json/read.h"
 #include "service/admin/list_page.h"
 #include "service/fleet/api_parts.h"
+#include "service/fleet/course_rows.h"
 #include "service/fleet/rollout_changes.h"
 #include "service/fleet/rollout_diff.h"
 
@@ -88,6 +89,7 @@ int urgency_of(Phase phase) {
 /// Returns why a gateway has no place, as far as the manager can see it. `row` is null for an unknown gateway.
 std::string pending_cause(const Rollout& rollout, const Row* row, Instant now) {
   if (!row) return "no gateway with this name has connected";
+  if (row->record.revoked) return "its key is revoked; replace it, or remove it from the group";
   if (!row->record.differences.empty() && row->record.differences.front().kind == "plan_unknown")
     return row->record.differences.front().text;
   if (rollout.state != Rollout::State::running) return "the rollout is " + std::string(rollout.state_name());
@@ -116,9 +118,23 @@ void show_diff(const http::ExchangePtr& exchange, const table::TableStore& table
     exchange->respond(200, admin::json_text(diff_json(tables, exchange->parameter("group"), *rollout)));
 }
 
+/// Returns a gateway of the group whose plan is newer than all that the manager has, or an empty text.
+std::string member_ahead(const table::TableStore& tables, const std::string& group) {
+  std::string out;
+  for_each_member(tables, group, [&](const Course& course) {
+    if (out.empty() && std::ranges::count(course.differences({}), "plan_unknown", &Difference::kind) > 0)
+      out = course.name;
+  });
+  return out;
+}
+
 void send_good_plans(const http::ExchangePtr& exchange, const table::TableStore& tables) {
   const auto rollout = requested_rollout(exchange, tables);
   if (!rollout) return;
+  if (const std::string ahead = member_ahead(tables, exchange->parameter("group")); !ahead.empty())
+    return admin::refuse_request(exchange, ahead +
+                                               " has a plan that this manager lacks, as after a restore, so a rollback "
+                                               "could remove newer masks; sign and apply the template that you want");
   const GroupBundle good = last_good_plans(tables, exchange->parameter("group"), *rollout);
   if (good.plans.empty())
     return exchange->respond(404,
