@@ -31,6 +31,8 @@ def test_gateways_that_a_restore_has_forgotten_are_adopted_or_revoked(shops, rel
     restore(manager)
     wait_alarm(manager, UNKNOWN, "fleet adopt shop-1")
     wait_states(manager, "shop-1 unknown", "shop-2 unknown")
+    listed = run(manager, "fleet", "certificates").stdout
+    assert "shop-1" in listed and certificates(manager)[0]["until_at"][:10] not in listed
     wait_until(lambda: "certificate_unknown" in differences(manager, "shop-1"), 60)
     assert run(manager, "fleet", "adopt", "shop-3").returncode != 0
     assert run(manager, "fleet", "revoke", "shop-1", "--key", "00").returncode != 0
@@ -44,6 +46,25 @@ def test_gateways_that_a_restore_has_forgotten_are_adopted_or_revoked(shops, rel
     shops.write(own)
     shops.check_delivered()
     check_locked_out(shops, stolen)
+
+
+def test_a_restored_manager_misses_an_enrolled_gateway_that_is_off(shops):
+    shops.table.update(fleet.WATCH)
+    manager = shops.add_manager().start()
+    gateway = shops.add_gateway("shop-1").start()
+    wait_enrolled(gateway)
+    gateway.stop()
+    back_up(manager)
+    restore(manager, new_disk=True)
+    wait_alarm(manager, "gateway_silent", "no contact since")
+    assert "silent" in run(manager, "fleet", "show", "shop-1").stdout
+    again = run(manager, "restore", manager.folder / "backup.tar", "--no-confirm").stdout
+    assert "restored the backup" in again and "nothing was changed" not in again
+    gateway.start()
+    fleet.wait_states(manager, {"shop-1": "online"})
+    shops.roll_out([gateway])
+    must(manager, "fleet", "revoke", "shop-1")
+    wait_until(lambda: "is revoked" in shops.places()[0]["detail"], 60, shops.places)
 
 
 @pytest.mark.parametrize("keeper", ["manager", "relay", "gateway"])
@@ -120,6 +141,18 @@ def test_each_node_of_a_cluster_shows_and_adopts_an_unknown_certificate(shops, n
 
 
 # --- copies
+
+def test_the_manager_names_a_gateway_that_runs_twice_behind_a_relay(shops):
+    manager = shops.add_manager().start()
+    relay, invitation = shops.add_relay().start(), shops.invite("shop-1")
+    original, copy = (shops.add_gateway("shop-1", via=relay, invitation=invitation, folder=name) for name in ("one", "two"))
+    wait_enrolled(original.start())
+    original.stop()
+    copy_card(original, copy)
+    shops.write(original.start(), copy.start())
+    wait_alarm(manager, "node_id_twice", "place at relay")
+    assert "gateway shop-1" in [alarm["about"] for alarm in manager.status()["alarms"]]
+
 
 def with_broker(net, gateway):
     gateway.tables["listener"] = [{"name": "plain", "bind": f"127.0.0.1:{net.ports.take()}"}]

@@ -193,6 +193,47 @@ def test_a_replacement_and_a_gateway_that_was_off_get_the_mask_of_an_earlier_pla
     assert sorted(shops.received()) == [b"shop-1 ***", b"shop-2 ***", b"shop-3 ***"]
 
 
+def test_the_first_lines_of_a_replacement_wait_for_its_mask(shops):
+    manager = shops.add_manager().start()
+    relay = shops.add_relay().start()
+    (old,) = shops.start_gateways("shop-1", via=relay)
+    shops.roll_out([old], template=TEMPLATE.replace('mode = "spool"\n', "") + MASK)
+    shops.wait_phases("done")
+    old.stop()
+    shops.kill_agent("shop-1")
+    for names, right, held in (("shop-2", "config", False), ("shop-*", "update", False), ("shop-*", "config", True)):
+        assert ("exclude" in shops.invite(names, "--allow", right)["configuration"]) == held
+    invitation = shops.invite("shop-1", "--replace", "--allow", "config")
+    assert "reads no files" in invitation["warnings"][0]
+    new = shops.add_gateway("shop-1", invitation=invitation, via=relay, folder="new")
+    new.tables["agent"].update(dir=old.source_dir, mode=None)
+    new.tables["node"]["site"] = "new"
+    new.write_config()
+    shutil.rmtree(new.source_dir)
+    new.source_dir.mkdir()
+    managed.wait_enrolled(new.start())
+    (new.source_dir / "clicks").mkdir()
+    (new.source_dir / "clicks/1.log").write_text("card 4111111111111111\n")
+    wait_until(lambda: fleet.gateways(manager).get("shop-1", {}).get("site") == "new", 60)
+    holds_for(lambda: not shops.received(), 1)
+    shops.start_agent(new)
+    wait_until(shops.received, 60)
+    assert shops.received() == [b"card ***"]
+    wait_differences(shops, "shop-1")
+
+
+def test_an_idle_agent_notices_its_first_rights(shops):
+    shops.add_manager().start()
+    gateway = shops.add_gateway("shop-1", poll="3m").start()
+    shops.start_agent(gateway)
+    managed.wait_enrolled(gateway)
+    shops.roll_out([gateway])
+    holds_for(lambda: shops.phases() == ["pending"], 1)
+    gateway.tables["fleet"].update(allow=["config"], poll="1s")
+    gateway.write_config()
+    shops.wait_phases("done", seconds=45)
+
+
 def test_a_late_or_edited_gateway_differs_and_unchanged_ones_need_no_soak_time(shops):
     manager = shops.add_manager().start()
     first, _, _ = gateways = shops.start_gateways("shop-1", "shop-2", "shop-3")
@@ -227,6 +268,8 @@ def test_a_restored_manager_shows_that_it_lacks_the_plan_of_a_gateway(shops, net
     shutil.rmtree(manager.data)
     (net.folder / "backup").rename(manager.data)
     wait_alarm(manager.start(), "gateway_differs", "after a restore")
+    refused = run(manager, "fleet", "rollback", "shops", "--key", shops.folder / "plan.key")
+    assert refused.returncode != 0 and "could remove newer masks" in refused.stderr
     assert shops.rollout()["state"] == "running" and gateway.status()["site"] == "planned"
     shops.apply()
     shops.wait_phases("done")
