@@ -108,12 +108,17 @@ Result<fleet::Health> RequestLine::health() const {
 }
 
 Result<> RequestLine::await_targets(const fleet::Health& before, Instant deadline) const {
+  Instant asked_at = io::steady_now();
   for (Duration pause = 100ms;; pause = std::min<Duration>(2 * pause, 2s)) {
     const auto now = health();
     const std::string broken = now ? fleet::broken_target(before, *now) : now.error().detail;
     if (broken.empty()) return {};
     if (io::steady_now() >= deadline) return fail(kNoManager, broken);
     std::this_thread::sleep_for(pause);
+    if (io::steady_now() - asked_at < 10s) continue;
+    // Without a request, the node would raise fleet_agent_missing. The answer does not matter.
+    asked_at = io::steady_now();
+    (void)ask({link::Ask::Kind::standing, peer::pack(fleet::StandingRequest{})}, 2s);
   }
 }
 
