@@ -103,9 +103,9 @@ void ActionDesk::request(ActionRow row, std::function<void(const Result<ActionRo
   tables_.update([this, made] { return admit(made->row, made->displaces); },
                  [this, made, done = std::move(done)](const Result<>& outcome) {
                    const bool stored = outcome || outcome.error().code == table::errors::not_visible;
-                   ++(stored ? numbers_.accepted : numbers_.refused);
+                   ++(stored ? numbers_.actions_accepted : numbers_.actions_refused);
                    if (!stored) return done(std::unexpected(outcome.error()));
-                   if (made->displaces) ++numbers_.displaced;
+                   if (made->displaces) ++numbers_.actions_displaced;
                    log_action("action_requested", made->row);
                    done(made->row);
                  });

@@ -27,17 +27,17 @@ struct ActionRow {
 };
 
 struct ActionNumbers {
-  uint64_t accepted = 0;
-  uint64_t refused = 0;
-  uint64_t displaced = 0;
+  uint64_t actions_accepted = 0;
+  uint64_t actions_refused = 0;
+  uint64_t actions_displaced = 0;
 
   using Self = ActionNumbers;
   static constexpr MetricFamily kActions{"fleet_actions_total",
                                          "Diagnostics and actions that were requested at this node.", "result"};
   static constexpr Metric<Self> kMetrics[] = {
-      PH_METRIC(accepted, kActions, "accepted"),
-      PH_METRIC(refused, kActions, "refused"),
-      PH_METRIC(displaced, {"fleet_action_results_displaced_total", "Results that were deleted to make room."}),
+      PH_METRIC(actions_accepted, kActions, "accepted"),
+      PH_METRIC(actions_refused, kActions, "refused"),
+      PH_METRIC(actions_displaced, {"fleet_action_results_displaced_total", "Results that were deleted to make room."}),
   };
 };
 static_assert(all_declared<ActionNumbers>());

@@ -93,8 +93,8 @@ TEST_F(ActionDeskTest, only_an_action_that_has_ended_makes_room) {
   ASSERT_TRUE(ask({offered(), ActionState::done, 0, "text"}).ok());
   EXPECT_NE(request("late"), 0U);
   EXPECT_EQ(tables_.counters().rows, ActionDesk::kRowsMax);
-  EXPECT_EQ(desk_.numbers().refused, 2U);
-  EXPECT_EQ(desk_.numbers().displaced, 1U);
+  EXPECT_EQ(desk_.numbers().actions_refused, 2U);
+  EXPECT_EQ(desk_.numbers().actions_displaced, 1U);
 }
 
 }  // namespace
