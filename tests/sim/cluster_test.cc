@@ -318,9 +318,11 @@ TEST_F(ClusterScenario, offline_durable_member_goes_before_a_hanging_memory_sess
   hung.hang();
   wait(1s);
   publish(sender, 10, {.topic = "a", .qos = 1}, 500ms);
+  wait(6s);  // until it counts as stalled
   publish(sender, 1500, {.topic = "a", .qos = 1}, 5ms);
   wait(30s);
   EXPECT_EQ(received(durable), 1506u);
+  EXPECT_LE(sim_->status(2).peers[0].counters.sent, 10u);
   hung.leave(Ending::dropped, 0s);
 }
 
