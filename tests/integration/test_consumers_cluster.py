@@ -57,8 +57,8 @@ def test_a_member_that_has_lost_its_disk_is_a_gap(members):
     assert output(a, "read", *JOB, "--fail-on-gap", "--exec", "cat") == b"read\n"
     store(b, b"lost\n")
     b.kill()
-    for folder in (b.data_dir, b.events_dir):
-        shutil.rmtree(folder)
+    for folder in ("data", "events"):
+        shutil.rmtree(b.folder / folder)
     b.start()
     wait_until(lambda: events(a, "read", "clicks", "--cluster").returncode == 0)
     done = events(a, "read", *JOB, "--fail-on-gap")
