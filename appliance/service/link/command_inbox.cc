@@ -152,7 +152,8 @@ void CommandInbox::acknowledge() {
 std::vector<MetricValue> CommandInbox::metrics() const {
   std::vector<MetricValue> out = values_of(queue_.stats());
   constexpr MetricFamily kSubscribed{"upstream_commands_subscribed", "1 while the node gets commands over this link."};
-  out.push_back({"commands_subscribed", kSubscribed, {}, uint64_t{state_.served}});
+  const MetricValue subscribed{"commands_subscribed", kSubscribed, {}, uint64_t{state_.served}};
+  out.push_back(subscribed);
   return out;
 }
 
