@@ -104,6 +104,9 @@ Result<> follow_gateway_name(const settings::Settings& settings, port::KeyedStor
   const auto former = facts_in(former_file(settings, "crt"));
   if (former && former->name == settings.node.name) return return_to_former(settings, *former, store);
   if (!own) return {};
+  // Without an enrolment or an invitation, no name belongs to the key yet, as after a restore on another host. If it
+  // later turns out to be shared, the manager orders a new one.
+  if (own->self_signed && gateway_token(settings).empty()) return host::remove_file(settings.tls->cert);
   if (!own->self_signed && !(former && former->der == own->der)) PH_TRY(keep_as_former(settings, *own, store));
   log_warn(
       "gateway_identity_renewed",
