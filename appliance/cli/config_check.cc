@@ -216,7 +216,7 @@ void add_config_readers(CLI::App& config, int& code) {
   init->add_option("ROLE", *role, "role of the node")->required()->check(CLI::IsMember(roles));
   init->callback([role, &code] { code = print_example(*role); });
 
-  config.add_subcommand("reference", "print every key with description, range and default")->callback([&code] {
+  config.add_subcommand("reference", "print every setting with description, range and default")->callback([&code] {
     code = print_reference();
   });
 

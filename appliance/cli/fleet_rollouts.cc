@@ -227,7 +227,7 @@ void add_rollout_verbs(CLI::App& fleet, int& code) {
   add_change("diff", "compare the plans of a group with its last good ones", "GET", "/diff", ph::fleet::diff_text);
   CLI::App* back =
       add_node_verb(fleet, o, code, "rollback",
-                    "return a group to its last good configuration, with the waiting events", roll_group_back);
+                    "roll a group back to its last good configuration, with the waiting events", roll_group_back);
   add_name_argument(back, "GROUP", o->group, "name of the group");
   back->add_option("--key", o->sign.key, "file with the operator's private key");
   back->add_option("--signed-by", o->sign.signed_by, kSignedByHelp)->needs("--key");

@@ -192,7 +192,7 @@ void add_log(CLI::App& app, int& code) {
   CLI::App* verb = log->add_subcommand("level", "show or change the minimum level of the log");
   verb->add_option("LEVEL", o->level, "without it, the level in use is shown")
       ->check(CLI::IsMember(std::vector<std::string>(std::begin(admin::kLogLevels), std::end(admin::kLogLevels))));
-  verb->add_option("--for", o->duration, "time until the level of the configuration returns; default: 10m");
+  verb->add_option("--for", o->duration, "time until the configured level is restored; default: 10m");
   add_node_options(*verb, *o);
   add_node_choice(*verb, *o);
   verb->callback([o, &code] { code = log_level(*o); });

@@ -71,8 +71,8 @@ std::expected<std::string, std::string_view> TreeRule::category_of(std::string_v
     return std::ranges::any_of(std::array<std::string_view, 4>{name, original, path, rotation},
                                [&mask](std::string_view text) { return mask_matches(mask, text); });
   };
-  if (std::ranges::none_of(tree_.include, fits)) return std::unexpected("no mask of `include` matches it");
-  if (std::ranges::any_of(tree_.exclude, fits)) return std::unexpected("a mask of `exclude` matches it");
+  if (std::ranges::none_of(tree_.include, fits)) return std::unexpected("no pattern of `include` matches it");
+  if (std::ranges::any_of(tree_.exclude, fits)) return std::unexpected("a pattern of `exclude` matches it");
 
   std::array<std::string_view, kPathFields.size()> values{std::string_view(tree_.dir).substr(tree_.dir.rfind('/') + 1),
                                                           without_log(path), without_log(original)};

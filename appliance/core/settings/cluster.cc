@@ -61,8 +61,8 @@ const Table<Cluster>& cluster_table() {
           choice<Cluster, std::optional<ClusterRole>, ClusterRole>(
               "role", &Cluster::role, {{"core", ClusterRole::core}, {"replicant", ClusterRole::replicant}},
               "core: the node stores the tables in etcd and votes. replicant: it copies the tables from a core. With "
-              "this key alone, the node waits for `posthouse cluster init` or `join`. Default: core if `seeds`, `dns` "
-              "or `peers` is set, otherwise no cluster.")
+              "this setting alone, the node waits for `posthouse cluster init` or `join`. Default: core if `seeds`, "
+              "`dns` or `peers` is set, otherwise no cluster.")
               .like("\"core\"")
               .needs_restart(&Cluster::role),
           texts("seeds", &Cluster::seeds,

@@ -17,7 +17,7 @@ void check_watches(const At& at, const fleet::Options& options, Diagnostics& out
   if (options.watches.size() > kWatchesMax)
     return out.error(at.row("watch", kWatchesMax).place("name"),
                      "more than " + std::to_string(kWatchesMax) + " [[fleet.watch]] tables",
-                     "use masks such as \"shop-*\"");
+                     "use patterns such as \"shop-*\"");
   for (size_t i = 0; i < options.watches.size(); ++i) {
     const Value* const given = at.row("watch", i).value("name");
     if (!given || !given->is(Value::Kind::string)) continue;  // read_fleet() has reported it
@@ -25,7 +25,7 @@ void check_watches(const At& at, const fleet::Options& options, Diagnostics& out
     const Place place = at.row("watch", i).place("name");
     const std::string key = "`fleet.watch.name`: " + in_quotes(mask.substr(0, 80));
     if (mask.empty() || mask != fleet::clean_name(mask) || mask.find_first_of(" ,;?[]{}|^$") != std::string::npos) {
-      out.error(place, key + " can match no node name", "write one mask for each table; * is its only wildcard");
+      out.error(place, key + " can match no node name", "write one pattern for each table; * is its only wildcard");
       continue;
     }
     for (size_t earlier = 0; earlier < i; ++earlier) {

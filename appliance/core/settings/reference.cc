@@ -34,7 +34,7 @@ void write_key(const TableInfo& table, const KeyInfo& key, std::string& out) {
   std::string facts = key.type;
   if (!key.range.empty()) facts += ": " + key.range;
   facts += key.required ? "; required" : !key.fallback.empty() ? "; default " + key.fallback : "; no fixed default";
-  if (is_node_key(full_name(table.path, key.name))) facts += "; node key";
+  if (is_node_key(full_name(table.path, key.name))) facts += "; node setting";
   if (!key.live) facts += "; a change needs a restart";
   wrap("(" + facts + ")", out);
   out += "#" + std::string(key.name) + " = " + (key.fallback.empty() ? key.example : key.fallback) + "\n\n";
@@ -45,9 +45,8 @@ void write_key(const TableInfo& table, const KeyInfo& key, std::string& out) {
 std::string reference() {
   std::string out;
   wrap(
-      "Reference of posthouse.toml, written by `posthouse config reference`: every table and key with its meaning, "
-      "type, "
-      "range and default. Where there is no default an example is shown.",
+      "Reference of posthouse.toml, written by `posthouse config reference`: every table and setting with its "
+      "meaning, type, range and default. Where there is no default an example is shown.",
       out);
   out += "#\n";
   wrap(
@@ -55,13 +54,13 @@ std::string reference() {
       "durations "
       "\"500ms\", \"30s\", \"5m\", \"2h\", \"7d\", rates \"8MiB/s\". A number without a unit is an error where a unit "
       "belongs, "
-      "and so are unknown keys. [[...]] tables may be repeated.",
+      "and so are unknown settings. [[...]] tables may be repeated.",
       out);
   out += "#\n";
   wrap(
       "SIGHUP and `posthouse config apply` change a running node without dropping MQTT clients or events, except for "
-      "keys whose description contains \"a change needs a restart\". In a cluster, a node key applies to one node, and "
-      "`posthouse config apply` changes all other keys on all nodes.",
+      "settings whose description contains \"a change needs a restart\". In a cluster, a node setting applies to one "
+      "node, and `posthouse config apply` changes all other settings on all nodes.",
       out);
   for (const TableInfo& table : schema()) {
     out += "\n" + std::string(kWidth, '#') + "\n";

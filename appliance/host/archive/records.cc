@@ -156,7 +156,7 @@ bool BackupApi::refuses_restore(const http::ExchangePtr& exchange) const {
   if (!is_member_()) return false;
   constexpr const char* kText =
       "the node is a member of a cluster, whose users and rules would replace those of the backup. To replace a lost "
-      "member, start it with its configuration and an empty data directory. To return the whole cluster to the backup, "
+      "member, start it with its configuration and an empty data directory. To restore the whole cluster from backup, "
       "run `posthouse cluster leave` on each node, then `restore` and `cluster init` on one, and "
       "`cluster join --discard` on the invited others";
   exchange->respond(409, admin::error_json("CONFLICT", kText));

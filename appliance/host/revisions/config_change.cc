@@ -62,7 +62,8 @@ std::optional<settings::Settings> check(const std::string& text, const std::stri
   if (outcome.errors() > 0) return std::nullopt;
   const std::string used = io::with_stored_keys(text);
   if (used == text) return std::move(outcome.settings);
-  diagnostics += "only the node keys of posthouse.toml apply; `posthouse config history` lists the cluster keys\n";
+  diagnostics +=
+      "only the node settings of posthouse.toml apply; `posthouse config history` lists the cluster settings\n";
   return settings_in(text);
 }
 
@@ -407,8 +408,9 @@ HelperAnswer ConfigChange::activate(RevisionLog& log, const Change& next, const 
   if (!changed.restart.empty()) text += "; the daemon was restarted for: " + join_texts(changed.restart);
   if (options.confirm) {
     document["confirm_until"] = admin::rfc3339(until);
-    text += fmt::format("\nIt needs confirmation: run `posthouse config confirm` before {}, or revision {} returns.",
-                        admin::rfc3339(until), previous);
+    text += fmt::format(
+        "\nIt needs confirmation: run `posthouse config confirm` before {}, or it is rolled back to revision {}.",
+        admin::rfc3339(until), previous);
   }
   if (const auto saved = options.confirm ? log.save() : keep_revision(log, *number); !saved)
     return failure(saved.error());

@@ -87,7 +87,7 @@ std::string_view verity_type(std::string_view architecture) {
 
 Result<Machine> find_machine(const std::string& root) {
   if (::access((root + "/usr/lib/posthouse/appliance").c_str(), F_OK) != 0)
-    return fail(machine_errors::no_appliance, "this verb works only on the appliance image");
+    return fail(machine_errors::no_appliance, "this command works only on the appliance image");
   Machine machine;
   machine.version = value_of(file_text(root + "/etc/os-release"), "IMAGE_VERSION");
   machine.root_hash = value_of(file_text(root + "/proc/cmdline"), "roothash");

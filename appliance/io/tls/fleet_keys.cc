@@ -154,7 +154,8 @@ bool is_ip_address(const std::string& host) {
 }
 
 Result<Issuer> make_issuer(const std::string& names, WallTime now) {
-  if (!is_name_mask(names)) return fail(pki_errors::bad_name, "\"" + names + "\" is no mask of names, such as shop-*");
+  if (!is_name_mask(names))
+    return fail(pki_errors::bad_name, "\"" + names + "\" is not a name pattern, such as shop-*");
   mbed::Generator generator;
   mbed::Key key;
   PH_TRY(make_key(key.get(), generator));

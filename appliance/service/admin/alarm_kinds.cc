@@ -31,7 +31,7 @@ constexpr AlarmKind kAlarmKinds[] = {
      "Correct the producer that invents categories, or raise agent.owner_categories_max."},
     {"category_blocked", Severity::error,
      "The place of a category in receiver.dir holds another file, or the node may not write there. Its events wait or "
-     "go beside it.",
+     "are stored under a name that ends with `.displaced-N`.",
      "Remove the entry that the alarm names, or give the node the right to write there. On an appliance, `posthouse "
      "system reboot` checks the file system."},
     {"category_names_clash", Severity::warning,
@@ -104,7 +104,7 @@ constexpr AlarmKind kAlarmKinds[] = {
      "consumer_missed_events`."},
     {"data_not_encrypted", Severity::error,
      "system.encrypt is set, but the data partition was made without encryption.",
-     "Remove the key. Or use a TPM 2.0 and a signed image, and run `posthouse reset all`, which deletes all data."},
+     "Remove the setting. Or use a TPM 2.0 and a signed image, and run `posthouse reset all`, which deletes all data."},
     {"dead_letters", Severity::warning, "A target has refused events permanently.",
      "`posthouse dead-letter list` shows the reasons. Correct them and run `posthouse dead-letter retry --all`, or "
      "give "

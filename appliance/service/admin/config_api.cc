@@ -146,7 +146,7 @@ void ConfigApi::add_routes(http::Router& router) {
   const http::Property text{"text", "string", "Configuration of this node as TOML, with \"(secret)\" for secrets."};
   const http::Property number{"revision", "integer", "0: posthouse.toml alone."};
   add(router, "GET", "/schema", &ConfigApi::schema,
-      {.summary = "Returns each table and key of the configuration with type, default, help and scope.",
+      {.summary = "Returns each table and setting of the configuration with type, default, help and scope.",
        .response = {{"tables", "array", ""}}});
   add(router, "GET", "/document", &ConfigApi::document,
       {.summary = "Returns the configuration for editing.",
@@ -155,7 +155,7 @@ void ConfigApi::add_routes(http::Router& router) {
                     {"node", "string", ""},
                     {"shared", "boolean", "Whether changes reach a cluster."},
                     {"writable", "boolean", "false: the node has no quorum."},
-                    {"from_file", "boolean", "Whether the revision leaves all keys to posthouse.toml."},
+                    {"from_file", "boolean", "Whether the revision leaves all settings to posthouse.toml."},
                     pending_property()}});
   add(router, "GET", "/history", &ConfigApi::history,
       {.summary = "Lists the revisions of the cluster settings, the oldest first.",
@@ -177,7 +177,7 @@ void ConfigApi::add_changes(http::Router& router) {
   std::vector<http::Property> checked = {
       {"valid", "boolean", ""},
       {"diagnostics", "array", "Errors, warnings and notes with severity, line, column, message and hint."},
-      {"changed", "array", "Keys that differ from those in use."},
+      {"changed", "array", "Settings that differ from those in use."},
       {"node_keys", "array", "Changes that only posthouse.toml can make."},
       {"as_file", "boolean", "Whether the cluster settings equal those in posthouse.toml."}};
   add(router, "POST", "/check", &ConfigApi::check,
@@ -312,7 +312,7 @@ Result<ConfigApi::Edit> ConfigApi::read_edit(const Body& body) const {
   out.node_keys = settings::differences(settings::with_cluster_keys(target_.file(), out.keys), out.text);
   out.as_file = settings::differences(settings::with_cluster_keys(out.text, target_.file()), out.text).empty();
   if (!out.node_keys.empty())
-    out.outcome.diagnostics.push_back({.message = "the API does not change node keys: " + join_texts(out.node_keys),
+    out.outcome.diagnostics.push_back({.message = "the API does not change node settings: " + join_texts(out.node_keys),
                                        .hint = "use `posthouse config apply` on the machine of the node"});
   return out;
 }

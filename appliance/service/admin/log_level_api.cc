@@ -31,18 +31,17 @@ void LogLevelApi::add_routes(http::Router& router) {
   const std::vector<http::Property> state = {
       {"level", "string", "Level in use."},
       {"configured", "string", "Level of the configuration."},
-      {"until_at", "string?", "Time at which the level of the configuration returns; null: it is in use."}};
+      {"until_at", "string?", "Time at which the configured level is restored; null: it is in use."}};
   router.get(std::string(kLogLevelPath), [this](const http::ExchangePtr& e) { e->respond(200, to_json()); },
              {.summary = "Returns the minimum level of the log.", .response = state});
-  router.add(
-      {"PUT",
-       std::string(kLogLevelPath),
-       http::Role::administrator,
-       [this](const http::ExchangePtr& e) { change(e); },
-       {.summary = "Changes the minimum level of the log for a limited time.",
-        .body = {{"level", "string", "trace, debug, info, warn, error or off."},
-                 {"duration_seconds", "integer", "Time until the level of the configuration returns. Default: 600."}},
-        .response = state}});
+  router.add({"PUT",
+              std::string(kLogLevelPath),
+              http::Role::administrator,
+              [this](const http::ExchangePtr& e) { change(e); },
+              {.summary = "Changes the minimum level of the log for a limited time.",
+               .body = {{"level", "string", "trace, debug, info, warn, error or off."},
+                        {"duration_seconds", "integer", "Time until the configured level is restored. Default: 600."}},
+               .response = state}});
 }
 
 std::string LogLevelApi::to_json() const {

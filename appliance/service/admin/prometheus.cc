@@ -36,8 +36,8 @@ constexpr MetricFamily kDeadLetters{"dead_letters", "Dead letters that wait for 
 constexpr MetricFamily kDeadLetterEvents{"dead_letter_events", "Events in dead letters that wait for an operator."};
 constexpr MetricFamily kDeadLettersDeleted{"dead_letters_deleted_total",
                                            "Dead letters deleted because their route had too many."};
-constexpr MetricFamily kMaskOverruns{"mask_overruns_total",
-                                     "Events whose end was redacted because a mask reached its scan limit."};
+constexpr MetricFamily kMaskOverruns{
+    "mask_overruns_total", "Events whose end was redacted because a redaction filter reached its scan limit."};
 
 /// Collects samples by family, because all samples of a family must be in one block.
 class Families {

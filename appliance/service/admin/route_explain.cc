@@ -63,7 +63,7 @@ void explain_category(const settings::Settings& s, Explanation& out) {
   if (why)
     out.routes.push_back({&s.routes[why->rule], std::string(why->mask)});
   else
-    out.refused = "no mask matches it, and there is no default route";
+    out.refused = "no pattern matches it, and there is no default route";
 }
 
 void explain_tree_file(const settings::Settings& s, const agent::Tree& tree,

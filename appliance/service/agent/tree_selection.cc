@@ -38,7 +38,7 @@ std::string_view TreeSelection::directory_fault(const std::string& directory) co
   if (below.empty()) return {};
   if (directory[directory.rfind('/') + 1] == '.') return "a directory whose name begins with a dot";
   if (static_cast<size_t>(std::ranges::count(below, '/')) >= kDepthMax) return "a directory at a depth of more than 16";
-  return rules_[index].excludes_directory(below) ? "a directory that a mask of `exclude` matches" : "";
+  return rules_[index].excludes_directory(below) ? "a directory that a pattern of `exclude` matches" : "";
 }
 
 std::expected<TreeSelection::Selected, std::string_view> TreeSelection::by_path(const std::string& directory,

@@ -25,7 +25,7 @@ void Streams::add_routes(http::Router& router) {
              {.summary = "Returns all nodes, the links that are furthest behind, and the clients that send the most.",
               .response = {{"node", "string", "Name of the node that responds."},
                            {"cluster", "string?", "Name of its cluster."},
-                           {"quorum", "boolean", "Whether its regular tables are current."},
+                           {"quorum", "boolean", "Whether its cluster metadata is current."},
                            {"at", "string", "Time of the document."},
                            {"nodes", "array", "State, and the last known counts, rates and alarms of each node."},
                            {"links", "array", "One row for each sender, route and upstream; at most 200, worst first."},

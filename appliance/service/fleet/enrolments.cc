@@ -191,7 +191,7 @@ void Enrolments::invite(const Invitation& invitation, table::Done done) {
     if (!issuing_) return fail(invalid, kNoIssuer);
     if (!is_name_mask(names) || !mask_matches(issuing_->names, names))
       return fail(invalid, "the issuer is for the names " + issuing_->names + ", not for " + names);
-    if (!names.contains('*') && invitation.uses > 1) return fail(invalid, "several uses need a mask of names");
+    if (!names.contains('*') && invitation.uses > 1) return fail(invalid, "several uses need a name pattern");
     if (names.contains('*') && invitation.replace) return fail(invalid, "a replacement needs the name of one gateway");
     if (!invitation.replace && tables_.find(kEnrolmentPrefix + names))
       return fail(invalid, names + " has enrolled before; --replace admits another key for this name");

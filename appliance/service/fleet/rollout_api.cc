@@ -59,7 +59,7 @@ std::vector<http::Property> rollout_fields() {
       {"failed", "integer", ""},
       {"edited", "integer", "Gateways that keep a local change."},
       {"unchanged", "integer", "Those of `done` that had the content before."},
-      {"rollback", "boolean", "Whether it returns to the last good plans."},
+      {"rollback", "boolean", "Whether it rolls back to the last good plans."},
       {"wave", "integer", "The last open wave, from 1."},
       {"waves",
        "array",

@@ -234,7 +234,7 @@ Result<std::string> diff_text(std::string_view document) {
   if (out.empty()) out = "no difference from the last good plans\n";
   const Object* const back = is_known(diff, "way_back") ? diff.at("way_back").if_object() : nullptr;
   if (!back) return out + "No gateway has an earlier good configuration.\n";
-  return out + fmt::format("To return to the configuration signed at {}, run one of these:\n  {}\n  {}\n",
+  return out + fmt::format("To roll back to the configuration signed at {}, run one of these:\n  {}\n  {}\n",
                            printable(text_field(*back, "signed_at")), printable(text_field(*back, "command")),
                            printable(text_field(*back, "remote_command")));
 }

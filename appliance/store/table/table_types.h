@@ -62,10 +62,10 @@ struct Counters {
   uint64_t store_failures = 0;
 
   using Self = Counters;
-  static constexpr MetricFamily kWrites{"table_writes_total", "Writes to the regular tables.", "result"};
+  static constexpr MetricFamily kWrites{"table_writes_total", "Writes to the cluster metadata.", "result"};
   static constexpr MetricFamily kWatches{"table_watch_failures_total", "Watches that had to be replaced.", "reason"};
   static constexpr Metric<Self> kMetrics[] = {
-      PH_METRIC(rows, {"table_rows", "Rows in the copy of the regular tables."}),
+      PH_METRIC(rows, {"table_rows", "Rows in the copy of the cluster metadata."}),
       PH_METRIC(bytes, {"table_bytes", "Size of the keys and values in the copy."}),
       PH_METRIC(revision, {"table_revision", "Revision of the copy."}),
       PH_METRIC(current, {"table_current", "1 if a quorum has confirmed the copy within 5 s."}),
