@@ -156,6 +156,7 @@ def test_several_connections_carry_a_stream_and_a_kill_doubles_nothing(net, rng)
     far = net.receiver("far")
     edge = net.edge("edge", [far], upstream={"connections": 4})
     net.start()
+    wait_until(lambda: far.status()["receiver"]["connections"] == 4, 20)  # each has its own delay after a refusal
     producer = writers.Producer(edge.source_dir / "clicks", 60_000, 30_000, rng)
     producer.start()
     wait_until(lambda: far.total("delivered") > 5000, 20)
