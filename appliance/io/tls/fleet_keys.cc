@@ -1,7 +1,5 @@
 #include "io/tls/fleet_keys.h"
 
-#include <arpa/inet.h>
-
 #include <array>
 
 #include "base/coding.h"
@@ -46,13 +44,6 @@ Result<> load_certificate(mbed::Certificates& into, ByteView bytes) {
   const int code =
       mbedtls_x509_crt_parse(into.get(), reinterpret_cast<const unsigned char*>(ended.c_str()), ended.size() + 1);
   return code == 0 ? Result<>() : pki_failed("certificate", code);
-}
-
-/// Returns the bytes of an IP address; none for a host name.
-std::string host_address_bytes(const std::string& host) {
-  std::array<char, sizeof(in6_addr)> bytes{};
-  if (::inet_pton(AF_INET, host.c_str(), bytes.data()) == 1) return {bytes.data(), sizeof(in_addr)};
-  return {bytes.data(), ::inet_pton(AF_INET6, host.c_str(), bytes.data()) == 1 ? bytes.size() : 0};
 }
 
 }  // namespace
@@ -143,14 +134,14 @@ bool is_issued_by(ByteView certificate, ByteView issuer) {
 bool names_host(ByteView certificate, const std::string& host) {
   mbed::Certificates parsed;
   if (!load_certificate(parsed, certificate)) return false;
-  if (is_ip_address(host)) return mbed::names_address(parsed.get(), host_address_bytes(host));
+  if (const auto address = mbed::address_bytes(host)) return mbed::names_address(parsed.get(), *address);
   uint32_t faults = 0;
   (void)mbedtls_x509_crt_verify(parsed.get(), parsed.get(), nullptr, host.c_str(), &faults, nullptr, nullptr);
   return (faults & MBEDTLS_X509_BADCERT_CN_MISMATCH) == 0;
 }
 
 bool is_ip_address(const std::string& host) {
-  return !host_address_bytes(host).empty();
+  return mbed::address_bytes(host).has_value();
 }
 
 Result<Issuer> make_issuer(const std::string& names, WallTime now) {

@@ -1,5 +1,6 @@
 #include "io/tls/mbed.h"
 
+#include <arpa/inet.h>
 #include <mbedtls/bignum.h>
 #include <mbedtls/ecdsa.h>
 #include <mbedtls/error.h>
@@ -372,6 +373,13 @@ bool any_name(const mbedtls_x509_crt* certificate, int kind, Wanted wanted) {
 }
 
 }  // namespace
+
+std::optional<std::string> address_bytes(const std::string& text) {
+  char bytes[sizeof(in6_addr)];
+  if (::inet_pton(AF_INET, text.c_str(), bytes) == 1) return std::string(bytes, sizeof(in_addr));
+  if (::inet_pton(AF_INET6, text.c_str(), bytes) == 1) return std::string(bytes, sizeof(in6_addr));
+  return std::nullopt;
+}
 
 bool names_address(const mbedtls_x509_crt* certificate, ByteView address) {
   return any_name(certificate, kNameAddress, [&](ByteView name) { return name == address; });

@@ -192,6 +192,8 @@ inline constexpr int kNameEmail = 1, kNameDns = 2, kNameUri = 6, kNameAddress = 
 std::string alternative_name(const mbedtls_x509_crt* certificate, int kind);
 /// Returns all subject alternative names of a kind.
 std::vector<std::string> alternative_names(const mbedtls_x509_crt* certificate, int kind);
+/// Returns the 4 or 16 bytes of an IP address; nothing for a host name.
+std::optional<std::string> address_bytes(const std::string& text);
 /// Whether a subject alternative name of type iPAddress has these 4 or 16 bytes.
 bool names_address(const mbedtls_x509_crt* certificate, ByteView address);
 

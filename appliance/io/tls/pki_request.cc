@@ -37,14 +37,6 @@ bool is_dns_name(std::string_view name) {
   return is_word(name, "-._") && name.size() <= kDnsNameMax && name.front() != '.';
 }
 
-/// Returns the 4 or 16 bytes of an address.
-std::optional<std::string> address_bytes(const std::string& text) {
-  char bytes[sizeof(in6_addr)];
-  if (::inet_pton(AF_INET, text.c_str(), bytes) == 1) return std::string(bytes, sizeof(in_addr));
-  if (::inet_pton(AF_INET6, text.c_str(), bytes) == 1) return std::string(bytes, sizeof(in6_addr));
-  return std::nullopt;
-}
-
 /// Reads DER elements one after another. An element of another type, or one that is cut off, makes the reader invalid.
 class DerReader {
  public:
@@ -206,7 +198,7 @@ Result<std::string> der_alternative_names(const PkiRequest& request) {
   auto add = [&](std::string name) {
     if (std::ranges::find(names, name) == names.end()) names.push_back(std::move(name));
   };
-  if (auto address = address_bytes(request.name))
+  if (auto address = mbed::address_bytes(request.name))
     add(der(kAddressTag, *address));
   else
     add(der(kDnsTag, request.name));
@@ -215,7 +207,7 @@ Result<std::string> der_alternative_names(const PkiRequest& request) {
     add(der(kDnsTag, name));
   }
   for (const auto& text : request.ip) {
-    auto address = address_bytes(text);
+    auto address = mbed::address_bytes(text);
     if (!address) return fail(pki_errors::bad_name, "\"" + text + "\" is not an IP address");
     add(der(kAddressTag, *address));
   }
@@ -227,7 +219,7 @@ Result<std::string> der_alternative_names(const PkiRequest& request) {
 }
 
 Result<> check_common_name(const std::string& name) {
-  if (is_file_name(name) || (address_bytes(name) && name.size() <= kCommonNameMax)) return {};
+  if (is_file_name(name) || (mbed::address_bytes(name) && name.size() <= kCommonNameMax)) return {};
   return fail(pki_errors::bad_name, "\"" + name + "\": letters, digits, '.', '-' and '_', at most " +
                                         std::to_string(kCommonNameMax) + ", and not \"ca\"");
 }

@@ -1,6 +1,5 @@
 #include "io/tls/tls_session.h"
 
-#include <arpa/inet.h>
 #include <sys/socket.h>
 
 #include <algorithm>
@@ -128,15 +127,12 @@ Result<std::unique_ptr<TlsSession>> TlsSession::make(std::shared_ptr<const TlsMa
 
 Result<> TlsSession::expect_server(const std::string& server_name) {
   library_->expected_name = server_name;
-  char address[sizeof(in6_addr)];
-  size_t size = 0;
-  if (::inet_pton(AF_INET, server_name.c_str(), address) == 1) size = sizeof(in_addr);
-  if (::inet_pton(AF_INET6, server_name.c_str(), address) == 1) size = sizeof(in6_addr);
+  const auto address = mbed::address_bytes(server_name);
   // An address is not sent as server name (RFC 6066 3). The name check is our own, because 2.28 supports only DNS
   // names.
-  int code = mbedtls_ssl_set_hostname(ssl(), size > 0 ? nullptr : server_name.c_str());
+  int code = mbedtls_ssl_set_hostname(ssl(), address ? nullptr : server_name.c_str());
   if (code != 0) return fail(port::net_errors::tls, "\"" + server_name + "\": " + mbed::reason(code));
-  if (size > 0) library_->expected_address.assign(address, size);
+  if (address) library_->expected_address = *address;
   return {};
 }
 
