@@ -12,14 +12,13 @@
 #include "base/name.h"
 #include "base/printable.h"
 #include "codec/event/block.h"
-#include "core/settings/units.h"
 #include "host/bucket/category_reader.h"
 #include "host/bucket/consumer_record.h"
 #include "host/revisions/running_node.h"
 #include "io/clock.h"
 #include "io/config_file.h"
 #include "port/files.h"
-#include "service/admin/access_api.h"
+#include "service/consumers/request.h"
 
 namespace ph::cli {
 namespace {
@@ -39,10 +38,9 @@ Result<T> with_store_code(Result<T> result) {
 
 Result<WallTime> time_option(const std::string& name, const std::string& text, WallTime fallback) {
   if (text.empty()) return fallback;
-  if (const auto time = admin::parse_rfc3339(text)) return *time;
-  if (const auto ago = settings::parse_duration(text))
-    return io::wall_now() - std::chrono::floor<std::chrono::milliseconds>(*ago);
-  return fail(store_errors::invalid, name + " is a time like 2026-11-30T09:00:00Z, or an age like 15m");
+  auto time = consumers::parse_time_or_age(name, text, io::wall_now());
+  if (!time) time.error().code = store_errors::invalid;
+  return time;
 }
 
 EventGap event_gap(const bucket::CategoryReader::Gap& gap) {

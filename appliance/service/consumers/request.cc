@@ -20,11 +20,8 @@ namespace {
 Result<uint64_t> time_in(const http::Query& query, std::string_view name, WallTime now) {
   const std::string* const text = query.find(name);
   if (!text) return 0;
-  std::optional<WallTime> time = admin::parse_rfc3339(*text);
-  if (const auto ago = settings::parse_duration(*text))
-    time = now - std::chrono::floor<std::chrono::milliseconds>(*ago);
-  if (time) return static_cast<uint64_t>(std::max<int64_t>(to_unix_ms(*time), 1));
-  return fail(errors::bad_request, std::string(name) + " is a time like 2026-11-30T09:00:00Z, or an age like 15m");
+  PH_ASSIGN(const WallTime time, parse_time_or_age(name, *text, now));
+  return static_cast<uint64_t>(std::max<int64_t>(to_unix_ms(time), 1));
 }
 
 /// `at_stored_position`: retention moves that position over a loss, so the reader finds no gap there.
@@ -41,6 +38,12 @@ Result<> check_complete(const Batch& batch, bool at_stored_position) {
 }
 
 }  // namespace
+
+Result<WallTime> parse_time_or_age(std::string_view name, std::string_view text, WallTime now) {
+  if (const auto time = admin::parse_rfc3339(text)) return *time;
+  if (const auto ago = settings::parse_duration(text)) return now - std::chrono::floor<std::chrono::milliseconds>(*ago);
+  return fail(errors::bad_request, std::string(name) + " is a time like 2026-11-30T09:00:00Z, or an age like 15m");
+}
 
 Result<bool> choice_in(const http::Query& query, const std::string& name, const std::string& yes, const std::string& no,
                        bool otherwise) {

@@ -23,6 +23,9 @@ struct Request {
   void perform(const Context& context, Call::Kind kind, const BatchDone& done) const;
 };
 
+/// Reads a bound of a range. The error contains `name`.
+Result<WallTime> parse_time_or_age(std::string_view name, std::string_view text, WallTime now);
+
 http::Property cluster_parameter();
 /// Returns the parameters that Request::of() reads, followed by `others`.
 std::vector<http::Property> range_query(std::vector<http::Property> others);
