@@ -119,8 +119,8 @@ std::string CommandOutlet::refusal(const link::ChannelOpen& request) const {
   const auto names_it = [&request](const std::string& mask) { return mask_matches(mask, request.name); };
   if (request.hops > 0 && !(carries_commands(peers_, peer) &&
                             std::ranges::any_of(peers_->rule_of(peer.certificate_name)->relay_commands, names_it)))
-    return "'" + peer.certificate_name + "' has no `commands` for '" + request.name + "', and may not carry those of " +
-           here() + ": its [[receiver.peer]] there needs `relay_commands`";
+    return here() + " does not let relay '" + peer.certificate_name + "' carry the commands for '" + request.name +
+           "': the relay's [[receiver.peer]] there needs `relay_commands`";
   if (desk_ && ((!request.key.empty() && desk_->revoked(request.key)) || desk_->name_revoked(request.name)))
     return "the key of gateway '" + request.name + "' is revoked";
   return {};
