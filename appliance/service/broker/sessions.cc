@@ -185,7 +185,18 @@ void Sessions::unschedule(Client& client) {
   client.due.reset();
 }
 
+/// A record has the wall time at which its client left. After a step of the clock, as on a gateway without a clock
+/// battery, the next start would count the step as absence, and end the session with its messages.
+void Sessions::follow_wall_clock() {
+  constexpr auto kStepMin = 10s;
+  const session::Clock before = std::exchange(clock_, {context_.loop.exact_now(), context_.loop.wall_now()});
+  if (std::chrono::abs(clock_.wall - before.wall_of(clock_.now)) < kStepMin) return;
+  for (const auto& [due, client] : due_)
+    if (client->session->durable()) context_.durable->touch(*client->session);
+}
+
 void Sessions::tick(Instant now) {
+  follow_wall_clock();
   while (!due_.empty() && due_.begin()->first <= now) {
     Client& client = *due_.begin()->second;
     unschedule(client);

@@ -60,6 +60,7 @@ class Sessions {
 
  private:
   void close_when_stored(ClientConnection& connection);
+  void follow_wall_clock();
 
   WorkerContext& context_;
   Connections& connections_;
@@ -73,6 +74,7 @@ class Sessions {
   Wills& wills_;
   std::set<std::pair<Instant, Client*>> due_;
   uint64_t last_uid_ = 0;
+  session::Clock clock_{context_.loop.exact_now(), context_.loop.wall_now()};  // at the last tick
 };
 
 }  // namespace ph::broker
