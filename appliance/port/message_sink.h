@@ -31,6 +31,8 @@ struct Message {
   uint64_t part = 0;
   uint64_t identity = 0;  // to a sink: hash of the event's identity, the same on each node that has the event; 0: none
   uint64_t gateway = 0;   // to a sink: fnv1a() of the name of the event's origin, which gets no echo; 0: unknown
+  // To a sink: while its clients reconnect after a start, it is busy unless the topic has a subscriber.
+  bool awaits_subscriber = false;
 };
 
 namespace errors {

@@ -53,6 +53,24 @@ def test_sessions_and_events_survive_a_jump_of_the_clock(net, clock):
     net.stop()
 
 
+def test_a_correction_of_the_clock_is_no_absence_after_a_restart(net, clock):
+    clock.set("-5d")
+    node = net.receiver(listener=True)
+    node.launch(**clock.environment).wait_ready()
+    session = Session(node.mqtt_port, "meter", v=5, props={"session_expiry": 3600})
+    session.subscribe("t", 1)
+    session.socket.close()
+    wait_until(lambda: node.status()["mqtt"]["connections"] == 0, 20)
+    publish(node, 0)
+    clock.set("+0")
+    # The expiry of this session shows that the node's timers have run since the correction.
+    Session(node.mqtt_port, "brief", v=5, props={"session_expiry": 2}).socket.close()
+    wait_until(lambda: node.status()["mqtt"]["sessions"] == 1, 20)
+    node.stop()
+    node.launch(**clock.environment).wait_ready()
+    assert Session(node.mqtt_port, "meter", v=5).expect("publish").payload == b"0"
+
+
 @pytest.mark.parametrize("timezone, date", [("local", "2030-06-02"), ("utc", "2030-06-01")])
 def test_the_date_of_a_chunk_follows_the_time_zone(net, clock, timezone, date):
     clock.set("@2030-06-02 03:00:00")  # local time, 12 hours before UTC has it

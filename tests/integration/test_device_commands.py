@@ -131,6 +131,22 @@ def test_commands_wait_on_disk_and_enter_the_gateway_once_across_kills(shops):
     expect(shops.client(gateway, name="device"), *sent, b"last")
 
 
+@pytest.mark.parametrize("replaced", [False, True])
+def test_commands_that_waited_for_a_gateway_also_wait_for_its_device(shops, replaced):
+    dc = shops.datacenter(SHOPS)
+    gateway = shops.gateway(dc, broker={"workers": 2})
+    wait_subscribed(gateway)
+    gateway.kill()
+    if replaced:
+        gateway.data.rename(gateway.folder / "replaced")
+    application, sent = shops.client(dc), [b"%d" % number for number in range(50)]
+    for payload in sent:
+        application.publish(DOOR, payload, 1)
+    wait_subscribed(gateway.start())
+    time.sleep(1)  # the device is slower than the link
+    expect(shops.client(gateway, DOOR), *sent)
+
+
 def test_expiry_and_retained_messages(shops):
     dc = shops.datacenter({**SHOPS, "command_expiry": "1s"})
     application = shops.client(dc)

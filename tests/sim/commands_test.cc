@@ -82,7 +82,7 @@ allow_anonymous = true
   Fabric fabric{world};
   std::deque<Node> nodes;
   MqttClient application{world, fabric, {.name = "application"}, [] { return "dc"; }};
-  MqttClient device{world, fabric, {.name = "device", .filter = "to/#", .qos = 2}, [] { return "shop"; }};
+  MqttClient device{world, fabric, {.name = "device", .filter = "to/shop/+", .qos = 2}, [] { return "shop"; }};
   std::vector<std::string> sent;
 };
 
@@ -136,6 +136,29 @@ TEST(Commands, they_wait_for_an_hour_but_the_last_retained_one_stays) {
   path.world.run_for(1min);
   EXPECT_THAT(path.received(), testing::ElementsAre("3", "4"));
   EXPECT_EQ(path.nodes[0].mqtt().dropped_expired.get(), 3U);
+}
+
+TEST(Commands, one_without_a_subscriber_delays_others_only_after_a_start) {
+  CommandPath path(1);
+  const auto publish_two = [&path] {
+    path.world.run_for(5min);
+    path.application.publish({"to/shop", "for nobody", 0, 1, false});
+    path.command(1);
+    path.world.run_for(10s);
+  };
+  path.nodes[2].crash(Crash::kill);
+  publish_two();
+  path.nodes[2].start();
+  path.world.run_for(110s);
+  EXPECT_THAT(path.received(), testing::IsEmpty());
+  path.world.run_for(20s);
+  EXPECT_EQ(path.received(), path.sent);
+
+  path.fabric.cut("relay", "shop");
+  publish_two();
+  path.fabric.heal_all();
+  path.world.run_for(100s);
+  EXPECT_EQ(path.received(), path.sent);
 }
 
 TEST(Commands, a_long_one_passes_a_slow_link_in_one_attempt) {

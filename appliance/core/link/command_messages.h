@@ -79,7 +79,8 @@ struct CommandHead {
   bool retain = false;
   bool has_expiry = false;  // `life_ms` is the message's own expiry, which subscribers see
   uint64_t life_ms = 0;     // until it is dropped
-  PH_FIELDS(id, topic, properties, qos, retain, has_expiry, life_ms)
+  bool waited = false;      // it was published while the gateway was away
+  PH_FIELDS(id, topic, properties, qos, retain, has_expiry, life_ms, peer::kMayEnd, waited)
 };
 
 struct Command : CommandHead {

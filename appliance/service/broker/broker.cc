@@ -112,6 +112,7 @@ Result<> Broker::start() {
   }
   if (hub_) PH_TRY(hub_->start());
   for (auto& w : workers_) w->start();
+  started_ = event_loop_->exact_now();
   return {};
 }
 
@@ -242,9 +243,12 @@ void Broker::publish(port::Message message, std::move_only_function<void(Result<
                          message.identity,     message.gateway};
   if (const auto before = published_.find(origin.stream); before != published_.end())
     origin.again = origin.position <= before->second;
+  constexpr Duration kClientsReturn = 2min;  // the longest delay between two attempts of a Paho client
+  const bool awaits = message.awaits_subscriber && event_loop_->now() < started_ + kClientsReturn;
   auto m = message_of(std::move(message));
   m->origin = origin;
-  worker.context().loop.post([&worker, m = std::move(m), answer = std::move(answer)]() mutable {
+  worker.context().loop.post([&worker, awaits, m = std::move(m), answer = std::move(answer)]() mutable {
+    if (awaits && !worker.router().has_subscriber(m->topic)) return answer(fail(errors::busy, "no subscriber yet"));
     worker.publish_event(m, [answer = std::move(answer)]() mutable { answer({}); });
   });
 }

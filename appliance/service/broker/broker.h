@@ -141,6 +141,7 @@ class Broker final : public port::MessageSink {
   std::mutex policy_mutex_;
   security::PolicyPtr policy_;  // of the last set_policy()
   bool recovered_ = false;
+  Instant started_{};
   /// Found at start: a QoS 2 or delayed message that a crash kept from some of its receivers.
   struct CutShort {
     Worker* worker = nullptr;  // of the publisher's session

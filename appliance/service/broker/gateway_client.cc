@@ -164,7 +164,8 @@ void GatewayClient::take(const session::MessagePtr& message, const session::Copy
                          .qos = copy.qos,
                          .retain = copy.retain,
                          .has_expiry = message->expiry.has_value(),
-                         .life_ms = static_cast<uint64_t>(life / 1ms)},
+                         .life_ms = static_cast<uint64_t>(life / 1ms),
+                         .waited = message->received < peer_.accepted},
                         message->payload};
   if (request_.open.passes_on) mqtt::put_user_property(command.properties, kCommandPath, context.options.node_name);
   sent_.push_back(sent);

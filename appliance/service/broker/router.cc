@@ -173,6 +173,12 @@ void Router::deliver(session::Outgoing& message, size_t receivers, uint32_t sour
   }
 }
 
+bool Router::has_subscriber(ByteView topic) {
+  if (context_.hub_routes(topic) && context_.hub->state.filters.find(topic).any) return true;
+  const Matches found = match(topic, nullptr, true);
+  return found.receivers > 0 || found.remote != 0 || !groups_.empty();
+}
+
 bool Router::reaches_durable(ByteView topic, const Client* publisher) {
   if (context_.hub_routes(topic)) return context_.hub->state.filters.find(topic).durable;
   const Matches found = match(topic, publisher, true);

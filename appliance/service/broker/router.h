@@ -54,6 +54,7 @@ class Router {
   void on(const HubMessage& m);
   void on(DeliveryPtr delivery);
 
+  bool has_subscriber(ByteView topic);
   /// Returns whether a durable session would store a message of this topic with QoS 1 or 2.
   bool reaches_durable(ByteView topic, const Client* publisher);
   /// Returns whether a durable session that is not on this worker, or may not be, would store it.

@@ -59,6 +59,7 @@ Result<> CommandQueue::load() {
       return true;
     }
     row->head.life_ms -= std::min(row->head.life_ms, now_ms - std::min(now_ms, row->unix_ms));
+    row->head.waited = true;
     entries_.push_back({{std::move(row->head), Slice(std::move(row->payload))}, parts_.loop.now(), row->position});
     bytes_ += command_cost(entries_.back().command);
     record_.last_position = std::max(record_.last_position, row->position);
@@ -133,7 +134,8 @@ void CommandQueue::publish(const Entry& entry) {
                          .expiry_seconds_plus_one = command.has_expiry ? seconds + 1 : 0,
                          .properties = command.properties,
                          .stream = StreamId{entry.position == 0 ? 0 : record_.stream},
-                         .position = entry.position},
+                         .position = entry.position,
+                         .awaits_subscriber = command.waited && command.qos > 0 && !command.retain},
                         guarded(alive_, [this](const Result<>& outcome) {
                           publishing_ = false;
                           if (!outcome) return retry_->start(kCommandRetry, [this] { pump(); });
