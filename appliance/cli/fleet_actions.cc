@@ -5,6 +5,7 @@
 #include <ranges>
 
 #include "base/base64.h"
+#include "base/join.h"
 #include "base/name.h"
 #include "base/printable.h"
 #include "cli/node_verb.h"
@@ -212,8 +213,11 @@ void add_action_verbs(CLI::App& fleet, int& code) {
     verb->add_flag("--no-wait", o->no_wait, "return at once; `fleet actions` shows the result later");
     verb->footer("Exit: 0 done; 1 failed, refused, expired or lost; 2 invalid arguments or configuration.");
   }
-  fetch->add_option("PART", o->parts, "default: all")->check(CLI::IsMember(action_names(true)));
-  start->add_option("ACTION", o->action, "test the routes, send all dead letters again, or restart the node")
+  fetch->add_option("PART", o->parts, join_texts(action_names(true)) + "; default: all")
+      ->check(CLI::IsMember(action_names(true)));
+  start
+      ->add_option("ACTION", o->action,
+                   "selftest: test the routes; retry: send all dead letters again; restart: restart the node")
       ->required()
       ->check(CLI::IsMember(action_names(false)));
   start->add_option("--key", o->key, "file with the plan key")->capture_default_str();

@@ -102,7 +102,8 @@ const Table<Cluster>& cluster_table() {
                {"refuse", AbsentSession::refuse}},
               "Handling of a client whose durable session is on an unreachable node. new: start a new session, and "
               "merge the old one into it later; messages that were in flight can repeat. refuse: refuse the client "
-              "until the node is back. auto: refuse for five minutes if the session uses QoS 2, otherwise new."),
+              "until the node is back. auto: refuse for five minutes if the session uses QoS 2 or the cluster has "
+              "replicas, otherwise new."),
           size("spool_max", &Cluster::spool_max, 64_KiB, kTiB,
                "Disk space for messages that wait for one other node. When it is used up, further messages for "
                "durable sessions on that node are refused."),
