@@ -210,6 +210,18 @@ def test_both_sides_and_the_relay_need_a_grant_also_for_waiting_commands(shops):
     expect(namesake, b"own")
 
 
+def test_a_gateway_names_the_relay_that_has_lost_the_datacenter(shops):
+    dc = shops.datacenter(SHOPS, RELAY)
+    gateway = shops.gateway(shops.relay(dc))
+    wait_subscribed(gateway)
+    dc.kill()
+    wait_alarm(gateway, "commands_interrupted", "'relay' has no link to a receiver")
+    device = shops.client(gateway, DOOR)
+    shops.client(dc.start()).publish(DOOR, b"open", 1)
+    expect(device, b"open")
+    wait_until(lambda: "commands_interrupted" not in alarm_codes(gateway), 60)
+
+
 def test_a_gateway_without_a_certificate_is_listed_and_gets_no_commands(net):
     dc = net.receiver(listener=True).start()
     gateway = net.edge("shop-1", [dc], upstream={"subscribe": [{"filter": "#"}]}).start()
