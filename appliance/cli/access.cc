@@ -158,9 +158,7 @@ int add_rule(const AccessOptions& o) {
                           {kBadInput, fmt::format("'{}' is not a valid topic filter: {}", t, filter_fault(t))});
     rule.topics.push_back(std::move(*topic));
   }
-  int code = kDone;
-  const auto answer = ask_node(o, {"POST", std::string(admin::kRulesPath), admin::rule_json(rule)}, code);
-  return answer ? print_done(o, *answer, "added rule " + admin::new_rule_id(*answer)) : code;
+  return append_rule(o, rule);
 }
 
 /// EMQX's names, and shorter ones.

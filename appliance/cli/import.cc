@@ -2,8 +2,10 @@
 
 #include <fmt/core.h>
 
+#include <boost/algorithm/string/replace.hpp>
 #include <boost/json.hpp>
 #include <map>
+#include <ranges>
 
 #include "base/counted.h"
 #include "base/printable.h"
@@ -36,30 +38,50 @@ std::map<std::string, bool> user_names(std::string_view document) {
   return out;
 }
 
+/// Returns the topics that a filter with placeholders can stand for, given only the user name.
+std::string widest_filter(std::string_view filter, const std::optional<std::string>& user) {
+  std::string out;
+  for (const auto part : std::views::split(filter, '/')) {
+    std::string level(part.begin(), part.end());
+    if (user)
+      for (const char* name : {"%u", "${username}"}) boost::replace_all(level, name, *user);
+    const bool any = level == "%c" || level == "${clientid}" || level == "%u" || level == "${username}";
+    out.append(any ? "+" : level).push_back('/');
+  }
+  return out.substr(0, out.size() - 1);
+}
+
 /// Returns the first denied topic that a present rule allows to the same clients. The new rule would follow it, and
 /// never apply.
 std::optional<std::string> overruled_topic(std::string_view document, const std::vector<security::Rule>& rules) {
   struct Present {
     bool allows;
     std::string filter;
+    std::string action;
   };
   std::map<std::optional<std::string>, std::vector<Present>> present;  // by user name
   const boost::json::value list = parse_json(document);
   if (!list.is_object()) return std::nullopt;
   for_each_object(list.get_object(), "data", [&](const boost::json::object& row) {
     const bool allows = text_field(row, "permission") == "allow";
+    const std::string action(text_field(row, "action"));
     const bool partial = row.contains("clientid") || row.contains("ipaddress") || row.contains("name_has");
-    if (text_field(row, "origin") == "default" || partial || (!allows && text_field(row, "action") != "all")) return;
+    if (text_field(row, "origin") == "default" || partial || (!allows && action != "all")) return;
     auto& of_user = present[find_text(row, "username")];
-    if (row.at("topics").as_array().empty()) of_user.push_back({allows, "#"});
-    for (const auto& topic : row.at("topics").as_array()) of_user.push_back({allows, std::string(topic.as_string())});
+    if (row.at("topics").as_array().empty()) of_user.push_back({allows, "#", action});
+    for (const auto& topic : row.at("topics").as_array())
+      of_user.push_back({allows, std::string(topic.as_string()), action});
   });
   for (const security::Rule& rule : rules)
     for (const security::TopicRule& topic : rule.topics)
       for (const auto& user : {rule.username, std::optional<std::string>()}) {
         if (rule.permission == security::Permission::allow) break;
         const auto first = std::ranges::find_if(present[user], [&](const Present& p) {
-          return p.allows ? security::intersects(p.filter, topic.filter) : security::covers(p.filter, topic.filter);
+          if (!p.allows) return security::covers(p.filter, topic.filter);
+          const bool same_action = p.action == "all" || rule.action == security::Action::all ||
+                                   (p.action == "publish") == (rule.action == security::Action::publish);
+          return same_action && security::intersects(widest_filter(p.filter, rule.username),
+                                                     widest_filter(topic.filter, rule.username));
         });
         if (first == present[user].end()) continue;
         if (first->allows) return topic.filter;
@@ -139,6 +161,25 @@ int generate_users(const NodeOptions& options, const std::vector<std::string>& n
   else if (options.json)
     print_json(boost::json::serialize(boost::json::object{{"data", std::move(rows)}}));
   return code;
+}
+
+/// Only warns about a deny rule without effect, because scripts for earlier releases expect success.
+int append_rule(const NodeOptions& options, const security::Rule& rule) {
+  int code = kDone;
+  std::optional<std::string> overruled;
+  if (rule.permission == security::Permission::deny) {
+    const auto before = ask_node(options, {.target = std::string(admin::kRulesPath)}, code);
+    if (!before) return code;
+    overruled = overruled_topic(*before, {rule});
+  }
+  const auto answer = ask_node(options, {"POST", std::string(admin::kRulesPath), admin::rule_json(rule)}, code);
+  if (!answer) return code;
+  if (overruled)
+    fmt::print(stderr,
+               "posthouse: warning: an earlier rule still allows topics of `deny {}`, and the first match decides; "
+               "see `posthouse acl list`\n",
+               printable(*overruled));
+  return print_done(options, *answer, "added rule " + admin::new_rule_id(*answer));
 }
 
 /// Adds the rules one after the other. A deny rule precedes the rules that it limits, so an interruption widens

@@ -212,6 +212,15 @@ def test_many_users_are_imported(gateway, tmp_path):
     assert json.loads(cli(node, "users", "list", "--json"))["meta"]["count"] == 5000
 
 
+def test_a_deny_rule_behind_a_matching_allow_rule_gets_a_warning(gateway):
+    node = gateway()
+    cli(node, "acl", "add", "allow", "meters/%u/#", "--action", "publish")
+    for arguments, warns in {"meters/m17/a --user m17": True, "meters/m17/b": True, "meters/%u/c --user m17": True,
+                             "meters/m17/d --user m18": False, "meters/m17/e --action subscribe": False, "other": False}.items():
+        done = node.command("acl", "add", "deny", *arguments.split(), "-c", node.config_path)
+        assert (done.returncode, "an earlier rule still allows" in done.stderr) == (0, warns), arguments
+
+
 def test_rules_hold_at_once_and_take_away_subscriptions(gateway, subscribe):
     node = gateway()
     sub = subscribe(node, "plant/#")
