@@ -70,7 +70,8 @@ void FleetDesk::configure() {
 
 void FleetDesk::add_routes(http::Router& router) {
   const auto authorities = [this]() -> Result<std::string> {
-    if (!parts_.in_use().fleet.manager) return fail("fleet.no_manager", "this node has no table [fleet.manager]");
+    if (!parts_.in_use().fleet.manager)
+      return fail("fleet.no_manager", "this node has no table [fleet.manager]; see `posthouse fleet setup`");
     return io::certificates_pem(parts_.in_use().tls->ca);
   };
   const auto names_without = [this](const std::string& host) -> std::string {

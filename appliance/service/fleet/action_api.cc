@@ -91,7 +91,7 @@ void store_action(const http::ExchangePtr& exchange, const ActionApi& api, const
 void request_action(const http::ExchangePtr& exchange, const ActionApi& api) {
   // In a cluster, the manager can be another node.
   if (!api.settings().manager && !api.tables.shared())
-    return admin::refuse_request(exchange, "this node has no table [fleet.manager]");
+    return admin::refuse_request(exchange, "this node has no table [fleet.manager]; see `posthouse fleet setup`");
   const json::object body = parse_object_or_empty(exchange->body());
   if (!body.contains("signed")) return store_action(exchange, api, read_diagnostic(body, api.desk.now()), {});
   if (const std::string other = unknown_member(body, {"schema", "signed"}); !other.empty())

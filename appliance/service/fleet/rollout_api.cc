@@ -18,7 +18,7 @@ namespace {
 namespace json = boost::json;
 
 constexpr Duration kRecentContact = 24h;
-constexpr const char* kNoManager = "this node has no table [fleet.manager]";
+constexpr const char* kNoManager = "this node has no table [fleet.manager]; see `posthouse fleet setup`";
 
 json::object rollout_json(const std::string& group, const Rollout& rollout) {
   json::array waves;
