@@ -51,9 +51,10 @@ def test_consumers_read_confirm_and_use_a_key(site, recipe):
     dc.run("posthouse config apply posthouse.toml; echo hello > /var/spool/posthouse/clicks.log")
     wait_for_output(dc, "posthouse events read clicks", "hello")
     assert page.run_next(dc) == "hello\n"
+    assert "archive" in page.run_next(dc) and dc.run("cat clicks.log") == "hello\n"
     cut = dc.attempt(page.scripts[0].replace("> batches", "| head -c -2 > batches", 1))
     assert (cut.returncode, cut.stdout) == (1, "") and page.run_next(dc) == "hello\n"
-    assert "billing" in page.run_next(dc) and dc.run("cat clicks.log") == "hello\n"
+    assert "billing" in dc.run("posthouse events consumers")
     assert page.run_next(dc) == "hello\n" * 2
 
 
