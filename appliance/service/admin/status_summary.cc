@@ -101,10 +101,11 @@ std::string waiting_lines(const boost::json::object& status, const StatusRows& w
   for (size_t i = 0; i < std::min(waiting.size(), kSummaryRowsMax); ++i) {
     const boost::json::object& route = *waiting[i];
     const boost::json::value* const drain = route.if_contains("drain_seconds");
+    // An estimate of 0 is from a sample before these events.
+    const double seconds = drain && drain->is_number() ? drain->to_number<double>() : 0;
     table.add({text_field(route, "route"), text_field(route, "target"),
                human_bytes(number_field(route, "queued_bytes") + number_field(route, "unread_bytes")),
-               human_seconds(lag_of_row(&route)),
-               drain && drain->is_number() ? human_seconds(drain->to_number<double>()) : "?"});
+               human_seconds(lag_of_row(&route)), seconds > 0 ? human_seconds(seconds) : "?"});
   }
   table.print(out, 2);
   if (waiting.size() > kSummaryRowsMax)

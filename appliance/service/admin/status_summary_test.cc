@@ -50,11 +50,12 @@ TEST(StatusSummary, fits_one_screen_and_begins_with_the_worst_rows) {
     status.routes.push_back(route_with_backlog("r" + std::to_string(i), 1000 * i));
     status.alarms.push_back({"route_stalled", "route r" + std::to_string(i), "events wait"});
   }
+  status.routes.back().drain_seconds = 0;
   status.alarms.push_back({"disk_full", "/data", "1 MiB is free\nhealthy"});
   const std::string text = status_summary(to_json(status)).value();
   EXPECT_LE(std::ranges::count(text, '\n'), 20) << text;
   EXPECT_THAT(text, testing::HasSubstr("NOT HEALTHY: 51 alarms"));
-  EXPECT_THAT(text, testing::ContainsRegex("time to drain\n +r49 "));
+  EXPECT_THAT(text, testing::ContainsRegex("time to drain\n +r49 [^\n]* [?]\n"));
   EXPECT_THAT(text, testing::HasSubstr("\n\nALARM disk_full /data"));
   EXPECT_THAT(text, testing::HasSubstr("  remedy: " + std::string(remedy_of("disk_full"))));
   EXPECT_THAT(text, testing::HasSubstr("and 47 more: posthouse alarms list"));
