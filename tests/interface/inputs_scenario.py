@@ -58,7 +58,8 @@ def add_consumers(probe, node):
     probe.verb(config, "events confirm", "http", position, "--consumer", "billing")
     probe.verb(config, "events confirm", "otlp", position, "--consumer", "billing", case="other category")
     probe.request(node, "PUT", "events/http/consumers/billing", {"position": position})
-    probe.request(node, "GET", "events/http?consumer=billing&lease=run&lease_time=1h")
+    if probe.has("events release"):
+        probe.request(node, "GET", "events/http?consumer=billing&lease=run&lease_time=1h")
     probe.verb(config, "events read", "http", "--consumer", "billing", "--wait", "0s", case="leased")
     probe.request(node, "PUT", "events/http/consumers/billing/leases/run")
     probe.request(node, "DELETE", "events/http/consumers/billing/leases/run")
