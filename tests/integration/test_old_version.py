@@ -107,7 +107,8 @@ def test_gateways_of_a_release_and_behind_its_relay_are_listed(net, program, rel
         versions = {"relay": release.version, "edge": previous.version_of(program)}
         wait_until(lambda: {name: row["version"] for name, row in fleet.gateways(far).items()} == versions, 60, step=0.2)
     far.stop()
-    far.program = release.program(program)
+    if release.version:  # the first release cannot read the spool cursors of any later one
+        far.program = release.program(program)
     far.start()
     writers.append(edge.source_dir / "clicks/1.log", b"line\n")
     wait_until(lambda: far.total("delivered") == 1, 60)
