@@ -176,6 +176,8 @@ TEST(EventPlaneSim, seeds_that_once_failed) {
   };
   for (const uint64_t seed : {93, 179, 192, 203, 302, 385, 408, 422, 572}) run(seed, false);
   for (const uint64_t seed : {68, 242, 247}) run(seed, true);
+  const RunningSeed running(kSimCommand, 211556145);
+  run_seed(211556145);
 }
 
 TEST(SimWorld, a_task_that_asks_for_itself_at_once_is_found_to_spin) {

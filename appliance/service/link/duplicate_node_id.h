@@ -27,9 +27,11 @@ class DuplicateNodeIdDetector {
   static constexpr Duration kRemembered = std::chrono::minutes(2);  // after the last alternation
 
   /// Records a new connection. Returns true if another node with this id is active, for the first time in kRemembered.
+  /// `now` is the time of its HELLO.
   bool note(const NodeId& node, uint64_t incarnation, std::string who, Instant now) {
     if (nodes_.size() >= kNodesMax && !nodes_.contains(node)) forget_oldest();
     Heard& heard = nodes_[node];
+    if (now < heard.at) return false;  // the network has delayed this connection, and its process may have ended
     heard.at = now;
     auto& known = heard.known;
     const auto found = std::ranges::find(known, incarnation, &Process::incarnation);

@@ -33,6 +33,14 @@ TEST(DuplicateNodeIdDetector, an_incarnation_that_comes_back_is_another_process)
       << "and again when it begins anew";
 }
 
+TEST(DuplicateNodeIdDetector, a_delayed_connection_of_the_previous_process_is_no_twin) {
+  DuplicateNodeIdDetector watch;
+  EXPECT_FALSE(watch.note(kNode, 2, "new", kNow + 1s));
+  EXPECT_FALSE(watch.note(kNode, 1, "old", kNow));
+  EXPECT_FALSE(watch.note(kNode, 2, "new", kNow + 2s));
+  EXPECT_TRUE(watch.duplicates(kNow + 2s).empty());
+}
+
 TEST(DuplicateNodeIdDetector, remembers_a_bounded_number_of_nodes) {
   DuplicateNodeIdDetector watch;
   for (uint32_t i = 0; i < DuplicateNodeIdDetector::kNodesMax + 10; ++i) {

@@ -426,7 +426,7 @@ class LinkServer::Session : public port::ConnectionHandler,
     if (resume.streams.size() > kResumeStreamsMax) return protocol_error("RESUME of too many streams at once");
     // A HELLO can arrive late from a process that has ended. Only one that has read the answer sends RESUME.
     if (!std::exchange(answered_, true) &&
-        server_.duplicates_.note(hello_.node, hello_.incarnation, hello_.name + " at " + peer(), last_input_))
+        server_.duplicates_.note(hello_.node, hello_.incarnation, hello_.name + " at " + peer(), since_))
       log_error("node_id_twice", {{"node_id", hello_.node.hex()},
                                   {"node", hello_.name},
                                   {"peer", peer()},
