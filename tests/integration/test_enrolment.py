@@ -47,7 +47,7 @@ def test_an_invitation_is_a_directory_or_an_archive(shops, tmp_path):
     assert "there already" in run(manager, *words, tmp_path / "seed").stderr
     with tarfile.open(fileobj=io.BytesIO(run(manager, *words).stdout.encode())) as archive:
         assert archive.getnames() == ["posthouse.toml", "ca.crt"]
-    for wrong, reason in ((["fra-2"], "shop-*"), (["*"], "shop-*"), (["shop-1", "--uses", "2"], "mask"),
+    for wrong, reason in ((["fra-2"], "shop-*"), (["*"], "shop-*"), (["shop-1", "--uses", "2"], "name pattern"),
                           (["shop-*", "--replace"], "one gateway"), (["shop-1", "--address", 'x"\n[api]'], "address")):
         refused = run(manager, "fleet", "invite", "--address", manager.link, *wrong)
         assert refused.returncode == 2 and reason in refused.stderr
