@@ -137,15 +137,25 @@ TEST(EventPlaneSim, the_same_seed_is_the_same_run) {
   for_each_seed(kSimCommand, seed_range(1, 7), [&](uint64_t seed) { EXPECT_EQ(trace(seed), trace(seed)); });
 }
 
+static void run_with_disk_faults(uint64_t seed) {
+  Random random(seed ^ 0xD15C);
+  Shape shape = random_shape(random);
+  shape.disk_faults = true;
+  EventPlane plane(seed, shape);
+  expect_no_complaints(plane);
+}
+
 /// A kind of its own, beside kills, power cuts and full disks.
 TEST(EventPlaneSim, disks_that_fail_for_a_while_lose_nothing) {
-  for_each_seed(kSimCommand, seed_range(std::max<uint64_t>(5, number_from("PH_SIM_SEEDS", 50) / 5)), [](uint64_t seed) {
-    Random random(seed ^ 0xD15C);
-    Shape shape = random_shape(random);
-    shape.disk_faults = true;
-    EventPlane plane(seed, shape);
-    expect_no_complaints(plane);
-  });
+  for_each_seed(kSimCommand, seed_range(std::max<uint64_t>(5, number_from("PH_SIM_SEEDS", 50) / 5)),
+                run_with_disk_faults);
+}
+
+/// A relay cannot read its store when the last events of its queue reach the end of their path.
+TEST(EventPlaneSim, far_acknowledgements_outlast_an_unreadable_store) {
+  constexpr uint64_t kSeed = 211555971;
+  const RunningSeed running(kSimCommand, kSeed);
+  run_with_disk_faults(kSeed);
 }
 
 /// Strict: receivers that vanish with batches in their hands make nothing come twice, and nothing is even counted as if

@@ -377,17 +377,21 @@ void Intake::forget(const link::StreamKey& key) {
 }
 
 void Intake::far_reached(const std::string& route, link::Range records) {
-  PendingFarAcks::Reached reached = far_acks_.reached(route, records);
-  if (reached.removals.empty()) return;
+  auto reached = far_acks_.reached(route, records);
+  if (!reached) {  // the queue does not report these records again
+    far_acks_.failed(route, records);
+    return arm_retry();
+  }
+  if (reached->removals.empty()) return;
   // Closed streams need no acknowledgement. Known positions do: they may be from a failed commit, whose acknowledgement
   // was not sent.
-  std::erase_if(reached.acks, [this](const auto& of) { return !streams_->known(of.first); });
-  for (const auto& [key, ack] : reached.acks) {
+  std::erase_if(reached->acks, [this](const auto& of) { return !streams_->known(of.first); });
+  for (const auto& [key, ack] : reached->acks) {
     for (const auto& range : ack.far) streams_->far(key, range.first, range.last);
     dirty(key);
   }
-  committer_.request({}, std::move(reached.removals),
-                     [this, alive = alive_, route, records, acks = std::move(reached.acks)](const Result<>& outcome) {
+  committer_.request({}, std::move(reached->removals),
+                     [this, alive = alive_, route, records, acks = std::move(reached->acks)](const Result<>& outcome) {
                        if (!*alive) return;
                        if (!outcome) {
                          far_acks_.failed(route, records);

@@ -112,9 +112,10 @@ void PendingFarAcks::load(ByteView entry, ByteView value, std::map<link::StreamK
   position = std::min(position, range.first);
 }
 
-PendingFarAcks::Reached PendingFarAcks::reached(const std::string& route, link::Range records) {
+std::optional<PendingFarAcks::Reached> PendingFarAcks::reached(const std::string& route, link::Range records) {
   Reached out;
   bool lost = false;
+  std::vector<std::pair<link::StreamKey, link::Range>> ended;
   const std::string end = far_key(route, records.last);
   // Not from the beginning: the store would walk over all that was removed since it was compacted.
   const std::string begin = far_key(route, std::max(sent_[route], records.first));
@@ -126,26 +127,31 @@ PendingFarAcks::Reached PendingFarAcks::reached(const std::string& route, link::
     const bool valid = decode_far(value, stream, range, &withheld);
     if (withheld) {
       lost = true;
-      abandon(stream, range);
     } else if (valid) {
       link::Ack& ack = out.acks[stream];
       ack.stream = stream.stream;
       ack.far.push_back({range.first, range.last});
-      abandon(stream, range);
     }
+    if (valid) ended.emplace_back(stream, range);
     out.removals.remove(std::string(key));
     return true;
   });
+  if (!scanned) {
+    log_error("far_scan_failed", {{"error", scanned.error().to_string()}});
+    return std::nullopt;
+  }
   if (lost) {
+    const uint64_t earlier = losses(route);
+    if (earlier == UINT64_MAX) return std::nullopt;  // unreadable
     std::string count;
-    put_varint(count, losses_[route] = losses(route) + 1);
+    put_varint(count, losses_[route] = earlier + 1);
     out.removals.put(std::string(kLossesPrefix) + route, std::move(count));
   }
+  for (const auto& [stream, range] : ended) abandon(stream, range);
   for (auto it = overflows_.begin(); records.first == 0 && it != overflows_.end();) {
     std::erase_if(it->second.records, [&](const auto& of) { return of.first == route && of.second < records.last; });
     it = it->second.records.empty() ? overflows_.erase(it) : std::next(it);
   }
-  if (!scanned) log_error("far_scan_failed", {{"error", scanned.error().to_string()}});
   return out;
 }
 

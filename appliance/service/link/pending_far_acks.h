@@ -9,6 +9,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -50,11 +51,12 @@ class PendingFarAcks {
     port::WriteBatch removals;
   };
   /// Returns the acknowledgements for these records of the route. The caller writes the removals, sends the
-  /// acknowledgements and calls sent(); or failed(), if the write failed.
-  Reached reached(const std::string& route, link::Range records);
+  /// acknowledgements and calls sent(); or failed(), if the write failed. Returns nothing if the store is unreadable:
+  /// all positions stay owed, and the caller calls failed() too.
+  std::optional<Reached> reached(const std::string& route, link::Range records);
   void sent(const std::string& route, link::Range records);
   void failed(const std::string& route, link::Range records) { failed_[route].add(records.first, records.last); }
-  /// Returns the routes with a failed write, each with its records.
+  /// Returns the routes with a failed read or write, each with its records.
   std::map<std::string, link::RangeSet> take_failed() { return std::exchange(failed_, {}); }
 
  private:

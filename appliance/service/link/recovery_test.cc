@@ -17,7 +17,7 @@ TEST(PendingFarAcks, owes_each_waiting_position_in_bounded_memory_and_none_after
   port::WriteBatch entries;
   for (uint64_t i = 1; i <= 1000; ++i) acks.put("r", i, key, {2 * i, 2 * i + 1}, entries);
   store.write(entries, true).value();
-  store.write(acks.reached("r", {0, 11}).removals, true).value();
+  store.write(acks.reached("r", {0, 11}).value().removals, true).value();
   EXPECT_LE(acks.owed(key).size(), PendingFarAcks::kOwedRangesMax + 1);
   link::RangeSet owed;
   for (const link::Span& span : acks.owed(key)) owed.add(span.first, span.last);
