@@ -95,7 +95,7 @@ Result<std::unique_ptr<spool::SegmentLog>> RouteQueues::open_log(const std::stri
   options.name = name;
   options.opened_at = ports_.loop.wall_now();
   options.on_damaged = [&store = ports_.store, name](uint64_t first, uint64_t last) {
-    relay::PendingFarAcks::withhold(store, name, {first, last});
+    return relay::PendingFarAcks::withhold(store, name, {first, last});
   };
   options.on_append = [&books = *books_, &book = books_->book(tally::Book::Kind::log, name)](ByteView block) {
     tally::count_appended(books, book, block);
@@ -120,7 +120,7 @@ spool::ParkingContext RouteQueues::parking_context(const spool::LogSourceOptions
            std::ranges::any_of(routes_, [&](const RouteQueue& q) { return q.log.get() == &log && q.full(); });
   };
   out.on_damaged = [this, &log](link::Range records) {
-    relay::PendingFarAcks::withhold(ports_.store, log.name(), records);
+    return relay::PendingFarAcks::withhold(ports_.store, log.name(), records);
   };
   out.reserve = &storage_.data_reserve();
   return out;

@@ -78,7 +78,7 @@ uint64_t PendingFarAcks::first_awaited(port::KeyedStore& store, const std::strin
   return scanned ? first : from;
 }
 
-void PendingFarAcks::withhold(port::KeyedStore& store, const std::string& route, link::Range records) {
+Result<> PendingFarAcks::withhold(port::KeyedStore& store, const std::string& route, link::Range records) {
   port::WriteBatch batch;
   const std::string end = far_key(route, records.last);
   auto outcome = store.scan_from(std::string(kPrefix) + route + "/", far_key(route, records.first),
@@ -93,6 +93,7 @@ void PendingFarAcks::withhold(port::KeyedStore& store, const std::string& route,
   // Ordered before the cursor that passes the records; if this is lost, they are read again.
   if (outcome && !batch.empty()) outcome = store.write(batch, false);
   if (!outcome) log_error("far_scan_failed", {{"error", outcome.error().to_string()}});
+  return outcome;
 }
 
 uint64_t PendingFarAcks::losses(const std::string& route) {

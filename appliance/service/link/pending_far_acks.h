@@ -41,7 +41,7 @@ class PendingFarAcks {
   static uint64_t first_awaited(port::KeyedStore& store, const std::string& route, uint64_t from);
 
   /// Notes damaged records. They get no acknowledgement, so their senders keep the events and send them again.
-  static void withhold(port::KeyedStore& store, const std::string& route, link::Range records);
+  static Result<> withhold(port::KeyedStore& store, const std::string& route, link::Range records);
   /// Returns how often the route has lost events that are sent again. Their ids are lost, too, so each time all marks
   /// of the route in SeenEvents become void: a duplicate is better than a loss.
   uint64_t losses(const std::string& route);

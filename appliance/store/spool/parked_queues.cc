@@ -106,9 +106,10 @@ Result<> ParkedQueues::load() {
 }
 
 SegmentLogOptions ParkedQueues::log_options(Queue& queue) const {
-  const auto damaged = [this, &queue](uint64_t first, uint64_t) {
+  const auto damaged = [this, &queue](uint64_t first, uint64_t) -> Result<> {
     for (const Hold& hold : queue.holds)
-      if (hold.end > first) context_.on_damaged(hold.records);
+      if (hold.end > first) PH_TRY(context_.on_damaged(hold.records));
+    return {};
   };
   return {.name = queue.name,
           .directory = context_.directory + "/" + queue.name,

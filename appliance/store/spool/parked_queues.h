@@ -31,7 +31,7 @@ struct ParkingContext {
   std::function<bool()> may_park;  // asked for each new queue
   std::function<bool()> intake_waits = [] { return false; };
   /// Runs if the copies of these records of `log` may be damaged.
-  std::function<void(link::Range)> on_damaged = [](link::Range) {};
+  std::function<Result<>(link::Range)> on_damaged = [](link::Range) { return Result<>(); };
   commit::DiskReserve* reserve = nullptr;
 };
 

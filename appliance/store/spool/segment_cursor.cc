@@ -13,6 +13,16 @@ SegmentLog::Place LogCursor::end() const {
 }
 
 Result<std::optional<Record>> LogCursor::next() {
+  if (!held_) {
+    auto read = read_next();
+    if (!read || !*read || !(*read)->damaged || (*read)->released || !log_.options_.on_damaged) return read;
+    held_ = std::move(*read);
+  }
+  PH_TRY(log_.options_.on_damaged(held_->first, held_->sequence + 1));
+  return std::exchange(held_, std::nullopt);
+}
+
+Result<std::optional<Record>> LogCursor::read_next() {
   while (position_ < end().sequence) {
     PH_ASSIGN(bool open, ensure_open());
     if (!open) {  // nothing is left that could hold it
@@ -35,6 +45,7 @@ Result<std::optional<Record>> LogCursor::next() {
 }
 
 std::optional<SegmentLog::Place> LogCursor::pass_unreadable() {
+  if (held_) return std::nullopt;
   PH_ASSERT(unreadable_ != 0, "only what could not be read is passed");
   auto& segments = log_.segments();
   for (auto later = segments.upper_bound(unreadable_); later != segments.end(); ++later) {
@@ -130,7 +141,6 @@ Record LogCursor::gap(uint64_t until, uint64_t events_after, WallTime accepted_a
   block.events = r.events;
   block.accepted_at = accepted_at;
   r.block = Slice(event::encode(block));
-  if (!r.released && log_.options_.on_damaged) log_.options_.on_damaged(r.first, until);
   if (damage_ && !r.released)
     log_.found({damage_->segment, damage_->offset, damage_->bytes, r.first, until, r.events, events_, damage_->reason});
   damage_.reset();

@@ -35,8 +35,8 @@ struct SegmentLogOptions {
   uint64_t segment_bytes = 64ull << 20;
   commit::DiskReserve* reserve = nullptr;  // appends may not use its reserve; null: none
   std::function<void(ByteView block)> on_append{};
-  /// Runs each time a cursor passes the damaged records [first, last).
-  std::function<void(uint64_t first, uint64_t last)> on_damaged{};
+  /// Runs before a cursor passes the damaged records [first, last). An error holds the cursor, as a read error does.
+  std::function<Result<>(uint64_t first, uint64_t last)> on_damaged{};
   bool readable_unsynced = false;  // the records of requests with commit::Sync::later
   WallTime opened_at{};            // the time of a filler
 };

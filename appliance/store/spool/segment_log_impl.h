@@ -184,7 +184,7 @@ class LogCursor final : public SegmentLog::Cursor {
   void let_go(uint64_t segment, uint64_t end);
   Result<std::optional<Record>> next() override;
   std::optional<SegmentLog::Place> pass_unreadable() override;
-  uint64_t position() const override { return position_; }
+  uint64_t position() const override { return held_ ? held_->first : position_; }
 
  private:
   struct Damaged {
@@ -194,6 +194,7 @@ class LogCursor final : public SegmentLog::Cursor {
     std::string reason;
   };
   SegmentLog::Place end() const;
+  Result<std::optional<Record>> read_next();
   Result<bool> ensure_open();
   Result<> open_at(LogImpl::Segments::iterator segment);
   bool leave_segment(std::string reason);
@@ -212,6 +213,7 @@ class LogCursor final : public SegmentLog::Cursor {
   uint64_t bound_ = UINT64_MAX;  // records from here on are in a later segment
   std::unique_ptr<port::File> file_;
   std::optional<SegmentReader> reader_;
+  std::optional<Record> held_;     // a gap for which on_damaged has failed
   std::optional<Damaged> damage_;  // found, its loss not known yet
   WallTime last_accepted_{};
   uint64_t unreadable_ = 0;  // segment with the latest read error

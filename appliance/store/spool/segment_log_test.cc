@@ -543,6 +543,32 @@ TEST_F(SegmentLogTest, a_read_error_is_no_damage_however_often_it_comes) {
   EXPECT_EQ(log->stats().unreadable, 0u);
 }
 
+TEST_F(SegmentLogTest, a_cursor_passes_damage_only_after_it_was_noted) {
+  ASSERT_TRUE(append(1, 4));
+  const std::string path = segment_paths().front();
+  std::string bytes = files.inode(path)->bytes;
+  bytes[bytes.find(text(2))] ^= 1;
+  set_content(path, bytes);
+  SegmentLogOptions options{"r", kDir, segment_bytes};
+  options.on_damaged = [this](uint64_t first, uint64_t last) {
+    port::WriteBatch note;
+    note.put("damaged", std::to_string(first) + "-" + std::to_string(last));
+    return store.write(note, false);
+  };
+  committer.reset();
+  log.reset();
+  log = SegmentLog::open(options, files, store, random).value();
+  const auto cursor = log->read_from(2);
+  store.fail_writes = true;
+  for (int i = 0; i < 3; ++i) EXPECT_FALSE(cursor->next());
+  EXPECT_FALSE(cursor->pass_unreadable());
+  EXPECT_EQ(cursor->position(), 2U);
+  store.fail_writes = false;
+  EXPECT_TRUE(cursor->next().value().value().damaged);
+  EXPECT_EQ(store.get("damaged").value(), "2-3");
+  EXPECT_EQ(cursor->next().value().value().block.view(), text(3));
+}
+
 TEST_F(SegmentLogTest, a_read_error_of_a_start_cuts_nothing_and_repeats_no_sequence) {
   ASSERT_TRUE(append(1, 100));
   const uint64_t end = log->durable_end();
