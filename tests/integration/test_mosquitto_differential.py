@@ -2,6 +2,7 @@
 is one element of a set. The sets are equal; with an option that has no equivalent, posthouse has a subset."""
 import collections
 import itertools
+import json
 import random
 import shutil
 import socket
@@ -185,3 +186,20 @@ def test_posthouse_permits_what_mosquitto_permits_and_never_more(net, tmp_path, 
     authorities = Authorities(net.program, tmp_path)
     seeds = [*range(part, 15, 3), *(rng.randrange(1 << 32) for _ in range(40 * full))]
     assert sum(compare(net, tmp_path / f"seed-{seed}", authorities, seed) for seed in seeds) > 100
+
+
+def with_dynamic_security(net, folder, *files):
+    """Converts a configuration with one listener for each file."""
+    text = "per_listener_settings true\n"
+    for port, content in enumerate(files, 1883):
+        (folder / f"{port}.json").write_text(json.dumps(content))
+        text += f"listener {port} 127.0.0.1\nplugin mosquitto_dynamic_security.so\nplugin_opt_config_file {folder}/{port}.json\n"
+    (folder / "mosquitto.conf").write_text(text)
+    return subprocess.run([str(net.program), "migrate", "mosquitto", str(folder / "mosquitto.conf")], capture_output=True,
+                          text=True, timeout=patience(60)).stdout
+
+
+def test_files_that_mosquitto_mixes_open_no_listener(net, tmp_path):
+    assert "\nbind = " in with_dynamic_security(net, tmp_path, {})
+    toml = with_dynamic_security(net, tmp_path, {}, {})
+    assert "several files" in toml and "\nbind = " not in toml

@@ -33,6 +33,16 @@ void add_plugin(const MosquittoPlugin& plugin, MosquittoRealm::Sources& to) {
     to.faults.push_back(plugin.loaded.about("dynamic security cannot be combined with a password file or an ACL file"));
 }
 
+/// In version 2.0, all instances of dynamic security share their clients and roles, even with copies of the library.
+void refuse_mixed_files(const MosquittoConfig& config, const MosquittoPlugin& plugin, MosquittoRealm::Sources& to) {
+  if (to.dynamic.empty() || plugin.loaded.name == "plugin_load") return;  // 2.0 lacks this option
+  if (std::ranges::any_of(config.plugins, [&](const MosquittoPlugin& other) {
+        return other.loaded.value.contains("mosquitto_dynamic_security.") &&
+               other.options.text("config_file") != to.dynamic;
+      }))
+    to.faults.push_back(plugin.loaded.about("it is loaded with several files, which version 2.0 mixes; use one file"));
+}
+
 MosquittoRealm::Sources sources_of(const MosquittoConfig& config, const MosquittoListener& listener) {
   MosquittoRealm::Sources out;
   for (const MosquittoOptions* o : {&config.global, &listener.options}) {
@@ -41,7 +51,10 @@ MosquittoRealm::Sources sources_of(const MosquittoConfig& config, const Mosquitt
     set_source(out, out.keys, o->find("psk_file"));
   }
   for (const MosquittoOptions* o : {&config.global, &listener.options})
-    for (const size_t plugin : o->plugins) add_plugin(config.plugins[plugin], out);
+    for (const size_t plugin : o->plugins) {
+      add_plugin(config.plugins[plugin], out);
+      refuse_mixed_files(config, config.plugins[plugin], out);
+    }
   return out;
 }
 
