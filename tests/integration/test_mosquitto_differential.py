@@ -203,3 +203,20 @@ def test_files_that_mosquitto_mixes_open_no_listener(net, tmp_path):
     assert "\nbind = " in with_dynamic_security(net, tmp_path, {})
     toml = with_dynamic_security(net, tmp_path, {}, {})
     assert "several files" in toml and "\nbind = " not in toml
+
+
+@pytest.mark.parametrize("kind, priority", [("publishClientSend", 1), ("publishClientReceive", 1), ("subscribeLiteral", -1)])
+def test_a_repeated_entry_denies_and_never_allows(net, tmp_path, kind, priority):
+    for first in (True, False):
+        entries = [{"acltype": kind, "topic": "a/1", "allow": first},
+                   {"acltype": kind, "topic": "a/1", "allow": not first, "priority": priority}]
+        toml = with_dynamic_security(net, tmp_path, {"clients": [{"username": "ann", "roles": [{"rolename": "r"}]}],
+                                                     "roles": [{"rolename": "r", "acls": entries}]})
+        assert 'permission = "deny"' in next(rule for rule in toml.split("[[broker.acl]]") if 'a/1"]' in rule)
+        assert ("repeated entry" in toml) != first
+
+
+@pytest.mark.parametrize("items, key", [("clients", "username"), ("groups", "groupname"), ("roles", "rolename")])
+def test_a_name_that_is_defined_twice_opens_no_listener(net, tmp_path, items, key):
+    toml = with_dynamic_security(net, tmp_path, {items: [{key: "x"}] * 2})
+    assert "defined twice" in toml and "\nbind = " not in toml

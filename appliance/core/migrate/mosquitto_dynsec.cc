@@ -54,6 +54,9 @@ class DynsecReader {
 
   DynamicSecurity run() {
     check_members(file_, {"clients", "groups", "roles", "defaultaclaccess", "anonymousgroup", "changeindex"});
+    check_unique("clients", "username");
+    check_unique("groups", "groupname");
+    check_unique("roles", "rolename");
     for (const json::object* role : objects_in(file_, "roles")) add_role(*role);
     for (const json::object* group : objects_in(file_, "groups")) {
       check_members(*group, {"groupname", "textname", "textdescription", "roles", "clients"});
@@ -79,6 +82,13 @@ class DynsecReader {
   void check_members(const json::object& from, std::initializer_list<std::string_view> known) {
     if (const std::string name = unknown_member(from, known); !name.empty())
       out_.fault = "the member " + toml_text(name) + " is unknown, and could restrict access";
+  }
+
+  void check_unique(std::string_view list, std::string_view key) {
+    std::set<std::string> seen;
+    for (const json::object* item : objects_in(file_, list))
+      if (const std::string name = text_field(*item, key); !name.empty() && !seen.insert(name).second)
+        out_.fault = "the " + std::string(key) + " " + toml_text(name) + " is defined twice; remove one";
   }
 
   void add_role(const json::object& role) {
@@ -116,16 +126,31 @@ class DynsecReader {
       if (const auto role = roles_.find(name); role != roles_.end()) add_entries(*role->second);
   }
 
+  /// Returns the entries in their order. Of those with one type and topic, later versions keep the first. 2.0.11 asks
+  /// all by priority, but any one of a subscribeLiteral. So a repetition may deny, and never allows.
+  std::vector<const json::object*> entries_of(const json::object& role) {
+    std::vector<const json::object*> out;
+    std::map<std::pair<std::string, std::string>, size_t> places;
+    for (const json::object* entry : objects_in(role, "acls")) {
+      const std::string type = ascii_lower(text_field(*entry, "acltype")), topic = text_field(*entry, "topic");
+      const auto [place, fresh] = places.try_emplace({type, topic}, out.size());
+      if (!fresh && flag_field(*entry, "allow"))
+        rules_.note("the role " + toml_text(text_field(role, "rolename")) + " allows " + toml_text(topic) +
+                    " in a repeated entry, which is left out: only some versions use it");
+      else if (!fresh && type == "subscribeliteral")
+        out[place->second] = entry;
+      else
+        out.push_back(entry);
+    }
+    std::ranges::stable_sort(out, {}, [](const json::object* e) { return -number_in(*e, "priority", 0); });
+    return out;
+  }
+
   void add_entries(const json::object& role) {
     if (role.contains("allowwildcardsubs") && !flag_field(role, "allowwildcardsubs"))
       out_.fault = "the role " + toml_text(text_field(role, "rolename")) +
                    " forbids wildcards (allowwildcardsubs), which no rule can";
-    std::vector<const json::object*> entries;
-    std::set<std::pair<std::string, std::string>> seen;
-    for (const json::object* entry : objects_in(role, "acls"))
-      if (seen.emplace(ascii_lower(text_field(*entry, "acltype")), text_field(*entry, "topic")).second)
-        entries.push_back(entry);
-    std::ranges::stable_sort(entries, {}, [](const json::object* e) { return -number_in(*e, "priority", 0); });
+    const std::vector<const json::object*> entries = entries_of(role);
     constexpr std::pair<std::string_view, Action> kTypes[] = {{"publishclientsend", Action::publish},
                                                               {"publishclientreceive", Action::receive},
                                                               {"subscribeliteral", Action::subscribe},
